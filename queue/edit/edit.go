@@ -11,9 +11,9 @@ import (
 
 const (
 	// maxChanges is how many recipients one edit may name.
-	most = 1000
+	maxChanges = 1000
 	// maxRecipients limits a message's total recipients.
-	mostRecipients = 250_000
+	maxRecipients = 250_000
 )
 
 // ErrRefused means that the edit does not apply to the message. The wrapping error gives the reason.
@@ -42,10 +42,10 @@ func Plan(m *state.Message, w *Wish, since int) (*event.Edited, error) {
 	switch n := w.Size(); {
 	case n == 0:
 		return nil, fmt.Errorf("%w: specify recipients to drop, add or replace", ErrRefused)
-	case n > most:
-		return nil, fmt.Errorf("%w: %d recipients were specified, but the limit is %d", ErrRefused, n, most)
-	case len(m.Recipients)+n > mostRecipients:
-		return nil, fmt.Errorf("%w: a message can have at most %d recipients", ErrRefused, mostRecipients)
+	case n > maxChanges:
+		return nil, fmt.Errorf("%w: %d recipients were specified, but the limit is %d", ErrRefused, n, maxChanges)
+	case len(m.Recipients)+n > maxRecipients:
+		return nil, fmt.Errorf("%w: a message can have at most %d recipients", ErrRefused, maxRecipients)
 	}
 	p := plan{
 		m: m, since: since, open: map[string][]uint32{}, used: map[uint32]bool{},

@@ -87,7 +87,7 @@ func TestPlan(t *testing.T) {
 			t.Errorf("%.40s since %d:\n got %s\nwant %s", test.wish, test.since, got, test.want)
 		}
 	}
-	m.Recipients = make([]state.Recipient, mostRecipients)
+	m.Recipients = make([]state.Recipient, maxRecipients)
 	if _, err := Plan(m, wish("+one@x"), 0); !errors.Is(err, ErrRefused) {
 		t.Errorf("one too many: %v", err)
 	}

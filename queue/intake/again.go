@@ -12,7 +12,7 @@ import (
 )
 
 // ownerTimeout replaces moveTimeout for a message that only its owner shard may accept.
-const homeTime = 10 * time.Second
+const ownerTimeout = 10 * time.Second
 
 // Homes locates the owner shards that deduplicate resubmitted messages. It is safe for concurrent use.
 type Homes interface {
@@ -29,28 +29,28 @@ type Homes interface {
 var errRepeated = errors.New("the message is already queued")
 
 // ownerShard returns the fingerprint's owner shard, or 0 if the message may go to any shard.
-func (n *Intake) home(f *Fingerprint) (shard uint16, ready bool) {
-	if f == nil || !n.knowFingerprints() {
+func (n *Intake) ownerShard(f *Fingerprint) (shard uint16, ready bool) {
+	if f == nil || !n.canDeduplicate() {
 		return 0, false
 	}
 	return n.o.Homes.Home(f)
 }
 
 // canDeduplicate reports whether the cluster's format version allows deduplication keys.
-func (n *Intake) knowFingerprints() bool {
+func (n *Intake) canDeduplicate() bool {
 	return event.LevelOf(&event.Accepted{Key: event.Key{1}}) <= n.o.Level()
 }
 
 // nextShard chooses the shard on which to retry the message. It waits for the owner shard, if there is one.
-func (u *Upload) next() (uint16, error) {
+func (u *Upload) nextShard() (uint16, error) {
 	began := time.Now()
 	defer func() { u.waited += time.Since(began) }()
 	for {
-		shard, ready := u.n.home(u.fingerprint)
+		shard, ready := u.n.ownerShard(u.fingerprint)
 		if ready {
 			return shard, nil
 		}
-		if u.fingerprint.Named() && (shard == 0 || time.Since(began) > homeTime) {
+		if u.fingerprint.Named() && (shard == 0 || time.Since(began) > ownerTimeout) {
 			return 0, fmt.Errorf("%w: the shard that stores the idempotency key is unavailable", ErrUnavailable)
 		}
 		if shard == 0 {
@@ -72,23 +72,23 @@ func (u *Upload) next() (uint16, error) {
 }
 
 // moveLimit returns how long to keep looking for a shard. It allows an owner shard time for a failover.
-func (u *Upload) patience() time.Duration {
-	if _, ready := u.n.home(u.fingerprint); ready {
-		return homeTime
+func (u *Upload) moveLimit() time.Duration {
+	if _, ready := u.n.ownerShard(u.fingerprint); ready {
+		return ownerTimeout
 	}
-	return moveTime
+	return moveTimeout
 }
 
 // findInFormerOwners reports whether a former owner shard has a message with the same idempotency key, and if
 // so discards the upload.
-func (u *Upload) earlier() (bool, error) {
+func (u *Upload) findInFormerOwners() (bool, error) {
 	if !u.fingerprint.Named() {
 		return false, nil
 	}
-	if home, _ := u.n.home(u.fingerprint); home != u.at.shard {
+	if home, _ := u.n.ownerShard(u.fingerprint); home != u.at.shard {
 		return false, fmt.Errorf("%w: the shard that stores the idempotency key is not accepting mail", ErrUnavailable)
 	}
-	ctx, cancel := context.WithTimeout(u.ctx, homeTime)
+	ctx, cancel := context.WithTimeout(u.ctx, ownerTimeout)
 	defer cancel()
 	first, err := u.n.o.Homes.Earlier(ctx, u.fingerprint, u.at.shard)
 	if err != nil {
@@ -103,7 +103,7 @@ func (u *Upload) earlier() (bool, error) {
 }
 
 // resolveDuplicate looks up the original ID of a resubmitted message and discards the upload.
-func (u *Upload) find(key event.Key) error {
+func (u *Upload) resolveDuplicate(key event.Key) error {
 	ctx, cancel := context.WithTimeout(u.ctx, u.n.o.SubmitWait)
 	defer cancel()
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {

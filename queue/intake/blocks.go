@@ -8,10 +8,10 @@ import (
 
 // bufferPool reuses the buffers of parts, which saves allocating a mebibyte per large message. It is safe for
 // concurrent use.
-type blocks struct{ free sync.Pool }
+type bufferPool struct{ free sync.Pool }
 
 // get returns an empty buffer for one part.
-func (b *blocks) take() []byte {
+func (b *bufferPool) get() []byte {
 	if block, ok := b.free.Get().(*[event.MaxPart]byte); ok {
 		return block[:0]
 	}
@@ -19,7 +19,7 @@ func (b *blocks) take() []byte {
 }
 
 // put returns unreferenced buffers to the pool.
-func (b *blocks) give(parts [][]byte) {
+func (b *bufferPool) put(parts [][]byte) {
 	for _, p := range parts {
 		if cap(p) == event.MaxPart { // only buffers from get
 			b.free.Put((*[event.MaxPart]byte)(p[:event.MaxPart]))

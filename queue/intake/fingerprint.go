@@ -43,7 +43,7 @@ func NewFingerprint(who string, e *mail.Envelope, id string) *Fingerprint {
 	names = slices.Compact(names)
 	f.add("message", who, e.From.String(), id, strconv.Itoa(len(names)))
 	f.add(names...)
-	f.home = number(f.sum)
+	f.home = hashPrefix(f.sum)
 	return f
 }
 
@@ -51,7 +51,7 @@ func NewFingerprint(who string, e *mail.Envelope, id string) *Fingerprint {
 func NamedFingerprint(who, key string) *Fingerprint {
 	f := &Fingerprint{sum: sha256.New(), named: true}
 	f.add("key", who, key)
-	f.home, f.key, f.sum = number(f.sum), event.Key(f.sum.Sum(nil)), nil
+	f.home, f.key, f.sum = hashPrefix(f.sum), event.Key(f.sum.Sum(nil)), nil
 	return f
 }
 
@@ -72,7 +72,7 @@ func (f *Fingerprint) Repeated() bool { return f != nil && f.repeated }
 func (f *Fingerprint) Named() bool { return f != nil && f.named }
 
 // hashPrefix returns the first 64 bits of the current hash.
-func number(h hash.Hash) uint64 { return binary.BigEndian.Uint64(h.Sum(nil)) }
+func hashPrefix(h hash.Hash) uint64 { return binary.BigEndian.Uint64(h.Sum(nil)) }
 
 // Write hashes content as the client sends it, without our prefix. It never fails.
 func (f *Fingerprint) Write(content []byte) (int, error) {

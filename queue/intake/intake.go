@@ -80,11 +80,11 @@ type Clients interface {
 type Intake struct {
 	o      Options
 	meters meters
-	rooms  rooms // for parts
-	whole  rooms // for single-part messages, so that they do not wait behind large ones
+	rooms  inFlightLimiter // for parts
+	whole  inFlightLimiter // for single-part messages, so that they do not wait behind large ones
 	spool  *spool.Room
-	blocks blocks
-	strain strain
+	blocks bufferPool
+	strain commitLatency
 	outage outage
 }
 
@@ -124,7 +124,7 @@ func newMeters(o Options) meters {
 }
 
 // observeSubmission records the duration and result of an upload.
-func (x *meters) submitted(ctx context.Context, took time.Duration, err error) {
+func (x *meters) observeSubmission(ctx context.Context, took time.Duration, err error) {
 	verdict := "failed"
 	switch {
 	case err == nil:

@@ -248,7 +248,7 @@ func TestManyUploadsWaitForRoom(t *testing.T) {
 			})
 		}
 		sessions.Wait()
-		if n := most.Load(); n > mostFlying || n < mostFlying/2 {
+		if n := most.Load(); n > maxInFlightBytes || n < maxInFlightBytes/2 {
 			t.Errorf("%d bytes under way at once", n)
 		}
 	})

@@ -39,16 +39,16 @@ func (n *Intake) mayJournal() error {
 // propose commits the message, and its journal report if any, on the current shard. Its parts must be
 // committed. The errors are those of commitAccepted.
 func (u *Upload) propose(s Submission) error {
-	a := u.accepted(s)
+	a := u.buildAccepted(s)
 	if s.Journal == nil {
-		return u.n.admit(u.ctx, a)
+		return u.n.commitAccepted(u.ctx, a)
 	}
 	// The report needs no spool, because it is regenerated on another shard.
 	r := &Upload{n: u.n, ctx: u.ctx}
 	report, err := u.writeJournal(r, a, s.Journal)
 	if err == nil {
 		a.JournalReport = report.ID
-		err = u.n.admit(u.ctx, a, report)
+		err = u.n.commitAccepted(u.ctx, a, report)
 	}
 	if err != nil {
 		// This is safe if the outcome is unknown: if it commits first, both the message and its report are
@@ -67,7 +67,7 @@ func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.
 		frame = j.Frame(id, a.ID)
 		return frame.Before
 	}
-	if err := r.settle(u.at.shard); err != nil {
+	if err := r.startOnShard(u.at.shard); err != nil {
 		return nil, err
 	}
 	written, err := u.Content()
@@ -80,7 +80,7 @@ func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.
 		err = r.flush()
 	}
 	if err == nil {
-		err = r.land()
+		err = r.commitParts()
 	}
 	switch {
 	case errors.Is(err, errElsewhere):
@@ -88,6 +88,6 @@ func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrJournal, err)
 	}
-	report := r.accepted(Submission{Envelope: j.Envelope, HeaderID: frame.HeaderID, Subject: j.Subject})
+	report := r.buildAccepted(Submission{Envelope: j.Envelope, HeaderID: frame.HeaderID, Subject: j.Subject})
 	return a.Derive(event.AsJournal, *report), nil
 }

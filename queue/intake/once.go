@@ -7,7 +7,7 @@ import (
 )
 
 // recipientKey identifies duplicate recipients.
-type named struct {
+type recipientKey struct {
 	mail.Address
 	notify mail.Notify
 }
@@ -15,11 +15,11 @@ type named struct {
 // dedupRecipients removes repeated recipients from an envelope, as Postfix and Exim do. Domains are
 // normalized, but local parts are case-sensitive (RFC 5321, section 2.4). Recipients with different NOTIFY
 // values are distinct. gone lists the removed indexes in ascending order.
-func once(e mail.Envelope) (left mail.Envelope, gone []uint32) {
+func dedupRecipients(e mail.Envelope) (left mail.Envelope, gone []uint32) {
 	if len(e.Recipients) < 2 {
 		return e, nil
 	}
-	known := make(map[named]bool, len(e.Recipients))
+	known := make(map[recipientKey]bool, len(e.Recipients))
 	again := func(r mail.Recipient) bool {
 		a := r.Address
 		if !a.ASCII() {
@@ -27,7 +27,7 @@ func once(e mail.Envelope) (left mail.Envelope, gone []uint32) {
 				a.Domain = name
 			}
 		}
-		who := named{a, r.Notify}
+		who := recipientKey{a, r.Notify}
 		if known[who] {
 			return true
 		}

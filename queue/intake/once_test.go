@@ -20,7 +20,7 @@ func TestOnce(t *testing.T) {
 	}
 	before := slices.Clone(named)
 	var got []string
-	one, gone := once(mail.Envelope{Recipients: named})
+	one, gone := dedupRecipients(mail.Envelope{Recipients: named})
 	for _, r := range one.Recipients {
 		got = append(got, fmt.Sprintf("%s %d", r.Address, r.Notify))
 	}
@@ -28,7 +28,7 @@ func TestOnce(t *testing.T) {
 	if !slices.Equal(got, want) || !slices.Equal(named, before) || !slices.Equal(gone, []uint32{5, 6}) {
 		t.Errorf("%q, want %q; submitted %v, %v are gone", got, want, named, gone)
 	}
-	if e, gone := once(mail.Envelope{Recipients: named[:2]}); len(e.Recipients) != 2 || gone != nil {
+	if e, gone := dedupRecipients(mail.Envelope{Recipients: named[:2]}); len(e.Recipients) != 2 || gone != nil {
 		t.Errorf("%v", e.Recipients)
 	}
 }

@@ -17,12 +17,12 @@ type outage struct {
 type span struct{ since, last time.Time }
 
 // outageGap is the time without a submission after which a new outage starts.
-const forgotten = 10 * time.Second
+const outageGap = 10 * time.Second
 
 // extend records that no shard accepts mail at now, and returns the outage's duration.
-func (o *outage) lasts(now time.Time) time.Duration {
+func (o *outage) extend(now time.Time) time.Duration {
 	s := span{since: now, last: now}
-	if known := o.noted.Load(); known != nil && now.Sub(known.last) < forgotten {
+	if known := o.noted.Load(); known != nil && now.Sub(known.last) < outageGap {
 		s.since = known.since
 	}
 	o.noted.Store(&s)
@@ -30,7 +30,7 @@ func (o *outage) lasts(now time.Time) time.Duration {
 }
 
 // end records that a shard accepts mail again.
-func (o *outage) over() {
+func (o *outage) end() {
 	if o.noted.Load() != nil {
 		o.noted.Store(nil)
 	}
@@ -43,10 +43,10 @@ func (n *Intake) Ready(ctx context.Context) (shard uint16, err error) {
 	for {
 		shard, err = n.o.Place(nil)
 		if !errors.Is(err, ErrUnavailable) {
-			n.outage.over()
+			n.outage.end()
 			return shard, err
 		}
-		if n.outage.lasts(time.Now()) >= moveTime || !clock.Pause(ctx, turnPause) {
+		if n.outage.extend(time.Now()) >= moveTimeout || !clock.Pause(ctx, turnPause) {
 			return 0, err
 		}
 	}

@@ -26,7 +26,7 @@ func (u *Upload) Content() (io.Reader, error) {
 
 // storedHeaderEdits converts the submission's header edits to offsets in the stored content, which starts with
 // the prefix.
-func behind(prefix int64, s Submission) []mail.HeaderEdit {
+func storedHeaderEdits(prefix int64, s Submission) []mail.HeaderEdit {
 	var edits []mail.HeaderEdit
 	if s.Above != "" {
 		edits = append(edits, mail.HeaderEdit{Put: s.Above})

@@ -53,7 +53,7 @@ func TestMessagesWaitForRoom(t *testing.T) {
 			})
 		}
 		sessions.Wait()
-		if proposed.Load() != taken.Load() || taken.Load() < 60 || refused.Load() < 100 || most.Load() > mostFlying {
+		if proposed.Load() != taken.Load() || taken.Load() < 60 || refused.Load() < 100 || most.Load() > maxInFlightBytes {
 			t.Errorf("%d were proposed, %d bytes at once, %d taken, and %d refused", proposed.Load(), most.Load(), taken.Load(), refused.Load())
 		}
 	})
@@ -113,7 +113,7 @@ func TestAMessageWithoutRoomGoesElsewhere(t *testing.T) {
 			return u.Commit(Submission{})
 		}
 		var sessions sync.WaitGroup
-		for range mostFlying / 200_000 {
+		for range maxInFlightBytes / 200_000 {
 			sessions.Go(func() { _, _ = submit() })
 		}
 		synctest.Wait()

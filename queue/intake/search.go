@@ -6,10 +6,10 @@ import (
 )
 
 // slowRejection is the response time from which a shard counts as unresponsive.
-const silence = 100 * time.Millisecond
+const slowRejection = 100 * time.Millisecond
 
 // shardSearch limits how long a complete upload looks for a shard that accepts it.
-type search struct {
+type shardSearch struct {
 	began      time.Time
 	submitWait time.Duration
 	silent     time.Duration // time spent on unresponsive shards
@@ -19,7 +19,7 @@ type search struct {
 // shouldContinue reports whether to try another shard after a definite rejection. Time spent on unresponsive
 // shards is excluded, so that a hung leader leaves time for the others, but a client waits for at most two of
 // them.
-func (s *search) goesOn(why error, took time.Duration) bool {
+func (s *shardSearch) shouldContinue(why error, took time.Duration) bool {
 	if errors.Is(why, errAbandoned) {
 		again := !s.abandoned
 		s.abandoned = true
@@ -28,9 +28,9 @@ func (s *search) goesOn(why error, took time.Duration) bool {
 	if errors.Is(why, errNoRoom) && time.Since(s.began) >= s.submitWait {
 		return false
 	}
-	if took >= silence {
+	if took >= slowRejection {
 		s.silent += took
 	}
 	waited := time.Since(s.began)
-	return waited-s.silent <= moveTime && waited <= s.submitWait+moveTime
+	return waited-s.silent <= moveTimeout && waited <= s.submitWait+moveTimeout
 }

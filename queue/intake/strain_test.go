@@ -6,25 +6,25 @@ import (
 )
 
 func TestStrain(t *testing.T) {
-	var s strain
+	var s commitLatency
 	at := time.UnixMilli(1e12)
-	for range 10 * memory {
+	for range 10 * averageWindow {
 		at = at.Add(time.Millisecond)
-		s.note(at, 80*time.Millisecond)
+		s.observe(at, 80*time.Millisecond)
 	}
-	if got := s.now(at); got < 79*time.Millisecond || got > 80*time.Millisecond {
+	if got := s.current(at); got < 79*time.Millisecond || got > 80*time.Millisecond {
 		t.Errorf("%v where all wait 80 ms", got)
 	}
-	s.note(at, 10*time.Second)
-	if got := s.now(at); got > 500*time.Millisecond {
+	s.observe(at, 10*time.Second)
+	if got := s.current(at); got > 500*time.Millisecond {
 		t.Errorf("%v after a single slow message", got)
 	}
-	at = at.Add(2 * recent)
-	if got := s.now(at); got != 0 {
+	at = at.Add(2 * idleReset)
+	if got := s.current(at); got != 0 {
 		t.Errorf("%v where nobody waits", got)
 	}
-	s.note(at, 64*time.Millisecond)
-	if got := s.now(at); got != 2*time.Millisecond {
+	s.observe(at, 64*time.Millisecond)
+	if got := s.current(at); got != 2*time.Millisecond {
 		t.Errorf("%v: what was before counts", got)
 	}
 }

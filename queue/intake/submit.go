@@ -16,7 +16,7 @@ import (
 )
 
 // abandonTimeout is how long a submitter tries to commit Abandoned before it reports an unknown outcome.
-const abandonTime = 3 * time.Second
+const abandonTimeout = 3 * time.Second
 
 // Submission is the envelope and metadata of a new message.
 type Submission struct {
@@ -48,7 +48,7 @@ type Submission struct {
 
 // buildAccepted returns the Accepted event for the upload. Without a release time, the message is due at the
 // entry's timestamp.
-func (u *Upload) accepted(s Submission) *event.Accepted {
+func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	p := u.at
 	a := &event.Accepted{
 		ID:        p.id,
@@ -63,13 +63,13 @@ func (u *Upload) accepted(s Submission) *event.Accepted {
 		Trace:     s.Trace,
 		Rules:     s.Rules,
 		Cause:     s.Cause,
-		Header:    behind(p.head, s),
+		Header:    storedHeaderEdits(p.head, s),
 	}
 	a.Treatments, a.Application, a.Resent = s.Treatments, s.Application, s.Resent
 	if u.n.o.Level() >= event.KeptContent {
 		a.Keep, a.Inputs = u.n.o.KeepContent, s.Inputs
 	}
-	if u.fingerprint != nil && u.n.knowFingerprints() {
+	if u.fingerprint != nil && u.n.canDeduplicate() {
 		a.Key = u.fingerprint.Key()
 	}
 	if !s.Release.IsZero() {
@@ -84,7 +84,7 @@ func (u *Upload) accepted(s Submission) *event.Accepted {
 // commitAccepted commits a message and its reports. While the outcome is unknown it repeats the proposal,
 // which the shard recognizes by submitter and digest (PROTOCOL 19). It returns errElsewhere if the shard
 // certainly did not accept it, and ErrUnsettled if that stays unknown.
-func (n *Intake) admit(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
+func (n *Intake) commitAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
 	g, size := event.Group{ID: a.ID, Events: []event.Event{a}}, len(a.Content)
 	for _, r := range reports {
 		g.Events, size = append(g.Events, r), size+len(r.Content)
@@ -95,7 +95,7 @@ func (n *Intake) admit(ctx context.Context, a *event.Accepted, reports ...*event
 		attribute.Int("quorumta.shard", int(a.ID.Shard())), attribute.Int("shard", int(a.ID.Shard())))
 	waiting, cancel := context.WithTimeout(ctx, n.o.SubmitWait)
 	defer cancel()
-	leave, err := n.whole.await(waiting, a.ID.Shard(), size, n.o.SubmitWait/2)
+	leave, err := n.whole.acquireWithin(waiting, a.ID.Shard(), size, n.o.SubmitWait/2)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (n *Intake) admit(ctx context.Context, a *event.Accepted, reports ...*event
 		repeats := errors.Is(v.Err, batch.ErrRepeats)
 		switch {
 		case v.Definite():
-			return n.admitted(ctx, g, v.Result, unknown)
+			return n.handleAcceptResult(ctx, g, v.Result, unknown)
 		case !unknown && !repeats && (v.Err == nil || v.NotProposed()):
 			return fmt.Errorf("%w: %w", errElsewhere, v.Error())
 		}
@@ -128,7 +128,7 @@ func (n *Intake) admit(ctx context.Context, a *event.Accepted, reports ...*event
 
 // handleAcceptResult converts the definite result of an Accepted to an error. unknown means that an earlier
 // try may still commit, so the message must be abandoned before it moves.
-func (n *Intake) admitted(ctx context.Context, g event.Group, r state.Result, unknown bool) error {
+func (n *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state.Result, unknown bool) error {
 	switch r {
 	case state.Applied, state.Duplicate:
 		return nil
@@ -155,7 +155,7 @@ var errAbandoned = fmt.Errorf("%w: the submission was aborted", errElsewhere)
 // returns nil if the message was accepted, errAbandoned if not, and ErrUnsettled on timeout.
 func (n *Intake) abandon(ctx context.Context, g event.Group) error {
 	a := g.Events[0].(*event.Accepted)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(abandonTime, n.o.SubmitWait))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(abandonTimeout, n.o.SubmitWait))
 	defer cancel()
 	abandoned := &event.Abandoned{Submitter: a.Submitter}
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {

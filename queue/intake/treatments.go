@@ -12,15 +12,15 @@ import (
 // Size limits of a message's policy actions, in bytes. They are part of its event and of every response about
 // it.
 const (
-	mostVarName = 64
-	mostVarText = 4 << 10
-	mostSaid    = 64 << 10
+	maxVarName        = 64
+	maxVarText        = 4 << 10
+	maxTreatmentBytes = 64 << 10
 	// treatmentOverhead is the size of a treatment without its strings, and indexBytes that of one recipient.
-	aTreatment, anIndex = 16, 2
+	treatmentOverhead, indexBytes = 16, 2
 )
 
 // treatmentMerger merges identical policy actions, which rules produce separately for each recipient.
-type book struct {
+type treatmentMerger struct {
 	list []event.Treatment
 	// same maps an action to its newest treatment. last holds 1 + the index of each recipient's newest
 	// treatment, and all the same for treatments of all recipients.
@@ -31,15 +31,15 @@ type book struct {
 
 // compactTreatments merges the policy actions, drops empty ones and renumbers them for an envelope without the
 // recipients in gone. It returns ErrTreatments if they are invalid or too large.
-func treated(said []event.Treatment, gone []uint32, recipients int) ([]event.Treatment, error) {
-	b := book{same: map[string]int{}, last: make([]int, recipients)}
+func compactTreatments(said []event.Treatment, gone []uint32, recipients int) ([]event.Treatment, error) {
+	b := treatmentMerger{same: map[string]int{}, last: make([]int, recipients)}
 	for i := range said {
 		t := said[i]
 		if t.Handling.IsZero() && !t.Hold {
 			continue
 		}
 		if len(t.Recipients) > 0 {
-			if t.Recipients = left(t.Recipients, gone); len(t.Recipients) == 0 {
+			if t.Recipients = renumber(t.Recipients, gone); len(t.Recipients) == 0 {
 				continue
 			}
 			if last := t.Recipients[len(t.Recipients)-1]; int(last) >= recipients {
@@ -55,20 +55,20 @@ func treated(said []event.Treatment, gone []uint32, recipients int) ([]event.Tre
 		if len(t.Recipients) == recipients {
 			t.Recipients = nil
 		}
-		n, err := measure(t)
+		n, err := treatmentSize(t)
 		if err != nil {
 			return nil, err
 		}
 		size += n
 	}
-	if size > mostSaid {
-		return nil, fmt.Errorf("%w: they take %d bytes, but the limit is %d", ErrTreatments, size, mostSaid)
+	if size > maxTreatmentBytes {
+		return nil, fmt.Errorf("%w: they take %d bytes, but the limit is %d", ErrTreatments, size, maxTreatmentBytes)
 	}
 	return b.list, nil
 }
 
 // renumber returns the sorted, unique indexes as they are after removing those in gone.
-func left(list, gone []uint32) []uint32 {
+func renumber(list, gone []uint32) []uint32 {
 	list = slices.Compact(slices.Sorted(slices.Values(list)))
 	kept := list[:0]
 	for _, n := range list {
@@ -81,7 +81,7 @@ func left(list, gone []uint32) []uint32 {
 
 // add merges a treatment into an identical earlier one, unless that would change the order of a recipient's
 // actions.
-func (b *book) add(t event.Treatment) {
+func (b *treatmentMerger) add(t event.Treatment) {
 	key := strconv.Quote(t.Rule) + strconv.FormatBool(t.Hold) + t.Handling.Key()
 	at, known := b.same[key]
 	since := func(n uint32) bool { return b.last[n] > at }
@@ -101,15 +101,15 @@ func (b *book) add(t event.Treatment) {
 }
 
 // treatmentSize returns a treatment's approximate stored size, or an error if a variable is too large.
-func measure(t *event.Treatment) (int, error) {
-	size := aTreatment + len(t.Rule) + len(t.Handling.Data) + anIndex*len(t.Recipients)
+func treatmentSize(t *event.Treatment) (int, error) {
+	size := treatmentOverhead + len(t.Rule) + len(t.Handling.Data) + indexBytes*len(t.Recipients)
 	for _, v := range t.Handling.Vars {
 		text := len(mail.Unmarked(v.Text)) // without taint markers
 		switch {
-		case len(v.Name) > mostVarName:
-			return 0, fmt.Errorf("%w: rule %s sets a variable whose name is %d bytes long, but the limit is %d", ErrTreatments, t.Rule, len(v.Name), mostVarName)
-		case text > mostVarText:
-			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrTreatments, t.Rule, v.Name, text, mostVarText)
+		case len(v.Name) > maxVarName:
+			return 0, fmt.Errorf("%w: rule %s sets a variable whose name is %d bytes long, but the limit is %d", ErrTreatments, t.Rule, len(v.Name), maxVarName)
+		case text > maxVarText:
+			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrTreatments, t.Rule, v.Name, text, maxVarText)
 		}
 		size += len(v.Name) + len(v.Text)
 	}
@@ -123,19 +123,19 @@ func measure(t *event.Treatment) (int, error) {
 
 // normalize removes duplicate recipients from a submission and compacts its policy actions. It returns
 // ErrTreatments or ErrJournal if they cannot be stored at the cluster's format version.
-func (n *Intake) recorded(s Submission) (Submission, error) {
+func (n *Intake) normalize(s Submission) (Submission, error) {
 	if s.Journal != nil {
 		if err := n.mayJournal(); err != nil {
 			return s, err
 		}
 	}
 	var gone []uint32
-	s.Envelope, gone = once(s.Envelope)
+	s.Envelope, gone = dedupRecipients(s.Envelope)
 	if len(s.Treatments) == 0 {
 		return s, nil
 	}
 	var err error
-	if s.Treatments, err = treated(s.Treatments, gone, len(s.Envelope.Recipients)); err != nil {
+	if s.Treatments, err = compactTreatments(s.Treatments, gone, len(s.Envelope.Recipients)); err != nil {
 		return s, err
 	}
 	if event.LevelOf(&event.Accepted{Treatments: s.Treatments}) > n.o.Level() {

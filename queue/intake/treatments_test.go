@@ -35,7 +35,7 @@ func TestTreatmentsAreShort(t *testing.T) {
 		"twice":          {[]event.Treatment{one("r", add, 0), one("r", add, 0)}, nil, []event.Treatment{one("r", add, 0), one("r", add, 0)}},
 		"gone":           {[]event.Treatment{one("r", junk, 1), one("s", in, 5, 0, 3), one("t", add, 4)}, []uint32{1, 4}, []event.Treatment{one("s", in, 0, 2, 3)}},
 	} {
-		got, err := treated(test.said, test.gone, 4)
+		got, err := compactTreatments(test.said, test.gone, 4)
 		if err != nil || !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
@@ -45,7 +45,7 @@ func TestTreatmentsAreShort(t *testing.T) {
 // What is too long for the log, or not known to all members, has the client come again. What
 // says nothing needs nothing.
 func TestTreatmentsThatCannotBeKept(t *testing.T) {
-	long := strings.Repeat("x", mostVarText)
+	long := strings.Repeat("x", maxVarText)
 	var many []event.Treatment
 	for i := range 16 {
 		many = append(many, event.Treatment{Rule: "r", Handling: sets("v", long[i:])})

@@ -30,9 +30,9 @@ const (
 	// moveTimeout is how long an upload looks for a shard, excluding time spent on unresponsive ones. A leader
 	// that has just stepped down rejects immediately, so after quickTurns tries the upload pauses for
 	// turnPause between them.
-	moveTime   = 1500 * time.Millisecond
-	quickTurns = 2
-	turnPause  = 20 * time.Millisecond
+	moveTimeout = 1500 * time.Millisecond
+	quickTurns  = 2
+	turnPause   = 20 * time.Millisecond
 )
 
 // errElsewhere means that this shard certainly has not accepted the message, so another may.
@@ -106,13 +106,13 @@ func (n *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail
 	if err != nil {
 		return nil, err
 	}
-	if home, _ := n.home(f); home != 0 {
+	if home, _ := n.ownerShard(f); home != 0 {
 		shard = home
 	}
 	u := &Upload{n: n, prefix: prefix, avoid: map[uint16]bool{}, mute: map[uint16]bool{}, began: time.Now(), spool: n.spool.Create(), fingerprint: f}
 	ctx, u.span = n.o.Tracer.Start(ctx, "queue.submit")
 	u.ctx, u.cancel = context.WithCancel(ctx)
-	if err := u.settle(shard); err != nil {
+	if err := u.startOnShard(shard); err != nil {
 		u.end(err)
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (n *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail
 }
 
 // startOnShard starts a new placement, with a new ID, on the shard.
-func (u *Upload) settle(shard uint16) error {
+func (u *Upload) startOnShard(shard uint16) error {
 	p := &placement{
 		shard:     shard,
 		id:        u.n.o.Draw(shard),
@@ -145,8 +145,8 @@ func (u *Upload) Write(content []byte) (int, error) {
 	before := u.written()
 	err := u.feed(content)
 	if errors.Is(err, errElsewhere) {
-		u.keep(u.at.part) // spool this before the content that was not fed
-		u.add(bytes.Clone(content[u.written()-before:]))
+		u.spoolTail(u.at.part) // spool this before the content that was not fed
+		u.appendToSpool(bytes.Clone(content[u.written()-before:]))
 		err = u.move(err)
 	}
 	if err != nil {
@@ -161,17 +161,17 @@ func (u *Upload) written() int64 { return u.at.size - u.at.head }
 
 // spoolTail spools the content that is not spooled yet, from part, the last part. It reports whether the spool
 // references part, which must then not be modified.
-func (u *Upload) keep(part []byte) (refers bool) {
+func (u *Upload) spoolTail(part []byte) (refers bool) {
 	more := u.written() - u.spooled
 	if more <= 0 {
 		return false
 	}
-	u.add(part[int64(len(part))-more:])
+	u.appendToSpool(part[int64(len(part))-more:])
 	return u.spool != nil && !u.spool.OnDisk()
 }
 
 // appendToSpool appends content to the spool, and gives up spooling on error.
-func (u *Upload) add(content []byte) {
+func (u *Upload) appendToSpool(content []byte) {
 	u.spooled += int64(len(content))
 	if u.spool == nil || len(content) == 0 {
 		return
@@ -197,7 +197,7 @@ func (u *Upload) feed(content []byte) error {
 		}
 		n := min(len(content), event.MaxPart-len(p.part))
 		if more := len(p.part) + n; more > cap(p.part) && (p.parts > 0 || more > largeFrom) {
-			p.part = append(u.n.blocks.take(), p.part...)
+			p.part = append(u.n.blocks.get(), p.part...)
 		}
 		p.part = append(p.part, content[:n]...)
 		p.size += int64(n)
@@ -217,7 +217,7 @@ func (u *Upload) flush() error {
 	case <-u.ctx.Done():
 		return u.ctx.Err()
 	}
-	leave, err := u.n.rooms.enter(u.ctx, p.shard, len(p.part))
+	leave, err := u.n.rooms.acquire(u.ctx, p.shard, len(p.part))
 	if err != nil {
 		return err
 	}
@@ -225,15 +225,15 @@ func (u *Upload) flush() error {
 		leave()
 		return err
 	}
-	kept := u.keep(p.part)
+	kept := u.spoolTail(p.part)
 	part := &event.BodyPart{Submitter: p.submitter, N: p.parts, Content: p.part}
 	p.parts++
 	p.touched = time.Now()
 	p.part = nil
 	p.running.Go(func() {
 		v := u.n.o.Shards.Propose(p.ctx, p.shard, event.Group{ID: p.id, Events: []event.Event{part}})
-		if free := p.decided(part.Content, v, kept); free {
-			u.n.blocks.give([][]byte{part.Content})
+		if free := p.finishPart(part.Content, v, kept); free {
+			u.n.blocks.put([][]byte{part.Content})
 		}
 		leave()
 		<-p.slots
@@ -253,7 +253,7 @@ func (u *Upload) renew() {
 
 // finishPart records a part's verdict and reports whether its buffer can be reused. After an error it cannot,
 // because the log may still read it.
-func (p *flights) decided(part []byte, v batch.Verdict, kept bool) (free bool) {
+func (p *flights) finishPart(part []byte, v batch.Verdict, kept bool) (free bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if v.Err == nil && v.Result.OK() {
@@ -274,7 +274,7 @@ func (p *flights) failure() error {
 }
 
 // commitParts proposes the last part and waits until all parts are committed.
-func (u *Upload) land() error {
+func (u *Upload) commitParts() error {
 	p := u.at
 	if p.parts > 0 && len(p.part) > 0 {
 		if err := u.flush(); err != nil {
@@ -288,7 +288,7 @@ func (u *Upload) land() error {
 // move restarts the message on another shard. This is safe because parts alone do not create a message
 // (PROTOCOL 11).
 func (u *Upload) move(why error) error {
-	u.keep(u.at.part)
+	u.spoolTail(u.at.part)
 	began := time.Now().Add(-u.waited)
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
 		u.avoid[u.at.shard] = true
@@ -296,7 +296,7 @@ func (u *Upload) move(why error) error {
 		if u.spool == nil {
 			return fmt.Errorf("%w: %w", ErrUnavailable, why)
 		}
-		shard, err := u.next()
+		shard, err := u.nextShard()
 		if err == nil {
 			u.n.meters.moved.Add(u.ctx, 1)
 			err = u.replay(shard)
@@ -306,7 +306,7 @@ func (u *Upload) move(why error) error {
 			return nil
 		case u.ctx.Err() != nil:
 			return u.ctx.Err()
-		case time.Since(began)-u.waited > u.patience() || !clock.Pause(u.ctx, wait):
+		case time.Since(began)-u.waited > u.moveLimit() || !clock.Pause(u.ctx, wait):
 			if errors.Is(err, errElsewhere) {
 				err = fmt.Errorf("%w: %w", ErrUnavailable, err)
 			}
@@ -317,7 +317,7 @@ func (u *Upload) move(why error) error {
 
 // replay feeds all that was written to another shard.
 func (u *Upload) replay(shard uint16) error {
-	if err := u.settle(shard); err != nil {
+	if err := u.startOnShard(shard); err != nil {
 		return err
 	}
 	_, err := io.Copy(feeder{u}, u.spool.Reader())
@@ -356,36 +356,36 @@ func (u *Upload) Commit(s Submission) (mail.MessageID, error) {
 
 // commit proposes the message, moving it between shards until one accepts it or time runs out.
 func (u *Upload) commit(s Submission) error {
-	s, err := u.n.recorded(s)
+	s, err := u.n.normalize(s)
 	if err != nil {
 		return err
 	}
-	if known, err := u.earlier(); known || err != nil {
+	if known, err := u.findInFormerOwners(); known || err != nil {
 		return err
 	}
 	started := time.Now()
-	search := search{began: started, submitWait: u.n.o.SubmitWait}
+	search := shardSearch{began: started, submitWait: u.n.o.SubmitWait}
 	for turn := 1; ; turn++ {
 		begun := time.Now()
-		err := u.land()
+		err := u.commitParts()
 		if err == nil {
 			err = u.propose(s)
 		}
 		if errors.Is(err, errRepeated) {
-			err = u.find(u.fingerprint.Key())
+			err = u.resolveDuplicate(u.fingerprint.Key())
 		}
 		if err == nil {
 			now := time.Now()
-			u.n.strain.note(now, now.Sub(started))
+			u.n.strain.observe(now, now.Sub(started))
 		}
 		if !errors.Is(err, errElsewhere) {
 			return err
 		}
 		took := time.Since(begun)
-		u.mute[u.at.shard] = took >= silence
+		u.mute[u.at.shard] = took >= slowRejection
 		search.silent, u.waited = search.silent+u.waited, 0
-		if !search.goesOn(err, took) {
-			return u.refusal(err)
+		if !search.shouldContinue(err, took) {
+			return u.finalError(err)
 		}
 		if turn > quickTurns && !clock.Pause(u.ctx, turnPause) {
 			return u.ctx.Err()
@@ -397,7 +397,7 @@ func (u *Upload) commit(s Submission) error {
 }
 
 // finalError returns the error for a message that no shard accepted.
-func (u *Upload) refusal(err error) error {
+func (u *Upload) finalError(err error) error {
 	if errors.Is(err, errAbandoned) {
 		return fmt.Errorf("%w: the submission was aborted", ErrUnsettled)
 	}
@@ -424,7 +424,7 @@ func (u *Upload) end(err error) {
 		u.spool.Close()
 		u.spool = nil
 	}
-	u.n.blocks.give(u.at.landed)
+	u.n.blocks.put(u.at.landed)
 	u.at.landed = nil
 	u.span.SetAttributes(attribute.String("quorumta.message.id", string(u.at.id)), attribute.String("message.id", string(u.at.id)),
 		attribute.Int64("quorumta.message.size", u.at.size), attribute.Int64("message.size", u.at.size))
@@ -432,7 +432,7 @@ func (u *Upload) end(err error) {
 		u.span.SetStatus(codes.Error, err.Error())
 	}
 	u.span.End()
-	u.n.meters.submitted(u.ctx, time.Since(u.began), err)
+	u.n.meters.observeSubmission(u.ctx, time.Since(u.began), err)
 }
 
 // discard abandons the placement and has its parts deleted now, since they would fill the disk until the next
@@ -446,7 +446,7 @@ func (u *Upload) discard() {
 	}
 	p.discarded = true
 	u.n.o.Spawn(func(closing context.Context) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(u.ctx), abandonTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(u.ctx), abandonTimeout)
 		defer cancel()
 		abandoned := event.Group{ID: p.id, Events: []event.Event{&event.Abandoned{Submitter: p.submitter}}}
 		// It may share an entry with a part, and fail with it.

@@ -51,13 +51,13 @@ type Board struct {
 	mu sync.Mutex // not held while o's functions are called
 	// shards caches the committed entries. own holds local writes that have not been seen applied, and takes
 	// precedence.
-	sheets  map[uint16]*sheet
-	own     map[string]*own
+	shards  map[uint16]*shardCache
+	own     map[string]*localWrite
 	changed chan struct{} // closed by each change
 }
 
 // shardCache holds the entries of one shard.
-type sheet struct {
+type shardCache struct {
 	// notes are as the shard stores them. timeline, which is one of them, converts their times.
 	notes    map[string]Note
 	timeline state.Timeline
@@ -71,7 +71,7 @@ type sheet struct {
 }
 
 // localWrite is a write or deletion made on this node.
-type own struct {
+type localWrite struct {
 	Note
 	ends bool
 	// busy is set while it is being proposed, and recorded is when it was committed. It stays until this node
@@ -83,7 +83,7 @@ type own struct {
 // New returns an empty Board.
 func New(o Options) *Board {
 	return &Board{
-		o: o, stir: make(chan struct{}, 1), sheets: map[uint16]*sheet{}, own: map[string]*own{},
+		o: o, stir: make(chan struct{}, 1), shards: map[uint16]*shardCache{}, own: map[string]*localWrite{},
 		changed: make(chan struct{}),
 	}
 }
@@ -94,7 +94,7 @@ func (b *Board) List(prefix string) []Note {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	found := map[string]Note{}
-	for _, s := range b.sheets {
+	for _, s := range b.shards {
 		for key, n := range s.notes {
 			if !strings.HasPrefix(key, prefix) {
 				continue
@@ -120,7 +120,7 @@ func (b *Board) Get(key string) (Note, bool) {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n, ok := b.recordedLocked(key)
+	n, ok := b.newestCommittedLocked(key)
 	if o := b.own[key]; o != nil {
 		n, ok = o.Note, !o.ends
 	}
@@ -129,8 +129,8 @@ func (b *Board) Get(key string) (Note, bool) {
 
 // newestCommittedLocked returns the newest committed entry with the key. There can briefly be two when the
 // owner shard changes.
-func (b *Board) recordedLocked(key string) (newest Note, ok bool) {
-	for _, s := range b.sheets {
+func (b *Board) newestCommittedLocked(key string) (newest Note, ok bool) {
+	for _, s := range b.shards {
 		n, here := s.notes[key]
 		if n = s.timeline.Note(n); here && (!ok || n.At.After(newest.At)) {
 			newest, ok = n, true
@@ -147,7 +147,7 @@ func (b *Board) Changed() <-chan struct{} {
 }
 
 // signalChangeLocked closes and replaces the channel that Changed returns.
-func (b *Board) changeLocked() {
+func (b *Board) signalChangeLocked() {
 	close(b.changed)
 	b.changed = make(chan struct{})
 }
@@ -158,7 +158,7 @@ func (b *Board) Known() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, id := range shards {
-		if s := b.sheets[id]; s == nil || !s.sure {
+		if s := b.shards[id]; s == nil || !s.sure {
 			return false
 		}
 	}
@@ -180,7 +180,7 @@ func (b *Board) Fold(shard uint16, at time.Time, e event.Event) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := b.sheetLocked(shard)
+	s := b.cacheLocked(shard)
 	if !s.read || s.watched > 0 {
 		s.touched[n.Key] = true
 	}
@@ -190,10 +190,10 @@ func (b *Board) Fold(shard uint16, at time.Time, e event.Event) {
 		s.notes[n.Key] = n
 	}
 	s.timeline = timelineIn(s.notes, shard)
-	if o := b.own[n.Key]; o != nil && o.confirms(&n, ends) {
+	if o := b.own[n.Key]; o != nil && o.isConfirmedBy(&n, ends) {
 		delete(b.own, n.Key)
 	}
-	b.changeLocked()
+	b.signalChangeLocked()
 }
 
 // timelineIn returns the timeline among a shard's notes.
@@ -202,16 +202,16 @@ func timelineIn(notes map[string]Note, shard uint16) state.Timeline {
 }
 
 // isConfirmedBy reports whether an applied write or deletion matches this local one.
-func (o *own) confirms(n *Note, ends bool) bool {
+func (o *localWrite) isConfirmedBy(n *Note, ends bool) bool {
 	return o.ends == ends && o.Value == n.Value && (ends || o.Until.Equal(n.Until))
 }
 
 // cacheLocked returns the shard's cache, creating it if necessary.
-func (b *Board) sheetLocked(shard uint16) *sheet {
-	s := b.sheets[shard]
+func (b *Board) cacheLocked(shard uint16) *shardCache {
+	s := b.shards[shard]
 	if s == nil {
-		s = &sheet{notes: map[string]Note{}, touched: map[string]bool{}}
-		b.sheets[shard] = s
+		s = &shardCache{notes: map[string]Note{}, touched: map[string]bool{}}
+		b.shards[shard] = s
 	}
 	return s
 }
@@ -219,7 +219,7 @@ func (b *Board) sheetLocked(shard uint16) *sheet {
 // Forget schedules a reload of a shard's entries, after a snapshot restore or a change of replicas.
 func (b *Board) Forget(shard uint16) {
 	b.mu.Lock()
-	if s := b.sheets[shard]; s != nil {
+	if s := b.shards[shard]; s != nil {
 		s.read, s.touched = false, map[string]bool{}
 	}
 	b.mu.Unlock()
@@ -231,31 +231,31 @@ func (b *Board) Forget(shard uint16) {
 
 // beginLoad tracks the keys that are applied until end is called, because a concurrent load may return older
 // values.
-func (b *Board) watch(shard uint16) (end func()) {
+func (b *Board) beginLoad(shard uint16) (end func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := b.sheetLocked(shard)
+	s := b.cacheLocked(shard)
 	s.watched++
 	return func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		s.watched--
-		s.tidyLocked()
+		s.clearTouchedLocked()
 	}
 }
 
 // clearTouchedLocked clears the tracked keys if no load needs them.
-func (s *sheet) tidyLocked() {
+func (s *shardCache) clearTouchedLocked() {
 	if s.read && s.watched == 0 {
 		clear(s.touched)
 	}
 }
 
 // replaceEntries replaces a shard's cache with loaded entries, keeping those applied during the load.
-func (b *Board) take(shard uint16, read map[string]Note) {
+func (b *Board) replaceEntries(shard uint16, read map[string]Note) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := b.sheetLocked(shard)
+	s := b.cacheLocked(shard)
 	for key := range s.touched {
 		delete(read, key)
 		if n, ok := s.notes[key]; ok {
@@ -264,15 +264,15 @@ func (b *Board) take(shard uint16, read map[string]Note) {
 	}
 	same := maps.Equal(s.notes, read)
 	s.notes, s.timeline, s.read = read, timelineIn(read, shard), true
-	s.tidyLocked()
+	s.clearTouchedLocked()
 	if !same {
-		b.changeLocked()
+		b.signalChangeLocked()
 	}
 }
 
 // ownerShard returns the shard that stores a key. It uses rendezvous hashing, so few keys move when shards
 // change.
-func home(shards []uint16, key string) (shard uint16, ok bool) {
+func ownerShard(shards []uint16, key string) (shard uint16, ok bool) {
 	var most uint64
 	for _, id := range shards {
 		h := fnv.New64a()

@@ -21,7 +21,7 @@ type around struct {
 	shards []uint16
 	here   uint16            // the shard that there is a replica of; 0: none
 	ask    func(what string) // is told of each question
-	call   func() answer
+	call   func() listResponse
 }
 
 func newBoard(a *around) *Board {
@@ -55,15 +55,15 @@ func (a *around) View(shard uint16, _ func(state.Reader)) error {
 // What is folded while the leader is asked is newer than its answer.
 func TestAnAnswerIsOlderThanWhatWasFoldedMeanwhile(t *testing.T) {
 	asked, answered := make(chan struct{}), make(chan struct{})
-	b := newBoard(&around{shards: []uint16{1}, ask: func(string) {}, call: func() answer {
+	b := newBoard(&around{shards: []uint16{1}, ask: func(string) {}, call: func() listResponse {
 		close(asked)
 		<-answered
 		// As the leader knew it before: one note that has ended meanwhile, and
 		// not yet the one that came.
-		return answer{Notes: []carried{{Key: []byte("old"), Value: []byte("x")}}}
+		return listResponse{Notes: []wireNote{{Key: []byte("old"), Value: []byte("x")}}}
 	}})
 	b.Fold(1, time.Now(), &event.Noted{Key: "old", Value: "x"})
-	b.take(1, map[string]Note{"old": {Key: "old", Value: "x"}})
+	b.replaceEntries(1, map[string]Note{"old": {Key: "old", Value: "x"}})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -98,10 +98,10 @@ func TestNothingIsAskedUnderTheLock(t *testing.T) {
 		}
 		b.mu.Unlock()
 	}
-	b = newBoard(&around{shards: []uint16{1, 2}, here: 1, ask: ask, call: func() answer { return answer{Same: true} }})
+	b = newBoard(&around{shards: []uint16{1, 2}, here: 1, ask: ask, call: func() listResponse { return listResponse{Same: true} }})
 	b.Fold(1, time.Now(), &event.Noted{Key: "key", Value: "x"})
 	for _, do := range []func(){
-		func() { b.refresh(t.Context()) }, func() { b.again(t.Context()) }, func() { b.tidy(t.Context()) },
+		func() { b.refresh(t.Context()) }, func() { b.retryLocalWrites(t.Context()) }, func() { b.tidy(t.Context()) },
 		func() { b.List("") }, func() { b.Get("key") }, func() { b.Known() },
 	} {
 		do()

@@ -18,30 +18,30 @@ const (
 	callNotes = "queue.notes"
 	// pollInterval is how often this node polls other shards and retries its own writes. tidyEvery is how
 	// often a leader looks for expired or misplaced entries.
-	every     = time.Second
-	soon      = 100 * time.Millisecond // until all shards are loaded
-	tidyEvery = 10 * time.Second
+	pollInterval = time.Second
+	soon         = 100 * time.Millisecond // until all shards are loaded
+	tidyEvery    = 10 * time.Second
 	// tryTime limits one poll, and each retry of local writes.
 	tryTime = 3 * time.Second
 	// maxTidied is how many entries of a shard are deleted or moved at a time.
-	mostTidied = 200
+	maxTidied = 200
 )
 
 // listRequest asks for a shard's entries. Sum is the checksum of the caller's copy.
-type question struct {
+type listRequest struct {
 	Shard uint16 `json:"shard"`
 	Sum   uint64 `json:"sum"`
 }
 
 // listResponse has all of the shard's entries, unless the checksums match.
-type answer struct {
-	Same  bool      `json:"same,omitempty"`
-	Notes []carried `json:"notes,omitempty"`
+type listResponse struct {
+	Same  bool       `json:"same,omitempty"`
+	Notes []wireNote `json:"notes,omitempty"`
 }
 
 // wireNote is an entry in a response. It uses bytes because JSON strings must be UTF-8. Times are milliseconds
 // since 1970, or 0.
-type carried struct {
+type wireNote struct {
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
 	By    []byte `json:"by,omitempty"`
@@ -52,21 +52,21 @@ type carried struct {
 
 // Handlers returns the RPC handlers, by method name.
 func (b *Board) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{callNotes: call.HandlerOf(b.serve)}
+	return map[string]call.Handler{callNotes: call.HandlerOf(b.serveList)}
 }
 
 // serveList returns a shard's entries to another node, unless its copy is current.
-func (b *Board) serve(_ context.Context, q question) (answer, error) {
-	here, err := b.read(q.Shard)
+func (b *Board) serveList(_ context.Context, q listRequest) (listResponse, error) {
+	here, err := b.readReplica(q.Shard)
 	if err != nil {
-		return answer{}, err
+		return listResponse{}, err
 	}
-	if sum(here) == q.Sum {
-		return answer{Same: true}, nil
+	if checksum(here) == q.Sum {
+		return listResponse{Same: true}, nil
 	}
-	var a answer
+	var a listResponse
 	for _, n := range here {
-		c := carried{Key: []byte(n.Key), Value: []byte(n.Value), By: []byte(n.By), Why: []byte(n.Why), At: n.At.UnixMilli()}
+		c := wireNote{Key: []byte(n.Key), Value: []byte(n.Value), By: []byte(n.By), Why: []byte(n.Why), At: n.At.UnixMilli()}
 		if !n.Until.IsZero() {
 			c.Until = n.Until.UnixMilli()
 		}
@@ -76,7 +76,7 @@ func (b *Board) serve(_ context.Context, q question) (answer, error) {
 }
 
 // readReplica returns all entries in the local replica of a shard.
-func (b *Board) read(shard uint16) (map[string]Note, error) {
+func (b *Board) readReplica(shard uint16) (map[string]Note, error) {
 	here := map[string]Note{}
 	err := b.o.Replicas.View(shard, func(r state.Reader) {
 		state.EachNote(r, "", func(n Note) bool {
@@ -88,7 +88,7 @@ func (b *Board) read(shard uint16) (map[string]Note, error) {
 }
 
 // checksum returns an order-independent checksum of the entries.
-func sum(all map[string]Note) uint64 {
+func checksum(all map[string]Note) uint64 {
 	total := uint64(1)
 	for key, n := range all {
 		h := fnv.New64a()
@@ -100,12 +100,12 @@ func sum(all map[string]Note) uint64 {
 
 // Run keeps the board up to date until ctx ends.
 func (b *Board) Run(ctx context.Context) {
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	var tidied time.Time
 	for ctx.Err() == nil {
 		b.refresh(ctx)
-		b.again(ctx)
+		b.retryLocalWrites(ctx)
 		if now := time.Now(); now.Sub(tidied) >= tidyEvery {
 			tidied = now
 			b.tidy(ctx)
@@ -136,14 +136,14 @@ func (b *Board) refresh(ctx context.Context) {
 		}
 		led := b.o.Leaders.Led(shard)
 		b.mu.Lock()
-		read, sure := b.sheetLocked(shard).read, b.sheetLocked(shard).sure
+		read, sure := b.cacheLocked(shard).read, b.cacheLocked(shard).sure
 		b.mu.Unlock()
 		if !read || !sure && led {
-			end := b.watch(shard)
-			if all, err := b.read(shard); err == nil {
-				b.take(shard, all)
+			end := b.beginLoad(shard)
+			if all, err := b.readReplica(shard); err == nil {
+				b.replaceEntries(shard, all)
 				sure = sure || led && b.o.Leaders.Led(shard)
-				b.trust(shard, sure)
+				b.markCurrent(shard, sure)
 			}
 			end()
 		}
@@ -155,15 +155,15 @@ func (b *Board) refresh(ctx context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(shards) > 0 {
-		maps.DeleteFunc(b.sheets, func(shard uint16, _ *sheet) bool { return !known[shard] })
+		maps.DeleteFunc(b.shards, func(shard uint16, _ *shardCache) bool { return !known[shard] })
 	}
 }
 
 // fetch loads a shard's entries from its leader or, failing that, from any replica.
 func (b *Board) fetch(ctx context.Context, shard uint16) {
-	defer b.watch(shard)()
+	defer b.beginLoad(shard)()
 	b.mu.Lock()
-	known := sum(b.sheetLocked(shard).notes)
+	known := checksum(b.cacheLocked(shard).notes)
 	b.mu.Unlock()
 	nodes, leader, began := b.o.Members.Others(), b.o.Leaders.Leader(shard), b.o.Clock.Now()
 	if leader != "" {
@@ -172,44 +172,44 @@ func (b *Board) fetch(ctx context.Context, shard uint16) {
 	ctx, cancel := context.WithTimeout(ctx, tryTime)
 	defer cancel()
 	for _, node := range nodes {
-		a, err := call.Do[question, answer](ctx, b.o.Members.Call, node, callNotes, question{shard, known})
+		a, err := call.Do[listRequest, listResponse](ctx, b.o.Members.Call, node, callNotes, listRequest{shard, known})
 		if err != nil {
 			continue
 		}
 		if !a.Same {
-			b.take(shard, received(a.Notes))
+			b.replaceEntries(shard, decodeNotes(a.Notes))
 		}
 		if node == leader {
-			b.seen(shard, began)
-			b.trust(shard, true)
+			b.dropConfirmedWrites(shard, began)
+			b.markCurrent(shard, true)
 		}
 		return
 	}
 }
 
 // markCurrent records, if sure is true, that the cache has matched the leader's state.
-func (b *Board) trust(shard uint16, sure bool) {
+func (b *Board) markCurrent(shard uint16, sure bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := b.sheetLocked(shard)
+	s := b.cacheLocked(shard)
 	s.sure = s.sure || sure
 }
 
 // dropConfirmedWrites drops local writes that were committed before the shard's leader was polled.
-func (b *Board) seen(shard uint16, asked time.Time) {
+func (b *Board) dropConfirmedWrites(shard uint16, asked time.Time) {
 	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for key, o := range b.own {
-		if at, _ := home(shards, key); at == shard && !o.recorded.IsZero() && o.recorded.Before(asked) {
+		if at, _ := ownerShard(shards, key); at == shard && !o.recorded.IsZero() && o.recorded.Before(asked) {
 			delete(b.own, key)
-			b.changeLocked()
+			b.signalChangeLocked()
 		}
 	}
 }
 
 // decodeNotes converts the entries of a response to a map by key.
-func received(list []carried) map[string]Note {
+func decodeNotes(list []wireNote) map[string]Note {
 	all := map[string]Note{}
 	for _, c := range list {
 		n := Note{Key: string(c.Key), Value: string(c.Value), By: string(c.By), Why: string(c.Why), At: time.UnixMilli(c.At).UTC()}
@@ -223,18 +223,18 @@ func received(list []carried) map[string]Note {
 
 // retryLocalWrites proposes uncommitted local writes again, and drops those that have expired or been
 // superseded.
-func (b *Board) again(ctx context.Context) {
+func (b *Board) retryLocalWrites(ctx context.Context) {
 	now := b.o.Clock.Now()
-	var waiting []*own
+	var waiting []*localWrite
 	b.mu.Lock()
 	for key, o := range b.own {
 		o.followClock(now)
-		newer, known := b.recordedLocked(key)
+		newer, known := b.newestCommittedLocked(key)
 		switch {
 		case o.busy:
 		case o.Ended(now), known && newer.At.After(o.At), !o.recorded.IsZero() && now.Sub(o.recorded) > tidyEvery:
 			delete(b.own, key)
-			b.changeLocked()
+			b.signalChangeLocked()
 		case o.recorded.IsZero():
 			o.busy = true
 			waiting = append(waiting, o)
@@ -244,13 +244,13 @@ func (b *Board) again(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, tryTime)
 	defer cancel()
 	for _, o := range waiting {
-		_ = b.record(ctx, o) // retried in the next round
+		_ = b.commitWrite(ctx, o) // retried in the next round
 	}
 }
 
 // followClock moves the times of a note back if it was written by a clock that has since been
 // corrected, so that it keeps its TTL.
-func (o *own) followClock(now time.Time) {
+func (o *localWrite) followClock(now time.Time) {
 	ahead := o.At.Sub(now)
 	if o.busy || ahead <= time.Minute {
 		return
@@ -274,12 +274,12 @@ func (b *Board) tidy(ctx context.Context) {
 		}
 		var over, astray []Note
 		b.mu.Lock()
-		s := b.sheetLocked(shard)
+		s := b.cacheLocked(shard)
 		for _, stored := range s.notes {
 			n := s.timeline.Note(stored)
-			at, _ := home(shards, n.Key)
+			at, _ := ownerShard(shards, n.Key)
 			switch {
-			case len(over)+len(astray) >= mostTidied:
+			case len(over)+len(astray) >= maxTidied:
 			case n.Ended(now):
 				if stored.Ended(s.timeline.Stamp(now)) { // the state checks this, by its timestamps
 					over = append(over, stored)
@@ -291,31 +291,31 @@ func (b *Board) tidy(ctx context.Context) {
 		b.mu.Unlock()
 		if b.o.Clock.Trusted() {
 			for _, n := range over {
-				b.end(ctx, shard, &event.Unnoted{Key: n.Key, Until: n.Until})
+				b.proposeDelete(ctx, shard, &event.Unnoted{Key: n.Key, Until: n.Until})
 			}
 		}
 		for _, n := range astray {
-			b.bringHome(ctx, shard, n)
+			b.moveToOwner(ctx, shard, n)
 		}
 	}
 }
 
 // moveToOwner moves an entry to its owner shard, unless a newer one exists.
-func (b *Board) bringHome(ctx context.Context, shard uint16, n Note) {
+func (b *Board) moveToOwner(ctx context.Context, shard uint16, n Note) {
 	b.mu.Lock()
-	newest, _ := b.recordedLocked(n.Key)
+	newest, _ := b.newestCommittedLocked(n.Key)
 	b.mu.Unlock()
 	moved := newest != n
 	if !moved {
-		moved = b.propose(ctx, &own{Note: n}) == nil
+		moved = b.propose(ctx, &localWrite{Note: n}) == nil
 	}
 	if moved {
-		b.end(ctx, shard, &event.Unnoted{Key: n.Key})
+		b.proposeDelete(ctx, shard, &event.Unnoted{Key: n.Key})
 	}
 }
 
 // proposeDelete tries once to delete an entry. On failure, tidy finds it again.
-func (b *Board) end(ctx context.Context, shard uint16, e *event.Unnoted) {
+func (b *Board) proposeDelete(ctx context.Context, shard uint16, e *event.Unnoted) {
 	g := event.Group{ID: b.o.Draw(shard), Events: []event.Event{e}}
 	if b.o.Known(g) == nil {
 		b.o.Shards.Propose(ctx, shard, g)

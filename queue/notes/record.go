@@ -26,7 +26,7 @@ const (
 	// recordTime limits how long a caller waits for the commit.
 	recordTime = 10 * time.Second
 	// maxLocalWrites limits the pending local writes.
-	mostOwn = 1000
+	maxLocalWrites = 1000
 )
 
 // Put stores an entry, replacing any with the same key, and sets its At. It waits up to ten seconds for the
@@ -37,7 +37,7 @@ func (b *Board) Put(ctx context.Context, n Note) error {
 		return ErrTooLong
 	}
 	n.Until = n.Until.UTC().Truncate(time.Millisecond)
-	return b.write(ctx, &own{Note: n})
+	return b.write(ctx, &localWrite{Note: n})
 }
 
 // Remove deletes the entry with the key, if any. It waits and fails as Put does.
@@ -45,27 +45,27 @@ func (b *Board) Remove(ctx context.Context, key, by, why string) error {
 	if key == "" || len(key) > event.MaxNoteKey || len(by)+len(why) > event.MaxNoteValue {
 		return ErrTooLong
 	}
-	return b.write(ctx, &own{Note: Note{Key: key, By: by, Why: why}, ends: true})
+	return b.write(ctx, &localWrite{Note: Note{Key: key, By: by, Why: why}, ends: true})
 }
 
 // write makes a change effective on this node immediately, and then commits it.
-func (b *Board) write(ctx context.Context, o *own) error {
+func (b *Board) write(ctx context.Context, o *localWrite) error {
 	o.At, o.busy = b.o.Clock.Now(), true
 	b.mu.Lock()
-	if _, known := b.own[o.Key]; !known && len(b.own) >= mostOwn {
+	if _, known := b.own[o.Key]; !known && len(b.own) >= maxLocalWrites {
 		b.mu.Unlock()
 		return ErrNoRoom
 	}
 	b.own[o.Key] = o
-	b.changeLocked()
+	b.signalChangeLocked()
 	b.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, recordTime)
 	defer cancel()
-	return b.record(ctx, o)
+	return b.commitWrite(ctx, o)
 }
 
 // commitWrite proposes a local write and records the result. If the shard is full, the write is dropped.
-func (b *Board) record(ctx context.Context, o *own) error {
+func (b *Board) commitWrite(ctx context.Context, o *localWrite) error {
 	err := b.propose(ctx, o)
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -76,13 +76,13 @@ func (b *Board) record(ctx context.Context, o *own) error {
 		o.recorded = b.o.Clock.Now()
 	case errors.Is(err, ErrNoRoom):
 		delete(b.own, o.Key)
-		b.changeLocked()
+		b.signalChangeLocked()
 	}
 	return err
 }
 
 // event returns the Noted or Unnoted event for the write.
-func (o *own) event() event.Event {
+func (o *localWrite) event() event.Event {
 	if o.ends {
 		return &event.Unnoted{Key: o.Key, By: o.By, Why: o.Why}
 	}
@@ -90,14 +90,14 @@ func (o *own) event() event.Event {
 }
 
 // propose retries a write until the owner shard gives a definite result or ctx ends.
-func (b *Board) propose(ctx context.Context, o *own) error {
+func (b *Board) propose(ctx context.Context, o *localWrite) error {
 	g := event.Group{Events: []event.Event{o.event()}}
 	if err := b.o.Known(g); err != nil {
 		return err
 	}
 	unknown := false
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
-		shard, ok := home(b.o.Leaders.Shards(), o.Key)
+		shard, ok := ownerShard(b.o.Leaders.Shards(), o.Key)
 		if g.ID.Shard() != shard {
 			g.ID, unknown = b.o.Draw(shard), false
 		}

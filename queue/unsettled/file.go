@@ -50,14 +50,14 @@ func (l *List) Resume() error {
 			continue // a crash during the write, before any reply was sent
 		}
 		if id, err := mail.ParseMessageID(m.ID); err == nil {
-			l.keep(id, event.Submitter{Process: event.Process{Node: m.Node, Boot: m.Boot}, Seq: m.Seq})
+			l.startResolving(id, event.Submitter{Process: event.Process{Node: m.Node, Boot: m.Boot}, Seq: m.Seq})
 		}
 	}
 	return lines.Err()
 }
 
 // appendToFile durably appends a message to the file.
-func (l *List) write(id mail.MessageID, s event.Submitter) error {
+func (l *List) appendToFile(id mail.MessageID, s event.Submitter) error {
 	if l.o.File == "" {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (l *List) write(id mail.MessageID, s event.Submitter) error {
 }
 
 // hasUnresolved reports whether the file may list an unresolved message.
-func (l *List) some() bool {
+func (l *List) hasUnresolved() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.ids)+len(l.watched) > 0 || l.beyond
@@ -86,7 +86,7 @@ func (l *List) some() bool {
 func (l *List) emptyFile() {
 	l.file.Lock()
 	defer l.file.Unlock()
-	if l.o.File == "" || l.some() {
+	if l.o.File == "" || l.hasUnresolved() {
 		return
 	}
 	if err := os.Truncate(l.o.File, 0); err != nil {

@@ -101,7 +101,7 @@ func TestAClosedQueueForgetsNothing(t *testing.T) {
 // What there is no room for in memory is left to the next process, which finds it in the file.
 func TestTheFileKeepsWhatMemoryHasNoRoomFor(t *testing.T) {
 	l := New(Options{File: filepath.Join(t.TempDir(), "unsettled"), Log: slog.New(slog.DiscardHandler)})
-	for n := range most {
+	for n := range maxMessages {
 		l.ids[mail.NewMessageID(time.UnixMilli(int64(n)), 1, [5]byte{})] = struct{}{}
 	}
 	l.Keep(&event.Accepted{ID: draw(2, 0)})

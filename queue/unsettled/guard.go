@@ -19,15 +19,15 @@ func (l *List) Guard(ctx context.Context, shard uint16) {
 			continue
 		}
 		l.o.Log.Warn("this process was paused; checking whether other nodes replied 451 to queued messages in the meantime", "shard", shard)
-		l.doubt(shard, true)
+		l.withholdShard(shard, true)
 		l.Recall(ctx, shard)
-		l.doubt(shard, false)
+		l.withholdShard(shard, false)
 		l.o.Freed(shard, nil)
 	}
 }
 
 // withholdShard starts or stops withholding all messages of a shard.
-func (l *List) doubt(shard uint16, on bool) {
+func (l *List) withholdShard(shard uint16, on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !on {

@@ -26,7 +26,7 @@ const (
 	// Method is the RPC that lists a node's unconfirmed messages of a shard.
 	Method = "queue.unsettled"
 	// maxMessages limits each in-memory set.
-	most = 65536
+	maxMessages = 65536
 	// recallTime is how long a new leader waits for nodes that may be down, and aliveTime for responsive ones.
 	recallTime = 300 * time.Millisecond
 	aliveTime  = 2 * time.Second
@@ -104,23 +104,23 @@ func (l *List) Len() int {
 // Keep withholds a message, writes it to the file, and resolves it in the background. If the list is full,
 // that is left to the next process. Call it before replying 451.
 func (l *List) Keep(a *event.Accepted) {
-	l.keep(a.ID, a.Submitter)
-	if err := l.write(a.ID, a.Submitter); err != nil {
+	l.startResolving(a.ID, a.Submitter)
+	if err := l.appendToFile(a.ID, a.Submitter); err != nil {
 		l.o.Log.Error("cannot save the ID of a message that got a 451 reply; it may be delivered twice if this node restarts", "id", a.ID, "error", err)
 	}
 }
 
 // startResolving withholds a message and tries every second to get it out of the queue.
-func (l *List) keep(id mail.MessageID, submitter event.Submitter) {
-	l.hold(id, func(ctx context.Context) {
-		for clock.Pause(ctx, time.Second) && !l.settle(ctx, id, submitter) {
+func (l *List) startResolving(id mail.MessageID, submitter event.Submitter) {
+	l.withholdWhile(id, func(ctx context.Context) {
+		for clock.Pause(ctx, time.Second) && !l.tryResolve(ctx, id, submitter) {
 		}
 	})
 }
 
 // withholdWhile withholds a message while settle runs, and then closes the channel. It returns nil if the
 // message is already withheld or the list is full.
-func (l *List) hold(id mail.MessageID, settle func(context.Context)) <-chan struct{} {
+func (l *List) withholdWhile(id mail.MessageID, settle func(context.Context)) <-chan struct{} {
 	if !l.add(id) {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (l *List) add(id mail.MessageID) bool {
 	if _, known := l.ids[id]; known {
 		return false
 	}
-	if len(l.ids) >= most {
+	if len(l.ids) >= maxMessages {
 		l.beyond = true
 		return false
 	}
@@ -165,7 +165,7 @@ func (l *List) remove(id mail.MessageID) {
 }
 
 // tryResolve tries once to abandon or remove the message, and reports whether it is resolved.
-func (l *List) settle(ctx context.Context, id mail.MessageID, submitter event.Submitter) bool {
+func (l *List) tryResolve(ctx context.Context, id mail.MessageID, submitter event.Submitter) bool {
 	abandoned := event.Group{ID: id, Events: []event.Event{&event.Abandoned{Submitter: submitter}}}
 	v := l.o.Shards.Propose(ctx, id.Shard(), abandoned)
 	switch {
@@ -182,19 +182,19 @@ func (l *List) settle(ctx context.Context, id mail.MessageID, submitter event.Su
 
 // withdraw tries once to remove a message that was accepted after all, and reports whether it is resolved.
 func (l *List) withdraw(ctx context.Context, id mail.MessageID) bool {
-	v := l.recall(ctx, id)
+	v := l.proposeRemoval(ctx, id)
 	switch {
 	case !v.Definite():
 		return v.NotProposed() && l.o.Gone(id)
 	case v.Result == state.Stale && time.Since(id.Time()) >= state.KeyTime:
-		l.watch(id)
+		l.watchUntilCompleted(id)
 		return true
 	}
-	return l.noteReached(ctx, id)
+	return l.recordDoubt(ctx, id)
 }
 
 // proposeRemoval proposes to remove a message. The result is Stale if it must be delivered.
-func (l *List) recall(ctx context.Context, id mail.MessageID) batch.Verdict {
+func (l *List) proposeRemoval(ctx context.Context, id mail.MessageID) batch.Verdict {
 	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{
 		&event.Removed{By: "quorumta", Why: "its client was told to send it again", Recalled: true}}})
 	if v.Definite() && v.Result.OK() {
@@ -205,7 +205,7 @@ func (l *List) recall(ctx context.Context, id mail.MessageID) batch.Verdict {
 
 // recordDoubt tries once to record which recipients may already have the message, and reports whether that is
 // done.
-func (l *List) noteReached(ctx context.Context, id mail.MessageID) bool {
+func (l *List) recordDoubt(ctx context.Context, id mail.MessageID) bool {
 	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{&event.Doubted{Recalled: true}}})
 	if v.Definite() && v.Result.OK() {
 		l.o.Log.Warn("settled: the message that got a 451 reply had already been sent and may arrive twice", "id", id)

@@ -118,11 +118,11 @@ func TestKeepHasBounds(t *testing.T) {
 		t.Error("a closed queue keeps a message back")
 	}
 	full := New(Options{Spawn: func(func(context.Context)) bool { return true }})
-	for n := range most + 1 {
+	for n := range maxMessages + 1 {
 		full.Keep(&event.Accepted{ID: mail.NewMessageID(time.UnixMilli(int64(n)), 1, [5]byte{})})
 	}
-	if n := full.Len(); n != most {
-		t.Errorf("%d messages are kept back, at most %d", n, most)
+	if n := full.Len(); n != maxMessages {
+		t.Errorf("%d messages are kept back, at most %d", n, maxMessages)
 	}
 }
 

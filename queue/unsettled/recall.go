@@ -25,7 +25,7 @@ const (
 )
 
 // localNode stands for this node in the list of nodes to query.
-const here = ""
+const localNode = ""
 
 // Await records that a client is waiting for a message's verdict, until decided is called. Any call of Keep
 // must come first, so that the message is always on one of the two lists.
@@ -42,16 +42,16 @@ func (l *List) Await(id mail.MessageID) (decided func()) {
 
 // Serve returns the shard's messages whose clients received 451.
 func (l *List) Serve(_ context.Context, shard uint16) ([]mail.MessageID, error) {
-	return l.of(l.ids, shard), nil
+	return l.idsInShard(l.ids, shard), nil
 }
 
 // ServeAwaited returns the shard's messages whose clients are waiting on this node.
 func (l *List) ServeAwaited(_ context.Context, shard uint16) ([]mail.MessageID, error) {
-	return l.of(l.awaited, shard), nil
+	return l.idsInShard(l.awaited, shard), nil
 }
 
 // idsInShard returns the sorted IDs in the set that belong to the shard.
-func (l *List) of(list map[mail.MessageID]struct{}, shard uint16) []mail.MessageID {
+func (l *List) idsInShard(list map[mail.MessageID]struct{}, shard uint16) []mail.MessageID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	ids := []mail.MessageID{}
@@ -69,19 +69,19 @@ func (l *List) of(list map[mail.MessageID]struct{}, shard uint16) []mail.Message
 // removed in time stay withheld.
 func (l *List) Recall(ctx context.Context, shard uint16) {
 	var asking sync.WaitGroup
-	for _, node := range append(l.o.Members.Others(), here) {
+	for _, node := range append(l.o.Members.Others(), localNode) {
 		limit := recallTime
-		if node == here || l.o.Members.Alive(node) {
+		if node == localNode || l.o.Members.Alive(node) {
 			limit = aliveTime
 		}
 		asking.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
-			told, awaited, err := l.query(ctx, node, shard)
+			told, awaited, err := l.queryNode(ctx, node, shard)
 			if err != nil {
 				return
 			}
-			l.follow(node, shard, awaited)
+			l.followAwaited(node, shard, awaited)
 			l.withdrawAll(ctx, told)
 		})
 	}
@@ -90,10 +90,10 @@ func (l *List) Recall(ctx context.Context, shard uint16) {
 
 // queryNode returns a node's unconfirmed and awaited messages. Any other message was acknowledged, or not yet
 // proposed.
-func (l *List) query(ctx context.Context, node string, shard uint16) (told, awaited []mail.MessageID, err error) {
-	if node == here {
-		awaited = l.of(l.awaited, shard)
-		return l.of(l.ids, shard), awaited, nil
+func (l *List) queryNode(ctx context.Context, node string, shard uint16) (told, awaited []mail.MessageID, err error) {
+	if node == localNode {
+		awaited = l.idsInShard(l.awaited, shard)
+		return l.idsInShard(l.ids, shard), awaited, nil
 	}
 	// The order matters, because a message moves from awaited to unconfirmed.
 	awaited, err = call.Do[uint16, []mail.MessageID](ctx, l.o.Members.Call, node, MethodAwaited, shard)
@@ -108,7 +108,7 @@ func (l *List) query(ctx context.Context, node string, shard uint16) (told, awai
 func (l *List) withdrawAll(ctx context.Context, ids []mail.MessageID) {
 	var all []<-chan struct{}
 	for _, id := range ids {
-		all = append(all, l.hold(id, func(ctx context.Context) {
+		all = append(all, l.withholdWhile(id, func(ctx context.Context) {
 			for !l.withdraw(ctx, id) && clock.Pause(ctx, time.Second) {
 			}
 		}))
@@ -126,8 +126,8 @@ func (l *List) withdrawAll(ctx context.Context, ids []mail.MessageID) {
 
 // followAwaited withholds messages until the node has replied to their clients. Those that get 451 are
 // removed, and the others released.
-func (l *List) follow(node string, shard uint16, ids []mail.MessageID) {
-	ids = slices.DeleteFunc(ids, func(id mail.MessageID) bool { return !l.pend(id) })
+func (l *List) followAwaited(node string, shard uint16, ids []mail.MessageID) {
+	ids = slices.DeleteFunc(ids, func(id mail.MessageID) bool { return !l.addPending(id) })
 	if len(ids) == 0 {
 		return
 	}
@@ -135,7 +135,7 @@ func (l *List) follow(node string, shard uint16, ids []mail.MessageID) {
 		heard := time.Now()
 		for len(ids) > 0 && clock.Pause(ctx, followTime) {
 			within, cancel := context.WithTimeout(ctx, answerTime)
-			told, awaited, err := l.query(within, node, shard)
+			told, awaited, err := l.queryNode(within, node, shard)
 			cancel()
 			switch {
 			case err == nil:
@@ -145,21 +145,21 @@ func (l *List) follow(node string, shard uint16, ids []mail.MessageID) {
 			default:
 				continue
 			}
-			still, done := l.decide(ctx, ids, told, awaited)
+			still, done := l.releaseAnswered(ctx, ids, told, awaited)
 			if ids = still; len(done) > 0 {
 				l.o.Freed(shard, done)
 			}
 		}
-		l.free(ids)
+		l.removePending(ids)
 	})
 	if !running {
-		l.free(ids)
+		l.removePending(ids)
 	}
 }
 
 // releaseAnswered withdraws or releases the messages whose clients have a reply (done), and returns the others
 // in still.
-func (l *List) decide(ctx context.Context, ids, told, awaited []mail.MessageID) (still, done []mail.MessageID) {
+func (l *List) releaseAnswered(ctx context.Context, ids, told, awaited []mail.MessageID) (still, done []mail.MessageID) {
 	var refused []mail.MessageID
 	for _, id := range ids {
 		switch {
@@ -174,15 +174,15 @@ func (l *List) decide(ctx context.Context, ids, told, awaited []mail.MessageID) 
 	over, cancel := context.WithCancel(ctx)
 	cancel()
 	l.withdrawAll(over, refused) // withhold them as unconfirmed before they leave pending
-	l.free(done)
+	l.removePending(done)
 	return still, done
 }
 
 // addPending withholds a message. It returns false if it is already pending or the set is full.
-func (l *List) pend(id mail.MessageID) bool {
+func (l *List) addPending(id mail.MessageID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, known := l.pending[id]; known || len(l.pending) >= most {
+	if _, known := l.pending[id]; known || len(l.pending) >= maxMessages {
 		return false
 	}
 	l.pending[id] = struct{}{}
@@ -190,7 +190,7 @@ func (l *List) pend(id mail.MessageID) bool {
 }
 
 // removePending removes messages from the pending set.
-func (l *List) free(ids []mail.MessageID) {
+func (l *List) removePending(ids []mail.MessageID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range ids {

@@ -15,10 +15,10 @@ const watchTime = 10 * time.Minute
 // watchUntilCompleted handles a message whose 451 is so old that a resubmission can no longer be ruled out.
 // The message is delivered, because a duplicate does less harm than a loss, and its recipients are then
 // recorded as in doubt.
-func (l *List) watch(id mail.MessageID) {
+func (l *List) watchUntilCompleted(id mail.MessageID) {
 	l.mu.Lock()
 	_, known := l.watched[id]
-	full := len(l.watched) >= most
+	full := len(l.watched) >= maxMessages
 	if !known && !full {
 		l.watched[id] = struct{}{}
 	}
@@ -30,8 +30,8 @@ func (l *List) watch(id mail.MessageID) {
 	l.o.Log.Warn("delivering a message that got a 451 reply too long ago to be withdrawn; it may arrive twice", "id", id)
 	l.o.Spawn(func(ctx context.Context) {
 		for wait := time.Second; clock.Pause(ctx, wait); wait = min(2*wait, watchTime) {
-			v := l.recall(ctx, id)
-			if ended := v.Definite() && v.Result != state.Stale; ended && l.noteReached(ctx, id) || v.NotProposed() && l.o.Gone(id) {
+			v := l.proposeRemoval(ctx, id)
+			if ended := v.Definite() && v.Result != state.Stale; ended && l.recordDoubt(ctx, id) || v.NotProposed() && l.o.Gone(id) {
 				l.mu.Lock()
 				delete(l.watched, id)
 				l.mu.Unlock()
