@@ -113,7 +113,7 @@ func TestReportsAtPostfix(t *testing.T) {
 	}
 	waitEmpty(t, c)
 	got := map[string]int{}
-	for _, text := range server.Arrivals(t, 6) {
+	for _, text := range server.Arrivals(t, 5) {
 		var said []string
 		for _, field := range []string{"Delivered-To", "References", "Subject"} {
 			_, value, _ := strings.Cut(text, "\n"+field+": ")
@@ -129,11 +129,11 @@ func TestReportsAtPostfix(t *testing.T) {
 	for _, line := range []string{
 		"<short@us.example> Not taken whole", "<long@us.example> Not taken", "<report@us.example> A bounce message could not be delivered whole",
 	} {
-		to := "me@them.example "
-		if strings.Contains(line, "report") {
-			to = "postmaster@them.example "
+		if strings.Contains(line, "report") { // a double bounce is not copied (PROTOCOL 58)
+			want["postmaster@them.example "+line] = 1
+			continue
 		}
-		want[to+line], want["boss@them.example "+line] = 1, 1
+		want["me@them.example "+line], want["boss@them.example "+line] = 1, 1
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("Postfix has got %v,\nnot %v", got, want)

@@ -253,6 +253,7 @@ func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 	if err := errors.Join(c.hosts["n3"].Start(join), join.Wait()); err != nil {
 		t.Fatal(err)
 	}
+	_ = c.running["n3"].Wait() // the removed node still has the ports
 	c.serve("n3", filepath.Join(elsewhere, "n3", "quorumta.yaml"))
 	settles(t, c.config("n1"), 3, 3, 3)
 

@@ -78,7 +78,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	if strings.Count(out, "has a new certificate") != 3 {
 		t.Errorf("all are renewed: %s", out)
 	}
-	refused(t, 1, "no member", "cluster", "certificate", "renew", "n9", "--config", first.Config)
+	refused(t, 1, "is not a member", "cluster", "certificate", "renew", "n9", "--config", first.Config)
 	bounded, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := errors.Join(first.Stop(bounded), first.Start(), first.WaitReady(bounded)); err != nil {

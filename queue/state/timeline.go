@@ -202,7 +202,11 @@ func (t Timeline) Group(g event.Group, stamp, release time.Time) event.Group {
 				if due.Equal(release) {
 					return due
 				}
-				return t.dueStampUp(t.rebase(due, t.Wall(stamp)))
+				due = t.rebase(due, t.Wall(stamp))
+				if e.Kind() == event.KindReturned { // usually due at once, so rounding must not delay it
+					return t.dueStamp(due)
+				}
+				return t.dueStampUp(due)
 			})
 		}
 	}

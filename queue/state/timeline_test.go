@@ -83,3 +83,16 @@ func TestTimelineKeepsTheTTLOfNotes(t *testing.T) {
 		}
 	}
 }
+
+// A recipient that is handed to the next upstream must be due at once, or that upstream is never tried.
+func TestTimelineDoesNotDelayReturnedRecipients(t *testing.T) {
+	corrected := time.UnixMilli(1_700_000_000_000).UTC()
+	timeline := Timeline{}.Correct(corrected.Add(time.Hour), corrected)
+	for ms := range 4 {
+		now := corrected.Add(10*time.Minute + time.Duration(ms)*time.Millisecond)
+		g := timeline.Group(event.Group{Events: []event.Event{&event.Returned{Due: now}}}, timeline.Stamp(now), time.Time{})
+		if due := timeline.dueWall(g.Events[0].(*event.Returned).Due); due.After(now) {
+			t.Errorf("a recipient returned at %v is due at %v, want no later", now, due)
+		}
+	}
+}

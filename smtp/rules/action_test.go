@@ -82,7 +82,7 @@ func TestTableActionsRedirectMail(t *testing.T) {
 		t.Errorf("filter, verdict = %q, %s; want smtp:[127.0.0.1]:10025, accept", got, o.Do)
 	}
 	_, err := Decide([]Rule{{Name: "x", Verdict: b.text(`"REDIRECT nobody"`)}}, &policy.Facts{}, nil)
-	if err == nil || !strings.Contains(err.Error(), `REDIRECT: "nobody" is no address`) {
+	if err == nil || !strings.Contains(err.Error(), `REDIRECT: "nobody" is not a valid address`) {
 		t.Error(err)
 	}
 	if len(o.Notes) != 1 || o.Notes[0].Text != "odd" || !o.Notes[0].Warn {

@@ -107,7 +107,7 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 		t.Errorf("recipients = %+v, %v; want %+v", j.Letter.Recipients, err, want)
 	}
 	rules[0].Effects.To = b.template("${client.helo}")
-	if _, err := Judge(t.Context(), rules, &policy.Facts{Helo: "nowhere"}, l, nil); err == nil || !strings.Contains(err.Error(), `rule move: redirect: "nowhere" is no address`) {
+	if _, err := Judge(t.Context(), rules, &policy.Facts{Helo: "nowhere"}, l, nil); err == nil || !strings.Contains(err.Error(), `rule move: redirect: "nowhere" is not a valid address`) {
 		t.Error(err)
 	}
 }

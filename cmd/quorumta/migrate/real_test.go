@@ -98,7 +98,7 @@ func imported(t *testing.T, server *smtptest.Server) string {
 // compared is what the command says of a log once that tells of n recipients.
 func compared(t *testing.T, config, log string, n int) string {
 	t.Helper()
-	began := fmt.Sprintf("of %d recipients ", n)
+	began := fmt.Sprintf("of %d recipients, ", n)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)

@@ -47,7 +47,7 @@ func TestAPanicEndsItsRequestAlone(t *testing.T) {
 			_ = r.Body.Close()
 		}
 	}
-	if text := said.String(); strings.Count(text, "level=ERROR") != 1 || !strings.Contains(text, "no such shard") || !strings.Contains(text, "fault.broken") {
+	if text := said.String(); strings.Count(text, "level=ERROR") != 1 || !strings.Contains(text, "no such shard") || !strings.Contains(text, "panics.broken") {
 		t.Errorf("the log says %s", text)
 	}
 }

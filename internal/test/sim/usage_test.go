@@ -15,6 +15,8 @@ const (
 	// and the state is at most twice its rows plus the tables that await a compaction.
 	maxIdleLog = 2 << 20
 	stateSlack = 2 << 20
+	// retentionTime covers the 8 s for which a stalled replica is waited for, and a pass before and after.
+	retentionTime = 30 * time.Second
 	// reclaimTime is how long space may take to come back.
 	reclaimTime = time.Minute
 )
@@ -40,6 +42,10 @@ func (c *Cluster) checkDiskUsage() {
 		down := full[1]
 		c.log.note("%s is down while disk usage is checked", down)
 		c.Crash(down)
+		// Data is retained for a replica that has just fallen behind. The bound below has no
+		// term for that, so it applies once the leaders have given up on the replica.
+		c.sendLarge(busy, -1)
+		time.Sleep(retentionTime)
 		defer func() {
 			c.Start(down)
 			c.finish()

@@ -220,7 +220,7 @@ func TestInvalidJoinRequestsAreRejected(t *testing.T) {
 	for what, change := range map[string]func(*Applicant){
 		"the token belongs to another cluster": func(a *Applicant) { a.CA = foreign.CA },
 		"cluster token":                        func(a *Applicant) { a.Secret[0]++ },
-		`"admin" is taken`:                     func(a *Applicant) { a.Member.Name = "admin" },
+		`"admin" is reserved`:                  func(a *Applicant) { a.Member.Name = "admin" },
 		"letters, digits":                      func(a *Applicant) { a.Member.Name = "n/1" },
 		"reach this one":                       func(a *Applicant) { a.Member.Address = "0.0.0.0:7904" },
 		"n1 is the name of another":            func(a *Applicant) { a.Member.Address = "n1:7904" },
@@ -296,7 +296,7 @@ func noKey() (*authority.Authority, error) { return nil, keyring.ErrNoKey }
 func TestATokenIsNotSpentWhereNobodyCanSign(t *testing.T) {
 	c := found(t)
 	c.registrar.Signer = noKey
-	if _, err := c.apply(c.applicant("n2")); err == nil || !strings.Contains(err.Error(), "still good") || c.spent {
+	if _, err := c.apply(c.applicant("n2")); err == nil || !strings.Contains(err.Error(), "still valid") || c.spent {
 		t.Errorf("%v, spent %v", err, c.spent)
 	}
 }
