@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -32,6 +33,8 @@ type erasure struct {
 	// set. The reclaimer owns both.
 	erased   uint64
 	complete bool
+	// blocked is the total time that the reclaimer has waited for open views.
+	blocked time.Duration
 
 	// switching is set while the log's Pebble switches to a new WAL, and closed afterward.
 	switching atomic.Pointer[chan struct{}]
@@ -62,7 +65,7 @@ func (s *Store) erase(ctx context.Context, p movePolicy) error {
 		content, compacted = append(content, contentKeys(shard.id)), append(compacted, shard.log.CompactedKeys())
 	}
 	// A compaction retains what an open view can see, so it would be wasted.
-	stateClean := s.large.Readers.Wait(ctx, readerWait)
+	stateClean := s.awaitReaders(ctx)
 	if stateClean {
 		if stateClean, err = s.purge(ctx, s.state, content, &e.stateBlobs, s.FlushState); err != nil {
 			return fmt.Errorf("erase deleted content: %w", err)
@@ -74,6 +77,13 @@ func (s *Store) erase(ctx context.Context, p movePolicy) error {
 	}
 	e.erased, e.complete = writes, stateClean && logClean && s.large.Files.Empty()
 	return nil
+}
+
+// awaitReaders reports whether all views that are open now are closed within readerWait.
+func (s *Store) awaitReaders(ctx context.Context) bool {
+	began := time.Now()
+	defer func() { s.erasure.blocked += time.Since(began) }()
+	return s.large.Readers.Wait(ctx, readerWait)
 }
 
 // hasSpace reports whether the disk can take the writes of an erase pass.

@@ -146,7 +146,7 @@ func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, m
 	}
 	// An update in progress may have copied a reference from the log. Once it has ended and
 	// its changes are written, the state's Pebble lists every remaining reference.
-	if !s.large.Readers.Wait(ctx, readerWait) {
+	if !s.awaitReaders(ctx) {
 		return total, rows.ErrInUse
 	}
 	for _, shard := range shards {
@@ -173,7 +173,7 @@ func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
 	if err := s.runCommitStep("sync log", func() error { return s.log.LogData([]byte("cut"), pebble.Sync) }); err != nil {
 		return err
 	}
-	if !s.large.Readers.Wait(ctx, readerWait) {
+	if !s.awaitReaders(ctx) {
 		return nil
 	}
 	for _, file := range files {

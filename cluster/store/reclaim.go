@@ -136,13 +136,14 @@ func (r *reclaimer) quiet(now growth) bool {
 
 // erase runs an erase pass and schedules the next one.
 func (r *reclaimer) erase(ctx context.Context, p movePolicy) error {
-	began := time.Now()
+	began, blocked := time.Now(), r.store.erasure.blocked
 	// Spare files go first: on a full disk, every other step needs space for its writes.
 	err := r.store.large.Files.Seal()
 	r.o.CompactLogs()
 	err = errors.Join(err, r.store.erase(ctx, p))
 	r.erased = time.Now()
-	r.pause = min(max(quietInterval, erasePause*r.erased.Sub(began)), busyInterval)
+	work := r.erased.Sub(began) - (r.store.erasure.blocked - blocked) // waiting costs nothing
+	r.pause = min(max(quietInterval, erasePause*work), busyInterval)
 	return err
 }
 

@@ -23,7 +23,7 @@ const (
 
 	// The last maxRecords checkpoints are remembered. At most one view is pinned, for at most viewLife.
 	maxRecords = 8
-	viewLife   = time.Minute
+	viewLife   = 15 * time.Second // short, because a replayed checkpoint is never asked for, and a view delays reclaiming
 )
 
 // Digest is a replica's running digest immediately after the entry Applied. For a deep checkpoint it also has
