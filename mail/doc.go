@@ -1,3 +1,3 @@
-// Package mail has the types that all others use: addresses, envelopes, replies
-// and message ids. It knows no storage, no network and no clock.
+// Package mail defines the basic mail types: addresses, envelopes, replies and message IDs. It uses no
+// storage, network or clock.
 package mail

@@ -1,5 +1,4 @@
-// Package feed hands the events that this node folds to those who follow the
-// history. It remembers the newest records, since a follower that reads the
-// history first would otherwise miss what was folded but not yet to be seen in
-// the store.
+// Package feed publishes applied history records to subscribers. It retains the newest records, because a
+// subscriber that first reads the history would otherwise miss those not yet visible in the store. It is safe
+// for concurrent use.
 package feed

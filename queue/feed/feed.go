@@ -8,22 +8,20 @@ import (
 )
 
 const (
-	// remembered is how many records a new follower gets at once: more than
-	// one batch of the store has.
+	// remembered is the minimum number of recent records retained for new followers: more than one store
+	// batch.
 	remembered = 1024
 	// buffered is how far a follower may fall behind.
 	buffered = 32768
 )
 
-// ErrBehind: the follower did not keep up and has lost records; it has to
-// begin again.
+// ErrBehind means that the follower fell behind and lost records.
 var ErrBehind = errors.New("the reader fell too far behind the event stream; start following again")
 
-// ErrClosed: nothing more will be told here; it has to be followed elsewhere.
+// ErrClosed means that the feed has ended on this node.
 var ErrClosed = errors.New("this node no longer has a replica of the shard; start following again")
 
-// Feed hands records to followers, in the order of Publish. Its methods are
-// safe for concurrent use.
+// Feed delivers records to followers in the order of Publish. It is safe for concurrent use.
 type Feed[R any] struct {
 	mu        sync.Mutex
 	recent    []R
@@ -31,10 +29,10 @@ type Feed[R any] struct {
 	closed    bool
 }
 
-// Follower is one who follows.
+// Follower is a subscription to a Feed.
 type Follower[R any] struct {
 	feed *Feed[R]
-	// Of feed.mu:
+	// Guarded by feed.mu:
 	waiting []R
 	behind  bool
 
@@ -42,7 +40,7 @@ type Follower[R any] struct {
 	wake chan struct{}
 }
 
-// Publish hands out records. It never waits for a follower.
+// Publish sends records to all followers without blocking.
 func (f *Feed[R]) Publish(records []R) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -62,7 +60,7 @@ func (f *Feed[R]) Publish(records []R) {
 	}
 }
 
-// Skip tells who follows that records were never published: a snapshot has brought them.
+// Skip makes all followers fail with ErrBehind, because a snapshot has bypassed the feed.
 func (f *Feed[R]) Skip() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -76,7 +74,7 @@ func (f *Feed[R]) Skip() {
 	}
 }
 
-// Close ends the feed: who follows is told once he has the last record.
+// Close ends the feed. Followers get ErrClosed after the last record.
 func (f *Feed[R]) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -89,10 +87,10 @@ func (f *Feed[R]) Close() {
 	}
 }
 
-// Follow begins with the newest records that the feed remembers.
+// Follow subscribes to the feed, starting with the retained records.
 func (f *Feed[R]) Follow() *Follower[R] { return f.FollowUpTo(buffered) }
 
-// FollowUpTo is Follow for one who may fall behind by so many records.
+// FollowUpTo is Follow with a given limit on unread records.
 func (f *Feed[R]) FollowUpTo(most int) *Follower[R] {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -128,8 +126,8 @@ func (w *Follower[R]) Next(ctx context.Context) ([]R, error) {
 	}
 }
 
-// Take returns what there is without waiting, and uses the memory of into for what comes next. It
-// fails as Next does, but goes on after ErrBehind with what comes then.
+// Take returns the pending records without blocking, and reuses into as the next buffer. It fails as Next
+// does, but can continue after ErrBehind.
 func (w *Follower[R]) Take(into []R) ([]R, error) {
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
@@ -145,7 +143,7 @@ func (w *Follower[R]) Take(into []R) ([]R, error) {
 	return records, nil
 }
 
-// Close ends following.
+// Close ends the subscription.
 func (w *Follower[R]) Close() {
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()

@@ -1,5 +1,4 @@
-// Package query answers what operators ask about the messages of all shards: lists, counts,
-// single messages and their history. It asks the leader of each shard. Where no leader can be
-// reached, a replica answers, this node's own if there is one, and the answer says that it may
-// be old.
+// Package query runs read-only queries across all shards: lists, counts, single messages and history. Most go
+// to each shard's leader. If none is reachable, a replica responds and the result is marked as stale. An Asker
+// is safe for concurrent use.
 package query

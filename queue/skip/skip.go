@@ -1,6 +1,5 @@
-// Package skip passes over an entry that makes the fold panic, where the
-// operators have decided so, and holds the messages that it names (PROTOCOL
-// 22).
+// Package skip handles poison log entries. When operators decide to skip an entry that panics on apply, it
+// holds the messages that the entry names (PROTOCOL 22). It is pure.
 package skip
 
 import (
@@ -15,14 +14,10 @@ import (
 
 const idLength = 20
 
-// Entry folds an entry that must not be applied, because applying it panics:
-// its groups are refused as state.Malformed, and the open messages of the shard
-// that it names are held. It returns what was recorded about those. It is total
-// over any bytes and any state: a message whose own rows cannot be read stays
-// as it is. Like state.Fold it is a function of its arguments alone.
-//
-// Of an entry that cannot be decoded, whatever looks like an id of the shard is
-// taken for one.
+// Entry replaces applying a poison entry: it rejects the groups as state.Malformed, holds the queued messages
+// that they name, and returns those holds. It is deterministic and accepts any bytes and any state; a message
+// with corrupt rows is left unchanged. If the entry cannot be decoded, anything resembling an ID of the shard
+// counts as one.
 func Entry(r state.Reader, w state.Writer, shard uint16, index, term uint64, entry []byte) ([]event.Group, []state.Result) {
 	var results []state.Result
 	var ids []mail.MessageID
@@ -37,7 +32,7 @@ func Entry(r state.Reader, w state.Writer, shard uint16, index, term uint64, ent
 	slices.Sort(ids)
 	s := skipping{r: r, w: w, index: index, term: term}
 	if !s.try(func() { s.at = state.LastTime(r) }) || s.at.IsZero() {
-		return nil, results // there is nothing, or nothing that can be changed
+		return nil, results // the shard is empty or unreadable
 	}
 	var held []event.Group
 	for _, id := range slices.Compact(ids) {
@@ -48,7 +43,7 @@ func Entry(r state.Reader, w state.Writer, shard uint16, index, term uint64, ent
 	return held, results
 }
 
-// named are the messages that a group is about.
+// named returns the IDs of the messages that a group refers to.
 func named(g event.Group) []mail.MessageID {
 	ids := []mail.MessageID{g.ID}
 	for _, ev := range g.Events {
@@ -59,7 +54,7 @@ func named(g event.Group) []mail.MessageID {
 	return ids
 }
 
-// resembling are the canonical ids of the shard's messages among the bytes.
+// resembling returns the shard's canonical message IDs that occur in b.
 func resembling(b []byte, shard uint16) []mail.MessageID {
 	var ids []mail.MessageID
 	for i := range max(len(b)-idLength+1, 0) {
@@ -71,7 +66,7 @@ func resembling(b []byte, shard uint16) []mail.MessageID {
 	return ids
 }
 
-// skipping is the skipping of one entry.
+// skipping holds the state for skipping one entry.
 type skipping struct {
 	r           state.Reader
 	w           state.Writer
@@ -79,15 +74,14 @@ type skipping struct {
 	at          time.Time
 }
 
-// try reports whether f came to its end.
+// try calls f and reports whether it returned without panicking.
 func (s *skipping) try(f func()) (ended bool) {
 	defer func() { _ = recover() }()
 	f()
 	return true
 }
 
-// hold holds a message, if it is open and not held. What it writes reaches the
-// state only if all of it could be decided.
+// hold atomically holds a message, if it is queued and not already held.
 func (s *skipping) hold(id mail.MessageID) (event.Group, bool) {
 	why := fmt.Sprintf("entry %d of the log, which names it, was skipped", s.index)
 	g := event.Group{ID: id, At: s.at, Events: []event.Event{&event.Held{By: "quorumta", Why: why}}}
@@ -106,7 +100,7 @@ func (s *skipping) hold(id mail.MessageID) (event.Group, bool) {
 	return g, true
 }
 
-// staged are writes that wait.
+// staged is a state.Writer that buffers its writes.
 type staged []func(state.Writer)
 
 // Set implements state.Writer.

@@ -8,32 +8,28 @@ import (
 	"sync/atomic"
 )
 
-// Memory is what all uploads of a room have in memory together, in bytes: what more there
-// is goes to disk.
+// Memory is the total memory for all files of a Room, in bytes. The rest goes to disk.
 const Memory = 32 << 20
 
-// mostIdle bounds the files that wait to be used again.
+// mostIdle limits the disk files kept for reuse.
 const mostIdle = 64
 
-// Room makes files, and uses again those that were given up: to make an inode and to
-// end it took a millisecond of ext4, which passes by all that were ended within the last
-// seconds. Its methods may be called from any goroutine.
+// Room creates spool files and reuses their inodes, because creating and deleting one took a millisecond on
+// ext4. It is safe for concurrent use.
 type Room struct {
 	dir  string
 	idle chan *os.File // empty
 	free atomic.Int64  // bytes of memory that may still be held
 }
 
-// NewRoom makes a room whose files are in dir ("": the system's directory for temporary
-// files).
+// NewRoom returns a Room that uses dir, or the system's temporary directory if dir is "".
 func NewRoom(dir string) *Room {
 	r := &Room{dir: dir, idle: make(chan *os.File, mostIdle)}
 	r.free.Store(Memory)
 	return r
 }
 
-// File is the spooled content: in memory as far as there is room, the rest on disk. It is
-// used by one goroutine at a time.
+// File is spooled content, in memory and then on disk. It is not safe for concurrent use.
 type File struct {
 	room  *Room
 	parts [][]byte // before what is in f
@@ -45,7 +41,7 @@ type File struct {
 // Create makes an empty file.
 func (r *Room) Create() *File { return &File{room: r} }
 
-// open makes a file without a name, so that a crash leaves nothing behind.
+// open returns an empty, unlinked file, so that a crash leaves nothing behind.
 func (r *Room) open() (*os.File, error) {
 	select {
 	case f := <-r.idle:
@@ -63,7 +59,7 @@ func (r *Room) open() (*os.File, error) {
 	return f, nil
 }
 
-// Add appends a part, which must not be changed any more: in memory it is not copied.
+// Add appends a part. Parts kept in memory are not copied and must not be modified.
 func (s *File) Add(part []byte) (err error) {
 	if s.f == nil {
 		n := int64(cap(part))
@@ -84,8 +80,7 @@ func (s *File) Add(part []byte) (err error) {
 	return nil
 }
 
-// OnDisk reports whether what is added now goes to disk: nothing refers to a part
-// then once it was added.
+// OnDisk reports whether new parts go to disk, in which case they are not retained.
 func (s *File) OnDisk() bool { return s.f != nil }
 
 // Reader reads what has been added so far, from its start.
@@ -100,7 +95,7 @@ func (s *File) Reader() io.Reader {
 	return io.MultiReader(all...)
 }
 
-// Close gives the file up. Nothing of it is left.
+// Close discards the content and releases its memory and file.
 func (s *File) Close() error {
 	s.room.free.Add(s.held)
 	f := s.f
