@@ -44,7 +44,7 @@ var asynchronous = []edit{{
 }, {
 	"cluster/transport/serve.go",
 	"	select {\n	case t.appends <- raft.RPC{Command: whole, RespChan: answered}:",
-	"	to, rpc := t.appends, raft.RPC{Command: whole, RespChan: answered}\n	if f, ok := beside.Load(t); ok && beats(whole) {\n		f.(func(raft.RPC))(rpc)\n		to = make(chan raft.RPC, 1)\n	}\n" +
+	"	to, rpc := t.appends, raft.RPC{Command: whole, RespChan: answered}\n	if f, ok := beside.Load(t); ok && isHeartbeat(whole) {\n		f.(func(raft.RPC))(rpc)\n		to = make(chan raft.RPC, 1)\n	}\n" +
 		"	select {\n	case to <- rpc:",
 }}
 
@@ -59,8 +59,8 @@ var mutations = []mutation{
 		name: "asynchronous heartbeats",
 		plant: append([]edit{{
 			"cluster/group/propose.go",
-			"	if err == nil && (!r.holds(term) || !r.moves.Propose()) {",
-			"	if err == nil && !r.moves.Propose() {",
+			"	if err == nil && (!r.isActiveLeader(term) || !r.transfers.Propose()) {",
+			"	if err == nil && !r.transfers.Propose() {",
 		}}, asynchronous...),
 		run: "^TestNothingIsWrittenInAnothersTerm$",
 	},
@@ -91,8 +91,8 @@ var mutations = []mutation{
 	{
 		name: "patience that is promised and not kept",
 		plant: []edit{{
-			"cluster/group/pace.go",
-			"func (f follower) Wait() { f.setTimeouts(whole) }",
+			"cluster/group/timeout.go",
+			"func (f follower) Wait() { f.setTimeouts(unscaled) }",
 			"func (f follower) Wait() {}",
 		}},
 		room: "cluster/group",
@@ -122,8 +122,8 @@ var mutations = []mutation{
 		name: "fold reads the clock",
 		plant: []edit{{
 			"queue/state/draft.go",
-			"d.records = append(d.records, f.record(at, &f.bare))",
-			"d.records = append(d.records, f.record(time.Now(), &f.bare))",
+			"d.records = append(d.records, f.encodeRecord(at, &f.bare))",
+			"d.records = append(d.records, f.encodeRecord(time.Now(), &f.bare))",
 		}},
 		run:  "^TestSchedules$",
 		args: []string{"-seeds", "1", "-lasting", "20s"},
@@ -145,8 +145,8 @@ var mutations = []mutation{
 		name: "an idle shard pins the content files of the others",
 		plant: []edit{{
 			"cluster/group/compact.go",
-			"applied > label && !r.pending() {",
-			"applied > label+1<<60 && !r.pending() {",
+			"applied > label && !r.hasPendingSnapshot() {",
+			"applied > label+1<<60 && !r.hasPendingSnapshot() {",
 		}, {
 			"cluster/store/large.go",
 			"		case !moveEntries:\n",
@@ -177,8 +177,8 @@ var mutations = []mutation{
 		name: "snapshot without its applied index",
 		plant: []edit{{
 			"cluster/store/snapshots.go",
-			"	now.Header = headerOf(view.header())\n",
-			"	view.head.Applied = st.Durable()\n	now.Header = headerOf(view.header())\n",
+			"	now.Header = snapshotHeader(view.header())\n",
+			"	view.head.Applied = st.Durable()\n	now.Header = snapshotHeader(view.header())\n",
 		}},
 		run: "^TestSnapshotsAreNotFoldedAgain$",
 	},
@@ -187,7 +187,7 @@ var mutations = []mutation{
 		plant: []edit{{
 			"queue/state/draft.go",
 			"	f.shard.counts.add(d.st.counts(sum, f.shard.era))\n",
-			"	f.shard.counts.add(d.st.counts(sum, f.shard.era))\n	if !d.born() && sum.Flying == 0 {\n		for n := range d.st.parts {\n			f.w.Delete(f.key.Numbered(keys.Content, d.id, n))\n		}\n	}\n",
+			"	f.shard.counts.add(d.st.counts(sum, f.shard.era))\n	if !d.isNew() && sum.Flying == 0 {\n		for n := range d.st.parts {\n			f.w.Delete(f.key.Numbered(keys.Content, d.id, n))\n		}\n	}\n",
 		}},
 		run:  "^TestSchedules$",
 		args: []string{"-seeds", "1"},
@@ -196,7 +196,7 @@ var mutations = []mutation{
 		name: "entries deleted while the disk has no room for those that replace them",
 		plant: []edit{{
 			"cluster/group/journal/journal.go",
-			"		if j.rests() {\n			return ErrRests\n		}\n		j.replaces = true\n",
+			"		if j.pausedForSpace() {\n			return ErrRests\n		}\n		j.replaces = true\n",
 			"",
 		}},
 		room: "cluster/group",
@@ -205,9 +205,9 @@ var mutations = []mutation{
 	{
 		name: "a message submitted again taken by another shard while its own has no second zone",
 		plant: []edit{{
-			"queue/again.go",
-			"		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.waits(id)):",
-			"		case errors.Is(err, cluster.ErrOneZone) && !f.Named():\n		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.waits(id)):",
+			"queue/dedup.go",
+			"		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.shouldWait(id)):",
+			"		case errors.Is(err, cluster.ErrOneZone) && !f.Named():\n		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.shouldWait(id)):",
 		}},
 		room: "queue",
 		run:  "^TestAHomeIsWaitedFor$",
@@ -215,7 +215,7 @@ var mutations = []mutation{
 	{
 		name: "a failed withdrawal reported as a message that was not proposed",
 		plant: []edit{{
-			"queue/office/afar.go",
+			"queue/office/zones.go",
 			`fmt.Errorf("%s: %v", what, err)`,
 			`fmt.Errorf("%s: %w", what, err)`,
 		}},
@@ -226,8 +226,8 @@ var mutations = []mutation{
 		name: "a message submitted again proposed while the first may still be withdrawn",
 		plant: []edit{{
 			"queue/office/commit.go",
-			`if first := o.first(w.Group); first != "" {`,
-			`if first := o.first(w.Group); first != "" && false {`,
+			`if first := o.findOriginal(w.Group); first != "" {`,
+			`if first := o.findOriginal(w.Group); first != "" && false {`,
 		}},
 		room: "queue/office",
 		run:  "^TestWhatNobodyWasToldOfIsWithdrawn$",
