@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// bounceWait is how long a message that is to be returned may still be tried.
+	// bounceWait is how long Bounce waits for attempts in flight to finish.
 	bounceWait = 10 * time.Second
-	// mostBounces is the most reports that one message makes when it is returned.
+	// maxBounces is the maximum number of DSNs that bouncing one message may generate.
 	mostBounces = 20
 )
 
-// ErrElsewhere: this node does not lead the shard of the message, or may not
-// deliver now.
+// ErrElsewhere means that this node does not lead the message's shard or may not deliver at the moment.
 var ErrElsewhere = errors.New("another node leads the shard")
 
-// Bounce returns a message to its sender by an operator's will, on record: it is
-// held, so that nobody begins to send it, and ended with the reports that are owed.
-// It fails with ErrElsewhere, with queue.ErrNotFound for a message that is not
-// open, with queue.ErrRefused for one that has no sender, or that is being tried
-// for too long (which stays held), and as queue.Bounce does.
+// Bounce returns a message to its sender at an operator's request. It holds the message so that no new attempt
+// starts, then completes it and queues the required DSNs.
+//
+// It returns ErrElsewhere, queue.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
+// returns queue.ErrRefused if the message has no sender, needs too many DSNs or stays in flight for too long;
+// in the last two cases the message remains held.
 func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why string) error {
 	q, m := d.find(id)
 	switch {
@@ -62,7 +62,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 	return nil
 }
 
-// awaitQuiet waits until nobody is at work on a held message.
+// awaitNoneInFlight waits up to bounceWait until the message is held and has no recipient in flight.
 func (d *Deliverer) awaitQuiet(ctx context.Context, q *queue.Office, id mail.MessageID) (*state.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, bounceWait)
 	defer cancel()

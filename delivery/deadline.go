@@ -10,9 +10,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// deadline is when a message is to be looked at again, by our own clock, whatever
-// it waits for: it is to be delivered by then (RFC 2852). The zero time where there
-// is no such time, or it has passed.
+// deadline returns the message's DELIVERBY time (RFC 2852) on the local clock. The message is routed again at
+// that time, whatever it is waiting for. It returns the zero time if there is no deadline or it has passed.
 func (d *Deliverer) deadline(q *queue.Office, m *state.Message) time.Time {
 	by := m.Accepted.Envelope.DeliverBy
 	if q == nil || by.IsZero() || by.Passed(q.Now()) {
@@ -21,15 +20,14 @@ func (d *Deliverer) deadline(q *queue.Office, m *state.Message) time.Time {
 	return d.o.Now().Add(by.At.Sub(q.Now()))
 }
 
-// treatOverdue does what is due to recipients of a message that was to be delivered by
-// now: they go back, or their sender is told that they wait. It returns those who
-// are to be tried.
+// handleOverdue handles recipients whose DELIVERBY time has passed: depending on the mode, it bounces them or
+// sends a delay warning. It returns the recipients that should still be tried.
 func (d *Deliverer) treatOverdue(q *queue.Office, m *state.Message, recipients []uint32) (try []uint32) {
 	by := m.Accepted.Envelope.DeliverBy
 	if !by.Passed(q.Now()) {
 		return recipients
 	}
-	// In parts, for the report of each has a size that can be sent.
+	// Split the recipients so that each DSN stays small enough to send.
 	for part := range slices.Chunk(recipients, d.o.Limits.Recipients) {
 		if a := d.workers.NewAttempt(q, m, nil); by.Return {
 			a.Record(outcome.Overdue(m, part))
@@ -41,8 +39,8 @@ func (d *Deliverer) treatOverdue(q *queue.Office, m *state.Message, recipients [
 	return try
 }
 
-// remindSender has the sender of recipients told that they wait though the time has passed
-// by which they were to be delivered, unless it was.
+// remindSender queues a delay warning for recipients that missed the DELIVERBY time, unless one was already
+// sent.
 func (d *Deliverer) remindSender(a *worker.Attempt, q *queue.Office, recipients []uint32) {
 	id := a.Message.Accepted.ID
 	for _, facts := range d.rules.Load().outcomes().Remind(&a.Attempt, recipients, q.Now()) {

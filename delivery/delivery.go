@@ -40,103 +40,96 @@ import (
 	"quorumta/queue/event"
 )
 
-// Options say what a Deliverer works with. Zero means a default only where it
-// is said.
+// Options configures a Deliverer. A field has a default only if its comment says so.
 type Options struct {
-	// Process is this run of this node, as the queue claims for it.
+	// Process identifies this run of the node in claims.
 	Process event.Process
 	Queue   *queue.Queue
-	// Domains are the relay's, in which a login is the same as without one; nil: there are none.
+	// Domains lists the relay's own domains. A login name qualified with one of them equals the bare name.
 	Domains []string
-	// Accounts are all names of a login's account, as far as is known; nil: none is.
+	// Accounts returns all known names of a login's account. It may be nil.
 	Accounts func(login string) []string
-	// Rules are those to begin with.
+	// Rules are the initial rules.
 	Rules
-	// LoopGuard is where the relay listens, to be kept up to date while delivery runs;
-	// nil where the router does not ask.
+	// LoopGuard tracks the addresses that the relay listens on. Run keeps it up to date. It is nil if the
+	// router does not use it.
 	LoopGuard *loopguard.Guard
-	// Failures is what the cluster knows of hosts that fail, to be exchanged while
-	// delivery runs; nil: this node keeps what it learns to itself.
+	// Failures is the cluster-wide table of failing hosts. Run exchanges it with other nodes. If nil, a
+	// node-local table is used.
 	Failures *failures.Table
-	// Sites holds the name that we say in EHLO, TLS roots, time-outs and
-	// limits of sites. Its clock and tracer are ours if it has none.
+	// Sites holds the EHLO name, TLS roots, timeouts and limits for destinations. Its clock and tracer default
+	// to Now and Tracer.
 	Sites  site.Options
 	Limits Limits
-	// Reserve is as warmup.Options has it; nil: this node is alone.
+	// Reserve is passed to warmup.Options. It is nil on a standalone node.
 	Reserve func(ctx context.Context, key string, most int) bool
-	// May reports whether this node may deliver a shard's mail in a term: its
-	// store is well, and its lease runs. Asked often, from many goroutines; nil:
-	// it always may.
+	// May reports whether this node may deliver a shard's mail in a term: its store is healthy and its lease
+	// is valid. It is called often and concurrently. If nil, delivery is always allowed.
 	May func(shard uint16, term uint64) bool
-	// Pressed reports that memory is short: delivery then holds fewer
-	// connections. Asked often, from many goroutines; nil: it never is.
+	// Pressed reports memory pressure, under which delivery opens fewer connections. It is called often and
+	// concurrently, and may be nil.
 	Pressed func() bool
-	// Now is the wall clock; nil means time.Now. What is due is decided by the
-	// shard's own.
+	// Now is the local clock and defaults to time.Now. The shard's clock decides what is due.
 	Now func() time.Time
-	// Log is where outcomes are told; nil means slog.Default.
+	// Log receives delivery outcomes. It defaults to slog.Default.
 	Log *slog.Logger
-	// Tracer and Meter; nil means none.
+	// Tracer and Meter default to no-op implementations.
 	Tracer trace.Tracer
 	Meter  metric.Meter
 }
 
-// Rules say where mail goes and in which form, when it is tried again, and what
-// senders are told.
+// Rules is the reloadable configuration: routing, message transformation, retry schedules and DSNs.
 type Rules struct {
 	Router *route.Table
-	// Transports are those of the configuration, by name.
+	// Transports holds the configured transports by name.
 	Transports map[string]site.Transport
-	// Vars reports whether expressions look at the variables of rules when mail leaves by
-	// a transport; nil: none does.
+	// Vars reports whether a transport's expressions read policy variables set at reception. If nil, none do.
 	Vars func(transport string) bool
-	// Sites are what the operator allows sites; nil: there are no rules.
+	// Sites holds the operator's limits for destinations. It may be nil.
 	Sites limit.Rules
-	// Known is the table of known sites; nil: it stays as it is, at first as it comes with the program.
+	// Known holds the provider profiles. If nil, the current table is kept, which is initially the built-in
+	// one.
 	Known *providers.Table
-	// TLS finds out what domains demand of connections; nil: nobody asks them.
+	// TLS looks up the TLS policies of recipient domains. If nil, no lookups are made.
 	TLS      *tlspolicy.Checker
 	Retry    *retry.Rules
 	Warnings retry.Warnings
 	DSN      *dsn.Builder
-	// Freeze says what becomes of what the relay holds itself.
+	// Freeze determines how messages frozen by the relay are thawed or expired.
 	Freeze thaw.Freeze
-	// Tried is as outcome.Rules has it.
+	// Tried is passed to outcome.Rules.
 	Tried func(ctx context.Context, f *policy.Facts, failed bool)
-	// Outgoing is what is done to messages on their way out; nil: nothing.
+	// Outgoing transforms outbound messages. It may be nil.
 	Outgoing *outgoing.Rules
 }
 
-// outcomes are the rules on what follows verdicts.
+// outcomes returns the subset of the rules that turns verdicts into events.
 func (r *Rules) outcomes() outcome.Rules {
 	return outcome.Rules{Retry: r.Retry, Warnings: r.Warnings, DSN: r.DSN, Freeze: r.Freeze, Tried: r.Tried}
 }
 
-// Limits bound what delivery holds and does at once. Each zero means the
-// default.
+// Limits caps the memory and concurrency of delivery. A zero field selects the default.
 type Limits struct {
-	// Window is the most jobs in memory, a job being a message's recipients at
-	// one site; 100,000. A site may fill a quarter of it.
+	// Window is the maximum number of jobs in memory (default 100,000). A job is the recipients of one message
+	// at one destination. One destination may use a quarter of the window.
 	Window int
-	// Connections is the most to all sites together; 500.
+	// Connections is the maximum number of connections to all destinations (default 500).
 	Connections int
-	// Messages is the most that one connection carries; 100.
+	// Messages is the maximum number of messages per connection (default 100).
 	Messages int
-	// Recipients is the most in one transaction; 100.
+	// Recipients is the maximum number of recipients per transaction (default 100).
 	Recipients int
-	// Routing is how many messages are routed at once; 1,024. One of many
-	// recipients counts as several, which bounds memory. One domain has at most
-	// a sixteenth of them for new mail, and one for older, for its DNS may be slow; those
-	// that were not fast the last time have three quarters together.
+	// Routing is the number of messages routed concurrently (default 1,024). A message with many recipients
+	// counts as several, which limits memory. Because its DNS may be slow, one domain gets at most 1/16 of the
+	// slots for new mail and 1/16 for older mail. Domains not known to be fast share 3/4 of the slots.
 	Routing int
-	// Idle is how long an open connection waits for the next message; 2 s.
+	// Idle is how long an open connection waits for the next message (default 2 s).
 	Idle time.Duration
-	// Patience is how long a job waits for a failing site until its recipients
-	// are deferred by rule with the site's error: 15 min. Until then it is tried
-	// again within seconds or minutes: a next hop that restarts must not cost the
-	// first interval of a rule.
+	// Patience is how long a job waits for a failing destination before its recipients are deferred with the
+	// destination's error (default 15 min). Until then it is retried within seconds or minutes, so that a
+	// restart of the next hop does not cost a full retry interval.
 	Patience time.Duration
-	// Drain bounds how long what is in flight may take at the end; 30 s.
+	// Drain is how long attempts in flight may continue during shutdown (default 30 s).
 	Drain time.Duration
 }
 
@@ -206,15 +199,15 @@ type Deliverer struct {
 	suspensions *suspension.Watcher
 	bounds
 
-	// workers make the attempts; recorders route messages and record outcomes.
+	// workers runs delivery attempts. recorders runs the tasks that route messages and record outcomes.
 	workers   *worker.Pool
 	recorders crew.Crew
-	// records ends when outcomes must be given up.
+	// records is canceled by cancelRecords when shutdown stops waiting for outcomes to be committed.
 	records context.Context
 	forget  context.CancelFunc
 }
 
-// New makes a Deliverer.
+// New returns a Deliverer. Delivery starts with Run.
 func New(o Options) (*Deliverer, error) {
 	// Times that are stored or shared follow the cluster's clock. Pacing needs the monotonic one.
 	wall := o.Queue.Time
@@ -259,33 +252,33 @@ func New(o Options) (*Deliverer, error) {
 		Now: o.Now, Log: o.Log, Tracer: o.Tracer,
 	})
 	d.SetRules(o.Rules)
-	d.o.Rules = Rules{} // the first ones may be large, and go when others come
+	d.o.Rules = Rules{} // do not keep the initial rules alive after a reload; they may be large
 	return d, nil
 }
 
-// bounds limit routing: how many messages at once, and how many of them for one
-// domain, or for all whose DNS may be slow.
+// routingLimits limits how many messages are routed at once: in total, per domain, and for all domains whose
+// DNS may be slow.
 type bounds struct {
 	routing *semaphore.Weighted
 	gate    *gate
 }
 
-// Sites lists the sites that are remembered, in no order, how many jobs wait for
-// each, by its key, and who knows which have to wait.
+// Sites returns the known destinations in no particular order, the number of waiting jobs by destination key,
+// and the suspension watcher.
 func (d *Deliverer) Sites() ([]*site.Site, map[string]int, *suspension.Watcher) {
 	return d.sites.All(), d.window.Waiting(), d.suspensions
 }
 
-// Known is the table of known sites, as it is now.
+// Known returns the current provider profiles.
 func (d *Deliverer) Known() *providers.Table { return d.sites.Known() }
 
-// WarmUps lists how far new addresses are, at each provider.
+// WarmUps returns the progress of each IP address being warmed up, per provider.
 func (d *Deliverer) WarmUps() []warmup.Status { return d.o.Sites.WarmUp.Status() }
 
-// SetRules exchanges the rules. An attempt that has begun goes on to where it
-// goes; what comes of it is judged by the new ones.
+// SetRules replaces the rules. An attempt in progress keeps its route, but its outcome is evaluated under the
+// new rules.
 func (d *Deliverer) SetRules(r Rules) {
-	d.sites.SetTransports(r.Transports) // before a router leads to them
+	d.sites.SetTransports(r.Transports) // must exist before a router refers to them
 	d.sites.SetRules(r.Sites)
 	if r.Known != nil {
 		d.sites.SetKnown(r.Known)
@@ -296,12 +289,12 @@ func (d *Deliverer) SetRules(r Rules) {
 	d.failures.Expire(r.Retry.Options().Remember)
 }
 
-// recordBound is how long outcomes may take to be recorded at the end.
+// recordTimeout is how long shutdown waits for outcomes to be committed.
 const recordBound = 10 * time.Second
 
-// Run delivers until ctx ends, and then drains for Limits.Drain at most. When
-// it returns nothing of it is running. The queue must run until then: what was
-// learnt is still to be recorded. It is called once.
+// Run delivers mail until ctx is canceled, then drains for at most Limits.Drain. All of its goroutines have
+// exited when it returns. The queue must keep running until then so that outcomes can be committed. Run must
+// be called only once.
 func (d *Deliverer) Run(ctx context.Context) error {
 	var chores sync.WaitGroup
 	choring, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -323,15 +316,15 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	chores.Wait()
 	late := time.AfterFunc(recordBound, d.forget)
 	d.recorders.Wait()
-	d.workers.Close() // there may be one that the last routing began: it ends at once
+	d.workers.Close() // the last routing task may have started a worker, which exits at once
 	late.Stop()
 	d.forget()
 	return err
 }
 
-// Drain stops claiming and waits for what is in flight. When ctx ends before
-// that is done, connections are cut: attempts without a dot are returned, those
-// whose dot awaits its answer are in doubt. Delivery does not start again.
+// Drain stops claiming recipients and waits for attempts in flight. If ctx is canceled first, connections are
+// closed: attempts that have not sent the final dot are returned to the queue, and those awaiting the reply to
+// it are marked in doubt. Delivery cannot be restarted.
 func (d *Deliverer) Drain(ctx context.Context) {
 	d.window.Close()
 	d.workers.Drain(ctx)

@@ -1,13 +1,13 @@
-// Package delivery dispatches queued mail that is due. For each shard that this node
-// leads it reads the due index, asks the routers where recipients go, and makes jobs for
-// their sites. Package worker carries these out, and records what comes of them.
+// Package delivery dispatches queued mail that is due. For each shard that this node leads, it scans the due
+// index, routes the recipients and creates a job per destination. Package worker runs the jobs and records
+// their outcomes.
 //
-// What is due is replicated state; the window of jobs is this process's memory,
-// rebuilt on taking office. It is bounded: a site may fill only a share of it,
-// and what does not fit stays a row on disk, which a later sweep of the index
-// finds again. So a site that refuses or is silent keeps nobody else waiting,
-// however much is queued for it. New mail is found first: the newest rows are
-// read apart from the sweep.
+// What is due is replicated state. The active queue (package window) lives in this process and is rebuilt when
+// the node becomes a shard's active leader. It is bounded, and one destination may fill only part of it. Jobs
+// that do not fit stay in the index until a later sweep, so a failing or unresponsive destination never delays
+// other mail. The newest rows are read separately from the sweep, so new mail is found first.
 //
-// A site that is suspended, and a limit that is reached, use up no retry step.
+// Waiting for a suspension or a limit does not consume a retry step.
+//
+// A Deliverer is safe for concurrent use.
 package delivery

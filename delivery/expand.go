@@ -15,11 +15,11 @@ import (
 	"quorumta/queue/state"
 )
 
-// mostTogether is how many recipients are expanded, and how many come in their
-// place, in one entry; an expansion of more stands alone.
+// maxExpansionBatch limits both the expanded and the resulting recipients in one batch. A larger expansion is
+// committed separately.
 const mostTogether = 250
 
-// expansions are those of a message that are put on record together.
+// expansions batches the alias expansions of one message so that they are committed together.
 type expansions struct {
 	d      *Deliverer
 	office *queue.Office
@@ -27,18 +27,18 @@ type expansions struct {
 	list   []expanded
 	events []event.Event
 	into   int
-	// again: it is worth while to look at the message again.
+	// again is set if the message should be routed again.
 	again bool
 }
 
-// expanded is a recipient and how many come in its place.
+// expanded is an expanded recipient and the number of recipients that replace it.
 type expanded struct {
 	*sorting.One
 	into int
 }
 
-// expandAll puts on record who comes in the place of recipients, and waits for
-// that. It reports whether it is worth while to look at the message again.
+// expandAll commits the alias expansions of the listed recipients. It reports whether the message should be
+// routed again.
 func (d *Deliverer) expandAll(q *queue.Office, m *state.Message, list []sorting.One) (again bool) {
 	if len(list) == 0 {
 		return false
@@ -58,7 +58,7 @@ func (d *Deliverer) expandAll(q *queue.Office, m *state.Message, list []sorting.
 			d.refuseToExpand(a, e, err)
 			continue
 		}
-		book.Take(facts.Parts) // those that come are known to the next
+		book.Take(facts.Parts) // later expansions must see the new recipients
 		done := true
 		if into := facts.Count(); len(all) == 1 && all[0].Report == nil && into <= mostTogether {
 			if len(x.list) == mostTogether || x.into+into > mostTogether {
@@ -69,15 +69,14 @@ func (d *Deliverer) expandAll(q *queue.Office, m *state.Message, list []sorting.
 			done = x.recordTogether() && x.recordAlone(a, expanded{e, into}, all)
 		}
 		if !done {
-			return x.again // somebody else is at it, or we are ending
+			return x.again // another leader is expanding the message, or we are shutting down
 		}
 	}
 	x.recordTogether()
 	return x.again
 }
 
-// recordTogether puts on record what has come together. It is false where nothing more is
-// to be done now.
+// commitBatch commits the batched expansions. It returns false if the caller should stop expanding.
 func (x *expansions) recordTogether() bool {
 	if len(x.list) == 0 {
 		return true
@@ -87,7 +86,7 @@ func (x *expansions) recordTogether() bool {
 	return x.resolve(x.d.workers.NewAttempt(x.office, x.m, nil), list, outcome.Facts{Events: events}, true)
 }
 
-// recordAlone puts the parts of one expansion on record.
+// commitSingle commits the parts of one expansion. It returns false if the caller should stop expanding.
 func (x *expansions) recordAlone(a *worker.Attempt, e expanded, all []outcome.Facts) bool {
 	for i, part := range all {
 		if !x.resolve(a, []expanded{e}, part, i == len(all)-1) {
@@ -97,8 +96,8 @@ func (x *expansions) recordAlone(a *worker.Attempt, e expanded, all []outcome.Fa
 	return true
 }
 
-// resolve records facts on the expansions of a list, which are complete with the
-// last ones. It is false where nothing more is to be done now.
+// commitPart commits facts for the listed expansions; last marks the part that completes them. It returns
+// false if the caller should stop expanding.
 func (x *expansions) resolve(a *worker.Attempt, list []expanded, facts outcome.Facts, last bool) bool {
 	d, id := x.d, x.m.Accepted.ID
 	err := a.Resolve(facts)
@@ -116,7 +115,7 @@ func (x *expansions) resolve(a *worker.Attempt, list []expanded, facts outcome.F
 	}
 	x.again = true
 	if phase, open := x.office.Phase(id, list[len(list)-1].N); open && phase != state.Expanded {
-		return false // an earlier office was faster: what is missing comes now
+		return false // an earlier leader committed parts first; the next pass adds the rest
 	}
 	for _, e := range list {
 		d.meters.Settled(d.records, meters.By{Outcome: "expanded"})
@@ -133,7 +132,7 @@ func (x *expansions) resolve(a *worker.Attempt, list []expanded, facts outcome.F
 	return true
 }
 
-// refuseToExpand defers a recipient whose place others cannot take.
+// deferExpansion defers a recipient whose expansion failed.
 func (d *Deliverer) refuseToExpand(a *worker.Attempt, e *sorting.One, why error) {
 	reply := mail.Reply{Code: 451, Enhanced: "4.3.5", Text: why.Error()}
 	a.Record([]outcome.Verdict{{

@@ -20,9 +20,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// Explain says of each open recipient of a message why it waits, as the node
-// knows it that leads the message's shard; ok is false where this one does not, or
-// the message is not open.
+// Explain returns the reason why each queued recipient of a message is waiting. ok is false if this node does
+// not lead the message's shard or the message is not queued.
 func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) {
 	q, m := d.find(id)
 	if m == nil {
@@ -42,12 +41,11 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 	return c.Waiting(), true
 }
 
-// mostTraced is how many recipients of a message are traced: each may ask the DNS.
+// maxTraced limits the recipients traced per message, because each may need DNS queries.
 const mostTraced = 100
 
-// Trace says where the mail of a message's open recipients goes, of the first of
-// them where there are very many, by the rules and the DNS as they are now; ok is
-// as Explain's.
+// Trace returns the routes of the first maxTraced queued recipients of a message under the current rules and
+// DNS. ok has the same meaning as for Explain.
 func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain.Traced, ok bool) {
 	q, m := d.find(id)
 	if m == nil {
@@ -84,8 +82,8 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 	return all, true
 }
 
-// Hops say how the next hops of mail are asked about recipients: over connections as delivery
-// makes them, by its routers as they are at that moment.
+// Hops returns the options for verifying recipients at the next hop, using delivery's connections and its
+// current routers.
 func (d *Deliverer) Hops() verify.HopsOptions {
 	return verify.HopsOptions{
 		Sites:  d.sites,
@@ -95,8 +93,8 @@ func (d *Deliverer) Hops() verify.HopsOptions {
 	}
 }
 
-// find is a message that is open, and its office; nil where this node does not lead
-// its shard.
+// findMessage returns the active leader of the message's shard and the queued message. Both are nil if this
+// node does not deliver for the shard, and the message is nil if it is not queued.
 func (d *Deliverer) find(id mail.MessageID) (*queue.Office, *state.Message) {
 	for _, q := range d.offices.all() {
 		if q.Shard() == id.Shard() {
@@ -107,13 +105,13 @@ func (d *Deliverer) find(id mail.MessageID) (*queue.Office, *state.Message) {
 	return nil, nil
 }
 
-// orderOf is the note under a key.
+// lookupOrder returns the suspension or routing override stored under key.
 func (d *Deliverer) orderOf(key string) explain.Order {
 	n, _ := d.o.Queue.Noted(key)
 	return explain.Order{Value: n.Value, By: n.By, Why: n.Why, Until: n.Until}
 }
 
-// planOf is what the retry rules say of a recipient's last failure.
+// retryPlan applies the retry rules to the last failure of recipient n.
 func (d *Deliverer) planOf(q *queue.Office, m *state.Message, n uint32) retry.Plan {
 	rules, r := d.rules.Load(), &m.Recipients[n]
 	v := outcome.Verdict{Recipient: n, What: outcome.Deferred, Kind: r.Error, Reply: r.Reply}

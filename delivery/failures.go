@@ -13,11 +13,13 @@ import (
 	"quorumta/queue/state"
 )
 
-// allFailing tells those recipients of a group who need not be tried now: all hosts of
-// their site are known to fail, for longer than jobs wait for a site, and none is
-// due. Who has come to the end of a rule's time gets a last try, unless the hosts
-// have, too: then there is one for all in each interval (Exim's
-// delay_after_cutoff). What an operator wants tried is tried.
+// splitByHostFailure returns deferrals for the recipients of g that need not be tried now, and the recipients
+// to try. It defers when all hosts of the destination have been failing for longer than Limits.Patience and
+// none is due for a retry.
+//
+// A recipient whose retry time has run out gets a last attempt, unless the hosts are also past their cutoff;
+// then all mail shares one attempt per interval (Exim's delay_after_cutoff). A message that an operator has
+// retried is always tried.
 func (d *Deliverer) allFailing(q *queue.Office, m *state.Message, g sorting.Group) (wait []outcome.Verdict, try []uint32) {
 	if q.WasRetried(m.Accepted.ID) {
 		return nil, g.Recipients
@@ -46,8 +48,8 @@ func (d *Deliverer) allFailing(q *queue.Office, m *state.Message, g sorting.Grou
 	return wait, try
 }
 
-// putOffFailing puts off those recipients of a group whose site is known to be bad, and
-// returns those who are to be tried.
+// deferIfHostsFailing defers the recipients of g whose hosts are known to be failing, and returns the
+// recipients to try.
 func (d *Deliverer) putOffFailing(q *queue.Office, m *state.Message, g sorting.Group) []uint32 {
 	wait, try := d.allFailing(q, m, g)
 	if len(wait) > 0 {
@@ -59,7 +61,7 @@ func (d *Deliverer) putOffFailing(q *queue.Office, m *state.Message, g sorting.G
 	return try
 }
 
-// makeDue makes recipients due. It uses up no retry step.
+// makeDue makes recipients due now without consuming a retry step.
 func (d *Deliverer) makeDue(ctx context.Context, q *queue.Office, id mail.MessageID, recipients []uint32) error {
 	return d.o.Queue.Resolve(ctx, queue.Outcome{ID: id, Events: []event.Event{&event.Deferred{
 		Recipients: recipients, Attempt: event.Attempt{Node: d.o.Process.Node}, Due: q.Now(),

@@ -17,28 +17,29 @@ import (
 )
 
 const (
-	// mostFlushed is how many waiting messages of a shard one flush looks at, in the
-	// order in which they would be tried; the others keep their times.
+	// maxFlushed is how many deferred messages of a shard one flush inspects, in due order. The rest keep
+	// their schedule.
 	mostFlushed = 50_000
-	// readTogether is how many are read at once, flushedTogether how many are on their way
-	// into the log.
+	// flushBatchSize is the number of rows read at once, and flushConcurrency the number of concurrent
+	// commits.
 	readTogether, flushedTogether = 500, 16
-	// latestTogether is flushedTogether for new mail, which is in a hurry.
+	// latestFlushConcurrency replaces flushConcurrency for new mail, which is more urgent.
 	latestTogether = 128
-	// flushPause is how long after a flush of a host there is none again: one that
-	// comes and goes must not have its mail moved to and fro.
+	// flushPause is the minimum interval between flushes of a host, so that a flapping host does not cause
+	// constant rescheduling.
 	flushPause = 30 * time.Second
-	// mostRecent bounds the hosts whose last flush is known.
+	// maxRecentFlushes limits the number of hosts whose last flush time is remembered.
 	mostRecent = 50_000
 )
 
-// recentFlushes are the last flushes of hosts; safe for concurrent use. The zero value is ready.
+// recentFlushes records when each host was last flushed. It is safe for concurrent use, and the zero value is
+// ready.
 type recentFlushes struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
-// Begin notes a flush of a host; false where the last one has just been.
+// Begin records a flush of host. It returns false if the previous flush was less than flushPause ago.
 func (l *recentFlushes) Begin(host string, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -52,21 +53,21 @@ func (l *recentFlushes) Begin(host string, now time.Time) bool {
 	return true
 }
 
-// hostNames are names of hosts in lower case; with "@" before them they are domains whose
-// recipients had no host.
+// hostNames is a set of lowercase host names. An entry starting with "@" is a domain whose recipients were
+// deferred without a host.
 type hostNames map[string]bool
 
-// domainKey is a recipient's domain in hostNames.
+// domainKey returns the hostNames entry for a recipient domain.
 func domainKey(name string) string { return "@" + name }
 
-// Add adds names.
+// Add adds names to the set.
 func (h hostNames) Add(names []string) {
 	for _, name := range names {
 		h[name] = true
 	}
 }
 
-// Any is one of them, the first by name; "" where there is none.
+// Any returns the alphabetically first name, or "" if the set is empty.
 func (h hostNames) Any() string {
 	first := ""
 	for name := range h {
@@ -77,8 +78,8 @@ func (h hostNames) Any() string {
 	return first
 }
 
-// flushShard makes the recipients of a shard due that wait because of the hosts, and returns of
-// how many messages. It ends early with ctx and with the office.
+// flushShard makes the shard's recipients that are waiting for one of hosts due now, and returns the number of
+// messages affected. It stops early if ctx is canceled or leadership ends.
 func (d *Deliverer) flushShard(ctx context.Context, q *queue.Office, hosts hostNames) (int, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(flushedTogether)
@@ -95,7 +96,7 @@ func (d *Deliverer) flushShard(ctx context.Context, q *queue.Office, hosts hostN
 	return flushed, nil
 }
 
-// flushLatest is flushShard for the latest messages of all shards. What it leaves, flushShard finds.
+// flushLatest is like flushShard, but covers only the most recently accepted messages, across all shards.
 func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 	var group errgroup.Group
 	group.SetLimit(latestTogether)
@@ -108,11 +109,11 @@ func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 			group.Go(func() error { return d.makeDue(ctx, q, a.id, waiting) })
 		}
 	}
-	_ = group.Wait() // flushShard fails in the same way, and says so
+	_ = group.Wait() // flushShard will hit the same error and report it
 }
 
-// eachWaiting calls f for the messages of a shard that wait for a time, in the order of their
-// times. It ends early with ctx and with the office.
+// forEachDeferred calls f, in due order, for up to maxFlushed messages that are due in the future and neither
+// held nor suspended. It stops early if ctx is canceled or leadership ends.
 func eachWaiting(ctx context.Context, q *queue.Office, f func(*state.Message)) {
 	row := state.DueRow{Due: q.Now()}
 	far := row.Due.Add(30 * 24 * time.Hour)
@@ -130,7 +131,7 @@ func eachWaiting(ctx context.Context, q *queue.Office, f func(*state.Message)) {
 	}
 }
 
-// waitingFor lists the recipients of a message who wait because of the hosts.
+// recipientsWaitingFor returns the recipients of m that were deferred because of one of hosts.
 func waitingFor(q *queue.Office, m *state.Message, hosts hostNames) []uint32 {
 	var list []uint32
 	for i := range m.Recipients {
@@ -143,7 +144,8 @@ func waitingFor(q *queue.Office, m *state.Message, hosts hostNames) []uint32 {
 	return list
 }
 
-// causeOf is what a recipient waits for; false where that is no host.
+// causeOf returns the host or domain that a deferred recipient is waiting for. It returns false unless the
+// recipient is pending after a host or routing error.
 func causeOf(r *state.Recipient) (waiting.Cause, bool) {
 	class := retry.ClassOf(r.Error)
 	switch {

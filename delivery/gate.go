@@ -9,54 +9,53 @@ import (
 )
 
 const (
-	// gateWait is how long it takes to see that a key is slow.
+	// gateWait is how long a caller waits for a slot before the key is considered slow.
 	gateWait = 20 * time.Millisecond
-	// fastEnough is how fast a key is that need not stand behind others. One that was so fast
-	// is waited for as long: those inside may only lack the processor, and a message that is
-	// turned away waits seconds for a sweep.
+	// fastThreshold is the longest time a slot may be held for its key to count as fast. Callers wait this
+	// long for a fast key: the holders may only be short of CPU, and a rejected message waits seconds for the
+	// next sweep.
 	fastEnough = time.Second
-	// longWaitsRest is for how long no key is waited for that long after it was in vain: many
-	// become slow at once where a resolver fails, and all other mail of the caller waits meanwhile.
+	// longWaitCooldown is how long such long waits are disabled after one has timed out. When a resolver
+	// fails, many keys become slow at once, and each wait blocks all other mail of the caller.
 	longWaitsRest = 30 * time.Second
-	// mostFast bounds the keys that are remembered as fast.
+	// maxFastKeys limits the number of keys remembered as fast.
 	mostFast = 16384
 )
 
-// gate lets a number of callers in for each key, and a number for all keys that
-// were not fast the last time; safe for concurrent use.
+// gate limits concurrency per key, and across all keys that are not known to be fast. It is safe for
+// concurrent use.
 type gate struct {
 	most int64
-	// strangers are those inside for keys that are not known to be fast.
+	// unproven holds the slots shared by keys that are not known to be fast.
 	strangers *semaphore.Weighted
 
 	mu    sync.Mutex
 	doors map[string]*door
 	fast  map[string]struct{}
-	// stuck: a stranger has waited in vain, or the last one to leave was slow. Nobody
-	// waits for the next one.
+	// stuck is set if a wait for an unproven slot timed out or the last holder was slow. Callers then do not
+	// wait for one.
 	stuck bool
-	// noLongWait is until when fast keys are waited for as briefly as others.
+	// noLongWait is the time until which fast keys get only the short wait.
 	noLongWait time.Time
 }
 
-// door is a key with somebody inside or waiting.
+// keySlots holds the slots of a key that has holders or waiters.
 type door struct {
 	inside *semaphore.Weighted
-	// users are those inside or at the door; the last one takes it away.
+	// users counts holders and waiters. The last one deletes the entry.
 	users int
-	// slow: somebody has waited in vain.
+	// slow is set when a wait for a slot has timed out.
 	slow bool
 }
 
-// newGate makes a gate that lets most callers in for each key, and strangers for all
-// keys together that are not known to be fast.
+// newGate returns a gate with perKey slots for each key and unproven slots shared by all keys not known to be
+// fast.
 func newGate(most, strangers int) *gate {
 	return &gate{most: int64(most), strangers: semaphore.NewWeighted(int64(strangers)), doors: map[string]*door{}, fast: map[string]struct{}{}}
 }
 
-// Enter lets the caller in, who is to call leave in the end. A full gate is waited
-// at for a moment, since most keys are fast; it is false where that was in vain, and
-// from then on without waiting until one has left.
+// Enter acquires a slot for key and returns the function that releases it. If none is free it waits briefly,
+// since most keys are fast. After a timeout it fails without waiting until a holder has left.
 func (g *gate) Enter(ctx context.Context, key string) (leave func(), ok bool) {
 	g.mu.Lock()
 	d := g.doors[key]
@@ -100,7 +99,7 @@ func (g *gate) Enter(ctx context.Context, key string) (leave func(), ok bool) {
 	}, true
 }
 
-// acquire takes a place. It waits for one unless that was in vain before.
+// acquire takes one slot and reports success. It waits up to wait for it, unless noWait is set.
 func acquire(ctx context.Context, places *semaphore.Weighted, wait time.Duration, inVain bool) bool {
 	if places.TryAcquire(1) {
 		return true
@@ -113,7 +112,7 @@ func acquire(ctx context.Context, places *semaphore.Weighted, wait time.Duration
 	return places.Acquire(ctx, 1) == nil
 }
 
-// learn notes how fast a key was.
+// recordSpeed records whether the last use of key was fast.
 func (g *gate) learn(key string, stranger, fast bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -125,7 +124,7 @@ func (g *gate) learn(key string, stranger, fast bool) {
 		return
 	}
 	if _, known := g.fast[key]; !known && len(g.fast) >= mostFast {
-		for other := range g.fast { // Go's order is random
+		for other := range g.fast { // map iteration order is random, so this evicts a random key
 			delete(g.fast, other)
 			break
 		}
@@ -133,6 +132,7 @@ func (g *gate) learn(key string, stranger, fast bool) {
 	g.fast[key] = struct{}{}
 }
 
+// dropUser unregisters a holder or waiter of key and sets the key's slow flag.
 func (g *gate) away(key string, slow bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

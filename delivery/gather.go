@@ -16,22 +16,20 @@ import (
 	"quorumta/queue/state"
 )
 
-// Reports on one message that are made within a moment go out as one: a sender
-// whose address is forged must not get thirty for one message to thirty
-// recipients. Each is on record with the outcome that it is about, as nobody may
-// fail without one, and waits while other recipients are being tried. All that a
-// node needs to know for that stands in the queue, whoever has recorded it: the
-// reports of a moment are due at the same time, which follows from when their
-// message was accepted.
+// DSNs about one message that are generated close together are merged, so that a forged sender does not
+// receive thirty DSNs for one message to thirty recipients. Each DSN is still committed with its outcome,
+// because no recipient may fail without one, and then waits while other recipients are being tried. All the
+// state needed for this is in the queue, whichever node committed it: DSNs of the same period share a due
+// time, which is derived from the acceptance time of the original message.
 const (
-	// gatherPause is the time between two looks at who is still being tried.
+	// gatherPause is the interval between checks for recipients that are still being tried.
 	gatherPause = 250 * time.Millisecond
-	// mostGathered is how many reports are put together at once.
+	// maxMergedDSNs is the maximum number of other DSNs merged into one.
 	mostGathered = 250
 )
 
-// gatherReports has a report that may have company wait for it, or take it along. It
-// says whether this one is to go now, as it is.
+// gatherDSNs parks a mergeable DSN until its siblings are ready, or merges them. It reports whether m should
+// be sent now, unchanged.
 func (d *Deliverer) gatherReports(ctx context.Context, key window.Key, q *queue.Office, m *state.Message) bool {
 	if !isWaitingReport(m) {
 		return true
@@ -48,13 +46,13 @@ func (d *Deliverer) gatherReports(ctx context.Context, key window.Key, q *queue.
 	return !d.joinReports(ctx, q, append([]*state.Message{m}, others...))
 }
 
-// isWaitingReport reports whether a message is a report that may wait for others: it has
-// not been tried yet, and was not put together of some.
+// isMergeableDSN reports whether m is a DSN that may wait for others: it has not been tried and is not itself
+// the result of a merge.
 func isWaitingReport(m *state.Message) bool {
 	return m.Accepted.Cause != "" && !m.Accepted.Due.IsZero() && m.Attempts == 0 && m.Recipients[0].Tries == 0
 }
 
-// isBeingTried reports whether recipients of a message are being tried, or about to be.
+// isBeingTried reports whether the message has a recipient that is in flight or due.
 func isBeingTried(q *queue.Office, id mail.MessageID) bool {
 	m, ok := q.Message(id)
 	return ok && !m.Held && slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool {
@@ -62,12 +60,12 @@ func isBeingTried(q *queue.Office, id mail.MessageID) bool {
 	})
 }
 
-// otherReports finds the other reports on the same message, to the same address, that
-// wait. first: none of them is older, which is who takes the others along.
+// siblingDSNs returns the other waiting DSNs about the same message and to the same address. first reports
+// whether m is the oldest, which is the one that performs the merge.
 func (d *Deliverer) otherReports(q *queue.Office, key window.Key, m *state.Message) (first bool, others []*state.Message) {
 	now := q.Now()
 	for due := m.Accepted.Due.Add(-worker.ReportWait); !due.After(now) && len(others) < mostGathered; due = due.Add(worker.ReportWait) {
-		// The rows of that millisecond.
+		// Read the rows that are due in exactly this millisecond.
 		for _, row := range q.Due(state.DueRow{Due: due, ID: "0"}, due, 4*mostGathered) {
 			if row.ID == key.ID || !row.Due.Equal(due) {
 				continue
@@ -78,7 +76,7 @@ func (d *Deliverer) otherReports(q *queue.Office, key window.Key, m *state.Messa
 				continue
 			}
 			if jobs, _ := d.window.Where(window.Key{Office: key.Office, ID: row.ID}); len(jobs) > 0 {
-				continue // it is on its way
+				continue // already being delivered
 			}
 			if row.ID < key.ID {
 				return false, nil
@@ -91,8 +89,8 @@ func (d *Deliverer) otherReports(q *queue.Office, key window.Key, m *state.Messa
 	return true, others
 }
 
-// joinReports puts reports together; the first has the joint one come in its place. It
-// is false where that is not possible: each then goes as it is.
+// mergeDSNs replaces the DSNs with a single merged one. It returns false if they cannot be merged and must be
+// sent separately.
 func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []*state.Message) bool {
 	first := &reports[0].Accepted
 	slices.SortFunc(reports[1:], func(a, b *state.Message) int { return cmp.Compare(a.Accepted.ID, b.Accepted.ID) })
@@ -112,7 +110,7 @@ func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []
 	texts := make([][]byte, 0, len(reports))
 	for _, r := range reports {
 		text, err := contentOf(q, &r.Accepted)
-		if err != nil { // it has ended meanwhile, or the office has
+		if err != nil { // the DSN has completed, or leadership has ended
 			d.o.Log.DebugContext(ctx, "DSN was left out of the merged DSN", "id", r.Accepted.ID, "error", err)
 			break
 		}
@@ -131,7 +129,7 @@ func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []
 		return queue.Outcome{ID: r.Accepted.ID, Events: []event.Event{&event.Removed{By: thaw.Holder, Why: why}}, Report: joint}
 	}
 	replaced, err := d.o.Queue.Replace(d.records, end(reports[0], joint))
-	if err != nil || !replaced { // the first has ended meanwhile, and the others stay
+	if err != nil || !replaced { // the first DSN has completed in the meantime; the others stay queued
 		d.o.Log.DebugContext(ctx, "DSNs were not merged", "id", first.ID, "error", err)
 		return true
 	}
@@ -144,7 +142,7 @@ func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []
 	return true
 }
 
-// contentOf reads the content of a report, which fits one event.
+// readDSNContent reads the content of a DSN, which always fits in one event.
 func contentOf(q *queue.Office, a *event.Accepted) ([]byte, error) {
 	r, err := q.Open(a)
 	if err != nil {

@@ -9,15 +9,15 @@ import (
 	"quorumta/mail"
 )
 
-// mostLatest bounds the memory of latest.
+// maxLatest limits the number of entries in latest.
 const mostLatest = 10_000
 
-// latest are the messages that were put off as soon as they came, within the last seconds. Their
-// host may have been back without anybody knowing, so they go before the backlog. The zero value is
-// ready, and safe for concurrent use.
+// latest lists the messages that were deferred right after arriving, within the last few seconds. Their host
+// may already have recovered unnoticed, so they are flushed before the backlog. It is safe for concurrent use,
+// and the zero value is ready.
 type latest struct {
 	mu   sync.Mutex
-	list []arrival // in the order in which they were put off
+	list []arrival // in order of deferral
 }
 
 type arrival struct {
@@ -25,7 +25,7 @@ type arrival struct {
 	accepted time.Time
 }
 
-// add notes a message that is put off now.
+// add records a message that has just been deferred, if it is recent enough.
 func (l *latest) add(id mail.MessageID, accepted, now time.Time) {
 	if now.Sub(accepted) >= window.Unnoticed {
 		return
@@ -38,7 +38,7 @@ func (l *latest) add(id mail.MessageID, accepted, now time.Time) {
 	}
 }
 
-// all lists them.
+// all drops expired entries and returns a copy of the rest.
 func (l *latest) all(now time.Time) []arrival {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,6 +46,7 @@ func (l *latest) all(now time.Time) []arrival {
 	return slices.Clone(l.list)
 }
 
+// trimLocked drops expired entries from the front of the list.
 func (l *latest) trimLocked(now time.Time) {
 	for len(l.list) > 0 && now.Sub(l.list[0].accepted) >= window.Unnoticed {
 		l.list = l.list[1:]

@@ -18,28 +18,29 @@ import (
 	"quorumta/queue/state"
 )
 
-// offices are those that this node delivers for.
+// leaderSet holds the active shard leaderships that this node is delivering for.
 type offices struct {
 	mu   sync.Mutex
 	held map[window.Office]*queue.Office
-	// paused counts those that may not deliver.
+	// paused counts the leaderships whose delivery is paused.
 	paused atomic.Int64
 }
 
-// get is nil for an office that has ended.
+// get returns the active leader for o, or nil if this node has stopped delivering for it.
 func (s *offices) get(o window.Office) *queue.Office {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.held[o]
 }
 
-// all are those that have not ended.
+// all returns the active leaders in no particular order.
 func (s *offices) all() []*queue.Office {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.held))
 }
 
+// set registers q as the active leader for o.
 func (s *offices) set(o window.Office, q *queue.Office) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,20 +50,21 @@ func (s *offices) set(o window.Office, q *queue.Office) {
 	s.held[o] = q
 }
 
+// remove unregisters the active leader for o.
 func (s *offices) remove(o window.Office) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.held, o)
 }
 
-// glance is how often an office is looked at: may it deliver?
+// leasePollInterval is how often a leader checks whether it may deliver.
 const glance = 250 * time.Millisecond
 
-// serve is what an office is for; the queue calls it in a goroutine of its own.
-// While the office may not deliver, it is as if there were none: what has found
-// no room is found again in the index.
+// serveShard delivers a shard's mail for the duration of one leadership. The queue calls it in its own
+// goroutine. While the leader may not deliver, its jobs are dropped; they are found again in the index when it
+// resumes.
 func (d *Deliverer) serve(ctx context.Context, q *queue.Office) {
-	d.suspensions.Wait(ctx) // what an operator has suspended must not go
+	d.suspensions.Wait(ctx) // suspended mail must not be sent, so load the suspensions first
 	d.awaitMayDeliver(ctx, q, true, 0)
 	for ctx.Err() == nil {
 		d.deliverShard(ctx, q)
@@ -79,7 +81,7 @@ func (d *Deliverer) serve(ctx context.Context, q *queue.Office) {
 	}
 }
 
-// deliverShard delivers until ctx ends, or the office may not any more.
+// deliverShard delivers a shard's mail until ctx is canceled or the leader may no longer deliver.
 func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Office) {
 	o := window.Office{Shard: q.Shard(), Term: q.Term()}
 	d.offices.set(o, q)
@@ -117,15 +119,15 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Office) {
 	watch.Wait()
 }
 
-// release has a message tried again that the relay itself holds.
+// thawMessage releases a message that the relay itself has frozen.
 func (d *Deliverer) release(id mail.MessageID) {
 	if err := d.o.Queue.Thaw(d.records, id, thaw.Holder); err != nil {
 		d.o.Log.WarnContext(d.records, "failed to thaw a held message", "id", id, "error", err)
 	}
 }
 
-// awaitMayDeliver waits until the office may deliver, or may not, for so long without a
-// break; or until ctx ends.
+// awaitMayDeliver waits until MayDeliver has returned may continuously for the duration unbroken, or ctx is
+// canceled.
 func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Office, may bool, unbroken time.Duration) {
 	tick := time.NewTicker(glance)
 	defer tick.Stop()
@@ -145,16 +147,16 @@ func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Office, may bo
 	}
 }
 
-// Looking through all lanes rests for startsShare times its own duration, startsRest at
-// most: where ten thousand sites have mail it is much work.
+// After scanning all lanes, dispatch sleeps for startsPauseFactor times the duration of the scan, up to
+// maxStartsPause. The scan is expensive when ten thousand destinations have mail.
 const (
 	startsShare = 9
 	startsRest  = 100 * time.Millisecond
 )
 
-// dispatch does what time brings: lanes whose site may be tried again, or that
-// were given more of a limit, jobs that have waited for too long, messages that are
-// to be routed once more.
+// dispatch runs the periodic work until ctx is canceled. It starts workers for lanes that may connect again,
+// diverts jobs to other upstreams, defers jobs that have waited too long, and reroutes messages whose alarm
+// has fired.
 func (d *Deliverer) dispatch(ctx context.Context) {
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
@@ -170,7 +172,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 				d.recorders.Go(func() { d.workers.Postpone(j) })
 			}
 			if keys := d.window.Rung(); len(keys) > 0 {
-				d.recorders.Go(func() { // it waits where very many are being routed
+				d.recorders.Go(func() { // routeAgain blocks while the routing limit is reached
 					for _, key := range keys {
 						d.routeAgain(ctx, key)
 					}
@@ -182,7 +184,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 			d.workers.Start(l)
 		}
 		if rest := min(startsShare*d.o.Now().Sub(began), startsRest); rest > time.Millisecond {
-			select { // each worker that ends asks for another look
+			select { // every worker that exits triggers another scan
 			case <-ctx.Done():
 			case <-time.After(rest):
 			}

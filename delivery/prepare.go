@@ -20,26 +20,26 @@ import (
 	"quorumta/queue/state"
 )
 
-// preparation is what is done for a message between the moment at which some of its recipients
-// are due, and the lanes of the sites to which they go.
+// preparation takes the due recipients of one message through routing and into the per-destination queues.
 type preparation struct {
 	*Deliverer
 	key window.Key
-	// office is where results are recorded; nil where it has ended while routers were asked.
+	// office is the shard's active leader. It is nil if leadership ended during routing.
 	office *queue.Office
-	// m was read at a time, by our own clock.
+	// m is the message, and read is the local time at which it was read.
 	m    *state.Message
 	read time.Time
-	// due are the recipients in question.
+	// due lists the recipients to prepare.
 	due []uint32
-	// deadline is when the message is to be looked at again, whatever it waits for.
+	// deadline is when the message must be routed again, whatever it is waiting for.
 	deadline time.Time
-	// suspended counts recipients who wait for an operator's order, by which site does, if any.
+	// suspended counts the recipients blocked by a suspension, and by is the suspended destination, if any.
 	suspended int
 	by        *site.Site
 }
 
-// prepare is steps, and has the recipients wait where the program fails on their message.
+// prepare routes the due recipients of m and creates their jobs. It reports whether the message must be routed
+// again at once. If routing panics, the recipients are deferred.
 func (d *Deliverer) prepare(ctx context.Context, key window.Key, m *state.Message, due []uint32, read time.Time) (again bool) {
 	defer func() {
 		err := panics.Caught(d.o.Log, "routing of "+string(key.ID), recover())
@@ -57,8 +57,8 @@ func (d *Deliverer) prepare(ctx context.Context, key window.Key, m *state.Messag
 	return p.office != nil && p.steps(ctx)
 }
 
-// steps are all that is done, one after the other. They report whether the message is to be
-// looked at again at once: others have come in the place of recipients.
+// run performs all steps that precede a delivery attempt. It reports whether aliases were expanded, in which
+// case the message must be routed again at once.
 func (p *preparation) steps(ctx context.Context) (again bool) {
 	if release := p.m.Accepted.NotBefore(); release.After(p.office.Now()) {
 		p.restoreRelease(ctx, release)
@@ -90,9 +90,9 @@ func (p *preparation) steps(ctx context.Context) (again bool) {
 	return again
 }
 
-// restoreRelease makes recipients of a scheduled message wait for its release time again, whatever
-// has made them due early. All routing and delivery passes through steps, so this is the one place
-// that enforces the release time (PROTOCOL 59).
+// restoreRelease makes recipients of a scheduled message wait for its release time again, whatever has made
+// them due early. All routing and delivery passes through run, so this is the one place that enforces the
+// release time (PROTOCOL 59).
 func (p *preparation) restoreRelease(ctx context.Context, release time.Time) {
 	attempt := event.Attempt{Node: p.o.Process.Node, Reply: mail.Reply{Text: "the sender scheduled the message for later delivery"}}
 	deferred := &event.Deferred{Recipients: p.due, Attempt: attempt, Due: release}
@@ -101,17 +101,17 @@ func (p *preparation) restoreRelease(ctx context.Context, release time.Time) {
 	}
 }
 
-// routeAll asks the routers about recipients.
+// routeAll routes the given recipients of m and groups them by destination.
 func (d *Deliverer) routeAll(ctx context.Context, office recipient.Opener, m *state.Message, recipients []uint32) sorting.Places {
 	r := d.rules.Load()
 	rules := sorting.Rules{Router: r.Router, TLS: r.TLS, Forwards: r.Outgoing.Forwards(), Vars: r.Vars, Hosts: d.suspensions.Hosts, Leaving: d.sites.Assign}
 	return rules.Sort(ctx, office, m, recipients)
 }
 
-// recordUnrouted settles recipients who go nowhere, or not now.
+// recordUnrouted commits the outcome of recipients that routing has failed or deferred.
 func (p *preparation) recordUnrouted(ended []sorting.Ended) {
 	for _, e := range ended {
-		// In parts, for the report of each has a size that can be sent.
+		// Split the recipients so that each DSN stays small enough to send.
 		for part := range slices.Chunk(e.List, p.o.Limits.Recipients) {
 			a := p.workers.NewAttempt(p.office, p.m, nil)
 			a.Handling = e.Handling
@@ -120,7 +120,7 @@ func (p *preparation) recordUnrouted(ended []sorting.Ended) {
 	}
 }
 
-// unrouted are the verdicts on recipients that go nowhere, or not now.
+// unroutedVerdicts returns the verdicts for recipients that routing has failed or deferred.
 func unrouted(list []sorting.One) []outcome.Verdict {
 	verdicts := make([]outcome.Verdict, len(list))
 	for i := range list {
@@ -134,7 +134,7 @@ func unrouted(list []sorting.One) []outcome.Verdict {
 	return verdicts
 }
 
-// expand has others come in the place of recipients.
+// expand commits alias expansions within a trace span and reports whether the message should be routed again.
 func (p *preparation) expand(ctx context.Context, list []sorting.One) (again bool) {
 	if len(list) == 0 {
 		return false
@@ -145,11 +145,12 @@ func (p *preparation) expand(ctx context.Context, list []sorting.One) (again boo
 	return p.expandAll(p.office, p.m, list)
 }
 
-// manyJobs is how many jobs a message may have at a site and be one like others.
+// mailingThreshold is the number of jobs at one destination above which a message is scheduled as a bulk
+// mailing.
 const manyJobs = 4
 
-// makeJobs puts the recipients of a group into the lane of their site, unless that is suspended,
-// or known to fail.
+// makeJobs adds the recipients of g to their destination's queue, unless the destination is suspended or known
+// to be failing.
 func (p *preparation) makeJobs(g *sorting.Group) {
 	ways := p.chooseWayOut(g, p.m)
 	s := p.siteOf(*g, p.m)
@@ -165,7 +166,7 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 		Key: p.key, Sender: p.m.Accepted.Envelope.From.String(), Priority: p.m.Accepted.Envelope.Priority,
 		Accepted: p.m.At, Deadline: p.deadline, WaysOut: ways,
 	}
-	if len(p.m.Recipients) <= p.o.Limits.Recipients { // what waits must not hold large ones
+	if len(p.m.Recipients) <= p.o.Limits.Recipients { // waiting jobs must not keep large messages in memory
 		job.Plan = &window.Plan{Message: p.m, Target: g.Target, Router: g.Router, At: p.read}
 	}
 	if !g.Handling.IsZero() {
@@ -187,7 +188,7 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 	}
 }
 
-// siteOf is where a group of recipients goes.
+// siteOf returns the destination of a group of recipients.
 func (d *Deliverer) siteOf(g sorting.Group, m *state.Message) *site.Site {
 	return d.sites.Reach(g.Target, site.Origin{Router: g.Router, Domain: m.Recipients[g.Recipients[0]].Address.Domain})
 }

@@ -18,32 +18,32 @@ import (
 )
 
 const (
-	// probesAtOnce is how many causes of waiting are looked at together.
+	// maxConcurrentProbes is the number of causes that are probed concurrently.
 	probesAtOnce = 8
-	// probePause is the shortest time between two looks at what there is.
+	// probePause is the minimum interval between checks for due probes.
 	probePause = 500 * time.Millisecond
-	// suspendedPause is how soon somebody looks whether an order still has a site's mail wait.
+	// suspendedPause is the delay before a cause is probed again if all of its destinations are suspended.
 	suspendedPause = 5 * time.Second
-	// surveyShare is how many times its own duration a survey rests, at least surveyRest.
+	// After a survey, surveyLoop sleeps for surveyPauseFactor times its duration, and at least minSurveyPause.
 	surveyShare = 19
 	surveyRest  = time.Second
 )
 
-// reason is why a cause is looked at again.
+// reason classifies a failed probe and selects the interval until the next one.
 type reason uint8
 
 const (
-	// hostAway is a host that the operator has named: it is ours, and all mail may go there.
+	// hostDown is an unreachable host that the operator has configured. All mail may depend on it.
 	hostAway reason = iota
-	// hostRefuses is one that has answered. It need not hear the same so often: a login may be
-	// locked.
+	// hostRefuses is a host that replied with an error. It is probed less often, because repeated failed
+	// logins may lock the account.
 	hostRefuses
 	noRoute
-	// hostForeign are the hosts of others, of which only the names are looked up.
+	// hostForeign is a third-party host, for which only DNS is checked.
 	hostForeign
 )
 
-// paces say how soon a cause is looked at again, at first and at most.
+// probeIntervals holds the initial and the maximum probe interval for each reason.
 var paces = map[reason][2]time.Duration{
 	hostAway:    {2 * time.Second, 2 * time.Second},
 	hostRefuses: {30 * time.Second, 15 * time.Minute},
@@ -51,7 +51,8 @@ var paces = map[reason][2]time.Duration{
 	hostForeign: {time.Minute, time.Hour},
 }
 
-// PutOff implements worker.Dispatcher.
+// PutOff implements worker.Dispatcher. It registers the host or domain that recipient n is waiting for, so
+// that it is probed.
 func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool) {
 	cause, ok := causeOf(&state.Recipient{Recipient: m.Recipients[n].Recipient, Phase: state.Pending, Error: kind, Host: host})
 	if ok {
@@ -60,9 +61,9 @@ func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, hos
 	}
 }
 
-// survey finds out what the mail of a shard waits for, until ctx ends: when this node has begun to
-// lead it, and when operators have changed which mail may go. A host may have come back while a
-// message was held.
+// surveyLoop collects the causes that the shard's deferred mail is waiting for, until ctx is canceled. It runs
+// when leadership begins and after operator actions, because a host may have recovered while a message was
+// held.
 func (d *Deliverer) survey(ctx context.Context, q *queue.Office) {
 	for first := true; ctx.Err() == nil; first = false {
 		began := d.o.Now()
@@ -75,7 +76,8 @@ func (d *Deliverer) survey(ctx context.Context, q *queue.Office) {
 	}
 }
 
-// findCauses notes what each message waits for. With learn, its host counts as failing.
+// findCauses registers the cause that each deferred recipient is waiting for. If learn is set, it also marks
+// the host as failing.
 func (d *Deliverer) findCauses(ctx context.Context, q *queue.Office, learn bool) {
 	eachWaiting(ctx, q, func(m *state.Message) {
 		for i := range m.Recipients {
@@ -92,7 +94,7 @@ func (d *Deliverer) findCauses(ctx context.Context, q *queue.Office, learn bool)
 	})
 }
 
-// probeCauses finds out whether mail need not wait any more, until ctx ends.
+// probeCauses probes the registered causes as they become due, until ctx is canceled.
 func (d *Deliverer) probeCauses(ctx context.Context) {
 	under := make(chan struct{}, probesAtOnce)
 	for ctx.Err() == nil {
@@ -115,7 +117,7 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 	}
 }
 
-// pause waits for a time, until something is sent, or ctx ends.
+// pause sleeps for d, or until wake receives a value or ctx is canceled.
 func pause(ctx context.Context, d time.Duration, stirred <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -126,8 +128,8 @@ func pause(ctx context.Context, d time.Duration, stirred <-chan struct{}) {
 	}
 }
 
-// probe looks at one cause: does the example's mail have a host now that takes it? That may be another
-// one than before, or have another address.
+// probe checks whether a cause has cleared by routing its example recipient again and, where appropriate,
+// connecting. The recipient may now route to a different host or address.
 func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 	q, m := d.find(due.ID)
 	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending {
@@ -139,7 +141,7 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 	case len(all.Ended) > 0 && all.Ended[0].List[0].Decision.Kind != route.Fail:
 		d.still(due.Cause, noRoute)
 		return
-	case len(all.Groups) == 0: // it ends, or others come in its place
+	case len(all.Groups) == 0: // the recipient now fails permanently or is expanded
 		d.back(due.Cause)
 		return
 	}
@@ -156,7 +158,7 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 	d.probeSites(ctx, due, g, m)
 }
 
-// probeSites connects to the sites of a group until one takes a session.
+// probeSites connects to the destinations of g until one accepts a session, and updates the cause accordingly.
 func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.Group, m *state.Message) {
 	probed, why := false, hostAway
 	for _, g.Target = range g.Targets() {
@@ -168,7 +170,7 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 		works, failure := s.Probe(ctx)
 		if works {
 			keys := failures.Hosts(g.Target.Hosts)
-			for _, key := range keys { // its mail would not be tried otherwise
+			for _, key := range keys { // otherwise its mail would be deferred without an attempt
 				d.failures.Worked(key, keys)
 			}
 			d.back(due.Cause)
@@ -185,12 +187,12 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 	d.still(due.Cause, why)
 }
 
-// still has a cause looked at again later.
+// scheduleProbe schedules the next probe of a cause that persists.
 func (d *Deliverer) still(c waiting.Cause, why reason) {
 	d.failures.waiting.Still(c, paces[why][0], paces[why][1], d.o.Now())
 }
 
-// back has the mail tried that waits for a cause which is gone.
+// markRecovered records that a cause has cleared and schedules a flush of the mail waiting for it.
 func (d *Deliverer) back(c waiting.Cause) {
 	d.failures.waiting.Gone(c, d.o.Now())
 	name := c.Host

@@ -10,29 +10,29 @@ import (
 	"quorumta/delivery/waiting"
 )
 
-// knownFailures is what the cluster knows of hosts that fail, and which of them
-// were found to work of late.
+// knownFailures combines the cluster's table of failing hosts with this node's state for detecting their
+// recovery.
 type knownFailures struct {
 	*failures.Table
 	recentFlushes
 	recovered recovered
-	// waiting is what the mail of this node's shards waits for.
+	// waiting lists the causes that mail in this node's shards is waiting for.
 	waiting *waiting.List
 	latest  latest
 }
 
-// recovered are the sites, by the names of their hosts, that have come back and whose
-// mail has not been looked for yet. After an outage there are thousands, and each
-// reading of the queue does for all of them.
+// recovered collects the destinations, as lists of host names, that have recovered but have not been flushed
+// yet. After an outage there are thousands, and one scan of the queue serves them all.
 type recovered struct {
 	mu    sync.Mutex
 	sites [][]string
-	// later are those that will be added again, by their first host.
+	// later holds the destinations scheduled by addLater, keyed by their first host.
 	later map[string]bool
-	// some has a value when there are some.
+	// nonEmpty is signaled when a destination is added.
 	some chan struct{}
 }
 
+// add queues a recovered destination for flushing and wakes flushRecovered.
 func (r *recovered) add(hosts []string) {
 	r.mu.Lock()
 	r.sites = append(r.sites, hosts)
@@ -43,7 +43,7 @@ func (r *recovered) add(hosts []string) {
 	}
 }
 
-// addLater adds a site after a time, once.
+// addLater calls add after a delay, unless such a call is already scheduled for the destination.
 func (r *recovered) addLater(hosts []string, after time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,6 +62,7 @@ func (r *recovered) addLater(hosts []string, after time.Duration) {
 	})
 }
 
+// take removes and returns all queued destinations.
 func (r *recovered) take() [][]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,8 +71,7 @@ func (r *recovered) take() [][]string {
 	return sites
 }
 
-// hostsWork has mail that waits for hosts tried soon: one of them works again, and the
-// others are of its site.
+// onHostsRecovered schedules a flush for the hosts of a destination, one of which works again.
 func (d *Deliverer) hostsWork(keys []failures.Key) {
 	var hosts []string
 	for _, key := range keys {
@@ -85,13 +85,13 @@ func (d *Deliverer) hostsWork(keys []failures.Key) {
 }
 
 const (
-	// flushShare is how many times its own duration looking for mail rests, at least
-	// flushRest: delivery goes on beside it.
+	// After a flush, flushRecovered sleeps for flushPauseFactor times its duration, and at least
+	// minFlushPause, to leave time for delivery.
 	flushShare = 9
 	flushRest  = 100 * time.Millisecond
 )
 
-// flushRecovered looks for mail whose hosts are back until ctx ends.
+// flushRecovered flushes the mail of recovered destinations until ctx is canceled.
 func (d *Deliverer) flushRecovered(ctx context.Context) {
 	for {
 		select {
@@ -109,15 +109,15 @@ func (d *Deliverer) flushRecovered(ctx context.Context) {
 	}
 }
 
-// flush makes the mail due that waits for sites which are back, but for those whose
-// mail was made due a moment ago.
+// flush makes the mail waiting for recovered destinations due now. A destination that was flushed within
+// flushPause is flushed later instead.
 func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
 	now, later := hostNames{}, hostNames{}
 	for _, hosts := range sites {
 		if d.failures.Begin(hosts[0], d.o.Now()) {
 			now.Add(hosts)
 		} else {
-			later.Add(hosts) // there may be no other news
+			later.Add(hosts) // no further notification may arrive
 			d.failures.recovered.addLater(hosts, flushPause)
 		}
 	}

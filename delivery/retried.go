@@ -9,8 +9,8 @@ import (
 	"quorumta/queue"
 )
 
-// retryAtOnce has the hosts tried, at all nodes, that messages wait for which an operator wants tried
-// again, until ctx ends.
+// handleOperatorRetries clears, on all nodes, the backoff of the hosts that operator-retried messages are
+// waiting for. It runs until ctx is canceled.
 func (d *Deliverer) retryAtOnce(ctx context.Context, q *queue.Office) {
 	for {
 		select {
@@ -26,7 +26,7 @@ func (d *Deliverer) retryAtOnce(ctx context.Context, q *queue.Office) {
 	}
 }
 
-// addHosts adds the names of the hosts that a message waits for.
+// collectHosts adds the names of the hosts that a message is waiting for to hosts.
 func (d *Deliverer) addHosts(hosts map[string]bool, q *queue.Office, id mail.MessageID) {
 	jobs, _ := d.window.Where(window.Key{Office: window.Office{Shard: q.Shard(), Term: q.Term()}, ID: id})
 	for _, j := range jobs {
@@ -46,8 +46,8 @@ func (d *Deliverer) addHosts(hosts map[string]bool, q *queue.Office, id mail.Mes
 	}
 }
 
-// Retry has hosts tried at once, here and at all nodes, though they are known to fail: by their names
-// or the keys of their sites, in lower case.
+// Retry makes all nodes try the given hosts immediately, even if they are known to be failing. The keys are
+// lowercase host names or destination keys.
 func (d *Deliverer) Retry(hosts map[string]bool) {
 	if len(hosts) > 0 {
 		d.failures.Retry(hosts)
@@ -55,6 +55,7 @@ func (d *Deliverer) Retry(hosts map[string]bool) {
 	}
 }
 
+// retryLocally clears this node's backoff for the hosts and probes them now.
 func (d *Deliverer) retryHere(hosts map[string]bool) {
 	d.sites.Resume(hosts)
 	d.failures.waiting.CheckNow(hosts, d.o.Now())

@@ -8,23 +8,23 @@ import (
 	"quorumta/queue/state"
 )
 
-// routeNew routes a message that is due, unless it is known. It waits only where
-// very many others are being routed.
+// routeNew routes a due message unless it is already in the active queue. It blocks only while the routing
+// limits are reached.
 func (d *Deliverer) routeNew(ctx context.Context, key window.Key) {
 	if d.window.Admit(key) {
 		d.routeSoon(ctx, key, nil)
 	}
 }
 
-// routeAgain is routeNew for a message of which some recipients may be known.
+// routeAgain is like routeNew for a message that may already have jobs for some recipients.
 func (d *Deliverer) routeAgain(ctx context.Context, key window.Key) {
 	if busy, ok := d.window.Readmit(key); ok {
 		d.routeSoon(ctx, key, busy)
 	}
 }
 
-// routeSoon routes a message's recipients, without those that are busy, in a
-// goroutine: DNS may be slow.
+// routeAsync routes the due recipients of a message, except the busy ones. It does so in a goroutine because
+// DNS may be slow.
 func (d *Deliverer) routeSoon(ctx context.Context, key window.Key, busy []uint32) {
 	read := d.o.Now()
 	m, due := d.readDue(key, busy)
@@ -34,11 +34,11 @@ func (d *Deliverer) routeSoon(ctx context.Context, key window.Key, busy []uint32
 	}
 	domain := m.Recipients[due[0]].Address.Domain
 	if window.IsNew(m.At, read) {
-		domain += " new" // a backlog must not keep new mail out
+		domain += " new" // a backlog must not block new mail
 	}
 	leave, ok := d.gate.Enter(ctx, domain)
 	if !ok {
-		d.window.Routed(key) // a later sweep finds it again
+		d.window.Routed(key) // a later sweep finds the message again
 		return
 	}
 	weight := d.weight(m)
@@ -53,19 +53,19 @@ func (d *Deliverer) routeSoon(ctx context.Context, key window.Key, busy []uint32
 		d.routing.Release(weight)
 		d.window.Routed(key)
 		if expanded {
-			d.routeAgain(ctx, key) // at once, for those in the place of others
+			d.routeAgain(ctx, key) // route the new recipients immediately
 		}
 	})
 }
 
-// weight is what a message takes of Limits.Routing.
+// routingWeight returns how many of the Limits.Routing slots a message occupies.
 func (d *Deliverer) weight(m *state.Message) int64 {
 	const each = 100
 	return int64(min(1+len(m.Recipients)/each, d.o.Limits.Routing))
 }
 
-// readDue reads a message, and which of its recipients are to be tried now, but for
-// the busy ones; none where it is held, or its office has ended.
+// readDue returns a message and its due recipients, excluding the busy ones. It returns none if the message is
+// held or leadership has ended.
 func (d *Deliverer) readDue(key window.Key, busy []uint32) (*state.Message, []uint32) {
 	q := d.offices.get(key.Office)
 	if q == nil {

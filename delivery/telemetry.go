@@ -4,7 +4,7 @@ import (
 	"quorumta/delivery/meters"
 )
 
-// load is what metrics tell of what is there now.
+// currentLoad returns the current values of the load gauges.
 func (d *Deliverer) load() meters.Load {
 	l := d.window.Load()
 	return meters.Load{
@@ -13,7 +13,7 @@ func (d *Deliverer) load() meters.Load {
 	}
 }
 
-// failing are the sites that fail.
+// failingSites returns the failing destinations for the metrics.
 func (d *Deliverer) failing() []meters.Failing {
 	var list []meters.Failing
 	waiting, now := d.window.Waiting(), d.o.Now()

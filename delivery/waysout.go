@@ -7,9 +7,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// chooseWayOut makes the best way out of a group its target, and returns all of them; nil where
-// its router has no such choice. If none can be used the mail waits for the first that nobody has
-// suspended.
+// chooseUpstream sets the target of g to its best usable upstream and returns all upstreams, or nil if the
+// router has none. If none is usable, it picks the first one that is not suspended.
 func (d *Deliverer) chooseWayOut(g *sorting.Group, m *state.Message) *window.WaysOut {
 	if g.WaysOut == nil {
 		return nil
@@ -32,7 +31,7 @@ func (d *Deliverer) chooseWayOut(g *sorting.Group, m *state.Message) *window.Way
 	return ways
 }
 
-// divert has mail that waits for one way out take another that is ready.
+// divertJobs moves jobs that are waiting for an unavailable upstream to one that is ready.
 func (d *Deliverer) divert() {
 	for _, l := range d.window.Divert(func(s *site.Site) bool { return d.suspensions.Waits(s) }) {
 		d.workers.Start(l)

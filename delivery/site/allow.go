@@ -13,50 +13,51 @@ import (
 	"quorumta/mail"
 )
 
-// Permit is what this node holds of a limit that the cluster shares. It is
-// asked under a lock, from many goroutines, and never waits.
+// Permit is this node's leased share of a cluster-wide limit. Its methods are called concurrently and under a
+// lock, and must not block.
 type Permit interface {
-	// Connection says whether one more may be begun beside those that are;
-	// wanted is how many the site would take.
+	// Connection reports whether another connection may be opened in addition to the active ones. wanted is
+	// how many the destination would accept.
 	Connection(active, wanted int) bool
-	// Keeps says whether so many may stay.
+	// Keeps reports whether this many connections may stay open.
 	Keeps(active int) bool
-	// Ended tells how many are left. Sated: nothing more is to be sent for now.
+	// Ended reports the number of remaining connections. sated means that no more mail is waiting.
 	Ended(active int, sated bool)
-	// Rates is this node's share of the rates, which are divided among so many
-	// nodes at most.
+	// Rates returns this node's share of the rate limits and the maximum number of nodes sharing them.
 	Rates() (share float64, nodes int)
 }
 
-// rules are what the operator allows, and what was learnt, as they were set.
+// rules is an immutable snapshot of the operator's limits, the provider profiles and adaptive throttling.
 type rules struct {
 	find    limit.Rules
 	known   *providers.Table
 	lessons Lessons
 }
 
-// Lessons tells what was learnt of a site by its key, or of a place.
+// Lessons returns the adaptive throttling state for a destination key or place key.
 type Lessons func(key string) limit.Learnt
 
-// SetRules exchanges what the operator allows sites; nil: there are no rules.
-// A site is judged anew when mail is routed to it next.
+// SetRules replaces the operator's limits; find may be nil. A destination picks them up the next time mail is
+// routed to it.
 func (s *Set) SetRules(find limit.Rules) {
 	s.change(func(r *rules) { r.find = find })
 }
 
-// SetKnown exchanges the table of known sites, as SetRules.
+// SetKnown replaces the provider profiles. They take effect as for SetRules.
 func (s *Set) SetKnown(table *providers.Table) {
 	s.change(func(r *rules) { r.known = table })
 }
 
-// Known is the table of known sites.
+// Known returns the provider profiles.
 func (s *Set) Known() *providers.Table { return s.rules.Load().known }
 
-// SetLessons exchanges what was learnt, as SetRules; nil: nothing was.
+// SetLessons replaces the source of adaptive throttling state, which may be nil. It takes effect as for
+// SetRules.
 func (s *Set) SetLessons(lessons Lessons) {
 	s.change(func(r *rules) { r.lessons = lessons })
 }
 
+// updateRules applies f to a copy of the rules and publishes the copy.
 func (s *Set) change(f func(*rules)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,7 +66,7 @@ func (s *Set) change(f func(*rules)) {
 	s.rules.Store(&changed)
 }
 
-// learnt is what was learnt of a site by its key, or of a place.
+// learnt returns the adaptive throttling state for a destination key or place key.
 func (r *rules) learnt(key string) limit.Learnt {
 	if r.lessons == nil {
 		return limit.Learnt{}
@@ -73,28 +74,28 @@ func (r *rules) learnt(key string) limit.Learnt {
 	return r.lessons(key)
 }
 
-// allowance is what a rule says of a site, or of an address that mail leaves
-// from: all sites with the same key share it.
+// limiter enforces one rule for a destination or a source address. All destinations with the same key share
+// it.
 type allowance struct {
 	terms atomic.Pointer[terms]
 	pace  limit.Pace
 
 	mu     sync.Mutex
-	active int // connections
+	active int // open connections
 }
 
-// terms are a rule, and what this node holds of what it shares: nil where it
-// shares nothing, or there is no cluster.
+// terms is a rule and this node's permit for it. permit is nil if the rule is not shared or there is no
+// cluster.
 type terms struct {
 	rule   *limit.Rule
 	permit Permit
 }
 
-// allowances are those of one site.
+// limiters is the list of limiters that apply to one destination.
 type allowances []*allowance
 
-// judgeLocked finds the rules for the site, once for all that are set; the set is
-// locked too.
+// resolveLimitsLocked selects the destination's limiters and provider profile, once per version of the rules.
+// The caller must also hold the Set's lock.
 func (s *Site) judgeLocked(origin Origin) {
 	now := s.set.rules.Load()
 	if now == s.judged {
@@ -108,7 +109,7 @@ func (s *Site) judgeLocked(origin Origin) {
 	}
 	key, learnt := "site/"+p.Key, now.learnt(s.key)
 	reader := &reader{table: now.known, provider: now.known.ProviderOf(p.Hosts...), named: s.target.Named}
-	if site == nil { // an operator's rule replaces all limits of the table
+	if site == nil { // an operator's rule replaces all limits of the provider profile
 		if site = ProviderRule(reader.provider, s.target, learnt.Scale); site != nil {
 			key, reader.scaled = providerKey(s.key), true
 		}
@@ -133,9 +134,9 @@ func (s *Site) judgeLocked(origin Origin) {
 	}
 }
 
-// PlaceOf is a target as rules see it.
+// PlaceOf returns the attributes of a target that limit rules match on.
 func PlaceOf(t route.Target, origin Origin) limit.Place {
-	// What TLS must be like makes sites apart, and no difference to the hosts.
+	// Destinations that differ only in TLS policy reach the same hosts, so they share limits.
 	key := strings.TrimSuffix(t.Key, policyOf(t).Class(names(t.Hosts)))
 	p := limit.Place{Key: key, Hosts: names(t.Hosts), Router: origin.Router, Domain: origin.Domain}
 	if w := t.Way; w != nil {
@@ -145,8 +146,7 @@ func PlaceOf(t route.Target, origin Origin) limit.Place {
 	return p
 }
 
-// source is the address that the mail of a target leaves from; "" where the
-// system chooses.
+// sourceAddress returns the target's source IP address, or "" if the system chooses it.
 func source(t route.Target) string {
 	switch w := t.Way; {
 	case w == nil:
@@ -159,7 +159,7 @@ func source(t route.Target) string {
 	return ""
 }
 
-// allowanceLocked is what is known under the key, by the rule from now on.
+// limiterLocked returns the limiter for key, creating it if necessary, and sets its rule.
 func (s *Set) allowanceLocked(key string, rule *limit.Rule) *allowance {
 	a := s.allowed[key]
 	if a == nil {
@@ -174,7 +174,7 @@ func (s *Set) allowanceLocked(key string, rule *limit.Rule) *allowance {
 	return a
 }
 
-// names are those of the hosts, each once.
+// hostNames returns the names of hosts, omitting consecutive duplicates.
 func names(hosts []route.Host) []string {
 	var list []string
 	for i, h := range hosts {
@@ -185,10 +185,10 @@ func names(hosts []route.Host) []string {
 	return list
 }
 
-// soon is how long a message that is let go may still have to wait.
+// maxStartDelay is the longest rate limit wait for which a new connection is still opened.
 const soon = 250 * time.Millisecond
 
-// want tells that there is mail: others may have what nobody wants.
+// signalDemand tells the permits that mail is waiting. Shares without demand go to other nodes.
 func (l allowances) want() {
 	for _, a := range l {
 		if t := a.terms.Load(); t.rule.Rated() {
@@ -197,7 +197,8 @@ func (l allowances) want() {
 	}
 }
 
-// begin asks for one more connection, of so many that the site would take.
+// acquireConnection takes a connection slot from every limiter, or from none, and reports success. wanted is
+// how many connections the destination would accept.
 func (l allowances) begin(wanted int, now time.Time) bool {
 	for _, a := range l {
 		if t := a.terms.Load(); t.rule.Rated() && !a.pace.Ready(t.rule, t.part(), now, soon) {
@@ -213,6 +214,7 @@ func (l allowances) begin(wanted int, now time.Time) bool {
 	return true
 }
 
+// acquireConnection takes a connection slot if the rule and the permit allow it.
 func (a *allowance) begin(wanted int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -232,7 +234,7 @@ func (a *allowance) begin(wanted int) bool {
 	return true
 }
 
-// end gives a connection back.
+// releaseConnection returns a connection slot to every limiter.
 func (l allowances) end() {
 	for _, a := range l {
 		a.mu.Lock()
@@ -244,8 +246,8 @@ func (l allowances) end() {
 	}
 }
 
-// Sated tells that no mail waits for the site any more: others may have at once
-// what the limits that all nodes share would still give it.
+// Sated reports that no more mail is waiting for the destination, so that other nodes can use its share of
+// cluster-wide limits immediately.
 func (s *Site) Sated() {
 	l := s.allow.Load()
 	if l == nil {
@@ -260,14 +262,14 @@ func (s *Site) Sated() {
 	}
 }
 
-// keeps reports whether the node may keep the connections that it has.
+// mayKeepConnections reports whether the permit still covers the open connections.
 func (a *allowance) keeps(t *terms) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return t.permit == nil || t.rule.Connections == 0 || t.permit.Keeps(a.active)
 }
 
-// part is this node's part of the rates.
+// rateShare returns this node's share of the rate limits.
 func (t *terms) part() limit.Part {
 	if t.permit == nil {
 		return limit.Part{Share: 1, Nodes: 1}
@@ -276,10 +278,9 @@ func (t *terms) part() limit.Part {
 	return limit.Part{Share: share, Nodes: max(nodes, 1)}
 }
 
-// Take takes the right to send a message to so many recipients over an open
-// connection, or one that is about to be made. It says how long to wait first;
-// no where that is longer than patience, or where the site rests because we were too
-// fast, or the node has too many connections: the job waits on, without one.
+// Take reserves rate limit capacity for one message with the given number of recipients and returns how long
+// to wait before sending. It returns false if the wait would exceed maxWait, the destination is throttling us,
+// or the node holds too many connections. The job then keeps waiting without a connection.
 func (s *Site) Take(recipients int, patience time.Duration) (wait time.Duration, ok bool) {
 	if s.resting() {
 		return 0, false
@@ -303,6 +304,7 @@ func (s *Site) Take(recipients int, patience time.Duration) (wait time.Duration,
 	return wait, true
 }
 
+// take is Site.Take for a single limiter.
 func (a *allowance) take(recipients int, now time.Time, patience time.Duration) (time.Duration, bool) {
 	t := a.terms.Load()
 	if !a.keeps(t) {
@@ -314,8 +316,7 @@ func (a *allowance) take(recipients int, now time.Time, patience time.Duration) 
 	return a.pace.Take(t.rule, t.part(), recipients, now, patience)
 }
 
-// Await takes the right as Take does, and waits as long as that says; no where
-// ctx ends before.
+// Await calls Take and sleeps for the returned duration. It returns false if Take does or ctx is canceled.
 func (s *Site) Await(ctx context.Context, recipients int, patience time.Duration) bool {
 	wait, ok := s.Take(recipients, patience)
 	if !ok || wait == 0 {
@@ -331,13 +332,14 @@ func (s *Site) Await(ctx context.Context, recipients int, patience time.Duration
 	}
 }
 
-// Return gives back the right to a message that was not sent.
+// Return releases the capacity that Take reserved for a message that was not sent.
 func (s *Site) Return(recipients int) {
 	if l := s.allow.Load(); l != nil {
 		l.giveBack(recipients)
 	}
 }
 
+// giveBack returns the rate capacity of one message to every limiter.
 func (l allowances) giveBack(recipients int) {
 	for _, a := range l {
 		if t := a.terms.Load(); t.rule.Rated() {
@@ -346,7 +348,7 @@ func (l allowances) giveBack(recipients int) {
 	}
 }
 
-// Heard is what follows from a server's answer, by which rule; nil: nothing.
+// Heard returns the first operator-defined pattern that matches a reply and the name of its rule, or nil.
 func (s *Site) Heard(r mail.Reply) (pattern *limit.Pattern, rule string) {
 	l := s.allow.Load()
 	if l == nil {
@@ -361,26 +363,25 @@ func (s *Site) Heard(r mail.Reply) (pattern *limit.Pattern, rule string) {
 	return nil, ""
 }
 
-// Place is the key of the site but for what its mail leaves from, and what TLS must
-// be like.
+// Place returns the destination's key without the egress and TLS policy parts.
 func (s *Site) Place() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return PlaceOf(s.target, Origin{}).Key
 }
 
-// Names are the key of the site and the names of its hosts.
+// Names returns the destination's key and host names.
 func (s *Site) Names() (key string, hosts []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.key, names(s.target.Hosts)
 }
 
-// scarceIdle is how long a connection may be idle where all nodes share what the
-// site gets: another node may be waiting for it.
+// scarceIdle is the idle timeout under a cluster-wide connection limit, where another node may be waiting for
+// the slot.
 const scarceIdle = 250 * time.Millisecond
 
-// Idle is how long a connection may wait for the next message, most at most.
+// Idle returns how long a connection may wait for the next message, capped at upper.
 func (s *Site) Idle(most time.Duration) time.Duration {
 	if l := s.allow.Load(); l != nil {
 		for _, a := range *l {
@@ -392,12 +393,12 @@ func (s *Site) Idle(most time.Duration) time.Duration {
 	return most
 }
 
-// Messages is how many messages a connection carries, most at most.
+// Messages returns the maximum number of messages per connection, capped at upper.
 func (s *Site) Messages(most int) int {
 	return s.least(most, func(r *limit.Rule) int { return r.MessagesPerConnection })
 }
 
-// Recipients is how many a message has, most at most.
+// Recipients returns the maximum number of recipients per transaction, capped at upper.
 func (s *Site) Recipients(most int) int {
 	s.mu.Lock()
 	target := s.target
@@ -408,6 +409,7 @@ func (s *Site) Recipients(most int) int {
 	return s.least(most, func(r *limit.Rule) int { return r.RecipientsPerMessage })
 }
 
+// lowestLimit returns the minimum of upper and the positive values of field across the destination's rules.
 func (s *Site) least(most int, of func(*limit.Rule) int) int {
 	if l := s.allow.Load(); l != nil {
 		for _, a := range *l {

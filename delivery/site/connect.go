@@ -19,33 +19,33 @@ import (
 	"quorumta/queue/event"
 )
 
-// mostHosts is how many addresses one call of Connect tries (RFC 5321,
-// section 5.1, asks for two at least).
+// maxConnectTries is how many hosts one call of Connect tries. RFC 5321, section 5.1, recommends at least two
+// addresses.
 const mostHosts = 8
 
-// call is one Connect: where it goes, and how.
+// connector holds the state of one call of Connect.
 type call struct {
 	*Site
 	target route.Target
 	policy *tlspolicy.Policy
 	how    Transport
-	// secret is what the transport wants of TLS; each session has its own copy.
+	// baseTLS is the transport's TLS configuration. Each session uses its own copy.
 	secret *tls.Config
-	// token is what it logs in with, where that comes from Tokens.
+	// token is the OAuth token obtained from Tokens, if any.
 	token string
 }
 
-// Connect opens a session with the first host that takes one: groups in order,
-// hosts of a group in random order, those that failed of late only when there
-// is no other. It does not call Refused: the caller does, with the failure.
-// Policy is what the mail at hand demands of a connection; nil: the target's.
+// Connect opens a session with the first host that accepts one. It tries groups in order and the hosts of a
+// group in random order, and recently failed hosts only if there are no others. On failure the caller must
+// call Refused. policy is the TLS policy of the message; if nil, the target's policy applies.
 func (s *Site) Connect(ctx context.Context, policy *tlspolicy.Policy) (transport.Conn, *Failure) {
 	return s.connect(ctx, policy, all)
 }
 
+// allHosts is the host filter that keeps every host.
 func all(hosts []route.Host) []route.Host { return hosts }
 
-// connect is Connect to those of the hosts that are chosen.
+// connect is like Connect, restricted to the hosts that choose returns.
 func (s *Site) connect(ctx context.Context, policy *tlspolicy.Policy, choose func([]route.Host) []route.Host) (transport.Conn, *Failure) {
 	s.mu.Lock()
 	c := call{Site: s, target: s.target, policy: policy}
@@ -79,7 +79,7 @@ func (s *Site) connect(ctx context.Context, policy *tlspolicy.Policy, choose fun
 	return conn, failure
 }
 
-// miss notes that no host was reached.
+// markUnreachable records that no host was reached, unless another connection is open.
 func (s *Site) miss() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +88,7 @@ func (s *Site) miss() {
 	}
 }
 
-// try goes from host to host.
+// tryHosts tries the hosts in order and returns the first session or the last failure.
 func (c *call) try(ctx context.Context, hosts []route.Host) (transport.Conn, *Failure) {
 	last := &Failure{Kind: event.ErrorConnect, Reply: mail.Reply{Enhanced: "4.4.1", Text: "no host to connect to"}}
 	final := len(hosts) == len(c.target.Hosts)
@@ -123,7 +123,7 @@ func (c *call) try(ctx context.Context, hosts []route.Host) (transport.Conn, *Fa
 		final = final && last.Final
 		if failure.Reply.Transient() && c.Match(failure.Reply).Do.Slows() {
 			failure.Alone = true
-			break // the others of the site would say the same
+			break // the destination's other hosts would reply the same
 		}
 		if !failure.Demand {
 			c.set.health.failed(c.at(hosts[i]))
@@ -131,14 +131,15 @@ func (c *call) try(ctx context.Context, hosts []route.Host) (transport.Conn, *Fa
 		hosts = slices.Delete(hosts, i, i+1)
 	}
 	if last.Final && !(final && len(hosts) == 0 && ctx.Err() == nil) {
-		// It is said for good only when every host has been asked.
+		// A failure is permanent only if it applied to every host.
 		last.Final = false
 		last.Reply.Enhanced = "4" + strings.TrimPrefix(last.Reply.Enhanced, "5")
 	}
 	return nil, last
 }
 
-// candidates orders the hosts for one attempt.
+// candidates returns the reachable hosts in the order to try them, omitting recently failed ones unless all
+// have failed.
 func (c *call) candidates(hosts []route.Host) []route.Host {
 	order := map[string]int{}
 	for _, h := range hosts {
@@ -158,8 +159,8 @@ func (c *call) candidates(hosts []route.Host) []route.Host {
 	return alive
 }
 
-// together counts the leading entries that are tried at nearly the same time:
-// addresses of one host, of both families unless one is preferred.
+// raceSize returns how many leading entries of hosts are dialed in one race: the addresses of one host, of
+// both families unless one is preferred.
 func (c *call) together(hosts []route.Host) int {
 	n := 1
 	for n < len(hosts) && hosts[n].Name == hosts[0].Name && hosts[n].Port == hosts[0].Port && hosts[n].Group == hosts[0].Group &&
@@ -169,13 +170,12 @@ func (c *call) together(hosts []route.Host) int {
 	return n
 }
 
-// SessionFailure says in terms of sites what ended a session of an open
-// connection.
+// SessionFailure converts the error that ended an open session into a Failure.
 func SessionFailure(peer transport.Peer, err error) Failure {
 	return *sessionFailure(peer.Host, peer.IP, err)
 }
 
-// sessionFailure sorts the end of a session into the kinds of errors.
+// sessionFailure classifies a session error by its phase and cause.
 func sessionFailure(host, ip string, err error) *Failure {
 	f := &Failure{Kind: event.ErrorLost, Host: host, IP: ip}
 	f.Reply = mail.Reply{Enhanced: "4.4.2", Text: err.Error()}
@@ -207,11 +207,12 @@ func sessionFailure(host, ip string, err error) *Failure {
 	return f
 }
 
-// ourFailure is what keeps us from connecting to anybody.
+// localFailure returns a temporary failure for a local problem that prevents any connection.
 func ourFailure(text string) *Failure {
 	return &Failure{Kind: event.ErrorRouting, Reply: mail.Reply{Enhanced: "4.3.5", Text: text}}
 }
 
+// connectFailure classifies a dial error as refused, timed out or another connection error.
 func connectFailure(h route.Host, err error) *Failure {
 	kind := event.ErrorConnect
 	switch {
@@ -228,7 +229,7 @@ func connectFailure(h route.Host, err error) *Failure {
 	}
 }
 
-// hostAttribute names a host in a span.
+// hostAttribute returns the span attribute that names a host.
 func hostAttribute(h route.Host) attribute.KeyValue {
 	return attribute.String("server.address", h.Name)
 }

@@ -1,13 +1,10 @@
-// Package site connects to where mail really goes. A Site is what receives: the
-// set of hosts, ports and TLS policy behind any number of domains. Limits,
-// connections and bad experiences belong to sites, so that ten thousand domains
-// of one provider share them.
+// Package site manages connections to destinations. A destination (Site) is the set of hosts, ports and TLS
+// policy that receives mail for any number of domains. Limits, connections and failure history are kept per
+// destination, so ten thousand domains at one provider share them.
 //
-// A Site is suspended while none of its hosts can be used: nobody connects
-// until a moment that moves further away with each failure, then one
-// connection probes. How many connections a site gets at once grows while mail
-// goes through and shrinks when the site refuses more.
+// While none of its hosts can be used, a destination backs off exponentially and is then probed with one
+// connection. Its concurrency grows while mail is accepted and shrinks when it refuses connections.
 //
-// All of it is soft state of one process: it is lost when the process ends,
-// and costs then one failed attempt a site.
+// All state is local to the process. Losing it costs one failed attempt per destination. Set and Site are safe
+// for concurrent use; a Set's lock is taken before a Site's.
 package site

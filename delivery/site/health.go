@@ -8,40 +8,39 @@ import (
 	"quorumta/delivery/route"
 )
 
-// health remembers bad experiences with addresses, whatever site they belong
-// to.
+// health tracks failures per IP address and port, across all destinations.
 type health struct {
 	o     Options
 	mu    sync.Mutex
 	notes map[place]note
 }
 
-// note is what is known of an address; it is forgotten when both times have
-// passed.
+// addrHealth is the state of one endpoint. It can be evicted once both of its times have passed.
 type note struct {
 	failures int
-	// dead: not tried before then if there is another.
+	// dead is the time until which other addresses are preferred.
 	dead time.Time
-	// secrecy is what its TLS was good for; it is asked for more from fresh on.
+	// level is the TLS level to use until the time fresh, after which the best level is tried again.
 	secrecy secrecy
 	fresh   time.Time
 }
 
-// mostNotes bounds the memory.
+// maxHealthEntries limits the size of the health table.
 const mostNotes = 16384
 
-// lesserFor is how long an address whose TLS has failed is not asked for more.
+// downgradeTTL is how long a TLS downgrade is remembered for an address.
 const lesserFor = 10 * time.Minute
 
 func newHealth(o Options) *health { return &health{o: o, notes: map[place]note{}} }
 
-// place is an address as one way of ours finds it: who is turned away as one
-// sender may be welcome as another.
+// endpoint is a remote address combined with our egress settings. A host that rejects one source address may
+// accept another.
 type place struct {
 	addr netip.AddrPort
 	way  string
 }
 
+// endpointOf returns the health table key for h under the connector's egress settings.
 func (c *call) at(h route.Host) place {
 	p := place{addr: netip.AddrPortFrom(h.Addr, h.Port)}
 	if c.target.Way != nil {
@@ -50,12 +49,14 @@ func (c *call) at(h route.Host) place {
 	return p
 }
 
+// isBackingOff reports whether the endpoint failed recently and should be avoided.
 func (h *health) dead(at place) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.o.Now().Before(h.notes[at].dead)
 }
 
+// levelFor returns the TLS level to start with at the endpoint.
 func (h *health) secrecy(at place) secrecy {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -65,6 +66,7 @@ func (h *health) secrecy(at place) secrecy {
 	return modern
 }
 
+// markFailed records a failure and extends the endpoint's backoff.
 func (h *health) failed(at place) {
 	h.change(at, func(n *note) {
 		n.dead = h.o.Now().Add(backoff(n.failures, 4*h.o.Suspend, h.o.SuspendMost))
@@ -72,10 +74,12 @@ func (h *health) failed(at place) {
 	})
 }
 
+// markDowngraded remembers for downgradeTTL that the endpoint needs a lower TLS level.
 func (h *health) lesser(at place, s secrecy) {
 	h.change(at, func(n *note) { n.secrecy, n.fresh = s, h.o.Now().Add(lesserFor) })
 }
 
+// markWorking clears the endpoint's failures and backoff.
 func (h *health) worked(at place) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,6 +91,7 @@ func (h *health) worked(at place) {
 	h.notes[at] = n
 }
 
+// update applies f to the endpoint's entry, evicting entries first if the table is full.
 func (h *health) change(at place, f func(*note)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -98,7 +103,7 @@ func (h *health) change(at place, f func(*note)) {
 	h.notes[at] = n
 }
 
-// forgetLocked drops what has passed, or everything where that is not enough.
+// evictLocked removes expired entries, or all entries if the table is still full.
 func (h *health) forgetLocked() {
 	now := h.o.Now()
 	for a, n := range h.notes {

@@ -8,22 +8,22 @@ import (
 	"quorumta/delivery/route"
 )
 
-// Hosts are those of the target that the site was last asked for with.
+// Hosts returns the hosts of the target most recently routed to the destination.
 func (s *Site) Hosts() []route.Host {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.target.Hosts
 }
 
-// Named reports whether the operator has named the hosts.
+// Named reports whether the hosts were configured by the operator.
 func (s *Site) Named() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.target.Named
 }
 
-// Wake ends the rest of all sites that have one of the hosts, by their names in
-// lower case, at a time: somebody has found it working.
+// Wake ends the backoff no later than at for all destinations that have one of the lowercase host names. It is
+// called when a host is known to work again.
 func (s *Set) Wake(hosts map[string]bool, at time.Time) {
 	if len(hosts) == 0 {
 		return
@@ -33,6 +33,7 @@ func (s *Set) Wake(hosts map[string]bool, at time.Time) {
 	}
 }
 
+// wake ends the backoff no later than at if the destination matches hosts.
 func (s *Site) wake(hosts map[string]bool, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,7 +42,7 @@ func (s *Site) wake(hosts map[string]bool, at time.Time) {
 	}
 }
 
-// hasLocked reports whether the site has one of the hosts, or is named itself.
+// matchesLocked reports whether hosts contains the destination's key or one of its host names.
 func (s *Site) hasLocked(hosts map[string]bool) bool {
 	return hosts[strings.ToLower(s.key)] || slices.ContainsFunc(s.target.Hosts, func(h route.Host) bool { return hosts[strings.ToLower(h.Name)] })
 }

@@ -14,18 +14,19 @@ import (
 	"quorumta/mail"
 )
 
-// Assign is a target with the way in which a recipient's mail leaves for it. If that is an
-// address which is being warmed up, the recipient counts there, once a day. An error says that
-// the mail cannot leave now.
+// Assign returns t with the egress settings for one recipient. If the source address is being warmed up, the
+// recipient counts against its quota, at most once a day. An error means that the mail cannot be sent now.
 func (s *Set) Assign(ctx context.Context, t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
 	return s.leaving(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.Take(ctx, share, string(id)+f.Rcpt.Key()) })
 }
 
-// Leaving is Assign for those who send no mail: nothing is counted.
+// Leaving is like Assign but does not count against warm-up quotas. It is for callers that send no mail.
 func (s *Set) Leaving(t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
 	return s.leaving(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.HasRoom(share, string(id)+f.Rcpt.Key()) })
 }
 
+// chooseEgress implements Assign and Leaving. hasRoom decides whether an address being warmed up may take the
+// recipient.
 func (s *Set) leaving(t route.Target, f *policy.Facts, id mail.MessageID, hasRoom func(warmup.Share) bool) (route.Target, error) {
 	how, _ := s.transport(t)
 	if how.Egress == nil {
@@ -54,11 +55,12 @@ func (s *Set) leaving(t route.Target, f *policy.Facts, id mail.MessageID, hasRoo
 	return t, nil
 }
 
+// shareOf returns the warm-up quota of a source address at a provider.
 func shareOf(a *egress.Address, provider string) warmup.Share {
 	return warmup.Share{Address: a.ID(), Provider: cmp.Or(provider, providers.Others), Plan: *a.WarmUp}
 }
 
-// Address is the ID of the pool's address that the site's mail leaves from; "" without a pool.
+// Address returns the ID of the destination's source address, or "" if it does not come from a pool.
 func (s *Site) Address() string {
 	if a := s.pooled(); a != nil {
 		return a.ID()
@@ -66,6 +68,7 @@ func (s *Site) Address() string {
 	return ""
 }
 
+// poolAddress returns the destination's source address if it comes from a pool, or nil.
 func (s *Site) pooled() *egress.Address {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,8 +78,8 @@ func (s *Site) pooled() *egress.Address {
 	return s.target.Way.Pooled
 }
 
-// CountReplies counts how many recipients the site has taken, and for how many it has blamed us.
-// By these an address that is being warmed up gets more mail, or does not.
+// CountReplies records how many recipients the destination accepted and how many it rejected because of our
+// reputation. The counts decide whether an address being warmed up gets more mail.
 func (s *Site) CountReplies(delivered, blamed int) {
 	if a := s.pooled(); a != nil && a.WarmUp != nil && s.set.o.WarmUp != nil && delivered+blamed > 0 {
 		s.set.o.WarmUp.Count(shareOf(a, s.Provider()), delivered, blamed)

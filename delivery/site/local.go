@@ -10,19 +10,19 @@ import (
 	"quorumta/delivery/transport"
 )
 
-// local is what carries messages without hosts.
+// localConn wraps the connection of a transport that has no hosts.
 type local struct {
 	transport.Conn
 	site *Site
 }
 
-// Leave implements transport.Conn.
+// Leave implements transport.Conn. It closes the connection and updates the destination's count.
 func (c *local) Leave(ctx context.Context) {
 	c.Conn.Leave(ctx)
 	c.site.left()
 }
 
-// openLocal is Connect for a transport that needs no hosts.
+// openLocal implements Connect for a transport that has no hosts.
 func (s *Site) openLocal(ctx context.Context, name string, how transport.Opener) (transport.Conn, *Failure) {
 	ctx, span := s.set.o.Tracer.Start(ctx, "connect", trace.WithAttributes(attribute.String("quorumta.transport", name)))
 	defer span.End()

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/security/tlspolicy"
 )
 
-// HostOf is the host that a connection goes to; false where it goes to none.
+// HostOf returns the remote host of a connection, or false for a transport without hosts.
 func HostOf(c transport.Conn) (route.Host, bool) {
 	s, ok := c.(*session)
 	if !ok {
@@ -18,17 +18,16 @@ func HostOf(c transport.Conn) (route.Host, bool) {
 	return s.host, true
 }
 
-// Others reports whether the site has a host for a message that those tried have
-// put off.
+// Others reports whether the destination has another host for a message that the tried hosts deferred.
 func (s *Site) Others(tried []route.Host) bool { return len(others(s.Hosts(), tried)) > 0 }
 
-// Next is Connect for a message that hosts have put off: it goes to another one.
-// Its failure says nothing of the site, of which a host was reached.
+// Next is like Connect but skips the hosts that deferred the message. Its failure should not count against the
+// destination, since another host was reached.
 func (s *Site) Next(ctx context.Context, policy *tlspolicy.Policy, tried []route.Host) (transport.Conn, *Failure) {
 	return s.connect(ctx, policy, func(hosts []route.Host) []route.Host { return others(hosts, tried) })
 }
 
-// Avoid notes that a host has ended a session: others are preferred for a while.
+// Avoid records that a host dropped a session, so that other hosts are preferred for a while.
 func (s *Site) Avoid(h route.Host) {
 	s.mu.Lock()
 	c := call{Site: s, target: s.target}
@@ -36,10 +35,9 @@ func (s *Site) Avoid(h route.Host) {
 	s.set.health.failed(c.at(h))
 }
 
-// others are the hosts that have another name or port than those tried. The
-// addresses of one name are taken for one host, which must not hear the same many
-// times. Where there is no other name a second address gets a try, in the same
-// family, for it may be another machine.
+// untriedHosts returns the hosts whose name or port differs from all tried ones. Addresses of one name count
+// as one host, which should not see the same message repeatedly. If one host was tried and there is no other
+// name, it returns that host's other addresses in the same family, which may be different machines.
 func others(hosts, tried []route.Host) []route.Host {
 	same := func(a, b route.Host) bool { return a.Name == b.Name && a.Port == b.Port }
 	rest := slices.DeleteFunc(slices.Clone(hosts), func(h route.Host) bool {

@@ -5,12 +5,11 @@ import (
 	"time"
 )
 
-// probeConnect is how long an address has to answer a probe.
+// probeConnectTimeout is the connect timeout per address for probes.
 const probeConnect = 3 * time.Second
 
-// Probe reports whether the site takes a session. It makes one as mail would, without any, also
-// while the site rests. A failure says why not; nil and false: it cannot be asked now, for
-// mail is trying already.
+// Probe reports whether the destination accepts a session. It connects as a delivery would, even during
+// backoff, but sends no mail. It returns false and a nil failure if no connection slot is available.
 func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
 	if s.Open() > 0 {
 		return true, nil
@@ -30,17 +29,18 @@ func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
 	return true, nil
 }
 
-// probing marks the context of a probe.
+// probing is the context key that marks a probe.
 type probing struct{}
 
-// Resume ends the rest of all sites that have one of the hosts, by their names in lower case or by
-// the sites' keys, and forgets why they rested: somebody wants them tried at once.
+// Resume clears the backoff and failure counts of all destinations whose lowercase key or host name is in
+// hosts, so that they are tried immediately.
 func (s *Set) Resume(hosts map[string]bool) {
 	for _, one := range s.All() {
 		one.resume(hosts)
 	}
 }
 
+// resume clears the backoff and failure counts if the destination matches hosts.
 func (s *Site) resume(hosts map[string]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,23 +11,23 @@ import (
 	"quorumta/mail"
 )
 
-// standing is what the table of known sites says of a site, and how well its limits fit.
+// providerState holds the destination's provider profile and tracks whether its limits are too tight.
 type standing struct {
 	reader atomic.Pointer[reader]
-	// limited: mail has waited for a limit since watched, and taken messages have arrived. The site's
-	// mutex owns watched and taken.
+	// limited is set if mail has waited for a limit since the time watched, and taken counts the messages
+	// accepted since then. Site.mu guards watched and taken.
 	limited atomic.Bool
 	watched time.Time
 	taken   int
 }
 
-// reader reads the replies of one site.
+// replyMatcher classifies the replies of one destination using the provider profiles.
 type reader struct {
 	table    *providers.Table
 	provider providers.Provider
-	// named: the operator has named the hosts. scaled: the site has its provider's limits.
+	// named is set if the operator configured the hosts, and scaled if the provider's limits apply.
 	named, scaled bool
-	// last is the latest reply, which one attempt asks about several times.
+	// last caches the latest match, because one attempt looks up the same reply several times.
 	last atomic.Pointer[matched]
 }
 
@@ -36,9 +36,8 @@ type matched struct {
 	row   providers.Row
 }
 
-// ProviderRule has the limits of a target at a provider, multiplied by scale; 0 means 1. It is nil
-// if there are none. Hosts that the operator has named have none: they are ours, or we are their
-// customer.
+// ProviderRule returns a provider's limits for a target, multiplied by scale (0 means 1), or nil if there are
+// none. Hosts configured by the operator have none: they are our own, or we are their customer.
 func ProviderRule(p providers.Provider, t route.Target, scale float64) *limit.Rule {
 	if p.Off || t.Named || p.Connections+p.MessagesPerMinute+p.MessagesPerConnection == 0 {
 		return nil
@@ -46,20 +45,20 @@ func ProviderRule(p providers.Provider, t route.Target, scale float64) *limit.Ru
 	scale = min(cmp.Or(scale, 1), float64(max(1, p.GrowsTo)))
 	scaled := func(n int) int { return max(min(n, 1), int(float64(n)*scale)) }
 	rule := &limit.Rule{Name: "known:" + p.Name, Connections: scaled(p.Connections), MessagesPerMinute: scaled(p.MessagesPerMinute)}
-	if t.Way == nil || t.Way.Limits.Messages == 0 { // else the transport says how many
+	if t.Way == nil || t.Way.Limits.Messages == 0 { // otherwise the transport's limit applies
 		rule.MessagesPerConnection = p.MessagesPerConnection
 	}
 	return rule
 }
 
-// providerKey names a provider's limits for a site. They hold for each address that mail leaves
-// from, since providers count so.
+// providerKey returns the limiter key for a provider's limits at a destination. They apply per source address,
+// because that is how providers count.
 func providerKey(site string) string { return "known/" + site }
 
-// Provider is the name of the provider to whom all hosts of the site belong; "": there is none.
+// Provider returns the name of the provider that operates all of the destination's hosts, or "".
 func (s *Site) Provider() string { return s.reader.Load().provider.Name }
 
-// Match is the row of the table of known sites for a reply of the site; the zero Row if none fits.
+// Match returns the provider profile row that matches a reply, or the zero Row.
 func (s *Site) Match(reply mail.Reply) providers.Row {
 	r := s.reader.Load()
 	if last := r.last.Load(); last != nil && last.reply == reply {
@@ -67,13 +66,13 @@ func (s *Site) Match(reply mail.Reply) providers.Row {
 	}
 	row := r.table.Match(r.provider.Name, reply)
 	if row.Do == providers.Pause && r.named && row.Provider != "" {
-		row.Do = providers.Slow // all our mail may go there
+		row.Do = providers.Slow // never pause a configured host, since all mail may depend on it
 	}
 	r.last.Store(&matched{reply, row})
 	return row
 }
 
-// GrowsTo is how many times its provider's limits the site may get; 0 if it does not have these.
+// GrowsTo returns the maximum factor by which the provider's limits may grow, or 0 if they do not apply.
 func (s *Site) GrowsTo() int {
 	if r := s.reader.Load(); r.scaled {
 		return max(1, r.provider.GrowsTo)
@@ -81,9 +80,9 @@ func (s *Site) GrowsTo() int {
 	return 0
 }
 
-// Watch is called when the site has taken a message. Once in a period it reports that the period is
-// over, and whether the limits were tight in it: mail has waited for them, and this node has sent a
-// tenth of the rate. A few messages wait too, for this node's part of a limit, and prove nothing.
+// Watch counts an accepted message. Once per period it returns over, and tight if the limits constrained
+// delivery: mail waited for them and this node used at least a tenth of the rate. The second condition is
+// needed because even a few messages wait for the node to obtain its share.
 func (s *Site) Watch(period time.Duration) (over, tight bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +90,7 @@ func (s *Site) Watch(period time.Duration) (over, tight bool) {
 	if s.taken++; now.Sub(s.watched) < period {
 		return false, false
 	}
-	over = now.Sub(s.watched) < 2*period // after a silence it begins anew
+	over = now.Sub(s.watched) < 2*period // start a new period after an idle gap
 	if l := s.allow.Load(); s.limited.Swap(false) && l != nil {
 		tight = float64(10*s.taken) >= float64((*l)[0].terms.Load().rule.MessagesPerMinute)*period.Minutes()
 	}

@@ -21,10 +21,10 @@ func dialTCP(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr.String())
 }
 
-// errTimedOut: an address did not answer in its time.
+// errTimedOut means that the connect timeout for an address expired.
 var errTimedOut = errors.New("timed out")
 
-// dial connects to one address in its time.
+// dial connects to one address within the connect timeout.
 func (c *call) dial(ctx context.Context, h route.Host) (net.Conn, error) {
 	way, limit, addr := c.target.Way, c.set.o.ConnectTimeout, netip.AddrPortFrom(h.Addr, h.Port)
 	if way != nil {
@@ -42,17 +42,16 @@ func (c *call) dial(ctx context.Context, h route.Host) (net.Conn, error) {
 	return nc, err
 }
 
-// dialled is how one address of a race ended.
+// dialResult is the result of dialing one address in a race.
 type dialled struct {
 	i   int
 	nc  net.Conn
 	err error
 }
 
-// race connects to the addresses of one host, the families in turn, IPv6
-// first; each gets its head start and then the next one starts beside it (RFC
-// 8305). It returns the first connection and the index of its address, or the
-// first error. No dial goes on when it returns.
+// dialRace dials the addresses of one host with staggered starts, alternating families and starting with IPv6
+// (RFC 8305). It returns the first connection and the index of its address, or the first error. All dials have
+// finished when it returns.
 func (c *call) race(ctx context.Context, hosts []route.Host) (net.Conn, int, error) {
 	ctx, span := c.set.o.Tracer.Start(ctx, "connect", trace.WithAttributes(hostAttribute(hosts[0])))
 	defer span.End()
@@ -98,7 +97,7 @@ func (c *call) race(ctx context.Context, hosts []route.Host) (net.Conn, int, err
 	return nil, 0, first
 }
 
-// collect waits for the losers of a race and hangs up on late winners.
+// closeLosers waits for the n remaining dials of a race and closes any that succeeded.
 func collect(results <-chan dialled, n int) {
 	for range n {
 		if r := <-results; r.nc != nil {
@@ -107,7 +106,7 @@ func collect(results <-chan dialled, n int) {
 	}
 }
 
-// interleave orders indices so that the families alternate, IPv6 first.
+// interleave returns the indices of hosts with the address families alternating, IPv6 first.
 func interleave(hosts []route.Host) []int {
 	var v6, v4 []int
 	for i, h := range hosts {

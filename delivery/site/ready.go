@@ -1,23 +1,23 @@
 package site
 
-// Readiness says whether a site can take mail now. Mail with several ways out chooses by it.
+// Readiness describes whether a destination can accept mail now. It is used to choose among upstreams.
 type Readiness uint8
 
-// How ready a site is.
+// Readiness values.
 const (
-	// Ready: nothing is known against it.
+	// Ready means that no failure or limit is known.
 	Ready Readiness = iota
-	// NoShare: it has rates, and this node has no part of them. It has just asked for one.
+	// NoShare means that this node has requested, but does not yet hold, a share of the rate limits.
 	NoShare
-	// UsedUp: the next message has to wait for its rates.
+	// UsedUp means that the next message must wait for a rate limit.
 	UsedUp
-	// Recovering: it has failed, and has rested. One message may try it.
+	// Recovering means that the backoff after a failure has expired, and one message may be tried.
 	Recovering
-	// Down: it has failed, and rests or is being tried.
+	// Down means that the destination has failed and is backing off or being probed.
 	Down
 )
 
-// Readiness is the site's, now.
+// Readiness returns the destination's current readiness.
 func (s *Site) Readiness() Readiness {
 	s.mu.Lock()
 	defer s.mu.Unlock()

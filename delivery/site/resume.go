@@ -2,12 +2,11 @@ package site
 
 import "crypto/tls"
 
-// mostResumable is how many TLS sessions of all sites are remembered.
+// maxTLSSessions is the size of the TLS session cache shared by all destinations.
 const mostResumable = 1000
 
-// resumable are the TLS sessions with hosts of one site, of which the next connection
-// may be one (RFC 8446, section 2.2): what was good enough for the demands of one
-// site's mail is not used for those of another.
+// sessionCache is one destination's view of the TLS session cache (RFC 8446, section 2.2). A session
+// established under one destination's TLS policy is never resumed for another.
 type resumable struct {
 	all  tls.ClientSessionCache
 	site string
@@ -21,8 +20,8 @@ func (r resumable) Get(host string) (*tls.ClientSessionState, bool) {
 // Put implements tls.ClientSessionCache.
 func (r resumable) Put(host string, s *tls.ClientSessionState) { r.all.Put(r.site+"\x00"+host, s) }
 
-// config is what TLS with the host must be like. Where the transport has a certificate
-// or roots of its own nothing is resumed: they are read for every session.
+// clientTLSConfig returns the TLS configuration for the host. Resumption is disabled if the transport has its
+// own certificate or roots, because those are reloaded for every session.
 func (t *talk) config() *tls.Config {
 	cfg := t.rule.Config(t.secret)
 	way := t.target.Way

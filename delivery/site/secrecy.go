@@ -6,20 +6,20 @@ import (
 	"errors"
 )
 
-// secrecy is how much a session is kept secret, the best first.
+// tlsLevel is the strength of a session's encryption. Lower values are stronger.
 type secrecy uint8
 
 const (
-	// modern is what Go takes for safe.
+	// modernTLS uses Go's secure defaults.
 	modern secrecy = iota
-	// outdated is whatever TLS old servers have: it keeps out those who only
-	// listen, where the other choice is the clear (RFC 7435, section 3).
+	// legacyTLS allows old versions and ciphers. It stops passive eavesdroppers when the alternative is
+	// plaintext (RFC 7435, section 3).
 	outdated
 	inTheClear
 )
 
-// least is the least secrecy that will do. Who has to prove who it is does so by
-// the best alone.
+// weakestLevel returns the weakest level that the policy permits. Authenticated sessions always require
+// modernTLS.
 func (t *talk) least() secrecy {
 	switch {
 	case t.rule.Authentic() || !t.rule.Wanted():
@@ -30,8 +30,8 @@ func (t *talk) least() secrecy {
 	return inTheClear
 }
 
-// yields goes one step down where a session has failed for its TLS; false where
-// there is none left. A server that refuses STARTTLS has none at all.
+// downgrade lowers the TLS level after a TLS failure, and returns false if the policy permits no lower level.
+// If the server rejected STARTTLS, the next level is plaintext.
 func (t *talk) yields(f *Failure) bool {
 	next := t.secrecy + 1
 	if f.Reply.Code != 0 {
@@ -45,9 +45,9 @@ func (t *talk) yields(f *Failure) bool {
 	return true
 }
 
-// loosen lets a session have what old servers know: key exchange by RSA, ciphers
-// that are not used any more, and small greetings of TLS 1.2 and before. What the
-// operator has chosen holds. Where TLS is demanded it is 1.2 at least.
+// allowLegacyTLS changes cfg to work with old servers: RSA key exchange, obsolete ciphers and a small
+// ClientHello of TLS 1.2 or earlier. The operator's settings take precedence. Mandatory TLS still requires
+// version 1.2.
 func (t *talk) loosen(cfg *tls.Config) {
 	if cfg.MaxVersion = tls.VersionTLS12; !t.rule.Needed() {
 		cfg.MinVersion = cmp.Or(t.secret.MinVersion, tls.VersionTLS10)
@@ -61,11 +61,11 @@ func (t *talk) loosen(cfg *tls.Config) {
 	}
 }
 
-// errSerial: the process reads such certificates for the sake of sessions that
-// nobody verifies (cmd/quorumta/debug.go).
+// errSerial rejects certificates that the process parses only for the sake of unverified sessions
+// (cmd/quorumta/debug.go).
 var errSerial = errors.New("the certificate has a negative serial number (RFC 5280, section 4.1.2.2)")
 
-// strict refuses certificates in verified sessions that are not as they must be.
+// rejectNegativeSerials makes cfg reject peer certificates with a negative serial number.
 func strict(cfg *tls.Config) {
 	more := cfg.VerifyConnection
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {

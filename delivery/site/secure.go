@@ -18,7 +18,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// policyOf is what connections to a target must be like.
+// policyOf returns the TLS policy of a target.
 func policyOf(t route.Target) *tlspolicy.Policy {
 	if t.Policy != nil {
 		return t.Policy
@@ -26,10 +26,10 @@ func policyOf(t route.Target) *tlspolicy.Policy {
 	return tlspolicy.Only(tlspolicy.Mode(t.TLS))
 }
 
-// wanted reports whether TLS is used where it is offered.
+// wantsTLS reports whether the session should use TLS if the server offers it.
 func (t *talk) wanted() bool { return t.rule.Wanted() && t.secrecy < inTheClear }
 
-// startTLS makes a session secret where the rule wants it and it is not yet.
+// startTLS issues STARTTLS if the policy calls for it and the session is not yet encrypted.
 func (t *talk) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 	switch {
 	case conn.TLS() != nil:
@@ -51,7 +51,7 @@ func (t *talk) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 	return err
 }
 
-// handshake is TLS from the first byte on.
+// handshake performs the handshake for implicit TLS.
 func (t *talk) handshake(ctx context.Context, nc net.Conn) (net.Conn, error) {
 	ctx, span := t.set.o.Tracer.Start(ctx, "tls")
 	defer span.End()
@@ -64,7 +64,8 @@ func (t *talk) handshake(ctx context.Context, nc net.Conn) (net.Conn, error) {
 	return tc, nil
 }
 
-// count tells how TLS went, unless it was cut off by ourselves.
+// reportTLSResult counts the result of a TLS negotiation for TLS reporting, unless we canceled it or will
+// retry at a lower level.
 func (t *talk) count(ctx context.Context, state *tls.ConnectionState, err error) {
 	if ctx.Err() != nil {
 		return
@@ -75,13 +76,13 @@ func (t *talk) count(ctx context.Context, state *tls.ConnectionState, err error)
 	var e *transport.Error
 	refused := errors.Is(err, tlspolicy.ErrNotOffered) || errors.As(err, &e) && e.Reply.Code != 0
 	if err != nil && !refused && t.secrecy == modern && t.least() > modern {
-		return // it is tried once more
+		return // the negotiation will be retried
 	}
 	t.rule.Count(t.ends, state, err, t.secret.RootCAs)
 }
 
-// failure is the end of a session. That the host cannot do what the sender
-// demands is for good; that TLS was cut off may change.
+// toFailure converts an error during session setup into a Failure. A host that cannot meet the sender's TLS
+// requirement fails permanently; an interrupted handshake is temporary.
 func (t *talk) failure(err error) *Failure {
 	f := sessionFailure(t.host.Name, t.host.Addr.String(), err)
 	if tlspolicy.Untrusted(err) || f.Kind == event.ErrorTLSRequired {
@@ -92,7 +93,7 @@ func (t *talk) failure(err error) *Failure {
 	return f
 }
 
-// refused is a failure of ourselves: the host is not good enough.
+// policyFailure returns the Failure for a host that does not satisfy the TLS policy.
 func refused(h route.Host, why *tlspolicy.Refusal) *Failure {
 	return &Failure{
 		Kind: event.ErrorTLS, Host: h.Name, IP: h.Addr.String(), Final: why.Final, Demand: true,
@@ -100,6 +101,7 @@ func refused(h route.Host, why *tlspolicy.Refusal) *Failure {
 	}
 }
 
+// describeTLS returns the TLS version, cipher suite and verification method as text, or "" for plaintext.
 func described(state *tls.ConnectionState, rule *tlspolicy.Rule) string {
 	if state == nil {
 		return ""
@@ -107,7 +109,7 @@ func described(state *tls.ConnectionState, rule *tlspolicy.Rule) string {
 	return tls.VersionName(state.Version) + " " + tls.CipherSuiteName(state.CipherSuite) + " " + rule.How()
 }
 
-// address is the textual IP address of an end; "" where it has none.
+// ipString returns the IP address of a TCP address as text, or "" for other kinds.
 func address(a net.Addr) string {
 	if tcp, ok := a.(*net.TCPAddr); ok {
 		return tcp.AddrPort().Addr().Unmap().String()

@@ -16,26 +16,24 @@ import (
 	"quorumta/queue/event"
 )
 
-// smtps is the port where TLS starts with the first byte (RFC 8314).
+// smtps is the implicit TLS port (RFC 8314).
 const smtps = 465
 
-// session is an open session with a host of a site; it implements
-// transport.Conn.
+// session is an open SMTP or LMTP session with one host. It implements transport.Conn.
 type session struct {
 	*smtpc.Conn
 	peer transport.Peer
 	site *Site
 	host route.Host
-	// messages and domains count what the server's LIMITS bound in a session
-	// (RFC 9422, section 4).
+	// messages and domains track usage against the server's LIMITS (RFC 9422, section 4).
 	messages int
 	domains  map[string]bool
-	// hasToken: it has logged in with a token from Tokens.
+	// hasToken is set if the session authenticated with a token from Tokens.
 	hasToken bool
 }
 
-// Send implements transport.Conn. Recipients in more domains than the session
-// may name are told, in our own words, to come again.
+// Send implements transport.Conn. Recipients beyond the server's limit on domains per session get a locally
+// generated 452 reply.
 func (c *session) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	c.messages++
 	most := c.Extensions().Domains
@@ -67,8 +65,7 @@ func (c *session) Send(ctx context.Context, m *transport.Message) (transport.Res
 	return res, err
 }
 
-// Closed implements transport.Conn: a session that has used up what its server
-// allows carries nothing more.
+// Closed implements transport.Conn. It also returns true once the session has reached the server's limits.
 func (c *session) Closed() bool {
 	offers := c.Extensions()
 	return c.Conn.Closed() || offers.Messages > 0 && c.messages >= offers.Messages ||
@@ -78,14 +75,14 @@ func (c *session) Closed() bool {
 // Peer implements transport.Conn.
 func (c *session) Peer() transport.Peer { return c.peer }
 
-// Leave implements transport.Conn: it ends with QUIT.
+// Leave implements transport.Conn. It sends QUIT and closes the session.
 func (c *session) Leave(ctx context.Context) {
 	c.Quit(ctx)
 	c.site.left()
 }
 
-// session makes a session of a connection. Where TLS fails that need not be the
-// best, it connects again and makes do with less.
+// openSession sets up a session over nc. If TLS fails and the policy allows it, it reconnects with a lower TLS
+// level.
 func (c *call) session(ctx context.Context, rule *tlspolicy.Rule, h route.Host, nc net.Conn) (*session, *Failure) {
 	t := talk{call: c, rule: rule, host: h}
 	t.secrecy = min(c.set.health.secrecy(c.at(h)), t.least())
@@ -101,18 +98,17 @@ func (c *call) session(ctx context.Context, rule *tlspolicy.Rule, h route.Host, 
 	}
 }
 
-// talk is the beginning of a session with one host.
+// negotiation holds the state of session setup with one host.
 type talk struct {
 	*call
 	rule *tlspolicy.Rule
 	host route.Host
-	// ends are the addresses of the connection.
+	// ends holds the local and remote IP addresses.
 	ends    tlspolicy.Ends
 	secrecy secrecy
 }
 
-// greet opens the session, makes it as secret as the rule wants, and logs in.
-// Nothing of a message is said before that.
+// greet reads the greeting, sends EHLO, negotiates TLS and authenticates. No message data is sent before that.
 func (t *talk) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
 	t.ends = tlspolicy.Ends{Here: address(nc.LocalAddr()), There: t.host.Addr.String()}
 	if t.wanted() && t.host.Port == smtps {
@@ -147,7 +143,7 @@ func (t *talk) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
 	return &session{Conn: conn, site: t.Site, host: t.host, peer: t.peer(conn), hasToken: t.token != ""}, nil
 }
 
-// peer says what the session is good for.
+// peer returns the identity, capabilities and limits of the remote host.
 func (t *talk) peer(conn *smtpc.Conn) transport.Peer {
 	offers := conn.Extensions()
 	p := transport.Peer{
@@ -163,12 +159,12 @@ func (t *talk) peer(conn *smtpc.Conn) transport.Peer {
 	return p
 }
 
-// login logs in. That it does not work says nothing of a message: the site
-// waits, and who looks after it is told why.
+// login authenticates the session. A failure is attributed to the destination, not to a message, and its text
+// names the user and the reason.
 func (t *talk) login(ctx context.Context, conn *smtpc.Conn, l *egress.Login) *Failure {
 	h := t.host
 	secret := conn.TLS() != nil && conn.TLS().Version >= tls.VersionTLS12
-	// The rule of an optional login lets mail go to anybody, so the certificate is looked at here.
+	// With an optional login the TLS policy accepts any host, so verify the certificate here.
 	err := l.May(secret, secret && (t.rule.Authentic() || l.Optional && t.rule.Verify(conn.TLS(), t.secret.RootCAs) == nil))
 	if l.Optional && (err != nil || len(conn.Extensions().Auth) == 0) {
 		return nil
@@ -194,7 +190,7 @@ func (t *talk) login(ctx context.Context, conn *smtpc.Conn, l *egress.Login) *Fa
 	}
 }
 
-// tlsConfig is what the transport wants of TLS, whoever the host is.
+// transportTLSConfig returns the transport's host-independent TLS configuration.
 func (c *call) tlsConfig() (*tls.Config, error) {
 	cfg := &tls.Config{}
 	if c.set.o.TLS != nil {

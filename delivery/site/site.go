@@ -22,38 +22,36 @@ import (
 	"quorumta/queue/event"
 )
 
-// Options say how sites are treated. Each zero means the default.
+// Options configures a Set. A zero field selects the default.
 type Options struct {
 	SMTP smtpc.Options
-	// TLS holds the roots that WebPKI goes by; nil means the system's.
+	// TLS holds the trusted roots for WebPKI verification. It defaults to the system roots.
 	TLS *tls.Config
-	// Concurrency is the most connections to one site; 20. NamedConcurrency is
-	// that to one whose hosts the operator has named; 60: those are our own, and
-	// everything may go there.
+	// Concurrency is the maximum number of connections per destination (default 20). NamedConcurrency applies
+	// instead to hosts configured by the operator (default 60), which are our own and may receive all mail.
 	Concurrency, NamedConcurrency int
-	// Initial is how many connections a site gets before it has taken a
-	// message; 5.
+	// Initial is the connection limit before a destination has accepted a message (default 5).
 	Initial int
-	// ConnectTimeout is for one address; 30 s.
+	// ConnectTimeout applies per address (default 30 s).
 	ConnectTimeout time.Duration
-	// Stagger is how long an address has before the next one of the host is
-	// tried beside it (RFC 8305, section 5); 250 ms.
+	// Stagger is the delay before the host's next address is dialed in parallel (RFC 8305, section 5; default
+	// 250 ms).
 	Stagger time.Duration
-	// Suspend is how long a site rests after its first failure; 5 s. It
-	// doubles with each further one, up to SuspendMost; 5 min.
+	// Suspend is the backoff after the first failure (default 5 s). It doubles with each further failure, up
+	// to SuspendMost (default 5 min).
 	Suspend, SuspendMost time.Duration
-	// Permit is what this node holds of a limit under a key that the cluster
-	// shares: so many connections, 0 for any, and rates. nil: this node is alone.
+	// Permit returns this node's share of the cluster-wide limit under key. connections is the connection
+	// limit, or 0 for none. Permit is nil on a standalone node.
 	Permit func(key string, connections int) Permit
-	// Tokens are for logins by OAuth; nil: there are none.
+	// Tokens supplies OAuth tokens for authentication. It may be nil.
 	Tokens Tokens
-	// WarmUp knows how much new addresses may send; nil: as much as others.
+	// WarmUp limits the volume of IP addresses being warmed up. If nil, they are not limited.
 	WarmUp *warmup.Tracker
-	// Dial makes connections; TCP.
+	// Dial opens connections. It defaults to plain TCP.
 	Dial egress.Dialer
-	// Now is the clock; time.Now.
+	// Now defaults to time.Now.
 	Now func() time.Time
-	// Tracer makes the spans connect and tls; none.
+	// Tracer creates the connect and tls spans. It defaults to a no-op tracer.
 	Tracer trace.Tracer
 }
 
@@ -88,41 +86,41 @@ func (o Options) filled() Options {
 	return o
 }
 
-// Failure says why a site could not be used: what failed last, at which host.
+// Failure describes why a destination could not be used: the last error and its host.
 type Failure struct {
 	Kind event.ErrorKind
 	Host string
 	IP   string
-	// Reply is the host's, or one of our own words with Code 0.
+	// Reply is the host's reply, or a locally generated one with Code 0.
 	Reply mail.Reply
-	// Final: no host can do what the sender demands of all of them (RFC 8689,
-	// section 4.2.1). To wait changes nothing.
+	// Final means that no host can meet the sender's TLS requirement (RFC 8689, section 4.2.1), so retrying is
+	// pointless.
 	Final bool
-	// Demand: the host is not good enough for what the domain or the sender
-	// demands, which says nothing of it for other mail.
+	// Demand means that the host does not meet the TLS policy of the domain or sender. It may still work for
+	// other mail.
 	Demand bool
-	// Alone: the site's other hosts were not tried, so it says nothing of them.
+	// Alone means that the destination's other hosts were not tried.
 	Alone bool
 }
 
-// Set is all sites of a process; safe for concurrent use.
+// Set holds all destinations of a process. It is safe for concurrent use.
 type Set struct {
 	o      Options
 	health *health
-	// sessions are those of TLS, of all sites.
+	// sessions is the TLS session cache for all destinations.
 	sessions tls.ClientSessionCache
-	// transports are those of the configuration, by name.
+	// transports holds the configured transports by name.
 	transports atomic.Pointer[map[string]Transport]
 	rules      atomic.Pointer[rules]
 	mu         sync.Mutex
 	sites      map[string]*Site
-	// tidy is how many sites there are when some are forgotten next.
+	// evictAt is the number of destinations at which the next eviction runs.
 	tidy    int
 	allowed map[string]*allowance
 	began   time.Time
 }
 
-// New makes an empty set.
+// New returns an empty Set.
 func New(o Options) *Set {
 	o = o.filled()
 	s := &Set{
@@ -134,27 +132,26 @@ func New(o Options) *Set {
 	return s
 }
 
-// Transport is how mail goes that names it.
+// Transport describes how a configured transport delivers mail.
 type Transport struct {
-	// Verifies has Takes ask Local, whose connections are LMTP sessions then.
+	// Verifies means that Local opens LMTP sessions, which Takes can use to verify recipients.
 	Verifies bool
-	// Local opens what carries messages; nil where mail goes to the target's
-	// hosts.
+	// Local opens connections for a transport without hosts. If nil, mail goes to the target's hosts.
 	Local transport.Opener
-	// SMTP is how sessions with the target's hosts speak.
+	// SMTP configures sessions with the target's hosts.
 	SMTP smtpc.Options
-	// Egress is how mail leaves for them; nil leaves it to the system.
+	// Egress holds the egress settings. If nil, the system defaults apply.
 	Egress *egress.Settings
-	// Recipients is the most that a delivery by it has; 0: no bound.
+	// Recipients is the maximum number of recipients per delivery, or 0 for no limit.
 	Recipients int
 }
 
-// SetTransports exchanges the transports of the configuration; "smtp" need not
-// be among them. What is open goes on as it began.
+// SetTransports replaces the configured transports. "smtp" need not be among them. Open connections are not
+// affected.
 func (s *Set) SetTransports(list map[string]Transport) { s.transports.Store(&list) }
 
-// transport is how mail of a target goes; false where the configuration does not
-// know it any more.
+// transport returns the transport of a target. A target with hosts falls back to plain SMTP; for others it
+// returns false if the transport is no longer configured.
 func (s *Set) transport(t route.Target) (Transport, bool) {
 	how, ok := (*s.transports.Load())[t.Transport]
 	if !ok && len(t.Hosts) > 0 {
@@ -163,13 +160,14 @@ func (s *Set) transport(t route.Target) (Transport, bool) {
 	return how, ok
 }
 
-// Origin is by what mail comes to a site: rules may ask.
+// Origin is the router and recipient domain that led to a destination. Limit rules can match on it.
 type Origin struct{ Router, Domain string }
 
-// Site is the site of a target, whose hosts it takes over: addresses change.
+// Site returns the destination for t, creating it if necessary, and updates its hosts because addresses
+// change.
 func (s *Set) Site(t route.Target) *Site { return s.Reach(t, Origin{}) }
 
-// Reach is Site for mail of an origin.
+// Reach is like Site and also passes the origin to the limit rules.
 func (s *Set) Reach(t route.Target, origin Origin) *Site {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,17 +181,17 @@ func (s *Set) Reach(t route.Target, origin Origin) *Site {
 	return found
 }
 
-// All are the sites that are remembered, in no order.
+// All returns the known destinations in no particular order.
 func (s *Set) All() []*Site {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.sites))
 }
 
-// mostSites is how many sites are remembered before those without a
-// connection or a bad experience are forgotten.
+// maxSites is the number of destinations above which idle, healthy ones are evicted.
 const mostSites = 4096
 
+// evictLocked removes evictable destinations if the set has grown large enough.
 func (s *Set) forgetLocked() {
 	if len(s.sites) < max(mostSites, s.tidy) {
 		return
@@ -205,55 +203,53 @@ func (s *Set) forgetLocked() {
 			delete(s.allowed, providerKey(key))
 		}
 	}
-	s.tidy = 2 * len(s.sites) // where many have failed each new one must not look at all
+	s.tidy = 2 * len(s.sites) // avoids a full scan per new destination when few can be evicted
 }
 
-// Site is one of them; safe for concurrent use.
+// Site is one destination: its hosts, limits and failure state. It is safe for concurrent use.
 type Site struct {
 	set *Set
 	key string
 
 	mu     sync.Mutex
 	target route.Target
-	// limit is how many connections it may have, being the number that
-	// Begin has given and End has not taken back; open of them have got
-	// through.
+	// limit is the current connection limit, active the number of slots granted by Begin and not yet returned
+	// by End, and open the number of established connections.
 	limit, active, open int
-	// begun is when Begin last said yes.
+	// begun is when Begin last granted a slot.
 	begun time.Time
-	// growAfter: the limit stays as it is until then.
+	// growAfter is the earliest time at which limit may grow.
 	growAfter time.Time
 	outage
 	slowness
 	standing
 
-	// allow is what the operator allows, nil where he says nothing, by the rules
-	// judged; begins are the allowances that have counted each connection, in
-	// the order of Begin.
+	// allow holds the limiters, or nil, as resolved from the rules snapshot resolvedFrom. begins holds the
+	// limiters charged for each slot, in the order of Begin.
 	allow  atomic.Pointer[allowances]
 	judged *rules
 	begins []*allowances
 }
 
-// outage is what a site knows of its failures.
+// outage is the connection failure state of a destination.
 type outage struct {
-	// failures in a row since the last connection got through; no connection
-	// before until.
+	// failures counts consecutive connection failures. No connection is made before the time until.
 	failures int
-	since    time.Time // the first of them
+	since    time.Time // time of the first failure
 	until    time.Time
 	last     Failure
-	// missed: no host could be reached the last time. back is when a connection got
-	// through after that. Before the first, it is when this process began.
+	// missed is set if the last attempt reached no host. back is when a connection next succeeded, and
+	// initially the start of the process.
 	missed bool
 	back   time.Time
-	// reached: a connection got through, and none has failed since.
+	// reached is set if a connection has succeeded and none has failed since.
 	reached bool
 }
 
-// Key is the target's.
+// Key returns the key of the destination's target.
 func (s *Site) Key() string { return s.key }
 
+// update stores the latest target and resolves its limits.
 func (s *Site) update(t route.Target, origin Origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -261,11 +257,11 @@ func (s *Site) update(t route.Target, origin Origin) {
 	s.judgeLocked(origin)
 }
 
-// familiar is by how much the limit of a site has grown that gets mail often.
+// busyGrowth is the growth of the connection limit that marks a destination as frequently used.
 const familiar = 3
 
-// forgettable: nobody uses it, and it has nothing to teach. That a site which gets
-// mail often was reached of late is worth to know while very many others fail.
+// isEvictable reports whether the destination is idle and has not backed off recently. A frequently and
+// recently used destination is kept, because knowing that it is reachable matters while many others fail.
 func (s *Site) forgettable(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -273,15 +269,16 @@ func (s *Site) forgettable(now time.Time) bool {
 	return s.active == 0 && s.restsLocked().Before(before) && (s.limit < s.set.o.Initial+familiar || s.begun.Before(before))
 }
 
-// probeWait is how long a probe of a site that was silent may hang until
-// another one starts beside it: by then the site may be back.
+// probeWait is how long a connection to a failing destination may hang before another one is started, in case
+// the destination has recovered.
 const probeWait = 30 * time.Second
 
-// Begin asks for the right to one connection; End gives it back. A suspended
-// site, and one that has as many as it gets, says no.
+// Begin acquires a connection slot, which End releases. It returns false if the destination is backing off or
+// at its limit.
 func (s *Site) Begin() bool { return s.begin(false) }
 
-// begin is Begin. A probe may be made while the site rests, and beside one connection that may hang.
+// begin implements Begin. A probe ignores the backoff and may run alongside one other connection, which may be
+// hanging.
 func (s *Site) begin(probe bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -290,9 +287,9 @@ func (s *Site) begin(probe bool) bool {
 	if probe {
 		limit = 2
 	} else if s.failures+s.refusals > 0 {
-		limit = 1 // the probe
+		limit = 1 // a single connection tests the destination
 		if now.Sub(s.begun) >= probeWait {
-			limit = min(s.active+1, s.set.o.Initial) // it hangs: another one
+			limit = min(s.active+1, s.set.o.Initial) // it is hanging, so allow one more
 		}
 	}
 	allow := s.allow.Load()
@@ -316,7 +313,7 @@ func (s *Site) begin(probe bool) bool {
 	return true
 }
 
-// End gives back what Begin gave, after the connection has been left.
+// End releases a slot acquired by Begin, after the connection has been closed.
 func (s *Site) End() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -327,7 +324,7 @@ func (s *Site) End() {
 	}
 }
 
-// mostLocked is how many connections it may ever get without a rule.
+// maxConcurrencyLocked returns the destination's connection ceiling before any rule is applied.
 func (s *Site) mostLocked() int {
 	if s.target.Named {
 		return s.set.o.NamedConcurrency
@@ -335,14 +332,14 @@ func (s *Site) mostLocked() int {
 	return s.set.o.Concurrency
 }
 
-// left notes that an open connection has ended.
+// markDisconnected records that an open connection was closed.
 func (s *Site) left() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open--
 }
 
-// connected notes that a connection got through.
+// markConnected records a successful connection and clears the connection backoff.
 func (s *Site) connected() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -354,17 +351,16 @@ func (s *Site) connected() {
 	s.failures, s.until, s.reached = 0, time.Time{}, true
 }
 
-// Reached reports whether the last connection got through: where there was none
-// yet, or it failed, the next one may hang for as long as ConnectTimeout.
+// Reached reports whether the last connection succeeded. If not, or if there was none, the next one may hang
+// for ConnectTimeout.
 func (s *Site) Reached() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reached
 }
 
-// Back is since when the site has been well, as far as is known: the first connection after
-// one that failed, or when this process began. What is older is a backlog. While the site is away
-// it is the second that has just begun.
+// Back returns when the destination last recovered from an outage, or when the process started. Older mail is
+// backlog. During an outage it returns the start of the current second.
 func (s *Site) Back() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -374,9 +370,8 @@ func (s *Site) Back() time.Time {
 	return s.back
 }
 
-// Refused notes that a connection could not be made, or was of no use. While
-// others are open it is only one too many: the site gets no more than it has,
-// for a minute, and is not suspended. suspended tells the two apart.
+// Refused records a failed or unusable connection. If other connections are open, it only caps the concurrency
+// for a minute and returns false. Otherwise it normally starts a backoff and returns true.
 func (s *Site) Refused(f Failure) (suspended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -386,14 +381,14 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 		s.fewerLocked(s.open + 1)
 		return false
 	}
-	if s.active > 1 && s.Match(f.Reply).Do == providers.FewerConnections { // others are being made
+	if s.active > 1 && s.Match(f.Reply).Do == providers.FewerConnections { // other connections are being opened
 		s.fewerLocked(s.active)
 		if end := now.Add(closing); end.After(s.until) {
 			s.until = end
 		}
 		return false
 	}
-	if now.Before(s.until) { // one of several that started together
+	if now.Before(s.until) { // one of several connections that started together
 		return true
 	}
 	if s.failures+s.refusals == 0 {
@@ -403,12 +398,13 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 	s.failures++
 	s.limit, s.reached = s.set.o.Initial, false
 	if s.Match(f.Reply).Do != providers.FewerConnections {
-		s.refused = 0 // what it refused beside open connections was the beginning of this outage
+		s.refused = 0 // earlier refusals were the start of this outage, not a concurrency limit
 	}
 	return true
 }
 
-// Wanted ends the rest after failures at a time at which a retry rule wants the site tried again.
+// Wanted shortens the backoff to end at next, the time at which a retry rule wants the destination tried
+// again.
 func (s *Site) Wanted(next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -417,7 +413,7 @@ func (s *Site) Wanted(next time.Time) {
 	}
 }
 
-// Suspended tells until when nobody may connect, and why.
+// Suspended returns the end of the backoff, the last failure, and whether the backoff is still in effect.
 func (s *Site) Suspended() (until time.Time, why Failure, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -425,23 +421,23 @@ func (s *Site) Suspended() (until time.Time, why Failure, ok bool) {
 	return until, s.last, s.set.o.Now().Before(until)
 }
 
-// Failing reports whether the last connection failed and none is open, or the site has
-// said that we are too fast: it is suspended, or being probed.
+// Failing returns the last failure and reports whether the destination is unreachable or throttling us, so
+// that it is backing off or being probed.
 func (s *Site) Failing() (why Failure, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last, s.failures+s.refusals > 0
 }
 
-// FailingSince is when a site that fails began to; false for one that does not.
+// FailingSince returns when the destination started failing, or false if it is not failing.
 func (s *Site) FailingSince() (time.Time, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.since, s.failures+s.refusals > 0
 }
 
-// backoff is first doubled n times, at most most, give or take a tenth so that
-// nodes do not knock together.
+// backoff returns first doubled n times and capped at upper, with 10% jitter so that nodes do not retry in
+// step.
 func backoff(n int, first, most time.Duration) time.Duration {
 	d := most
 	if n < 16 {

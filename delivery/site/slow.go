@@ -2,34 +2,33 @@ package site
 
 import "time"
 
-// slowness is what a site has said of our speed.
+// throttleState records how a destination has throttled us.
 type slowness struct {
-	// refusals count those in a row, since a message went through; nothing is sent
-	// before rest.
+	// refusals counts throttling replies since the last accepted message. Nothing is sent before pausedUntil.
 	refusals int
 	rest     time.Time
-	// refused is the number of connections that was too many when the site refused one, 0
-	// if it has not; it may have so many again from exceed on.
+	// refused is the connection count at which the destination refused one, or 0. That count may be tried
+	// again at the time exceed.
 	refused int
 	exceed  time.Time
-	// opened counts all connections that it has had.
+	// opened counts all connections ever established.
 	opened uint64
 }
 
 const (
-	// fewerFor is how long a site gets fewer connections than it has refused.
+	// reducedLimitTTL is how long the connection limit stays reduced after a refusal.
 	fewerFor = time.Minute
-	// closing is how long a host may take to notice that a connection has ended.
+	// closeDelay is how long a host may take to notice that a connection has closed.
 	closing = 500 * time.Millisecond
 )
 
-// Slow notes that the site takes less from us in a time than it gets. It rests, each time
-// for longer, then one connection probes, and it gets half of the connections.
+// Slow records that the destination is throttling us. It backs off exponentially, is then probed with one
+// connection, and its connection limit is halved.
 func (s *Site) Slow(f Failure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
-	if now.Before(s.rest) { // said to one of several that were under way
+	if now.Before(s.rest) { // a reply to one of several concurrent transactions
 		return
 	}
 	if s.failures+s.refusals == 0 {
@@ -42,15 +41,15 @@ func (s *Site) Slow(f Failure) {
 	s.growAfter = now.Add(fewerFor)
 }
 
-// Open counts the connections that are open.
+// Open returns the number of open connections.
 func (s *Site) Open() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.open
 }
 
-// CountOpen begins to count connections. most says how many were open at the same time since then, at
-// least: another one may have come and gone in between.
+// CountOpen starts observing the open connections. The returned function gives a lower bound on how many were
+// open at once since then, allowing for one that opened and closed in between.
 func (s *Site) CountOpen() (most func() int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,14 +58,14 @@ func (s *Site) CountOpen() (most func() int) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.opened != opened {
-			return max(open, s.open, 2) // with that of the caller
+			return max(open, s.open, 2) // the new connection plus the caller's
 		}
 		return open
 	}
 }
 
-// Fewer notes that a host has refused one of so many connections that were open, when that
-// one has ended.
+// Fewer lowers the connection limit after a host refused one of open connections. Call it after closing that
+// connection.
 func (s *Site) Fewer(open int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,17 +73,18 @@ func (s *Site) Fewer(open int) {
 	s.until = s.set.o.Now().Add(closing)
 }
 
+// reduceLimitLocked caps the limit at the open connections and remembers the count that was refused.
 func (s *Site) fewerLocked(refused int) {
 	exceed := s.set.o.Now().Add(fewerFor)
-	if exceed.Sub(s.exceed) < closing { // one of several at the same time
+	if exceed.Sub(s.exceed) < closing { // one of several concurrent refusals
 		refused = max(refused, s.refused)
 	}
 	s.limit = max(1, s.open)
 	s.refused, s.exceed = refused, exceed
 }
 
-// Worked notes that a message went through: the site may get one connection more. What it has
-// refused it is offered once in a while.
+// Worked records an accepted message and raises the connection limit by one if allowed. A count that was
+// refused is retried only occasionally.
 func (s *Site) Worked() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +100,7 @@ func (s *Site) Worked() {
 	}
 }
 
-// restsLocked is until when nobody may connect.
+// backoffEndLocked returns the time before which no connection may be opened.
 func (s *Site) restsLocked() time.Time {
 	if s.rest.After(s.until) {
 		return s.rest
@@ -108,7 +108,7 @@ func (s *Site) restsLocked() time.Time {
 	return s.until
 }
 
-// resting reports whether nothing is to be sent now, also over connections that are open.
+// isPaused reports whether throttling forbids sending, even over open connections.
 func (s *Site) resting() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

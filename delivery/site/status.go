@@ -6,41 +6,39 @@ import (
 	"quorumta/delivery/limit"
 )
 
-// Status is what a node knows of a site.
+// Status is one node's view of a destination.
 type Status struct {
 	Key   string
-	Place string // the key but for what its mail leaves from
+	Place string // the key without the egress and TLS policy parts
 	Hosts []string
-	// Provider is whose hosts they are; "": no known one's.
+	// Provider is the provider that operates the hosts, or "" if unknown.
 	Provider string
-	// Connections are open or being opened, of Limit that it would get now.
+	// Connections counts connections that are open or being opened. Limit is the current maximum.
 	Connections, Limit int
-	// Rules name those that hold for it. Shared: Share is this node's part of
-	// their rates.
+	// Rules names the rules that apply. If Shared is set, Share is this node's fraction of their rates.
 	Rules  []string
 	Shared bool
 	Share  float64
-	// Suspended is until when it rests, zero if it does not.
+	// Suspended is the end of the backoff, or zero.
 	Suspended time.Time
-	// Since is when it began to fail, zero if it does not, and Why.
+	// Since is when the destination started failing, or zero. Why is the last failure.
 	Since time.Time
 	Why   Failure
 	Used  []Used
 }
 
-// Used is how much this node uses of what a rule allows a site, or the address
-// that its mail leaves from.
+// Used is this node's usage of one rule for a destination or source address.
 type Used struct {
 	Rule limit.Rule
-	// Connections are the node's own; what other nodes have of the rule is not
-	// known here.
+	// Connections counts only this node's connections.
 	Connections int
-	// Wait is how long a message has to wait for the rates; None: this node has no
-	// part of them now.
+	// Wait is how long the next message must wait for the rate limits. None means that this node holds no
+	// share of them.
 	Wait time.Duration
 	None bool
 }
 
+// usage returns the limiter's current connections and rate limit wait.
 func (a *allowance) used(now time.Time) Used {
 	t := a.terms.Load()
 	a.mu.Lock()
@@ -53,7 +51,7 @@ func (a *allowance) used(now time.Time) Used {
 	return u
 }
 
-// Status tells what is known of the site.
+// Status returns the destination's current state.
 func (s *Site) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,21 +9,21 @@ import (
 	"quorumta/queue/event"
 )
 
-// verifier is a session of SMTP or LMTP. One goroutine uses it, and nothing is sent.
+// verifier is an SMTP or LMTP session that can check a recipient without sending mail. It is used by one
+// goroutine.
 type verifier interface {
 	Takes(ctx context.Context, to mail.Address) (transport.Result, error)
 }
 
-// Verifies reports whether a target has a server that can be asked about recipients.
+// Verifies reports whether a target has a server that can verify recipients.
 func (s *Set) Verifies(t route.Target) bool {
 	how, _ := s.transport(t)
 	return len(t.Hosts) > 0 || how.Verifies
 }
 
-// Takes asks a host of the site, over a connection as mail has it, whether it takes mail for
-// an address, and sends none. It returns the host's reply; a transport without a server takes
-// all. A failure says why nobody could be asked, and the caller does nothing about it: the site's
-// mail goes on.
+// Takes connects as a delivery would and returns the host's reply to RCPT for the address, without sending
+// mail. A transport without a server accepts every address. A failure means that the check could not be made;
+// callers do not report it to Refused, so delivery continues.
 func (s *Site) Takes(ctx context.Context, to mail.Address) (mail.Reply, *Failure) {
 	conn, failure := s.Connect(ctx, nil)
 	if failure != nil {
@@ -43,7 +43,7 @@ func (s *Site) Takes(ctx context.Context, to mail.Address) (mail.Reply, *Failure
 	case err != nil:
 		return mail.Reply{}, sessionFailure(peer.Host, peer.IP, err)
 	case res.Mail.Code != 0 && !res.Mail.Positive():
-		// It says nothing of the address.
+		// A rejected MAIL command says nothing about the recipient.
 		return mail.Reply{}, &Failure{Kind: event.ErrorSender, Host: peer.Host, IP: peer.IP, Reply: res.Mail}
 	}
 	return res.Rcpts[0], nil

@@ -12,17 +12,16 @@ import (
 	"quorumta/queue/event"
 )
 
-// Tokens has the OAuth tokens that the relay gets itself, by name. It is called from many
-// goroutines, and may wait some seconds for a token that is on its way.
+// Tokens supplies the OAuth tokens that the relay obtains itself, by name. It is called concurrently and may
+// block for a few seconds while a token is fetched.
 type Tokens interface {
-	// Token is one that has not expired. The error says why there is none, without a secret.
+	// Token returns an unexpired token. Its error never contains a secret.
 	Token(ctx context.Context, name string) (string, error)
-	// Replace is told of a token that a host has rejected, and returns another; false where
-	// there is none that is worth a try.
+	// Replace reports that a host rejected a token and returns a new one, or false if none is worth trying.
 	Replace(ctx context.Context, name, rejected string) (string, bool)
 }
 
-// tokenName is that of the token with which the call logs in; "" where it needs none from Tokens.
+// tokenName returns the name of the OAuth token to authenticate with, or "" if none is needed from Tokens.
 func (c *call) tokenName() string {
 	if way := c.target.Way; way != nil && way.Login != nil {
 		return way.Login.OAuth
@@ -30,8 +29,8 @@ func (c *call) tokenName() string {
 	return ""
 }
 
-// getToken gets the token before any connection is made. Without it the site counts as not
-// reached: no host has refused a login, so it may be probed often.
+// getToken obtains the OAuth token before connecting. A failure counts as a connection error, so the
+// destination may be probed often: no host has rejected a login.
 func (c *call) getToken(ctx context.Context, h route.Host) *Failure {
 	name := c.tokenName()
 	if name == "" {
@@ -49,7 +48,8 @@ func (c *call) getToken(ctx context.Context, h route.Host) *Failure {
 	}
 }
 
-// sessionWithToken is session. If the host rejects the token, it connects once more with a new one.
+// sessionWithToken is like openSession, but reconnects once with a new token if the host rejects the current
+// one.
 func (c *call) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, h route.Host, nc net.Conn) (*session, *Failure) {
 	conn, failure := c.session(ctx, rule, h, nc)
 	if failure == nil || c.token == "" || failure.Kind != event.ErrorAuth || !failure.Reply.Permanent() {
@@ -67,12 +67,12 @@ func (c *call) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, h rou
 	return c.session(ctx, rule, h, nc)
 }
 
-// wantsLogin reports whether a reply says that the client has to log in (RFC 4954, section 6).
+// wantsLogin reports whether a reply demands authentication (RFC 4954, section 6).
 func wantsLogin(r mail.Reply) bool { return r.Code == 530 || r.Code == 534 || r.Code == 535 }
 
-// transact sends a message. A token may expire or be revoked while its session is open; that must
-// not fail mail for good. At MAIL it ends the session, so that the message goes over a new one.
-// Later in the transaction it defers the message.
+// transact sends a message. An OAuth token that expires or is revoked during the session must not fail mail
+// permanently: an authentication error at MAIL closes the session so that a new one is used, and a later one
+// defers the message.
 func (c *session) transact(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	res, err := c.Conn.Send(ctx, m)
 	if !c.hasToken {

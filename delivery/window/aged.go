@@ -2,31 +2,31 @@ package window
 
 import "time"
 
-// newFor is how old a message may be and count as new when it begins to wait for its site. What
-// is older was put off, held, suspended or without room.
+// newFor is the age up to which a message counts as new when it starts waiting for its destination. Older mail
+// was deferred, held, suspended or did not fit.
 const newFor = 10 * time.Second
 
-// IsNew reports whether a message that was accepted then is new mail now.
+// IsNew reports whether a message accepted at the given time still counts as new mail.
 func IsNew(accepted, now time.Time) bool { return now.Sub(accepted) < newFor }
 
-// Unnoticed is how long a site may have been back before somebody finds that out.
+// Unnoticed is how long a destination's recovery may go undetected.
 const Unnoticed = 3 * time.Second
 
-// aged is a queue in which new mail takes turns with a backlog: neither has to wait for all of
-// the other. The backlog begins with its latest mail, which may have come after the site's return.
+// ageQueue interleaves new mail with the backlog so that neither starves. The newest part of the backlog,
+// which may have arrived after the destination recovered, is served ahead of the rest.
 type aged struct {
 	fresh, latest, waited fair
-	// back is when the site was found to be back: what was accepted before has waited.
+	// back is when the destination was seen to recover. Mail accepted earlier is backlog.
 	back time.Time
-	// turn counts the jobs that were taken.
+	// turn counts the calls of pop.
 	turn uint
 }
 
-// backlogTurn says that one turn in eight goes to the backlog while new mail waits. With one in two, new
-// mail would have half of a site at most, and would wait when more than that comes.
+// backlogTurn gives the backlog one turn in eight while new mail is waiting. With one in two, new mail would
+// be delayed whenever it needed more than half of the destination's capacity.
 const backlogTurn = 8
 
-// age notes since when the site has been well.
+// setRecoveryTime advances the destination's recovery time and reclassifies the queued jobs.
 func (a *aged) age(back time.Time) {
 	if !back.After(a.back) {
 		return
@@ -43,6 +43,7 @@ func (a *aged) age(back time.Time) {
 	}
 }
 
+// queueFor returns the subqueue for j, based on its age and the recovery time.
 func (a *aged) of(j *Job) *fair {
 	switch {
 	case !IsNew(j.Accepted, j.since) || a.back.Sub(j.Accepted) > Unnoticed:
@@ -57,10 +58,10 @@ func (a *aged) len() int { return a.fresh.len() + a.latest.len() + a.waited.len(
 
 func (a *aged) push(j *Job) { a.of(j).push(j) }
 
-// pushFront puts back what was popped and could not be done.
+// pushFront requeues a job that was popped but could not be run.
 func (a *aged) pushFront(j *Job) { a.of(j).pushFront(j) }
 
-// pop takes the next job; nil if there is none.
+// pop removes and returns the next job, or nil.
 func (a *aged) pop() *Job {
 	order := [...]*fair{&a.fresh, &a.latest, &a.waited}
 	switch a.turn++; {
@@ -77,7 +78,7 @@ func (a *aged) pop() *Job {
 	return nil
 }
 
-// evict takes a job that has waited, to make room for a newer one; nil if there is none.
+// evict removes and returns a backlog job to make space for the newer job forOne, or returns nil.
 func (a *aged) evict(forOne *Job) *Job {
 	to := a.of(forOne)
 	switch {
@@ -89,14 +90,14 @@ func (a *aged) evict(forOne *Job) *Job {
 	return a.waited.popLast()
 }
 
-// waitingSince takes at most n jobs that have waited since before t.
+// takeOlderThan removes and returns up to n jobs that started waiting before t.
 func (a *aged) waitingSince(t time.Time, n int) []*Job {
 	old := a.waited.waitingSince(t, n)
 	old = append(old, a.latest.waitingSince(t, n-len(old))...)
 	return append(old, a.fresh.waitingSince(t, n-len(old))...)
 }
 
-// filter keeps the jobs for which keep says so.
+// filter removes the jobs for which keep returns false.
 func (a *aged) filter(keep func(*Job) bool) {
 	a.fresh.filter(keep)
 	a.latest.filter(keep)

@@ -1,7 +1,7 @@
 package window
 
-// Ahead takes a job that is to be made ready before a worker is free for it; nil where
-// so few wait that the workers have them all next.
+// Ahead takes a job to be claimed before a worker is free for it. It returns nil unless the lane has more
+// waiting jobs than workers.
 func (w *Window) Ahead(l *Lane) *Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -15,8 +15,7 @@ func (w *Window) Ahead(l *Lane) *Job {
 	return j
 }
 
-// Wake has a worker that waits in Next come back without a job: what was taken ahead is
-// ready.
+// Wake makes one worker that is blocked in Next return nil, so that it picks up a job claimed ahead.
 func (w *Window) Wake(l *Lane) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

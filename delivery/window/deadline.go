@@ -6,23 +6,21 @@ import (
 	"time"
 )
 
-// reminders are when messages are routed once more: alarms, and the deadlines of
-// entries that have one.
+// reminders holds the times at which messages must be routed again: alarms and job deadlines.
 type reminders struct {
 	alarms    []alarm
 	deadlines map[Key]time.Time
 }
 
-// remindLocked notes a job's deadline, also one that has come while it was in
-// somebody's hands.
+// trackDeadlineLocked registers a job's deadline, even one that passed while a worker had the job.
 func (w *Window) remindLocked(j *Job) {
 	if !j.Deadline.IsZero() {
 		w.deadlines[j.Key] = j.Deadline
 	}
 }
 
-// overdueLocked takes the messages whose deadline has come out of the lanes: what
-// is in nobody's hands is routed once more.
+// takeOverdueLocked returns the messages whose deadline has passed and removes their waiting jobs, so that
+// they are routed again.
 func (w *Window) overdueLocked(now time.Time) []Key {
 	late := map[Key]bool{}
 	maps.DeleteFunc(w.deadlines, func(k Key, at time.Time) bool {
@@ -37,8 +35,8 @@ func (w *Window) overdueLocked(now time.Time) []Key {
 	return slices.Collect(maps.Keys(late))
 }
 
-// withdrawLocked takes the jobs of messages that wait out of their lanes. It goes over
-// each lane once: a mailing comes to its deadline as a whole.
+// withdrawLocked removes the waiting jobs of the given messages. It visits each lane only once, because all
+// messages of a mailing reach their deadline together.
 func (w *Window) withdrawLocked(late map[Key]bool) {
 	waiting := map[*Job]bool{}
 	for _, l := range w.lanes {

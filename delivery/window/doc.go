@@ -1,9 +1,9 @@
-// Package window holds in memory what is to be sent soon: jobs, in the lanes of
-// their sites, and who works on them. It is bounded, and rebuilt from the due
-// index when an office begins; what does not fit stays in the index, and the
-// window says when there is room for it.
+// Package window implements the active queue: the in-memory jobs that are about to be sent, with one queue
+// (Lane) per destination, and the accounting of their workers. It is bounded, and is rebuilt from the due
+// index when leadership begins. Jobs that do not fit stay in the index, and the window requests a sweep when
+// there is space again.
 //
-// A message is known to the window from Admit on until it is routed and its
-// last job is Done: so it is routed once. A site may fill only a share of the
-// window, so that one that refuses or is silent keeps nobody else waiting.
+// A message is tracked from Admit until it is routed and its last job is Done, so it is routed only once. One
+// destination may fill only part of the window, so a failing destination never delays other mail. One mutex
+// guards all state.
 package window

@@ -7,24 +7,25 @@ import (
 	"quorumta/mail"
 )
 
-// turn is who takes turns: a sender, apart for each office, and apart a message to
-// very many. So the mail of a shard that was taken over moves at once, however much
-// of our own waits, and what a sender writes to one does not wait for its list.
+// flow is the unit of fair scheduling: a sender within one leadership, or a single bulk mailing. Mail of a
+// shard gained by failover therefore moves at once, whatever else is waiting, and a sender's individual
+// messages do not wait behind its mailing.
 type turn struct {
 	office  Office
 	sender  string
 	mailing mail.MessageID
 }
 
-// fair is a queue that serves its senders in turn, the messages of each in the
-// order they came: a mailing of many messages delays nobody else's one.
+// fairQueue serves flows round-robin and each flow in FIFO order, so that a large mailing does not delay other
+// senders.
 type fair struct {
 	senders map[turn][]*Job
-	// turns are the senders with something to send, the next one first.
+	// turns lists the flows that have jobs, next first.
 	turns []turn
 	n     int
 }
 
+// flow returns the flow that the job is scheduled in.
 func (j *Job) turn() turn {
 	t := turn{office: j.Office, sender: j.Sender}
 	if j.Mailing {
@@ -35,6 +36,7 @@ func (j *Job) turn() turn {
 
 func (f *fair) len() int { return f.n }
 
+// push appends j to its flow.
 func (f *fair) push(j *Job) {
 	if f.senders == nil {
 		f.senders = map[turn][]*Job{}
@@ -48,7 +50,7 @@ func (f *fair) push(j *Job) {
 	f.n++
 }
 
-// pushFront puts back what was popped and could not be done.
+// pushFront requeues a job that was popped but could not be run.
 func (f *fair) pushFront(j *Job) {
 	t := j.turn()
 	list := f.senders[t]
@@ -60,7 +62,7 @@ func (f *fair) pushFront(j *Job) {
 	f.n++
 }
 
-// pop takes the next job; nil if there is none.
+// pop removes and returns the next job, or nil.
 func (f *fair) pop() *Job {
 	if f.n == 0 {
 		return nil
@@ -80,7 +82,7 @@ func (f *fair) pop() *Job {
 	return j
 }
 
-// popLast takes the job that would be done last, or nearly; nil if there is none.
+// popLast removes and returns the newest job of the flow whose turn is last, or nil.
 func (f *fair) popLast() *Job {
 	if f.n == 0 {
 		return nil
@@ -100,7 +102,7 @@ func (f *fair) popLast() *Job {
 	return j
 }
 
-// waitingSince takes at most n jobs that have waited since before t.
+// takeOlderThan removes and returns up to n jobs that started waiting before t.
 func (f *fair) waitingSince(t time.Time, n int) []*Job {
 	var old []*Job
 	f.filter(func(j *Job) bool {
@@ -113,7 +115,7 @@ func (f *fair) waitingSince(t time.Time, n int) []*Job {
 	return old
 }
 
-// filter keeps the jobs for which keep says so.
+// filter removes the jobs for which keep returns false.
 func (f *fair) filter(keep func(*Job) bool) {
 	f.turns = slices.DeleteFunc(f.turns, func(t turn) bool {
 		list := f.senders[t]

@@ -9,75 +9,71 @@ import (
 	"quorumta/queue/state"
 )
 
-// Office is a leadership, by which it is: what an earlier one has in flight is
-// not known to the next.
+// Office identifies one leadership of a shard. Jobs in flight under one term are not tracked under the next.
 type Office struct {
 	Shard uint16
 	Term  uint64
 }
 
-// Key names a message that is known to the window.
+// Key identifies a message in the window.
 type Key struct {
 	Office Office
 	ID     mail.MessageID
 }
 
-// Job is recipients of one message that go to one site together.
+// Job is a set of recipients of one message that are sent to one destination together.
 type Job struct {
 	Key
-	// Sender takes turns with the others at a site; a Mailing, whose message has many
-	// jobs there, takes its own.
+	// Sender selects the flow for fair scheduling. Mailing marks a message with many jobs at the destination,
+	// which gets its own flow.
 	Sender   string
 	Mailing  bool
 	Priority mail.Priority
-	// Accepted is when the message was: new mail need not wait for a backlog.
+	// Accepted is when the message was accepted. It lets new mail overtake a backlog.
 	Accepted   time.Time
 	Recipients []uint32
-	// Handling is what routers have said of the recipients; nil: nothing.
+	// Handling holds the routers' per-recipient settings. It may be nil.
 	Handling *mail.Handling
-	// Plan is what routing has found; nil where it is too large to be kept, or
-	// too many wait.
+	// Plan caches the routing result. It is nil if the message is large or many jobs are waiting.
 	Plan *Plan
-	// Deadline is when the message is routed once more, whatever the job waits for:
-	// its sender is to hear of it (RFC 2852). Zero: never.
+	// Deadline is when the message must be routed again so that its sender is notified (RFC 2852), or zero.
 	Deadline time.Time
-	// WaysOut are the sites that it may go to; nil: that of its lane alone.
+	// WaysOut lists the job's upstreams. If nil, only the lane's destination can be used.
 	WaysOut *WaysOut
-	// Lane is where Add put it.
+	// Lane is set by Add.
 	Lane *Lane
-	// since is when it began to wait, arrived when it came into this lane.
+	// since is when the job started waiting, and arrived is when it entered this lane.
 	since, arrived time.Time
 }
 
-// Plan is a message as it was when it was routed, and where it was to go.
+// Plan is a snapshot of a message and its routing result.
 type Plan struct {
 	Message *state.Message
 	Target  route.Target
 	Router  string
-	// At is when it was asked for.
+	// At is when the message was read.
 	At time.Time
 }
 
-// mostPlans is how many jobs may wait with their plans, which are large.
+// maxPlans is the number of waiting jobs above which new ones drop their Plan to save memory.
 const mostPlans = 1000
 
-// Lane is the queue of a site. Site alone is for others than the window.
+// Lane is the queue of one destination. Other packages may use only Site.
 type Lane struct {
 	Site *site.Site
-	// queue is what waits.
+	// queue holds the waiting jobs.
 	queue ranks
-	// idle are the workers with an open connection and nothing to send, the
-	// one that began to wait last at the end.
+	// idle holds the workers that have an open connection and no job, most recent last.
 	idle []chan *Job
-	// workers counts them, idle or not.
+	// workers counts the lane's workers, including idle ones.
 	workers int
-	// dropped: jobs did not fit; a sweep of the index will find them.
+	// dropped is set if jobs did not fit. A sweep of the index will find them.
 	dropped bool
-	// divertible: it has had jobs with other ways out.
+	// divertible is set once the lane has had a job with other upstreams.
 	divertible bool
 }
 
-// handToIdle gives a job to the worker that began to wait last; false if none waits.
+// handToIdle gives j to the most recently idle worker. It returns false if none is idle.
 func (l *Lane) handToIdle(j *Job) bool {
 	k := len(l.idle)
 	if k > 0 {
@@ -87,15 +83,14 @@ func (l *Lane) handToIdle(j *Job) bool {
 	return k > 0
 }
 
-// entry is a message of which something is being done.
+// entry tracks a message that is being routed or has jobs.
 type entry struct {
-	// routing: its recipients are being routed.
+	// routing is set while its recipients are being routed.
 	routing bool
 	jobs    []*Job
 }
 
-// alarm brings a message back to routing: at that time recipients of it are
-// due while others are still in the window.
+// alarm schedules a message for routing when some recipients become due while others are still in the window.
 type alarm struct {
 	at  time.Time
 	key Key

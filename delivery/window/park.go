@@ -7,25 +7,21 @@ import (
 )
 
 const (
-	// parkTime is how long a message that has to wait is not looked at, at most:
-	// another recipient of it may have become due.
+	// parkTime is the longest time a message stays parked, since another of its recipients may become due.
 	parkTime = time.Minute
-	// mostParked bounds the messages that are known to wait; others are looked at
-	// with each sweep.
+	// maxParked limits the number of parked messages. Others are checked on every sweep.
 	mostParked = 200_000
 )
 
-// parking is that a message is not to be looked at before a time, and the site
-// that its mail would go to, if that is why.
+// parking records until when a message is parked and, if that is the reason, the suspended destination.
 type parking struct {
 	until time.Time
 	site  *site.Site
 }
 
-// Park notes that a message has to wait by somebody's order, though it is due:
-// it is not admitted before Unpark, or for some time. s is the site that the order
-// is about; nil: it is about the message. At its deadline, the zero time where there
-// is none, it is routed once more.
+// Park blocks admission of a due message until Unpark is called or parkTime has passed. s is the suspended
+// destination, or nil if the reason concerns the message. A nonzero deadline ends the parking earlier and
+// routes the message again.
 func (w *Window) Park(k Key, s *site.Site, deadline time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -40,7 +36,7 @@ func (w *Window) Park(k Key, s *site.Site, deadline time.Time) {
 	w.parked[k] = parking{until, s}
 }
 
-// Unpark has all offices look at what waits again: orders have changed.
+// Unpark releases all parked messages and requests a sweep. It is called when suspensions change.
 func (w *Window) Unpark() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -51,7 +47,7 @@ func (w *Window) Unpark() {
 	w.sweepLocked()
 }
 
-// parkedLocked reports whether a message is to be left alone.
+// parkedLocked reports whether a message is parked, and removes an expired entry.
 func (w *Window) parkedLocked(k Key) bool {
 	p, ok := w.parked[k]
 	if ok && !w.now().Before(p.until) {
@@ -61,15 +57,14 @@ func (w *Window) parkedLocked(k Key) bool {
 	return ok
 }
 
-// Parked is the site that a parked message waits for; nil if it is not parked, or
-// not for a site.
+// Parked returns the destination that a parked message is waiting for, or nil.
 func (w *Window) Parked(k Key) *site.Site {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.parked[k].site
 }
 
-// sweepLocked has all offices sweep.
+// requestSweepLocked asks the scanners of all shards to sweep the index.
 func (w *Window) sweepLocked() {
 	w.sweeps++
 	close(w.sweep)

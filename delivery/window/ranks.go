@@ -7,17 +7,16 @@ import (
 	"quorumta/mail"
 )
 
-// ranks is a queue that serves messages of higher priority first, and those of
-// one priority fairly (RFC 6710). Of so many in a row one is of a lower priority,
-// so that nothing waits for ever behind what is urgent.
+// priorityQueue serves higher priorities first and is fair within a priority (RFC 6710). One job in every
+// lowPriorityInterval comes from a lower priority, to prevent starvation.
 type ranks struct {
-	// list is by priority, the highest first, none of them empty.
+	// list holds the non-empty ranks, highest priority first.
 	list []rank
 	n    int
-	// back is when the site was back.
+	// back is when the destination last recovered.
 	back time.Time
-	// row counts what was served in a row while lower ones waited; next is whose
-	// turn is among these.
+	// row counts consecutive jobs served while lower priorities waited. next rotates among the lower
+	// priorities.
 	row, next int
 }
 
@@ -26,13 +25,12 @@ type rank struct {
 	aged
 }
 
-// longestRow is how many are served in a row while others of a lower priority
-// wait.
+// lowPriorityInterval is how often, in jobs served, a waiting lower priority gets a turn.
 const longestRow = 8
 
 func (r *ranks) len() int { return r.n }
 
-// at is the rank of a priority, which is made where there is none.
+// rankFor returns the rank for a priority, creating it if necessary.
 func (r *ranks) at(p mail.Priority) *rank {
 	i := slices.IndexFunc(r.list, func(x rank) bool { return x.priority <= p })
 	if i < 0 {
@@ -44,7 +42,7 @@ func (r *ranks) at(p mail.Priority) *rank {
 	return &r.list[i]
 }
 
-// age notes since when the site has been well: new mail takes turns with what is older.
+// setRecoveryTime advances the destination's recovery time, which separates new mail from backlog.
 func (r *ranks) age(back time.Time) {
 	if back.After(r.back) {
 		r.back = back
@@ -54,18 +52,19 @@ func (r *ranks) age(back time.Time) {
 	}
 }
 
+// push adds j to the rank of its priority.
 func (r *ranks) push(j *Job) {
 	r.at(j.Priority).push(j)
 	r.n++
 }
 
-// pushFront puts back what was popped and could not be done.
+// pushFront requeues a job that was popped but could not be run.
 func (r *ranks) pushFront(j *Job) {
 	r.at(j.Priority).pushFront(j)
 	r.n++
 }
 
-// pop takes the next job; nil if there is none.
+// pop removes and returns the next job, or nil.
 func (r *ranks) pop() *Job {
 	if r.n == 0 {
 		return nil
@@ -84,8 +83,8 @@ func (r *ranks) pop() *Job {
 	return j
 }
 
-// evict takes a job that may wait in the index instead of the given one: of a lower priority, or
-// one that has waited for its site where the other is new; nil if there is none.
+// evict removes and returns a job that should yield its place to forOne: one of lower priority, or a backlog
+// job if forOne is newer. It returns nil if there is none.
 func (r *ranks) evict(forOne *Job) *Job {
 	last := len(r.list) - 1
 	if last < 0 || r.list[last].priority > forOne.Priority {
@@ -104,13 +103,14 @@ func (r *ranks) evict(forOne *Job) *Job {
 	return j
 }
 
+// removeIfEmpty deletes rank i if it has no jobs.
 func (r *ranks) tidy(i int) {
 	if r.list[i].len() == 0 {
 		r.list = slices.Delete(r.list, i, i+1)
 	}
 }
 
-// waitingSince takes at most n jobs that have waited since before t.
+// takeOlderThan removes and returns up to n jobs that started waiting before t.
 func (r *ranks) waitingSince(t time.Time, n int) []*Job {
 	var old []*Job
 	for i := range r.list {
@@ -120,7 +120,7 @@ func (r *ranks) waitingSince(t time.Time, n int) []*Job {
 	return old
 }
 
-// filter keeps the jobs for which keep says so.
+// filter removes the jobs for which keep returns false.
 func (r *ranks) filter(keep func(*Job) bool) {
 	for i := range r.list {
 		r.list[i].filter(keep)
@@ -128,6 +128,7 @@ func (r *ranks) filter(keep func(*Job) bool) {
 	r.recount()
 }
 
+// recount recomputes the number of jobs and deletes empty ranks.
 func (r *ranks) recount() {
 	r.n = 0
 	r.list = slices.DeleteFunc(r.list, func(x rank) bool {

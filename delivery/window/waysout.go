@@ -7,28 +7,27 @@ import (
 	"quorumta/delivery/site"
 )
 
-// WaysOut are the sites that a job may go to, where its router has several. It is not changed
-// once a job has it.
+// WaysOut lists the upstreams of a job whose router has several. It is immutable once a job refers to it.
 type WaysOut struct {
-	// Sites are those that have not refused the job, the best first. One is that of its lane.
+	// Sites lists the upstreams that have not rejected the job, best first, including the lane's own.
 	Sites []*site.Site
-	// Moves is how often it may still go on to another one after a failed connection.
+	// Moves is how many more times the job may switch upstreams after a connection failure.
 	Moves int
-	// MayTakeLater: a way out that is not among Sites has not said no for good.
+	// MayTakeLater is set if an upstream missing from Sites has not rejected the job permanently.
 	MayTakeLater bool
 }
 
 const (
-	// shareWait is how long a job waits for the rates of its site before it takes another way
-	// out. A node that has sent nothing for a while needs a moment to get its part of them.
+	// shareWait is how long a job waits for its destination's rate limit before it is diverted. A node that
+	// has been idle needs a moment to obtain its share of the rate.
 	shareWait = time.Second
-	// mostDiverted is how many jobs may wait in a lane that others are diverted to. The rest of
-	// a backlog stays where it is until there is room.
+	// maxDiverted is the lane length up to which jobs are diverted into it. The rest of a backlog stays where
+	// it is until there is space.
 	mostDiverted = 1000
 )
 
-// PassOn makes a job of some recipients of another, at another site. The caller still ends the
-// old one with Done. It returns the lane if a worker is to be started for it.
+// PassOn creates a job at another destination for some recipients of old. The caller must still call Done for
+// old. It returns the new lane if a worker must be started for it, and otherwise nil.
 func (w *Window) PassOn(old *Job, recipients []uint32, ways *WaysOut, to *site.Site) *Lane {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -46,9 +45,8 @@ func (w *Window) PassOn(old *Job, recipients []uint32, ways *WaysOut, to *site.S
 	return j.Lane
 }
 
-// Divert moves jobs that wait for a site which fails, is suspended or has had its share to the
-// best of their other ways out that is ready. It returns lanes for which a worker is to be
-// started, once for each. suspended is asked under the window's lock.
+// Divert moves jobs from failing, suspended or rate-limited destinations to their best other upstream that is
+// ready. It returns one lane for each worker to start. suspended is called with the window's lock held.
 func (w *Window) Divert(suspended func(*site.Site) bool) (starts []*Lane) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -60,7 +58,7 @@ func (w *Window) Divert(suspended func(*site.Site) bool) (starts []*Lane) {
 	}
 	w.waiting -= len(d.moves)
 	for _, m := range d.moves {
-		// Others read the lane of a job without the lock.
+		// Copy the job, because its Lane is read without the lock.
 		j := *m.job
 		if e := w.entries[j.Key]; e != nil {
 			e.jobs = append(slices.DeleteFunc(e.jobs, func(x *Job) bool { return x == m.job }), &j)
@@ -72,11 +70,11 @@ func (w *Window) Divert(suspended func(*site.Site) bool) (starts []*Lane) {
 	return starts
 }
 
-// diversion is one call of Divert.
+// diversion holds the state of one call of Divert.
 type diversion struct {
 	w         *Window
 	suspended func(*site.Site) bool
-	// room is how many more jobs each site takes, of those that were looked at.
+	// capacity caches how many more jobs each destination can take.
 	room  map[*site.Site]int
 	moves []move
 }
@@ -86,7 +84,7 @@ type move struct {
 	to  *site.Site
 }
 
-// takeFrom takes the jobs out of a lane that are better off elsewhere.
+// takeFrom removes the jobs that should be diverted from l and adds them to d.moves.
 func (d *diversion) takeFrom(l *Lane) {
 	before := d.w.now()
 	switch state := l.Site.Readiness(); {
@@ -111,7 +109,7 @@ func (d *diversion) takeFrom(l *Lane) {
 	})
 }
 
-// roomAt is how many more jobs may be diverted to a site.
+// capacityAt returns how many more jobs may be diverted to s.
 func (d *diversion) roomAt(s *site.Site) int {
 	room, known := d.room[s]
 	if known {
@@ -131,10 +129,10 @@ func (d *diversion) roomAt(s *site.Site) int {
 	return room
 }
 
-// moveLocked puts a job that is in no lane into that of a site, also beyond the site's share of
-// the window: it had room before. start asks for a worker for the lane.
+// moveLocked puts a job that is in no lane into the lane of to. It ignores the destination's share of the
+// window, since the job already had a place. It reports whether a worker must be started.
 func (w *Window) moveLocked(j *Job, to *site.Site) (start bool) {
-	j.Plan = nil // it leads to the old site
+	j.Plan = nil // the plan refers to the old destination
 	l := w.assignLocked(j, to)
 	if l.handToIdle(j) {
 		return false

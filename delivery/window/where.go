@@ -1,7 +1,7 @@
 package window
 
-// Where lists the jobs of a message that is known, and whether recipients of it
-// are being routed. The jobs are for reading their Recipients and Lane alone.
+// Where returns a message's jobs and reports whether it is being routed. Callers may read only the jobs'
+// Recipients and Lane.
 func (w *Window) Where(k Key) (jobs []*Job, routing bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

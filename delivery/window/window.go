@@ -9,20 +9,20 @@ import (
 	"quorumta/delivery/site"
 )
 
-// Limits bound what a window holds and does at once.
+// Limits caps the jobs and workers of a Window.
 type Limits struct {
-	// Jobs is the most that wait; a site may have a quarter of them.
+	// Jobs is the maximum number of waiting jobs. One destination may have a quarter of them.
 	Jobs int
-	// Connections is the most workers of all lanes together.
+	// Connections is the maximum number of workers across all lanes.
 	Connections int
-	// Patience is how long a job waits for a failing site.
+	// Patience is how long a job waits for a failing destination.
 	Patience time.Duration
-	// Pressed reports that memory is short: an eighth of the workers do then.
-	// Asked often, under the window's lock.
+	// Pressed reports memory pressure, which reduces the workers to an eighth. It is called often, with the
+	// window's lock held.
 	Pressed func() bool
 }
 
-// most is how many workers there may be now.
+// maxWorkers returns the current worker limit, which is lower under memory pressure.
 func (l Limits) most() int {
 	if l.Pressed() {
 		return max(1, l.Connections/8)
@@ -30,33 +30,32 @@ func (l Limits) most() int {
 	return l.Connections
 }
 
-// Window is what this process knows to be due; safe for concurrent use. It
-// waits for nobody, but asks sites, which have locks of their own.
+// Window is the active queue of a process. It is safe for concurrent use. It calls Site methods, which take
+// their own locks, while holding its lock, but never blocks otherwise.
 type Window struct {
 	limits Limits
 	now    func() time.Time
 
 	mu sync.Mutex
-	// held are the offices that have been entered and not left.
+	// held is the set of leaderships between Enter and Leave.
 	held    map[Office]bool
 	entries map[Key]*entry
 	lanes   map[string]*Lane
 	parked  map[Key]parking
 	reminders
-	// waiting counts jobs in lanes, workers the connections or what will be.
+	// waiting counts the jobs in lanes, and workers the granted worker slots.
 	waiting, workers int
 	closed           bool
-	// stirred is sent to when a worker has ended.
+	// workerExited is signaled when a worker exits.
 	stirred chan struct{}
-	// sweeps counts how often a lane that had dropped jobs could take more
-	// again; sweep is closed, and made anew, each time.
+	// sweeps counts the requested sweeps. sweep is closed and replaced on each request.
 	sweeps uint64
 	sweep  chan struct{}
 	// drops counts the jobs that did not fit.
 	drops uint64
 }
 
-// New makes an empty window; now is the wall clock.
+// New returns an empty window that uses the clock now.
 func New(l Limits, now func() time.Time) *Window {
 	return &Window{
 		limits:  l,
@@ -72,15 +71,15 @@ func New(l Limits, now func() time.Time) *Window {
 	}
 }
 
-// Enter begins an office: only what belongs to one is admitted.
+// Enter registers a leadership. Only messages of registered leaderships are admitted.
 func (w *Window) Enter(o Office) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.held[o] = true
 }
 
-// Admit notes that a message is about to be routed. It says no to what is
-// known already.
+// Admit marks a message as being routed. It returns false if the message is already tracked or parked, its
+// leadership has ended, or the window is closed.
 func (w *Window) Admit(k Key) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -91,8 +90,7 @@ func (w *Window) Admit(k Key) bool {
 	return true
 }
 
-// Readmit is Admit for a message of which jobs are known; busy are their
-// recipients.
+// Readmit is like Admit for a message that may already have jobs. busy lists the recipients of those jobs.
 func (w *Window) Readmit(k Key) (busy []uint32, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -111,7 +109,7 @@ func (w *Window) Readmit(k Key) (busy []uint32, ok bool) {
 	return busy, true
 }
 
-// Routed ends what Admit began.
+// Routed marks the end of the routing started by Admit or Readmit.
 func (w *Window) Routed(k Key) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -121,6 +119,7 @@ func (w *Window) Routed(k Key) {
 	}
 }
 
+// removeIfIdleLocked stops tracking a message that has no jobs and is not being routed.
 func (w *Window) tidyLocked(k Key, e *entry) {
 	if !e.routing && len(e.jobs) == 0 {
 		delete(w.entries, k)
@@ -128,9 +127,8 @@ func (w *Window) tidyLocked(k Key, e *entry) {
 	}
 }
 
-// Add puts a job into the lane of its site: to a worker that is idle, or to
-// those that wait. It is dropped where it would wait beyond the site's share,
-// or the window's size. start asks for a worker for the lane.
+// Add hands j to an idle worker for s or queues it in the lane. If the lane or the window is full, j or a less
+// urgent job is dropped. It reports whether the caller must start a worker for the lane.
 func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -165,7 +163,7 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	return start
 }
 
-// assignLocked makes the lane of a site the job's.
+// assignLocked sets j.Lane to the lane of s, creating it if necessary, and returns the lane.
 func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
 	l := w.lanes[s.Key()]
 	if l == nil {
@@ -178,11 +176,12 @@ func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
 	return l
 }
 
-// startLocked takes the right to one more worker for the lane. Sixteenths of them are
-// kept from some lanes: two from those that have one, for a worker goes on as long as
-// its lane has jobs, and some large backlogs would keep everybody else waiting; three
-// from sites that nobody has reached yet, and four from those that fail, for thousands
-// may be silent at once, or come back after an outage.
+// acquireWorkerLocked takes a worker slot for the lane and reports success. Some lanes cannot use all slots:
+//
+//   - 2/16 are withheld from lanes that already have a worker. A worker runs as long as its lane has jobs, so
+//     a few large backlogs would starve other mail.
+//   - 3/16 are withheld from destinations not yet reached, and 4/16 from failing ones. Thousands may be
+//     unresponsive, or recover, at the same time.
 func (w *Window) startLocked(l *Lane) bool {
 	kept := 0
 	if l.workers > 0 {
@@ -203,8 +202,8 @@ func (w *Window) startLocked(l *Lane) bool {
 	return true
 }
 
-// Starts lists the lanes that may have one more worker, with that right taken
-// for each.
+// Starts acquires a worker slot for each lane that has waiting jobs and may have another worker, and returns
+// those lanes.
 func (w *Window) Starts() []*Lane {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -223,22 +222,22 @@ func (w *Window) Starts() []*Lane {
 	return list
 }
 
-// crowdedLocked reports whether jobs of other lanes may wait for a worker's right:
-// nobody keeps one then for a connection with nothing to send. After an outage of
-// thousands of sites they would drain no faster than idle connections end.
+// crowdedLocked reports whether waiting jobs may be short of worker slots, in which case idle connections must
+// not hold one. Otherwise, after an outage of thousands of destinations, the idle timeout would limit the
+// drain rate.
 func (w *Window) crowdedLocked() bool {
 	most := w.limits.most()
 	return w.waiting > 0 && w.workers >= most-most/4
 }
 
-// Next takes a job for a worker, which waits for it if it has a connection, unless
-// others need its right. It is nil when the worker is to end.
+// Next returns the lane's next job. It waits up to wait for one, unless other lanes need the worker's slot. It
+// returns nil if the worker should exit.
 func (w *Window) Next(l *Lane, wait time.Duration) *Job {
 	return w.NextUnless(l, wait, func() bool { return false })
 }
 
-// NextUnless is Next, and does not wait where ready says that something was taken ahead. That
-// is asked under the window's lock, so that no Wake is missed.
+// NextUnless is like Next but does not wait if ready reports a job claimed ahead. ready is called with the
+// window's lock held, so no Wake is missed.
 func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job {
 	w.mu.Lock()
 	l.queue.age(l.Site.Back())
@@ -266,14 +265,14 @@ func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job
 	l.idle = slices.DeleteFunc(l.idle, func(c chan *Job) bool { return c == hand })
 	w.mu.Unlock()
 	select {
-	case j := <-hand: // at the last moment
+	case j := <-hand: // handed over just as the timer fired
 		return j
 	default:
 		return nil
 	}
 }
 
-// Ended gives a worker's right back.
+// Ended releases the slot of a worker that has exited.
 func (w *Window) Ended(l *Lane) {
 	w.mu.Lock()
 	w.workers--
@@ -285,10 +284,10 @@ func (w *Window) Ended(l *Lane) {
 	}
 }
 
-// Stirred is sent to when a worker has ended: another lane may have its turn.
+// Stirred returns a channel that is signaled when a worker exits and its slot becomes free.
 func (w *Window) Stirred() <-chan struct{} { return w.stirred }
 
-// Requeue puts a job back that could not be tried at all.
+// Requeue puts a job that could not be tried back at the front of its lane.
 func (w *Window) Requeue(j *Job) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -296,15 +295,14 @@ func (w *Window) Requeue(j *Job) {
 		w.doneLocked(j)
 		return
 	}
-	j.Plan = nil // it has failed, or is old
+	j.Plan = nil // the plan has failed or is stale
 	j.Lane.queue.pushFront(j)
 	w.waiting++
 	w.remindLocked(j)
 }
 
-// Done forgets a job. Recipients of it are due again at the time again, of
-// which the index does not tell if that is now, or the message has other jobs.
-// The zero time means that none are.
+// Done removes a finished job. again is when some of its recipients are next due, or zero if none are. If that
+// is now, or the message has other jobs, Done sets an alarm, because the index scan would miss it.
 func (w *Window) Done(j *Job, again time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -315,6 +313,7 @@ func (w *Window) Done(j *Job, again time.Time) {
 	}
 }
 
+// doneLocked removes j from its message's entry.
 func (w *Window) doneLocked(j *Job) {
 	e := w.entries[j.Key]
 	if e == nil {
@@ -324,7 +323,7 @@ func (w *Window) doneLocked(j *Job) {
 	w.tidyLocked(j.Key, e)
 }
 
-// Rung takes the alarms whose time has come.
+// Rung removes the alarms and deadlines that have expired and returns their messages.
 func (w *Window) Rung() []Key {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -340,8 +339,8 @@ func (w *Window) Rung() []Key {
 	return append(keys, w.overdueLocked(now)...)
 }
 
-// Impatient takes jobs that have waited for a failing site for too long, at
-// most n.
+// Impatient removes and returns up to n jobs that have waited for a failing destination for longer than
+// Limits.Patience.
 func (w *Window) Impatient(n int) []*Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -361,8 +360,8 @@ func (w *Window) Impatient(n int) []*Job {
 	return list
 }
 
-// askLocked has all offices sweep when a lane that dropped jobs could take
-// more again: what did not fit is in the index alone.
+// sweepIfDrainedLocked requests a sweep once a lane that dropped jobs has space again. The dropped jobs exist
+// only in the index.
 func (w *Window) askLocked(l *Lane) {
 	if l.dropped && l.queue.len() < w.limits.Jobs/16 && w.waiting < w.limits.Jobs {
 		l.dropped = false
@@ -370,23 +369,21 @@ func (w *Window) askLocked(l *Lane) {
 	}
 }
 
-// Sweeps is how many sweeps were asked for so far, and what is closed with
-// the next.
+// Sweeps returns the number of sweeps requested so far and a channel that is closed on the next request.
 func (w *Window) Sweeps() (asked uint64, next <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.sweeps, w.sweep
 }
 
-// Dropped counts the jobs that found no room so far.
+// Dropped returns the total number of jobs that did not fit.
 func (w *Window) Dropped() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.drops
 }
 
-// Leave ends an office: what waits of it is dropped. What is being done goes
-// on, and does not come back.
+// Leave unregisters a leadership and drops its waiting jobs. Jobs in progress continue but are not requeued.
 func (w *Window) Leave(o Office) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -409,7 +406,7 @@ func (w *Window) Leave(o Office) {
 	maps.DeleteFunc(w.parked, func(k Key, _ parking) bool { return k.Office == o })
 }
 
-// Close lets the workers end after what they have in hand.
+// Close drops all waiting jobs, so that workers exit after their current one.
 func (w *Window) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -424,13 +421,13 @@ func (w *Window) Close() {
 	w.waiting = 0
 }
 
-// Load is what a window holds: jobs, those of them that wait for a connection,
-// workers, and lanes whose site is suspended.
+// Load counts a window's jobs, the jobs waiting for a connection, the workers, and the lanes whose destination
+// is backing off.
 type Load struct {
 	Jobs, Waiting, Workers, Suspended int
 }
 
-// Load tells what the window holds.
+// Load returns the window's current counts.
 func (w *Window) Load() Load {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -446,7 +443,7 @@ func (w *Window) Load() Load {
 	return x
 }
 
-// Waiting counts the jobs that wait at each site, by its key.
+// Waiting returns the number of waiting jobs by destination key.
 func (w *Window) Waiting() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()

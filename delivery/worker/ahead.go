@@ -12,45 +12,43 @@ import (
 	"quorumta/queue"
 )
 
-// PROTOCOL 32: these bound what a crash leaves in doubt.
+// These limits bound the deliveries that a crash leaves in doubt (PROTOCOL 32).
 const (
-	// mostUnsettled is how many messages of one connection may be claimed and begun
-	// without their outcome on record, where the log is far away. Nearby it is half
-	// of that.
+	// maxUnrecorded is how many messages per connection may be claimed and started without a committed outcome
+	// when commit latency is high. With low latency the limit is half of that.
 	mostUnsettled = 4
-	// mostAhead is how many are claimed ahead for each connection, where the log is
-	// far away. Nearby none are.
+	// maxAhead is how many messages per connection are claimed ahead when commit latency is high. With low
+	// latency none are.
 	mostAhead = 4
 )
 
-// task is a job for a worker. What was claimed ahead has an attempt and its span.
+// task is a job handed to a worker. A task that was claimed ahead already has its attempt and span.
 type task struct {
 	job     *window.Job
 	attempt *Attempt
 	span    trace.Span
 }
 
-// line is what is claimed ahead for a lane. Where replicas are far apart, a claim takes
-// longer than a delivery, and the server would wait for each. So as many are made
-// beforehand as it takes for that not to happen. They belong to all connections of the
-// lane: a server that does not answer holds up its own message alone.
+// prefetchQueue holds the tasks claimed ahead for a lane. When replicas are far apart, a claim takes longer
+// than a delivery, so enough claims are made in advance that the server never waits for one. All connections
+// of the lane share the queue, so an unresponsive server delays only its own message.
 type line struct {
 	mu      sync.Mutex
 	workers int
-	ready   []task // the oldest first
-	coming  int    // being made
-	// depth is how many there should be, ready or coming; calm counts the messages in a
-	// row that waited for no claim.
+	ready   []task // oldest first
+	coming  int    // tasks being prepared
+	// depth is the target number of ready and pending tasks. calm counts consecutive messages that did not
+	// wait for their claim.
 	depth, calm int
 }
 
-// lines are those of all lanes with workers; safe for concurrent use.
+// prefetchQueues holds the prefetch queue of each lane that has workers. It is safe for concurrent use.
 type lines struct {
 	mu  sync.Mutex
 	all map[*window.Lane]*line
 }
 
-// join is the line of a lane, for one more worker.
+// join registers a worker for the lane and returns the lane's prefetch queue.
 func (s *lines) join(l *window.Lane) *line {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,7 +66,7 @@ func (s *lines) join(l *window.Lane) *line {
 	return x
 }
 
-// leave ends what join began. The last worker gets what is left.
+// leave unregisters a worker. If it was the last one, leave returns the remaining tasks.
 func (s *lines) leave(l *window.Lane) []task {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +83,7 @@ func (s *lines) leave(l *window.Lane) []task {
 	return left
 }
 
-// take takes the oldest.
+// take removes and returns the oldest ready task.
 func (x *line) take() (t task, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -98,14 +96,14 @@ func (x *line) take() (t task, ok bool) {
 	return t, true
 }
 
-// some reports whether take would find one.
+// hasReady reports whether a task is ready.
 func (x *line) some() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return len(x.ready) > 0
 }
 
-// begin reports whether one more is to be made; add ends that.
+// reserve reports whether another task should be claimed ahead. If so, the caller must call add.
 func (x *line) begin() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -116,8 +114,8 @@ func (x *line) begin() bool {
 	return true
 }
 
-// add puts a task at the end, or reports that there is no worker left for it. A task
-// without a job is none.
+// add completes a reservation and appends t, unless t has no job. It returns false, without appending, if no
+// worker is left.
 func (x *line) add(t task) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -128,7 +126,8 @@ func (x *line) add(t task) bool {
 	return x.workers > 0
 }
 
-// learn notes whether a message waited for its claim when everything else was done.
+// adjustDepth adapts the prefetch depth to whether commit latency is high and whether the last message had to
+// wait for its claim.
 func (x *line) learn(far, waited bool) {
 	const enough = 16
 	x.mu.Lock()
@@ -144,11 +143,11 @@ func (x *line) learn(far, waited bool) {
 	}
 }
 
-// next takes a job for the worker, as Window.Next does, and has others claimed ahead.
+// nextTask returns the worker's next task, waiting up to wait for one, and starts claiming further jobs ahead.
 func (w *worker) next(wait time.Duration) (t task, ok bool) {
 	if t, ok = w.line.take(); !ok {
 		t.job = w.o.Window.NextUnless(w.lane, wait, w.line.some)
-		if t.job == nil { // another worker may have claimed one meanwhile
+		if t.job == nil { // another worker may have claimed one ahead in the meantime
 			return w.line.take()
 		}
 	}
@@ -163,8 +162,8 @@ func (w *worker) next(wait time.Duration) (t task, ok bool) {
 	return t, true
 }
 
-// claimAhead begins an attempt and claims it. Of several recipients the server may take
-// fewer at a time than we know: they are claimed when it is their turn.
+// claimAhead prepares an attempt for j and adds it to the prefetch queue. It claims only single-recipient
+// jobs, because the server may accept fewer recipients per transaction than the job has.
 func (p *Pool) claimAhead(x *line, j *window.Job) {
 	t := p.begin(j)
 	if t.attempt != nil && len(t.attempt.recipients) == 1 {
@@ -179,22 +178,22 @@ func (p *Pool) claimAhead(x *line, j *window.Job) {
 	}
 }
 
-// stillGoes reports whether what was claimed ahead goes to the site now. It may have waited for
-// minutes behind servers that do not answer, and orders and routes may have changed.
+// stillDeliverable reports whether a task that was claimed ahead may still go to this destination. It may have
+// waited for minutes behind unresponsive servers while suspensions and routes changed.
 func (w *worker) stillGoes(t task) bool {
 	a, s := t.attempt, w.lane.Site
-	if w.suspended(a) || a.begun && !a.office.Goes(a.Message) { // what is not claimed yet is asked later
+	if w.suspended(a) || a.begun && !a.office.Goes(a.Message) { // unclaimed recipients are checked when they are claimed
 		return false
 	}
 	return w.o.Now().Sub(a.began) <= freshFor || w.reroute(trace.ContextWithSpan(w.work, t.span), a, s)
 }
 
-// suspended reports whether an order has the attempt's mail wait.
+// isSuspended reports whether the destination or any recipient of the attempt is suspended.
 func (w *worker) suspended(a *Attempt) bool {
 	return w.o.Suspensions.Waits(w.lane.Site) || len(w.o.Suspensions.Free(a.Message, a.recipients)) < len(a.recipients)
 }
 
-// putBack has a task wait on that could not be carried out.
+// putBack gives up a task that was not carried out, and returns its claim if it has one.
 func (p *Pool) putBack(t task) {
 	if t.attempt == nil {
 		p.o.Window.Requeue(t.job)
@@ -212,13 +211,14 @@ func (p *Pool) putBack(t task) {
 	})
 }
 
-// lastLook is Attempt.lastLook, and notes whether the claim kept the server waiting.
+// fencingCheck runs Attempt.fencingCheck after checking for suspensions, and records whether the claim kept
+// the server waiting.
 func (w *worker) lastLook(a *Attempt) error {
 	const noticeable = time.Millisecond
 	far, waited := a.office.Far(), false
 	if far {
 		began := time.Now()
-		_ = a.awaitClaim() // lastLook says the same
+		_ = a.awaitClaim() // a.fencingCheck returns the same error
 		waited = time.Since(began) > noticeable
 	}
 	w.line.learn(far, waited)

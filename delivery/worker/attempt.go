@@ -26,7 +26,7 @@ import (
 // claimTimeout is how long a claim may take to be committed.
 const claimTimeout = 30 * time.Second
 
-// Attempt is one job being carried out. One goroutine at a time uses it.
+// Attempt is one execution of a job. It must be used by one goroutine at a time.
 type Attempt struct {
 	outcome.Attempt
 	whereto
@@ -35,30 +35,31 @@ type Attempt struct {
 	office     *queue.Office
 	recipients []uint32
 	began      time.Time
-	// form is the form in which the message goes out.
+	// form is the message as it is sent, after conversion and signing.
 	form outgoing.Form
-	// damaged: the stored content is not what was accepted.
+	// damaged is set if the stored content differs from what was accepted.
 	damaged bool
 
 	spanContext trace.SpanContext
 	right
 }
 
-// right is an attempt's claim.
+// claimState tracks the claim of an attempt.
 type right struct {
-	// begun: a claim has, and is claiming until it is known, or there is a refusal.
+	// begun is set once the claim has been proposed. claiming is non-nil until its result is known, and
+	// refusal is set if it failed.
 	begun    bool
 	claiming *queue.Claiming
 	refusal  error
-	// claim is what came of it, once awaitClaim has said so.
+	// claim is valid after awaitClaim has succeeded.
 	claim     queue.Claim
 	claimSpan trace.Span
-	// takes is what it takes of the room that its connection has for claims.
+	// weight is how much of the worker's unrecorded semaphore the claim holds.
 	takes int64
 }
 
-// NewAttempt makes an attempt at recipients of a message; none, where only outcomes are to
-// be recorded of recipients that are not tried.
+// NewAttempt returns an attempt for the given recipients of m. recipients is nil if the attempt only records
+// outcomes for recipients that are not tried.
 func (p *Pool) NewAttempt(q *queue.Office, m *state.Message, recipients []uint32) *Attempt {
 	return &Attempt{
 		pool: p, office: q, recipients: recipients, began: p.o.Now(),
@@ -71,7 +72,7 @@ func (p *Pool) NewAttempt(q *queue.Office, m *state.Message, recipients []uint32
 	}
 }
 
-// SetRoute notes where the attempt goes, and what routers have said of it.
+// SetRoute stores the routing result in the attempt.
 func (a *Attempt) SetRoute(router string, t route.Target, handling *mail.Handling) {
 	a.Router, a.Transport, a.traced, a.policy = router, t.Transport, t.Trace, t.Policy
 	a.hosts, a.MX, a.way = t.Hosts, !t.Named, t.Way
@@ -80,11 +81,11 @@ func (a *Attempt) SetRoute(router string, t route.Target, handling *mail.Handlin
 	}
 }
 
-// setHost notes where the attempt has come to.
+// setHost stores the host name and IP address at which the attempt failed.
 func (a *Attempt) setHost(where site.Failure) { a.Host, a.IP = where.Host, where.IP }
 
-// startSpan begins the attempt's span: in the message's own trace while that is
-// young, else in one of its own that links to it.
+// startSpan starts the attempt's span. A recent message continues its own trace; an older one gets a new trace
+// that links to it.
 func (a *Attempt) startSpan(ctx context.Context) (context.Context, trace.Span) {
 	parent := acceptedBy(a.Message)
 	options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindClient)}
@@ -103,8 +104,8 @@ func (a *Attempt) startSpan(ctx context.Context) (context.Context, trace.Span) {
 	return ctx, span
 }
 
-// partSpan begins a part of the span in ctx. Where nobody records that one, it is
-// the part as well: its end says nothing.
+// startSubspan starts a child of the span in ctx. If that span is not being recorded, it returns the span
+// itself, since ending it has no effect.
 func (p *Pool) partSpan(ctx context.Context, name string) (context.Context, trace.Span) {
 	if whole := trace.SpanFromContext(ctx); !whole.IsRecording() {
 		return ctx, whole
@@ -112,9 +113,8 @@ func (p *Pool) partSpan(ctx context.Context, name string) (context.Context, trac
 	return p.o.Tracer.Start(ctx, name)
 }
 
-// traceparent is what goes before the content: for a host that is trusted, where the
-// attempt is in its trace (W3C Trace Context, section 3.2). The one who reads it
-// takes the topmost, as with Received; what came with the message stays.
+// traceparent returns the traceparent header to prepend for a trusted host (W3C Trace Context, section 3.2),
+// or "". Receivers use the topmost header, as with Received, so existing ones are kept.
 func (a *Attempt) traceparent() string {
 	if !a.traced {
 		return ""
@@ -128,8 +128,7 @@ func (a *Attempt) traceparent() string {
 	return "traceparent: " + value + "\r\n"
 }
 
-// left is what is left now of the time by which the message is to be delivered; nil
-// where there is none.
+// remainingDeadline returns the time left until the DELIVERBY deadline, or nil if the message has none.
 func (a *Attempt) left() *transport.Deadline {
 	by := a.Message.Accepted.Envelope.DeliverBy
 	if by.IsZero() {
@@ -138,13 +137,13 @@ func (a *Attempt) left() *transport.Deadline {
 	return &transport.Deadline{Left: by.At.Sub(a.office.Now()), Return: by.Return, Trace: by.Trace}
 }
 
-// overdue reports whether the time has passed after which the message goes back to its sender.
+// overdue reports whether a DELIVERBY deadline in return mode has passed, so that the message must bounce.
 func (a *Attempt) overdue() bool {
 	by := a.Message.Accepted.Envelope.DeliverBy
 	return by.Return && by.Passed(a.office.Now())
 }
 
-// prepare gives the content the form in which it goes out to a peer.
+// prepareContent converts, rewrites and signs the content for peer, and stores the result in a.form.
 func (a *Attempt) prepare(ctx context.Context, content io.Reader, peer transport.Peer) error {
 	accepted := &a.Message.Accepted
 	l := outgoing.Letter{
@@ -160,25 +159,24 @@ func (a *Attempt) prepare(ctx context.Context, content io.Reader, peer transport
 	return err
 }
 
-// Open implements transport.Source.
+// Open implements transport.Source. It reopens the outbound content.
 func (a *Attempt) Open() (io.ReadCloser, error) { return a.form.Open() }
 
-// Facts implements transport.Source.
+// Facts implements transport.Source. It returns the policy variables for the attempt's i-th recipient.
 func (a *Attempt) Facts(i int) *policy.Facts {
 	f := recipient.Facts(a.Message, a.recipients[i])
 	f.Data = a.Handling.Data
 	return a.pool.rules.Load().Router.Seen(a.Router, f)
 }
 
-// beginClaim puts the claim of the recipients on its way: it takes about as long as
-// the server takes to answer.
+// beginClaim proposes the claim without waiting for it, so that the commit overlaps with the SMTP dialogue.
 func (a *Attempt) beginClaim() {
 	a.begun = true
 	_, a.claimSpan = a.ChildSpan(a.pool.o.Records, "queue.claim")
 	a.claiming, a.refusal = a.office.Begin(a.Message.Accepted.ID, a.recipients)
 }
 
-// awaitClaim waits for the claim that has begun.
+// awaitClaim waits for the proposed claim, if there is one, and returns its error.
 func (a *Attempt) awaitClaim() error {
 	if a.claiming != nil {
 		a.claim, a.refusal = a.claiming.Wait(a.pool.o.Records, claimTimeout)
@@ -191,10 +189,11 @@ func (a *Attempt) awaitClaim() error {
 	return a.refusal
 }
 
-// errSick: nothing is sent whose outcome could not be recorded.
+// errStoreUnhealthy prevents sending a message whose outcome could not be committed.
 var errSick = fmt.Errorf("%w: the store is unhealthy", queue.ErrNotInOffice)
 
-// lastLook is asked right before the final dot.
+// fencingCheck runs right before the final dot. It returns an error unless the claim is committed, this node
+// may still deliver, and the recipients are still to be sent.
 func (a *Attempt) lastLook() error {
 	if err := a.awaitClaim(); err != nil {
 		return err

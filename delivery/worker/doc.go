@@ -1,17 +1,20 @@
-// Package worker makes attempts: it claims the recipients of a job, sends the message
-// to the next host, and has the outcome recorded. Each worker has one connection to
-// one site, and carries out the site's jobs one after the other.
+// Package worker runs delivery attempts: it claims the recipients of a job, sends the message to the next hop
+// and commits the outcome. Each worker is a goroutine with one connection to one destination, and runs that
+// destination's jobs in sequence.
 //
-// An attempt reads from top to bottom in worker.go: run takes a job, carryOut begins
-// the attempt, try sends the message and judges the replies, recordSoon has the verdicts
-// recorded by Attempt.Record. Meanwhile the worker goes on with the next job.
+// worker.go follows an attempt from top to bottom: run takes a job, runTask starts the attempt, deliver sends
+// the message and evaluates the replies, and recordAsync commits the verdicts through Attempt.Record while the
+// worker continues with the next job.
 //
-// The rules that keep the promise (PROTOCOL 14 to 16, 25, 32): a final dot is written
-// only when the Claimed of the attempt is committed and the last look agrees; the
-// number of connections bounds the claims whose outcome is not on record; a dot whose answer
-// is unknown is recorded as doubt, so that the record names everybody who may get a
-// second copy; a claim that sent no dot is returned.
+// Invariants (PROTOCOL 14 to 16, 25, 32):
 //
-// Which jobs there are is the Dispatcher's business. It has attempts of its own for
-// recipients that go nowhere, so that their outcomes are recorded in the same way.
+//   - The final dot is written only after the attempt's Claimed event is committed and the fencing check
+//     passes.
+//   - The number of connections bounds the number of claims without a committed outcome.
+//   - A dot whose reply is unknown is recorded as in doubt, so the history names every recipient who may get a
+//     duplicate.
+//   - A claim that sent no dot is returned.
+//
+// The Dispatcher creates the jobs. It also creates attempts for recipients that have no destination, so that
+// their outcomes are recorded in the same way.
 package worker

@@ -10,8 +10,8 @@ import (
 	"quorumta/mail"
 )
 
-// actionAfter is what the table of known sites asks for where a host has deferred the message
-// for all recipients; otherwise "".
+// providerAction returns the action that the provider profiles prescribe if the host deferred all recipients,
+// and "" otherwise.
 func (w *worker) actionAfter(verdicts []outcome.Verdict) providers.Action {
 	for i := range verdicts {
 		if verdicts[i].What != outcome.Deferred {
@@ -21,21 +21,21 @@ func (w *worker) actionAfter(verdicts []outcome.Verdict) providers.Action {
 	return w.lane.Site.Match(verdicts[0].Reply).Do
 }
 
-// isOneTooMany reports whether the host may take the message over another connection: it had so
-// many while the message was sent.
+// isOneTooMany reports whether the host complained about too many connections while more than one was open, so
+// that another connection may succeed.
 func isOneTooMany(do providers.Action, open int) bool {
 	return (do == providers.FewerConnections || do == providers.FewerOrNextHost) && open > 1
 }
 
-// slowDown has the site rest where a host of it says that it gets too much.
+// slowDown makes the destination back off if the provider action indicates throttling.
 func (w *worker) slowDown(do providers.Action, a *Attempt, refused outcome.Verdict) {
 	if do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost {
 		w.lane.Site.Slow(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
 	}
 }
 
-// giveWay ends a connection that is one too many for the host: the message waits for one
-// of the others.
+// dropExcessConnection closes a connection that exceeds the host's limit, lowers the destination's concurrency
+// and returns the recipients to the queue.
 func (w *worker) giveWay(ctx context.Context, a *Attempt, j *window.Job, verdicts []outcome.Verdict, open int, failed bool) {
 	if from, ok := site.HostOf(w.conn); ok && failed {
 		w.lane.Site.Avoid(from)
@@ -49,7 +49,7 @@ func (w *worker) giveWay(ctx context.Context, a *Attempt, j *window.Job, verdict
 	w.recordSoon(a, j, verdicts)
 }
 
-// learnFrom counts the replies of an attempt, and has all nodes learn from them.
+// learnFrom feeds the replies of an attempt into the metrics, IP warm-up and adaptive throttling.
 func (w *worker) learnFrom(verdicts []outcome.Verdict) {
 	s, delivered, blamed := w.lane.Site, 0, 0
 	var refusals []mail.Reply

@@ -13,23 +13,23 @@ import (
 	"quorumta/queue/event"
 )
 
-// whereto is which hosts an attempt may go to and how, and which of them have
-// failed it.
+// routeState holds the hosts that an attempt may use, how to reach them, and which of them have failed.
 type whereto struct {
 	hosts  []route.Host
 	failed []failures.Key
-	// policy is what a connection must be like.
+	// policy is the TLS policy for connections.
 	policy *tlspolicy.Policy
-	// way is how the message leaves; nil leaves it to the system.
+	// way holds the egress settings. If nil, the system defaults apply.
 	way *egress.Way
-	// traced: the hosts are told the trace.
+	// traced is set if the hosts receive a traceparent header.
 	traced bool
-	// ownClock: the mail has other ways out. For how long these hosts have failed for other mail
-	// must not end its retries.
+	// ownClock is set if the mail has other upstreams. Its retry time then must not count from failures that
+	// other mail saw at these hosts.
 	ownClock bool
 }
 
-// peer is the key of the host that the attempt has come to, in a list.
+// peerKeys returns the failure table keys for the given host and IP address, or nil if it is not one of the
+// attempt's hosts.
 func (w *whereto) peer(host, ip string) []failures.Key {
 	for _, h := range w.hosts {
 		if h.Name == host && h.Addr.String() == ip {
@@ -39,8 +39,8 @@ func (w *whereto) peer(host, ip string) []failures.Key {
 	return nil
 }
 
-// failedBy are the keys of the hosts that a failure to connect speaks of. Any domain can name a
-// large provider's hosts behind its own: they must not be taken for bad without being tried.
+// failedHostKeys returns the keys of the hosts that a connection failure applies to. Any domain can list a
+// large provider's hosts after its own, so hosts that were not tried must not be marked as failing.
 func (w *whereto) failedBy(f *site.Failure) []failures.Key {
 	switch {
 	case f.Demand:
@@ -51,8 +51,8 @@ func (w *whereto) failedBy(f *site.Failure) []failures.Key {
 	return failures.Hosts(w.hosts)
 }
 
-// rememberFailures notes in the memory of the cluster what an attempt has met, before the
-// retry rules are asked: they count from the first failure that anybody has met.
+// rememberFailures updates the cluster's failure table from the verdicts. It must run before the retry rules,
+// which count from the first failure that any message saw.
 func (a *Attempt) rememberFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 	known := a.pool.o.Failures
 	for i := range verdicts {
@@ -72,17 +72,17 @@ func (a *Attempt) rememberFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 					known.Failed(failures.Name(name), v.Kind, v.Reply)
 				}
 			}
-			a.failed = nil // once is enough
+			a.failed = nil // record each host only once
 		case retry.Address:
-			if v.Kind != event.ErrorRouting { // name servers fail for all, and are no address
+			if v.Kind != event.ErrorRouting { // a DNS failure is not specific to the address
 				known.Failed(failures.Recipient(r, a.Message, v.Recipient), v.Kind, v.Reply)
 			}
 		}
 	}
 }
 
-// firstFailure is the first failure of what a verdict speaks of, whatever mail met it;
-// the zero time where nothing is known.
+// firstFailure returns a function that looks up when the hosts or a recipient address first failed for any
+// message. That function returns the zero time if no failure is known.
 func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Time {
 	return func(class retry.Class, n uint32) time.Time {
 		var f failures.Failure
@@ -98,7 +98,7 @@ func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Ti
 	}
 }
 
-// rememberNextTry notes when the retry rules want hosts to be tried again that fail.
+// rememberNextTry stores the next retry time of failing hosts in the failure table.
 func (a *Attempt) rememberNextTry(verdicts []outcome.Verdict) {
 	for i := range verdicts {
 		v := &verdicts[i]

@@ -9,17 +9,16 @@ import (
 	"quorumta/queue/state"
 )
 
-// mailings are messages with very many recipients, as they were last read. Each
-// attempt is for some of these, and to read all of them each time would take the
-// longer the more there are. A message is kept as long as somebody works on it.
-// Safe for concurrent use.
+// mailings caches messages with very many recipients. Each attempt covers only a few of them, and rereading
+// all recipients for each would take quadratic time. An entry lives as long as the message is referenced. It
+// is safe for concurrent use.
 type mailings struct {
 	mu    sync.Mutex
 	known map[mail.MessageID]weak.Pointer[state.Message]
 }
 
-// read reads a message for an attempt at some of its recipients. It is shared:
-// nobody changes it. What it says of others may be old.
+// read returns the message for an attempt on the given recipients. The result is shared and must not be
+// modified. The state of other recipients may be stale.
 func (s *mailings) read(q *queue.Office, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
 	s.mu.Lock()
 	m := s.known[id].Value()
@@ -34,7 +33,7 @@ func (s *mailings) read(q *queue.Office, id mail.MessageID, recipients []uint32)
 	return m, ok
 }
 
-// keep has others use what was read, where that is worth while.
+// store caches m if it has enough recipients to be worth it.
 func (s *mailings) keep(m *state.Message) {
 	const many = 1000
 	if len(m.Recipients) < many {

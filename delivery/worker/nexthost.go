@@ -11,25 +11,24 @@ import (
 	"quorumta/mail"
 )
 
-// mostHosts is how many hosts of a site one attempt offers a message to, where
-// each puts it off.
+// maxHosts is the maximum number of hosts to which one attempt offers a message that keeps being deferred.
 const mostHosts = 5
 
-// onward is how far an attempt has gone from host to host.
+// hostFailover tracks an attempt's progress from host to host.
 type onward struct {
 	tried []route.Host
-	// settled counts recipients who went no further than an earlier host; more:
-	// some of them are due again at once.
+	// settled counts the recipients whose outcome was decided at an earlier host. more is set if some of them
+	// are due again immediately.
 	settled int
 	more    bool
-	// detour: the connection is for this message alone. A host of lower preference
-	// gets what others have put off, and nothing else.
+	// detour is set if the connection is only for this message. A lower-preference host receives only mail
+	// that other hosts have deferred.
 	detour bool
 }
 
-// tryNextHost takes those recipients on to the next host that this one has put off (RFC
-// 5321, section 5.1), and settles the others. It is false where there is nobody or
-// nowhere to go: then the verdicts stand.
+// tryNextHost connects to the next host for the recipients that this host deferred (RFC 5321, section 5.1),
+// and records the outcome of the others. It returns false if there are no such recipients or no other host, in
+// which case the verdicts stand.
 func (w *worker) tryNextHost(ctx context.Context, a *Attempt, res transport.Result, failed bool, verdicts []outcome.Verdict) bool {
 	rest, done := w.putOff(verdicts)
 	from, ok := site.HostOf(w.conn)
@@ -46,7 +45,7 @@ func (w *worker) tryNextHost(ctx context.Context, a *Attempt, res transport.Resu
 	if failed {
 		w.lane.Site.Avoid(from)
 	}
-	w.disconnect() // first: there may be one connection at a time
+	w.disconnect() // close first, because the limit may be one connection
 	conn, failure := w.lane.Site.Next(ctx, a.policy, tried)
 	if failure != nil {
 		w.lane.Site.Return(len(rest))
@@ -66,9 +65,9 @@ func (w *worker) tryNextHost(ctx context.Context, a *Attempt, res transport.Resu
 	return true
 }
 
-// putOff are the recipients whom another host may take, and the verdicts on the
-// others. Nobody goes on where somebody is in doubt, or where the operator has said
-// what follows from such a reply, or the host itself speaks of us.
+// splitDeferred returns the deferred recipients that another host may accept, and the verdicts for the rest.
+// It returns nothing if a recipient is in doubt, a reply matches an operator's pattern, or the reply is about
+// us and would be the same at other hosts.
 func (w *worker) putOff(verdicts []outcome.Verdict) (rest []uint32, done []outcome.Verdict) {
 	for i := range verdicts {
 		v := &verdicts[i]
@@ -87,9 +86,10 @@ func (w *worker) putOff(verdicts []outcome.Verdict) (rest []uint32, done []outco
 	return rest, done
 }
 
+// isNegative reports whether r is a 4xx or 5xx reply.
 func refuses(r mail.Reply) bool { return r.Code >= 400 }
 
-// recordPart records the outcome of those recipients of an attempt who go no further.
+// recordPart records, in the background, the outcome of the recipients that do not move on to the next host.
 func (w *worker) recordPart(a *Attempt, verdicts []outcome.Verdict) {
 	own := *a
 	own.recipients = nil

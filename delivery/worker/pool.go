@@ -25,41 +25,38 @@ import (
 	"quorumta/queue/state"
 )
 
-// Dispatcher is who makes the jobs that workers carry out. All workers call it, at any
-// time.
+// Dispatcher is the source of the jobs that workers run. Workers call it concurrently.
 type Dispatcher interface {
-	// Office is where the recipients of a job are claimed; nil where this node does
-	// not lead their shard any more.
+	// Office returns the shard's active leader, or nil if that leadership has ended.
 	Office(o window.Office) *queue.Office
-	// MayDeliver reports whether an office may deliver: its store is well, and its
-	// lease runs. It is asked before each attempt and right before each final dot.
+	// MayDeliver reports whether the leader's store is healthy and its lease is valid. It is called before
+	// each attempt and right before each final dot.
 	MayDeliver(q *queue.Office) bool
-	// Reroute asks the routers again about recipients who were to go to a site. It is
-	// false where not all of them go there now: then their job ends, and they are to
-	// be routed anew.
+	// Reroute routes the recipients again. It returns false unless all of them still go to s; the job then
+	// ends and they are routed from scratch.
 	Reroute(ctx context.Context, q *queue.Office, m *state.Message, recipients []uint32, s *site.Site) (sorting.Group, bool)
-	// PutOff is told of a recipient who waits for a host, by its name, or for a route; tried: an
-	// attempt has shown it.
+	// PutOff reports that a recipient was deferred, and at which host. tried is set if the deferral resulted
+	// from an attempt.
 	PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool)
 }
 
-// Options say what workers work with; every field is needed.
+// Options configures a Pool. All fields are required.
 type Options struct {
 	Dispatcher Dispatcher
-	// Process is this run of this node, as the queue claims for it.
+	// Process identifies this run of the node in claims.
 	Process event.Process
 	Queue   *queue.Queue
-	// Window has the jobs.
+	// Window is the active queue that supplies the jobs.
 	Window      *window.Window
 	Suspensions *suspension.Watcher
 	Failures    *failures.Table
 	Meters      *meters.Meters
-	// Recorders record outcomes while workers go on. Records ends when those that are
-	// not on record by then must be given up.
+	// Recorders commits outcomes in the background. Records is canceled when uncommitted outcomes must be
+	// abandoned.
 	Recorders *crew.Crew
 	Records   context.Context
-	// Idle is how long an open connection waits for the next message, Messages the most
-	// that one carries.
+	// Idle is how long an open connection waits for the next message. Messages is the maximum number of
+	// messages per connection.
 	Idle     time.Duration
 	Messages int
 	Now      func() time.Time
@@ -67,16 +64,16 @@ type Options struct {
 	Tracer   trace.Tracer
 }
 
-// Rules are what attempts go by.
+// Rules is the reloadable configuration for attempts.
 type Rules struct {
 	Router *route.Table
-	// Outgoing is what is done to messages on their way out; nil: nothing.
+	// Outgoing transforms outbound messages. It may be nil.
 	Outgoing *outgoing.Rules
-	// Rules say what follows from verdicts.
+	// Rules turns verdicts into events.
 	outcome.Rules
 }
 
-// Pool has the workers of a process. It is safe for concurrent use.
+// Pool manages the delivery workers of a process. It is safe for concurrent use.
 type Pool struct {
 	o        Options
 	rules    atomic.Pointer[Rules]
@@ -84,28 +81,26 @@ type Pool struct {
 	lines    lines
 	waiters  waiters
 	stalls   stalls
-	// work ends when what is in flight must be given up.
+	// work is canceled by giveUp to abort the attempts in flight.
 	work    context.Context
 	giveUp  context.CancelFunc
 	workers sync.WaitGroup
 }
 
-// New makes a pool without workers. It needs rules before there are any.
+// New returns a pool without workers. Call SetRules before starting any.
 func New(o Options) *Pool {
 	p := &Pool{o: o}
 	p.work, p.giveUp = context.WithCancel(context.Background())
 	return p
 }
 
-// SetRules exchanges the rules. What comes of an attempt that has begun is judged by
-// the new ones.
+// SetRules replaces the rules. The outcome of an attempt in progress is evaluated under the new rules.
 func (p *Pool) SetRules(r Rules) { p.rules.Store(&r) }
 
-// Share has attempts at a message use what was read of it, where it has very many
-// recipients.
+// Share caches m for later attempts if it has very many recipients.
 func (p *Pool) Share(m *state.Message) { p.mailings.keep(m) }
 
-// Start makes use of a right to one more worker that the window gave.
+// Start starts a worker for the lane, using a slot that the window has already granted.
 func (p *Pool) Start(l *window.Lane) {
 	p.workers.Go(func() {
 		w := worker{Pool: p, lane: l, line: p.lines.join(l), unsettled: semaphore.NewWeighted(mostUnsettled)}
@@ -118,22 +113,22 @@ func (p *Pool) Start(l *window.Lane) {
 	})
 }
 
-// Drain waits until no worker is left; the window must be closed. When ctx ends before,
-// connections are cut: attempts without a dot are returned, those whose dot awaits its
-// answer are in doubt.
+// Drain waits for all workers to exit. The window must be closed first. If ctx is canceled, connections are
+// closed: attempts that have not sent the final dot are returned, and those awaiting the reply to it are
+// marked in doubt.
 func (p *Pool) Drain(ctx context.Context) {
 	stop := context.AfterFunc(ctx, p.giveUp)
 	defer stop()
 	p.workers.Wait()
 }
 
-// Close is Drain without an end, after which the pool is of no more use.
+// Close waits for all workers without a deadline. The pool cannot be used afterward.
 func (p *Pool) Close() {
 	p.workers.Wait()
 	p.giveUp()
 }
 
-// pause waits; false where what is in flight is given up.
+// pause sleeps for wait. It returns false if the pool aborts its work first.
 func (p *Pool) pause(wait time.Duration) bool {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -145,12 +140,11 @@ func (p *Pool) pause(wait time.Duration) bool {
 	}
 }
 
-// LateLease is how long an office may be without the right to deliver until what waits
-// is dropped: a lease may be late for a moment.
+// LateLease is how long a leader may be unable to deliver before its waiting jobs are dropped. It tolerates a
+// lease renewal that is briefly late.
 const LateLease = time.Second
 
-// mayDeliverSoon reports whether an office may deliver. It waits for that, for LateLease
-// at most.
+// awaitMayDeliver waits up to LateLease for the leader to be allowed to deliver, and reports whether it is.
 func (p *Pool) mayDeliverSoon(q *queue.Office) bool {
 	const glance = LateLease / 4
 	for waited := time.Duration(0); !p.o.Dispatcher.MayDeliver(q); waited += glance {
@@ -161,7 +155,7 @@ func (p *Pool) mayDeliverSoon(q *queue.Office) bool {
 	return true
 }
 
-// ourTime is a shard's time by our own clock; zero stays zero.
+// toLocalTime converts a time on the shard's clock to the local clock. The zero time is unchanged.
 func (p *Pool) ourTime(q *queue.Office, t time.Time) time.Time {
 	if t.IsZero() {
 		return t

@@ -16,20 +16,20 @@ import (
 	"quorumta/queue/event"
 )
 
-// Record puts the verdicts of an attempt, or of recipients that were not tried,
-// on record, and waits for that. It returns when one of the recipients is due
-// again; the zero time if none is.
+// Record commits the verdicts and waits for the commit. It returns the time at which a recipient is next due,
+// or the zero time if none is.
 func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	log, id := a.pool.o.Log, a.Message.Accepted.ID
 	defer func() {
 		if err := panics.Caught(log, "recording the outcome of "+string(id), recover()); err != nil {
 			again = a.office.Now().Add(outcome.RestAfterFault)
 			a.doubt(again)
-			a.hold(thaw.Holder, err.Error()) // it may have been delivered
+			a.hold(thaw.Holder, err.Error()) // the message may have been delivered
 		}
 	}()
 	if err := a.awaitClaim(); err != nil {
-		// Somebody else has the recipients, or nobody knows, and the leader settles it.
+		// Another attempt owns the recipients, or the claim's outcome is unknown and the leader will resolve
+		// it.
 		log.DebugContext(a.pool.o.Records, "claim refused", "id", id, "error", err)
 		return a.office.Now().Add(time.Second)
 	}
@@ -63,7 +63,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 		a.reportTried(rules.Tried, verdicts)
 	}
 	if a.damaged {
-		// It must neither go out nor bounce (PROTOCOL 13).
+		// A damaged message must neither be sent nor bounced (PROTOCOL 13).
 		log.ErrorContext(a.pool.o.Records, "stored content is damaged: the message is held; check the disk of this node, "+
 			"then release the message", "id", id)
 		a.hold(thaw.Holder, "stored content is damaged")
@@ -71,11 +71,11 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	return again
 }
 
-// doubt puts an attempt on record of which nothing else can be. Without that its recipients were in
-// flight for as long as this process runs.
+// recordInDoubt marks the attempt as in doubt when no other outcome can be recorded. Otherwise its recipients
+// would stay in flight until this process exits.
 func (a *Attempt) doubt(due time.Time) {
 	if a.claim.Number == 0 {
-		return // nobody was tried
+		return // nothing was claimed
 	}
 	doubted := &event.Doubted{Number: a.claim.Number, Recipients: a.recipients, By: a.By, Term: a.Term, Due: due}
 	id := a.Message.Accepted.ID
@@ -84,21 +84,21 @@ func (a *Attempt) doubt(due time.Time) {
 	}
 }
 
-// endClaim ends the claim of an attempt that the program has failed on before there was an outcome.
+// releaseClaimAfterPanic resolves the claim of an attempt that panicked before it had an outcome.
 func (p *Pool) endClaim(a *Attempt) {
 	if a == nil || !a.begun {
 		return
 	}
 	what := outcome.Returned
 	if a.claiming == nil {
-		what = outcome.Doubted // the last look has been taken
+		what = outcome.Doubted // the fencing check has run, so the dot may have been sent
 	}
 	why := site.Failure{Kind: event.ErrorInternal, Reply: mail.Reply{Text: "internal error"}}
 	p.o.Recorders.Go(func() { a.Record(sameVerdict(a.recipients, what, why)) })
 }
 
-// reportTried tells of recipients that were taken or refused for the first time. That a host is away says
-// nothing of who sends there.
+// reportTried calls tried for each recipient that was delivered or rejected and had not been rejected before.
+// Host failures are skipped because they say nothing about the sender.
 func (a *Attempt) reportTried(tried func(context.Context, *policy.Facts, bool), verdicts []outcome.Verdict) {
 	refused := func(kind event.ErrorKind) bool {
 		class := retry.ClassOf(kind)
@@ -113,12 +113,11 @@ func (a *Attempt) reportTried(tried func(context.Context, *policy.Facts, bool), 
 	}
 }
 
-// ReportWait is how long a report waits at most for others on the same message, which go
-// out with it.
+// ReportWait is the longest time a DSN waits to be merged with others about the same message.
 const ReportWait = 10 * time.Second
 
-// Resolve records facts. Their report waits for others on the same message: all that
-// are made within ReportWait are due at the same time.
+// Resolve commits f. DSNs about the same message that are generated in the same ReportWait period get the same
+// due time, so that they can be merged.
 func (a *Attempt) Resolve(f outcome.Facts) error {
 	if _, expands := f.Events[0].(*event.Expanded); f.Report != nil && (expands || len(a.Message.Recipients) > 1) {
 		f.Report.Due = a.Message.At.Add(max(0, a.office.Now().Sub(a.Message.At)).Truncate(ReportWait))
@@ -129,7 +128,7 @@ func (a *Attempt) Resolve(f outcome.Facts) error {
 	return err
 }
 
-// hold keeps the attempt's message from being tried.
+// hold puts the attempt's message on hold and logs any error.
 func (a *Attempt) hold(by, why string) {
 	id := a.Message.Accepted.ID
 	if err := a.pool.o.Queue.Operate(a.pool.o.Records, queue.ActHold, id, by, why); err != nil {

@@ -18,11 +18,11 @@ import (
 	"quorumta/queue/state"
 )
 
-// traceAge is how long attempts belong to the trace of the transaction that
-// accepted the message: a trace of days defeats samplers.
+// traceAge is how long attempts stay in the trace that accepted the message. Samplers cannot handle traces
+// that last for days.
 const traceAge = 10 * time.Minute
 
-// acceptedBy is the span that accepted a message.
+// acceptSpanContext returns the context of the span that accepted m.
 func acceptedBy(m *state.Message) trace.SpanContext {
 	t := m.Accepted.Trace
 	return trace.NewSpanContext(trace.SpanContextConfig{
@@ -30,9 +30,8 @@ func acceptedBy(m *state.Message) trace.SpanContext {
 	})
 }
 
-// attributes are what a span says of a message. The process that accepted it may have died
-// with its own spans: who sent it and when is said again. message.id is what the
-// queries of older dashboards have.
+// messageAttributes returns the span attributes of a message. It repeats the client and acceptance time
+// because the accepting process may have died before exporting its spans. Older dashboards query message.id.
 func attributes(m *state.Message, shard uint16) []attribute.KeyValue {
 	a := &m.Accepted
 	return []attribute.KeyValue{
@@ -45,8 +44,7 @@ func attributes(m *state.Message, shard uint16) []attribute.KeyValue {
 	}
 }
 
-// traceOutcome puts on the span in ctx what became of an attempt: that of the recipient who
-// fared worst is its status.
+// traceOutcome records the attempt's outcome on the span in ctx. The worst verdict determines the status.
 func (a *Attempt) traceOutcome(ctx context.Context, verdicts []outcome.Verdict) {
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() || len(verdicts) == 0 {
@@ -71,13 +69,13 @@ func (a *Attempt) traceOutcome(ctx context.Context, verdicts []outcome.Verdict) 
 	traceReply(span, worst.Reply, worst.Kind, worst.What != outcome.Delivered && worst.What != outcome.Returned)
 }
 
-// severity orders what may become of a recipient.
+// severity ranks outcomes from delivered (0) to failed (4).
 func severity(w outcome.What) int {
 	return map[outcome.What]int{outcome.Returned: 1, outcome.Deferred: 2, outcome.Doubted: 3, outcome.Failed: 4}[w]
 }
 
-// traceReply puts a reply on a span, and where it says no, that it failed: error.type is
-// the reply's code, or the kind of the error where there was no reply.
+// traceReply records a reply on a span. If failed is set, it marks the span as an error whose error.type is
+// the reply code, or the error kind if there was no reply.
 func traceReply(span trace.Span, r mail.Reply, kind event.ErrorKind, is bool) {
 	if r.Code != 0 {
 		span.SetAttributes(attribute.Int("smtp.response.status_code", r.Code), attribute.String("quorumta.reply", r.String()))
@@ -93,7 +91,7 @@ func traceReply(span trace.Span, r mail.Reply, kind event.ErrorKind, is bool) {
 	span.SetStatus(codes.Error, r.Text)
 }
 
-// traceReplies puts what a server said to a transaction on its span.
+// traceReplies records the first negative reply of a transaction on the span, or else the final reply.
 func traceReplies(span trace.Span, res *transport.Result) {
 	if !span.IsRecording() {
 		return
@@ -108,9 +106,8 @@ func traceReplies(span trace.Span, res *transport.Result) {
 	traceReply(span, last, event.ErrorNone, last.Code >= 400)
 }
 
-// ChildSpan begins a span below the attempt, or below what accepted the message where
-// none was made. Where neither is traced it is none: a commit alone tells nobody
-// anything.
+// ChildSpan starts a span under the attempt's span or, without one, under the span that accepted a recent
+// message. If neither exists it starts no span, since a trace of only a commit is useless.
 func (a *Attempt) ChildSpan(ctx context.Context, name string) (context.Context, trace.Span) {
 	above := a.spanContext
 	if !above.IsValid() && a.office.Now().Sub(a.Message.At) <= traceAge {
@@ -126,8 +123,8 @@ func (a *Attempt) ChildSpan(ctx context.Context, name string) (context.Context, 
 	return ctx, span
 }
 
-// recording begins the span of an outcome's record, in the trace of the attempt; end ends
-// it. A report is of that trace, too.
+// startResolveSpan starts the span for committing an outcome and returns a function that ends it. The DSN, if
+// any, joins the same trace.
 func (a *Attempt) recording(ctx context.Context, report *event.Accepted) (_ context.Context, end func(error)) {
 	ctx, span := a.ChildSpan(ctx, "queue.resolve")
 	if c := span.SpanContext(); report != nil && c.IsValid() {
@@ -142,7 +139,7 @@ func (a *Attempt) recording(ctx context.Context, report *event.Accepted) (_ cont
 	}
 }
 
-// logOutcome logs and counts what has been recorded, a line for each recipient.
+// logOutcome updates the metrics and logs one line per recipient, except for returned ones.
 func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 	ctx := trace.ContextWithSpanContext(a.pool.o.Records, a.spanContext)
 	accepted := &a.Message.Accepted

@@ -12,16 +12,16 @@ import (
 	"quorumta/queue/event"
 )
 
-// FirstUsable is the place of the first site that is not suspended and not down; -1 if there is
-// none. One that has had its share counts: the window diverts what waits there.
+// FirstUsable returns the index of the first destination that is neither suspended nor down, or -1. A
+// rate-limited destination counts as usable, because the window diverts jobs that wait there.
 func (p *Pool) FirstUsable(sites []*site.Site) int {
 	return slices.IndexFunc(sites, func(s *site.Site) bool {
 		return s.Readiness() != site.Down && !p.o.Suspensions.Waits(s)
 	})
 }
 
-// whenElsewhere is when a job that is not tried is to be routed again: at once if its site is
-// suspended and it has other ways out; else the zero time.
+// rerouteTime returns when a job that was not tried should be routed again: now if its destination is
+// suspended and it has other upstreams, and otherwise the zero time.
 func (p *Pool) whenElsewhere(j *window.Job) time.Time {
 	if j.WaysOut != nil && p.o.Suspensions.Waits(j.Lane.Site) {
 		return p.o.Now()
@@ -29,7 +29,7 @@ func (p *Pool) whenElsewhere(j *window.Job) time.Time {
 	return time.Time{}
 }
 
-// handover is recipients of a job who go on by another way out. If to is nil they were deferred
+// handover describes recipients of a job that move to another upstream. If to is nil they were deferred
 // instead, and suspended lists the upstreams that may take them later.
 type handover struct {
 	recipients []uint32
@@ -38,9 +38,9 @@ type handover struct {
 	suspended  []*site.Site
 }
 
-// planHandover finds the recipients whom another way out may take, and changes their verdicts to
-// Returned. Whoever was delivered or is in doubt never goes on. Where no way is left the verdicts
-// stand, but nobody fails whom another way may take later.
+// planHandover selects the recipients that another upstream may accept and changes their verdicts to Returned.
+// Delivered and in-doubt recipients never move. If no upstream is left the verdicts stand, except that
+// failures become deferrals when another upstream may accept the mail later.
 func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdict) (h handover) {
 	if j.WaysOut == nil {
 		return h
@@ -93,16 +93,15 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 	return h
 }
 
-// aboutRecipient reports whether a refusal for good is about the address or its mailbox (RFC 3463,
-// sections 3.2 and 3.3), so that another provider would say the same. X.1.7 and X.1.8 are about
-// the sender.
+// aboutRecipient reports whether a permanent rejection concerns the address or its mailbox (RFC 3463, sections
+// 3.2 and 3.3), so that another upstream would reply the same. X.1.7 and X.1.8 concern the sender.
 func aboutRecipient(v *outcome.Verdict) bool {
 	code := v.Reply.Enhanced
 	return v.Kind == event.ErrorRecipient && code != "5.1.7" && code != "5.1.8" &&
 		(strings.HasPrefix(code, "5.1.") || strings.HasPrefix(code, "5.2."))
 }
 
-// handOver gives recipients to the next way out. Their verdicts are on record by now.
+// handOver passes recipients to the next upstream. Their verdicts must already be committed.
 func (p *Pool) handOver(j *window.Job, h handover) {
 	for _, s := range h.suspended {
 		p.waiters.add(s, j.ID, h.recipients)

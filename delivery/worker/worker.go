@@ -26,29 +26,30 @@ import (
 )
 
 const (
-	// easy is how long clients may wait for the queue without any delivery giving
-	// way to them, and yielding how long one does at most.
+	// Delivery yields to inbound mail once commit latency exceeds yieldThreshold. A single pause never lasts
+	// longer than maxYield.
 	easy     = 25 * time.Millisecond
 	yielding = 100 * time.Millisecond
 )
 
-// worker carries out the jobs of a lane, over one connection at a time.
+// worker runs the jobs of one lane over one connection at a time.
 type worker struct {
 	*Pool
 	lane *window.Lane
 	line *line
 	conn transport.Conn
-	// carried counts the messages that went over conn.
+	// carried counts the messages sent over conn.
 	carried int
-	// message is the one on its way: there is one at a time. sent: it counts as one
-	// for the host; one that we gave up before its dot does not.
+	// message is the message being sent. sent is set if it counts against the host's rate limit; one that we
+	// abandoned before the dot does not.
 	message transport.Message
 	sent    bool
-	// unsettled has room for the claims whose outcome is not on record: for
-	// mostUnsettled where the log is far away, for half as many nearby.
+	// unrecorded limits the claims without a committed outcome: maxUnrecorded when commit latency is high,
+	// otherwise half as many.
 	unsettled *semaphore.Weighted
 }
 
+// run processes the lane's jobs until none is left or the destination cannot be used, then disconnects.
 func (w *worker) run() {
 	var wait time.Duration
 	for {
@@ -57,7 +58,7 @@ func (w *worker) run() {
 			break
 		}
 		if !w.lane.Site.Await(w.work, len(t.job.Recipients), w.o.Idle) {
-			w.putBack(t) // it waits on without a connection
+			w.putBack(t) // the job keeps waiting without a connection
 			break
 		}
 		w.sent = false
@@ -76,7 +77,7 @@ func (w *worker) run() {
 	w.disconnect()
 }
 
-// disconnect ends the connection, if there is one.
+// disconnect closes the connection, if there is one.
 func (w *worker) disconnect() {
 	if w.conn != nil {
 		w.conn.Leave(w.work)
@@ -84,7 +85,7 @@ func (w *worker) disconnect() {
 	}
 }
 
-// carryOut makes one attempt of a job; false when the site gives no connection.
+// runTask makes one delivery attempt. It returns false if the worker has no usable connection and must exit.
 func (w *worker) carryOut(t task) (connected bool) {
 	defer w.caught(t.job, func() {
 		connected = false
@@ -108,8 +109,8 @@ func (w *worker) carryOut(t task) (connected bool) {
 	return w.try(trace.ContextWithSpan(w.work, t.span), t.attempt, t.job)
 }
 
-// begin makes the attempt of a job, and finds out where it goes. There is none where
-// nobody is to be tried now: then the job is done.
+// prepareTask creates and routes the attempt for a job. If no recipient can be tried now, it finishes the job
+// and returns an empty task.
 func (p *Pool) begin(j *window.Job) (t task) {
 	defer p.caught(j, func() { t = task{} })
 	plan := j.Plan
@@ -126,12 +127,12 @@ func (p *Pool) begin(j *window.Job) (t task) {
 		return task{}
 	}
 	if a.overdue() {
-		p.o.Window.Done(j, p.o.Now()) // it goes back
+		p.o.Window.Done(j, p.o.Now()) // routing it again bounces it
 		return task{}
 	}
 	a.ownClock = j.WaysOut != nil
 	ctx, span := a.startSpan(p.work)
-	if plan != nil && !span.IsRecording() { // a trace shows how long routing takes
+	if plan != nil && !span.IsRecording() { // reroute when tracing, so that the trace shows the routing time
 		a.SetRoute(plan.Router, plan.Target, j.Handling)
 	} else if !p.reroute(ctx, a, j.Lane.Site) {
 		span.End()
@@ -141,8 +142,8 @@ func (p *Pool) begin(j *window.Job) (t task) {
 	return task{job: j, attempt: a, span: span}
 }
 
-// caught is deferred, and keeps a fault of the program to the job: it waits, and then is
-// called.
+// recoverJob must be deferred. It recovers from a panic, reschedules the job and calls cleanup, so that one
+// message cannot crash the node.
 func (p *Pool) caught(j *window.Job, then func()) {
 	if panicked := recover(); panicked != nil {
 		_ = panics.Caught(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
@@ -151,10 +152,9 @@ func (p *Pool) caught(j *window.Job, then func()) {
 	}
 }
 
-// yieldTime is how long the delivery of a message waits so that clients get theirs in:
-// not at all where they have not long to wait, or the message is of no backlog,
-// being newer than the last outage of its site. What that has left must not slow
-// new mail down when it drains.
+// yieldTime returns how long a delivery pauses in favor of inbound mail, given the commit latency strain. Only
+// backlog, meaning mail accepted before the destination recovered at back, yields, so that draining it does
+// not slow down new mail.
 func yieldTime(strain time.Duration, accepted, back time.Time) time.Duration {
 	if !accepted.Before(back) {
 		return 0
@@ -162,12 +162,12 @@ func yieldTime(strain time.Duration, accepted, back time.Time) time.Duration {
 	return max(0, min(2*(strain-easy), yielding))
 }
 
-// freshFor is how long a message need not be read and routed once more before
-// it is tried. What was read may be stale by then: the claim tells.
+// freshFor is how long a routing result is used without rereading and rerouting the message. The claim detects
+// stale state.
 const freshFor = time.Second
 
-// readJob makes an attempt at those of a job's recipients whom nobody has settled since;
-// nil where there are none. What a plan says, which is nil or fresh, is believed.
+// readJob returns an attempt for the job's recipients that are still due, or nil if there are none. If plan is
+// not nil it must be fresh, and its message is used without rereading.
 func (p *Pool) readJob(j *window.Job, plan *window.Plan) *Attempt {
 	q := p.o.Dispatcher.Office(j.Office)
 	if q == nil {
@@ -193,9 +193,8 @@ func (p *Pool) readJob(j *window.Job, plan *window.Plan) *Attempt {
 	return p.NewAttempt(q, m, due)
 }
 
-// reroute asks the routers again, since the job may have waited for long and
-// addresses change. It is false where the recipients do not belong here any
-// more.
+// reroute routes the attempt again, since addresses may have changed while the job waited. It returns false if
+// the recipients no longer go to s.
 func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
 	ctx, span := p.partSpan(ctx, "delivery.route")
 	defer span.End()
@@ -206,9 +205,9 @@ func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
 	return ok
 }
 
-// try sends the message, over the connection in hand or a new one. One in hand
-// may have been closed meanwhile, or have carried enough, so its failure does not count. It is
-// false where the worker is to have no connection any more.
+// deliver sends the message over the current or a new connection and records the outcome. A failure of a
+// reused connection is retried on a new one, since the server may have closed it or reached its message limit.
+// It returns false if the worker must exit.
 func (w *worker) try(ctx context.Context, a *Attempt, j *window.Job) bool {
 	for moved := false; ; {
 		reused := w.conn != nil && !moved
@@ -254,13 +253,14 @@ func (w *worker) try(ctx context.Context, a *Attempt, j *window.Job) bool {
 	}
 }
 
+// isLocalError reports whether err was caused by this node and not by the remote host.
 func ours(err error) bool {
 	var e *transport.Error
 	return errors.As(err, &e) && e.Ours
 }
 
-// ourCause says what is wrong with ourselves: nothing, where the right to send
-// has gone elsewhere, or we are ending.
+// localCause converts a local error into a Cause. Its kind is ErrorNone if the claim or leadership was lost or
+// we are shutting down.
 func ourCause(err error) outcome.Cause {
 	cause := outcome.Cause{Kind: event.ErrorInternal, Reply: mail.Reply{Text: err.Error()}}
 	if errors.Is(err, queue.ErrStale) || errors.Is(err, queue.ErrNotInOffice) || errors.Is(err, context.Canceled) {
@@ -269,8 +269,8 @@ func ourCause(err error) outcome.Cause {
 	return cause
 }
 
-// connect opens a connection. If it cannot, it ends the attempt: the job waits
-// on if the site has only refused one more, else its recipients are deferred.
+// connect opens a connection and reports success. On failure it ends the attempt: the job keeps waiting if the
+// destination only refused an additional connection, and otherwise its recipients are deferred or failed.
 func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	conn, failure := w.lane.Site.Connect(ctx, a.policy)
 	if failure == nil {
@@ -279,7 +279,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 		peer := conn.Peer()
 		with := failures.Hosts(a.hosts)
 		if w.o.Failures.Worked(failures.Name(peer.Host), with) {
-			with = nil // once is enough
+			with = nil // report the recovery only once
 		}
 		for _, key := range a.peer(peer.Host, peer.IP) {
 			w.o.Failures.Worked(key, with)
@@ -313,9 +313,8 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	return false
 }
 
-// waitForRecord keeps the right to a connection for a moment, until it is on record that
-// there was none: thousands of sites that refuse at once would fill the log before new
-// mail.
+// waitForRecord holds the connection slot for up to a second until a connection failure is committed.
+// Otherwise thousands of destinations that refuse instantly would flood the log ahead of new mail.
 func (w *worker) waitForRecord(recorded <-chan struct{}) {
 	timer := time.NewTimer(time.Second)
 	defer timer.Stop()
@@ -326,7 +325,7 @@ func (w *worker) waitForRecord(recorded <-chan struct{}) {
 	}
 }
 
-// sameVerdict is the same verdict for all.
+// sameVerdict returns an identical verdict for each recipient.
 func sameVerdict(recipients []uint32, what outcome.What, why site.Failure) []outcome.Verdict {
 	verdicts := make([]outcome.Verdict, len(recipients))
 	for i, n := range recipients {
@@ -335,12 +334,12 @@ func sameVerdict(recipients []uint32, what outcome.What, why site.Failure) []out
 	return verdicts
 }
 
-// send carries out the transaction, while the claim is being committed.
+// send runs the mail transaction while the claim is being committed.
 func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, err error) {
 	defer func() {
 		if fault := panics.Caught(w.o.Log, "delivery of "+string(a.Message.Accepted.ID), recover()); fault != nil {
 			res, err = untriedResult(a), &transport.Error{Phase: transport.PhaseContent, Err: fault, Ours: true}
-			res.Dot = a.begun && a.claiming == nil && a.refusal == nil // the last look has been taken
+			res.Dot = a.begun && a.claiming == nil && a.refusal == nil // the fencing check has run, so the dot may have been sent
 		}
 	}()
 	peer := w.conn.Peer()
@@ -378,7 +377,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	for _, n := range a.recipients {
 		r := &a.Message.Recipients[n]
 		w.message.Recipients = append(w.message.Recipients, r.Recipient)
-		// A server that offers CHUNKING and cannot do it gets another way.
+		// Retries avoid CHUNKING, in case the server advertises it but cannot handle it.
 		w.message.Plain = w.message.Plain || r.Attempt > 0
 	}
 	res, err = w.conn.Send(ctx, &w.message)
@@ -391,7 +390,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	return res, err
 }
 
-// unprepared is what a message comes to that has no form to go out in.
+// prepareFailureResult converts an error from prepareContent into a transaction result.
 func (w *worker) unprepared(ctx context.Context, a *Attempt, err error) (transport.Result, error) {
 	res := untriedResult(a)
 	var refusal *outgoing.Refusal
@@ -404,12 +403,13 @@ func (w *worker) unprepared(ctx context.Context, a *Attempt, err error) (transpo
 	return res, &transport.Error{Phase: transport.PhaseMail, Err: err, Ours: true}
 }
 
-// untriedResult is the result of a transaction that was not begun.
+// untriedResult returns the result of a transaction that was never started.
 func untriedResult(a *Attempt) transport.Result {
 	return transport.Result{Rcpts: make([]mail.Reply, len(a.recipients))}
 }
 
-// claim has the attempt claimed, once, when there is room for one more claim.
+// claim waits for capacity in w.unrecorded and proposes the attempt's claim, unless that has already been
+// done.
 func (w *worker) claim(ctx context.Context, a *Attempt) error {
 	if a.takes == 0 {
 		takes := int64(2)
@@ -427,11 +427,11 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 	return a.refusal
 }
 
-// judgeSite draws conclusions about the site, and leaves a connection that is of
-// no use any more.
+// updateSiteHealth reports the transaction's success or failure to the destination, and closes the connection
+// if it cannot be reused.
 func (w *worker) judgeSite(err error, failure site.Failure, res transport.Result, do providers.Action) {
 	switch {
-	case err == nil && w.conn == nil: // tryNextHost has left this host, and found no other
+	case err == nil && w.conn == nil: // tryNextHost disconnected and reached no other host
 	case err == nil:
 		if res.Worked() {
 			w.carried++
@@ -448,7 +448,8 @@ func (w *worker) judgeSite(err error, failure site.Failure, res transport.Result
 	}
 }
 
-// recordSoon puts the verdicts on record while the worker goes on; recorded is closed then.
+// recordAsync commits the verdicts in the background and returns a channel that is closed when it has
+// finished.
 func (w *worker) recordSoon(a *Attempt, j *window.Job, verdicts []outcome.Verdict) (recorded <-chan struct{}) {
 	done := make(chan struct{})
 	w.learnFrom(verdicts)
@@ -462,14 +463,14 @@ func (w *worker) recordSoon(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 		}
 		w.unsettled.Release(a.takes)
 		if a.more || len(a.recipients)+a.settled < len(j.Recipients) {
-			again = a.office.Now() // the server takes fewer at a time
+			again = a.office.Now() // the server accepts fewer recipients per transaction
 		}
 		w.o.Window.Done(j, w.ourTime(a.office, again))
 	})
 	return done
 }
 
-// Postpone defers a job that has waited for a failing site for too long.
+// Postpone defers the recipients of a job that has waited too long for a failing destination.
 func (p *Pool) Postpone(j *window.Job) {
 	a := p.readJob(j, nil)
 	if a == nil {
