@@ -17,7 +17,7 @@ const (
 	// bounceWait is how long Bounce waits for attempts in flight to finish.
 	bounceWait = 10 * time.Second
 	// maxBounces is the maximum number of DSNs that bouncing one message may generate.
-	mostBounces = 20
+	maxBounces = 20
 )
 
 // ErrElsewhere means that this node does not lead the message's shard or may not deliver at the moment.
@@ -30,7 +30,7 @@ var ErrElsewhere = errors.New("another node leads the shard")
 // returns queue.ErrRefused if the message has no sender, needs too many DSNs or stays in flight for too long;
 // in the last two cases the message remains held.
 func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why string) error {
-	q, m := d.find(id)
+	q, m := d.findMessage(id)
 	switch {
 	case q == nil:
 		return ErrElsewhere
@@ -42,7 +42,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 	if err := d.o.Queue.Operate(ctx, queue.ActHold, id, by, "about to be bounced"); err != nil {
 		return err
 	}
-	m, err := d.awaitQuiet(ctx, q, id)
+	m, err := d.awaitNoneInFlight(ctx, q, id)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 	switch {
 	case err != nil:
 		return err
-	case len(reports) > mostBounces:
+	case len(reports) > maxBounces:
 		return fmt.Errorf("%w: %s has too many recipients to bounce; use queue remove and notify the sender yourself", queue.ErrRefused, id)
 	}
 	if err := d.o.Queue.Bounce(ctx, id, reports, by, why); err != nil {
@@ -63,7 +63,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 }
 
 // awaitNoneInFlight waits up to bounceWait until the message is held and has no recipient in flight.
-func (d *Deliverer) awaitQuiet(ctx context.Context, q *queue.Office, id mail.MessageID) (*state.Message, error) {
+func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *queue.Office, id mail.MessageID) (*state.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, bounceWait)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)

@@ -22,7 +22,7 @@ func (d *Deliverer) deadline(q *queue.Office, m *state.Message) time.Time {
 
 // handleOverdue handles recipients whose DELIVERBY time has passed: depending on the mode, it bounces them or
 // sends a delay warning. It returns the recipients that should still be tried.
-func (d *Deliverer) treatOverdue(q *queue.Office, m *state.Message, recipients []uint32) (try []uint32) {
+func (d *Deliverer) handleOverdue(q *queue.Office, m *state.Message, recipients []uint32) (try []uint32) {
 	by := m.Accepted.Envelope.DeliverBy
 	if !by.Passed(q.Now()) {
 		return recipients

@@ -133,7 +133,7 @@ type Limits struct {
 	Drain time.Duration
 }
 
-func (l Limits) filled() Limits {
+func (l Limits) withDefaults() Limits {
 	count := func(n *int, value int) {
 		if *n == 0 {
 			*n = value
@@ -155,8 +155,8 @@ func (l Limits) filled() Limits {
 	return l
 }
 
-func (o Options) filled() Options {
-	o.Limits = o.Limits.filled()
+func (o Options) withDefaults() Options {
+	o.Limits = o.Limits.withDefaults()
 	if o.May == nil {
 		o.May = func(uint16, uint64) bool { return true }
 	}
@@ -195,16 +195,16 @@ type Deliverer struct {
 	failures    knownFailures
 	window      *window.Window
 	meters      *meters.Meters
-	offices     offices
+	leaders     leaderSet
 	suspensions *suspension.Watcher
-	bounds
+	routingLimits
 
 	// workers runs delivery attempts. recorders runs the tasks that route messages and record outcomes.
 	workers   *worker.Pool
 	recorders crew.Crew
 	// records is canceled by cancelRecords when shutdown stops waiting for outcomes to be committed.
-	records context.Context
-	forget  context.CancelFunc
+	records       context.Context
+	cancelRecords context.CancelFunc
 }
 
 // New returns a Deliverer. Delivery starts with Run.
@@ -214,7 +214,7 @@ func New(o Options) (*Deliverer, error) {
 	if o.Now != nil {
 		wall = o.Now
 	}
-	o = o.filled()
+	o = o.withDefaults()
 	o.Sites.WarmUp = warmup.New(warmup.Options{Node: o.Process.Node, Notes: o.Queue, Reserve: o.Reserve, Now: wall, Log: o.Log})
 	d := &Deliverer{
 		o:     o,
@@ -222,16 +222,16 @@ func New(o Options) (*Deliverer, error) {
 		window: window.New(window.Limits{
 			Jobs: o.Limits.Window, Connections: o.Limits.Connections, Patience: o.Limits.Patience, Pressed: o.Pressed,
 		}, o.Now),
-		bounds: bounds{routing: semaphore.NewWeighted(int64(o.Limits.Routing)), gate: newGate(max(1, o.Limits.Routing/16), max(1, o.Limits.Routing*3/4))},
+		routingLimits: routingLimits{routing: semaphore.NewWeighted(int64(o.Limits.Routing)), gate: newGate(max(1, o.Limits.Routing/16), max(1, o.Limits.Routing*3/4))},
 	}
 	var err error
 	d.meters, err = meters.New(o.Meter, outcome.Words())
 	d.failures.Table = o.Failures
-	d.failures.recovered.some, d.failures.waiting = make(chan struct{}, 1), waiting.New()
-	d.failures.OnBack(d.hostsWork)
-	d.failures.OnRetry(d.retryHere)
-	d.records, d.forget = context.WithCancel(context.Background())
-	if err = errors.Join(err, meters.Observe(o.Meter, d.load), meters.ObserveFailing(o.Meter, d.failing)); err != nil {
+	d.failures.recovered.nonEmpty, d.failures.waiting = make(chan struct{}, 1), waiting.New()
+	d.failures.OnBack(d.onHostsRecovered)
+	d.failures.OnRetry(d.retryLocally)
+	d.records, d.cancelRecords = context.WithCancel(context.Background())
+	if err = errors.Join(err, meters.Observe(o.Meter, d.currentLoad), meters.ObserveFailing(o.Meter, d.failingSites)); err != nil {
 		return nil, err
 	}
 	d.suspensions = suspension.NewWatcher(suspension.Options{
@@ -258,7 +258,7 @@ func New(o Options) (*Deliverer, error) {
 
 // routingLimits limits how many messages are routed at once: in total, per domain, and for all domains whose
 // DNS may be slow.
-type bounds struct {
+type routingLimits struct {
 	routing *semaphore.Weighted
 	gate    *gate
 }
@@ -290,7 +290,7 @@ func (d *Deliverer) SetRules(r Rules) {
 }
 
 // recordTimeout is how long shutdown waits for outcomes to be committed.
-const recordBound = 10 * time.Second
+const recordTimeout = 10 * time.Second
 
 // Run delivers mail until ctx is canceled, then drains for at most Limits.Drain. All of its goroutines have
 // exited when it returns. The queue must keep running until then so that outcomes can be committed. Run must
@@ -307,18 +307,18 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	chores.Go(func() { d.probeCauses(choring) })
 	chores.Go(func() { d.suspensions.Run(choring) })
 	chores.Go(func() { d.o.Sites.WarmUp.Run(choring) })
-	err := d.o.Queue.Offices(ctx, d.serve)
+	err := d.o.Queue.Offices(ctx, d.serveShard)
 
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.o.Limits.Drain)
 	defer cancel()
 	d.Drain(drain)
 	stop()
 	chores.Wait()
-	late := time.AfterFunc(recordBound, d.forget)
+	late := time.AfterFunc(recordTimeout, d.cancelRecords)
 	d.recorders.Wait()
 	d.workers.Close() // the last routing task may have started a worker, which exits at once
 	late.Stop()
-	d.forget()
+	d.cancelRecords()
 	return err
 }
 

@@ -17,7 +17,7 @@ import (
 
 // maxExpansionBatch limits both the expanded and the resulting recipients in one batch. A larger expansion is
 // committed separately.
-const mostTogether = 250
+const maxExpansionBatch = 250
 
 // expansions batches the alias expansions of one message so that they are committed together.
 type expansions struct {
@@ -55,41 +55,41 @@ func (d *Deliverer) expandAll(q *queue.Office, m *state.Message, list []sorting.
 			all, err = d.rules.Load().outcomes().Expand(&a.Attempt, e.N, facts, q.Now())
 		}
 		if err != nil {
-			d.refuseToExpand(a, e, err)
+			d.deferExpansion(a, e, err)
 			continue
 		}
 		book.Take(facts.Parts) // later expansions must see the new recipients
 		done := true
-		if into := facts.Count(); len(all) == 1 && all[0].Report == nil && into <= mostTogether {
-			if len(x.list) == mostTogether || x.into+into > mostTogether {
-				done = x.recordTogether()
+		if into := facts.Count(); len(all) == 1 && all[0].Report == nil && into <= maxExpansionBatch {
+			if len(x.list) == maxExpansionBatch || x.into+into > maxExpansionBatch {
+				done = x.commitBatch()
 			}
 			x.list, x.events, x.into = append(x.list, expanded{e, into}), append(x.events, all[0].Events...), x.into+into
 		} else {
-			done = x.recordTogether() && x.recordAlone(a, expanded{e, into}, all)
+			done = x.commitBatch() && x.commitSingle(a, expanded{e, into}, all)
 		}
 		if !done {
 			return x.again // another leader is expanding the message, or we are shutting down
 		}
 	}
-	x.recordTogether()
+	x.commitBatch()
 	return x.again
 }
 
 // commitBatch commits the batched expansions. It returns false if the caller should stop expanding.
-func (x *expansions) recordTogether() bool {
+func (x *expansions) commitBatch() bool {
 	if len(x.list) == 0 {
 		return true
 	}
 	list, events := x.list, x.events
 	x.list, x.events, x.into = nil, nil, 0
-	return x.resolve(x.d.workers.NewAttempt(x.office, x.m, nil), list, outcome.Facts{Events: events}, true)
+	return x.commitPart(x.d.workers.NewAttempt(x.office, x.m, nil), list, outcome.Facts{Events: events}, true)
 }
 
 // commitSingle commits the parts of one expansion. It returns false if the caller should stop expanding.
-func (x *expansions) recordAlone(a *worker.Attempt, e expanded, all []outcome.Facts) bool {
+func (x *expansions) commitSingle(a *worker.Attempt, e expanded, all []outcome.Facts) bool {
 	for i, part := range all {
-		if !x.resolve(a, []expanded{e}, part, i == len(all)-1) {
+		if !x.commitPart(a, []expanded{e}, part, i == len(all)-1) {
 			return false
 		}
 	}
@@ -98,13 +98,13 @@ func (x *expansions) recordAlone(a *worker.Attempt, e expanded, all []outcome.Fa
 
 // commitPart commits facts for the listed expansions; last marks the part that completes them. It returns
 // false if the caller should stop expanding.
-func (x *expansions) resolve(a *worker.Attempt, list []expanded, facts outcome.Facts, last bool) bool {
+func (x *expansions) commitPart(a *worker.Attempt, list []expanded, facts outcome.Facts, last bool) bool {
 	d, id := x.d, x.m.Accepted.ID
 	err := a.Resolve(facts)
 	switch {
 	case errors.Is(err, queue.ErrTooNew):
 		for _, e := range list {
-			d.refuseToExpand(a, e.One, err)
+			d.deferExpansion(a, e.One, err)
 		}
 		return false
 	case err != nil:
@@ -133,7 +133,7 @@ func (x *expansions) resolve(a *worker.Attempt, list []expanded, facts outcome.F
 }
 
 // deferExpansion defers a recipient whose expansion failed.
-func (d *Deliverer) refuseToExpand(a *worker.Attempt, e *sorting.One, why error) {
+func (d *Deliverer) deferExpansion(a *worker.Attempt, e *sorting.One, why error) {
 	reply := mail.Reply{Code: 451, Enhanced: "4.3.5", Text: why.Error()}
 	a.Record([]outcome.Verdict{{
 		Recipient: e.N, What: outcome.Deferred, Kind: event.ErrorRouting, Reply: reply, Router: e.Decision.Router,

@@ -23,15 +23,15 @@ import (
 // Explain returns the reason why each queued recipient of a message is waiting. ok is false if this node does
 // not lead the message's shard or the message is not queued.
 func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) {
-	q, m := d.find(id)
+	q, m := d.findMessage(id)
 	if m == nil {
 		return nil, false
 	}
 	key := window.Key{Office: window.Office{Shard: q.Shard(), Term: q.Term()}, ID: id}
 	c := explain.Case{
 		Message: m, Now: q.Now(), Parked: d.window.Parked(key), Suspensions: d.suspensions, Failures: d.failures.Table,
-		Plan: func(n uint32) retry.Plan { return d.planOf(q, m, n) }, Warnings: d.rules.Load().Warnings,
-		Order: d.orderOf,
+		Plan: func(n uint32) retry.Plan { return d.retryPlan(q, m, n) }, Warnings: d.rules.Load().Warnings,
+		Order: d.lookupOrder,
 	}
 	jobs, routing := d.window.Where(key)
 	for _, j := range jobs {
@@ -42,12 +42,12 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 }
 
 // maxTraced limits the recipients traced per message, because each may need DNS queries.
-const mostTraced = 100
+const maxTraced = 100
 
 // Trace returns the routes of the first maxTraced queued recipients of a message under the current rules and
 // DNS. ok has the same meaning as for Explain.
 func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain.Traced, ok bool) {
-	q, m := d.find(id)
+	q, m := d.findMessage(id)
 	if m == nil {
 		return nil, false
 	}
@@ -64,7 +64,7 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 	fields := recipient.Header(q, &m.Accepted)
 	for i := range m.Recipients {
 		n := uint32(i)
-		if !m.Recipients[i].Phase.Open() || len(all) == mostTraced {
+		if !m.Recipients[i].Phase.Open() || len(all) == maxTraced {
 			continue
 		}
 		t.Order = func(s *site.Site) string {
@@ -72,7 +72,7 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 			if key == "" {
 				return ""
 			}
-			return d.orderOf(key).Words(key)
+			return d.lookupOrder(key).Words(key)
 		}
 		request := recipient.Request(m, n, fields)
 		request.Hosts = d.suspensions.Hosts(m, n)
@@ -95,8 +95,8 @@ func (d *Deliverer) Hops() verify.HopsOptions {
 
 // findMessage returns the active leader of the message's shard and the queued message. Both are nil if this
 // node does not deliver for the shard, and the message is nil if it is not queued.
-func (d *Deliverer) find(id mail.MessageID) (*queue.Office, *state.Message) {
-	for _, q := range d.offices.all() {
+func (d *Deliverer) findMessage(id mail.MessageID) (*queue.Office, *state.Message) {
+	for _, q := range d.leaders.all() {
 		if q.Shard() == id.Shard() {
 			m, _ := q.Message(id)
 			return q, m
@@ -106,13 +106,13 @@ func (d *Deliverer) find(id mail.MessageID) (*queue.Office, *state.Message) {
 }
 
 // lookupOrder returns the suspension or routing override stored under key.
-func (d *Deliverer) orderOf(key string) explain.Order {
+func (d *Deliverer) lookupOrder(key string) explain.Order {
 	n, _ := d.o.Queue.Noted(key)
 	return explain.Order{Value: n.Value, By: n.By, Why: n.Why, Until: n.Until}
 }
 
 // retryPlan applies the retry rules to the last failure of recipient n.
-func (d *Deliverer) planOf(q *queue.Office, m *state.Message, n uint32) retry.Plan {
+func (d *Deliverer) retryPlan(q *queue.Office, m *state.Message, n uint32) retry.Plan {
 	rules, r := d.rules.Load(), &m.Recipients[n]
 	v := outcome.Verdict{Recipient: n, What: outcome.Deferred, Kind: r.Error, Reply: r.Reply}
 	a := outcome.Attempt{Message: m}

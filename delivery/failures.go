@@ -20,7 +20,7 @@ import (
 // A recipient whose retry time has run out gets a last attempt, unless the hosts are also past their cutoff;
 // then all mail shares one attempt per interval (Exim's delay_after_cutoff). A message that an operator has
 // retried is always tried.
-func (d *Deliverer) allFailing(q *queue.Office, m *state.Message, g sorting.Group) (wait []outcome.Verdict, try []uint32) {
+func (d *Deliverer) splitByHostFailure(q *queue.Office, m *state.Message, g sorting.Group) (wait []outcome.Verdict, try []uint32) {
 	if q.WasRetried(m.Accepted.ID) {
 		return nil, g.Recipients
 	}
@@ -50,8 +50,8 @@ func (d *Deliverer) allFailing(q *queue.Office, m *state.Message, g sorting.Grou
 
 // deferIfHostsFailing defers the recipients of g whose hosts are known to be failing, and returns the
 // recipients to try.
-func (d *Deliverer) putOffFailing(q *queue.Office, m *state.Message, g sorting.Group) []uint32 {
-	wait, try := d.allFailing(q, m, g)
+func (d *Deliverer) deferIfHostsFailing(q *queue.Office, m *state.Message, g sorting.Group) []uint32 {
+	wait, try := d.splitByHostFailure(q, m, g)
 	if len(wait) > 0 {
 		a := d.workers.NewAttempt(q, m, nil)
 		a.SetRoute(g.Router, g.Target, &g.Handling)

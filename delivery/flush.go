@@ -19,17 +19,17 @@ import (
 const (
 	// maxFlushed is how many deferred messages of a shard one flush inspects, in due order. The rest keep
 	// their schedule.
-	mostFlushed = 50_000
+	maxFlushed = 50_000
 	// flushBatchSize is the number of rows read at once, and flushConcurrency the number of concurrent
 	// commits.
-	readTogether, flushedTogether = 500, 16
+	flushBatchSize, flushConcurrency = 500, 16
 	// latestFlushConcurrency replaces flushConcurrency for new mail, which is more urgent.
-	latestTogether = 128
+	latestFlushConcurrency = 128
 	// flushPause is the minimum interval between flushes of a host, so that a flapping host does not cause
 	// constant rescheduling.
 	flushPause = 30 * time.Second
 	// maxRecentFlushes limits the number of hosts whose last flush time is remembered.
-	mostRecent = 50_000
+	maxRecentFlushes = 50_000
 )
 
 // recentFlushes records when each host was last flushed. It is safe for concurrent use, and the zero value is
@@ -46,7 +46,7 @@ func (l *recentFlushes) Begin(host string, now time.Time) bool {
 	if now.Sub(l.last[host]) < flushPause {
 		return false
 	}
-	if l.last == nil || len(l.last) >= mostRecent {
+	if l.last == nil || len(l.last) >= maxRecentFlushes {
 		l.last = map[string]time.Time{}
 	}
 	l.last[host] = now
@@ -82,10 +82,10 @@ func (h hostNames) Any() string {
 // messages affected. It stops early if ctx is canceled or leadership ends.
 func (d *Deliverer) flushShard(ctx context.Context, q *queue.Office, hosts hostNames) (int, error) {
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(flushedTogether)
+	group.SetLimit(flushConcurrency)
 	flushed := 0
-	eachWaiting(ctx, q, func(m *state.Message) {
-		if waiting := waitingFor(q, m, hosts); len(waiting) > 0 {
+	forEachDeferred(ctx, q, func(m *state.Message) {
+		if waiting := recipientsWaitingFor(q, m, hosts); len(waiting) > 0 {
 			flushed++
 			group.Go(func() error { return d.makeDue(ctx, q, m.Accepted.ID, waiting) })
 		}
@@ -99,13 +99,13 @@ func (d *Deliverer) flushShard(ctx context.Context, q *queue.Office, hosts hostN
 // flushLatest is like flushShard, but covers only the most recently accepted messages, across all shards.
 func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 	var group errgroup.Group
-	group.SetLimit(latestTogether)
+	group.SetLimit(latestFlushConcurrency)
 	for _, a := range d.failures.latest.all(d.o.Now()) {
-		q, m := d.find(a.id)
+		q, m := d.findMessage(a.id)
 		if m == nil || m.Held || m.Suspended {
 			continue
 		}
-		if waiting := waitingFor(q, m, hosts); len(waiting) > 0 {
+		if waiting := recipientsWaitingFor(q, m, hosts); len(waiting) > 0 {
 			group.Go(func() error { return d.makeDue(ctx, q, a.id, waiting) })
 		}
 	}
@@ -114,25 +114,25 @@ func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 
 // forEachDeferred calls f, in due order, for up to maxFlushed messages that are due in the future and neither
 // held nor suspended. It stops early if ctx is canceled or leadership ends.
-func eachWaiting(ctx context.Context, q *queue.Office, f func(*state.Message)) {
+func forEachDeferred(ctx context.Context, q *queue.Office, f func(*state.Message)) {
 	row := state.DueRow{Due: q.Now()}
 	far := row.Due.Add(30 * 24 * time.Hour)
-	for seen := 0; seen < mostFlushed && ctx.Err() == nil && q.Context().Err() == nil; {
-		rows := q.Due(row, far, readTogether)
+	for seen := 0; seen < maxFlushed && ctx.Err() == nil && q.Context().Err() == nil; {
+		rows := q.Due(row, far, flushBatchSize)
 		for _, row = range rows {
 			seen++
 			if m, ok := q.Message(row.ID); ok && !m.Held && !m.Suspended {
 				f(m)
 			}
 		}
-		if len(rows) < readTogether {
+		if len(rows) < flushBatchSize {
 			return
 		}
 	}
 }
 
 // recipientsWaitingFor returns the recipients of m that were deferred because of one of hosts.
-func waitingFor(q *queue.Office, m *state.Message, hosts hostNames) []uint32 {
+func recipientsWaitingFor(q *queue.Office, m *state.Message, hosts hostNames) []uint32 {
 	var list []uint32
 	for i := range m.Recipients {
 		r := &m.Recipients[i]

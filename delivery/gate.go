@@ -14,24 +14,24 @@ const (
 	// fastThreshold is the longest time a slot may be held for its key to count as fast. Callers wait this
 	// long for a fast key: the holders may only be short of CPU, and a rejected message waits seconds for the
 	// next sweep.
-	fastEnough = time.Second
+	fastThreshold = time.Second
 	// longWaitCooldown is how long such long waits are disabled after one has timed out. When a resolver
 	// fails, many keys become slow at once, and each wait blocks all other mail of the caller.
-	longWaitsRest = 30 * time.Second
+	longWaitCooldown = 30 * time.Second
 	// maxFastKeys limits the number of keys remembered as fast.
-	mostFast = 16384
+	maxFastKeys = 16384
 )
 
 // gate limits concurrency per key, and across all keys that are not known to be fast. It is safe for
 // concurrent use.
 type gate struct {
-	most int64
+	perKey int64
 	// unproven holds the slots shared by keys that are not known to be fast.
-	strangers *semaphore.Weighted
+	unproven *semaphore.Weighted
 
-	mu    sync.Mutex
-	doors map[string]*door
-	fast  map[string]struct{}
+	mu   sync.Mutex
+	keys map[string]*keySlots
+	fast map[string]struct{}
 	// stuck is set if a wait for an unproven slot timed out or the last holder was slow. Callers then do not
 	// wait for one.
 	stuck bool
@@ -40,8 +40,8 @@ type gate struct {
 }
 
 // keySlots holds the slots of a key that has holders or waiters.
-type door struct {
-	inside *semaphore.Weighted
+type keySlots struct {
+	slots *semaphore.Weighted
 	// users counts holders and waiters. The last one deletes the entry.
 	users int
 	// slow is set when a wait for a slot has timed out.
@@ -50,39 +50,39 @@ type door struct {
 
 // newGate returns a gate with perKey slots for each key and unproven slots shared by all keys not known to be
 // fast.
-func newGate(most, strangers int) *gate {
-	return &gate{most: int64(most), strangers: semaphore.NewWeighted(int64(strangers)), doors: map[string]*door{}, fast: map[string]struct{}{}}
+func newGate(perKey, unproven int) *gate {
+	return &gate{perKey: int64(perKey), unproven: semaphore.NewWeighted(int64(unproven)), keys: map[string]*keySlots{}, fast: map[string]struct{}{}}
 }
 
 // Enter acquires a slot for key and returns the function that releases it. If none is free it waits briefly,
 // since most keys are fast. After a timeout it fails without waiting until a holder has left.
 func (g *gate) Enter(ctx context.Context, key string) (leave func(), ok bool) {
 	g.mu.Lock()
-	d := g.doors[key]
+	d := g.keys[key]
 	if d == nil {
-		d = &door{inside: semaphore.NewWeighted(g.most)}
-		g.doors[key] = d
+		d = &keySlots{slots: semaphore.NewWeighted(g.perKey)}
+		g.keys[key] = d
 	}
 	d.users++
 	slow, stuck := d.slow, g.stuck
 	_, fast := g.fast[key]
 	wait := gateWait
 	if fast && !slow && time.Now().After(g.noLongWait) {
-		wait = fastEnough
+		wait = fastThreshold
 	}
 	g.mu.Unlock()
-	if !acquire(ctx, d.inside, wait, slow) {
-		if wait == fastEnough {
+	if !acquire(ctx, d.slots, wait, slow) {
+		if wait == fastThreshold {
 			g.mu.Lock()
-			g.noLongWait = time.Now().Add(longWaitsRest)
+			g.noLongWait = time.Now().Add(longWaitCooldown)
 			g.mu.Unlock()
 		}
-		g.away(key, true)
+		g.dropUser(key, true)
 		return nil, false
 	}
-	if !fast && !acquire(ctx, g.strangers, gateWait, stuck) {
-		d.inside.Release(1)
-		g.away(key, slow)
+	if !fast && !acquire(ctx, g.unproven, gateWait, stuck) {
+		d.slots.Release(1)
+		g.dropUser(key, slow)
 		g.mu.Lock()
 		g.stuck = true
 		g.mu.Unlock()
@@ -91,29 +91,29 @@ func (g *gate) Enter(ctx context.Context, key string) (leave func(), ok bool) {
 	began := time.Now()
 	return func() {
 		if !fast {
-			g.strangers.Release(1)
+			g.unproven.Release(1)
 		}
-		g.learn(key, !fast, time.Since(began) <= fastEnough)
-		d.inside.Release(1)
-		g.away(key, false)
+		g.recordSpeed(key, !fast, time.Since(began) <= fastThreshold)
+		d.slots.Release(1)
+		g.dropUser(key, false)
 	}, true
 }
 
 // acquire takes one slot and reports success. It waits up to wait for it, unless noWait is set.
-func acquire(ctx context.Context, places *semaphore.Weighted, wait time.Duration, inVain bool) bool {
-	if places.TryAcquire(1) {
+func acquire(ctx context.Context, slots *semaphore.Weighted, wait time.Duration, noWait bool) bool {
+	if slots.TryAcquire(1) {
 		return true
 	}
-	if inVain {
+	if noWait {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	return places.Acquire(ctx, 1) == nil
+	return slots.Acquire(ctx, 1) == nil
 }
 
 // recordSpeed records whether the last use of key was fast.
-func (g *gate) learn(key string, stranger, fast bool) {
+func (g *gate) recordSpeed(key string, stranger, fast bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if stranger {
@@ -123,7 +123,7 @@ func (g *gate) learn(key string, stranger, fast bool) {
 		delete(g.fast, key)
 		return
 	}
-	if _, known := g.fast[key]; !known && len(g.fast) >= mostFast {
+	if _, known := g.fast[key]; !known && len(g.fast) >= maxFastKeys {
 		for other := range g.fast { // map iteration order is random, so this evicts a random key
 			delete(g.fast, other)
 			break
@@ -133,12 +133,12 @@ func (g *gate) learn(key string, stranger, fast bool) {
 }
 
 // dropUser unregisters a holder or waiter of key and sets the key's slow flag.
-func (g *gate) away(key string, slow bool) {
+func (g *gate) dropUser(key string, slow bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	d := g.doors[key]
+	d := g.keys[key]
 	d.slow = slow
 	if d.users--; d.users == 0 {
-		delete(g.doors, key)
+		delete(g.keys, key)
 	}
 }

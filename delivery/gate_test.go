@@ -43,7 +43,7 @@ func TestGate(t *testing.T) {
 		}
 		third()
 		fourth()
-		if len(g.doors) != 0 {
+		if len(g.keys) != 0 {
 			t.Error("doors are left")
 		}
 	})
@@ -63,7 +63,7 @@ func TestFastKeysAreWaitedFor(t *testing.T) {
 		}
 		began := time.Now()
 		for range 3 {
-			if _, ok := enter(); ok || time.Since(began) != fastEnough {
+			if _, ok := enter(); ok || time.Since(began) != fastThreshold {
 				t.Errorf("let in: %v, after %v", ok, time.Since(began))
 			}
 		}
@@ -86,7 +86,7 @@ func TestManyFastKeysBecomeSlow(t *testing.T) {
 				t.Fatal("room where somebody is inside")
 			}
 		}
-		if took := time.Since(began); took > fastEnough+keys*gateWait {
+		if took := time.Since(began); took > fastThreshold+keys*gateWait {
 			t.Errorf("others were kept for %v", took)
 		}
 	})
@@ -111,7 +111,7 @@ func TestManySlowKeys(t *testing.T) {
 		if len(inside) != 10 || time.Since(began) != gateWait {
 			t.Errorf("%d are inside; the others were kept for %v", len(inside), time.Since(began))
 		}
-		time.Sleep(2 * fastEnough)
+		time.Sleep(2 * fastThreshold)
 		inside[0]()
 		if inside[0], _ = enter("another"); inside[0] == nil {
 			t.Fatal("no room after one has left")
@@ -124,7 +124,7 @@ func TestManySlowKeys(t *testing.T) {
 		if !ok || time.Since(began) > 0 {
 			t.Fatalf("a fast key gets in: %v, after %v", ok, time.Since(began))
 		}
-		time.Sleep(2 * fastEnough)
+		time.Sleep(2 * fastThreshold)
 		leave() // fast no more
 		if _, ok := enter("fast"); ok {
 			t.Error("a key is fast for ever")
@@ -142,14 +142,14 @@ func TestManySlowKeys(t *testing.T) {
 
 func TestFastKeysAreBounded(t *testing.T) {
 	g := newGate(1, 1)
-	for i := range 2 * mostFast {
+	for i := range 2 * maxFastKeys {
 		leave, ok := g.Enter(t.Context(), fmt.Sprint(i))
 		if !ok {
 			t.Fatal("closed")
 		}
 		leave()
 	}
-	if len(g.fast) != mostFast {
+	if len(g.fast) != maxFastKeys {
 		t.Errorf("%d keys are remembered", len(g.fast))
 	}
 }

@@ -25,16 +25,16 @@ const (
 	// gatherPause is the interval between checks for recipients that are still being tried.
 	gatherPause = 250 * time.Millisecond
 	// maxMergedDSNs is the maximum number of other DSNs merged into one.
-	mostGathered = 250
+	maxMergedDSNs = 250
 )
 
 // gatherDSNs parks a mergeable DSN until its siblings are ready, or merges them. It reports whether m should
 // be sent now, unchanged.
-func (d *Deliverer) gatherReports(ctx context.Context, key window.Key, q *queue.Office, m *state.Message) bool {
-	if !isWaitingReport(m) {
+func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *queue.Office, m *state.Message) bool {
+	if !isMergeableDSN(m) {
 		return true
 	}
-	first, others := d.otherReports(q, key, m)
+	first, others := d.siblingDSNs(q, key, m)
 	busy := q.Now().Sub(m.At) < worker.ReportWait && isBeingTried(q, m.Accepted.Cause)
 	switch {
 	case !first || busy:
@@ -43,12 +43,12 @@ func (d *Deliverer) gatherReports(ctx context.Context, key window.Key, q *queue.
 	case len(others) == 0:
 		return true
 	}
-	return !d.joinReports(ctx, q, append([]*state.Message{m}, others...))
+	return !d.mergeDSNs(ctx, q, append([]*state.Message{m}, others...))
 }
 
 // isMergeableDSN reports whether m is a DSN that may wait for others: it has not been tried and is not itself
 // the result of a merge.
-func isWaitingReport(m *state.Message) bool {
+func isMergeableDSN(m *state.Message) bool {
 	return m.Accepted.Cause != "" && !m.Accepted.Due.IsZero() && m.Attempts == 0 && m.Recipients[0].Tries == 0
 }
 
@@ -62,16 +62,16 @@ func isBeingTried(q *queue.Office, id mail.MessageID) bool {
 
 // siblingDSNs returns the other waiting DSNs about the same message and to the same address. first reports
 // whether m is the oldest, which is the one that performs the merge.
-func (d *Deliverer) otherReports(q *queue.Office, key window.Key, m *state.Message) (first bool, others []*state.Message) {
+func (d *Deliverer) siblingDSNs(q *queue.Office, key window.Key, m *state.Message) (first bool, others []*state.Message) {
 	now := q.Now()
-	for due := m.Accepted.Due.Add(-worker.ReportWait); !due.After(now) && len(others) < mostGathered; due = due.Add(worker.ReportWait) {
+	for due := m.Accepted.Due.Add(-worker.ReportWait); !due.After(now) && len(others) < maxMergedDSNs; due = due.Add(worker.ReportWait) {
 		// Read the rows that are due in exactly this millisecond.
-		for _, row := range q.Due(state.DueRow{Due: due, ID: "0"}, due, 4*mostGathered) {
+		for _, row := range q.Due(state.DueRow{Due: due, ID: "0"}, due, 4*maxMergedDSNs) {
 			if row.ID == key.ID || !row.Due.Equal(due) {
 				continue
 			}
 			other, ok := q.Message(row.ID)
-			if !ok || other.Held || !isWaitingReport(other) || other.Accepted.Cause != m.Accepted.Cause ||
+			if !ok || other.Held || !isMergeableDSN(other) || other.Accepted.Cause != m.Accepted.Cause ||
 				other.Accepted.Envelope.Recipients[0].Address != m.Accepted.Envelope.Recipients[0].Address {
 				continue
 			}
@@ -81,7 +81,7 @@ func (d *Deliverer) otherReports(q *queue.Office, key window.Key, m *state.Messa
 			if row.ID < key.ID {
 				return false, nil
 			}
-			if len(others) < mostGathered {
+			if len(others) < maxMergedDSNs {
 				others = append(others, other)
 			}
 		}
@@ -91,7 +91,7 @@ func (d *Deliverer) otherReports(q *queue.Office, key window.Key, m *state.Messa
 
 // mergeDSNs replaces the DSNs with a single merged one. It returns false if they cannot be merged and must be
 // sent separately.
-func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []*state.Message) bool {
+func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Office, reports []*state.Message) bool {
 	first := &reports[0].Accepted
 	slices.SortFunc(reports[1:], func(a, b *state.Message) int { return cmp.Compare(a.Accepted.ID, b.Accepted.ID) })
 	about, history, err := d.o.Queue.Show(ctx, first.Cause)
@@ -109,7 +109,7 @@ func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []
 	}
 	texts := make([][]byte, 0, len(reports))
 	for _, r := range reports {
-		text, err := contentOf(q, &r.Accepted)
+		text, err := readDSNContent(q, &r.Accepted)
 		if err != nil { // the DSN has completed, or leadership has ended
 			d.o.Log.DebugContext(ctx, "DSN was left out of the merged DSN", "id", r.Accepted.ID, "error", err)
 			break
@@ -143,7 +143,7 @@ func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []
 }
 
 // readDSNContent reads the content of a DSN, which always fits in one event.
-func contentOf(q *queue.Office, a *event.Accepted) ([]byte, error) {
+func readDSNContent(q *queue.Office, a *event.Accepted) ([]byte, error) {
 	r, err := q.Open(a)
 	if err != nil {
 		return nil, err

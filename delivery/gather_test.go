@@ -113,8 +113,8 @@ func TestReportsStayWithoutAJointOne(t *testing.T) {
 			}
 			return time.Now()
 		})
-		h.delivery.joinReports(t.Context(), h.delivery.offices.all()[0], reports)
-		if _, open := h.delivery.offices.all()[0].Message(reports[1].Accepted.ID); !open {
+		h.delivery.mergeDSNs(t.Context(), h.delivery.leaders.all()[0], reports)
+		if _, open := h.delivery.leaders.all()[0].Message(reports[1].Accepted.ID); !open {
 			t.Error("a report is gone, and is part of no other")
 		}
 	})

@@ -10,7 +10,7 @@ import (
 )
 
 // maxLatest limits the number of entries in latest.
-const mostLatest = 10_000
+const maxLatest = 10_000
 
 // latest lists the messages that were deferred right after arriving, within the last few seconds. Their host
 // may already have recovered unnoticed, so they are flushed before the backlog. It is safe for concurrent use,
@@ -33,7 +33,7 @@ func (l *latest) add(id mail.MessageID, accepted, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trimLocked(now)
-	if n := len(l.list); n < mostLatest && (n == 0 || l.list[n-1].id != id) {
+	if n := len(l.list); n < maxLatest && (n == 0 || l.list[n-1].id != id) {
 		l.list = append(l.list, arrival{id, accepted})
 	}
 }

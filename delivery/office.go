@@ -19,7 +19,7 @@ import (
 )
 
 // leaderSet holds the active shard leaderships that this node is delivering for.
-type offices struct {
+type leaderSet struct {
 	mu   sync.Mutex
 	held map[window.Office]*queue.Office
 	// paused counts the leaderships whose delivery is paused.
@@ -27,21 +27,21 @@ type offices struct {
 }
 
 // get returns the active leader for o, or nil if this node has stopped delivering for it.
-func (s *offices) get(o window.Office) *queue.Office {
+func (s *leaderSet) get(o window.Office) *queue.Office {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.held[o]
 }
 
 // all returns the active leaders in no particular order.
-func (s *offices) all() []*queue.Office {
+func (s *leaderSet) all() []*queue.Office {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.held))
 }
 
 // set registers q as the active leader for o.
-func (s *offices) set(o window.Office, q *queue.Office) {
+func (s *leaderSet) set(o window.Office, q *queue.Office) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.held == nil {
@@ -51,19 +51,19 @@ func (s *offices) set(o window.Office, q *queue.Office) {
 }
 
 // remove unregisters the active leader for o.
-func (s *offices) remove(o window.Office) {
+func (s *leaderSet) remove(o window.Office) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.held, o)
 }
 
 // leasePollInterval is how often a leader checks whether it may deliver.
-const glance = 250 * time.Millisecond
+const leasePollInterval = 250 * time.Millisecond
 
 // serveShard delivers a shard's mail for the duration of one leadership. The queue calls it in its own
 // goroutine. While the leader may not deliver, its jobs are dropped; they are found again in the index when it
 // resumes.
-func (d *Deliverer) serve(ctx context.Context, q *queue.Office) {
+func (d *Deliverer) serveShard(ctx context.Context, q *queue.Office) {
 	d.suspensions.Wait(ctx) // suspended mail must not be sent, so load the suspensions first
 	d.awaitMayDeliver(ctx, q, true, 0)
 	for ctx.Err() == nil {
@@ -71,10 +71,10 @@ func (d *Deliverer) serve(ctx context.Context, q *queue.Office) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.offices.paused.Add(1)
+		d.leaders.paused.Add(1)
 		d.o.Log.Warn("shard delivery paused: the store is unhealthy or the leader lease has expired", "shard", q.Shard(), "term", q.Term())
 		d.awaitMayDeliver(ctx, q, true, 0)
-		d.offices.paused.Add(-1)
+		d.leaders.paused.Add(-1)
 		if ctx.Err() == nil {
 			d.o.Log.Info("shard delivery resumed", "shard", q.Shard(), "term", q.Term())
 		}
@@ -84,8 +84,8 @@ func (d *Deliverer) serve(ctx context.Context, q *queue.Office) {
 // deliverShard delivers a shard's mail until ctx is canceled or the leader may no longer deliver.
 func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Office) {
 	o := window.Office{Shard: q.Shard(), Term: q.Term()}
-	d.offices.set(o, q)
-	defer d.offices.remove(o)
+	d.leaders.set(o, q)
+	defer d.leaders.remove(o)
 	d.window.Enter(o)
 	defer d.window.Leave(o)
 	ctx, cancel := context.WithCancel(ctx)
@@ -98,7 +98,7 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Office) {
 		thaw.Run(ctx, thaw.Options{
 			Office: q, Trusted: d.o.Queue.ClockTrusted,
 			Rules:   func() thaw.Freeze { return d.rules.Load().Freeze },
-			Release: d.release,
+			Release: d.thawMessage,
 			End: func(m *state.Message) {
 				if verdicts := outcome.Late(m); len(verdicts) > 0 {
 					d.workers.NewAttempt(q, m, nil).Record(verdicts)
@@ -106,8 +106,8 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Office) {
 			},
 		})
 	})
-	watch.Go(func() { d.retryAtOnce(ctx, q) })
-	watch.Go(func() { d.survey(ctx, q) })
+	watch.Go(func() { d.handleOperatorRetries(ctx, q) })
+	watch.Go(func() { d.surveyLoop(ctx, q) })
 	scan.Run(ctx, scan.Options{
 		Index:  q,
 		Window: d.window,
@@ -120,7 +120,7 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Office) {
 }
 
 // thawMessage releases a message that the relay itself has frozen.
-func (d *Deliverer) release(id mail.MessageID) {
+func (d *Deliverer) thawMessage(id mail.MessageID) {
 	if err := d.o.Queue.Thaw(d.records, id, thaw.Holder); err != nil {
 		d.o.Log.WarnContext(d.records, "failed to thaw a held message", "id", id, "error", err)
 	}
@@ -129,7 +129,7 @@ func (d *Deliverer) release(id mail.MessageID) {
 // awaitMayDeliver waits until MayDeliver has returned may continuously for the duration unbroken, or ctx is
 // canceled.
 func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Office, may bool, unbroken time.Duration) {
-	tick := time.NewTicker(glance)
+	tick := time.NewTicker(leasePollInterval)
 	defer tick.Stop()
 	since := d.o.Now()
 	for {
@@ -150,8 +150,8 @@ func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Office, may bo
 // After scanning all lanes, dispatch sleeps for startsPauseFactor times the duration of the scan, up to
 // maxStartsPause. The scan is expensive when ten thousand destinations have mail.
 const (
-	startsShare = 9
-	startsRest  = 100 * time.Millisecond
+	startsPauseFactor = 9
+	maxStartsPause    = 100 * time.Millisecond
 )
 
 // dispatch runs the periodic work until ctx is canceled. It starts workers for lanes that may connect again,
@@ -167,7 +167,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 		case <-d.window.Stirred():
 		case <-d.o.Queue.Granted():
 		case <-tick.C:
-			d.divert()
+			d.divertJobs()
 			for _, j := range d.window.Impatient(200) {
 				d.recorders.Go(func() { d.workers.Postpone(j) })
 			}
@@ -183,7 +183,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 		for _, l := range d.window.Starts() {
 			d.workers.Start(l)
 		}
-		if rest := min(startsShare*d.o.Now().Sub(began), startsRest); rest > time.Millisecond {
+		if rest := min(startsPauseFactor*d.o.Now().Sub(began), maxStartsPause); rest > time.Millisecond {
 			select { // every worker that exits triggers another scan
 			case <-ctx.Done():
 			case <-time.After(rest):

@@ -43,7 +43,7 @@ type preparation struct {
 func (d *Deliverer) prepare(ctx context.Context, key window.Key, m *state.Message, due []uint32, read time.Time) (again bool) {
 	defer func() {
 		err := panics.Caught(d.o.Log, "routing of "+string(key.ID), recover())
-		q := d.offices.get(key.Office)
+		q := d.leaders.get(key.Office)
 		if err == nil || q == nil {
 			return
 		}
@@ -53,19 +53,19 @@ func (d *Deliverer) prepare(ctx context.Context, key window.Key, m *state.Messag
 		}
 		d.workers.NewAttempt(q, m, nil).Record(verdicts)
 	}()
-	p := preparation{Deliverer: d, key: key, office: d.offices.get(key.Office), m: m, read: read, due: due}
-	return p.office != nil && p.steps(ctx)
+	p := preparation{Deliverer: d, key: key, office: d.leaders.get(key.Office), m: m, read: read, due: due}
+	return p.office != nil && p.run(ctx)
 }
 
 // run performs all steps that precede a delivery attempt. It reports whether aliases were expanded, in which
 // case the message must be routed again at once.
-func (p *preparation) steps(ctx context.Context) (again bool) {
+func (p *preparation) run(ctx context.Context) (again bool) {
 	if release := p.m.Accepted.NotBefore(); release.After(p.office.Now()) {
 		p.restoreRelease(ctx, release)
 		return false
 	}
-	p.due = p.treatOverdue(p.office, p.m, p.due)
-	if len(p.due) == 0 || !p.gatherReports(ctx, p.key, p.office, p.m) {
+	p.due = p.handleOverdue(p.office, p.m, p.due)
+	if len(p.due) == 0 || !p.gatherDSNs(ctx, p.key, p.office, p.m) {
 		return false
 	}
 	asked := len(p.due)
@@ -76,7 +76,7 @@ func (p *preparation) steps(ctx context.Context) (again bool) {
 	if ctx.Err() != nil {
 		return false
 	}
-	if p.office = p.offices.get(p.key.Office); p.office != nil {
+	if p.office = p.leaders.get(p.key.Office); p.office != nil {
 		p.recordUnrouted(places.Ended)
 		again = p.expand(ctx, places.Expanded)
 	}
@@ -115,13 +115,13 @@ func (p *preparation) recordUnrouted(ended []sorting.Ended) {
 		for part := range slices.Chunk(e.List, p.o.Limits.Recipients) {
 			a := p.workers.NewAttempt(p.office, p.m, nil)
 			a.Handling = e.Handling
-			a.Record(unrouted(part))
+			a.Record(unroutedVerdicts(part))
 		}
 	}
 }
 
 // unroutedVerdicts returns the verdicts for recipients that routing has failed or deferred.
-func unrouted(list []sorting.One) []outcome.Verdict {
+func unroutedVerdicts(list []sorting.One) []outcome.Verdict {
 	verdicts := make([]outcome.Verdict, len(list))
 	for i := range list {
 		x := &list[i].Decision
@@ -147,12 +147,12 @@ func (p *preparation) expand(ctx context.Context, list []sorting.One) (again boo
 
 // mailingThreshold is the number of jobs at one destination above which a message is scheduled as a bulk
 // mailing.
-const manyJobs = 4
+const mailingThreshold = 4
 
 // makeJobs adds the recipients of g to their destination's queue, unless the destination is suspended or known
 // to be failing.
 func (p *preparation) makeJobs(g *sorting.Group) {
-	ways := p.chooseWayOut(g, p.m)
+	ways := p.chooseUpstream(g, p.m)
 	s := p.siteOf(*g, p.m)
 	if p.suspensions.Waits(s) {
 		p.by = s
@@ -160,7 +160,7 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 		return
 	}
 	if p.office != nil && ways == nil {
-		g.Recipients = p.putOffFailing(p.office, p.m, *g)
+		g.Recipients = p.deferIfHostsFailing(p.office, p.m, *g)
 	}
 	job := window.Job{
 		Key: p.key, Sender: p.m.Accepted.Envelope.From.String(), Priority: p.m.Accepted.Envelope.Priority,
@@ -178,7 +178,7 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 			each = other.Recipients(each)
 		}
 	}
-	job.Mailing = len(g.Recipients) > manyJobs*each
+	job.Mailing = len(g.Recipients) > mailingThreshold*each
 	for part := range slices.Chunk(g.Recipients, each) {
 		j := job
 		j.Recipients = part

@@ -19,14 +19,14 @@ import (
 
 const (
 	// maxConcurrentProbes is the number of causes that are probed concurrently.
-	probesAtOnce = 8
+	maxConcurrentProbes = 8
 	// probePause is the minimum interval between checks for due probes.
 	probePause = 500 * time.Millisecond
 	// suspendedPause is the delay before a cause is probed again if all of its destinations are suspended.
 	suspendedPause = 5 * time.Second
 	// After a survey, surveyLoop sleeps for surveyPauseFactor times its duration, and at least minSurveyPause.
-	surveyShare = 19
-	surveyRest  = time.Second
+	surveyPauseFactor = 19
+	minSurveyPause    = time.Second
 )
 
 // reason classifies a failed probe and selects the interval until the next one.
@@ -34,7 +34,7 @@ type reason uint8
 
 const (
 	// hostDown is an unreachable host that the operator has configured. All mail may depend on it.
-	hostAway reason = iota
+	hostDown reason = iota
 	// hostRefuses is a host that replied with an error. It is probed less often, because repeated failed
 	// logins may lock the account.
 	hostRefuses
@@ -44,8 +44,8 @@ const (
 )
 
 // probeIntervals holds the initial and the maximum probe interval for each reason.
-var paces = map[reason][2]time.Duration{
-	hostAway:    {2 * time.Second, 2 * time.Second},
+var probeIntervals = map[reason][2]time.Duration{
+	hostDown:    {2 * time.Second, 2 * time.Second},
 	hostRefuses: {30 * time.Second, 15 * time.Minute},
 	noRoute:     {2 * time.Second, time.Minute},
 	hostForeign: {time.Minute, time.Hour},
@@ -64,11 +64,11 @@ func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, hos
 // surveyLoop collects the causes that the shard's deferred mail is waiting for, until ctx is canceled. It runs
 // when leadership begins and after operator actions, because a host may have recovered while a message was
 // held.
-func (d *Deliverer) survey(ctx context.Context, q *queue.Office) {
+func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Office) {
 	for first := true; ctx.Err() == nil; first = false {
 		began := d.o.Now()
 		d.findCauses(ctx, q, first)
-		pause(ctx, max(surveyRest, surveyShare*d.o.Now().Sub(began)), nil)
+		pause(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(began)), nil)
 		select {
 		case <-ctx.Done():
 		case <-q.Operated():
@@ -79,7 +79,7 @@ func (d *Deliverer) survey(ctx context.Context, q *queue.Office) {
 // findCauses registers the cause that each deferred recipient is waiting for. If learn is set, it also marks
 // the host as failing.
 func (d *Deliverer) findCauses(ctx context.Context, q *queue.Office, learn bool) {
-	eachWaiting(ctx, q, func(m *state.Message) {
+	forEachDeferred(ctx, q, func(m *state.Message) {
 		for i := range m.Recipients {
 			r := &m.Recipients[i]
 			cause, ok := causeOf(r)
@@ -96,14 +96,14 @@ func (d *Deliverer) findCauses(ctx context.Context, q *queue.Office, learn bool)
 
 // probeCauses probes the registered causes as they become due, until ctx is canceled.
 func (d *Deliverer) probeCauses(ctx context.Context) {
-	under := make(chan struct{}, probesAtOnce)
+	under := make(chan struct{}, maxConcurrentProbes)
 	for ctx.Err() == nil {
-		for _, due := range d.failures.waiting.Take(probesAtOnce-len(under), d.o.Now()) {
+		for _, due := range d.failures.waiting.Take(maxConcurrentProbes-len(under), d.o.Now()) {
 			under <- struct{}{}
 			d.recorders.Go(func() {
 				defer func() {
 					if err := panics.Caught(d.o.Log, "probing the next hop of "+string(due.ID), recover()); err != nil {
-						d.still(due.Cause, hostForeign)
+						d.scheduleProbe(due.Cause, hostForeign)
 					}
 					<-under
 				}()
@@ -111,19 +111,19 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 			})
 		}
 		pause(ctx, probePause, nil)
-		if len(under) < probesAtOnce {
+		if len(under) < maxConcurrentProbes {
 			pause(ctx, d.failures.waiting.Rest(d.o.Now()), d.failures.waiting.Stirred())
 		}
 	}
 }
 
 // pause sleeps for d, or until wake receives a value or ctx is canceled.
-func pause(ctx context.Context, d time.Duration, stirred <-chan struct{}) {
+func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
-	case <-stirred:
+	case <-wake:
 	case <-timer.C:
 	}
 }
@@ -131,7 +131,7 @@ func pause(ctx context.Context, d time.Duration, stirred <-chan struct{}) {
 // probe checks whether a cause has cleared by routing its example recipient again and, where appropriate,
 // connecting. The recipient may now route to a different host or address.
 func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
-	q, m := d.find(due.ID)
+	q, m := d.findMessage(due.ID)
 	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending {
 		d.failures.waiting.Forget(due)
 		return
@@ -139,19 +139,19 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 	all := d.routeAll(ctx, q, m, []uint32{due.Recipient})
 	switch {
 	case len(all.Ended) > 0 && all.Ended[0].List[0].Decision.Kind != route.Fail:
-		d.still(due.Cause, noRoute)
+		d.scheduleProbe(due.Cause, noRoute)
 		return
 	case len(all.Groups) == 0: // the recipient now fails permanently or is expanded
-		d.back(due.Cause)
+		d.markRecovered(due.Cause)
 		return
 	}
 	g := all.Groups[0]
 	moved := due.Host == "" || !slices.ContainsFunc(g.Target.Hosts, func(h route.Host) bool { return strings.EqualFold(h.Name, due.Host) })
 	if !g.Target.Named && !due.Asked {
 		if moved {
-			d.back(due.Cause)
+			d.markRecovered(due.Cause)
 		} else {
-			d.still(due.Cause, hostForeign)
+			d.scheduleProbe(due.Cause, hostForeign)
 		}
 		return
 	}
@@ -160,7 +160,7 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 
 // probeSites connects to the destinations of g until one accepts a session, and updates the cause accordingly.
 func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.Group, m *state.Message) {
-	probed, why := false, hostAway
+	probed, why := false, hostDown
 	for _, g.Target = range g.Targets() {
 		s := d.siteOf(g, m)
 		if d.suspensions.Waits(s) {
@@ -173,7 +173,7 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 			for _, key := range keys { // otherwise its mail would be deferred without an attempt
 				d.failures.Worked(key, keys)
 			}
-			d.back(due.Cause)
+			d.markRecovered(due.Cause)
 			return
 		}
 		if failure != nil && (failure.Reply.Code != 0 || retry.ClassOf(failure.Kind) != retry.Host || failure.Kind == event.ErrorAuth) {
@@ -184,16 +184,16 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 		d.failures.waiting.Later(due, suspendedPause, d.o.Now())
 		return
 	}
-	d.still(due.Cause, why)
+	d.scheduleProbe(due.Cause, why)
 }
 
 // scheduleProbe schedules the next probe of a cause that persists.
-func (d *Deliverer) still(c waiting.Cause, why reason) {
-	d.failures.waiting.Still(c, paces[why][0], paces[why][1], d.o.Now())
+func (d *Deliverer) scheduleProbe(c waiting.Cause, why reason) {
+	d.failures.waiting.Still(c, probeIntervals[why][0], probeIntervals[why][1], d.o.Now())
 }
 
 // markRecovered records that a cause has cleared and schedules a flush of the mail waiting for it.
-func (d *Deliverer) back(c waiting.Cause) {
+func (d *Deliverer) markRecovered(c waiting.Cause) {
 	d.failures.waiting.Gone(c, d.o.Now())
 	name := c.Host
 	if name == "" {

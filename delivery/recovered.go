@@ -29,7 +29,7 @@ type recovered struct {
 	// later holds the destinations scheduled by addLater, keyed by their first host.
 	later map[string]bool
 	// nonEmpty is signaled when a destination is added.
-	some chan struct{}
+	nonEmpty chan struct{}
 }
 
 // add queues a recovered destination for flushing and wakes flushRecovered.
@@ -38,7 +38,7 @@ func (r *recovered) add(hosts []string) {
 	r.sites = append(r.sites, hosts)
 	r.mu.Unlock()
 	select {
-	case r.some <- struct{}{}:
+	case r.nonEmpty <- struct{}{}:
 	default:
 	}
 }
@@ -72,7 +72,7 @@ func (r *recovered) take() [][]string {
 }
 
 // onHostsRecovered schedules a flush for the hosts of a destination, one of which works again.
-func (d *Deliverer) hostsWork(keys []failures.Key) {
+func (d *Deliverer) onHostsRecovered(keys []failures.Key) {
 	var hosts []string
 	for _, key := range keys {
 		if name, ok := key.HostName(); ok && !slices.Contains(hosts, name) {
@@ -87,8 +87,8 @@ func (d *Deliverer) hostsWork(keys []failures.Key) {
 const (
 	// After a flush, flushRecovered sleeps for flushPauseFactor times its duration, and at least
 	// minFlushPause, to leave time for delivery.
-	flushShare = 9
-	flushRest  = 100 * time.Millisecond
+	flushPauseFactor = 9
+	minFlushPause    = 100 * time.Millisecond
 )
 
 // flushRecovered flushes the mail of recovered destinations until ctx is canceled.
@@ -97,14 +97,14 @@ func (d *Deliverer) flushRecovered(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-d.failures.recovered.some:
+		case <-d.failures.recovered.nonEmpty:
 		}
 		began := d.o.Now()
 		d.flush(ctx, d.failures.recovered.take())
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(max(flushRest, flushShare*d.o.Now().Sub(began))):
+		case <-time.After(max(minFlushPause, flushPauseFactor*d.o.Now().Sub(began))):
 		}
 	}
 }
@@ -127,7 +127,7 @@ func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
 	}
 	d.sites.Wake(now, d.o.Now())
 	d.flushLatest(ctx, now)
-	for _, q := range d.offices.all() {
+	for _, q := range d.leaders.all() {
 		n, err := d.flushShard(ctx, q, now)
 		if err != nil {
 			d.o.Log.Warn("failed to reschedule mail for a recovered host; it follows its retry schedule", "host", now.Any(), "hosts", len(now), "error", err)

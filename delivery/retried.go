@@ -11,7 +11,7 @@ import (
 
 // handleOperatorRetries clears, on all nodes, the backoff of the hosts that operator-retried messages are
 // waiting for. It runs until ctx is canceled.
-func (d *Deliverer) retryAtOnce(ctx context.Context, q *queue.Office) {
+func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Office) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -20,14 +20,14 @@ func (d *Deliverer) retryAtOnce(ctx context.Context, q *queue.Office) {
 		}
 		hosts := map[string]bool{}
 		for _, id := range q.Retried() {
-			d.addHosts(hosts, q, id)
+			d.collectHosts(hosts, q, id)
 		}
 		d.Retry(hosts)
 	}
 }
 
 // collectHosts adds the names of the hosts that a message is waiting for to hosts.
-func (d *Deliverer) addHosts(hosts map[string]bool, q *queue.Office, id mail.MessageID) {
+func (d *Deliverer) collectHosts(hosts map[string]bool, q *queue.Office, id mail.MessageID) {
 	jobs, _ := d.window.Where(window.Key{Office: window.Office{Shard: q.Shard(), Term: q.Term()}, ID: id})
 	for _, j := range jobs {
 		_, names := j.Lane.Site.Names()
@@ -51,12 +51,12 @@ func (d *Deliverer) addHosts(hosts map[string]bool, q *queue.Office, id mail.Mes
 func (d *Deliverer) Retry(hosts map[string]bool) {
 	if len(hosts) > 0 {
 		d.failures.Retry(hosts)
-		d.retryHere(hosts)
+		d.retryLocally(hosts)
 	}
 }
 
 // retryLocally clears this node's backoff for the hosts and probes them now.
-func (d *Deliverer) retryHere(hosts map[string]bool) {
+func (d *Deliverer) retryLocally(hosts map[string]bool) {
 	d.sites.Resume(hosts)
 	d.failures.waiting.CheckNow(hosts, d.o.Now())
 }

@@ -12,20 +12,20 @@ import (
 // limits are reached.
 func (d *Deliverer) routeNew(ctx context.Context, key window.Key) {
 	if d.window.Admit(key) {
-		d.routeSoon(ctx, key, nil)
+		d.routeAsync(ctx, key, nil)
 	}
 }
 
 // routeAgain is like routeNew for a message that may already have jobs for some recipients.
 func (d *Deliverer) routeAgain(ctx context.Context, key window.Key) {
 	if busy, ok := d.window.Readmit(key); ok {
-		d.routeSoon(ctx, key, busy)
+		d.routeAsync(ctx, key, busy)
 	}
 }
 
 // routeAsync routes the due recipients of a message, except the busy ones. It does so in a goroutine because
 // DNS may be slow.
-func (d *Deliverer) routeSoon(ctx context.Context, key window.Key, busy []uint32) {
+func (d *Deliverer) routeAsync(ctx context.Context, key window.Key, busy []uint32) {
 	read := d.o.Now()
 	m, due := d.readDue(key, busy)
 	if len(due) == 0 {
@@ -41,7 +41,7 @@ func (d *Deliverer) routeSoon(ctx context.Context, key window.Key, busy []uint32
 		d.window.Routed(key) // a later sweep finds the message again
 		return
 	}
-	weight := d.weight(m)
+	weight := d.routingWeight(m)
 	if d.routing.Acquire(ctx, weight) != nil {
 		leave()
 		d.window.Routed(key)
@@ -59,7 +59,7 @@ func (d *Deliverer) routeSoon(ctx context.Context, key window.Key, busy []uint32
 }
 
 // routingWeight returns how many of the Limits.Routing slots a message occupies.
-func (d *Deliverer) weight(m *state.Message) int64 {
+func (d *Deliverer) routingWeight(m *state.Message) int64 {
 	const each = 100
 	return int64(min(1+len(m.Recipients)/each, d.o.Limits.Routing))
 }
@@ -67,7 +67,7 @@ func (d *Deliverer) weight(m *state.Message) int64 {
 // readDue returns a message and its due recipients, excluding the busy ones. It returns none if the message is
 // held or leadership has ended.
 func (d *Deliverer) readDue(key window.Key, busy []uint32) (*state.Message, []uint32) {
-	q := d.offices.get(key.Office)
+	q := d.leaders.get(key.Office)
 	if q == nil {
 		return nil, nil
 	}

@@ -5,16 +5,16 @@ import (
 )
 
 // currentLoad returns the current values of the load gauges.
-func (d *Deliverer) load() meters.Load {
+func (d *Deliverer) currentLoad() meters.Load {
 	l := d.window.Load()
 	return meters.Load{
 		Jobs: l.Jobs, Waiting: l.Waiting, Connections: l.Workers, Suspended: l.Suspended,
-		Paused: int(d.offices.paused.Load()), Failures: d.failures.Len(),
+		Paused: int(d.leaders.paused.Load()), Failures: d.failures.Len(),
 	}
 }
 
 // failingSites returns the failing destinations for the metrics.
-func (d *Deliverer) failing() []meters.Failing {
+func (d *Deliverer) failingSites() []meters.Failing {
 	var list []meters.Failing
 	waiting, now := d.window.Waiting(), d.o.Now()
 	for _, s := range d.sites.All() {

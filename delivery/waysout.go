@@ -9,7 +9,7 @@ import (
 
 // chooseUpstream sets the target of g to its best usable upstream and returns all upstreams, or nil if the
 // router has none. If none is usable, it picks the first one that is not suspended.
-func (d *Deliverer) chooseWayOut(g *sorting.Group, m *state.Message) *window.WaysOut {
+func (d *Deliverer) chooseUpstream(g *sorting.Group, m *state.Message) *window.WaysOut {
 	if g.WaysOut == nil {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (d *Deliverer) chooseWayOut(g *sorting.Group, m *state.Message) *window.Way
 }
 
 // divertJobs moves jobs that are waiting for an unavailable upstream to one that is ready.
-func (d *Deliverer) divert() {
+func (d *Deliverer) divertJobs() {
 	for _, l := range d.window.Divert(func(s *site.Site) bool { return d.suspensions.Waits(s) }) {
 		d.workers.Start(l)
 	}

@@ -16,7 +16,7 @@ var _ worker.Dispatcher = (*Deliverer)(nil)
 
 // Office implements worker.Dispatcher. It returns the active leader for o, or nil if that leadership has
 // ended.
-func (d *Deliverer) Office(o window.Office) *queue.Office { return d.offices.get(o) }
+func (d *Deliverer) Office(o window.Office) *queue.Office { return d.leaders.get(o) }
 
 // MayDeliver implements worker.Dispatcher. It reports whether the store is healthy and the leader's lease is
 // valid.

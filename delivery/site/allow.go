@@ -40,12 +40,12 @@ type Lessons func(key string) limit.Learnt
 // SetRules replaces the operator's limits; find may be nil. A destination picks them up the next time mail is
 // routed to it.
 func (s *Set) SetRules(find limit.Rules) {
-	s.change(func(r *rules) { r.find = find })
+	s.updateRules(func(r *rules) { r.find = find })
 }
 
 // SetKnown replaces the provider profiles. They take effect as for SetRules.
 func (s *Set) SetKnown(table *providers.Table) {
-	s.change(func(r *rules) { r.known = table })
+	s.updateRules(func(r *rules) { r.known = table })
 }
 
 // Known returns the provider profiles.
@@ -54,11 +54,11 @@ func (s *Set) Known() *providers.Table { return s.rules.Load().known }
 // SetLessons replaces the source of adaptive throttling state, which may be nil. It takes effect as for
 // SetRules.
 func (s *Set) SetLessons(lessons Lessons) {
-	s.change(func(r *rules) { r.lessons = lessons })
+	s.updateRules(func(r *rules) { r.lessons = lessons })
 }
 
 // updateRules applies f to a copy of the rules and publishes the copy.
-func (s *Set) change(f func(*rules)) {
+func (s *Set) updateRules(f func(*rules)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	changed := *s.rules.Load()
@@ -76,7 +76,7 @@ func (r *rules) learnt(key string) limit.Learnt {
 
 // limiter enforces one rule for a destination or a source address. All destinations with the same key share
 // it.
-type allowance struct {
+type limiter struct {
 	terms atomic.Pointer[terms]
 	pace  limit.Pace
 
@@ -92,41 +92,41 @@ type terms struct {
 }
 
 // limiters is the list of limiters that apply to one destination.
-type allowances []*allowance
+type limiters []*limiter
 
 // resolveLimitsLocked selects the destination's limiters and provider profile, once per version of the rules.
 // The caller must also hold the Set's lock.
-func (s *Site) judgeLocked(origin Origin) {
+func (s *Site) resolveLimitsLocked(origin Origin) {
 	now := s.set.rules.Load()
-	if now == s.judged {
+	if now == s.resolvedFrom {
 		return
 	}
-	s.judged = now
+	s.resolvedFrom = now
 	p := PlaceOf(s.target, origin)
 	var site, address *limit.Rule
 	if now.find != nil {
 		site, address = now.find(p)
 	}
 	key, learnt := "site/"+p.Key, now.learnt(s.key)
-	reader := &reader{table: now.known, provider: now.known.ProviderOf(p.Hosts...), named: s.target.Named}
+	reader := &replyMatcher{table: now.known, provider: now.known.ProviderOf(p.Hosts...), named: s.target.Named}
 	if site == nil { // an operator's rule replaces all limits of the provider profile
 		if site = ProviderRule(reader.provider, s.target, learnt.Scale); site != nil {
 			key, reader.scaled = providerKey(s.key), true
 		}
 	}
-	s.reader.Store(reader)
+	s.matcher.Store(reader)
 	if learnt.Connections > 0 || learnt.Factor > 0 {
 		if site == nil {
 			site = &limit.Rule{}
 		}
-		site = site.Eased(learnt.Connections, learnt.Factor, s.mostLocked())
+		site = site.Eased(learnt.Connections, learnt.Factor, s.maxConcurrencyLocked())
 	}
-	var found allowances
+	var found limiters
 	if site != nil {
-		found = append(found, s.set.allowanceLocked(key, site))
+		found = append(found, s.set.limiterLocked(key, site))
 	}
 	if address != nil && p.Address != "" {
-		found = append(found, s.set.allowanceLocked("address/"+p.Address, address))
+		found = append(found, s.set.limiterLocked("address/"+p.Address, address))
 	}
 	s.allow.Store(&found)
 	if len(found) == 0 {
@@ -137,17 +137,17 @@ func (s *Site) judgeLocked(origin Origin) {
 // PlaceOf returns the attributes of a target that limit rules match on.
 func PlaceOf(t route.Target, origin Origin) limit.Place {
 	// Destinations that differ only in TLS policy reach the same hosts, so they share limits.
-	key := strings.TrimSuffix(t.Key, policyOf(t).Class(names(t.Hosts)))
-	p := limit.Place{Key: key, Hosts: names(t.Hosts), Router: origin.Router, Domain: origin.Domain}
+	key := strings.TrimSuffix(t.Key, policyOf(t).Class(hostNames(t.Hosts)))
+	p := limit.Place{Key: key, Hosts: hostNames(t.Hosts), Router: origin.Router, Domain: origin.Domain}
 	if w := t.Way; w != nil {
 		p.Key = strings.TrimSuffix(key, w.Key)
-		p.Address = source(t)
+		p.Address = sourceAddress(t)
 	}
 	return p
 }
 
 // sourceAddress returns the target's source IP address, or "" if the system chooses it.
-func source(t route.Target) string {
+func sourceAddress(t route.Target) string {
 	switch w := t.Way; {
 	case w == nil:
 		return ""
@@ -160,10 +160,10 @@ func source(t route.Target) string {
 }
 
 // limiterLocked returns the limiter for key, creating it if necessary, and sets its rule.
-func (s *Set) allowanceLocked(key string, rule *limit.Rule) *allowance {
+func (s *Set) limiterLocked(key string, rule *limit.Rule) *limiter {
 	a := s.allowed[key]
 	if a == nil {
-		a = &allowance{}
+		a = &limiter{}
 		s.allowed[key] = a
 	}
 	t := &terms{rule: rule}
@@ -175,7 +175,7 @@ func (s *Set) allowanceLocked(key string, rule *limit.Rule) *allowance {
 }
 
 // hostNames returns the names of hosts, omitting consecutive duplicates.
-func names(hosts []route.Host) []string {
+func hostNames(hosts []route.Host) []string {
 	var list []string
 	for i, h := range hosts {
 		if i == 0 || h.Name != hosts[i-1].Name {
@@ -186,28 +186,28 @@ func names(hosts []route.Host) []string {
 }
 
 // maxStartDelay is the longest rate limit wait for which a new connection is still opened.
-const soon = 250 * time.Millisecond
+const maxStartDelay = 250 * time.Millisecond
 
 // signalDemand tells the permits that mail is waiting. Shares without demand go to other nodes.
-func (l allowances) want() {
+func (l limiters) signalDemand() {
 	for _, a := range l {
 		if t := a.terms.Load(); t.rule.Rated() {
-			t.part()
+			t.rateShare()
 		}
 	}
 }
 
 // acquireConnection takes a connection slot from every limiter, or from none, and reports success. wanted is
 // how many connections the destination would accept.
-func (l allowances) begin(wanted int, now time.Time) bool {
+func (l limiters) acquireConnection(wanted int, now time.Time) bool {
 	for _, a := range l {
-		if t := a.terms.Load(); t.rule.Rated() && !a.pace.Ready(t.rule, t.part(), now, soon) {
+		if t := a.terms.Load(); t.rule.Rated() && !a.pace.Ready(t.rule, t.rateShare(), now, maxStartDelay) {
 			return false
 		}
 	}
 	for i, a := range l {
-		if !a.begin(wanted) {
-			l[:i].end()
+		if !a.acquireConnection(wanted) {
+			l[:i].releaseConnection()
 			return false
 		}
 	}
@@ -215,7 +215,7 @@ func (l allowances) begin(wanted int, now time.Time) bool {
 }
 
 // acquireConnection takes a connection slot if the rule and the permit allow it.
-func (a *allowance) begin(wanted int) bool {
+func (a *limiter) acquireConnection(wanted int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t := a.terms.Load()
@@ -235,7 +235,7 @@ func (a *allowance) begin(wanted int) bool {
 }
 
 // releaseConnection returns a connection slot to every limiter.
-func (l allowances) end() {
+func (l limiters) releaseConnection() {
 	for _, a := range l {
 		a.mu.Lock()
 		a.active--
@@ -263,14 +263,14 @@ func (s *Site) Sated() {
 }
 
 // mayKeepConnections reports whether the permit still covers the open connections.
-func (a *allowance) keeps(t *terms) bool {
+func (a *limiter) mayKeepConnections(t *terms) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return t.permit == nil || t.rule.Connections == 0 || t.permit.Keeps(a.active)
 }
 
 // rateShare returns this node's share of the rate limits.
-func (t *terms) part() limit.Part {
+func (t *terms) rateShare() limit.Part {
 	if t.permit == nil {
 		return limit.Part{Share: 1, Nodes: 1}
 	}
@@ -282,7 +282,7 @@ func (t *terms) part() limit.Part {
 // to wait before sending. It returns false if the wait would exceed maxWait, the destination is throttling us,
 // or the node holds too many connections. The job then keeps waiting without a connection.
 func (s *Site) Take(recipients int, patience time.Duration) (wait time.Duration, ok bool) {
-	if s.resting() {
+	if s.isPaused() {
 		return 0, false
 	}
 	l := s.allow.Load()
@@ -305,15 +305,15 @@ func (s *Site) Take(recipients int, patience time.Duration) (wait time.Duration,
 }
 
 // take is Site.Take for a single limiter.
-func (a *allowance) take(recipients int, now time.Time, patience time.Duration) (time.Duration, bool) {
+func (a *limiter) take(recipients int, now time.Time, patience time.Duration) (time.Duration, bool) {
 	t := a.terms.Load()
-	if !a.keeps(t) {
+	if !a.mayKeepConnections(t) {
 		return 0, false
 	}
 	if !t.rule.Rated() {
 		return 0, true
 	}
-	return a.pace.Take(t.rule, t.part(), recipients, now, patience)
+	return a.pace.Take(t.rule, t.rateShare(), recipients, now, patience)
 }
 
 // Await calls Take and sleeps for the returned duration. It returns false if Take does or ctx is canceled.
@@ -340,7 +340,7 @@ func (s *Site) Return(recipients int) {
 }
 
 // giveBack returns the rate capacity of one message to every limiter.
-func (l allowances) giveBack(recipients int) {
+func (l limiters) giveBack(recipients int) {
 	for _, a := range l {
 		if t := a.terms.Load(); t.rule.Rated() {
 			a.pace.Return(t.rule, recipients)
@@ -374,7 +374,7 @@ func (s *Site) Place() string {
 func (s *Site) Names() (key string, hosts []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.key, names(s.target.Hosts)
+	return s.key, hostNames(s.target.Hosts)
 }
 
 // scarceIdle is the idle timeout under a cluster-wide connection limit, where another node may be waiting for
@@ -395,7 +395,7 @@ func (s *Site) Idle(most time.Duration) time.Duration {
 
 // Messages returns the maximum number of messages per connection, capped at upper.
 func (s *Site) Messages(most int) int {
-	return s.least(most, func(r *limit.Rule) int { return r.MessagesPerConnection })
+	return s.lowestLimit(most, func(r *limit.Rule) int { return r.MessagesPerConnection })
 }
 
 // Recipients returns the maximum number of recipients per transaction, capped at upper.
@@ -406,11 +406,11 @@ func (s *Site) Recipients(most int) int {
 	if how, ok := s.set.transport(target); ok && how.Recipients > 0 {
 		most = min(most, how.Recipients)
 	}
-	return s.least(most, func(r *limit.Rule) int { return r.RecipientsPerMessage })
+	return s.lowestLimit(most, func(r *limit.Rule) int { return r.RecipientsPerMessage })
 }
 
 // lowestLimit returns the minimum of upper and the positive values of field across the destination's rules.
-func (s *Site) least(most int, of func(*limit.Rule) int) int {
+func (s *Site) lowestLimit(most int, of func(*limit.Rule) int) int {
 	if l := s.allow.Load(); l != nil {
 		for _, a := range *l {
 			if n := of(a.terms.Load().rule); n > 0 {

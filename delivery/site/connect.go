@@ -21,16 +21,16 @@ import (
 
 // maxConnectTries is how many hosts one call of Connect tries. RFC 5321, section 5.1, recommends at least two
 // addresses.
-const mostHosts = 8
+const maxConnectTries = 8
 
 // connector holds the state of one call of Connect.
-type call struct {
+type connector struct {
 	*Site
 	target route.Target
 	policy *tlspolicy.Policy
 	how    Transport
 	// baseTLS is the transport's TLS configuration. Each session uses its own copy.
-	secret *tls.Config
+	baseTLS *tls.Config
 	// token is the OAuth token obtained from Tokens, if any.
 	token string
 }
@@ -39,48 +39,48 @@ type call struct {
 // group in random order, and recently failed hosts only if there are no others. On failure the caller must
 // call Refused. policy is the TLS policy of the message; if nil, the target's policy applies.
 func (s *Site) Connect(ctx context.Context, policy *tlspolicy.Policy) (transport.Conn, *Failure) {
-	return s.connect(ctx, policy, all)
+	return s.connect(ctx, policy, allHosts)
 }
 
 // allHosts is the host filter that keeps every host.
-func all(hosts []route.Host) []route.Host { return hosts }
+func allHosts(hosts []route.Host) []route.Host { return hosts }
 
 // connect is like Connect, restricted to the hosts that choose returns.
 func (s *Site) connect(ctx context.Context, policy *tlspolicy.Policy, choose func([]route.Host) []route.Host) (transport.Conn, *Failure) {
 	s.mu.Lock()
-	c := call{Site: s, target: s.target, policy: policy}
+	c := connector{Site: s, target: s.target, policy: policy}
 	s.mu.Unlock()
 	if policy == nil {
 		c.policy = policyOf(c.target)
 	}
 	var ok bool
 	if c.how, ok = s.set.transport(c.target); !ok {
-		return nil, ourFailure("transport " + c.target.Transport + " is no longer configured")
+		return nil, localFailure("transport " + c.target.Transport + " is no longer configured")
 	}
 	if c.how.Local != nil {
 		return s.openLocal(ctx, c.target.Transport, c.how.Local)
 	}
 	var err error
-	if c.secret, err = c.tlsConfig(); err != nil {
-		return nil, ourFailure(err.Error())
+	if c.baseTLS, err = c.transportTLSConfig(); err != nil {
+		return nil, localFailure(err.Error())
 	}
 	hosts := c.candidates(choose(c.target.Hosts))
 	if len(hosts) == 0 {
-		return nil, ourFailure("no host has an address that transport " + c.target.Transport + " can reach from this node")
+		return nil, localFailure("no host has an address that transport " + c.target.Transport + " can reach from this node")
 	}
 	if failure := c.getToken(ctx, hosts[0]); failure != nil {
-		s.miss()
+		s.markUnreachable()
 		return nil, failure
 	}
-	conn, failure := c.try(ctx, hosts)
+	conn, failure := c.tryHosts(ctx, hosts)
 	if failure != nil {
-		s.miss()
+		s.markUnreachable()
 	}
 	return conn, failure
 }
 
 // markUnreachable records that no host was reached, unless another connection is open.
-func (s *Site) miss() {
+func (s *Site) markUnreachable() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == 0 {
@@ -89,34 +89,34 @@ func (s *Site) miss() {
 }
 
 // tryHosts tries the hosts in order and returns the first session or the last failure.
-func (c *call) try(ctx context.Context, hosts []route.Host) (transport.Conn, *Failure) {
+func (c *connector) tryHosts(ctx context.Context, hosts []route.Host) (transport.Conn, *Failure) {
 	last := &Failure{Kind: event.ErrorConnect, Reply: mail.Reply{Enhanced: "4.4.1", Text: "no host to connect to"}}
 	final := len(hosts) == len(c.target.Hosts)
-	for tries := 0; len(hosts) > 0 && tries < mostHosts && ctx.Err() == nil; tries++ {
-		same := c.together(hosts)
+	for tries := 0; len(hosts) > 0 && tries < maxConnectTries && ctx.Err() == nil; tries++ {
+		same := c.raceSize(hosts)
 		rule, refusal := hosts[0].Policy(c.policy).Host(ctx, hosts[0].Name, hosts[0].Port)
 		if refusal != nil {
-			last = refused(hosts[0], refusal)
+			last = policyFailure(hosts[0], refusal)
 			final = final && last.Final
 			hosts = hosts[same:]
 			continue
 		}
-		nc, i, err := c.race(ctx, hosts[:same])
+		nc, i, err := c.dialRace(ctx, hosts[:same])
 		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-			return nil, ourFailure("cannot connect because this node has too many open files; raise LimitNOFILE")
+			return nil, localFailure("cannot connect because this node has too many open files; raise LimitNOFILE")
 		}
 		if err != nil {
 			last, final = connectFailure(hosts[0], err), false
 			for _, h := range hosts[:same] {
-				c.set.health.failed(c.at(h))
+				c.set.health.markFailed(c.endpointOf(h))
 			}
 			hosts = hosts[same:]
 			continue
 		}
 		conn, failure := c.sessionWithToken(ctx, rule, hosts[i], nc)
 		if failure == nil {
-			c.set.health.worked(c.at(hosts[i]))
-			c.connected()
+			c.set.health.markWorking(c.endpointOf(hosts[i]))
+			c.markConnected()
 			return conn, nil
 		}
 		last = failure
@@ -126,7 +126,7 @@ func (c *call) try(ctx context.Context, hosts []route.Host) (transport.Conn, *Fa
 			break // the destination's other hosts would reply the same
 		}
 		if !failure.Demand {
-			c.set.health.failed(c.at(hosts[i]))
+			c.set.health.markFailed(c.endpointOf(hosts[i]))
 		}
 		hosts = slices.Delete(hosts, i, i+1)
 	}
@@ -140,7 +140,7 @@ func (c *call) try(ctx context.Context, hosts []route.Host) (transport.Conn, *Fa
 
 // candidates returns the reachable hosts in the order to try them, omitting recently failed ones unless all
 // have failed.
-func (c *call) candidates(hosts []route.Host) []route.Host {
+func (c *connector) candidates(hosts []route.Host) []route.Host {
 	order := map[string]int{}
 	for _, h := range hosts {
 		if _, ok := order[h.Name]; !ok {
@@ -152,7 +152,7 @@ func (c *call) candidates(hosts []route.Host) []route.Host {
 	slices.SortStableFunc(all, func(a, b route.Host) int {
 		return cmp.Or(a.Group-b.Group, cmp.Compare(order[a.Name], order[b.Name]), way.Before(a.Addr, b.Addr))
 	})
-	alive := slices.DeleteFunc(slices.Clone(all), func(h route.Host) bool { return c.set.health.dead(c.at(h)) })
+	alive := slices.DeleteFunc(slices.Clone(all), func(h route.Host) bool { return c.set.health.isBackingOff(c.endpointOf(h)) })
 	if len(alive) == 0 {
 		return all
 	}
@@ -161,7 +161,7 @@ func (c *call) candidates(hosts []route.Host) []route.Host {
 
 // raceSize returns how many leading entries of hosts are dialed in one race: the addresses of one host, of
 // both families unless one is preferred.
-func (c *call) together(hosts []route.Host) int {
+func (c *connector) raceSize(hosts []route.Host) int {
 	n := 1
 	for n < len(hosts) && hosts[n].Name == hosts[0].Name && hosts[n].Port == hosts[0].Port && hosts[n].Group == hosts[0].Group &&
 		c.target.Way.Before(hosts[n].Addr, hosts[0].Addr) == 0 {
@@ -208,7 +208,7 @@ func sessionFailure(host, ip string, err error) *Failure {
 }
 
 // localFailure returns a temporary failure for a local problem that prevents any connection.
-func ourFailure(text string) *Failure {
+func localFailure(text string) *Failure {
 	return &Failure{Kind: event.ErrorRouting, Reply: mail.Reply{Enhanced: "4.3.5", Text: text}}
 }
 

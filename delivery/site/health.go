@@ -10,39 +10,39 @@ import (
 
 // health tracks failures per IP address and port, across all destinations.
 type health struct {
-	o     Options
-	mu    sync.Mutex
-	notes map[place]note
+	o       Options
+	mu      sync.Mutex
+	entries map[endpoint]addrHealth
 }
 
 // addrHealth is the state of one endpoint. It can be evicted once both of its times have passed.
-type note struct {
+type addrHealth struct {
 	failures int
 	// dead is the time until which other addresses are preferred.
 	dead time.Time
 	// level is the TLS level to use until the time fresh, after which the best level is tried again.
-	secrecy secrecy
-	fresh   time.Time
+	level tlsLevel
+	fresh time.Time
 }
 
 // maxHealthEntries limits the size of the health table.
-const mostNotes = 16384
+const maxHealthEntries = 16384
 
 // downgradeTTL is how long a TLS downgrade is remembered for an address.
-const lesserFor = 10 * time.Minute
+const downgradeTTL = 10 * time.Minute
 
-func newHealth(o Options) *health { return &health{o: o, notes: map[place]note{}} }
+func newHealth(o Options) *health { return &health{o: o, entries: map[endpoint]addrHealth{}} }
 
 // endpoint is a remote address combined with our egress settings. A host that rejects one source address may
 // accept another.
-type place struct {
+type endpoint struct {
 	addr netip.AddrPort
 	way  string
 }
 
 // endpointOf returns the health table key for h under the connector's egress settings.
-func (c *call) at(h route.Host) place {
-	p := place{addr: netip.AddrPortFrom(h.Addr, h.Port)}
+func (c *connector) endpointOf(h route.Host) endpoint {
+	p := endpoint{addr: netip.AddrPortFrom(h.Addr, h.Port)}
 	if c.target.Way != nil {
 		p.way = c.target.Way.Key
 	}
@@ -50,68 +50,68 @@ func (c *call) at(h route.Host) place {
 }
 
 // isBackingOff reports whether the endpoint failed recently and should be avoided.
-func (h *health) dead(at place) bool {
+func (h *health) isBackingOff(at endpoint) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.o.Now().Before(h.notes[at].dead)
+	return h.o.Now().Before(h.entries[at].dead)
 }
 
 // levelFor returns the TLS level to start with at the endpoint.
-func (h *health) secrecy(at place) secrecy {
+func (h *health) levelFor(at endpoint) tlsLevel {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if n := h.notes[at]; h.o.Now().Before(n.fresh) {
-		return n.secrecy
+	if n := h.entries[at]; h.o.Now().Before(n.fresh) {
+		return n.level
 	}
-	return modern
+	return modernTLS
 }
 
 // markFailed records a failure and extends the endpoint's backoff.
-func (h *health) failed(at place) {
-	h.change(at, func(n *note) {
+func (h *health) markFailed(at endpoint) {
+	h.update(at, func(n *addrHealth) {
 		n.dead = h.o.Now().Add(backoff(n.failures, 4*h.o.Suspend, h.o.SuspendMost))
 		n.failures++
 	})
 }
 
 // markDowngraded remembers for downgradeTTL that the endpoint needs a lower TLS level.
-func (h *health) lesser(at place, s secrecy) {
-	h.change(at, func(n *note) { n.secrecy, n.fresh = s, h.o.Now().Add(lesserFor) })
+func (h *health) markDowngraded(at endpoint, s tlsLevel) {
+	h.update(at, func(n *addrHealth) { n.level, n.fresh = s, h.o.Now().Add(downgradeTTL) })
 }
 
 // markWorking clears the endpoint's failures and backoff.
-func (h *health) worked(at place) {
+func (h *health) markWorking(at endpoint) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	n, ok := h.notes[at]
+	n, ok := h.entries[at]
 	if !ok {
 		return
 	}
 	n.failures, n.dead = 0, time.Time{}
-	h.notes[at] = n
+	h.entries[at] = n
 }
 
 // update applies f to the endpoint's entry, evicting entries first if the table is full.
-func (h *health) change(at place, f func(*note)) {
+func (h *health) update(at endpoint, f func(*addrHealth)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.notes) >= mostNotes {
-		h.forgetLocked()
+	if len(h.entries) >= maxHealthEntries {
+		h.evictLocked()
 	}
-	n := h.notes[at]
+	n := h.entries[at]
 	f(&n)
-	h.notes[at] = n
+	h.entries[at] = n
 }
 
 // evictLocked removes expired entries, or all entries if the table is still full.
-func (h *health) forgetLocked() {
+func (h *health) evictLocked() {
 	now := h.o.Now()
-	for a, n := range h.notes {
+	for a, n := range h.entries {
 		if now.After(n.dead) && now.After(n.fresh) {
-			delete(h.notes, a)
+			delete(h.entries, a)
 		}
 	}
-	if len(h.notes) >= mostNotes {
-		clear(h.notes)
+	if len(h.entries) >= maxHealthEntries {
+		clear(h.entries)
 	}
 }

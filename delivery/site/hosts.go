@@ -37,12 +37,12 @@ func (s *Set) Wake(hosts map[string]bool, at time.Time) {
 func (s *Site) wake(hosts map[string]bool, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.until.After(at) && s.hasLocked(hosts) {
+	if s.until.After(at) && s.matchesLocked(hosts) {
 		s.until = at
 	}
 }
 
 // matchesLocked reports whether hosts contains the destination's key or one of its host names.
-func (s *Site) hasLocked(hosts map[string]bool) bool {
+func (s *Site) matchesLocked(hosts map[string]bool) bool {
 	return hosts[strings.ToLower(s.key)] || slices.ContainsFunc(s.target.Hosts, func(h route.Host) bool { return hosts[strings.ToLower(h.Name)] })
 }

@@ -17,17 +17,17 @@ import (
 // Assign returns t with the egress settings for one recipient. If the source address is being warmed up, the
 // recipient counts against its quota, at most once a day. An error means that the mail cannot be sent now.
 func (s *Set) Assign(ctx context.Context, t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
-	return s.leaving(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.Take(ctx, share, string(id)+f.Rcpt.Key()) })
+	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.Take(ctx, share, string(id)+f.Rcpt.Key()) })
 }
 
 // Leaving is like Assign but does not count against warm-up quotas. It is for callers that send no mail.
 func (s *Set) Leaving(t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
-	return s.leaving(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.HasRoom(share, string(id)+f.Rcpt.Key()) })
+	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.HasRoom(share, string(id)+f.Rcpt.Key()) })
 }
 
 // chooseEgress implements Assign and Leaving. hasRoom decides whether an address being warmed up may take the
 // recipient.
-func (s *Set) leaving(t route.Target, f *policy.Facts, id mail.MessageID, hasRoom func(warmup.Share) bool) (route.Target, error) {
+func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, hasRoom func(warmup.Share) bool) (route.Target, error) {
 	how, _ := s.transport(t)
 	if how.Egress == nil {
 		return t, nil
@@ -45,7 +45,9 @@ func (s *Set) leaving(t route.Target, f *policy.Facts, id mail.MessageID, hasRoo
 	learnt := r.learnt(t.Key)
 	choice := egress.Choice{Pool: learnt.Pool, Avoid: learnt.Avoid}
 	if s.o.WarmUp != nil {
-		choice.HasRoom = func(a *egress.Address) bool { return hasRoom(shareOf(a, r.known.ProviderOf(names(t.Hosts)...).Name)) }
+		choice.HasRoom = func(a *egress.Address) bool {
+			return hasRoom(shareOf(a, r.known.ProviderOf(hostNames(t.Hosts)...).Name))
+		}
 	}
 	way, err := how.Egress.Way(&to, id, choice)
 	if err != nil {
@@ -62,14 +64,14 @@ func shareOf(a *egress.Address, provider string) warmup.Share {
 
 // Address returns the ID of the destination's source address, or "" if it does not come from a pool.
 func (s *Site) Address() string {
-	if a := s.pooled(); a != nil {
+	if a := s.poolAddress(); a != nil {
 		return a.ID()
 	}
 	return ""
 }
 
 // poolAddress returns the destination's source address if it comes from a pool, or nil.
-func (s *Site) pooled() *egress.Address {
+func (s *Site) poolAddress() *egress.Address {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.target.Way == nil {
@@ -81,7 +83,7 @@ func (s *Site) pooled() *egress.Address {
 // CountReplies records how many recipients the destination accepted and how many it rejected because of our
 // reputation. The counts decide whether an address being warmed up gets more mail.
 func (s *Site) CountReplies(delivered, blamed int) {
-	if a := s.pooled(); a != nil && a.WarmUp != nil && s.set.o.WarmUp != nil && delivered+blamed > 0 {
+	if a := s.poolAddress(); a != nil && a.WarmUp != nil && s.set.o.WarmUp != nil && delivered+blamed > 0 {
 		s.set.o.WarmUp.Count(shareOf(a, s.Provider()), delivered, blamed)
 	}
 }

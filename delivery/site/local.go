@@ -11,15 +11,15 @@ import (
 )
 
 // localConn wraps the connection of a transport that has no hosts.
-type local struct {
+type localConn struct {
 	transport.Conn
 	site *Site
 }
 
 // Leave implements transport.Conn. It closes the connection and updates the destination's count.
-func (c *local) Leave(ctx context.Context) {
+func (c *localConn) Leave(ctx context.Context) {
 	c.Conn.Leave(ctx)
-	c.site.left()
+	c.site.markDisconnected()
 }
 
 // openLocal implements Connect for a transport that has no hosts.
@@ -29,9 +29,9 @@ func (s *Site) openLocal(ctx context.Context, name string, how transport.Opener)
 	conn, err := how.Open(ctx)
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
-		s.miss()
+		s.markUnreachable()
 		return nil, sessionFailure("", "", err)
 	}
-	s.connected()
-	return &local{Conn: conn, site: s}, nil
+	s.markConnected()
+	return &localConn{Conn: conn, site: s}, nil
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // probeConnectTimeout is the connect timeout per address for probes.
-const probeConnect = 3 * time.Second
+const probeConnectTimeout = 3 * time.Second
 
 // Probe reports whether the destination accepts a session. It connects as a delivery would, even during
 // backoff, but sends no mail. It returns false and a nil failure if no connection slot is available.
@@ -18,7 +18,7 @@ func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
 		return false, nil
 	}
 	defer s.End()
-	conn, failure := s.connect(context.WithValue(ctx, probing{}, true), nil, all)
+	conn, failure := s.connect(context.WithValue(ctx, probing{}, true), nil, allHosts)
 	if failure != nil {
 		if !failure.Demand {
 			s.Refused(*failure)
@@ -44,13 +44,13 @@ func (s *Set) Resume(hosts map[string]bool) {
 func (s *Site) resume(hosts map[string]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.hasLocked(hosts) {
+	if !s.matchesLocked(hosts) {
 		return
 	}
 	s.failures, s.refusals = 0, 0
-	s.until, s.rest = time.Time{}, time.Time{}
-	c := call{Site: s, target: s.target}
+	s.until, s.pausedUntil = time.Time{}, time.Time{}
+	c := connector{Site: s, target: s.target}
 	for _, h := range s.target.Hosts {
-		s.set.health.worked(c.at(h))
+		s.set.health.markWorking(c.endpointOf(h))
 	}
 }

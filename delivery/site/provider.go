@@ -12,8 +12,8 @@ import (
 )
 
 // providerState holds the destination's provider profile and tracks whether its limits are too tight.
-type standing struct {
-	reader atomic.Pointer[reader]
+type providerState struct {
+	matcher atomic.Pointer[replyMatcher]
 	// limited is set if mail has waited for a limit since the time watched, and taken counts the messages
 	// accepted since then. Site.mu guards watched and taken.
 	limited atomic.Bool
@@ -22,7 +22,7 @@ type standing struct {
 }
 
 // replyMatcher classifies the replies of one destination using the provider profiles.
-type reader struct {
+type replyMatcher struct {
 	table    *providers.Table
 	provider providers.Provider
 	// named is set if the operator configured the hosts, and scaled if the provider's limits apply.
@@ -56,11 +56,11 @@ func ProviderRule(p providers.Provider, t route.Target, scale float64) *limit.Ru
 func providerKey(site string) string { return "known/" + site }
 
 // Provider returns the name of the provider that operates all of the destination's hosts, or "".
-func (s *Site) Provider() string { return s.reader.Load().provider.Name }
+func (s *Site) Provider() string { return s.matcher.Load().provider.Name }
 
 // Match returns the provider profile row that matches a reply, or the zero Row.
 func (s *Site) Match(reply mail.Reply) providers.Row {
-	r := s.reader.Load()
+	r := s.matcher.Load()
 	if last := r.last.Load(); last != nil && last.reply == reply {
 		return last.row
 	}
@@ -74,7 +74,7 @@ func (s *Site) Match(reply mail.Reply) providers.Row {
 
 // GrowsTo returns the maximum factor by which the provider's limits may grow, or 0 if they do not apply.
 func (s *Site) GrowsTo() int {
-	if r := s.reader.Load(); r.scaled {
+	if r := s.matcher.Load(); r.scaled {
 		return max(1, r.provider.GrowsTo)
 	}
 	return 0

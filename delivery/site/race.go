@@ -25,13 +25,13 @@ func dialTCP(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 var errTimedOut = errors.New("timed out")
 
 // dial connects to one address within the connect timeout.
-func (c *call) dial(ctx context.Context, h route.Host) (net.Conn, error) {
+func (c *connector) dial(ctx context.Context, h route.Host) (net.Conn, error) {
 	way, limit, addr := c.target.Way, c.set.o.ConnectTimeout, netip.AddrPortFrom(h.Addr, h.Port)
 	if way != nil {
 		limit = cmp.Or(way.Connect, limit)
 	}
 	if ctx.Value(probing{}) != nil {
-		limit = min(limit, probeConnect)
+		limit = min(limit, probeConnectTimeout)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("connect to %s %w", addr, errTimedOut))
 	defer cancel()
@@ -43,7 +43,7 @@ func (c *call) dial(ctx context.Context, h route.Host) (net.Conn, error) {
 }
 
 // dialResult is the result of dialing one address in a race.
-type dialled struct {
+type dialResult struct {
 	i   int
 	nc  net.Conn
 	err error
@@ -52,20 +52,20 @@ type dialled struct {
 // dialRace dials the addresses of one host with staggered starts, alternating families and starting with IPv6
 // (RFC 8305). It returns the first connection and the index of its address, or the first error. All dials have
 // finished when it returns.
-func (c *call) race(ctx context.Context, hosts []route.Host) (net.Conn, int, error) {
+func (c *connector) dialRace(ctx context.Context, hosts []route.Host) (net.Conn, int, error) {
 	ctx, span := c.set.o.Tracer.Start(ctx, "connect", trace.WithAttributes(hostAttribute(hosts[0])))
 	defer span.End()
 	dialCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	order := interleave(hosts)
-	results := make(chan dialled, len(order))
+	results := make(chan dialResult, len(order))
 	started, ended := 0, 0
 	start := func() {
 		i := order[started]
 		started++
 		go func() {
 			nc, err := c.dial(dialCtx, hosts[i])
-			results <- dialled{i, nc, err}
+			results <- dialResult{i, nc, err}
 		}()
 	}
 	start()
@@ -82,7 +82,7 @@ func (c *call) race(ctx context.Context, hosts []route.Host) (net.Conn, int, err
 			ended++
 			if r.err == nil {
 				cancel()
-				collect(results, started-ended)
+				closeLosers(results, started-ended)
 				return r.nc, r.i, nil
 			}
 			if first == nil {
@@ -98,7 +98,7 @@ func (c *call) race(ctx context.Context, hosts []route.Host) (net.Conn, int, err
 }
 
 // closeLosers waits for the n remaining dials of a race and closes any that succeeded.
-func collect(results <-chan dialled, n int) {
+func closeLosers(results <-chan dialResult, n int) {
 	for range n {
 		if r := <-results; r.nc != nil {
 			_ = r.nc.Close()

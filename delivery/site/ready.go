@@ -23,7 +23,7 @@ func (s *Site) Readiness() Readiness {
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
 	if s.failures+s.refusals > 0 {
-		if s.active > 0 || now.Before(s.restsLocked()) {
+		if s.active > 0 || now.Before(s.backoffEndLocked()) {
 			return Down
 		}
 		return Recovering
@@ -31,7 +31,7 @@ func (s *Site) Readiness() Readiness {
 	state := Ready
 	if l := s.allow.Load(); l != nil {
 		for _, a := range *l {
-			switch u := a.used(now); {
+			switch u := a.usage(now); {
 			case u.Wait > 0:
 				return UsedUp
 			case u.None:

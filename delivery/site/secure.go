@@ -27,36 +27,36 @@ func policyOf(t route.Target) *tlspolicy.Policy {
 }
 
 // wantsTLS reports whether the session should use TLS if the server offers it.
-func (t *talk) wanted() bool { return t.rule.Wanted() && t.secrecy < inTheClear }
+func (t *negotiation) wantsTLS() bool { return t.rule.Wanted() && t.level < plaintext }
 
 // startTLS issues STARTTLS if the policy calls for it and the session is not yet encrypted.
-func (t *talk) startTLS(ctx context.Context, conn *smtpc.Conn) error {
+func (t *negotiation) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 	switch {
 	case conn.TLS() != nil:
-		t.count(ctx, conn.TLS(), nil)
+		t.reportTLSResult(ctx, conn.TLS(), nil)
 		return nil
-	case !t.wanted():
+	case !t.wantsTLS():
 		return nil
 	case !t.rule.Needed() && !conn.Extensions().StartTLS:
-		t.count(ctx, nil, tlspolicy.ErrNotOffered)
+		t.reportTLSResult(ctx, nil, tlspolicy.ErrNotOffered)
 		return nil
 	}
 	within, span := t.set.o.Tracer.Start(ctx, "tls")
 	defer span.End()
-	err := conn.StartTLS(within, t.config())
+	err := conn.StartTLS(within, t.clientTLSConfig())
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
 	}
-	t.count(ctx, conn.TLS(), err)
+	t.reportTLSResult(ctx, conn.TLS(), err)
 	return err
 }
 
 // handshake performs the handshake for implicit TLS.
-func (t *talk) handshake(ctx context.Context, nc net.Conn) (net.Conn, error) {
+func (t *negotiation) handshake(ctx context.Context, nc net.Conn) (net.Conn, error) {
 	ctx, span := t.set.o.Tracer.Start(ctx, "tls")
 	defer span.End()
 	limit := cmp.Or(t.how.SMTP.Timeouts.TLS, time.Minute)
-	tc, err := smtpc.Handshake(ctx, nc, t.config(), limit)
+	tc, err := smtpc.Handshake(ctx, nc, t.clientTLSConfig(), limit)
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
 		return nil, err
@@ -66,7 +66,7 @@ func (t *talk) handshake(ctx context.Context, nc net.Conn) (net.Conn, error) {
 
 // reportTLSResult counts the result of a TLS negotiation for TLS reporting, unless we canceled it or will
 // retry at a lower level.
-func (t *talk) count(ctx context.Context, state *tls.ConnectionState, err error) {
+func (t *negotiation) reportTLSResult(ctx context.Context, state *tls.ConnectionState, err error) {
 	if ctx.Err() != nil {
 		return
 	}
@@ -75,18 +75,18 @@ func (t *talk) count(ctx context.Context, state *tls.ConnectionState, err error)
 	}
 	var e *transport.Error
 	refused := errors.Is(err, tlspolicy.ErrNotOffered) || errors.As(err, &e) && e.Reply.Code != 0
-	if err != nil && !refused && t.secrecy == modern && t.least() > modern {
+	if err != nil && !refused && t.level == modernTLS && t.weakestLevel() > modernTLS {
 		return // the negotiation will be retried
 	}
-	t.rule.Count(t.ends, state, err, t.secret.RootCAs)
+	t.rule.Count(t.ends, state, err, t.baseTLS.RootCAs)
 }
 
 // toFailure converts an error during session setup into a Failure. A host that cannot meet the sender's TLS
 // requirement fails permanently; an interrupted handshake is temporary.
-func (t *talk) failure(err error) *Failure {
+func (t *negotiation) toFailure(err error) *Failure {
 	f := sessionFailure(t.host.Name, t.host.Addr.String(), err)
 	if tlspolicy.Untrusted(err) || f.Kind == event.ErrorTLSRequired {
-		refusal := refused(t.host, t.rule.Failed(f.Reply.Text))
+		refusal := policyFailure(t.host, t.rule.Failed(f.Reply.Text))
 		f.Reply, f.Final = refusal.Reply, refusal.Final
 	}
 	f.Demand = t.rule.Raised() && (f.Kind == event.ErrorTLS || f.Kind == event.ErrorTLSRequired)
@@ -94,7 +94,7 @@ func (t *talk) failure(err error) *Failure {
 }
 
 // policyFailure returns the Failure for a host that does not satisfy the TLS policy.
-func refused(h route.Host, why *tlspolicy.Refusal) *Failure {
+func policyFailure(h route.Host, why *tlspolicy.Refusal) *Failure {
 	return &Failure{
 		Kind: event.ErrorTLS, Host: h.Name, IP: h.Addr.String(), Final: why.Final, Demand: true,
 		Reply: mail.Reply{Enhanced: why.Enhanced, Text: why.Text},
@@ -102,7 +102,7 @@ func refused(h route.Host, why *tlspolicy.Refusal) *Failure {
 }
 
 // describeTLS returns the TLS version, cipher suite and verification method as text, or "" for plaintext.
-func described(state *tls.ConnectionState, rule *tlspolicy.Rule) string {
+func describeTLS(state *tls.ConnectionState, rule *tlspolicy.Rule) string {
 	if state == nil {
 		return ""
 	}
@@ -110,7 +110,7 @@ func described(state *tls.ConnectionState, rule *tlspolicy.Rule) string {
 }
 
 // ipString returns the IP address of a TCP address as text, or "" for other kinds.
-func address(a net.Addr) string {
+func ipString(a net.Addr) string {
 	if tcp, ok := a.(*net.TCPAddr); ok {
 		return tcp.AddrPort().Addr().Unmap().String()
 	}

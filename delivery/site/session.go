@@ -78,17 +78,17 @@ func (c *session) Peer() transport.Peer { return c.peer }
 // Leave implements transport.Conn. It sends QUIT and closes the session.
 func (c *session) Leave(ctx context.Context) {
 	c.Quit(ctx)
-	c.site.left()
+	c.site.markDisconnected()
 }
 
 // openSession sets up a session over nc. If TLS fails and the policy allows it, it reconnects with a lower TLS
 // level.
-func (c *call) session(ctx context.Context, rule *tlspolicy.Rule, h route.Host, nc net.Conn) (*session, *Failure) {
-	t := talk{call: c, rule: rule, host: h}
-	t.secrecy = min(c.set.health.secrecy(c.at(h)), t.least())
+func (c *connector) openSession(ctx context.Context, rule *tlspolicy.Rule, h route.Host, nc net.Conn) (*session, *Failure) {
+	t := negotiation{connector: c, rule: rule, host: h}
+	t.level = min(c.set.health.levelFor(c.endpointOf(h)), t.weakestLevel())
 	for {
 		conn, failure := t.greet(ctx, nc)
-		if failure == nil || failure.Kind != event.ErrorTLS || ctx.Err() != nil || !t.yields(failure) {
+		if failure == nil || failure.Kind != event.ErrorTLS || ctx.Err() != nil || !t.downgrade(failure) {
 			return conn, failure
 		}
 		var err error
@@ -99,24 +99,24 @@ func (c *call) session(ctx context.Context, rule *tlspolicy.Rule, h route.Host, 
 }
 
 // negotiation holds the state of session setup with one host.
-type talk struct {
-	*call
+type negotiation struct {
+	*connector
 	rule *tlspolicy.Rule
 	host route.Host
 	// ends holds the local and remote IP addresses.
-	ends    tlspolicy.Ends
-	secrecy secrecy
+	ends  tlspolicy.Ends
+	level tlsLevel
 }
 
 // greet reads the greeting, sends EHLO, negotiates TLS and authenticates. No message data is sent before that.
-func (t *talk) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
-	t.ends = tlspolicy.Ends{Here: address(nc.LocalAddr()), There: t.host.Addr.String()}
-	if t.wanted() && t.host.Port == smtps {
+func (t *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
+	t.ends = tlspolicy.Ends{Here: ipString(nc.LocalAddr()), There: t.host.Addr.String()}
+	if t.wantsTLS() && t.host.Port == smtps {
 		tc, err := t.handshake(ctx, nc)
 		if err != nil {
 			_ = nc.Close()
-			t.count(ctx, nil, err)
-			return nil, t.failure(&transport.Error{Phase: transport.PhaseTLS, Err: err})
+			t.reportTLSResult(ctx, nil, err)
+			return nil, t.toFailure(&transport.Error{Phase: transport.PhaseTLS, Err: err})
 		}
 		nc = tc
 	}
@@ -129,11 +129,11 @@ func (t *talk) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
 		err = t.startTLS(ctx, conn)
 	}
 	if err != nil {
-		return nil, t.failure(err)
+		return nil, t.toFailure(err)
 	}
 	if lack := t.rule.Lacks(conn.Extensions().RequireTLS && conn.TLS() != nil); lack != nil {
 		conn.Quit(ctx)
-		return nil, refused(t.host, lack)
+		return nil, policyFailure(t.host, lack)
 	}
 	if l := way.LoginAt(t.host.Name); l != nil {
 		if failure := t.login(ctx, conn, l); failure != nil {
@@ -144,10 +144,10 @@ func (t *talk) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
 }
 
 // peer returns the identity, capabilities and limits of the remote host.
-func (t *talk) peer(conn *smtpc.Conn) transport.Peer {
+func (t *negotiation) peer(conn *smtpc.Conn) transport.Peer {
 	offers := conn.Extensions()
 	p := transport.Peer{
-		Host: t.host.Name, IP: t.host.Addr.String(), TLS: described(conn.TLS(), t.rule),
+		Host: t.host.Name, IP: t.host.Addr.String(), TLS: describeTLS(conn.TLS(), t.rule),
 		Delivers: t.how.SMTP.LMTP, RelaysDSN: offers.DSN, DeliversBy: offers.DeliverBy > 0, Recipients: offers.Recipients, SevenBit: !offers.EightBit,
 	}
 	if way := t.target.Way; way != nil {
@@ -161,11 +161,11 @@ func (t *talk) peer(conn *smtpc.Conn) transport.Peer {
 
 // login authenticates the session. A failure is attributed to the destination, not to a message, and its text
 // names the user and the reason.
-func (t *talk) login(ctx context.Context, conn *smtpc.Conn, l *egress.Login) *Failure {
+func (t *negotiation) login(ctx context.Context, conn *smtpc.Conn, l *egress.Login) *Failure {
 	h := t.host
 	secret := conn.TLS() != nil && conn.TLS().Version >= tls.VersionTLS12
 	// With an optional login the TLS policy accepts any host, so verify the certificate here.
-	err := l.May(secret, secret && (t.rule.Authentic() || l.Optional && t.rule.Verify(conn.TLS(), t.secret.RootCAs) == nil))
+	err := l.May(secret, secret && (t.rule.Authentic() || l.Optional && t.rule.Verify(conn.TLS(), t.baseTLS.RootCAs) == nil))
 	if l.Optional && (err != nil || len(conn.Extensions().Auth) == 0) {
 		return nil
 	}
@@ -191,7 +191,7 @@ func (t *talk) login(ctx context.Context, conn *smtpc.Conn, l *egress.Login) *Fa
 }
 
 // transportTLSConfig returns the transport's host-independent TLS configuration.
-func (c *call) tlsConfig() (*tls.Config, error) {
+func (c *connector) transportTLSConfig() (*tls.Config, error) {
 	cfg := &tls.Config{}
 	if c.set.o.TLS != nil {
 		cfg = c.set.o.TLS.Clone()

@@ -55,7 +55,7 @@ type Options struct {
 	Tracer trace.Tracer
 }
 
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	set := func(d *time.Duration, value time.Duration) {
 		if *d == 0 {
 			*d = value
@@ -115,17 +115,17 @@ type Set struct {
 	mu         sync.Mutex
 	sites      map[string]*Site
 	// evictAt is the number of destinations at which the next eviction runs.
-	tidy    int
-	allowed map[string]*allowance
+	evictAt int
+	allowed map[string]*limiter
 	began   time.Time
 }
 
 // New returns an empty Set.
 func New(o Options) *Set {
-	o = o.filled()
+	o = o.withDefaults()
 	s := &Set{
-		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(mostResumable),
-		sites: map[string]*Site{}, allowed: map[string]*allowance{}, began: o.Now(),
+		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions),
+		sites: map[string]*Site{}, allowed: map[string]*limiter{}, began: o.Now(),
 	}
 	s.SetTransports(nil)
 	s.rules.Store(&rules{known: providers.Default()})
@@ -173,7 +173,7 @@ func (s *Set) Reach(t route.Target, origin Origin) *Site {
 	defer s.mu.Unlock()
 	found := s.sites[t.Key]
 	if found == nil {
-		s.forgetLocked()
+		s.evictLocked()
 		found = &Site{set: s, key: t.Key, limit: s.o.Initial, outage: outage{back: s.began}}
 		s.sites[t.Key] = found
 	}
@@ -189,21 +189,21 @@ func (s *Set) All() []*Site {
 }
 
 // maxSites is the number of destinations above which idle, healthy ones are evicted.
-const mostSites = 4096
+const maxSites = 4096
 
 // evictLocked removes evictable destinations if the set has grown large enough.
-func (s *Set) forgetLocked() {
-	if len(s.sites) < max(mostSites, s.tidy) {
+func (s *Set) evictLocked() {
+	if len(s.sites) < max(maxSites, s.evictAt) {
 		return
 	}
 	now := s.o.Now()
 	for key, x := range s.sites {
-		if x.forgettable(now) {
+		if x.isEvictable(now) {
 			delete(s.sites, key)
 			delete(s.allowed, providerKey(key))
 		}
 	}
-	s.tidy = 2 * len(s.sites) // avoids a full scan per new destination when few can be evicted
+	s.evictAt = 2 * len(s.sites) // avoids a full scan per new destination when few can be evicted
 }
 
 // Site is one destination: its hosts, limits and failure state. It is safe for concurrent use.
@@ -221,14 +221,14 @@ type Site struct {
 	// growAfter is the earliest time at which limit may grow.
 	growAfter time.Time
 	outage
-	slowness
-	standing
+	throttleState
+	providerState
 
 	// allow holds the limiters, or nil, as resolved from the rules snapshot resolvedFrom. begins holds the
 	// limiters charged for each slot, in the order of Begin.
-	allow  atomic.Pointer[allowances]
-	judged *rules
-	begins []*allowances
+	allow        atomic.Pointer[limiters]
+	resolvedFrom *rules
+	begins       []*limiters
 }
 
 // outage is the connection failure state of a destination.
@@ -254,19 +254,19 @@ func (s *Site) update(t route.Target, origin Origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.target = t
-	s.judgeLocked(origin)
+	s.resolveLimitsLocked(origin)
 }
 
 // busyGrowth is the growth of the connection limit that marks a destination as frequently used.
-const familiar = 3
+const busyGrowth = 3
 
 // isEvictable reports whether the destination is idle and has not backed off recently. A frequently and
 // recently used destination is kept, because knowing that it is reachable matters while many others fail.
-func (s *Site) forgettable(now time.Time) bool {
+func (s *Site) isEvictable(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := now.Add(-s.set.o.SuspendMost)
-	return s.active == 0 && s.restsLocked().Before(before) && (s.limit < s.set.o.Initial+familiar || s.begun.Before(before))
+	return s.active == 0 && s.backoffEndLocked().Before(before) && (s.limit < s.set.o.Initial+busyGrowth || s.begun.Before(before))
 }
 
 // probeWait is how long a connection to a failing destination may hang before another one is started, in case
@@ -294,13 +294,13 @@ func (s *Site) begin(probe bool) bool {
 	}
 	allow := s.allow.Load()
 	if allow != nil {
-		allow.want()
+		allow.signalDemand()
 	}
-	if s.active >= limit || !probe && now.Before(s.restsLocked()) {
+	if s.active >= limit || !probe && now.Before(s.backoffEndLocked()) {
 		return false
 	}
 	if allow != nil {
-		if !allow.begin(limit, now) {
+		if !allow.acquireConnection(limit, now) {
 			s.limited.Store(true)
 			return false
 		}
@@ -319,13 +319,13 @@ func (s *Site) End() {
 	defer s.mu.Unlock()
 	s.active--
 	if n := len(s.begins); n > 0 {
-		s.begins[n-1].end()
+		s.begins[n-1].releaseConnection()
 		s.begins = s.begins[:n-1]
 	}
 }
 
 // maxConcurrencyLocked returns the destination's connection ceiling before any rule is applied.
-func (s *Site) mostLocked() int {
+func (s *Site) maxConcurrencyLocked() int {
 	if s.target.Named {
 		return s.set.o.NamedConcurrency
 	}
@@ -333,14 +333,14 @@ func (s *Site) mostLocked() int {
 }
 
 // markDisconnected records that an open connection was closed.
-func (s *Site) left() {
+func (s *Site) markDisconnected() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open--
 }
 
 // markConnected records a successful connection and clears the connection backoff.
-func (s *Site) connected() {
+func (s *Site) markConnected() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open++
@@ -378,12 +378,12 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 	now := s.set.o.Now()
 	s.last = f
 	if s.open > 0 {
-		s.fewerLocked(s.open + 1)
+		s.reduceLimitLocked(s.open + 1)
 		return false
 	}
 	if s.active > 1 && s.Match(f.Reply).Do == providers.FewerConnections { // other connections are being opened
-		s.fewerLocked(s.active)
-		if end := now.Add(closing); end.After(s.until) {
+		s.reduceLimitLocked(s.active)
+		if end := now.Add(closeDelay); end.After(s.until) {
 			s.until = end
 		}
 		return false
@@ -417,7 +417,7 @@ func (s *Site) Wanted(next time.Time) {
 func (s *Site) Suspended() (until time.Time, why Failure, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	until = s.restsLocked()
+	until = s.backoffEndLocked()
 	return until, s.last, s.set.o.Now().Before(until)
 }
 
@@ -438,10 +438,10 @@ func (s *Site) FailingSince() (time.Time, bool) {
 
 // backoff returns first doubled n times and capped at upper, with 10% jitter so that nodes do not retry in
 // step.
-func backoff(n int, first, most time.Duration) time.Duration {
-	d := most
+func backoff(n int, first, upper time.Duration) time.Duration {
+	d := upper
 	if n < 16 {
-		d = min(most, first<<n)
+		d = min(upper, first<<n)
 	}
 	return d - d/10 + rand.N(d/5+1)
 }

@@ -139,7 +139,7 @@ func TestNoFileForAConnection(t *testing.T) {
 		if _, failure := s.Connect(t.Context(), nil); failure == nil || failure.Kind != event.ErrorRouting {
 			t.Errorf("%+v", failure)
 		}
-		if at := (place{addr: netip.MustParseAddrPort("192.0.2.1:25")}); set.health.dead(at) {
+		if at := (endpoint{addr: netip.MustParseAddrPort("192.0.2.1:25")}); set.health.isBackingOff(at) {
 			t.Error("the host counts as dead")
 		}
 		why = nil
@@ -365,10 +365,10 @@ func TestGrowth(t *testing.T) {
 
 func TestSitesAreForgotten(t *testing.T) {
 	set := newSet(&network{})
-	for i := range 3 * mostSites {
+	for i := range 3 * maxSites {
 		set.Site(route.Target{Key: fmt.Sprint(i)})
 	}
-	if len(set.sites) > mostSites {
+	if len(set.sites) > maxSites {
 		t.Errorf("%d sites", len(set.sites))
 	}
 }
@@ -378,7 +378,7 @@ func TestSitesAreForgotten(t *testing.T) {
 func TestFamiliarSitesAreRemembered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := newSet(&network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}})
-		for i := range 2 * mostSites {
+		for i := range 2 * maxSites {
 			set.Site(route.Target{Key: fmt.Sprint(i)})
 			if i%100 > 0 {
 				continue
@@ -399,7 +399,7 @@ func TestFamiliarSitesAreRemembered(t *testing.T) {
 			s.End()
 		}
 		time.Sleep(time.Hour)
-		for i := range 2 * mostSites {
+		for i := range 2 * maxSites {
 			set.Site(route.Target{Key: fmt.Sprint("other", i)})
 		}
 		if set.sites["test"] != nil {

@@ -3,10 +3,10 @@ package site
 import "time"
 
 // throttleState records how a destination has throttled us.
-type slowness struct {
+type throttleState struct {
 	// refusals counts throttling replies since the last accepted message. Nothing is sent before pausedUntil.
-	refusals int
-	rest     time.Time
+	refusals    int
+	pausedUntil time.Time
 	// refused is the connection count at which the destination refused one, or 0. That count may be tried
 	// again at the time exceed.
 	refused int
@@ -17,9 +17,9 @@ type slowness struct {
 
 const (
 	// reducedLimitTTL is how long the connection limit stays reduced after a refusal.
-	fewerFor = time.Minute
+	reducedLimitTTL = time.Minute
 	// closeDelay is how long a host may take to notice that a connection has closed.
-	closing = 500 * time.Millisecond
+	closeDelay = 500 * time.Millisecond
 )
 
 // Slow records that the destination is throttling us. It backs off exponentially, is then probed with one
@@ -28,17 +28,17 @@ func (s *Site) Slow(f Failure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
-	if now.Before(s.rest) { // a reply to one of several concurrent transactions
+	if now.Before(s.pausedUntil) { // a reply to one of several concurrent transactions
 		return
 	}
 	if s.failures+s.refusals == 0 {
 		s.since = now
 	}
-	s.rest = now.Add(backoff(s.refusals, s.set.o.Suspend, s.set.o.SuspendMost))
+	s.pausedUntil = now.Add(backoff(s.refusals, s.set.o.Suspend, s.set.o.SuspendMost))
 	s.refusals++
 	s.last = f
 	s.limit = max(1, s.limit/2)
-	s.growAfter = now.Add(fewerFor)
+	s.growAfter = now.Add(reducedLimitTTL)
 }
 
 // Open returns the number of open connections.
@@ -69,14 +69,14 @@ func (s *Site) CountOpen() (most func() int) {
 func (s *Site) Fewer(open int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fewerLocked(open)
-	s.until = s.set.o.Now().Add(closing)
+	s.reduceLimitLocked(open)
+	s.until = s.set.o.Now().Add(closeDelay)
 }
 
 // reduceLimitLocked caps the limit at the open connections and remembers the count that was refused.
-func (s *Site) fewerLocked(refused int) {
-	exceed := s.set.o.Now().Add(fewerFor)
-	if exceed.Sub(s.exceed) < closing { // one of several concurrent refusals
+func (s *Site) reduceLimitLocked(refused int) {
+	exceed := s.set.o.Now().Add(reducedLimitTTL)
+	if exceed.Sub(s.exceed) < closeDelay { // one of several concurrent refusals
 		refused = max(refused, s.refused)
 	}
 	s.limit = max(1, s.open)
@@ -91,26 +91,26 @@ func (s *Site) Worked() {
 	s.refusals = 0
 	now := s.set.o.Now()
 	switch {
-	case s.limit >= s.mostLocked() || now.Before(s.growAfter):
+	case s.limit >= s.maxConcurrencyLocked() || now.Before(s.growAfter):
 	case s.refused == 0 || s.limit+1 < s.refused:
 		s.limit++
 	case !now.Before(s.exceed):
 		s.limit++
-		s.refused, s.exceed = s.limit+1, now.Add(fewerFor)
+		s.refused, s.exceed = s.limit+1, now.Add(reducedLimitTTL)
 	}
 }
 
 // backoffEndLocked returns the time before which no connection may be opened.
-func (s *Site) restsLocked() time.Time {
-	if s.rest.After(s.until) {
-		return s.rest
+func (s *Site) backoffEndLocked() time.Time {
+	if s.pausedUntil.After(s.until) {
+		return s.pausedUntil
 	}
 	return s.until
 }
 
 // isPaused reports whether throttling forbids sending, even over open connections.
-func (s *Site) resting() bool {
+func (s *Site) isPaused() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.set.o.Now().Before(s.rest)
+	return s.set.o.Now().Before(s.pausedUntil)
 }

@@ -4,12 +4,12 @@ import "testing"
 
 func TestAConnectionThatCameAndWentCounts(t *testing.T) {
 	s := new(Site)
-	s.connected()
+	s.markConnected()
 	most := s.CountOpen()
 	if n := most(); n != 1 {
 		t.Errorf("alone: %d", n)
 	}
-	s.connected()
+	s.markConnected()
 	s.open--
 	if n := most(); n != 2 {
 		t.Errorf("after another one: %d", n)

@@ -39,13 +39,13 @@ type Used struct {
 }
 
 // usage returns the limiter's current connections and rate limit wait.
-func (a *allowance) used(now time.Time) Used {
+func (a *limiter) usage(now time.Time) Used {
 	t := a.terms.Load()
 	a.mu.Lock()
 	u := Used{Rule: *t.rule, Connections: a.active}
 	a.mu.Unlock()
 	if t.rule.Rated() {
-		wait, ok := a.pace.Wait(t.rule, t.part(), now)
+		wait, ok := a.pace.Wait(t.rule, t.rateShare(), now)
 		u.Wait, u.None = wait, !ok
 	}
 	return u
@@ -55,9 +55,9 @@ func (a *allowance) used(now time.Time) Used {
 func (s *Site) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := Status{Key: s.key, Place: PlaceOf(s.target, Origin{}).Key, Hosts: names(s.target.Hosts), Connections: s.active, Limit: s.limit}
+	x := Status{Key: s.key, Place: PlaceOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
 	x.Provider = s.Provider()
-	if until := s.restsLocked(); s.set.o.Now().Before(until) {
+	if until := s.backoffEndLocked(); s.set.o.Now().Before(until) {
 		x.Suspended = until
 	}
 	if !x.Suspended.IsZero() || s.failures > 0 {
@@ -67,9 +67,9 @@ func (s *Site) Status() Status {
 		for _, a := range *l {
 			t := a.terms.Load()
 			x.Rules = append(x.Rules, t.rule.Name)
-			x.Used = append(x.Used, a.used(s.set.o.Now()))
+			x.Used = append(x.Used, a.usage(s.set.o.Now()))
 			if t.permit != nil && t.rule.Rated() {
-				x.Shared, x.Share = true, t.part().Share
+				x.Shared, x.Share = true, t.rateShare().Share
 			}
 		}
 	}

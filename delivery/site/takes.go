@@ -31,7 +31,7 @@ func (s *Site) Takes(ctx context.Context, to mail.Address) (mail.Reply, *Failure
 	}
 	defer conn.Leave(ctx)
 	inner, peer := conn, conn.Peer()
-	if l, ok := conn.(*local); ok {
+	if l, ok := conn.(*localConn); ok {
 		inner = l.Conn
 	}
 	c, ok := inner.(verifier)

@@ -22,7 +22,7 @@ type Tokens interface {
 }
 
 // tokenName returns the name of the OAuth token to authenticate with, or "" if none is needed from Tokens.
-func (c *call) tokenName() string {
+func (c *connector) tokenName() string {
 	if way := c.target.Way; way != nil && way.Login != nil {
 		return way.Login.OAuth
 	}
@@ -31,7 +31,7 @@ func (c *call) tokenName() string {
 
 // getToken obtains the OAuth token before connecting. A failure counts as a connection error, so the
 // destination may be probed often: no host has rejected a login.
-func (c *call) getToken(ctx context.Context, h route.Host) *Failure {
+func (c *connector) getToken(ctx context.Context, h route.Host) *Failure {
 	name := c.tokenName()
 	if name == "" {
 		return nil
@@ -50,8 +50,8 @@ func (c *call) getToken(ctx context.Context, h route.Host) *Failure {
 
 // sessionWithToken is like openSession, but reconnects once with a new token if the host rejects the current
 // one.
-func (c *call) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, h route.Host, nc net.Conn) (*session, *Failure) {
-	conn, failure := c.session(ctx, rule, h, nc)
+func (c *connector) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, h route.Host, nc net.Conn) (*session, *Failure) {
+	conn, failure := c.openSession(ctx, rule, h, nc)
 	if failure == nil || c.token == "" || failure.Kind != event.ErrorAuth || !failure.Reply.Permanent() {
 		return conn, failure
 	}
@@ -64,7 +64,7 @@ func (c *call) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, h rou
 	if err != nil {
 		return nil, connectFailure(h, err)
 	}
-	return c.session(ctx, rule, h, nc)
+	return c.openSession(ctx, rule, h, nc)
 }
 
 // wantsLogin reports whether a reply demands authentication (RFC 4954, section 6).

@@ -217,14 +217,14 @@ func TestWaysAreSites(t *testing.T) {
 		t.Errorf("%d sites", len(sites))
 	}
 	for s := range sites {
-		c := call{Site: s, target: s.target}
+		c := connector{Site: s, target: s.target}
 		if strings.Contains(s.Key(), "one.example") {
-			set.health.failed(c.at(x.Hosts[0]))
+			set.health.markFailed(c.endpointOf(x.Hosts[0]))
 		}
 	}
 	for s := range sites {
-		c := call{Site: s, target: s.target}
-		if dead := set.health.dead(c.at(x.Hosts[0])); dead != strings.Contains(s.Key(), "one.example") {
+		c := connector{Site: s, target: s.target}
+		if dead := set.health.isBackingOff(c.endpointOf(x.Hosts[0])); dead != strings.Contains(s.Key(), "one.example") {
 			t.Errorf("%q: dead %v", s.Key(), dead)
 		}
 	}

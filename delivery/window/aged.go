@@ -14,8 +14,8 @@ const Unnoticed = 3 * time.Second
 
 // ageQueue interleaves new mail with the backlog so that neither starves. The newest part of the backlog,
 // which may have arrived after the destination recovered, is served ahead of the rest.
-type aged struct {
-	fresh, latest, waited fair
+type ageQueue struct {
+	fresh, latest, waited fairQueue
 	// back is when the destination was seen to recover. Mail accepted earlier is backlog.
 	back time.Time
 	// turn counts the calls of pop.
@@ -27,14 +27,14 @@ type aged struct {
 const backlogTurn = 8
 
 // setRecoveryTime advances the destination's recovery time and reclassifies the queued jobs.
-func (a *aged) age(back time.Time) {
+func (a *ageQueue) setRecoveryTime(back time.Time) {
 	if !back.After(a.back) {
 		return
 	}
 	a.back = back
-	for _, from := range []*fair{&a.latest, &a.fresh} {
+	for _, from := range []*fairQueue{&a.latest, &a.fresh} {
 		from.filter(func(j *Job) bool {
-			to := a.of(j)
+			to := a.queueFor(j)
 			if to != from {
 				to.push(j)
 			}
@@ -44,7 +44,7 @@ func (a *aged) age(back time.Time) {
 }
 
 // queueFor returns the subqueue for j, based on its age and the recovery time.
-func (a *aged) of(j *Job) *fair {
+func (a *ageQueue) queueFor(j *Job) *fairQueue {
 	switch {
 	case !IsNew(j.Accepted, j.since) || a.back.Sub(j.Accepted) > Unnoticed:
 		return &a.waited
@@ -54,21 +54,21 @@ func (a *aged) of(j *Job) *fair {
 	return &a.fresh
 }
 
-func (a *aged) len() int { return a.fresh.len() + a.latest.len() + a.waited.len() }
+func (a *ageQueue) len() int { return a.fresh.len() + a.latest.len() + a.waited.len() }
 
-func (a *aged) push(j *Job) { a.of(j).push(j) }
+func (a *ageQueue) push(j *Job) { a.queueFor(j).push(j) }
 
 // pushFront requeues a job that was popped but could not be run.
-func (a *aged) pushFront(j *Job) { a.of(j).pushFront(j) }
+func (a *ageQueue) pushFront(j *Job) { a.queueFor(j).pushFront(j) }
 
 // pop removes and returns the next job, or nil.
-func (a *aged) pop() *Job {
-	order := [...]*fair{&a.fresh, &a.latest, &a.waited}
+func (a *ageQueue) pop() *Job {
+	order := [...]*fairQueue{&a.fresh, &a.latest, &a.waited}
 	switch a.turn++; {
 	case a.turn%backlogTurn == 0:
-		order = [...]*fair{&a.waited, &a.latest, &a.fresh}
+		order = [...]*fairQueue{&a.waited, &a.latest, &a.fresh}
 	case a.turn%2 == 0:
-		order = [...]*fair{&a.latest, &a.fresh, &a.waited}
+		order = [...]*fairQueue{&a.latest, &a.fresh, &a.waited}
 	}
 	for _, from := range order {
 		if j := from.pop(); j != nil {
@@ -79,8 +79,8 @@ func (a *aged) pop() *Job {
 }
 
 // evict removes and returns a backlog job to make space for the newer job forOne, or returns nil.
-func (a *aged) evict(forOne *Job) *Job {
-	to := a.of(forOne)
+func (a *ageQueue) evict(forOne *Job) *Job {
+	to := a.queueFor(forOne)
 	switch {
 	case to == &a.waited:
 		return nil
@@ -91,14 +91,14 @@ func (a *aged) evict(forOne *Job) *Job {
 }
 
 // takeOlderThan removes and returns up to n jobs that started waiting before t.
-func (a *aged) waitingSince(t time.Time, n int) []*Job {
-	old := a.waited.waitingSince(t, n)
-	old = append(old, a.latest.waitingSince(t, n-len(old))...)
-	return append(old, a.fresh.waitingSince(t, n-len(old))...)
+func (a *ageQueue) takeOlderThan(t time.Time, n int) []*Job {
+	old := a.waited.takeOlderThan(t, n)
+	old = append(old, a.latest.takeOlderThan(t, n-len(old))...)
+	return append(old, a.fresh.takeOlderThan(t, n-len(old))...)
 }
 
 // filter removes the jobs for which keep returns false.
-func (a *aged) filter(keep func(*Job) bool) {
+func (a *ageQueue) filter(keep func(*Job) bool) {
 	a.fresh.filter(keep)
 	a.latest.filter(keep)
 	a.waited.filter(keep)

@@ -9,9 +9,9 @@ func (w *Window) Ahead(l *Lane) *Job {
 		return nil
 	}
 	w.waiting--
-	l.queue.age(l.Site.Back())
+	l.queue.setRecoveryTime(l.Site.Back())
 	j := l.queue.pop()
-	w.askLocked(l)
+	w.sweepIfDrainedLocked(l)
 	return j
 }
 

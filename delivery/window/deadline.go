@@ -13,7 +13,7 @@ type reminders struct {
 }
 
 // trackDeadlineLocked registers a job's deadline, even one that passed while a worker had the job.
-func (w *Window) remindLocked(j *Job) {
+func (w *Window) trackDeadlineLocked(j *Job) {
 	if !j.Deadline.IsZero() {
 		w.deadlines[j.Key] = j.Deadline
 	}
@@ -21,7 +21,7 @@ func (w *Window) remindLocked(j *Job) {
 
 // takeOverdueLocked returns the messages whose deadline has passed and removes their waiting jobs, so that
 // they are routed again.
-func (w *Window) overdueLocked(now time.Time) []Key {
+func (w *Window) takeOverdueLocked(now time.Time) []Key {
 	late := map[Key]bool{}
 	maps.DeleteFunc(w.deadlines, func(k Key, at time.Time) bool {
 		if !at.After(now) {
@@ -51,7 +51,7 @@ func (w *Window) withdrawLocked(late map[Key]bool) {
 	for k := range late {
 		if e := w.entries[k]; e != nil {
 			e.jobs = slices.DeleteFunc(e.jobs, func(j *Job) bool { return waiting[j] })
-			w.tidyLocked(k, e)
+			w.removeIfIdleLocked(k, e)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 // flow is the unit of fair scheduling: a sender within one leadership, or a single bulk mailing. Mail of a
 // shard gained by failover therefore moves at once, whatever else is waiting, and a sender's individual
 // messages do not wait behind its mailing.
-type turn struct {
+type flow struct {
 	office  Office
 	sender  string
 	mailing mail.MessageID
@@ -18,30 +18,30 @@ type turn struct {
 
 // fairQueue serves flows round-robin and each flow in FIFO order, so that a large mailing does not delay other
 // senders.
-type fair struct {
-	senders map[turn][]*Job
+type fairQueue struct {
+	senders map[flow][]*Job
 	// turns lists the flows that have jobs, next first.
-	turns []turn
+	turns []flow
 	n     int
 }
 
 // flow returns the flow that the job is scheduled in.
-func (j *Job) turn() turn {
-	t := turn{office: j.Office, sender: j.Sender}
+func (j *Job) flow() flow {
+	t := flow{office: j.Office, sender: j.Sender}
 	if j.Mailing {
 		t.mailing = j.ID
 	}
 	return t
 }
 
-func (f *fair) len() int { return f.n }
+func (f *fairQueue) len() int { return f.n }
 
 // push appends j to its flow.
-func (f *fair) push(j *Job) {
+func (f *fairQueue) push(j *Job) {
 	if f.senders == nil {
-		f.senders = map[turn][]*Job{}
+		f.senders = map[flow][]*Job{}
 	}
-	t := j.turn()
+	t := j.flow()
 	list := f.senders[t]
 	if len(list) == 0 {
 		f.turns = append(f.turns, t)
@@ -51,8 +51,8 @@ func (f *fair) push(j *Job) {
 }
 
 // pushFront requeues a job that was popped but could not be run.
-func (f *fair) pushFront(j *Job) {
-	t := j.turn()
+func (f *fairQueue) pushFront(j *Job) {
+	t := j.flow()
 	list := f.senders[t]
 	if len(list) == 0 {
 		f.push(j)
@@ -63,7 +63,7 @@ func (f *fair) pushFront(j *Job) {
 }
 
 // pop removes and returns the next job, or nil.
-func (f *fair) pop() *Job {
+func (f *fairQueue) pop() *Job {
 	if f.n == 0 {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (f *fair) pop() *Job {
 }
 
 // popLast removes and returns the newest job of the flow whose turn is last, or nil.
-func (f *fair) popLast() *Job {
+func (f *fairQueue) popLast() *Job {
 	if f.n == 0 {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (f *fair) popLast() *Job {
 }
 
 // takeOlderThan removes and returns up to n jobs that started waiting before t.
-func (f *fair) waitingSince(t time.Time, n int) []*Job {
+func (f *fairQueue) takeOlderThan(t time.Time, n int) []*Job {
 	var old []*Job
 	f.filter(func(j *Job) bool {
 		if len(old) == n || !j.since.Before(t) {
@@ -116,8 +116,8 @@ func (f *fair) waitingSince(t time.Time, n int) []*Job {
 }
 
 // filter removes the jobs for which keep returns false.
-func (f *fair) filter(keep func(*Job) bool) {
-	f.turns = slices.DeleteFunc(f.turns, func(t turn) bool {
+func (f *fairQueue) filter(keep func(*Job) bool) {
+	f.turns = slices.DeleteFunc(f.turns, func(t flow) bool {
 		list := f.senders[t]
 		before := len(list)
 		list = slices.DeleteFunc(list, func(j *Job) bool { return !keep(j) })

@@ -3,7 +3,7 @@ package window
 import "testing"
 
 func TestAShardTakenOverNeedsNotWaitForOurOwn(t *testing.T) {
-	var f fair
+	var f fairQueue
 	own, taken := Office{1, 7}, Office{2, 3}
 	for range 1000 {
 		f.push(&Job{Key: Key{Office: own}, Sender: "a@example"})
@@ -16,7 +16,7 @@ func TestAShardTakenOverNeedsNotWaitForOurOwn(t *testing.T) {
 }
 
 func TestOneMessageNeedsNotWaitForAList(t *testing.T) {
-	var f fair
+	var f fairQueue
 	for range 1000 {
 		f.push(&Job{Key: Key{ID: "list"}, Sender: "a@example", Mailing: true})
 	}

@@ -56,13 +56,13 @@ type Plan struct {
 }
 
 // maxPlans is the number of waiting jobs above which new ones drop their Plan to save memory.
-const mostPlans = 1000
+const maxPlans = 1000
 
 // Lane is the queue of one destination. Other packages may use only Site.
 type Lane struct {
 	Site *site.Site
 	// queue holds the waiting jobs.
-	queue ranks
+	queue priorityQueue
 	// idle holds the workers that have an open connection and no job, most recent last.
 	idle []chan *Job
 	// workers counts the lane's workers, including idle ones.

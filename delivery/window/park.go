@@ -10,7 +10,7 @@ const (
 	// parkTime is the longest time a message stays parked, since another of its recipients may become due.
 	parkTime = time.Minute
 	// maxParked limits the number of parked messages. Others are checked on every sweep.
-	mostParked = 200_000
+	maxParked = 200_000
 )
 
 // parking records until when a message is parked and, if that is the reason, the suspended destination.
@@ -25,7 +25,7 @@ type parking struct {
 func (w *Window) Park(k Key, s *site.Site, deadline time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.parked) >= mostParked {
+	if len(w.parked) >= maxParked {
 		return
 	}
 	until := w.now().Add(parkTime)
@@ -44,7 +44,7 @@ func (w *Window) Unpark() {
 		return
 	}
 	clear(w.parked)
-	w.sweepLocked()
+	w.requestSweepLocked()
 }
 
 // parkedLocked reports whether a message is parked, and removes an expired entry.
@@ -65,7 +65,7 @@ func (w *Window) Parked(k Key) *site.Site {
 }
 
 // requestSweepLocked asks the scanners of all shards to sweep the index.
-func (w *Window) sweepLocked() {
+func (w *Window) requestSweepLocked() {
 	w.sweeps++
 	close(w.sweep)
 	w.sweep = make(chan struct{})

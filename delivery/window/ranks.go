@@ -9,7 +9,7 @@ import (
 
 // priorityQueue serves higher priorities first and is fair within a priority (RFC 6710). One job in every
 // lowPriorityInterval comes from a lower priority, to prevent starvation.
-type ranks struct {
+type priorityQueue struct {
 	// list holds the non-empty ranks, highest priority first.
 	list []rank
 	n    int
@@ -22,56 +22,56 @@ type ranks struct {
 
 type rank struct {
 	priority mail.Priority
-	aged
+	ageQueue
 }
 
 // lowPriorityInterval is how often, in jobs served, a waiting lower priority gets a turn.
-const longestRow = 8
+const lowPriorityInterval = 8
 
-func (r *ranks) len() int { return r.n }
+func (r *priorityQueue) len() int { return r.n }
 
 // rankFor returns the rank for a priority, creating it if necessary.
-func (r *ranks) at(p mail.Priority) *rank {
+func (r *priorityQueue) rankFor(p mail.Priority) *rank {
 	i := slices.IndexFunc(r.list, func(x rank) bool { return x.priority <= p })
 	if i < 0 {
 		i = len(r.list)
 	}
 	if i == len(r.list) || r.list[i].priority != p {
-		r.list = slices.Insert(r.list, i, rank{priority: p, aged: aged{back: r.back}})
+		r.list = slices.Insert(r.list, i, rank{priority: p, ageQueue: ageQueue{back: r.back}})
 	}
 	return &r.list[i]
 }
 
 // setRecoveryTime advances the destination's recovery time, which separates new mail from backlog.
-func (r *ranks) age(back time.Time) {
+func (r *priorityQueue) setRecoveryTime(back time.Time) {
 	if back.After(r.back) {
 		r.back = back
 		for i := range r.list {
-			r.list[i].age(back)
+			r.list[i].setRecoveryTime(back)
 		}
 	}
 }
 
 // push adds j to the rank of its priority.
-func (r *ranks) push(j *Job) {
-	r.at(j.Priority).push(j)
+func (r *priorityQueue) push(j *Job) {
+	r.rankFor(j.Priority).push(j)
 	r.n++
 }
 
 // pushFront requeues a job that was popped but could not be run.
-func (r *ranks) pushFront(j *Job) {
-	r.at(j.Priority).pushFront(j)
+func (r *priorityQueue) pushFront(j *Job) {
+	r.rankFor(j.Priority).pushFront(j)
 	r.n++
 }
 
 // pop removes and returns the next job, or nil.
-func (r *ranks) pop() *Job {
+func (r *priorityQueue) pop() *Job {
 	if r.n == 0 {
 		return nil
 	}
 	i := 0
 	if lower := len(r.list) - 1; lower > 0 {
-		if r.row++; r.row == longestRow {
+		if r.row++; r.row == lowPriorityInterval {
 			r.row = 0
 			i = 1 + r.next%lower
 			r.next++
@@ -79,13 +79,13 @@ func (r *ranks) pop() *Job {
 	}
 	j := r.list[i].pop()
 	r.n--
-	r.tidy(i)
+	r.removeIfEmpty(i)
 	return j
 }
 
 // evict removes and returns a job that should yield its place to forOne: one of lower priority, or a backlog
 // job if forOne is newer. It returns nil if there is none.
-func (r *ranks) evict(forOne *Job) *Job {
+func (r *priorityQueue) evict(forOne *Job) *Job {
 	last := len(r.list) - 1
 	if last < 0 || r.list[last].priority > forOne.Priority {
 		return nil
@@ -98,30 +98,30 @@ func (r *ranks) evict(forOne *Job) *Job {
 	}
 	if j != nil {
 		r.n--
-		r.tidy(last)
+		r.removeIfEmpty(last)
 	}
 	return j
 }
 
 // removeIfEmpty deletes rank i if it has no jobs.
-func (r *ranks) tidy(i int) {
+func (r *priorityQueue) removeIfEmpty(i int) {
 	if r.list[i].len() == 0 {
 		r.list = slices.Delete(r.list, i, i+1)
 	}
 }
 
 // takeOlderThan removes and returns up to n jobs that started waiting before t.
-func (r *ranks) waitingSince(t time.Time, n int) []*Job {
+func (r *priorityQueue) takeOlderThan(t time.Time, n int) []*Job {
 	var old []*Job
 	for i := range r.list {
-		old = append(old, r.list[i].waitingSince(t, n-len(old))...)
+		old = append(old, r.list[i].takeOlderThan(t, n-len(old))...)
 	}
 	r.recount()
 	return old
 }
 
 // filter removes the jobs for which keep returns false.
-func (r *ranks) filter(keep func(*Job) bool) {
+func (r *priorityQueue) filter(keep func(*Job) bool) {
 	for i := range r.list {
 		r.list[i].filter(keep)
 	}
@@ -129,7 +129,7 @@ func (r *ranks) filter(keep func(*Job) bool) {
 }
 
 // recount recomputes the number of jobs and deletes empty ranks.
-func (r *ranks) recount() {
+func (r *priorityQueue) recount() {
 	r.n = 0
 	r.list = slices.DeleteFunc(r.list, func(x rank) bool {
 		r.n += x.len()

@@ -10,7 +10,7 @@ import (
 
 // What is urgent goes first, and what is not is not forgotten.
 func TestRanks(t *testing.T) {
-	var r ranks
+	var r priorityQueue
 	add := func(p mail.Priority, n int) {
 		for i := range n {
 			r.push(&Job{Sender: fmt.Sprint(i), Priority: p})
@@ -35,7 +35,7 @@ func TestRanks(t *testing.T) {
 	if r.len() != left-94 {
 		t.Errorf("%d left of %d", r.len(), left)
 	}
-	if old := r.waitingSince(time.Now(), 40); len(old) != 40 || r.len() != left-94-40 {
+	if old := r.takeOlderThan(time.Now(), 40); len(old) != 40 || r.len() != left-94-40 {
 		t.Errorf("%d taken, %d left", len(old), r.len())
 	}
 	for r.pop() != nil {
@@ -46,7 +46,7 @@ func TestRanks(t *testing.T) {
 }
 
 func TestEvict(t *testing.T) {
-	var r ranks
+	var r priorityQueue
 	r.push(&Job{Priority: 0})
 	r.push(&Job{Priority: -3})
 	if j := r.evict(&Job{Priority: -3}); j != nil {

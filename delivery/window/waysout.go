@@ -23,7 +23,7 @@ const (
 	shareWait = time.Second
 	// maxDiverted is the lane length up to which jobs are diverted into it. The rest of a backlog stays where
 	// it is until there is space.
-	mostDiverted = 1000
+	maxDiverted = 1000
 )
 
 // PassOn creates a job at another destination for some recipients of old. The caller must still call Done for
@@ -38,7 +38,7 @@ func (w *Window) PassOn(old *Job, recipients []uint32, ways *WaysOut, to *site.S
 	j := *old
 	j.Recipients, j.WaysOut = recipients, ways
 	e.jobs = append(e.jobs, &j)
-	w.remindLocked(&j)
+	w.trackDeadlineLocked(&j)
 	if !w.moveLocked(&j, to) {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (w *Window) PassOn(old *Job, recipients []uint32, ways *WaysOut, to *site.S
 func (w *Window) Divert(suspended func(*site.Site) bool) (starts []*Lane) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	d := diversion{w: w, suspended: suspended, room: map[*site.Site]int{}}
+	d := diversion{w: w, suspended: suspended, capacity: map[*site.Site]int{}}
 	for _, l := range w.lanes {
 		if l.divertible && l.queue.len() > 0 {
 			d.takeFrom(l)
@@ -75,8 +75,8 @@ type diversion struct {
 	w         *Window
 	suspended func(*site.Site) bool
 	// capacity caches how many more jobs each destination can take.
-	room  map[*site.Site]int
-	moves []move
+	capacity map[*site.Site]int
+	moves    []move
 }
 
 type move struct {
@@ -99,8 +99,8 @@ func (d *diversion) takeFrom(l *Lane) {
 			return true
 		}
 		for _, s := range j.WaysOut.Sites {
-			if s.Key() != l.Site.Key() && d.roomAt(s) > 0 {
-				d.room[s]--
+			if s.Key() != l.Site.Key() && d.capacityAt(s) > 0 {
+				d.capacity[s]--
 				d.moves = append(d.moves, move{j, s})
 				return false
 			}
@@ -110,22 +110,22 @@ func (d *diversion) takeFrom(l *Lane) {
 }
 
 // capacityAt returns how many more jobs may be diverted to s.
-func (d *diversion) roomAt(s *site.Site) int {
-	room, known := d.room[s]
+func (d *diversion) capacityAt(s *site.Site) int {
+	room, known := d.capacity[s]
 	if known {
 		return room
 	}
 	switch state := s.Readiness(); {
 	case d.suspended(s):
 	case state == site.Ready || state == site.NoShare:
-		room = mostDiverted
+		room = maxDiverted
 	case state == site.Recovering:
 		room = 1
 	}
 	if l := d.w.lanes[s.Key()]; l != nil {
 		room -= l.queue.len()
 	}
-	d.room[s] = room
+	d.capacity[s] = room
 	return room
 }
 
@@ -139,5 +139,5 @@ func (w *Window) moveLocked(j *Job, to *site.Site) (start bool) {
 	}
 	l.queue.push(j)
 	w.waiting++
-	return w.startLocked(l)
+	return w.acquireWorkerLocked(l)
 }

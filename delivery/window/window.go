@@ -23,7 +23,7 @@ type Limits struct {
 }
 
 // maxWorkers returns the current worker limit, which is lower under memory pressure.
-func (l Limits) most() int {
+func (l Limits) maxWorkers() int {
 	if l.Pressed() {
 		return max(1, l.Connections/8)
 	}
@@ -47,7 +47,7 @@ type Window struct {
 	waiting, workers int
 	closed           bool
 	// workerExited is signaled when a worker exits.
-	stirred chan struct{}
+	workerExited chan struct{}
 	// sweeps counts the requested sweeps. sweep is closed and replaced on each request.
 	sweeps uint64
 	sweep  chan struct{}
@@ -65,9 +65,9 @@ func New(l Limits, now func() time.Time) *Window {
 		lanes:   map[string]*Lane{},
 		parked:  map[Key]parking{},
 
-		reminders: reminders{deadlines: map[Key]time.Time{}},
-		stirred:   make(chan struct{}, 1),
-		sweep:     make(chan struct{}),
+		reminders:    reminders{deadlines: map[Key]time.Time{}},
+		workerExited: make(chan struct{}, 1),
+		sweep:        make(chan struct{}),
 	}
 }
 
@@ -115,12 +115,12 @@ func (w *Window) Routed(k Key) {
 	defer w.mu.Unlock()
 	if e := w.entries[k]; e != nil {
 		e.routing = false
-		w.tidyLocked(k, e)
+		w.removeIfIdleLocked(k, e)
 	}
 }
 
 // removeIfIdleLocked stops tracking a message that has no jobs and is not being routed.
-func (w *Window) tidyLocked(k Key, e *entry) {
+func (w *Window) removeIfIdleLocked(k Key, e *entry) {
 	if !e.routing && len(e.jobs) == 0 {
 		delete(w.entries, k)
 		delete(w.deadlines, k)
@@ -138,12 +138,12 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	}
 	l := w.assignLocked(j, s)
 	j.since = j.arrived
-	w.remindLocked(j)
+	w.trackDeadlineLocked(j)
 	if l.handToIdle(j) {
 		e.jobs = append(e.jobs, j)
 		return false
 	}
-	start = w.startLocked(l)
+	start = w.acquireWorkerLocked(l)
 	if !start && (l.queue.len() >= w.limits.Jobs/4 || w.waiting >= w.limits.Jobs) {
 		l.dropped = true
 		w.drops++
@@ -154,7 +154,7 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 		w.waiting--
 		w.doneLocked(less)
 	}
-	if w.waiting >= mostPlans {
+	if w.waiting >= maxPlans {
 		j.Plan = nil
 	}
 	e.jobs = append(e.jobs, j)
@@ -172,7 +172,7 @@ func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
 	}
 	j.Lane, j.arrived = l, w.now()
 	l.divertible = l.divertible || j.WaysOut != nil
-	l.queue.age(s.Back())
+	l.queue.setRecoveryTime(s.Back())
 	return l
 }
 
@@ -182,7 +182,7 @@ func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
 //     a few large backlogs would starve other mail.
 //   - 3/16 are withheld from destinations not yet reached, and 4/16 from failing ones. Thousands may be
 //     unresponsive, or recover, at the same time.
-func (w *Window) startLocked(l *Lane) bool {
+func (w *Window) acquireWorkerLocked(l *Lane) bool {
 	kept := 0
 	if l.workers > 0 {
 		kept = 2
@@ -192,7 +192,7 @@ func (w *Window) startLocked(l *Lane) bool {
 	} else if !l.Site.Reached() {
 		kept += 3
 	}
-	most := w.limits.most()
+	most := w.limits.maxWorkers()
 	most -= most * kept / 16
 	if w.closed || w.workers >= most || !l.Site.Begin() {
 		return false
@@ -209,10 +209,10 @@ func (w *Window) Starts() []*Lane {
 	defer w.mu.Unlock()
 	var list []*Lane
 	for key, l := range w.lanes {
-		w.askLocked(l)
+		w.sweepIfDrainedLocked(l)
 		switch {
 		case l.queue.len() > 0:
-			if w.startLocked(l) {
+			if w.acquireWorkerLocked(l) {
 				list = append(list, l)
 			}
 		case l.workers == 0 && !l.dropped:
@@ -226,7 +226,7 @@ func (w *Window) Starts() []*Lane {
 // not hold one. Otherwise, after an outage of thousands of destinations, the idle timeout would limit the
 // drain rate.
 func (w *Window) crowdedLocked() bool {
-	most := w.limits.most()
+	most := w.limits.maxWorkers()
 	return w.waiting > 0 && w.workers >= most-most/4
 }
 
@@ -240,11 +240,11 @@ func (w *Window) Next(l *Lane, wait time.Duration) *Job {
 // window's lock held, so no Wake is missed.
 func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job {
 	w.mu.Lock()
-	l.queue.age(l.Site.Back())
+	l.queue.setRecoveryTime(l.Site.Back())
 	j := l.queue.pop()
 	if j != nil {
 		w.waiting--
-		w.askLocked(l)
+		w.sweepIfDrainedLocked(l)
 	}
 	if j != nil || wait == 0 || w.closed || w.crowdedLocked() || ready() {
 		w.mu.Unlock()
@@ -279,13 +279,13 @@ func (w *Window) Ended(l *Lane) {
 	l.workers--
 	w.mu.Unlock()
 	select {
-	case w.stirred <- struct{}{}:
+	case w.workerExited <- struct{}{}:
 	default:
 	}
 }
 
 // Stirred returns a channel that is signaled when a worker exits and its slot becomes free.
-func (w *Window) Stirred() <-chan struct{} { return w.stirred }
+func (w *Window) Stirred() <-chan struct{} { return w.workerExited }
 
 // Requeue puts a job that could not be tried back at the front of its lane.
 func (w *Window) Requeue(j *Job) {
@@ -298,7 +298,7 @@ func (w *Window) Requeue(j *Job) {
 	j.Plan = nil // the plan has failed or is stale
 	j.Lane.queue.pushFront(j)
 	w.waiting++
-	w.remindLocked(j)
+	w.trackDeadlineLocked(j)
 }
 
 // Done removes a finished job. again is when some of its recipients are next due, or zero if none are. If that
@@ -320,7 +320,7 @@ func (w *Window) doneLocked(j *Job) {
 		return
 	}
 	e.jobs = slices.DeleteFunc(e.jobs, func(x *Job) bool { return x == j })
-	w.tidyLocked(j.Key, e)
+	w.removeIfIdleLocked(j.Key, e)
 }
 
 // Rung removes the alarms and deadlines that have expired and returns their messages.
@@ -336,7 +336,7 @@ func (w *Window) Rung() []Key {
 		keys = append(keys, a.key)
 		return true
 	})
-	return append(keys, w.overdueLocked(now)...)
+	return append(keys, w.takeOverdueLocked(now)...)
 }
 
 // Impatient removes and returns up to n jobs that have waited for a failing destination for longer than
@@ -353,7 +353,7 @@ func (w *Window) Impatient(n int) []*Job {
 		if _, failing := l.Site.Failing(); !failing {
 			continue
 		}
-		old := l.queue.waitingSince(before, n-len(list))
+		old := l.queue.takeOlderThan(before, n-len(list))
 		w.waiting -= len(old)
 		list = append(list, old...)
 	}
@@ -362,10 +362,10 @@ func (w *Window) Impatient(n int) []*Job {
 
 // sweepIfDrainedLocked requests a sweep once a lane that dropped jobs has space again. The dropped jobs exist
 // only in the index.
-func (w *Window) askLocked(l *Lane) {
+func (w *Window) sweepIfDrainedLocked(l *Lane) {
 	if l.dropped && l.queue.len() < w.limits.Jobs/16 && w.waiting < w.limits.Jobs {
 		l.dropped = false
-		w.sweepLocked()
+		w.requestSweepLocked()
 	}
 }
 
@@ -416,7 +416,7 @@ func (w *Window) Close() {
 			hand <- nil
 		}
 		l.idle = nil
-		l.queue = ranks{}
+		l.queue = priorityQueue{}
 	}
 	w.waiting = 0
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func TestFair(t *testing.T) {
-	var f fair
+	var f fairQueue
 	for i := range 1000 {
 		f.push(&Job{Sender: "mailing", Key: Key{ID: mail.MessageID(fmt.Sprint("m", i))}})
 	}
@@ -40,15 +40,15 @@ func TestFair(t *testing.T) {
 }
 
 func TestWaitingSince(t *testing.T) {
-	var f fair
+	var f fairQueue
 	start := time.Now()
 	for i := range 10 {
 		f.push(&Job{Sender: fmt.Sprint(i % 3), since: start.Add(time.Duration(i) * time.Second)})
 	}
-	if old := f.waitingSince(start.Add(5*time.Second), 3); len(old) != 3 || f.len() != 7 {
+	if old := f.takeOlderThan(start.Add(5*time.Second), 3); len(old) != 3 || f.len() != 7 {
 		t.Errorf("%d taken, %d left", len(old), f.len())
 	}
-	if old := f.waitingSince(start.Add(5*time.Second), 9); len(old) != 2 || f.len() != 5 {
+	if old := f.takeOlderThan(start.Add(5*time.Second), 9); len(old) != 2 || f.len() != 5 {
 		t.Errorf("%d taken, %d left", len(old), f.len())
 	}
 }

@@ -16,10 +16,10 @@ import (
 const (
 	// maxUnrecorded is how many messages per connection may be claimed and started without a committed outcome
 	// when commit latency is high. With low latency the limit is half of that.
-	mostUnsettled = 4
+	maxUnrecorded = 4
 	// maxAhead is how many messages per connection are claimed ahead when commit latency is high. With low
 	// latency none are.
-	mostAhead = 4
+	maxAhead = 4
 )
 
 // task is a job handed to a worker. A task that was claimed ahead already has its attempt and span.
@@ -32,32 +32,32 @@ type task struct {
 // prefetchQueue holds the tasks claimed ahead for a lane. When replicas are far apart, a claim takes longer
 // than a delivery, so enough claims are made in advance that the server never waits for one. All connections
 // of the lane share the queue, so an unresponsive server delays only its own message.
-type line struct {
+type prefetchQueue struct {
 	mu      sync.Mutex
 	workers int
 	ready   []task // oldest first
-	coming  int    // tasks being prepared
+	pending int    // tasks being prepared
 	// depth is the target number of ready and pending tasks. calm counts consecutive messages that did not
 	// wait for their claim.
 	depth, calm int
 }
 
 // prefetchQueues holds the prefetch queue of each lane that has workers. It is safe for concurrent use.
-type lines struct {
+type prefetchQueues struct {
 	mu  sync.Mutex
-	all map[*window.Lane]*line
+	all map[*window.Lane]*prefetchQueue
 }
 
 // join registers a worker for the lane and returns the lane's prefetch queue.
-func (s *lines) join(l *window.Lane) *line {
+func (s *prefetchQueues) join(l *window.Lane) *prefetchQueue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := s.all[l]
 	if x == nil {
 		if s.all == nil {
-			s.all = map[*window.Lane]*line{}
+			s.all = map[*window.Lane]*prefetchQueue{}
 		}
-		x = &line{}
+		x = &prefetchQueue{}
 		s.all[l] = x
 	}
 	x.mu.Lock()
@@ -67,7 +67,7 @@ func (s *lines) join(l *window.Lane) *line {
 }
 
 // leave unregisters a worker. If it was the last one, leave returns the remaining tasks.
-func (s *lines) leave(l *window.Lane) []task {
+func (s *prefetchQueues) leave(l *window.Lane) []task {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := s.all[l]
@@ -84,7 +84,7 @@ func (s *lines) leave(l *window.Lane) []task {
 }
 
 // take removes and returns the oldest ready task.
-func (x *line) take() (t task, ok bool) {
+func (x *prefetchQueue) take() (t task, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if len(x.ready) == 0 {
@@ -97,29 +97,29 @@ func (x *line) take() (t task, ok bool) {
 }
 
 // hasReady reports whether a task is ready.
-func (x *line) some() bool {
+func (x *prefetchQueue) hasReady() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return len(x.ready) > 0
 }
 
 // reserve reports whether another task should be claimed ahead. If so, the caller must call add.
-func (x *line) begin() bool {
+func (x *prefetchQueue) reserve() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if len(x.ready)+x.coming >= min(x.depth, mostAhead*x.workers) {
+	if len(x.ready)+x.pending >= min(x.depth, maxAhead*x.workers) {
 		return false
 	}
-	x.coming++
+	x.pending++
 	return true
 }
 
 // add completes a reservation and appends t, unless t has no job. It returns false, without appending, if no
 // worker is left.
-func (x *line) add(t task) bool {
+func (x *prefetchQueue) add(t task) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.coming--
+	x.pending--
 	if t.job != nil && x.workers > 0 {
 		x.ready = append(x.ready, t)
 	}
@@ -128,7 +128,7 @@ func (x *line) add(t task) bool {
 
 // adjustDepth adapts the prefetch depth to whether commit latency is high and whether the last message had to
 // wait for its claim.
-func (x *line) learn(far, waited bool) {
+func (x *prefetchQueue) adjustDepth(far, waited bool) {
 	const enough = 16
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -137,35 +137,35 @@ func (x *line) learn(far, waited bool) {
 	case !far:
 		x.depth = 0
 	case waited:
-		x.depth, x.calm = min(x.depth+1, mostAhead*x.workers), 0
+		x.depth, x.calm = min(x.depth+1, maxAhead*x.workers), 0
 	case x.calm >= enough:
 		x.depth, x.calm = max(0, x.depth-1), 0
 	}
 }
 
 // nextTask returns the worker's next task, waiting up to wait for one, and starts claiming further jobs ahead.
-func (w *worker) next(wait time.Duration) (t task, ok bool) {
-	if t, ok = w.line.take(); !ok {
-		t.job = w.o.Window.NextUnless(w.lane, wait, w.line.some)
+func (w *worker) nextTask(wait time.Duration) (t task, ok bool) {
+	if t, ok = w.prefetch.take(); !ok {
+		t.job = w.o.Window.NextUnless(w.lane, wait, w.prefetch.hasReady)
 		if t.job == nil { // another worker may have claimed one ahead in the meantime
-			return w.line.take()
+			return w.prefetch.take()
 		}
 	}
-	for w.line.begin() {
+	for w.prefetch.reserve() {
 		j := w.o.Window.Ahead(w.lane)
 		if j == nil {
-			w.line.add(task{})
+			w.prefetch.add(task{})
 			break
 		}
-		w.o.Recorders.Go(func() { w.claimAhead(w.line, j) })
+		w.o.Recorders.Go(func() { w.claimAhead(w.prefetch, j) })
 	}
 	return t, true
 }
 
 // claimAhead prepares an attempt for j and adds it to the prefetch queue. It claims only single-recipient
 // jobs, because the server may accept fewer recipients per transaction than the job has.
-func (p *Pool) claimAhead(x *line, j *window.Job) {
-	t := p.begin(j)
+func (p *Pool) claimAhead(x *prefetchQueue, j *window.Job) {
+	t := p.prepareTask(j)
 	if t.attempt != nil && len(t.attempt.recipients) == 1 {
 		t.attempt.beginClaim()
 	}
@@ -180,16 +180,16 @@ func (p *Pool) claimAhead(x *line, j *window.Job) {
 
 // stillDeliverable reports whether a task that was claimed ahead may still go to this destination. It may have
 // waited for minutes behind unresponsive servers while suspensions and routes changed.
-func (w *worker) stillGoes(t task) bool {
+func (w *worker) stillDeliverable(t task) bool {
 	a, s := t.attempt, w.lane.Site
-	if w.suspended(a) || a.begun && !a.office.Goes(a.Message) { // unclaimed recipients are checked when they are claimed
+	if w.isSuspended(a) || a.begun && !a.office.Goes(a.Message) { // unclaimed recipients are checked when they are claimed
 		return false
 	}
 	return w.o.Now().Sub(a.began) <= freshFor || w.reroute(trace.ContextWithSpan(w.work, t.span), a, s)
 }
 
 // isSuspended reports whether the destination or any recipient of the attempt is suspended.
-func (w *worker) suspended(a *Attempt) bool {
+func (w *worker) isSuspended(a *Attempt) bool {
 	return w.o.Suspensions.Waits(w.lane.Site) || len(w.o.Suspensions.Free(a.Message, a.recipients)) < len(a.recipients)
 }
 
@@ -207,13 +207,13 @@ func (p *Pool) putBack(t task) {
 	}
 	p.o.Recorders.Go(func() {
 		again := a.Record(sameVerdict(a.recipients, outcome.Returned, site.Failure{}))
-		p.o.Window.Done(t.job, p.ourTime(a.office, again))
+		p.o.Window.Done(t.job, p.toLocalTime(a.office, again))
 	})
 }
 
 // fencingCheck runs Attempt.fencingCheck after checking for suspensions, and records whether the claim kept
 // the server waiting.
-func (w *worker) lastLook(a *Attempt) error {
+func (w *worker) fencingCheck(a *Attempt) error {
 	const noticeable = time.Millisecond
 	far, waited := a.office.Far(), false
 	if far {
@@ -221,9 +221,9 @@ func (w *worker) lastLook(a *Attempt) error {
 		_ = a.awaitClaim() // a.fencingCheck returns the same error
 		waited = time.Since(began) > noticeable
 	}
-	w.line.learn(far, waited)
-	if w.suspended(a) {
+	w.prefetch.adjustDepth(far, waited)
+	if w.isSuspended(a) {
 		return queue.ErrStale
 	}
-	return a.lastLook()
+	return a.fencingCheck()
 }

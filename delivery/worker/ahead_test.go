@@ -40,7 +40,7 @@ func TestAConnectionClaimsTwoAhead(t *testing.T) {
 		running.Go(func() { _ = q.Run(ctx) })
 		running.Go(func() { _ = q.Offices(ctx, func(_ context.Context, o *queue.Office) { offices <- o }) })
 		o := <-offices
-		w := worker{Pool: New(Options{Records: ctx, Now: time.Now}), unsettled: semaphore.NewWeighted(mostUnsettled)}
+		w := worker{Pool: New(Options{Records: ctx, Now: time.Now}), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
 		begin := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
@@ -53,7 +53,7 @@ func TestAConnectionClaimsTwoAhead(t *testing.T) {
 				t.Errorf("claim %d: %v", n+1, err)
 			}
 		}
-		w.unsettled.Release(mostUnsettled / 2) // an outcome is on record
+		w.unrecorded.Release(maxUnrecorded / 2) // an outcome is on record
 		if err := begin(); errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
@@ -67,14 +67,14 @@ func TestAConnectionClaimsTwoAhead(t *testing.T) {
 
 // What is claimed ahead follows what claims keep waiting, and is bounded.
 func TestALineIsAsLongAsItHasToBe(t *testing.T) {
-	var all lines
+	var all prefetchQueues
 	lane := &window.Lane{}
 	x := all.join(lane)
 	if all.join(lane) != x {
 		t.Fatal("workers of one lane have two lines")
 	}
 	begin := func() (n int) {
-		for x.begin() {
+		for x.reserve() {
 			n++
 		}
 		return n
@@ -83,10 +83,10 @@ func TestALineIsAsLongAsItHasToBe(t *testing.T) {
 		t.Errorf("%d are claimed ahead where nothing has waited", n)
 	}
 	for range 100 {
-		x.learn(true, true)
+		x.adjustDepth(true, true)
 	}
 	n := begin()
-	if n != 2*mostAhead {
+	if n != 2*maxAhead {
 		t.Errorf("%d are claimed ahead for two connections", n)
 	}
 	job := &window.Job{}
@@ -94,7 +94,7 @@ func TestALineIsAsLongAsItHasToBe(t *testing.T) {
 	for range n - 1 {
 		x.add(task{})
 	}
-	if n := begin(); n != 2*mostAhead-1 {
+	if n := begin(); n != 2*maxAhead-1 {
 		t.Errorf("%d come beside one that is there", n)
 	}
 	if left := all.leave(lane); left != nil {
@@ -107,13 +107,13 @@ func TestALineIsAsLongAsItHasToBe(t *testing.T) {
 		t.Error("a task is kept that nobody will take")
 	}
 	for range 1000 {
-		x.learn(true, false)
+		x.adjustDepth(true, false)
 	}
 	if x.depth != 0 {
 		t.Errorf("%d are claimed ahead where nothing waits any more", x.depth)
 	}
 	x.depth = 1
-	if x.learn(false, false); x.depth != 0 {
+	if x.adjustDepth(false, false); x.depth != 0 {
 		t.Error("claims are made ahead for a log that is near")
 	}
 }
@@ -132,11 +132,11 @@ func TestWhatWasClaimedAheadMayGoElsewhere(t *testing.T) {
 		Dispatcher: elsewhere{}, Suspensions: suspension.NewWatcher(suspension.Options{}), Now: func() time.Time { return now },
 	})}
 	work := task{attempt: &Attempt{began: now}, span: trace.SpanFromContext(t.Context())}
-	if !w.stillGoes(work) {
+	if !w.stillDeliverable(work) {
 		t.Error("it does not go at once")
 	}
 	now = now.Add(time.Minute)
-	if w.stillGoes(work) {
+	if w.stillDeliverable(work) {
 		t.Error("it goes where it does not belong any more")
 	}
 }
@@ -164,7 +164,7 @@ func TestOrdersHoldForWhatWasClaimedAhead(t *testing.T) {
 		running.Go(func() { _ = q.Run(ctx) })
 		running.Go(func() { _ = q.Offices(ctx, func(_ context.Context, o *queue.Office) { offices <- o }) })
 		o := <-offices
-		w := worker{lane: &window.Lane{}, line: &line{}, Pool: New(Options{
+		w := worker{lane: &window.Lane{}, prefetch: &prefetchQueue{}, Pool: New(Options{
 			Dispatcher: steady{}, Queue: q, Records: ctx, Now: time.Now, Suspensions: suspension.NewWatcher(suspension.Options{}),
 		})}
 		to := []mail.Recipient{{Address: mail.Address{Local: "a", Domain: "b.example"}}, {Address: mail.Address{Local: "b", Domain: "c.example"}}}
@@ -193,10 +193,10 @@ func TestOrdersHoldForWhatWasClaimedAhead(t *testing.T) {
 			if err := order(id); err != nil {
 				t.Fatal(name, err)
 			}
-			if goes := w.stillGoes(ahead); !goes && name == "none" || goes && (name == "hold" || name == "reroute") {
+			if goes := w.stillDeliverable(ahead); !goes && name == "none" || goes && (name == "hold" || name == "reroute") {
 				t.Errorf("%s: still goes %v", name, goes)
 			}
-			if err := w.lastLook(ahead.attempt); (err == nil) != (name == "none") {
+			if err := w.fencingCheck(ahead.attempt); (err == nil) != (name == "none") {
 				t.Errorf("%s: the last look says %v", name, err)
 			}
 		}

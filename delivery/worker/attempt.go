@@ -29,8 +29,8 @@ const claimTimeout = 30 * time.Second
 // Attempt is one execution of a job. It must be used by one goroutine at a time.
 type Attempt struct {
 	outcome.Attempt
-	whereto
-	onward
+	routeState
+	hostFailover
 	pool       *Pool
 	office     *queue.Office
 	recipients []uint32
@@ -41,11 +41,11 @@ type Attempt struct {
 	damaged bool
 
 	spanContext trace.SpanContext
-	right
+	claimState
 }
 
 // claimState tracks the claim of an attempt.
-type right struct {
+type claimState struct {
 	// begun is set once the claim has been proposed. claiming is non-nil until its result is known, and
 	// refusal is set if it failed.
 	begun    bool
@@ -55,7 +55,7 @@ type right struct {
 	claim     queue.Claim
 	claimSpan trace.Span
 	// weight is how much of the worker's unrecorded semaphore the claim holds.
-	takes int64
+	weight int64
 }
 
 // NewAttempt returns an attempt for the given recipients of m. recipients is nil if the attempt only records
@@ -87,7 +87,7 @@ func (a *Attempt) setHost(where site.Failure) { a.Host, a.IP = where.Host, where
 // startSpan starts the attempt's span. A recent message continues its own trace; an older one gets a new trace
 // that links to it.
 func (a *Attempt) startSpan(ctx context.Context) (context.Context, trace.Span) {
-	parent := acceptedBy(a.Message)
+	parent := acceptSpanContext(a.Message)
 	options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindClient)}
 	switch {
 	case !parent.IsValid():
@@ -99,14 +99,14 @@ func (a *Attempt) startSpan(ctx context.Context) (context.Context, trace.Span) {
 	ctx, span := a.pool.o.Tracer.Start(ctx, "delivery.attempt", options...)
 	a.spanContext = span.SpanContext()
 	if span.IsRecording() {
-		span.SetAttributes(attributes(a.Message, a.office.Shard())...)
+		span.SetAttributes(messageAttributes(a.Message, a.office.Shard())...)
 	}
 	return ctx, span
 }
 
 // startSubspan starts a child of the span in ctx. If that span is not being recorded, it returns the span
 // itself, since ending it has no effect.
-func (p *Pool) partSpan(ctx context.Context, name string) (context.Context, trace.Span) {
+func (p *Pool) startSubspan(ctx context.Context, name string) (context.Context, trace.Span) {
 	if whole := trace.SpanFromContext(ctx); !whole.IsRecording() {
 		return ctx, whole
 	}
@@ -129,7 +129,7 @@ func (a *Attempt) traceparent() string {
 }
 
 // remainingDeadline returns the time left until the DELIVERBY deadline, or nil if the message has none.
-func (a *Attempt) left() *transport.Deadline {
+func (a *Attempt) remainingDeadline() *transport.Deadline {
 	by := a.Message.Accepted.Envelope.DeliverBy
 	if by.IsZero() {
 		return nil
@@ -144,7 +144,7 @@ func (a *Attempt) overdue() bool {
 }
 
 // prepareContent converts, rewrites and signs the content for peer, and stores the result in a.form.
-func (a *Attempt) prepare(ctx context.Context, content io.Reader, peer transport.Peer) error {
+func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer transport.Peer) error {
 	accepted := &a.Message.Accepted
 	l := outgoing.Letter{
 		ID: accepted.ID, Content: content, Open: a.Content, Size: accepted.Size,
@@ -190,16 +190,16 @@ func (a *Attempt) awaitClaim() error {
 }
 
 // errStoreUnhealthy prevents sending a message whose outcome could not be committed.
-var errSick = fmt.Errorf("%w: the store is unhealthy", queue.ErrNotInOffice)
+var errStoreUnhealthy = fmt.Errorf("%w: the store is unhealthy", queue.ErrNotInOffice)
 
 // fencingCheck runs right before the final dot. It returns an error unless the claim is committed, this node
 // may still deliver, and the recipients are still to be sent.
-func (a *Attempt) lastLook() error {
+func (a *Attempt) fencingCheck() error {
 	if err := a.awaitClaim(); err != nil {
 		return err
 	}
 	if !a.pool.o.Dispatcher.MayDeliver(a.office) {
-		return errSick
+		return errStoreUnhealthy
 	}
 	if !a.office.Goes(a.Message) {
 		return queue.ErrStale

@@ -12,7 +12,7 @@ import (
 
 // providerAction returns the action that the provider profiles prescribe if the host deferred all recipients,
 // and "" otherwise.
-func (w *worker) actionAfter(verdicts []outcome.Verdict) providers.Action {
+func (w *worker) providerAction(verdicts []outcome.Verdict) providers.Action {
 	for i := range verdicts {
 		if verdicts[i].What != outcome.Deferred {
 			return ""
@@ -36,7 +36,7 @@ func (w *worker) slowDown(do providers.Action, a *Attempt, refused outcome.Verdi
 
 // dropExcessConnection closes a connection that exceeds the host's limit, lowers the destination's concurrency
 // and returns the recipients to the queue.
-func (w *worker) giveWay(ctx context.Context, a *Attempt, j *window.Job, verdicts []outcome.Verdict, open int, failed bool) {
+func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window.Job, verdicts []outcome.Verdict, open int, failed bool) {
 	if from, ok := site.HostOf(w.conn); ok && failed {
 		w.lane.Site.Avoid(from)
 	}
@@ -46,7 +46,7 @@ func (w *worker) giveWay(ctx context.Context, a *Attempt, j *window.Job, verdict
 		verdicts[i].What = outcome.Returned
 	}
 	a.traceOutcome(ctx, verdicts)
-	w.recordSoon(a, j, verdicts)
+	w.recordAsync(a, j, verdicts)
 }
 
 // learnFrom feeds the replies of an attempt into the metrics, IP warm-up and adaptive throttling.

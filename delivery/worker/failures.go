@@ -14,7 +14,7 @@ import (
 )
 
 // routeState holds the hosts that an attempt may use, how to reach them, and which of them have failed.
-type whereto struct {
+type routeState struct {
 	hosts  []route.Host
 	failed []failures.Key
 	// policy is the TLS policy for connections.
@@ -30,7 +30,7 @@ type whereto struct {
 
 // peerKeys returns the failure table keys for the given host and IP address, or nil if it is not one of the
 // attempt's hosts.
-func (w *whereto) peer(host, ip string) []failures.Key {
+func (w *routeState) peerKeys(host, ip string) []failures.Key {
 	for _, h := range w.hosts {
 		if h.Name == host && h.Addr.String() == ip {
 			return failures.Hosts([]route.Host{h})
@@ -41,12 +41,12 @@ func (w *whereto) peer(host, ip string) []failures.Key {
 
 // failedHostKeys returns the keys of the hosts that a connection failure applies to. Any domain can list a
 // large provider's hosts after its own, so hosts that were not tried must not be marked as failing.
-func (w *whereto) failedBy(f *site.Failure) []failures.Key {
+func (w *routeState) failedHostKeys(f *site.Failure) []failures.Key {
 	switch {
 	case f.Demand:
 		return w.failed
 	case f.Alone:
-		return w.peer(f.Host, f.IP)
+		return w.peerKeys(f.Host, f.IP)
 	}
 	return failures.Hosts(w.hosts)
 }

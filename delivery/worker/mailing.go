@@ -28,13 +28,13 @@ func (s *mailings) read(q *queue.Office, id mail.MessageID, recipients []uint32)
 	}
 	m, ok := q.Message(id)
 	if ok {
-		s.keep(m)
+		s.store(m)
 	}
 	return m, ok
 }
 
 // store caches m if it has enough recipients to be worth it.
-func (s *mailings) keep(m *state.Message) {
+func (s *mailings) store(m *state.Message) {
 	const many = 1000
 	if len(m.Recipients) < many {
 		return

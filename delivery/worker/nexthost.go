@@ -12,10 +12,10 @@ import (
 )
 
 // maxHosts is the maximum number of hosts to which one attempt offers a message that keeps being deferred.
-const mostHosts = 5
+const maxHosts = 5
 
 // hostFailover tracks an attempt's progress from host to host.
-type onward struct {
+type hostFailover struct {
 	tried []route.Host
 	// settled counts the recipients whose outcome was decided at an earlier host. more is set if some of them
 	// are due again immediately.
@@ -30,9 +30,9 @@ type onward struct {
 // and records the outcome of the others. It returns false if there are no such recipients or no other host, in
 // which case the verdicts stand.
 func (w *worker) tryNextHost(ctx context.Context, a *Attempt, res transport.Result, failed bool, verdicts []outcome.Verdict) bool {
-	rest, done := w.putOff(verdicts)
+	rest, done := w.splitDeferred(verdicts)
 	from, ok := site.HostOf(w.conn)
-	if len(rest) == 0 || !ok || !w.sent || len(a.tried)+1 >= mostHosts || w.work.Err() != nil {
+	if len(rest) == 0 || !ok || !w.sent || len(a.tried)+1 >= maxHosts || w.work.Err() != nil {
 		return false
 	}
 	tried := append(slices.Clone(a.tried), from)
@@ -61,14 +61,14 @@ func (w *worker) tryNextHost(ctx context.Context, a *Attempt, res transport.Resu
 	a.recipients = rest
 	a.claim.Recipients = rest
 	to, _ := site.HostOf(conn)
-	a.detour = to.Group != from.Group && !failed && !refuses(res.Mail)
+	a.detour = to.Group != from.Group && !failed && !isNegative(res.Mail)
 	return true
 }
 
 // splitDeferred returns the deferred recipients that another host may accept, and the verdicts for the rest.
 // It returns nothing if a recipient is in doubt, a reply matches an operator's pattern, or the reply is about
 // us and would be the same at other hosts.
-func (w *worker) putOff(verdicts []outcome.Verdict) (rest []uint32, done []outcome.Verdict) {
+func (w *worker) splitDeferred(verdicts []outcome.Verdict) (rest []uint32, done []outcome.Verdict) {
 	for i := range verdicts {
 		v := &verdicts[i]
 		if v.What == outcome.Doubted {
@@ -87,7 +87,7 @@ func (w *worker) putOff(verdicts []outcome.Verdict) (rest []uint32, done []outco
 }
 
 // isNegative reports whether r is a 4xx or 5xx reply.
-func refuses(r mail.Reply) bool { return r.Code >= 400 }
+func isNegative(r mail.Reply) bool { return r.Code >= 400 }
 
 // recordPart records, in the background, the outcome of the recipients that do not move on to the next host.
 func (w *worker) recordPart(a *Attempt, verdicts []outcome.Verdict) {

@@ -75,12 +75,12 @@ type Rules struct {
 
 // Pool manages the delivery workers of a process. It is safe for concurrent use.
 type Pool struct {
-	o        Options
-	rules    atomic.Pointer[Rules]
-	mailings mailings
-	lines    lines
-	waiters  waiters
-	stalls   stalls
+	o          Options
+	rules      atomic.Pointer[Rules]
+	mailings   mailings
+	prefetches prefetchQueues
+	waiters    waiters
+	stalls     stalls
 	// work is canceled by giveUp to abort the attempts in flight.
 	work    context.Context
 	giveUp  context.CancelFunc
@@ -98,14 +98,14 @@ func New(o Options) *Pool {
 func (p *Pool) SetRules(r Rules) { p.rules.Store(&r) }
 
 // Share caches m for later attempts if it has very many recipients.
-func (p *Pool) Share(m *state.Message) { p.mailings.keep(m) }
+func (p *Pool) Share(m *state.Message) { p.mailings.store(m) }
 
 // Start starts a worker for the lane, using a slot that the window has already granted.
 func (p *Pool) Start(l *window.Lane) {
 	p.workers.Go(func() {
-		w := worker{Pool: p, lane: l, line: p.lines.join(l), unsettled: semaphore.NewWeighted(mostUnsettled)}
+		w := worker{Pool: p, lane: l, prefetch: p.prefetches.join(l), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
 		w.run()
-		for _, t := range p.lines.leave(l) {
+		for _, t := range p.prefetches.leave(l) {
 			w.putBack(t)
 		}
 		l.Site.End()
@@ -145,7 +145,7 @@ func (p *Pool) pause(wait time.Duration) bool {
 const LateLease = time.Second
 
 // awaitMayDeliver waits up to LateLease for the leader to be allowed to deliver, and reports whether it is.
-func (p *Pool) mayDeliverSoon(q *queue.Office) bool {
+func (p *Pool) awaitMayDeliver(q *queue.Office) bool {
 	const glance = LateLease / 4
 	for waited := time.Duration(0); !p.o.Dispatcher.MayDeliver(q); waited += glance {
 		if waited >= LateLease || !p.pause(glance) {
@@ -156,7 +156,7 @@ func (p *Pool) mayDeliverSoon(q *queue.Office) bool {
 }
 
 // toLocalTime converts a time on the shard's clock to the local clock. The zero time is unchanged.
-func (p *Pool) ourTime(q *queue.Office, t time.Time) time.Time {
+func (p *Pool) toLocalTime(q *queue.Office, t time.Time) time.Time {
 	if t.IsZero() {
 		return t
 	}

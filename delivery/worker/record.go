@@ -23,7 +23,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	defer func() {
 		if err := panics.Caught(log, "recording the outcome of "+string(id), recover()); err != nil {
 			again = a.office.Now().Add(outcome.RestAfterFault)
-			a.doubt(again)
+			a.recordInDoubt(again)
 			a.hold(thaw.Holder, err.Error()) // the message may have been delivered
 		}
 	}()
@@ -73,7 +73,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 
 // recordInDoubt marks the attempt as in doubt when no other outcome can be recorded. Otherwise its recipients
 // would stay in flight until this process exits.
-func (a *Attempt) doubt(due time.Time) {
+func (a *Attempt) recordInDoubt(due time.Time) {
 	if a.claim.Number == 0 {
 		return // nothing was claimed
 	}
@@ -85,7 +85,7 @@ func (a *Attempt) doubt(due time.Time) {
 }
 
 // releaseClaimAfterPanic resolves the claim of an attempt that panicked before it had an outcome.
-func (p *Pool) endClaim(a *Attempt) {
+func (p *Pool) releaseClaimAfterPanic(a *Attempt) {
 	if a == nil || !a.begun {
 		return
 	}
@@ -122,7 +122,7 @@ func (a *Attempt) Resolve(f outcome.Facts) error {
 	if _, expands := f.Events[0].(*event.Expanded); f.Report != nil && (expands || len(a.Message.Recipients) > 1) {
 		f.Report.Due = a.Message.At.Add(max(0, a.office.Now().Sub(a.Message.At)).Truncate(ReportWait))
 	}
-	ctx, end := a.recording(a.pool.o.Records, f.Report)
+	ctx, end := a.startResolveSpan(a.pool.o.Records, f.Report)
 	err := a.pool.o.Queue.Resolve(ctx, queue.Outcome{ID: a.Message.Accepted.ID, Events: f.Events, Report: f.Report})
 	end(err)
 	return err

@@ -23,7 +23,7 @@ import (
 const traceAge = 10 * time.Minute
 
 // acceptSpanContext returns the context of the span that accepted m.
-func acceptedBy(m *state.Message) trace.SpanContext {
+func acceptSpanContext(m *state.Message) trace.SpanContext {
 	t := m.Accepted.Trace
 	return trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: t.TraceID, SpanID: t.SpanID, TraceFlags: trace.TraceFlags(t.Flags), Remote: true,
@@ -32,7 +32,7 @@ func acceptedBy(m *state.Message) trace.SpanContext {
 
 // messageAttributes returns the span attributes of a message. It repeats the client and acceptance time
 // because the accepting process may have died before exporting its spans. Older dashboards query message.id.
-func attributes(m *state.Message, shard uint16) []attribute.KeyValue {
+func messageAttributes(m *state.Message, shard uint16) []attribute.KeyValue {
 	a := &m.Accepted
 	return []attribute.KeyValue{
 		attribute.String("quorumta.message.id", string(a.ID)),
@@ -76,11 +76,11 @@ func severity(w outcome.What) int {
 
 // traceReply records a reply on a span. If failed is set, it marks the span as an error whose error.type is
 // the reply code, or the error kind if there was no reply.
-func traceReply(span trace.Span, r mail.Reply, kind event.ErrorKind, is bool) {
+func traceReply(span trace.Span, r mail.Reply, kind event.ErrorKind, failed bool) {
 	if r.Code != 0 {
 		span.SetAttributes(attribute.Int("smtp.response.status_code", r.Code), attribute.String("quorumta.reply", r.String()))
 	}
-	if !is {
+	if !failed {
 		return
 	}
 	what := kind.String()
@@ -111,21 +111,21 @@ func traceReplies(span trace.Span, res *transport.Result) {
 func (a *Attempt) ChildSpan(ctx context.Context, name string) (context.Context, trace.Span) {
 	above := a.spanContext
 	if !above.IsValid() && a.office.Now().Sub(a.Message.At) <= traceAge {
-		above = acceptedBy(a.Message)
+		above = acceptSpanContext(a.Message)
 	}
 	if !above.IsValid() {
 		return ctx, trace.SpanFromContext(ctx)
 	}
 	ctx, span := a.pool.o.Tracer.Start(trace.ContextWithSpanContext(ctx, above), name)
 	if span.IsRecording() {
-		span.SetAttributes(attributes(a.Message, a.office.Shard())...)
+		span.SetAttributes(messageAttributes(a.Message, a.office.Shard())...)
 	}
 	return ctx, span
 }
 
 // startResolveSpan starts the span for committing an outcome and returns a function that ends it. The DSN, if
 // any, joins the same trace.
-func (a *Attempt) recording(ctx context.Context, report *event.Accepted) (_ context.Context, end func(error)) {
+func (a *Attempt) startResolveSpan(ctx context.Context, report *event.Accepted) (_ context.Context, end func(error)) {
 	ctx, span := a.ChildSpan(ctx, "queue.resolve")
 	if c := span.SpanContext(); report != nil && c.IsValid() {
 		report.Trace = event.Trace{TraceID: c.TraceID(), SpanID: c.SpanID(), Flags: byte(c.TraceFlags())}

@@ -22,7 +22,7 @@ func (p *Pool) FirstUsable(sites []*site.Site) int {
 
 // rerouteTime returns when a job that was not tried should be routed again: now if its destination is
 // suspended and it has other upstreams, and otherwise the zero time.
-func (p *Pool) whenElsewhere(j *window.Job) time.Time {
+func (p *Pool) rerouteTime(j *window.Job) time.Time {
 	if j.WaysOut != nil && p.o.Suspensions.Waits(j.Lane.Site) {
 		return p.o.Now()
 	}

@@ -28,16 +28,16 @@ import (
 const (
 	// Delivery yields to inbound mail once commit latency exceeds yieldThreshold. A single pause never lasts
 	// longer than maxYield.
-	easy     = 25 * time.Millisecond
-	yielding = 100 * time.Millisecond
+	yieldThreshold = 25 * time.Millisecond
+	maxYield       = 100 * time.Millisecond
 )
 
 // worker runs the jobs of one lane over one connection at a time.
 type worker struct {
 	*Pool
-	lane *window.Lane
-	line *line
-	conn transport.Conn
+	lane     *window.Lane
+	prefetch *prefetchQueue
+	conn     transport.Conn
 	// carried counts the messages sent over conn.
 	carried int
 	// message is the message being sent. sent is set if it counts against the host's rate limit; one that we
@@ -46,14 +46,14 @@ type worker struct {
 	sent    bool
 	// unrecorded limits the claims without a committed outcome: maxUnrecorded when commit latency is high,
 	// otherwise half as many.
-	unsettled *semaphore.Weighted
+	unrecorded *semaphore.Weighted
 }
 
 // run processes the lane's jobs until none is left or the destination cannot be used, then disconnects.
 func (w *worker) run() {
 	var wait time.Duration
 	for {
-		t, ok := w.next(wait)
+		t, ok := w.nextTask(wait)
 		if !ok {
 			break
 		}
@@ -62,7 +62,7 @@ func (w *worker) run() {
 			break
 		}
 		w.sent = false
-		connected := w.carryOut(t)
+		connected := w.runTask(t)
 		if !w.sent {
 			w.lane.Site.Return(len(t.job.Recipients))
 		}
@@ -86,17 +86,17 @@ func (w *worker) disconnect() {
 }
 
 // runTask makes one delivery attempt. It returns false if the worker has no usable connection and must exit.
-func (w *worker) carryOut(t task) (connected bool) {
-	defer w.caught(t.job, func() {
+func (w *worker) runTask(t task) (connected bool) {
+	defer w.recoverJob(t.job, func() {
 		connected = false
-		w.endClaim(t.attempt)
+		w.releaseClaimAfterPanic(t.attempt)
 	})
 	switch {
 	case t.attempt == nil:
-		if t = w.begin(t.job); t.attempt == nil {
+		if t = w.prepareTask(t.job); t.attempt == nil {
 			return true
 		}
-	case w.o.Dispatcher.Office(t.job.Office) == nil || !w.mayDeliverSoon(t.attempt.office) || t.attempt.overdue() || !w.stillGoes(t):
+	case w.o.Dispatcher.Office(t.job.Office) == nil || !w.awaitMayDeliver(t.attempt.office) || t.attempt.overdue() || !w.stillDeliverable(t):
 		w.putBack(t)
 		return true
 	default:
@@ -106,13 +106,13 @@ func (w *worker) carryOut(t task) (connected bool) {
 	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.lane.Site.Back().Add(-window.Unnoticed)); wait > 0 {
 		w.pause(wait)
 	}
-	return w.try(trace.ContextWithSpan(w.work, t.span), t.attempt, t.job)
+	return w.deliver(trace.ContextWithSpan(w.work, t.span), t.attempt, t.job)
 }
 
 // prepareTask creates and routes the attempt for a job. If no recipient can be tried now, it finishes the job
 // and returns an empty task.
-func (p *Pool) begin(j *window.Job) (t task) {
-	defer p.caught(j, func() { t = task{} })
+func (p *Pool) prepareTask(j *window.Job) (t task) {
+	defer p.recoverJob(j, func() { t = task{} })
 	plan := j.Plan
 	j.Plan = nil
 	if plan != nil && p.o.Now().Sub(plan.At) > freshFor {
@@ -122,8 +122,8 @@ func (p *Pool) begin(j *window.Job) (t task) {
 	if a != nil {
 		a.recipients = p.o.Suspensions.Free(a.Message, a.recipients)
 	}
-	if a == nil || len(a.recipients) == 0 || p.o.Suspensions.Waits(j.Lane.Site) || !p.mayDeliverSoon(a.office) {
-		p.o.Window.Done(j, p.whenElsewhere(j))
+	if a == nil || len(a.recipients) == 0 || p.o.Suspensions.Waits(j.Lane.Site) || !p.awaitMayDeliver(a.office) {
+		p.o.Window.Done(j, p.rerouteTime(j))
 		return task{}
 	}
 	if a.overdue() {
@@ -144,7 +144,7 @@ func (p *Pool) begin(j *window.Job) (t task) {
 
 // recoverJob must be deferred. It recovers from a panic, reschedules the job and calls cleanup, so that one
 // message cannot crash the node.
-func (p *Pool) caught(j *window.Job, then func()) {
+func (p *Pool) recoverJob(j *window.Job, then func()) {
 	if panicked := recover(); panicked != nil {
 		_ = panics.Caught(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
 		p.o.Window.Done(j, p.o.Now().Add(outcome.RestAfterFault))
@@ -159,7 +159,7 @@ func yieldTime(strain time.Duration, accepted, back time.Time) time.Duration {
 	if !accepted.Before(back) {
 		return 0
 	}
-	return max(0, min(2*(strain-easy), yielding))
+	return max(0, min(2*(strain-yieldThreshold), maxYield))
 }
 
 // freshFor is how long a routing result is used without rereading and rerouting the message. The claim detects
@@ -196,7 +196,7 @@ func (p *Pool) readJob(j *window.Job, plan *window.Plan) *Attempt {
 // reroute routes the attempt again, since addresses may have changed while the job waited. It returns false if
 // the recipients no longer go to s.
 func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
-	ctx, span := p.partSpan(ctx, "delivery.route")
+	ctx, span := p.startSubspan(ctx, "delivery.route")
 	defer span.End()
 	g, ok := p.o.Dispatcher.Reroute(ctx, a.office, a.Message, a.recipients, s)
 	if ok {
@@ -208,7 +208,7 @@ func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
 // deliver sends the message over the current or a new connection and records the outcome. A failure of a
 // reused connection is retried on a new one, since the server may have closed it or reached its message limit.
 // It returns false if the worker must exit.
-func (w *worker) try(ctx context.Context, a *Attempt, j *window.Job) bool {
+func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 	for moved := false; ; {
 		reused := w.conn != nil && !moved
 		if w.conn == nil && !w.connect(ctx, a, j) {
@@ -221,47 +221,47 @@ func (w *worker) try(ctx context.Context, a *Attempt, j *window.Job) bool {
 			failure = site.SessionFailure(w.conn.Peer(), err)
 		}
 		cause := outcome.Cause{Kind: failure.Kind, Reply: failure.Reply}
-		if ours(err) && !res.Dot {
-			cause = ourCause(err)
+		if isLocalError(err) && !res.Dot {
+			cause = localCause(err)
 		}
 		verdicts := outcome.Judge(a.recipients, res, err, cause)
-		do := w.actionAfter(verdicts)
-		closed := reused && err != nil && !res.Dot && !ours(err) && !do.SparesOtherHosts()
+		do := w.providerAction(verdicts)
+		closed := reused && err != nil && !res.Dot && !isLocalError(err) && !do.SparesOtherHosts()
 		if closed || w.carried > 0 && do == providers.NewConnection {
 			w.sent = false
 			w.disconnect()
 			continue
 		}
 		if open := most(); isOneTooMany(do, open) {
-			w.giveWay(ctx, a, j, verdicts, open, err != nil)
+			w.dropExcessConnection(ctx, a, j, verdicts, open, err != nil)
 			return false
 		}
-		if moved = !ours(err) && w.tryNextHost(ctx, a, res, err != nil, verdicts); moved {
+		if moved = !isLocalError(err) && w.tryNextHost(ctx, a, res, err != nil, verdicts); moved {
 			continue
 		}
-		w.judgeSite(err, failure, res, do)
+		w.updateSiteHealth(err, failure, res, do)
 		w.slowDown(do, a, verdicts[0])
-		if err != nil && !ours(err) && !do.SparesOtherHosts() {
-			a.failed = a.peer(a.Host, a.IP)
+		if err != nil && !isLocalError(err) && !do.SparesOtherHosts() {
+			a.failed = a.peerKeys(a.Host, a.IP)
 		}
 		if a.detour {
 			w.disconnect()
 		}
 		a.traceOutcome(ctx, verdicts)
-		w.recordSoon(a, j, verdicts)
+		w.recordAsync(a, j, verdicts)
 		return true
 	}
 }
 
 // isLocalError reports whether err was caused by this node and not by the remote host.
-func ours(err error) bool {
+func isLocalError(err error) bool {
 	var e *transport.Error
 	return errors.As(err, &e) && e.Ours
 }
 
 // localCause converts a local error into a Cause. Its kind is ErrorNone if the claim or leadership was lost or
 // we are shutting down.
-func ourCause(err error) outcome.Cause {
+func localCause(err error) outcome.Cause {
 	cause := outcome.Cause{Kind: event.ErrorInternal, Reply: mail.Reply{Text: err.Error()}}
 	if errors.Is(err, queue.ErrStale) || errors.Is(err, queue.ErrNotInOffice) || errors.Is(err, context.Canceled) {
 		cause.Kind = event.ErrorNone
@@ -281,7 +281,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 		if w.o.Failures.Worked(failures.Name(peer.Host), with) {
 			with = nil // report the recovery only once
 		}
-		for _, key := range a.peer(peer.Host, peer.IP) {
+		for _, key := range a.peerKeys(peer.Host, peer.IP) {
 			w.o.Failures.Worked(key, with)
 		}
 		return true
@@ -300,7 +300,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 		}
 	}
 	a.setHost(*failure)
-	a.failed = a.failedBy(failure)
+	a.failed = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
 	if what == outcome.Returned && !a.begun {
 		w.o.Suspensions.Heed(w.lane.Site, failure.Reply)
@@ -309,7 +309,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	}
 	verdicts := sameVerdict(a.recipients, what, *failure)
 	a.traceOutcome(ctx, verdicts)
-	w.waitForRecord(w.recordSoon(a, j, verdicts))
+	w.waitForRecord(w.recordAsync(a, j, verdicts))
 	return false
 }
 
@@ -356,22 +356,22 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	if err := w.claim(ctx, a); err != nil {
 		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: err, Ours: true}
 	}
-	if err := a.prepare(ctx, content, peer); err != nil {
-		return w.unprepared(ctx, a, err)
+	if err := a.prepareContent(ctx, content, peer); err != nil {
+		return w.prepareFailureResult(ctx, a, err)
 	}
 	defer a.form.Close()
 	w.o.Meters.Signed(a.form.Signatures)
 	if a.form.BrokenChain != nil {
 		w.o.Log.InfoContext(ctx, "ARC chain validation failed; sealing the message with cv=fail", "id", a.Message.Accepted.ID, "error", a.form.BrokenChain)
 	}
-	ctx, span := w.partSpan(ctx, "smtp.data")
+	ctx, span := w.startSubspan(ctx, "smtp.data")
 	defer span.End()
 	e := a.Envelope()
 	w.message = transport.Message{
 		ID: a.Message.Accepted.ID, From: a.form.From, Return: e.Return, EnvID: e.EnvID, EightBit: e.EightBit, UTF8: e.UTF8,
-		RequireTLS: e.RequireTLS, Priority: e.Priority, DeliverBy: a.left(),
+		RequireTLS: e.RequireTLS, Priority: e.Priority, DeliverBy: a.remainingDeadline(),
 		Size: a.form.Size, Content: a.form.Content, Again: a,
-		BeforeDot:  func() error { return w.lastLook(a) },
+		BeforeDot:  func() error { return w.fencingCheck(a) },
 		Recipients: w.message.Recipients[:0],
 	}
 	for _, n := range a.recipients {
@@ -381,7 +381,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 		w.message.Plain = w.message.Plain || r.Attempt > 0
 	}
 	res, err = w.conn.Send(ctx, &w.message)
-	w.sent = err == nil || res.Dot || !ours(err)
+	w.sent = err == nil || res.Dot || !isLocalError(err)
 	traceReplies(span, &res)
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
@@ -391,7 +391,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 }
 
 // prepareFailureResult converts an error from prepareContent into a transaction result.
-func (w *worker) unprepared(ctx context.Context, a *Attempt, err error) (transport.Result, error) {
+func (w *worker) prepareFailureResult(ctx context.Context, a *Attempt, err error) (transport.Result, error) {
 	res := untriedResult(a)
 	var refusal *outgoing.Refusal
 	if errors.As(err, &refusal) {
@@ -411,15 +411,15 @@ func untriedResult(a *Attempt) transport.Result {
 // claim waits for capacity in w.unrecorded and proposes the attempt's claim, unless that has already been
 // done.
 func (w *worker) claim(ctx context.Context, a *Attempt) error {
-	if a.takes == 0 {
+	if a.weight == 0 {
 		takes := int64(2)
 		if a.office.Far() {
 			takes = 1
 		}
-		if err := w.unsettled.Acquire(ctx, takes); err != nil {
+		if err := w.unrecorded.Acquire(ctx, takes); err != nil {
 			return err
 		}
-		a.takes = takes
+		a.weight = takes
 	}
 	if !a.begun {
 		a.beginClaim()
@@ -429,7 +429,7 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 
 // updateSiteHealth reports the transaction's success or failure to the destination, and closes the connection
 // if it cannot be reused.
-func (w *worker) judgeSite(err error, failure site.Failure, res transport.Result, do providers.Action) {
+func (w *worker) updateSiteHealth(err error, failure site.Failure, res transport.Result, do providers.Action) {
 	switch {
 	case err == nil && w.conn == nil: // tryNextHost disconnected and reached no other host
 	case err == nil:
@@ -442,7 +442,7 @@ func (w *worker) judgeSite(err error, failure site.Failure, res transport.Result
 		}
 	default:
 		w.disconnect()
-		if w.carried == 0 && !ours(err) && !do.SparesOtherHosts() {
+		if w.carried == 0 && !isLocalError(err) && !do.SparesOtherHosts() {
 			w.lane.Site.Refused(failure)
 		}
 	}
@@ -450,7 +450,7 @@ func (w *worker) judgeSite(err error, failure site.Failure, res transport.Result
 
 // recordAsync commits the verdicts in the background and returns a channel that is closed when it has
 // finished.
-func (w *worker) recordSoon(a *Attempt, j *window.Job, verdicts []outcome.Verdict) (recorded <-chan struct{}) {
+func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdict) (recorded <-chan struct{}) {
 	done := make(chan struct{})
 	w.learnFrom(verdicts)
 	onward := w.planHandover(a, j, verdicts)
@@ -459,13 +459,13 @@ func (w *worker) recordSoon(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 		again := a.Record(verdicts)
 		w.handOver(j, onward)
 		if !again.IsZero() {
-			w.lane.Site.Wanted(w.ourTime(a.office, again))
+			w.lane.Site.Wanted(w.toLocalTime(a.office, again))
 		}
-		w.unsettled.Release(a.takes)
+		w.unrecorded.Release(a.weight)
 		if a.more || len(a.recipients)+a.settled < len(j.Recipients) {
 			again = a.office.Now() // the server accepts fewer recipients per transaction
 		}
-		w.o.Window.Done(j, w.ourTime(a.office, again))
+		w.o.Window.Done(j, w.toLocalTime(a.office, again))
 	})
 	return done
 }
@@ -484,5 +484,5 @@ func (p *Pool) Postpone(j *window.Job) {
 	a.setHost(why)
 	a.hosts, a.ownClock = j.Lane.Site.Hosts(), j.WaysOut != nil
 	again := a.Record(sameVerdict(a.recipients, outcome.Deferred, why))
-	p.o.Window.Done(j, p.ourTime(a.office, again))
+	p.o.Window.Done(j, p.toLocalTime(a.office, again))
 }

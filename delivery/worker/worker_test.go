@@ -21,9 +21,9 @@ func TestABacklogGivesWay(t *testing.T) {
 		want     time.Duration
 	}{
 		{0, back.Add(-time.Hour), 0},
-		{easy, back.Add(-time.Hour), 0},
-		{easy + 10*time.Millisecond, back.Add(-time.Hour), 20 * time.Millisecond},
-		{time.Minute, back.Add(-time.Hour), yielding},
+		{yieldThreshold, back.Add(-time.Hour), 0},
+		{yieldThreshold + 10*time.Millisecond, back.Add(-time.Hour), 20 * time.Millisecond},
+		{time.Minute, back.Add(-time.Hour), maxYield},
 		{time.Minute, back.Add(time.Second), 0},
 	} {
 		if got := yieldTime(c.strain, c.accepted, back); got != c.want {
