@@ -8,20 +8,19 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Affix is what may stand before and after a mailbox in a local-part, as the
-// folder in user+folder. A router is asked without it; its expressions know it as
-// rcpt.prefix and rcpt.suffix. The address stays what it is.
+// Affix lists the prefixes and suffixes that a local-part may have, such as "+folder" in user+folder. The
+// router sees the local-part without them, and its expressions get them as rcpt.prefix and rcpt.suffix. The
+// recipient address itself is not changed.
 type Affix struct {
-	// Prefixes and Suffixes are tried in order. One is a text, as "owner-" and
-	// "-request", with a * at its outer end for any other text: "*-" takes up to
-	// the last, "+*" from the first one on, as much as there is (Exim's
-	// local_part_prefix and local_part_suffix).
+	// Prefixes and Suffixes are tried in order. Each is a string such as "owner-" or "-request", optionally
+	// with a * at its outer end that matches as much as possible: "*-" extends to the last "-", and "+*"
+	// starts at the first "+" (Exim's local_part_prefix and local_part_suffix).
 	Prefixes, Suffixes []string
-	// PrefixOptional and SuffixOptional have a router asked for local-parts
-	// without one, too.
+	// PrefixOptional and SuffixOptional let the router also match local-parts without one.
 	PrefixOptional, SuffixOptional bool
 }
 
+// validate checks the syntax of the prefixes and suffixes.
 func (a *Affix) check() error {
 	for _, p := range a.Prefixes {
 		if text := strings.TrimPrefix(p, "*"); text == "" || strings.Contains(text, "*") {
@@ -39,7 +38,8 @@ func (a *Affix) check() error {
 	return nil
 }
 
-// strip gives the facts without prefix and suffix; false if one is missing.
+// strip returns f with the prefix and suffix removed from the recipient, or false if a required one is
+// missing.
 func (a *Affix) strip(f *policy.Facts) (*policy.Facts, bool) {
 	if len(a.Prefixes) == 0 && len(a.Suffixes) == 0 {
 		return f, true
@@ -60,8 +60,8 @@ func (a *Affix) strip(f *policy.Facts) (*policy.Facts, bool) {
 	return &stripped, true
 }
 
-// prefixLength is how long the prefix is that the local-part has; it leaves
-// something of it.
+// prefixLength returns the length of the first matching prefix, or 0. A prefix never covers the whole
+// local-part.
 func prefixLength(local string, prefixes []string) int {
 	folded := strings.ToLower(local)
 	if len(folded) != len(local) {
@@ -71,7 +71,7 @@ func prefixLength(local string, prefixes []string) int {
 		text, wild := strings.CutPrefix(strings.ToLower(p), "*")
 		at := 0
 		if wild {
-			// Something is behind it.
+			// At least one byte must follow the prefix.
 			at = strings.LastIndex(folded[:max(len(folded)-1, 0)], text)
 		} else if !strings.HasPrefix(folded, text) {
 			at = -1
@@ -83,7 +83,7 @@ func prefixLength(local string, prefixes []string) int {
 	return 0
 }
 
-// suffixLength is how long the suffix is.
+// suffixLength returns the length of the first matching suffix, or 0.
 func suffixLength(local string, suffixes []string) int {
 	folded := strings.ToLower(local)
 	if len(folded) != len(local) {
@@ -93,7 +93,7 @@ func suffixLength(local string, suffixes []string) int {
 		text, wild := strings.CutSuffix(strings.ToLower(s), "*")
 		at := -1
 		if wild {
-			// Something is before it.
+			// At least one byte must precede the suffix.
 			if at = strings.Index(folded[min(1, len(folded)):], text); at >= 0 {
 				at++
 			}
@@ -107,8 +107,8 @@ func suffixLength(local string, suffixes []string) int {
 	return 0
 }
 
-// Seen gives the facts of a recipient as a router's expressions see them, without
-// prefix and suffix; they are what they were where there is no such router.
+// Seen returns f as the named router's expressions see it, without prefix and suffix. It returns f unchanged
+// if the router does not exist or does not match.
 func (t *Table) Seen(router string, f *policy.Facts) *policy.Facts {
 	if i, ok := t.index[router]; ok {
 		if stripped, ok := t.routers[i].Affix.strip(f); ok {

@@ -10,28 +10,29 @@ import (
 	"quorumta/mail"
 )
 
-// Assumption is a router that takes a recipient if the DNS has its hosts.
+// Assumption describes a router that takes a recipient provided that its hosts resolve.
 type Assumption struct {
 	Router string
 	Rcpt   mail.Address
-	// MX: the hosts are those of the recipient's domain. MayPass: without them another router is asked.
+	// MX is set if the hosts are those of the recipient's domain. MayPass is set if the DNS result could send
+	// the recipient to another router.
 	MX, MayPass bool
 }
 
-// assumed is the decision of a router with hosts where none is looked up. Its target is Named, and the Key
-// names them for people.
+// assumeHosts returns a router's decision without looking up its hosts. The target is Named, and its Key is a
+// description for humans.
 func (w *walk) assumed(r *router, rcpt mail.Address) Decision {
 	if err := w.assume(Assumption{r.Name, rcpt, r.MX, r.Find.mayPass()}); err != nil {
 		return deferred(r.Name, "4.3.5", err.Error())
 	}
 	via := w.described[r]
-	if via == "" { // texts have made it
+	if via == "" { // the router was built by evalHostTemplates
 		via = r.describe()
 	}
 	return Decision{Kind: Deliver, Router: r.Name, Target: Target{Key: via, Transport: r.Transport, Named: true}}
 }
 
-// describe says where a router sends mail, and how, where that is not as usual.
+// describe returns a human-readable list of the router's hosts, with any non-default transport and TLS mode.
 func (r *router) describe() string {
 	var ways []string
 	for i := range r.waysOut {
@@ -65,8 +66,8 @@ func (r *router) describe() string {
 	return text
 }
 
-// Ends routes the recipient of the facts through all aliases, and calls f for each who gets its mail or
-// fails. Where nobody does, the decision is of the kind Expand.
+// Ends routes a recipient through all aliases and calls f with each final decision. An alias that discards the
+// mail is reported with the kind Expand.
 func (t *Table) Ends(ctx context.Context, facts *policy.Facts, f func(Request, Decision)) error {
 	return (&preview{end: f}).follow(ctx, t, Request{Facts: facts})
 }

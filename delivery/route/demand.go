@@ -7,9 +7,8 @@ import (
 	"quorumta/mail"
 )
 
-// Secure finds out what connections to the target's hosts must be like for a
-// message, and has Policy and Key tell: what must not share connections becomes
-// a site of its own. It may take a minute.
+// Secure looks up the TLS policy for sending e to the target and stores it in Policy. It extends Key so that
+// mail with different policies does not share connections. It may block for a minute.
 func (t *Target) Secure(ctx context.Context, c *tlspolicy.Checker, e *mail.Envelope) {
 	if len(t.Hosts) == 0 {
 		return
@@ -17,7 +16,7 @@ func (t *Target) Secure(ctx context.Context, c *tlspolicy.Checker, e *mail.Envel
 	demand := t.Demand
 	demand.Mode = tlspolicy.Mode(t.TLS)
 	switch {
-	case e.RequireTLS && !e.From.IsNull(): // a report must not be lost for it (RFC 8689, section 5)
+	case e.RequireTLS && !e.From.IsNull(): // REQUIRETLS must not cause a DSN to be lost (RFC 8689, section 5)
 		demand.Sender = tlspolicy.RequireTLS
 	case e.TLSOptional:
 		demand.Sender = tlspolicy.TLSOptional

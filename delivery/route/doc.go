@@ -1,17 +1,14 @@
-// Package route finds where a recipient's mail goes: routers are tried in
-// order, and the first one whose condition holds decides, be it that the mail
-// fails or has to wait.
+// Package route decides where a recipient's mail goes. Routers are tried in order, and the first that matches
+// and does not decline decides, even if it fails or defers the recipient.
 //
-// A router of kind hosts names groups of hosts: those of one group are equally
-// preferred and tried in random order, the next group is for when all of them
-// failed. A router of kind mx asks the DNS about the recipient's domain (RFC
-// 5321, section 5.1). Both end in a Target: addresses in the order to be
-// tried, under a Key made of names, by which connections and limits are
-// shared.
+// A hosts router lists groups of hosts. Hosts within a group are tried in random order, and the next group is
+// used when all of them have failed. An mx router looks up the recipient's domain in the DNS (RFC 5321,
+// section 5.1). Both produce a Target: an ordered list of addresses and a Key, built from names, under which
+// connections and limits are shared.
 //
-// Nothing is routed to a listener of this relay itself: it would come back.
+// Mail is never routed to one of this relay's own listeners, since it would loop.
 //
-// What is our own fault (a condition that fails, a host of the configuration
-// that does not exist) defers; only the answer of the recipient's own zone
-// fails an address.
+// Local problems, such as a condition that fails or a configured host that does not exist, defer the
+// recipient. By default only a DNS response about the recipient's own domain fails it. A Table is safe for
+// concurrent use.
 package route

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// parseFallback reads a router's fallback hosts, each a group of its own.
+// parseFallback parses a router's fallback hosts into one group each.
 func parseFallback(r *Router) ([][]endpoint, error) {
 	if r.Find.Texts.in(r.Find.Fallback) {
-		return nil, nil // said makes them
+		return nil, nil // evalHostTemplates resolves them per recipient
 	}
 	var groups [][]endpoint
 	for _, host := range r.Find.Fallback {
@@ -21,9 +21,8 @@ func parseFallback(r *Router) ([][]endpoint, error) {
 	return groups, nil
 }
 
-// orElse has the mail go to the router's fallback hosts where none of those can
-// be reached that it was routed to (Exim's fallback_hosts). They are the site's
-// last groups: the address of one that name servers do not tell is left out.
+// addFallbackHosts appends the router's fallback hosts to a Deliver decision as its last groups (Exim's
+// fallback_hosts). Hosts that do not resolve are omitted.
 func (t *Table) orElse(ctx context.Context, r *router, d Decision) Decision {
 	if d.Kind != Deliver || len(r.fallback) == 0 {
 		return d

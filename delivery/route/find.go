@@ -9,53 +9,49 @@ import (
 	"quorumta/mail"
 )
 
-// Find has the fine points of how a router finds hosts; its zero value is what
-// RFC 5321 and common sense want. The functions are called from many goroutines.
+// Find holds the options that control how a router finds hosts. The zero value follows RFC 5321. Its functions
+// are called concurrently.
 type Find struct {
-	// WaysOut stand in the place of Hosts, where these have different transports.
+	// WaysOut lists upstreams with their own transports. It replaces Router.Hosts.
 	WaysOut []WayOut
-	// Ignore are addresses that are taken for absent (ignore_target_hosts).
+	// Ignore reports IP addresses that are treated as nonexistent (ignore_target_hosts).
 	Ignore func(netip.Addr) bool
-	// MXDomains must have an MX or SRV record: their own address does not do.
+	// MXDomains reports domains that must have an MX or SRV record; an address record is not enough.
 	MXDomains func(domain string) bool
-	// MXFail are domains for which name servers that do not answer are taken to
-	// say that there is no MX record (mx_fail_domains).
+	// MXFail reports domains for which a temporary DNS failure counts as "no MX record" (mx_fail_domains).
 	MXFail func(domain string) bool
-	// FailDefer are domains that wait when they do not exist
-	// (fail_defer_domains).
+	// FailDefer reports domains that are deferred instead of failed if they do not exist (fail_defer_domains).
 	FailDefer func(domain string) bool
-	// SRV is the service whose hosts are asked for before MX records, as "smtp"
-	// (check_srv); "" for none.
+	// SRV is a service name, such as "smtp", whose SRV records are looked up before MX records (check_srv). It
+	// may be empty.
 	SRV string
-	// Secondary takes only domains that this relay is a mail exchanger of, but
-	// not the best one (check_secondary_mx).
+	// Secondary restricts the router to domains for which this relay is an MX, but not the preferred one
+	// (check_secondary_mx).
 	Secondary bool
-	// NotFound is what to do where there are no hosts: fail by MX, wait by Hosts
-	// (host_find_failed). Timeout: where no name server answers; wait
-	// (pass_on_timeout). Self: where only this relay itself is left; fail by MX,
-	// wait by Hosts (self).
+	// NotFound is the action if there are no hosts (host_find_failed), and Self if only this relay is left
+	// (self). Both default to fail for MX routers and to defer for Hosts routers. Timeout is the action on a
+	// temporary DNS failure and defaults to defer (pass_on_timeout).
 	NotFound, Timeout, Self Action
-	// Fallback are hosts, each tried when no host before it can be reached: those
-	// of Hosts or MX come first.
+	// Fallback lists hosts that are tried, in order, after those from Hosts or MX.
 	Fallback []string
-	// Texts are for hosts with expressions.
+	// Texts supports hosts that contain expressions.
 	Texts Texts
 }
 
-// usable leaves out the hosts that are ignored, and reports whether there were
-// some.
+// dropIgnored removes the hosts with ignored addresses and reports whether there were any.
 func (f *Find) usable(hosts []Host) (rest []Host, ignored bool) {
 	rest = slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool { return f.ignores(h.Addr) })
 	return rest, len(rest) < len(hosts)
 }
 
+// ignores reports whether addr is unroutable or matched by Ignore.
 func (f *Find) ignores(addr netip.Addr) bool {
 	return dns.Nobodys(addr) || f.Ignore != nil && slices.ContainsFunc(dns.Reached(addr), f.Ignore)
 }
 
-// elsewhere leaves out what strangers write for no host at all: an address that
-// nobody has, and a loopback address that is ignored. They do not mean this relay
-// by it, so that the hosts behind are still to be tried.
+// dropPlaceholders removes addresses that domain owners publish to mean "no host": unroutable addresses and
+// ignored loopback addresses. They must not count as a loop to this relay, which would hide the less preferred
+// hosts.
 func (f *Find) elsewhere(hosts []Host) []Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool {
 		loopback := slices.ContainsFunc(dns.Reached(h.Addr), netip.Addr.IsLoopback)
@@ -63,11 +59,11 @@ func (f *Find) elsewhere(hosts []Host) []Host {
 	})
 }
 
-// Action is what to do about a recipient for whom there is no host; "" is what
-// the kind of router does by itself.
+// Action overrides what happens to a recipient for which no host is found. The empty value keeps the router's
+// default.
 type Action string
 
-// The actions.
+// Action values.
 const (
 	ActFail    Action = "fail"
 	ActDefer   Action = "defer"
@@ -75,6 +71,7 @@ const (
 	ActDecline Action = "decline"
 )
 
+// validate checks that the actions are known.
 func (f *Find) check() error {
 	for _, a := range []Action{f.NotFound, f.Timeout, f.Self} {
 		switch a {
@@ -86,11 +83,10 @@ func (f *Find) check() error {
 	return nil
 }
 
-// holds reports whether a domain is in a list, which may be absent.
+// matchesDomain reports whether list is set and matches domain.
 func holds(list func(string) bool, domain string) bool { return list != nil && list(domain) }
 
-// instead is the decision of an action in the place of the one that the kind of
-// router takes by itself.
+// override returns the default decision changed according to the action.
 func (a Action) instead(of Decision) Decision {
 	d := of
 	switch a {
@@ -108,8 +104,8 @@ func (a Action) instead(of Decision) Decision {
 	return d
 }
 
-// classed is a reply of ours in another class: RFC 3463 has the same details in
-// both.
+// withClass converts a locally generated reply to class '4' or '5'. RFC 3463 uses the same subject and detail
+// in both.
 func classed(r mail.Reply, class byte) mail.Reply {
 	if r.Enhanced == "" || r.Enhanced[0] == class {
 		return r

@@ -16,22 +16,21 @@ import (
 )
 
 const (
-	// maxNames is how many hosts of a target are looked up. RFC 5321, section
-	// 5.1 lets a client stop after a reasonable number.
+	// maxNames limits the host names looked up per target, as RFC 5321, section 5.1 allows.
 	maxNames = 16
-	// maxAddresses is how many addresses of one host are used.
+	// maxAddresses limits the addresses used per host.
 	maxAddresses = 8
 )
 
-// endpoint is a host before its addresses are known.
+// endpoint is a host name and port before resolution.
 type endpoint struct {
 	name string
 	port uint16
-	// mx: the mail exchangers of the name are meant.
+	// mx selects the name's mail exchangers instead of the name itself.
 	mx bool
-	// weight is that of an SRV record.
+	// weight is the SRV weight.
 	weight int
-	// named: the operator has written the name, and it is found as the system finds it.
+	// named is set if the operator configured the name. It is then resolved the way the system would.
 	named bool
 }
 
@@ -45,6 +44,7 @@ func (e endpoint) String() string {
 	return e.name + ":" + strconv.Itoa(int(e.port))
 }
 
+// parseGroup parses a non-empty group of hosts with a default port.
 func parseGroup(group []string, port uint16) ([]endpoint, error) {
 	if len(group) == 0 {
 		return nil, errors.New("a host group is empty")
@@ -60,8 +60,8 @@ func parseGroup(group []string, port uint16) ([]endpoint, error) {
 	return endpoints, nil
 }
 
-// parseEndpoint reads "name", "name:port", "192.0.2.1:25", "2001:db8::1",
-// "[2001:db8::1]" and "[2001:db8::1]:25"; "name/mx" and "name:port/mx".
+// parseEndpoint parses "name", "name:port", "192.0.2.1:25", "2001:db8::1", "[2001:db8::1]",
+// "[2001:db8::1]:25", "name/mx" or "name:port/mx".
 func parseEndpoint(text string, port uint16) (endpoint, error) {
 	if len(text) > 3 && strings.EqualFold(text[len(text)-3:], "/mx") {
 		e, err := parseEndpoint(text[:len(text)-3], port)
@@ -104,8 +104,7 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 	return endpoint{name: name, port: port, named: named}, nil
 }
 
-// meant is an address that an operator wrote: the unspecified one is this
-// machine, as for every program.
+// unspecifiedToLoopback maps 0.0.0.0 and :: to the loopback address, as other programs interpret them.
 func meant(addr netip.Addr) netip.Addr {
 	switch addr = addr.Unmap(); addr {
 	case netip.IPv4Unspecified():
@@ -116,8 +115,8 @@ func meant(addr netip.Addr) netip.Addr {
 	return addr
 }
 
-// byHosts routes to the router's own list. Nothing here says anything about
-// the recipient, so nothing here fails it unless the operator says so.
+// routeByHosts routes to the router's configured hosts. Their problems say nothing about the recipient, so it
+// is deferred unless an Action overrides that.
 func (t *Table) byHosts(ctx context.Context, r *router) Decision {
 	target := r.target(r.key)
 	target.Named = true
@@ -132,7 +131,7 @@ func (t *Table) byHosts(ctx context.Context, r *router) Decision {
 	switch {
 	case len(hosts) > 0:
 		if slices.ContainsFunc(hosts, func(h Host) bool { return h.File }) {
-			target.Key += " by /etc/hosts" // an MX record with the same name leads elsewhere
+			target.Key += " by /etc/hosts" // the same name in an MX record resolves differently
 		}
 		target.Hosts = hosts
 		return Decision{Kind: Deliver, Router: r.Name, Target: target}
@@ -146,10 +145,9 @@ func (t *Table) byHosts(ctx context.Context, r *router) Decision {
 	return r.Find.NotFound.instead(deferred(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))
 }
 
-// exchangers puts the mail exchangers of names in their place. The error says
-// why some are missing, as that of resolve. All is secure unless a name has
-// come from MX records that nobody vouches for: those that the operator has
-// written need nobody (RFC 7672, section 2.2.3).
+// expandMX replaces each "name/mx" endpoint with the name's mail exchangers. The error explains missing hosts,
+// as for resolveHosts. secure is false if any name came from MX records without DNSSEC; configured names need
+// no validation (RFC 7672, section 2.2.3).
 func (t *Table) exchangers(ctx context.Context, groups [][]endpoint) (all [][]endpoint, secure bool, reason error) {
 	secure = true
 	for _, group := range groups {
@@ -157,7 +155,7 @@ func (t *Table) exchangers(ctx context.Context, groups [][]endpoint) (all [][]en
 			all = append(all, group)
 			continue
 		}
-		// Of several names in a group, those of equal rank go together.
+		// Within a group, merge the exchangers of equal rank.
 		var ranks [][]endpoint
 		for _, e := range group {
 			found := [][]endpoint{{e}}
@@ -187,7 +185,7 @@ func (t *Table) exchangers(ctx context.Context, groups [][]endpoint) (all [][]en
 	return all, secure, reason
 }
 
-// target has everything but the addresses.
+// newTarget returns a Target with the router's settings and no hosts.
 func (r *Router) target(key string) Target {
 	return Target{
 		Key: key, TLS: r.TLS, Transport: r.Transport, Trace: r.Trace,
@@ -195,12 +193,12 @@ func (r *Router) target(key string) Target {
 	}
 }
 
-// local is the target of Accept: all that goes by the transport is one site.
+// localTarget returns the target for a transport without hosts. All of its mail forms one destination.
 func local(transport string) Target {
 	return Target{Key: "accept " + transport, Transport: transport, Named: true}
 }
 
-// siteKey names the site that groups of hosts make.
+// siteKey returns the destination key for groups of hosts under the router's transport and TLS mode.
 func siteKey(r *Router, groups [][]endpoint) string {
 	var key strings.Builder
 	for i, group := range groups {
@@ -218,9 +216,8 @@ func siteKey(r *Router, groups [][]endpoint) string {
 	return key.String()
 }
 
-// resolve looks the hosts up, all at once, and puts their addresses in the
-// order to be tried. The error, of package dns, says why there are none, or not
-// all: it is dns.ErrTemporary as long as one look-up may succeed later.
+// resolveHosts looks up all hosts concurrently and returns their addresses in the order to try them. The
+// error, from package dns, explains missing hosts. It is dns.ErrTemporary if any lookup may succeed later.
 func (t *Table) resolve(ctx context.Context, groups [][]endpoint) ([]Host, error) {
 	type found struct {
 		endpoint
@@ -270,7 +267,7 @@ func (t *Table) resolve(ctx context.Context, groups [][]endpoint) ([]Host, error
 	return hosts, reason
 }
 
-// temporary is a look-up's failure without its details.
+// temporaryDNSError reduces err to dns.ErrTemporary, keeping only dns.ErrBogus.
 func temporary(err error) error {
 	if errors.Is(err, dns.ErrBogus) {
 		return fmt.Errorf("%w: %w", dns.ErrTemporary, dns.ErrBogus)
@@ -278,8 +275,8 @@ func temporary(err error) error {
 	return dns.ErrTemporary
 }
 
-// notOurs drops hosts that are listeners of this relay; loop names the last of
-// them. Without them, who stands in for them gets the mail.
+// dropOwnListeners removes the hosts that are listeners of this relay, so that the remaining hosts get the
+// mail. loop describes the last one removed.
 func (t *Table) notOurs(hosts []Host) (others []Host, loop string) {
 	for _, h := range hosts {
 		at := netip.AddrPortFrom(h.Addr, h.Port)
@@ -292,7 +289,7 @@ func (t *Table) notOurs(hosts []Host) (others []Host, loop string) {
 	return others, loop
 }
 
-// shuffle puts equal preferences in random order.
+// shuffle puts hosts of equal preference in random order, using their weights if they have any.
 func (t *Table) shuffle(list []endpoint) {
 	if slices.ContainsFunc(list, func(e endpoint) bool { return e.weight > 0 }) {
 		t.weigh(list)
@@ -304,8 +301,8 @@ func (t *Table) shuffle(list []endpoint) {
 	}
 }
 
-// weigh puts hosts in an order in which each is the next one as often as its part
-// of the weights says (RFC 2782).
+// shuffleWeighted orders hosts randomly, choosing each next one with a probability proportional to its weight
+// (RFC 2782).
 func (t *Table) weigh(list []endpoint) {
 	for i := range list {
 		total := 0

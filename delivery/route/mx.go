@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/dns"
 )
 
-// byMX routes by the DNS (RFC 5321, section 5.1).
+// routeByMX routes to the domain's mail exchangers (RFC 5321, section 5.1).
 func (t *Table) byMX(ctx context.Context, r *router, domain string) Decision {
 	if strings.HasPrefix(domain, "[") {
 		return t.byLiteral(r, domain)
@@ -33,10 +33,10 @@ func (t *Table) byMX(ctx context.Context, r *router, domain string) Decision {
 	}
 	target := r.target(siteKey(&r.Router, found.groups))
 	target.Demand.Domain = canonical(domain)
-	if !found.service { // MTA-STS speaks of MX hosts
+	if !found.service { // MTA-STS applies only to MX hosts
 		target.Demand.STS, target.Demand.Alias = r.Demand.STS, found.origin.Name
 	}
-	// Where the domain is the host nobody has to vouch for a name.
+	// With an implicit MX the host is the domain itself, so its name needs no DNSSEC validation.
 	target.Demand.Secure = found.origin.Secure || found.implicit
 	hosts, err := t.resolve(ctx, found.groups)
 	known := len(hosts)
@@ -61,7 +61,7 @@ func (t *Table) byMX(ctx context.Context, r *router, domain string) Decision {
 	return f.missing(domain, failed(r.Name, 550, "5.4.4", "the MX hosts of "+domain+" have no address"))
 }
 
-// missing is the decision about a domain that is not there.
+// domainNotFound applies FailDefer and NotFound to the default decision for a domain without usable records.
 func (f *Find) missing(domain string, of Decision) Decision {
 	if holds(f.FailDefer, domain) {
 		return ActDefer.instead(of)
@@ -69,20 +69,20 @@ func (f *Find) missing(domain string, of Decision) Decision {
 	return f.NotFound.instead(of)
 }
 
-// mailHosts are what the DNS says of a domain, without ourselves.
+// mailHosts is the DNS result for a domain, without this relay and less preferred hosts.
 type mailHosts struct {
 	groups [][]endpoint
-	// implicit: there is no MX; the domain's own address is meant.
+	// implicit is set if there is no MX record and the domain's own address is used.
 	implicit bool
-	// second: we are among them, and others are preferred.
+	// second is set if this relay is an MX but others are preferred.
 	second bool
-	// service: they are from SRV records.
+	// service is set if the hosts come from SRV records.
 	service bool
 	origin  dns.Origin
 }
 
-// mailHosts asks the DNS for the hosts of a domain; nil where the Decision says
-// why there are none.
+// lookupMailHosts looks up the SRV or MX records of a domain. If it returns nil, the Decision gives the
+// reason.
 func (t *Table) mailHosts(ctx context.Context, r *router, domain string) (*mailHosts, Decision) {
 	if found, d := t.services(ctx, r, domain); found != nil || d.Kind != 0 {
 		return found, d
@@ -111,8 +111,8 @@ func (t *Table) mailHosts(ctx context.Context, r *router, domain string) (*mailH
 	}, Decision{}
 }
 
-// services asks for SRV records (RFC 2782); neither hosts nor a Decision where
-// there are none.
+// lookupSRV looks up the router's SRV service for a domain (RFC 2782). It returns nil and a zero Decision if
+// there are no records.
 func (t *Table) services(ctx context.Context, r *router, domain string) (*mailHosts, Decision) {
 	if r.Find.SRV == "" {
 		return nil, Decision{}
@@ -137,7 +137,7 @@ func (t *Table) services(ctx context.Context, r *router, domain string) (*mailHo
 	return &found, Decision{}
 }
 
-// byLiteral routes to the address in the brackets (RFC 5321, section 4.1.3).
+// routeByLiteral routes to an address literal (RFC 5321, section 4.1.3).
 func (t *Table) byLiteral(r *router, domain string) Decision {
 	text := strings.TrimSuffix(strings.TrimPrefix(domain, "["), "]")
 	if len(text) > 5 && strings.EqualFold(text[:5], "ipv6:") {
@@ -160,14 +160,14 @@ func (t *Table) byLiteral(r *router, domain string) Decision {
 	return Decision{Kind: Deliver, Router: r.Name, Target: target}
 }
 
-// beforeUs drops ourselves and whoever is not preferred over us, as they would
-// hand the mail back (RFC 5321, section 5.1).
+// preferredOverOwnName returns the exchangers that are preferred over this relay's host name. The others would
+// send the mail back (RFC 5321, section 5.1).
 func (t *Table) beforeUs(exchangers []dns.MX) []dns.MX {
 	limit := -1
 	for _, mx := range exchangers {
 		if canonical(mx.Host) == t.hostname {
 			limit = int(mx.Preference)
-			break // they are sorted
+			break // the list is sorted by preference
 		}
 	}
 	if limit < 0 {
@@ -181,7 +181,8 @@ func (t *Table) beforeUs(exchangers []dns.MX) []dns.MX {
 	return exchangers
 }
 
-// before is beforeUs by address: an MX may name us as it likes.
+// preferredOverOwnAddress is like preferredOverOwnName but matches listener addresses, since an MX record may
+// use any name for us.
 func (t *Table) before(hosts []Host) (others []Host, loop string) {
 	_, loop = t.notOurs(hosts)
 	if loop == "" {
@@ -196,6 +197,7 @@ func (t *Table) before(hosts []Host) (others []Host, loop string) {
 	return hosts, loop
 }
 
+// groupByPreference groups sorted MX records by equal preference.
 func byPreference(exchangers []dns.MX, port uint16) [][]endpoint {
 	var groups [][]endpoint
 	for i, mx := range exchangers {

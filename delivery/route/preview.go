@@ -9,29 +9,29 @@ import (
 	"quorumta/mail"
 )
 
-// maxPreviewed bounds the addresses that one recipient is followed to: as many as a message may
-// have recipients.
+// maxPreviewed limits the addresses that one recipient is expanded to. It equals the recipient limit of a
+// message.
 const maxPreviewed = 250_000
 
-// preview is a recipient that is routed before its message is accepted.
+// preview holds the state of routing a recipient ahead of delivery.
 type preview struct {
 	members, archives []mail.Address
-	// listed are the members, and followed the addresses that a router has named.
+	// listed deduplicates members, and followed holds the router and address pairs already expanded.
 	listed   map[string]bool
 	followed map[[2]string]bool
-	// end, unless nil, is told of each address that is not expanded, and no member is listed.
+	// end, if set, receives each final decision, and members stays empty.
 	end func(Request, Decision)
 }
 
-// Journals reports whether a router names an archive.
+// Journals reports whether any router specifies a journal archive.
 func (t *Table) Journals() bool {
 	return slices.ContainsFunc(t.routers, func(r router) bool { return r.Say.Journal != nil })
 }
 
-// Preview routes the recipient of the facts ahead of its delivery, for the journal report that is
-// accepted with the message. members are the addresses that its mail comes to, through all aliases.
-// archives are named by the routers on the way; one may stand there several times. Hosts are looked
-// up only where that decides which router takes the mail. An error means that nobody can tell now.
+// Preview routes a recipient ahead of delivery, for the journal report that is accepted with the message.
+// members are the final addresses after alias expansion. archives are the journal archives of the routers
+// involved and may contain duplicates. Hosts are looked up only if the result affects which router takes the
+// mail. An error is a temporary failure.
 func (t *Table) Preview(ctx context.Context, f *policy.Facts) (members, archives []mail.Address, err error) {
 	p := &preview{listed: map[string]bool{}}
 	if err := p.follow(ctx, t, Request{Facts: f}); err != nil {
@@ -40,7 +40,7 @@ func (t *Table) Preview(ctx context.Context, f *policy.Facts) (members, archives
 	return p.members, p.archives, nil
 }
 
-// follow routes an address, and those in its place. The walk bounds how deep that goes.
+// follow routes an address and, recursively, its alias expansion. walk.route limits the depth.
 func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -65,7 +65,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	}
 	for _, c := range d.Into {
 		key := [2]string{d.Router, c.Address.Key()}
-		if c.Item != "" { // a command or a file is delivered to under the address of its alias
+		if c.Item != "" { // commands and files are delivered under the alias's address
 			p.item(ctx, t, Request{Facts: q.Facts, Ancestors: ancestors, Item: c.Item}, c.Address)
 			continue
 		}
@@ -84,7 +84,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	return nil
 }
 
-// item notes a command or a file that an alias names.
+// addItem records a command or file that an alias expands to.
 func (p *preview) item(ctx context.Context, t *Table, q Request, alias mail.Address) {
 	if p.end == nil {
 		p.list(alias)
@@ -93,6 +93,7 @@ func (p *preview) item(ctx context.Context, t *Table, q Request, alias mail.Addr
 	p.end(q, (&walk{Table: t, Request: q, preview: p}).route(ctx))
 }
 
+// addMember adds a to the members unless it is already listed.
 func (p *preview) list(a mail.Address) {
 	if !p.listed[a.Key()] {
 		p.listed[a.Key()] = true
@@ -100,8 +101,8 @@ func (p *preview) list(a mail.Address) {
 	}
 }
 
-// journal notes the archives of a router that has come to the decision d. It returns that, unless
-// nobody can tell who they are.
+// collectArchives records the router's journal archives during a preview. It returns d, or a deferral if they
+// cannot be evaluated.
 func (w *walk) journal(r *router, f *policy.Facts, d Decision) Decision {
 	if w.preview == nil {
 		return d
@@ -114,12 +115,12 @@ func (w *walk) journal(r *router, f *policy.Facts, d Decision) Decision {
 	return d
 }
 
-// onlyJournals reports whether the router names an archive, and takes no mail.
+// onlyJournals reports whether the router only specifies a journal archive and takes no mail.
 func (r *Router) onlyJournals() bool {
 	return r.Say.Journal != nil && !r.MX && len(r.Hosts)+len(r.Find.WaysOut) == 0 && r.Accept == "" && r.Redirect == nil
 }
 
-// mayPass reports whether the router leaves a recipient to others for what the DNS says.
+// mayPass reports whether a DNS result can make the router pass or decline.
 func (f *Find) mayPass() bool {
 	return f.Secondary || slices.ContainsFunc([]Action{f.NotFound, f.Timeout, f.Self}, func(a Action) bool { return a == ActPass || a == ActDecline })
 }

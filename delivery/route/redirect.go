@@ -13,41 +13,40 @@ import (
 	"quorumta/mail"
 )
 
-// Redirect puts others in a recipient's place, as aliases(5) and virtual(5) do.
+// Redirect replaces a recipient with others, like aliases(5) and virtual(5).
 type Redirect struct {
-	// Files are looked through in order for the recipient: under its address,
-	// under its local-part and under @domain, as a catch-all. With a prefix or a
-	// suffix that the router knows, first with it and then without.
+	// Files are searched in order for the address, then the local-part, then the catch-all "@domain". Each key
+	// is tried first with and then without the router's prefix and suffix.
 	Files []string
-	// Lookups are asked in order, as Files are.
+	// Lookups are queried in order with the same keys.
 	Lookups []Lookup
-	// Key is what is looked up instead; nil: as above.
+	// Key, if set, is the only key that is looked up.
 	Key *policy.Text
-	// Data is a list of items, where there are no Files and no Lookups.
+	// Data is a literal list of items, used instead of Files and Lookups.
 	Data *policy.Text
-	// Qualify is the domain of items without one; "" for the recipient's.
+	// Qualify is the domain for items without one. It defaults to the recipient's domain.
 	Qualify string
-	// Commands and Paths name transports for items "|command" and "/file"; ""
-	// where these are not allowed.
+	// Commands and Paths name the transports for "|command" and "/file" items. If empty, such items are not
+	// allowed.
 	Commands, Paths string
-	// Rewrite is what rules make of an address that comes in a recipient's place,
-	// and their names, none where it stays; nil where there are no rules.
+	// Rewrite, if set, rewrites an address from the expansion and returns the names of the rules that changed
+	// it.
 	Rewrite func(*policy.Facts, mail.Address) (mail.Address, []string, error)
-	// Unseen: the recipient itself goes on, and gets its mail beside the others.
+	// Unseen also delivers to the original recipient, for which routing continues.
 	Unseen bool
 }
 
-// Lookup is a directory outside with its name.
+// Lookup is a named external directory.
 type Lookup struct {
 	Name string
-	// Table is asked from many goroutines. Find returns what is said of the first
-	// key of which something is; an error says that nobody can tell now.
+	// Table is called concurrently. Find returns the values of the first key that has any. An error is a
+	// temporary failure.
 	Table interface {
 		Find(ctx context.Context, keys ...string) (values []string, key string, err error)
 	}
 }
 
-// redirect expands a recipient.
+// redirect looks up the recipient's alias entry and turns it into a decision.
 func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decision {
 	list, where, ok, err := w.list(ctx, r, f)
 	if err != nil {
@@ -83,10 +82,10 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 	return w.expand(r, f, items, where)
 }
 
-// atLookup begins the place of what a lookup has said; that of files is a path.
+// atLookup is the prefix of a source description for lookups. Files are described by their path.
 const atLookup = "lookup "
 
-// list finds what is said of a recipient, and where.
+// findAliasEntry returns the recipient's unparsed item list and a description of its source.
 func (w *walk) list(ctx context.Context, r *router, f *policy.Facts) (list, where string, ok bool, err error) {
 	if r.Redirect.Data != nil {
 		list, err = r.Redirect.Data.Marked(f)
@@ -115,8 +114,7 @@ func (w *walk) list(ctx context.Context, r *router, f *policy.Facts) (list, wher
 	return "", "", false, nil
 }
 
-// lookupKeys are the keys of an address, and of what it is without prefix and
-// suffix.
+// lookupKeys returns the alias keys for an address with and without its affixes, in lookup order.
 func lookupKeys(whole, stripped mail.Address) []string {
 	var keys []string
 	for _, a := range []mail.Address{whole, stripped} {
@@ -130,7 +128,7 @@ func lookupKeys(whole, stripped mail.Address) []string {
 	return append(keys, aliases.Fold("@"+whole.Domain))
 }
 
-// expand makes a decision of items.
+// expandItems converts alias items into a decision, normally of kind Expand.
 func (w *walk) expand(r *router, f *policy.Facts, items []aliases.Item, where string) Decision {
 	d := Decision{Kind: Expand, Router: r.Name}
 	dropped := false
@@ -177,8 +175,7 @@ func (w *walk) expand(r *router, f *policy.Facts, items []aliases.Item, where st
 	return d
 }
 
-// address is one of the list in a recipient's place, complete and rewritten, and
-// by which rules.
+// resolveAddress qualifies and rewrites an address item, and returns the names of the rewrite rules applied.
 func (r *Redirect) address(item aliases.Item, f *policy.Facts) (mail.Address, []string, error) {
 	a := r.qualified(item, f.Rcpt)
 	if r.Rewrite == nil {
@@ -187,7 +184,7 @@ func (r *Redirect) address(item aliases.Item, f *policy.Facts) (mail.Address, []
 	return r.Rewrite(f, a)
 }
 
-// qualified completes an address of the list in the place of another.
+// qualify fills in a missing local-part or domain of item from Qualify or the original recipient.
 func (r *Redirect) qualified(item aliases.Item, of mail.Address) mail.Address {
 	a := item.Address
 	switch {
@@ -201,8 +198,7 @@ func (r *Redirect) qualified(item aliases.Item, of mail.Address) mail.Address {
 	return a
 }
 
-// item is the decision for a recipient that is a command or a file: the router
-// that had it in its list names the transport.
+// routeItem routes a command or file recipient through the transport named by the router that expanded it.
 func (w *walk) item() Decision {
 	if len(w.Ancestors) > 0 {
 		name := w.Ancestors[0].Router
@@ -226,10 +222,11 @@ func (w *walk) item() Decision {
 	return deferred("", "4.3.5", "no router allows "+w.Item+" any longer; fix the configuration or remove the message")
 }
 
-// codes are what the text of a :fail: or :defer: may begin with.
+// replyCodePattern matches the optional reply code and enhanced code at the start of a :fail: or :defer: text.
 var codes = regexp.MustCompile(`^(?:([45][0-9][0-9])[ -])?(?:([45]\.[0-9]{1,3}\.[0-9]{1,3}) )?`)
 
-// parseReply is the reply that an item has in words, with codes before them or not.
+// parseReply builds a reply from the text of a :fail: or :defer: item. Missing parts, and codes of the wrong
+// class, come from otherwise.
 func parseReply(text string, otherwise mail.Reply) mail.Reply {
 	m := codes.FindStringSubmatch(text)
 	reply := otherwise
@@ -246,6 +243,7 @@ func parseReply(text string, otherwise mail.Reply) mail.Reply {
 	return reply
 }
 
+// declined returns a decision that leaves the recipient to the next router.
 func declined(router, why string) Decision {
 	return Decision{Kind: decline, Router: router, Reply: mail.Reply{Text: why}}
 }

@@ -11,57 +11,56 @@ import (
 	"quorumta/mail"
 )
 
-// Kind is what a Decision does with a recipient.
+// Kind is the type of a Decision.
 type Kind uint8
 
-// The kinds of decisions.
+// Kind values.
 const (
 	// Deliver sends the message to the Target.
 	Deliver Kind = 1
-	// Fail ends the recipient with Reply.
+	// Fail fails the recipient permanently with Reply.
 	Fail Kind = 2
-	// Defer routes again later; Reply says why.
+	// Defer routes the recipient again later. Reply gives the reason.
 	Defer Kind = 3
-	// Expand puts others in the recipient's place.
+	// Expand replaces the recipient with others.
 	Expand Kind = 4
-	// A router that declines, or passes, leaves the decision to others.
+	// decline and pass leave the decision to another router.
 	decline Kind = 100
 	pass    Kind = 101
 )
 
-// Decision is where a recipient's mail goes, or why it goes nowhere.
+// Decision is the result of routing one recipient.
 type Decision struct {
 	Kind Kind
-	// Router is the one that decided; "" where none took the recipient.
+	// Router is the router that decided, or "" if none matched.
 	Router string
 	// Target is set for Deliver.
 	Target Target
-	// WaysOut are set where the router has such; Target is the first of them.
+	// WaysOut is set if the router has upstreams. Target is then the first of them.
 	WaysOut *WaysOut
-	// Reply is set for Fail and Defer; it is our own, not a remote server's.
+	// Reply is set for Fail and Defer. It is generated locally.
 	Reply mail.Reply
-	// Into are those of Expand; where there are none, the mail is thrown away.
+	// Into lists the new recipients for Expand. If it is empty, the mail is discarded.
 	Into []Child
-	// Handling is what the router says for the transport and for reports, of a
-	// recipient that is delivered or of those in its place.
+	// Handling holds the router's settings for the transport and DSNs. It applies to the delivered recipient
+	// or to its expansion.
 	Handling mail.Handling
-	// Bogus is set for Defer: the domain about which the DNS has answers that fail
-	// DNSSEC validation. Its owner may want to know.
+	// Bogus is the domain whose DNS responses failed DNSSEC validation, so that its owner can be notified.
 	Bogus string
-	// Steps are what each router said, where the Request asked for it.
+	// Steps lists each router's verdict if Request.Explain was set.
 	Steps []Step
 }
 
-// Child is a recipient in the place of another.
+// Child is a recipient that results from an expansion.
 type Child struct {
 	Address mail.Address
-	// Item is "|command" or "/file" instead of an address.
+	// Item is "|command" or "/file" if the child is not an address.
 	Item string
-	// Self is the recipient itself, for whom routing goes on.
+	// Self marks the original recipient, for which routing continues.
 	Self bool
 }
 
-// Step is what a router said of a recipient.
+// Step is one router's verdict on a recipient.
 type Step struct {
 	Router string `json:"router"`
 	// Verdict is skipped, declined, passed, deferred, failed, expanded or
@@ -72,67 +71,64 @@ type Step struct {
 
 // Request is a recipient to be routed.
 type Request struct {
-	// Facts are what conditions and expressions see.
+	// Facts are the variables for conditions and expressions.
 	Facts *policy.Facts
-	// Hosts are those of an operator's Rerouted: they win over all routers.
+	// Hosts is an operator's routing override. It takes precedence over all routers.
 	Hosts []string
-	// Ancestors are those in whose place the recipient is, nearest first.
+	// Ancestors is the chain of aliases that led to the recipient, nearest first.
 	Ancestors []Ancestor
-	// Item is the recipient's "|command" or "/file"; "" for an address.
+	// Item is the recipient's "|command" or "/file", or "" for an address.
 	Item string
-	// Explain asks for the Decision's Steps.
+	// Explain requests Decision.Steps.
 	Explain bool
 }
 
-// Ancestor is a recipient that was expanded, and by which router.
+// Ancestor is an expanded recipient and the router that expanded it.
 type Ancestor struct {
 	Address mail.Address
 	Router  string
 }
 
-// Target is a site: hosts that are as good as each other or stand in for each
-// other, and how to talk to them.
+// Target describes a destination: its hosts in order of preference and how to connect to them.
 type Target struct {
-	// Key names the site: equal keys share connections and limits. It is made
-	// of names, ports, preferences, TLS and transport, not of addresses.
+	// Key identifies the destination. Targets with equal keys share connections and limits. It is built from
+	// names, ports, preferences, TLS mode and transport, not from resolved addresses.
 	Key string
-	// Hosts are in the order to be tried, at least one, but for a Transport that
-	// needs none. A name with several addresses has several entries, IPv6 first.
+	// Hosts is in the order to try. It is empty only for a transport without hosts. A name has one entry per
+	// address, IPv6 first.
 	Hosts []Host
 	TLS   TLSMode
-	// Demand is what TLS must be like beside its Mode, which is TLS, and Policy
-	// what came of it; nil: TLS alone counts.
+	// Demand holds the TLS requirements beyond the mode in TLS. Policy is the resulting policy; if nil, only
+	// TLS applies.
 	Demand tlspolicy.Demand
 	Policy *tlspolicy.Policy
-	// Transport is the name of one of the configuration, or "smtp".
+	// Transport is the name of a configured transport, or "smtp".
 	Transport string
-	// Way is how the mail leaves; nil leaves it to the system. Its key is part
-	// of Key.
+	// Way holds the egress settings, whose key is part of Key. If nil, the system defaults apply.
 	Way *egress.Way
-	// Data is what the router has said for the transport: rcpt.data, where Way is found.
+	// Data is the router's data for the transport. Egress expressions see it as rcpt.data.
 	Data string
-	// Named says that the operator has named the hosts.
+	// Named is set if the operator configured the hosts.
 	Named bool
-	// Trace says that the hosts are trusted with the context of our trace.
+	// Trace is set if the hosts are trusted with our trace context.
 	Trace bool
-	// Weight is that of its WayOut.
+	// Weight is the weight of the upstream.
 	Weight int
 }
 
 // Host is one address of a host.
 type Host struct {
-	// Name is what TLS verifies and logs show; an address literal's is the
-	// address itself.
+	// Name is used for TLS verification and in logs. For an address literal it is the address.
 	Name string
 	Addr netip.Addr
 	Port uint16
-	// Group is ascending; hosts of one group are equally preferred.
+	// Group is the preference, lowest first. Hosts in one group are equally preferred.
 	Group int
-	// File: the address is from /etc/hosts, and DNSSEC says nothing of it.
+	// File is set if the address comes from /etc/hosts, so DNSSEC does not cover it.
 	File bool
 }
 
-// Policy is what a target's policy says of this host.
+// Policy adapts a target's TLS policy to this host. An address from /etc/hosts counts as unsigned.
 func (h Host) Policy(of *tlspolicy.Policy) *tlspolicy.Policy {
 	if h.File {
 		return of.Unsigned()
@@ -140,29 +136,29 @@ func (h Host) Policy(of *tlspolicy.Policy) *tlspolicy.Policy {
 	return of
 }
 
-// At is the address and the port.
+// At returns the host's IP address and port.
 func At(h Host) netip.AddrPort { return netip.AddrPortFrom(h.Addr, h.Port) }
 
-// TLSMode is what TLS a target wants.
+// TLSMode is a target's TLS requirement.
 type TLSMode string
 
-// The modes.
+// TLSMode values.
 const (
 	TLSOff TLSMode = "off"
-	// TLSTry uses TLS where it is offered, in the clear otherwise (RFC 7435);
-	// certificates are not verified.
+	// TLSTry uses TLS if offered and plaintext otherwise (RFC 7435). Certificates are not verified.
 	TLSTry TLSMode = "try"
-	// TLSRequire sends over TLS only; certificates are not verified.
+	// TLSRequire requires TLS but does not verify certificates.
 	TLSRequire TLSMode = "require"
-	// TLSVerify sends over TLS only, to a certificate for Host.Name.
+	// TLSVerify requires TLS and a valid certificate for Host.Name.
 	TLSVerify TLSMode = "verify"
 )
 
+// deferred returns a Defer decision with a 451 reply.
 func deferred(router, enhanced, text string) Decision {
 	return Decision{Kind: Defer, Router: router, Reply: mail.Reply{Code: 451, Enhanced: enhanced, Text: text}}
 }
 
-// bogus notes in a decision why a domain's hosts are not known.
+// markBogus sets Bogus to domain if err is a DNSSEC validation failure.
 func (d Decision) bogus(domain string, err error) Decision {
 	if errors.Is(err, dns.ErrBogus) {
 		d.Bogus = canonical(domain)
@@ -170,11 +166,12 @@ func (d Decision) bogus(domain string, err error) Decision {
 	return d
 }
 
+// failed returns a Fail decision with the given reply.
 func failed(router string, code int, enhanced, text string) Decision {
 	return Decision{Kind: Fail, Router: router, Reply: mail.Reply{Code: code, Enhanced: enhanced, Text: text}}
 }
 
-// CheckHost says what is wrong with a host that an operator names for mail.
+// CheckHost validates the syntax of a host given by an operator.
 func CheckHost(host string) error {
 	_, err := New(Options{Routers: []Router{{Name: "rerouted", Hosts: [][]string{{host}}}}})
 	return err

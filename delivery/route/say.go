@@ -8,24 +8,23 @@ import (
 	"quorumta/mail"
 )
 
-// Say is what a router says of the recipients that it takes, for those who carry
-// their mail and those who report about it. Nil and empty fields say nothing.
+// Say holds the settings that a router attaches to the recipients it takes, for use by transports and DSNs.
+// Empty fields have no effect.
 type Say struct {
-	// Errors is the address for errors, and the reverse-path: an address, or ""
-	// for nobody.
+	// Errors yields the reverse-path, which receives DSNs. An empty result means the null sender.
 	Errors *policy.Text
-	// Add are fields for the header, "Name: value" each.
+	// Add lists header fields to add, each as "Name: value".
 	Add []*policy.Text
-	// Remove are names of fields; a * at the end stands for any rest.
+	// Remove lists the names of header fields to remove. A trailing * matches any suffix.
 	Remove []string
-	// Data is for the transport and for later routers, to whom the marks in it tell
-	// what comes from the message.
+	// Data is passed to the transport and to later routers. Taint markers identify the parts that come from
+	// the message.
 	Data *policy.Text
-	// Journal are archives that get a journal report. Only Preview looks at it.
+	// Journal yields the archives that receive a journal report. Only Preview evaluates it.
 	Journal *policy.Template
 }
 
-// eval computes what is said. An error is of the configuration.
+// eval evaluates the settings for one recipient. An error indicates a configuration problem.
 func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
 	h := mail.Handling{Remove: s.Remove}
 	if s.Errors != nil {
@@ -63,8 +62,8 @@ func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
 	return h, nil
 }
 
-// CheckField checks a field of a header: a name and a value in one line, so that
-// nothing that a client has sent can begin another one (RFC 5322, section 2.2).
+// CheckField verifies that text is a header field on a single line, so that client input cannot inject another
+// field (RFC 5322, section 2.2).
 func CheckField(text string) error {
 	name, _, ok := strings.Cut(text, ":")
 	if !ok || !fieldName(name) {
@@ -76,7 +75,7 @@ func CheckField(text string) error {
 	return nil
 }
 
-// fieldName reports whether a field of a header can have the name.
+// isFieldName reports whether name is a valid header field name.
 func fieldName(name string) bool {
 	for i := range len(name) {
 		if name[i] <= ' ' || name[i] >= 0x7f || name[i] == ':' {

@@ -15,98 +15,91 @@ import (
 	"quorumta/internal/security/tlspolicy"
 )
 
-// Resolver is the part of dns.Resolver that routing needs; called from many
-// goroutines.
+// Resolver is the subset of dns.Resolver that routing needs. It is called concurrently, and its errors are
+// those of package dns.
 type Resolver interface {
-	// LookupMX returns mail exchangers by ascending preference, or an error
-	// that is one of package dns.
+	// LookupMX returns the mail exchangers in ascending order of preference value.
 	LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Origin, error)
-	// LookupHost returns addresses, or an error that is one of package dns.
+	// LookupHost returns the IP addresses of a name.
 	LookupHost(ctx context.Context, name string) ([]netip.Addr, dns.Origin, error)
-	// LookupNamed finds a host that the operator has written. Errors are those of LookupHost.
+	// LookupNamed resolves a host name configured by the operator.
 	LookupNamed(ctx context.Context, name string) (dns.Named, error)
-	// LookupSRV returns the hosts of a service, as "_smtp._tcp.example.com", by
-	// ascending priority, or an error that is one of package dns.
+	// LookupSRV returns the hosts of a service, such as "_smtp._tcp.example.com", by ascending priority.
 	LookupSRV(ctx context.Context, service string) ([]dns.SRV, dns.Origin, error)
 }
 
 // Options are the settings of a Table.
 type Options struct {
-	// Hostname is our own: MX routing never sends to ourselves.
+	// Hostname is this relay's name. MX routing never sends to it.
 	Hostname string
 	Resolver Resolver
-	// Own tells which member of the relay listens at an address, if one does:
-	// nothing is sent there. Called from many goroutines; nil: none does.
+	// Own returns the cluster member that listens on an address, if any. Mail is never routed there. It is
+	// called concurrently and may be nil.
 	Own func(netip.AddrPort) (member string, ok bool)
 	// Routers are tried in order.
 	Routers []Router
-	// Filter is asked alone for mail that a rule has sent to a filter first (policy.FilterVar);
-	// nil: none is.
+	// Filter, if set, is the only router for mail that a policy rule has sent to a filter (policy.FilterVar).
 	Filter *Router
-	// Random returns a number below n, to shuffle equal preferences; nil means
-	// math/rand/v2.
+	// Random returns a number below n, for shuffling hosts. It defaults to math/rand/v2.
 	Random func(n int) int
-	// Changing reports whether a table that routers ask has changed since a time, or is
-	// about to: who is missing may be in it. Called from many goroutines; nil: none has.
+	// Changing reports whether a lookup table has changed since the given time or is about to, so that a
+	// missing address may now exist. It is called concurrently and may be nil.
 	Changing func(since time.Time) bool
-	// Files are those that redirects look addresses up in; nil: none was read.
+	// Files is the cache of alias files. If nil, a new one is used.
 	Files *aliases.Files
-	// Assume, unless nil, stands in for the DNS: no host is looked up, and a router that has some takes the
-	// recipient. An error defers it.
+	// Assume, if set, replaces DNS lookups: a router with hosts takes the recipient without resolving them. An
+	// error defers the recipient.
 	Assume func(Assumption) error
 }
 
-// Router is one row of the table; exactly one of Hosts, MX, Accept, Redirect and
-// Find.WaysOut is set.
+// Router is one entry of the routing table. Exactly one of Hosts, MX, Accept, Redirect and Find.WaysOut is
+// set, unless it only specifies a journal archive.
 type Router struct {
 	Name string
-	// If is nil or the condition under which the router is asked for a recipient.
+	// If is the condition under which the router applies. Nil always matches.
 	If *policy.Condition
-	// Affix is what is cut off the local-part before it is asked.
+	// Affix is removed from the local-part before the router runs.
 	Affix Affix
-	// Hosts are groups of "name", "name:port", "address", "[address]:port", and
-	// "name/mx" for the mail exchangers of a name; a group is tried when all
-	// earlier ones failed.
+	// Hosts lists groups of "name", "name:port", "address", "[address]:port", or "name/mx" for a name's mail
+	// exchangers. A group is tried after all earlier ones have failed.
 	Hosts [][]string
 	// MX routes by the recipient's domain.
 	MX bool
-	// Find has the fine points of Hosts and MX.
+	// Find holds further options for Hosts and MX.
 	Find Find
 	// Accept names a transport that needs no hosts.
 	Accept string
-	// Redirect puts others in the recipient's place.
+	// Redirect expands the recipient as an alias.
 	Redirect *Redirect
-	// Say is what the router says of a recipient that it takes.
+	// Say holds the settings attached to the recipients that the router takes.
 	Say Say
-	// Flow is which router comes next.
+	// Flow controls which router runs next.
 	Flow Flow
-	// Port is that of hosts without one, and of MX hosts; 0 means 25.
+	// Port is the default port for Hosts and the port for MX hosts. 0 means 25.
 	Port uint16
-	// TLS is "" for TLSTry.
+	// TLS defaults to TLSTry.
 	TLS TLSMode
-	// Demand says by DANE and STS which of the domains' demands hold.
+	// Demand selects whether DANE and MTA-STS policies are honored.
 	Demand tlspolicy.Demand
-	// Transport is how Hosts and those of MX are spoken to; "" for "smtp".
+	// Transport is the transport for Hosts and MX. It defaults to "smtp".
 	Transport string
-	// Trace says that the hosts are told the trace: they are trusted.
+	// Trace is set if the hosts are trusted with our trace context.
 	Trace bool
 }
 
-// Flow is which router is asked after one.
+// Flow controls which router runs after this one.
 type Flow struct {
-	// Last: when the router declines, the recipient fails (Exim's "more = false").
+	// Last fails the recipient if the router declines (Exim's "more = false").
 	Last bool
-	// Unseen: the router delivers, and the next ones decide about the recipient all the same.
+	// Unseen delivers a copy and lets routing continue.
 	Unseen bool
-	// Pass names the router that is asked when this one passes, a later one; ""
-	// for the next.
+	// Pass names a later router to run if this one passes. It defaults to the next.
 	Pass string
-	// Redirect names the router that is asked first for those in a recipient's
-	// place; "" for the first of all.
+	// Redirect names the router at which the results of an expansion start. It defaults to the first.
 	Redirect string
 }
 
-// Table is a list of routers; safe for concurrent use.
+// Table is an ordered list of routers. It is safe for concurrent use.
 type Table struct {
 	hostname string
 	resolver Resolver
@@ -118,23 +111,23 @@ type Table struct {
 	filter   *router
 	index    map[string]int
 	assume   func(Assumption) error
-	// described are the hosts of the routers for people, where they are assumed.
+	// described caches the result of router.describe if Options.Assume is set.
 	described map[*router]string
 }
 
-// router is a Router whose hosts have been read.
+// router is a Router with parsed hosts.
 type router struct {
 	Router
 	groups, fallback [][]endpoint
 	waysOut          []router
-	// key is the Target's, where the router has hosts.
+	// key is the destination key of the configured hosts.
 	key string
-	// next is the router that is asked when this one passes, first the one that
-	// is asked for those that it puts in a recipient's place.
+	// next is the index of the router to run after a pass, and first the index at which the results of an
+	// expansion start.
 	next, first int
 }
 
-// New checks the routers and makes a table of them.
+// New validates the routers and returns a table. The error joins all problems found.
 func New(o Options) (*Table, error) {
 	t := &Table{
 		hostname: canonical(o.Hostname), resolver: o.Resolver, own: o.Own, random: o.Random, files: o.Files,
@@ -177,7 +170,7 @@ func New(o Options) (*Table, error) {
 	return t, errors.Join(append(faults, t.link())...)
 }
 
-// link finds the routers that others name.
+// linkRouters resolves the router names in each Flow to indices.
 func (t *Table) link() error {
 	var faults []error
 	for i := range t.routers {
@@ -201,6 +194,7 @@ func (t *Table) link() error {
 	return errors.Join(faults...)
 }
 
+// newRouter applies defaults to r, validates it and parses its hosts.
 func newRouter(r Router) (router, error) {
 	if r.Port == 0 {
 		r.Port = 25
@@ -231,7 +225,7 @@ func newRouter(r Router) (router, error) {
 	checked := router{Router: r}
 	for _, group := range r.Hosts {
 		if r.Find.Texts.in(r.Hosts...) {
-			break // said makes them
+			break // evalHostTemplates resolves them per recipient
 		}
 		endpoints, err := parseGroup(group, r.Port)
 		if err != nil {
@@ -250,7 +244,7 @@ func newRouter(r Router) (router, error) {
 	return checked, nil
 }
 
-// rerouted tries an operator's hosts in the order they were given.
+// routeOverride routes to the hosts of an operator's routing override, in the given order.
 func (t *Table) rerouted(ctx context.Context, hosts []string) Decision {
 	var groups [][]string
 	for _, host := range hosts {
@@ -263,5 +257,5 @@ func (t *Table) rerouted(ctx context.Context, hosts []string) Decision {
 	return t.byHosts(ctx, &r)
 }
 
-// canonical is a host name as names are compared.
+// canonicalHost returns a host name in lowercase and without a trailing dot.
 func canonical(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }

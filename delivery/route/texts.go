@@ -12,20 +12,21 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Texts are what a router needs whose hosts have expressions.
+// Texts supports routers whose hosts contain expressions.
 type Texts struct {
-	// Hosts are those of Hosts and Fallback that have some, by how they are written.
+	// Hosts maps each entry of Router.Hosts and Find.Fallback that has expressions to its template.
 	Hosts map[string]*policy.Template
-	// Transports are those that a text can name.
+	// Transports lists the transports that a template may name.
 	Transports map[string]Carrier
 }
 
-// Carrier is what a transport needs.
+// Carrier describes a transport for the purpose of routing.
 type Carrier struct {
-	// Hosts: it goes to those of routers; LMTP: that is how it speaks to them.
+	// Hosts is set if the transport connects to the router's hosts, and LMTP if it speaks LMTP.
 	Hosts, LMTP bool
 }
 
+// defaultPort returns 24 for LMTP and 25 for SMTP.
 func (c Carrier) port() uint16 {
 	if c.LMTP {
 		return 24
@@ -33,33 +34,32 @@ func (c Carrier) port() uint16 {
 	return 25
 }
 
-// mostLookup bounds each question to a table outside; it has a time-out of its own.
+// lookupTimeout is an upper limit for each query to an external table, which also has its own timeout.
 const mostLookup = time.Minute
 
-// in reports whether one of the hosts has expressions.
+// hasTemplates reports whether any of the hosts contains expressions.
 func (t *Texts) in(groups ...[]string) bool {
 	return slices.ContainsFunc(groups, func(group []string) bool {
 		return slices.ContainsFunc(group, func(host string) bool { return t.Hosts[host] != nil })
 	})
 }
 
-// saying is what the texts of a router say of one recipient.
+// hostEval evaluates a router's host templates for one recipient.
 type saying struct {
 	*router
 	facts *policy.Facts
-	// transport is what they name, "" for none yet.
+	// transport is the transport that the templates have named so far, or "".
 	transport string
-	// told: they name another one than the router, to which constant hosts do not belong.
+	// switched is set if that differs from the router's transport. Constant hosts are then skipped.
 	told bool
-	// domain: the recipient's own is meant.
+	// domain is set if the mail goes to the recipient's own domain.
 	domain bool
-	// ended is what they decide themselves, a refusal for one.
+	// ended is set if the templates decide the outcome themselves, for example with a rejection.
 	ended *Decision
 }
 
-// withTexts gives the router as the texts of its hosts have it for a recipient: with constant
-// hosts, by MX, or with a transport that needs none. It is nil where the Decision is
-// all they say.
+// evalHostTemplates returns the router with its host templates evaluated for one recipient. The result has
+// constant hosts, uses MX or has a transport without hosts. It is nil if the Decision is final.
 func (w *walk) withTexts(ctx context.Context, r *router, f *policy.Facts) (*router, Decision) {
 	if !r.Find.Texts.in(r.Hosts...) && !r.Find.Texts.in(r.Find.Fallback) {
 		return r, Decision{}
@@ -86,7 +86,7 @@ func (w *walk) withTexts(ctx context.Context, r *router, f *policy.Facts) (*rout
 	return &made, Decision{}
 }
 
-// first reads the router's hosts, and makes it what they say.
+// evalPrimary evaluates the router's hosts and updates its hosts, kind and transport accordingly.
 func (s *saying) first() error {
 	if s.MX {
 		return nil
@@ -115,7 +115,7 @@ func (s *saying) first() error {
 	return nil
 }
 
-// otherwise reads the fallback hosts. Their texts cannot change what the others say.
+// evalFallback evaluates the fallback hosts, which may not change the transport or the outcome.
 func (s *saying) otherwise() error {
 	var list [][]string
 	for _, host := range s.Find.Fallback {
@@ -133,7 +133,8 @@ func (s *saying) otherwise() error {
 	return err
 }
 
-// all reads groups of hosts. Those of a text that stands alone are tried in its order.
+// evalGroups evaluates groups of hosts. If a template is alone in its group, its hosts are tried in the order
+// given.
 func (s *saying) all(groups [][]string) (all [][]endpoint, err error) {
 	for _, group := range groups {
 		var hosts []endpoint
@@ -155,7 +156,7 @@ func (s *saying) all(groups [][]string) (all [][]endpoint, err error) {
 	return all, nil
 }
 
-// hosts reads one text.
+// evalHost evaluates one host entry into endpoints, or sets s.ended.
 func (s *saying) hosts(host string) ([]endpoint, error) {
 	template := s.Find.Texts.Hosts[host]
 	if template == nil && s.told {
@@ -181,7 +182,7 @@ func (s *saying) hosts(host string) ([]endpoint, error) {
 		s.ended = &Decision{Kind: Defer, Router: s.Name, Reply: hop.Reply}
 		return nil, nil
 	case hop.Transport == "discard" && !s.knows("discard"):
-		s.ended = &Decision{Kind: Expand, Router: s.Name} // into nobody
+		s.ended = &Decision{Kind: Expand, Router: s.Name} // an empty expansion discards the mail
 		return nil, nil
 	}
 	carrier, port, err := s.carrier(hop.Transport)
@@ -192,7 +193,7 @@ func (s *saying) hosts(host string) ([]endpoint, error) {
 	var found []endpoint
 	for _, h := range hop.Hosts {
 		if h.Leads && strings.EqualFold(h.Name, hop.Transport) {
-			continue // it is written before each host
+			continue // the transport name is repeated before each host
 		}
 		if h.Leads && s.names(strings.ToLower(h.Name)) {
 			return nil, fmt.Errorf("%q: transport %s must come before all hosts", text, h.Name)
@@ -205,24 +206,25 @@ func (s *saying) hosts(host string) ([]endpoint, error) {
 			return nil, err
 		}
 		e.mx = h.MX && !carrier.LMTP
-		e.named = false // what comes from the message may be a part of the name
+		e.named = false // part of the name may come from the message
 		found = append(found, e)
 	}
 	return found, nil
 }
 
+// hasTransport reports whether the transport is configured.
 func (s *saying) knows(transport string) bool {
 	_, ok := s.Find.Texts.Transports[transport]
 	return ok
 }
 
-// names reports whether a text may mean a transport by a name.
+// isTransportName reports whether name is a configured or well-known transport name.
 func (s *saying) names(name string) bool {
 	return s.knows(name) || slices.Contains([]string{"smtp", "esmtp", "relay", "lmtp"}, name)
 }
 
-// carrier finds the transport that a text names, "" for the router's. What other programs
-// call SMTP is the router's too, if it speaks that.
+// selectTransport resolves a transport name from a template and returns its default port. "" means the
+// router's transport. So do other MTAs' names for SMTP, if that transport speaks SMTP.
 func (s *saying) carrier(name string) (Carrier, uint16, error) {
 	own, ok := s.Find.Texts.Transports[s.Transport]
 	if !ok {
@@ -236,7 +238,7 @@ func (s *saying) carrier(name string) (Carrier, uint16, error) {
 		named = s.Find.Texts.Transports[name]
 		port = named.port()
 	} else {
-		// master.cf of Postfix has services like smtp-amavis, which differ in their settings.
+		// Postfix's master.cf has services such as smtp-amavis that differ only in their settings.
 		if name != "esmtp" && name != "relay" && (!strings.HasPrefix(name, "smtp") || name == "smtps") {
 			return own, 0, fmt.Errorf("unknown transport %s; add it to transports or correct the table", name)
 		}

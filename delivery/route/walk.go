@@ -7,27 +7,27 @@ import (
 	"quorumta/internal/policy"
 )
 
-// maxDepth is how many expansions one may come from: more is a loop that the
-// rule on ancestors does not see, as a list that adds something to itself.
+// maxDepth limits nested expansions. It catches loops that the ancestor check misses, such as an alias that
+// appends to its own name.
 const maxDepth = 30
 
-// walk is one recipient on its way through the table.
+// walk holds the state of routing one recipient.
 type walk struct {
 	*Table
 	Request
 	steps []Step
-	// preview is nil where the mail is routed to be delivered.
+	// preview is nil when routing for delivery.
 	preview *preview
 }
 
-// Route decides for a recipient. The first router decides that does not decline:
-// what is said of it in a Request that asks to Explain says why others did.
+// Route returns the decision of the first router that does not decline the recipient. If q.Explain is set,
+// Steps shows each router's verdict.
 func (t *Table) Route(ctx context.Context, q Request) Decision {
 	w := walk{Table: t, Request: q}
 	began := t.files.Now()
 	d := w.route(ctx)
 	if d.Kind == Fail && (t.files.Changing(began) || t.changing(began)) {
-		// Whoever was added a moment ago must not be unknown for good.
+		// An address that was added a moment ago must not be rejected permanently.
 		d = deferred(d.Router, "4.3.0", "an address table is being updated, try again later: "+d.Reply.Text)
 	}
 	d.Steps = w.steps
@@ -35,6 +35,7 @@ func (t *Table) Route(ctx context.Context, q Request) Decision {
 	return d
 }
 
+// route handles overrides, items and filters, and otherwise runs the routers in order until one decides.
 func (w *walk) route(ctx context.Context) Decision {
 	switch {
 	case len(w.Hosts) > 0:
@@ -74,7 +75,7 @@ func (w *walk) route(ctx context.Context) Decision {
 	return failed("", 550, "5.1.2", "no route to this address")
 }
 
-// first is the router that is asked first.
+// firstRouter returns the index of the router at which routing starts.
 func (w *walk) first() int {
 	if len(w.Ancestors) > 0 {
 		if i, ok := w.index[w.Ancestors[0].Router]; ok {
@@ -84,10 +85,10 @@ func (w *walk) first() int {
 	return 0
 }
 
-// try asks a router. One that is not to be asked declines without its name.
+// tryRouter runs one router if its preconditions match. Otherwise it returns a decline without a router name.
 func (w *walk) try(ctx context.Context, r *router) Decision {
 	if w.handledBy(r) {
-		// So an address may stand for itself and others.
+		// This lets an alias expand to itself and others.
 		w.skipped(r, "it has already handled this address")
 		return Decision{Kind: decline}
 	}
@@ -98,8 +99,7 @@ func (w *walk) try(ctx context.Context, r *router) Decision {
 	}
 	takes, err := r.If.Eval(facts)
 	if err != nil {
-		// Going on would send mail past a router that may be meant to
-		// keep it inside.
+		// Continuing could bypass a router that is meant to keep the mail internal.
 		return deferred(r.Name, "4.3.5", "the condition of router "+r.Name+" failed")
 	}
 	if !takes {
@@ -128,15 +128,16 @@ func (w *walk) try(ctx context.Context, r *router) Decision {
 	return d
 }
 
-// byRouter begins the Item of a recipient that a router delivers to while routing goes on.
+// byRouter is the Item prefix for the copy that an unseen router delivers while routing continues.
 const byRouter = "by "
 
-// beside has a router deliver, and the others decide about the recipient itself.
+// unseenCopy expands the recipient into a copy for router r and the recipient itself, for which routing
+// continues.
 func (w *walk) beside(r *router) Decision {
 	return Decision{Kind: Expand, Router: r.Name, Into: []Child{{Address: w.Facts.Rcpt, Item: byRouter + r.Name}, {Address: w.Facts.Rcpt, Self: true}}}
 }
 
-// only has one router decide, whatever its condition says now.
+// routeOnlyWith routes with r alone, ignoring its condition.
 func (w *walk) only(ctx context.Context, r *router) Decision {
 	facts, ok := r.Affix.strip(w.Facts)
 	if !ok {
@@ -157,6 +158,7 @@ func (w *walk) only(ctx context.Context, r *router) Decision {
 	return d
 }
 
+// decide runs the router's action: accept, redirect, upstreams, MX or hosts.
 func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decision {
 	r, d := w.withTexts(ctx, r, facts)
 	if r == nil {
@@ -170,7 +172,7 @@ func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decis
 	case w.assume != nil:
 		return w.assumed(r, facts.Rcpt)
 	case w.preview != nil && !r.Find.mayPass():
-		return Decision{Kind: Deliver, Router: r.Name} // whatever the DNS says, no other router is asked
+		return Decision{Kind: Deliver, Router: r.Name} // no DNS result would select another router
 	case len(r.waysOut) > 0:
 		return w.byWaysOut(ctx, r)
 	case r.MX:
@@ -179,8 +181,7 @@ func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decis
 	return w.orElse(ctx, r, w.byHosts(ctx, r))
 }
 
-// handledBy reports whether the recipient is in the place of its own address,
-// which the router has expanded.
+// handledBy reports whether r has already expanded this same address earlier in the alias chain.
 func (w *walk) handledBy(r *router) bool {
 	for _, a := range w.Ancestors {
 		if a.Router == r.Name && a.Address.Key() == w.Facts.Rcpt.Key() {
@@ -190,17 +191,19 @@ func (w *walk) handledBy(r *router) bool {
 	return false
 }
 
-// verdicts are the words for what a router said.
+// verdictNames maps decision kinds to the values of Step.Verdict.
 var verdicts = map[Kind]string{
 	Deliver: "accepted", Fail: "failed", Defer: "deferred", Expand: "expanded", decline: "declined", pass: "passed",
 }
 
+// addStep records a router's verdict if Explain is set.
 func (w *walk) note(router string, kind Kind, why string) {
 	if w.Explain {
 		w.steps = append(w.steps, Step{Router: router, Verdict: verdicts[kind], Why: why})
 	}
 }
 
+// addSkippedStep records why a router was skipped if Explain is set.
 func (w *walk) skipped(r *router, why string) {
 	if w.Explain {
 		w.steps = append(w.steps, Step{Router: r.Name, Verdict: "skipped", Why: why})

@@ -11,29 +11,29 @@ import (
 	"quorumta/mail"
 )
 
-// WayOut is hosts of a router that have a transport of their own: one provider among several.
-// Each is a site by itself. The fields are those of a Router.
+// WayOut is one of a router's upstreams: hosts with their own transport, forming their own destination. The
+// fields are those of Router.
 type WayOut struct {
 	Hosts     [][]string
 	Transport string
 	Port      uint16
 	TLS       TLSMode
 	Demand    tlspolicy.Demand
-	// Weight is its share of the mail among its neighbours that have a weight too; 0: it
-	// keeps its place in the order.
+	// Weight is its share of the mail among adjacent upstreams that also have a weight. With 0 it keeps its
+	// position.
 	Weight int
 }
 
-// WaysOut are the sites that may take a recipient's mail.
+// WaysOut lists the upstreams that may take a recipient's mail.
 type WaysOut struct {
 	// Targets are in the router's order.
 	Targets []Target
-	// Incomplete: a way out is missing because it cannot be used now. It may take later what
-	// all others refuse.
+	// Incomplete is set if an upstream is missing because of a temporary failure. It may later accept mail
+	// that all others reject.
 	Incomplete bool
 }
 
-// parseWaysOut makes a router of each way out.
+// parseUpstreams builds one router per upstream.
 func parseWaysOut(r *Router) ([]router, error) {
 	var all []router
 	for i, way := range r.Find.WaysOut {
@@ -49,8 +49,8 @@ func parseWaysOut(r *Router) ([]router, error) {
 	return all, nil
 }
 
-// byWaysOut finds the hosts of all ways out. One without hosts is left out. If none has any,
-// the recipient waits, unless the router says something else of each of them.
+// routeByUpstreams resolves all upstreams and omits those without hosts. If none is left, the recipient is
+// deferred, unless an Action overrides that for every upstream.
 func (t *Table) byWaysOut(ctx context.Context, r *router) Decision {
 	var ways WaysOut
 	var none Decision
@@ -72,12 +72,11 @@ func (t *Table) byWaysOut(ctx context.Context, r *router) Decision {
 	return Decision{Kind: Deliver, Router: r.Name, Target: ways.Targets[0], WaysOut: &ways}
 }
 
-// Ordered are the targets in the order in which a message tries them. Neighbours with weights
-// are shuffled, each coming first as often as its weight says. The order depends on the id
-// alone, so that the recipients of a message stay together.
+// Ordered returns the targets in the order in which a message tries them. Adjacent targets with weights are
+// shuffled by weight. The order depends only on id, so the recipients of a message stay together.
 func (w *WaysOut) Ordered(id mail.MessageID) []Target {
 	seed := fnv.New64a()
-	_, _ = seed.Write([]byte(id)) // a hash does not fail
+	_, _ = seed.Write([]byte(id)) // writing to a hash never fails
 	random := rand.New(rand.NewPCG(seed.Sum64(), 0))
 	list := slices.Clone(w.Targets)
 	for i := range list {

@@ -11,26 +11,24 @@ import (
 	"quorumta/mail"
 )
 
-// maxCommand is the longest command line, with its CRLF (RFC 5321, section
-// 4.5.3.1.4): an initial response that does not fit waits until it is asked for
-// (RFC 4954, section 4).
+// maxCommand is the maximum length of a command line including CRLF (RFC 5321, section 4.5.3.1.4). A longer
+// initial response is sent after the server's first challenge (RFC 4954, section 4).
 const maxCommand = 512
 
-// mostChallenges bounds an exchange.
+// maxChallenges limits the length of a SASL exchange.
 const mostChallenges = 16
 
-// login is an exchange under way.
+// login is a SASL exchange in progress.
 type login struct {
 	c *Conn
 	sasl.Exchange
-	// said are our own words; a server that repeats them in its refusal must
-	// not make a secret known by it.
+	// secrets holds the credentials and our responses, to redact them if the server echoes them.
 	said []string
 }
 
-// Auth logs in (RFC 4954) by the best mechanism that both sides know. host is
-// the server's, "name:port". The connection is closed when it fails, with an
-// *transport.Error of PhaseAuth: who was to log in must not send mail as nobody.
+// Auth authenticates (RFC 4954) with the best mechanism that both sides support. host is the server's
+// "name:port". On failure it returns a *transport.Error with PhaseAuth and closes the connection, so that no
+// mail is sent unauthenticated.
 func (c *Conn) Auth(ctx context.Context, who sasl.Login, host string) error {
 	c.begin(ctx)
 	name, x, err := sasl.Choose(who, c.ext.Auth, c.tls, host)
@@ -54,7 +52,7 @@ func (c *Conn) Auth(ctx context.Context, who sasl.Login, host string) error {
 	return c.fail(transport.PhaseAuth, l.hushed(reply), err)
 }
 
-// open says AUTH, with what the client says first where that fits.
+// sendAuth sends the AUTH command and the initial response, if any.
 func (l *login) open(name string) (mail.Reply, []string, error) {
 	first, err := l.Begin()
 	if err != nil {
@@ -79,9 +77,8 @@ func (l *login) open(name string) (mail.Reply, []string, error) {
 	return l.c.askLines(response, l.c.o.Timeouts.Hello)
 }
 
-// respond answers a challenge, or gives the exchange up (RFC 4954, section 4):
-// then what is wrong with the challenge counts, not what the server says of
-// that.
+// respond answers a challenge. If the challenge is invalid, it cancels the exchange (RFC 4954, section 4) and
+// returns that error instead of the server's reply.
 func (l *login) respond(challenge string) (mail.Reply, []string, error) {
 	decoded, err := base64.StdEncoding.DecodeString(challenge)
 	var answer []byte
@@ -97,7 +94,7 @@ func (l *login) respond(challenge string) (mail.Reply, []string, error) {
 	return l.c.askLines(response, l.c.o.Timeouts.Hello)
 }
 
-// hushed is a reply without our own words.
+// redact removes the secrets from the reply text.
 func (l *login) hushed(r mail.Reply) mail.Reply {
 	for _, word := range l.said {
 		if word != "" {

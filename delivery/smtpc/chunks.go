@@ -14,35 +14,32 @@ import (
 )
 
 const (
-	// chunkSize is how much content goes into one chunk.
+	// chunkSize is the size of a BDAT chunk in bytes.
 	chunkSize = 64 << 10
-	// chunksAhead is how many chunks are sent before their replies are read:
-	// 2 MiB are on their way when a server refuses one.
+	// chunksAhead is how many chunks are pipelined before a reply is read, so up to 2 MiB are in flight when
+	// the server rejects one.
 	chunksAhead = 32
-	// defaultChunked is the size from which on content goes by BDAT. It wins
-	// nothing for what is smaller: one more reply, against the chance to be
-	// refused early and to keep the connection.
+	// defaultChunked is the minimum size for using BDAT. For smaller messages the extra reply outweighs the
+	// chance of an early rejection that keeps the connection open.
 	defaultChunked = 256 << 10
 )
 
-// errRefused: a chunk was, and the server's word is in chunks.refused.
+// errRefused means that a chunk was rejected. The reply is in chunkWriter.refused.
 var errRefused = errors.New("the server rejected a BDAT chunk")
 
-// chunks sends content by BDAT (RFC 3030), in chunks of chunkSize.
+// chunkWriter sends content with BDAT (RFC 3030) in chunks of chunkSize.
 type chunks struct {
 	c       *Conn
-	buf     []byte // what the next chunk has so far
-	open    int    // chunks that have not been answered
-	taken   int    // chunks that have been answered well
+	buf     []byte // data for the next chunk
+	open    int    // chunks awaiting a reply
+	taken   int    // chunks accepted
 	refused mail.Reply
 	broken  *transport.Error
 }
 
-// chunked reports whether a message goes by BDAT: where the server offers it
-// and the content is large. Nothing needs to be doubled then, a server can
-// refuse while content is on its way, and the connection outlives that. Over a
-// connection that has carried others it costs a round trip more, and pays from
-// twice the size on.
+// useBDAT reports whether m is sent with BDAT: the server must offer it and the message must be large. BDAT
+// needs no dot-stuffing and lets the server reject a message early without losing the connection. On a reused
+// connection it costs an extra round trip, so the threshold doubles.
 func (c *Conn) chunked(m *transport.Message) bool {
 	from := cmp.Or(c.o.Chunked, defaultChunked)
 	if c.used {
@@ -51,18 +48,17 @@ func (c *Conn) chunked(m *transport.Message) bool {
 	return c.ext.Chunking && !m.Plain && from > 0 && m.Size >= from
 }
 
-// again introduces us once more (RFC 5321, section 4.1.4) before a message goes by
-// BDAT over a connection that has carried others. A second answer to one of those,
-// come late, would pass for the answer to a chunk, and the message for delivered
-// though it is refused. Only the answer to EHLO names extensions: it shows that
-// replies are in step, as the 354 does where content goes by DATA.
+// resyncBeforeBDAT repeats EHLO (RFC 5321, section 4.1.4) before using BDAT on a reused connection. A late
+// duplicate reply to an earlier message could otherwise be taken for a chunk's reply, and a rejected message
+// would count as delivered. Only the EHLO reply lists extensions, so it proves that replies are in sync, as
+// 354 does for DATA.
 func (c *Conn) again(m *transport.Message) error {
 	if !c.used || !c.chunked(m) {
 		return nil
 	}
 	reply, lines, err := c.askLines(c.introduction(), c.o.Timeouts.Hello)
 	if err == nil && refusal(reply) {
-		c.ext.Chunking = false // all else is as it was
+		c.ext.Chunking = false // the rest of the session state is unchanged
 		return nil
 	}
 	if err != nil || !reply.Positive() {
@@ -73,12 +69,12 @@ func (c *Conn) again(m *transport.Message) error {
 		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: it replied to a second %s with %q", transport.ErrProtocol, c.introduction(), clip(reply.Text, 80)))
 	}
 	c.ext = ext
-	c.used, c.needsReset = false, false // it is as good as new
+	c.used, c.needsReset = false, false // EHLO has reset the session
 	return nil
 }
 
-// chunks sends the content and, when every chunk was taken and the last look
-// agrees, BDAT 0 LAST in the place of the final dot.
+// sendBDAT sends the content in chunks. Once all are accepted and the fencing check passes, it sends BDAT 0
+// LAST in place of the final dot.
 func (c *Conn) chunks(m *transport.Message, content io.Reader, res *transport.Result) error {
 	w := chunks{c: c, buf: make([]byte, 0, chunkSize)}
 	out := lines{w: &w}
@@ -121,7 +117,7 @@ func (w *chunks) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// finish sends the rest and waits until everything has been taken.
+// finish sends the buffered data and waits until all chunks are accepted.
 func (w *chunks) finish() error {
 	if len(w.buf) > 0 {
 		if err := w.send(); err != nil {
@@ -136,10 +132,10 @@ func (w *chunks) finish() error {
 	return nil
 }
 
-// send sends a chunk, and reads a reply where enough are awaited.
+// sendChunk sends the buffered chunk, and reads a reply if too many are outstanding.
 func (w *chunks) send() error {
 	out := w.c.w
-	_, _ = out.WriteString("BDAT " + strconv.Itoa(len(w.buf)) + "\r\n") // Flush tells the error
+	_, _ = out.WriteString("BDAT " + strconv.Itoa(len(w.buf)) + "\r\n") // Flush reports any error
 	_, _ = out.Write(w.buf)
 	if err := out.Flush(); err != nil {
 		return err
@@ -155,8 +151,8 @@ func (w *chunks) send() error {
 	return nil
 }
 
-// hear reads the reply to a chunk. A server that offers CHUNKING and does not
-// know BDAT has taken content for commands: that says nothing of the message.
+// readChunkReply reads the reply to one chunk. A 500 to 504 reply to the first chunk is a protocol error and
+// not a rejection: the server does not know BDAT and has parsed the content as commands.
 func (w *chunks) hear() error {
 	reply, _, err := w.c.read(w.c.o.Timeouts.Block)
 	w.open--
@@ -176,8 +172,8 @@ func (w *chunks) hear() error {
 	return errRefused
 }
 
-// cut is the end of a connection that takes no more: the first refusal among the
-// replies that are left tells why.
+// handleWriteError looks for a rejection among the outstanding replies after a write has failed, and makes it
+// the result.
 func (w *chunks) cut(res *transport.Result, err error) error {
 	for ; w.open > 1; w.open-- {
 		reply, _, e := w.c.read(time.Second)
@@ -193,7 +189,7 @@ func (w *chunks) cut(res *transport.Result, err error) error {
 	return w.c.interrupted(res, err)
 }
 
-// settle reads what is said to the chunks behind the one that was refused.
+// drainReplies reads the replies to the chunks that were sent after a rejected one.
 func (w *chunks) settle() error {
 	for ; w.open > 0; w.open-- {
 		reply, _, err := w.c.read(w.c.o.Timeouts.Block)
@@ -203,7 +199,7 @@ func (w *chunks) settle() error {
 		if w.c.ctx.Err() != nil {
 			return w.c.fail(transport.PhaseContent, reply, context.Cause(w.c.ctx))
 		}
-		w.c.Close() // the message's refusal stands
+		w.c.Close() // the rejection of the message still stands
 		return nil
 	}
 	return nil

@@ -16,11 +16,11 @@ import (
 	"quorumta/mail"
 )
 
-// blockSize is how much content is written at once, and what of it leaves
-// together with the dot.
+// blockSize is the size of the write buffer. Content that is still buffered is written together with the final
+// dot.
 const blockSize = 32 << 10
 
-// Extensions are what a server offers in its answer to EHLO.
+// Extensions holds the capabilities from a server's EHLO reply.
 type Extensions struct {
 	Pipelining bool // RFC 2920
 	EightBit   bool // RFC 6152
@@ -30,45 +30,43 @@ type Extensions struct {
 	StartTLS   bool // RFC 3207
 	RequireTLS bool // RFC 8689
 	Priority   bool // RFC 6710
-	// DeliverBy is the shortest time that MAIL may have by BY for a message that is to
-	// go back then (RFC 2852), a second where the server does not say; 0: it may not.
+	// DeliverBy is the minimum BY time in return mode (RFC 2852). It is one second if the server gives none,
+	// and 0 if DELIVERBY is not offered.
 	DeliverBy time.Duration
-	// Auth are the SASL mechanisms of AUTH (RFC 4954), as they were written.
+	// Auth lists the SASL mechanisms (RFC 4954) as the server spelled them.
 	Auth []string
-	// Size is the largest message the server takes (RFC 1870), in bytes; 0 if
-	// it does not say. Sized tells whether MAIL may have SIZE.
+	// Size is the maximum message size in bytes (RFC 1870), or 0 if unspecified. Sized is set if SIZE is
+	// offered.
 	Size  int64
 	Sized bool
-	// Recipients is the most a transaction may have (RFC 9422); 0 if the
-	// server does not say.
+	// Recipients is the limit per transaction (RFC 9422), or 0 if unspecified.
 	Recipients int
-	// Messages is the most that a session may carry, Domains the most that its
-	// recipients may be of (RFC 9422); 0 if the server does not say.
+	// Messages and Domains limit the messages and recipient domains per session (RFC 9422). They are 0 if
+	// unspecified.
 	Messages, Domains int
 }
 
 // Conn is a session with one server. It is used by one goroutine at a time.
 type Conn struct {
 	nc         net.Conn
-	socket     *socket // nc, or what is below its TLS
+	socket     *socket // nc, or the connection under its TLS layer
 	r          *bufio.Reader
 	w          *bufio.Writer
-	buf        []byte // content on its way; nil before the first
+	buf        []byte // content buffer, allocated on first use
 	o          Options
 	ext        Extensions
 	tls        *tls.ConnectionState
-	ctx        context.Context // of the call under way
-	ends       <-chan struct{} // the end of ctx, or of the call before
-	unwatch    func() bool     // ends is not heeded any more; nil where it never was
+	ctx        context.Context // context of the current call
+	ends       <-chan struct{} // the Done channel being watched
+	unwatch    func() bool     // stops watching ends; nil before the first watch
 	needsReset bool            // a transaction may be open at the server
-	used       bool            // a transaction was begun since EHLO
-	listens    bool            // a word of the server interrupts what is written
+	used       bool            // a transaction has started since the last EHLO
+	listens    bool            // a reply from the server interrupts writes
 	closed     bool
 }
 
-// Greet takes a new connection over, reads the server's greeting and says
-// EHLO, or HELO to a server that refuses it (RFC 5321, section 3.2). The
-// connection is closed when it fails, with a *transport.Error.
+// Greet takes ownership of nc, reads the greeting and sends EHLO, falling back to HELO (RFC 5321, section
+// 3.2). On failure it closes the connection and returns a *transport.Error.
 func Greet(ctx context.Context, nc net.Conn, o Options) (*Conn, error) {
 	o.Timeouts = o.Timeouts.filled()
 	c := &Conn{o: o}
@@ -84,9 +82,8 @@ func Greet(ctx context.Context, nc net.Conn, o Options) (*Conn, error) {
 	return c, nil
 }
 
-// StartTLS makes the session secret (RFC 3207) and says EHLO again. What cfg
-// asks of the server's certificate must hold. The connection is closed when it
-// fails, with a *transport.Error, also where the server does not offer it.
+// StartTLS upgrades the session to TLS (RFC 3207) using cfg and repeats EHLO. On failure, including when
+// STARTTLS is not offered, it closes the connection and returns a *transport.Error.
 func (c *Conn) StartTLS(ctx context.Context, cfg *tls.Config) error {
 	c.begin(ctx)
 	if !c.ext.StartTLS {
@@ -96,7 +93,7 @@ func (c *Conn) StartTLS(ctx context.Context, cfg *tls.Config) error {
 	if err != nil || !reply.Positive() {
 		return c.fail(transport.PhaseTLS, reply, err)
 	}
-	if c.r.Buffered() > 0 { // injected by somebody who cannot read what follows
+	if c.r.Buffered() > 0 { // plaintext injected ahead of the handshake
 		return c.fail(transport.PhaseTLS, mail.Reply{}, fmt.Errorf("%w: it sent plaintext after STARTTLS", transport.ErrProtocol))
 	}
 	tc, err := Handshake(c.ctx, c.nc, cfg, c.o.Timeouts.TLS)
@@ -107,8 +104,8 @@ func (c *Conn) StartTLS(ctx context.Context, cfg *tls.Config) error {
 	return c.hello()
 }
 
-// Handshake makes a connection secret from its first byte on; Greet comes
-// after it (RFC 8314, section 3.3).
+// Handshake performs a TLS client handshake within limit. For implicit TLS, call it before Greet (RFC 8314,
+// section 3.3).
 func Handshake(ctx context.Context, nc net.Conn, cfg *tls.Config, limit time.Duration) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -122,16 +119,16 @@ func Handshake(ctx context.Context, nc net.Conn, cfg *tls.Config, limit time.Dur
 	return tc, nil
 }
 
-// Extensions are what the server offers.
+// Extensions returns the server's capabilities.
 func (c *Conn) Extensions() Extensions { return c.ext }
 
-// TLS is the state of the TLS session; nil in the clear.
+// TLS returns the TLS connection state, or nil for a plaintext session.
 func (c *Conn) TLS() *tls.ConnectionState { return c.tls }
 
-// Closed reports whether the connection has ended.
+// Closed reports whether the connection has been closed.
 func (c *Conn) Closed() bool { return c.closed }
 
-// Quit takes leave and closes the connection.
+// Quit sends QUIT and closes the connection.
 func (c *Conn) Quit(ctx context.Context) {
 	if c.closed {
 		return
@@ -141,7 +138,7 @@ func (c *Conn) Quit(ctx context.Context) {
 	c.Close()
 }
 
-// Close closes the connection without a word.
+// Close closes the connection without sending QUIT.
 func (c *Conn) Close() {
 	c.closed = true
 	if c.unwatch != nil {
@@ -150,12 +147,12 @@ func (c *Conn) Close() {
 	_ = c.nc.Close()
 }
 
-// attach puts the session on a connection.
+// attach makes the session read from and write to nc.
 func (c *Conn) attach(nc net.Conn) {
 	tc, secret := nc.(*tls.Conn)
 	if secret {
 		if c.socket, _ = tc.NetConn().(*socket); c.socket == nil {
-			c.socket = &socket{} // made elsewhere: a look takes a moment
+			c.socket = &socket{} // not from Handshake, so polling uses a short deadline
 		}
 	} else {
 		c.socket = newSocket(nc)
@@ -170,8 +167,8 @@ func (c *Conn) attach(nc net.Conn) {
 	}
 }
 
-// begin makes the end of ctx interrupt what the connection does from now on. The
-// contexts of most calls end together: that is watched for once.
+// watchContext makes cancellation of ctx interrupt the connection's I/O. Most calls share one Done channel,
+// which is registered only once.
 func (c *Conn) begin(ctx context.Context) {
 	c.ctx = ctx
 	if c.ends == ctx.Done() {
@@ -185,7 +182,7 @@ func (c *Conn) begin(ctx context.Context) {
 	c.unwatch = context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 }
 
-// arm gives the next read or write its time.
+// setTimeout sets the deadline for the next read or write. It expires at once if the context is canceled.
 func (c *Conn) arm(limit time.Duration) {
 	_ = c.nc.SetDeadline(time.Now().Add(limit))
 	if c.ctx.Err() != nil {
@@ -193,7 +190,7 @@ func (c *Conn) arm(limit time.Duration) {
 	}
 }
 
-// block is what content is read into.
+// contentBuffer returns the buffer for reading content, allocating it on first use.
 func (c *Conn) block() []byte {
 	if c.buf == nil {
 		c.buf = make([]byte, blockSize)
@@ -201,9 +198,10 @@ func (c *Conn) block() []byte {
 	return c.buf
 }
 
-// timedWriter bounds each write of a block.
+// timedWriter applies the block timeout to each write.
 type timedWriter struct{ c *Conn }
 
+// Write implements io.Writer. While content is being sent, it fails if the server has replied early.
 func (w timedWriter) Write(p []byte) (int, error) {
 	if w.c.listens && w.c.socket.raw != nil && w.c.hasUnread() {
 		return 0, errInterrupted
@@ -212,7 +210,7 @@ func (w timedWriter) Write(p []byte) (int, error) {
 	return w.c.nc.Write(p)
 }
 
-// read reads one reply.
+// read reads one reply within limit and also returns the text of each line.
 func (c *Conn) read(limit time.Duration) (mail.Reply, []string, error) {
 	if ahead, _ := c.r.Peek(c.r.Buffered()); !wholeReply(ahead) {
 		c.arm(limit)
@@ -220,8 +218,8 @@ func (c *Conn) read(limit time.Duration) (mail.Reply, []string, error) {
 	return readReply(c.r)
 }
 
-// wholeReply reports whether a reply of one line is there already, as behind
-// others that came with it: its reading takes no time.
+// hasWholeReply reports whether b starts with a complete single-line reply, which can be read without a
+// deadline.
 func wholeReply(b []byte) bool {
 	return len(b) > 3 && b[3] == ' ' && bytes.IndexByte(b, '\n') >= 0
 }
@@ -232,20 +230,21 @@ func (c *Conn) command(command string, limit time.Duration) (mail.Reply, error) 
 	return reply, err
 }
 
-// askLines is ask with the text of each line of the reply.
+// commandLines is like command but also returns the text of each reply line.
 func (c *Conn) askLines(command string, limit time.Duration) (mail.Reply, []string, error) {
 	if c.hasUnread() {
 		reply, err := c.unasked()
 		return reply, nil, err
 	}
-	_, _ = c.w.WriteString(command + "\r\n") // Flush tells the error
+	_, _ = c.w.WriteString(command + "\r\n") // Flush reports any error
 	if err := c.w.Flush(); err != nil {
 		return mail.Reply{}, nil, err
 	}
 	return c.read(limit)
 }
 
-// fail closes the connection and says why.
+// fail closes the connection and returns the error for the phase. Cancellation and content read errors are
+// marked as local.
 func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transport.Error {
 	c.Close()
 	e := &transport.Error{Phase: phase, Reply: reply, Err: err}
@@ -259,7 +258,7 @@ func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transpo
 	return e
 }
 
-// hello introduces us and learns what the server can do.
+// hello sends EHLO or LHLO, falling back from EHLO to HELO, and stores the server's capabilities.
 func (c *Conn) hello() error {
 	c.ext = Extensions{}
 	reply, lines, err := c.askLines(c.introduction(), c.o.Timeouts.Hello)
@@ -277,7 +276,7 @@ func (c *Conn) hello() error {
 	return nil
 }
 
-// introduction is the command by which we say who we are.
+// helloCommand returns the EHLO or LHLO command line.
 func (c *Conn) introduction() string {
 	if c.o.LMTP {
 		return "LHLO " + c.o.Hostname // RFC 2033, section 4.1
@@ -285,8 +284,8 @@ func (c *Conn) introduction() string {
 	return "EHLO " + c.o.Hostname
 }
 
-// parseExtensions reads the lines after the first of an answer to EHLO. Of a
-// keyword that it cannot read it takes the harmless meaning.
+// parseExtensions parses the capability lines of an EHLO reply. Malformed parameters fall back to a harmless
+// default.
 func parseExtensions(lines []string) Extensions {
 	var e Extensions
 	for _, line := range lines {
@@ -334,7 +333,7 @@ func parseExtensions(lines []string) Extensions {
 	return e
 }
 
-// cutAuth reads "AUTH=PLAIN", as servers wrote it before RFC 2554.
+// cutAuth parses the "AUTH=PLAIN" form that predates RFC 2554.
 func cutAuth(word string) (mechanism string, ok bool) {
 	const old = "AUTH="
 	if len(word) <= len(old) || !strings.EqualFold(word[:len(old)], old) {
@@ -343,7 +342,7 @@ func cutAuth(word string) (mechanism string, ok bool) {
 	return word[len(old):], true
 }
 
-// limits reads the words of LIMITS (RFC 9422, section 4).
+// parseLimits parses the parameters of LIMITS (RFC 9422, section 4).
 func (e *Extensions) limits(words []string) {
 	for _, w := range words {
 		name, value, _ := strings.Cut(w, "=")

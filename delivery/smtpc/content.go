@@ -5,25 +5,23 @@ import (
 	"io"
 )
 
-// lines writes content in lines that end with CRLF and in nothing else, with
-// one at the end. A bare CR or LF, which the queue never holds, becomes CRLF:
-// passed on as it is it could end the message early at a server that takes it
-// for one. What is as it should be leaves in pieces of many lines.
+// lineWriter writes content with CRLF line endings only, including after the last line. A bare CR or LF, which
+// the queue never holds, becomes CRLF, because a server might otherwise end the message early. Well-formed
+// content is written many lines at a time.
 type lines struct {
 	w io.Writer
-	// dots has a dot at the start of a line doubled, as DATA wants it (RFC
-	// 5321, section 4.5.2).
+	// dots enables dot-stuffing for DATA (RFC 5321, section 4.5.2).
 	dots bool
-	// inLine: the last byte written is not the LF of a CRLF.
+	// inLine is set unless the last byte written ended a line.
 	inLine bool
-	// cr: a CR was read that has not been written yet.
+	// cr is set if a CR has been read but not yet written.
 	cr bool
-	// mixed: a bare LF was seen; each line is looked at from then on.
+	// mixed is set after a bare LF and disables the fast path.
 	mixed bool
 }
 
-// from sends all of r by way of buf and returns how much that was. A failure
-// of the reader comes back as sourceError.
+// copyFrom writes all of r using buf and returns the number of bytes read. Read errors are wrapped in
+// sourceError.
 func (s *lines) from(r io.Reader, buf []byte) (int64, error) {
 	var total int64
 	for {
@@ -41,7 +39,7 @@ func (s *lines) from(r io.Reader, buf []byte) (int64, error) {
 	}
 }
 
-// write sends what was read.
+// write writes p, normalizing line endings and stuffing dots.
 func (s *lines) write(p []byte) error {
 	for len(p) > 0 {
 		n := s.run(p)
@@ -60,8 +58,8 @@ func (s *lines) write(p []byte) error {
 	return nil
 }
 
-// run is how many of the first bytes of p can leave as they are. It costs one
-// search a line, and that no LF stands alone shows in their number.
+// cleanPrefixLen returns how many leading bytes of p can be written unchanged. It does one search per line and
+// detects bare LFs by counting them.
 func (s *lines) run(p []byte) int {
 	if s.cr || s.mixed || s.dots && !s.inLine && p[0] == '.' {
 		return 0
@@ -88,7 +86,8 @@ func (s *lines) run(p []byte) int {
 	return n
 }
 
-// piece sends the end of a line, or what comes before one.
+// writeLinePiece writes p up to its first line ending, or a pending line ending, and returns the bytes
+// consumed.
 func (s *lines) piece(p []byte) (int, error) {
 	if s.cr {
 		s.cr = false
@@ -111,7 +110,7 @@ func (s *lines) piece(p []byte) (int, error) {
 	return end + 1, s.endLine()
 }
 
-// text writes a piece of a line.
+// writeText writes part of a line, stuffing a leading dot if necessary.
 func (s *lines) text(p []byte) error {
 	if len(p) == 0 {
 		return nil
@@ -126,13 +125,14 @@ func (s *lines) text(p []byte) error {
 	return err
 }
 
+// endLine writes CRLF.
 func (s *lines) endLine() error {
 	s.inLine = false
 	_, err := io.WriteString(s.w, "\r\n")
 	return err
 }
 
-// finish ends the last line.
+// finish terminates the last line if necessary.
 func (s *lines) finish() error {
 	if !s.inLine && !s.cr {
 		return nil
@@ -141,7 +141,7 @@ func (s *lines) finish() error {
 	return s.endLine()
 }
 
-// sourceError is a failure to read the content: not the server's fault.
+// sourceError wraps a local failure, such as an error reading the content.
 type sourceError struct{ err error }
 
 func (e sourceError) Error() string { return "reading the content: " + e.err.Error() }

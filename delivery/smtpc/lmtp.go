@@ -5,11 +5,9 @@ import (
 	"quorumta/mail"
 )
 
-// finals hears what became of the message for each recipient that was accepted,
-// in their order (RFC 2033, section 4.2; after BDAT LAST section 4.3). When the
-// connection ends between them those that were not told about are in doubt: a
-// server may deliver to all before it speaks. A 421 is a word to its recipient,
-// and the connection's last.
+// readLMTPReplies reads one final reply per accepted recipient (RFC 2033, section 4.2, and section 4.3 after
+// BDAT LAST). If the connection ends early, the remaining recipients are in doubt, because a server may
+// deliver before it replies. A 421 counts for its recipient and closes the connection.
 func (c *Conn) finals(res *transport.Result) error {
 	res.Finals = make([]mail.Reply, len(res.Rcpts))
 	leaves := false

@@ -4,21 +4,20 @@ import (
 	"time"
 )
 
-// Options say how a connection speaks.
+// Options configures a Conn.
 type Options struct {
 	// Hostname is the argument of EHLO: a name, or an address literal.
 	Hostname string
 	Timeouts Timeouts
-	// LMTP speaks that instead of SMTP (RFC 2033): a server that delivers itself
-	// has a word for each recipient.
+	// LMTP selects LMTP (RFC 2033), in which the server sends a final reply for each recipient.
 	LMTP bool
-	// Chunked is the size in bytes from which on content goes by BDAT (RFC
-	// 3030) to a server that offers it; 0 means 256 KiB, less: none does.
+	// Chunked is the minimum size in bytes for using BDAT (RFC 3030). 0 means 256 KiB, and a negative value
+	// disables BDAT.
 	Chunked int64
 }
 
-// Timeouts bound the phases of a session; each zero means the value of RFC
-// 5321, section 4.5.3.2.
+// Timeouts limits each phase of a session. A zero field selects the default shown, following RFC 5321, section
+// 4.5.3.2.
 type Timeouts struct {
 	Greeting time.Duration // 5 min, for the greeting
 	Hello    time.Duration // 5 min, for EHLO, HELO, STARTTLS and RSET
@@ -31,7 +30,7 @@ type Timeouts struct {
 	Quit     time.Duration // 5 s: nothing depends on it
 }
 
-// filled is t with its zeroes replaced.
+// withDefaults returns t with zero fields set to their defaults.
 func (t Timeouts) filled() Timeouts {
 	for _, f := range []struct {
 		d     *time.Duration

@@ -11,17 +11,15 @@ import (
 	"quorumta/mail"
 )
 
-// What a server may say at once. RFC 5321, section 4.5.3.1.5, gives a line 512
-// octets; real servers say more.
+// Limits on replies. RFC 5321, section 4.5.3.1.5, allows 512 octets per line, but real servers send more.
 const (
 	maxReplyLine  = 4096
 	maxReplyLines = 256
-	maxReplyText  = 2048 // what is kept of it
+	maxReplyText  = 2048 // longer text is truncated
 )
 
-// readReply reads one reply of one or more lines (RFC 5321, section 4.2.1).
-// The text of the lines comes back beside the reply, each without its code.
-// An error wraps transport.ErrProtocol or is the reader's.
+// readReply reads a single-line or multiline reply (RFC 5321, section 4.2.1), and also returns the text of
+// each line. An error either wraps transport.ErrProtocol or comes from r.
 func readReply(r *bufio.Reader) (mail.Reply, []string, error) {
 	var code int
 	var lines []string
@@ -51,8 +49,8 @@ func readReply(r *bufio.Reader) (mail.Reply, []string, error) {
 	}
 }
 
-// splitLine takes a line apart: code, whether it is the reply's last, text. A
-// code alone, without a space, ends a reply as well.
+// splitLine parses a reply line into its code and text, and reports whether it is the last line. A bare code
+// also ends a reply.
 func splitLine(line []byte) (code int, last bool, text string, ok bool) {
 	s := strings.TrimRight(string(line), "\r\n")
 	if len(s) < 3 || s[0] < '2' || s[0] > '5' || !digit(s[1]) || !digit(s[2]) {
@@ -68,8 +66,7 @@ func splitLine(line []byte) (code int, last bool, text string, ok bool) {
 	return code, s[3] == ' ', s[4:], true
 }
 
-// makeReply finds the enhanced status code (RFC 2034, section 4: every line
-// repeats it) and joins the lines.
+// makeReply joins the lines and extracts the enhanced status code that each repeats (RFC 2034, section 4).
 func makeReply(code int, lines []string) mail.Reply {
 	enhanced, text := cutEnhanced(code, lines[0])
 	reply := mail.Reply{Code: code, Enhanced: enhanced, Text: clip(text, maxReplyText)}
@@ -87,8 +84,8 @@ func makeReply(code int, lines []string) mail.Reply {
 	return reply
 }
 
-// cutEnhanced splits "4.3.1 text"; the class must be the reply's own (RFC
-// 2034, section 4).
+// cutEnhanced splits "4.3.1 text" into code and text if the class matches the reply code (RFC 2034, section
+// 4).
 func cutEnhanced(code int, line string) (enhanced, rest string) {
 	word, rest, _ := strings.Cut(line, " ")
 	class, both, _ := strings.Cut(word, ".")
@@ -106,8 +103,7 @@ func isNumber(s string) bool {
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
 
-// clean replaces what must not reach a log or a report: control characters
-// and what is no UTF-8.
+// sanitize replaces control characters and invalid UTF-8 with "?", so that they cannot reach logs or DSNs.
 func clean(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f || r == utf8.RuneError {
@@ -117,7 +113,7 @@ func clean(s string) string {
 	}, s)
 }
 
-// clip cuts s to at most n bytes, between characters.
+// truncate shortens s to at most n bytes at a character boundary.
 func clip(s string, n int) string {
 	if len(s) <= n {
 		return s

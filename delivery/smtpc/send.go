@@ -18,15 +18,13 @@ import (
 	"quorumta/mail"
 )
 
-// window is how many commands are written before their replies are read: few
-// enough that neither side's buffers fill up while both write (RFC 2920,
-// section 3.1).
+// pipelineDepth is how many commands are written before their replies are read. It is small enough that the
+// buffers cannot fill up and deadlock (RFC 2920, section 3.1).
 const window = 100
 
-// Send carries out one transaction. The Result holds what was said until then
-// also when it fails, with a *transport.Error; the connection is closed then. Without
-// an error the connection may carry the next message, unless it is Closed: a
-// server may end its last reply with 421.
+// Send runs one mail transaction. On failure it returns a *transport.Error, closes the connection, and the
+// Result holds the replies received so far. Otherwise the connection can be reused unless it is Closed, for
+// example after a final 421.
 func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	c.begin(ctx)
 	res := transport.Result{Rcpts: make([]mail.Reply, len(m.Recipients))}
@@ -51,8 +49,7 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	}
 	switch {
 	case !res.Mail.Positive() && res.Data.Code == 354:
-		// Whoever goes on after that may take a dot for the end of a message to
-		// those recipients that it has taken.
+		// This server might deliver to the recipients it accepted if we sent a dot.
 		c.Close()
 		return res, nil
 	case !res.Mail.Positive():
@@ -61,11 +58,10 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	case res.Data.Code == 354 && res.Accepted():
 		return res, c.content(m, content, &res)
 	case res.Data.Code == 354 && c.o.LMTP:
-		// RFC 2033, section 4.2: 503 is due, for nobody would get a reply.
+		// RFC 2033, section 4.2, requires 503 here, since the dot would get no reply.
 		return res, c.fail(transport.PhaseData, res.Data, fmt.Errorf("%w: it accepted DATA without a recipient", transport.ErrProtocol))
 	case res.Data.Code == 354:
-		// A server that takes DATA without a recipient gets an empty message
-		// for nobody (RFC 2920, section 3.1).
+		// The server accepted DATA without recipients, so send an empty message (RFC 2920, section 3.1).
 		if err := c.emptyDot(); err != nil {
 			return res, err
 		}
@@ -75,8 +71,8 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	return res, c.refused(&res, first)
 }
 
-// decided reports whether the server had refused the message before it closed the
-// connection: its word stands.
+// rejectedBeforeClose reports whether the server rejected the sender or all recipients before closing the
+// connection, in which case those replies stand.
 func (c *Conn) decided(res *transport.Result, err error) bool {
 	var e *transport.Error
 	if !errors.As(err, &e) || !e.Lost() && e.Reply.Code != 421 {
@@ -90,9 +86,8 @@ func (c *Conn) decided(res *transport.Result, err error) bool {
 	return true
 }
 
-// refused ends a transaction that went no further than its envelope. Over a
-// connection that has carried others a refusal counts only once RSET has shown
-// that no reply was left over from those, for then it may be somebody else's.
+// abortTransaction ends a transaction that did not get past the envelope. On a reused connection, the
+// rejection counts only after RSET has confirmed that it was not a leftover reply to an earlier message.
 func (c *Conn) refused(res *transport.Result, first bool) error {
 	c.needsReset = true
 	if first {
@@ -108,14 +103,13 @@ func (c *Conn) refused(res *transport.Result, first bool) error {
 	return c.fail(transport.PhaseMail, reply, cmp.Or(err, errReset))
 }
 
-// errReset: what was said to the message before may hold for the next one.
+// errReset means that state from the previous transaction may leak into the next.
 var errReset = fmt.Errorf("%w: it rejected RSET", transport.ErrProtocol)
 
-// cannot tells that this server will not get this message, in our own words:
-// it is too large for it (RFC 1870, section 6.1), or needs REQUIRETLS (RFC 8689,
-// section 4.2.1), a time to be back by (RFC 2852, section 4.1.4) or SMTPUTF8 which
-// it does not offer (RFC 6531, section 3.5). It may look at the beginning of the
-// content, and puts a reader in its place that has it again.
+// checkServerSupport returns a locally generated rejection if the server cannot take m: it is too large (RFC
+// 1870, section 6.1), or needs REQUIRETLS (RFC 8689, section 4.2.1), DELIVERBY (RFC 2852, section 4.1.4) or
+// SMTPUTF8 (RFC 6531, section 3.5). If it inspects the header, it replaces *content with a reader that still
+// starts at the beginning.
 func (c *Conn) cannot(m *transport.Message, content *io.Reader) (mail.Reply, bool) {
 	if c.ext.Size > 0 && m.Size > c.ext.Size {
 		text := fmt.Sprintf("message size of %d bytes exceeds the server's limit of %d", m.Size, c.ext.Size)
@@ -138,9 +132,8 @@ func (c *Conn) cannot(m *transport.Message, content *io.Reader) (mail.Reply, boo
 	return mail.Reply{}, false
 }
 
-// names reports whether the server can be told of a recipient at all. Those that
-// it cannot are answered in our own words (RFC 6531, section 3.5): without
-// SMTPUTF8 an address is in ASCII, its domain at least in the labels of the DNS.
+// rejectUTF8Recipients gives a local rejection to each recipient that needs SMTPUTF8 if the server lacks it
+// (RFC 6531, section 3.5). Domains are converted to A-labels first. It reports whether any recipient is left.
 func (c *Conn) names(m *transport.Message, res *transport.Result) bool {
 	left := len(m.Recipients)
 	for i := range m.Recipients {
@@ -152,7 +145,7 @@ func (c *Conn) names(m *transport.Message, res *transport.Result) bool {
 	return left > 0
 }
 
-// headerUTF8 looks for characters beyond ASCII in the header.
+// hasNonASCIIHeader peeks at the header and reports whether it has non-ASCII characters.
 func headerUTF8(content *bufio.Reader) bool {
 	header, _ := content.Peek(content.Size())
 	if end := bytes.Index(header, []byte("\r\n\r\n")); end >= 0 {
@@ -161,9 +154,9 @@ func headerUTF8(content *bufio.Reader) bool {
 	return bytes.ContainsFunc(header, func(r rune) bool { return r >= 0x80 })
 }
 
-// international reports whether the message is sent by SMTPUTF8 (RFC 6531, section
-// 3.4): its sender has said so, or an address needs it, as one in the place of an
-// alias may. What the labels of the DNS can name needs it not.
+// useSMTPUTF8 reports whether m is sent with SMTPUTF8 (RFC 6531, section 3.4): the server offers it, and the
+// sender requested it or an address needs it, for example after alias expansion. A non-ASCII domain alone does
+// not.
 func (c *Conn) international(m *transport.Message) bool {
 	if !c.ext.UTF8 || m.UTF8 {
 		return c.ext.UTF8
@@ -173,14 +166,14 @@ func (c *Conn) international(m *transport.Message) bool {
 	})
 }
 
-// step is a command, and where its reply goes.
+// step is a command and the place to store its reply.
 type step struct {
 	phase transport.Phase
 	line  string
 	into  *mail.Reply
 }
 
-// steps are the commands of a transaction up to DATA, or the first BDAT.
+// envelopeSteps returns the commands of a transaction up to and including DATA, or up to the first BDAT.
 func (c *Conn) steps(m *transport.Message, chunked bool, res *transport.Result) []step {
 	steps := make([]step, 0, len(m.Recipients)+3)
 	if c.needsReset {
@@ -191,7 +184,7 @@ func (c *Conn) steps(m *transport.Message, chunked bool, res *transport.Result) 
 	steps = append(steps, step{transport.PhaseMail, c.mailCommand(m, international), &res.Mail})
 	for i := range m.Recipients {
 		if res.Rcpts[i].Code != 0 {
-			continue // it cannot be named
+			continue // already rejected locally
 		}
 		r := m.Recipients[i]
 		if !international {
@@ -205,7 +198,7 @@ func (c *Conn) steps(m *transport.Message, chunked bool, res *transport.Result) 
 	return append(steps, step{transport.PhaseData, "DATA", &res.Data})
 }
 
-// envelope says everything up to DATA, or the first BDAT, a window at a time.
+// sendEnvelope sends the envelope commands, pipelined if possible, and stores their replies in res.
 func (c *Conn) envelope(m *transport.Message, chunked bool, res *transport.Result) error {
 	size := 1
 	if c.ext.Pipelining {
@@ -219,7 +212,7 @@ func (c *Conn) envelope(m *transport.Message, chunked bool, res *transport.Resul
 		}
 		n := min(size, len(steps))
 		for _, s := range steps[:n] {
-			_, _ = c.w.WriteString(s.line) // Flush tells the error
+			_, _ = c.w.WriteString(s.line) // Flush reports any error
 			_, _ = c.w.WriteString("\r\n")
 		}
 		if err := c.w.Flush(); err != nil {
@@ -240,8 +233,7 @@ func (c *Conn) envelope(m *transport.Message, chunked bool, res *transport.Resul
 	return nil
 }
 
-// hopeless reports whether the transaction has failed already, so that the
-// step is not worth its round trip.
+// isPointless reports whether earlier rejections make it useless to send s.
 func hopeless(s step, res *transport.Result) bool {
 	switch s.phase {
 	case transport.PhaseRcpt:
@@ -252,6 +244,7 @@ func hopeless(s step, res *transport.Result) bool {
 	return false
 }
 
+// timeoutFor returns the reply timeout for an envelope phase.
 func (c *Conn) limit(p transport.Phase) time.Duration {
 	switch p {
 	case transport.PhaseRcpt:
@@ -262,8 +255,8 @@ func (c *Conn) limit(p transport.Phase) time.Duration {
 	return c.o.Timeouts.Mail
 }
 
-// content sends the content, asks whether it may end it, and ends it. What is
-// left in the buffer by then leaves in one write with the dot.
+// sendData sends the content after DATA and ends the message. Buffered content is written together with the
+// dot.
 func (c *Conn) content(m *transport.Message, content io.Reader, res *transport.Result) error {
 	var err error
 	out := lines{w: c.w, dots: true}
@@ -279,8 +272,7 @@ func (c *Conn) content(m *transport.Message, content io.Reader, res *transport.R
 	return c.interrupted(res, err)
 }
 
-// end has the last look, says what ends the content, and hears what became of
-// the message.
+// endMessage calls BeforeDot, sends word (the dot or BDAT 0 LAST) and reads the final replies.
 func (c *Conn) end(m *transport.Message, res *transport.Result, word string) error {
 	if m.BeforeDot != nil {
 		if err := m.BeforeDot(); err != nil {
@@ -288,10 +280,10 @@ func (c *Conn) end(m *transport.Message, res *transport.Result, word string) err
 		}
 	}
 	res.Dot = true
-	_, _ = c.w.WriteString(word) // Flush tells the error
+	_, _ = c.w.WriteString(word) // Flush reports any error
 	_, _ = c.w.WriteString("\r\n")
 	if err := c.w.Flush(); err != nil {
-		// A write that fails has not handed over its last byte.
+		// A failed write has not sent its last byte.
 		res.Dot = false
 		return c.interrupted(res, err)
 	}
@@ -311,7 +303,7 @@ func (c *Conn) end(m *transport.Message, res *transport.Result, word string) err
 	return c.inStep(res)
 }
 
-// emptyDot ends a message for nobody.
+// sendEmptyMessage ends a DATA phase that has no accepted recipients.
 func (c *Conn) emptyDot() error {
 	reply, err := c.command(".", c.o.Timeouts.Data)
 	if err != nil || reply.Code == 421 {
@@ -320,8 +312,8 @@ func (c *Conn) emptyDot() error {
 	return nil
 }
 
-// lastWord is what the server said before it closed the connection on us
-// while we were writing; it is worth a short wait, since it tells why.
+// readPartingReply waits up to a second for a reply that explains a failed write. It returns a zero reply if
+// there is none.
 func (c *Conn) lastWord() mail.Reply {
 	reply, _, err := c.read(time.Second)
 	if err != nil {
@@ -330,7 +322,7 @@ func (c *Conn) lastWord() mail.Reply {
 	return reply
 }
 
-// mailCommand is MAIL with the parameters that the server understands.
+// mailCommand returns the MAIL command with the parameters that the server supports.
 func (c *Conn) mailCommand(m *transport.Message, international bool) string {
 	var b strings.Builder
 	b.Grow(len("MAIL FROM:<@> SIZE=18446744073709551615 BODY=8BITMIME") + len(m.From.Local) + len(m.From.Domain))
@@ -374,8 +366,8 @@ func (c *Conn) mailCommand(m *transport.Message, international bool) string {
 	return b.String()
 }
 
-// late says why a message that is to be back by a time cannot be given to the server,
-// which has to keep that; "" where it can. Who delivers itself has kept it.
+// deliverByProblem returns why the server cannot honor m's return-mode deadline, or "" if it can. An LMTP
+// server delivers immediately and needs no DELIVERBY.
 func (c *Conn) late(m *transport.Message) string {
 	d := m.DeliverBy
 	switch {
@@ -389,8 +381,8 @@ func (c *Conn) late(m *transport.Message) string {
 	return ""
 }
 
-// by is the value of BY: the seconds that are left, which may be fewer than none
-// where the sender is only told, and what is to be done then (RFC 2852, section 4).
+// formatDeliverBy returns the BY parameter: the remaining seconds, which may be negative in notify mode, and
+// the mode (RFC 2852, section 4).
 func by(d *transport.Deadline) string {
 	const most = 999_999_999
 	mode := ";N"
@@ -403,13 +395,13 @@ func by(d *transport.Deadline) string {
 	return strconv.Itoa(min(max(int(math.Floor(d.Left.Seconds())), -most), most)) + mode
 }
 
-// requireTLS reports whether the message is given with REQUIRETLS: a server's
-// word counts over TLS only (RFC 8689, section 2).
+// requireTLS reports whether m is sent with REQUIRETLS. The extension is valid only over TLS (RFC 8689,
+// section 2).
 func (c *Conn) requireTLS(m *transport.Message) bool {
 	return m.RequireTLS && c.ext.RequireTLS && c.tls != nil
 }
 
-// rcptCommand is RCPT with the parameters that the server understands.
+// rcptCommand returns the RCPT command with the parameters that the server supports.
 func (c *Conn) rcptCommand(r *mail.Recipient) string {
 	line := "RCPT TO:<" + r.Address.String() + ">"
 	if !c.ext.DSN {
@@ -424,6 +416,7 @@ func (c *Conn) rcptCommand(r *mail.Recipient) string {
 	return line
 }
 
+// formatNotify returns the value of the NOTIFY parameter.
 func notify(n mail.Notify) string {
 	if n&mail.NotifyNever != 0 {
 		return "NEVER"

@@ -7,8 +7,8 @@ import (
 	"quorumta/mail"
 )
 
-// Takes asks whether the server takes mail for an address from the null sender, and sends
-// none: the result has the replies to MAIL and RCPT. An error is as that of Send.
+// Takes checks whether the server accepts a recipient from the null sender, without sending mail. The result
+// holds the replies to MAIL and RCPT. Errors are as for Send.
 func (c *Conn) Takes(ctx context.Context, to mail.Address) (transport.Result, error) {
 	c.begin(ctx)
 	m := &transport.Message{Recipients: []mail.Recipient{{Address: to}}}
@@ -18,7 +18,7 @@ func (c *Conn) Takes(ctx context.Context, to mail.Address) (transport.Result, er
 	}
 	first := !c.used
 	c.used = true
-	// That it will be chunked is what leaves DATA out.
+	// Passing chunked omits the DATA command.
 	if err := c.envelope(m, true, &res); err != nil {
 		if first && c.decided(&res, err) {
 			return res, nil
@@ -28,7 +28,7 @@ func (c *Conn) Takes(ctx context.Context, to mail.Address) (transport.Result, er
 	if err := c.refused(&res, first); err != nil || !c.needsReset {
 		return res, err
 	}
-	// A server that does not like RSET after its word has still said it.
+	// The reply to RCPT is valid even if RSET fails.
 	if reply, err := c.command("RSET", c.o.Timeouts.Hello); err != nil || !reply.Positive() {
 		c.Close()
 	}

@@ -13,22 +13,23 @@ import (
 	"quorumta/mail"
 )
 
-// socket is a connection that can be asked what has come already.
+// socket is a connection that supports non-blocking reads.
 type socket struct {
 	net.Conn
-	// raw is the system's; nil where there is none, as in memory.
+	// raw is nil if there is no file descriptor, as for in-memory connections.
 	raw syscall.RawConn
-	// looks: a read takes what is there and does not wait.
+	// nonblocking makes Read return immediately if no data is available.
 	looks bool
 }
 
+// newSocket wraps nc, unless it is already a socket.
 func newSocket(nc net.Conn) *socket {
 	if s, ok := nc.(*socket); ok {
 		return s
 	}
 	s := &socket{Conn: nc}
 	if system, ok := nc.(syscall.Conn); ok {
-		s.raw, _ = system.SyscallConn() // without it a look takes longer
+		s.raw, _ = system.SyscallConn() // without it, polling uses a short deadline
 	}
 	return s
 }
@@ -48,7 +49,7 @@ func (s *socket) Read(p []byte) (int, error) {
 	}
 	switch {
 	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.EINTR):
-		return 0, os.ErrDeadlineExceeded // TLS can go on after that
+		return 0, os.ErrDeadlineExceeded // TLS treats a timeout as recoverable
 	case err != nil:
 		return 0, err
 	case n == 0:
@@ -57,8 +58,8 @@ func (s *socket) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// hasUnread reports whether the server has said something that nobody has read, or
-// has hung up. It does not wait, but for a moment where there is no system to ask.
+// hasUnread reports whether the server has sent unread data or closed the connection. It does not block,
+// except for a microsecond if there is no file descriptor.
 func (c *Conn) hasUnread() bool {
 	if c.r.Buffered() > 0 {
 		return true
@@ -74,8 +75,8 @@ func (c *Conn) hasUnread() bool {
 	return err == nil || !errors.As(err, &ne) || !ne.Timeout()
 }
 
-// unasked reads what the server has said before it was asked: that it goes away,
-// or something that must not be taken for the answer to what comes next.
+// readUnsolicited reads a reply that arrived before the next command. Anything but 421 is a protocol error, so
+// that it cannot be taken for that command's reply.
 func (c *Conn) unasked() (mail.Reply, error) {
 	reply, _, err := c.read(time.Second)
 	if err == nil && reply.Code != 421 {
@@ -84,18 +85,17 @@ func (c *Conn) unasked() (mail.Reply, error) {
 	return reply, err
 }
 
-// mostUnread is how many replies are read that nobody has asked for.
+// maxUnsolicited limits the extra replies read after a message.
 const mostUnread = 100
 
-// inStep makes sure of the answer to the end of a message: nothing may be left
-// over, or it would be taken for the answer to the next one. Where something is,
-// the connection has ended, and QUIT brings out all that there is to be said. If
-// that is of two minds the message is in doubt.
+// checkNoExtraReplies verifies that nothing follows the final reply, since it would be taken for the reply to
+// the next message. If something does, it sends QUIT, reads all remaining replies and closes the connection.
+// If they contradict the final reply, the message is in doubt.
 func (c *Conn) inStep(res *transport.Result) error {
 	if c.closed || !c.hasUnread() {
 		return nil
 	}
-	_, _ = c.w.WriteString("QUIT\r\n") // it may have hung up
+	_, _ = c.w.WriteString("QUIT\r\n") // the server may have closed the connection
 	_ = c.w.Flush()
 	for range mostUnread {
 		reply, _, err := c.read(c.o.Timeouts.Quit)
@@ -114,7 +114,7 @@ func (c *Conn) inStep(res *transport.Result) error {
 	return c.fail(transport.PhaseDot, mail.Reply{}, fmt.Errorf("%w: it sent too many replies", transport.ErrProtocol))
 }
 
-// agrees reports whether a reply says the same of a message as those before.
+// matchesFinalClass reports whether r has the same class as all final replies in res.
 func agrees(res *transport.Result, r mail.Reply) bool {
 	for _, final := range append([]mail.Reply{res.Final}, res.Finals...) {
 		if final.Code != 0 && final.Code/100 != r.Code/100 {
@@ -124,15 +124,15 @@ func agrees(res *transport.Result, r mail.Reply) bool {
 	return true
 }
 
-// errInterrupted: the server speaks while content is on its way.
+// errInterrupted means that the server replied while content was being sent.
 var errInterrupted = fmt.Errorf("%w: it replied before the end of the message", transport.ErrProtocol)
 
-// interrupted is the end of a transaction in which the server speaks, or hangs up,
-// while content is on its way. A refusal then is one of the message (RFC 5321,
-// section 4.2.5), whatever becomes of the connection.
+// handleInterruption ends a transaction in which the server replied or disconnected during the content. A
+// rejection at that point applies to the message (RFC 5321, section 4.2.5), whatever happens to the
+// connection.
 func (c *Conn) interrupted(res *transport.Result, err error) error {
 	word := c.lastWord()
-	if refusal(word) && (word.Code < 500 || word.Code > 504) { // these are about commands
+	if refusal(word) && (word.Code < 500 || word.Code > 504) { // 500 to 504 are about commands
 		c.Close()
 		res.Final = word
 		return nil
@@ -140,6 +140,5 @@ func (c *Conn) interrupted(res *transport.Result, err error) error {
 	return c.fail(transport.PhaseContent, word, err)
 }
 
-// refusal reports whether a reply says no to what was asked, and not that the
-// session ends.
+// isRejection reports whether r is a 4xx or 5xx reply other than 421, which closes the session.
 func refusal(r mail.Reply) bool { return r.Code >= 400 && r.Code != 421 }

@@ -8,8 +8,8 @@ import (
 	"quorumta/mail"
 )
 
-// parseAddress reads an address as it stands in a header's field (RFC 5322,
-// section 3.4), or without a domain.
+// parseAddress parses an address in header syntax (RFC 5322, section 3.4). The domain or the local-part may be
+// missing.
 func parseAddress(s string) (mail.Address, error) {
 	spec := addrSpec(s)
 	if spec == "" {
@@ -26,7 +26,7 @@ func parseAddress(s string) (mail.Address, error) {
 	return policy.ParseAddress(spec)
 }
 
-// unqualified reads a local-part alone.
+// parseLocalPart parses an address that has no domain.
 func unqualified(local string) (mail.Address, error) {
 	a, err := policy.ParseAddress(local + "@unqualified.invalid")
 	if err == nil && a.Local == "" {
@@ -35,8 +35,8 @@ func unqualified(local string) (mail.Address, error) {
 	return mail.Address{Local: a.Local}, err
 }
 
-// addrSpec is the address without comments and the name before it. White space
-// within it is kept, and is an error later: names of people are no addresses.
+// addrSpec strips comments and the display name from an address. Inner white space is kept so that a bare
+// personal name fails to parse later.
 func addrSpec(s string) string {
 	var b strings.Builder
 	depth, quoted := 0, false
@@ -58,7 +58,7 @@ func addrSpec(s string) string {
 			depth--
 			continue
 		case c == '<' && depth == 0:
-			b.Reset() // what came before was a name
+			b.Reset() // the preceding text was a display name
 			continue
 		case c == '>' && depth == 0:
 			return strings.TrimSpace(b.String())
@@ -70,7 +70,7 @@ func addrSpec(s string) string {
 	return strings.TrimSpace(b.String())
 }
 
-// lastAt finds the @ before the domain; -1: there is none.
+// lastAt returns the index of the last unquoted @, or -1.
 func lastAt(spec string) int {
 	quoted, at := false, -1
 	for i := 0; i < len(spec); i++ {

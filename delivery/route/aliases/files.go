@@ -12,59 +12,56 @@ import (
 )
 
 const (
-	// maxFile is the largest file, and maxList the largest that is included, in
-	// bytes.
+	// maxFile and maxList are the maximum sizes in bytes of an alias file and an included file.
 	maxFile = 256 << 20
 	maxList = 64 << 20
-	// rest is for how long a file must not have changed to be read again: who
-	// writes it may not be done, and an address that is missing for a moment
-	// would bounce.
+	// settleTime is how long a file must be unchanged before it is reloaded. The writer may not have finished,
+	// and mail to a briefly missing address would bounce.
 	rest = time.Second
-	// patience is how long mail waits for a file that has changed, from when its
-	// reading began; then it goes by the file as it was.
+	// reloadWait is how long after the start of a reload lookups wait for it. After that they use the old
+	// version.
 	patience = 250 * time.Millisecond
-	// unused is how long a file is kept that nobody asks for.
+	// unusedTTL is how long an unused file stays cached.
 	unused = time.Hour
-	// maxIncludes is how deep files include each other, mostIncludes how many an
-	// address may come to, and mostItems how many items.
+	// maxIncludeDepth limits the nesting of includes. maxIncludeFiles and maxItems limit the included files
+	// and items per address.
 	maxIncludes  = 5
 	mostIncludes = 1000
 	mostItems    = 250_000
 )
 
-// Files are files with aliases, read again when they have changed; safe for
-// concurrent use.
+// Files caches alias files and reloads them when they change. It is safe for concurrent use.
 type Files struct {
 	// Now is the wall clock.
 	Now func() time.Time
-	// Told, if not nil, gets what is wrong in a file that was read.
+	// Told, if set, receives the problems found when a file is loaded.
 	Told func(path string, faults []Fault)
 
 	mu    sync.Mutex
 	known map[use]*file
-	// reading are those that are being read.
+	// reading holds the loads in progress.
 	reading map[use]*reading
 }
 
-// use is a file and what it is read as: one may be both.
+// fileKey identifies a file and whether it is parsed as an included list or a table. One path may be both.
 type use struct {
 	path string
 	list bool
 }
 
-// file is one of them as it was read.
+// file is one loaded version of a file.
 type file struct {
 	size  int64
 	at    time.Time
-	asked time.Time // for the last time
+	asked time.Time // time of the last use
 	table *Table
-	text  string // of an included file
-	// replaced is when it came in the place of an older one; zero where there was none.
+	text  string // content of an included file
+	// replaced is when this version replaced an older one, or zero.
 	replaced time.Time
 }
 
-// Lookup finds the entry under the first of the keys that the file has; they
-// are folded. An error says that the file cannot be read.
+// Lookup returns the entry for the first of keys that the file contains. The keys must be normalized with
+// Fold. An error means that the file cannot be read.
 func (f *Files) Lookup(path string, keys ...string) (key string, e Entry, ok bool, err error) {
 	x, err := f.file(use{path: path})
 	if err != nil {
@@ -78,11 +75,10 @@ func (f *Files) Lookup(path string, keys ...string) (key string, e Entry, ok boo
 	return "", Entry{}, false, nil
 }
 
-// Ahead begins to read a file before anybody looks something up in it, and does not
-// wait for it. What is wrong with it is told who does.
+// Ahead starts loading a file in the background. Any error is reported by later lookups.
 func (f *Files) Ahead(path string) { _, _, _ = f.look(use{path: path}) }
 
-// Table reads a file as Lookup does.
+// Table returns the parsed file, loading it as Lookup does.
 func (f *Files) Table(path string) (*Table, error) {
 	x, err := f.file(use{path: path})
 	if err != nil {
@@ -91,8 +87,8 @@ func (f *Files) Table(path string) (*Table, error) {
 	return x.table, nil
 }
 
-// Changing reports whether who has looked something up since a time may have missed what a
-// file has by now: it has changed, and is not read yet, or was read after that.
+// Changing reports whether lookups made since the given time may have used an outdated file: it has changed on
+// disk or has been reloaded since then.
 func (f *Files) Changing(since time.Time) bool {
 	f.mu.Lock()
 	used := map[string]*file{}
@@ -111,8 +107,8 @@ func (f *Files) Changing(since time.Time) bool {
 	return false
 }
 
-// Include puts what included files say in the place of the items that name
-// them. An error says which file cannot be read, or what in it is wrong.
+// Include replaces :include: items with the contents of their files. An error names the file that is
+// unreadable or invalid.
 func (f *Files) Include(items []Item) ([]Item, error) {
 	if !slices.ContainsFunc(items, func(i Item) bool { return i.Kind == Include }) {
 		return items, nil
@@ -125,12 +121,13 @@ func (f *Files) Include(items []Item) ([]Item, error) {
 	return slices.DeleteFunc(all, func(i Item) bool { return i.Kind == Unknown && len(all) > 1 }), err
 }
 
-// inclusion is what one address comes to.
+// inclusion counts the files and items included for one address.
 type inclusion struct {
 	*Files
 	files, items int
 }
 
+// include expands the :include: items recursively, within the limits.
 func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 	var all []Item
 	for _, item := range items {
@@ -150,7 +147,7 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 			err = errTooMany
 		}
 		var mistake *Mistake
-		if errors.As(err, &mistake) { // its text is in the file: replies are read by others, too
+		if errors.As(err, &mistake) { // omit the item's text, because the error may appear in replies
 			return nil, fmt.Errorf("%s:%d: %w", item.Text, mistake.Line, mistake.Err)
 		}
 		if err == nil {
@@ -167,9 +164,8 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 	return all, nil
 }
 
-// file gives a file as it is, or as it was while it is being changed or read
-// again: for a large one that takes seconds, and nobody shall wait for it who can
-// go on.
+// get returns the current version of a file. While the file is being changed or reloaded, which takes seconds
+// for a large one, it returns the previous version if there is one.
 func (f *Files) file(u use) (*file, error) {
 	x, r, err := f.look(u)
 	if r == nil || x != nil && !r.over() {
@@ -179,8 +175,8 @@ func (f *Files) file(u use) (*file, error) {
 	return r.file, r.err
 }
 
-// look gives a file as it is known, nil where it is not, and begins to read it where
-// it is another by now.
+// refresh returns the cached version of a file, or nil, and the load in progress. It starts a load if the file
+// is new or has changed.
 func (f *Files) look(u use) (*file, *reading, error) {
 	info, err := os.Stat(u.path)
 	if err != nil {
@@ -212,8 +208,7 @@ func (f *Files) look(u use) (*file, *reading, error) {
 	return x, r, nil
 }
 
-// reading is a file that is being read. Its file and err are there when done is
-// closed.
+// fileLoad is a load in progress. file and err are valid once done is closed.
 type reading struct {
 	began time.Time
 	done  chan struct{}
@@ -221,7 +216,7 @@ type reading struct {
 	err   error
 }
 
-// over waits for the end, but not for long.
+// waitBriefly waits until reloadWait after the load began and reports whether it has finished.
 func (r *reading) over() bool {
 	timer := time.NewTimer(time.Until(r.began.Add(patience)))
 	defer timer.Stop()
@@ -233,8 +228,8 @@ func (r *reading) over() bool {
 	}
 }
 
-// beginLocked reads a file that is not known, or was as before. The reading goes on
-// when nobody waits for it any more, and ends with the file.
+// startLoadLocked loads a file in a goroutine, which runs to completion even if nobody waits for it. before is
+// the previous version, or nil.
 func (f *Files) beginLocked(u use, info os.FileInfo, before *file) *reading {
 	r := &reading{began: time.Now(), done: make(chan struct{})}
 	if f.reading == nil {
@@ -253,7 +248,7 @@ func (f *Files) beginLocked(u use, info os.FileInfo, before *file) *reading {
 	return r
 }
 
-// keepLocked keeps a file, and forgets those that nobody has asked for of late.
+// storeLocked caches a file and evicts those that have been unused for unusedTTL.
 func (f *Files) keepLocked(u use, x *file) {
 	now := f.Now()
 	x.asked = now
@@ -268,7 +263,7 @@ func (f *Files) keepLocked(u use, x *file) {
 	f.known[u] = x
 }
 
-// read reads a file; before is how it was, if it was.
+// read loads and parses a file. before is the previous version, or nil.
 func (f *Files) read(u use, info os.FileInfo, before *file) (*file, error) {
 	text, err := os.ReadFile(u.path)
 	if err != nil {
@@ -290,7 +285,7 @@ func (f *Files) read(u use, info os.FileInfo, before *file) (*file, error) {
 	var more []Fault
 	if u.list {
 		x.text = string(text)
-		_, more, _ = ParseFile(x.text) // who includes a list that does not work is told why
+		_, more, _ = ParseFile(x.text) // Include reports the error when the list is used
 	} else if x.table, more = ParseTable(string(text)); hardlyAny(len(x.table.places), x.table.unread) {
 		return nil, fmt.Errorf("%s:%s (%d invalid lines, %d valid)", u.path, more[0], x.table.unread, len(x.table.places))
 	}
@@ -301,7 +296,7 @@ func (f *Files) read(u use, info os.FileInfo, before *file) (*file, error) {
 	return x, nil
 }
 
-// foreign finds lines that are not UTF-8: who is named there is found by nobody.
+// encodingFaults returns a fault for lines that are not UTF-8, since their entries can never match.
 func foreign(text []byte) []Fault {
 	var faults []Fault
 	for _, f := range textfile.Foreign(text, "#") {

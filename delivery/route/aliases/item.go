@@ -10,58 +10,56 @@ import (
 	"quorumta/mail"
 )
 
-// Kind is what an item is.
+// Kind is the type of an Item.
 type Kind uint8
 
-// The kinds of items.
+// Kind values.
 const (
-	// Address is a mail address; without Domain it is to be qualified, without
-	// Local it is the same local-part in another domain.
+	// Address is a mail address. An empty Domain must be qualified, and an empty Local means the recipient's
+	// local-part.
 	Address Kind = iota + 1
-	// Command and File have the command line, and the path.
+	// Command and File hold a command line and a path.
 	Command
 	File
-	// Include has the path of a file with items.
+	// Include holds the path of a file with more items.
 	Include
-	// Fail and Defer have a text for the sender. Each ends the list: what else it
-	// has does not count.
+	// Fail and Defer hold a text for the sender. They override all other items of the list.
 	Fail
 	Defer
-	// Unknown is as if there were no entry, where nothing stands beside it.
+	// Unknown acts as if there were no entry, provided that it is the only item.
 	Unknown
-	// Blackhole throws the mail away: what else the list has does not count.
+	// Blackhole discards the mail and overrides all other items of the list.
 	Blackhole
 )
 
-// Null is the file of those to whom nothing is sent, whatever transports there are.
+// Null is the file item that discards mail without needing a transport.
 const Null = "/dev/null"
 
-// Item is one of those that an address stands for.
+// Item is one target of an alias.
 type Item struct {
 	Kind Kind
-	// Text is what an item other than an address has.
+	// Text is the value of any item other than an address.
 	Text    string
 	Address mail.Address
-	// Here: an address without a domain has that of the recipient, and no other
-	// (\user).
+	// Here (\user) qualifies an address without a domain with the recipient's domain only.
 	Here bool
 }
 
-// Mistake is an item that cannot be read.
+// Mistake is a syntax error in an item.
 type Mistake struct {
-	// Line is that of the list, from 1.
+	// Line is the line within the list, starting at 1.
 	Line int
 	Item string
 	Err  error
 }
 
-// Error has the item.
+// Error returns the offending item and the cause.
 func (m *Mistake) Error() string { return fmt.Sprintf("%q: %v", shorten(policy.Plain(m.Item)), m.Err) }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (m *Mistake) Unwrap() error { return m.Err }
 
-// specials are the items with a word of their own.
+// directives lists the items that start with a keyword between colons.
 var specials = []struct {
 	word string
 	kind Kind
@@ -69,11 +67,11 @@ var specials = []struct {
 	{":include:", Include}, {":fail:", Fail}, {":defer:", Defer}, {":unknown:", Unknown}, {":blackhole:", Blackhole},
 }
 
-// errTooMany: no message may come to so many recipients.
+// errTooMany means that a list exceeds the recipient limit of a message.
 var errTooMany = fmt.Errorf("more than %d items", mostItems)
 
-// Parse reads a list of items. What is marked in it (policy.Text) is only ever a
-// part of one item. The error is a *Mistake, or that there are too many.
+// Parse parses a list of items. Text with taint markers (policy.Text) can never be more than part of one item.
+// The error is a *Mistake or reports too many items.
 func Parse(list string) ([]Item, error) {
 	var r reader
 	if err := r.read(list, 1); err != nil {
@@ -82,16 +80,17 @@ func Parse(list string) ([]Item, error) {
 	return r.result(), nil
 }
 
-// reader reads lists.
+// listParser accumulates the items of a list.
 type reader struct {
 	items   []Item
 	unknown bool
-	// ended has the item behind which nothing counts.
+	// ended holds the item that overrides all others, if one was found.
 	ended []Item
-	// skip, if not nil, decides whether an item that cannot be read is left out.
+	// skip, if set, reports whether an invalid item should be skipped.
 	skip func(m *Mistake) bool
 }
 
+// result returns the parsed items, applying the rules for overriding items and :unknown:.
 func (r *reader) result() []Item {
 	switch {
 	case r.ended != nil:
@@ -102,9 +101,9 @@ func (r *reader) result() []Item {
 	return r.items
 }
 
-// read reads a list that begins in a line.
+// parse adds the items of list, which starts at the given line number.
 func (r *reader) read(list string, line int) error {
-	counted := list // from here on lines are to be counted
+	counted := list // newlines before this point are already counted
 	for rest := separators(list); rest != ""; rest = separators(rest) {
 		line += strings.Count(counted[:len(counted)-len(rest)], "\n")
 		counted = rest
@@ -115,7 +114,7 @@ func (r *reader) read(list string, line int) error {
 		}
 		end, err := itemEnd(rest)
 		if err != nil {
-			end = len(rest) // nobody knows where it ends
+			end = len(rest) // the end of the item is unknown
 		}
 		text := strings.TrimRight(rest[:end], " \t\r\n")
 		var found []Item
@@ -147,10 +146,10 @@ func (r *reader) read(list string, line int) error {
 	return nil
 }
 
-// ends reports whether nothing else in a list counts.
+// overridesList reports whether the item makes all others in its list irrelevant.
 func (i Item) ends() bool { return i.Kind == Fail || i.Kind == Defer || i.Kind == Blackhole }
 
-// words are a text for a sender: one line, without what controls a terminal.
+// cleanReplyText makes text safe for a reply: one line, without control characters or taint markers.
 func words(text string) string {
 	return strings.TrimSpace(strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
@@ -160,7 +159,7 @@ func words(text string) string {
 	}, policy.Plain(text)))
 }
 
-// separators leaves out separators, and comments from the beginning of a line on.
+// skipSeparators removes leading separators and comments from s.
 func separators(s string) string {
 	for {
 		s = strings.TrimLeft(s, ", \t\r\n")
@@ -171,7 +170,7 @@ func separators(s string) string {
 	}
 }
 
-// special reads an item that begins with a word between colons.
+// cutDirective parses a leading keyword such as ":fail:" and returns the rest.
 func special(s string) (kind Kind, rest string, ok bool) {
 	for _, x := range specials {
 		if len(s) >= len(x.word) && strings.EqualFold(s[:len(x.word)], x.word) {
@@ -181,8 +180,8 @@ func special(s string) (kind Kind, rest string, ok bool) {
 	return 0, "", false
 }
 
-// itemEnd finds the separator after an item: one that stands neither in quotes
-// nor, in an address, in a comment or in brackets.
+// itemEnd returns the index of the separator after the first item. It ignores separators in quotes and, for
+// addresses, in comments and brackets.
 func itemEnd(s string) (int, error) {
 	plain := s[0] == '|' || s[0] == '/' || s[0] == ':'
 	quoted, depth, open := false, 0, byte(0)
@@ -214,8 +213,7 @@ func itemEnd(s string) (int, error) {
 	return len(s), nil
 }
 
-// parseItem reads an item without the white space around it. There are several
-// where commas are missing between addresses.
+// parseItem parses one trimmed item. It returns several if s is a list of addresses without commas.
 func parseItem(s string) ([]Item, error) {
 	one := func(i Item, err error) ([]Item, error) { return []Item{i}, err }
 	if inside, ok := unquote(s); ok && inside != "" {
@@ -223,7 +221,7 @@ func parseItem(s string) ([]Item, error) {
 			return one(parsePlain(inside))
 		}
 		if at := strings.LastIndexByte(inside, '@'); at >= 0 {
-			// The quotes are the item's, not those of a local-part.
+			// The quotes enclose the whole item, not a local-part.
 			a, err := parseAddress(inside)
 			if err != nil && at > 0 {
 				a, err = parseAddress(mail.Address{Local: inside[:at], Domain: inside[at+1:]}.String())
@@ -235,7 +233,7 @@ func parseItem(s string) ([]Item, error) {
 	case '|', ':':
 		return one(parsePlain(s))
 	case '/':
-		// A slash begins addresses too: those of X.400 have a domain.
+		// X.400 addresses also start with a slash, but have a domain.
 		if a, err := parseAddress(s); err == nil && a.Domain != "" {
 			return one(Item{Kind: Address, Address: a}, nil)
 		}
@@ -251,8 +249,8 @@ func parseItem(s string) ([]Item, error) {
 	return one(Item{Kind: Address, Address: a, Here: here && a.Domain == ""}, err)
 }
 
-// apart reads addresses with nothing but white space between them, as Postfix
-// does; none where there are others.
+// parseSpaceSeparated parses addresses separated only by white space, as Postfix does. It returns nil if s
+// contains anything else.
 func apart(s string) []Item {
 	var items []Item
 	for rest := s; rest != ""; rest = strings.TrimLeft(rest, " \t") {
@@ -270,7 +268,7 @@ func apart(s string) []Item {
 	return items
 }
 
-// wordEnd is where white space follows, but not within quotes.
+// wordEnd returns the index of the first unquoted space or tab, or len(s).
 func wordEnd(s string) int {
 	quoted := false
 	for i := 0; i < len(s); i++ {
@@ -286,7 +284,7 @@ func wordEnd(s string) int {
 	return len(s)
 }
 
-// parsePlain reads an item that is no address.
+// parseNonAddress parses a command, file or directive item.
 func parsePlain(s string) (Item, error) {
 	switch s[0] {
 	case '|':
@@ -322,7 +320,7 @@ func parsePlain(s string) (Item, error) {
 	return Item{Kind: kind, Text: words(text)}, nil
 }
 
-// unquote is the inside of a text that is one quoted string.
+// unquote returns the content of s if s is exactly one quoted string.
 func unquote(s string) (string, bool) {
 	if len(s) < 2 || s[0] != '"' {
 		return "", false
@@ -331,7 +329,7 @@ func unquote(s string) (string, bool) {
 	return inside, ok && rest == ""
 }
 
-// cutQuoted reads the quoted string that s begins with.
+// cutQuoted unquotes the quoted string at the start of s and returns the rest.
 func cutQuoted(s string) (inside, rest string, ok bool) {
 	var b strings.Builder
 	for i := 1; i < len(s); i++ {
@@ -349,6 +347,7 @@ func cutQuoted(s string) (inside, rest string, ok bool) {
 	return "", "", false
 }
 
+// shorten truncates s to its first line and 60 bytes for error messages.
 func shorten(s string) string {
 	const most = 60
 	if line, _, more := strings.Cut(s, "\n"); more || len(line) > most {

@@ -2,14 +2,14 @@ package aliases
 
 import "strings"
 
-// mostFaults is how many items of a list that cannot be read are told one by one.
+// maxFaults limits how many invalid items of a list are reported.
 const mostFaults = 20
 
-// ParseFile reads a list that stands in a file. Items that cannot be read are left out and
-// told, and the others get their mail. A line that lacks a quote costs itself alone.
+// ParseFile parses an included list. Invalid items are skipped and returned as faults, so the other members
+// still get mail. An unclosed quote affects only its own line.
 //
-// The error is the first *Mistake where hardly any item can be read, or one with a word
-// between colons, which may mean something for the whole list.
+// It returns a *Mistake if almost no item is valid, or for an invalid directive, which might have applied to
+// the whole list.
 func ParseFile(list string) ([]Item, []Fault, error) {
 	var first *Mistake
 	var faults []Fault
@@ -39,5 +39,5 @@ func ParseFile(list string) ([]Item, []Fault, error) {
 	return r.result(), faults, nil
 }
 
-// hardlyAny reports whether so little of a file can be read that it is not what it should be.
+// mostlyInvalid reports whether so few entries are valid that the file is probably not an alias file.
 func hardlyAny(read, unread int) bool { return unread > 0 && read*10 < max(unread, 10) }

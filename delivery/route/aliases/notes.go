@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Notes tell what other relays make of a table beside what we do. owned: the router
-// itself says who gets a list's errors.
+// Notes returns warnings about entries that Postfix or Exim would handle differently. owned is set if the
+// router itself sets the error address for lists.
 func (t *Table) Notes(owned bool) []Fault {
 	var notes []Fault
 	var owners []Fault

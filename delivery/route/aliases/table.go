@@ -10,41 +10,41 @@ import (
 	"quorumta/mail"
 )
 
-// Entry is an entry of a file.
+// Entry is one entry of an alias file.
 type Entry struct {
-	// Line is where it begins, from 1.
+	// Line is its first line, starting at 1.
 	Line int
-	// Items is the list, as it is written.
+	// Items is the unparsed list.
 	Items string
 }
 
-// Table is what a file says. It keeps the file's text and where entries begin in
-// it, for files may have millions.
+// Table is a parsed alias file. It stores only the text and an index into it, because files may have millions
+// of entries.
 type Table struct {
 	text string
 	seed maphash.Seed
-	// places are in the order of hash and at.
+	// places is sorted by hash and then by offset.
 	places []place
-	// unread is how many lines have no entry, and should.
+	// unread counts the invalid lines.
 	unread int
 }
 
-// place is where an entry is, found by the hash of its key.
+// place is an index entry: the hash of a key and the entry's offset and line.
 type place struct {
 	hash     uint64
 	at, line uint32
 }
 
-// Fault is a line that cannot be read.
+// Fault is a problem on one line of a file.
 type Fault struct {
 	Line int
 	What string
 }
 
-// String is "line: what".
+// String formats the fault as "line: what".
 func (f Fault) String() string { return fmt.Sprintf("%d: %s", f.Line, f.What) }
 
-// ParseTable reads a file. What is wrong in it is left out, and told.
+// ParseTable parses an alias file. Invalid lines are skipped and returned as faults.
 func ParseTable(text string) (*Table, []Fault) {
 	t := &Table{text: text, seed: maphash.MakeSeed()}
 	var faults []Fault
@@ -65,7 +65,7 @@ func ParseTable(text string) (*Table, []Fault) {
 		}
 		t.places = append(t.places, place{maphash.String(t.seed, key), uint32(at), uint32(line)})
 		if _, err := Parse(items); err != nil {
-			fault(line, err.Error()) // who is looked up under it waits
+			fault(line, err.Error()) // mail to this alias is deferred
 		}
 		return true
 	}, unread)
@@ -84,7 +84,7 @@ func ParseTable(text string) (*Table, []Fault) {
 	return t, faults
 }
 
-// Find finds the entry under a key, which is folded.
+// Find returns the entry for a key that was normalized with Fold.
 func (t *Table) Find(key string) (Entry, bool) {
 	hash := maphash.String(t.seed, key)
 	i, _ := slices.BinarySearchFunc(t.places, hash, func(p place, hash uint64) int { return cmp.Compare(p.hash, hash) })
@@ -96,7 +96,7 @@ func (t *Table) Find(key string) (Entry, bool) {
 	return Entry{}, false
 }
 
-// All gives the entries that count, by key.
+// All iterates over the entries in no particular order, skipping duplicates.
 func (t *Table) All(yield func(key string, e Entry) bool) {
 	for _, p := range t.places {
 		key, e := t.entry(p)
@@ -106,7 +106,7 @@ func (t *Table) All(yield func(key string, e Entry) bool) {
 	}
 }
 
-// entry reads the one at a place.
+// entryAt parses the entry at p and returns it with its normalized key.
 func (t *Table) entry(p place) (key string, e Entry) {
 	scan(t.text[p.at:], func(_, _ int, entry string) bool {
 		key, e.Items, _ = cutKey(entry)
@@ -116,10 +116,10 @@ func (t *Table) entry(p place) (key string, e Entry) {
 	return Fold(key), e
 }
 
-// scan finds the entries of a text, each in one line, with where it begins and in
-// which line, until yield says no.
+// scanEntries calls yield with the offset, line number and unfolded text of each entry, until yield returns
+// false.
 func scan(text string, yield func(at, line int, entry string) bool, fault func(line int, what string)) {
-	entry, more := "", strings.Builder{} // more is the entry where it has several lines
+	entry, more := "", strings.Builder{} // more accumulates a multiline entry
 	at, begun, number, offset := 0, 0, 0, 0
 	end := func() bool {
 		if begun == 0 {
@@ -156,7 +156,7 @@ func scan(text string, yield func(at, line int, entry string) bool, fault func(l
 	end()
 }
 
-// cutKey tells key and items apart: by a colon, or by white space.
+// cutKey splits an entry into key and items at a colon or white space.
 func cutKey(text string) (key, items string, err error) {
 	rest := text
 	if strings.HasPrefix(text, `"`) {
@@ -178,13 +178,13 @@ func cutKey(text string) (key, items string, err error) {
 	return key, rest, nil
 }
 
-// beginsSpecial reports whether the colon is that of ":fail:" after white space.
+// startsWithDirective reports whether s starts with a keyword such as ":fail:".
 func beginsSpecial(s string) bool {
 	_, _, ok := special(s)
 	return ok
 }
 
-// Fold is a key as keys are compared: in lower case, its domain in ASCII.
+// Fold normalizes a key for comparison: lowercase, with the domain in ASCII.
 func Fold(key string) string {
 	at := strings.LastIndexByte(key, '@')
 	if at < 0 {

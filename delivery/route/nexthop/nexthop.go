@@ -1,9 +1,9 @@
-// Package nexthop reads what tables say of where mail goes next, as people have them:
-// transport(5) of Postfix, mailertable of Sendmail, and plain hosts.
+// Package nexthop parses next-hop specifications from lookup tables: Postfix's transport(5), Sendmail's
+// mailertable, and plain host lists.
 //
-// A text is "transport:hosts", "hosts" or "error:codes text". Hosts are separated by
-// commas or blanks; one in brackets is meant itself, of another its mail exchangers. What
-// strangers wrote has marks (package policy), and is never more than a part of a name.
+// A specification is "transport:hosts", "hosts" or "error:codes text". Hosts are separated by commas or
+// spaces. A host in brackets is used directly; otherwise its mail exchangers are. Untrusted input carries
+// taint markers (package policy) and can never be more than part of a host name.
 package nexthop
 
 import (
@@ -18,33 +18,31 @@ import (
 	"quorumta/mail"
 )
 
-// Hop is what a text says. The zero Hop says nothing.
+// Hop is a parsed specification. The zero value specifies nothing.
 type Hop struct {
-	// Transport is as the text names it, in lower case; "" where it names none.
+	// Transport is the lowercase transport name, or "".
 	Transport string
-	// Hosts are in the order to be tried. None beside a Transport: the recipient's own
-	// domain is meant.
+	// Hosts is in the order to try. A Transport without hosts means the recipient's own domain.
 	Hosts []Host
-	// Reply is what the recipient fails with, or waits with; the zero Reply where mail
-	// goes on.
+	// Reply fails or defers the recipient. It is zero if the mail is delivered.
 	Reply mail.Reply
 }
 
-// Host is one that a text names.
+// Host is one host of a specification.
 type Host struct {
 	Name string
-	// Port is 0 where none is written.
+	// Port is 0 if none was given.
 	Port uint16
-	// MX: the name's mail exchangers are meant.
+	// MX selects the name's mail exchangers.
 	MX bool
-	// Leads: another host follows behind a colon, as after the name of a transport.
+	// Leads is set if a colon and another host follow, so that the name may really be a transport.
 	Leads bool
 }
 
-// ErrForeign is the error for a host that strangers cannot name.
+// ErrForeign means that untrusted input does not form a valid host name.
 var ErrForeign = errors.New("the value taken from the message is not a valid host name")
 
-// Parse reads a text, which may have marks.
+// Parse parses a next-hop specification, which may contain taint markers.
 func Parse(text string) (Hop, error) {
 	text = strings.TrimSpace(text)
 	transport, rest, ok := cut(text)
@@ -67,14 +65,14 @@ func Parse(text string) (Hop, error) {
 		return h, nil
 	}
 	if path := strings.TrimSpace(rest); strings.HasPrefix(path, "unix:") || strings.HasPrefix(path, "/") {
-		return h, nil // the transport knows its socket
+		return h, nil // the socket path is part of the transport's configuration
 	}
 	var err error
 	h.Hosts, err = parseHosts(strings.TrimPrefix(rest, "inet:"))
 	return h, err
 }
 
-// cut finds the transport that a text begins with.
+// cutTransport splits a leading "transport:" from text, if there is one.
 func cut(text string) (transport, rest string, ok bool) {
 	first := text
 	if end := strings.IndexAny(text, ", \t"); end >= 0 {
@@ -89,6 +87,7 @@ func cut(text string) (transport, rest string, ok bool) {
 
 func digits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
+// parseHosts parses a list of hosts separated by commas, white space or colons.
 func parseHosts(text string) ([]Host, error) {
 	var hosts []Host
 	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' }) {
@@ -104,8 +103,7 @@ func parseHosts(text string) ([]Host, error) {
 	return hosts, nil
 }
 
-// parseHost reads one host, and returns what is behind it: Sendmail has colons between
-// hosts, too.
+// parseHost parses the first host of item and returns the rest. Sendmail also separates hosts with colons.
 func parseHost(item string) (h Host, rest string, err error) {
 	if addr, err := netip.ParseAddr(item); err == nil {
 		return Host{Name: addr.String()}, "", nil
@@ -149,6 +147,7 @@ func parseHost(item string) (h Host, rest string, err error) {
 	return h, rest, err
 }
 
+// parsePort parses a port number or, unless it is untrusted, a service name.
 func parsePort(text string) (uint16, error) {
 	n, err := strconv.ParseUint(text, 10, 16)
 	if err != nil && text != "" && !digits(text) && !policy.Foreign(text) {

@@ -8,22 +8,21 @@ import (
 	"quorumta/mail"
 )
 
-// badDomain is for what is said of where mail goes (RFC 3463, section 3.2).
+// badDomain is the default enhanced code for next-hop errors (RFC 3463, section 3.2).
 const badDomain = "5.1.2"
 
-// words are those behind "error:" in Sendmail's tables, with the codes that they stand
-// for.
+// sendmailErrors maps the keywords after "error:" in Sendmail tables to reply codes.
 var words = map[string]mail.Reply{
 	"nouser": {Code: 550, Enhanced: "5.1.1"}, "nohost": {Code: 550, Enhanced: "5.1.2"}, "usage": {Code: 550, Enhanced: "5.5.4"},
 	"unavailable": {Code: 550, Enhanced: "5.0.0"}, "config": {Code: 550, Enhanced: "5.3.5"}, "protocol": {Code: 550, Enhanced: "5.5.0"},
 	"tempfail": {Code: 451, Enhanced: "4.0.0"},
 }
 
-// enhanced finds an enhanced code with a text behind it.
+// enhancedCodePattern matches a leading enhanced status code.
 var enhanced = regexp.MustCompile(`^([45])\.\d{1,3}\.\d{1,3}( |$)`)
 
-// Refusal reads what stands behind "error:" in a table: "5.7.1 text", "5.7.1:550 text",
-// "nohost text", or a text alone, for which the enhanced code otherwise stands.
+// Refusal parses the text after "error:" in a table: "5.7.1 text", "5.7.1:550 text", "nohost text", or plain
+// text, which gets the enhanced code otherwise.
 func Refusal(text, otherwise string) mail.Reply {
 	text = strings.TrimSpace(text)
 	word, rest, _ := strings.Cut(text, " ")
@@ -49,7 +48,7 @@ func Refusal(text, otherwise string) mail.Reply {
 	return reply
 }
 
-// later reads what stands behind "retry:" in a transport table.
+// parseRetry parses the text after "retry:" in a transport table into a 4xx reply.
 func later(text string) mail.Reply {
 	reply := Refusal(text, badDomain)
 	if reply.Code >= 500 {

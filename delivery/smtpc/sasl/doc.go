@@ -1,10 +1,8 @@
-// Package sasl is the client's side of SASL (RFC 4422): what a client answers a
-// server that wants to know who it is. It knows nothing of how challenges and
-// responses travel.
+// Package sasl implements the client side of SASL (RFC 4422), independently of how challenges and responses
+// are transported.
 //
-// PLAIN (RFC 4616), LOGIN, XOAUTH2 and OAUTHBEARER (RFC 7628) hand the secret
-// to the server: whoever uses them must know whom they talk to. SCRAM (RFC
-// 5802, 7677) does not, makes the server prove that it knows the secret too,
-// and with -PLUS ties the login to the TLS session, so that nobody between the
-// two can pass it on.
+// PLAIN (RFC 4616), LOGIN, XOAUTH2 and OAUTHBEARER (RFC 7628) reveal the secret, so the caller must have
+// authenticated the server. SCRAM (RFC 5802, 7677) does not, and makes the server prove that it knows the
+// secret. Its -PLUS variants bind the exchange to the TLS session, so that it cannot be relayed. An Exchange
+// is used by one goroutine.
 package sasl

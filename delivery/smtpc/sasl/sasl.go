@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// The mechanisms that are known.
+// Supported mechanisms.
 const (
 	scramSHA256Plus = "SCRAM-SHA-256-PLUS"
 	scramSHA1Plus   = "SCRAM-SHA-1-PLUS"
@@ -22,20 +22,18 @@ const (
 	external        = "EXTERNAL"
 )
 
-// Login is who logs in, and what proves it: a password, a token, or the client
-// certificate of the session.
+// Login is a user and its credential: a password, a token or the TLS client certificate.
 type Login struct {
 	User string
-	// Password or Token; of both, the token counts. With neither the client
-	// certificate is meant (EXTERNAL).
+	// Token takes precedence over Password. With neither, the client certificate is used (EXTERNAL).
 	Password, Token string
-	// Mechanisms are those that may be used, the best first; nil means all that
-	// fit what the login has.
+	// Mechanisms lists the permitted mechanisms, best first. If empty, all that suit the credential are
+	// permitted.
 	Mechanisms []string
 }
 
-// mechanisms are those that fit what the login has, the best first: what keeps
-// the secret from the server comes before what hands it over.
+// mechanisms returns the permitted mechanisms, best first. By default, those that do not reveal the secret are
+// preferred.
 func (l Login) mechanisms() []string {
 	switch {
 	case len(l.Mechanisms) > 0:
@@ -48,24 +46,22 @@ func (l Login) mechanisms() []string {
 	return []string{external}
 }
 
-// Exchange is one login under way.
+// Exchange is one authentication in progress.
 type Exchange interface {
-	// Begin is what the client says at once; nil where the server speaks first.
+	// Begin returns the initial response, or nil if the server speaks first.
 	Begin() ([]byte, error)
-	// Respond returns the response to a challenge. An error means that the exchange
-	// is to be given up.
+	// Respond returns the response to a challenge. On error the caller must cancel the exchange.
 	Respond(challenge []byte) ([]byte, error)
-	// Done judges the exchange after the server has said that it worked: an
-	// error says that the server has not proved who it is.
+	// Done is called after the server has reported success. It returns an error if the server has not
+	// authenticated itself.
 	Done() error
 }
 
-// ErrNone: the server offers no mechanism that the login may use.
+// ErrNone means that the server offers none of the permitted mechanisms.
 var ErrNone = errors.New("no common SASL mechanism")
 
-// Choose begins a login by the best mechanism that the server offers and the
-// login allows. state is the session's TLS, nil in the clear; host is the
-// server's, "name:port". The error wraps ErrNone where there is none.
+// Choose starts an exchange with the best permitted mechanism that the server offers. state is nil without
+// TLS, and host is the server's "name:port". The error wraps ErrNone if no mechanism matches.
 func Choose(l Login, offered []string, state *tls.ConnectionState, host string) (name string, x Exchange, err error) {
 	for _, name := range l.mechanisms() {
 		if !slices.ContainsFunc(offered, func(o string) bool { return strings.EqualFold(o, name) }) {
@@ -84,6 +80,7 @@ func Choose(l Login, offered []string, state *tls.ConnectionState, host string) 
 		list(offered), list(l.mechanisms()))
 }
 
+// formatList joins names with commas, or returns "none".
 func list(names []string) string {
 	if len(names) == 0 {
 		return "none"
@@ -91,15 +88,15 @@ func list(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// plainly is an exchange whose answers do not depend on the challenges.
+// newFixedExchange returns the exchange for a mechanism whose responses do not depend on the challenges.
 func (l Login) plainly(name, host string) Exchange {
 	switch name {
 	case login:
-		// draft-murchison-sasl-login: whatever the prompts say. The name is
-		// kept until it is asked for, as not all servers take it at once.
+		// draft-murchison-sasl-login: the prompts are ignored. The user name waits for the first one, because
+		// not all servers accept an initial response.
 		return &spoken{later: []string{l.User, l.Password}}
 	case xoauth2:
-		// The error's details come as a challenge, which an empty response ends.
+		// Error details arrive as a challenge, which needs an empty response.
 		return &spoken{first: "user=" + l.User + "\x01auth=Bearer " + l.Token + "\x01\x01", later: []string{""}, begins: true}
 	case oauthBearer:
 		return &spoken{first: l.bearer(host), later: []string{"\x01"}, begins: true} // RFC 7628, section 3.2.3
@@ -109,7 +106,7 @@ func (l Login) plainly(name, host string) Exchange {
 	return &spoken{first: "\x00" + l.User + "\x00" + l.Password, begins: true} // RFC 4616, section 2
 }
 
-// bearer is the client's response of RFC 7628, section 3.1.
+// bearerResponse returns the OAUTHBEARER initial response (RFC 7628, section 3.1).
 func (l Login) bearer(host string) string {
 	text := "n,a=" + strings.NewReplacer("=", "=3D", ",", "=2C").Replace(l.User) + ",\x01"
 	if name, port, err := net.SplitHostPort(host); err == nil {
@@ -118,10 +115,10 @@ func (l Login) bearer(host string) string {
 	return text + "auth=Bearer " + l.Token + "\x01\x01"
 }
 
-// spoken says what it has to say, in order.
+// fixedExchange sends predetermined responses in order.
 type spoken struct {
 	first  string
-	begins bool // first is said at once
+	begins bool // first is sent as the initial response
 	later  []string
 }
 

@@ -11,27 +11,27 @@ import (
 	"github.com/xdg-go/scram"
 )
 
-// mostIterations bounds what a server can have us compute: half a second.
+// maxIterations limits the computation that a server can demand to about half a second.
 const mostIterations = 1_000_000
 
-// errNoBinding: the session has nothing that a login could be tied to.
+// errNoBinding means that the session provides no channel binding.
 var errNoBinding = errors.New("no channel binding")
 
-// exchange is a login by SCRAM (RFC 5802).
+// exchange is a SCRAM exchange (RFC 5802).
 type exchange struct {
 	talk *scram.ClientConversation
 }
 
-// newScram begins one. By a mechanism with -PLUS it is tied to the session;
-// without, it tells the server that it could have been, so that the server
-// notices when somebody has hidden that it offers -PLUS (RFC 5802, section 6).
+// newScram starts a SCRAM exchange. A -PLUS mechanism binds it to the TLS session. If the server offers none,
+// the client signals that it supports binding, so that the server can detect a downgrade (RFC 5802, section
+// 6).
 func newScram(l Login, name string, offered []string, state *tls.ConnectionState) (Exchange, error) {
 	hash := scram.SHA256
 	if strings.HasPrefix(name, scramSHA1) {
 		hash = scram.SHA1
 	}
 	client, err := hash.NewClient(l.User, l.Password, "")
-	if err != nil { // what SASLprep refuses may still be the password
+	if err != nil { // a password that SASLprep rejects may still be correct
 		client, err = hash.NewClientUnprepped(l.User, l.Password, "")
 	}
 	if err != nil {
@@ -49,8 +49,8 @@ func newScram(l Login, name string, offered []string, state *tls.ConnectionState
 	return &exchange{client.NewConversation()}, nil
 }
 
-// bindingOf is what names a TLS session: its exporter since TLS 1.3 (RFC 9266),
-// before that the server's certificate (RFC 5929, section 4).
+// bindingOf returns the channel binding of a TLS session: the exporter for TLS 1.3 (RFC 9266), otherwise the
+// server certificate (RFC 5929, section 4).
 func bindingOf(state *tls.ConnectionState) (scram.ChannelBinding, bool) {
 	if state == nil {
 		return scram.ChannelBinding{}, false
@@ -78,6 +78,7 @@ func (x *exchange) Respond(challenge []byte) ([]byte, error) {
 	return x.step(string(challenge))
 }
 
+// step advances the SCRAM conversation and returns the next response.
 func (x *exchange) step(challenge string) ([]byte, error) {
 	response, err := x.talk.Step(challenge)
 	return []byte(response), err
