@@ -21,7 +21,7 @@ type Affix struct {
 }
 
 // validate checks the syntax of the prefixes and suffixes.
-func (a *Affix) check() error {
+func (a *Affix) validate() error {
 	for _, p := range a.Prefixes {
 		if text := strings.TrimPrefix(p, "*"); text == "" || strings.Contains(text, "*") {
 			return fmt.Errorf("prefix %q: expected a string with an optional leading *", p)

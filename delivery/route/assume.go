@@ -21,7 +21,7 @@ type Assumption struct {
 
 // assumeHosts returns a router's decision without looking up its hosts. The target is Named, and its Key is a
 // description for humans.
-func (w *walk) assumed(r *router, rcpt mail.Address) Decision {
+func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 	if err := w.assume(Assumption{r.Name, rcpt, r.MX, r.Find.mayPass()}); err != nil {
 		return deferred(r.Name, "4.3.5", err.Error())
 	}

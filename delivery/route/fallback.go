@@ -7,7 +7,7 @@ import (
 
 // parseFallback parses a router's fallback hosts into one group each.
 func parseFallback(r *Router) ([][]endpoint, error) {
-	if r.Find.Texts.in(r.Find.Fallback) {
+	if r.Find.Texts.hasTemplates(r.Find.Fallback) {
 		return nil, nil // evalHostTemplates resolves them per recipient
 	}
 	var groups [][]endpoint
@@ -23,15 +23,15 @@ func parseFallback(r *Router) ([][]endpoint, error) {
 
 // addFallbackHosts appends the router's fallback hosts to a Deliver decision as its last groups (Exim's
 // fallback_hosts). Hosts that do not resolve are omitted.
-func (t *Table) orElse(ctx context.Context, r *router, d Decision) Decision {
+func (t *Table) addFallbackHosts(ctx context.Context, r *router, d Decision) Decision {
 	if d.Kind != Deliver || len(r.fallback) == 0 {
 		return d
 	}
-	groups, secure, _ := t.exchangers(ctx, r.fallback)
+	groups, secure, _ := t.expandMX(ctx, r.fallback)
 	d.Target.Demand.Secure = d.Target.Demand.Secure && secure
-	more, _ := t.resolve(ctx, groups)
-	more, _ = r.Find.usable(more)
-	more, _ = t.notOurs(more)
+	more, _ := t.resolveHosts(ctx, groups)
+	more, _ = r.Find.dropIgnored(more)
+	more, _ = t.dropOwnListeners(more)
 	last := d.Target.Hosts[len(d.Target.Hosts)-1].Group
 	hosts := append([]Host(nil), d.Target.Hosts...)
 	for _, h := range more {

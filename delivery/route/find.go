@@ -39,7 +39,7 @@ type Find struct {
 }
 
 // dropIgnored removes the hosts with ignored addresses and reports whether there were any.
-func (f *Find) usable(hosts []Host) (rest []Host, ignored bool) {
+func (f *Find) dropIgnored(hosts []Host) (rest []Host, ignored bool) {
 	rest = slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool { return f.ignores(h.Addr) })
 	return rest, len(rest) < len(hosts)
 }
@@ -52,7 +52,7 @@ func (f *Find) ignores(addr netip.Addr) bool {
 // dropPlaceholders removes addresses that domain owners publish to mean "no host": unroutable addresses and
 // ignored loopback addresses. They must not count as a loop to this relay, which would hide the less preferred
 // hosts.
-func (f *Find) elsewhere(hosts []Host) []Host {
+func (f *Find) dropPlaceholders(hosts []Host) []Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool {
 		loopback := slices.ContainsFunc(dns.Reached(h.Addr), netip.Addr.IsLoopback)
 		return dns.Nobodys(h.Addr) || loopback && f.ignores(h.Addr)
@@ -72,7 +72,7 @@ const (
 )
 
 // validate checks that the actions are known.
-func (f *Find) check() error {
+func (f *Find) validate() error {
 	for _, a := range []Action{f.NotFound, f.Timeout, f.Self} {
 		switch a {
 		case "", ActFail, ActDefer, ActPass, ActDecline:
@@ -84,18 +84,18 @@ func (f *Find) check() error {
 }
 
 // matchesDomain reports whether list is set and matches domain.
-func holds(list func(string) bool, domain string) bool { return list != nil && list(domain) }
+func matchesDomain(list func(string) bool, domain string) bool { return list != nil && list(domain) }
 
 // override returns the default decision changed according to the action.
-func (a Action) instead(of Decision) Decision {
+func (a Action) override(of Decision) Decision {
 	d := of
 	switch a {
 	case ActFail:
 		d.Kind = Fail
-		d.Reply = classed(of.Reply, '5')
+		d.Reply = withClass(of.Reply, '5')
 	case ActDefer:
 		d.Kind = Defer
-		d.Reply = classed(of.Reply, '4')
+		d.Reply = withClass(of.Reply, '4')
 	case ActPass:
 		d.Kind = pass
 	case ActDecline:
@@ -106,7 +106,7 @@ func (a Action) instead(of Decision) Decision {
 
 // withClass converts a locally generated reply to class '4' or '5'. RFC 3463 uses the same subject and detail
 // in both.
-func classed(r mail.Reply, class byte) mail.Reply {
+func withClass(r mail.Reply, class byte) mail.Reply {
 	if r.Enhanced == "" || r.Enhanced[0] == class {
 		return r
 	}

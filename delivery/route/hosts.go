@@ -94,10 +94,10 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 		port = uint16(n)
 	}
 	if addr, err := netip.ParseAddr(name); err == nil {
-		return endpoint{name: meant(addr).String(), port: port}, nil
+		return endpoint{name: unspecifiedToLoopback(addr).String(), port: port}, nil
 	}
 	named := !strings.HasSuffix(name, ".")
-	name = canonical(name)
+	name = canonicalHost(name)
 	if strings.ContainsAny(name, " \t/@:,[]%") || strings.Contains("."+name+".", "..") || !utf8.ValidString(name) {
 		return endpoint{}, fmt.Errorf("host %q: expected name, name:port or [address]:port", text)
 	}
@@ -105,7 +105,7 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 }
 
 // unspecifiedToLoopback maps 0.0.0.0 and :: to the loopback address, as other programs interpret them.
-func meant(addr netip.Addr) netip.Addr {
+func unspecifiedToLoopback(addr netip.Addr) netip.Addr {
 	switch addr = addr.Unmap(); addr {
 	case netip.IPv4Unspecified():
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
@@ -117,17 +117,17 @@ func meant(addr netip.Addr) netip.Addr {
 
 // routeByHosts routes to the router's configured hosts. Their problems say nothing about the recipient, so it
 // is deferred unless an Action overrides that.
-func (t *Table) byHosts(ctx context.Context, r *router) Decision {
-	target := r.target(r.key)
+func (t *Table) routeByHosts(ctx context.Context, r *router) Decision {
+	target := r.newTarget(r.key)
 	target.Named = true
-	groups, secure, unknown := t.exchangers(ctx, r.groups)
+	groups, secure, unknown := t.expandMX(ctx, r.groups)
 	target.Demand.Secure = secure
-	hosts, err := t.resolve(ctx, groups)
+	hosts, err := t.resolveHosts(ctx, groups)
 	if err == nil {
 		err = unknown
 	}
-	hosts, ignored := r.Find.usable(hosts)
-	hosts, loop := t.notOurs(hosts)
+	hosts, ignored := r.Find.dropIgnored(hosts)
+	hosts, loop := t.dropOwnListeners(hosts)
 	switch {
 	case len(hosts) > 0:
 		if slices.ContainsFunc(hosts, func(h Host) bool { return h.File }) {
@@ -136,19 +136,19 @@ func (t *Table) byHosts(ctx context.Context, r *router) Decision {
 		target.Hosts = hosts
 		return Decision{Kind: Deliver, Router: r.Name, Target: target}
 	case errors.Is(err, dns.ErrTemporary):
-		return r.Find.Timeout.instead(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the hosts of router "+r.Name))
+		return r.Find.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the hosts of router "+r.Name))
 	case loop != "":
-		return r.Find.Self.instead(deferred(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
+		return r.Find.Self.override(deferred(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
 	case ignored:
-		return r.Find.NotFound.instead(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
+		return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
 	}
-	return r.Find.NotFound.instead(deferred(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))
+	return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))
 }
 
 // expandMX replaces each "name/mx" endpoint with the name's mail exchangers. The error explains missing hosts,
 // as for resolveHosts. secure is false if any name came from MX records without DNSSEC; configured names need
 // no validation (RFC 7672, section 2.2.3).
-func (t *Table) exchangers(ctx context.Context, groups [][]endpoint) (all [][]endpoint, secure bool, reason error) {
+func (t *Table) expandMX(ctx context.Context, groups [][]endpoint) (all [][]endpoint, secure bool, reason error) {
 	secure = true
 	for _, group := range groups {
 		if !slices.ContainsFunc(group, func(e endpoint) bool { return e.mx }) {
@@ -168,9 +168,9 @@ func (t *Table) exchangers(ctx context.Context, groups [][]endpoint) (all [][]en
 				case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNullMX):
 					found = nil
 				case err != nil:
-					found, reason = nil, temporary(err)
+					found, reason = nil, temporaryDNSError(err)
 				default:
-					found = byPreference(list, e.port)
+					found = groupByPreference(list, e.port)
 				}
 			}
 			for i, rank := range found {
@@ -186,7 +186,7 @@ func (t *Table) exchangers(ctx context.Context, groups [][]endpoint) (all [][]en
 }
 
 // newTarget returns a Target with the router's settings and no hosts.
-func (r *Router) target(key string) Target {
+func (r *Router) newTarget(key string) Target {
 	return Target{
 		Key: key, TLS: r.TLS, Transport: r.Transport, Trace: r.Trace,
 		Demand: tlspolicy.Demand{DANE: r.Demand.DANE},
@@ -194,7 +194,7 @@ func (r *Router) target(key string) Target {
 }
 
 // localTarget returns the target for a transport without hosts. All of its mail forms one destination.
-func local(transport string) Target {
+func localTarget(transport string) Target {
 	return Target{Key: "accept " + transport, Transport: transport, Named: true}
 }
 
@@ -218,7 +218,7 @@ func siteKey(r *Router, groups [][]endpoint) string {
 
 // resolveHosts looks up all hosts concurrently and returns their addresses in the order to try them. The
 // error, from package dns, explains missing hosts. It is dns.ErrTemporary if any lookup may succeed later.
-func (t *Table) resolve(ctx context.Context, groups [][]endpoint) ([]Host, error) {
+func (t *Table) resolveHosts(ctx context.Context, groups [][]endpoint) ([]Host, error) {
 	type found struct {
 		endpoint
 		group int
@@ -256,7 +256,7 @@ func (t *Table) resolve(ctx context.Context, groups [][]endpoint) ([]Host, error
 	for _, f := range list {
 		switch {
 		case f.err != nil && !errors.Is(f.err, dns.ErrNotFound) && !errors.Is(f.err, dns.ErrNoData):
-			reason = temporary(f.err)
+			reason = temporaryDNSError(f.err)
 		case reason == nil && len(f.Addrs) == 0:
 			reason = dns.ErrNotFound
 		}
@@ -268,7 +268,7 @@ func (t *Table) resolve(ctx context.Context, groups [][]endpoint) ([]Host, error
 }
 
 // temporaryDNSError reduces err to dns.ErrTemporary, keeping only dns.ErrBogus.
-func temporary(err error) error {
+func temporaryDNSError(err error) error {
 	if errors.Is(err, dns.ErrBogus) {
 		return fmt.Errorf("%w: %w", dns.ErrTemporary, dns.ErrBogus)
 	}
@@ -277,7 +277,7 @@ func temporary(err error) error {
 
 // dropOwnListeners removes the hosts that are listeners of this relay, so that the remaining hosts get the
 // mail. loop describes the last one removed.
-func (t *Table) notOurs(hosts []Host) (others []Host, loop string) {
+func (t *Table) dropOwnListeners(hosts []Host) (others []Host, loop string) {
 	for _, h := range hosts {
 		at := netip.AddrPortFrom(h.Addr, h.Port)
 		if member, ok := t.own(at); ok {
@@ -292,7 +292,7 @@ func (t *Table) notOurs(hosts []Host) (others []Host, loop string) {
 // shuffle puts hosts of equal preference in random order, using their weights if they have any.
 func (t *Table) shuffle(list []endpoint) {
 	if slices.ContainsFunc(list, func(e endpoint) bool { return e.weight > 0 }) {
-		t.weigh(list)
+		t.shuffleWeighted(list)
 		return
 	}
 	for i := len(list) - 1; i > 0; i-- {
@@ -303,7 +303,7 @@ func (t *Table) shuffle(list []endpoint) {
 
 // shuffleWeighted orders hosts randomly, choosing each next one with a probability proportional to its weight
 // (RFC 2782).
-func (t *Table) weigh(list []endpoint) {
+func (t *Table) shuffleWeighted(list []endpoint) {
 	for i := range list {
 		total := 0
 		for _, e := range list[i:] {

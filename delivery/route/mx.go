@@ -11,15 +11,15 @@ import (
 )
 
 // routeByMX routes to the domain's mail exchangers (RFC 5321, section 5.1).
-func (t *Table) byMX(ctx context.Context, r *router, domain string) Decision {
+func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decision {
 	if strings.HasPrefix(domain, "[") {
-		return t.byLiteral(r, domain)
+		return t.routeByLiteral(r, domain)
 	}
 	if domain == "" {
 		return failed(r.Name, 550, "5.1.3", "the address has no domain")
 	}
 	f := &r.Find
-	found, d := t.mailHosts(ctx, r, domain)
+	found, d := t.lookupMailHosts(ctx, r, domain)
 	if found == nil {
 		return d
 	}
@@ -29,19 +29,19 @@ func (t *Table) byMX(ctx context.Context, r *router, domain string) Decision {
 	case len(found.groups) == 0 && f.Secondary:
 		return second
 	case len(found.groups) == 0:
-		return f.Self.instead(back)
+		return f.Self.override(back)
 	}
-	target := r.target(siteKey(&r.Router, found.groups))
-	target.Demand.Domain = canonical(domain)
+	target := r.newTarget(siteKey(&r.Router, found.groups))
+	target.Demand.Domain = canonicalHost(domain)
 	if !found.service { // MTA-STS applies only to MX hosts
 		target.Demand.STS, target.Demand.Alias = r.Demand.STS, found.origin.Name
 	}
 	// With an implicit MX the host is the domain itself, so its name needs no DNSSEC validation.
 	target.Demand.Secure = found.origin.Secure || found.implicit
-	hosts, err := t.resolve(ctx, found.groups)
+	hosts, err := t.resolveHosts(ctx, found.groups)
 	known := len(hosts)
-	hosts, loop := t.before(f.elsewhere(hosts))
-	hosts, _ = f.usable(hosts)
+	hosts, loop := t.preferredOverOwnAddress(f.dropPlaceholders(hosts))
+	hosts, _ = f.dropIgnored(hosts)
 	switch {
 	case f.Secondary && !found.second && (loop == "" || len(hosts) == 0):
 		return second
@@ -49,24 +49,24 @@ func (t *Table) byMX(ctx context.Context, r *router, domain string) Decision {
 		target.Hosts = hosts
 		return Decision{Kind: Deliver, Router: r.Name, Target: target}
 	case errors.Is(err, dns.ErrTemporary):
-		return f.Timeout.instead(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the mail hosts of "+domain)).bogus(domain, err)
+		return f.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the mail hosts of "+domain)).markBogus(domain, err)
 	case loop != "":
 		back.Reply.Text = "the MX of " + domain + " points back to this relay (" + loop + "), which has no other route for it"
-		return f.Self.instead(back)
+		return f.Self.override(back)
 	case known > 0:
-		return f.NotFound.instead(failed(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reachable from this relay"))
+		return f.NotFound.override(failed(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reachable from this relay"))
 	case found.implicit:
-		return f.missing(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX or address record"))
+		return f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX or address record"))
 	}
-	return f.missing(domain, failed(r.Name, 550, "5.4.4", "the MX hosts of "+domain+" have no address"))
+	return f.domainNotFound(domain, failed(r.Name, 550, "5.4.4", "the MX hosts of "+domain+" have no address"))
 }
 
 // domainNotFound applies FailDefer and NotFound to the default decision for a domain without usable records.
-func (f *Find) missing(domain string, of Decision) Decision {
-	if holds(f.FailDefer, domain) {
-		return ActDefer.instead(of)
+func (f *Find) domainNotFound(domain string, of Decision) Decision {
+	if matchesDomain(f.FailDefer, domain) {
+		return ActDefer.override(of)
 	}
-	return f.NotFound.instead(of)
+	return f.NotFound.override(of)
 }
 
 // mailHosts is the DNS result for a domain, without this relay and less preferred hosts.
@@ -83,48 +83,48 @@ type mailHosts struct {
 
 // lookupMailHosts looks up the SRV or MX records of a domain. If it returns nil, the Decision gives the
 // reason.
-func (t *Table) mailHosts(ctx context.Context, r *router, domain string) (*mailHosts, Decision) {
-	if found, d := t.services(ctx, r, domain); found != nil || d.Kind != 0 {
+func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (*mailHosts, Decision) {
+	if found, d := t.lookupSRV(ctx, r, domain); found != nil || d.Kind != 0 {
 		return found, d
 	}
 	f := &r.Find
 	list, origin, err := t.resolver.LookupMX(ctx, domain)
-	implicit := errors.Is(err, dns.ErrNoData) || errors.Is(err, dns.ErrTemporary) && holds(f.MXFail, domain)
+	implicit := errors.Is(err, dns.ErrNoData) || errors.Is(err, dns.ErrTemporary) && matchesDomain(f.MXFail, domain)
 	switch {
 	case err == nil:
-	case implicit && holds(f.MXDomains, domain):
-		return nil, f.missing(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX"))
+	case implicit && matchesDomain(f.MXDomains, domain):
+		return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX"))
 	case implicit:
-		list = []dns.MX{{Host: canonical(domain)}}
+		list = []dns.MX{{Host: canonicalHost(domain)}}
 	case errors.Is(err, dns.ErrNullMX):
 		// RFC 7505, section 4.
 		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (null MX)")
 	case errors.Is(err, dns.ErrNotFound):
-		return nil, f.missing(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" does not exist"))
+		return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" does not exist"))
 	default:
-		return nil, f.Timeout.instead(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the MX of "+domain)).bogus(domain, err)
+		return nil, f.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the MX of "+domain)).markBogus(domain, err)
 	}
-	before := t.beforeUs(list)
+	before := t.preferredOverOwnName(list)
 	return &mailHosts{
-		groups: byPreference(before, r.Port), implicit: implicit, origin: origin,
+		groups: groupByPreference(before, r.Port), implicit: implicit, origin: origin,
 		second: len(before) > 0 && len(before) < len(list),
 	}, Decision{}
 }
 
 // lookupSRV looks up the router's SRV service for a domain (RFC 2782). It returns nil and a zero Decision if
 // there are no records.
-func (t *Table) services(ctx context.Context, r *router, domain string) (*mailHosts, Decision) {
+func (t *Table) lookupSRV(ctx context.Context, r *router, domain string) (*mailHosts, Decision) {
 	if r.Find.SRV == "" {
 		return nil, Decision{}
 	}
-	list, origin, err := t.resolver.LookupSRV(ctx, "_"+r.Find.SRV+"._tcp."+canonical(domain))
+	list, origin, err := t.resolver.LookupSRV(ctx, "_"+r.Find.SRV+"._tcp."+canonicalHost(domain))
 	switch {
 	case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNoData):
 		return nil, Decision{}
 	case errors.Is(err, dns.ErrNoService):
 		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not offer this service (SRV)")
 	case err != nil:
-		return nil, r.Find.Timeout.instead(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the SRV of "+domain))
+		return nil, r.Find.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the SRV of "+domain))
 	}
 	found := mailHosts{service: true, origin: origin}
 	for i, srv := range list {
@@ -132,13 +132,13 @@ func (t *Table) services(ctx context.Context, r *router, domain string) (*mailHo
 			found.groups = append(found.groups, nil)
 		}
 		last := len(found.groups) - 1
-		found.groups[last] = append(found.groups[last], endpoint{name: canonical(srv.Target), port: srv.Port, weight: int(srv.Weight)})
+		found.groups[last] = append(found.groups[last], endpoint{name: canonicalHost(srv.Target), port: srv.Port, weight: int(srv.Weight)})
 	}
 	return &found, Decision{}
 }
 
 // routeByLiteral routes to an address literal (RFC 5321, section 4.1.3).
-func (t *Table) byLiteral(r *router, domain string) Decision {
+func (t *Table) routeByLiteral(r *router, domain string) Decision {
 	text := strings.TrimSuffix(strings.TrimPrefix(domain, "["), "]")
 	if len(text) > 5 && strings.EqualFold(text[:5], "ipv6:") {
 		text = text[5:]
@@ -148,13 +148,13 @@ func (t *Table) byLiteral(r *router, domain string) Decision {
 		return failed(r.Name, 550, "5.1.2", "not a usable address literal")
 	}
 	addr = addr.Unmap().WithZone("")
-	target := r.target(siteKey(&r.Router, [][]endpoint{{{name: addr.String(), port: r.Port}}}))
-	hosts, loop := t.notOurs(r.Find.elsewhere([]Host{{Name: addr.String(), Addr: addr, Port: r.Port}}))
+	target := r.newTarget(siteKey(&r.Router, [][]endpoint{{{name: addr.String(), port: r.Port}}}))
+	hosts, loop := t.dropOwnListeners(r.Find.dropPlaceholders([]Host{{Name: addr.String(), Addr: addr, Port: r.Port}}))
 	if loop != "" {
-		return r.Find.Self.instead(failed(r.Name, 554, "5.4.6", "the address literal points back to this relay ("+loop+")"))
+		return r.Find.Self.override(failed(r.Name, 554, "5.4.6", "the address literal points back to this relay ("+loop+")"))
 	}
-	if hosts, _ = r.Find.usable(hosts); len(hosts) == 0 {
-		return r.Find.NotFound.instead(failed(r.Name, 550, "5.4.4", "the address literal is not reachable from this relay"))
+	if hosts, _ = r.Find.dropIgnored(hosts); len(hosts) == 0 {
+		return r.Find.NotFound.override(failed(r.Name, 550, "5.4.4", "the address literal is not reachable from this relay"))
 	}
 	target.Hosts = hosts
 	return Decision{Kind: Deliver, Router: r.Name, Target: target}
@@ -162,10 +162,10 @@ func (t *Table) byLiteral(r *router, domain string) Decision {
 
 // preferredOverOwnName returns the exchangers that are preferred over this relay's host name. The others would
 // send the mail back (RFC 5321, section 5.1).
-func (t *Table) beforeUs(exchangers []dns.MX) []dns.MX {
+func (t *Table) preferredOverOwnName(exchangers []dns.MX) []dns.MX {
 	limit := -1
 	for _, mx := range exchangers {
-		if canonical(mx.Host) == t.hostname {
+		if canonicalHost(mx.Host) == t.hostname {
 			limit = int(mx.Preference)
 			break // the list is sorted by preference
 		}
@@ -183,8 +183,8 @@ func (t *Table) beforeUs(exchangers []dns.MX) []dns.MX {
 
 // preferredOverOwnAddress is like preferredOverOwnName but matches listener addresses, since an MX record may
 // use any name for us.
-func (t *Table) before(hosts []Host) (others []Host, loop string) {
-	_, loop = t.notOurs(hosts)
+func (t *Table) preferredOverOwnAddress(hosts []Host) (others []Host, loop string) {
+	_, loop = t.dropOwnListeners(hosts)
 	if loop == "" {
 		return hosts, ""
 	}
@@ -198,14 +198,14 @@ func (t *Table) before(hosts []Host) (others []Host, loop string) {
 }
 
 // groupByPreference groups sorted MX records by equal preference.
-func byPreference(exchangers []dns.MX, port uint16) [][]endpoint {
+func groupByPreference(exchangers []dns.MX, port uint16) [][]endpoint {
 	var groups [][]endpoint
 	for i, mx := range exchangers {
 		if i == 0 || mx.Preference != exchangers[i-1].Preference {
 			groups = append(groups, nil)
 		}
 		last := len(groups) - 1
-		groups[last] = append(groups[last], endpoint{name: canonical(mx.Host), port: port})
+		groups[last] = append(groups[last], endpoint{name: canonicalHost(mx.Host), port: port})
 	}
 	return groups
 }

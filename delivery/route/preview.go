@@ -56,7 +56,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	case len(p.followed) > maxPreviewed:
 		return fmt.Errorf("<%s>: the alias expands to more than %d addresses", q.Facts.Rcpt, maxPreviewed)
 	case d.Kind != Expand || len(d.Into) == 0:
-		p.list(q.Facts.Rcpt)
+		p.addMember(q.Facts.Rcpt)
 		return nil
 	}
 	ancestors := append([]Ancestor{{Address: q.Facts.Rcpt, Router: d.Router}}, q.Ancestors...)
@@ -66,7 +66,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	for _, c := range d.Into {
 		key := [2]string{d.Router, c.Address.Key()}
 		if c.Item != "" { // commands and files are delivered under the alias's address
-			p.item(ctx, t, Request{Facts: q.Facts, Ancestors: ancestors, Item: c.Item}, c.Address)
+			p.addItem(ctx, t, Request{Facts: q.Facts, Ancestors: ancestors, Item: c.Item}, c.Address)
 			continue
 		}
 		if p.followed[key] && !c.Self && c.Address.Key() != q.Facts.Rcpt.Key() {
@@ -85,16 +85,16 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 }
 
 // addItem records a command or file that an alias expands to.
-func (p *preview) item(ctx context.Context, t *Table, q Request, alias mail.Address) {
+func (p *preview) addItem(ctx context.Context, t *Table, q Request, alias mail.Address) {
 	if p.end == nil {
-		p.list(alias)
+		p.addMember(alias)
 		return
 	}
 	p.end(q, (&walk{Table: t, Request: q, preview: p}).route(ctx))
 }
 
 // addMember adds a to the members unless it is already listed.
-func (p *preview) list(a mail.Address) {
+func (p *preview) addMember(a mail.Address) {
 	if !p.listed[a.Key()] {
 		p.listed[a.Key()] = true
 		p.members = append(p.members, a)
@@ -103,7 +103,7 @@ func (p *preview) list(a mail.Address) {
 
 // collectArchives records the router's journal archives during a preview. It returns d, or a deferral if they
 // cannot be evaluated.
-func (w *walk) journal(r *router, f *policy.Facts, d Decision) Decision {
+func (w *walk) collectArchives(r *router, f *policy.Facts, d Decision) Decision {
 	if w.preview == nil {
 		return d
 	}

@@ -48,7 +48,7 @@ type Lookup struct {
 
 // redirect looks up the recipient's alias entry and turns it into a decision.
 func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decision {
-	list, where, ok, err := w.list(ctx, r, f)
+	list, where, ok, err := w.findAliasEntry(ctx, r, f)
 	if err != nil {
 		enhanced := "4.3.5"
 		if strings.HasPrefix(where, atLookup) {
@@ -79,14 +79,14 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 			return declined(r.Name, where+": :unknown:")
 		}
 	}
-	return w.expand(r, f, items, where)
+	return w.expandItems(r, f, items, where)
 }
 
 // atLookup is the prefix of a source description for lookups. Files are described by their path.
 const atLookup = "lookup "
 
 // findAliasEntry returns the recipient's unparsed item list and a description of its source.
-func (w *walk) list(ctx context.Context, r *router, f *policy.Facts) (list, where string, ok bool, err error) {
+func (w *walk) findAliasEntry(ctx context.Context, r *router, f *policy.Facts) (list, where string, ok bool, err error) {
 	if r.Redirect.Data != nil {
 		list, err = r.Redirect.Data.Marked(f)
 		return list, "data", strings.TrimSpace(list) != "", err
@@ -129,14 +129,14 @@ func lookupKeys(whole, stripped mail.Address) []string {
 }
 
 // expandItems converts alias items into a decision, normally of kind Expand.
-func (w *walk) expand(r *router, f *policy.Facts, items []aliases.Item, where string) Decision {
+func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, where string) Decision {
 	d := Decision{Kind: Expand, Router: r.Name}
 	dropped := false
 	var by []string
 	for _, item := range items {
 		switch item.Kind {
 		case aliases.Address:
-			a, rules, err := r.Redirect.address(item, w.Facts)
+			a, rules, err := r.Redirect.resolveAddress(item, w.Facts)
 			if err != nil {
 				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+where+": "+err.Error())
 			}
@@ -176,8 +176,8 @@ func (w *walk) expand(r *router, f *policy.Facts, items []aliases.Item, where st
 }
 
 // resolveAddress qualifies and rewrites an address item, and returns the names of the rewrite rules applied.
-func (r *Redirect) address(item aliases.Item, f *policy.Facts) (mail.Address, []string, error) {
-	a := r.qualified(item, f.Rcpt)
+func (r *Redirect) resolveAddress(item aliases.Item, f *policy.Facts) (mail.Address, []string, error) {
+	a := r.qualify(item, f.Rcpt)
 	if r.Rewrite == nil {
 		return a, nil, nil
 	}
@@ -185,7 +185,7 @@ func (r *Redirect) address(item aliases.Item, f *policy.Facts) (mail.Address, []
 }
 
 // qualify fills in a missing local-part or domain of item from Qualify or the original recipient.
-func (r *Redirect) qualified(item aliases.Item, of mail.Address) mail.Address {
+func (r *Redirect) qualify(item aliases.Item, of mail.Address) mail.Address {
 	a := item.Address
 	switch {
 	case a.Local == "":
@@ -199,11 +199,11 @@ func (r *Redirect) qualified(item aliases.Item, of mail.Address) mail.Address {
 }
 
 // routeItem routes a command or file recipient through the transport named by the router that expanded it.
-func (w *walk) item() Decision {
+func (w *walk) routeItem() Decision {
 	if len(w.Ancestors) > 0 {
 		name := w.Ancestors[0].Router
 		if w.Item == aliases.Null {
-			w.note(name, Expand, w.Item)
+			w.addStep(name, Expand, w.Item)
 			return Decision{Kind: Expand, Router: name}
 		}
 		if i, ok := w.index[name]; ok && w.routers[i].Redirect != nil {
@@ -214,8 +214,8 @@ func (w *walk) item() Decision {
 				transport = r.Commands
 			}
 			if transport != "" {
-				w.note(name, Deliver, w.Item)
-				return Decision{Kind: Deliver, Router: name, Target: local(transport), Handling: mail.Handling{Data: command}}
+				w.addStep(name, Deliver, w.Item)
+				return Decision{Kind: Deliver, Router: name, Target: localTarget(transport), Handling: mail.Handling{Data: command}}
 			}
 		}
 	}
@@ -223,12 +223,12 @@ func (w *walk) item() Decision {
 }
 
 // replyCodePattern matches the optional reply code and enhanced code at the start of a :fail: or :defer: text.
-var codes = regexp.MustCompile(`^(?:([45][0-9][0-9])[ -])?(?:([45]\.[0-9]{1,3}\.[0-9]{1,3}) )?`)
+var replyCodePattern = regexp.MustCompile(`^(?:([45][0-9][0-9])[ -])?(?:([45]\.[0-9]{1,3}\.[0-9]{1,3}) )?`)
 
 // parseReply builds a reply from the text of a :fail: or :defer: item. Missing parts, and codes of the wrong
 // class, come from otherwise.
 func parseReply(text string, otherwise mail.Reply) mail.Reply {
-	m := codes.FindStringSubmatch(text)
+	m := replyCodePattern.FindStringSubmatch(text)
 	reply := otherwise
 	class := strconv.Itoa(otherwise.Code / 100)
 	if m[1] != "" && m[1][:1] == class {

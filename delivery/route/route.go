@@ -159,9 +159,9 @@ func deferred(router, enhanced, text string) Decision {
 }
 
 // markBogus sets Bogus to domain if err is a DNSSEC validation failure.
-func (d Decision) bogus(domain string, err error) Decision {
+func (d Decision) markBogus(domain string, err error) Decision {
 	if errors.Is(err, dns.ErrBogus) {
-		d.Bogus = canonical(domain)
+		d.Bogus = canonicalHost(domain)
 	}
 	return d
 }

@@ -66,7 +66,7 @@ func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
 // field (RFC 5322, section 2.2).
 func CheckField(text string) error {
 	name, _, ok := strings.Cut(text, ":")
-	if !ok || !fieldName(name) {
+	if !ok || !isFieldName(name) {
 		return fmt.Errorf("%q: expected Name: value", text)
 	}
 	if strings.ContainsAny(text, "\r\n\x00") {
@@ -76,7 +76,7 @@ func CheckField(text string) error {
 }
 
 // isFieldName reports whether name is a valid header field name.
-func fieldName(name string) bool {
+func isFieldName(name string) bool {
 	for i := range len(name) {
 		if name[i] <= ' ' || name[i] >= 0x7f || name[i] == ':' {
 			return false

@@ -130,7 +130,7 @@ type router struct {
 // New validates the routers and returns a table. The error joins all problems found.
 func New(o Options) (*Table, error) {
 	t := &Table{
-		hostname: canonical(o.Hostname), resolver: o.Resolver, own: o.Own, random: o.Random, files: o.Files,
+		hostname: canonicalHost(o.Hostname), resolver: o.Resolver, own: o.Own, random: o.Random, files: o.Files,
 		index: map[string]int{}, assume: o.Assume, described: map[*router]string{},
 	}
 	if t.files == nil {
@@ -167,11 +167,11 @@ func New(o Options) (*Table, error) {
 	for i := 0; t.assume != nil && i < len(t.routers); i++ {
 		t.described[&t.routers[i]] = t.routers[i].describe()
 	}
-	return t, errors.Join(append(faults, t.link())...)
+	return t, errors.Join(append(faults, t.linkRouters())...)
 }
 
 // linkRouters resolves the router names in each Flow to indices.
-func (t *Table) link() error {
+func (t *Table) linkRouters() error {
 	var faults []error
 	for i := range t.routers {
 		r := &t.routers[i]
@@ -219,12 +219,12 @@ func newRouter(r Router) (router, error) {
 	if kinds != 1 && !r.onlyJournals() {
 		return router{}, errors.New("exactly one of hosts, mx, accept and redirect must be set")
 	}
-	if err := errors.Join(r.Find.check(), r.Affix.check()); err != nil {
+	if err := errors.Join(r.Find.validate(), r.Affix.validate()); err != nil {
 		return router{}, err
 	}
 	checked := router{Router: r}
 	for _, group := range r.Hosts {
-		if r.Find.Texts.in(r.Hosts...) {
+		if r.Find.Texts.hasTemplates(r.Hosts...) {
 			break // evalHostTemplates resolves them per recipient
 		}
 		endpoints, err := parseGroup(group, r.Port)
@@ -237,7 +237,7 @@ func newRouter(r Router) (router, error) {
 	if checked.fallback, err = parseFallback(&r); err != nil {
 		return router{}, err
 	}
-	if checked.waysOut, err = parseWaysOut(&r); err != nil {
+	if checked.waysOut, err = parseUpstreams(&r); err != nil {
 		return router{}, err
 	}
 	checked.key = siteKey(&r, checked.groups)
@@ -245,7 +245,7 @@ func newRouter(r Router) (router, error) {
 }
 
 // routeOverride routes to the hosts of an operator's routing override, in the given order.
-func (t *Table) rerouted(ctx context.Context, hosts []string) Decision {
+func (t *Table) routeOverride(ctx context.Context, hosts []string) Decision {
 	var groups [][]string
 	for _, host := range hosts {
 		groups = append(groups, []string{host})
@@ -254,8 +254,8 @@ func (t *Table) rerouted(ctx context.Context, hosts []string) Decision {
 	if err != nil {
 		return deferred("rerouted", "4.3.5", "the hosts given to reroute are invalid; reroute the message again")
 	}
-	return t.byHosts(ctx, &r)
+	return t.routeByHosts(ctx, &r)
 }
 
 // canonicalHost returns a host name in lowercase and without a trailing dot.
-func canonical(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
+func canonicalHost(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }

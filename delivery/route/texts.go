@@ -27,7 +27,7 @@ type Carrier struct {
 }
 
 // defaultPort returns 24 for LMTP and 25 for SMTP.
-func (c Carrier) port() uint16 {
+func (c Carrier) defaultPort() uint16 {
 	if c.LMTP {
 		return 24
 	}
@@ -35,23 +35,23 @@ func (c Carrier) port() uint16 {
 }
 
 // lookupTimeout is an upper limit for each query to an external table, which also has its own timeout.
-const mostLookup = time.Minute
+const lookupTimeout = time.Minute
 
 // hasTemplates reports whether any of the hosts contains expressions.
-func (t *Texts) in(groups ...[]string) bool {
+func (t *Texts) hasTemplates(groups ...[]string) bool {
 	return slices.ContainsFunc(groups, func(group []string) bool {
 		return slices.ContainsFunc(group, func(host string) bool { return t.Hosts[host] != nil })
 	})
 }
 
 // hostEval evaluates a router's host templates for one recipient.
-type saying struct {
+type hostEval struct {
 	*router
 	facts *policy.Facts
 	// transport is the transport that the templates have named so far, or "".
 	transport string
 	// switched is set if that differs from the router's transport. Constant hosts are then skipped.
-	told bool
+	switched bool
 	// domain is set if the mail goes to the recipient's own domain.
 	domain bool
 	// ended is set if the templates decide the outcome themselves, for example with a rejection.
@@ -60,20 +60,20 @@ type saying struct {
 
 // evalHostTemplates returns the router with its host templates evaluated for one recipient. The result has
 // constant hosts, uses MX or has a transport without hosts. It is nil if the Decision is final.
-func (w *walk) withTexts(ctx context.Context, r *router, f *policy.Facts) (*router, Decision) {
-	if !r.Find.Texts.in(r.Hosts...) && !r.Find.Texts.in(r.Find.Fallback) {
+func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Facts) (*router, Decision) {
+	if !r.Find.Texts.hasTemplates(r.Hosts...) && !r.Find.Texts.hasTemplates(r.Find.Fallback) {
 		return r, Decision{}
 	}
 	if f.Inquiry == nil {
 		asking := *f
-		asking.Inquiry = policy.NewInquiry(ctx, mostLookup, nil)
+		asking.Inquiry = policy.NewInquiry(ctx, lookupTimeout, nil)
 		f = &asking
 	}
 	made := *r
-	s := saying{router: &made, facts: f}
-	err := s.first()
+	s := hostEval{router: &made, facts: f}
+	err := s.evalPrimary()
 	if err == nil && s.ended == nil && s.Accept == "" {
-		err = s.otherwise()
+		err = s.evalFallback()
 	}
 	switch {
 	case errors.Is(err, nexthop.ErrForeign):
@@ -87,17 +87,17 @@ func (w *walk) withTexts(ctx context.Context, r *router, f *policy.Facts) (*rout
 }
 
 // evalPrimary evaluates the router's hosts and updates its hosts, kind and transport accordingly.
-func (s *saying) first() error {
+func (s *hostEval) evalPrimary() error {
 	if s.MX {
 		return nil
 	}
-	groups, err := s.all(s.Hosts)
+	groups, err := s.evalGroups(s.Hosts)
 	if err != nil || s.ended != nil {
 		return err
 	}
 	if s.transport != "" && s.transport != s.Transport {
-		s.Transport, s.told = s.transport, true
-		if groups, err = s.all(s.Hosts); err != nil {
+		s.Transport, s.switched = s.transport, true
+		if groups, err = s.evalGroups(s.Hosts); err != nil {
 			return err
 		}
 	}
@@ -116,13 +116,13 @@ func (s *saying) first() error {
 }
 
 // evalFallback evaluates the fallback hosts, which may not change the transport or the outcome.
-func (s *saying) otherwise() error {
+func (s *hostEval) evalFallback() error {
 	var list [][]string
 	for _, host := range s.Find.Fallback {
 		list = append(list, []string{host})
 	}
 	s.domain = false
-	groups, err := s.all(list)
+	groups, err := s.evalGroups(list)
 	if err == nil && (s.ended != nil || s.domain || s.transport != "" && s.transport != s.Transport) {
 		err = errors.New("fallback: an expression may only yield hosts, not another transport or action")
 	}
@@ -135,11 +135,11 @@ func (s *saying) otherwise() error {
 
 // evalGroups evaluates groups of hosts. If a template is alone in its group, its hosts are tried in the order
 // given.
-func (s *saying) all(groups [][]string) (all [][]endpoint, err error) {
+func (s *hostEval) evalGroups(groups [][]string) (all [][]endpoint, err error) {
 	for _, group := range groups {
 		var hosts []endpoint
 		for _, host := range group {
-			found, err := s.hosts(host)
+			found, err := s.evalHost(host)
 			if err != nil || s.ended != nil {
 				return nil, err
 			}
@@ -157,9 +157,9 @@ func (s *saying) all(groups [][]string) (all [][]endpoint, err error) {
 }
 
 // evalHost evaluates one host entry into endpoints, or sets s.ended.
-func (s *saying) hosts(host string) ([]endpoint, error) {
+func (s *hostEval) evalHost(host string) ([]endpoint, error) {
 	template := s.Find.Texts.Hosts[host]
-	if template == nil && s.told {
+	if template == nil && s.switched {
 		return nil, nil
 	}
 	if template == nil {
@@ -181,11 +181,11 @@ func (s *saying) hosts(host string) ([]endpoint, error) {
 	case hop.Reply.Code != 0:
 		s.ended = &Decision{Kind: Defer, Router: s.Name, Reply: hop.Reply}
 		return nil, nil
-	case hop.Transport == "discard" && !s.knows("discard"):
+	case hop.Transport == "discard" && !s.hasTransport("discard"):
 		s.ended = &Decision{Kind: Expand, Router: s.Name} // an empty expansion discards the mail
 		return nil, nil
 	}
-	carrier, port, err := s.carrier(hop.Transport)
+	carrier, port, err := s.selectTransport(hop.Transport)
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", text, err)
 	}
@@ -195,7 +195,7 @@ func (s *saying) hosts(host string) ([]endpoint, error) {
 		if h.Leads && strings.EqualFold(h.Name, hop.Transport) {
 			continue // the transport name is repeated before each host
 		}
-		if h.Leads && s.names(strings.ToLower(h.Name)) {
+		if h.Leads && s.isTransportName(strings.ToLower(h.Name)) {
 			return nil, fmt.Errorf("%q: transport %s must come before all hosts", text, h.Name)
 		}
 		if h.Port == 0 {
@@ -213,19 +213,19 @@ func (s *saying) hosts(host string) ([]endpoint, error) {
 }
 
 // hasTransport reports whether the transport is configured.
-func (s *saying) knows(transport string) bool {
+func (s *hostEval) hasTransport(transport string) bool {
 	_, ok := s.Find.Texts.Transports[transport]
 	return ok
 }
 
 // isTransportName reports whether name is a configured or well-known transport name.
-func (s *saying) names(name string) bool {
-	return s.knows(name) || slices.Contains([]string{"smtp", "esmtp", "relay", "lmtp"}, name)
+func (s *hostEval) isTransportName(name string) bool {
+	return s.hasTransport(name) || slices.Contains([]string{"smtp", "esmtp", "relay", "lmtp"}, name)
 }
 
 // selectTransport resolves a transport name from a template and returns its default port. "" means the
 // router's transport. So do other MTAs' names for SMTP, if that transport speaks SMTP.
-func (s *saying) carrier(name string) (Carrier, uint16, error) {
+func (s *hostEval) selectTransport(name string) (Carrier, uint16, error) {
 	own, ok := s.Find.Texts.Transports[s.Transport]
 	if !ok {
 		own.Hosts = true
@@ -234,9 +234,9 @@ func (s *saying) carrier(name string) (Carrier, uint16, error) {
 		return own, s.Port, nil
 	}
 	named, port := own, s.Port
-	if s.knows(name) {
+	if s.hasTransport(name) {
 		named = s.Find.Texts.Transports[name]
-		port = named.port()
+		port = named.defaultPort()
 	} else {
 		// Postfix's master.cf has services such as smtp-amavis that differ only in their settings.
 		if name != "esmtp" && name != "relay" && (!strings.HasPrefix(name, "smtp") || name == "smtps") {

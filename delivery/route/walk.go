@@ -39,28 +39,28 @@ func (t *Table) Route(ctx context.Context, q Request) Decision {
 func (w *walk) route(ctx context.Context) Decision {
 	switch {
 	case len(w.Hosts) > 0:
-		d := w.rerouted(ctx, w.Hosts)
-		w.note(d.Router, d.Kind, "rerouted by an operator")
+		d := w.routeOverride(ctx, w.Hosts)
+		w.addStep(d.Router, d.Kind, "rerouted by an operator")
 		return d
 	case len(w.Ancestors) > maxDepth:
 		return deferred(w.Ancestors[0].Router, "4.4.6", "aliases are nested too deeply; check router "+w.Ancestors[0].Router)
 	case w.Item != "":
 		if name, ok := strings.CutPrefix(w.Item, byRouter); ok {
 			if i, there := w.index[name]; there {
-				return w.only(ctx, &w.routers[i])
+				return w.routeOnlyWith(ctx, &w.routers[i])
 			}
 		}
-		return w.item()
+		return w.routeItem()
 	}
 	if w.filter != nil && w.Facts.Vars.Get(policy.FilterVar) != "" {
-		if d := w.try(ctx, w.filter); d.Kind != decline && d.Kind != pass {
+		if d := w.tryRouter(ctx, w.filter); d.Kind != decline && d.Kind != pass {
 			return d
 		}
 		return deferred(w.filter.Name, "4.3.5", "FILTER does not specify a valid next hop")
 	}
-	for i := w.first(); i < len(w.routers); {
+	for i := w.firstRouter(); i < len(w.routers); {
 		r := &w.routers[i]
-		d := w.try(ctx, r)
+		d := w.tryRouter(ctx, r)
 		switch {
 		case d.Kind == pass:
 			i = r.next
@@ -76,7 +76,7 @@ func (w *walk) route(ctx context.Context) Decision {
 }
 
 // firstRouter returns the index of the router at which routing starts.
-func (w *walk) first() int {
+func (w *walk) firstRouter() int {
 	if len(w.Ancestors) > 0 {
 		if i, ok := w.index[w.Ancestors[0].Router]; ok {
 			return w.routers[i].first
@@ -86,15 +86,15 @@ func (w *walk) first() int {
 }
 
 // tryRouter runs one router if its preconditions match. Otherwise it returns a decline without a router name.
-func (w *walk) try(ctx context.Context, r *router) Decision {
+func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 	if w.handledBy(r) {
 		// This lets an alias expand to itself and others.
-		w.skipped(r, "it has already handled this address")
+		w.addSkippedStep(r, "it has already handled this address")
 		return Decision{Kind: decline}
 	}
 	facts, ok := r.Affix.strip(w.Facts)
 	if !ok {
-		w.skipped(r, "the local-part has none of the prefixes or suffixes")
+		w.addSkippedStep(r, "the local-part has none of the prefixes or suffixes")
 		return Decision{Kind: decline}
 	}
 	takes, err := r.If.Eval(facts)
@@ -104,17 +104,17 @@ func (w *walk) try(ctx context.Context, r *router) Decision {
 	}
 	if !takes {
 		if w.Explain {
-			w.skipped(r, "if: "+r.If.String()+" is false")
+			w.addSkippedStep(r, "if: "+r.If.String()+" is false")
 		}
 		return Decision{Kind: decline}
 	}
 	if r.onlyJournals() {
-		w.skipped(r, "it only specifies a journal archive")
-		return w.journal(r, facts, Decision{Kind: decline})
+		w.addSkippedStep(r, "it only specifies a journal archive")
+		return w.collectArchives(r, facts, Decision{Kind: decline})
 	}
 	d := w.decide(ctx, r, facts)
 	if d.Kind == Deliver || d.Kind == Expand {
-		d = w.journal(r, facts, d)
+		d = w.collectArchives(r, facts, d)
 		said, err := r.Say.eval(facts)
 		if err != nil {
 			return deferred(r.Name, "4.3.5", "router "+r.Name+": "+err.Error())
@@ -122,9 +122,9 @@ func (w *walk) try(ctx context.Context, r *router) Decision {
 		d.Handling = said
 	}
 	if r.Flow.Unseen && d.Kind == Deliver {
-		d = w.beside(r)
+		d = w.unseenCopy(r)
 	}
-	w.note(r.Name, d.Kind, d.Reply.Text)
+	w.addStep(r.Name, d.Kind, d.Reply.Text)
 	return d
 }
 
@@ -133,12 +133,12 @@ const byRouter = "by "
 
 // unseenCopy expands the recipient into a copy for router r and the recipient itself, for which routing
 // continues.
-func (w *walk) beside(r *router) Decision {
+func (w *walk) unseenCopy(r *router) Decision {
 	return Decision{Kind: Expand, Router: r.Name, Into: []Child{{Address: w.Facts.Rcpt, Item: byRouter + r.Name}, {Address: w.Facts.Rcpt, Self: true}}}
 }
 
 // routeOnlyWith routes with r alone, ignoring its condition.
-func (w *walk) only(ctx context.Context, r *router) Decision {
+func (w *walk) routeOnlyWith(ctx context.Context, r *router) Decision {
 	facts, ok := r.Affix.strip(w.Facts)
 	if !ok {
 		return deferred(r.Name, "4.3.5", "router "+r.Name+" no longer matches the address because its prefixes or suffixes have changed")
@@ -154,31 +154,31 @@ func (w *walk) only(ctx context.Context, r *router) Decision {
 	if d.Kind == decline || d.Kind == pass {
 		d = deferred(r.Name, "4.3.5", "router "+r.Name+" no longer accepts the address")
 	}
-	w.note(r.Name, d.Kind, w.Item)
+	w.addStep(r.Name, d.Kind, w.Item)
 	return d
 }
 
 // decide runs the router's action: accept, redirect, upstreams, MX or hosts.
 func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decision {
-	r, d := w.withTexts(ctx, r, facts)
+	r, d := w.evalHostTemplates(ctx, r, facts)
 	if r == nil {
 		return d
 	}
 	switch {
 	case r.Accept != "":
-		return Decision{Kind: Deliver, Router: r.Name, Target: local(r.Accept)}
+		return Decision{Kind: Deliver, Router: r.Name, Target: localTarget(r.Accept)}
 	case r.Redirect != nil:
 		return w.redirect(ctx, r, facts)
 	case w.assume != nil:
-		return w.assumed(r, facts.Rcpt)
+		return w.assumeHosts(r, facts.Rcpt)
 	case w.preview != nil && !r.Find.mayPass():
 		return Decision{Kind: Deliver, Router: r.Name} // no DNS result would select another router
 	case len(r.waysOut) > 0:
-		return w.byWaysOut(ctx, r)
+		return w.routeByUpstreams(ctx, r)
 	case r.MX:
-		return w.orElse(ctx, r, w.byMX(ctx, r, facts.Rcpt.Domain))
+		return w.addFallbackHosts(ctx, r, w.routeByMX(ctx, r, facts.Rcpt.Domain))
 	}
-	return w.orElse(ctx, r, w.byHosts(ctx, r))
+	return w.addFallbackHosts(ctx, r, w.routeByHosts(ctx, r))
 }
 
 // handledBy reports whether r has already expanded this same address earlier in the alias chain.
@@ -192,19 +192,19 @@ func (w *walk) handledBy(r *router) bool {
 }
 
 // verdictNames maps decision kinds to the values of Step.Verdict.
-var verdicts = map[Kind]string{
+var verdictNames = map[Kind]string{
 	Deliver: "accepted", Fail: "failed", Defer: "deferred", Expand: "expanded", decline: "declined", pass: "passed",
 }
 
 // addStep records a router's verdict if Explain is set.
-func (w *walk) note(router string, kind Kind, why string) {
+func (w *walk) addStep(router string, kind Kind, why string) {
 	if w.Explain {
-		w.steps = append(w.steps, Step{Router: router, Verdict: verdicts[kind], Why: why})
+		w.steps = append(w.steps, Step{Router: router, Verdict: verdictNames[kind], Why: why})
 	}
 }
 
 // addSkippedStep records why a router was skipped if Explain is set.
-func (w *walk) skipped(r *router, why string) {
+func (w *walk) addSkippedStep(r *router, why string) {
 	if w.Explain {
 		w.steps = append(w.steps, Step{Router: r.Name, Verdict: "skipped", Why: why})
 	}

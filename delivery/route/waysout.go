@@ -34,7 +34,7 @@ type WaysOut struct {
 }
 
 // parseUpstreams builds one router per upstream.
-func parseWaysOut(r *Router) ([]router, error) {
+func parseUpstreams(r *Router) ([]router, error) {
 	var all []router
 	for i, way := range r.Find.WaysOut {
 		one := *r
@@ -51,11 +51,11 @@ func parseWaysOut(r *Router) ([]router, error) {
 
 // routeByUpstreams resolves all upstreams and omits those without hosts. If none is left, the recipient is
 // deferred, unless an Action overrides that for every upstream.
-func (t *Table) byWaysOut(ctx context.Context, r *router) Decision {
+func (t *Table) routeByUpstreams(ctx context.Context, r *router) Decision {
 	var ways WaysOut
 	var none Decision
 	for i := range r.waysOut {
-		d := t.byHosts(ctx, &r.waysOut[i])
+		d := t.routeByHosts(ctx, &r.waysOut[i])
 		if d.Kind == Deliver {
 			d.Target.Weight = r.Find.WaysOut[i].Weight
 			ways.Targets = append(ways.Targets, d.Target)

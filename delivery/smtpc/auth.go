@@ -16,29 +16,29 @@ import (
 const maxCommand = 512
 
 // maxChallenges limits the length of a SASL exchange.
-const mostChallenges = 16
+const maxChallenges = 16
 
 // login is a SASL exchange in progress.
 type login struct {
 	c *Conn
 	sasl.Exchange
 	// secrets holds the credentials and our responses, to redact them if the server echoes them.
-	said []string
+	secrets []string
 }
 
 // Auth authenticates (RFC 4954) with the best mechanism that both sides support. host is the server's
 // "name:port". On failure it returns a *transport.Error with PhaseAuth and closes the connection, so that no
 // mail is sent unauthenticated.
 func (c *Conn) Auth(ctx context.Context, who sasl.Login, host string) error {
-	c.begin(ctx)
+	c.watchContext(ctx)
 	name, x, err := sasl.Choose(who, c.ext.Auth, c.tls, host)
 	if err != nil {
 		return c.fail(transport.PhaseAuth, mail.Reply{}, err)
 	}
-	l := login{c: c, Exchange: x, said: []string{who.Password, who.Token}}
-	reply, lines, err := l.open(name)
+	l := login{c: c, Exchange: x, secrets: []string{who.Password, who.Token}}
+	reply, lines, err := l.sendAuth(name)
 	for n := 0; err == nil && reply.Code == 334; n++ {
-		if n == mostChallenges {
+		if n == maxChallenges {
 			return c.fail(transport.PhaseAuth, mail.Reply{}, fmt.Errorf("%w: too many AUTH challenges", transport.ErrProtocol))
 		}
 		reply, lines, err = l.respond(lines[0])
@@ -49,11 +49,11 @@ func (c *Conn) Auth(ctx context.Context, who sasl.Login, host string) error {
 		}
 		reply = mail.Reply{}
 	}
-	return c.fail(transport.PhaseAuth, l.hushed(reply), err)
+	return c.fail(transport.PhaseAuth, l.redact(reply), err)
 }
 
 // sendAuth sends the AUTH command and the initial response, if any.
-func (l *login) open(name string) (mail.Reply, []string, error) {
+func (l *login) sendAuth(name string) (mail.Reply, []string, error) {
 	first, err := l.Begin()
 	if err != nil {
 		return mail.Reply{}, nil, err
@@ -62,19 +62,19 @@ func (l *login) open(name string) (mail.Reply, []string, error) {
 	command := "AUTH " + name
 	switch {
 	case first == nil:
-		return l.c.askLines(command, l.c.o.Timeouts.Hello)
+		return l.c.commandLines(command, l.c.o.Timeouts.Hello)
 	case len(first) == 0:
-		return l.c.askLines(command+" =", l.c.o.Timeouts.Hello)
+		return l.c.commandLines(command+" =", l.c.o.Timeouts.Hello)
 	}
-	l.said = append(l.said, response)
+	l.secrets = append(l.secrets, response)
 	if len(command)+len(" ")+len(response)+len("\r\n") <= maxCommand {
-		return l.c.askLines(command+" "+response, l.c.o.Timeouts.Hello)
+		return l.c.commandLines(command+" "+response, l.c.o.Timeouts.Hello)
 	}
-	reply, lines, err := l.c.askLines(command, l.c.o.Timeouts.Hello)
+	reply, lines, err := l.c.commandLines(command, l.c.o.Timeouts.Hello)
 	if err != nil || reply.Code != 334 {
 		return reply, lines, err
 	}
-	return l.c.askLines(response, l.c.o.Timeouts.Hello)
+	return l.c.commandLines(response, l.c.o.Timeouts.Hello)
 }
 
 // respond answers a challenge. If the challenge is invalid, it cancels the exchange (RFC 4954, section 4) and
@@ -90,13 +90,13 @@ func (l *login) respond(challenge string) (mail.Reply, []string, error) {
 		return mail.Reply{}, nil, err
 	}
 	response := base64.StdEncoding.EncodeToString(answer)
-	l.said = append(l.said, response)
-	return l.c.askLines(response, l.c.o.Timeouts.Hello)
+	l.secrets = append(l.secrets, response)
+	return l.c.commandLines(response, l.c.o.Timeouts.Hello)
 }
 
 // redact removes the secrets from the reply text.
-func (l *login) hushed(r mail.Reply) mail.Reply {
-	for _, word := range l.said {
+func (l *login) redact(r mail.Reply) mail.Reply {
+	for _, word := range l.secrets {
 		if word != "" {
 			r.Text = strings.ReplaceAll(r.Text, word, "…")
 		}

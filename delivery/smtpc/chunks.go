@@ -28,7 +28,7 @@ const (
 var errRefused = errors.New("the server rejected a BDAT chunk")
 
 // chunkWriter sends content with BDAT (RFC 3030) in chunks of chunkSize.
-type chunks struct {
+type chunkWriter struct {
 	c       *Conn
 	buf     []byte // data for the next chunk
 	open    int    // chunks awaiting a reply
@@ -40,7 +40,7 @@ type chunks struct {
 // useBDAT reports whether m is sent with BDAT: the server must offer it and the message must be large. BDAT
 // needs no dot-stuffing and lets the server reject a message early without losing the connection. On a reused
 // connection it costs an extra round trip, so the threshold doubles.
-func (c *Conn) chunked(m *transport.Message) bool {
+func (c *Conn) useBDAT(m *transport.Message) bool {
 	from := cmp.Or(c.o.Chunked, defaultChunked)
 	if c.used {
 		from *= 2
@@ -52,12 +52,12 @@ func (c *Conn) chunked(m *transport.Message) bool {
 // duplicate reply to an earlier message could otherwise be taken for a chunk's reply, and a rejected message
 // would count as delivered. Only the EHLO reply lists extensions, so it proves that replies are in sync, as
 // 354 does for DATA.
-func (c *Conn) again(m *transport.Message) error {
-	if !c.used || !c.chunked(m) {
+func (c *Conn) resyncBeforeBDAT(m *transport.Message) error {
+	if !c.used || !c.useBDAT(m) {
 		return nil
 	}
-	reply, lines, err := c.askLines(c.introduction(), c.o.Timeouts.Hello)
-	if err == nil && refusal(reply) {
+	reply, lines, err := c.commandLines(c.helloCommand(), c.o.Timeouts.Hello)
+	if err == nil && isRejection(reply) {
 		c.ext.Chunking = false // the rest of the session state is unchanged
 		return nil
 	}
@@ -66,7 +66,7 @@ func (c *Conn) again(m *transport.Message) error {
 	}
 	ext := parseExtensions(lines[1:])
 	if !ext.Chunking {
-		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: it replied to a second %s with %q", transport.ErrProtocol, c.introduction(), clip(reply.Text, 80)))
+		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: it replied to a second %s with %q", transport.ErrProtocol, c.helloCommand(), truncate(reply.Text, 80)))
 	}
 	c.ext = ext
 	c.used, c.needsReset = false, false // EHLO has reset the session
@@ -75,11 +75,11 @@ func (c *Conn) again(m *transport.Message) error {
 
 // sendBDAT sends the content in chunks. Once all are accepted and the fencing check passes, it sends BDAT 0
 // LAST in place of the final dot.
-func (c *Conn) chunks(m *transport.Message, content io.Reader, res *transport.Result) error {
-	w := chunks{c: c, buf: make([]byte, 0, chunkSize)}
-	out := lines{w: &w}
+func (c *Conn) sendBDAT(m *transport.Message, content io.Reader, res *transport.Result) error {
+	w := chunkWriter{c: c, buf: make([]byte, 0, chunkSize)}
+	out := lineWriter{w: &w}
 	var err error
-	if res.Sent, err = out.from(content, c.block()); err == nil {
+	if res.Sent, err = out.copyFrom(content, c.contentBuffer()); err == nil {
 		err = w.finish()
 	}
 	switch {
@@ -88,20 +88,20 @@ func (c *Conn) chunks(m *transport.Message, content io.Reader, res *transport.Re
 	case errors.Is(err, errRefused):
 		c.needsReset = true
 		res.Final = w.refused
-		return w.settle()
+		return w.drainReplies()
 	case errors.As(err, new(sourceError)):
 		return c.fail(transport.PhaseContent, mail.Reply{}, err)
 	case err != nil:
-		return w.cut(res, err)
+		return w.handleWriteError(res, err)
 	case c.hasUnread():
-		reply, err := c.unasked()
+		reply, err := c.readUnsolicited()
 		return c.fail(transport.PhaseContent, reply, err)
 	}
-	return c.end(m, res, "BDAT 0 LAST")
+	return c.endMessage(m, res, "BDAT 0 LAST")
 }
 
 // Write implements io.Writer.
-func (w *chunks) Write(p []byte) (int, error) {
+func (w *chunkWriter) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
 		k := min(len(p), chunkSize-len(w.buf))
@@ -110,7 +110,7 @@ func (w *chunks) Write(p []byte) (int, error) {
 		if len(w.buf) < chunkSize {
 			break
 		}
-		if err := w.send(); err != nil {
+		if err := w.sendChunk(); err != nil {
 			return 0, err
 		}
 	}
@@ -118,14 +118,14 @@ func (w *chunks) Write(p []byte) (int, error) {
 }
 
 // finish sends the buffered data and waits until all chunks are accepted.
-func (w *chunks) finish() error {
+func (w *chunkWriter) finish() error {
 	if len(w.buf) > 0 {
-		if err := w.send(); err != nil {
+		if err := w.sendChunk(); err != nil {
 			return err
 		}
 	}
 	for w.open > 0 {
-		if err := w.hear(); err != nil {
+		if err := w.readChunkReply(); err != nil {
 			return err
 		}
 	}
@@ -133,7 +133,7 @@ func (w *chunks) finish() error {
 }
 
 // sendChunk sends the buffered chunk, and reads a reply if too many are outstanding.
-func (w *chunks) send() error {
+func (w *chunkWriter) sendChunk() error {
 	out := w.c.w
 	_, _ = out.WriteString("BDAT " + strconv.Itoa(len(w.buf)) + "\r\n") // Flush reports any error
 	_, _ = out.Write(w.buf)
@@ -146,14 +146,14 @@ func (w *chunks) send() error {
 		ahead = chunksAhead
 	}
 	if w.open++; w.open > ahead {
-		return w.hear()
+		return w.readChunkReply()
 	}
 	return nil
 }
 
 // readChunkReply reads the reply to one chunk. A 500 to 504 reply to the first chunk is a protocol error and
 // not a rejection: the server does not know BDAT and has parsed the content as commands.
-func (w *chunks) hear() error {
+func (w *chunkWriter) readChunkReply() error {
 	reply, _, err := w.c.read(w.c.o.Timeouts.Block)
 	w.open--
 	switch {
@@ -174,23 +174,23 @@ func (w *chunks) hear() error {
 
 // handleWriteError looks for a rejection among the outstanding replies after a write has failed, and makes it
 // the result.
-func (w *chunks) cut(res *transport.Result, err error) error {
+func (w *chunkWriter) handleWriteError(res *transport.Result, err error) error {
 	for ; w.open > 1; w.open-- {
 		reply, _, e := w.c.read(time.Second)
 		if e != nil {
 			break
 		}
-		if refusal(reply) {
+		if isRejection(reply) {
 			w.c.Close()
 			res.Final = reply
 			return nil
 		}
 	}
-	return w.c.interrupted(res, err)
+	return w.c.handleInterruption(res, err)
 }
 
 // drainReplies reads the replies to the chunks that were sent after a rejected one.
-func (w *chunks) settle() error {
+func (w *chunkWriter) drainReplies() error {
 	for ; w.open > 0; w.open-- {
 		reply, _, err := w.c.read(w.c.o.Timeouts.Block)
 		if err == nil && reply.Code != 421 {

@@ -68,10 +68,10 @@ type Conn struct {
 // Greet takes ownership of nc, reads the greeting and sends EHLO, falling back to HELO (RFC 5321, section
 // 3.2). On failure it closes the connection and returns a *transport.Error.
 func Greet(ctx context.Context, nc net.Conn, o Options) (*Conn, error) {
-	o.Timeouts = o.Timeouts.filled()
+	o.Timeouts = o.Timeouts.withDefaults()
 	c := &Conn{o: o}
 	c.attach(nc)
-	c.begin(ctx)
+	c.watchContext(ctx)
 	reply, _, err := c.read(o.Timeouts.Greeting)
 	if err != nil || !reply.Positive() {
 		return nil, c.fail(transport.PhaseGreeting, reply, err)
@@ -85,7 +85,7 @@ func Greet(ctx context.Context, nc net.Conn, o Options) (*Conn, error) {
 // StartTLS upgrades the session to TLS (RFC 3207) using cfg and repeats EHLO. On failure, including when
 // STARTTLS is not offered, it closes the connection and returns a *transport.Error.
 func (c *Conn) StartTLS(ctx context.Context, cfg *tls.Config) error {
-	c.begin(ctx)
+	c.watchContext(ctx)
 	if !c.ext.StartTLS {
 		return c.fail(transport.PhaseTLS, mail.Reply{}, transport.ErrNoTLS)
 	}
@@ -133,7 +133,7 @@ func (c *Conn) Quit(ctx context.Context) {
 	if c.closed {
 		return
 	}
-	c.begin(ctx)
+	c.watchContext(ctx)
 	_, _ = c.command("QUIT", c.o.Timeouts.Quit)
 	c.Close()
 }
@@ -169,7 +169,7 @@ func (c *Conn) attach(nc net.Conn) {
 
 // watchContext makes cancellation of ctx interrupt the connection's I/O. Most calls share one Done channel,
 // which is registered only once.
-func (c *Conn) begin(ctx context.Context) {
+func (c *Conn) watchContext(ctx context.Context) {
 	c.ctx = ctx
 	if c.ends == ctx.Done() {
 		return
@@ -183,7 +183,7 @@ func (c *Conn) begin(ctx context.Context) {
 }
 
 // setTimeout sets the deadline for the next read or write. It expires at once if the context is canceled.
-func (c *Conn) arm(limit time.Duration) {
+func (c *Conn) setTimeout(limit time.Duration) {
 	_ = c.nc.SetDeadline(time.Now().Add(limit))
 	if c.ctx.Err() != nil {
 		_ = c.nc.SetDeadline(time.Unix(1, 0))
@@ -191,7 +191,7 @@ func (c *Conn) arm(limit time.Duration) {
 }
 
 // contentBuffer returns the buffer for reading content, allocating it on first use.
-func (c *Conn) block() []byte {
+func (c *Conn) contentBuffer() []byte {
 	if c.buf == nil {
 		c.buf = make([]byte, blockSize)
 	}
@@ -206,34 +206,34 @@ func (w timedWriter) Write(p []byte) (int, error) {
 	if w.c.listens && w.c.socket.raw != nil && w.c.hasUnread() {
 		return 0, errInterrupted
 	}
-	w.c.arm(w.c.o.Timeouts.Block)
+	w.c.setTimeout(w.c.o.Timeouts.Block)
 	return w.c.nc.Write(p)
 }
 
 // read reads one reply within limit and also returns the text of each line.
 func (c *Conn) read(limit time.Duration) (mail.Reply, []string, error) {
-	if ahead, _ := c.r.Peek(c.r.Buffered()); !wholeReply(ahead) {
-		c.arm(limit)
+	if ahead, _ := c.r.Peek(c.r.Buffered()); !hasWholeReply(ahead) {
+		c.setTimeout(limit)
 	}
 	return readReply(c.r)
 }
 
 // hasWholeReply reports whether b starts with a complete single-line reply, which can be read without a
 // deadline.
-func wholeReply(b []byte) bool {
+func hasWholeReply(b []byte) bool {
 	return len(b) > 3 && b[3] == ' ' && bytes.IndexByte(b, '\n') >= 0
 }
 
 // command writes a command and reads its reply.
 func (c *Conn) command(command string, limit time.Duration) (mail.Reply, error) {
-	reply, _, err := c.askLines(command, limit)
+	reply, _, err := c.commandLines(command, limit)
 	return reply, err
 }
 
 // commandLines is like command but also returns the text of each reply line.
-func (c *Conn) askLines(command string, limit time.Duration) (mail.Reply, []string, error) {
+func (c *Conn) commandLines(command string, limit time.Duration) (mail.Reply, []string, error) {
 	if c.hasUnread() {
-		reply, err := c.unasked()
+		reply, err := c.readUnsolicited()
 		return reply, nil, err
 	}
 	_, _ = c.w.WriteString(command + "\r\n") // Flush reports any error
@@ -261,7 +261,7 @@ func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transpo
 // hello sends EHLO or LHLO, falling back from EHLO to HELO, and stores the server's capabilities.
 func (c *Conn) hello() error {
 	c.ext = Extensions{}
-	reply, lines, err := c.askLines(c.introduction(), c.o.Timeouts.Hello)
+	reply, lines, err := c.commandLines(c.helloCommand(), c.o.Timeouts.Hello)
 	if err == nil && reply.Permanent() && !c.o.LMTP {
 		if reply, err = c.command("HELO "+c.o.Hostname, c.o.Timeouts.Hello); err == nil {
 			lines = nil
@@ -277,7 +277,7 @@ func (c *Conn) hello() error {
 }
 
 // helloCommand returns the EHLO or LHLO command line.
-func (c *Conn) introduction() string {
+func (c *Conn) helloCommand() string {
 	if c.o.LMTP {
 		return "LHLO " + c.o.Hostname // RFC 2033, section 4.1
 	}
@@ -327,7 +327,7 @@ func parseExtensions(lines []string) Extensions {
 				e.Size, _ = strconv.ParseInt(words[1], 10, 64)
 			}
 		case "LIMITS":
-			e.limits(words[1:])
+			e.parseLimits(words[1:])
 		}
 	}
 	return e
@@ -343,7 +343,7 @@ func cutAuth(word string) (mechanism string, ok bool) {
 }
 
 // parseLimits parses the parameters of LIMITS (RFC 9422, section 4).
-func (e *Extensions) limits(words []string) {
+func (e *Extensions) parseLimits(words []string) {
 	for _, w := range words {
 		name, value, _ := strings.Cut(w, "=")
 		n, err := strconv.Atoi(value)

@@ -8,7 +8,7 @@ import (
 // lineWriter writes content with CRLF line endings only, including after the last line. A bare CR or LF, which
 // the queue never holds, becomes CRLF, because a server might otherwise end the message early. Well-formed
 // content is written many lines at a time.
-type lines struct {
+type lineWriter struct {
 	w io.Writer
 	// dots enables dot-stuffing for DATA (RFC 5321, section 4.5.2).
 	dots bool
@@ -22,7 +22,7 @@ type lines struct {
 
 // copyFrom writes all of r using buf and returns the number of bytes read. Read errors are wrapped in
 // sourceError.
-func (s *lines) from(r io.Reader, buf []byte) (int64, error) {
+func (s *lineWriter) copyFrom(r io.Reader, buf []byte) (int64, error) {
 	var total int64
 	for {
 		n, err := r.Read(buf)
@@ -40,15 +40,15 @@ func (s *lines) from(r io.Reader, buf []byte) (int64, error) {
 }
 
 // write writes p, normalizing line endings and stuffing dots.
-func (s *lines) write(p []byte) error {
+func (s *lineWriter) write(p []byte) error {
 	for len(p) > 0 {
-		n := s.run(p)
+		n := s.cleanPrefixLen(p)
 		var err error
 		if n > 0 {
 			s.inLine = p[n-1] != '\n'
 			_, err = s.w.Write(p[:n])
 		} else {
-			n, err = s.piece(p)
+			n, err = s.writeLinePiece(p)
 		}
 		if err != nil {
 			return err
@@ -60,7 +60,7 @@ func (s *lines) write(p []byte) error {
 
 // cleanPrefixLen returns how many leading bytes of p can be written unchanged. It does one search per line and
 // detects bare LFs by counting them.
-func (s *lines) run(p []byte) int {
+func (s *lineWriter) cleanPrefixLen(p []byte) int {
 	if s.cr || s.mixed || s.dots && !s.inLine && p[0] == '.' {
 		return 0
 	}
@@ -88,7 +88,7 @@ func (s *lines) run(p []byte) int {
 
 // writeLinePiece writes p up to its first line ending, or a pending line ending, and returns the bytes
 // consumed.
-func (s *lines) piece(p []byte) (int, error) {
+func (s *lineWriter) writeLinePiece(p []byte) (int, error) {
 	if s.cr {
 		s.cr = false
 		n := 0
@@ -99,9 +99,9 @@ func (s *lines) piece(p []byte) (int, error) {
 	}
 	end := bytes.IndexAny(p, "\r\n")
 	if end < 0 {
-		return len(p), s.text(p)
+		return len(p), s.writeText(p)
 	}
-	if err := s.text(p[:end]); err != nil {
+	if err := s.writeText(p[:end]); err != nil {
 		return 0, err
 	}
 	if s.cr = p[end] == '\r'; s.cr {
@@ -111,7 +111,7 @@ func (s *lines) piece(p []byte) (int, error) {
 }
 
 // writeText writes part of a line, stuffing a leading dot if necessary.
-func (s *lines) text(p []byte) error {
+func (s *lineWriter) writeText(p []byte) error {
 	if len(p) == 0 {
 		return nil
 	}
@@ -126,14 +126,14 @@ func (s *lines) text(p []byte) error {
 }
 
 // endLine writes CRLF.
-func (s *lines) endLine() error {
+func (s *lineWriter) endLine() error {
 	s.inLine = false
 	_, err := io.WriteString(s.w, "\r\n")
 	return err
 }
 
 // finish terminates the last line if necessary.
-func (s *lines) finish() error {
+func (s *lineWriter) finish() error {
 	if !s.inLine && !s.cr {
 		return nil
 	}

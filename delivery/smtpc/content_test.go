@@ -16,8 +16,8 @@ func stuffed(t *testing.T, r io.Reader) string {
 	t.Helper()
 	var out bytes.Buffer
 	w := bufio.NewWriter(&out)
-	s := lines{w: w, dots: true}
-	if _, err := s.from(r, make([]byte, 64)); err != nil {
+	s := lineWriter{w: w, dots: true}
+	if _, err := s.copyFrom(r, make([]byte, 64)); err != nil {
 		t.Fatal(err)
 	}
 	_ = w.Flush()
@@ -90,8 +90,8 @@ func BenchmarkStuffing(b *testing.B) {
 			b.SetBytes(int64(len(content)))
 			began := cpuTime()
 			for b.Loop() {
-				s := lines{w: bufio.NewWriterSize(io.Discard, blockSize), dots: true}
-				if _, err := s.from(bytes.NewReader(content), buf); err != nil {
+				s := lineWriter{w: bufio.NewWriterSize(io.Discard, blockSize), dots: true}
+				if _, err := s.copyFrom(bytes.NewReader(content), buf); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -8,7 +8,7 @@ import (
 // readLMTPReplies reads one final reply per accepted recipient (RFC 2033, section 4.2, and section 4.3 after
 // BDAT LAST). If the connection ends early, the remaining recipients are in doubt, because a server may
 // deliver before it replies. A 421 counts for its recipient and closes the connection.
-func (c *Conn) finals(res *transport.Result) error {
+func (c *Conn) readLMTPReplies(res *transport.Result) error {
 	res.Finals = make([]mail.Reply, len(res.Rcpts))
 	leaves := false
 	for i, rcpt := range res.Rcpts {

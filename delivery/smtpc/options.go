@@ -31,7 +31,7 @@ type Timeouts struct {
 }
 
 // withDefaults returns t with zero fields set to their defaults.
-func (t Timeouts) filled() Timeouts {
+func (t Timeouts) withDefaults() Timeouts {
 	for _, f := range []struct {
 		d     *time.Duration
 		value time.Duration

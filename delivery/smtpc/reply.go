@@ -33,13 +33,13 @@ func readReply(r *bufio.Reader) (mail.Reply, []string, error) {
 		}
 		c, last, text, ok := splitLine(line)
 		if !ok {
-			return mail.Reply{}, nil, fmt.Errorf("%w: invalid reply %q", transport.ErrProtocol, clip(clean(string(line)), 80))
+			return mail.Reply{}, nil, fmt.Errorf("%w: invalid reply %q", transport.ErrProtocol, truncate(sanitize(string(line)), 80))
 		}
 		if code != 0 && c != code {
 			return mail.Reply{}, nil, fmt.Errorf("%w: the code of a multiline reply changed from %d to %d", transport.ErrProtocol, code, c)
 		}
 		code = c
-		lines = append(lines, clean(text))
+		lines = append(lines, sanitize(text))
 		if last {
 			return makeReply(code, lines), lines, nil
 		}
@@ -53,7 +53,7 @@ func readReply(r *bufio.Reader) (mail.Reply, []string, error) {
 // also ends a reply.
 func splitLine(line []byte) (code int, last bool, text string, ok bool) {
 	s := strings.TrimRight(string(line), "\r\n")
-	if len(s) < 3 || s[0] < '2' || s[0] > '5' || !digit(s[1]) || !digit(s[2]) {
+	if len(s) < 3 || s[0] < '2' || s[0] > '5' || !isDigit(s[1]) || !isDigit(s[2]) {
 		return 0, false, "", false
 	}
 	code = int(s[0]-'0')*100 + int(s[1]-'0')*10 + int(s[2]-'0')
@@ -69,7 +69,7 @@ func splitLine(line []byte) (code int, last bool, text string, ok bool) {
 // makeReply joins the lines and extracts the enhanced status code that each repeats (RFC 2034, section 4).
 func makeReply(code int, lines []string) mail.Reply {
 	enhanced, text := cutEnhanced(code, lines[0])
-	reply := mail.Reply{Code: code, Enhanced: enhanced, Text: clip(text, maxReplyText)}
+	reply := mail.Reply{Code: code, Enhanced: enhanced, Text: truncate(text, maxReplyText)}
 	if len(lines) == 1 {
 		return reply
 	}
@@ -80,7 +80,7 @@ func makeReply(code int, lines []string) mail.Reply {
 			texts[i] = rest
 		}
 	}
-	reply.Text = clip(strings.Join(texts, "\n"), maxReplyText)
+	reply.Text = truncate(strings.Join(texts, "\n"), maxReplyText)
 	return reply
 }
 
@@ -101,10 +101,10 @@ func isNumber(s string) bool {
 	return len(s) >= 1 && len(s) <= 3 && strings.TrimLeft(s, "0123456789") == ""
 }
 
-func digit(c byte) bool { return c >= '0' && c <= '9' }
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
 // sanitize replaces control characters and invalid UTF-8 with "?", so that they cannot reach logs or DSNs.
-func clean(s string) string {
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f || r == utf8.RuneError {
 			return '?'
@@ -114,7 +114,7 @@ func clean(s string) string {
 }
 
 // truncate shortens s to at most n bytes at a character boundary.
-func clip(s string, n int) string {
+func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}

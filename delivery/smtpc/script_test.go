@@ -443,7 +443,7 @@ func TestManyRecipients(t *testing.T) {
 			case line == ".\r\n":
 				say("250 done")
 			default:
-				if pending++; pending == window {
+				if pending++; pending == pipelineDepth {
 					for ; pending > 0; pending-- {
 						say("250 ok")
 					}
@@ -464,7 +464,7 @@ func TestManyRecipients(t *testing.T) {
 		t.Fatal(err)
 	}
 	var list []string
-	for range 5*window/2 - 2 {
+	for range 5*pipelineDepth/2 - 2 {
 		list = append(list, "a@them.example")
 	}
 	res, err := c.Send(context.Background(), message("hi\r\n", list...))

@@ -20,29 +20,29 @@ import (
 
 // pipelineDepth is how many commands are written before their replies are read. It is small enough that the
 // buffers cannot fill up and deadlock (RFC 2920, section 3.1).
-const window = 100
+const pipelineDepth = 100
 
 // Send runs one mail transaction. On failure it returns a *transport.Error, closes the connection, and the
 // Result holds the replies received so far. Otherwise the connection can be reused unless it is Closed, for
 // example after a final 421.
 func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
-	c.begin(ctx)
+	c.watchContext(ctx)
 	res := transport.Result{Rcpts: make([]mail.Reply, len(m.Recipients))}
-	if err := c.again(m); err != nil {
+	if err := c.resyncBeforeBDAT(m); err != nil {
 		return res, err
 	}
 	content := m.Content
-	if refusal, ok := c.cannot(m, &content); ok {
+	if refusal, ok := c.checkServerSupport(m, &content); ok {
 		res.Mail = refusal
 		return res, nil
 	}
-	if !c.names(m, &res) {
+	if !c.rejectUTF8Recipients(m, &res) {
 		return res, nil
 	}
-	chunked, first := c.chunked(m), !c.used
+	chunked, first := c.useBDAT(m), !c.used
 	c.used = true
-	if err := c.envelope(m, chunked, &res); err != nil {
-		if first && c.decided(&res, err) {
+	if err := c.sendEnvelope(m, chunked, &res); err != nil {
+		if first && c.rejectedBeforeClose(&res, err) {
 			return res, nil
 		}
 		return res, err
@@ -54,33 +54,33 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, nil
 	case !res.Mail.Positive():
 	case chunked && res.Accepted():
-		return res, c.chunks(m, content, &res)
+		return res, c.sendBDAT(m, content, &res)
 	case res.Data.Code == 354 && res.Accepted():
-		return res, c.content(m, content, &res)
+		return res, c.sendData(m, content, &res)
 	case res.Data.Code == 354 && c.o.LMTP:
 		// RFC 2033, section 4.2, requires 503 here, since the dot would get no reply.
 		return res, c.fail(transport.PhaseData, res.Data, fmt.Errorf("%w: it accepted DATA without a recipient", transport.ErrProtocol))
 	case res.Data.Code == 354:
 		// The server accepted DATA without recipients, so send an empty message (RFC 2920, section 3.1).
-		if err := c.emptyDot(); err != nil {
+		if err := c.sendEmptyMessage(); err != nil {
 			return res, err
 		}
 	case res.Data.Positive():
 		return res, c.fail(transport.PhaseData, res.Data, fmt.Errorf("%w: it replied to DATA with %d", transport.ErrProtocol, res.Data.Code))
 	}
-	return res, c.refused(&res, first)
+	return res, c.abortTransaction(&res, first)
 }
 
 // rejectedBeforeClose reports whether the server rejected the sender or all recipients before closing the
 // connection, in which case those replies stand.
-func (c *Conn) decided(res *transport.Result, err error) bool {
+func (c *Conn) rejectedBeforeClose(res *transport.Result, err error) bool {
 	var e *transport.Error
 	if !errors.As(err, &e) || !e.Lost() && e.Reply.Code != 421 {
 		return false
 	}
 	for _, r := range res.Rcpts {
-		if !refusal(r) {
-			return refusal(res.Mail)
+		if !isRejection(r) {
+			return isRejection(res.Mail)
 		}
 	}
 	return true
@@ -88,7 +88,7 @@ func (c *Conn) decided(res *transport.Result, err error) bool {
 
 // abortTransaction ends a transaction that did not get past the envelope. On a reused connection, the
 // rejection counts only after RSET has confirmed that it was not a leftover reply to an earlier message.
-func (c *Conn) refused(res *transport.Result, first bool) error {
+func (c *Conn) abortTransaction(res *transport.Result, first bool) error {
 	c.needsReset = true
 	if first {
 		return nil
@@ -110,7 +110,7 @@ var errReset = fmt.Errorf("%w: it rejected RSET", transport.ErrProtocol)
 // 1870, section 6.1), or needs REQUIRETLS (RFC 8689, section 4.2.1), DELIVERBY (RFC 2852, section 4.1.4) or
 // SMTPUTF8 (RFC 6531, section 3.5). If it inspects the header, it replaces *content with a reader that still
 // starts at the beginning.
-func (c *Conn) cannot(m *transport.Message, content *io.Reader) (mail.Reply, bool) {
+func (c *Conn) checkServerSupport(m *transport.Message, content *io.Reader) (mail.Reply, bool) {
 	if c.ext.Size > 0 && m.Size > c.ext.Size {
 		text := fmt.Sprintf("message size of %d bytes exceeds the server's limit of %d", m.Size, c.ext.Size)
 		return mail.Reply{Code: 552, Enhanced: "5.3.4", Text: text}, true
@@ -118,7 +118,7 @@ func (c *Conn) cannot(m *transport.Message, content *io.Reader) (mail.Reply, boo
 	if m.RequireTLS && !m.From.IsNull() && !c.requireTLS(m) {
 		return mail.Reply{Code: 550, Enhanced: "5.7.30", Text: "message needs REQUIRETLS, which the server does not offer"}, true
 	}
-	if text := c.late(m); text != "" {
+	if text := c.deliverByProblem(m); text != "" {
 		return mail.Reply{Code: 550, Enhanced: "5.4.7", Text: text}, true
 	}
 	if !m.UTF8 || c.ext.UTF8 {
@@ -126,7 +126,7 @@ func (c *Conn) cannot(m *transport.Message, content *io.Reader) (mail.Reply, boo
 	}
 	head := bufio.NewReaderSize(m.Content, 64<<10)
 	*content = head
-	if headerUTF8(head) || !m.From.InASCII().ASCII() {
+	if hasNonASCIIHeader(head) || !m.From.InASCII().ASCII() {
 		return mail.Reply{Code: 553, Enhanced: "5.6.7", Text: "message needs SMTPUTF8, which the server does not offer"}, true
 	}
 	return mail.Reply{}, false
@@ -134,7 +134,7 @@ func (c *Conn) cannot(m *transport.Message, content *io.Reader) (mail.Reply, boo
 
 // rejectUTF8Recipients gives a local rejection to each recipient that needs SMTPUTF8 if the server lacks it
 // (RFC 6531, section 3.5). Domains are converted to A-labels first. It reports whether any recipient is left.
-func (c *Conn) names(m *transport.Message, res *transport.Result) bool {
+func (c *Conn) rejectUTF8Recipients(m *transport.Message, res *transport.Result) bool {
 	left := len(m.Recipients)
 	for i := range m.Recipients {
 		if !c.ext.UTF8 && !m.Recipients[i].Address.InASCII().ASCII() {
@@ -146,7 +146,7 @@ func (c *Conn) names(m *transport.Message, res *transport.Result) bool {
 }
 
 // hasNonASCIIHeader peeks at the header and reports whether it has non-ASCII characters.
-func headerUTF8(content *bufio.Reader) bool {
+func hasNonASCIIHeader(content *bufio.Reader) bool {
 	header, _ := content.Peek(content.Size())
 	if end := bytes.Index(header, []byte("\r\n\r\n")); end >= 0 {
 		header = header[:end]
@@ -157,7 +157,7 @@ func headerUTF8(content *bufio.Reader) bool {
 // useSMTPUTF8 reports whether m is sent with SMTPUTF8 (RFC 6531, section 3.4): the server offers it, and the
 // sender requested it or an address needs it, for example after alias expansion. A non-ASCII domain alone does
 // not.
-func (c *Conn) international(m *transport.Message) bool {
+func (c *Conn) useSMTPUTF8(m *transport.Message) bool {
 	if !c.ext.UTF8 || m.UTF8 {
 		return c.ext.UTF8
 	}
@@ -174,13 +174,13 @@ type step struct {
 }
 
 // envelopeSteps returns the commands of a transaction up to and including DATA, or up to the first BDAT.
-func (c *Conn) steps(m *transport.Message, chunked bool, res *transport.Result) []step {
+func (c *Conn) envelopeSteps(m *transport.Message, chunked bool, res *transport.Result) []step {
 	steps := make([]step, 0, len(m.Recipients)+3)
 	if c.needsReset {
 		steps = append(steps, step{transport.PhaseMail, "RSET", new(mail.Reply)})
 		c.needsReset = false
 	}
-	international := c.international(m)
+	international := c.useSMTPUTF8(m)
 	steps = append(steps, step{transport.PhaseMail, c.mailCommand(m, international), &res.Mail})
 	for i := range m.Recipients {
 		if res.Rcpts[i].Code != 0 {
@@ -199,15 +199,15 @@ func (c *Conn) steps(m *transport.Message, chunked bool, res *transport.Result) 
 }
 
 // sendEnvelope sends the envelope commands, pipelined if possible, and stores their replies in res.
-func (c *Conn) envelope(m *transport.Message, chunked bool, res *transport.Result) error {
+func (c *Conn) sendEnvelope(m *transport.Message, chunked bool, res *transport.Result) error {
 	size := 1
 	if c.ext.Pipelining {
-		size = window
+		size = pipelineDepth
 	}
-	steps := c.steps(m, chunked, res)
-	for len(steps) > 0 && !hopeless(steps[0], res) {
+	steps := c.envelopeSteps(m, chunked, res)
+	for len(steps) > 0 && !isPointless(steps[0], res) {
 		if c.hasUnread() {
-			reply, err := c.unasked()
+			reply, err := c.readUnsolicited()
 			return c.fail(steps[0].phase, reply, err)
 		}
 		n := min(size, len(steps))
@@ -216,10 +216,10 @@ func (c *Conn) envelope(m *transport.Message, chunked bool, res *transport.Resul
 			_, _ = c.w.WriteString("\r\n")
 		}
 		if err := c.w.Flush(); err != nil {
-			return c.fail(steps[0].phase, c.lastWord(), err)
+			return c.fail(steps[0].phase, c.readPartingReply(), err)
 		}
 		for _, s := range steps[:n] {
-			reply, _, err := c.read(c.limit(s.phase))
+			reply, _, err := c.read(c.timeoutFor(s.phase))
 			*s.into = reply
 			if err != nil || reply.Code == 421 {
 				return c.fail(s.phase, reply, err)
@@ -234,7 +234,7 @@ func (c *Conn) envelope(m *transport.Message, chunked bool, res *transport.Resul
 }
 
 // isPointless reports whether earlier rejections make it useless to send s.
-func hopeless(s step, res *transport.Result) bool {
+func isPointless(s step, res *transport.Result) bool {
 	switch s.phase {
 	case transport.PhaseRcpt:
 		return !res.Mail.Positive()
@@ -245,7 +245,7 @@ func hopeless(s step, res *transport.Result) bool {
 }
 
 // timeoutFor returns the reply timeout for an envelope phase.
-func (c *Conn) limit(p transport.Phase) time.Duration {
+func (c *Conn) timeoutFor(p transport.Phase) time.Duration {
 	switch p {
 	case transport.PhaseRcpt:
 		return c.o.Timeouts.Rcpt
@@ -257,23 +257,23 @@ func (c *Conn) limit(p transport.Phase) time.Duration {
 
 // sendData sends the content after DATA and ends the message. Buffered content is written together with the
 // dot.
-func (c *Conn) content(m *transport.Message, content io.Reader, res *transport.Result) error {
+func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.Result) error {
 	var err error
-	out := lines{w: c.w, dots: true}
+	out := lineWriter{w: c.w, dots: true}
 	c.listens = true
-	res.Sent, err = out.from(content, c.block())
+	res.Sent, err = out.copyFrom(content, c.contentBuffer())
 	c.listens = false
 	switch {
 	case err == nil:
-		return c.end(m, res, ".")
+		return c.endMessage(m, res, ".")
 	case errors.As(err, new(sourceError)):
 		return c.fail(transport.PhaseContent, mail.Reply{}, err)
 	}
-	return c.interrupted(res, err)
+	return c.handleInterruption(res, err)
 }
 
 // endMessage calls BeforeDot, sends word (the dot or BDAT 0 LAST) and reads the final replies.
-func (c *Conn) end(m *transport.Message, res *transport.Result, word string) error {
+func (c *Conn) endMessage(m *transport.Message, res *transport.Result, word string) error {
 	if m.BeforeDot != nil {
 		if err := m.BeforeDot(); err != nil {
 			return c.fail(transport.PhaseContent, mail.Reply{}, sourceError{err})
@@ -285,13 +285,13 @@ func (c *Conn) end(m *transport.Message, res *transport.Result, word string) err
 	if err := c.w.Flush(); err != nil {
 		// A failed write has not sent its last byte.
 		res.Dot = false
-		return c.interrupted(res, err)
+		return c.handleInterruption(res, err)
 	}
 	if c.o.LMTP {
-		if err := c.finals(res); err != nil {
+		if err := c.readLMTPReplies(res); err != nil {
 			return err
 		}
-		return c.inStep(res)
+		return c.checkNoExtraReplies(res)
 	}
 	var err error
 	if res.Final, _, err = c.read(c.o.Timeouts.Dot); err != nil {
@@ -300,11 +300,11 @@ func (c *Conn) end(m *transport.Message, res *transport.Result, word string) err
 	if res.Final.Code == 421 {
 		c.Close()
 	}
-	return c.inStep(res)
+	return c.checkNoExtraReplies(res)
 }
 
 // sendEmptyMessage ends a DATA phase that has no accepted recipients.
-func (c *Conn) emptyDot() error {
+func (c *Conn) sendEmptyMessage() error {
 	reply, err := c.command(".", c.o.Timeouts.Data)
 	if err != nil || reply.Code == 421 {
 		return c.fail(transport.PhaseData, reply, err)
@@ -314,7 +314,7 @@ func (c *Conn) emptyDot() error {
 
 // readPartingReply waits up to a second for a reply that explains a failed write. It returns a zero reply if
 // there is none.
-func (c *Conn) lastWord() mail.Reply {
+func (c *Conn) readPartingReply() mail.Reply {
 	reply, _, err := c.read(time.Second)
 	if err != nil {
 		return mail.Reply{}
@@ -350,7 +350,7 @@ func (c *Conn) mailCommand(m *transport.Message, international bool) string {
 		b.WriteString(" MT-PRIORITY=" + strconv.Itoa(int(m.Priority)))
 	}
 	if c.ext.DeliverBy > 0 && m.DeliverBy != nil {
-		b.WriteString(" BY=" + by(m.DeliverBy))
+		b.WriteString(" BY=" + formatDeliverBy(m.DeliverBy))
 	}
 	if c.ext.DSN {
 		switch m.Return {
@@ -368,7 +368,7 @@ func (c *Conn) mailCommand(m *transport.Message, international bool) string {
 
 // deliverByProblem returns why the server cannot honor m's return-mode deadline, or "" if it can. An LMTP
 // server delivers immediately and needs no DELIVERBY.
-func (c *Conn) late(m *transport.Message) string {
+func (c *Conn) deliverByProblem(m *transport.Message) string {
 	d := m.DeliverBy
 	switch {
 	case d == nil || !d.Return || c.o.LMTP && c.ext.DeliverBy == 0:
@@ -383,7 +383,7 @@ func (c *Conn) late(m *transport.Message) string {
 
 // formatDeliverBy returns the BY parameter: the remaining seconds, which may be negative in notify mode, and
 // the mode (RFC 2852, section 4).
-func by(d *transport.Deadline) string {
+func formatDeliverBy(d *transport.Deadline) string {
 	const most = 999_999_999
 	mode := ";N"
 	if d.Return {
@@ -408,7 +408,7 @@ func (c *Conn) rcptCommand(r *mail.Recipient) string {
 		return line
 	}
 	if r.Notify != 0 {
-		line += " NOTIFY=" + notify(r.Notify)
+		line += " NOTIFY=" + formatNotify(r.Notify)
 	}
 	if original := mail.OriginalText(r.Original); original != "" {
 		line += " ORCPT=" + original
@@ -417,7 +417,7 @@ func (c *Conn) rcptCommand(r *mail.Recipient) string {
 }
 
 // formatNotify returns the value of the NOTIFY parameter.
-func notify(n mail.Notify) string {
+func formatNotify(n mail.Notify) string {
 	if n&mail.NotifyNever != 0 {
 		return "NEVER"
 	}

@@ -10,22 +10,22 @@ import (
 // Takes checks whether the server accepts a recipient from the null sender, without sending mail. The result
 // holds the replies to MAIL and RCPT. Errors are as for Send.
 func (c *Conn) Takes(ctx context.Context, to mail.Address) (transport.Result, error) {
-	c.begin(ctx)
+	c.watchContext(ctx)
 	m := &transport.Message{Recipients: []mail.Recipient{{Address: to}}}
 	res := transport.Result{Rcpts: make([]mail.Reply, 1)}
-	if !c.names(m, &res) {
+	if !c.rejectUTF8Recipients(m, &res) {
 		return res, nil
 	}
 	first := !c.used
 	c.used = true
 	// Passing chunked omits the DATA command.
-	if err := c.envelope(m, true, &res); err != nil {
-		if first && c.decided(&res, err) {
+	if err := c.sendEnvelope(m, true, &res); err != nil {
+		if first && c.rejectedBeforeClose(&res, err) {
 			return res, nil
 		}
 		return res, err
 	}
-	if err := c.refused(&res, first); err != nil || !c.needsReset {
+	if err := c.abortTransaction(&res, first); err != nil || !c.needsReset {
 		return res, err
 	}
 	// The reply to RCPT is valid even if RSET fails.

@@ -19,7 +19,7 @@ type socket struct {
 	// raw is nil if there is no file descriptor, as for in-memory connections.
 	raw syscall.RawConn
 	// nonblocking makes Read return immediately if no data is available.
-	looks bool
+	nonblocking bool
 }
 
 // newSocket wraps nc, unless it is already a socket.
@@ -36,7 +36,7 @@ func newSocket(nc net.Conn) *socket {
 
 // Read implements io.Reader.
 func (s *socket) Read(p []byte) (int, error) {
-	if !s.looks {
+	if !s.nonblocking {
 		return s.Conn.Read(p)
 	}
 	var n int
@@ -65,10 +65,10 @@ func (c *Conn) hasUnread() bool {
 		return true
 	}
 	if c.socket.raw != nil {
-		c.socket.looks = true
-		defer func() { c.socket.looks = false }()
+		c.socket.nonblocking = true
+		defer func() { c.socket.nonblocking = false }()
 	} else {
-		c.arm(time.Microsecond)
+		c.setTimeout(time.Microsecond)
 	}
 	_, err := c.r.Peek(1)
 	var ne net.Error
@@ -77,7 +77,7 @@ func (c *Conn) hasUnread() bool {
 
 // readUnsolicited reads a reply that arrived before the next command. Anything but 421 is a protocol error, so
 // that it cannot be taken for that command's reply.
-func (c *Conn) unasked() (mail.Reply, error) {
+func (c *Conn) readUnsolicited() (mail.Reply, error) {
 	reply, _, err := c.read(time.Second)
 	if err == nil && reply.Code != 421 {
 		err = fmt.Errorf("%w: it sent an unsolicited reply", transport.ErrProtocol)
@@ -86,18 +86,18 @@ func (c *Conn) unasked() (mail.Reply, error) {
 }
 
 // maxUnsolicited limits the extra replies read after a message.
-const mostUnread = 100
+const maxUnsolicited = 100
 
 // checkNoExtraReplies verifies that nothing follows the final reply, since it would be taken for the reply to
 // the next message. If something does, it sends QUIT, reads all remaining replies and closes the connection.
 // If they contradict the final reply, the message is in doubt.
-func (c *Conn) inStep(res *transport.Result) error {
+func (c *Conn) checkNoExtraReplies(res *transport.Result) error {
 	if c.closed || !c.hasUnread() {
 		return nil
 	}
 	_, _ = c.w.WriteString("QUIT\r\n") // the server may have closed the connection
 	_ = c.w.Flush()
-	for range mostUnread {
+	for range maxUnsolicited {
 		reply, _, err := c.read(c.o.Timeouts.Quit)
 		var ne net.Error
 		switch {
@@ -105,7 +105,7 @@ func (c *Conn) inStep(res *transport.Result) error {
 			err != nil && !errors.Is(err, transport.ErrProtocol) && !(errors.As(err, &ne) && ne.Timeout()):
 			c.Close()
 			return nil
-		case err != nil || !agrees(res, reply):
+		case err != nil || !matchesFinalClass(res, reply):
 			res.Final = mail.Reply{}
 			clear(res.Finals)
 			return c.fail(transport.PhaseDot, mail.Reply{}, fmt.Errorf("%w: it sent several replies to one message", transport.ErrProtocol))
@@ -115,7 +115,7 @@ func (c *Conn) inStep(res *transport.Result) error {
 }
 
 // matchesFinalClass reports whether r has the same class as all final replies in res.
-func agrees(res *transport.Result, r mail.Reply) bool {
+func matchesFinalClass(res *transport.Result, r mail.Reply) bool {
 	for _, final := range append([]mail.Reply{res.Final}, res.Finals...) {
 		if final.Code != 0 && final.Code/100 != r.Code/100 {
 			return false
@@ -130,9 +130,9 @@ var errInterrupted = fmt.Errorf("%w: it replied before the end of the message", 
 // handleInterruption ends a transaction in which the server replied or disconnected during the content. A
 // rejection at that point applies to the message (RFC 5321, section 4.2.5), whatever happens to the
 // connection.
-func (c *Conn) interrupted(res *transport.Result, err error) error {
-	word := c.lastWord()
-	if refusal(word) && (word.Code < 500 || word.Code > 504) { // 500 to 504 are about commands
+func (c *Conn) handleInterruption(res *transport.Result, err error) error {
+	word := c.readPartingReply()
+	if isRejection(word) && (word.Code < 500 || word.Code > 504) { // 500 to 504 are about commands
 		c.Close()
 		res.Final = word
 		return nil
@@ -141,4 +141,4 @@ func (c *Conn) interrupted(res *transport.Result, err error) error {
 }
 
 // isRejection reports whether r is a 4xx or 5xx reply other than 421, which closes the session.
-func refusal(r mail.Reply) bool { return r.Code >= 400 && r.Code != 421 }
+func isRejection(r mail.Reply) bool { return r.Code >= 400 && r.Code != 421 }

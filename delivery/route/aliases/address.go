@@ -18,7 +18,7 @@ func parseAddress(s string) (mail.Address, error) {
 	at := lastAt(spec)
 	switch {
 	case at < 0:
-		return unqualified(spec)
+		return parseLocalPart(spec)
 	case at == 0:
 		a, err := policy.ParseAddress("x" + spec)
 		return mail.Address{Domain: a.Domain}, err
@@ -27,7 +27,7 @@ func parseAddress(s string) (mail.Address, error) {
 }
 
 // parseLocalPart parses an address that has no domain.
-func unqualified(local string) (mail.Address, error) {
+func parseLocalPart(local string) (mail.Address, error) {
 	a, err := policy.ParseAddress(local + "@unqualified.invalid")
 	if err == nil && a.Local == "" {
 		err = errors.New("the local-part is empty")

@@ -372,8 +372,8 @@ func TestVeryManyAliases(t *testing.T) {
 func TestBounds(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{
-		"many": strings.Repeat("a@x.example\n", mostItems+1),
-		"half": strings.Repeat("a@x.example\n", mostItems/2+1),
+		"many": strings.Repeat("a@x.example\n", maxItems+1),
+		"half": strings.Repeat("a@x.example\n", maxItems/2+1),
 		"tree": strings.Repeat(":include:DIR/leaf\n", 100), "leaf": strings.Repeat(":include:DIR/none\n", 100), "none": "",
 	})
 	if err := os.Truncate(filepath.Join(dir, "none"), 0); err != nil {

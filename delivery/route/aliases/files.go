@@ -17,17 +17,17 @@ const (
 	maxList = 64 << 20
 	// settleTime is how long a file must be unchanged before it is reloaded. The writer may not have finished,
 	// and mail to a briefly missing address would bounce.
-	rest = time.Second
+	settleTime = time.Second
 	// reloadWait is how long after the start of a reload lookups wait for it. After that they use the old
 	// version.
-	patience = 250 * time.Millisecond
+	reloadWait = 250 * time.Millisecond
 	// unusedTTL is how long an unused file stays cached.
-	unused = time.Hour
+	unusedTTL = time.Hour
 	// maxIncludeDepth limits the nesting of includes. maxIncludeFiles and maxItems limit the included files
 	// and items per address.
-	maxIncludes  = 5
-	mostIncludes = 1000
-	mostItems    = 250_000
+	maxIncludeDepth = 5
+	maxIncludeFiles = 1000
+	maxItems        = 250_000
 )
 
 // Files caches alias files and reloads them when they change. It is safe for concurrent use.
@@ -38,24 +38,24 @@ type Files struct {
 	Told func(path string, faults []Fault)
 
 	mu    sync.Mutex
-	known map[use]*file
+	known map[fileKey]*file
 	// reading holds the loads in progress.
-	reading map[use]*reading
+	reading map[fileKey]*fileLoad
 }
 
 // fileKey identifies a file and whether it is parsed as an included list or a table. One path may be both.
-type use struct {
+type fileKey struct {
 	path string
 	list bool
 }
 
 // file is one loaded version of a file.
 type file struct {
-	size  int64
-	at    time.Time
-	asked time.Time // time of the last use
-	table *Table
-	text  string // content of an included file
+	size     int64
+	at       time.Time
+	lastUsed time.Time // time of the last use
+	table    *Table
+	text     string // content of an included file
 	// replaced is when this version replaced an older one, or zero.
 	replaced time.Time
 }
@@ -63,7 +63,7 @@ type file struct {
 // Lookup returns the entry for the first of keys that the file contains. The keys must be normalized with
 // Fold. An error means that the file cannot be read.
 func (f *Files) Lookup(path string, keys ...string) (key string, e Entry, ok bool, err error) {
-	x, err := f.file(use{path: path})
+	x, err := f.get(fileKey{path: path})
 	if err != nil {
 		return "", Entry{}, false, err
 	}
@@ -76,11 +76,11 @@ func (f *Files) Lookup(path string, keys ...string) (key string, e Entry, ok boo
 }
 
 // Ahead starts loading a file in the background. Any error is reported by later lookups.
-func (f *Files) Ahead(path string) { _, _, _ = f.look(use{path: path}) }
+func (f *Files) Ahead(path string) { _, _, _ = f.refresh(fileKey{path: path}) }
 
 // Table returns the parsed file, loading it as Lookup does.
 func (f *Files) Table(path string) (*Table, error) {
-	x, err := f.file(use{path: path})
+	x, err := f.get(fileKey{path: path})
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (f *Files) Changing(since time.Time) bool {
 	f.mu.Lock()
 	used := map[string]*file{}
 	for u, x := range f.known {
-		if !u.list && !x.asked.Before(since) {
+		if !u.list && !x.lastUsed.Before(since) {
 			used[u.path] = x
 		}
 	}
@@ -115,7 +115,7 @@ func (f *Files) Include(items []Item) ([]Item, error) {
 	}
 	in := inclusion{Files: f}
 	all, err := in.include(items, 0)
-	if len(all) == 1 && all[0].ends() {
+	if len(all) == 1 && all[0].overridesList() {
 		return all, err
 	}
 	return slices.DeleteFunc(all, func(i Item) bool { return i.Kind == Unknown && len(all) > 1 }), err
@@ -135,15 +135,15 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 			all = append(all, item)
 			continue
 		}
-		if in.files++; depth == maxIncludes || in.files > mostIncludes {
+		if in.files++; depth == maxIncludeDepth || in.files > maxIncludeFiles {
 			return nil, fmt.Errorf("%s: too many :include: files, or they are nested too deeply", item.Text)
 		}
-		x, err := in.file(use{item.Text, true})
+		x, err := in.get(fileKey{item.Text, true})
 		if err != nil {
 			return nil, err
 		}
 		inner, _, err := ParseFile(x.text)
-		if in.items += len(inner); err == nil && in.items > mostItems {
+		if in.items += len(inner); err == nil && in.items > maxItems {
 			err = errTooMany
 		}
 		var mistake *Mistake
@@ -156,7 +156,7 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", item.Text, err)
 		}
-		if len(inner) == 1 && inner[0].ends() {
+		if len(inner) == 1 && inner[0].overridesList() {
 			return inner, nil
 		}
 		all = append(all, inner...)
@@ -166,9 +166,9 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 
 // get returns the current version of a file. While the file is being changed or reloaded, which takes seconds
 // for a large one, it returns the previous version if there is one.
-func (f *Files) file(u use) (*file, error) {
-	x, r, err := f.look(u)
-	if r == nil || x != nil && !r.over() {
+func (f *Files) get(u fileKey) (*file, error) {
+	x, r, err := f.refresh(u)
+	if r == nil || x != nil && !r.waitBriefly() {
 		return x, err
 	}
 	<-r.done
@@ -177,7 +177,7 @@ func (f *Files) file(u use) (*file, error) {
 
 // refresh returns the cached version of a file, or nil, and the load in progress. It starts a load if the file
 // is new or has changed.
-func (f *Files) look(u use) (*file, *reading, error) {
+func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 	info, err := os.Stat(u.path)
 	if err != nil {
 		return nil, nil, err
@@ -196,20 +196,20 @@ func (f *Files) look(u use) (*file, *reading, error) {
 	defer f.mu.Unlock()
 	x, r := f.known[u], f.reading[u]
 	if x != nil {
-		x.asked = f.Now()
-		age := x.asked.Sub(info.ModTime())
-		if x.at.Equal(info.ModTime()) && x.size == info.Size() || age >= 0 && age < rest {
+		x.lastUsed = f.Now()
+		age := x.lastUsed.Sub(info.ModTime())
+		if x.at.Equal(info.ModTime()) && x.size == info.Size() || age >= 0 && age < settleTime {
 			return x, nil, nil
 		}
 	}
 	if r == nil {
-		r = f.beginLocked(u, info, x)
+		r = f.startLoadLocked(u, info, x)
 	}
 	return x, r, nil
 }
 
 // fileLoad is a load in progress. file and err are valid once done is closed.
-type reading struct {
+type fileLoad struct {
 	began time.Time
 	done  chan struct{}
 	file  *file
@@ -217,8 +217,8 @@ type reading struct {
 }
 
 // waitBriefly waits until reloadWait after the load began and reports whether it has finished.
-func (r *reading) over() bool {
-	timer := time.NewTimer(time.Until(r.began.Add(patience)))
+func (r *fileLoad) waitBriefly() bool {
+	timer := time.NewTimer(time.Until(r.began.Add(reloadWait)))
 	defer timer.Stop()
 	select {
 	case <-r.done:
@@ -230,10 +230,10 @@ func (r *reading) over() bool {
 
 // startLoadLocked loads a file in a goroutine, which runs to completion even if nobody waits for it. before is
 // the previous version, or nil.
-func (f *Files) beginLocked(u use, info os.FileInfo, before *file) *reading {
-	r := &reading{began: time.Now(), done: make(chan struct{})}
+func (f *Files) startLoadLocked(u fileKey, info os.FileInfo, before *file) *fileLoad {
+	r := &fileLoad{began: time.Now(), done: make(chan struct{})}
 	if f.reading == nil {
-		f.known, f.reading = map[use]*file{}, map[use]*reading{}
+		f.known, f.reading = map[fileKey]*file{}, map[fileKey]*fileLoad{}
 	}
 	f.reading[u] = r
 	go func() {
@@ -242,21 +242,21 @@ func (f *Files) beginLocked(u use, info os.FileInfo, before *file) *reading {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if delete(f.reading, u); r.err == nil {
-			f.keepLocked(u, r.file)
+			f.storeLocked(u, r.file)
 		}
 	}()
 	return r
 }
 
 // storeLocked caches a file and evicts those that have been unused for unusedTTL.
-func (f *Files) keepLocked(u use, x *file) {
+func (f *Files) storeLocked(u fileKey, x *file) {
 	now := f.Now()
-	x.asked = now
+	x.lastUsed = now
 	if old := f.known[u]; old != nil && old != x {
 		x.replaced = now
 	}
 	for other, known := range f.known {
-		if now.Sub(known.asked) > unused {
+		if now.Sub(known.lastUsed) > unusedTTL {
 			delete(f.known, other)
 		}
 	}
@@ -264,7 +264,7 @@ func (f *Files) keepLocked(u use, x *file) {
 }
 
 // read loads and parses a file. before is the previous version, or nil.
-func (f *Files) read(u use, info os.FileInfo, before *file) (*file, error) {
+func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 	text, err := os.ReadFile(u.path)
 	if err != nil {
 		return nil, err
@@ -280,13 +280,13 @@ func (f *Files) read(u use, info os.FileInfo, before *file) (*file, error) {
 		return nil, errors.New(u.path + ": the file contains a web page instead of aliases; check the job that downloads it")
 	}
 	text = textfile.Blanks(text)
-	faults := foreign(text)
+	faults := encodingFaults(text)
 	x := &file{size: info.Size(), at: info.ModTime()}
 	var more []Fault
 	if u.list {
 		x.text = string(text)
 		_, more, _ = ParseFile(x.text) // Include reports the error when the list is used
-	} else if x.table, more = ParseTable(string(text)); hardlyAny(len(x.table.places), x.table.unread) {
+	} else if x.table, more = ParseTable(string(text)); mostlyInvalid(len(x.table.places), x.table.unread) {
 		return nil, fmt.Errorf("%s:%s (%d invalid lines, %d valid)", u.path, more[0], x.table.unread, len(x.table.places))
 	}
 	faults = append(faults, more...)
@@ -297,7 +297,7 @@ func (f *Files) read(u use, info os.FileInfo, before *file) (*file, error) {
 }
 
 // encodingFaults returns a fault for lines that are not UTF-8, since their entries can never match.
-func foreign(text []byte) []Fault {
+func encodingFaults(text []byte) []Fault {
 	var faults []Fault
 	for _, f := range textfile.Foreign(text, "#") {
 		faults = append(faults, Fault{f.Line, f.What})

@@ -60,7 +60,7 @@ func (m *Mistake) Error() string { return fmt.Sprintf("%q: %v", shorten(policy.P
 func (m *Mistake) Unwrap() error { return m.Err }
 
 // directives lists the items that start with a keyword between colons.
-var specials = []struct {
+var directives = []struct {
 	word string
 	kind Kind
 }{
@@ -68,20 +68,20 @@ var specials = []struct {
 }
 
 // errTooMany means that a list exceeds the recipient limit of a message.
-var errTooMany = fmt.Errorf("more than %d items", mostItems)
+var errTooMany = fmt.Errorf("more than %d items", maxItems)
 
 // Parse parses a list of items. Text with taint markers (policy.Text) can never be more than part of one item.
 // The error is a *Mistake or reports too many items.
 func Parse(list string) ([]Item, error) {
-	var r reader
-	if err := r.read(list, 1); err != nil {
+	var r listParser
+	if err := r.parse(list, 1); err != nil {
 		return nil, err
 	}
 	return r.result(), nil
 }
 
 // listParser accumulates the items of a list.
-type reader struct {
+type listParser struct {
 	items   []Item
 	unknown bool
 	// ended holds the item that overrides all others, if one was found.
@@ -91,7 +91,7 @@ type reader struct {
 }
 
 // result returns the parsed items, applying the rules for overriding items and :unknown:.
-func (r *reader) result() []Item {
+func (r *listParser) result() []Item {
 	switch {
 	case r.ended != nil:
 		return r.ended
@@ -102,14 +102,14 @@ func (r *reader) result() []Item {
 }
 
 // parse adds the items of list, which starts at the given line number.
-func (r *reader) read(list string, line int) error {
+func (r *listParser) parse(list string, line int) error {
 	counted := list // newlines before this point are already counted
-	for rest := separators(list); rest != ""; rest = separators(rest) {
+	for rest := skipSeparators(list); rest != ""; rest = skipSeparators(rest) {
 		line += strings.Count(counted[:len(counted)-len(rest)], "\n")
 		counted = rest
-		if kind, text, ok := special(rest); ok && (kind == Fail || kind == Defer) {
+		if kind, text, ok := cutDirective(rest); ok && (kind == Fail || kind == Defer) {
 			text, _, _ = strings.Cut(text, "\n")
-			r.ended = []Item{{Kind: kind, Text: words(text)}}
+			r.ended = []Item{{Kind: kind, Text: cleanReplyText(text)}}
 			return nil
 		}
 		end, err := itemEnd(rest)
@@ -127,7 +127,7 @@ func (r *reader) read(list string, line int) error {
 			}
 			found = nil
 		}
-		if len(found) == 1 && found[0].ends() {
+		if len(found) == 1 && found[0].overridesList() {
 			r.ended = found
 			return nil
 		}
@@ -138,7 +138,7 @@ func (r *reader) read(list string, line int) error {
 			}
 			r.items = append(r.items, item)
 		}
-		if len(r.items) > mostItems {
+		if len(r.items) > maxItems {
 			return errTooMany
 		}
 		rest = rest[end:]
@@ -147,10 +147,10 @@ func (r *reader) read(list string, line int) error {
 }
 
 // overridesList reports whether the item makes all others in its list irrelevant.
-func (i Item) ends() bool { return i.Kind == Fail || i.Kind == Defer || i.Kind == Blackhole }
+func (i Item) overridesList() bool { return i.Kind == Fail || i.Kind == Defer || i.Kind == Blackhole }
 
 // cleanReplyText makes text safe for a reply: one line, without control characters or taint markers.
-func words(text string) string {
+func cleanReplyText(text string) string {
 	return strings.TrimSpace(strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
@@ -160,7 +160,7 @@ func words(text string) string {
 }
 
 // skipSeparators removes leading separators and comments from s.
-func separators(s string) string {
+func skipSeparators(s string) string {
 	for {
 		s = strings.TrimLeft(s, ", \t\r\n")
 		if !strings.HasPrefix(s, "#") {
@@ -171,8 +171,8 @@ func separators(s string) string {
 }
 
 // cutDirective parses a leading keyword such as ":fail:" and returns the rest.
-func special(s string) (kind Kind, rest string, ok bool) {
-	for _, x := range specials {
+func cutDirective(s string) (kind Kind, rest string, ok bool) {
+	for _, x := range directives {
 		if len(s) >= len(x.word) && strings.EqualFold(s[:len(x.word)], x.word) {
 			return x.kind, s[len(x.word):], true
 		}
@@ -218,7 +218,7 @@ func parseItem(s string) ([]Item, error) {
 	one := func(i Item, err error) ([]Item, error) { return []Item{i}, err }
 	if inside, ok := unquote(s); ok && inside != "" {
 		if strings.IndexByte("|/:", inside[0]) >= 0 {
-			return one(parsePlain(inside))
+			return one(parseNonAddress(inside))
 		}
 		if at := strings.LastIndexByte(inside, '@'); at >= 0 {
 			// The quotes enclose the whole item, not a local-part.
@@ -231,18 +231,18 @@ func parseItem(s string) ([]Item, error) {
 	}
 	switch s[0] {
 	case '|', ':':
-		return one(parsePlain(s))
+		return one(parseNonAddress(s))
 	case '/':
 		// X.400 addresses also start with a slash, but have a domain.
 		if a, err := parseAddress(s); err == nil && a.Domain != "" {
 			return one(Item{Kind: Address, Address: a}, nil)
 		}
-		return one(parsePlain(s))
+		return one(parseNonAddress(s))
 	}
 	bare, here := strings.CutPrefix(s, `\`)
 	a, err := parseAddress(bare)
 	if err != nil {
-		if items := apart(s); len(items) > 0 {
+		if items := parseSpaceSeparated(s); len(items) > 0 {
 			return items, nil
 		}
 	}
@@ -251,7 +251,7 @@ func parseItem(s string) ([]Item, error) {
 
 // parseSpaceSeparated parses addresses separated only by white space, as Postfix does. It returns nil if s
 // contains anything else.
-func apart(s string) []Item {
+func parseSpaceSeparated(s string) []Item {
 	var items []Item
 	for rest := s; rest != ""; rest = strings.TrimLeft(rest, " \t") {
 		end := wordEnd(rest)
@@ -285,7 +285,7 @@ func wordEnd(s string) int {
 }
 
 // parseNonAddress parses a command, file or directive item.
-func parsePlain(s string) (Item, error) {
+func parseNonAddress(s string) (Item, error) {
 	switch s[0] {
 	case '|':
 		text := strings.TrimSpace(s[1:])
@@ -300,7 +300,7 @@ func parsePlain(s string) (Item, error) {
 		path, err := policy.Path(s)
 		return Item{Kind: File, Text: path}, err
 	}
-	kind, text, ok := special(s)
+	kind, text, ok := cutDirective(s)
 	text = strings.TrimSpace(text)
 	switch {
 	case !ok:
@@ -317,7 +317,7 @@ func parsePlain(s string) (Item, error) {
 	case kind == Blackhole && text != "":
 		return Item{}, errors.New("only a comma may follow :blackhole:")
 	}
-	return Item{Kind: kind, Text: words(text)}, nil
+	return Item{Kind: kind, Text: cleanReplyText(text)}, nil
 }
 
 // unquote returns the content of s if s is exactly one quoted string.

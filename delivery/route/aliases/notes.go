@@ -22,17 +22,17 @@ func (t *Table) Notes(owned bool) []Fault {
 			notes = append(notes, Fault{e.Line, fmt.Sprintf("%s: addresses listed before :fail: or :defer: receive no mail, although Exim would deliver to them", key)})
 		}
 	}
-	if byLine(owners); len(owners) > 0 {
+	if sortByLine(owners); len(owners) > 0 {
 		what := fmt.Sprintf("bounces for %s go to the sender; Postfix sends them to owner-%[1]s", owners[0].What)
 		if n := len(owners) - 1; n > 0 {
 			what += fmt.Sprintf(" (likewise for %d more)", n)
 		}
 		notes = append(notes, Fault{owners[0].Line, what + `. To do the same, add a separate router for lists with errors_to: '"owner-" + rcpt.local + "@" + rcpt.domain'`})
 	}
-	byLine(notes)
+	sortByLine(notes)
 	return notes
 }
 
-func byLine(faults []Fault) {
+func sortByLine(faults []Fault) {
 	slices.SortStableFunc(faults, func(a, b Fault) int { return cmp.Compare(a.Line, b.Line) })
 }

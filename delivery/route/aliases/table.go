@@ -53,7 +53,7 @@ func ParseTable(text string) (*Table, []Fault) {
 		t.unread++
 		fault(line, what)
 	}
-	scan(text, func(at, line int, entry string) bool {
+	scanEntries(text, func(at, line int, entry string) bool {
 		key, items, err := cutKey(entry)
 		if err != nil {
 			unread(line, err.Error())
@@ -75,12 +75,12 @@ func ParseTable(text string) (*Table, []Fault) {
 		if t.places[i].hash != t.places[i-1].hash {
 			continue
 		}
-		key, _ := t.entry(t.places[i])
+		key, _ := t.entryAt(t.places[i])
 		if first, ok := t.Find(key); ok && first.Line != int(t.places[i].line) {
 			fault(int(t.places[i].line), fmt.Sprintf("duplicate entry for %s; the one on line %d is used", key, first.Line))
 		}
 	}
-	byLine(faults)
+	sortByLine(faults)
 	return t, faults
 }
 
@@ -89,7 +89,7 @@ func (t *Table) Find(key string) (Entry, bool) {
 	hash := maphash.String(t.seed, key)
 	i, _ := slices.BinarySearchFunc(t.places, hash, func(p place, hash uint64) int { return cmp.Compare(p.hash, hash) })
 	for ; i < len(t.places) && t.places[i].hash == hash; i++ {
-		if k, e := t.entry(t.places[i]); k == key {
+		if k, e := t.entryAt(t.places[i]); k == key {
 			return e, true
 		}
 	}
@@ -99,7 +99,7 @@ func (t *Table) Find(key string) (Entry, bool) {
 // All iterates over the entries in no particular order, skipping duplicates.
 func (t *Table) All(yield func(key string, e Entry) bool) {
 	for _, p := range t.places {
-		key, e := t.entry(p)
+		key, e := t.entryAt(p)
 		if first, _ := t.Find(key); first.Line == e.Line && !yield(key, e) {
 			return
 		}
@@ -107,8 +107,8 @@ func (t *Table) All(yield func(key string, e Entry) bool) {
 }
 
 // entryAt parses the entry at p and returns it with its normalized key.
-func (t *Table) entry(p place) (key string, e Entry) {
-	scan(t.text[p.at:], func(_, _ int, entry string) bool {
+func (t *Table) entryAt(p place) (key string, e Entry) {
+	scanEntries(t.text[p.at:], func(_, _ int, entry string) bool {
 		key, e.Items, _ = cutKey(entry)
 		return false
 	}, func(int, string) {})
@@ -118,7 +118,7 @@ func (t *Table) entry(p place) (key string, e Entry) {
 
 // scanEntries calls yield with the offset, line number and unfolded text of each entry, until yield returns
 // false.
-func scan(text string, yield func(at, line int, entry string) bool, fault func(line int, what string)) {
+func scanEntries(text string, yield func(at, line int, entry string) bool, fault func(line int, what string)) {
 	entry, more := "", strings.Builder{} // more accumulates a multiline entry
 	at, begun, number, offset := 0, 0, 0, 0
 	end := func() bool {
@@ -172,15 +172,15 @@ func cutKey(text string) (key, items string, err error) {
 	}
 	key += rest[:end]
 	rest = strings.TrimLeft(rest[end:], " \t")
-	if after, colon := strings.CutPrefix(rest, ":"); colon && !beginsSpecial(rest) {
+	if after, colon := strings.CutPrefix(rest, ":"); colon && !startsWithDirective(rest) {
 		rest = after
 	}
 	return key, rest, nil
 }
 
 // startsWithDirective reports whether s starts with a keyword such as ":fail:".
-func beginsSpecial(s string) bool {
-	_, _, ok := special(s)
+func startsWithDirective(s string) bool {
+	_, _, ok := cutDirective(s)
 	return ok
 }
 

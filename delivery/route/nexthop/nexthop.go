@@ -45,7 +45,7 @@ var ErrForeign = errors.New("the value taken from the message is not a valid hos
 // Parse parses a next-hop specification, which may contain taint markers.
 func Parse(text string) (Hop, error) {
 	text = strings.TrimSpace(text)
-	transport, rest, ok := cut(text)
+	transport, rest, ok := cutTransport(text)
 	if !ok {
 		hosts, err := parseHosts(text)
 		return Hop{Hosts: hosts}, err
@@ -59,7 +59,7 @@ func Parse(text string) (Hop, error) {
 		h.Reply = Refusal(policy.Plain(rest), badDomain)
 		return h, nil
 	case "retry":
-		h.Reply = later(policy.Plain(rest))
+		h.Reply = parseRetry(policy.Plain(rest))
 		return h, nil
 	case "discard":
 		return h, nil
@@ -73,19 +73,19 @@ func Parse(text string) (Hop, error) {
 }
 
 // cutTransport splits a leading "transport:" from text, if there is one.
-func cut(text string) (transport, rest string, ok bool) {
+func cutTransport(text string) (transport, rest string, ok bool) {
 	first := text
 	if end := strings.IndexAny(text, ", \t"); end >= 0 {
 		first = text[:end]
 	}
 	transport, behind, ok := strings.Cut(first, ":")
-	if _, err := netip.ParseAddr(first); !ok || err == nil || strings.HasPrefix(text, "[") || digits(behind) {
+	if _, err := netip.ParseAddr(first); !ok || err == nil || strings.HasPrefix(text, "[") || isDigits(behind) {
 		return "", text, false
 	}
 	return transport, text[len(transport)+1:], true
 }
 
-func digits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+func isDigits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
 // parseHosts parses a list of hosts separated by commas, white space or colons.
 func parseHosts(text string) ([]Host, error) {
@@ -150,7 +150,7 @@ func parseHost(item string) (h Host, rest string, err error) {
 // parsePort parses a port number or, unless it is untrusted, a service name.
 func parsePort(text string) (uint16, error) {
 	n, err := strconv.ParseUint(text, 10, 16)
-	if err != nil && text != "" && !digits(text) && !policy.Foreign(text) {
+	if err != nil && text != "" && !isDigits(text) && !policy.Foreign(text) {
 		var named int
 		named, err = net.LookupPort("tcp", text)
 		n = uint64(named)

@@ -74,14 +74,14 @@ func Choose(l Login, offered []string, state *tls.ConnectionState, host string) 
 			}
 			return name, x, err
 		}
-		return name, l.plainly(name, host), nil
+		return name, l.newFixedExchange(name, host), nil
 	}
 	return "", nil, fmt.Errorf("%w: the server offers %s, but only %s can be used", ErrNone,
-		list(offered), list(l.mechanisms()))
+		formatList(offered), formatList(l.mechanisms()))
 }
 
 // formatList joins names with commas, or returns "none".
-func list(names []string) string {
+func formatList(names []string) string {
 	if len(names) == 0 {
 		return "none"
 	}
@@ -89,25 +89,25 @@ func list(names []string) string {
 }
 
 // newFixedExchange returns the exchange for a mechanism whose responses do not depend on the challenges.
-func (l Login) plainly(name, host string) Exchange {
+func (l Login) newFixedExchange(name, host string) Exchange {
 	switch name {
 	case login:
 		// draft-murchison-sasl-login: the prompts are ignored. The user name waits for the first one, because
 		// not all servers accept an initial response.
-		return &spoken{later: []string{l.User, l.Password}}
+		return &fixedExchange{later: []string{l.User, l.Password}}
 	case xoauth2:
 		// Error details arrive as a challenge, which needs an empty response.
-		return &spoken{first: "user=" + l.User + "\x01auth=Bearer " + l.Token + "\x01\x01", later: []string{""}, begins: true}
+		return &fixedExchange{first: "user=" + l.User + "\x01auth=Bearer " + l.Token + "\x01\x01", later: []string{""}, begins: true}
 	case oauthBearer:
-		return &spoken{first: l.bearer(host), later: []string{"\x01"}, begins: true} // RFC 7628, section 3.2.3
+		return &fixedExchange{first: l.bearerResponse(host), later: []string{"\x01"}, begins: true} // RFC 7628, section 3.2.3
 	case external:
-		return &spoken{first: l.User, begins: true} // RFC 4422, appendix A
+		return &fixedExchange{first: l.User, begins: true} // RFC 4422, appendix A
 	}
-	return &spoken{first: "\x00" + l.User + "\x00" + l.Password, begins: true} // RFC 4616, section 2
+	return &fixedExchange{first: "\x00" + l.User + "\x00" + l.Password, begins: true} // RFC 4616, section 2
 }
 
 // bearerResponse returns the OAUTHBEARER initial response (RFC 7628, section 3.1).
-func (l Login) bearer(host string) string {
+func (l Login) bearerResponse(host string) string {
 	text := "n,a=" + strings.NewReplacer("=", "=3D", ",", "=2C").Replace(l.User) + ",\x01"
 	if name, port, err := net.SplitHostPort(host); err == nil {
 		text += "host=" + name + "\x01port=" + port + "\x01"
@@ -116,14 +116,14 @@ func (l Login) bearer(host string) string {
 }
 
 // fixedExchange sends predetermined responses in order.
-type spoken struct {
+type fixedExchange struct {
 	first  string
 	begins bool // first is sent as the initial response
 	later  []string
 }
 
 // Begin implements Exchange.
-func (s *spoken) Begin() ([]byte, error) {
+func (s *fixedExchange) Begin() ([]byte, error) {
 	if !s.begins {
 		return nil, nil
 	}
@@ -131,7 +131,7 @@ func (s *spoken) Begin() ([]byte, error) {
 }
 
 // Respond implements Exchange.
-func (s *spoken) Respond([]byte) ([]byte, error) {
+func (s *fixedExchange) Respond([]byte) ([]byte, error) {
 	if len(s.later) == 0 {
 		return nil, errors.New("the server sent an unexpected SASL challenge")
 	}
@@ -141,4 +141,4 @@ func (s *spoken) Respond([]byte) ([]byte, error) {
 }
 
 // Done implements Exchange.
-func (s *spoken) Done() error { return nil }
+func (s *fixedExchange) Done() error { return nil }

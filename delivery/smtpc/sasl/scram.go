@@ -12,14 +12,14 @@ import (
 )
 
 // maxIterations limits the computation that a server can demand to about half a second.
-const mostIterations = 1_000_000
+const maxIterations = 1_000_000
 
 // errNoBinding means that the session provides no channel binding.
 var errNoBinding = errors.New("no channel binding")
 
 // exchange is a SCRAM exchange (RFC 5802).
 type exchange struct {
-	talk *scram.ClientConversation
+	conversation *scram.ClientConversation
 }
 
 // newScram starts a SCRAM exchange. A -PLUS mechanism binds it to the TLS session. If the server offers none,
@@ -70,7 +70,7 @@ func (x *exchange) Begin() ([]byte, error) { return x.step("") }
 func (x *exchange) Respond(challenge []byte) ([]byte, error) {
 	for field := range strings.SplitSeq(string(challenge), ",") {
 		if digits, ok := strings.CutPrefix(field, "i="); ok {
-			if n, err := strconv.Atoi(digits); err == nil && n > mostIterations {
+			if n, err := strconv.Atoi(digits); err == nil && n > maxIterations {
 				return nil, fmt.Errorf("the server requested an unsupported SCRAM iteration count of %d", n)
 			}
 		}
@@ -80,13 +80,13 @@ func (x *exchange) Respond(challenge []byte) ([]byte, error) {
 
 // step advances the SCRAM conversation and returns the next response.
 func (x *exchange) step(challenge string) ([]byte, error) {
-	response, err := x.talk.Step(challenge)
+	response, err := x.conversation.Step(challenge)
 	return []byte(response), err
 }
 
 // Done implements Exchange.
 func (x *exchange) Done() error {
-	if !x.talk.Valid() {
+	if !x.conversation.Valid() {
 		return errors.New("the server has not proved that it knows the password")
 	}
 	return nil
