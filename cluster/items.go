@@ -21,7 +21,7 @@ type Item = control.Item
 var ErrOvertaken = control.ErrOvertaken
 
 // ErrNoContent means that no reachable member has the item's content. The caller can retry.
-var ErrNoContent = errors.New("no reachable member has the content")
+var ErrNoContent = errors.New("no reachable member has a copy of the requested configuration, certificate or token")
 
 // Keep stores a new version of an item. before is the number of the current version, or 0 if there is none; if
 // it is out of date, Keep fails with ErrOvertaken. Only the newest versions of each name are retained, up to

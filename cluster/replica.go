@@ -89,7 +89,7 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 	}
 	g, err := group.New(spec)
 	if err != nil {
-		return fmt.Errorf("make the metrics of shard %d: %w", spec.Shard, err)
+		return fmt.Errorf("cannot create the metrics of shard %d: %w", spec.Shard, err)
 	}
 	if n.identity.Stage(spec.Shard) == identity.Wrong {
 		g.Stop(digest.ErrWrong)

@@ -21,7 +21,7 @@ const (
 )
 
 // ErrElsewhere means that this node does not lead the message's shard or may not deliver at the moment.
-var ErrElsewhere = errors.New("another node leads the shard")
+var ErrElsewhere = errors.New("another node is the shard's leader")
 
 // Bounce returns a message to its sender at an operator's request. It holds the message so that no new attempt
 // starts, then completes it and queues the required DSNs.

@@ -61,7 +61,7 @@ func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.
 	}
 	reply, err := all.node.Call(ctx, leader, callPropose, event.Encode(event.Entry{Groups: asked}))
 	if err != nil {
-		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("forward the proposal to %s: %w", leader, err)}, len(groups))
+		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("cannot forward the write to node %s: %w", leader, err)}, len(groups))
 	}
 	return decodeVerdicts(reply, len(groups))
 }
@@ -127,7 +127,7 @@ const (
 func (all *shards) servePropose(ctx context.Context, from string, request []byte) ([]byte, error) {
 	entry, err := event.Decode(request)
 	if err != nil {
-		return nil, fmt.Errorf("decode the proposal from %s: %w", from, err)
+		return nil, fmt.Errorf("cannot decode the write forwarded by node %s: %w", from, err)
 	}
 	reply := make([]byte, len(entry.Groups))
 	if len(reply) == 0 {

@@ -210,7 +210,7 @@ func (s *session) diffHeader(from, to fields.Header) ([]mail.HeaderEdit, error) 
 		return nil, nil
 	}
 	if len(edits) > maxEdits {
-		return nil, fmt.Errorf("%d header changes: %w", len(edits), fields.ErrTooLong)
+		return nil, fmt.Errorf("too many header changes (%d): %w", len(edits), fields.ErrTooLong)
 	}
 	added := 0
 	for _, x := range edits {

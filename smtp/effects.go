@@ -88,7 +88,7 @@ func (s *session) logDiscardedRecipient(to mail.Address, rule string) {
 }
 
 // errDiscarded means that the message is acknowledged but not stored.
-var errDiscarded = errors.New("discarded by a rule")
+var errDiscarded = errors.New("the message was discarded by a policy rule")
 
 // discardContent reads and drops a message that has no recipients left, and returns the reply.
 func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte, h *watch.Header) error {

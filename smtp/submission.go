@@ -64,7 +64,7 @@ func (s *session) completeHeader(m *Mail) error {
 			err = s.computeSubmissionEdits(h)
 		}
 		if err != nil {
-			return fmt.Errorf("complete the header: %w", err)
+			return fmt.Errorf("cannot add the missing headers to the submitted message: %w", err)
 		}
 	}
 	m.setEdits(s.tx.completed)
@@ -89,7 +89,7 @@ func (s *session) completeHeaderEarly(t *transaction, head []byte, over bool) er
 		err = s.computeSubmissionEdits(h)
 	}
 	if err != nil {
-		return s.stageFailure(stageContent, fmt.Errorf("complete the header: %w", err))
+		return s.stageFailure(stageContent, fmt.Errorf("cannot add the missing headers to the submitted message: %w", err))
 	}
 	return nil
 }

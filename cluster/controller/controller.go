@@ -86,7 +86,7 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 	for {
 		term, ok := c.o.Group.Term()
 		if !ok {
-			return fmt.Errorf("the control group: %w", c.o.NotLeader)
+			return fmt.Errorf("cannot manage the cluster from this node: %w", c.o.NotLeader)
 		}
 		m, first := c.o.Group.Map(), c.o.First()
 		if err := ctx.Err(); err != nil {
@@ -109,7 +109,7 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 		}
 		folded, err := c.o.Group.Propose(ctx, term, change)
 		if err != nil {
-			return fmt.Errorf("the control group: %w", err)
+			return fmt.Errorf("cannot manage the cluster from this node: %w", err)
 		}
 		if !folded {
 			continue // the map has changed since the decision

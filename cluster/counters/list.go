@@ -119,7 +119,7 @@ func (c *Counters) registerMetrics() error {
 	dropped, err2 := c.o.Meter.Int64ObservableCounter("quorumta_counters_dropped",
 		metric.WithDescription("Rate limit and greylisting keys evicted early because of the memory limit"))
 	if err := errors.Join(err1, err2); err != nil {
-		return fmt.Errorf("make the metrics of counters: %w", err)
+		return fmt.Errorf("cannot create the rate limit metrics: %w", err)
 	}
 	_, err := c.o.Meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		var here, gone int64

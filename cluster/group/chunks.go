@@ -43,7 +43,7 @@ func (s sharedSnapshots) Pin(ctx context.Context, index uint64) ([]byte, int64, 
 	}
 	if m.Header.Applied < index {
 		s.pins.Release(s.shard, m.ID)
-		return nil, 0, fmt.Errorf("the state of shard %d has applied %d, which is behind its snapshot at %d", s.shard, m.Header.Applied, index)
+		return nil, 0, fmt.Errorf("the state of shard %d ends at log entry %d, before its snapshot at entry %d", s.shard, m.Header.Applied, index)
 	}
 	encoded, err := m.Encode()
 	return encoded, m.Size(), err

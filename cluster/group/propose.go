@@ -25,7 +25,7 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	release := func() {}
 	if n := int64(len(data)); n >= largeEntry {
 		if err := g.inFlight.Acquire(ctx, n); err != nil {
-			return nil, fmt.Errorf("%w: too much is in flight: %w", ErrNotLeader, err)
+			return nil, fmt.Errorf("%w: too many writes are waiting to be committed: %w", ErrNotLeader, err)
 		}
 		release = func() { g.inFlight.Release(n) }
 	}

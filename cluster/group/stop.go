@@ -66,7 +66,7 @@ func (g *Group) Resume() error {
 	defer g.mu.Unlock()
 	switch {
 	case g.halt != nil:
-		return fmt.Errorf("%w for good: %w", ErrStopped, g.halt)
+		return fmt.Errorf("%w permanently: %w", ErrStopped, g.halt)
 	case g.stopped == nil:
 		return errors.New("the replica has not stopped")
 	}

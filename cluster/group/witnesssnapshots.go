@@ -78,7 +78,7 @@ func (s *metadataSink) Write(b []byte) (int, error) {
 // Close implements raft.SnapshotSink.
 func (s *metadataSink) Close() error {
 	if len(s.head) > 0 {
-		return errors.Join(errors.New("the snapshot ends within its header"), s.Cancel())
+		return errors.Join(errors.New("the snapshot header is truncated"), s.Cancel())
 	}
 	return s.SnapshotSink.Close()
 }

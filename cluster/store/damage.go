@@ -20,7 +20,7 @@ var ErrDamaged = errors.New("this replica is damaged and must be rebuilt from th
 
 // ErrForgotten is an ErrDamaged for a log that has lost a synced term or vote, so that the replica could vote
 // twice.
-var ErrForgotten = fmt.Errorf("the log has lost a vote: %w", ErrDamaged)
+var ErrForgotten = fmt.Errorf("a recorded leader election vote is missing from the Raft log: %w", ErrDamaged)
 
 // unknownShard is the name of the damage record for damage that cannot be attributed to a shard.
 const unknownShard = "unknown"
@@ -61,7 +61,7 @@ func (s *Store) failRead(what string, shard uint16, err error) error {
 // has already been recorded, because a refused shard's files remain until it is dropped. If the damaged table
 // spans several shards, the next start determines which one is affected.
 func (s *Store) failBackground(what string, err error) {
-	err = s.withDamagedPath(what, fmt.Errorf("%s: work in the background: %w", what, err))
+	err = s.withDamagedPath(what, fmt.Errorf("%s: a background storage operation failed: %w", what, err))
 	if !isCorruption(err) {
 		_ = s.fail(err)
 		return

@@ -39,7 +39,7 @@ type Founding struct {
 // error or crash, the shard is refused at startup with ErrUnfounded, and Found may be called again.
 func (s *Store) Found(shard uint16, f Founding, r io.Reader) error {
 	if err := s.bootstrapFromStream(shard, f, r); err != nil {
-		return fmt.Errorf("found shard %d: %w", shard, err)
+		return fmt.Errorf("cannot bootstrap shard %d: %w", shard, err)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (s *Store) bootstrapFromStream(shard uint16, f Founding, r io.Reader) error
 	case err != nil:
 		return err
 	case h.Shard != shard:
-		return fmt.Errorf("a stream of shard %d: %w", h.Shard, ErrForeign)
+		return fmt.Errorf("the snapshot belongs to shard %d: %w", h.Shard, ErrForeign)
 	}
 	index, term := max(h.Applied, 1), max(h.Term, 1)
 	now := rows.Head{Cluster: f.Cluster, Lineage: f.Lineage, Applied: index, Term: term, Chain: h.Chain}

@@ -81,7 +81,7 @@ func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal 
 
 // ErrNoFlush means that opening the store was abandoned because a flush failed. The directory stays locked
 // until the process exits.
-var ErrNoFlush = errors.New("failed to flush the newest log entries to a table")
+var ErrNoFlush = errors.New("failed to flush the newest Raft log entries to a database file")
 
 // openOrGiveUp is like pebble.Open, but returns ErrNoFlush if the initial flush fails. Pebble would retry that
 // flush forever and cannot be canceled, so this ends the flush's goroutine and leaks the one that waits for
@@ -129,7 +129,7 @@ func (s *Store) Raise(level int) error {
 			continue
 		}
 		if err := db.RatchetFormatMajorVersion(want); err != nil {
-			return s.fail(fmt.Errorf("raise the format of files to %s: %w", want, err))
+			return s.fail(fmt.Errorf("cannot upgrade the database files to format %s: %w", want, err))
 		}
 	}
 	return nil

@@ -127,7 +127,7 @@ func Open(o Options) (*Store, error) {
 	}
 	for _, dir := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
 		if err := o.FS.MkdirAll(s.path(dir), 0o700); err != nil {
-			return nil, fmt.Errorf("make data directory: %w", err)
+			return nil, fmt.Errorf("cannot create the data directory: %w", err)
 		}
 	}
 	if err := errors.Join(s.syncDir(o.Dir), s.syncDir(o.FS.PathDir(o.Dir))); err != nil {
@@ -337,7 +337,7 @@ func (s *Store) Mark(shard uint16) (*Mark, error) {
 		return nil, err
 	}
 	if has, want := l.Ballots(), m.Ballots(); has < want {
-		return nil, fmt.Errorf("shard %d: %d terms and votes were written, but only %d are in %s: %w", shard, want, has, s.path("log"), ErrForgotten)
+		return nil, fmt.Errorf("shard %d: %d leader election records were written, but only %d are in %s: %w", shard, want, has, s.path("log"), ErrForgotten)
 	}
 	l.CountBallots(m.CountBallots)
 	if expected {

@@ -20,7 +20,7 @@ const (
 	latencySamples = 3
 )
 
-var errNoAnswer = errors.New("no heartbeat was answered")
+var errNoAnswer = errors.New("the other node did not respond to any heartbeat")
 
 // heartbeats tracks the heartbeats to all peers. They use separate connections, so that they do not queue
 // behind entries. A lost TCP segment blocks its connection for one or more round trips, so an unacknowledged

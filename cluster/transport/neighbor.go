@@ -25,7 +25,7 @@ const (
 	maxCacheBytes = 8 * appendLimit
 )
 
-var errNotThere = errors.New("the entries have not arrived")
+var errNotThere = errors.New("the log entries have not arrived from the other replica")
 
 // entryCache holds received entries that are not in the log yet, so that neighbors can fetch them.
 type entryCache struct {

@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	errPipelineEnded = errors.New("an earlier append failed")
+	errPipelineEnded = errors.New("an earlier attempt to replicate log entries failed")
 	errNear          = fmt.Errorf("%w: the follower's latency is now too low for pipelining", net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
 )
 

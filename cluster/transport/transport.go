@@ -24,7 +24,7 @@ const (
 var (
 	errSilent   = errors.New("request not sent: this node's disk is slow")
 	errPassive  = errors.New("request not sent: this node is not accepting leadership")
-	errResigned = errors.New("request not sent: this node has offered leadership to another")
+	errResigned = errors.New("request not sent: this node has offered leadership to another node")
 )
 
 // Stream connects the replicas of a shard. Closing it closes its connections.

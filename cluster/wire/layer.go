@@ -20,7 +20,7 @@ const (
 	installSnapshot = 2
 )
 
-var errFrame = errors.New("request longer than 16 MiB")
+var errFrame = errors.New("the request to another node exceeds the limit of 16 MiB")
 
 // Layer is a shard's raft.StreamLayer. It holds the connections of one open replica, and its addresses are
 // Raft IDs.

@@ -133,7 +133,7 @@ func (c *Credentials) assertion(now time.Time) (string, error) {
 	}
 	signed, err := c.key.signer.Sign(text)
 	if err != nil {
-		return "", fmt.Errorf("sign the assertion: %w", err)
+		return "", fmt.Errorf("cannot sign the OAuth token request (JWT assertion): %w", err)
 	}
 	return signed.CompactSerialize()
 }

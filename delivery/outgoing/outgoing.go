@@ -226,7 +226,7 @@ func (f *Form) Open() (io.ReadCloser, error) {
 	}
 	if _, err := io.CopyN(io.Discard, content, f.skip); err != nil && !errors.Is(err, io.EOF) {
 		_ = content.Close()
-		return nil, fmt.Errorf("read the content: %w", err)
+		return nil, fmt.Errorf("cannot read the message content: %w", err)
 	}
 	return struct {
 		io.Reader

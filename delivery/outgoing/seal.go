@@ -86,7 +86,7 @@ func (s *seal) arrive(d *draft) error {
 	}
 	body := canon.NewBody(form)
 	if _, err := stored.source.WriteTo(body); err != nil {
-		return fmt.Errorf("read the content: %w", err)
+		return fmt.Errorf("cannot read the message content: %w", err)
 	}
 	s.body = body.Sum()
 	return nil

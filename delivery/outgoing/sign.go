@@ -188,7 +188,7 @@ func (d *draft) hash(forms []canon.Form, f *Form) (map[canon.Form][]byte, error)
 		defer func() { f.body = kept.Bytes() }()
 	}
 	if _, err := d.source.WriteTo(io.MultiWriter(writers...)); err != nil {
-		return nil, fmt.Errorf("read the content: %w", err)
+		return nil, fmt.Errorf("cannot read the message content: %w", err)
 	}
 	sums := map[canon.Form][]byte{}
 	for form, b := range bodies {

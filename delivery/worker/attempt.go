@@ -190,7 +190,7 @@ func (a *Attempt) awaitClaim() error {
 }
 
 // errStoreUnhealthy prevents sending a message whose outcome could not be committed.
-var errStoreUnhealthy = fmt.Errorf("%w: the store is unhealthy", queue.ErrNotInOffice)
+var errStoreUnhealthy = fmt.Errorf("%w: this node's storage is unhealthy", queue.ErrNotInOffice)
 
 // fencingCheck runs right before the final dot. It returns an error unless the claim is committed, this node
 // may still deliver, and the recipients are still to be sent.

@@ -59,7 +59,7 @@ type Recipient struct {
 func Read(r io.Reader) (*Report, error) {
 	text, err := io.ReadAll(io.LimitReader(r, MaxRead))
 	if err != nil {
-		return nil, fmt.Errorf("read a report: %w", err)
+		return nil, fmt.Errorf("cannot read a bounce or complaint report: %w", err)
 	}
 	top, _ := message.Read(bytes.NewReader(text)) // an unknown character set or encoding is read as it is
 	if top == nil {

@@ -218,7 +218,7 @@ func commandBackEnd(f *config.File, path string, line []string) (login.BackEnd, 
 		return nil, f.Fault("user", err.Error())
 	}
 	if who.UID() == 0 {
-		return nil, f.Fault(path, "the command would run as root; set the top-level key user to an unprivileged account")
+		return nil, f.Fault(path, "the command would run as root; set \"user\" at the top level of the configuration to an unprivileged account")
 	}
 	return login.NewCommand(line, func(cmd *exec.Cmd) error { return who.Start(cmd, false) }), nil
 }

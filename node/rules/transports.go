@@ -222,7 +222,7 @@ func pipeTransport(f *config.File, path string, p *config.Pipe) (transport.Opene
 		return nil, f.Fault(path+".user", err.Error())
 	}
 	if o.Owner.UID() == 0 {
-		return nil, f.Fault(path, "the command would run as root; set user to an unprivileged account, either in this transport or at the top level")
+		return nil, f.Fault(path, "the command would run as root; set \"user\" to an unprivileged account, either in this transport or at the top level of the configuration")
 	}
 	return pipe.New(o), nil
 }

@@ -47,7 +47,7 @@ var (
 	// ErrNoOffice is an ErrNotProposed: the shard has no known active leader.
 	ErrNoOffice = fmt.Errorf("%w: the shard has no leader", ErrNotProposed)
 	// ErrBusy is an ErrNotProposed: too many groups are waiting.
-	ErrBusy = fmt.Errorf("%w: too many proposals are waiting", ErrNotProposed)
+	ErrBusy = fmt.Errorf("%w: too many writes are waiting to be committed", ErrNotProposed)
 	// ErrRepeats is an ErrNotProposed: the shard has an earlier submission of the message, which it cannot
 	// acknowledge yet. Retry on the same shard; another would create a duplicate.
 	ErrRepeats = fmt.Errorf("%w: the message was already submitted but has not been replicated to a second zone yet", ErrNotProposed)

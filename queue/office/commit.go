@@ -82,7 +82,7 @@ func awaitVerdict(ctx context.Context, settled <-chan batch.Verdict) batch.Verdi
 	case v := <-settled:
 		return v
 	case <-ctx.Done():
-		return batch.Verdict{Err: fmt.Errorf("wait for the shard: %w", ctx.Err())}
+		return batch.Verdict{Err: fmt.Errorf("stopped waiting for the shard to commit the change: %w", ctx.Err())}
 	}
 }
 

@@ -144,7 +144,7 @@ func (a *Agent) Send(peer raft.ServerID, args *raft.InstallSnapshotRequest, data
 		return manifestBody{bytes.NewReader(p.manifest), p.size}, nil
 	}
 	if !errors.Is(err, wire.ErrNoMethod) {
-		return nil, fmt.Errorf("have %s fetch the snapshot: %w", peer, err)
+		return nil, fmt.Errorf("%s could not fetch the snapshot: %w", peer, err)
 	}
 	meta, whole, err := snapshots{a.o.Snapshots, a}.openStream(p.id)
 	if err != nil {

@@ -117,12 +117,12 @@ func New(c Chunks) *Fetcher { return &Fetcher{chunks: c, lastPoll: time.Now()} }
 // start runs the download in the background.
 func (f *Fetcher) serve(request []byte, call callFunc, start func(func(context.Context)) bool) ([]byte, error) {
 	if len(request) == 0 {
-		return nil, errors.New("the request is empty")
+		return nil, errors.New("the snapshot transfer request is empty")
 	}
 	switch kind, body := request[0], request[1:]; {
 	case kind == kindFetch:
 		if !IsManifest(body) {
-			return nil, errors.New("the request has no manifest")
+			return nil, errors.New("the snapshot transfer request has no manifest")
 		}
 		return json.Marshal(f.fetch(bytes.Clone(body), call, start))
 	case kind == kindChunk && len(body) == 20:
@@ -207,13 +207,13 @@ func fetchChunk(ctx context.Context, d Download, id [16]byte, i int, call callFu
 		chunk, err := call(within, request)
 		cancel()
 		if err != nil {
-			return 0, fmt.Errorf("fetch chunk %d: %w", i, err)
+			return 0, fmt.Errorf("cannot fetch snapshot chunk %d: %w", i, err)
 		}
 		if err = d.Add(chunk); !errors.Is(err, ErrDamaged) {
 			return len(chunk), err
 		}
 	}
-	return 0, fmt.Errorf("fetch chunk %d: %w", i, ErrDamaged)
+	return 0, fmt.Errorf("cannot fetch snapshot chunk %d: %w", i, ErrDamaged)
 }
 
 // setProgress records how many chunks have been downloaded.

@@ -125,7 +125,7 @@ func (s *Sink) Write(b []byte) (int, error) {
 	switch {
 	case len(s.head) < 4: // too short to identify
 	case len(s.head) > maxManifestBytes:
-		return 0, errors.New("the manifest is too long")
+		return 0, errors.New("the snapshot manifest is too long")
 	case !IsManifest(s.head):
 		s.isStream = true
 		if _, err := s.SnapshotSink.Write(s.head); err != nil {
@@ -145,7 +145,7 @@ func (s *Sink) Close() error {
 	}
 	// This comes last, because a replica that is recorded as started but holds nothing is treated as damaged.
 	if err := s.agent.o.Begin(); err != nil {
-		return errors.Join(fmt.Errorf("note that the replica begins: %w", err), s.Cancel())
+		return errors.Join(fmt.Errorf("cannot record that the replica has started: %w", err), s.Cancel())
 	}
 	return s.SnapshotSink.Close()
 }

@@ -108,7 +108,7 @@ func (j *Journal) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log
 // the truncated entries still exist, and after an error it would reject everything that follows.
 func (j *Journal) StoreLogs(logs []*raft.Log) error {
 	if err := j.Begin(); err != nil {
-		return fmt.Errorf("note that the replica begins: %w", err)
+		return fmt.Errorf("cannot record that the replica has started: %w", err)
 	}
 	leads := j.Leads()
 	if !leads && !j.replaces && j.pausedForSpace() {
@@ -163,7 +163,7 @@ func (j *Journal) DeleteRange(lo, hi uint64) error {
 	}
 	if remains.Compare(MarkOf(j.Mark)) < 0 {
 		if err := j.Mark.Lower(remains.Term, remains.Index); err != nil {
-			return fmt.Errorf("lower the high-water mark: %w", err)
+			return fmt.Errorf("cannot update the record of the last synced log entry: %w", err)
 		}
 	}
 	err := j.Log.DeleteRange(lo, hi)

@@ -118,7 +118,7 @@ func (p *Promise) accept(v Voter, r request) error {
 	kept := max(r.length, p.least)
 	if kept != p.Kept() {
 		if err := p.store.SetUint64([]byte(key), uint64(kept)); err != nil {
-			return fmt.Errorf("note a promise: %w", err)
+			return fmt.Errorf("cannot store the heartbeat timeout: %w", err)
 		}
 		p.kept.Store(int64(kept))
 	}

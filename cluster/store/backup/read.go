@@ -74,7 +74,7 @@ func (in *Reader) readMetadata() (string, error) {
 	}
 	n := binary.BigEndian.Uint32(length)
 	if n > maxMetadata {
-		return "", fmt.Errorf("%d bytes, at most %d", n, maxMetadata)
+		return "", fmt.Errorf("the metadata has %d bytes, but the limit is %d", n, maxMetadata)
 	}
 	b, err := in.readChecked(nil, int(n))
 	return string(b), err

@@ -142,11 +142,11 @@ func (w *Writer) add(source Source) (Section, error) {
 	case bad != nil:
 		return section, bad
 	case n != size:
-		return section, fmt.Errorf("its stream has %d bytes instead of %d", n, size)
+		return section, fmt.Errorf("the shard's snapshot has %d bytes instead of %d", n, size)
 	case section.Cluster != w.cluster:
-		return section, fmt.Errorf("its state belongs to cluster %q, but the backup to %q", section.Cluster, w.cluster)
+		return section, fmt.Errorf("the shard belongs to cluster %q, but the backup belongs to cluster %q", section.Cluster, w.cluster)
 	case hasShard(w.sections, section.Shard):
-		return section, errors.New("it is already in the backup")
+		return section, errors.New("the shard is already in the backup")
 	}
 	section.Size = size
 	return section, nil

@@ -108,7 +108,7 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 		case err != nil:
 			return err
 		case f.damaged:
-			return fmt.Errorf("%s from byte %d on: %w", path, f.good, ErrDamaged)
+			return fmt.Errorf("%s is unreadable from byte %d onward: %w", path, f.good, ErrDamaged)
 		case f.good > 0 && open != "":
 			return fmt.Errorf("%s was closed but has no trailer: %w", open, ErrDamaged)
 		case !f.closed:

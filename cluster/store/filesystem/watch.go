@@ -70,7 +70,7 @@ func checkBlob(f vfs.File) error {
 		return err
 	}
 	if info.Size() < footerSize {
-		return fmt.Errorf("%d bytes are too few: %w", info.Size(), ErrDamaged)
+		return fmt.Errorf("the file is too short (%d bytes): %w", info.Size(), ErrDamaged)
 	}
 	b := make([]byte, footerSize)
 	if _, err := f.ReadAt(b, info.Size()-footerSize); err != nil {
@@ -78,7 +78,7 @@ func checkBlob(f vfs.File) error {
 	}
 	sum := crc32.Checksum(b[footerSum:], castagnoli)
 	if !strings.HasSuffix(string(b), blobMagic) || binary.LittleEndian.Uint32(b) != (sum>>15|sum<<17)+maskDelta {
-		return fmt.Errorf("it has no proper end: %w", ErrDamaged)
+		return fmt.Errorf("the file has no valid footer: %w", ErrDamaged)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ErrDamaged means that a shard's mark is missing or unreadable, so the loss of its log's tail could go
 // unnoticed. The replica must rejoin as new.
-var ErrDamaged = errors.New("the high-water mark is damaged or missing; let the node rejoin as new")
+var ErrDamaged = errors.New("the record of the last synced log entry is damaged or missing; empty the node's data directory and run quorumta cluster join")
 
 // Options configures a File. Every field is required.
 type Options struct {
@@ -87,7 +87,7 @@ func (v value) less(w value) bool {
 func Open(o Options) (*File, error) {
 	f, err := o.FS.OpenReadWrite(o.Path, vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return nil, fmt.Errorf("open high-water marks: %w", err)
+		return nil, fmt.Errorf("cannot open the record of the last synced log entries: %w", err)
 	}
 	m := &File{
 		o:     o,
@@ -163,12 +163,12 @@ func (f *File) syncLocked(values map[*Mark]value) error {
 	for m, v := range values {
 		m.seq++
 		if _, err := f.file.WriteAt(encode(m.shard, m.seq, v), slotOffset(m.shard, m.seq)); err != nil {
-			f.failed = f.o.Fail(fmt.Errorf("write high-water mark: %w", err))
+			f.failed = f.o.Fail(fmt.Errorf("cannot write the record of the last synced log entry: %w", err))
 			return f.failed
 		}
 	}
 	if err := f.file.SyncData(); err != nil {
-		f.failed = f.o.Fail(fmt.Errorf("sync high-water mark: %w", err))
+		f.failed = f.o.Fail(fmt.Errorf("cannot flush the record of the last synced log entry to disk: %w", err))
 		return f.failed
 	}
 	f.mu.Lock()
@@ -254,7 +254,7 @@ func (m *Mark) loadLocked() (found bool, err error) {
 		b := make([]byte, size)
 		n, err := m.file.file.ReadAt(b, slotOffset(m.shard, slot))
 		if err != nil && !errors.Is(err, io.EOF) {
-			return false, m.file.o.Fail(fmt.Errorf("read high-water mark: %w", err))
+			return false, m.file.o.Fail(fmt.Errorf("cannot read the record of the last synced log entry: %w", err))
 		}
 		seq, v, ok := decode(b[:n], m.shard)
 		switch {
@@ -286,12 +286,12 @@ func (f *File) Drop(shard uint16) error {
 	}
 	for slot := range uint64(2) {
 		if _, err := f.file.WriteAt(make([]byte, size), slotOffset(shard, slot)); err != nil {
-			f.failed = f.o.Fail(fmt.Errorf("drop high-water mark: %w", err))
+			f.failed = f.o.Fail(fmt.Errorf("cannot delete the record of the last synced log entry: %w", err))
 			return f.failed
 		}
 	}
 	if err := f.file.SyncData(); err != nil {
-		f.failed = f.o.Fail(fmt.Errorf("sync high-water mark: %w", err))
+		f.failed = f.o.Fail(fmt.Errorf("cannot flush the record of the last synced log entry to disk: %w", err))
 	}
 	return f.failed
 }
@@ -353,7 +353,7 @@ func (m *Mark) Lower(term, index uint64) error {
 	v := m.want
 	m.file.mu.Unlock()
 	if dropped {
-		return fmt.Errorf("shard %d: the high-water mark has been dropped", m.shard)
+		return fmt.Errorf("shard %d: the record of the last synced log entry has been deleted", m.shard)
 	}
 	return m.file.syncLocked(map[*Mark]value{m: v})
 }

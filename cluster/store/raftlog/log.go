@@ -272,7 +272,7 @@ func (l *Log) appendEntries(logs []*raft.Log, again bool, commit func(b *pebble.
 
 	for _, e := range logs {
 		if last != 0 && e.Index != last+1 {
-			return fmt.Errorf("shard %d: entry %d does not follow %d; the replica must be reopened", l.shard, e.Index, last)
+			return fmt.Errorf("shard %d: log entry %d does not follow entry %d; the replica must be reopened", l.shard, e.Index, last)
 		}
 		last = e.Index
 	}
@@ -345,7 +345,7 @@ func (l *Log) DeleteRange(lo, hi uint64) error {
 	case hi == last:
 		return l.cutTail(lo, hi)
 	}
-	return fmt.Errorf("shard %d: entries %d to %d cannot be deleted from the middle of %d to %d", l.shard, lo, hi, first, last)
+	return fmt.Errorf("shard %d: log entries %d to %d cannot be deleted from the middle of the log (entries %d to %d)", l.shard, lo, hi, first, last)
 }
 
 // Drop durably deletes all entries. It is used when they conflict with a snapshot.

@@ -20,7 +20,7 @@ type State interface {
 }
 
 // ErrInUse is returned for a bulk file that has live values which may not be moved.
-var ErrInUse = errors.New("the bulk file is still in use")
+var ErrInUse = errors.New("the message data file is still in use")
 
 // Shards calls f for each shard that has keys in db.
 func Shards(db *pebble.DB, f func(shard uint16) error) error {
@@ -42,7 +42,7 @@ func Shards(db *pebble.DB, f func(shard uint16) error) error {
 func (r *Rows) Inline(shard uint16, state State, file uint64, move bool) (int64, error) {
 	moved, err := r.inline(shard, state, file, move)
 	if err != nil && !errors.Is(err, ErrInUse) {
-		err = state.Fail(fmt.Errorf("move large values: %w", err))
+		err = state.Fail(fmt.Errorf("cannot compact the message data files: %w", err))
 	}
 	return moved, err
 }

@@ -136,7 +136,7 @@ func writePages(to *os.File, at int64, parts ...[]byte) error {
 		err = io.ErrShortWrite
 	}
 	if err != nil {
-		return fmt.Errorf("write past the page cache: %w", err)
+		return fmt.Errorf("cannot write to disk with direct I/O: %w", err)
 	}
 	return nil
 }

@@ -89,14 +89,14 @@ func (f *file) close() (err error) {
 func OpenFiles(fs vfs.FS, dir string, memory int64, kept int) (*Files, error) {
 	names, err := fs.List(dir)
 	if err != nil {
-		return nil, fmt.Errorf("list large values: %w", err)
+		return nil, fmt.Errorf("cannot list the message data files: %w", err)
 	}
 	most := min(max(memory/8, minFileSize), maxFileSize)
 	f := &Files{fs: fs, dir: dir, sealSize: most, maxOpen: kept, files: map[uint64]*file{}, recent: recent{limit: most / 2}}
 	for _, n := range names {
 		info, err := fs.Stat(fs.PathJoin(dir, n))
 		if err != nil {
-			return nil, fmt.Errorf("list large values: %w", err)
+			return nil, fmt.Errorf("cannot list the message data files: %w", err)
 		}
 		if strings.HasSuffix(n, spareSuffix) {
 			f.spares = append(f.spares, spare{n, info.Size()})
@@ -119,7 +119,7 @@ func OpenFiles(fs vfs.FS, dir string, memory int64, kept int) (*Files, error) {
 func (f *Files) Append(values [][]byte, sums []uint64, again bool) (refs []Ref, synced func() error, err error) {
 	to, at, err := f.write(values, again)
 	if err != nil {
-		return nil, nil, fmt.Errorf("write large values: %w", err)
+		return nil, nil, fmt.Errorf("cannot write a message data file: %w", err)
 	}
 	refs = make([]Ref, len(values))
 	for i, v := range values {
@@ -132,7 +132,7 @@ func (f *Files) Append(values [][]byte, sums []uint64, again bool) (refs []Ref, 
 		defer f.mu.Unlock()
 		to.unsynced--
 		if err != nil {
-			return fmt.Errorf("sync large values: %w", err)
+			return fmt.Errorf("cannot flush a message data file to disk: %w", err)
 		}
 		return nil
 	}, nil
@@ -276,7 +276,7 @@ func (f *Files) Stored(r Ref) ([]byte, error) {
 	defer from.use.RUnlock()
 	b := make([]byte, lengthOf(r))
 	if n, err := from.ReadAt(b, int64(offsetOf(r))); n < len(b) {
-		return nil, fmt.Errorf("%w: file %s ends early: %w", ErrDamaged, fileName(FileOf(r)), err)
+		return nil, fmt.Errorf("%w: file %s is truncated: %w", ErrDamaged, fileName(FileOf(r)), err)
 	}
 	return b, verifyChecksum(r, b)
 }
@@ -304,7 +304,7 @@ func (f *Files) acquire(number uint64) (*file, error) {
 		}
 		var err error
 		if from.File, err = f.fs.Open(f.path(number)); err != nil {
-			return nil, fmt.Errorf("open large values: %w", err)
+			return nil, fmt.Errorf("cannot open a message data file: %w", err)
 		}
 	}
 	from.use.RLock() // never blocks: Remove locks a file only after unlisting it
@@ -340,7 +340,7 @@ func (f *Files) closeIdleLocked() error {
 		err := each.close()
 		each.use.Unlock()
 		if err != nil {
-			return fmt.Errorf("close large values: %w", err)
+			return fmt.Errorf("cannot close a message data file: %w", err)
 		}
 	}
 	return nil
@@ -376,7 +376,7 @@ func (f *Files) Remove(number uint64) error {
 		err = gone.close()
 	}
 	if err = errors.Join(err, f.recycleOrRemove(gone)); err != nil {
-		return fmt.Errorf("remove large values: %w", err)
+		return fmt.Errorf("cannot remove a message data file: %w", err)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func decodeHead(b []byte) (Head, error) {
 	case len(b) > 0 && b[0] != headVersion:
 		return Head{}, fmt.Errorf("the state has version %d, but this binary reads version %d; start the version that wrote it", b[0], headVersion)
 	case len(b) < headFixed:
-		return Head{}, fmt.Errorf("head of %d bytes cannot be decoded", len(b))
+		return Head{}, fmt.Errorf("the header record of the shard's state (%d bytes) cannot be decoded", len(b))
 	}
 	h := Head{Applied: binary.BigEndian.Uint64(b[1:]), Term: binary.BigEndian.Uint64(b[9:]), Cluster: string(b[headFixed:])}
 	copy(h.Chain[:], b[17:])

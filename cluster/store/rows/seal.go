@@ -46,7 +46,7 @@ func (f *Files) Seal() error {
 	var errs []error
 	for _, s := range spares {
 		if err := f.fs.Remove(f.fs.PathJoin(f.dir, s.name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			errs = append(errs, fmt.Errorf("remove spare bulk file: %w", err))
+			errs = append(errs, fmt.Errorf("cannot remove a spare message data file: %w", err))
 		}
 	}
 	return errors.Join(errs...)

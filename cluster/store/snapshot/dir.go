@@ -123,7 +123,7 @@ func (d *dir) Next() uint64 {
 // deletion, which openDir will repeat.
 func (d *dir) Keep(l *Label) (left, err error) {
 	if err := d.writeLabel(l); err != nil {
-		return nil, fmt.Errorf("write snapshot label: %w", err)
+		return nil, fmt.Errorf("cannot write the snapshot metadata: %w", err)
 	}
 	old := d.newest.Swap(l)
 	if old == nil {
@@ -174,7 +174,7 @@ func (d *dir) Fetched() int64 {
 // means that the disk cannot be trusted.
 func (d *dir) Take(id string) error {
 	if err := d.fs.Rename(d.Incoming(), d.file(id+dataSuffix)); err != nil {
-		return fmt.Errorf("take what was fetched: %w", err)
+		return fmt.Errorf("cannot move the downloaded snapshot into place: %w", err)
 	}
 	return syncDir(d.fs, d.path)
 }

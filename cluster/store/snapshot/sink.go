@@ -39,7 +39,7 @@ func (s *sink) Write(b []byte) (int, error) {
 		return 0, nil
 	}
 	if s.fetched > 0 {
-		return 0, errors.New("the snapshot has been fetched")
+		return 0, errors.New("cannot write to a snapshot that has already been downloaded")
 	}
 	if s.data == nil {
 		var err error
@@ -105,7 +105,7 @@ func (s *sink) closeReceived() error {
 	}
 	h := s.header
 	if h.Applied < s.label.Index {
-		return fmt.Errorf("receive snapshot %d: %w: it has applied %d", s.label.Index, ErrBehind, h.Applied)
+		return fmt.Errorf("cannot receive the snapshot at log entry %d: %w: its data ends at entry %d", s.label.Index, ErrBehind, h.Applied)
 	}
 	finish := func() error { return s.snapshots.dir.Take(s.ID()) }
 	if s.data != nil {

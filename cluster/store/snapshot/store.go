@@ -170,7 +170,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, fmt.Errorf("open snapshot: %w", err)
 	}
 	if now.Applied < l.Index {
-		err := fmt.Errorf("the state of shard %d has applied %d, which is behind its snapshot at %d", s.o.Shard, now.Applied, l.Index)
+		err := fmt.Errorf("the state of shard %d ends at log entry %d, before its snapshot at entry %d", s.o.Shard, now.Applied, l.Index)
 		return nil, nil, errors.Join(err, now.Close())
 	}
 	meta.Size = now.Size

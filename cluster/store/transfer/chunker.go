@@ -60,7 +60,7 @@ func (c *chunker) endChunk() {
 func firstKey(frame []byte) ([]byte, error) {
 	length, n := binary.Uvarint(frame[4:])
 	if n <= 0 || length > uint64(len(frame)-4-n) {
-		return nil, errors.New("the frame has no key")
+		return nil, errors.New("a record in the snapshot has no key")
 	}
 	return bytes.Clone(frame[4+n:][:length]), nil
 }
@@ -92,7 +92,7 @@ func (c *chunker) regenerate(view View, i int) ([]byte, error) {
 }
 
 // errFull stops the view from writing frames that belong to the next chunk.
-var errFull = errors.New("the chunk is full")
+var errFull = errors.New("the snapshot chunk is full")
 
 // limitedBuffer is a buffer that returns errFull once it reaches or would exceed room bytes.
 type limitedBuffer struct {

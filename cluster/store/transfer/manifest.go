@@ -100,7 +100,7 @@ func Decode(b []byte) (*Manifest, error) {
 	n := len(b) - sumSize
 	switch {
 	case n < fixed || len(b) > ManifestMost || !IsManifest(b):
-		return nil, fmt.Errorf("%w: %d bytes are not a manifest", ErrBad, len(b))
+		return nil, fmt.Errorf("%w: the data (%d bytes) is not a snapshot manifest", ErrBad, len(b))
 	case binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
 		return nil, fmt.Errorf("%w: the manifest has a wrong checksum", ErrBad)
 	case binary.BigEndian.Uint16(b[4:]) != version:
@@ -118,12 +118,12 @@ func Decode(b []byte) (*Manifest, error) {
 	}
 	count, chunks := binary.BigEndian.Uint32(rest[length:]), rest[length+4:]
 	if uint64(len(chunks)) != uint64(count)*chunkHead {
-		return nil, fmt.Errorf("%w: %d chunks in %d bytes", ErrBad, count, len(chunks))
+		return nil, fmt.Errorf("%w: the manifest lists %d chunks, which does not match its size of %d bytes", ErrBad, count, len(chunks))
 	}
 	for ; len(chunks) > 0; chunks = chunks[chunkHead:] {
 		c := Chunk{Size: int64(binary.BigEndian.Uint32(chunks)), Digest: [32]byte(chunks[4:])}
 		if c.Size == 0 || c.Size > maxChunk {
-			return nil, fmt.Errorf("%w: a chunk of %d bytes", ErrBad, c.Size)
+			return nil, fmt.Errorf("%w: invalid chunk size of %d bytes", ErrBad, c.Size)
 		}
 		m.Chunks = append(m.Chunks, c)
 	}

@@ -39,7 +39,7 @@ func costOf(do func()) cost {
 func sum(file []byte) (total uint64, err error) {
 	const head, segment, kind, varints = 32, 16, 24, 2
 	if len(file) < head+segment || string(file[:4]) != "\x00cwm" || file[kind] != varints {
-		return 0, errors.New("this Go writes counters in another form: change sum")
+		return 0, errors.New("unsupported format of Go's coverage counter file; update the function sum for this Go version")
 	}
 	functions := binary.LittleEndian.Uint64(file[head:])
 	tables := binary.LittleEndian.Uint32(file[head+8:]) + binary.LittleEndian.Uint32(file[head+12:])

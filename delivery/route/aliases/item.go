@@ -68,7 +68,7 @@ var directives = []struct {
 }
 
 // errTooMany means that a list exceeds the recipient limit of a message.
-var errTooMany = fmt.Errorf("more than %d items", maxItems)
+var errTooMany = fmt.Errorf("the alias has more than %d items", maxItems)
 
 // Parse parses a list of items. Text with taint markers (policy.Text) can never be more than part of one item.
 // The error is a *Mistake or reports too many items.

@@ -26,7 +26,7 @@ func newBody(m *transport.Message) *body {
 	return &body{r: bufio.NewReaderSize(m.Content, 32<<10), m: m}
 }
 
-var errEnded = errors.New("the request has ended")
+var errEnded = errors.New("the webhook request has already finished")
 
 // Read implements io.Reader.
 func (b *body) Read(p []byte) (int, error) {

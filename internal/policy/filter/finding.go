@@ -118,7 +118,7 @@ func (f *Finding) changed(content func() (io.Reader, error)) func() (io.Reader, 
 		rest := bufio.NewReader(r)
 		h, err := header.Read(rest, mostHeader)
 		if err != nil {
-			return nil, fmt.Errorf("read the header: %w", err)
+			return nil, fmt.Errorf("cannot read the message header: %w", err)
 		}
 		h, _ = Apply(h, edits)
 		head := bytes.NewReader(h.Bytes())

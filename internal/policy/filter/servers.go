@@ -241,7 +241,7 @@ func (x *server) ping() error {
 
 var (
 	// ErrAway is wrapped by the error of a filter none of whose servers is there.
-	ErrAway = errors.New("no server is available")
+	ErrAway = errors.New("none of the filter's servers is available")
 	// ErrRefused is wrapped where a server does not take a message, as none like it will.
 	ErrRefused = errors.New("cannot scan the message")
 	// errNonsense is wrapped where a server says what its protocol does not know.

@@ -240,7 +240,7 @@ func (r *dataBuilder) recoverShard(from *store.Store, cluster string, m control.
 		_ = w.CloseWithError(err) // never fails
 	}()
 	err = r.bootstrapShard(b, r.owner.Cluster, in)
-	_ = in.CloseWithError(errors.New("the snapshot reader has stopped")) // never fails
+	_ = in.CloseWithError(errors.New("the recovery stopped reading the snapshot")) // never fails
 	return out, err
 }
 
@@ -266,7 +266,7 @@ func exportItems(from *store.Store, old *identity.Identity, before *control.Map)
 		if content, ok := controller.Content(view, x.Number); ok {
 			return content, nil
 		}
-		return nil, fmt.Errorf("%s %d is missing", x.Name, x.Number)
+		return nil, fmt.Errorf("%s version %d is missing from the recovered data", x.Name, x.Number)
 	})
 }
 

@@ -71,7 +71,7 @@ func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, err
 func (s FirstStart) checkAbsent() error {
 	initial := strings.Join(slices.Sorted(maps.Keys(s.Incarnations)), ", ")
 	if len(s.Absent) == 0 && len(s.Incarnations) > 1 {
-		return fmt.Errorf("the cluster bootstraps by itself once %s are running: name a missing member with --without", initial)
+		return fmt.Errorf("the cluster bootstraps automatically once %s are running; to start without a missing member, name it with --without", initial)
 	}
 	for _, name := range s.Absent {
 		if _, listed := s.Incarnations[name]; !listed || name == s.Node {
@@ -98,7 +98,7 @@ func giveToNode(f *config.File, path string) error {
 		err = account.TakeIn(filepath.Dir(path), filepath.Base(path))
 	}
 	if err != nil {
-		return fmt.Errorf("give %s to the node's user: %w", path, err)
+		return fmt.Errorf("cannot make the node's user the owner of %s: %w", path, err)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (s FirstStart) Write(dir string) error {
 		return err
 	}
 	if err := durable.Create(filepath.Join(dir, FirstStartFile), append(text, '\n')); err != nil {
-		return fmt.Errorf("write the file of the first start: %w", err)
+		return fmt.Errorf("cannot write first-start.json: %w", err)
 	}
 	return nil
 }
@@ -63,10 +63,10 @@ func ReadFirstStart(dir, node string) (FirstStart, error) {
 		err = json.Unmarshal(text, &first)
 	}
 	if err != nil {
-		return first, fmt.Errorf("read the file of the first start: %w", err)
+		return first, fmt.Errorf("cannot read first-start.json: %w", err)
 	}
 	if first.Node != node {
-		return first, fmt.Errorf("%s is for node %s, this is %s: take the file that init wrote for %[3]s", path, first.Node, node)
+		return first, fmt.Errorf("%s is for node %s, but this node is %s: use the file that quorumta init wrote for %[3]s", path, first.Node, node)
 	}
 	return first, nil
 }
@@ -126,7 +126,7 @@ func KeepFirstStart(dir, data string) error {
 		}
 	}
 	if err = errors.Join(err, durable.Names(data), durable.Names(dir)); err != nil {
-		return fmt.Errorf("keep the file of the first start: %w", err)
+		return fmt.Errorf("cannot save first-start.json to disk: %w", err)
 	}
 	return nil
 }

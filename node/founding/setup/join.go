@@ -113,7 +113,7 @@ func (j joined) write() (config string, err error) {
 		dir = filepath.Join(j.Dir, fmt.Sprintf("%s-%d", j.Answer.Name, i))
 	}
 	if j.Witness && !j.Answer.Witness {
-		return "", fmt.Errorf("the member runs a version without witness support and has admitted a full node: run quorumta cluster remove %s, and finish the upgrade before you try again", j.Answer.Name)
+		return "", fmt.Errorf("the member that you contacted does not support witnesses and added this node as a full node: run quorumta cluster remove %s, and finish the upgrade before you try again", j.Answer.Name)
 	}
 	n, err := j.planNode()
 	if err != nil {
@@ -183,11 +183,11 @@ func Vacant(dir string) error {
 func (j joined) planNode() (Node, error) {
 	host, text, err := net.SplitHostPort(j.Address)
 	if err != nil {
-		return Node{}, fmt.Errorf("the node's address: %w", err)
+		return Node{}, fmt.Errorf("invalid node address: %w", err)
 	}
 	port, err := strconv.Atoi(text)
 	if err != nil {
-		return Node{}, fmt.Errorf("the node's port: %w", err)
+		return Node{}, fmt.Errorf("invalid node port: %w", err)
 	}
 	n := Node{Name: j.Answer.Name, Host: host, Cluster: port, SMTP: 25, Admin: port + 80, Metrics: 9125}
 	if isLoopback(host) {

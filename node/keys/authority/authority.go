@@ -57,7 +57,7 @@ func New(now time.Time) (*Authority, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, t, t, &key.PublicKey, key)
 	if err != nil {
-		return nil, fmt.Errorf("sign the CA: %w", err)
+		return nil, fmt.Errorf("cannot sign the CA certificate: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {

@@ -70,13 +70,13 @@ func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) 
 func (a *Applicant) completeAddress(ctx context.Context, cluster string) error {
 	host, port, err := net.SplitHostPort(a.Member.Address)
 	if err != nil {
-		return fmt.Errorf("this node's address: %w", err)
+		return fmt.Errorf("invalid address for this node: %w", err)
 	}
 	if host == "" {
 		// Dialing UDP sends nothing; it only selects the local address.
 		way, err := new(net.Dialer).DialContext(ctx, "udp", cluster)
 		if err != nil {
-			return fmt.Errorf("find the cluster at %s: %w", cluster, err)
+			return fmt.Errorf("cannot reach the cluster at %s: %w", cluster, err)
 		}
 		host, _, err = net.SplitHostPort(way.LocalAddr().String())
 		if err = errors.Join(err, way.Close()); err != nil {

@@ -101,7 +101,7 @@ func signProof(key crypto.Signer, incarnation string) ([]byte, error) {
 		Subject: pkix.Name{Organization: []string{"quorumta"}, SerialNumber: incarnation},
 	}, key)
 	if err != nil {
-		return nil, fmt.Errorf("sign the request: %w", err)
+		return nil, fmt.Errorf("cannot sign the join request: %w", err)
 	}
 	return proof, nil
 }
@@ -113,10 +113,10 @@ func (r Request) verifyProof() (crypto.PublicKey, error) {
 		err = csr.CheckSignature()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the request is not signed: %w", err)
+		return nil, fmt.Errorf("the join request has no valid signature: %w", err)
 	}
 	if csr.Subject.SerialNumber != r.Member.Incarnation || r.Member.Incarnation == "" {
-		return nil, errors.New("the request is signed for another incarnation")
+		return nil, errors.New("the join request is signed for another incarnation of the node")
 	}
 	return csr.PublicKey, nil
 }

@@ -162,7 +162,7 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 		both = both[len(both)-3:] // left by interrupted rotations; the newest are in use
 	}
 	if err := e.Node.Trust(ctx, before.Authorities, both); err != nil {
-		return nil, fmt.Errorf("trust a new CA: %w", err)
+		return nil, fmt.Errorf("cannot add the new CA to the cluster's trusted CAs: %w", err)
 	}
 	out, err := e.reissueAll(ctx, ca, members)
 	if err == nil {
@@ -215,7 +215,7 @@ func (e *Exchange) reissueAll(ctx context.Context, ca *authority.Authority, memb
 	for i, x := range members {
 		public, err := x509.ParsePKIXPublicKey(asked[i].Key)
 		if err != nil {
-			return nil, fmt.Errorf("the key of %s: %w", x.Name, err)
+			return nil, fmt.Errorf("cannot parse the public key that node %s sent: %w", x.Name, err)
 		}
 		cert, err := ca.Sign(public, e.Node.Map().Renewal(x), asked[i].Hosts, time.Now())
 		if err != nil {

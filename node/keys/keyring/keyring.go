@@ -179,7 +179,7 @@ func (r *Ring) save(g *issuedCredentials, of *ecdsa.PrivateKey) error {
 	}
 	g.Key = string(key)
 	if err := g.parseKeyPair(); err != nil {
-		return fmt.Errorf("the new certificate: %w", err)
+		return fmt.Errorf("cannot use the new certificate: %w", err)
 	}
 	text, err := json.MarshalIndent(g, "", "  ")
 	if err != nil {

@@ -144,7 +144,7 @@ func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 	case s.problem() != "":
 		return "", errors.New(s.problem())
 	}
-	return "", fmt.Errorf("no token was obtained within %v", maxWait)
+	return "", fmt.Errorf("no OAuth token was obtained within %v", maxWait)
 }
 
 // Replace implements site.Tokens. It reports a rejected token and waits briefly for a different one.

@@ -22,7 +22,7 @@ func (f *Fields) Uint64(n Number, v *uint64) {
 func (f *Fields) Uint32(n Number, v *uint32) {
 	x := f.varint(n, uint64(*v))
 	if x > math.MaxUint32 {
-		f.failMalformed(n, "more than 32 bits")
+		f.failMalformed(n, "the value has more than 32 bits")
 		return
 	}
 	*v = uint32(x)
@@ -171,7 +171,7 @@ func (f *Fields) Uint32s(n Number, v *[]uint32) {
 	for len(f.b) > 0 && f.err == nil {
 		x := f.readVarint(n)
 		if x > math.MaxUint32 {
-			f.failMalformed(n, "more than 32 bits")
+			f.failMalformed(n, "the value has more than 32 bits")
 		}
 		*v = append(*v, uint32(x))
 	}

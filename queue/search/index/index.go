@@ -150,7 +150,7 @@ func (x *Index) Missed(id uint16) {
 }
 
 // errRebuild: the index is of another format.
-var errRebuild = errors.New("a rebuild was requested")
+var errRebuild = errors.New("the search index needs to be rebuilt")
 
 func (x *Index) shard(id uint16) *shard {
 	x.shards.Lock()

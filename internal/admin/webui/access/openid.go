@@ -110,7 +110,7 @@ func (d *Door) Back(w http.ResponseWriter, r *http.Request) (to string, err erro
 	case unsure != nil:
 		return "", unsure
 	case t.Chosen:
-		return "", fmt.Errorf("%s: %w; because users can choose this name at the provider, it must be listed there as %s%s", t.Name, ErrNoRole, ofUser, t.Name)
+		return "", fmt.Errorf("%s: %w; because users can choose this name at the OpenID provider, web.roles must list it as %s%s", t.Name, ErrNoRole, ofUser, t.Name)
 	default:
 		return "", fmt.Errorf("%s: %w", t.Name, ErrNoRole)
 	}

@@ -170,7 +170,7 @@ func (c *conn) find(ctx context.Context, o *Options, filter string) ([]string, e
 				return nil, judge(ctx, err)
 			}
 			if values = append(values, more...); len(values) > mostValues {
-				return nil, lookup.Refused(fmt.Errorf("more than %d values", mostValues))
+				return nil, lookup.Refused(fmt.Errorf("the LDAP search returned more than %d values", mostValues))
 			}
 		}
 	}
@@ -212,7 +212,7 @@ func (c *conn) entries(ctx context.Context, o *Options, filter string) ([]*ldap.
 			return nil, err
 		}
 		if all = append(all, found.Entries...); len(all) > mostValues {
-			return nil, lookup.Refused(fmt.Errorf("more than %d entries", mostValues))
+			return nil, lookup.Refused(fmt.Errorf("the LDAP search returned more than %d entries", mostValues))
 		}
 		elsewhere = cmp.Or(elsewhere, branchOf(found.Referrals))
 		next, ok := ldap.FindControl(found.Controls, ldap.ControlTypePaging).(*ldap.ControlPaging)

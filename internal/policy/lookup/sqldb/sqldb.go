@@ -153,7 +153,7 @@ func (s *Source) runQuery(ctx context.Context, args []any) ([]string, error) {
 			return nil, err
 		}
 		if len(values) == mostRows {
-			return nil, lookup.Refused(fmt.Errorf("more than %d rows", mostRows))
+			return nil, lookup.Refused(fmt.Errorf("the SQL query returned more than %d rows", mostRows))
 		}
 		if value.Valid && value.String != "" {
 			values = append(values, value.String)

@@ -66,7 +66,7 @@ func Read(h header.Header) Chain {
 	for i := 1; i <= c.highest; i++ {
 		s := found[i]
 		if s == nil || s.results == "" || s.message == "" || s.seal == "" {
-			c.broken = fmt.Errorf("set %d is incomplete", i)
+			c.broken = fmt.Errorf("ARC set %d is incomplete", i)
 			return c
 		}
 		want := Pass
@@ -77,7 +77,7 @@ func Read(h header.Header) Chain {
 		if cv == Fail && i == c.highest {
 			c.broken = errFailed
 		} else if cv != want {
-			c.broken = fmt.Errorf("seal %d has cv=%s", i, cv)
+			c.broken = fmt.Errorf("ARC seal %d has cv=%s", i, cv)
 		}
 		c.sets = append(c.sets, *s)
 	}
@@ -85,7 +85,7 @@ func Read(h header.Header) Chain {
 }
 
 // errFailed: an earlier relay has sealed that the chain is broken.
-var errFailed = errors.New("the last seal has cv=fail")
+var errFailed = errors.New("the last ARC seal has cv=fail")
 
 // take notes a field, if it is one of a set.
 func (c *Chain) take(f header.Field, found map[int]*set) error {
