@@ -17,7 +17,7 @@ type apiCommands struct {
 
 type apiKeyCmd struct {
 	Name string `arg:"" help:"Name of the application: lowercase letters, digits, hyphens and dots."`
-	Add  string `help:"Append the key's hash to this file, which should be the one that api.keys names. Default: print the line to add after the key." placeholder:"FILE"`
+	Add  string `help:"Append the key's hash to this file, which should be the one that api.keys names. Default: print the key, followed by the line to add to that file." placeholder:"FILE"`
 }
 
 // Run draws a key. It is printed here and stands nowhere else.

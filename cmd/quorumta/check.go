@@ -11,7 +11,7 @@ import (
 // checkCmd reads a configuration over.
 type checkCmd struct {
 	Config string `help:"Configuration file to validate." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the file's node setting."`
+	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key."`
 	Force  bool   `help:"Allow an even number of cluster members."`
 }
 

@@ -13,7 +13,7 @@ import (
 // serveCmd runs one node.
 type serveCmd struct {
 	Config string `help:"Configuration file of the node." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the file's node setting."`
+	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key."`
 }
 
 // Help implements kong.HelpProvider.

@@ -32,7 +32,7 @@ type sessionCmd struct {
 	Login    string `help:"User name that the client has authenticated as."`
 	Listener string `help:"Name of the listener that the client connects to. Default: the first listener."`
 	Config   string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node     string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	Node     string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
 }
 
 // Run plays the dialogue.

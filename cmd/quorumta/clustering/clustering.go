@@ -208,7 +208,7 @@ func replicas(sh api.Shard) string {
 
 type digestCmd struct {
 	console.Target
-	Deep bool `help:"Checksum the complete state of each replica, which is slower. Default: compare only the running checksums."`
+	Deep bool `help:"Read and checksum all data of each replica, which is slower. Default: compare the checksums that replicas update as they write."`
 }
 
 // Run prints the digests and fails if replicas differ.

@@ -33,7 +33,7 @@ type pushCmd struct {
 	File    string `arg:"" help:"Configuration file to push. Node-specific settings in it are ignored." type:"existingfile"`
 	Check   bool   `help:"Validate the configuration on all nodes without applying it."`
 	Force   bool   `help:"Apply the configuration even if it would reject all mail."`
-	Confirm string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if rejections or deferrals exceed the rate predicted from the last hour's mail." placeholder:"DURATION"`
+	Confirm string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if much more mail is rejected or deferred than a replay of the last hour's mail predicted." placeholder:"DURATION"`
 }
 
 // Run pushes a file.

@@ -24,7 +24,7 @@ type diffCmd struct {
 	Number  uint64 `help:"Number of the pushed configuration to compare with. Default: the latest."`
 	Since   string `help:"Replay the mail received since this time through both configurations and report what would change. Examples: 24h, 9:30, wed." placeholder:"TIME"`
 	Until   string `help:"With --since: stop the replay at this time. Default: now." placeholder:"TIME"`
-	Details bool   `help:"With --since: print each changed or unpredictable decision as one JSON object per line."`
+	Details bool   `help:"With --since: print one JSON line for each decision that would change or that the replay cannot predict."`
 }
 
 // Run prints the difference. Secrets stay away, so that a difference in them alone is told.

@@ -149,7 +149,7 @@ func member(status *api.Status, name string) bool {
 
 type shardsCmd struct {
 	target
-	Count int `arg:"" help:"Number of shards; 0 means one per node."`
+	Count int `arg:"" help:"Number of shards (partitions of the queue); 0 means one per node."`
 }
 
 // Run sets the number of shards.
@@ -212,7 +212,7 @@ type skipCmd struct {
 	target
 	Shard uint16 `arg:"" help:"Shard number, as shown by \"cluster status\"."`
 	Index uint64 `arg:"" help:"Index of the Raft log entry, as reported in the log of the node whose replica stopped."`
-	Force bool   `help:"Skip the entry even if no reachable replica has stopped at it. If the entry is valid, its changes are lost."`
+	Force bool   `help:"Skip the log entry even if it is not blocking any reachable replica. If the entry is valid, its changes are lost."`
 }
 
 // Run leaves the entry out.

@@ -27,13 +27,13 @@ type Command struct {
 	Dir        string   `help:"Output directory, which gets one subdirectory per node. Default: set up this machine's node in /etc/quorumta, which requires the installed package."`
 	Nodes      int      `help:"Number of nodes to generate for a single host. To use one host per node, use --node instead." default:"3"`
 	Host       string   `help:"Address of this host. Default: 127.0.0.1, or with --join the local address that is used to reach the cluster."`
-	Port       int      `help:"Cluster port, for traffic between nodes. With --nodes, node i uses PORT+i, plus PORT+100+i for SMTP and PORT+200+i as its admin port." default:"7900" placeholder:"PORT"`
+	Port       int      `help:"Cluster port, for traffic between nodes. With --nodes, node i uses PORT+i, plus PORT+100+i for SMTP, PORT+200+i as its admin port and PORT+300+i for metrics." default:"7900" placeholder:"PORT"`
 	Node       []string `help:"Add a node with this name at this IP address or fully qualified host name. Repeat the flag for each node." placeholder:"NAME=ADDRESS"`
 	Zone       []string `help:"Availability zone of all nodes (ZONE) or of one node (NAME=ZONE). Replicas are spread across zones. Can be repeated." placeholder:"ZONE"`
 	Smarthost  string   `help:"Relay all outbound mail through this smarthost, like Postfix's relayhost. Default: deliver to MX hosts." placeholder:"HOST:PORT"`
 	Trust      []string `help:"Allow clients in this network to relay, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
 	Domain     string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
-	Postmaster string   `help:"Forward mail for local accounts, such as cron output for root, to this address. Default: deliver it to /var/mail, if the package is installed and this is a single node (with --dir, one without a smarthost)." placeholder:"ADDRESS"`
+	Postmaster string   `help:"Forward mail for local accounts, such as cron output for root, to this address. Default: a single node installed from the package delivers it to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
 	Signed     bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name." name:"letsencrypt"`
 	Force      bool     `help:"Allow an even number of nodes."`
 	Joining

@@ -98,7 +98,7 @@ func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
 type releaseCmd struct {
 	chosen
 	Restored  bool     `help:"Release mail that is waiting after a backup restore or a recovery; without IDs or selection flags, release all of it. Messages that were put on hold stay on hold."`
-	Recipient []string `help:"Release only this recipient from a hold set by a policy rule. Requires one message ID; can be repeated." placeholder:"ADDRESS"`
+	Recipient []string `help:"Release only this recipient, which a policy rule has put on hold. Requires one message ID; can be repeated." placeholder:"ADDRESS"`
 }
 
 // Run releases the messages.

@@ -24,9 +24,9 @@ type Events struct {
 	Sender    string `help:"Show only events for mail from this address or domain. Use <> for the null sender." placeholder:"ADDRESS"`
 
 	Deliveries bool `help:"Show only the outcome of each delivery attempt, with the fields of cPanel's delivery reports." xor:"only"`
-	Refused    bool `help:"Show only rejected mail. Chronological output, as with --since, includes rejections by default." xor:"only"`
+	Refused    bool `help:"Show only rejected mail. Without this flag, rejections are listed along with other events if you use --since, --until, --recipient or --sender." xor:"only"`
 
-	Format string `help:"Export the events as an unordered table for tools such as DuckDB or Spark: parquet, csv or json. Each event has a unique number." enum:",parquet,csv,json" default:""`
+	Format string `help:"Export format for tools such as DuckDB or Spark: parquet, csv or json. Rows are unsorted; each has a unique event number." enum:",parquet,csv,json" default:""`
 }
 
 // narrow says in the request when events happened, and whose they are.

@@ -186,7 +186,7 @@ type showCmd struct {
 	ID      string `arg:"" help:"Message ID."`
 	Routes  bool   `help:"Also show how each recipient would be routed now: routers, hosts, TLS policy, limits and suspensions. This performs DNS lookups."`
 	Content string `help:"Save the message to this file in the form in which it would be sent. Requires the admin role." type:"path" placeholder:"FILE"`
-	At      string `help:"Show the message's state and wait reason at this time, such as 2h (ago), 14:03 or 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
+	At      string `help:"Show the message's state, and why it was waiting, at this time, such as 2h (ago), 14:03 or 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
 	source
 }
 

@@ -20,7 +20,7 @@ import (
 // compareCmd proves a new configuration by yesterday's mail.
 type compareCmd struct {
 	Config string   `required:"" help:"New configuration file to test." placeholder:"FILE" type:"existingfile"`
-	Node   string   `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	Node   string   `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
 	Logs   []string `arg:"" name:"log" help:"Postfix, Exim or Sendmail log files, oldest first. Rotated and compressed files are supported." type:"existingfile"`
 	Ask    bool     `help:"For each difference, also query the locally installed Postfix or Exim for its current result."`
 	JSON   bool     `name:"json" help:"Print the output as JSON."`

@@ -19,7 +19,7 @@ type knownCmd struct {
 	Reply  string `arg:"" optional:"" help:"SMTP reply to classify, such as '421 4.7.28 Too fast'. Default: print all profiles and reply rules."`
 	Host   string `help:"Name of the host that sent the reply. Default: a host that belongs to no known provider." placeholder:"NAME"`
 	Config string `help:"Configuration file whose known_sites settings apply. Default: /etc/quorumta/quorumta.yaml, if it exists." type:"existingfile"`
-	Node   string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 

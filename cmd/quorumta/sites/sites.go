@@ -16,7 +16,7 @@ import (
 // Commands are the commands about sites.
 type Commands struct {
 	List    listCmd    `cmd:"" help:"List active destinations (sites), suspensions, routing overrides, adaptive throttling and IP warm-up progress."`
-	Show    showCmd    `cmd:"" help:"Show the delivery state of one destination, provider or IP address that is being warmed up."`
+	Show    showCmd    `cmd:"" help:"Show the delivery state of a destination or provider, or the warm-up progress of a source IP address."`
 	Known   knownCmd   `cmd:"" help:"Print the provider profiles, or show how an SMTP reply is classified. Exits with status 1 if no rule matches the reply."`
 	Suspend suspendCmd `cmd:"" help:"Suspend delivery for a destination, recipient domain, sender or authenticated user."`
 	Resume  resumeCmd  `cmd:"" help:"End a suspension, or retry a failing destination immediately."`
@@ -32,7 +32,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 
 type showCmd struct {
 	console.Target
-	Name string `arg:"" help:"Destination as shown by \"site list\", host name, provider name, or IP address that is being warmed up."`
+	Name string `arg:"" help:"Destination as shown by \"site list\", a host name or a provider name. To see warm-up progress, give a source IP address."`
 }
 
 // Run prints what is known of one site.

@@ -14,7 +14,7 @@ type expressionCmd struct {
 	Rcpt       string `help:"Recipient address." placeholder:"ADDRESS"`
 	who
 	Config string `help:"Configuration file that defines the networks, lists and lookups that the expression uses." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 

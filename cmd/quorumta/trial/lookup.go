@@ -22,7 +22,7 @@ type lookupCmd struct {
 	Key    string `arg:"" help:"Key to look up: an email address, domain, IP address or other string."`
 	Get    bool   `help:"Look up only the exact key, as get() does. Default: also try broader keys, such as the domain of an address."`
 	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
