@@ -77,7 +77,7 @@ func (n *Node) receiveMap(from control.Certificate, member bool, text []byte) er
 	switch {
 	case len(own.Members) == 1 && own.Current(n.identity.RaftID()) && !sameCluster(own, m):
 		n.shutDown(fmt.Errorf("%w: %s bootstrapped a new cluster in the empty directory %s, but %s reports that the original cluster is still running. "+
-			"1. If this node has accepted mail, run quorumta recover --deliver, start the node and wait until its queue is empty. "+
+			"1. If this node has accepted mail, run quorumta recover --deliver --i-know-what-may-be-lost (which affects only this node), start the node and wait until its queue is empty. "+
 			"2. Stop the node and move its data directory aside. 3. Join %[2]s to the original cluster with a token from quorumta cluster token", ErrClone, n.o.Name, n.o.Dir, from.Name))
 	case member || n.Leader(0) == "": // a node that knows the leader gets its maps from members
 		n.adopt(m)

@@ -220,7 +220,12 @@ func (s *Server) sendOne(ctx context.Context, m *mailing, i int) BatchResult {
 		case !callerOf(ctx).counts():
 			err = unknownKey()
 		default:
-			sent, err = s.send(ctx, m.message(i))
+			q := m.message(i)
+			build := q.parcel
+			if m.largest > small {
+				build = q.lazyParcel
+			}
+			sent, err = s.submit(ctx, q, build)
 		}
 	}); broken != nil {
 		err = broken

@@ -22,6 +22,10 @@ type parcel struct {
 	// to are the recipients, named for errors as the application has them: "to[1]".
 	to      []recipient
 	content [][]byte // in pieces
+	// encode, if set, produces the content once the recipients have been accepted. Until then,
+	// minSize stands in for its size.
+	encode  func() error
+	minSize int
 	utf8    bool
 	// release is when it is to be sent; zero: at once.
 	release time.Time
@@ -134,7 +138,7 @@ func (d dialogue) transact(name string, p *parcel) (string, error) {
 	for _, piece := range p.content {
 		size += len(piece)
 	}
-	parameters := fmt.Sprintf(" SIZE=%d", size)
+	parameters := fmt.Sprintf(" SIZE=%d", max(size, p.minSize))
 	if p.utf8 {
 		parameters += " SMTPUTF8"
 	}
@@ -146,6 +150,11 @@ func (d dialogue) transact(name string, p *parcel) (string, error) {
 	}
 	for _, r := range p.to {
 		if _, err := d.exchange(r.path, 2, "RCPT TO:<%s>", r.Address); err != nil {
+			return "", err
+		}
+	}
+	if p.encode != nil {
+		if err := p.encode(); err != nil {
 			return "", err
 		}
 	}

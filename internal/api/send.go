@@ -41,11 +41,16 @@ var errSuppressed = errors.New("all recipients are suppressed")
 // send answers MessageSend. Size limits are checked first, then the idempotency key, and rate
 // limits last, in the SMTP session.
 func (s *Server) send(ctx context.Context, q *Send) (*Sent, error) {
+	return s.submit(ctx, q, q.parcel)
+}
+
+// submit sends the message that build makes of q.
+func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string, maxSize int64, now time.Time) (*parcel, error)) (*Sent, error) {
 	if err := s.o.Queue.MayEditHeader(); err != nil {
 		return nil, fault(connect.CodeUnavailable, "the API cannot accept messages until all nodes run a version that supports it: %w", err)
 	}
 	who := callerOf(ctx)
-	p, err := q.parcel(s.o.Hostname, s.size.Load().room.most, s.now())
+	p, err := build(s.o.Hostname, s.size.Load().room.most, s.now())
 	if err != nil {
 		return nil, err
 	}
@@ -121,16 +126,33 @@ func (q *Send) describe(c *Client) error {
 
 // parcel makes the message. It stops as soon as that exceeds maxSize bytes.
 func (q *Send) parcel(hostname string, maxSize int64, now time.Time) (*parcel, error) {
-	p, l, err := q.letter(hostname, now)
-	if err != nil || len(q.Raw) > 0 {
-		return p, err
+	p, err := q.lazyParcel(hostname, maxSize, now)
+	if err == nil && p.encode != nil {
+		err = p.encode()
+		p.encode, p.minSize = nil, 0
 	}
+	return p, err
+}
+
+// lazyParcel is like parcel, but leaves the encoding to the SMTP session. Templates can make a message
+// far larger than its request, so that work must wait until rate limits have let it pass.
+func (q *Send) lazyParcel(hostname string, maxSize int64, now time.Time) (*parcel, error) {
+	p, l, err := q.letter(hostname, now)
+	if err == nil && len(q.Raw) == 0 {
+		p.encode, p.minSize = func() error { return p.encodeLetter(l, maxSize) }, len(q.Text)+len(q.HTML)
+	}
+	return p, err
+}
+
+// encodeLetter sets the parcel's content.
+func (p *parcel) encodeLetter(l *compose.Letter, maxSize int64) error {
 	b := limitedBuffer{limit: maxSize}
-	if err = l.Write(&b); b.exceeded {
-		return nil, invalid("the encoded message exceeds the size limit; send a smaller message")
+	err := l.Write(&b)
+	if b.exceeded {
+		return invalid("the encoded message exceeds the size limit; send a smaller message")
 	}
 	p.content = b.pieces
-	return p, err
+	return err
 }
 
 // limitedBuffer collects up to limit bytes. It keeps them in pieces, so that growing copies nothing.
