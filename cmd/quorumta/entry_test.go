@@ -26,6 +26,7 @@ import (
 	"quorumta/bench/trial"
 	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/test/testenv"
 )
 
 // town is a cluster of nodes on hosts of their own, and a host outside.
@@ -41,6 +42,7 @@ var laboratory sync.Mutex
 
 func inTown(t *testing.T, names ...string) *town {
 	t.Helper()
+	testenv.SkipIfShort(t, "starts nodes")
 	if err := netns.Available(); err != nil {
 		t.Skip(err)
 	}

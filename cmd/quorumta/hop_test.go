@@ -57,6 +57,7 @@ func listen(t *testing.T, server *gosmtp.Server) string {
 	go func() { ended <- server.Serve(listener) }()
 	t.Cleanup(func() {
 		_ = server.Close()
+		_ = listener.Close() // Close misses it if Serve has not started yet
 		<-ended
 	})
 	return listener.Addr().String()

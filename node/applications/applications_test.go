@@ -103,6 +103,7 @@ func (m *mailbox) run(t *testing.T) string {
 	go func() { ended <- s.Serve(l) }()
 	t.Cleanup(func() {
 		_ = s.Close()
+		_ = l.Close() // Close misses it if Serve has not started yet
 		<-ended
 	})
 	return l.Addr().String()
@@ -121,13 +122,13 @@ type house struct {
 // inHouse runs a cluster; more is what its section api says beside the usual.
 func inHouse(t *testing.T, nodes int, more string) *house {
 	t.Helper()
-	testenv.SkipIfShort(t, "starts nodes")
 	return inHouseWith(t, nodes, more, "")
 }
 
 // inHouseWith is inHouse with further sections in the configuration.
 func inHouseWith(t *testing.T, nodes int, more, sections string) *house {
 	t.Helper()
+	testenv.SkipIfShort(t, "starts nodes")
 	h := &house{t: t, keys: map[string]string{}}
 	file := filepath.Join(t.TempDir(), "keys")
 	for _, name := range []string{"shop", "crm"} {
