@@ -16,8 +16,9 @@ import (
 	"quorumta/queue/event"
 )
 
-// previousRelease is the commit from which TestRollingUpgradeUnderLoad upgrades.
-const previousRelease = "a2020328bd87a57148442cfacac42ce1e122e1fd"
+// previousRelease is the commit from which TestRollingUpgradeUnderLoad upgrades. It has an older format
+// version, so that the test also covers finishing an upgrade.
+const previousRelease = "20a3c18ed7a2494ef9ea8edc143601a1d8361162"
 
 // previousBinary returns the binary that COMPAT_PROGRAM names, or else builds previousRelease.
 func previousBinary(t *testing.T) string {

@@ -129,7 +129,7 @@ func (o *operator) swapWhileDown(away, old, third string) {
 				return node.Remove(ctx, old, false)
 			}),
 			func() bool {
-				moved = c.groupsWithVoters(away, fresh, third)
+				moved = c.groupsWithVoters(fresh, away, third)
 				return len(moved) > 1 && moved[0] == 0 // the control group and at least one shard
 			},
 			down(old, third), up(away),
@@ -141,13 +141,14 @@ func (o *operator) swapWhileDown(away, old, third string) {
 		o.leave(old))...)
 }
 
-// groupsWithVoters returns the groups that are not retiring and whose leader reports exactly these
-// voters, as the map wants them.
+// groupsWithVoters returns the groups that are not retiring and that have exactly these voters, as
+// the map wants them. It asks the first named node, because the leader also reports a configuration
+// that it has not replicated yet.
 func (c *Cluster) groupsWithVoters(names ...string) (ids []control.ShardID) {
+	p := c.process(names[0])
 	slices.Sort(names)
 	m := c.newest()
 	for _, s := range m.Groups() {
-		p := c.process(c.Leader(s.ID))
 		if p == nil || s.Retiring || !c.hasLeader(s.ID) {
 			continue
 		}
