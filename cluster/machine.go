@@ -74,9 +74,9 @@ var (
 	// ErrRemoved is returned by Run when the node is no longer a member.
 	ErrRemoved = errors.New("this node is no longer a cluster member")
 	// ErrDiskFull means that too few of the shard's replicas have the minimum free space.
-	ErrDiskFull = errors.New("too many replicas have a full disk")
+	ErrDiskFull = errors.New("too many replicas of the shard are on nodes that have a full disk")
 	// ErrRetires means that the shard accepts no new mail and will be deleted. It wraps ErrNotLeader.
-	ErrRetires = fmt.Errorf("%w: the shard is retiring", ErrNotLeader)
+	ErrRetires = fmt.Errorf("%w: the shard is retiring (being emptied for removal)", ErrNotLeader)
 )
 
 // remoteErrors lists the errors that still match with errors.Is after a handler on another node has returned

@@ -301,7 +301,7 @@ func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []b
 		return nil, fmt.Errorf("%w: %w", ErrNotLeader, err)
 	}
 	if s, ok := n.clusterMap.Now().Shard(shard); ok && s.Sealed != 0 {
-		return nil, fmt.Errorf("%w: shard %d has retired", ErrNotLeader, shard)
+		return nil, fmt.Errorf("%w: shard %d has been emptied and removed", ErrNotLeader, shard)
 	}
 	if above := trace.SpanContextFromContext(ctx); !above.IsValid() || above.IsRemote() {
 		return g.Propose(ctx, term, data) // no local parent span, as for a batch: a new span would be an orphan

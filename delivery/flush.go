@@ -91,7 +91,7 @@ func (d *Deliverer) flushShard(ctx context.Context, q *queue.Office, hosts hostN
 		}
 	})
 	if err := group.Wait(); err != nil {
-		return flushed, fmt.Errorf("reschedule mail waiting for %s: %w", hosts.Any(), err)
+		return flushed, fmt.Errorf("cannot reschedule mail waiting for %s: %w", hosts.Any(), err)
 	}
 	return flushed, nil
 }

@@ -63,7 +63,7 @@ func (n *node) runPreview(ctx context.Context, text []byte, o forecast.Options) 
 	}
 	var done [2]func()
 	if o.Today, done[0], err = n.newPreviewConfig(today); err != nil {
-		return nil, fmt.Errorf("load this node's current configuration: %w", err)
+		return nil, fmt.Errorf("cannot load this node's current configuration: %w", err)
 	}
 	defer done[0]()
 	if o.Tomorrow, done[1], err = n.newPreviewConfig(tomorrow); err != nil {

@@ -328,7 +328,7 @@ func (n *node) listenMetrics() (net.Listener, error) {
 	}
 	l, err := net.Listen("tcp", n.file.Admin.Metrics)
 	if err != nil {
-		return nil, fmt.Errorf("listen for /metrics: %w", err)
+		return nil, fmt.Errorf("cannot listen for /metrics: %w", err)
 	}
 	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", Most: 200, Each: 50, Guard: n.connectionGuard()}), nil
 }

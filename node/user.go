@@ -58,7 +58,7 @@ func switchUser(f *config.File) error {
 		return f.Fault("user", err.Error())
 	}
 	if err := chownNodeFiles(f, who); err != nil {
-		return fmt.Errorf("transfer ownership of the node's files to %s: %w", who, err)
+		return fmt.Errorf("cannot transfer ownership of the node's files to %s: %w", who, err)
 	}
 	return launch.As(who, requiredCapabilities(f, who), allowsSetUID(f))
 }

@@ -30,7 +30,7 @@ func (q *Queue) RecordFeedback(ctx context.Context, r *feedback.Report, ip strin
 	for _, id := range r.IDs {
 		matches, added, err := q.recordFeedback(ctx, id, r, event.FeedbackSource{Reporter: r.Reporter, IP: ip})
 		if err != nil {
-			return "", 0, fmt.Errorf("record a bounce or complaint for %s: %w", id, err)
+			return "", 0, fmt.Errorf("cannot record a bounce or complaint for %s: %w", id, err)
 		}
 		if matches {
 			return id, added, nil

@@ -65,7 +65,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 		return nil
 	}
 	if err := q.checkFormatVersion(g); err != nil {
-		return fmt.Errorf("record the outcome of %s: %w", g.ID, err)
+		return fmt.Errorf("cannot record the outcome of the delivery attempt for %s: %w", g.ID, err)
 	}
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		v := q.shards.Propose(ctx, g.ID.Shard(), g)
@@ -75,7 +75,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 			continue
 		case v.Definite() && v.Result == state.Malformed:
 			q.markAttemptsLost(g)
-			return fmt.Errorf("record the outcome of %s: the events are inconsistent with the message's state", g.ID)
+			return fmt.Errorf("cannot record the outcome of %s: the events are inconsistent with the message's state", g.ID)
 		case v.Definite():
 			q.endAttempts(g)
 			return nil
@@ -86,7 +86,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 		}
 		if !clock.Pause(ctx, wait) {
 			q.markAttemptsLost(g)
-			return fmt.Errorf("record the outcome of %s: %w (last attempt: %v, result %d)", g.ID, ctx.Err(), v.Err, v.Result)
+			return fmt.Errorf("cannot record the outcome of %s: %w (last attempt: %v, result %d)", g.ID, ctx.Err(), v.Err, v.Result)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 	}
 	if outcome.Report != nil {
 		if len(outcome.Report.Content) > event.MaxPart {
-			return g, fmt.Errorf("record the outcome of %s: its DSN is too large (%d bytes); the limit is %d",
+			return g, fmt.Errorf("cannot record the outcome of %s: its DSN is too large (%d bytes); the limit is %d",
 				outcome.ID, len(outcome.Report.Content), event.MaxPart)
 		}
 		g.Events = append(g.Events, q.completeDSN(outcome))

@@ -66,7 +66,7 @@ func (m *arrival) Replace(head fields.Header, body io.ReadCloser) (size int64, e
 	}
 	if err != nil {
 		other.Abort()
-		return 0, false, fmt.Errorf("store the replacement body: %w", err)
+		return 0, false, fmt.Errorf("cannot store the replacement body: %w", err)
 	}
 	m.Upload.Abort()
 	m.Upload = other

@@ -178,7 +178,7 @@ func (s *session) applyFilterChanges(t *transaction, a *arrival, m *Mail, f *fil
 	}
 	body, err := f.Body()
 	if err != nil {
-		return fmt.Errorf("read the replacement body: %w", err)
+		return fmt.Errorf("cannot read the replacement body: %w", err)
 	}
 	size, eight, err := a.Replace(head, body)
 	t.size, t.envelope.EightBit = size, t.envelope.EightBit || eight

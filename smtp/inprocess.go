@@ -21,7 +21,7 @@ func (s *Server) Connect(listener string, who caller.Known) (net.Conn, error) {
 		theirs, ours, err := socketpair()
 		if err != nil {
 			s.releaseSlot()
-			return nil, fmt.Errorf("connect to the listener %s: %w", listener, err)
+			return nil, fmt.Errorf("cannot connect to the listener %s: %w", listener, err)
 		}
 		who.UnixConn = ours
 		go p.serve(who)

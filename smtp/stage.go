@@ -77,7 +77,7 @@ func (m *Mail) AtEnd(f func()) {
 }
 
 // errNoContent is returned by Mail.Content before the content stage.
-var errNoContent = errors.New("the message content is not available at this stage")
+var errNoContent = errors.New("the message content is not available at this stage of the SMTP session")
 
 // Content returns a new reader for the client's message, with the header edits made before this stage. It
 // streams from the queue's spool, so a stage need not hold the message in memory.
@@ -115,7 +115,7 @@ func (m *Mail) Header() (fields.Header, error) {
 			return nil, err
 		}
 		if m.header, err = fields.Read(bufio.NewReader(content), maxHeaderBytes); err != nil {
-			return nil, fmt.Errorf("read the header: %w", err)
+			return nil, fmt.Errorf("cannot read the header: %w", err)
 		}
 	}
 	return slices.Clone(m.header), nil

@@ -21,22 +21,22 @@ var ErrToken = errors.New("the join token is unknown, used or expired: create a 
 // is idempotent.
 func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	if x.Name == "" || strings.ContainsAny(x.Name, "/ ") || x.Incarnation == "" || x.Address == "" {
-		return nil, fmt.Errorf("join %q: a member needs an incarnation, an address, and a name without slashes or spaces", x.Name)
+		return nil, fmt.Errorf("cannot join %q: a member needs an incarnation, an address, and a name without slashes or spaces", x.Name)
 	}
 	if x.Level < m.Level {
-		return nil, fmt.Errorf("join %s: its version of quorumta is too old: it supports format version %d, but the cluster uses %d", x.Name, x.Level, m.Level)
+		return nil, fmt.Errorf("cannot join %s: its version of quorumta is too old: it supports format version %d, but the cluster uses %d", x.Name, x.Level, m.Level)
 	}
 	if x.Witness && m.Level == 0 {
-		return nil, fmt.Errorf("join %s: a witness can join only after all initial members have started: %w", x.Name, ErrFounding)
+		return nil, fmt.Errorf("cannot join %s: a witness can join only after all initial members have started: %w", x.Name, ErrFounding)
 	}
 	if x.Witness && m.Level < CertifiedLevel {
-		return nil, fmt.Errorf("join %s: a witness requires format version %d: check quorumta cluster upgrade status, and finish the upgrade", x.Name, CertifiedLevel)
+		return nil, fmt.Errorf("cannot join %s: a witness requires format version %d: check quorumta cluster upgrade status, and finish the upgrade", x.Name, CertifiedLevel)
 	}
 	x.Leaving = false
 	x = m.stripUnsupported(x)
 	for _, other := range m.Members {
 		if other.Name != x.Name && other.Address == x.Address {
-			return nil, fmt.Errorf("join %s: %s already has the address %s", x.Name, other.Name, x.Address)
+			return nil, fmt.Errorf("cannot join %s: %s already has the address %s", x.Name, other.Name, x.Address)
 		}
 	}
 	old, has := m.Member(x.Name)
@@ -44,13 +44,13 @@ func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	case has && old == x:
 		return nil, nil
 	case has && old.Incarnation == x.Incarnation && old.Leaving:
-		return nil, fmt.Errorf("join %s: the node is leaving the cluster; wait until it has left, then join with an empty data directory", x.Name)
+		return nil, fmt.Errorf("cannot join %s: the node is leaving the cluster; wait until it has left, then join with an empty data directory", x.Name)
 	case has && old.Witness != x.Witness:
-		return nil, fmt.Errorf("join %s: the existing member with this name is %s: remove it first with quorumta cluster remove, or choose another name", x.Name, old.kind())
+		return nil, fmt.Errorf("cannot join %s: the existing member with this name is %s: remove it first with quorumta cluster remove, or choose another name", x.Name, old.kind())
 	case has && old.Incarnation == x.Incarnation:
 		return []Event{{Kind: Announced, Member: &x}}, nil
 	case has && alive(x.Name):
-		return nil, fmt.Errorf("join %s: a member with this name is alive: stop it first, or choose another name", x.Name)
+		return nil, fmt.Errorf("cannot join %s: a member with this name is alive: stop it first, or choose another name", x.Name)
 	}
 	return []Event{{Kind: Joined, Member: &x}}, nil
 }

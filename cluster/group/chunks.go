@@ -88,7 +88,7 @@ func (s sharedSnapshots) Take(sink raft.SnapshotSink, manifest []byte) error {
 		return fmt.Errorf("snapshot sink %T does not support downloaded snapshots", sink)
 	}
 	if err := s.state.Foreign(m.Header); err != nil {
-		return fmt.Errorf("install the downloaded snapshot: %w", err)
+		return fmt.Errorf("cannot install the downloaded snapshot: %w", err)
 	}
 	return taker.Take(snapshot.Header{Applied: m.Header.Applied, Lineage: m.Header.Lineage}, m.Size())
 }

@@ -22,7 +22,7 @@ func Bootstrap(o Options, servers []raft.Server) error {
 	configuration := raft.Configuration{Servers: servers}
 	has, err := raft.HasExistingState(o.Entries, o.Entries, o.Snapshots)
 	if err != nil {
-		return fmt.Errorf("bootstrap shard %d: %w", o.Shard, err)
+		return fmt.Errorf("cannot bootstrap shard %d: %w", o.Shard, err)
 	}
 	log := &journal.Journal{Log: o.Entries, Mark: o.Mark, Snaps: o.Snapshots, Folded: o.State.Applied, Uncache: o.Entries.Uncache,
 		Begin: func() error { return nil }, Leads: func() bool { return false }}
@@ -35,7 +35,7 @@ func Bootstrap(o Options, servers []raft.Server) error {
 		err = log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configuration)})
 	}
 	if err != nil {
-		return fmt.Errorf("bootstrap shard %d: %w", o.Shard, err)
+		return fmt.Errorf("cannot bootstrap shard %d: %w", o.Shard, err)
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (g *Group) restoreReceived() error {
 		err = g.o.Snapshots.Restored(id)
 	}
 	if err != nil {
-		return fold.Unrestorable(fmt.Errorf("restore received snapshot at entry %d: %w", index, err))
+		return fold.Unrestorable(fmt.Errorf("cannot restore received snapshot at entry %d: %w", index, err))
 	}
 	return nil
 }

@@ -124,7 +124,7 @@ func (r *replica) pollSuccessors(ctx context.Context, term uint64, voters []raft
 // offerLeadership offers leadership to each successor in turn until one starts an election, and returns that
 // one. This node's lease for the term must already have ended.
 func (r *replica) offerLeadership(ctx context.Context, term uint64, to []successor) (raft.ServerID, error) {
-	errs := []error{errors.New("no replica accepted leadership")}
+	errs := []error{errors.New("no replica on another node accepted leadership of the shard")}
 	for _, s := range to {
 		within, cancel := context.WithTimeout(ctx, successionTimeout)
 		_, err := r.agent.Call(within, string(s.id), successionRequest(offerLead, term))

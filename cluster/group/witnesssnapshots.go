@@ -70,7 +70,7 @@ func (s *metadataSink) Write(b []byte) (int, error) {
 		s.head, s.headerStored = nil, true
 		return len(b), writeMetadataOnly(s.SnapshotSink, h)
 	case len(s.head) > maxHeaderBytes:
-		return 0, fmt.Errorf("read the header of a snapshot: %w", err)
+		return 0, fmt.Errorf("cannot read the header of a snapshot: %w", err)
 	}
 	return len(b), nil // the header is still incomplete
 }

@@ -114,7 +114,7 @@ func Open(o Owner) (*Identity, error) {
 		return nil, err
 	}
 	if err := i.syncDir(o.FS.PathDir(o.Dir)); err != nil {
-		return nil, fmt.Errorf("sync the parent directory of %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("cannot sync the parent directory of %s: %w", o.Dir, err)
 	}
 	return i, nil
 }
@@ -284,7 +284,7 @@ func (i *Identity) KeepMap(text []byte) error {
 	i.files.Lock()
 	defer i.files.Unlock()
 	if err := i.replaceFile("map", text); err != nil {
-		return fmt.Errorf("write the cluster map: %w", err)
+		return fmt.Errorf("cannot write the cluster map: %w", err)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func (s *Store) Drop(shard uint16) error {
 		return err
 	}
 	if err := snapshot.Remove(s.o.FS, s.snapshotDir(shard)); err != nil {
-		return s.fail(fmt.Errorf("drop shard %d: %w", shard, err))
+		return s.fail(fmt.Errorf("cannot drop shard %d from this node: %w", shard, err))
 	}
 	if err := s.deleteShardKeys("state", s.state, shard, pebble.NoSync); err != nil {
 		return err
@@ -68,7 +68,7 @@ func (s *Store) Drop(shard uint16) error {
 		s.droppedDamage.Store(shard, text)
 	}
 	if err := s.damageRecords().remove(strconv.Itoa(int(shard))); err != nil {
-		return s.fail(fmt.Errorf("drop shard %d: %w", shard, err))
+		return s.fail(fmt.Errorf("cannot drop shard %d from this node: %w", shard, err))
 	}
 	return nil
 }

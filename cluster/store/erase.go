@@ -68,12 +68,12 @@ func (s *Store) erase(ctx context.Context, p movePolicy) error {
 	stateClean := s.awaitReaders(ctx)
 	if stateClean {
 		if stateClean, err = s.purge(ctx, s.state, content, &e.stateBlobs, s.FlushState); err != nil {
-			return fmt.Errorf("erase deleted content: %w", err)
+			return fmt.Errorf("cannot erase deleted content: %w", err)
 		}
 	}
 	logClean, err := s.purge(ctx, s.log, compacted, &e.logBlobs, func() error { return e.wals.Erase(s.flushLog) })
 	if err != nil {
-		return fmt.Errorf("erase deleted log entries: %w", err)
+		return fmt.Errorf("cannot erase deleted log entries: %w", err)
 	}
 	e.erased, e.complete = writes, stateClean && logClean && s.large.Files.Empty()
 	return nil

@@ -28,7 +28,7 @@ func (st *State) Restore(r io.Reader) error {
 	if f, ok := r.(interface{ Name() string }); ok && errors.Is(err, stream.ErrBad) {
 		err = fmt.Errorf("%w: %s: %w", ErrDamaged, f.Name(), err)
 	}
-	return fmt.Errorf("restore shard %d: %w", st.shard, err)
+	return fmt.Errorf("cannot restore shard %d: %w", st.shard, err)
 }
 
 // restore implements Restore.

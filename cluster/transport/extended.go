@@ -121,7 +121,7 @@ func (t *Transport) decodeExtendedAppend(form byte, f fieldReader) (*raft.Append
 		return nil, err
 	}
 	if err := t.fetchOmitted(r, neighbour, absent); err != nil {
-		return nil, fmt.Errorf("fetch entry data: %w", err)
+		return nil, fmt.Errorf("cannot fetch Raft log entry data: %w", err)
 	}
 	if form&formCarrier != 0 {
 		t.cache.add(r.Entries, t.o.Holds)

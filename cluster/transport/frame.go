@@ -40,7 +40,7 @@ var errMalformed = errors.New("malformed frame")
 func readFrame(r io.Reader) ([]byte, error) {
 	frame, formed, err := readAnyFrame(r)
 	if formed {
-		return nil, fmt.Errorf("%w: unexpected encoding field", errMalformed)
+		return nil, fmt.Errorf("%w: a Raft message from another node has an unexpected encoding field", errMalformed)
 	}
 	return frame, err
 }

@@ -105,7 +105,7 @@ func (p *Port) serveJoin(ctx context.Context, conn net.Conn) {
 	defer p.handshakes.endJoin(from)
 	answer, err := p.o.Join(ctx, request)
 	if err == nil && len(answer) > maxJoinResponse {
-		err = errors.New("the response is too long")
+		err = errors.New("the response from the other node is too long")
 	}
 	if err == nil {
 		_, err = conn.Write(appendFrame([]byte{joined}, answer))
@@ -193,7 +193,7 @@ func readFrame(r io.Reader, limit uint32) ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	if size > limit {
-		return nil, fmt.Errorf("%d bytes exceed the limit of %d", size, limit)
+		return nil, fmt.Errorf("a message between nodes has %d bytes, but the limit is %d", size, limit)
 	}
 	body := make([]byte, size)
 	_, err := io.ReadFull(r, body)

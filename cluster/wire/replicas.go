@@ -34,7 +34,7 @@ func (l *Layer) Call(ctx context.Context, peer string, request []byte) ([]byte, 
 // serveReplica passes a request to the handler of the replica that it addresses.
 func (p *Port) serveReplica(ctx context.Context, _ string, b []byte) ([]byte, error) {
 	if len(b) < 4 || len(b)-4 < int(binary.BigEndian.Uint16(b[2:])) {
-		return nil, errors.New("the request is truncated")
+		return nil, errors.New("the request from another node is truncated")
 	}
 	shard, length := binary.BigEndian.Uint16(b), int(binary.BigEndian.Uint16(b[2:]))
 	to, request := string(b[4:4+length]), b[4+length:]

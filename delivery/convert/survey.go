@@ -149,7 +149,7 @@ type Want struct {
 // Why a message stays as it is.
 var (
 	// ErrSealed: what would have to be changed is signed.
-	ErrSealed = errors.New("the part that needs conversion is signed")
+	ErrSealed = errors.New("the MIME part that needs conversion to 7-bit is signed, and converting it would break the signature")
 	// ErrFixed: a part has octets above 127, and a type or an encoding for which there is no
 	// other form.
 	ErrFixed = errors.New("a part has 8-bit content that cannot be encoded")

@@ -60,7 +60,7 @@ func (r *report) read(content io.Reader) (returned, error) {
 	if r.kind == Failure && wish == mail.ReturnFull && !r.m.Accepted.Envelope.RequireTLS && r.m.Accepted.Size <= limit {
 		text, err := io.ReadAll(io.LimitReader(content, limit+1))
 		if err != nil {
-			return returned{}, fmt.Errorf("read the message: %w", err)
+			return returned{}, fmt.Errorf("cannot read the message: %w", err)
 		}
 		if int64(len(text)) <= limit && !overlong(text) {
 			return returned{text: text, whole: true}, nil
@@ -115,7 +115,7 @@ func readHeader(content io.Reader) ([]byte, error) {
 		case errors.Is(err, io.EOF):
 			return wholeLines(text, line), nil
 		case err != nil:
-			return nil, fmt.Errorf("read the message's header: %w", err)
+			return nil, fmt.Errorf("cannot read the message's header: %w", err)
 		case string(line) == "\r\n" && (len(text) == 0 || text[len(text)-1] == '\n'):
 			return text, nil
 		}

@@ -147,7 +147,7 @@ type limited struct{ bytes.Buffer }
 // Write implements io.Writer.
 func (b *limited) Write(p []byte) (int, error) {
 	if b.Len()+len(p) > maxWords {
-		return 0, fmt.Errorf("output exceeds %d bytes", maxWords)
+		return 0, fmt.Errorf("the DSN template's output exceeds %d bytes", maxWords)
 	}
 	return b.Buffer.Write(p)
 }

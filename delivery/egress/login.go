@@ -92,23 +92,23 @@ const mostSecret = 16 << 10
 func ReadSecret(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return "", fmt.Errorf("read the secret: %w", err)
+		return "", fmt.Errorf("cannot read the secret: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
 	if err != nil {
-		return "", fmt.Errorf("read the secret: %w", err)
+		return "", fmt.Errorf("cannot read the secret: %w", err)
 	}
 	if textfile.Shared(info) {
-		return "", fmt.Errorf("read the secret: %s is readable by other users (mode %o); run chmod 600 on it", path, info.Mode().Perm())
+		return "", fmt.Errorf("cannot read the secret: %s is readable by other users (mode %o); run chmod 600 on it", path, info.Mode().Perm())
 	}
 	text, err := io.ReadAll(io.LimitReader(f, mostSecret))
 	if err != nil {
-		return "", fmt.Errorf("read the secret: %w", err)
+		return "", fmt.Errorf("cannot read the secret: %w", err)
 	}
 	line, _, _ := strings.Cut(string(textfile.Decode(text)), "\n")
 	if line = strings.TrimSuffix(line, "\r"); line == "" {
-		return "", fmt.Errorf("read the secret: %s is empty", path)
+		return "", fmt.Errorf("cannot read the secret: %s is empty", path)
 	}
 	return line, nil
 }

@@ -31,7 +31,7 @@ func (t *TLS) Apply(cfg *tls.Config) error {
 	if t.Cert != "" {
 		cert, err := textfile.KeyPair(t.Cert, t.Key)
 		if err != nil {
-			return fmt.Errorf("read the client certificate: %w", err)
+			return fmt.Errorf("cannot read the client certificate: %w", err)
 		}
 		// Whatever authorities the server names: it is the operator who chose.
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
@@ -41,7 +41,7 @@ func (t *TLS) Apply(cfg *tls.Config) error {
 	}
 	roots, err := textfile.Roots(t.CA)
 	if err != nil {
-		return fmt.Errorf("read the CA certificates: %w", err)
+		return fmt.Errorf("cannot read the CA certificates: %w", err)
 	}
 	cfg.RootCAs = roots
 	return nil

@@ -74,7 +74,7 @@ type Way struct {
 }
 
 // ErrNoAddress: the node has no address of a pool, or not the one asked for.
-var ErrNoAddress = errors.New("no source address available")
+var ErrNoAddress = errors.New("no source IP address is available for the outbound connection")
 
 // Way is what the settings come to for a recipient. What hangs on chance hangs
 // on the message alone, so that each attempt of it comes from the same address

@@ -121,7 +121,7 @@ func (p *Guard) Here() ([]netip.AddrPort, error) {
 		}
 		addrs, err := p.o.Interfaces()
 		if err != nil {
-			return nil, fmt.Errorf("list local IP addresses: %w", err)
+			return nil, fmt.Errorf("cannot list local IP addresses: %w", err)
 		}
 		for _, a := range append(addrs, anyLoopback(), netip.IPv6Loopback()) {
 			all = append(all, netip.AddrPortFrom(a.Unmap().WithZone(""), at.Port()))

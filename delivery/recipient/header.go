@@ -25,12 +25,12 @@ func Header(from Opener, a *event.Accepted) func() (map[string]string, error) {
 	return sync.OnceValues(func() (map[string]string, error) {
 		content, err := from.Open(a)
 		if err != nil {
-			return nil, fmt.Errorf("read the message's header: %w", err)
+			return nil, fmt.Errorf("cannot read the message's header: %w", err)
 		}
 		defer content.Close()
 		text, err := io.ReadAll(io.LimitReader(header.Edited(content, a.Header), maxHeader))
 		if err != nil {
-			return nil, fmt.Errorf("read the message's header: %w", err)
+			return nil, fmt.Errorf("cannot read the message's header: %w", err)
 		}
 		if len(text) == maxHeader { // not half a line
 			text = text[:bytes.LastIndexByte(text, '\n')+1]

@@ -347,7 +347,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	content, err := a.Content()
 	if err != nil {
 		a.damaged = errors.Is(err, queue.ErrDamaged)
-		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: fmt.Errorf("read the content: %w", err), Ours: true}
+		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: fmt.Errorf("cannot read the content of the message: %w", err), Ours: true}
 	}
 	defer func() { _ = content.Close() }()
 	if peer.Recipients > 0 && !a.begun {

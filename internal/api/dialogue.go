@@ -95,7 +95,7 @@ func (d dialogue) hear(about string, class int) (string, error) {
 // exchange sends a command and reads its reply.
 func (d dialogue) exchange(about string, class int, format string, args ...any) (string, error) {
 	if err := d.PrintfLine(format, args...); err != nil {
-		return "", fmt.Errorf("write to the internal SMTP session: %w", err)
+		return "", fmt.Errorf("cannot write to the internal SMTP session: %w", err)
 	}
 	return d.hear(about, class)
 }
@@ -164,11 +164,11 @@ func (d dialogue) transact(name string, p *parcel) (string, error) {
 	w := d.DotWriter()
 	for _, piece := range p.content {
 		if _, err := w.Write(piece); err != nil {
-			return "", fmt.Errorf("write to the internal SMTP session: %w", err)
+			return "", fmt.Errorf("cannot write to the internal SMTP session: %w", err)
 		}
 	}
 	if err := w.Close(); err != nil {
-		return "", fmt.Errorf("write to the internal SMTP session: %w", err)
+		return "", fmt.Errorf("cannot write to the internal SMTP session: %w", err)
 	}
 	return d.hear("", 2)
 }

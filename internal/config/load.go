@@ -31,7 +31,7 @@ func Load(path, node string) (*File, error) {
 func LoadText(text []byte, path, node string) (*File, error) {
 	absolute, err := filepath.Abs(path)
 	if err != nil {
-		return nil, fmt.Errorf("resolve configuration path: %w", err)
+		return nil, fmt.Errorf("cannot resolve configuration path: %w", err)
 	}
 	faults := decoder(path)
 	f := decode(source.Read(faults, text), faults)

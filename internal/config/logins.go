@@ -77,7 +77,7 @@ func (c *checker) logins() {
 			c.compiled(path+".senders", err)
 		}
 		if time.Duration(l.Timeout) > time.Minute {
-			c.faultAt(path+".timeout", "timeout must be at most 1m", "SMTP clients may not wait longer")
+			c.faultAt(path+".timeout", "timeout must be at most 1m", "use a shorter timeout, because SMTP clients may not wait longer")
 		}
 	}
 }

@@ -82,7 +82,7 @@ func reading(err error) error {
 	if _, ok := errors.AsType[*Failure](err); ok {
 		return err
 	}
-	return &Failure{InOut, fmt.Errorf("read the message: %w", err)}
+	return &Failure{InOut, fmt.Errorf("cannot read the message: %w", err)}
 }
 
 // from says who sends: -f, else the first line of UUCP, else who calls.

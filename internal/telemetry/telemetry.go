@@ -130,7 +130,7 @@ func (t *Telemetry) startTraces(ctx context.Context, who *resource.Resource, bat
 	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(who)}
 	exporter, err := t.exports.traceExporter(ctx)
 	if err != nil {
-		return fmt.Errorf("create the trace exporter: %w", err)
+		return fmt.Errorf("cannot create the trace exporter: %w", err)
 	}
 	if exporter == nil {
 		// Spans nobody will see are not recorded; contexts still pass through.
@@ -152,12 +152,12 @@ func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) er
 		promexporter.WithAggregationSelector(aggregation),
 	)
 	if err != nil {
-		return fmt.Errorf("create the Prometheus exporter: %w", err)
+		return fmt.Errorf("cannot create the Prometheus exporter: %w", err)
 	}
 	options := []sdkmetric.Option{sdkmetric.WithResource(who), sdkmetric.WithReader(page)}
 	exporter, err := t.exports.metricExporter(ctx)
 	if err != nil {
-		return fmt.Errorf("create the metric exporter: %w", err)
+		return fmt.Errorf("cannot create the metric exporter: %w", err)
 	}
 	if exporter != nil {
 		options = append(options, sdkmetric.WithReader(sdkmetric.NewPeriodicReader(exporter)))
@@ -169,7 +169,7 @@ func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) er
 		t.registry.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})),
 	)
 	if err != nil {
-		return fmt.Errorf("start the process metrics: %w", errors.Join(err, t.metrics.Shutdown(ctx)))
+		return fmt.Errorf("cannot start the process metrics: %w", errors.Join(err, t.metrics.Shutdown(ctx)))
 	}
 	return nil
 }

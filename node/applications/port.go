@@ -123,7 +123,7 @@ func Open(o Options) (*Port, error) {
 		return nil, err
 	}
 	if p.listener, err = sockets.Opener(o.File)(a.Listen); err != nil {
-		return nil, fmt.Errorf("listen on the API port: %w", err)
+		return nil, fmt.Errorf("cannot listen on the API port: %w", err)
 	}
 	p.bounded = clientlimit.Listen(p.listener, clientlimit.Options{Name: "api", Guard: o.Guard})
 	p.listener = p.bounded

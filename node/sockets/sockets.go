@@ -65,7 +65,7 @@ func (inProcessListener) Addr() net.Addr { return &net.UnixAddr{Name: Inside, Ne
 // listenUnix creates a Unix socket, replacing a stale one.
 func listenUnix(path string, mode fs.FileMode) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("create socket directory: %w", err)
+		return nil, fmt.Errorf("cannot create socket directory: %w", err)
 	}
 	if err := admin.ClearSocket(path, "socket"); err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func listenUnix(path string, mode fs.FileMode) (net.Listener, error) {
 		return nil, err
 	}
 	if err := os.Chmod(path, mode); err != nil {
-		return nil, errors.Join(fmt.Errorf("set socket permissions: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("cannot set socket permissions: %w", err), l.Close())
 	}
 	return l, nil
 }
@@ -107,7 +107,7 @@ func systemdListener(name string) (net.Listener, error) {
 	file := os.NewFile(uintptr(found), name)
 	l, err := net.FileListener(file)
 	if err != nil {
-		return nil, fmt.Errorf("listen on systemd socket %s: %w", name, err)
+		return nil, fmt.Errorf("cannot listen on systemd socket %s: %w", name, err)
 	}
 	return l, file.Close()
 }

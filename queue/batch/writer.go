@@ -72,7 +72,7 @@ func (v Verdict) Error() error {
 	if v.Err != nil {
 		return v.Err
 	}
-	return fmt.Errorf("rejected by the shard with result %d", v.Result)
+	return fmt.Errorf("the write was rejected by the shard with result code %d", v.Result)
 }
 
 // Waiting is a group that waits for an entry. Settled is called once with the verdict, from any goroutine, and

@@ -26,7 +26,7 @@ func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (
 	var a A
 	b, err := json.Marshal(request)
 	if err != nil {
-		return a, fmt.Errorf("encode the %s request: %w", method, err)
+		return a, fmt.Errorf("cannot encode the %s request to another node: %w", method, err)
 	}
 	if b, err = f(ctx, node, method, b); err != nil {
 		return a, err
@@ -35,7 +35,7 @@ func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (
 		err = json.Unmarshal(b, &a)
 	}
 	if err != nil {
-		return a, fmt.Errorf("decode the response from %s to %s: %w", node, method, err)
+		return a, fmt.Errorf("cannot decode the response from %s to %s: %w", node, method, err)
 	}
 	return a, nil
 }
@@ -46,7 +46,7 @@ func HandlerOf[Q, A any](f func(context.Context, Q) (A, error)) Handler {
 	return func(ctx context.Context, from string, request []byte) ([]byte, error) {
 		var ask Q
 		if err := json.Unmarshal(request, &ask); err != nil {
-			return nil, fmt.Errorf("decode the request from %s: %w", from, err)
+			return nil, fmt.Errorf("cannot decode the request from %s: %w", from, err)
 		}
 		a, err := f(ctx, ask)
 		if err != nil {

@@ -62,7 +62,7 @@ func compactTreatments(said []event.Treatment, gone []uint32, recipients int) ([
 		size += n
 	}
 	if size > maxTreatmentBytes {
-		return nil, fmt.Errorf("%w: the actions take %d bytes, but the limit is %d", ErrTreatments, size, maxTreatmentBytes)
+		return nil, fmt.Errorf("%w: the actions that policy rules set for this message take %d bytes, but the limit is %d", ErrTreatments, size, maxTreatmentBytes)
 	}
 	return b.list, nil
 }

@@ -39,7 +39,7 @@ const (
 var errElsewhere = errors.New("the message must be retried on another shard")
 
 // errOver: the upload was committed or aborted.
-var errOver = errors.New("the upload has already finished")
+var errOver = errors.New("the upload of the message to the queue has already finished")
 
 // Upload is a message that is being received. It is not safe for concurrent use.
 type Upload struct {

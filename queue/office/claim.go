@@ -19,7 +19,7 @@ import (
 var (
 	// ErrStale means that the attempt was superseded or the recipient has completed. The final dot must not be
 	// sent.
-	ErrStale = errors.New("the delivery attempt has been superseded")
+	ErrStale = errors.New("this delivery attempt is obsolete because the message's state has changed since it began")
 	// ErrNotInOffice means that this node no longer leads the shard in that term. The final dot must not be
 	// sent.
 	ErrNotInOffice = errors.New("this node is no longer the shard's leader")
@@ -106,7 +106,7 @@ func (c *Claiming) awaitVerdict(ctx context.Context, limit time.Duration) error 
 	case <-late:
 	}
 	if c.decided.CompareAndSwap(false, true) {
-		return fmt.Errorf("wait for the claim on %s to be committed: %w", c.claim.ID, why)
+		return fmt.Errorf("cannot start delivering %s: failed while waiting for this node's claim to the delivery attempt to be committed: %w", c.claim.ID, why)
 	}
 	return claimError(<-c.settled)
 }

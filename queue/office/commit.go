@@ -105,7 +105,7 @@ func (o *Office) commit(groups []batch.Waiting) {
 	results, err := o.opt.Shards.Commit(ctx, o.shard, o.term, event.Encode(entry))
 	cancel()
 	if err == nil && len(results) != len(groups) {
-		err = fmt.Errorf("got %d results for %d event groups", len(results), len(groups))
+		err = fmt.Errorf("internal error: the shard returned %d results for %d groups of queue events", len(results), len(groups))
 	}
 	due := err != nil
 	var far []zoneWaiter

@@ -176,7 +176,7 @@ func (o *Office) fetchPart(node string, p partRef) ([]byte, error) {
 func ServeContent(view func(shard uint16, f func(state.Reader)) error, request []byte) ([]byte, error) {
 	var p partRef
 	if err := json.Unmarshal(request, &p); err != nil {
-		return nil, fmt.Errorf("decode the request: %w", err)
+		return nil, fmt.Errorf("cannot decode the request from another node: %w", err)
 	}
 	var b []byte
 	found := false

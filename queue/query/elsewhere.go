@@ -214,7 +214,7 @@ func (a *Asker) openElsewhere(ctx context.Context, r reading) (source, error) {
 	if leader := a.o.Leaders.Leader(r.Shard); slices.Contains(nodes, leader) {
 		nodes = append([]string{leader}, nodes...)
 	}
-	err := errors.New("no other node is known")
+	err := errors.New("no other node is known that could answer the query")
 	for _, node := range nodes {
 		var t ticket
 		if t, err = askNode[reading, ticket](ctx, a, node, callRead, r); err == nil {

@@ -63,7 +63,7 @@ func (a *Asker) read(ctx context.Context, of reading, f func(state.Record) bool)
 		of.Shard = shard
 		s, err := a.open(ctx, of)
 		if err != nil {
-			return fmt.Errorf("read the history of shard %d: %w", shard, err)
+			return fmt.Errorf("cannot read the history of shard %d: %w", shard, err)
 		}
 		defer s.close()
 		sources = append(sources, s)
@@ -74,7 +74,7 @@ func (a *Asker) read(ctx context.Context, of reading, f func(state.Record) bool)
 		if errors.Is(err, ErrIncomplete) {
 			incomplete = errors.Join(incomplete, fmt.Errorf("history of shard %d: %w", shards[i], err))
 		} else if err != nil {
-			return fmt.Errorf("read the history of shard %d: %w", shards[i], err)
+			return fmt.Errorf("cannot read the history of shard %d: %w", shards[i], err)
 		}
 		if !more {
 			return nil

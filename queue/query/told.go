@@ -180,7 +180,7 @@ func forget(after map[uint16]state.Place, shards []uint16, answers []toldHere) (
 	for i, id := range shards {
 		if _, known := after[id]; known && answers[i].Forgotten {
 			delete(after, id)
-			err = fmt.Errorf("%w, which now begins on %s", ErrForgotten, state.Place{Day: answers[i].Since}.Start().Format(time.DateOnly))
+			err = fmt.Errorf("%w; the oldest retained record is from %s", ErrForgotten, state.Place{Day: answers[i].Since}.Start().Format(time.DateOnly))
 		}
 	}
 	return err

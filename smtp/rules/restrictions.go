@@ -141,7 +141,7 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 // evalCondition evaluates expr, compiling and caching it on first use.
 func (rs *Restrictions) evalCondition(expr string, f *policy.Facts) (bool, error) {
 	if rs == nil {
-		return false, fmt.Errorf("%s cannot be evaluated at this stage", expr)
+		return false, fmt.Errorf("%s cannot be evaluated at this stage of the SMTP session", expr)
 	}
 	rs.mu.Lock()
 	c := rs.compiled[expr]
@@ -149,7 +149,7 @@ func (rs *Restrictions) evalCondition(expr string, f *policy.Facts) (bool, error
 	if c == nil {
 		var err error
 		if c, err = rs.env.Condition(expr, rs.groups...); err != nil {
-			return false, fmt.Errorf("a restriction in a table cannot be evaluated at this stage: %w", err)
+			return false, fmt.Errorf("a restriction in a table cannot be evaluated at this stage of the SMTP session: %w", err)
 		}
 		rs.mu.Lock()
 		if len(rs.compiled) < maxCompiled {

@@ -25,7 +25,7 @@ var (
 	errNUL      = errors.New("line contains a NUL byte")
 	errTooLong  = errors.New("a line is too long")
 	errEndless  = errors.New("line has no terminator")
-	errNoBuffer = errors.New("the read buffer is full")
+	errNoBuffer = errors.New("the read buffer of the SMTP connection is full")
 )
 
 // buffers holds the pools that readers share.

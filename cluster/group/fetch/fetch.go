@@ -229,7 +229,7 @@ func (f *Fetcher) take(manifest []byte, use func() error) error {
 	f.mu.Lock()
 	if f.manifestHash != sha256.Sum256(manifest) || !f.status.Done || f.taking {
 		f.mu.Unlock()
-		return errors.New("the snapshot was not fetched")
+		return errors.New("the shard's snapshot was not fetched by the node that needs it")
 	}
 	f.status, f.taking = progress{}, true
 	f.mu.Unlock()

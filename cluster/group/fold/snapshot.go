@@ -24,7 +24,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	defer f.mu.Unlock()
 	defer f.Replaced()
 	if err := f.o.State.Restore(r); err != nil {
-		err = Unrestorable(fmt.Errorf("restore a received snapshot: %w", err))
+		err = Unrestorable(fmt.Errorf("cannot restore a received snapshot: %w", err))
 		f.fail(err)
 		return err
 	}

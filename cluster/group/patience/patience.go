@@ -77,7 +77,7 @@ func Open(store Store, least time.Duration) (*Promise, error) {
 	p := &Promise{store: store, least: least, turn: make(chan struct{}, 1)}
 	kept, err := store.GetUint64([]byte(key))
 	if err != nil && err.Error() != "not found" { // the error that Raft requires for a missing key
-		return nil, fmt.Errorf("read the stored heartbeat timeout: %w", err)
+		return nil, fmt.Errorf("cannot read the stored heartbeat timeout: %w", err)
 	}
 	p.kept.Store(max(int64(kept), int64(least)))
 	return p, nil

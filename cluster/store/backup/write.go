@@ -116,7 +116,7 @@ func (w *Writer) Add(source Source) (Section, error) {
 	}
 	section, err := w.add(source)
 	if err != nil {
-		w.err = fmt.Errorf("back up shard %d: %w", section.Shard, err)
+		w.err = fmt.Errorf("cannot back up shard %d: %w", section.Shard, err)
 		return Section{}, w.err
 	}
 	w.sections = append(w.sections, section)

@@ -51,7 +51,7 @@ func (w *WALs) Erase(flush func() error) error {
 	}
 	for _, path := range paths {
 		if err := w.removeIfPresent(path); err != nil {
-			return fmt.Errorf("remove obsolete WAL: %w", err)
+			return fmt.Errorf("cannot remove obsolete WAL: %w", err)
 		}
 	}
 	return nil

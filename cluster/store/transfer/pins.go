@@ -122,7 +122,7 @@ func (p *Pins) buildManifest(ctx context.Context, n *pin, rate int64, open func(
 	n.view, n.chunker = view, cut
 	switch {
 	case err != nil:
-		n.err = fmt.Errorf("measure the state of shard %d: %w", n.shard, err)
+		n.err = fmt.Errorf("cannot measure the state of shard %d: %w", n.shard, err)
 		p.releaseLocked(n)
 	case n.released: // meanwhile
 		n.err = ErrReleased

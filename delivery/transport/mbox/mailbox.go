@@ -119,7 +119,7 @@ func (b *mailbox) lockName() error {
 		return errLocked
 	}
 	if err != nil {
-		return fmt.Errorf("lock the mailbox: %w", err)
+		return fmt.Errorf("cannot lock the mailbox: %w", err)
 	}
 	_, err = fmt.Fprintln(f, os.Getpid())
 	return errors.Join(err, f.Close())

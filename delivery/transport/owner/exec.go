@@ -16,9 +16,9 @@ func (o Owner) Exec(program string, args, env []string, keep []uintptr, gain boo
 	// from then on.
 	runtime.LockOSThread()
 	if err := o.settle(keep, gain); err != nil {
-		return fmt.Errorf("switch to %s: %w", o, err)
+		return fmt.Errorf("cannot switch to user %s: %w", o, err)
 	}
-	return fmt.Errorf("execute %s as %s: %w", program, o, syscall.Exec(program, args, env))
+	return fmt.Errorf("cannot execute %s as user %s: %w", program, o, syscall.Exec(program, args, env))
 }
 
 // settle makes this thread the owner's, with the capabilities that the next program

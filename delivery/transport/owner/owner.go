@@ -49,7 +49,7 @@ func Lookup(name string) (Owner, error) {
 	o.uid, _ = strconv.Atoi(u.Uid)
 	o.gid, _ = strconv.Atoi(u.Gid)
 	if o.groups, err = groupsOf(u); err != nil {
-		return Owner{}, fmt.Errorf("find the groups of %s: %w", who, err)
+		return Owner{}, fmt.Errorf("cannot find the groups of user %s: %w", who, err)
 	}
 	if group != "" {
 		g, err := user.LookupGroup(group)
@@ -166,7 +166,7 @@ func (o Owner) Do(f func() error) error {
 func (o Owner) switched(f func() error) (err error, restored bool) {
 	own, err := unix.Getgroups()
 	if err != nil {
-		return fmt.Errorf("find the node's groups: %w", err), true
+		return fmt.Errorf("cannot find the node's groups: %w", err), true
 	}
 	back := Owner{uid: os.Geteuid(), gid: os.Getegid(), groups: own}
 	defer func() { restored = back.become() == nil }()
@@ -180,7 +180,7 @@ func (o Owner) switched(f func() error) (err error, restored bool) {
 // they are taken: it gives up the right to change groups where it matters.
 func (o Owner) become() error {
 	if err := setGroups(o.memberships()); err != nil {
-		return fmt.Errorf("switch to the groups of %s: %w", o.Name, err)
+		return fmt.Errorf("cannot switch to the groups of user %s: %w", o.Name, err)
 	}
 	// setfsuid(2) tells nothing: what it was is what a second call says.
 	_, _ = unix.SetfsgidRetGid(o.gid)

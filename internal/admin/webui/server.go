@@ -89,7 +89,7 @@ func New(o Options) (*Server, error) {
 func (s *Server) Run(ctx context.Context) error {
 	l, err := net.Listen("tcp", s.o.Listen)
 	if err != nil {
-		return fmt.Errorf("listen on the web UI address: %w", err)
+		return fmt.Errorf("cannot listen on the web UI address: %w", err)
 	}
 	return s.Serve(ctx, l)
 }
@@ -118,7 +118,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	go func() { ended <- h.Serve(l) }()
 	select {
 	case err := <-ended:
-		return fmt.Errorf("serve the web UI: %w", err)
+		return fmt.Errorf("cannot serve the web UI: %w", err)
 	case <-ctx.Done():
 	}
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)

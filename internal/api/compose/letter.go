@@ -88,7 +88,7 @@ func (l *Letter) Write(w io.Writer) error {
 	h.SetMessageID(l.ID)
 	h.SetDate(l.At)
 	if err := l.body().writeMessage(w, h.Header); err != nil {
-		return fmt.Errorf("write the message: %w", err)
+		return fmt.Errorf("cannot write the message: %w", err)
 	}
 	return nil
 }

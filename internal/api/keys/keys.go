@@ -125,7 +125,7 @@ func Open(path string, log *slog.Logger) (*File, error) {
 func (f *File) read() error {
 	info, err := os.Stat(f.path)
 	if err != nil {
-		return fmt.Errorf("read the API key file: %w", err)
+		return fmt.Errorf("cannot read the API key file: %w", err)
 	}
 	state := fmt.Sprint(info.ModTime().UnixNano(), " ", info.Size())
 	if state == f.state {
@@ -133,7 +133,7 @@ func (f *File) read() error {
 	}
 	text, err := textfile.Read(f.path)
 	if err != nil {
-		return fmt.Errorf("read the API key file: %w", err)
+		return fmt.Errorf("cannot read the API key file: %w", err)
 	}
 	f.state = state
 	if f.known, err = Parse(text); err != nil {

@@ -131,7 +131,7 @@ func (l *Lookup) Check(c Checker) {
 		c.Fault("find", "find cannot be combined with form, folder or subdomains", "remove find or the conflicting key (to match subdomains, add parents to find)")
 	}
 	if time.Duration(l.Timeout) > time.Minute {
-		c.Fault("timeout", "timeout must be at most 1m", "slow lookups hold up other mail")
+		c.Fault("timeout", "timeout must be at most 1m", "use a shorter timeout, because slow lookups hold up other mail")
 	}
 	if l.Connections < 0 {
 		c.Fault("connections", "connections must be at least 1", "")

@@ -127,7 +127,7 @@ func (f *Finding) changed(content func() (io.Reader, error)) func() (io.Reader, 
 		}
 		other, err := body()
 		if err != nil {
-			return nil, fmt.Errorf("read the replacement body: %w", err)
+			return nil, fmt.Errorf("cannot read the replacement body: %w", err)
 		}
 		return io.MultiReader(head, &closing{other}), nil
 	}

@@ -254,7 +254,7 @@ func (x *look) close() {
 }
 
 // errEnough: the filter does not want the rest.
-var errEnough = errors.New("the filter needs no more content")
+var errEnough = errors.New("the filter has finished and needs no more of the message content")
 
 // counted writes to a look until that has failed.
 type counted struct {

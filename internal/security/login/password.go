@@ -52,7 +52,7 @@ func (p *Passwords) Close() error { return nil }
 func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 	text, err := p.o.Find(ctx, a.Login)
 	if err != nil {
-		return Answer{}, fmt.Errorf("look up the password: %w", err)
+		return Answer{}, fmt.Errorf("cannot look up the password: %w", err)
 	}
 	stored, unfit := hash.Parse(text, p.o.Plain)
 	if unfit != nil {
@@ -100,7 +100,7 @@ func (p *Passwords) known(ctx context.Context, login, text string) (Answer, erro
 		return other == text, err
 	})
 	if err != nil {
-		return Answer{}, fmt.Errorf("look up the account's other names: %w", err)
+		return Answer{}, fmt.Errorf("cannot look up the account's other names: %w", err)
 	}
 	return x, nil
 }

@@ -59,18 +59,18 @@ func (f Folder) put(line first) error {
 	hidden := filepath.Join(string(f), "."+name)
 	file, err := os.OpenFile(hidden, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return fmt.Errorf("save the message: %w", err)
+		return fmt.Errorf("cannot save the message: %w", err)
 	}
 	err = errors.Join(f.fill(file, &line), file.Sync())
 	if err == nil {
 		err = os.Rename(hidden, filepath.Join(string(f), name))
 	}
 	if err != nil {
-		return fmt.Errorf("save the message: %w", errors.Join(err, file.Close(), os.Remove(hidden)))
+		return fmt.Errorf("cannot save the message: %w", errors.Join(err, file.Close(), os.Remove(hidden)))
 	}
 	// Whoever hears of a failure sends again, so nothing of it may stay.
 	if err := errors.Join(f.sync(file), file.Close()); err != nil {
-		return fmt.Errorf("save the message: %w", errors.Join(err, f.remove(name)))
+		return fmt.Errorf("cannot save the message: %w", errors.Join(err, f.remove(name)))
 	}
 	return nil
 }

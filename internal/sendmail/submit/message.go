@@ -53,7 +53,7 @@ func (m *Message) completed(domain, host string) (*content, error) {
 	r := bufio.NewReader(whole)
 	h, err := header.Read(r, MostHeader)
 	if err != nil {
-		return nil, fmt.Errorf("read the header: %w", err)
+		return nil, fmt.Errorf("cannot read the header: %w", err)
 	}
 	at, err := whole.Seek(0, io.SeekCurrent)
 	if err != nil {
@@ -96,7 +96,7 @@ func eightBit(r io.Reader) (bool, error) {
 		case io.EOF:
 			return false, nil
 		default:
-			return false, fmt.Errorf("read the content: %w", err)
+			return false, fmt.Errorf("cannot read the content of the message: %w", err)
 		}
 	}
 }

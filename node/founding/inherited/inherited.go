@@ -46,7 +46,7 @@ func Encode(m control.Map, content func(cluster.Item) ([]byte, error)) (string, 
 		}
 		held, err := content(x)
 		if err != nil {
-			return "", fmt.Errorf("read the cluster's stored configurations and certificates: %w", err)
+			return "", fmt.Errorf("cannot read the cluster's stored configurations and certificates: %w", err)
 		}
 		all = append(all, savedItem{x, held})
 	}
@@ -64,7 +64,7 @@ func Names(text string) (map[string]int, error) {
 	}
 	var all []savedItem
 	if err := json.Unmarshal([]byte(text), &all); err != nil {
-		return nil, fmt.Errorf("read the previous cluster's configurations and certificates: %w", err)
+		return nil, fmt.Errorf("cannot read the previous cluster's configurations and certificates: %w", err)
 	}
 	names := map[string]int{}
 	for _, p := range all {
@@ -80,7 +80,7 @@ func Leave(dir, text string) error {
 		return nil
 	}
 	if err := durable.Replace(filepath.Join(dir, file), []byte(text)); err != nil {
-		return fmt.Errorf("save the previous cluster's configurations and certificates: %w", err)
+		return fmt.Errorf("cannot save the previous cluster's configurations and certificates: %w", err)
 	}
 	return nil
 }

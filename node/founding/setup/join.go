@@ -121,7 +121,7 @@ func (j joined) write() (config string, err error) {
 	}
 	// Keep the directory private until the configuration, which may hold secrets, has its final mode.
 	if err := errors.Join(os.MkdirAll(j.Dir, 0o755), os.Mkdir(dir, 0o700)); err != nil {
-		return "", fmt.Errorf("create the node's directory: %w", err)
+		return "", fmt.Errorf("cannot create the node's directory: %w", err)
 	}
 	for name, text := range map[string]string{"ca.pem": j.Answer.CA, n.Name + ".pem": j.Answer.Certificate} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
@@ -140,7 +140,7 @@ func (j joined) write() (config string, err error) {
 		return "", err
 	}
 	if err := errors.Join(restrictMode(config, fs.FileMode(j.Answer.Pattern.Mode)), os.Chmod(dir, 0o755)); err != nil {
-		return "", fmt.Errorf("set the permissions of the configuration file: %w", err)
+		return "", fmt.Errorf("cannot set the permissions of the configuration file: %w", err)
 	}
 	first := FirstStart{
 		Cluster: j.Answer.Cluster, Node: n.Name, Joining: true, Members: j.Answer.Members,

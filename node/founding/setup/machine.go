@@ -51,7 +51,7 @@ func (m Machine) Write() (config string, err error) {
 		}
 	}
 	if err := os.MkdirAll(m.Dir, 0o755); err != nil {
-		return "", fmt.Errorf("create the node's directory: %w", err)
+		return "", fmt.Errorf("cannot create the node's directory: %w", err)
 	}
 	ca, err := authority.New(m.Now)
 	if err != nil {

@@ -24,7 +24,7 @@ func CheckOwner(data string, ca [32]byte) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read the CA fingerprint of the data directory: %w", err)
+		return fmt.Errorf("cannot read the CA fingerprint of the data directory: %w", err)
 	}
 	if strings.TrimSpace(string(text)) == hex.EncodeToString(ca[:]) {
 		return nil
@@ -46,7 +46,7 @@ func KeepOwner(data string, ca [32]byte) error {
 func ChangeOwner(data string, ca [32]byte) error {
 	path := filepath.Join(data, OwnerFile)
 	if err := durable.Replace(path, []byte(hex.EncodeToString(ca[:])+"\n")); err != nil {
-		return fmt.Errorf("write the CA fingerprint to the data directory: %w", err)
+		return fmt.Errorf("cannot write the CA fingerprint to the data directory: %w", err)
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 	}
 	pair, err := textfile.KeyPair(f.Cluster.TLS.Cert, f.Cluster.TLS.Key)
 	if err != nil {
-		return nil, fmt.Errorf("read the node's certificate: %w", err)
+		return nil, fmt.Errorf("cannot read the node's certificate: %w", err)
 	}
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok {
@@ -70,7 +70,7 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 func applyWithRenewal(ctx context.Context, a enroll.Applicant, f *config.File) (*enroll.Answer, error) {
 	path, err := filepath.EvalSymlinks(f.Cluster.TLS.Cert)
 	if err != nil {
-		return nil, fmt.Errorf("read the node's certificate: %w", err)
+		return nil, fmt.Errorf("cannot read the node's certificate: %w", err)
 	}
 	fresh := path + ".new"
 	if file, err := os.OpenFile(fresh, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644); err == nil {
@@ -86,10 +86,10 @@ func applyWithRenewal(ctx context.Context, a enroll.Applicant, f *config.File) (
 		return answer, err
 	}
 	if err := errors.Join(os.WriteFile(fresh, []byte(answer.Certificate), 0o644), giveToNode(f, fresh)); err != nil {
-		return nil, fmt.Errorf("write the node's new certificate; try again: %w", err)
+		return nil, fmt.Errorf("cannot write the node's new certificate; try again: %w", err)
 	}
 	if err := os.Rename(fresh, path); err != nil {
-		return nil, fmt.Errorf("write the node's new certificate; try again: %w", err)
+		return nil, fmt.Errorf("cannot write the node's new certificate; try again: %w", err)
 	}
 	return answer, nil
 }

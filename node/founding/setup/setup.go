@@ -99,7 +99,7 @@ func Write(p Plan) error {
 		}
 	}
 	if err := os.MkdirAll(p.Dir, 0o755); err != nil {
-		return fmt.Errorf("create the cluster's directory: %w", err)
+		return fmt.Errorf("cannot create the cluster's directory: %w", err)
 	}
 	ca, err := authority.New(p.Now)
 	if err != nil {
@@ -156,10 +156,10 @@ func writeMailCertificate(dir, hostname, host string, now time.Time) error {
 func (p Plan) writeAdmin(ca *authority.Authority) error {
 	dir := filepath.Join(p.Dir, "admin")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("create the administrator's directory: %w", err)
+		return fmt.Errorf("cannot create the administrator's directory: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), ca.PEM(), 0o644); err != nil {
-		return fmt.Errorf("write the administrator's CA: %w", err)
+		return fmt.Errorf("cannot write the administrator's CA: %w", err)
 	}
 	return ca.Issue(dir, control.Certificate{Name: authority.Administrator}, []string{authority.Administrator}, p.Now)
 }

@@ -78,7 +78,7 @@ func register(ctx context.Context, client *acme.Client, a *config.ACME) error {
 	}
 	_, err := client.Register(ctx, account, acme.AcceptTOS)
 	if err != nil && !errors.Is(err, acme.ErrAccountAlreadyExists) {
-		return fmt.Errorf("register ACME account: %w", err)
+		return fmt.Errorf("cannot register ACME account: %w", err)
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func register(ctx context.Context, client *acme.Client, a *config.ACME) error {
 func (o *order) obtainCertificate(ctx context.Context, names []string) ([]byte, error) {
 	placed, err := o.client.AuthorizeOrder(ctx, acme.DomainIDs(names...))
 	if err != nil {
-		return nil, fmt.Errorf("create ACME order: %w", err)
+		return nil, fmt.Errorf("cannot create ACME order: %w", err)
 	}
 	for _, url := range placed.AuthzURLs {
 		if err := o.authorize(ctx, url); err != nil {
@@ -97,7 +97,7 @@ func (o *order) obtainCertificate(ctx context.Context, names []string) ([]byte, 
 	}
 	ready, err := o.client.WaitOrder(ctx, placed.URI)
 	if err != nil {
-		return nil, fmt.Errorf("wait for ACME order: %w", err)
+		return nil, fmt.Errorf("failed while waiting for the ACME order: %w", err)
 	}
 	key, err := authority.NewKey()
 	if err != nil {
@@ -109,7 +109,7 @@ func (o *order) obtainCertificate(ctx context.Context, names []string) ([]byte, 
 	}
 	chain, _, err := o.client.CreateOrderCert(ctx, ready.FinalizeURL, request, true)
 	if err != nil {
-		return nil, fmt.Errorf("finalize ACME order: %w", err)
+		return nil, fmt.Errorf("cannot finalize ACME order: %w", err)
 	}
 	text, err := authority.KeyPEM(key)
 	for _, der := range chain {
@@ -143,7 +143,7 @@ func (o *order) authorize(ctx context.Context, url string) error {
 		_, err = o.client.WaitAuthorization(ctx, z.URI)
 	}
 	if err != nil {
-		return fmt.Errorf("complete %s challenge for %s: %w", o.kind, name, err)
+		return fmt.Errorf("cannot complete the ACME %s challenge for %s: %w", o.kind, name, err)
 	}
 	return nil
 }

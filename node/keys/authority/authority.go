@@ -61,7 +61,7 @@ func New(now time.Time) (*Authority, error) {
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("read the CA: %w", err)
+		return nil, fmt.Errorf("cannot read the CA: %w", err)
 	}
 	return &Authority{cert: cert, key: key}, nil
 }
@@ -70,7 +70,7 @@ func New(now time.Time) (*Authority, error) {
 func Load(certFile, keyFile string) (*Authority, error) {
 	pair, err := textfile.KeyPair(certFile, keyFile)
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's CA and its key: %w", err)
+		return nil, fmt.Errorf("cannot read the cluster's CA and its key: %w", err)
 	}
 	a, err := fromKeyPair(pair)
 	if err != nil {
@@ -83,7 +83,7 @@ func Load(certFile, keyFile string) (*Authority, error) {
 func Parse(cert, key []byte) (*Authority, error) {
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return nil, fmt.Errorf("read the CA and its key: %w", err)
+		return nil, fmt.Errorf("cannot read the CA and its key: %w", err)
 	}
 	return fromKeyPair(pair)
 }
@@ -113,7 +113,7 @@ func (a *Authority) Fingerprint() [32]byte { return sha256.Sum256(a.cert.Raw) }
 func ReadCertificate(certFile string) ([]byte, error) {
 	text, err := textfile.ReadPEM(certFile)
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's CA: %w", err)
+		return nil, fmt.Errorf("cannot read the cluster's CA: %w", err)
 	}
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "CERTIFICATE" {
@@ -158,7 +158,7 @@ func (a *Authority) SignPerson(key crypto.PublicKey, name string, now, expires t
 func (a *Authority) sign(t *x509.Certificate, key crypto.PublicKey) ([]byte, error) {
 	der, err := x509.CreateCertificate(rand.Reader, t, a.cert, key, a.key)
 	if err != nil {
-		return nil, fmt.Errorf("sign the certificate of %s: %w", t.Subject.CommonName, err)
+		return nil, fmt.Errorf("cannot sign the certificate of %s: %w", t.Subject.CommonName, err)
 	}
 	return encodePEM("CERTIFICATE", der), nil
 }
@@ -175,7 +175,7 @@ func (a *Authority) Issue(dir string, who control.Certificate, hosts []string, n
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(dir, name+".pem"), cert, 0o644); err != nil {
-		return fmt.Errorf("write the certificate of %s: %w", name, err)
+		return fmt.Errorf("cannot write the certificate of %s: %w", name, err)
 	}
 	return WriteKey(filepath.Join(dir, name+".key"), key)
 }
@@ -183,7 +183,7 @@ func (a *Authority) Issue(dir string, who control.Certificate, hosts []string, n
 // Save writes ca.pem and ca.key to dir. Anyone who has the key can create members.
 func (a *Authority) Save(dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), a.PEM(), 0o644); err != nil {
-		return fmt.Errorf("write the CA: %w", err)
+		return fmt.Errorf("cannot write the CA: %w", err)
 	}
 	return WriteKey(filepath.Join(dir, "ca.key"), a.key)
 }
@@ -192,7 +192,7 @@ func (a *Authority) Save(dir string) error {
 func NewKey() (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("generate a key: %w", err)
+		return nil, fmt.Errorf("cannot generate a key: %w", err)
 	}
 	return key, nil
 }
@@ -243,7 +243,7 @@ func Unsigned(key *ecdsa.PrivateKey, names []string, now time.Time) (*tls.Certif
 	}
 	der, err := x509.CreateCertificate(rand.Reader, t, t, &key.PublicKey, key)
 	if err != nil {
-		return nil, fmt.Errorf("create a certificate: %w", err)
+		return nil, fmt.Errorf("cannot create a certificate: %w", err)
 	}
 	leaf, err := x509.ParseCertificate(der)
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err

@@ -63,11 +63,11 @@ func Open(data, caFile, keyFile string) (*Ring, error) {
 		return r, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster-issued certificate in %s: %w", r.path, err)
+		return nil, fmt.Errorf("cannot read the cluster-issued certificate in %s: %w", r.path, err)
 	}
 	g, err := parseCredentials(text)
 	if err != nil {
-		return r, fmt.Errorf("read the cluster-issued certificate in %s: %w: %w", r.path, ErrDamaged, err)
+		return r, fmt.Errorf("cannot read the cluster-issued certificate in %s: %w: %w", r.path, ErrDamaged, err)
 	}
 	r.given = g
 	return r, nil
@@ -186,7 +186,7 @@ func (r *Ring) save(g *issuedCredentials, of *ecdsa.PrivateKey) error {
 		return err
 	}
 	if err := durable.Replace(r.path, append(text, '\n')); err != nil {
-		return fmt.Errorf("store the new certificate: %w", err)
+		return fmt.Errorf("cannot store the new certificate: %w", err)
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func (s *store) read(ctx context.Context) error {
 		err = json.Unmarshal(text, &r)
 	}
 	if err != nil {
-		return fmt.Errorf("read OAuth token from the cluster: %w", err)
+		return fmt.Errorf("cannot read OAuth token from the cluster: %w", err)
 	}
 	s.committed, s.number, s.seen = r, item.Number, time.Now()
 	return nil
@@ -112,7 +112,7 @@ func (s *store) write(ctx context.Context, r record) error {
 		err = s.o.Cluster.Keep(ctx, cluster.Item{Name: itemPrefix + s.name, By: s.o.Name}, text, s.number, 1)
 	}
 	if err != nil {
-		return fmt.Errorf("store OAuth token in the cluster: %w", err)
+		return fmt.Errorf("cannot store OAuth token in the cluster: %w", err)
 	}
 	return nil
 }

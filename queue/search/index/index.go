@@ -262,7 +262,7 @@ func (x *Index) follow(ctx context.Context) error {
 // open opens the store, and deletes one of another format.
 func (x *Index) open() error {
 	if err := x.o.FS.MkdirAll(x.o.Dir, 0o700); err != nil {
-		return fmt.Errorf("create the search index directory: %w", err)
+		return fmt.Errorf("cannot create the search index directory: %w", err)
 	}
 	x.failing.Lock()
 	x.broken = nil
@@ -276,7 +276,7 @@ func (x *Index) open() error {
 		EventListener: &pebble.EventListener{BackgroundError: x.fail},
 	})
 	if err != nil {
-		return fmt.Errorf("open the search index: %w", err)
+		return fmt.Errorf("cannot open the search index: %w", err)
 	}
 	x.mu.Lock()
 	x.db = db

@@ -252,7 +252,7 @@ func (s *shard) write(b *builder) error {
 	}
 	b.reset()
 	if err := batch.Commit(pebble.NoSync); err != nil {
-		return fmt.Errorf("write the search index: %w", err)
+		return fmt.Errorf("cannot write the search index: %w", err)
 	}
 	_, err := dbOf(s.index).AsyncFlush() // the less is read again after a crash
 	return err

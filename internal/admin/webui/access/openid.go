@@ -63,7 +63,7 @@ func (o *OpenID) config(ctx context.Context) (*oauth2.Config, *oidc.Provider, er
 		// The provider keeps its context for later questions.
 		p, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), o.Client), o.Issuer)
 		if err != nil {
-			return nil, nil, fmt.Errorf("discover OpenID provider %s: %w", o.Issuer, err)
+			return nil, nil, fmt.Errorf("cannot discover OpenID provider %s: %w", o.Issuer, err)
 		}
 		o.provider = p
 	}
@@ -127,12 +127,12 @@ func (o *OpenID) identify(ctx context.Context, code string, e *errand) (t ticket
 	}
 	token, err := config.Exchange(ctx, code, oauth2.VerifierOption(e.Verifier))
 	if err != nil {
-		return t, nil, fmt.Errorf("exchange the authorization code with OpenID provider %s: %w", o.Name(), err)
+		return t, nil, fmt.Errorf("cannot exchange the authorization code with OpenID provider %s: %w", o.Name(), err)
 	}
 	raw, _ := token.Extra("id_token").(string)
 	id, err := provider.Verifier(&oidc.Config{ClientID: o.ClientID}).Verify(ctx, raw)
 	if err != nil {
-		return t, nil, fmt.Errorf("verify the ID token from OpenID provider %s: %w", o.Name(), err)
+		return t, nil, fmt.Errorf("cannot verify the ID token from OpenID provider %s: %w", o.Name(), err)
 	}
 	if id.Nonce != e.Nonce {
 		return t, nil, errors.New("the ID token belongs to a different login attempt; log in again")
@@ -145,7 +145,7 @@ func (o *OpenID) identify(ctx context.Context, code string, e *errand) (t ticket
 	if said.lacks(name, groups) && provider.UserInfoEndpoint() != "" {
 		more, err := o.more(ctx, provider, token, id.Subject)
 		if err != nil && (said.text(name) == "" || said.find(groups) == nil) {
-			unsure = fmt.Errorf("fetch missing user or group claims from OpenID provider %s: %w", o.Name(), err)
+			unsure = fmt.Errorf("cannot fetch missing user or group claims from OpenID provider %s: %w", o.Name(), err)
 		}
 		said.add(more)
 	}

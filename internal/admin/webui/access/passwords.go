@@ -101,12 +101,12 @@ func (f *File) find(name string) (string, error) {
 	defer f.mu.Unlock()
 	info, err := os.Stat(f.path)
 	if err != nil {
-		return "", fmt.Errorf("read the web UI password file: %w", err)
+		return "", fmt.Errorf("cannot read the web UI password file: %w", err)
 	}
 	if f.hashes == nil || !info.ModTime().Equal(f.stamp) || info.Size() != f.size {
 		text, err := textfile.Read(f.path)
 		if err != nil {
-			return "", fmt.Errorf("read the web UI password file: %w", err)
+			return "", fmt.Errorf("cannot read the web UI password file: %w", err)
 		}
 		f.hashes, f.wrong = ReadHashes(text)
 		f.stamp, f.size = info.ModTime(), info.Size()

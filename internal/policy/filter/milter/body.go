@@ -54,14 +54,14 @@ func (b *body) add(p []byte) error {
 func (b *body) flush() (err error) {
 	if b.file == nil {
 		if b.file, err = os.CreateTemp(b.dir, "body-*"); err != nil {
-			return fmt.Errorf("store the replacement body: %w", err)
+			return fmt.Errorf("cannot store the replacement body: %w", err)
 		}
 		if err = os.Remove(b.file.Name()); err != nil {
-			return fmt.Errorf("store the replacement body: %w", err)
+			return fmt.Errorf("cannot store the replacement body: %w", err)
 		}
 	}
 	if _, err = b.file.Write(b.some); err != nil {
-		return fmt.Errorf("store the replacement body: %w", err)
+		return fmt.Errorf("cannot store the replacement body: %w", err)
 	}
 	b.some = b.some[:0]
 	return nil

@@ -127,7 +127,7 @@ func (s *Source) begin(ctx context.Context, c *conn, config *tls.Config, name st
 	}
 	if name != "" {
 		if err := c.Bind(name, s.o.Password); err != nil {
-			return fmt.Errorf("bind as %s: %w", name, err)
+			return fmt.Errorf("cannot bind as %s: %w", name, err)
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func (r *roots) current() (*x509.CertPool, error) {
 	case err == nil:
 		r.pool, r.changed, r.size = pool, info.ModTime(), info.Size()
 	case r.pool == nil:
-		return nil, fmt.Errorf("read the CA certificates: %w", err)
+		return nil, fmt.Errorf("cannot read the CA certificates: %w", err)
 	}
 	return r.pool, nil
 }

@@ -53,7 +53,7 @@ func withoutDSN(dsn string, err error) error {
 	}
 	given := strings.FieldsFunc(keys.ReplaceAllString(dsn, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	if slices.ContainsFunc(given, func(word string) bool { return len(word) > 2 && strings.Contains(why, word) }) {
-		return errors.New("the database driver cannot parse it")
+		return errors.New("the database driver cannot parse the connection string")
 	}
 	return errors.New(why)
 }

@@ -54,7 +54,7 @@ type Source struct {
 func Open(o Options) (*Source, error) {
 	connector, err := connector(o.Driver, o.DSN)
 	if err != nil {
-		return nil, fmt.Errorf("open the database: %w", err)
+		return nil, fmt.Errorf("cannot open the database: %w", err)
 	}
 	db := sql.OpenDB(connector)
 	if o.Connections == 0 {

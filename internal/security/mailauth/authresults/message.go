@@ -40,7 +40,7 @@ func (c *Checker) Message(ctx context.Context, content io.Reader, spf SPF) (*Res
 	r.Reset(struct{ io.Reader }{content}) // one that writes itself would take a buffer of its own
 	h, err := header.Read(r, mostHeader)
 	if err != nil {
-		return nil, fmt.Errorf("read the header: %w", err)
+		return nil, fmt.Errorf("cannot read the header: %w", err)
 	}
 	m := &message{ask: c.o.Resolver.Clients(), time: c.o.Time, now: c.o.Now(), header: h, chain: arc.Read(h)}
 	bounded, cancel := context.WithTimeout(ctx, c.o.Time)
@@ -49,7 +49,7 @@ func (c *Checker) Message(ctx context.Context, content io.Reader, spf SPF) (*Res
 	if err := m.hash(r); err != nil {
 		cancel()
 		keys.Wait()
-		return nil, fmt.Errorf("read the content: %w", err)
+		return nil, fmt.Errorf("cannot read the content of the message: %w", err)
 	}
 	keys.Wait()
 	results := &Results{Hostname: c.o.Hostname, SPF: spf, DKIM: m.verify(), ARC: m.custody(ctx)}

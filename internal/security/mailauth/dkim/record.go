@@ -97,7 +97,7 @@ func parseRSA(data []byte) (*PublicKey, error) {
 		return nil, errors.New("the key is not RSA or is too short")
 	}
 	if public.N.BitLen() > mostRSA {
-		return nil, errors.New("the key is too long")
+		return nil, errors.New("the DKIM public key is too long")
 	}
 	return &PublicKey{key: public, algorithm: "rsa-sha256"}, nil
 }

@@ -275,12 +275,12 @@ func (o Options) post(ctx context.Context, url string, r *Report) error {
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("post a TLS report: %w", err)
+		return fmt.Errorf("cannot post a TLS report: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/tlsrpt+gzip")
 	resp, err := o.Client.Do(req)
 	if err != nil {
-		return fmt.Errorf("post a TLS report: %w", err)
+		return fmt.Errorf("cannot post a TLS report: %w", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 4096))
