@@ -136,7 +136,7 @@ func submitProbe(in *load, node string, release time.Time, timeout time.Duration
 // check verifies, after all faults have ended, that no clock error has done lasting damage. That
 // deferred mail is retried is checked by draining the queue.
 func (k *clocks) check(c *Cluster, in *load, sink *sink) {
-	if k == nil || c.log.failed() {
+	if k == nil || c.log.failed() || c.inOneZone() {
 		return
 	}
 	time.Sleep(11 * time.Second) // of virtual time: every node has compared its clock again

@@ -34,8 +34,8 @@ func (c *Cluster) checkDiskUsage() {
 	full := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].witness })
 	busy, idle := full[0], full[len(full)-1]
 	zone := c.machines[busy].zone
-	if zone != "" && !slices.ContainsFunc(c.names, func(name string) bool { return c.machines[name].zone != zone }) {
-		return // with a single zone left, the cluster is right to refuse all mail
+	if c.inOneZone() {
+		return
 	}
 	c.sendLarge(idle, 0)
 	if len(full) == len(c.names) && len(full) >= 3 && zone == "" && c.random.IntN(2) == 0 {
@@ -65,6 +65,13 @@ func (c *Cluster) checkDiskUsage() {
 		c.log.complain("disk usage: the queue does not empty: %v", err)
 	}
 	c.awaitBaseline("with an idle shard")
+}
+
+// inOneZone reports whether mail must reach two zones and only one is left. The cluster is then right
+// to reject all mail.
+func (c *Cluster) inOneZone() bool {
+	zone := c.machines[c.names[0]].zone
+	return zone != "" && !slices.ContainsFunc(c.names, func(name string) bool { return c.machines[name].zone != zone })
 }
 
 // sendLarge submits a message that takes half a bulk file, and retries until it is accepted.
