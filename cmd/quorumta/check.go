@@ -11,7 +11,7 @@ import (
 // checkCmd reads a configuration over.
 type checkCmd struct {
 	Config string `help:"Configuration file to validate." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key."`
+	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting."`
 	Force  bool   `help:"Allow an even number of cluster members."`
 }
 

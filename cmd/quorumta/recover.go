@@ -13,8 +13,8 @@ import (
 // recoverCmd makes a survivor a cluster of its own.
 type recoverCmd struct {
 	Config  string `help:"Configuration file of the surviving node. The node must be stopped." required:"" type:"existingfile"`
-	Sure    bool   `help:"Confirm that the other nodes are permanently lost, along with any mail that only they stored. Default: only report what this node holds." name:"i-know-what-may-be-lost"`
-	Deliver bool   `help:"Resume delivery immediately. Mail that the lost nodes delivered just before they failed may be sent twice. Default: queued mail waits for \"queue release --restored\"."`
+	Sure    bool   `help:"Confirm that the other nodes are permanently lost, along with any mail that only they stored. Without this flag, the command only reports what this node has stored." name:"i-know-what-may-be-lost"`
+	Deliver bool   `help:"Resume delivery immediately. Mail that the lost nodes delivered just before they failed may be sent twice. By default, delivery is paused until you run \"queue release --restored\"."`
 	JSON    bool   `help:"Print the output as JSON." name:"json"`
 }
 

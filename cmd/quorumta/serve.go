@@ -13,7 +13,7 @@ import (
 // serveCmd runs one node.
 type serveCmd struct {
 	Config string `help:"Configuration file of the node." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key."`
+	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting."`
 }
 
 // Help implements kong.HelpProvider.

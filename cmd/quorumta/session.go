@@ -25,14 +25,14 @@ type testCmd struct {
 
 // sessionCmd is Exim's -bh.
 type sessionCmd struct {
-	File     string `arg:"" optional:"" type:"existingfile" help:"File with the client's SMTP commands, one per line, and the message after DATA. Default: standard input."`
+	File     string `arg:"" optional:"" type:"existingfile" help:"File that contains the client's SMTP commands, one per line. Put the message text after the DATA command. Default: standard input."`
 	From     string `required:"" placeholder:"IP" help:"IP address of the simulated client."`
 	Name     string `placeholder:"NAME" help:"Reverse DNS name of the client. Default: look it up in DNS."`
 	TLS      bool   `name:"tls" help:"Treat the session as encrypted with TLS from the start."`
 	Login    string `help:"User name that the client has authenticated as."`
 	Listener string `help:"Name of the listener that the client connects to. Default: the first listener."`
 	Config   string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node     string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
+	Node     string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 }
 
 // Run plays the dialogue.

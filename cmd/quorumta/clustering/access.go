@@ -57,7 +57,7 @@ func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 
 type revokeCmd struct {
 	target
-	Name string `arg:"" help:"Name of the administrator. The certificate that init creates is named admin."`
+	Name string `arg:"" help:"Name of the administrator. For the certificate created by \"quorumta init\", the name is admin."`
 }
 
 // Run takes the rights away.
@@ -73,14 +73,14 @@ type certificateCmd struct {
 	Issue    issueCmd    `cmd:"" help:"Issue a client certificate for an administrator and write it to a directory."`
 	Rotate   exchangeCmd `cmd:"" help:"Replace the cluster CA without downtime and stop trusting the old one."`
 	Exchange exchangeCmd `cmd:"" hidden:"" help:"Alias of quorumta cluster certificate rotate."`
-	Install  installCmd  `cmd:"" help:"Save the certificates from a CA rotation to the files that the node's configuration names."`
+	Install  installCmd  `cmd:"" help:"After a CA rotation, replace the node's certificate files with the new certificates."`
 }
 
 type issueCmd struct {
 	console.Target
 	Name string `arg:"" help:"Name of the administrator, as it will appear in the audit log."`
 	Role string `help:"Role to grant: viewer (read-only), operator (also manages the queue) or admin (full access)." required:"" enum:"viewer,operator,admin,look,operate,administer"`
-	Dir  string `help:"New directory to write the certificate and key to. Pass it to --credentials later." required:""`
+	Dir  string `help:"Directory to create for the certificate and key. To use them, pass this directory to --credentials." required:""`
 	For  string `help:"Validity period of the certificate, such as 30d." default:"365d" placeholder:"DURATION"`
 }
 
@@ -146,8 +146,8 @@ func write(dir string, a *api.Access, key *ecdsa.PrivateKey) error {
 
 type exchangeCmd struct {
 	console.Target
-	Dir  string        `help:"New directory to write a replacement admin certificate to, because certificates from the old CA stop working. Required with --admin."`
-	Name string        `help:"Administrator name for the replacement certificate. Default: your user name."`
+	Dir  string        `help:"Directory to create for your new administrator certificate. Certificates issued by the old CA stop working after the rotation. Required with --admin."`
+	Name string        `help:"Name to put in your new administrator certificate. Default: your user name."`
 	Wait time.Duration `help:"Maximum time to wait for the rotation." default:"2m"`
 }
 

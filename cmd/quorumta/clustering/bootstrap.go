@@ -12,7 +12,7 @@ import (
 
 type bootstrapCmd struct {
 	Config  string   `help:"Configuration file of this node." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Without []string `help:"Start the new cluster without waiting for these nodes; they join when they start. Use this only if the cluster has never run." placeholder:"NODE"`
+	Without []string `help:"Start the new cluster without waiting for these nodes, which can join later. Use this only if the cluster has never run." placeholder:"NODE"`
 }
 
 // Run prepares the node to bootstrap a new cluster at its next start.

@@ -19,13 +19,13 @@ import (
 type Commands struct {
 	Status    statusCmd    `cmd:"" help:"Show the state of nodes and shards, and any active alerts."`
 	Digest    digestCmd    `cmd:"" help:"Compare checksums to verify that the replicas of each shard are identical."`
-	Drain     drainCmd     `cmd:"" help:"Shut down a node gracefully: transfer its shard leadership and finish deliveries in progress."`
-	Transfer  transferCmd  `cmd:"" help:"Transfer the leadership of a shard to another node."`
-	Token     tokenCmd     `cmd:"" help:"Create a single-use token for joining a new node, or with --role an access token for the admin port."`
-	Join      joinCmd      `cmd:"" help:"Rejoin a node that has lost its data directory but still has its certificate."`
-	Bootstrap bootstrapCmd `cmd:"" help:"Let a new cluster start without a missing initial member, or a single node start again after losing its data."`
+	Drain     drainCmd     `cmd:"" help:"Shut down a node gracefully, after it has handed its work to other nodes and finished the deliveries in progress."`
+	Transfer  transferCmd  `cmd:"" help:"Make another node the leader of a shard (a partition of the queue)."`
+	Token     tokenCmd     `cmd:"" help:"Create a single-use token that lets a new node join the cluster. Add --role to create an access token for the admin port instead."`
+	Join      joinCmd      `cmd:"" help:"Add a node back to the cluster after it has lost its data directory. The node must still have its certificate."`
+	Bootstrap bootstrapCmd `cmd:"" help:"Start a new cluster even though some of its nodes are missing. This command also lets a standalone node start again after losing its data."`
 	Remove    removeCmd    `cmd:"" help:"Remove a node from the cluster after moving its replicas to other nodes."`
-	Shards    shardsCmd    `cmd:"" help:"Set the number of shards that accept new mail."`
+	Shards    shardsCmd    `cmd:"" help:"Set the number of shards (partitions of the queue) that accept new mail."`
 	Upgrade   upgradeCmd   `cmd:"" help:"Check or finalize a rolling upgrade."`
 	Skip      skipCmd      `cmd:"" help:"Skip a Raft log entry that cannot be applied, and put the affected messages on hold."`
 	Access    accessCmd    `cmd:"" help:"List or revoke access to the admin port."`
@@ -39,7 +39,7 @@ type Commands struct {
 type Backups struct {
 	Backup  backupCmd  `cmd:"" help:"Back up the queue of a running cluster to a file."`
 	Inspect inspectCmd `cmd:"" help:"Verify a backup and summarize its contents. To list its messages, use \"queue list --backup FILE\"."`
-	Restore restoreCmd `cmd:"" help:"Restore a backup onto a node of a new cluster before the node's first start."`
+	Restore restoreCmd `cmd:"" help:"Restore a backup into a new cluster. Run this on a node that has not been started yet."`
 }
 
 // Given are the commands about what members are given.
@@ -208,7 +208,7 @@ func replicas(sh api.Shard) string {
 
 type digestCmd struct {
 	console.Target
-	Deep bool `help:"Read and checksum all data of each replica, which is slower. Default: compare the checksums that replicas update as they write."`
+	Deep bool `help:"Recompute each replica's checksum from all of its data. This is slower than the default, which compares the stored checksums."`
 }
 
 // Run prints the digests and fails if replicas differ.
@@ -242,8 +242,8 @@ func (c *digestCmd) Run(ctx context.Context, s console.Streams) error {
 
 type drainCmd struct {
 	console.Target
-	Node  string        `arg:"" help:"Name of the node to drain."`
-	Force bool          `help:"Drain the node even if the cluster cannot accept or deliver all mail without it."`
+	Node  string        `arg:"" help:"Name of the node to shut down gracefully."`
+	Force bool          `help:"Shut down the node even if the remaining nodes would be unable to accept or deliver some mail."`
 	Wait  time.Duration `help:"Maximum time to wait for the node to exit; 0 returns immediately." default:"2m"`
 }
 

@@ -20,9 +20,9 @@ import (
 
 type configCmd struct {
 	Push     pushCmd    `cmd:"" help:"Validate a configuration on all nodes, then apply it to all of them."`
-	List     listCmd    `cmd:"" help:"List the pushed configurations and the nodes that run each one."`
-	Show     showCmd    `cmd:"" help:"Print a pushed configuration with its secrets hidden."`
-	Diff     diffCmd    `cmd:"" help:"Compare a file with the current configuration and, with --since, preview its impact on mail."`
+	List     listCmd    `cmd:"" help:"List the configurations that have been pushed to the cluster, and show which nodes use each one."`
+	Show     showCmd    `cmd:"" help:"Print a configuration that was pushed to the cluster. Secrets are hidden."`
+	Diff     diffCmd    `cmd:"" help:"Compare a file with the current configuration. Add --since to preview how the changes would affect mail."`
 	Confirm  confirmCmd `cmd:"" help:"Confirm a pushed configuration and cancel its automatic rollback."`
 	Rollback backCmd    `cmd:"" help:"Roll back all nodes to an earlier configuration."`
 	Back     backCmd    `cmd:"" hidden:"" help:"Alias of quorumta cluster config rollback."`
@@ -33,7 +33,7 @@ type pushCmd struct {
 	File    string `arg:"" help:"Configuration file to push. Node-specific settings in it are ignored." type:"existingfile"`
 	Check   bool   `help:"Validate the configuration on all nodes without applying it."`
 	Force   bool   `help:"Apply the configuration even if it would reject all mail."`
-	Confirm string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if much more mail is rejected or deferred than a replay of the last hour's mail predicted." placeholder:"DURATION"`
+	Confirm string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The cluster rolls back sooner if it rejects or defers much more mail than expected, judging by the last hour's traffic." placeholder:"DURATION"`
 }
 
 // Run pushes a file.

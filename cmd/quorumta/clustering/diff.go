@@ -21,10 +21,10 @@ import (
 type diffCmd struct {
 	console.Target
 	File    string `arg:"" help:"Configuration file to compare." type:"existingfile"`
-	Number  uint64 `help:"Number of the pushed configuration to compare with. Default: the latest."`
-	Since   string `help:"Replay the mail received since this time through both configurations and report what would change. Examples: 24h, 9:30, wed." placeholder:"TIME"`
+	Number  uint64 `help:"Configuration to compare the file with, by its number in \"cluster config list\". Default: the latest."`
+	Since   string `help:"Preview the new configuration's impact: replay the mail received since this time and report what would be handled differently. Examples: 24h, 9:30, wed." placeholder:"TIME"`
 	Until   string `help:"With --since: stop the replay at this time. Default: now." placeholder:"TIME"`
-	Details bool   `help:"With --since: print one JSON line for each decision that would change or that the replay cannot predict."`
+	Details bool   `help:"With --since: print one line of JSON for each policy or routing decision that would change or cannot be predicted."`
 }
 
 // Run prints the difference. Secrets stay away, so that a difference in them alone is told.

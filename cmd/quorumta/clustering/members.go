@@ -162,7 +162,7 @@ func (c *shardsCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 type upgradeCmd struct {
-	Status upgradeStatusCmd `cmd:"" help:"Show each node's software version and the storage format version that it supports."`
+	Status upgradeStatusCmd `cmd:"" help:"Show which software version each node runs and which storage format version it supports."`
 	Finish upgradeFinishCmd `cmd:"" help:"Finalize the upgrade and enable the new storage format. You cannot downgrade afterward."`
 }
 
@@ -211,8 +211,8 @@ func (c *upgradeFinishCmd) Run(ctx context.Context, s console.Streams) error {
 type skipCmd struct {
 	target
 	Shard uint16 `arg:"" help:"Shard number, as shown by \"cluster status\"."`
-	Index uint64 `arg:"" help:"Index of the Raft log entry, as reported in the log of the node whose replica stopped."`
-	Force bool   `help:"Skip the log entry even if it is not blocking any reachable replica. If the entry is valid, its changes are lost."`
+	Index uint64 `arg:"" help:"Index of the Raft log entry to skip. A node logs this index when it fails to apply the entry."`
+	Force bool   `help:"Skip the Raft log entry even if no reachable node is stuck on it. Skipping a valid entry discards the queue changes that it contains."`
 }
 
 // Run leaves the entry out.

@@ -11,7 +11,7 @@ import (
 
 type restoreCmd struct {
 	File   string `arg:"" help:"Backup file, as written by \"cluster backup\"." type:"existingfile"`
-	Config string `help:"Configuration file of the node to restore onto. The node must be new and never started, or be a single-node cluster that has lost its data." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Config string `help:"Configuration file of the node to restore onto. Use either a new node that has never been started or a standalone node that has lost its data." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 

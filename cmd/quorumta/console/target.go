@@ -22,7 +22,7 @@ import (
 type Target struct {
 	Config      string `help:"Configuration file of a local node; the command connects to that node's admin socket. Default: /etc/quorumta/quorumta.yaml." type:"existingfile" xor:"target"`
 	Admin       string `help:"Connect to a node's admin port at this address instead of the local admin socket." xor:"target" placeholder:"HOST:PORT"`
-	Credentials string `help:"Directory with the credentials for --admin: ca.pem, plus either admin.pem and admin.key or a file named token." default:"/etc/quorumta/admin" placeholder:"DIR"`
+	Credentials string `help:"Directory with the credentials for --admin. It must contain ca.pem and either a client certificate (admin.pem and admin.key) or an access token (a file named token)." default:"/etc/quorumta/admin" placeholder:"DIR"`
 	JSON        bool   `help:"Print the output as JSON." name:"json"`
 }
 

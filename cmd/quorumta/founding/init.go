@@ -24,16 +24,16 @@ import (
 
 // Command is "init".
 type Command struct {
-	Dir        string   `help:"Output directory, which gets one subdirectory per node. Default: set up this machine's node in /etc/quorumta, which requires the installed package."`
-	Nodes      int      `help:"Number of nodes to generate for a single host. To use one host per node, use --node instead." default:"3"`
-	Host       string   `help:"Address of this host. Default: 127.0.0.1, or with --join the local address that is used to reach the cluster."`
-	Port       int      `help:"Cluster port, for traffic between nodes. With --nodes, node i uses PORT+i, plus PORT+100+i for SMTP, PORT+200+i as its admin port and PORT+300+i for metrics." default:"7900" placeholder:"PORT"`
-	Node       []string `help:"Add a node with this name at this IP address or fully qualified host name. Repeat the flag for each node." placeholder:"NAME=ADDRESS"`
+	Dir        string   `help:"Output directory. Each node gets its own subdirectory. By default, the command sets up the local node in /etc/quorumta; the quorumta package must be installed for this."`
+	Nodes      int      `help:"Number of nodes to set up, all on one host. To put each node on its own host, use --node instead." default:"3"`
+	Host       string   `help:"Address of this host. Default: 127.0.0.1. With --join, the default is the local address used to reach the cluster."`
+	Port       int      `help:"Port for traffic between nodes. With --nodes, node number i uses PORT+i for this traffic, PORT+100+i for SMTP, PORT+200+i for administration and PORT+300+i for metrics." default:"7900" placeholder:"PORT"`
+	Node       []string `help:"Name and address of a node. The address is an IP address or a fully qualified host name. Repeat the flag for each node." placeholder:"NAME=ADDRESS"`
 	Zone       []string `help:"Availability zone of all nodes (ZONE) or of one node (NAME=ZONE). Replicas are spread across zones. Can be repeated." placeholder:"ZONE"`
 	Smarthost  string   `help:"Relay all outbound mail through this smarthost, like Postfix's relayhost. Default: deliver to MX hosts." placeholder:"HOST:PORT"`
 	Trust      []string `help:"Allow clients in this network to relay, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
 	Domain     string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
-	Postmaster string   `help:"Forward mail for local accounts, such as cron output for root, to this address. Default: a single node installed from the package delivers it to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
+	Postmaster string   `help:"Forward mail for local accounts, such as cron output for root, to this address. By default, a standalone node installed from the package delivers this mail to /var/mail. That default does not apply if you use both --dir and --smarthost." placeholder:"ADDRESS"`
 	Signed     bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name." name:"letsencrypt"`
 	Force      bool     `help:"Allow an even number of nodes."`
 	Joining
@@ -42,7 +42,7 @@ type Command struct {
 
 // Joining are the flags of "init" for a node that joins a running cluster.
 type Joining struct {
-	Join    string `help:"Set up one node that joins a running cluster, by contacting the cluster port of any member. Requires --token." placeholder:"HOST:PORT"`
+	Join    string `help:"Set up a new node and add it to a running cluster. Give the address and cluster port of any existing member. Requires --token." placeholder:"HOST:PORT"`
 	Token   string `help:"With --join: the join token printed by \"quorumta cluster token\"." placeholder:"TOKEN"`
 	Name    string `help:"With --join: name of the new node. Default: a name chosen by the cluster."`
 	Witness bool   `help:"With --join: join as a witness, which counts toward quorum but holds no queue and never delivers mail. Its disk still stores recent log entries, including message content."`

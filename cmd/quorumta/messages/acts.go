@@ -14,8 +14,8 @@ import (
 type chosen struct {
 	console.Target
 	selection
-	IDs []string `arg:"" optional:"" name:"id" help:"Message IDs. Default: the messages that match the selection flags."`
-	All bool     `help:"Apply to every message in the queue. Required if you give neither IDs nor selection flags."`
+	IDs []string `arg:"" optional:"" name:"id" help:"Message IDs. You can instead select messages with flags such as --sender or --domain."`
+	All bool     `help:"Apply to every message in the queue. Required unless you select messages by ID or with flags such as --sender."`
 	Why string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
@@ -97,8 +97,8 @@ func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
 
 type releaseCmd struct {
 	chosen
-	Restored  bool     `help:"Release mail that is waiting after a backup restore or a recovery; without IDs or selection flags, release all of it. Messages that were put on hold stay on hold."`
-	Recipient []string `help:"Release only this recipient, which a policy rule has put on hold. Requires one message ID; can be repeated." placeholder:"ADDRESS"`
+	Restored  bool     `help:"Resume delivery of mail that was paused by \"cluster restore\" or \"recover\". This applies to all such mail unless you select specific messages. It does not take messages off hold."`
+	Recipient []string `help:"Release only this recipient from a hold placed by a policy rule. Requires exactly one message ID. Can be repeated." placeholder:"ADDRESS"`
 }
 
 // Run releases the messages.

@@ -15,10 +15,10 @@ import (
 // Audit lists what operators did.
 type Audit struct {
 	console.Target
-	Since string   `help:"Show only actions since this time, such as 2h, 9:30, yesterday or 12-16." placeholder:"TIME"`
-	Until string   `help:"Show only actions before this time." placeholder:"TIME"`
-	Limit int      `help:"Maximum number of actions to show, newest first." default:"50"`
-	Words []string `arg:"" optional:"" help:"Show only actions that contain all of these words, such as a user name, message ID or command." placeholder:"WORD"`
+	Since string   `help:"Show only the audit log entries made since this time, such as 2h, 9:30, yesterday or 12-16." placeholder:"TIME"`
+	Until string   `help:"Show only the audit log entries made before this time." placeholder:"TIME"`
+	Limit int      `help:"Maximum number of audit log entries to show. The newest are shown first." default:"50"`
+	Words []string `arg:"" optional:"" help:"Show only the audit log entries that contain all of these words, such as a user name, message ID or command." placeholder:"WORD"`
 }
 
 // Run prints a row for each act.

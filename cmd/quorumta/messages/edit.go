@@ -14,7 +14,7 @@ import (
 type rerouteCmd struct {
 	chosen
 	Host  []string `help:"Next hop to use: name, name:port, [address]:port, or name/mx for an MX lookup. Repeat the flag to add fallback hosts." placeholder:"HOST"`
-	Clear bool     `help:"Remove the override and return to normal routing."`
+	Clear bool     `help:"Undo an earlier reroute and return to normal routing."`
 }
 
 // Run names the hosts of the messages.

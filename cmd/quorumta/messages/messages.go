@@ -29,20 +29,20 @@ type Commands struct {
 	Bounce  bounceCmd  `cmd:"" help:"Stop trying to deliver messages and return them to their senders."`
 	Reroute rerouteCmd `cmd:"" help:"Send queued messages to a different next hop, overriding the routers."`
 	Edit    editCmd    `cmd:"" help:"Add, remove or replace recipients of a queued message."`
-	Resend  resendCmd  `cmd:"" help:"Send a completed message again, if its content is still retained (see keep.content)."`
+	Resend  resendCmd  `cmd:"" help:"Resend a message that has left the queue. Its content must still be stored (see the keep.content setting)."`
 }
 
 // Record has the commands that read what is on record of messages.
 type Record struct {
-	Search Search `cmd:"" help:"Search queued, completed and rejected mail."`
-	Events Events `cmd:"" help:"Print the message history as one JSON object per line."`
+	Search Search `cmd:"" help:"Search for messages that are queued, have left the queue or were rejected."`
+	Events Events `cmd:"" help:"Print the history of mail events, one JSON object per line."`
 	Top    Top    `cmd:"" help:"Rank senders or destinations by volume, rejections or bounces."`
 	Audit  Audit  `cmd:"" help:"Show the audit log of administrative actions."`
 }
 
 // selection are the flags that choose messages.
 type selection struct {
-	State  string `help:"Select messages in this state: due, deferred, held, restored, in_flight, or pending (due or deferred)." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
+	State  string `help:"Select messages in this state: due, deferred, held, restored, in_flight or pending. The pending state covers both due and deferred messages." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
 	Domain string `help:"Select messages that have a recipient in this domain."`
 	Sender string `help:"Select messages from this sender address or domain."`
 	Age    string `help:"Select messages that are at least this old, such as 90s, 15m, 4h or 7d." placeholder:"AGE"`
@@ -76,8 +76,8 @@ type listCmd struct {
 	source
 	selection
 	Limit  int    `help:"Maximum number of messages to list; 0 lists all." default:"100"`
-	Cursor string `help:"Continue a previous listing from the cursor that it printed."`
-	At     string `help:"Show the queue as it was at this time, such as 2h (ago), 14:03 or 2026-12-03T14:03. The time must be within the retained history." placeholder:"TIME" xor:"then"`
+	Cursor string `help:"Show the next page of messages. Give the cursor value printed at the end of the previous page."`
+	At     string `help:"Show the queue as it was at this time, such as 2h (ago), 14:03 or 2026-12-03T14:03. You can go back only as far as the message history is kept." placeholder:"TIME" xor:"then"`
 }
 
 // Run prints the list.
@@ -185,8 +185,8 @@ func stateOf(m *api.Message, r *api.Recipient, now time.Time) string {
 type showCmd struct {
 	ID      string `arg:"" help:"Message ID."`
 	Routes  bool   `help:"Also show how each recipient would be routed now: routers, hosts, TLS policy, limits and suspensions. This performs DNS lookups."`
-	Content string `help:"Save the message to this file in the form in which it would be sent. Requires the admin role." type:"path" placeholder:"FILE"`
-	At      string `help:"Show the message's state, and why it was waiting, at this time, such as 2h (ago), 14:03 or 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
+	Content string `help:"Save the message to this file, exactly as it would be sent. Requires the admin role." type:"path" placeholder:"FILE"`
+	At      string `help:"Show the message as it was at this time, including why it was still queued. Examples: 2h (ago), 14:03, 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
 	source
 }
 

@@ -16,7 +16,7 @@ import (
 type Search struct {
 	console.Target
 	Limit  int      `help:"Maximum number of messages to show." default:"25"`
-	Cursor string   `help:"Continue a previous search from the cursor that it printed."`
+	Cursor string   `help:"Show the next page of results. Give the cursor value printed by the previous search."`
 	Text   []string `arg:"" optional:"" help:"Search terms, as described above. Default: all messages." placeholder:"TEXT"`
 }
 

@@ -20,9 +20,9 @@ import (
 // compareCmd proves a new configuration by yesterday's mail.
 type compareCmd struct {
 	Config string   `required:"" help:"New configuration file to test." placeholder:"FILE" type:"existingfile"`
-	Node   string   `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
+	Node   string   `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	Logs   []string `arg:"" name:"log" help:"Postfix, Exim or Sendmail log files, oldest first. Rotated and compressed files are supported." type:"existingfile"`
-	Ask    bool     `help:"For each difference, also query the locally installed Postfix or Exim for its current result."`
+	Ask    bool     `help:"For each difference, also ask the locally installed Postfix or Exim how it would handle that mail now."`
 	JSON   bool     `name:"json" help:"Print the output as JSON."`
 }
 

@@ -16,10 +16,10 @@ import (
 )
 
 type knownCmd struct {
-	Reply  string `arg:"" optional:"" help:"SMTP reply to classify, such as '421 4.7.28 Too fast'. Default: print all profiles and reply rules."`
-	Host   string `help:"Name of the host that sent the reply. Default: a host that belongs to no known provider." placeholder:"NAME"`
-	Config string `help:"Configuration file whose known_sites settings apply. Default: /etc/quorumta/quorumta.yaml, if it exists." type:"existingfile"`
-	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
+	Reply  string `arg:"" optional:"" help:"SMTP reply to classify, such as '421 4.7.28 Too fast'. Without this argument, the command prints all provider profiles and reply rules."`
+	Host   string `help:"Name of the host that sent the reply. By default, the host is assumed not to belong to a known provider." placeholder:"NAME"`
+	Config string `help:"Configuration file to read custom provider profiles (known_sites) from. Default: /etc/quorumta/quorumta.yaml, if it exists." type:"existingfile"`
+	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 

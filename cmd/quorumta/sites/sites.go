@@ -16,8 +16,8 @@ import (
 // Commands are the commands about sites.
 type Commands struct {
 	List    listCmd    `cmd:"" help:"List active destinations (sites), suspensions, routing overrides, adaptive throttling and IP warm-up progress."`
-	Show    showCmd    `cmd:"" help:"Show the delivery state of a destination or provider, or the warm-up progress of a source IP address."`
-	Known   knownCmd   `cmd:"" help:"Print the provider profiles, or show how an SMTP reply is classified. Exits with status 1 if no rule matches the reply."`
+	Show    showCmd    `cmd:"" help:"Show the delivery state of a destination or provider. For a source IP address, show its warm-up progress."`
+	Known   knownCmd   `cmd:"" help:"Print the delivery settings for known mail providers, or show how an SMTP reply is classified. Exits with status 1 if no rule matches the reply."`
 	Suspend suspendCmd `cmd:"" help:"Suspend delivery for a destination, recipient domain, sender or authenticated user."`
 	Resume  resumeCmd  `cmd:"" help:"End a suspension, or retry a failing destination immediately."`
 	Reroute rerouteCmd `cmd:"" help:"Send all queued and future mail for a domain to a different next hop, overriding the routers."`
@@ -114,7 +114,7 @@ func status(x api.Site) string {
 // subject is whose mail is meant: a site's, if nothing else is said.
 type subject struct {
 	console.Target
-	Name   string `arg:"" help:"Destination as shown by \"site list\", or a host name. With --sender, --domain or --login: the address, domain or user name."`
+	Name   string `arg:"" help:"Destination (as shown by \"site list\") or host name. If you use --sender, --domain or --login, give an address, domain or user name instead."`
 	Sender bool   `help:"Treat <name> as a sender address or sender domain." xor:"subject"`
 	Domain bool   `help:"Treat <name> as a recipient domain." xor:"subject"`
 	Login  bool   `help:"Treat <name> as an authenticated user." xor:"subject"`
@@ -184,8 +184,8 @@ type rerouteCmd struct {
 	console.Target
 	Domain string   `arg:"" help:"Treat <name> as a recipient domain."`
 	Host   []string `help:"Next hop to use: name, name:port, [address]:port, or name/mx for an MX lookup. Repeat the flag to add fallback hosts." placeholder:"HOST"`
-	Clear  bool     `help:"Remove the override and return to normal routing."`
-	For    string   `help:"Duration of the override, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
+	Clear  bool     `help:"Undo an earlier reroute and return to normal routing."`
+	For    string   `help:"How long to reroute the mail, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
 	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 

@@ -74,7 +74,7 @@ type addressCmd struct {
 	Address string `arg:"" help:"Recipient address."`
 	who
 	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
+	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 

@@ -13,8 +13,8 @@ type expressionCmd struct {
 	Expression string `arg:"" help:"CEL condition, or CEL expression that returns a string."`
 	Rcpt       string `help:"Recipient address." placeholder:"ADDRESS"`
 	who
-	Config string `help:"Configuration file that defines the networks, lists and lookups that the expression uses." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
+	Config string `help:"Configuration file with any networks, lists and lookup tables used in the expression." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 

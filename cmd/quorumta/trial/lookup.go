@@ -18,11 +18,11 @@ const exitNothing console.Exit = 1
 
 // lookupCmd is postmap -q.
 type lookupCmd struct {
-	Name   string `arg:"" help:"Name of a table defined under lookups in the configuration."`
+	Name   string `arg:"" help:"Name of a table, as defined in the \"lookups\" section of the configuration."`
 	Key    string `arg:"" help:"Key to look up: an email address, domain, IP address or other string."`
-	Get    bool   `help:"Look up only the exact key, as get() does. Default: also try broader keys, such as the domain of an address."`
+	Get    bool   `help:"Look up only the exact key, like the get() function in policy rules. By default, the command also tries broader keys, such as the domain of an address."`
 	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
+	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 

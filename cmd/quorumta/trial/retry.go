@@ -17,10 +17,10 @@ import (
 // retryCmd is Exim's -brt.
 type retryCmd struct {
 	Address string `arg:"" help:"Recipient address or domain."`
-	Error   string `help:"Type of delivery error, such as rcpt_452, timeout_connect_MX or lost_connection. Default: a generic error that no retry rule lists." default:"*"`
+	Error   string `help:"Type of delivery error, such as rcpt_452, timeout_connect_MX or lost_connection. Default: a generic error that is not named in any retry rule." default:"*"`
 	Sender  string `help:"Envelope sender. Default: the null sender (<>)." placeholder:"ADDRESS"`
 	Config  string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node    string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
+	Node    string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	Limit   int    `help:"Maximum number of attempts to list." default:"40"`
 	JSON    bool   `help:"Print the output as JSON." name:"json"`
 }

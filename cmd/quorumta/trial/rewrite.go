@@ -16,11 +16,11 @@ import (
 // rewriteCmd is Exim's -brw.
 type rewriteCmd struct {
 	Address string `arg:"" help:"Email address to rewrite."`
-	In      string `help:"Show the result for only this header or envelope address: from, sender, reply_to, to, cc, bcc, envelope_from, envelope_to or smtp. Default: all of them." placeholder:"PLACE"`
+	In      string `help:"Show how the address is rewritten in only this header or part of the envelope: from, sender, reply_to, to, cc, bcc, envelope_from, envelope_to or smtp. Default: all of them." placeholder:"PLACE"`
 	UTF8    bool   `help:"Treat the message as sent with SMTPUTF8." name:"utf8"`
 	who
 	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Node to use if the file describes several. Default: the node named by the file's node key, or else the first node."`
+	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
