@@ -42,7 +42,7 @@ func (a *api) declare(f *ast.File) {
 	for _, d := range f.Decls {
 		switch d := d.(type) {
 		case *ast.FuncDecl:
-			if d.Recv != nil && len(d.Type.Params.List) > 1 { // a handler takes a context and a request
+			if d.Recv != nil && f.Name.Name == "admin" { // not its subpackages
 				a.methods[d.Name.Name] = d.Type
 			}
 		case *ast.GenDecl:
