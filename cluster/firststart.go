@@ -125,6 +125,9 @@ func (n *Node) becomeMember(ctx context.Context) {
 		m := n.Map()
 		if m.Current(n.identity.RaftID()) {
 			n.first.waiting.Store(nil)
+			if !slices.Contains(m.Control.Founders, n.identity.RaftID()) {
+				n.o.Log.Info("joined the cluster with an empty data directory; replicas are copied from the other members", "incarnation", n.identity.Incarnation())
+			}
 			return
 		}
 		if err := n.tryBecomeMember(ctx, m, time.Since(began)); err != nil && ctx.Err() == nil {
@@ -191,7 +194,6 @@ func (n *Node) replaceIncarnation(ctx context.Context, m control.Map) error {
 	if err := n.Join(ctx, n.member()); err != nil {
 		return fmt.Errorf("waiting to join the existing cluster with an empty data directory: %w", err)
 	}
-	n.o.Log.Info("joined the cluster with an empty data directory; replicas are copied from the other members", "incarnation", n.identity.Incarnation())
 	return n.fetchMap(ctx, n.Leader(0))
 }
 

@@ -304,7 +304,7 @@ func parseNonAddress(s string) (Item, error) {
 	text = strings.TrimSpace(text)
 	switch {
 	case !ok:
-		return Item{}, errors.New("unknown directive; expected :include:, :fail:, :defer:, :unknown: or :blackhole:")
+		return Item{}, errors.New("unknown directive; expected :include:, :fail:, :defer:, :unknown: or :blackhole: here")
 	case kind == Include:
 		if inside, quoted := unquote(text); quoted {
 			text = inside
@@ -315,7 +315,7 @@ func parseNonAddress(s string) (Item, error) {
 		path, err := policy.Path(text)
 		return Item{Kind: Include, Text: path}, err
 	case kind == Blackhole && text != "":
-		return Item{}, errors.New("only a comma may follow :blackhole:")
+		return Item{}, errors.New("only a comma may follow :blackhole: in an alias")
 	}
 	return Item{Kind: kind, Text: cleanReplyText(text)}, nil
 }

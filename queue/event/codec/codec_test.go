@@ -198,7 +198,7 @@ func TestWhatIsMalformed(t *testing.T) {
 		b    []byte
 		says string
 	}{
-		{number(2, 1<<32), "field 2: more than 32 bits"},
+		{number(2, 1<<32), "field 2: the value has more than 32 bits"},
 		{number(5, 256), "field 5: unknown value"},
 		{number(6, 2), "field 6: unknown value"},
 		{number(1, 0), "field 1: zero"},
@@ -207,7 +207,7 @@ func TestWhatIsMalformed(t *testing.T) {
 		{bytesOf(10), "field 10: empty"},
 		{bytesOf(11, 1, 2, 3), "field 11: not 4 bytes"},
 		{bytesOf(11, 0, 0, 0, 0), "field 11: not 4 bytes long, or all zeros"},
-		{bytesOf(12, protowire.AppendVarint(nil, 1<<32)...), "field 12: more than 32 bits"},
+		{bytesOf(12, protowire.AppendVarint(nil, 1<<32)...), "field 12: the value has more than 32 bits"},
 		{bytesOf(12, 0x80), "field 12: invalid varint"},
 		{bytesOf(16), "field 16: empty"},
 		{bytesOf(1, 1), "field 1: wrong type"},

@@ -131,7 +131,7 @@ func TestOpenID(t *testing.T) {
 		{groups: "project.roles", said: claim{"email": "tom@corp.example", "project.roles": claim{"staff": claim{}}}, role: Look},
 
 		// Whoever is called like a group has nothing of it, nor a group that is called like somebody.
-		{name: "preferred_username", said: claim{"preferred_username": "staff", "groups": []string{}}, err: "listed there as user:staff"},
+		{name: "preferred_username", said: claim{"preferred_username": "staff", "groups": []string{}}, err: "web.roles must list it as user:staff"},
 		{name: "preferred_username", said: claim{"preferred_username": "Staff", "groups": []string{}}, err: "has no role"},
 		{name: "preferred_username", said: claim{"preferred_username": "mail-admins", "groups": []string{}}, err: "has no role"},
 		{name: "preferred_username", said: claim{"preferred_username": "lena@corp.example", "groups": []string{}}, err: "has no role"},

@@ -78,7 +78,7 @@ func Parse(f header.Field) (*Received, error) {
 	}
 	s.names = strings.Split(tags["h"], ":")
 	if !slices.ContainsFunc(s.names, func(n string) bool { return strings.EqualFold(n, "From") }) {
-		return s, errors.New("From header is not signed")
+		return s, errors.New("the From header is not signed")
 	}
 	if s.identity = s.Domain; tags["i"] != "" {
 		_, domain, at := cutLast(tags["i"], "@")
