@@ -26,7 +26,7 @@ func (g *mailGraph) checkEarly(c *Cluster) {
 	if g != nil {
 		g.sending.Wait()
 		time.Sleep(2 * time.Second) // of virtual time: history has wrong times until a leader sees that its clock was corrected
-		_ = checkHistory(c) // check reads it again
+		_ = checkHistory(c)         // check reads it again
 	}
 }
 
