@@ -86,7 +86,7 @@ func (c *costCmd) drawCosts(reports []cost.Report) error {
 	}
 	medians := work.Medians(rs)
 	return errors.Join(
-		draw(c.Out, "cpu", barChart(medians, "Processor time for each message, all nodes", "ms", work.Result.CPU)),
+		draw(c.Out, "cpu", barChart(medians, "CPU time per message, all nodes", "ms", work.Result.CPU)),
 		draw(c.Out, "written", barChart(medians, "Bytes written for each byte accepted, all nodes", "bytes", work.Result.Written)),
 	)
 }
@@ -129,7 +129,7 @@ func (c *scaleCmd) Run(ctx context.Context) error {
 		}
 	}
 	return errors.Join(err, w.Flush(), writeReport(c.Out, report), draw(c.Out, "cpu", plot.Lines{
-		Title: fmt.Sprintf("Processor time for each message, %s, %.0f/s", work.Size(int64(c.Size)), c.Rate), XLabel: "nodes", YLabel: "ms",
+		Title: fmt.Sprintf("CPU time per message, %s, %.0f/s", work.Size(int64(c.Size)), c.Rate), XLabel: "nodes", YLabel: "ms",
 		Series: []plot.Series{sum, each},
 	}))
 }

@@ -41,7 +41,7 @@ func drawComparison(out string, r work.Report) error {
 		})),
 		draw(out, "accept", barChart(r.Medians, "Messages accepted a second", "messages/s", func(r work.Result) float64 { return r.AcceptRate })),
 		draw(out, "p99", barChart(r.Medians, "Final dot to its answer, 99 of 100", "ms", func(r work.Result) float64 { return r.Latency.P99 })),
-		draw(out, "cpu", barChart(r.Medians, "Processor time for each message, all nodes", "ms", work.Result.CPU)),
+		draw(out, "cpu", barChart(r.Medians, "CPU time per message, all nodes", "ms", work.Result.CPU)),
 		drawLatencies(out, r.Results),
 	)
 }
