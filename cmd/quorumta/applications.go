@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/api/keys"
 )
 
-// apiCommands are the commands about applications.
+// apiCommands holds the subcommands of "quorumta api".
 type apiCommands struct {
 	Key apiKeyCmd `cmd:"" help:"Generate an API key that an application can use to send mail."`
 }
@@ -20,7 +20,7 @@ type apiKeyCmd struct {
 	Add  string `help:"Append the new key's hash to this file. Use the path from the api.keys setting. By default, the command prints the key and a line for you to add to the file." placeholder:"FILE"`
 }
 
-// Run draws a key. It is printed here and stands nowhere else.
+// Run generates an API key and prints it. Only the key's hash is ever stored.
 func (c *apiKeyCmd) Run(s console.Streams) error {
 	key, line, err := keys.New(c.Name, console.Whoami()+", "+time.Now().UTC().Format(time.DateOnly))
 	if err != nil {
@@ -30,7 +30,8 @@ func (c *apiKeyCmd) Run(s console.Streams) error {
 		_, err = fmt.Fprintf(s.Out, "%s\n%s\n", key, line)
 		return err
 	}
-	// The node reads it as its own user. Of a key that is random and long a hash tells nothing.
+	// The node must be able to read the file as its own user. It can be world-readable, because the hash of a
+	// long random key reveals nothing.
 	f, err := os.OpenFile(c.Add, os.O_APPEND|os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return fmt.Errorf("cannot add the key to the key file: %w", err)
@@ -46,7 +47,7 @@ func (c *apiKeyCmd) Run(s console.Streams) error {
 	return err
 }
 
-// lastOctet reads the last octet of a file; it reports false where there is none.
+// readLastByte reads the last byte of f into last. It returns false if the file is empty or cannot be read.
 func lastOctet(f *os.File, last []byte) bool {
 	info, err := f.Stat()
 	if err != nil || info.Size() == 0 {

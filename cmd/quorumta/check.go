@@ -8,14 +8,14 @@ import (
 	"quorumta/node"
 )
 
-// checkCmd reads a configuration over.
+// checkCmd implements "quorumta check", which validates a configuration file.
 type checkCmd struct {
 	Config string `help:"Configuration file to validate." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting."`
 	Force  bool   `help:"Allow an even number of cluster members."`
 }
 
-// Run prints everything that is wrong, a line each.
+// Run validates the configuration and prints one line for each error.
 func (c *checkCmd) Run(ctx context.Context, s streams) error {
 	err := node.Check(ctx, c.Config, c.Node, c.Force, s.Err)
 	if errors.Is(err, node.ErrPrinted) {

@@ -1,6 +1,6 @@
-// Old servers have certificates with negative serial numbers. Go can be told to
-// read them for the whole process alone: sessions that are not verified take them,
-// and package delivery/site refuses them in those that are.
+// Some old servers present certificates with negative serial numbers. Go can only be told to parse these for
+// the whole process. Unverified TLS sessions therefore accept them, and package delivery/site rejects them in
+// verified sessions.
 
 //go:debug x509negativeserial=1
 

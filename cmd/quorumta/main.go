@@ -1,4 +1,9 @@
-// Command quorumta is the mail relay, and the tool that asks and steers it.
+// Command quorumta is the mail relay and its administration tool. "quorumta serve" runs a node; most other
+// commands call the admin API of a running node. When invoked under a name such as sendmail or mailq, it
+// behaves like quorumta-client.
+//
+// Commands and flags are defined by struct fields and tags, which kong parses. Renaming such a field changes
+// the command line.
 package main
 
 import (
@@ -59,7 +64,7 @@ type about struct {
 	ShowVersion kong.VersionFlag   `name:"version" help:"Print the version."`
 }
 
-// streams are where a command prints.
+// streams holds a command's standard output and standard error.
 type streams = console.Streams
 
 func main() {
@@ -108,8 +113,9 @@ func run(ctx context.Context, args []string, s streams) int {
 	return console.ExitOK
 }
 
-// otherCommands matches the fields of the commands that args do not call: to read all their flags
-// is a third of the program's start. Help, an unknown command and the manual need all of them.
+// unusedCommandPatterns returns patterns for kong.IgnoreFields that match every top-level command except the
+// one in args. Building the flags of all commands would take a third of the startup time. It returns nil for
+// help, manual and unknown commands, which need them all.
 func otherCommands(args []string) (patterns []string) {
 	all := commandFields(reflect.TypeFor[cli]())
 	others := slices.DeleteFunc(slices.Clone(all), func(name string) bool {
@@ -121,7 +127,8 @@ func otherCommands(args []string) (patterns []string) {
 	return []string{`^cli\.(` + strings.Join(others, "|") + `)$`}
 }
 
-// commandFields names the fields that are commands, also those of embedded structs.
+// commandFields returns the names of the fields of t that define commands, including those in embedded
+// structs.
 func commandFields(t reflect.Type) (names []string) {
 	for f := range t.Fields() {
 		if _, ok := f.Tag.Lookup("embed"); ok {
@@ -133,10 +140,10 @@ func commandFields(t reflect.Type) (names []string) {
 	return names
 }
 
-// errSaid is an error whose text the user has seen already.
+// errReported marks an error that has already been printed.
 var errSaid = console.ErrSaid
 
-// usageError is an error of the command line itself.
+// usageError reports an invalid command line.
 type usageError = console.UsageError
 
 type versionCmd struct{}
@@ -147,5 +154,5 @@ func (versionCmd) Run(s streams) error {
 	return err
 }
 
-// version is the program's.
+// version returns the version of this binary.
 func version() string { return console.Version() }

@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// rateCommands are the commands about limits for what comes in.
+// rateCommands holds the subcommands of "quorumta rate", which manage inbound rate limit counters.
 type rateCommands struct {
 	List  rateListCmd  `cmd:"" help:"List the highest rate limit counters across the cluster."`
 	Show  rateShowCmd  `cmd:"" help:"Show all rate limit counters for one user, address or network."`
@@ -25,7 +25,7 @@ type rateListCmd struct {
 	Limit int    `help:"Maximum number of counters to list, up to 1000." default:"100"`
 }
 
-// Run prints the counts.
+// Run prints the highest rate limit counters.
 func (c *rateListCmd) Run(ctx context.Context, s console.Streams) error {
 	return printRates(ctx, s, c.Target, api.RatesRequest{Rate: c.Rate, Limit: c.Limit})
 }
@@ -35,11 +35,12 @@ type rateShowCmd struct {
 	Key string `arg:"" help:"User, address or network, as shown by \"rate list\"."`
 }
 
-// Run prints the counts of one key.
+// Run prints all rate limit counters for one key.
 func (c *rateShowCmd) Run(ctx context.Context, s console.Streams) error {
 	return printRates(ctx, s, c.Target, api.RatesRequest{Key: c.Key})
 }
 
+// printRates fetches the rate limit counters that match q and prints them as a table or as JSON.
 func printRates(ctx context.Context, s console.Streams, t console.Target, q api.RatesRequest) error {
 	client, err := t.Dial()
 	if err != nil {
@@ -63,7 +64,7 @@ func printRates(ctx context.Context, s console.Streams, t console.Target, q api.
 	return w.Flush()
 }
 
-// describeRate is a count in words.
+// describeRate formats a rate limit counter as text, such as "3 of 100 messages in 1h0m0s".
 func describeRate(x api.RateCount) string {
 	until := x.Until.UTC().Format(time.RFC3339)
 	if x.First != nil {
@@ -82,7 +83,7 @@ type rateResetCmd struct {
 	Rate string `help:"Reset only the counter of this rate limit. Default: all rate limits."`
 }
 
-// Run has the counts forgotten.
+// Run resets the rate limit counters for one key.
 func (c *rateResetCmd) Run(ctx context.Context, s console.Streams) error {
 	client, err := c.Dial()
 	if err != nil {

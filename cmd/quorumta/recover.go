@@ -10,7 +10,7 @@ import (
 	"quorumta/node/founding/salvage"
 )
 
-// recoverCmd makes a survivor a cluster of its own.
+// recoverCmd implements "quorumta recover", which turns a surviving node into a new single-node cluster.
 type recoverCmd struct {
 	Config  string `help:"Configuration file of the surviving node. The node must be stopped." required:"" type:"existingfile"`
 	Sure    bool   `help:"Confirm that the other nodes are permanently lost, along with any mail that only they stored. Without this flag, the command only reports what this node has stored." name:"i-know-what-may-be-lost"`
@@ -18,7 +18,8 @@ type recoverCmd struct {
 	JSON    bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// Run recovers and prints what may be missing.
+// Run performs the recovery and prints what may have been lost. Without the confirmation flag, it only reports
+// what the node has stored.
 func (c *recoverCmd) Run(s streams) error {
 	f, err := config.Load(c.Config, "")
 	if err != nil {
@@ -41,7 +42,7 @@ func (c *recoverCmd) Run(s streams) error {
 	return c.print(s, f, r)
 }
 
-// look prints what the survivor has.
+// printStoredShards prints the state of each shard on the surviving node without changing anything.
 func (c *recoverCmd) look(s streams, f *config.File) error {
 	r, err := salvage.Look(f)
 	if err != nil {
@@ -63,14 +64,16 @@ func (c *recoverCmd) look(s streams, f *config.File) error {
 	return err
 }
 
+// printShard prints a shard's message count and the position at which its log ends.
 func tellShard(s streams, sh salvage.Shard) {
 	fmt.Fprintf(s.Out, "shard %d: %d queued messages, log ends at entry %d of term %d, last event %s\n",
 		sh.ID, sh.Messages, sh.Index, sh.Term, sh.Last.UTC().Format(time.RFC3339))
 }
 
-// shownDoubts is how many messages are named on the terminal.
+// maxShownInDoubt is the maximum number of in-doubt message IDs printed for each shard.
 const shownDoubts = 20
 
+// printRecovered prints the result of a recovery, including possible data loss, and the next steps.
 func (c *recoverCmd) print(s streams, f *config.File, r *salvage.Recovered) error {
 	w := s.Out
 	fmt.Fprintf(w, "%s is now the only member of cluster %s; it was a member of %s\n", r.Node, r.Cluster, r.Was)

@@ -10,7 +10,7 @@ import (
 	"quorumta/node"
 )
 
-// serveCmd runs one node.
+// serveCmd implements "quorumta serve", which runs a node in the foreground.
 type serveCmd struct {
 	Config string `help:"Configuration file of the node." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting."`
@@ -26,8 +26,8 @@ func (c *serveCmd) Run(ctx context.Context, s streams) error {
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
 	defer signal.Stop(hup)
-	// Who reads the log may end before the node. That is an error of a write then, and
-	// not the node's end.
+	// The process that reads the log may exit first. Catching SIGPIPE turns that into a write error, so that
+	// it does not kill the node.
 	broken := make(chan os.Signal, 1)
 	signal.Notify(broken, syscall.SIGPIPE)
 	defer signal.Stop(broken)

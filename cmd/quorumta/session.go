@@ -17,13 +17,13 @@ import (
 	"quorumta/node/dialogue"
 )
 
-// testCmd are the commands that try something out.
+// testCmd holds the subcommands of "quorumta test".
 type testCmd struct {
 	trial.Commands `embed:""`
 	Session        sessionCmd `cmd:"" help:"Simulate an inbound SMTP session and show which policy rules match. No mail is sent or stored, and no port is opened."`
 }
 
-// sessionCmd is Exim's -bh.
+// sessionCmd implements "quorumta test session", the equivalent of Exim's -bh.
 type sessionCmd struct {
 	File     string `arg:"" optional:"" type:"existingfile" help:"File that contains the client's SMTP commands, one per line. Put the message text after the DATA command. Default: standard input."`
 	From     string `required:"" placeholder:"IP" help:"IP address of the simulated client."`
@@ -35,7 +35,8 @@ type sessionCmd struct {
 	Node     string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 }
 
-// Run plays the dialogue.
+// Run simulates an SMTP session with the client commands from the file or standard input, and prints the
+// transcript.
 func (c *sessionCmd) Run(ctx context.Context, out console.Streams) error {
 	addr, err := netip.ParseAddr(c.From)
 	if err != nil {

@@ -28,7 +28,7 @@ type accessListCmd struct {
 	console.Target
 }
 
-// Run prints who has rights.
+// Run lists the certificates and tokens that grant access to the admin port.
 func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).AccessList, func(list *api.AccessList) error {
 		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
@@ -60,7 +60,7 @@ type revokeCmd struct {
 	Name string `arg:"" help:"Name of the administrator. For the certificate created by \"quorumta init\", the name is admin."`
 }
 
-// Run takes the rights away.
+// Run revokes all certificates and tokens of an administrator.
 func (c *revokeCmd) Run(ctx context.Context, s console.Streams) error {
 	return c.do(ctx, s, api.Done{}, c.Name+": access revoked and open connections closed", func(client *api.Client, ctx context.Context) error {
 		_, err := client.Revoke(ctx, api.RevokeRequest{Name: c.Name, By: console.Whoami()})
@@ -84,7 +84,8 @@ type issueCmd struct {
 	For  string `help:"Validity period of the certificate, such as 30d." default:"365d" placeholder:"DURATION"`
 }
 
-// Run draws a key here, and has the cluster sign for it.
+// Run generates a private key locally, asks the cluster to issue a certificate for it, and writes both to the
+// directory.
 func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
 	life, err := lifetime(c.For)
 	if err != nil {
@@ -107,6 +108,7 @@ func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
 	})
 }
 
+// parseLifetime parses the --for flag, which must be at least one second.
 func lifetime(text string) (time.Duration, error) {
 	life, err := value.ParseDuration(text)
 	if err != nil {
@@ -118,7 +120,8 @@ func lifetime(text string) (time.Duration, error) {
 	return life, nil
 }
 
-// newKey draws a key for a folder that is to be written; public is PKIX in DER.
+// newKey generates a private key and returns it with its public key in PKIX DER form. It fails if dir, the
+// directory intended for the credentials, already exists.
 func newKey(dir string) (key *ecdsa.PrivateKey, public []byte, err error) {
 	if _, err := os.Lstat(dir); err == nil {
 		return nil, nil, fmt.Errorf("%s already exists; choose a different --dir", dir)
@@ -130,8 +133,8 @@ func newKey(dir string) (key *ecdsa.PrivateKey, public []byte, err error) {
 	return key, public, err
 }
 
-// write writes a folder for --credentials: the CA, and a certificate with its key or a
-// token.
+// writeCredentials creates a directory for use with --credentials. It contains the CA certificate and either a
+// client certificate with its key or, if key is nil, a token.
 func write(dir string, a *api.Access, key *ecdsa.PrivateKey) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("cannot write the credentials for %s: %w", a.Name, err)
@@ -151,7 +154,7 @@ type exchangeCmd struct {
 	Wait time.Duration `help:"Maximum time to wait for the rotation." default:"2m"`
 }
 
-// Run has the CA exchanged.
+// Run rotates the cluster CA. With --dir, it also writes a new administrator certificate.
 func (c *exchangeCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Admin != "" && c.Dir == "" {
 		return console.UsageError{Text: "--dir is required with --admin: the certificate in " + c.Credentials + " stops working after the rotation, so you need a directory for its replacement"}

@@ -10,8 +10,8 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// tellAlarms prints each active alert with its advice, under a heading for its severity. Scripts match
-// the prefixes "ALARM:" and "look:".
+// printAlerts prints each active alert with its advice, under a heading for its severity. Scripts match the
+// prefixes "ALARM:" and "look:".
 func tellAlarms(w io.Writer, alarms []api.Alarm) {
 	previous := ""
 	for _, a := range alert.Merge(alarms) {

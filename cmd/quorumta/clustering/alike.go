@@ -9,13 +9,14 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// tellDifferences prints what all members have to have alike, and do not.
+// printDifferences warns about settings that must be identical on all nodes but are not. If no configuration
+// has ever been pushed, it also warns when the nodes run different configurations.
 func tellDifferences(w io.Writer, status *api.Status) {
 	for _, d := range status.Differences {
 		fmt.Fprintf(w, "\n%s MUST BE THE SAME on all nodes: %s\n    set the same value in every node's configuration and restart the nodes that you changed\n", d.Setting, d.Text)
 	}
 	if len(status.Configurations) > 0 {
-		return // each is compared with the last that was pushed
+		return // configWarnings compares each node with the latest pushed configuration
 	}
 	var digests []string
 	by := map[string][]string{}

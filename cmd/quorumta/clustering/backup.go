@@ -26,7 +26,7 @@ type backupCmd struct {
 	Rate string `help:"Maximum transfer rate per second, such as 512KB or 20MB. Default: unlimited." placeholder:"SIZE"`
 }
 
-// saved is what "cluster backup --json" prints.
+// backupSummary is the output of "cluster backup --json".
 type saved struct {
 	File    string    `json:"file"`
 	Cluster string    `json:"cluster"`
@@ -35,7 +35,7 @@ type saved struct {
 	Shards  []section `json:"shards"`
 }
 
-// section is what a backup has of a shard.
+// section describes one shard's part of a backup.
 type section struct {
 	ID      uint16 `json:"id"`
 	Applied uint64 `json:"applied"`
@@ -43,8 +43,8 @@ type section struct {
 	SHA256  string `json:"sha256"`
 }
 
-// Run writes the file under another name, reads it over, and then gives it its
-// own: a file of that name is a whole backup.
+// Run writes the backup to a temporary file, verifies it and then renames it, so a file with the requested
+// name is always a complete backup.
 func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 	var rate config.Size
 	if c.Rate != "" {
@@ -90,11 +90,12 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 	return err
 }
 
-// name gives a file its name, durably, unless something has it.
+// commitFile durably gives the file at partial its final name, and fails if that name exists. The old name may
+// remain as a hard link.
 func name(partial, to string) error {
 	err := os.Link(partial, to)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		err = unix.Renameat2(unix.AT_FDCWD, partial, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE) // there are file systems without links
+		err = unix.Renameat2(unix.AT_FDCWD, partial, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE) // some file systems do not support hard links
 	}
 	if err != nil {
 		return err
@@ -102,7 +103,7 @@ func name(partial, to string) error {
 	return durable.Names(filepath.Dir(to))
 }
 
-// readOver reads a whole backup and says what it has.
+// verifyBackup reads f from the beginning, verifies it and returns a summary.
 func readOver(f *os.File, name string) (*saved, error) {
 	size, err := f.Seek(0, 2)
 	if err == nil {

@@ -1,4 +1,8 @@
-// Package clustering has the commands about the cluster and its members.
+// Package clustering implements the "quorumta cluster" commands: status, membership, configuration,
+// certificates, upgrades and backups.
+//
+// Most commands call a node's admin API. The bootstrap, join, restore, inspect and certificate install
+// commands work on local files instead.
 package clustering
 
 import (
@@ -15,7 +19,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Commands are the commands about the cluster.
+// Commands holds the subcommands of "quorumta cluster".
 type Commands struct {
 	Status    statusCmd    `cmd:"" help:"Show the state of nodes and shards, and any active alerts."`
 	Digest    digestCmd    `cmd:"" help:"Compare checksums to verify that the replicas of each shard are identical."`
@@ -35,23 +39,25 @@ type Commands struct {
 	Backups `embed:""`
 }
 
-// Backups are the commands about backups.
+// Backups holds the commands that create, inspect and restore backups.
 type Backups struct {
 	Backup  backupCmd  `cmd:"" help:"Back up the queue of a running cluster to a file."`
 	Inspect inspectCmd `cmd:"" help:"Verify a backup and summarize its contents. To list its messages, use \"queue list --backup FILE\"."`
 	Restore restoreCmd `cmd:"" help:"Restore a backup into a new cluster. Run this on a node that has not been started yet."`
 }
 
-// Given are the commands about what members are given.
+// Given holds the commands that manage what the cluster distributes to its nodes: configuration and
+// certificates.
 type Given struct {
 	Config      configCmd      `cmd:"" help:"Distribute, compare and roll back the cluster-wide configuration."`
 	Certificate certificateCmd `cmd:"" help:"Manage node and administrator certificates and the cluster CA."`
 }
 
-// target is the target of a command that has something done.
+// target extends console.Target for commands that perform an action and print only a confirmation.
 type target struct{ console.Target }
 
-// do has it done and says so: by the answer in the stable form, or in words.
+// runAction calls f with a client for the target node. On success it prints answer if --json is set, and words
+// otherwise.
 func (t *target) do(ctx context.Context, s console.Streams, answer api.Done, words string, f func(*api.Client, context.Context) error) error {
 	return console.Query(ctx, &t.Target, s,
 		func(client *api.Client, ctx context.Context) (api.Done, error) { return answer, f(client, ctx) },
@@ -65,11 +71,13 @@ type statusCmd struct {
 	console.Target
 }
 
-// Run prints the status.
+// Run prints the status of the cluster's nodes and shards.
 func (c *statusCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return tellStatus(s, status) })
 }
 
+// printStatus prints the node and shard tables, followed by warnings and alerts. It returns an error that
+// wraps api.ErrNoMajority if no shard has a leader.
 func tellStatus(s console.Streams, status *api.Status) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	tellNodes(w, status, time.Now())
@@ -111,7 +119,7 @@ func tellStatus(s console.Streams, status *api.Status) error {
 	return fmt.Errorf("%w: this node sees no leader for any shard, so no mail is being accepted or delivered; start the nodes that are down", api.ErrNoMajority)
 }
 
-// heartbeat is for how long the shard's replicas wait for a silent leader.
+// formatHeartbeat formats the shard's heartbeat timeout, or returns "-" if it is unknown.
 func heartbeat(sh api.Shard) string {
 	if sh.HeartbeatMS == 0 {
 		return "-"
@@ -119,7 +127,8 @@ func heartbeat(sh api.Shard) string {
 	return (time.Duration(sh.HeartbeatMS) * time.Millisecond).String()
 }
 
-// tellNodes prints the members, and what is wrong with what they have of their own.
+// printNodes prints the node table, followed by warnings about witnesses, certificates and configurations, and
+// the state of OAuth tokens.
 func tellNodes(w io.Writer, status *api.Status, now time.Time) {
 	fmt.Fprintln(w, "NODE\tADDRESS\tALIVE\tLEADS SHARDS\tVERSION\tCONFIG\tCERT EXPIRES")
 	for _, n := range status.Nodes {
@@ -159,7 +168,7 @@ func tellNodes(w io.Writer, status *api.Status, now time.Time) {
 	}
 }
 
-// tokenLines tell of the OAuth tokens. Nodes that say the same share a line.
+// tokenLines returns status lines for the nodes' OAuth tokens. Nodes that report the same status share a line.
 func tokenLines(nodes []api.Node, now time.Time) (lines []string) {
 	by := map[string][]string{}
 	for _, n := range nodes {
@@ -177,7 +186,7 @@ func tokenLines(nodes []api.Node, now time.Time) (lines []string) {
 	return lines
 }
 
-// leaderless are the shards that nobody leads.
+// leaderlessShards returns the IDs of the shards that have no leader.
 func leaderless(shards []api.Shard) (ids []uint16) {
 	for _, sh := range shards {
 		if sh.Leader == "" {
@@ -187,7 +196,8 @@ func leaderless(shards []api.Shard) (ids []uint16) {
 	return ids
 }
 
-// replicas are a shard's, with what is being done to them.
+// formatReplicas lists a shard's replicas with their applied indexes, marking those that are catching up or
+// leaving.
 func replicas(sh api.Shard) string {
 	var out []string
 	for _, r := range sh.Replicas {
@@ -211,7 +221,7 @@ type digestCmd struct {
 	Deep bool `help:"Recompute each replica's checksum from all of its data. This is slower than the default, which compares the stored checksums."`
 }
 
-// Run prints the digests and fails if replicas differ.
+// Run prints the checksum of each replica. It fails if replicas differ or a node does not respond.
 func (c *digestCmd) Run(ctx context.Context, s console.Streams) error {
 	client, err := c.Dial()
 	if err != nil {
@@ -247,7 +257,7 @@ type drainCmd struct {
 	Wait  time.Duration `help:"Maximum time to wait for the node to exit; 0 returns immediately." default:"2m"`
 }
 
-// Run begins the drain and waits until the node is gone.
+// Run starts draining the node and waits up to --wait for it to exit.
 func (c *drainCmd) Run(ctx context.Context, s console.Streams) error {
 	client, err := c.Dial()
 	if err != nil {
@@ -268,7 +278,7 @@ func (c *drainCmd) Run(ctx context.Context, s console.Streams) error {
 	for {
 		status, err := client.Status(waiting)
 		if err != nil && waiting.Err() == nil {
-			return nil // the node we ask is the one that has gone
+			return nil // assume that the queried node is the one that exited
 		}
 		if err == nil && !alive(status.Nodes, c.Node) {
 			fmt.Fprintln(s.Out, c.Node, "is gone")
@@ -288,13 +298,14 @@ type transferCmd struct {
 	Node  string `arg:"" help:"Name of the node that should become the leader."`
 }
 
-// Run hands the lead over.
+// Run transfers the leadership of a shard to the named node.
 func (c *transferCmd) Run(ctx context.Context, s console.Streams) error {
 	return c.do(ctx, s, api.Done{}, fmt.Sprintf("shard %d is led by %s", c.Shard, c.Node), func(client *api.Client, ctx context.Context) error {
 		return client.Transfer(ctx, c.Shard, c.Node)
 	})
 }
 
+// isAlive reports whether the named node is listed in nodes as alive.
 func alive(nodes []api.Node, name string) bool {
 	for _, n := range nodes {
 		if n.Name == name {

@@ -36,7 +36,7 @@ type pushCmd struct {
 	Confirm string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The cluster rolls back sooner if it rejects or defers much more mail than expected, judging by the last hour's traffic." placeholder:"DURATION"`
 }
 
-// Run pushes a file.
+// Run pushes the cluster-wide part of a configuration file to all nodes.
 func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 	_, shared, err := scope.Read(c.File)
 	if err != nil {
@@ -59,7 +59,8 @@ type backCmd struct {
 	Force  bool   `help:"Apply the configuration even if it would reject all mail."`
 }
 
-// Run pushes a configuration that was pushed before.
+// Run rolls back to an earlier configuration. Without a number, it cancels the push that awaits confirmation
+// or, if there is none, pushes the previous configuration again.
 func (c *backCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Number == 0 {
 		client, err := c.Dial()
@@ -83,10 +84,11 @@ func (c *backCmd) Run(ctx context.Context, s console.Streams) error {
 	return push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, By: console.Whoami()}, scope.Part{})
 }
 
-// pushedPlace is a place in the text that was pushed.
+// pushedPosition matches a line and column in the pushed text, as nodes report them in errors.
 var pushedPlace = regexp.MustCompile(`\bpushed:(\d+):(\d+)`)
 
-// placed names the places in a pushed text by the files that it was made of.
+// mapPositions replaces each "pushed:LINE:COLUMN" in line with the corresponding position in the source files
+// of shared.
 func placed(line string, shared scope.Part) string {
 	return pushedPlace.ReplaceAllStringFunc(line, func(found string) string {
 		m := pushedPlace.FindStringSubmatch(found)
@@ -99,7 +101,9 @@ func placed(line string, shared scope.Part) string {
 	})
 }
 
-// push pushes a configuration and tells what the members say; its text is that of shared.
+// push sends q and prints the nodes' responses. shared is the source of q.Text, used to map error positions.
+// It returns console.ErrSaid if the push was rejected or rolled back, or if a reachable node has not applied
+// it.
 func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared scope.Part) error {
 	whole := true
 	ask := func(client *api.Client, ctx context.Context) (*api.PushAnswer, error) {
@@ -123,7 +127,7 @@ func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushR
 	return err
 }
 
-// tellPush prints what the members say, each line once, and what has become of the push.
+// printPushResult prints each distinct diagnostic from the nodes once, followed by the outcome of the push.
 func tellPush(s console.Streams, done *api.PushAnswer, q api.PushRequest) error {
 	var lines []string
 	by, wrong, stops := map[string][]string{}, false, false
@@ -133,7 +137,7 @@ func tellPush(s console.Streams, done *api.PushAnswer, q api.PushRequest) error 
 		if n.Error != "" {
 			said = append(said, n.Error)
 		}
-		stops = stops || n.Stops != "" // the check has told why
+		stops = stops || n.Stops != "" // the diagnostics already give the reason
 		for _, line := range said {
 			if by[line] == nil {
 				lines = append(lines, line)
@@ -177,7 +181,7 @@ type listCmd struct {
 	console.Target
 }
 
-// Run lists configurations, the newest first.
+// Run lists the pushed configurations, newest first.
 func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error {
 		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
@@ -203,11 +207,13 @@ type confirmCmd struct {
 	Number uint64 `arg:"" optional:"" help:"Number of the configuration to confirm. Default: the one that is awaiting confirmation."`
 }
 
-// Run has a push stay.
+// Run confirms a pushed configuration, which cancels its automatic rollback.
 func (c *confirmCmd) Run(ctx context.Context, s console.Streams) error {
 	return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: c.Number, By: console.Whoami()})
 }
 
+// confirm confirms the configuration that awaits confirmation, or rolls it back if q.Back is set, and prints
+// the result.
 func confirm(ctx context.Context, t *console.Target, s console.Streams, q api.ConfirmRequest) error {
 	ask := func(client *api.Client, ctx context.Context) (*api.Unconfirmed, error) { return client.Confirm(ctx, q) }
 	return console.Query(ctx, t, s, ask, func(u *api.Unconfirmed) error {
@@ -220,7 +226,7 @@ func confirm(ctx context.Context, t *console.Target, s console.Streams, q api.Co
 	})
 }
 
-// unconfirmed says what becomes of a push that was to be confirmed.
+// describeUnconfirmed explains when an unconfirmed configuration will be rolled back, or why it already was.
 func unconfirmed(u *api.Unconfirmed) string {
 	if u.TakenBack != "" {
 		return fmt.Sprintf("configuration %d was ROLLED BACK: %s", u.Number, console.OneLine(u.TakenBack))
@@ -234,7 +240,7 @@ type showCmd struct {
 	Number uint64 `arg:"" optional:"" help:"Configuration number, as shown by \"cluster config list\". Default: the latest."`
 }
 
-// Run prints a configuration.
+// Run prints a pushed configuration with its secrets hidden.
 func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	show := func(client *api.Client, ctx context.Context) (*api.ShownConfiguration, error) {
 		return client.ShowConfiguration(ctx, c.Number)
@@ -245,8 +251,8 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	})
 }
 
-// runs is which configuration a member runs, for a table: its number, or the beginning of its
-// digest.
+// configLabel identifies the configuration that a node runs by its number or, if it has none, by a prefix of
+// its digest. It returns "-" if the configuration is unknown.
 func runs(own api.Own) string {
 	c := own.Configuration
 	switch {
@@ -258,7 +264,8 @@ func runs(own api.Own) string {
 	return c.Digest[:min(len(c.Digest), 8)]
 }
 
-// drifted tells how a member's configuration differs from the newest that was pushed.
+// configWarnings returns warnings for a node that is not running the latest pushed configuration, or that
+// needs a reload or restart.
 func drifted(own api.Own, all []api.Pushed) (told []string) {
 	c := own.Configuration
 	if c == nil {

@@ -27,7 +27,8 @@ type diffCmd struct {
 	Details bool   `help:"With --since: print one line of JSON for each policy or routing decision that would change or cannot be predicted."`
 }
 
-// Run prints the difference. Secrets stay away, so that a difference in them alone is told.
+// Run prints a diff between a cluster configuration and the file, or an impact preview if --since is set.
+// Secrets are hidden; if only they differ, it says so.
 func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
 	_, shared, err := scope.Read(c.File)
 	if err != nil {
@@ -62,10 +63,11 @@ func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
 	})
 }
 
-// progressEvery is how often a long forecast says how far it is.
+// progressEvery is the interval between progress messages during an impact preview.
 const progressEvery = 5 * time.Second
 
-// forecast has mail played through a shared part, and prints what would change.
+// previewImpact asks the node to replay past mail against the configuration in shared, and prints what would
+// change.
 func (c *diffCmd) forecast(ctx context.Context, s console.Streams, shared scope.Part) error {
 	since, until, err := console.Between(c.Since, c.Until, time.Now())
 	if err != nil {
@@ -105,7 +107,7 @@ func (c *diffCmd) forecast(ctx context.Context, s console.Streams, shared scope.
 	return errors.Join(err, out.Flush())
 }
 
-// tellForecast prints the difference of the texts, and what comes of it.
+// printImpact prints the configuration diff and its predicted effects on mail.
 func tellForecast(w io.Writer, f *api.Forecast) {
 	if f.Diff != "" {
 		fmt.Fprintln(w, f.Diff)

@@ -17,7 +17,7 @@ type inspectCmd struct {
 	JSON bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// Run prints what a backup has.
+// Run verifies a backup file and prints a summary of its contents.
 func (c *inspectCmd) Run(ctx context.Context, s console.Streams) error {
 	b, err := inspect.Open(c.File)
 	if err != nil {

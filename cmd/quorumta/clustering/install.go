@@ -18,7 +18,8 @@ type installCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// Run writes the files that the configuration names.
+// Run copies the node's current certificates from its data directory to the certificate files named in its
+// configuration.
 func (c *installCmd) Run(s console.Streams) error {
 	f, err := config.Load(c.Config, "")
 	if err != nil {

@@ -17,7 +17,7 @@ type joinCmd struct {
 	JSON   bool          `help:"Print the output as JSON." name:"json"`
 }
 
-// Run has the cluster take this node back.
+// Run asks the cluster to readmit a node that has lost its data directory.
 func (c *joinCmd) Run(ctx context.Context, s console.Streams) error {
 	f, err := config.Load(c.Config, "")
 	if err != nil {
@@ -32,7 +32,7 @@ func (c *joinCmd) Run(ctx context.Context, s console.Streams) error {
 	return PrintAdmission(s, a, c.JSON)
 }
 
-// PrintAdmission prints how a node was let in, and how it is started.
+// PrintAdmission reports that a node has joined the cluster and prints the command that starts it.
 func PrintAdmission(s console.Streams, a *setup.Admission, json bool) error {
 	if json {
 		return console.PrintJSON(s.Out, a)

@@ -19,7 +19,7 @@ type tokenCmd struct {
 	Dir  string `help:"With --role: write the token to this new directory, for use with --credentials. Default: print the token."`
 }
 
-// Run draws a token and prints it.
+// Run creates a join token and prints it. With --role, it creates an access token instead.
 func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 	life, err := value.ParseDuration(c.For)
 	if err != nil {
@@ -39,7 +39,7 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 	})
 }
 
-// access draws a token for the admin port, and prints it or writes it into a folder.
+// createAccessToken creates a token for the admin port, and prints it or writes it to --dir.
 func (c *tokenCmd) access(ctx context.Context, s console.Streams, life time.Duration) error {
 	if c.Role == "" || c.Name == "" {
 		return console.UsageError{Text: "an access token needs both --role and --name; omit --role, --name and --dir to create a join token"}
@@ -77,7 +77,7 @@ type removeCmd struct {
 // maxSilence is how long "cluster remove" keeps polling a node that does not respond.
 const maxSilence = 10 * time.Second
 
-// Run has the node leave and waits until the cluster has forgotten it.
+// Run starts removing the node and waits up to --wait until it is no longer a member.
 func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 	client, err := c.Dial()
 	if err != nil {
@@ -118,13 +118,14 @@ func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 }
 
-// removed is what "cluster remove --json" prints.
+// removeResult is the output of "cluster remove --json".
 type removed struct {
 	Node string `json:"node"`
-	// Gone: the cluster has forgotten it.
+	// Gone is true once the node is no longer a member.
 	Gone bool `json:"gone"`
 }
 
+// printResult reports that the node has left the cluster or, if gone is false, that it is leaving.
 func (c *removeCmd) print(s console.Streams, gone bool) error {
 	if c.JSON {
 		return console.PrintJSON(s.Out, removed{c.Node, gone})
@@ -138,6 +139,7 @@ func (c *removeCmd) print(s console.Streams, gone bool) error {
 	return err
 }
 
+// isMember reports whether status lists the named node.
 func member(status *api.Status, name string) bool {
 	for _, n := range status.Nodes {
 		if n.Name == name {
@@ -170,11 +172,12 @@ type upgradeStatusCmd struct {
 	console.Target
 }
 
-// Run prints the members' programs.
+// Run prints each node's software version and supported format version.
 func (c *upgradeStatusCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).Upgrade, func(u *api.Upgrade) error { return tellUpgrade(s, u) })
 }
 
+// printUpgradeStatus prints each node's versions and the next step of the upgrade.
 func tellUpgrade(s console.Streams, u *api.Upgrade) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "NODE\tVERSION\tFORMAT")
@@ -197,7 +200,7 @@ type upgradeFinishCmd struct {
 	console.Target
 }
 
-// Run finishes the upgrade.
+// Run finalizes the upgrade by enabling the newest format version that all nodes support.
 func (c *upgradeFinishCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).FinishUpgrade, func(u *api.Upgrade) error {
 		_, err := fmt.Fprintf(s.Out, "the cluster now uses format version %d\n", u.Level)
@@ -215,7 +218,7 @@ type skipCmd struct {
 	Force bool   `help:"Skip the Raft log entry even if no reachable node is stuck on it. Skipping a valid entry discards the queue changes that it contains."`
 }
 
-// Run leaves the entry out.
+// Run asks the cluster to skip a Raft log entry that cannot be applied.
 func (c *skipCmd) Run(ctx context.Context, s console.Streams) error {
 	done := fmt.Sprintf("skipped entry %d of shard %d; the affected messages are on hold (see quorumta queue list --state held)", c.Index, c.Shard)
 	return c.do(ctx, s, api.Done{}, done, func(client *api.Client, ctx context.Context) error {

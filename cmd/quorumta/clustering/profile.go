@@ -16,7 +16,7 @@ type profileCmd struct {
 	For  time.Duration `help:"How long to record the profile, up to 5m." default:"30s"`
 }
 
-// Run writes what the node that is asked has seen of itself.
+// Run records a CPU profile of the target node and writes it to a new file.
 func (c *profileCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.For < time.Second {
 		return console.UsageError{Text: "--for must be at least 1s"}

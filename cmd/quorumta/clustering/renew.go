@@ -15,7 +15,7 @@ type renewCmd struct {
 	Node string `arg:"" optional:"" help:"Name of the node. Default: all nodes."`
 }
 
-// Run has certificates renewed, and fails where one was not.
+// Run renews node certificates. It returns an error if any renewal fails.
 func (c *renewCmd) Run(ctx context.Context, s console.Streams) error {
 	var failed error
 	renew := func(client *api.Client, ctx context.Context) (*api.Renewed, error) {
@@ -41,7 +41,7 @@ func (c *renewCmd) Run(ctx context.Context, s console.Streams) error {
 	return errors.Join(err, failed)
 }
 
-// lasts is until when a member's certificate of the cluster's CA is good, for a table.
+// certificateExpiry returns the expiry date of a node's cluster certificate, or "-" if the node reported none.
 func lasts(own api.Own) string {
 	for _, c := range own.Certificates {
 		if c.Name == api.ClusterCertificate {
@@ -51,10 +51,12 @@ func lasts(own api.Own) string {
 	return "-"
 }
 
-// soon is how long before its end a certificate should have been renewed.
+// expiryWarningPeriod is how long before its expiry a certificate causes a warning. It should have been
+// renewed by then.
 const soon = 14 * 24 * time.Hour
 
-// ailing tells of certificates that end soon or are not renewed.
+// certificateWarnings returns a warning for each certificate that has expired, expires soon or is failing to
+// renew.
 func ailing(own api.Own, now time.Time) (all []string) {
 	for _, c := range own.Certificates {
 		left := c.Expires.Sub(now)

@@ -15,7 +15,7 @@ type restoreCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// Run gives the node its part of the backup.
+// Run restores this node's shards from the backup file into its data directory.
 func (c *restoreCmd) Run(s console.Streams) error {
 	f, err := config.Load(c.Config, "")
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// tellZones prints what the loss of each zone would cost, and which shards want for one.
+// printZones prints the effect of losing each zone, and lists the shards that accept no mail because they lack
+// an up-to-date replica in a second zone.
 func tellZones(w io.Writer, status *api.Status) {
 	if len(status.Zones) > 0 {
 		fmt.Fprintln(w)

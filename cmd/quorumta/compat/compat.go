@@ -1,10 +1,11 @@
-// Package compat has lists of what releases offered, and tests compare the program with them, so
-// that nothing of it is lost or gets another meaning. Commands, configuration keys, routes and keys
-// of the admin API, and names in traces and logs are those of 20a3c18e; objects in JSON, metrics,
-// and what was stored, those of eccd228. What is new is no matter of theirs.
+// Package compat checks that everything offered by earlier releases still exists and has the same meaning.
 //
-// A list is a text in testdata with one item a line, "name: meaning". The tests that
-// compare also write the lists, from the code that they are compiled with:
+// The baseline for commands, configuration keys, admin API routes and keys, and names in traces and logs is
+// commit 20a3c18e. The baseline for JSON objects, metrics and stored data is eccd228. Additions are not
+// checked.
+//
+// Each baseline is a file in testdata with one "name: meaning" item per line. The tests that compare against
+// these files can also generate them from the code that they are compiled with:
 //
 //	git worktree add --detach /tmp/release 20a3c18e
 //	cp -r cmd/quorumta/compat /tmp/release/cmd/quorumta/
@@ -13,9 +14,9 @@
 //	cd /tmp/release && go build ./cmd/quorumta
 //	COMPAT_WRITE=1 go test ./cmd/quorumta/compat ./cmd/quorumta -run Offered
 //
-// and what lies in testdata there afterwards is copied back. Metrics and what is stored
-// are written by the release's program, as cmd/quorumta/stored_test.go tells. Lists are
-// not edited by hand, but for everything.yaml, a configuration that has every key.
+// Then copy the testdata files back. The baselines for metrics and stored data are written by the released
+// binary; see cmd/quorumta/stored_test.go. Only everything.yaml, a configuration that sets every key, is
+// edited by hand.
 package compat
 
 import (
@@ -25,9 +26,8 @@ import (
 	"testing"
 )
 
-// Check compares what is offered with a list, and fails the test for each item that
-// is missing or means something else. Items are written "name: meaning", or as a name
-// alone.
+// Check compares offered with the baseline file named list, and fails the test for each item that is missing
+// or has changed its meaning. An item is either "name: meaning" or just a name.
 func Check(t testing.TB, list string, offered []string) {
 	t.Helper()
 	for _, fault := range compare(listed(t, list, offered), offered) {
@@ -35,7 +35,8 @@ func Check(t testing.TB, list string, offered []string) {
 	}
 }
 
-// listed is what a list has. Where COMPAT_WRITE is set the list is written first.
+// readBaseline returns the lines of the baseline file. If COMPAT_WRITE is set, it first overwrites the file
+// with offered.
 func listed(t testing.TB, list string, offered []string) []string {
 	t.Helper()
 	if os.Getenv("COMPAT_WRITE") != "" {
@@ -51,11 +52,12 @@ func listed(t testing.TB, list string, offered []string) []string {
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-// conditions are words at the end of a meaning that may go: who has met them goes on
-// doing so.
+// relaxableSuffixes are qualifiers at the end of a meaning that can be dropped without breaking existing
+// users.
 var conditions = []string{", required", ", may be absent"}
 
-// compare tells what is not offered as it was.
+// compare returns an error message for each item of was that is missing from is or has an incompatible meaning
+// there.
 func compare(was, is []string) (faults []string) {
 	means := map[string]string{}
 	for _, item := range is {
@@ -74,7 +76,8 @@ func compare(was, is []string) (faults []string) {
 	return faults
 }
 
-// keeps reports whether what something means now is good for those who know what it meant.
+// isCompatible reports whether an item's current meaning, now, still works for users who rely on its old
+// meaning.
 func keeps(now, meaning string) bool {
 	for _, condition := range conditions {
 		if free, ok := strings.CutSuffix(meaning, condition); ok {

@@ -12,7 +12,7 @@ import (
 	"quorumta/mail"
 )
 
-// Exit statuses: a contract with scripts.
+// Exit statuses. Scripts depend on these values.
 const (
 	ExitOK         = 0
 	ExitFailed     = 1
@@ -20,7 +20,7 @@ const (
 	ExitNoMajority = 75 // EX_TEMPFAIL: the same command may work later
 )
 
-// Statuses are what commands end with, for the manual.
+// Statuses describes the exit statuses for the man pages and the reference.
 var Statuses = []struct {
 	Code  int
 	Means string
@@ -31,33 +31,32 @@ var Statuses = []struct {
 	{ExitNoMajority, "The cluster has no quorum or no leader at the moment. The same command may succeed later."},
 }
 
-// Streams are where a command prints.
+// Streams holds a command's standard output and standard error.
 type Streams struct {
 	Out, Err io.Writer
-	// Binary is Out for what is no text; nil where that is a terminal.
+	// Binary is standard output without escaping, for binary data. It is nil if standard output is a terminal.
 	Binary io.Writer
 }
 
-// ErrSaid is an error whose text the user has seen already.
+// ErrSaid marks a failure that the command has already reported, so that it is not printed again.
 var ErrSaid = errors.New("said")
 
-// Exit is the end of a command that has said what there was to say, with a status
-// of its own.
+// Exit is an error that sets the exit status of a command that has already printed its result.
 type Exit int
 
 // Error implements error.
 func (e Exit) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
 
-// Is makes it an ErrSaid.
+// Is reports whether target is ErrSaid, so that an Exit is never printed.
 func (e Exit) Is(target error) bool { return target == ErrSaid }
 
-// UsageError is an error of the command line itself.
+// UsageError reports an invalid command line. It results in ExitUsage.
 type UsageError struct{ Text string }
 
 // Error implements error.
 func (e UsageError) Error() string { return e.Text }
 
-// Status is the exit status of a command that ended with err.
+// Status returns the exit status for a command that returned err.
 func Status(err error) int {
 	var usage UsageError
 	var exit Exit
@@ -74,12 +73,12 @@ func Status(err error) int {
 	return ExitFailed
 }
 
-// OneLine keeps a remote server's words on one line, and from drawing on the
-// terminal.
+// OneLine replaces line breaks and control characters in untrusted text, so that it stays on one line and
+// cannot control the terminal.
 func OneLine(s string) string { return mail.Printable(s) }
 
-// ToTerminal has all that is printed go out as people may see it: commands print
-// what strangers have written. JSON means the same.
+// ToTerminal returns streams that escape terminal control characters, because commands print untrusted text.
+// The escaping does not change the meaning of JSON.
 func (s Streams) ToTerminal() Streams {
 	binary := s.Out
 	if f, ok := s.Out.(*os.File); ok {

@@ -1,5 +1,5 @@
-// Package console is what the commands have in common: where they print, which
-// node they ask, and the statuses they end with.
+// Package console provides what all commands share: output streams, the flags that select a node, time flags
+// and exit statuses.
 package console
 
 import (
@@ -18,7 +18,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Target is which node a command asks, and in what form it prints.
+// Target holds the flags that select the node to connect to and the output format.
 type Target struct {
 	Config      string `help:"Configuration file of a local node; the command connects to that node's admin socket. Default: /etc/quorumta/quorumta.yaml." type:"existingfile" xor:"target"`
 	Admin       string `help:"Connect to a node's admin port at this address instead of the local admin socket." xor:"target" placeholder:"HOST:PORT"`
@@ -26,14 +26,15 @@ type Target struct {
 	JSON        bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// TokenFile is the file of a folder of credentials that has a token, in the place of a
-// certificate.
+// TokenFile is the name of the file in a credentials directory that holds an access token. It takes precedence
+// over a client certificate.
 const TokenFile = "token"
 
-// defaultConfig is asked where neither --config nor --admin is given.
+// defaultConfig is used if neither --config nor --admin is given.
 const defaultConfig = "/etc/quorumta/quorumta.yaml"
 
-// Dial makes the client.
+// Dial returns an admin API client for the admin port given by --admin, or otherwise for the admin socket
+// named in the configuration file.
 func (t *Target) Dial() (*api.Client, error) {
 	if t.Admin != "" {
 		return t.dialTLS()
@@ -55,6 +56,8 @@ func (t *Target) Dial() (*api.Client, error) {
 	return api.DialSocket(f.Admin.Socket), nil
 }
 
+// dialTLS returns a client for the admin port that authenticates with the token or client certificate in the
+// credentials directory.
 func (t *Target) dialTLS() (*api.Client, error) {
 	if text, err := textfile.Read(filepath.Join(t.Credentials, TokenFile)); err == nil {
 		return t.dialToken(strings.TrimSpace(string(text)))
@@ -72,7 +75,7 @@ func (t *Target) dialTLS() (*api.Client, error) {
 	}), nil
 }
 
-// dialToken makes a client that shows a token.
+// dialToken returns a client for the admin port that authenticates with a bearer token.
 func (t *Target) dialToken(token string) (*api.Client, error) {
 	roots, err := textfile.Roots(filepath.Join(t.Credentials, "ca.pem"))
 	if err != nil {
@@ -83,7 +86,8 @@ func (t *Target) dialToken(token string) (*api.Client, error) {
 	return client, nil
 }
 
-// Query asks the target and prints the answer: in the stable form, or as tell does.
+// Query connects to the target node and calls request. It prints the response as JSON if --json is set, and
+// passes it to printText otherwise.
 func Query[A any](ctx context.Context, t *Target, s Streams, ask func(*api.Client, context.Context) (A, error), tell func(A) error) error {
 	client, err := t.Dial()
 	if err != nil {
@@ -100,14 +104,14 @@ func Query[A any](ctx context.Context, t *Target, s Streams, ask func(*api.Clien
 	return tell(answer)
 }
 
-// PrintJSON prints the stable form.
+// PrintJSON writes v to w as indented JSON.
 func PrintJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
 	return e.Encode(v)
 }
 
-// Whoami is who acts, for the record.
+// Whoami returns the user name to record in the audit log. It prefers SUDO_USER to the current user.
 func Whoami() string {
 	if u := os.Getenv("SUDO_USER"); u != "" {
 		return u

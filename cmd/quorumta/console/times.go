@@ -7,7 +7,7 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// Between reads --since and --until; nil for one that is not given.
+// Between parses the --since and --until flags. It returns nil for a flag that is empty.
 func Between(since, until string, now time.Time) (from, to *api.Time, err error) {
 	if since != "" {
 		t, _, err := words.Moment(since, now)
@@ -26,7 +26,7 @@ func Between(since, until string, now time.Time) (from, to *api.Time, err error)
 	return from, to, nil
 }
 
-// At reads --at; nil where it is not given.
+// At parses the --at flag. It returns nil if the flag is empty.
 func At(text string, now time.Time) (*api.Time, error) {
 	if text == "" {
 		return nil, nil

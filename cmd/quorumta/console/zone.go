@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Zone is the name of the zone in which the user reads times: "Europe/Berlin", or "+01:00" where
-// the machine has no name for it.
+// Zone returns the name of the user's time zone, such as "Europe/Berlin", or its current UTC offset, such as
+// "+01:00", if the name is unknown.
 func Zone() string {
 	name, set := os.LookupEnv("TZ")
 	if !set {

@@ -1,5 +1,7 @@
-// Package founding is the command "init": it writes new clusters, nodes that join one, and the
-// node of a machine on which the package is installed.
+// Package founding implements the "quorumta init" command, which generates configuration and certificates.
+//
+// It can set up a new cluster, a node that joins a running cluster, or the local node of a machine on which
+// the Debian or RPM package is installed.
 package founding
 
 import (
@@ -22,7 +24,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// Command is "init".
+// Command implements "quorumta init".
 type Command struct {
 	Dir        string   `help:"Output directory. Each node gets its own subdirectory. By default, the command sets up the local node in /etc/quorumta; the quorumta package must be installed for this."`
 	Nodes      int      `help:"Number of nodes to set up, all on one host. To put each node on its own host, use --node instead." default:"3"`
@@ -40,7 +42,7 @@ type Command struct {
 	JSON bool `help:"With --join: print the output as JSON." name:"json"`
 }
 
-// Joining are the flags of "init" for a node that joins a running cluster.
+// Joining holds the flags of "init" for a node that joins a running cluster.
 type Joining struct {
 	Join    string `help:"Set up a new node and add it to a running cluster. Give the address and cluster port of any existing member. Requires --token." placeholder:"HOST:PORT"`
 	Token   string `help:"With --join: the join token printed by \"quorumta cluster token\"." placeholder:"TOKEN"`
@@ -48,7 +50,7 @@ type Joining struct {
 	Witness bool   `help:"With --join: join as a witness, which counts toward quorum but holds no queue and never delivers mail. Its disk still stores recent log entries, including message content."`
 }
 
-// Run writes the cluster and says what to do next.
+// Run generates the files for a new cluster or node, and prints the next steps.
 func (c *Command) Run(ctx context.Context, s console.Streams) error {
 	switch {
 	case c.Witness && c.Join == "" && c.Token == "":
@@ -77,7 +79,7 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	p := setup.Plan{Dir: c.Dir, Nodes: nodes, Domain: c.Domain, Smarthost: c.Smarthost, Postmaster: c.Postmaster, Trust: trusted, Signed: c.Signed, Now: time.Now()}
-	if len(nodes) == 1 && c.Smarthost == "" && c.Postmaster == "" && installed() { // or mail from cron has nowhere to go
+	if len(nodes) == 1 && c.Smarthost == "" && c.Postmaster == "" && installed() { // otherwise mail from cron could not be delivered
 		p.Mailboxes, p.Aliases = true, aliases()
 	}
 	if err := c.known(p.Hostnames()); err != nil {
@@ -95,13 +97,14 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 	return err
 }
 
-// plainAddress reports whether text is an address that can stand between quotes in a configuration.
+// isPlainAddress reports whether text is an email address with a domain that can be quoted in a configuration
+// file without escaping.
 func plainAddress(text string) bool {
 	a, err := mail.ParseAddress(text)
 	return err == nil && a.Domain != "" && !strings.ContainsAny(text, `'"\`)
 }
 
-// bears says what a cluster of so many nodes outlives.
+// describeFaultTolerance returns a line that says how many of the nodes can be down without stopping mail.
 func bears(nodes, lost int) string {
 	switch {
 	case nodes == 1:
@@ -114,7 +117,8 @@ func bears(nodes, lost int) string {
 	return fmt.Sprintf("%d nodes: mail keeps flowing if any %d of them are down", nodes, lost)
 }
 
-// known refuses to have names signed that no CA can look up.
+// checkPublicHostnames returns an error if --letsencrypt is set and a host name ends in .local or
+// .localdomain, which no public CA can validate.
 func (c *Command) known(names []string) error {
 	for _, name := range names {
 		if c.Signed && (strings.HasSuffix(name, ".localdomain") || strings.HasSuffix(name, ".local")) {
@@ -124,7 +128,7 @@ func (c *Command) known(names []string) error {
 	return nil
 }
 
-// trusted are the networks that may relay.
+// parseTrustedNetworks parses the --trust flags, which name the networks that may relay.
 func (c *Command) trusted() (all []netip.Prefix, err error) {
 	for _, t := range c.Trust {
 		prefix, err := netip.ParsePrefix(t)
@@ -136,7 +140,7 @@ func (c *Command) trusted() (all []netip.Prefix, err error) {
 	return all, nil
 }
 
-// plan turns the flags into nodes.
+// planNodes returns the nodes of the new cluster, from --node or else from --nodes, --host and --port.
 func (c *Command) plan() ([]setup.Node, error) {
 	if len(c.Node) == 0 {
 		if c.Nodes < 1 || c.Nodes > 99 {
@@ -166,13 +170,14 @@ func (c *Command) plan() ([]setup.Node, error) {
 	return setup.OnHosts(hosts, names, c.Port), nil
 }
 
-// hostName is a name that others find by DNS, like n1.corp.example.
+// hostName matches a fully qualified host name, such as n1.corp.example.
 var hostName = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9-]*\.)+[A-Za-z][A-Za-z0-9-]*$`)
 
-// joinBound is how long the cluster may take to admit a node.
+// joinTimeout limits how long the cluster may take to admit a node.
 const joinBound = 30 * time.Second
 
-// join has a running cluster admit one node, and writes it.
+// join asks a running cluster to admit a new node and writes the node's files. Without --dir, it installs them
+// as the local node and starts the service.
 func (c *Command) join(ctx context.Context, s console.Streams) error {
 	if c.Join == "" || c.Token == "" {
 		return console.UsageError{Text: "--join and --token must be used together; to get a token, run quorumta cluster token on a member of the cluster"}

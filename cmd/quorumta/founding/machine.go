@@ -18,7 +18,7 @@ import (
 	"quorumta/node/founding/setup"
 )
 
-// What the package gives a machine.
+// The user account and paths of a machine on which the package is installed.
 const (
 	account     = "quorumta"
 	settingsDir = "/etc/quorumta"
@@ -27,13 +27,13 @@ const (
 	aliasesFile = "/etc/aliases"
 )
 
-// installed reports whether the package is.
+// isPackageInstalled reports whether the package's user account exists.
 func installed() bool {
 	_, err := user.Lookup(account)
 	return err == nil
 }
 
-// aliases is the machine's alias file; "" where there is none.
+// systemAliasesPath returns the path of the system's alias file, or "" if there is none.
 func aliases() string {
 	if _, err := os.Stat(aliasesFile); err != nil {
 		return ""
@@ -41,8 +41,8 @@ func aliases() string {
 	return aliasesFile
 }
 
-// machine writes the node of a machine on which the package is installed, and starts it where
-// systemd runs the machine.
+// setUpLocalNode writes the node's files to /etc/quorumta and starts the node if the machine runs systemd. It
+// requires root and the installed package.
 func (c *Command) machine(ctx context.Context, s console.Streams) error {
 	if len(c.Node) > 0 {
 		return console.UsageError{Text: "--node requires --dir, the directory to write the files for each node to"}
@@ -70,7 +70,7 @@ func (c *Command) machine(ctx context.Context, s console.Streams) error {
 	return begin(ctx, s, config)
 }
 
-// begin starts the machine's node, where systemd runs the machine.
+// startService enables and starts quorumta.service. Without systemd, it prints how to start the node instead.
 func begin(ctx context.Context, s console.Streams, config string) error {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		_, err = fmt.Fprintf(s.Out, "wrote %s; start the node with quorumta serve\n", config)
@@ -79,14 +79,15 @@ func begin(ctx context.Context, s console.Streams, config string) error {
 	if out, err := exec.CommandContext(ctx, "systemctl", "enable", "--now", "quorumta.service").CombinedOutput(); err != nil {
 		return fmt.Errorf("wrote %s, but the node failed to start: %w: %s (see journalctl -u quorumta)", config, err, mail.Printable(strings.TrimSpace(string(out))))
 	}
-	// What waits on this host is the node's to send. The service sees that it is not needed.
+	// The node now forwards the mail spooled on this host. Restart the client service so that it notices that
+	// it is not needed.
 	_ = exec.CommandContext(ctx, "systemctl", "try-restart", "quorumta-client.service").Run()
 	_, err := fmt.Fprintf(s.Out, "wrote %s and started the node; check it with quorumta cluster status\n", config)
 	return err
 }
 
-// joinHere has a cluster admit this machine's own node, and writes it where the package has its
-// place.
+// joinLocalNode asks the cluster to admit this machine's node, moves the generated files to /etc/quorumta and
+// makes the service account their owner.
 func joinHere(ctx context.Context, n setup.Newcomer) (*setup.Admission, error) {
 	for _, path := range []string{filepath.Join(settingsDir, "quorumta.yaml"), filepath.Join(stateDir, "data")} {
 		if err := setup.Vacant(path); err != nil {
@@ -122,8 +123,8 @@ func joinHere(ctx context.Context, n setup.Newcomer) (*setup.Admission, error) {
 	return a, errors.Join(os.RemoveAll(dir), who.Take(settingsDir), who.TakeIn(settingsDir, names...))
 }
 
-// handBelongings gives the account what init has written for the node. The administrator's
-// certificate stays root's.
+// chownNodeFiles makes the service account the owner of the node's generated files. The administrator's
+// certificate remains owned by root.
 func handBelongings(m setup.Machine) error {
 	who, err := owner.Lookup(m.User)
 	if err != nil {
@@ -136,7 +137,8 @@ func handBelongings(m setup.Machine) error {
 	return who.TakeIn(m.Dir, "quorumta.yaml", setup.FirstStartFile, "ca.pem", "ca.key", n+".pem", n+".key", "mx.pem", "mx.key")
 }
 
-// host is what is known of this machine.
+// planLocalNode returns the setup plan for this machine, built from the flags, the host name and the system's
+// alias file.
 func (c *Command) host() (setup.Machine, error) {
 	trusted, err := c.trusted()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"quorumta/node/founding/setup"
 )
 
-// placeInZones puts the nodes where --zone says: ZONE is for all of them, NAME=ZONE for one.
+// placeInZones applies the --zone flags to nodes. ZONE applies to all nodes, and NAME=ZONE to one.
 func placeInZones(nodes []setup.Node, zones []string) error {
 	for _, z := range zones {
 		name, zone, one := strings.Cut(z, "=")
@@ -32,7 +32,7 @@ func placeInZones(nodes []setup.Node, zones []string) error {
 	return nil
 }
 
-// onlyZone is the zone of a node that is written alone; "" where --zone is not said.
+// singleNodeZone returns the zone from --zone when only one node is being set up, or "" if the flag is absent.
 func onlyZone(zones []string) (string, error) {
 	node := []setup.Node{{}}
 	if len(zones) > 1 {

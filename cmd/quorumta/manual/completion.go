@@ -9,7 +9,7 @@ import (
 //go:embed *.tmpl
 var forms embed.FS
 
-// completion is the script by which a shell completes the program's command lines.
+// completionScript renders the named template into a shell completion script for the program's commands.
 func completion(form, program string, all []command) (string, error) {
 	t, err := template.New(form).Funcs(template.FuncMap{
 		"words": words, "values": values, "quote": quote, "switches": switches, "join": strings.Join,
@@ -22,7 +22,8 @@ func completion(form, program string, all []command) (string, error) {
 	return b.String(), err
 }
 
-// words are what may follow a command, without its flags.
+// completionWords returns the subcommands and enumerated argument values that can follow c, separated by
+// spaces.
 func words(c command) string {
 	var all []string
 	for _, x := range c.Below {
@@ -34,7 +35,7 @@ func words(c command) string {
 	return strings.Join(all, " ")
 }
 
-// switches are a command's flags.
+// flagNames returns the long flags of c, including negated forms, separated by spaces.
 func switches(c command) string {
 	var all []string
 	for _, f := range c.Flags {
@@ -46,7 +47,7 @@ func switches(c command) string {
 	return strings.Join(all, " ")
 }
 
-// quote makes a text one word of a shell's.
+// shellQuote quotes text as a single shell word, replacing newlines with spaces.
 func quote(text string) string {
 	return "'" + strings.ReplaceAll(strings.ReplaceAll(text, "\n", " "), "'", `'\''`) + "'"
 }

@@ -13,7 +13,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 )
 
-// HelpCommand is "help".
+// HelpCommand implements "quorumta help".
 type HelpCommand struct {
 	Command []string `arg:"" optional:"" help:"Command to describe, such as \"queue list\". Default: list all commands."`
 }
@@ -84,7 +84,8 @@ func placeholder(f *kong.Flag) string {
 	return strings.ToUpper(f.Name)
 }
 
-// about returns the help for a flag or argument, followed by its default value unless the text gives one.
+// helpWithDefault returns the help for a flag or argument, followed by its default value unless the text gives
+// one.
 func about(v *kong.Value) string {
 	if v.Default == "" || strings.Contains(v.Help, "Default") {
 		return v.Help

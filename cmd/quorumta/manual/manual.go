@@ -1,5 +1,5 @@
-// Package manual writes manual pages, and completion for bash, zsh and fish, from the
-// definitions of the program's own commands: what they say cannot differ from what it does.
+// Package manual formats command help, and generates man pages and completion scripts for bash, zsh and fish.
+// Everything is derived from the command definitions, so it cannot get out of date.
 package manual
 
 import (
@@ -14,12 +14,12 @@ import (
 	"quorumta/cmd/quorumta/console"
 )
 
-// Command is "manual".
+// Command implements "quorumta manual".
 type Command struct {
 	Dir string `arg:"" help:"Directory to install into, such as /usr/local/share."`
 }
 
-// Run writes the files.
+// Run writes the man pages and completion scripts under the directory.
 func (c Command) Run(k *kong.Context, s console.Streams) error {
 	if err := Write(k.Model.Node, c.Dir); err != nil {
 		return err
@@ -28,8 +28,8 @@ func (c Command) Run(k *kong.Context, s console.Streams) error {
 	return err
 }
 
-// Write writes the pages and completions of a program below a folder, where shells and
-// man(1) look for them.
+// Write writes the program's man pages and completion scripts to the subdirectories of dir in which man(1) and
+// the shells look for them.
 func Write(program *kong.Node, dir string) error {
 	all := commands(program)
 	files := map[string]string{}
@@ -58,27 +58,27 @@ func Write(program *kong.Node, dir string) error {
 	return nil
 }
 
-// command is one of the program's, or a group of them, as pages and shells need it.
+// command describes a command or command group for the man pages and completion templates.
 type command struct {
-	// Path is how it is called, behind the program's name: "queue list"; "" is the program.
+	// Path is the command without the program name, such as "queue list". It is "" for the program itself.
 	Path, Help string
 	// Detail is the long description, if any.
 	Detail    string
 	Arguments []*kong.Value
 	Flags     []*kong.Flag
-	// Below are the commands of a group.
+	// Below holds the subcommands of a group.
 	Below []command
-	// Inherited are how many flags, at the beginning, are those of every command.
+	// Inherited is the number of leading elements of Flags that come from parent commands.
 	Inherited int
 }
 
-// Name is the last word of how it is called.
+// Name returns the last word of the command's path.
 func (c command) Name() string { return c.Path[strings.LastIndexByte(c.Path, ' ')+1:] }
 
-// At is how it is called, with a blank before each word.
+// At returns the command's path with a space before each word, as the completion scripts match it.
 func (c command) At() string { return strings.TrimRight(" "+c.Path, " ") }
 
-// commands are the program and all that it offers, each before what is below it.
+// flattenCommands returns n and all its visible subcommands, each parent before its children.
 func commands(n *kong.Node) []command {
 	c := command{Path: n.Path(), Help: n.Help, Detail: n.Detail, Arguments: n.Positional}
 	for _, group := range n.AllFlags(true) {
@@ -100,7 +100,8 @@ func commands(n *kong.Node) []command {
 	return append([]command{c}, below...)
 }
 
-// values are what a flag or an argument may be, where that is a list.
+// enumValues returns the non-empty values that an enumerated flag or argument accepts, or nil if it is not
+// enumerated.
 func values(v *kong.Value) []string {
 	if v.Enum == "" {
 		return nil

@@ -12,8 +12,8 @@ import (
 	"quorumta/mail"
 )
 
-// pages are the manual pages by name, in roff: one for the program, and one for each of its
-// commands with all that are below it.
+// commandPages returns the roff source of the section 8 man pages by name: one for the program and one for
+// each top-level command with its subcommands.
 func pages(program string, all []command) map[string]string {
 	found := map[string]string{program: overview(program, all[0])}
 	for _, c := range all[0].Below {
@@ -38,7 +38,7 @@ func pages(program string, all []command) map[string]string {
 	return found
 }
 
-// overview is the page of the program.
+// overviewPage returns the program's main man page, which lists the top-level commands.
 func overview(program string, c command) string {
 	p := &page{program: program}
 	p.title(program, c.Help)
@@ -54,7 +54,8 @@ func overview(program string, c command) string {
 	return p.String()
 }
 
-// configuration is the page of the configuration file: its keys. Links lead nowhere in it.
+// configurationPage returns the man page that lists all configuration keys. Markdown links are reduced to
+// their text.
 func configuration(program string) string {
 	p := &page{program: program}
 	fmt.Fprintf(p, ".TH %s 5 \"\" %s\n", escape(strings.ToUpper(program+".yaml")), escape(program))
@@ -70,20 +71,23 @@ func configuration(program string) string {
 	return p.String()
 }
 
-// page is a manual page that is being written.
+// page accumulates the roff source of a man page.
 type page struct {
 	strings.Builder
 	program string
 }
 
+// writeTitle writes the page header and the NAME section.
 func (p *page) title(name, help string) {
 	fmt.Fprintf(p, ".TH %s 8 \"\" %s\n", escape(strings.ToUpper(name)), escape(p.program))
 	p.section("NAME")
 	fmt.Fprintf(p, "%s \\- %s\n", escape(name), escape(strings.TrimSuffix(help, ".")))
 }
 
+// writeSection starts a section with the given heading.
 func (p *page) section(name string) { fmt.Fprintf(p, ".SH %s\n", name) }
 
+// writeSynopsis writes the usage line for c. It writes nothing for a command group.
 func (p *page) synopsis(c command) {
 	if len(c.Below) > 0 {
 		return
@@ -98,6 +102,7 @@ func (p *page) synopsis(c command) {
 	p.WriteString(".br\n")
 }
 
+// writeCommand writes the description, arguments and non-inherited flags of c.
 func (p *page) command(c command) {
 	if len(c.Below) == 0 {
 		fmt.Fprintf(p, ".SS %s\n", escape(p.program+" "+c.Path))
@@ -110,7 +115,7 @@ func (p *page) command(c command) {
 	p.flags(c.Flags[c.Inherited:])
 }
 
-// detail writes a command's long description. Indented paragraphs keep their line breaks.
+// writeDetail writes a command's long description. Indented paragraphs keep their line breaks.
 func (p *page) detail(text string) {
 	for paragraph := range strings.SplitSeq(text, "\n\n") {
 		if strings.HasPrefix(paragraph, " ") {
@@ -125,6 +130,7 @@ func (p *page) detail(text string) {
 	}
 }
 
+// writeFlags writes a tagged paragraph with the help for each flag.
 func (p *page) flags(all []*kong.Flag) {
 	for _, f := range all {
 		p.WriteString(".TP\n.B ")
@@ -143,6 +149,7 @@ func (p *page) flags(all []*kong.Flag) {
 	}
 }
 
+// writeFooter writes the EXIT STATUS, FILES and SEE ALSO sections.
 func (p *page) ending() {
 	p.section("EXIT STATUS")
 	for _, s := range console.Statuses {
@@ -154,7 +161,7 @@ func (p *page) ending() {
 	fmt.Fprintf(p, ".BR %s (8),\n.I /usr/share/doc/quorumta\n", escape(p.program))
 }
 
-// escape has roff print a text as it is.
+// escape escapes text so that roff prints it literally, on one line.
 func escape(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "`", `\(ga`, "\n", " ").Replace(mail.Printable(text))
 	if strings.HasPrefix(text, ".") || strings.HasPrefix(text, "'") {

@@ -10,7 +10,7 @@ import (
 	"quorumta/mail"
 )
 
-// chosen are the messages that an act is done to, and why.
+// actionArgs holds the arguments that all queue actions share: the messages to act on and the reason.
 type chosen struct {
 	console.Target
 	selection
@@ -19,7 +19,7 @@ type chosen struct {
 	Why string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
-// act does the act to the messages and says to how many.
+// apply performs act on the messages selected by the command line and prints how many were affected.
 func (c *chosen) act(ctx context.Context, s console.Streams, act api.Act) error {
 	sel, err := c.choose()
 	if err != nil {
@@ -28,11 +28,11 @@ func (c *chosen) act(ctx context.Context, s console.Streams, act api.Act) error 
 	return c.actOn(ctx, s, act, sel)
 }
 
-// actOn is act on the selection.
+// applyToSelection is like apply, but uses sel instead of the selection flags.
 func (c *chosen) actOn(ctx context.Context, s console.Streams, act api.Act, sel api.Selection) error {
 	name := string(act)
 	if act == api.ActResume {
-		name = string(api.ActRelease) // as the command is called
+		name = string(api.ActRelease) // print the name of the command that the user typed
 	}
 	return c.each(s, name, sel, func(client *api.Client, id mail.MessageID) (int, error) {
 		q := api.ActRequest{Act: act, ID: id, By: console.Whoami(), Why: c.Why}
@@ -43,8 +43,8 @@ func (c *chosen) actOn(ctx context.Context, s console.Streams, act api.Act, sel 
 	})
 }
 
-// each calls act for each message that was named, or once without an id for the
-// selection, and says to how many it was done. One that has left meanwhile keeps it from no other.
+// applyEach calls act for each message ID on the command line, or once with an empty ID for a selection, and
+// prints the total count. A failure for one message does not stop the others.
 func (c *chosen) each(s console.Streams, name string, sel api.Selection, act func(*api.Client, mail.MessageID) (int, error)) error {
 	if len(c.IDs) == 0 && sel == (api.Selection{}) && !c.All {
 		return console.UsageError{Text: "no messages selected; give message IDs, selection flags such as --domain, or --all"}
@@ -90,7 +90,7 @@ func (c *chosen) each(s console.Streams, name string, sel api.Selection, act fun
 
 type holdCmd struct{ chosen }
 
-// Run holds the messages.
+// Run puts the selected messages on hold.
 func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
 	return c.act(ctx, s, api.ActHold)
 }
@@ -101,7 +101,7 @@ type releaseCmd struct {
 	Recipient []string `help:"Release only this recipient from a hold placed by a policy rule. Requires exactly one message ID. Can be repeated." placeholder:"ADDRESS"`
 }
 
-// Run releases the messages.
+// Run releases held messages or recipients. With --restored, it resumes delivery of restored mail instead.
 func (c *releaseCmd) Run(ctx context.Context, s console.Streams) error {
 	if len(c.Recipient) > 0 {
 		return c.some(ctx, s)
@@ -135,7 +135,7 @@ func (c *releaseCmd) Run(ctx context.Context, s console.Streams) error {
 	return err
 }
 
-// some releases recipients of a message.
+// releaseRecipients releases the recipients named by --recipient in a single message.
 func (c *releaseCmd) some(ctx context.Context, s console.Streams) error {
 	if len(c.IDs) != 1 || c.Restored {
 		return console.UsageError{Text: "--recipient requires exactly one message ID and cannot be combined with --restored"}
@@ -147,26 +147,26 @@ func (c *releaseCmd) some(ctx context.Context, s console.Streams) error {
 
 type retryCmd struct{ chosen }
 
-// Run makes the messages due.
+// Run makes the selected messages due for delivery now.
 func (c *retryCmd) Run(ctx context.Context, s console.Streams) error {
 	return c.act(ctx, s, api.ActRetry)
 }
 
 type removeCmd struct{ chosen }
 
-// Run ends the messages.
+// Run removes the selected messages from the queue without notifying their senders.
 func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 	return c.act(ctx, s, api.ActRemove)
 }
 
 type bounceCmd struct{ chosen }
 
-// Help says what the sender reads.
+// Help implements kong.HelpProvider.
 func (c *bounceCmd) Help() string {
 	return "Each message is put on hold, and is bounced once any delivery attempt in progress has finished. The text of --reason is included in the bounce message."
 }
 
-// Run returns the messages.
+// Run returns the selected messages to their senders.
 func (c *bounceCmd) Run(ctx context.Context, s console.Streams) error {
 	sel, err := c.choose()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Audit lists what operators did.
+// Audit implements "quorumta audit", which shows the audit log.
 type Audit struct {
 	console.Target
 	Since string   `help:"Show only the audit log entries made since this time, such as 2h, 9:30, yesterday or 12-16." placeholder:"TIME"`
@@ -21,7 +21,7 @@ type Audit struct {
 	Words []string `arg:"" optional:"" help:"Show only the audit log entries that contain all of these words, such as a user name, message ID or command." placeholder:"WORD"`
 }
 
-// Run prints a row for each act.
+// Run fetches up to --limit matching audit log entries and prints them.
 func (c *Audit) Run(ctx context.Context, s console.Streams) error {
 	q, now := api.AuditRequest{Words: strings.Join(c.Words, " ")}, time.Now()
 	var err error
@@ -54,6 +54,8 @@ func (c *Audit) Run(ctx context.Context, s console.Streams) error {
 	return printActs(s, all, now)
 }
 
+// printAuditLog prints audit log entries as a table, and notes on standard error if the list is empty or
+// incomplete.
 func printActs(s console.Streams, all *api.Audit, now time.Time) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	if len(all.Acts) > 0 {

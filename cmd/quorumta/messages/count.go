@@ -20,7 +20,7 @@ type countCmd struct {
 	Limit int    `help:"With --by: maximum number of rows." default:"50"`
 }
 
-// Run prints the counts.
+// Run prints message counts by state or, with --by, recipient counts by age.
 func (c *countCmd) Run(ctx context.Context, s console.Streams) error {
 	chosen, err := c.choose()
 	if err != nil {
@@ -46,6 +46,8 @@ func (c *countCmd) Run(ctx context.Context, s console.Streams) error {
 	return errors.Join(err, led(t.Stale))
 }
 
+// printTotals prints the queue totals or the age table, after a notice for each shard whose restored mail is
+// paused.
 func tellTotals(s console.Streams, t *api.Totals) error {
 	for _, why := range t.Suspended {
 		how := "restored from a backup"
@@ -62,7 +64,7 @@ func tellTotals(s console.Streams, t *api.Totals) error {
 	return err
 }
 
-// tellAges prints a table as qshape of Postfix does.
+// printAges prints recipient counts by message age, like Postfix's qshape.
 func tellAges(s console.Streams, a *api.Ages) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(w, strings.ToUpper(a.By), "\tALL\t")

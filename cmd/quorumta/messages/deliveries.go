@@ -10,8 +10,8 @@ import (
 	"quorumta/mail"
 )
 
-// delivery is what came of one attempt for one recipient, in the words of cPanel's reports
-// ("track delivery"), which other panels read too.
+// delivery is the outcome of one attempt for one recipient. It uses the field names of cPanel's "Track
+// Delivery" reports, which other control panels also read.
 type delivery struct {
 	// Type is success, defer, failure or inprogress.
 	Type  string         `json:"type"`
@@ -20,7 +20,7 @@ type delivery struct {
 	Recipient string `json:"recipient"`
 	way
 	Size int64 `json:"size"`
-	// Message is what the server has said, or the kind of error.
+	// Message is the server's reply, or else the error category.
 	Message    string `json:"message,omitempty"`
 	SendTime   int64  `json:"sendunixtime"`
 	ActionTime int64  `json:"actionunixtime"`
@@ -28,7 +28,7 @@ type delivery struct {
 	HeaderID   string `json:"header_id,omitempty"`
 }
 
-// sent is by whom a message came.
+// sent identifies the sender and client of a message.
 type sent struct {
 	Sender     string `json:"sender"`
 	SenderAuth string `json:"senderauth,omitempty"`
@@ -37,7 +37,7 @@ type sent struct {
 	Domain     string `json:"domain,omitempty"`
 }
 
-// way is where a recipient's mail went.
+// way describes the route that a delivery attempt took.
 type way struct {
 	Router    string `json:"router,omitempty"`
 	Transport string `json:"transport,omitempty"`
@@ -45,20 +45,21 @@ type way struct {
 	IP        string `json:"ip,omitempty"`
 }
 
-// outcomes are the types of events that a report has.
+// outcomes maps event types to delivery types. Other events are not reported.
 var outcomes = map[string]string{
 	"delivered": "success", "deferred": "defer", "failed": "failure", "expired": "failure", "in_doubt": "inprogress",
 }
 
-// mostBirths is how many messages a report remembers; of others it asks again.
+// maxCachedMessages limits the reporter's cache of "accepted" events. Evicted events are fetched again.
 const mostBirths = 10_000
 
-// reporter turns events into deliveries.
+// reporter converts events into delivery records.
 type reporter struct {
 	show   func(mail.MessageID) ([]api.Event, error)
 	births map[mail.MessageID]api.Event
 }
 
+// newReporter returns a reporter that uses client to fetch message histories.
 func newReporter(ctx context.Context, client *api.Client) *reporter {
 	return &reporter{births: map[mail.MessageID]api.Event{}, show: func(id mail.MessageID) ([]api.Event, error) {
 		shown, err := client.Show(ctx, api.ShowRequest{ID: id})
@@ -69,14 +70,14 @@ func newReporter(ctx context.Context, client *api.Client) *reporter {
 	}}
 }
 
-// of is the delivery that an event tells of; nil where it tells of none.
+// toDelivery returns the delivery record for e, or nil if e is not the outcome of a delivery attempt.
 func (r *reporter) of(e *api.Event) (*delivery, error) {
 	if e.Event == "accepted" {
 		r.keep(e)
 		return nil, nil
 	}
 	kind := outcomes[e.Event]
-	if kind == "" || e.Event == "in_doubt" && e.Node == "" { // nobody has tried: its client was told to send it again
+	if kind == "" || e.Event == "in_doubt" && e.Node == "" { // no attempt was made: the client was told to resubmit
 		return nil, nil
 	}
 	birth, err := r.birth(e.ID)
@@ -95,6 +96,7 @@ func (r *reporter) of(e *api.Event) (*delivery, error) {
 	return d, nil
 }
 
+// cacheAccepted caches a message's "accepted" event. It empties the cache when the cache is full.
 func (r *reporter) keep(e *api.Event) {
 	if len(r.births) >= mostBirths {
 		clear(r.births)
@@ -102,7 +104,8 @@ func (r *reporter) keep(e *api.Event) {
 	r.births[e.ID] = *e
 }
 
-// birth is how a message was accepted, which may be before the first event that was asked for.
+// acceptedEvent returns a message's "accepted" event from the cache or the node, since the event may precede
+// the requested period. It returns the zero event if the history has none.
 func (r *reporter) birth(id mail.MessageID) (api.Event, error) {
 	if e, known := r.births[id]; known {
 		return e, nil
@@ -117,10 +120,11 @@ func (r *reporter) birth(id mail.MessageID) (api.Event, error) {
 			return *e, nil
 		}
 	}
-	return api.Event{}, nil // it was restored, or is being forgotten
+	return api.Event{}, nil // the message was restored, or its history is expiring
 }
 
-// printer writes events as lines, or the deliveries among them.
+// newPrinter returns a function that writes an event as a line of JSON. With --deliveries, the function writes
+// only delivery records.
 func (c *Events) printer(ctx context.Context, client *api.Client, lines *json.Encoder) func(*api.Event) error {
 	if !c.Deliveries {
 		return func(e *api.Event) error { return lines.Encode(e) }

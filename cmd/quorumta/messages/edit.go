@@ -17,7 +17,7 @@ type rerouteCmd struct {
 	Clear bool     `help:"Undo an earlier reroute and return to normal routing."`
 }
 
-// Run names the hosts of the messages.
+// Run sets or clears the next-hop override of the selected messages.
 func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	if (len(c.Host) > 0) == c.Clear {
 		return console.UsageError{Text: "specify either --host or --clear, but not both"}
@@ -49,7 +49,7 @@ type editCmd struct {
 	Why     string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
-// Run changes the recipients.
+// Run adds, removes or replaces recipients of a queued message.
 func (c *editCmd) Run(ctx context.Context, s console.Streams) error {
 	id, err := mail.ParseMessageID(c.ID)
 	if err != nil {
@@ -86,8 +86,8 @@ func (c *editCmd) Run(ctx context.Context, s console.Streams) error {
 	return err
 }
 
-// replacement reads OLD=NEW. A local part may hold the character as well: both
-// are addresses with a domain only when the text is cut in the right place.
+// parseReplacement parses OLD=NEW. Because a local part may contain "=", it splits at the first "=" that
+// leaves a full address on both sides.
 func replacement(text string) (api.Replacement, bool) {
 	for i, c := range text {
 		if c == '=' && isAddress(text[:i]) && isAddress(text[i+1:]) {
@@ -97,6 +97,7 @@ func replacement(text string) (api.Replacement, bool) {
 	return api.Replacement{}, false
 }
 
+// isAddress reports whether text is a valid email address with a domain.
 func isAddress(text string) bool {
 	a, err := mail.ParseAddress(text)
 	return err == nil && a.Domain != "" && strings.Contains(text, "@")
@@ -109,7 +110,7 @@ type resendCmd struct {
 	Why string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
-// Run makes a new message of the old one, and prints its id.
+// Run queues a copy of a completed message and prints the new message ID.
 func (c *resendCmd) Run(ctx context.Context, s console.Streams) error {
 	id, err := mail.ParseMessageID(c.ID)
 	if err != nil {

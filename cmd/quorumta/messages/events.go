@@ -12,7 +12,7 @@ import (
 	"quorumta/mail"
 )
 
-// Events prints histories.
+// Events implements "quorumta events", which prints the history of mail events.
 type Events struct {
 	console.Target
 	Follow bool   `help:"Keep running and print new events as they happen."`
@@ -29,7 +29,7 @@ type Events struct {
 	Format string `help:"Export format for tools such as DuckDB or Spark: parquet, csv or json. Rows are unsorted; each has a unique event number." enum:",parquet,csv,json" default:""`
 }
 
-// narrow says in the request when events happened, and whose they are.
+// setFilters copies the time range, sender and recipient flags into q.
 func (c *Events) narrow(q *api.EventsRequest, now time.Time) error {
 	q.Recipient, q.Sender = c.Recipient, c.Sender
 	var err error
@@ -42,7 +42,7 @@ func (c *Events) narrow(q *api.EventsRequest, now time.Time) error {
 	return nil
 }
 
-// Run prints one JSON object a line.
+// Run prints the matching events, one JSON object per line, or exports them as a table if --format is set.
 func (c *Events) Run(ctx context.Context, s console.Streams) error {
 	q := api.EventsRequest{Follow: c.Follow, Refused: c.Refused}
 	if c.ID != "" {
@@ -78,7 +78,7 @@ func (c *Events) Run(ctx context.Context, s console.Streams) error {
 		err = e
 	}
 	if c.Follow && ctx.Err() != nil {
-		return nil // the user has seen enough
+		return nil // an interrupt is the normal way to end --follow
 	}
 	return err
 }

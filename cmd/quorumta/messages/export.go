@@ -13,10 +13,11 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// progressEvery is how often a long export says how far it is.
+// progressEvery is the interval between progress messages during an export.
 const progressEvery = 5 * time.Second
 
-// export writes the events of a time as a table. A file in Parquet that is not whole cannot be opened.
+// export writes the events in the requested period as a table in --format. If it fails partway, a Parquet file
+// has no footer and cannot be opened.
 func (c *Events) export(ctx context.Context, s console.Streams, client *api.Client, q api.EventsRequest) error {
 	switch {
 	case c.Follow:
@@ -46,13 +47,14 @@ func (c *Events) export(ctx context.Context, s console.Streams, client *api.Clie
 			return err
 		}
 	}
-	// Refusals are those of the nodes that answer. What is written is whole without the others, and that is said.
+	// Rejections come only from the nodes that respond. If some do not, the table is still closed properly and
+	// the error is returned.
 	q.Refused = true
 	missing := client.Events(ctx, q, func(e *api.Event) error { return write(&api.Numbered{Event: *e}) })
 	return errors.Join(table.Close(), out.Flush(), missing)
 }
 
-// eachPage calls f for the events of all pages.
+// forEachEvent fetches all pages of events for q and calls f for each event. It fails if a page is incomplete.
 func eachPage(ctx context.Context, client *api.Client, q api.EventPageRequest, f func(*api.Numbered) error) error {
 	for {
 		page, err := client.EventPage(ctx, q)

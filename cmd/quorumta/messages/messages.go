@@ -1,4 +1,5 @@
-// Package messages has the commands about messages: one, some, or their history.
+// Package messages implements the commands that inspect and change queued messages ("quorumta queue") and that
+// read their history (search, events, top and audit).
 package messages
 
 import (
@@ -17,7 +18,7 @@ import (
 	"quorumta/mail"
 )
 
-// Commands are the commands about messages.
+// Commands holds the subcommands of "quorumta queue".
 type Commands struct {
 	List    listCmd    `cmd:"" help:"List queued messages."`
 	Count   countCmd   `cmd:"" help:"Count queued messages by state, or by age and domain."`
@@ -32,7 +33,7 @@ type Commands struct {
 	Resend  resendCmd  `cmd:"" help:"Resend a message that has left the queue. Its content must still be stored (see the keep.content setting)."`
 }
 
-// Record has the commands that read what is on record of messages.
+// Record holds the top-level commands that read the message history and the audit log.
 type Record struct {
 	Search Search `cmd:"" help:"Search for messages that are queued, have left the queue or were rejected."`
 	Events Events `cmd:"" help:"Print the history of mail events, one JSON object per line."`
@@ -40,7 +41,7 @@ type Record struct {
 	Audit  Audit  `cmd:"" help:"Show the audit log of administrative actions."`
 }
 
-// selection are the flags that choose messages.
+// selection holds the flags that select messages.
 type selection struct {
 	State  string `help:"Select messages in this state: due, deferred, held, restored, in_flight or pending. The pending state covers both due and deferred messages." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
 	Domain string `help:"Select messages that have a recipient in this domain."`
@@ -49,6 +50,7 @@ type selection struct {
 	If     string `help:"Select messages that match this CEL expression. Variables: sender, recipients, domains, size, age, state, tries, subject." placeholder:"EXPR"`
 }
 
+// parseSelection converts the selection flags into an api.Selection.
 func (c *selection) choose() (api.Selection, error) {
 	s := api.Selection{State: c.State, Domain: strings.ToLower(c.Domain), Sender: c.Sender, If: c.If}
 	switch c.State {
@@ -56,7 +58,7 @@ func (c *selection) choose() (api.Selection, error) {
 		s.State = "in_flight"
 	case "restored":
 		s.State, s.Restored = "", true
-	case "pending": // as the stable form says of a recipient
+	case "pending": // the recipient state in JSON output
 		s.State, s.If = "", `state in ["due", "deferred"]`
 		if c.If != "" {
 			s.If += " && (" + c.If + ")"
@@ -80,7 +82,7 @@ type listCmd struct {
 	At     string `help:"Show the queue as it was at this time, such as 2h (ago), 14:03 or 2026-12-03T14:03. You can go back only as far as the message history is kept." placeholder:"TIME" xor:"then"`
 }
 
-// Run prints the list.
+// Run lists the selected messages, fetching pages until it reaches --limit.
 func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	chosen, err := c.choose()
 	if err != nil {
@@ -104,7 +106,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 		q := api.ListRequest{Selection: chosen, Cursor: all.Cursor, Limit: limit, Waits: !c.JSON && len(all.Messages) == 0, At: at}
 		page, err := atLeaders(ctx, func() (*api.List, error) { return client.List(ctx, q) }, func(l *api.List) []uint16 {
 			if len(all.Stale) > 0 {
-				return nil // the first page has waited
+				return nil // an earlier page has already waited for a leader
 			}
 			return l.Stale
 		})
@@ -125,7 +127,8 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	return errors.Join(err, led(all.Stale))
 }
 
-// led fails where shards have no leader: what was printed of them may be old.
+// staleShardsError returns an error that warns that the output for these leaderless shards may be out of date,
+// or nil if there are none.
 func led(stale []uint16) error {
 	if len(stale) == 0 {
 		return nil
@@ -133,10 +136,11 @@ func led(stale []uint16) error {
 	return fmt.Errorf("%w: cannot reach a leader for shards %s, so their messages are shown from this node's copy and may be out of date", api.ErrNoMajority, strings.Trim(fmt.Sprint(stale), "[]"))
 }
 
-// takeover is how long a command waits for shards that have lost their leader.
+// failoverWait is how long a command waits for shards to elect a new leader.
 const takeover = 3 * time.Second
 
-// atLeaders asks again while shards have no leader, for as long as a takeover may last.
+// retryWhileStale calls query until stale finds no leaderless shards in the result, query fails or
+// failoverWait has passed. It returns the last result.
 func atLeaders[A any](ctx context.Context, ask func() (A, error), stale func(A) []uint16) (A, error) {
 	end := time.Now().Add(takeover)
 	for {
@@ -152,6 +156,7 @@ func atLeaders[A any](ctx context.Context, ask func() (A, error), stale func(A) 
 	}
 }
 
+// printMessages prints a table with one row for each recipient of each message.
 func printMessages(out io.Writer, messages []api.Message, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "ID\tAGE\tSIZE\tSTATE\tTRIES\tFROM\tTO\tLAST REPLY\tWAIT REASON")
@@ -165,7 +170,7 @@ func printMessages(out io.Writer, messages []api.Message, now time.Time) error {
 	return w.Flush()
 }
 
-// stateOf is a recipient's state in the words of --state, or how it has ended.
+// recipientState returns a recipient's state as --state names it, or its final state if it has completed.
 func stateOf(m *api.Message, r *api.Recipient, now time.Time) string {
 	switch {
 	case r.State != "pending" && r.State != "in_flight":
@@ -190,7 +195,7 @@ type showCmd struct {
 	source
 }
 
-// Run prints the message and its history.
+// Run prints a message's state and history. With --content, it also saves the message to a file.
 func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	id, err := mail.ParseMessageID(c.ID)
 	if err != nil {
@@ -221,6 +226,7 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	return tellMessage(s, id, show, asOf(from, at))
 }
 
+// printMessageHistory prints a message's recipients, the reasons that they are waiting, and its events.
 func tellMessage(s console.Streams, id mail.MessageID, show *api.Show, now time.Time) error {
 	if m := show.Message; m == nil {
 		fmt.Fprintf(s.Out, "%s is no longer in the queue\n", id)
@@ -236,7 +242,7 @@ func tellMessage(s console.Streams, id mail.MessageID, show *api.Show, now time.
 	return w.Flush()
 }
 
-// detail is what an event says beside who and when.
+// formatEventDetails formats the details of an event other than its time, type, recipient and node.
 func detail(e api.Event) string {
 	var parts []string
 	add := func(label, value string) {

@@ -12,11 +12,12 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// fewRefusals is how many are listed beside messages.
+// maxExtraRefusals is the maximum number of rejections listed alongside messages.
 const fewRefusals = 10
 
-// refusals finds those that fit the search: all that were asked for, or a few beside its first messages.
-// Beside messages it is nil where there are none, and where the node does not know of refusals.
+// findRefusals returns the rejections that match the search. If alone is set, it returns up to --limit of
+// them. Otherwise it returns a few to accompany the first page of messages, or nil if there are none or the
+// request fails, as it does on an older node.
 func (c *Search) refusals(ctx context.Context, client *api.Client, alone bool) (*api.Refusals, error) {
 	q := api.SearchRequest{Query: c.text(), Cursor: c.Cursor, Zone: console.Zone(), Limit: min(c.Limit, fewRefusals)}
 	if !alone {
@@ -42,8 +43,8 @@ func (c *Search) refusals(ctx context.Context, client *api.Client, alone bool) (
 	}
 }
 
-// printRefusals prints a table, and says what is not in it. Beside messages it goes where remarks go:
-// scripts read the table of messages.
+// printRefusals prints a table of rejections and notes if it is incomplete. Unless alone is set, the table
+// goes to standard error, because scripts parse the message table on standard output.
 func printRefusals(s console.Streams, found *api.Refusals, alone bool, now time.Time) error {
 	out := s.Err
 	if alone {

@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Search finds messages.
+// Search implements "quorumta search".
 type Search struct {
 	console.Target
 	Limit  int      `help:"Maximum number of messages to show." default:"25"`
@@ -38,7 +38,8 @@ To search one field, write KEY:VALUE. The keys are to, from, subject, host, repl
 The most recent matching rejections are listed too. Use is:refused to list only rejections.`
 }
 
-// Typed has "-is:delivered" reach a search as a word: it looks like a flag.
+// Typed returns args with the leading hyphen of negated search terms, such as "-is:delivered", replaced so
+// that they are not parsed as flags. The arguments of other commands are unchanged.
 func Typed(args []string) []string {
 	if len(args) == 0 || args[0] != "search" {
 		return args
@@ -46,13 +47,14 @@ func Typed(args []string) []string {
 	typed := append([]string{}, args...)
 	for i, arg := range typed {
 		if rest, ok := strings.CutPrefix(arg, "-"); ok && len(rest) > 1 && rest[0] != '-' {
-			typed[i] = "−" + rest // a minus, which means the same in a search
+			typed[i] = "−" + rest // U+2212 MINUS SIGN also negates a search term
 		}
 	}
 	return typed
 }
 
-// text is what was typed. The shell has taken the quotation marks of words that belong together.
+// queryText joins the arguments into a search query. If there are several, it restores the quotation marks
+// that the shell removed from phrases.
 func (c *Search) text() string {
 	if len(c.Text) == 1 {
 		return c.Text[0]
@@ -71,7 +73,7 @@ func (c *Search) text() string {
 	return strings.Join(all, " ")
 }
 
-// Run prints what was found.
+// Run searches for messages and rejections and prints the matches.
 func (c *Search) Run(ctx context.Context, s console.Streams) error {
 	if c.Limit < 1 {
 		return console.UsageError{Text: "--limit must be at least 1"}
@@ -114,12 +116,15 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 	return printRefusals(s, refused, false, time.Now())
 }
 
-// more reports whether to ask again after a page that was to have so many messages, and so many
-// before it. One that is not full has taken all the time that there is.
+// needsNextPage reports whether to fetch another page, given the requested page size and the number of
+// messages fetched earlier. A short page means that the node used up its time limit, so the search stops
+// there.
 func (c *Search) more(page *api.Search, asked, before int) bool {
 	return page.Cursor != "" && len(page.Messages) == asked && before+asked < c.Limit
 }
 
+// printSearchResult prints the matching messages, and notes on standard error if the result is empty or
+// incomplete.
 func tellFound(s console.Streams, found *api.Search, now time.Time) error {
 	if len(found.Messages) > 0 {
 		if err := printFound(s.Out, found.Messages, now); err != nil {
@@ -148,6 +153,7 @@ func tellFound(s console.Streams, found *api.Search, now time.Time) error {
 	return nil
 }
 
+// printFound prints a table with one row for each message that the search found.
 func printFound(out io.Writer, messages []api.Found, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "ID\tACCEPTED\tSTATE\tFROM\tTO\tSUBJECT\tLAST REPLY")
@@ -166,7 +172,7 @@ func printFound(out io.Writer, messages []api.Found, now time.Time) error {
 	return w.Flush()
 }
 
-// short is a time in the reader's zone, without the day if that is today.
+// formatShortTime formats t, omitting the date if it is the same as that of now.
 func short(t, now time.Time) string {
 	if t.Format(time.DateOnly) == now.Format(time.DateOnly) {
 		return t.Format(time.TimeOnly)

@@ -14,13 +14,13 @@ import (
 	"quorumta/node/archive/inspect"
 )
 
-// source is whom a command asks that only reads: a node, or a backup.
+// source holds the flags that select what a read-only command queries: a node or a backup file.
 type source struct {
 	console.Target
 	Backup string `help:"Read this backup file instead of querying a running node." type:"existingfile" xor:"target,then" placeholder:"FILE"`
 }
 
-// reader answers about messages.
+// reader queries messages on a node or in a backup.
 type reader interface {
 	List(ctx context.Context, q api.ListRequest) (*api.List, error)
 	Count(ctx context.Context, q api.CountRequest) (*api.Totals, error)
@@ -28,6 +28,7 @@ type reader interface {
 	Close()
 }
 
+// openReader opens the backup file if --backup is set, and connects to the target node otherwise.
 func (s *source) open() (reader, error) {
 	if s.Backup != "" {
 		return inspect.Open(s.Backup)
@@ -35,7 +36,8 @@ func (s *source) open() (reader, error) {
 	return s.Dial()
 }
 
-// asOf is the time of the answers: that which was asked for, when the backup was made, or the present.
+// asOf returns the time that the results describe: at if it is set, the creation time of a backup, or else the
+// current time.
 func asOf(from reader, at *api.Time) time.Time {
 	if at != nil {
 		return at.Time
@@ -46,8 +48,8 @@ func asOf(from reader, at *api.Time) time.Time {
 	return time.Now()
 }
 
-// save writes what an open message says to a file that its owner alone may read, as the message
-// would go out.
+// saveContent writes a queued message, as it would be sent, to a new file that only its owner can read. It
+// removes the file on failure.
 func save(ctx context.Context, from reader, id mail.MessageID, path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -60,6 +62,8 @@ func save(ctx context.Context, from reader, id mail.MessageID, path string) erro
 	return nil
 }
 
+// copyContent writes a message's content from a node or a backup to the writer. It fails if the node returns
+// only part of the message.
 func text(ctx context.Context, from reader, id mail.MessageID, to io.Writer) error {
 	client, running := from.(*api.Client)
 	if !running {

@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Top lists who had most mail.
+// Top implements "quorumta top", which ranks senders or destinations.
 type Top struct {
 	console.Target
 	By    string `help:"Group by origin (sender, login, client or app) or by destination (domain or host)." enum:"sender,login,client,app,domain,host" default:"sender"`
@@ -20,7 +20,7 @@ type Top struct {
 	Limit int    `help:"Maximum number of rows." default:"20"`
 }
 
-// Run prints a row for each name.
+// Run prints one row of statistics for each of the top senders or destinations.
 func (c *Top) Run(ctx context.Context, s console.Streams) error {
 	client, err := c.Dial()
 	if err != nil {

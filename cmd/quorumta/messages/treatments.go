@@ -9,10 +9,10 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// mostNamed is how many recipients of a treatment are named in a line.
+// maxNamedRecipients is the maximum number of recipients that formatTreatment lists by address.
 const mostNamed = 5
 
-// treated says what a rule has said of recipients, as "rule junk for a@corp.example: sets
+// formatTreatment describes a rule's per-recipient actions, such as "rule junk for a@corp.example: sets
 // folder=junk".
 func treated(t *api.Treatment) string {
 	who := ""

@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// waitsFor are the words for what a recipient waits for.
+// waitDescriptions maps the API's wait reasons to readable text.
 var waitsFor = map[string]string{
 	"release":    "waits to be released",
 	"answer":     "is being delivered",
@@ -26,8 +26,8 @@ var waitsFor = map[string]string{
 	"sweep":      "is due",
 }
 
-// tellWaits says of each open recipient what it waits for, why, and what comes
-// next.
+// printWaits prints, for each waiting recipient, why it is waiting and when it will be retried, warned about
+// or bounced.
 func tellWaits(out io.Writer, m *api.Message) error {
 	for _, r := range m.Recipients {
 		w := r.Waits
@@ -85,7 +85,7 @@ func tellWaits(out io.Writer, m *api.Message) error {
 	return nil
 }
 
-// routeLines are where a recipient's mail goes, for people.
+// routeLines decodes a JSON routing trace and formats it as lines of text.
 func routeLines(raw json.RawMessage) ([]string, error) {
 	if len(raw) == 0 {
 		return nil, nil
@@ -97,9 +97,10 @@ func routeLines(raw json.RawMessage) ([]string, error) {
 	return t.Lines(), nil
 }
 
+// formatTime formats t in RFC 3339 form.
 func at(t *api.Time) string { return t.Format(time.RFC3339) }
 
-// failed is what failed, and where.
+// formatLastFailure returns the error category, host and reply of a recipient's last failed attempt.
 func failed(r api.Recipient) string {
 	words := r.Error
 	if r.Host != "" {
@@ -108,8 +109,8 @@ func failed(r api.Recipient) string {
 	return strings.TrimSuffix(words+": "+r.Reply, ": ")
 }
 
-// whyItWaits is why a recipient has not got the message yet, in a few words; "" for one that has
-// ended. What the node has not said is told by its state.
+// waitReason returns a short explanation of why a recipient is still queued, or "" if it has completed. If the
+// node gave no reason, it is derived from the recipient's state.
 func whyItWaits(m *api.Message, r *api.Recipient, now time.Time) string {
 	state := stateOf(m, r, now)
 	var why string

@@ -23,7 +23,8 @@ type knownCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// Run prints the table, or the row for a reply. It asks no node.
+// Run prints all provider profiles and reply rules, or the rule that matches the given reply. It does not
+// contact a node.
 func (c *knownCmd) Run(s console.Streams) error {
 	table, err := c.table()
 	if err != nil {
@@ -55,6 +56,8 @@ func (c *knownCmd) Run(s console.Streams) error {
 	return nil
 }
 
+// loadProviderTable returns the provider profiles from the configuration file, or the built-in ones if no file
+// is given and the default file does not exist.
 func (c *knownCmd) table() (*providers.Table, error) {
 	const usual = "/etc/quorumta/quorumta.yaml"
 	if _, err := os.Stat(usual); c.Config == "" && errors.Is(err, fs.ErrNotExist) {
@@ -67,7 +70,7 @@ func (c *knownCmd) table() (*providers.Table, error) {
 	return f.Known(), nil
 }
 
-// printYAML prints a value without the keys that say nothing.
+// printYAML writes v as YAML, omitting keys with zero values.
 func printYAML(w io.Writer, v any) error {
 	var n yaml.Node
 	if err := n.Encode(v); err != nil {
@@ -79,6 +82,7 @@ func printYAML(w io.Writer, v any) error {
 	return errors.Join(e.Encode(&n), e.Close())
 }
 
+// dropZeros recursively removes mapping entries whose value is empty, 0 or false.
 func dropZeros(n *yaml.Node) {
 	for _, child := range n.Content {
 		dropZeros(child)

@@ -1,4 +1,5 @@
-// Package sites has the commands about sites, and about mail that is to wait.
+// Package sites implements the "quorumta site" commands, which inspect destinations, suspend delivery and
+// override routing. A site is a destination: a set of hosts with a port, TLS policy and source address.
 package sites
 
 import (
@@ -13,7 +14,7 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Commands are the commands about sites.
+// Commands holds the subcommands of "quorumta site".
 type Commands struct {
 	List    listCmd    `cmd:"" help:"List active destinations (sites), suspensions, routing overrides, adaptive throttling and IP warm-up progress."`
 	Show    showCmd    `cmd:"" help:"Show the delivery state of a destination or provider. For a source IP address, show its warm-up progress."`
@@ -25,7 +26,7 @@ type Commands struct {
 
 type listCmd struct{ console.Target }
 
-// Run prints all that is known.
+// Run prints the state of all destinations.
 func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	return show(ctx, s, c.Target, "")
 }
@@ -35,11 +36,13 @@ type showCmd struct {
 	Name string `arg:"" help:"Destination as shown by \"site list\", a host name or a provider name. To see warm-up progress, give a source IP address."`
 }
 
-// Run prints what is known of one site.
+// Run prints the state of one destination, provider or source address.
 func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	return show(ctx, s, c.Target, c.Name)
 }
 
+// printSites prints the suspensions, routing overrides, throttling, warm-up progress and destinations that
+// match name, or all of them if name is empty.
 func show(ctx context.Context, s console.Streams, t console.Target, name string) error {
 	client, err := t.Dial()
 	if err != nil {
@@ -75,6 +78,7 @@ func show(ctx context.Context, s console.Streams, t console.Target, name string)
 	return w.Flush()
 }
 
+// formatUntil returns " until TIME", or "" if t is nil.
 func until(t *api.Time) string {
 	if t == nil {
 		return ""
@@ -82,7 +86,7 @@ func until(t *api.Time) string {
 	return " until " + t.UTC().Format(time.RFC3339)
 }
 
-// progress is how far a new address is.
+// formatWarmUp describes the warm-up progress of a source IP address.
 func progress(x api.WarmUp) string {
 	if x.State == "warm" {
 		return "warm-up complete on " + x.Date + ": no limit applies"
@@ -90,7 +94,8 @@ func progress(x api.WarmUp) string {
 	return fmt.Sprintf("%s on %s: %d of %d recipients, %d delivered, %d rejected", x.State, x.Date, x.Assigned, x.Limit, x.Delivered, x.Blamed)
 }
 
-// status is what holds a site back.
+// formatRestrictions describes the rules, limits, throttling, suspension and backoff that apply to a
+// destination.
 func status(x api.Site) string {
 	text := ""
 	if len(x.Rules) > 0 {
@@ -111,7 +116,8 @@ func status(x api.Site) string {
 	return text
 }
 
-// subject is whose mail is meant: a site's, if nothing else is said.
+// subject holds the arguments that select the mail to suspend or resume. Name is a destination unless a flag
+// says otherwise.
 type subject struct {
 	console.Target
 	Name   string `arg:"" help:"Destination (as shown by \"site list\") or host name. If you use --sender, --domain or --login, give an address, domain or user name instead."`
@@ -121,6 +127,8 @@ type subject struct {
 	Why    string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
+// sendOrder fills in the subject of the suspend or resume request q, sends it, and prints done as the
+// confirmation.
 func (c *subject) order(ctx context.Context, s console.Streams, q api.OrderRequest, done string) error {
 	q.Subject, q.Name, q.By, q.Why = "site", c.Name, console.Whoami(), c.Why
 	switch {
@@ -152,7 +160,7 @@ type suspendCmd struct {
 	For string `help:"Duration of the suspension, such as 30m, 4h or 7d. Default: until \"site resume\"." placeholder:"DURATION"`
 }
 
-// Run gives the order.
+// Run suspends delivery of the selected mail.
 func (c *suspendCmd) Run(ctx context.Context, s console.Streams) error {
 	end, err := endOf(c.For)
 	if err != nil {
@@ -161,7 +169,7 @@ func (c *suspendCmd) Run(ctx context.Context, s console.Streams) error {
 	return c.order(ctx, s, api.OrderRequest{Until: end}, "suspended")
 }
 
-// endOf reads the flag --for; nil where it is not given.
+// parseEndTime parses the --for flag and returns the time that far from now, or nil if the flag is empty.
 func endOf(text string) (*api.Time, error) {
 	if text == "" {
 		return nil, nil
@@ -175,7 +183,7 @@ func endOf(text string) (*api.Time, error) {
 
 type resumeCmd struct{ subject }
 
-// Run ends the order.
+// Run resumes delivery of the selected mail.
 func (c *resumeCmd) Run(ctx context.Context, s console.Streams) error {
 	return c.order(ctx, s, api.OrderRequest{End: true}, "resumed")
 }
@@ -189,7 +197,7 @@ type rerouteCmd struct {
 	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
-// Run gives the order, or ends it.
+// Run sets or clears the routing override for a domain.
 func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	if (len(c.Host) > 0) == c.Clear {
 		return console.UsageError{Text: "specify either --host or --clear, but not both"}

@@ -24,16 +24,16 @@ import (
 	"quorumta/node/rules"
 )
 
-// mostShown is how many addresses an answer has.
+// maxExpansions limits the number of addresses from alias expansion that are routed.
 const mostShown = 10_000
 
-// Exit statuses of test address, as Exim's -bt has them but for their order.
+// The exit statuses of "test address". They follow Exim's -bt.
 const (
 	exitWaits console.Exit = 1
 	exitFails console.Exit = 2
 )
 
-// who is whom mail is from, as expressions see it.
+// messageFlags holds the flags that describe the simulated client and message to policy expressions.
 type who struct {
 	Sender   string `help:"Envelope sender. Default: the null sender (<>)." placeholder:"ADDRESS"`
 	Client   string `help:"IP address of the client." placeholder:"IP"`
@@ -41,11 +41,12 @@ type who struct {
 	Helo     string `help:"HELO or EHLO name of the client."`
 	Listener string `help:"Name of the listener that receives the message."`
 	Size     int64  `help:"Message size in bytes."`
-	// Header are lines of it, whole fields.
+	// Header holds complete header fields.
 	Header []string `help:"Message header in the form 'Name: value'. Can be repeated." placeholder:"FIELD" sep:"none"`
 }
 
-// facts are those of a recipient, the null address for none.
+// facts builds the policy variables from the flags, for the recipient to. Pass the null address if there is no
+// recipient.
 func (w *who) facts(to mail.Address) (*policy.Facts, error) {
 	f := &policy.Facts{Login: w.Login, Helo: w.Helo, Listener: w.Listener, Size: w.Size, Recipients: 1, Rcpt: to}
 	var text strings.Builder
@@ -69,7 +70,7 @@ func (w *who) facts(to mail.Address) (*policy.Facts, error) {
 	return f, nil
 }
 
-// addressCmd is Exim's -bt.
+// addressCmd implements "quorumta test address", the equivalent of Exim's -bt.
 type addressCmd struct {
 	Address string `arg:"" help:"Recipient address."`
 	who
@@ -78,26 +79,27 @@ type addressCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// answer is what becomes of an address, in its stable form.
+// answer is the routing result for one address. It is also the JSON output.
 type answer struct {
 	Address string `json:"address"`
-	// Item is "|command" or "/file" where an alias has one.
+	// Item is "|command" or "/file" if the alias target is a pipe or a file.
 	Item string `json:"item,omitempty"`
-	// Trace is what the routers say, and what holds where the mail goes. Its Result
-	// is duplicate for what has been answered above.
+	// Trace holds the routers' decisions and the settings of the destination. Its Result is "duplicate" for an
+	// address that appears elsewhere in the tree.
 	explain.Trace
-	// Out is what becomes of the mail on its way out, and when that fails.
+	// Out describes how the message would be sent and retried.
 	Out *prospects `json:"out,omitempty"`
-	// ErrorsTo is the address for errors, null where it is the sender's own.
+	// ErrorsTo is the address that receives bounces, or nil if they go to the sender.
 	ErrorsTo      *string  `json:"errors_to,omitempty"`
 	HeadersAdd    []string `json:"headers_add,omitempty"`
 	HeadersRemove []string `json:"headers_remove,omitempty"`
 	Data          string   `json:"address_data,omitempty"`
-	// Into are those in its place.
+	// Into holds the results for the addresses that this one expands to.
 	Into []*answer `json:"into,omitempty"`
 }
 
-// Run prints the answer.
+// Run routes the address and prints the result. Its exit status shows whether the mail would be delivered,
+// deferred or bounced.
 func (c *addressCmd) Run(ctx context.Context, s console.Streams) error {
 	to, err := mail.ParseAddress(c.Address)
 	if err != nil || to.IsNull() {
@@ -130,7 +132,8 @@ func (c *addressCmd) Run(ctx context.Context, s console.Streams) error {
 	return a.status()
 }
 
-// status is nil where all would be delivered, or the worst of what would not.
+// exitStatus returns exitBounced if any address in the tree would bounce, otherwise exitDeferred if any would
+// be deferred, and otherwise nil.
 func (a *answer) status() error {
 	worst := console.Exit(0)
 	a.each(func(a *answer) {
@@ -147,6 +150,7 @@ func (a *answer) status() error {
 	return worst
 }
 
+// walk calls f for a and all its descendants, parents first.
 func (a *answer) each(f func(*answer)) {
 	f(a)
 	for _, child := range a.Into {
@@ -154,21 +158,22 @@ func (a *answer) each(f func(*answer)) {
 	}
 }
 
-// trial is the routers of a configuration, without a node.
+// simulator runs the routers of a configuration without a node.
 type trial struct {
 	table    *route.Table
 	resolver *dns.Resolver
 	tracer   explain.Tracer
 	retries  *retry.Rules
-	// outgoing is nil, and unprepared says why, where it cannot be had.
+	// If the rules for outbound mail cannot be loaded, outgoing is nil and outgoingErr holds the reason.
 	outgoing   *outgoing.Rules
 	unprepared error
-	// seen are the addresses that get the mail, or are still to be routed; shown counts all
-	// that came in the place of others.
+	// seen holds the addresses that receive the mail or are still to be routed. shown counts the addresses
+	// produced by alias expansion.
 	seen  map[string]bool
 	shown int
 }
 
+// newSimulator builds the resolver, lookup tables and routers of f. The caller must close the resolver.
 func newTrial(f *config.File, warnings io.Writer) (*trial, error) {
 	settings, err := rules.DNS(f)
 	if err != nil {
@@ -189,8 +194,8 @@ func newTrial(f *config.File, warnings io.Writer) (*trial, error) {
 	return t, t.trace(f, log)
 }
 
-// route routes an address, and those that come in its place. above is what was
-// said of those that it is in the place of.
+// route routes an address and, recursively, the addresses that it expands to. above is the handling inherited
+// from its ancestors.
 func (t *trial) route(ctx context.Context, q route.Request, above mail.Handling) *answer {
 	rcpt := q.Facts.Rcpt
 	a := &answer{Address: rcpt.String(), Item: q.Item}
@@ -202,7 +207,7 @@ func (t *trial) route(ctx context.Context, q route.Request, above mail.Handling)
 		a.addHandling(said)
 		a.Out = t.prospects(ctx, q, said, d.Target.Transport, len(a.Hosts) == 0)
 	case "expand", "discard":
-		delete(t.seen, expand.Key(rcpt, q.Item)) // it may come again, as at a node
+		delete(t.seen, expand.Key(rcpt, q.Item)) // as on a node, an expanded address may appear again
 		come := make([]bool, len(d.Into))
 		for i, c := range d.Into {
 			key := expand.Key(c.Address, c.Item)
@@ -223,7 +228,7 @@ func (t *trial) route(ctx context.Context, q route.Request, above mail.Handling)
 	return a
 }
 
-// child is one in the place of the address that was asked about.
+// routeChild routes c, one of the addresses that router produced when it expanded parent.
 func (t *trial) child(ctx context.Context, of route.Request, c route.Child, router string, above, said mail.Handling) *answer {
 	if c.Self {
 		said = above
@@ -234,7 +239,7 @@ func (t *trial) child(ctx context.Context, of route.Request, c route.Child, rout
 	return t.route(ctx, route.Request{Facts: &facts, Item: c.Item, Ancestors: ancestors, Explain: true}, said)
 }
 
-// addHandling notes what routers have said.
+// addHandling records the bounce address, header changes and address data that the routers set.
 func (a *answer) addHandling(said mail.Handling) {
 	if said.Errors != nil {
 		to := said.Errors.String()
@@ -243,7 +248,7 @@ func (a *answer) addHandling(said mail.Handling) {
 	a.HeadersAdd, a.HeadersRemove, a.Data = said.Add, said.Remove, said.Data
 }
 
-// printTree writes an answer for people: a tree.
+// printTree prints a routing result and its expansions as an indented tree.
 func printTree(w io.Writer, a *answer, indent string) error {
 	var b strings.Builder
 	name := a.Address
@@ -276,7 +281,7 @@ func printTree(w io.Writer, a *answer, indent string) error {
 	return nil
 }
 
-// tellSaid writes what routers have said of a recipient.
+// writeHandling writes the bounce address, header changes and address data that the routers set.
 func (a *answer) tellSaid(b *strings.Builder, indent string) {
 	if a.ErrorsTo != nil {
 		fmt.Fprintf(b, "%sbounces go to <%s>\n", indent, *a.ErrorsTo)

@@ -8,7 +8,7 @@ import (
 	"quorumta/mail"
 )
 
-// expressionCmd is Exim's -be.
+// expressionCmd implements "quorumta test expr", the equivalent of Exim's -be.
 type expressionCmd struct {
 	Expression string `arg:"" help:"CEL condition, or CEL expression that returns a string."`
 	Rcpt       string `help:"Recipient address." placeholder:"ADDRESS"`
@@ -18,7 +18,7 @@ type expressionCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// Run prints true, false or the text.
+// Run evaluates the expression as a condition or, if it is not one, as a string, and prints the result.
 func (c *expressionCmd) Run(s console.Streams) error {
 	to, err := mail.ParseAddress(c.Rcpt)
 	if err != nil {

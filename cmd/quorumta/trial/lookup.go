@@ -13,10 +13,10 @@ import (
 	"quorumta/node/rules"
 )
 
-// exitNothing is the status where a table says nothing, as that of postmap -q.
+// exitNotFound is the exit status if the key is not found, as with postmap -q.
 const exitNothing console.Exit = 1
 
-// lookupCmd is postmap -q.
+// lookupCmd implements "quorumta test lookup", the equivalent of postmap -q.
 type lookupCmd struct {
 	Name   string `arg:"" help:"Name of a table, as defined in the \"lookups\" section of the configuration."`
 	Key    string `arg:"" help:"Key to look up: an email address, domain, IP address or other string."`
@@ -26,17 +26,17 @@ type lookupCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// lookupAnswer is the answer, in its stable form.
+// lookupAnswer is the result of a lookup. It is also the JSON output.
 type lookupAnswer struct {
 	Found bool   `json:"found"`
 	Text  string `json:"text"`
-	// Key is the entry that has answered, File and Line are where it stands.
+	// Key is the key of the matching entry; File and Line give its location.
 	Key  string `json:"key,omitempty"`
 	File string `json:"file,omitempty"`
 	Line int    `json:"line,omitempty"`
 }
 
-// Run prints what the table says.
+// Run looks up the key in the named table and prints the result.
 func (c *lookupCmd) Run(ctx context.Context, s console.Streams) error {
 	f, err := config.LoadAny(c.Config, c.Node)
 	if err != nil {
@@ -66,6 +66,7 @@ func (c *lookupCmd) Run(ctx context.Context, s console.Streams) error {
 	return err
 }
 
+// lookUp looks up the key in t. For a local table, the result includes the location of the matching entry.
 func (c *lookupCmd) lookUp(ctx context.Context, t *rules.Table) (a lookupAnswer, err error) {
 	if t.Here == nil {
 		a.Text, a.Found, err = t.Get(ctx, c.Key)
@@ -76,6 +77,7 @@ func (c *lookupCmd) lookUp(ctx context.Context, t *rules.Table) (a lookupAnswer,
 	return lookupAnswer{Found: found, Text: said.Text, Key: said.Key, File: said.File, Line: said.Line}, err
 }
 
+// print writes the value with its matching key and location, or "not found".
 func (a *lookupAnswer) print(w io.Writer) error {
 	if !a.Found {
 		_, err := fmt.Fprintln(w, "not found")
@@ -89,7 +91,7 @@ func (a *lookupAnswer) print(w io.Writer) error {
 	return err
 }
 
-// openTables opens the tables of a configuration, and has its expressions ask them.
+// openTables opens the lookup tables of a configuration and makes them available to its expressions.
 func openTables(f *config.File) (*rules.Opened, error) {
 	directories, err := rules.NewDirectories(noop.NewMeterProvider().Meter(""))
 	if err != nil {

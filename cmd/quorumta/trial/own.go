@@ -9,13 +9,13 @@ import (
 	"quorumta/internal/config"
 )
 
-// own knows where the node of a configuration listens, as far as this machine can tell: no
-// other node is asked.
+// newLoopGuard returns a mail loop guard that knows the addresses on which the configured node listens. It
+// uses only local information and contacts no other node.
 func own(f *config.File) *loopguard.Guard {
 	var listeners []net.Addr
 	for _, l := range f.Listeners {
 		if strings.HasPrefix(l.Address, "systemd:") || strings.Contains(l.Address, "/") {
-			continue // systemd alone knows where, or no host can be sent there
+			continue // only systemd knows the address, or it is a Unix socket that cannot be a next hop
 		}
 		if at, err := net.ResolveTCPAddr("tcp", l.Address); err == nil {
 			if at.IP == nil {
@@ -31,6 +31,6 @@ func own(f *config.File) *loopguard.Guard {
 	})
 	once, cancel := context.WithCancel(context.Background())
 	cancel()
-	guard.Run(once) // it looks once in any case
+	guard.Run(once) // Run collects the addresses once even if the context is canceled
 	return guard
 }

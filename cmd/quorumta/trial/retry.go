@@ -14,7 +14,7 @@ import (
 	"quorumta/node/rules"
 )
 
-// retryCmd is Exim's -brt.
+// retryCmd implements "quorumta test retry", the equivalent of Exim's -brt.
 type retryCmd struct {
 	Address string `arg:"" help:"Recipient address or domain."`
 	Error   string `help:"Type of delivery error, such as rcpt_452, timeout_connect_MX or lost_connection. Default: a generic error that is not named in any retry rule." default:"*"`
@@ -25,32 +25,32 @@ type retryCmd struct {
 	JSON    bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// retryPlan is the answer, in its stable form.
+// retryPlan is the simulated retry schedule. It is also the JSON output.
 type retryPlan struct {
 	Address string `json:"address"`
 	Sender  string `json:"sender"`
 	Error   string `json:"error"`
-	// Rules are what each rule says, in order, to the one that decides.
+	// Rules holds the verdict of each rule in order, up to the one that matches.
 	Rules []retry.Said `json:"rules"`
-	// Rule is "" where no rule fits and the usual steps hold.
+	// Rule is "" if no rule matches and the default schedule applies.
 	Rule     string         `json:"rule"`
 	Steps    []string       `json:"steps"`
 	Attempts []retryAttempt `json:"attempts"`
-	// FinalAfter is when a failure is the last; Warnings are when the sender is
-	// told of the delay, both in seconds after the first failure.
+	// FinalAfter is the time after which a failure is final, and Warnings are the times of the delay warnings.
+	// Both are in seconds since the first failure.
 	FinalAfter int64   `json:"final_after_s"`
 	Warnings   []int64 `json:"warn_after_s"`
 	Random     bool    `json:"random,omitempty"`
 }
 
-// retryAttempt is one try after the first failure.
+// retryAttempt is one delivery attempt after the first failure.
 type retryAttempt struct {
 	At     api.Time `json:"at"`
 	AfterS int64    `json:"after_s"`
 	Step   string   `json:"step"`
 }
 
-// Run prints which rule is for the error, and when the attempts are.
+// Run prints the retry rule that matches the error and the times of the attempts.
 func (c *retryCmd) Run(s console.Streams) error {
 	f, err := config.LoadAny(c.Config, c.Node)
 	if err != nil {
@@ -71,7 +71,7 @@ func (c *retryCmd) Run(s console.Streams) error {
 	return c.print(s, plan)
 }
 
-// example is the error that is asked about.
+// buildError builds the simulated delivery error from the command line.
 func (c *retryCmd) example() (retry.Error, error) {
 	e, ok := retry.Example(c.Error)
 	if !ok {
@@ -93,7 +93,8 @@ func (c *retryCmd) example() (retry.Error, error) {
 	return e, nil
 }
 
-// follow has the attempts fail, one after the other, from now on.
+// simulateRetries returns the schedule that results if the first attempt fails with e at now and every retry
+// fails too. It lists at most --limit attempts.
 func (c *retryCmd) follow(all *retry.Rules, e retry.Error, now time.Time, warnings retry.Warnings) retryPlan {
 	e.Now = now
 	first := all.Plan(e)
@@ -124,6 +125,7 @@ func (c *retryCmd) follow(all *retry.Rules, e retry.Error, now time.Time, warnin
 	}
 }
 
+// printPlan prints the rule verdicts, the attempts, the delay warnings and the bounce time.
 func (c *retryCmd) print(s console.Streams, p retryPlan) error {
 	for _, r := range p.Rules {
 		line := r.Rule + ": " + r.Verdict
@@ -158,4 +160,5 @@ func (c *retryCmd) print(s console.Streams, p retryPlan) error {
 	return err
 }
 
+// secondsToDuration converts seconds to a time.Duration.
 func after(seconds int64) time.Duration { return time.Duration(seconds) * time.Second }

@@ -13,7 +13,7 @@ import (
 	"quorumta/node/rules"
 )
 
-// rewriteCmd is Exim's -brw.
+// rewriteCmd implements "quorumta test rewrite", the equivalent of Exim's -brw.
 type rewriteCmd struct {
 	Address string `arg:"" help:"Email address to rewrite."`
 	In      string `help:"Show how the address is rewritten in only this header or part of the envelope: from, sender, reply_to, to, cc, bcc, envelope_from, envelope_to or smtp. Default: all of them." placeholder:"PLACE"`
@@ -24,15 +24,16 @@ type rewriteCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// rewritten is what becomes of the address in one place, in its stable form.
+// rewritten is the result of rewriting the address in one header or envelope field. It is also the JSON
+// output.
 type rewritten struct {
 	In     string `json:"in"`
 	Result string `json:"result"`
-	// Phrase is the display name that takes the place of the one in the header.
+	// Phrase is the display name that replaces the one in the header.
 	Phrase *string `json:"phrase,omitempty"`
-	// Steps are the rules that fitted, in order.
+	// Steps lists the rules that matched, in order.
 	Steps []rewriteStep `json:"steps"`
-	// Error is why mail would wait.
+	// Error is the reason that the mail would be deferred.
 	Error string `json:"error,omitempty"`
 }
 
@@ -41,7 +42,7 @@ type rewriteStep struct {
 	Result string `json:"result"`
 }
 
-// Run prints the result for each place, and the rules that fitted.
+// Run prints the rewritten address and the matching rules for each header and envelope field.
 func (c *rewriteCmd) Run(s console.Streams) error {
 	a, err := mail.ParseAddress(c.Address)
 	if err != nil || a.Domain == "" {
@@ -70,7 +71,7 @@ func (c *rewriteCmd) Run(s console.Streams) error {
 	return tellRewritten(s, list)
 }
 
-// places asks the rules for each place.
+// rewriteInPlaces applies the rules to a in every header and envelope field, or only in the one named by --in.
 func (c *rewriteCmd) places(all rewrite.Rules, a mail.Address) ([]rewritten, error) {
 	facts, err := c.facts(mail.Address{})
 	if err != nil {
@@ -107,7 +108,7 @@ func (c *rewriteCmd) places(all rewrite.Rules, a mail.Address) ([]rewritten, err
 	return list, nil
 }
 
-// shown is an address as it is written, the null one too.
+// formatAddress returns a as a string, or "<>" for the null address.
 func shown(a mail.Address) string {
 	if a.IsNull() {
 		return "<>"
@@ -115,6 +116,8 @@ func shown(a mail.Address) string {
 	return a.String()
 }
 
+// printRewrites prints one row for each header or envelope field, with the result and the rules that produced
+// it.
 func tellRewritten(s console.Streams, list []rewritten) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, r := range list {

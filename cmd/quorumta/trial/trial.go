@@ -1,8 +1,8 @@
-// Package trial has the commands that tell what would happen, without doing it:
-// Exim's -bt, -brt, -brw and their kin.
+// Package trial implements the "quorumta test" commands, which evaluate a configuration without running a node
+// or sending mail, like Exim's -bt, -brt and -brw. They do perform DNS queries and table lookups.
 package trial
 
-// Commands are the commands that try rules out.
+// Commands holds the subcommands of "quorumta test" other than "session".
 type Commands struct {
 	Address addressCmd    `cmd:"" help:"Show how mail to an address would be routed. Exits with status 0 if it would be delivered, 1 if deferred and 2 if bounced."`
 	Expr    expressionCmd `cmd:"" help:"Evaluate a CEL condition or expression."`

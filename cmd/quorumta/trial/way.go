@@ -25,26 +25,27 @@ import (
 	"quorumta/node/rules"
 )
 
-// prospects are what would become of mail on its way out, and when it fails.
+// deliveryPreview describes how a message would be sent, and how it would be retried after a failure.
 type prospects struct {
-	// ReturnPath is the reverse-path that it goes out with, Signatures the domains
-	// and selectors that sign it; Unprepared is why it could not go out now.
+	// ReturnPath is the outbound reverse-path, and Signatures lists the DKIM and ARC signatures. Unprepared is
+	// the reason that the message could not be prepared for sending.
 	ReturnPath string   `json:"return_path"`
 	Signatures []string `json:"signatures,omitempty"`
 	Unprepared string   `json:"unprepared,omitempty"`
-	// Retry are the rules by which it is tried again, by what fails; * is what no
-	// other rule is for.
+	// Retry lists the retry rules by type of error. The error "*" stands for every error that no other rule
+	// covers.
 	Retry []retried `json:"retry"`
 }
 
-// retried is a retry rule, and which errors it decides about.
+// retrySummary is a retry rule with the types of error that it applies to.
 type retried struct {
 	Rule   string   `json:"rule"`
 	Steps  []string `json:"steps"`
 	Errors []string `json:"errors"`
 }
 
-// trace has the trial explain where mail goes.
+// setUpTracer loads the transports, destination limits, retry rules and outbound rules that are needed to
+// explain a delivery.
 func (t *trial) trace(f *config.File, log *slog.Logger) error {
 	transports, err := rules.Transports(f)
 	if err != nil {
@@ -63,19 +64,20 @@ func (t *trial) trace(f *config.File, log *slog.Logger) error {
 	if t.retries, err = rules.Retry(f); err != nil {
 		return err
 	}
-	// Its keys and secrets may be the relay's alone: routes are told without them.
+	// Signing keys and secrets may be readable only by the relay's user. Routes can be shown without them, so
+	// an error here is not fatal.
 	t.outgoing, t.unprepared = rules.Outgoing(f, rules.Keys(log), rules.Lookup(t.resolver))
 	return nil
 }
 
-// texts asks for the records of MTA-STS.
+// lookupTXT returns the TXT records of name, for MTA-STS.
 func (t *trial) texts(ctx context.Context, name string) ([]string, error) {
 	texts, _, err := t.resolver.LookupTXT(ctx, name)
 	return texts, err
 }
 
-// prospects asks what would become of a message of the facts, from its sender;
-// which leaves by the transport; local: it is delivered here.
+// previewDelivery prepares a minimal message for the transport and returns its return path, signatures and
+// retry rules. local is true for delivery on this machine.
 func (t *trial) prospects(ctx context.Context, q route.Request, said mail.Handling, transport string, local bool) *prospects {
 	from := said.ReturnPath(q.Facts.Sender)
 	p := &prospects{ReturnPath: from.String(), Retry: t.retry(q.Facts)}
@@ -109,7 +111,7 @@ func (t *trial) prospects(ctx context.Context, q route.Request, said mail.Handli
 	return p
 }
 
-// signer is the domain and the selector of a signature.
+// signatureTags returns the algorithm, domain and selector tags of a DKIM or ARC signature.
 func signer(field string) string {
 	var words []string
 	for tag := range strings.SplitSeq(field, ";") {
@@ -121,7 +123,7 @@ func signer(field string) string {
 	return strings.Join(words, " ")
 }
 
-// retry is by which rule each kind of error is tried again.
+// summarizeRetryRules groups the types of delivery error by the retry rule that would apply to them.
 func (t *trial) retry(f *policy.Facts) []retried {
 	var list []retried
 	for _, name := range retry.PatternNames() {
@@ -149,7 +151,7 @@ func (t *trial) retry(f *policy.Facts) []retried {
 	return list
 }
 
-// lines are the prospects for people.
+// lines formats the preview as lines of text.
 func (p *prospects) lines() []string {
 	lines := []string{"return path <" + p.ReturnPath + ">"}
 	for _, s := range p.Signatures {

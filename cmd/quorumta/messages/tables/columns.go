@@ -6,20 +6,21 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Column is one of the table of events. Its name and type never change; new ones may come.
+// Column describes a column of the event table. Columns may be added, but their names and types never change.
 type Column struct {
 	Name string
 	Type Type
-	// Means is for the reference.
+	// Means is the description in the reference.
 	Means string
-	// of gives a string, an int64, a time.Time or a []string, as the type says; a zero value is null.
+	// extract returns the column's value as a string, int64, time.Time or []string, according to Type. A zero
+	// value is exported as null.
 	of func(*row) any
 }
 
-// Type is that of a column's values.
+// Type is the data type of a column.
 type Type string
 
-// The types.
+// The column types.
 const (
 	Text   Type = "text"
 	Number Type = "number"
@@ -27,7 +28,7 @@ const (
 	List   Type = "list of strings"
 )
 
-// row is an event in which no part is nil.
+// row is an event whose optional parts have been replaced by zero values, so that none is nil.
 type row struct {
 	*api.Numbered
 	tried   *api.Attempted
@@ -35,8 +36,10 @@ type row struct {
 	refusal *api.Refusal
 }
 
+// newRow wraps an event in a row.
 func rowOf(e *api.Numbered) *row { return &row{e, or(e.Attempted), or(e.Born), or(e.Refusal)} }
 
+// orZero returns p, or a pointer to a zero value if p is nil.
 func or[T any](p *T) *T {
 	if p == nil {
 		return new(T)
@@ -44,6 +47,7 @@ func or[T any](p *T) *T {
 	return p
 }
 
+// firstNonEmpty returns a, or b if a is empty.
 func orList(a, b []string) []string {
 	if len(a) == 0 {
 		return b
@@ -51,6 +55,7 @@ func orList(a, b []string) []string {
 	return a
 }
 
+// rules returns the policy rule that rejected the mail, or else the rules recorded when it was accepted.
 func (r *row) rules() []string {
 	if r.refusal.Rule != "" {
 		return []string{r.refusal.Rule}
@@ -58,6 +63,7 @@ func (r *row) rules() []string {
 	return r.born.Rules
 }
 
+// due returns the time of the next attempt, or the zero time if the event has none.
 func (r *row) due() time.Time {
 	if r.Due == nil {
 		return time.Time{}
@@ -65,7 +71,8 @@ func (r *row) due() time.Time {
 	return r.Due.Time
 }
 
-// Columns are all, in their order. An event is either accepted or refused, so that one of two texts is "".
+// Columns lists all columns in order. No event is both an acceptance and a rejection, so where two strings are
+// concatenated, at least one is empty.
 var Columns = []Column{
 	{"number", Text, "unique ID of the event; null for `refused`", func(r *row) any { return r.Number }},
 	{"event", Text, "event type, such as `accepted`, `claimed`, `delivered`, `deferred`, `failed` or `refused`", func(r *row) any { return r.Event.Event }},

@@ -1,5 +1,5 @@
-// Package tables writes events as rows of one table, in Parquet, CSV or JSON. It is apart from the commands
-// since the reference is written of its columns, too.
+// Package tables exports events as the rows of a single table in Parquet, CSV or JSON. It is separate from the
+// commands because the reference is also generated from its columns.
 package tables
 
 import (
@@ -17,13 +17,14 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Writer writes a table, which is whole after Close.
+// Writer writes events as table rows. The table is complete only after Close. A Writer is not safe for
+// concurrent use.
 type Writer interface {
 	Write(*api.Numbered) error
 	Close() error
 }
 
-// New begins a table in a format: parquet, csv or json.
+// New returns a Writer for the format "parquet" or "csv". Any other format selects JSON lines.
 func New(format string, to io.Writer) Writer {
 	switch format {
 	case "parquet":
@@ -33,13 +34,13 @@ func New(format string, to io.Writer) Writer {
 		for _, c := range Columns {
 			w.cells = append(w.cells, c.Name)
 		}
-		_ = w.Writer.Write(w.cells) // an error stays until Close
+		_ = w.Writer.Write(w.cells) // Close reports any write error
 		return w
 	}
 	return jsonWriter{to}
 }
 
-// null reports whether a column says nothing of an event.
+// isNull reports whether a column value is empty or zero, and is therefore exported as null.
 func null(value any) bool {
 	switch v := value.(type) {
 	case time.Time:
@@ -50,7 +51,7 @@ func null(value any) bool {
 	return value == "" || value == int64(0)
 }
 
-// jsonWriter writes an object a line, without the keys of what is null.
+// jsonWriter writes one JSON object per line and omits null columns.
 type jsonWriter struct{ to io.Writer }
 
 // Write implements Writer.
@@ -77,9 +78,10 @@ func (w jsonWriter) Write(e *api.Numbered) error {
 // Close implements Writer.
 func (jsonWriter) Close() error { return nil }
 
+// formatTimestamp formats t in UTC with millisecond precision.
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
-// csvWriter writes texts so that a spreadsheet takes none for a formula.
+// csvWriter writes CSV, escaping text that a spreadsheet would interpret as a formula.
 type csvWriter struct {
 	*csv.Writer
 	cells []string
@@ -113,16 +115,17 @@ func (w *csvWriter) Close() error {
 	return w.Error()
 }
 
-// rowsOfGroup is how many rows are in memory before they are written.
+// rowsPerGroup is the size of a Parquet row group, which is buffered in memory.
 const rowsOfGroup = 100_000
 
-// parquetWriter has the columns in the order of their names.
+// parquetWriter writes Parquet. Its columns are sorted by name, as in the schema.
 type parquetWriter struct {
 	file    *parquet.GenericWriter[any]
 	columns []*Column
 	values  parquet.Row
 }
 
+// newParquetWriter returns a writer for a Zstandard-compressed Parquet file with a schema built from Columns.
 func newParquet(to io.Writer) *parquetWriter {
 	group, named := parquet.Group{}, map[string]*Column{}
 	for i, c := range Columns {
