@@ -36,7 +36,7 @@ func (c *apiKeyCmd) Run(s console.Streams) error {
 	if err != nil {
 		return fmt.Errorf("cannot add the key to the key file: %w", err)
 	}
-	if end := make([]byte, 1); lastOctet(f, end) && end[0] != '\n' {
+	if end := make([]byte, 1); readLastByte(f, end) && end[0] != '\n' {
 		line = "\n" + line
 	}
 	_, err = f.WriteString(line + "\n")
@@ -48,7 +48,7 @@ func (c *apiKeyCmd) Run(s console.Streams) error {
 }
 
 // readLastByte reads the last byte of f into last. It returns false if the file is empty or cannot be read.
-func lastOctet(f *os.File, last []byte) bool {
+func readLastByte(f *os.File, last []byte) bool {
 	info, err := f.Stat()
 	if err != nil || info.Size() == 0 {
 		return false

@@ -19,7 +19,7 @@ type checkCmd struct {
 func (c *checkCmd) Run(ctx context.Context, s streams) error {
 	err := node.Check(ctx, c.Config, c.Node, c.Force, s.Err)
 	if errors.Is(err, node.ErrPrinted) {
-		return errSaid
+		return errReported
 	}
 	if err != nil {
 		return err

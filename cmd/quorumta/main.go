@@ -40,8 +40,8 @@ type cli struct {
 	API     apiCommands         `cmd:"" group:"Mail commands:" name:"api" help:"Manage access to the HTTP API for sending mail."`
 	Record  messages.Record     `embed:"" group:"Diagnostic commands:"`
 	Test    testCmd             `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
-	Web     viewCmd             `cmd:"" group:"Diagnostic commands:" help:"Print a login link for the web UI."`
-	View    viewCmd             `cmd:"" group:"Diagnostic commands:" hidden:"" help:"Alias of quorumta web."`
+	Web     webCmd              `cmd:"" group:"Diagnostic commands:" help:"Print a login link for the web UI."`
+	View    webCmd              `cmd:"" group:"Diagnostic commands:" hidden:"" help:"Alias of quorumta web."`
 	Cluster clustering.Commands `cmd:"" group:"Cluster commands:" help:"Manage nodes, configuration, certificates and backups."`
 	Recover recoverCmd          `cmd:"" group:"Cluster commands:" help:"Rebuild a cluster from one node after permanent loss of quorum."`
 	About   about               `embed:""`
@@ -93,7 +93,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		kong.Writers(s.Out, s.Err),
 		kong.BindTo(ctx, (*context.Context)(nil)),
 		kong.Bind(s),
-		kong.IgnoreFields(otherCommands(args)...),
+		kong.IgnoreFields(unusedCommandPatterns(args)...),
 	)
 	if err != nil {
 		fmt.Fprintln(s.Err, "quorumta:", err)
@@ -105,7 +105,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		return console.ExitUsage
 	}
 	if err := k.Run(); err != nil {
-		if !errors.Is(err, errSaid) {
+		if !errors.Is(err, errReported) {
 			fmt.Fprintln(s.Err, "quorumta:", err)
 		}
 		return console.Status(err)
@@ -116,7 +116,7 @@ func run(ctx context.Context, args []string, s streams) int {
 // unusedCommandPatterns returns patterns for kong.IgnoreFields that match every top-level command except the
 // one in args. Building the flags of all commands would take a third of the startup time. It returns nil for
 // help, manual and unknown commands, which need them all.
-func otherCommands(args []string) (patterns []string) {
+func unusedCommandPatterns(args []string) (patterns []string) {
 	all := commandFields(reflect.TypeFor[cli]())
 	others := slices.DeleteFunc(slices.Clone(all), func(name string) bool {
 		return len(args) > 0 && args[0] == strings.ToLower(name)
@@ -141,7 +141,7 @@ func commandFields(t reflect.Type) (names []string) {
 }
 
 // errReported marks an error that has already been printed.
-var errSaid = console.ErrSaid
+var errReported = console.ErrSaid
 
 // usageError reports an invalid command line.
 type usageError = console.UsageError

@@ -12,7 +12,7 @@ func TestOtherCommandsAreLeftOut(t *testing.T) {
 	t.Parallel()
 	// offered lists the commands below one, or below all for "", with their flags.
 	offered := func(below string, args ...string) (lines []string) {
-		parser, err := kong.New(new(cli), kong.Vars{"version": ""}, kong.IgnoreFields(otherCommands(args)...))
+		parser, err := kong.New(new(cli), kong.Vars{"version": ""}, kong.IgnoreFields(unusedCommandPatterns(args)...))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,7 +26,7 @@ func (c *recoverCmd) Run(s streams) error {
 		return err
 	}
 	if !c.Sure {
-		if err := c.look(s, f); err != nil {
+		if err := c.printStoredShards(s, f); err != nil {
 			return err
 		}
 		return usageError{Text: "nothing was changed: this node may be missing accepted mail and records of completed deliveries. " +
@@ -39,11 +39,11 @@ func (c *recoverCmd) Run(s streams) error {
 	if c.JSON {
 		return console.PrintJSON(s.Out, r)
 	}
-	return c.print(s, f, r)
+	return c.printRecovered(s, f, r)
 }
 
 // printStoredShards prints the state of each shard on the surviving node without changing anything.
-func (c *recoverCmd) look(s streams, f *config.File) error {
+func (c *recoverCmd) printStoredShards(s streams, f *config.File) error {
 	r, err := salvage.Look(f)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (c *recoverCmd) look(s streams, f *config.File) error {
 		return console.PrintJSON(s.Out, r)
 	}
 	for _, sh := range r.Shards {
-		tellShard(s, sh)
+		printShard(s, sh)
 		if sh.Cut != "" {
 			fmt.Fprintf(s.Out, "  MISSING data: %s\n", sh.Cut)
 		}
@@ -65,21 +65,21 @@ func (c *recoverCmd) look(s streams, f *config.File) error {
 }
 
 // printShard prints a shard's message count and the position at which its log ends.
-func tellShard(s streams, sh salvage.Shard) {
+func printShard(s streams, sh salvage.Shard) {
 	fmt.Fprintf(s.Out, "shard %d: %d queued messages, log ends at entry %d of term %d, last event %s\n",
 		sh.ID, sh.Messages, sh.Index, sh.Term, sh.Last.UTC().Format(time.RFC3339))
 }
 
 // maxShownInDoubt is the maximum number of in-doubt message IDs printed for each shard.
-const shownDoubts = 20
+const maxShownInDoubt = 20
 
 // printRecovered prints the result of a recovery, including possible data loss, and the next steps.
-func (c *recoverCmd) print(s streams, f *config.File, r *salvage.Recovered) error {
+func (c *recoverCmd) printRecovered(s streams, f *config.File, r *salvage.Recovered) error {
 	w := s.Out
 	fmt.Fprintf(w, "%s is now the only member of cluster %s; it was a member of %s\n", r.Node, r.Cluster, r.Was)
 	fmt.Fprintf(w, "the old data is in %s; remove it once you have verified the recovery\n", r.Old)
 	for _, sh := range r.Shards {
-		tellShard(s, sh)
+		printShard(s, sh)
 		if sh.Unconfirmed > 0 {
 			fmt.Fprintf(w, "  %d log entries were kept although they may not have been committed\n", sh.Unconfirmed)
 		}
@@ -87,7 +87,7 @@ func (c *recoverCmd) print(s streams, f *config.File, r *salvage.Recovered) erro
 			fmt.Fprintf(w, "  MISSING data: %s\n", sh.Cut)
 		}
 		if n := len(sh.InDoubt); n > 0 {
-			fmt.Fprintf(w, "  %d messages were being delivered and may already have arrived: %s\n", n, strings.Join(sh.InDoubt[:min(n, shownDoubts)], " "))
+			fmt.Fprintf(w, "  %d messages were being delivered and may already have arrived: %s\n", n, strings.Join(sh.InDoubt[:min(n, maxShownInDoubt)], " "))
 		}
 	}
 	fmt.Fprintln(w, "any mail or deliveries that the other nodes recorded after these entries are missing")

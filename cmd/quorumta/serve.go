@@ -33,7 +33,7 @@ func (c *serveCmd) Run(ctx context.Context, s streams) error {
 	defer signal.Stop(broken)
 	err := node.Serve(ctx, c.Config, c.Node, version(), hup, s.Err)
 	if errors.Is(err, node.ErrPrinted) {
-		return errSaid
+		return errReported
 	}
 	return err
 }

@@ -9,17 +9,17 @@ import (
 )
 
 // webCmd implements "quorumta web", which prints a login link for the web UI.
-type viewCmd struct {
+type webCmd struct {
 	console.Target
 }
 
 // Help implements kong.HelpProvider.
-func (*viewCmd) Help() string {
+func (*webCmd) Help() string {
 	return "The link is valid for five minutes and grants the same role that you have. The web UI must be enabled with web.listen in the node's configuration."
 }
 
 // Run requests a login link for the web UI and prints it.
-func (c *viewCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *webCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).View, func(l *api.ViewLink) error {
 		_, err := fmt.Fprintln(s.Out, l.URL)
 		return err

@@ -62,18 +62,18 @@ type revokeCmd struct {
 
 // Run revokes all certificates and tokens of an administrator.
 func (c *revokeCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.do(ctx, s, api.Done{}, c.Name+": access revoked and open connections closed", func(client *api.Client, ctx context.Context) error {
+	return c.runAction(ctx, s, api.Done{}, c.Name+": access revoked and open connections closed", func(client *api.Client, ctx context.Context) error {
 		_, err := client.Revoke(ctx, api.RevokeRequest{Name: c.Name, By: console.Whoami()})
 		return err
 	})
 }
 
 type certificateCmd struct {
-	Renew    renewCmd    `cmd:"" help:"Renew node certificates without downtime. Nodes also renew them automatically a month before they expire."`
-	Issue    issueCmd    `cmd:"" help:"Issue a client certificate for an administrator and write it to a directory."`
-	Rotate   exchangeCmd `cmd:"" help:"Replace the cluster CA without downtime and stop trusting the old one."`
-	Exchange exchangeCmd `cmd:"" hidden:"" help:"Alias of quorumta cluster certificate rotate."`
-	Install  installCmd  `cmd:"" help:"After a CA rotation, replace the node's certificate files with the new certificates."`
+	Renew    renewCmd   `cmd:"" help:"Renew node certificates without downtime. Nodes also renew them automatically a month before they expire."`
+	Issue    issueCmd   `cmd:"" help:"Issue a client certificate for an administrator and write it to a directory."`
+	Rotate   rotateCmd  `cmd:"" help:"Replace the cluster CA without downtime and stop trusting the old one."`
+	Exchange rotateCmd  `cmd:"" hidden:"" help:"Alias of quorumta cluster certificate rotate."`
+	Install  installCmd `cmd:"" help:"After a CA rotation, replace the node's certificate files with the new certificates."`
 }
 
 type issueCmd struct {
@@ -87,7 +87,7 @@ type issueCmd struct {
 // Run generates a private key locally, asks the cluster to issue a certificate for it, and writes both to the
 // directory.
 func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
-	life, err := lifetime(c.For)
+	life, err := parseLifetime(c.For)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
 		if err != nil {
 			return nil, err
 		}
-		return a, write(c.Dir, a, key)
+		return a, writeCredentials(c.Dir, a, key)
 	}
 	return console.Query(ctx, &c.Target, s, ask, func(a *api.Access) error {
 		_, err := fmt.Fprintf(s.Out, "%s has the %s role until %s; add these flags to commands: --admin HOST:PORT --credentials %s\n", a.Name, api.RoleName(a.Role), a.Expires.Format(time.DateOnly), c.Dir)
@@ -109,7 +109,7 @@ func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 // parseLifetime parses the --for flag, which must be at least one second.
-func lifetime(text string) (time.Duration, error) {
+func parseLifetime(text string) (time.Duration, error) {
 	life, err := value.ParseDuration(text)
 	if err != nil {
 		return 0, console.UsageError{Text: "--for " + text + ": " + err.Error()}
@@ -135,7 +135,7 @@ func newKey(dir string) (key *ecdsa.PrivateKey, public []byte, err error) {
 
 // writeCredentials creates a directory for use with --credentials. It contains the CA certificate and either a
 // client certificate with its key or, if key is nil, a token.
-func write(dir string, a *api.Access, key *ecdsa.PrivateKey) error {
+func writeCredentials(dir string, a *api.Access, key *ecdsa.PrivateKey) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("cannot write the credentials for %s: %w", a.Name, err)
 	}
@@ -147,7 +147,7 @@ func write(dir string, a *api.Access, key *ecdsa.PrivateKey) error {
 		authority.WriteKey(filepath.Join(dir, "admin.key"), key))
 }
 
-type exchangeCmd struct {
+type rotateCmd struct {
 	console.Target
 	Dir  string        `help:"Directory to create for your new administrator certificate. Certificates issued by the old CA stop working after the rotation. Required with --admin."`
 	Name string        `help:"Name to put in your new administrator certificate. Default: your user name."`
@@ -155,7 +155,7 @@ type exchangeCmd struct {
 }
 
 // Run rotates the cluster CA. With --dir, it also writes a new administrator certificate.
-func (c *exchangeCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *rotateCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Admin != "" && c.Dir == "" {
 		return console.UsageError{Text: "--dir is required with --admin: the certificate in " + c.Credentials + " stops working after the rotation, so you need a directory for its replacement"}
 	}
@@ -178,7 +178,7 @@ func (c *exchangeCmd) Run(ctx context.Context, s console.Streams) error {
 		if err != nil || e.Access == nil {
 			return e, err
 		}
-		return e, write(c.Dir, e.Access, key)
+		return e, writeCredentials(c.Dir, e.Access, key)
 	}
 	return console.Query(ctx, &c.Target, s, ask, func(e *api.Exchanged) error {
 		fmt.Fprintf(s.Out, "%v now have certificates from the new CA (SHA-256 %s); the old CA is no longer trusted\n", e.Members, e.SHA256)

@@ -12,7 +12,7 @@ import (
 
 // printAlerts prints each active alert with its advice, under a heading for its severity. Scripts match the
 // prefixes "ALARM:" and "look:".
-func tellAlarms(w io.Writer, alarms []api.Alarm) {
+func printAlerts(w io.Writer, alarms []api.Alarm) {
 	previous := ""
 	for _, a := range alert.Merge(alarms) {
 		heading, prefix := "Warnings:", "look"

@@ -11,7 +11,7 @@ import (
 
 // printDifferences warns about settings that must be identical on all nodes but are not. If no configuration
 // has ever been pushed, it also warns when the nodes run different configurations.
-func tellDifferences(w io.Writer, status *api.Status) {
+func printDifferences(w io.Writer, status *api.Status) {
 	for _, d := range status.Differences {
 		fmt.Fprintf(w, "\n%s MUST BE THE SAME on all nodes: %s\n    set the same value in every node's configuration and restart the nodes that you changed\n", d.Setting, d.Text)
 	}
@@ -24,7 +24,7 @@ func tellDifferences(w io.Writer, status *api.Status) {
 		if n.Configuration == nil || n.Witness {
 			continue
 		}
-		d := runs(n.Own)
+		d := configLabel(n.Own)
 		if by[d] == nil {
 			digests = append(digests, d)
 		}

@@ -26,7 +26,7 @@ func TestDifferencesAreTold(t *testing.T) {
 		},
 	} {
 		var out strings.Builder
-		tellDifferences(&out, &c.status)
+		printDifferences(&out, &c.status)
 		if len(c.want) == 0 && out.Len() > 0 {
 			t.Errorf("nothing differs, and it says %q", out.String())
 		}

@@ -27,7 +27,7 @@ type backupCmd struct {
 }
 
 // backupSummary is the output of "cluster backup --json".
-type saved struct {
+type backupSummary struct {
 	File    string    `json:"file"`
 	Cluster string    `json:"cluster"`
 	Made    api.Time  `json:"made"`
@@ -76,11 +76,11 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 	if err = errors.Join(err, f.Sync()); err != nil {
 		return errors.Join(fmt.Errorf("backup failed: %w", err), f.Close())
 	}
-	done, err := readOver(f, c.File)
+	done, err := verifyBackup(f, c.File)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("backup failed: %w", err)
 	}
-	if err := name(partial, c.File); err != nil {
+	if err := commitFile(partial, c.File); err != nil {
 		return fmt.Errorf("cannot rename the finished backup to its final name: %w", err)
 	}
 	if c.JSON {
@@ -92,7 +92,7 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 
 // commitFile durably gives the file at partial its final name, and fails if that name exists. The old name may
 // remain as a hard link.
-func name(partial, to string) error {
+func commitFile(partial, to string) error {
 	err := os.Link(partial, to)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		err = unix.Renameat2(unix.AT_FDCWD, partial, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE) // some file systems do not support hard links
@@ -104,7 +104,7 @@ func name(partial, to string) error {
 }
 
 // verifyBackup reads f from the beginning, verifies it and returns a summary.
-func readOver(f *os.File, name string) (*saved, error) {
+func verifyBackup(f *os.File, name string) (*backupSummary, error) {
 	size, err := f.Seek(0, 2)
 	if err == nil {
 		_, err = f.Seek(0, 0)
@@ -116,7 +116,7 @@ func readOver(f *os.File, name string) (*saved, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &saved{File: name, Cluster: h.Cluster, Made: api.Time{Time: h.Made}, Bytes: size, Shards: []section{}}
+	out := &backupSummary{File: name, Cluster: h.Cluster, Made: api.Time{Time: h.Made}, Bytes: size, Shards: []section{}}
 	for _, x := range sections {
 		out.Shards = append(out.Shards, section{ID: x.Shard, Applied: x.Applied, Bytes: x.Size, SHA256: fmt.Sprintf("%x", x.Digest)})
 	}

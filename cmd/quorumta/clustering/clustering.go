@@ -58,7 +58,7 @@ type target struct{ console.Target }
 
 // runAction calls f with a client for the target node. On success it prints answer if --json is set, and words
 // otherwise.
-func (t *target) do(ctx context.Context, s console.Streams, answer api.Done, words string, f func(*api.Client, context.Context) error) error {
+func (t *target) runAction(ctx context.Context, s console.Streams, answer api.Done, words string, f func(*api.Client, context.Context) error) error {
 	return console.Query(ctx, &t.Target, s,
 		func(client *api.Client, ctx context.Context) (api.Done, error) { return answer, f(client, ctx) },
 		func(api.Done) error {
@@ -73,28 +73,28 @@ type statusCmd struct {
 
 // Run prints the status of the cluster's nodes and shards.
 func (c *statusCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return tellStatus(s, status) })
+	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return printStatus(s, status) })
 }
 
 // printStatus prints the node and shard tables, followed by warnings and alerts. It returns an error that
 // wraps api.ErrNoMajority if no shard has a leader.
-func tellStatus(s console.Streams, status *api.Status) error {
+func printStatus(s console.Streams, status *api.Status) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-	tellNodes(w, status, time.Now())
+	printNodes(w, status, time.Now())
 	fmt.Fprintln(w, "\nSHARD\tLEADER\tTERM\tCOMMIT\tAPPLIED\tQUEUED\tREPLICAS\tHEARTBEAT")
 	for _, sh := range status.Shards {
 		leader := sh.Leader
 		if leader == "" {
 			leader = "none"
 		}
-		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%d\t%s\t%s\n", sh.ID, leader, sh.Term, sh.Commit, sh.Applied, sh.Queued, replicas(sh), heartbeat(sh))
+		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%d\t%s\t%s\n", sh.ID, leader, sh.Term, sh.Commit, sh.Applied, sh.Queued, formatReplicas(sh), formatHeartbeat(sh))
 		if sh.Stopped != "" {
 			fmt.Fprintf(w, "\tSTOPPED ON THIS NODE: %s\n", sh.Stopped)
 		}
 	}
-	tellZones(w, status)
-	tellDifferences(w, status)
-	idle := leaderless(status.Shards)
+	printZones(w, status)
+	printDifferences(w, status)
+	idle := leaderlessShards(status.Shards)
 	// A node that is waiting to bootstrap or join knows no shards, so none of them is idle.
 	waiting := len(status.Shards) == 0 && status.Control.Leader == ""
 	if status.Control.Leader == "" && !waiting {
@@ -107,7 +107,7 @@ func tellStatus(s console.Streams, status *api.Status) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	tellAlarms(s.Out, status.Alarms)
+	printAlerts(s.Out, status.Alarms)
 	if len(idle) == 0 && !waiting {
 		return nil
 	}
@@ -120,7 +120,7 @@ func tellStatus(s console.Streams, status *api.Status) error {
 }
 
 // formatHeartbeat formats the shard's heartbeat timeout, or returns "-" if it is unknown.
-func heartbeat(sh api.Shard) string {
+func formatHeartbeat(sh api.Shard) string {
 	if sh.HeartbeatMS == 0 {
 		return "-"
 	}
@@ -129,7 +129,7 @@ func heartbeat(sh api.Shard) string {
 
 // printNodes prints the node table, followed by warnings about witnesses, certificates and configurations, and
 // the state of OAuth tokens.
-func tellNodes(w io.Writer, status *api.Status, now time.Time) {
+func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	fmt.Fprintln(w, "NODE\tADDRESS\tALIVE\tLEADS SHARDS\tVERSION\tCONFIG\tCERT EXPIRES")
 	for _, n := range status.Nodes {
 		alive := "yes"
@@ -149,19 +149,19 @@ func tellNodes(w io.Writer, status *api.Status, now time.Time) {
 		if n.Witness {
 			leads = "witness"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, n.Address, alive, leads, n.Version, runs(n.Own), lasts(n.Own))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, n.Address, alive, leads, n.Version, configLabel(n.Own), certificateExpiry(n.Own))
 	}
 	var all []string
 	for _, n := range status.Nodes {
 		if len(n.Lacking) > 0 {
 			all = append(all, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up", n.Name, strings.Join(n.Lacking, " and ")))
 		}
-		for _, what := range append(ailing(n.Own, now), drifted(n.Own, status.Configurations)...) {
+		for _, what := range append(certificateWarnings(n.Own, now), configWarnings(n.Own, status.Configurations)...) {
 			all = append(all, n.Name+": "+what)
 		}
 	}
 	if status.Unconfirmed != nil {
-		all = append(all, unconfirmed(status.Unconfirmed))
+		all = append(all, describeUnconfirmed(status.Unconfirmed))
 	}
 	if all = append(all, tokenLines(status.Nodes, now)...); len(all) > 0 {
 		fmt.Fprintln(w, "\n"+strings.Join(all, "\n"))
@@ -187,7 +187,7 @@ func tokenLines(nodes []api.Node, now time.Time) (lines []string) {
 }
 
 // leaderlessShards returns the IDs of the shards that have no leader.
-func leaderless(shards []api.Shard) (ids []uint16) {
+func leaderlessShards(shards []api.Shard) (ids []uint16) {
 	for _, sh := range shards {
 		if sh.Leader == "" {
 			ids = append(ids, sh.ID)
@@ -198,7 +198,7 @@ func leaderless(shards []api.Shard) (ids []uint16) {
 
 // formatReplicas lists a shard's replicas with their applied indexes, marking those that are catching up or
 // leaving.
-func replicas(sh api.Shard) string {
+func formatReplicas(sh api.Shard) string {
 	var out []string
 	for _, r := range sh.Replicas {
 		text := fmt.Sprintf("%s@%d", r.Node, r.Applied)
@@ -280,7 +280,7 @@ func (c *drainCmd) Run(ctx context.Context, s console.Streams) error {
 		if err != nil && waiting.Err() == nil {
 			return nil // assume that the queried node is the one that exited
 		}
-		if err == nil && !alive(status.Nodes, c.Node) {
+		if err == nil && !isAlive(status.Nodes, c.Node) {
 			fmt.Fprintln(s.Out, c.Node, "is gone")
 			return nil
 		}
@@ -300,13 +300,13 @@ type transferCmd struct {
 
 // Run transfers the leadership of a shard to the named node.
 func (c *transferCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.do(ctx, s, api.Done{}, fmt.Sprintf("shard %d is led by %s", c.Shard, c.Node), func(client *api.Client, ctx context.Context) error {
+	return c.runAction(ctx, s, api.Done{}, fmt.Sprintf("shard %d is led by %s", c.Shard, c.Node), func(client *api.Client, ctx context.Context) error {
 		return client.Transfer(ctx, c.Shard, c.Node)
 	})
 }
 
 // isAlive reports whether the named node is listed in nodes as alive.
-func alive(nodes []api.Node, name string) bool {
+func isAlive(nodes []api.Node, name string) bool {
 	for _, n := range nodes {
 		if n.Name == name {
 			return n.Alive

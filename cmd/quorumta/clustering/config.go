@@ -19,13 +19,13 @@ import (
 )
 
 type configCmd struct {
-	Push     pushCmd    `cmd:"" help:"Validate a configuration on all nodes, then apply it to all of them."`
-	List     listCmd    `cmd:"" help:"List the configurations that have been pushed to the cluster, and show which nodes use each one."`
-	Show     showCmd    `cmd:"" help:"Print a configuration that was pushed to the cluster. Secrets are hidden."`
-	Diff     diffCmd    `cmd:"" help:"Compare a file with the current configuration. Add --since to preview how the changes would affect mail."`
-	Confirm  confirmCmd `cmd:"" help:"Confirm a pushed configuration and cancel its automatic rollback."`
-	Rollback backCmd    `cmd:"" help:"Roll back all nodes to an earlier configuration."`
-	Back     backCmd    `cmd:"" hidden:"" help:"Alias of quorumta cluster config rollback."`
+	Push     pushCmd     `cmd:"" help:"Validate a configuration on all nodes, then apply it to all of them."`
+	List     listCmd     `cmd:"" help:"List the configurations that have been pushed to the cluster, and show which nodes use each one."`
+	Show     showCmd     `cmd:"" help:"Print a configuration that was pushed to the cluster. Secrets are hidden."`
+	Diff     diffCmd     `cmd:"" help:"Compare a file with the current configuration. Add --since to preview how the changes would affect mail."`
+	Confirm  confirmCmd  `cmd:"" help:"Confirm a pushed configuration and cancel its automatic rollback."`
+	Rollback rollbackCmd `cmd:"" help:"Roll back all nodes to an earlier configuration."`
+	Back     rollbackCmd `cmd:"" hidden:"" help:"Alias of quorumta cluster config rollback."`
 }
 
 type pushCmd struct {
@@ -53,7 +53,7 @@ func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 	return push(ctx, &c.Target, s, q, shared)
 }
 
-type backCmd struct {
+type rollbackCmd struct {
 	console.Target
 	Number uint64 `arg:"" optional:"" help:"Configuration number, as shown by \"cluster config list\". Default: the one before the latest."`
 	Force  bool   `help:"Apply the configuration even if it would reject all mail."`
@@ -61,7 +61,7 @@ type backCmd struct {
 
 // Run rolls back to an earlier configuration. Without a number, it cancels the push that awaits confirmation
 // or, if there is none, pushes the previous configuration again.
-func (c *backCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *rollbackCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Number == 0 {
 		client, err := c.Dial()
 		if err != nil {
@@ -85,13 +85,13 @@ func (c *backCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 // pushedPosition matches a line and column in the pushed text, as nodes report them in errors.
-var pushedPlace = regexp.MustCompile(`\bpushed:(\d+):(\d+)`)
+var pushedPosition = regexp.MustCompile(`\bpushed:(\d+):(\d+)`)
 
 // mapPositions replaces each "pushed:LINE:COLUMN" in line with the corresponding position in the source files
 // of shared.
-func placed(line string, shared scope.Part) string {
-	return pushedPlace.ReplaceAllStringFunc(line, func(found string) string {
-		m := pushedPlace.FindStringSubmatch(found)
+func mapPositions(line string, shared scope.Part) string {
+	return pushedPosition.ReplaceAllStringFunc(line, func(found string) string {
+		m := pushedPosition.FindStringSubmatch(found)
 		at, _ := strconv.Atoi(m[1])
 		column, _ := strconv.Atoi(m[2])
 		if place, ok := shared.Origin(at, column); ok {
@@ -113,14 +113,14 @@ func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushR
 		}
 		for i, n := range done.Nodes {
 			for j, line := range n.Said {
-				done.Nodes[i].Said[j] = placed(line, shared)
+				done.Nodes[i].Said[j] = mapPositions(line, shared)
 			}
 			whole = whole && !n.Wrong && (n.Runs || n.Away || q.Check)
 		}
 		whole = whole && (done.Unconfirmed == nil || done.Unconfirmed.TakenBack == "")
 		return done, nil
 	}
-	err := console.Query(ctx, t, s, ask, func(done *api.PushAnswer) error { return tellPush(s, done, q) })
+	err := console.Query(ctx, t, s, ask, func(done *api.PushAnswer) error { return printPushResult(s, done, q) })
 	if err == nil && !whole {
 		return console.ErrSaid
 	}
@@ -128,7 +128,7 @@ func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushR
 }
 
 // printPushResult prints each distinct diagnostic from the nodes once, followed by the outcome of the push.
-func tellPush(s console.Streams, done *api.PushAnswer, q api.PushRequest) error {
+func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest) error {
 	var lines []string
 	by, wrong, stops := map[string][]string{}, false, false
 	for _, n := range done.Nodes {
@@ -159,10 +159,10 @@ func tellPush(s console.Streams, done *api.PushAnswer, q api.PushRequest) error 
 		_, err := fmt.Fprintln(s.Out, "the configuration is valid on all nodes that responded; nothing was changed")
 		return err
 	case done.Unconfirmed != nil && done.Unconfirmed.TakenBack != "":
-		fmt.Fprintln(s.Err, unconfirmed(done.Unconfirmed))
+		fmt.Fprintln(s.Err, describeUnconfirmed(done.Unconfirmed))
 		return nil
 	case done.Unconfirmed != nil:
-		defer fmt.Fprintln(s.Out, unconfirmed(done.Unconfirmed))
+		defer fmt.Fprintln(s.Out, describeUnconfirmed(done.Unconfirmed))
 	}
 	for _, n := range done.Nodes {
 		switch {
@@ -196,7 +196,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", p.Number, p.At.Format(time.DateTime), console.OneLine(p.By), strings.Join(nodes, " "))
 		}
 		if status.Unconfirmed != nil {
-			fmt.Fprintln(w, "\n"+unconfirmed(status.Unconfirmed))
+			fmt.Fprintln(w, "\n"+describeUnconfirmed(status.Unconfirmed))
 		}
 		return w.Flush()
 	})
@@ -227,7 +227,7 @@ func confirm(ctx context.Context, t *console.Target, s console.Streams, q api.Co
 }
 
 // describeUnconfirmed explains when an unconfirmed configuration will be rolled back, or why it already was.
-func unconfirmed(u *api.Unconfirmed) string {
+func describeUnconfirmed(u *api.Unconfirmed) string {
 	if u.TakenBack != "" {
 		return fmt.Sprintf("configuration %d was ROLLED BACK: %s", u.Number, console.OneLine(u.TakenBack))
 	}
@@ -253,7 +253,7 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 
 // configLabel identifies the configuration that a node runs by its number or, if it has none, by a prefix of
 // its digest. It returns "-" if the configuration is unknown.
-func runs(own api.Own) string {
+func configLabel(own api.Own) string {
 	c := own.Configuration
 	switch {
 	case c == nil:
@@ -266,21 +266,21 @@ func runs(own api.Own) string {
 
 // configWarnings returns warnings for a node that is not running the latest pushed configuration, or that
 // needs a reload or restart.
-func drifted(own api.Own, all []api.Pushed) (told []string) {
+func configWarnings(own api.Own, all []api.Pushed) (warnings []string) {
 	c := own.Configuration
 	if c == nil {
 		return nil
 	}
 	if c.Error != "" {
-		told = append(told, "cannot apply the latest configuration: "+c.Error)
+		warnings = append(warnings, "cannot apply the latest configuration: "+c.Error)
 	} else if len(all) > 0 && c.Digest != all[len(all)-1].Digest {
-		told = append(told, fmt.Sprintf("its configuration DIFFERS from the latest pushed configuration (%d) because its file was edited locally", all[len(all)-1].Number))
+		warnings = append(warnings, fmt.Sprintf("its configuration DIFFERS from the latest pushed configuration (%d) because its file was edited locally", all[len(all)-1].Number))
 	}
 	if c.Unread {
-		told = append(told, "its configuration file has changed but has not been reloaded")
+		warnings = append(warnings, "its configuration file has changed but has not been reloaded")
 	}
 	if len(c.Restart) > 0 {
-		told = append(told, "restart the node to apply changes to "+strings.Join(c.Restart, " "))
+		warnings = append(warnings, "restart the node to apply changes to "+strings.Join(c.Restart, " "))
 	}
-	return told
+	return warnings
 }

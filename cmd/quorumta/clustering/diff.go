@@ -38,7 +38,7 @@ func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
 	case c.Since != "" && c.Number != 0:
 		return console.UsageError{Text: "--number cannot be combined with --since, which always compares with the node's current configuration"}
 	case c.Since != "":
-		return c.forecast(ctx, s, shared)
+		return c.previewImpact(ctx, s, shared)
 	case c.Until != "" || c.Details:
 		return console.UsageError{Text: "--until and --details require --since"}
 	}
@@ -68,7 +68,7 @@ const progressEvery = 5 * time.Second
 
 // previewImpact asks the node to replay past mail against the configuration in shared, and prints what would
 // change.
-func (c *diffCmd) forecast(ctx context.Context, s console.Streams, shared scope.Part) error {
+func (c *diffCmd) previewImpact(ctx context.Context, s console.Streams, shared scope.Part) error {
 	since, until, err := console.Between(c.Since, c.Until, time.Now())
 	if err != nil {
 		return err
@@ -94,21 +94,21 @@ func (c *diffCmd) forecast(ctx context.Context, s console.Streams, shared scope.
 		return nil
 	})
 	switch {
-	case err != nil && pushedPlace.MatchString(err.Error()):
-		err = errors.New(placed(err.Error(), shared))
+	case err != nil && pushedPosition.MatchString(err.Error()):
+		err = errors.New(mapPositions(err.Error(), shared))
 	case err == nil && result == nil:
 		err = errors.New("the node stopped before the replay finished; run the command again")
 	case err != nil, c.Details:
 	case c.JSON:
 		err = console.PrintJSON(out, result)
 	default:
-		tellForecast(out, result)
+		printImpact(out, result)
 	}
 	return errors.Join(err, out.Flush())
 }
 
 // printImpact prints the configuration diff and its predicted effects on mail.
-func tellForecast(w io.Writer, f *api.Forecast) {
+func printImpact(w io.Writer, f *api.Forecast) {
 	if f.Diff != "" {
 		fmt.Fprintln(w, f.Diff)
 	}

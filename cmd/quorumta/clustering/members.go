@@ -29,7 +29,7 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 		return console.UsageError{Text: "--for " + c.For + ": the validity period must be at least 1s"}
 	}
 	if c.Role != "" || c.Name != "" || c.Dir != "" {
-		return c.access(ctx, s, life)
+		return c.createAccessToken(ctx, s, life)
 	}
 	draw := func(client *api.Client, ctx context.Context) (*api.Token, error) { return client.Token(ctx, life) }
 	return console.Query(ctx, &c.Target, s, draw, func(t *api.Token) error {
@@ -40,7 +40,7 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 // createAccessToken creates a token for the admin port, and prints it or writes it to --dir.
-func (c *tokenCmd) access(ctx context.Context, s console.Streams, life time.Duration) error {
+func (c *tokenCmd) createAccessToken(ctx context.Context, s console.Streams, life time.Duration) error {
 	if c.Role == "" || c.Name == "" {
 		return console.UsageError{Text: "an access token needs both --role and --name; omit --role, --name and --dir to create a join token"}
 	}
@@ -54,7 +54,7 @@ func (c *tokenCmd) access(ctx context.Context, s console.Streams, life time.Dura
 		if err != nil || c.Dir == "" {
 			return a, err
 		}
-		return a, write(c.Dir, a, nil)
+		return a, writeCredentials(c.Dir, a, nil)
 	}
 	return console.Query(ctx, &c.Target, s, draw, func(a *api.Access) error {
 		if c.Dir != "" {
@@ -88,7 +88,7 @@ func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	if c.Wait == 0 {
-		return c.print(s, false)
+		return c.printResult(s, false)
 	}
 	if !c.JSON {
 		fmt.Fprintln(s.Out, c.Node, "is leaving")
@@ -100,8 +100,8 @@ func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 	for answered := time.Now(); ; {
 		status, err := client.Status(waiting)
 		switch {
-		case err == nil && !member(status, c.Node):
-			return c.print(s, true)
+		case err == nil && !isMember(status, c.Node):
+			return c.printResult(s, true)
 		case err == nil:
 			answered = time.Now()
 		case time.Since(answered) > maxSilence:
@@ -119,16 +119,16 @@ func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 // removeResult is the output of "cluster remove --json".
-type removed struct {
+type removeResult struct {
 	Node string `json:"node"`
 	// Gone is true once the node is no longer a member.
 	Gone bool `json:"gone"`
 }
 
 // printResult reports that the node has left the cluster or, if gone is false, that it is leaving.
-func (c *removeCmd) print(s console.Streams, gone bool) error {
+func (c *removeCmd) printResult(s console.Streams, gone bool) error {
 	if c.JSON {
-		return console.PrintJSON(s.Out, removed{c.Node, gone})
+		return console.PrintJSON(s.Out, removeResult{c.Node, gone})
 	}
 	word := "is leaving"
 	if gone {
@@ -140,7 +140,7 @@ func (c *removeCmd) print(s console.Streams, gone bool) error {
 }
 
 // isMember reports whether status lists the named node.
-func member(status *api.Status, name string) bool {
+func isMember(status *api.Status, name string) bool {
 	for _, n := range status.Nodes {
 		if n.Name == name {
 			return true
@@ -159,7 +159,7 @@ func (c *shardsCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Count < 0 || c.Count > 4095 {
 		return console.UsageError{Text: fmt.Sprintf("cannot use %d shards; the number must be between 0 and 4095", c.Count)}
 	}
-	return c.do(ctx, s, api.Done{Count: c.Count}, "shard count set; new shards will be created, and surplus shards removed once they are empty (see quorumta cluster status)",
+	return c.runAction(ctx, s, api.Done{Count: c.Count}, "shard count set; new shards will be created, and surplus shards removed once they are empty (see quorumta cluster status)",
 		func(client *api.Client, ctx context.Context) error { return client.SetShards(ctx, c.Count) })
 }
 
@@ -174,11 +174,11 @@ type upgradeStatusCmd struct {
 
 // Run prints each node's software version and supported format version.
 func (c *upgradeStatusCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Query(ctx, &c.Target, s, (*api.Client).Upgrade, func(u *api.Upgrade) error { return tellUpgrade(s, u) })
+	return console.Query(ctx, &c.Target, s, (*api.Client).Upgrade, func(u *api.Upgrade) error { return printUpgradeStatus(s, u) })
 }
 
 // printUpgradeStatus prints each node's versions and the next step of the upgrade.
-func tellUpgrade(s console.Streams, u *api.Upgrade) error {
+func printUpgradeStatus(s console.Streams, u *api.Upgrade) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "NODE\tVERSION\tFORMAT")
 	for _, r := range u.Members {
@@ -221,7 +221,7 @@ type skipCmd struct {
 // Run asks the cluster to skip a Raft log entry that cannot be applied.
 func (c *skipCmd) Run(ctx context.Context, s console.Streams) error {
 	done := fmt.Sprintf("skipped entry %d of shard %d; the affected messages are on hold (see quorumta queue list --state held)", c.Index, c.Shard)
-	return c.do(ctx, s, api.Done{}, done, func(client *api.Client, ctx context.Context) error {
+	return c.runAction(ctx, s, api.Done{}, done, func(client *api.Client, ctx context.Context) error {
 		return client.Skip(ctx, c.Shard, c.Index, c.Force)
 	})
 }

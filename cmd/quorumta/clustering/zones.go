@@ -10,7 +10,7 @@ import (
 
 // printZones prints the effect of losing each zone, and lists the shards that accept no mail because they lack
 // an up-to-date replica in a second zone.
-func tellZones(w io.Writer, status *api.Status) {
+func printZones(w io.Writer, status *api.Status) {
 	if len(status.Zones) > 0 {
 		fmt.Fprintln(w)
 	}

@@ -30,14 +30,14 @@ import (
 // or has changed its meaning. An item is either "name: meaning" or just a name.
 func Check(t testing.TB, list string, offered []string) {
 	t.Helper()
-	for _, fault := range compare(listed(t, list, offered), offered) {
+	for _, fault := range compare(readBaseline(t, list, offered), offered) {
 		t.Error(fault)
 	}
 }
 
 // readBaseline returns the lines of the baseline file. If COMPAT_WRITE is set, it first overwrites the file
 // with offered.
-func listed(t testing.TB, list string, offered []string) []string {
+func readBaseline(t testing.TB, list string, offered []string) []string {
 	t.Helper()
 	if os.Getenv("COMPAT_WRITE") != "" {
 		lines := slices.Compact(slices.Sorted(slices.Values(offered)))
@@ -54,7 +54,7 @@ func listed(t testing.TB, list string, offered []string) []string {
 
 // relaxableSuffixes are qualifiers at the end of a meaning that can be dropped without breaking existing
 // users.
-var conditions = []string{", required", ", may be absent"}
+var relaxableSuffixes = []string{", required", ", may be absent"}
 
 // compare returns an error message for each item of was that is missing from is or has an incompatible meaning
 // there.
@@ -69,7 +69,7 @@ func compare(was, is []string) (faults []string) {
 		switch now, ok := means[name]; {
 		case !ok:
 			faults = append(faults, name+" was offered and is missing: keep it beside what takes its place")
-		case !keeps(now, meaning):
+		case !isCompatible(now, meaning):
 			faults = append(faults, name+" was "+meaning+" and is "+now+": what it meant must go on working")
 		}
 	}
@@ -78,8 +78,8 @@ func compare(was, is []string) (faults []string) {
 
 // isCompatible reports whether an item's current meaning, now, still works for users who rely on its old
 // meaning.
-func keeps(now, meaning string) bool {
-	for _, condition := range conditions {
+func isCompatible(now, meaning string) bool {
+	for _, condition := range relaxableSuffixes {
 		if free, ok := strings.CutSuffix(meaning, condition); ok {
 			return strings.HasPrefix(now, free)
 		}

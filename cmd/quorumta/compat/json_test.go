@@ -40,7 +40,7 @@ func TestOfferedJSON(t *testing.T) {
 			return true
 		})
 	}
-	for _, was := range listed(t, "testdata/json.txt", objects) {
+	for _, was := range readBaseline(t, "testdata/json.txt", objects) {
 		if missing := leastMissing(strings.Split(was, ", "), objects); len(missing) > 0 {
 			t.Errorf("no object has all keys of {%s}; the one nearest to it lacks %s", was, strings.Join(missing, ", "))
 		}

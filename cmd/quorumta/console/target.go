@@ -88,20 +88,20 @@ func (t *Target) dialToken(token string) (*api.Client, error) {
 
 // Query connects to the target node and calls request. It prints the response as JSON if --json is set, and
 // passes it to printText otherwise.
-func Query[A any](ctx context.Context, t *Target, s Streams, ask func(*api.Client, context.Context) (A, error), tell func(A) error) error {
+func Query[A any](ctx context.Context, t *Target, s Streams, request func(*api.Client, context.Context) (A, error), printText func(A) error) error {
 	client, err := t.Dial()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	answer, err := ask(client, ctx)
+	answer, err := request(client, ctx)
 	if err != nil {
 		return err
 	}
 	if t.JSON {
 		return PrintJSON(s.Out, answer)
 	}
-	return tell(answer)
+	return printText(answer)
 }
 
 // PrintJSON writes v to w as indented JSON.

@@ -55,16 +55,16 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 	switch {
 	case c.Witness && c.Join == "" && c.Token == "":
 		return console.UsageError{Text: "--witness is for a node that joins a running cluster; add --join HOST:PORT and --token TOKEN"}
-	case c.Postmaster != "" && !plainAddress(c.Postmaster):
+	case c.Postmaster != "" && !isPlainAddress(c.Postmaster):
 		return console.UsageError{Text: fmt.Sprintf("--postmaster %s: not a valid email address; use a form such as ops@corp.example", c.Postmaster)}
 	case c.Dir == "":
-		return c.machine(ctx, s)
+		return c.setUpLocalNode(ctx, s)
 	case c.Postmaster != "" && c.Join != "":
 		return console.UsageError{Text: "--postmaster cannot be combined with --join, because a joining node uses the cluster's existing routers"}
 	case c.Join != "" || c.Token != "":
 		return c.join(ctx, s)
 	}
-	nodes, err := c.plan()
+	nodes, err := c.planNodes()
 	if err != nil {
 		return err
 	}
@@ -74,15 +74,15 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 	if err := placeInZones(nodes, c.Zone); err != nil {
 		return err
 	}
-	trusted, err := c.trusted()
+	trusted, err := c.parseTrustedNetworks()
 	if err != nil {
 		return err
 	}
 	p := setup.Plan{Dir: c.Dir, Nodes: nodes, Domain: c.Domain, Smarthost: c.Smarthost, Postmaster: c.Postmaster, Trust: trusted, Signed: c.Signed, Now: time.Now()}
-	if len(nodes) == 1 && c.Smarthost == "" && c.Postmaster == "" && installed() { // otherwise mail from cron could not be delivered
-		p.Mailboxes, p.Aliases = true, aliases()
+	if len(nodes) == 1 && c.Smarthost == "" && c.Postmaster == "" && isPackageInstalled() { // otherwise mail from cron could not be delivered
+		p.Mailboxes, p.Aliases = true, systemAliasesPath()
 	}
-	if err := c.known(p.Hostnames()); err != nil {
+	if err := c.checkPublicHostnames(p.Hostnames()); err != nil {
 		return err
 	}
 	if err := setup.Write(p); err != nil {
@@ -93,33 +93,33 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 			return err
 		}
 	}
-	_, err = fmt.Fprintln(s.Err, bears(len(nodes), p.Bears()))
+	_, err = fmt.Fprintln(s.Err, describeFaultTolerance(len(nodes), p.Bears()))
 	return err
 }
 
 // isPlainAddress reports whether text is an email address with a domain that can be quoted in a configuration
 // file without escaping.
-func plainAddress(text string) bool {
+func isPlainAddress(text string) bool {
 	a, err := mail.ParseAddress(text)
 	return err == nil && a.Domain != "" && !strings.ContainsAny(text, `'"\`)
 }
 
 // describeFaultTolerance returns a line that says how many of the nodes can be down without stopping mail.
-func bears(nodes, lost int) string {
+func describeFaultTolerance(nodes, tolerated int) string {
 	switch {
 	case nodes == 1:
 		return "1 node: no mail is accepted or delivered while it is down"
-	case lost == 0:
+	case tolerated == 0:
 		return fmt.Sprintf("%d nodes: mail stops if any one of them is down", nodes)
-	case lost == 1:
+	case tolerated == 1:
 		return fmt.Sprintf("%d nodes: mail keeps flowing if any one of them is down", nodes)
 	}
-	return fmt.Sprintf("%d nodes: mail keeps flowing if any %d of them are down", nodes, lost)
+	return fmt.Sprintf("%d nodes: mail keeps flowing if any %d of them are down", nodes, tolerated)
 }
 
 // checkPublicHostnames returns an error if --letsencrypt is set and a host name ends in .local or
 // .localdomain, which no public CA can validate.
-func (c *Command) known(names []string) error {
+func (c *Command) checkPublicHostnames(names []string) error {
 	for _, name := range names {
 		if c.Signed && (strings.HasSuffix(name, ".localdomain") || strings.HasSuffix(name, ".local")) {
 			return console.UsageError{Text: fmt.Sprintf("--letsencrypt needs a public host name, which %s is not; set your domain with --domain", name)}
@@ -129,7 +129,7 @@ func (c *Command) known(names []string) error {
 }
 
 // parseTrustedNetworks parses the --trust flags, which name the networks that may relay.
-func (c *Command) trusted() (all []netip.Prefix, err error) {
+func (c *Command) parseTrustedNetworks() (all []netip.Prefix, err error) {
 	for _, t := range c.Trust {
 		prefix, err := netip.ParsePrefix(t)
 		if err != nil {
@@ -141,7 +141,7 @@ func (c *Command) trusted() (all []netip.Prefix, err error) {
 }
 
 // planNodes returns the nodes of the new cluster, from --node or else from --nodes, --host and --port.
-func (c *Command) plan() ([]setup.Node, error) {
+func (c *Command) planNodes() ([]setup.Node, error) {
 	if len(c.Node) == 0 {
 		if c.Nodes < 1 || c.Nodes > 99 {
 			return nil, console.UsageError{Text: "--nodes must be between 1 and 99"}
@@ -174,7 +174,7 @@ func (c *Command) plan() ([]setup.Node, error) {
 var hostName = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9-]*\.)+[A-Za-z][A-Za-z0-9-]*$`)
 
 // joinTimeout limits how long the cluster may take to admit a node.
-const joinBound = 30 * time.Second
+const joinTimeout = 30 * time.Second
 
 // join asks a running cluster to admit a new node and writes the node's files. Without --dir, it installs them
 // as the local node and starts the service.
@@ -192,25 +192,25 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	if c.Port < 1 || c.Port > 65535 {
 		return console.UsageError{Text: "--port must be between 1 and 65535"}
 	}
-	zone, err := onlyZone(c.Zone)
+	zone, err := singleNodeZone(c.Zone)
 	if err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, joinBound)
+	bounded, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	n := setup.Newcomer{
 		Cluster: c.Join, Token: t, Dir: c.Dir, Name: c.Name, Host: c.Host, Port: c.Port, Zone: zone, Witness: c.Witness,
 		Version: console.Version(), Level: event.Newest, Now: time.Now(),
 	}
 	if c.Dir == "" {
-		a, err := joinHere(bounded, n)
+		a, err := joinLocalNode(bounded, n)
 		if err != nil {
 			return err
 		}
 		if _, err := fmt.Fprintf(s.Out, "%s is a member of cluster %s now; it has %d members\n", a.Node, a.Cluster, len(a.Members)); err != nil {
 			return err
 		}
-		return begin(ctx, s, a.Config)
+		return startService(ctx, s, a.Config)
 	}
 	a, err := n.Join(bounded)
 	if err != nil {

@@ -28,13 +28,13 @@ const (
 )
 
 // isPackageInstalled reports whether the package's user account exists.
-func installed() bool {
+func isPackageInstalled() bool {
 	_, err := user.Lookup(account)
 	return err == nil
 }
 
 // systemAliasesPath returns the path of the system's alias file, or "" if there is none.
-func aliases() string {
+func systemAliasesPath() string {
 	if _, err := os.Stat(aliasesFile); err != nil {
 		return ""
 	}
@@ -43,11 +43,11 @@ func aliases() string {
 
 // setUpLocalNode writes the node's files to /etc/quorumta and starts the node if the machine runs systemd. It
 // requires root and the installed package.
-func (c *Command) machine(ctx context.Context, s console.Streams) error {
+func (c *Command) setUpLocalNode(ctx context.Context, s console.Streams) error {
 	if len(c.Node) > 0 {
 		return console.UsageError{Text: "--node requires --dir, the directory to write the files for each node to"}
 	}
-	if !installed() {
+	if !isPackageInstalled() {
 		return console.UsageError{Text: "--dir is required because the package is not installed: this machine has no user named " + account}
 	}
 	if os.Geteuid() != 0 {
@@ -56,7 +56,7 @@ func (c *Command) machine(ctx context.Context, s console.Streams) error {
 	if c.Join != "" || c.Token != "" {
 		return c.join(ctx, s)
 	}
-	m, err := c.host()
+	m, err := c.planLocalNode()
 	if err != nil {
 		return err
 	}
@@ -64,14 +64,14 @@ func (c *Command) machine(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	if err := handBelongings(m); err != nil {
+	if err := chownNodeFiles(m); err != nil {
 		return fmt.Errorf("cannot make user %s the owner of the generated files: %w", account, err)
 	}
-	return begin(ctx, s, config)
+	return startService(ctx, s, config)
 }
 
 // startService enables and starts quorumta.service. Without systemd, it prints how to start the node instead.
-func begin(ctx context.Context, s console.Streams, config string) error {
+func startService(ctx context.Context, s console.Streams, config string) error {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		_, err = fmt.Fprintf(s.Out, "wrote %s; start the node with quorumta serve\n", config)
 		return err
@@ -88,7 +88,7 @@ func begin(ctx context.Context, s console.Streams, config string) error {
 
 // joinLocalNode asks the cluster to admit this machine's node, moves the generated files to /etc/quorumta and
 // makes the service account their owner.
-func joinHere(ctx context.Context, n setup.Newcomer) (*setup.Admission, error) {
+func joinLocalNode(ctx context.Context, n setup.Newcomer) (*setup.Admission, error) {
 	for _, path := range []string{filepath.Join(settingsDir, "quorumta.yaml"), filepath.Join(stateDir, "data")} {
 		if err := setup.Vacant(path); err != nil {
 			return nil, err
@@ -125,7 +125,7 @@ func joinHere(ctx context.Context, n setup.Newcomer) (*setup.Admission, error) {
 
 // chownNodeFiles makes the service account the owner of the node's generated files. The administrator's
 // certificate remains owned by root.
-func handBelongings(m setup.Machine) error {
+func chownNodeFiles(m setup.Machine) error {
 	who, err := owner.Lookup(m.User)
 	if err != nil {
 		return err
@@ -139,8 +139,8 @@ func handBelongings(m setup.Machine) error {
 
 // planLocalNode returns the setup plan for this machine, built from the flags, the host name and the system's
 // alias file.
-func (c *Command) host() (setup.Machine, error) {
-	trusted, err := c.trusted()
+func (c *Command) planLocalNode() (setup.Machine, error) {
+	trusted, err := c.parseTrustedNetworks()
 	if err != nil {
 		return setup.Machine{}, err
 	}
@@ -158,12 +158,12 @@ func (c *Command) host() (setup.Machine, error) {
 		},
 		Hostname: name, User: account, Home: setup.Home{State: stateDir, Run: runtimeDir},
 	}
-	if m.Nodes[0].Zone, err = onlyZone(c.Zone); err != nil {
+	if m.Nodes[0].Zone, err = singleNodeZone(c.Zone); err != nil {
 		return setup.Machine{}, err
 	}
-	if err := c.known(m.Hostnames()); err != nil {
+	if err := c.checkPublicHostnames(m.Hostnames()); err != nil {
 		return setup.Machine{}, err
 	}
-	m.Aliases = aliases()
+	m.Aliases = systemAliasesPath()
 	return m, nil
 }

@@ -33,7 +33,7 @@ func placeInZones(nodes []setup.Node, zones []string) error {
 }
 
 // singleNodeZone returns the zone from --zone when only one node is being set up, or "" if the flag is absent.
-func onlyZone(zones []string) (string, error) {
+func singleNodeZone(zones []string) (string, error) {
 	node := []setup.Node{{}}
 	if len(zones) > 1 {
 		return "", console.UsageError{Text: "--zone can be given only once when setting up a single node"}

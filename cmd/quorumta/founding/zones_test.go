@@ -30,7 +30,7 @@ func TestZonesOfNodes(t *testing.T) {
 			t.Errorf("--zone %s: %s, %v", c.zones, got, err)
 		}
 	}
-	if _, err := onlyZone([]string{"a", "b"}); err == nil {
+	if _, err := singleNodeZone([]string{"a", "b"}); err == nil {
 		t.Error("one node is in two zones")
 	}
 }

@@ -7,13 +7,13 @@ import (
 )
 
 //go:embed *.tmpl
-var forms embed.FS
+var templates embed.FS
 
 // completionScript renders the named template into a shell completion script for the program's commands.
-func completion(form, program string, all []command) (string, error) {
-	t, err := template.New(form).Funcs(template.FuncMap{
-		"words": words, "values": values, "quote": quote, "switches": switches, "join": strings.Join,
-	}).ParseFS(forms, form)
+func completionScript(templateName, program string, all []command) (string, error) {
+	t, err := template.New(templateName).Funcs(template.FuncMap{
+		"words": completionWords, "values": enumValues, "quote": shellQuote, "switches": flagNames, "join": strings.Join,
+	}).ParseFS(templates, templateName)
 	if err != nil {
 		return "", err
 	}
@@ -24,19 +24,19 @@ func completion(form, program string, all []command) (string, error) {
 
 // completionWords returns the subcommands and enumerated argument values that can follow c, separated by
 // spaces.
-func words(c command) string {
+func completionWords(c command) string {
 	var all []string
 	for _, x := range c.Below {
 		all = append(all, x.Name())
 	}
 	for _, a := range c.Arguments {
-		all = append(all, values(a)...)
+		all = append(all, enumValues(a)...)
 	}
 	return strings.Join(all, " ")
 }
 
 // flagNames returns the long flags of c, including negated forms, separated by spaces.
-func switches(c command) string {
+func flagNames(c command) string {
 	var all []string
 	for _, f := range c.Flags {
 		all = append(all, "--"+f.Name)
@@ -48,6 +48,6 @@ func switches(c command) string {
 }
 
 // shellQuote quotes text as a single shell word, replacing newlines with spaces.
-func quote(text string) string {
+func shellQuote(text string) string {
 	return "'" + strings.ReplaceAll(strings.ReplaceAll(text, "\n", " "), "'", `'\''`) + "'"
 }

@@ -35,7 +35,7 @@ func HelpFormat() kong.Option { return kong.Help(printHelp) }
 
 // printHelp lists only the top-level commands for the program itself, and all subcommands for a command.
 func printHelp(o kong.HelpOptions, k *kong.Context) error {
-	o.Compact, o.FlagsLast, o.WrapUpperBound, o.ValueFormatter = true, true, 120, about
+	o.Compact, o.FlagsLast, o.WrapUpperBound, o.ValueFormatter = true, true, 120, helpWithDefault
 	o.NoExpandSubcommands = k.Selected() == nil
 	for _, f := range k.Flags() {
 		f.PlaceHolder = placeholder(f)
@@ -86,7 +86,7 @@ func placeholder(f *kong.Flag) string {
 
 // helpWithDefault returns the help for a flag or argument, followed by its default value unless the text gives
 // one.
-func about(v *kong.Value) string {
+func helpWithDefault(v *kong.Value) string {
 	if v.Default == "" || strings.Contains(v.Help, "Default") {
 		return v.Help
 	}

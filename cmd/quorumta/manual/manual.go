@@ -31,16 +31,16 @@ func (c Command) Run(k *kong.Context, s console.Streams) error {
 // Write writes the program's man pages and completion scripts to the subdirectories of dir in which man(1) and
 // the shells look for them.
 func Write(program *kong.Node, dir string) error {
-	all := commands(program)
+	all := flattenCommands(program)
 	files := map[string]string{}
-	for name, text := range pages(program.Name, all) {
+	for name, text := range commandPages(program.Name, all) {
 		files["man/man8/"+name+".8"] = text
 	}
-	files["man/man5/"+program.Name+".yaml.5"] = configuration(program.Name)
+	files["man/man5/"+program.Name+".yaml.5"] = configurationPage(program.Name)
 	for path, form := range map[string]string{
 		"bash-completion/completions/": "bash.tmpl", "zsh/site-functions/_": "zsh.tmpl", "fish/vendor_completions.d/": "fish.tmpl",
 	} {
-		text, err := completion(form, program.Name, all)
+		text, err := completionScript(form, program.Name, all)
 		if err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (c command) Name() string { return c.Path[strings.LastIndexByte(c.Path, ' '
 func (c command) At() string { return strings.TrimRight(" "+c.Path, " ") }
 
 // flattenCommands returns n and all its visible subcommands, each parent before its children.
-func commands(n *kong.Node) []command {
+func flattenCommands(n *kong.Node) []command {
 	c := command{Path: n.Path(), Help: n.Help, Detail: n.Detail, Arguments: n.Positional}
 	for _, group := range n.AllFlags(true) {
 		c.Flags = append(c.Flags, group...)
@@ -92,7 +92,7 @@ func commands(n *kong.Node) []command {
 	var below []command
 	for _, child := range n.Children {
 		if !child.Hidden {
-			found := commands(child)
+			found := flattenCommands(child)
 			c.Below = append(c.Below, found[0])
 			below = append(below, found...)
 		}
@@ -102,7 +102,7 @@ func commands(n *kong.Node) []command {
 
 // enumValues returns the non-empty values that an enumerated flag or argument accepts, or nil if it is not
 // enumerated.
-func values(v *kong.Value) []string {
+func enumValues(v *kong.Value) []string {
 	if v.Enum == "" {
 		return nil
 	}

@@ -14,59 +14,59 @@ import (
 
 // commandPages returns the roff source of the section 8 man pages by name: one for the program and one for
 // each top-level command with its subcommands.
-func pages(program string, all []command) map[string]string {
-	found := map[string]string{program: overview(program, all[0])}
+func commandPages(program string, all []command) map[string]string {
+	found := map[string]string{program: overviewPage(program, all[0])}
 	for _, c := range all[0].Below {
 		p := &page{program: program}
 		name := program + "-" + c.Path
-		p.title(name, c.Help)
-		p.section("SYNOPSIS")
+		p.writeTitle(name, c.Help)
+		p.writeSection("SYNOPSIS")
 		for _, x := range all {
 			if x.Path == c.Path || strings.HasPrefix(x.Path, c.Path+" ") {
-				p.synopsis(x)
+				p.writeSynopsis(x)
 			}
 		}
-		p.section("DESCRIPTION")
+		p.writeSection("DESCRIPTION")
 		for _, x := range all {
 			if x.Path == c.Path || strings.HasPrefix(x.Path, c.Path+" ") {
-				p.command(x)
+				p.writeCommand(x)
 			}
 		}
-		p.ending()
+		p.writeFooter()
 		found[name] = p.String()
 	}
 	return found
 }
 
 // overviewPage returns the program's main man page, which lists the top-level commands.
-func overview(program string, c command) string {
+func overviewPage(program string, c command) string {
 	p := &page{program: program}
-	p.title(program, c.Help)
-	p.section("SYNOPSIS")
+	p.writeTitle(program, c.Help)
+	p.writeSection("SYNOPSIS")
 	fmt.Fprintf(p, ".B %s\n\\fIcommand\\fR [\\fIflags\\fR]\n", escape(program))
-	p.section("COMMANDS")
+	p.writeSection("COMMANDS")
 	for _, x := range c.Below {
 		fmt.Fprintf(p, ".TP\n.BR %s (8)\n%s\n", escape(program+"-"+x.Path), escape(x.Help))
 	}
-	p.section("OPTIONS")
-	p.flags(c.Flags)
-	p.ending()
+	p.writeSection("OPTIONS")
+	p.writeFlags(c.Flags)
+	p.writeFooter()
 	return p.String()
 }
 
 // configurationPage returns the man page that lists all configuration keys. Markdown links are reduced to
 // their text.
-func configuration(program string) string {
+func configurationPage(program string) string {
 	p := &page{program: program}
 	fmt.Fprintf(p, ".TH %s 5 \"\" %s\n", escape(strings.ToUpper(program+".yaml")), escape(program))
-	p.section("NAME")
+	p.writeSection("NAME")
 	fmt.Fprintf(p, "%s \\- %s\n", escape(program+".yaml"), escape("configuration file of the quorumta mail relay"))
-	p.section("KEYS")
+	p.writeSection("KEYS")
 	link := regexp.MustCompile(`\[([^\]]+)\]\([^)]*\)`)
 	for _, k := range keydocs.Keys() {
 		fmt.Fprintf(p, ".TP\n.B %s\n%s\n", escape(k.Path), escape(link.ReplaceAllString(fmt.Sprintf("%s. Type: %s. Default: %s.", strings.TrimSuffix(k.What, "."), k.Type, k.Default), "$1")))
 	}
-	p.section("SEE ALSO")
+	p.writeSection("SEE ALSO")
 	fmt.Fprintf(p, ".BR %s (8),\n.I /usr/share/doc/quorumta/configuration.md\n", escape(program))
 	return p.String()
 }
@@ -78,17 +78,17 @@ type page struct {
 }
 
 // writeTitle writes the page header and the NAME section.
-func (p *page) title(name, help string) {
+func (p *page) writeTitle(name, help string) {
 	fmt.Fprintf(p, ".TH %s 8 \"\" %s\n", escape(strings.ToUpper(name)), escape(p.program))
-	p.section("NAME")
+	p.writeSection("NAME")
 	fmt.Fprintf(p, "%s \\- %s\n", escape(name), escape(strings.TrimSuffix(help, ".")))
 }
 
 // writeSection starts a section with the given heading.
-func (p *page) section(name string) { fmt.Fprintf(p, ".SH %s\n", name) }
+func (p *page) writeSection(name string) { fmt.Fprintf(p, ".SH %s\n", name) }
 
 // writeSynopsis writes the usage line for c. It writes nothing for a command group.
-func (p *page) synopsis(c command) {
+func (p *page) writeSynopsis(c command) {
 	if len(c.Below) > 0 {
 		return
 	}
@@ -103,20 +103,20 @@ func (p *page) synopsis(c command) {
 }
 
 // writeCommand writes the description, arguments and non-inherited flags of c.
-func (p *page) command(c command) {
+func (p *page) writeCommand(c command) {
 	if len(c.Below) == 0 {
 		fmt.Fprintf(p, ".SS %s\n", escape(p.program+" "+c.Path))
 	}
 	fmt.Fprintf(p, "%s\n", escape(c.Help))
-	p.detail(c.Detail)
+	p.writeDetail(c.Detail)
 	for _, a := range c.Arguments {
-		fmt.Fprintf(p, ".TP\n.I %s\n%s\n", escape(a.Name), escape(about(a)))
+		fmt.Fprintf(p, ".TP\n.I %s\n%s\n", escape(a.Name), escape(helpWithDefault(a)))
 	}
-	p.flags(c.Flags[c.Inherited:])
+	p.writeFlags(c.Flags[c.Inherited:])
 }
 
 // writeDetail writes a command's long description. Indented paragraphs keep their line breaks.
-func (p *page) detail(text string) {
+func (p *page) writeDetail(text string) {
 	for paragraph := range strings.SplitSeq(text, "\n\n") {
 		if strings.HasPrefix(paragraph, " ") {
 			p.WriteString(".PP\n.nf\n")
@@ -131,7 +131,7 @@ func (p *page) detail(text string) {
 }
 
 // writeFlags writes a tagged paragraph with the help for each flag.
-func (p *page) flags(all []*kong.Flag) {
+func (p *page) writeFlags(all []*kong.Flag) {
 	for _, f := range all {
 		p.WriteString(".TP\n.B ")
 		if f.Short != 0 {
@@ -145,19 +145,19 @@ func (p *page) flags(all []*kong.Flag) {
 		if !f.IsBool() {
 			fmt.Fprintf(p, " \\fI%s\\fR", escape(placeholder(f)))
 		}
-		fmt.Fprintf(p, "\n%s\n", escape(about(f.Value)))
+		fmt.Fprintf(p, "\n%s\n", escape(helpWithDefault(f.Value)))
 	}
 }
 
 // writeFooter writes the EXIT STATUS, FILES and SEE ALSO sections.
-func (p *page) ending() {
-	p.section("EXIT STATUS")
+func (p *page) writeFooter() {
+	p.writeSection("EXIT STATUS")
 	for _, s := range console.Statuses {
 		fmt.Fprintf(p, ".TP\n%d\n%s\n", s.Code, escape(strings.ReplaceAll(s.Means, "`", "")))
 	}
-	p.section("FILES")
+	p.writeSection("FILES")
 	p.WriteString(".TP\n.I /etc/quorumta/quorumta.yaml\nConfiguration file of the local node.\n")
-	p.section("SEE ALSO")
+	p.writeSection("SEE ALSO")
 	fmt.Fprintf(p, ".BR %s (8),\n.I /usr/share/doc/quorumta\n", escape(p.program))
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // actionArgs holds the arguments that all queue actions share: the messages to act on and the reason.
-type chosen struct {
+type actionArgs struct {
 	console.Target
 	selection
 	IDs []string `arg:"" optional:"" name:"id" help:"Message IDs. You can instead select messages with flags such as --sender or --domain."`
@@ -20,21 +20,21 @@ type chosen struct {
 }
 
 // apply performs act on the messages selected by the command line and prints how many were affected.
-func (c *chosen) act(ctx context.Context, s console.Streams, act api.Act) error {
-	sel, err := c.choose()
+func (c *actionArgs) apply(ctx context.Context, s console.Streams, act api.Act) error {
+	sel, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
-	return c.actOn(ctx, s, act, sel)
+	return c.applyToSelection(ctx, s, act, sel)
 }
 
 // applyToSelection is like apply, but uses sel instead of the selection flags.
-func (c *chosen) actOn(ctx context.Context, s console.Streams, act api.Act, sel api.Selection) error {
+func (c *actionArgs) applyToSelection(ctx context.Context, s console.Streams, act api.Act, sel api.Selection) error {
 	name := string(act)
 	if act == api.ActResume {
 		name = string(api.ActRelease) // print the name of the command that the user typed
 	}
-	return c.each(s, name, sel, func(client *api.Client, id mail.MessageID) (int, error) {
+	return c.applyEach(s, name, sel, func(client *api.Client, id mail.MessageID) (int, error) {
 		q := api.ActRequest{Act: act, ID: id, By: console.Whoami(), Why: c.Why}
 		if id == "" {
 			q.Selection, q.All = sel, c.All
@@ -45,7 +45,7 @@ func (c *chosen) actOn(ctx context.Context, s console.Streams, act api.Act, sel 
 
 // applyEach calls act for each message ID on the command line, or once with an empty ID for a selection, and
 // prints the total count. A failure for one message does not stop the others.
-func (c *chosen) each(s console.Streams, name string, sel api.Selection, act func(*api.Client, mail.MessageID) (int, error)) error {
+func (c *actionArgs) applyEach(s console.Streams, name string, sel api.Selection, act func(*api.Client, mail.MessageID) (int, error)) error {
 	if len(c.IDs) == 0 && sel == (api.Selection{}) && !c.All {
 		return console.UsageError{Text: "no messages selected; give message IDs, selection flags such as --domain, or --all"}
 	}
@@ -88,15 +88,15 @@ func (c *chosen) each(s console.Streams, name string, sel api.Selection, act fun
 	return err
 }
 
-type holdCmd struct{ chosen }
+type holdCmd struct{ actionArgs }
 
 // Run puts the selected messages on hold.
 func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.act(ctx, s, api.ActHold)
+	return c.apply(ctx, s, api.ActHold)
 }
 
 type releaseCmd struct {
-	chosen
+	actionArgs
 	Restored  bool     `help:"Resume delivery of mail that was paused by \"cluster restore\" or \"recover\". This applies to all such mail unless you select specific messages. It does not take messages off hold."`
 	Recipient []string `help:"Release only this recipient from a hold placed by a policy rule. Requires exactly one message ID. Can be repeated." placeholder:"ADDRESS"`
 }
@@ -104,21 +104,21 @@ type releaseCmd struct {
 // Run releases held messages or recipients. With --restored, it resumes delivery of restored mail instead.
 func (c *releaseCmd) Run(ctx context.Context, s console.Streams) error {
 	if len(c.Recipient) > 0 {
-		return c.some(ctx, s)
+		return c.releaseRecipients(ctx, s)
 	}
 	if !c.Restored {
-		return c.act(ctx, s, api.ActRelease)
+		return c.apply(ctx, s, api.ActRelease)
 	}
-	sel, err := c.choose()
+	sel, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
 	if len(c.IDs) > 0 {
-		return c.actOn(ctx, s, api.ActResume, sel)
+		return c.applyToSelection(ctx, s, api.ActResume, sel)
 	}
 	if sel != (api.Selection{}) {
 		sel.Restored = true
-		return c.actOn(ctx, s, api.ActResume, sel)
+		return c.applyToSelection(ctx, s, api.ActResume, sel)
 	}
 	client, err := c.Dial()
 	if err != nil {
@@ -136,30 +136,30 @@ func (c *releaseCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 // releaseRecipients releases the recipients named by --recipient in a single message.
-func (c *releaseCmd) some(ctx context.Context, s console.Streams) error {
+func (c *releaseCmd) releaseRecipients(ctx context.Context, s console.Streams) error {
 	if len(c.IDs) != 1 || c.Restored {
 		return console.UsageError{Text: "--recipient requires exactly one message ID and cannot be combined with --restored"}
 	}
-	return c.each(s, string(api.ActRelease), api.Selection{}, func(client *api.Client, id mail.MessageID) (int, error) {
+	return c.applyEach(s, string(api.ActRelease), api.Selection{}, func(client *api.Client, id mail.MessageID) (int, error) {
 		return client.Act(ctx, api.ActRequest{Act: api.ActRelease, ID: id, Recipients: c.Recipient, By: console.Whoami(), Why: c.Why})
 	})
 }
 
-type retryCmd struct{ chosen }
+type retryCmd struct{ actionArgs }
 
 // Run makes the selected messages due for delivery now.
 func (c *retryCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.act(ctx, s, api.ActRetry)
+	return c.apply(ctx, s, api.ActRetry)
 }
 
-type removeCmd struct{ chosen }
+type removeCmd struct{ actionArgs }
 
 // Run removes the selected messages from the queue without notifying their senders.
 func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.act(ctx, s, api.ActRemove)
+	return c.apply(ctx, s, api.ActRemove)
 }
 
-type bounceCmd struct{ chosen }
+type bounceCmd struct{ actionArgs }
 
 // Help implements kong.HelpProvider.
 func (c *bounceCmd) Help() string {
@@ -168,11 +168,11 @@ func (c *bounceCmd) Help() string {
 
 // Run returns the selected messages to their senders.
 func (c *bounceCmd) Run(ctx context.Context, s console.Streams) error {
-	sel, err := c.choose()
+	sel, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
-	return c.each(s, "bounce", sel, func(client *api.Client, id mail.MessageID) (int, error) {
+	return c.applyEach(s, "bounce", sel, func(client *api.Client, id mail.MessageID) (int, error) {
 		q := api.BounceRequest{ID: id, By: console.Whoami(), Why: c.Why}
 		if id == "" {
 			q.Selection, q.All = sel, c.All

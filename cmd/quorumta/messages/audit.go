@@ -51,12 +51,12 @@ func (c *Audit) Run(ctx context.Context, s console.Streams) error {
 	if c.JSON {
 		return console.PrintJSON(s.Out, all)
 	}
-	return printActs(s, all, now)
+	return printAuditLog(s, all, now)
 }
 
 // printAuditLog prints audit log entries as a table, and notes on standard error if the list is empty or
 // incomplete.
-func printActs(s console.Streams, all *api.Audit, now time.Time) error {
+func printAuditLog(s console.Streams, all *api.Audit, now time.Time) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	if len(all.Acts) > 0 {
 		fmt.Fprintln(w, "TIME\tUSER\tACTION\tTARGET\tREASON")
@@ -73,7 +73,7 @@ func printActs(s console.Streams, all *api.Audit, now time.Time) error {
 		if a.Count > min(len(a.Touched), 2) {
 			touched = strings.TrimSuffix(fmt.Sprintf("%d messages: %s", a.Count, touched), ": ")
 		}
-		fmt.Fprint(w, short(a.At.Local(), now))
+		fmt.Fprint(w, formatShortTime(a.At.Local(), now))
 		for _, text := range []string{a.By, what, touched, a.Why} {
 			fmt.Fprint(w, "\t", console.OneLine(cmp.Or(text, "-")))
 		}

@@ -22,11 +22,11 @@ type countCmd struct {
 
 // Run prints message counts by state or, with --by, recipient counts by age.
 func (c *countCmd) Run(ctx context.Context, s console.Streams) error {
-	chosen, err := c.choose()
+	chosen, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
-	from, err := c.open()
+	from, err := c.openReader()
 	if err != nil {
 		return err
 	}
@@ -34,21 +34,21 @@ func (c *countCmd) Run(ctx context.Context, s console.Streams) error {
 	ask := func() (*api.Totals, error) {
 		return from.Count(ctx, api.CountRequest{Selection: chosen, By: c.By, Limit: c.Limit})
 	}
-	t, err := atLeaders(ctx, ask, func(t *api.Totals) []uint16 { return t.Stale })
+	t, err := retryWhileStale(ctx, ask, func(t *api.Totals) []uint16 { return t.Stale })
 	switch {
 	case err != nil:
 		return err
 	case c.JSON:
 		err = console.PrintJSON(s.Out, t)
 	default:
-		err = tellTotals(s, t)
+		err = printTotals(s, t)
 	}
-	return errors.Join(err, led(t.Stale))
+	return errors.Join(err, staleShardsError(t.Stale))
 }
 
 // printTotals prints the queue totals or the age table, after a notice for each shard whose restored mail is
 // paused.
-func tellTotals(s console.Streams, t *api.Totals) error {
+func printTotals(s console.Streams, t *api.Totals) error {
 	for _, why := range t.Suspended {
 		how := "restored from a backup"
 		if why.By == salvage.ByRecover {
@@ -58,14 +58,14 @@ func tellTotals(s console.Streams, t *api.Totals) error {
 			why.Shard, how, why.Backup.Format(time.RFC3339))
 	}
 	if t.Ages != nil {
-		return tellAges(s, t.Ages)
+		return printAges(s, t.Ages)
 	}
 	_, err := fmt.Fprintf(s.Out, "total %d\ndue %d\ndeferred %d\nheld %d\nin flight %d\n", t.Total, t.Due, t.Deferred, t.Held, t.InFlight)
 	return err
 }
 
 // printAges prints recipient counts by message age, like Postfix's qshape.
-func tellAges(s console.Streams, a *api.Ages) error {
+func printAges(s console.Streams, a *api.Ages) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(w, strings.ToUpper(a.By), "\tALL\t")
 	for _, minutes := range a.Minutes {

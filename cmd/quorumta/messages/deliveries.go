@@ -51,17 +51,17 @@ var outcomes = map[string]string{
 }
 
 // maxCachedMessages limits the reporter's cache of "accepted" events. Evicted events are fetched again.
-const mostBirths = 10_000
+const maxCachedMessages = 10_000
 
 // reporter converts events into delivery records.
 type reporter struct {
-	show   func(mail.MessageID) ([]api.Event, error)
-	births map[mail.MessageID]api.Event
+	show     func(mail.MessageID) ([]api.Event, error)
+	accepted map[mail.MessageID]api.Event
 }
 
 // newReporter returns a reporter that uses client to fetch message histories.
 func newReporter(ctx context.Context, client *api.Client) *reporter {
-	return &reporter{births: map[mail.MessageID]api.Event{}, show: func(id mail.MessageID) ([]api.Event, error) {
+	return &reporter{accepted: map[mail.MessageID]api.Event{}, show: func(id mail.MessageID) ([]api.Event, error) {
 		shown, err := client.Show(ctx, api.ShowRequest{ID: id})
 		if err != nil {
 			return nil, err
@@ -71,16 +71,16 @@ func newReporter(ctx context.Context, client *api.Client) *reporter {
 }
 
 // toDelivery returns the delivery record for e, or nil if e is not the outcome of a delivery attempt.
-func (r *reporter) of(e *api.Event) (*delivery, error) {
+func (r *reporter) toDelivery(e *api.Event) (*delivery, error) {
 	if e.Event == "accepted" {
-		r.keep(e)
+		r.cacheAccepted(e)
 		return nil, nil
 	}
 	kind := outcomes[e.Event]
 	if kind == "" || e.Event == "in_doubt" && e.Node == "" { // no attempt was made: the client was told to resubmit
 		return nil, nil
 	}
-	birth, err := r.birth(e.ID)
+	birth, err := r.acceptedEvent(e.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -97,17 +97,17 @@ func (r *reporter) of(e *api.Event) (*delivery, error) {
 }
 
 // cacheAccepted caches a message's "accepted" event. It empties the cache when the cache is full.
-func (r *reporter) keep(e *api.Event) {
-	if len(r.births) >= mostBirths {
-		clear(r.births)
+func (r *reporter) cacheAccepted(e *api.Event) {
+	if len(r.accepted) >= maxCachedMessages {
+		clear(r.accepted)
 	}
-	r.births[e.ID] = *e
+	r.accepted[e.ID] = *e
 }
 
 // acceptedEvent returns a message's "accepted" event from the cache or the node, since the event may precede
 // the requested period. It returns the zero event if the history has none.
-func (r *reporter) birth(id mail.MessageID) (api.Event, error) {
-	if e, known := r.births[id]; known {
+func (r *reporter) acceptedEvent(id mail.MessageID) (api.Event, error) {
+	if e, known := r.accepted[id]; known {
 		return e, nil
 	}
 	history, err := r.show(id)
@@ -116,7 +116,7 @@ func (r *reporter) birth(id mail.MessageID) (api.Event, error) {
 	}
 	for i := range history {
 		if e := &history[i]; e.Event == "accepted" && e.ID == id {
-			r.keep(e)
+			r.cacheAccepted(e)
 			return *e, nil
 		}
 	}
@@ -125,13 +125,13 @@ func (r *reporter) birth(id mail.MessageID) (api.Event, error) {
 
 // newPrinter returns a function that writes an event as a line of JSON. With --deliveries, the function writes
 // only delivery records.
-func (c *Events) printer(ctx context.Context, client *api.Client, lines *json.Encoder) func(*api.Event) error {
+func (c *Events) newPrinter(ctx context.Context, client *api.Client, lines *json.Encoder) func(*api.Event) error {
 	if !c.Deliveries {
 		return func(e *api.Event) error { return lines.Encode(e) }
 	}
 	r := newReporter(ctx, client)
 	return func(e *api.Event) error {
-		d, err := r.of(e)
+		d, err := r.toDelivery(e)
 		if d == nil || err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ func TestDeliveries(t *testing.T) {
 			Caller: api.Caller{Client: "192.0.2.7", Helo: "web1", Login: "ann"}}}
 	}
 	asked := 0
-	r := &reporter{births: map[mail.MessageID]api.Event{}, show: func(id mail.MessageID) ([]api.Event, error) {
+	r := &reporter{accepted: map[mail.MessageID]api.Event{}, show: func(id mail.MessageID) ([]api.Event, error) {
 		asked++
 		if id == "gone" {
 			return nil, errors.New("no such message")
@@ -28,14 +28,14 @@ func TestDeliveries(t *testing.T) {
 		return []api.Event{birth(id)}, nil
 	}}
 	first := birth("a")
-	if d, err := r.of(&first); d != nil || err != nil {
+	if d, err := r.toDelivery(&first); d != nil || err != nil {
 		t.Errorf("an arrival is a delivery: %+v, %v", d, err)
 	}
-	if d, err := r.of(&api.Event{Event: "in_doubt", ID: "a", Recipient: "bob@x.example"}); d != nil || err != nil {
+	if d, err := r.toDelivery(&api.Event{Event: "in_doubt", ID: "a", Recipient: "bob@x.example"}); d != nil || err != nil {
 		t.Errorf("what a client sends again is an attempt: %+v, %v", d, err)
 	}
 	for _, id := range []mail.MessageID{"a", "b", "b"} {
-		d, err := r.of(&api.Event{Event: "deferred", ID: id, At: at, Recipient: "bob@x.example",
+		d, err := r.toDelivery(&api.Event{Event: "deferred", ID: id, At: at, Recipient: "bob@x.example",
 			Attempted: &api.Attempted{Router: "mx", Transport: "smtp", Host: "mx.x.example", IP: "192.0.2.8", Reply: "451 later"}})
 		if err != nil {
 			t.Fatal(err)
@@ -51,7 +51,7 @@ func TestDeliveries(t *testing.T) {
 	if asked != 1 {
 		t.Errorf("asked %d times", asked)
 	}
-	if _, err := r.of(&api.Event{Event: "failed", ID: "gone"}); err == nil || !strings.Contains(err.Error(), "no such") {
+	if _, err := r.toDelivery(&api.Event{Event: "failed", ID: "gone"}); err == nil || !strings.Contains(err.Error(), "no such") {
 		t.Errorf("of a message that cannot be asked for: %v", err)
 	}
 }

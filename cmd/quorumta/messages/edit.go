@@ -12,7 +12,7 @@ import (
 )
 
 type rerouteCmd struct {
-	chosen
+	actionArgs
 	Host  []string `help:"Next hop to use: name, name:port, [address]:port, or name/mx for an MX lookup. Repeat the flag to add fallback hosts." placeholder:"HOST"`
 	Clear bool     `help:"Undo an earlier reroute and return to normal routing."`
 }
@@ -27,11 +27,11 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 			return console.UsageError{Text: fmt.Sprintf("--host %s: %v", h, err)}
 		}
 	}
-	sel, err := c.choose()
+	sel, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
-	return c.each(s, "reroute", sel, func(client *api.Client, id mail.MessageID) (int, error) {
+	return c.applyEach(s, "reroute", sel, func(client *api.Client, id mail.MessageID) (int, error) {
 		q := api.RerouteRequest{ID: id, Hosts: c.Host, By: console.Whoami(), Why: c.Why}
 		if id == "" {
 			q.Selection, q.All = sel, c.All
@@ -62,7 +62,7 @@ func (c *editCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 	}
 	for _, text := range c.Replace {
-		r, ok := replacement(text)
+		r, ok := parseReplacement(text)
 		if !ok {
 			return console.UsageError{Text: "--replace " + text + ": expected two email addresses in the form OLD=NEW"}
 		}
@@ -88,7 +88,7 @@ func (c *editCmd) Run(ctx context.Context, s console.Streams) error {
 
 // parseReplacement parses OLD=NEW. Because a local part may contain "=", it splits at the first "=" that
 // leaves a full address on both sides.
-func replacement(text string) (api.Replacement, bool) {
+func parseReplacement(text string) (api.Replacement, bool) {
 	for i, c := range text {
 		if c == '=' && isAddress(text[:i]) && isAddress(text[i+1:]) {
 			return api.Replacement{Old: text[:i], New: text[i+1:]}, true

@@ -30,7 +30,7 @@ type Events struct {
 }
 
 // setFilters copies the time range, sender and recipient flags into q.
-func (c *Events) narrow(q *api.EventsRequest, now time.Time) error {
+func (c *Events) setFilters(q *api.EventsRequest, now time.Time) error {
 	q.Recipient, q.Sender = c.Recipient, c.Sender
 	var err error
 	if q.Since, q.Until, err = console.Between(c.Since, c.Until, now); err != nil {
@@ -52,7 +52,7 @@ func (c *Events) Run(ctx context.Context, s console.Streams) error {
 		}
 		q.ID = id
 	}
-	if err := c.narrow(&q, time.Now()); err != nil {
+	if err := c.setFilters(&q, time.Now()); err != nil {
 		return err
 	}
 	client, err := c.Dial()
@@ -64,7 +64,7 @@ func (c *Events) Run(ctx context.Context, s console.Streams) error {
 		return c.export(ctx, s, client, q)
 	}
 	out := bufio.NewWriterSize(s.Out, 64<<10)
-	show := c.printer(ctx, client, json.NewEncoder(out))
+	show := c.newPrinter(ctx, client, json.NewEncoder(out))
 	err = client.Events(ctx, q, func(e *api.Event) error {
 		if err := show(e); err != nil {
 			return err

@@ -43,7 +43,7 @@ func (c *Events) export(ctx context.Context, s console.Streams, client *api.Clie
 		return table.Write(e)
 	}
 	if !c.Refused {
-		if err := eachPage(ctx, client, api.EventPageRequest{Since: q.Since, Until: q.Until}, write); err != nil {
+		if err := forEachEvent(ctx, client, api.EventPageRequest{Since: q.Since, Until: q.Until}, write); err != nil {
 			return err
 		}
 	}
@@ -55,7 +55,7 @@ func (c *Events) export(ctx context.Context, s console.Streams, client *api.Clie
 }
 
 // forEachEvent fetches all pages of events for q and calls f for each event. It fails if a page is incomplete.
-func eachPage(ctx context.Context, client *api.Client, q api.EventPageRequest, f func(*api.Numbered) error) error {
+func forEachEvent(ctx context.Context, client *api.Client, q api.EventPageRequest, f func(*api.Numbered) error) error {
 	for {
 		page, err := client.EventPage(ctx, q)
 		if err != nil {

@@ -51,7 +51,7 @@ type selection struct {
 }
 
 // parseSelection converts the selection flags into an api.Selection.
-func (c *selection) choose() (api.Selection, error) {
+func (c *selection) parseSelection() (api.Selection, error) {
 	s := api.Selection{State: c.State, Domain: strings.ToLower(c.Domain), Sender: c.Sender, If: c.If}
 	switch c.State {
 	case "in flight", "in-flight":
@@ -84,7 +84,7 @@ type listCmd struct {
 
 // Run lists the selected messages, fetching pages until it reaches --limit.
 func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
-	chosen, err := c.choose()
+	chosen, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	client, err := c.open()
+	client, err := c.openReader()
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 			limit = min(limit, c.Limit-len(all.Messages))
 		}
 		q := api.ListRequest{Selection: chosen, Cursor: all.Cursor, Limit: limit, Waits: !c.JSON && len(all.Messages) == 0, At: at}
-		page, err := atLeaders(ctx, func() (*api.List, error) { return client.List(ctx, q) }, func(l *api.List) []uint16 {
+		page, err := retryWhileStale(ctx, func() (*api.List, error) { return client.List(ctx, q) }, func(l *api.List) []uint16 {
 			if len(all.Stale) > 0 {
 				return nil // an earlier page has already waited for a leader
 			}
@@ -124,12 +124,12 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	} else if err = printMessages(s.Out, all.Messages, asOf(client, at)); err == nil && all.Cursor != "" {
 		fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", all.Cursor)
 	}
-	return errors.Join(err, led(all.Stale))
+	return errors.Join(err, staleShardsError(all.Stale))
 }
 
 // staleShardsError returns an error that warns that the output for these leaderless shards may be out of date,
 // or nil if there are none.
-func led(stale []uint16) error {
+func staleShardsError(stale []uint16) error {
 	if len(stale) == 0 {
 		return nil
 	}
@@ -137,19 +137,19 @@ func led(stale []uint16) error {
 }
 
 // failoverWait is how long a command waits for shards to elect a new leader.
-const takeover = 3 * time.Second
+const failoverWait = 3 * time.Second
 
 // retryWhileStale calls query until stale finds no leaderless shards in the result, query fails or
 // failoverWait has passed. It returns the last result.
-func atLeaders[A any](ctx context.Context, ask func() (A, error), stale func(A) []uint16) (A, error) {
-	end := time.Now().Add(takeover)
+func retryWhileStale[A any](ctx context.Context, query func() (A, error), stale func(A) []uint16) (A, error) {
+	end := time.Now().Add(failoverWait)
 	for {
-		a, err := ask()
+		a, err := query()
 		if err != nil || len(stale(a)) == 0 || time.Now().After(end) {
 			return a, err
 		}
 		select {
-		case <-time.After(takeover / 10):
+		case <-time.After(failoverWait / 10):
 		case <-ctx.Done():
 			return a, err
 		}
@@ -163,15 +163,15 @@ func printMessages(out io.Writer, messages []api.Message, now time.Time) error {
 	for _, m := range messages {
 		age := now.Sub(m.At.Time).Round(time.Second)
 		for _, r := range m.Recipients {
-			fmt.Fprintf(w, "%s\t%v\t%d\t%s\t%d\t<%s>\t%s\t%s\t%s\n", m.ID, age, m.Size, stateOf(&m, &r, now), r.Tries, m.From, r.Address,
-				console.OneLine(r.Reply), console.OneLine(whyItWaits(&m, &r, now)))
+			fmt.Fprintf(w, "%s\t%v\t%d\t%s\t%d\t<%s>\t%s\t%s\t%s\n", m.ID, age, m.Size, recipientState(&m, &r, now), r.Tries, m.From, r.Address,
+				console.OneLine(r.Reply), console.OneLine(waitReason(&m, &r, now)))
 		}
 	}
 	return w.Flush()
 }
 
 // recipientState returns a recipient's state as --state names it, or its final state if it has completed.
-func stateOf(m *api.Message, r *api.Recipient, now time.Time) string {
+func recipientState(m *api.Message, r *api.Recipient, now time.Time) string {
 	switch {
 	case r.State != "pending" && r.State != "in_flight":
 		return r.State
@@ -208,14 +208,14 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	if at != nil && (c.Routes || c.Content != "") {
 		return console.UsageError{Text: "--at cannot be combined with --routes or --content, which describe the current state"}
 	}
-	from, err := c.open()
+	from, err := c.openReader()
 	if err != nil {
 		return err
 	}
 	defer from.Close()
 	show, err := from.Show(ctx, api.ShowRequest{ID: id, Routes: c.Routes, At: at})
 	if err == nil && c.Content != "" {
-		err = save(ctx, from, id, c.Content)
+		err = saveContent(ctx, from, id, c.Content)
 	}
 	switch {
 	case err != nil:
@@ -223,27 +223,27 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	case c.JSON:
 		return console.PrintJSON(s.Out, show)
 	}
-	return tellMessage(s, id, show, asOf(from, at))
+	return printMessageHistory(s, id, show, asOf(from, at))
 }
 
 // printMessageHistory prints a message's recipients, the reasons that they are waiting, and its events.
-func tellMessage(s console.Streams, id mail.MessageID, show *api.Show, now time.Time) error {
+func printMessageHistory(s console.Streams, id mail.MessageID, show *api.Show, now time.Time) error {
 	if m := show.Message; m == nil {
 		fmt.Fprintf(s.Out, "%s is no longer in the queue\n", id)
 	} else if err := printMessages(s.Out, []api.Message{*m}, now); err != nil {
 		return err
-	} else if err := tellWaits(s.Out, m); err != nil {
+	} else if err := printWaits(s.Out, m); err != nil {
 		return err
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, e := range show.History {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.At.Format(time.RFC3339), e.Event, e.Recipient, e.Node, console.OneLine(detail(e)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.At.Format(time.RFC3339), e.Event, e.Recipient, e.Node, console.OneLine(formatEventDetails(e)))
 	}
 	return w.Flush()
 }
 
 // formatEventDetails formats the details of an event other than its time, type, recipient and node.
-func detail(e api.Event) string {
+func formatEventDetails(e api.Event) string {
 	var parts []string
 	add := func(label, value string) {
 		if value != "" {
@@ -273,7 +273,7 @@ func detail(e api.Event) string {
 		add("rules ", strings.Join(b.Rules, ","))
 		add("header ", strings.Join(b.Header, ", "))
 		for i := range b.Treatments {
-			add("", treated(&b.Treatments[i]))
+			add("", formatTreatment(&b.Treatments[i]))
 		}
 		add("journal report ", string(b.JournalReport))
 		if b.Journal {

@@ -13,13 +13,13 @@ import (
 )
 
 // maxExtraRefusals is the maximum number of rejections listed alongside messages.
-const fewRefusals = 10
+const maxExtraRefusals = 10
 
 // findRefusals returns the rejections that match the search. If alone is set, it returns up to --limit of
 // them. Otherwise it returns a few to accompany the first page of messages, or nil if there are none or the
 // request fails, as it does on an older node.
-func (c *Search) refusals(ctx context.Context, client *api.Client, alone bool) (*api.Refusals, error) {
-	q := api.SearchRequest{Query: c.text(), Cursor: c.Cursor, Zone: console.Zone(), Limit: min(c.Limit, fewRefusals)}
+func (c *Search) findRefusals(ctx context.Context, client *api.Client, alone bool) (*api.Refusals, error) {
+	q := api.SearchRequest{Query: c.queryText(), Cursor: c.Cursor, Zone: console.Zone(), Limit: min(c.Limit, maxExtraRefusals)}
 	if !alone {
 		if c.Cursor != "" {
 			return nil, nil
@@ -56,7 +56,7 @@ func printRefusals(s console.Streams, found *api.Refusals, alone bool, now time.
 	}
 	for i := range found.Refusals {
 		r := &found.Refusals[i]
-		fmt.Fprintf(w, "%s\t%d", short(r.At.Local(), now), r.Count)
+		fmt.Fprintf(w, "%s\t%d", formatShortTime(r.At.Local(), now), r.Count)
 		for _, text := range []string{strings.TrimSpace(r.Client + " " + cmp.Or(r.Login, r.ClientName, r.Helo)), r.From, strings.Join(r.To, ", "), r.Rule, r.Reply} {
 			fmt.Fprint(w, "\t", console.OneLine(cmp.Or(text, "-")))
 		}
@@ -74,7 +74,7 @@ func printRefusals(s console.Streams, found *api.Refusals, alone bool, now time.
 	case found.Cursor != "":
 		fmt.Fprintln(s.Err, "more rejections match; add is:refused to list them")
 	case alone && len(found.Refusals) == 0 && found.Since != nil:
-		fmt.Fprintf(s.Err, "no matching rejections found; records go back to %s\n", short(found.Since.Local(), now))
+		fmt.Fprintf(s.Err, "no matching rejections found; records go back to %s\n", formatShortTime(found.Since.Local(), now))
 	case alone && len(found.Refusals) == 0:
 		fmt.Fprintln(s.Err, "no matching rejections found")
 	}

@@ -55,7 +55,7 @@ func Typed(args []string) []string {
 
 // queryText joins the arguments into a search query. If there are several, it restores the quotation marks
 // that the shell removed from phrases.
-func (c *Search) text() string {
+func (c *Search) queryText() string {
 	if len(c.Text) == 1 {
 		return c.Text[0]
 	}
@@ -83,7 +83,7 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer client.Close()
-	q := api.SearchRequest{Query: c.text(), Cursor: c.Cursor, Zone: console.Zone()}
+	q := api.SearchRequest{Query: c.queryText(), Cursor: c.Cursor, Zone: console.Zone()}
 	all := &api.Search{Messages: []api.Found{}}
 	for {
 		q.Limit = min(1000, c.Limit-len(all.Messages))
@@ -91,14 +91,14 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 		if err != nil {
 			return err
 		}
-		more := c.more(page, q.Limit, len(all.Messages))
+		more := c.needsNextPage(page, q.Limit, len(all.Messages))
 		page.Messages = append(all.Messages, page.Messages...)
 		all, q.Cursor = page, page.Cursor
 		if !more {
 			break
 		}
 	}
-	refused, err := c.refusals(ctx, client, all.OnlyRefused)
+	refused, err := c.findRefusals(ctx, client, all.OnlyRefused)
 	switch {
 	case err != nil:
 		return err
@@ -110,7 +110,7 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 	case all.OnlyRefused:
 		return printRefusals(s, refused, true, time.Now())
 	}
-	if err := tellFound(s, all, time.Now()); err != nil || refused == nil {
+	if err := printSearchResult(s, all, time.Now()); err != nil || refused == nil {
 		return err
 	}
 	return printRefusals(s, refused, false, time.Now())
@@ -119,13 +119,13 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 // needsNextPage reports whether to fetch another page, given the requested page size and the number of
 // messages fetched earlier. A short page means that the node used up its time limit, so the search stops
 // there.
-func (c *Search) more(page *api.Search, asked, before int) bool {
+func (c *Search) needsNextPage(page *api.Search, asked, before int) bool {
 	return page.Cursor != "" && len(page.Messages) == asked && before+asked < c.Limit
 }
 
 // printSearchResult prints the matching messages, and notes on standard error if the result is empty or
 // incomplete.
-func tellFound(s console.Streams, found *api.Search, now time.Time) error {
+func printSearchResult(s console.Streams, found *api.Search, now time.Time) error {
 	if len(found.Messages) > 0 {
 		if err := printFound(s.Out, found.Messages, now); err != nil {
 			return err
@@ -165,15 +165,15 @@ func printFound(out io.Writer, messages []api.Found, now time.Time) error {
 		}
 		state := m.State
 		if m.Next != nil && m.Next.After(now) {
-			state += ", next at " + short(m.Next.Local(), now)
+			state += ", next at " + formatShortTime(m.Next.Local(), now)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t<%s>\t%s\t%s\t%s\n", m.ID, short(m.At.Local(), now), state, m.From, to, console.OneLine(m.Subject), console.OneLine(m.Reply))
+		fmt.Fprintf(w, "%s\t%s\t%s\t<%s>\t%s\t%s\t%s\n", m.ID, formatShortTime(m.At.Local(), now), state, m.From, to, console.OneLine(m.Subject), console.OneLine(m.Reply))
 	}
 	return w.Flush()
 }
 
 // formatShortTime formats t, omitting the date if it is the same as that of now.
-func short(t, now time.Time) string {
+func formatShortTime(t, now time.Time) string {
 	if t.Format(time.DateOnly) == now.Format(time.DateOnly) {
 		return t.Format(time.TimeOnly)
 	}

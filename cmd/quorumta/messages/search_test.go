@@ -29,8 +29,8 @@ func TestSearchesAreTypedInAShell(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := parser.Parse(Typed(x.args)); err != nil || c.Search.text() != x.want {
-			t.Errorf("%q: %q, %v, want %q", x.args, c.Search.text(), err, x.want)
+		if _, err := parser.Parse(Typed(x.args)); err != nil || c.Search.queryText() != x.want {
+			t.Errorf("%q: %q, %v, want %q", x.args, c.Search.queryText(), err, x.want)
 		}
 	}
 }
@@ -48,7 +48,7 @@ func TestFoundMessagesAreTold(t *testing.T) {
 		"r@x.example and 6 more  a\\u001bb  452 full": {Messages: []api.Found{{ID: "1", To: []string{"r@x.example", "s@x.example"}, Recipients: 7, Subject: "a\x1bb", Reply: "452 full"}}},
 	} {
 		var out strings.Builder
-		if err := tellFound(console.Streams{Out: &out, Err: &out}, &found, now); err != nil || !strings.Contains(out.String(), want) {
+		if err := printSearchResult(console.Streams{Out: &out, Err: &out}, &found, now); err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%v, want %q in\n%s", err, want, out.String())
 		}
 	}
@@ -69,7 +69,7 @@ func TestASearchThatTakesLongEnds(t *testing.T) {
 		{500, 500, 1000, "x", false},
 	} {
 		page := &api.Search{Cursor: x.cursor, Messages: make([]api.Found, x.found)}
-		if more := c.more(page, x.asked, x.before); more != x.more {
+		if more := c.needsNextPage(page, x.asked, x.before); more != x.more {
 			t.Errorf("%+v: %t", x, more)
 		}
 	}

@@ -29,7 +29,7 @@ type reader interface {
 }
 
 // openReader opens the backup file if --backup is set, and connects to the target node otherwise.
-func (s *source) open() (reader, error) {
+func (s *source) openReader() (reader, error) {
 	if s.Backup != "" {
 		return inspect.Open(s.Backup)
 	}
@@ -50,12 +50,12 @@ func asOf(from reader, at *api.Time) time.Time {
 
 // saveContent writes a queued message, as it would be sent, to a new file that only its owner can read. It
 // removes the file on failure.
-func save(ctx context.Context, from reader, id mail.MessageID, path string) error {
+func saveContent(ctx context.Context, from reader, id mail.MessageID, path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("cannot create the --content file: %w", err)
 	}
-	err = errors.Join(text(ctx, from, id, f), f.Close())
+	err = errors.Join(copyContent(ctx, from, id, f), f.Close())
 	if err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
@@ -64,7 +64,7 @@ func save(ctx context.Context, from reader, id mail.MessageID, path string) erro
 
 // copyContent writes a message's content from a node or a backup to the writer. It fails if the node returns
 // only part of the message.
-func text(ctx context.Context, from reader, id mail.MessageID, to io.Writer) error {
+func copyContent(ctx context.Context, from reader, id mail.MessageID, to io.Writer) error {
 	client, running := from.(*api.Client)
 	if !running {
 		return from.(*inspect.Backup).Text(ctx, id, to)

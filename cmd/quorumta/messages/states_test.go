@@ -23,7 +23,7 @@ func TestOneVocabulary(t *testing.T) {
 		"held":      {m: api.Message{Held: true}, r: api.Recipient{State: "pending"}},
 		"restored":  {m: api.Message{Restored: true}, r: api.Recipient{State: "pending"}},
 	} {
-		if got := stateOf(&x.m, &x.r, now); got != want {
+		if got := recipientState(&x.m, &x.r, now); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
@@ -37,7 +37,7 @@ func TestOneVocabulary(t *testing.T) {
 		{selection{State: "pending"}, api.Selection{If: `state in ["due", "deferred"]`}},
 		{selection{State: "pending", If: "size > 1 || tries > 1"}, api.Selection{If: `state in ["due", "deferred"] && (size > 1 || tries > 1)`}},
 	} {
-		if got, err := x.flags.choose(); err != nil || got != x.want {
+		if got, err := x.flags.parseSelection(); err != nil || got != x.want {
 			t.Errorf("%+v: %+v, %v; want %+v", x.flags, got, err, x.want)
 		}
 	}

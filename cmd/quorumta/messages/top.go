@@ -35,7 +35,7 @@ func (c *Top) Run(ctx context.Context, s console.Streams) error {
 		return console.PrintJSON(s.Out, top)
 	}
 	if len(top.Rows) == 0 {
-		fmt.Fprintf(s.Err, "no mail was recorded for any %s since %s\n", c.By, short(top.Since.Local(), time.Now()))
+		fmt.Fprintf(s.Err, "no mail was recorded for any %s since %s\n", c.By, formatShortTime(top.Since.Local(), time.Now()))
 		return nil
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)

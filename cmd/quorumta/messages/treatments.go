@@ -10,15 +10,15 @@ import (
 )
 
 // maxNamedRecipients is the maximum number of recipients that formatTreatment lists by address.
-const mostNamed = 5
+const maxNamedRecipients = 5
 
 // formatTreatment describes a rule's per-recipient actions, such as "rule junk for a@corp.example: sets
 // folder=junk".
-func treated(t *api.Treatment) string {
+func formatTreatment(t *api.Treatment) string {
 	who := ""
 	switch n := len(t.To); {
-	case n > mostNamed:
-		who = fmt.Sprintf(" for %s and %d more", strings.Join(t.To[:mostNamed], ", "), n-mostNamed)
+	case n > maxNamedRecipients:
+		who = fmt.Sprintf(" for %s and %d more", strings.Join(t.To[:maxNamedRecipients], ", "), n-maxNamedRecipients)
 	case n > 0:
 		who = " for " + strings.Join(t.To, ", ")
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // waitDescriptions maps the API's wait reasons to readable text.
-var waitsFor = map[string]string{
+var waitDescriptions = map[string]string{
 	"release":    "waits to be released",
 	"answer":     "is being delivered",
 	"routing":    "is being routed",
@@ -28,7 +28,7 @@ var waitsFor = map[string]string{
 
 // printWaits prints, for each waiting recipient, why it is waiting and when it will be retried, warned about
 // or bounced.
-func tellWaits(out io.Writer, m *api.Message) error {
+func printWaits(out io.Writer, m *api.Message) error {
 	for _, r := range m.Recipients {
 		w := r.Waits
 		if w == nil {
@@ -38,7 +38,7 @@ func tellWaits(out io.Writer, m *api.Message) error {
 		if err != nil {
 			return err
 		}
-		words := waitsFor[w.For]
+		words := waitDescriptions[w.For]
 		if words == "" {
 			words = "waits: " + w.For
 		}
@@ -47,13 +47,13 @@ func tellWaits(out io.Writer, m *api.Message) error {
 		}
 		lines := []string{words}
 		if w.Until != nil {
-			lines = append(lines, "next at "+at(w.Until))
+			lines = append(lines, "next at "+formatTime(w.Until))
 		}
 		if r.FirstFailed != nil {
-			lines = append(lines, fmt.Sprintf("first failure %s, last failure %s: %s", at(r.FirstFailed), at(r.LastFailed), failed(r)))
+			lines = append(lines, fmt.Sprintf("first failure %s, last failure %s: %s", formatTime(r.FirstFailed), formatTime(r.LastFailed), formatLastFailure(r)))
 		}
 		if w.Expires != nil && r.FirstFailed == nil {
-			lines = append(lines, "will bounce at "+at(w.Expires)+", the deadline that the sender requested")
+			lines = append(lines, "will bounce at "+formatTime(w.Expires)+", the deadline that the sender requested")
 		}
 		if w.Expires != nil && r.FirstFailed != nil {
 			rule := "default retry schedule"
@@ -63,13 +63,13 @@ func tellWaits(out io.Writer, m *api.Message) error {
 			if w.Step != "" {
 				rule += ", step " + w.Step
 			}
-			lines = append(lines, rule+"; bounces at the first failure after "+at(w.Expires))
+			lines = append(lines, rule+"; bounces at the first failure after "+formatTime(w.Expires))
 		}
 		if w.Warns != nil && r.FirstFailed == nil {
-			lines = append(lines, "the sender gets a delay warning at "+at(w.Warns)+", as requested")
+			lines = append(lines, "the sender gets a delay warning at "+formatTime(w.Warns)+", as requested")
 		}
 		if w.Warns != nil && r.FirstFailed != nil {
-			lines = append(lines, "the sender gets a delay warning at the first attempt after "+at(w.Warns))
+			lines = append(lines, "the sender gets a delay warning at the first attempt after "+formatTime(w.Warns))
 		}
 		lines = append(lines, route...)
 		for i, line := range lines {
@@ -98,10 +98,10 @@ func routeLines(raw json.RawMessage) ([]string, error) {
 }
 
 // formatTime formats t in RFC 3339 form.
-func at(t *api.Time) string { return t.Format(time.RFC3339) }
+func formatTime(t *api.Time) string { return t.Format(time.RFC3339) }
 
 // formatLastFailure returns the error category, host and reply of a recipient's last failed attempt.
-func failed(r api.Recipient) string {
+func formatLastFailure(r api.Recipient) string {
 	words := r.Error
 	if r.Host != "" {
 		words += " at " + r.Host
@@ -111,8 +111,8 @@ func failed(r api.Recipient) string {
 
 // waitReason returns a short explanation of why a recipient is still queued, or "" if it has completed. If the
 // node gave no reason, it is derived from the recipient's state.
-func whyItWaits(m *api.Message, r *api.Recipient, now time.Time) string {
-	state := stateOf(m, r, now)
+func waitReason(m *api.Message, r *api.Recipient, now time.Time) string {
+	state := recipientState(m, r, now)
 	var why string
 	switch {
 	case state == "held" && r.State == "held":
@@ -122,7 +122,7 @@ func whyItWaits(m *api.Message, r *api.Recipient, now time.Time) string {
 	case state == "restored":
 		why = "restored from a backup; waits for queue release --restored"
 	case r.Waits != nil:
-		why = waitsFor[r.Waits.For]
+		why = waitDescriptions[r.Waits.For]
 		if why == "" {
 			why = "waits: " + r.Waits.For
 		}
@@ -131,16 +131,16 @@ func whyItWaits(m *api.Message, r *api.Recipient, now time.Time) string {
 		}
 		switch until := r.Waits.Until; {
 		case until != nil && r.Waits.For == "time":
-			why += " at " + short(until.Local(), now)
+			why += " at " + formatShortTime(until.Local(), now)
 		case until != nil:
-			why += " until " + short(until.Local(), now)
+			why += " until " + formatShortTime(until.Local(), now)
 		}
 	case state == "in_flight":
-		why = waitsFor["answer"]
+		why = waitDescriptions["answer"]
 	case state == "deferred":
-		why = waitsFor["time"] + " at " + short(r.Due.Local(), now)
+		why = waitDescriptions["time"] + " at " + formatShortTime(r.Due.Local(), now)
 	case state == "due":
-		why = waitsFor["sweep"]
+		why = waitDescriptions["sweep"]
 	}
 	return why
 }

@@ -21,7 +21,7 @@ func TestTellWaits(t *testing.T) {
 		{Address: "d@far.example", State: "pending", Error: "recipient", Reply: "450 later", FirstFailed: at(1), LastFailed: at(1), Waits: &api.Waits{For: "elsewhere", Expires: at(2)}},
 	}}
 	var out bytes.Buffer
-	if err := tellWaits(&out, m); err != nil {
+	if err := printWaits(&out, m); err != nil {
 		t.Fatal(err)
 	}
 	want := `<a@far.example> waits because its next hop has been failing (mx 192.0.2.1:25 has failed)
@@ -56,11 +56,11 @@ func TestTheListSaysWhy(t *testing.T) {
 		"is due":             {r: api.Recipient{State: "pending"}},
 		"is being delivered": {r: api.Recipient{State: "in_flight"}},
 	} {
-		if got := whyItWaits(&x.m, &x.r, now); !strings.HasPrefix(got, want) {
+		if got := waitReason(&x.m, &x.r, now); !strings.HasPrefix(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
-	if got := whyItWaits(&api.Message{}, &api.Recipient{State: "delivered"}, now); got != "" {
+	if got := waitReason(&api.Message{}, &api.Recipient{State: "delivered"}, now); got != "" {
 		t.Errorf("delivered: %q", got)
 	}
 }

@@ -26,7 +26,7 @@ type knownCmd struct {
 // Run prints all provider profiles and reply rules, or the rule that matches the given reply. It does not
 // contact a node.
 func (c *knownCmd) Run(s console.Streams) error {
-	table, err := c.table()
+	table, err := c.loadProviderTable()
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (c *knownCmd) Run(s console.Streams) error {
 
 // loadProviderTable returns the provider profiles from the configuration file, or the built-in ones if no file
 // is given and the default file does not exist.
-func (c *knownCmd) table() (*providers.Table, error) {
+func (c *knownCmd) loadProviderTable() (*providers.Table, error) {
 	const usual = "/etc/quorumta/quorumta.yaml"
 	if _, err := os.Stat(usual); c.Config == "" && errors.Is(err, fs.ErrNotExist) {
 		return providers.Default(), nil

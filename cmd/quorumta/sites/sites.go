@@ -28,7 +28,7 @@ type listCmd struct{ console.Target }
 
 // Run prints the state of all destinations.
 func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
-	return show(ctx, s, c.Target, "")
+	return printSites(ctx, s, c.Target, "")
 }
 
 type showCmd struct {
@@ -38,12 +38,12 @@ type showCmd struct {
 
 // Run prints the state of one destination, provider or source address.
 func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
-	return show(ctx, s, c.Target, c.Name)
+	return printSites(ctx, s, c.Target, c.Name)
 }
 
 // printSites prints the suspensions, routing overrides, throttling, warm-up progress and destinations that
 // match name, or all of them if name is empty.
-func show(ctx context.Context, s console.Streams, t console.Target, name string) error {
+func printSites(ctx context.Context, s console.Streams, t console.Target, name string) error {
 	client, err := t.Dial()
 	if err != nil {
 		return err
@@ -61,25 +61,25 @@ func show(ctx context.Context, s console.Streams, t console.Target, name string)
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, o := range all.Orders {
-		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s\n", o.Subject, console.OneLine(o.Name), console.OneLine(o.By), until(o.Until), console.OneLine(o.Why))
+		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s\n", o.Subject, console.OneLine(o.Name), console.OneLine(o.By), formatUntil(o.Until), console.OneLine(o.Why))
 	}
 	for _, r := range all.Reroutes {
-		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", console.OneLine(r.Domain), console.OneLine(strings.Join(r.Hosts, ", ")), console.OneLine(r.By), until(r.Until), console.OneLine(r.Why))
+		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", console.OneLine(r.Domain), console.OneLine(strings.Join(r.Hosts, ", ")), console.OneLine(r.By), formatUntil(r.Until), console.OneLine(r.Why))
 	}
 	for _, l := range all.Lessons {
-		fmt.Fprintf(w, "throttled\t%s\t%s\n", strings.TrimSpace(until(l.Until)), console.OneLine(string(l.Lesson)))
+		fmt.Fprintf(w, "throttled\t%s\t%s\n", strings.TrimSpace(formatUntil(l.Until)), console.OneLine(string(l.Lesson)))
 	}
 	for _, x := range all.WarmUps {
-		fmt.Fprintf(w, "warm-up %s at %s\t%s\t\n", x.Address, x.Provider, progress(x))
+		fmt.Fprintf(w, "warm-up %s at %s\t%s\t\n", x.Address, x.Provider, formatWarmUp(x))
 	}
 	for _, x := range all.Sites {
-		fmt.Fprintf(w, "%s\t%d of %d connections, %d waiting%s\t%s\n", console.OneLine(x.Key), x.Connections, x.Limit, x.Waiting, status(x), console.OneLine(x.Why))
+		fmt.Fprintf(w, "%s\t%d of %d connections, %d waiting%s\t%s\n", console.OneLine(x.Key), x.Connections, x.Limit, x.Waiting, formatRestrictions(x), console.OneLine(x.Why))
 	}
 	return w.Flush()
 }
 
 // formatUntil returns " until TIME", or "" if t is nil.
-func until(t *api.Time) string {
+func formatUntil(t *api.Time) string {
 	if t == nil {
 		return ""
 	}
@@ -87,7 +87,7 @@ func until(t *api.Time) string {
 }
 
 // formatWarmUp describes the warm-up progress of a source IP address.
-func progress(x api.WarmUp) string {
+func formatWarmUp(x api.WarmUp) string {
 	if x.State == "warm" {
 		return "warm-up complete on " + x.Date + ": no limit applies"
 	}
@@ -96,7 +96,7 @@ func progress(x api.WarmUp) string {
 
 // formatRestrictions describes the rules, limits, throttling, suspension and backoff that apply to a
 // destination.
-func status(x api.Site) string {
+func formatRestrictions(x api.Site) string {
 	text := ""
 	if len(x.Rules) > 0 {
 		text += ", rule " + strings.Join(x.Rules, ", ")
@@ -111,7 +111,7 @@ func status(x api.Site) string {
 		text += ", suspended"
 	}
 	if x.Suspended != nil {
-		text += ", backing off" + until(x.Suspended)
+		text += ", backing off" + formatUntil(x.Suspended)
 	}
 	return text
 }
@@ -129,7 +129,7 @@ type subject struct {
 
 // sendOrder fills in the subject of the suspend or resume request q, sends it, and prints done as the
 // confirmation.
-func (c *subject) order(ctx context.Context, s console.Streams, q api.OrderRequest, done string) error {
+func (c *subject) sendOrder(ctx context.Context, s console.Streams, q api.OrderRequest, done string) error {
 	q.Subject, q.Name, q.By, q.Why = "site", c.Name, console.Whoami(), c.Why
 	switch {
 	case c.Sender:
@@ -162,15 +162,15 @@ type suspendCmd struct {
 
 // Run suspends delivery of the selected mail.
 func (c *suspendCmd) Run(ctx context.Context, s console.Streams) error {
-	end, err := endOf(c.For)
+	end, err := parseEndTime(c.For)
 	if err != nil {
 		return err
 	}
-	return c.order(ctx, s, api.OrderRequest{Until: end}, "suspended")
+	return c.sendOrder(ctx, s, api.OrderRequest{Until: end}, "suspended")
 }
 
 // parseEndTime parses the --for flag and returns the time that far from now, or nil if the flag is empty.
-func endOf(text string) (*api.Time, error) {
+func parseEndTime(text string) (*api.Time, error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -185,7 +185,7 @@ type resumeCmd struct{ subject }
 
 // Run resumes delivery of the selected mail.
 func (c *resumeCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.order(ctx, s, api.OrderRequest{End: true}, "resumed")
+	return c.sendOrder(ctx, s, api.OrderRequest{End: true}, "resumed")
 }
 
 type rerouteCmd struct {
@@ -202,7 +202,7 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	if (len(c.Host) > 0) == c.Clear {
 		return console.UsageError{Text: "specify either --host or --clear, but not both"}
 	}
-	end, err := endOf(c.For)
+	end, err := parseEndTime(c.For)
 	if err != nil {
 		return err
 	}

@@ -25,16 +25,16 @@ import (
 )
 
 // maxExpansions limits the number of addresses from alias expansion that are routed.
-const mostShown = 10_000
+const maxExpansions = 10_000
 
 // The exit statuses of "test address". They follow Exim's -bt.
 const (
-	exitWaits console.Exit = 1
-	exitFails console.Exit = 2
+	exitDeferred console.Exit = 1
+	exitBounced  console.Exit = 2
 )
 
 // messageFlags holds the flags that describe the simulated client and message to policy expressions.
-type who struct {
+type messageFlags struct {
 	Sender   string `help:"Envelope sender. Default: the null sender (<>)." placeholder:"ADDRESS"`
 	Client   string `help:"IP address of the client." placeholder:"IP"`
 	Login    string `help:"User name that the client has authenticated as."`
@@ -47,7 +47,7 @@ type who struct {
 
 // facts builds the policy variables from the flags, for the recipient to. Pass the null address if there is no
 // recipient.
-func (w *who) facts(to mail.Address) (*policy.Facts, error) {
+func (w *messageFlags) facts(to mail.Address) (*policy.Facts, error) {
 	f := &policy.Facts{Login: w.Login, Helo: w.Helo, Listener: w.Listener, Size: w.Size, Recipients: 1, Rcpt: to}
 	var text strings.Builder
 	for _, field := range w.Header {
@@ -73,7 +73,7 @@ func (w *who) facts(to mail.Address) (*policy.Facts, error) {
 // addressCmd implements "quorumta test address", the equivalent of Exim's -bt.
 type addressCmd struct {
 	Address string `arg:"" help:"Recipient address."`
-	who
+	messageFlags
 	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
@@ -88,7 +88,7 @@ type answer struct {
 	// address that appears elsewhere in the tree.
 	explain.Trace
 	// Out describes how the message would be sent and retried.
-	Out *prospects `json:"out,omitempty"`
+	Out *deliveryPreview `json:"out,omitempty"`
 	// ErrorsTo is the address that receives bounces, or nil if they go to the sender.
 	ErrorsTo      *string  `json:"errors_to,omitempty"`
 	HeadersAdd    []string `json:"headers_add,omitempty"`
@@ -116,7 +116,7 @@ func (c *addressCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	t, err := newTrial(f, s.Err)
+	t, err := newSimulator(f, s.Err)
 	if err != nil {
 		return err
 	}
@@ -129,19 +129,19 @@ func (c *addressCmd) Run(ctx context.Context, s console.Streams) error {
 	} else if err := printTree(s.Out, a, ""); err != nil {
 		return err
 	}
-	return a.status()
+	return a.exitStatus()
 }
 
 // exitStatus returns exitBounced if any address in the tree would bounce, otherwise exitDeferred if any would
 // be deferred, and otherwise nil.
-func (a *answer) status() error {
+func (a *answer) exitStatus() error {
 	worst := console.Exit(0)
-	a.each(func(a *answer) {
+	a.walk(func(a *answer) {
 		switch {
 		case a.Result == "fail":
-			worst = exitFails
+			worst = exitBounced
 		case a.Result == "defer" && worst == 0:
-			worst = exitWaits
+			worst = exitDeferred
 		}
 	})
 	if worst == 0 {
@@ -151,22 +151,22 @@ func (a *answer) status() error {
 }
 
 // walk calls f for a and all its descendants, parents first.
-func (a *answer) each(f func(*answer)) {
+func (a *answer) walk(f func(*answer)) {
 	f(a)
 	for _, child := range a.Into {
-		child.each(f)
+		child.walk(f)
 	}
 }
 
 // simulator runs the routers of a configuration without a node.
-type trial struct {
+type simulator struct {
 	table    *route.Table
 	resolver *dns.Resolver
 	tracer   explain.Tracer
 	retries  *retry.Rules
 	// If the rules for outbound mail cannot be loaded, outgoing is nil and outgoingErr holds the reason.
-	outgoing   *outgoing.Rules
-	unprepared error
+	outgoing    *outgoing.Rules
+	outgoingErr error
 	// seen holds the addresses that receive the mail or are still to be routed. shown counts the addresses
 	// produced by alias expansion.
 	seen  map[string]bool
@@ -174,12 +174,12 @@ type trial struct {
 }
 
 // newSimulator builds the resolver, lookup tables and routers of f. The caller must close the resolver.
-func newTrial(f *config.File, warnings io.Writer) (*trial, error) {
+func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
 	settings, err := rules.DNS(f)
 	if err != nil {
 		return nil, err
 	}
-	t := &trial{seen: map[string]bool{}}
+	t := &simulator{seen: map[string]bool{}}
 	if t.resolver, err = dns.New(settings, 0, noop.NewMeterProvider().Meter("")); err != nil {
 		return nil, err
 	}
@@ -188,15 +188,15 @@ func newTrial(f *config.File, warnings io.Writer) (*trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.table, err = rules.Routers(f, route.Options{Resolver: t.resolver, Own: own(f).Whose}, opened.Tables, log); err != nil {
+	if t.table, err = rules.Routers(f, route.Options{Resolver: t.resolver, Own: newLoopGuard(f).Whose}, opened.Tables, log); err != nil {
 		return nil, err
 	}
-	return t, t.trace(f, log)
+	return t, t.setUpTracer(f, log)
 }
 
 // route routes an address and, recursively, the addresses that it expands to. above is the handling inherited
 // from its ancestors.
-func (t *trial) route(ctx context.Context, q route.Request, above mail.Handling) *answer {
+func (t *simulator) route(ctx context.Context, q route.Request, above mail.Handling) *answer {
 	rcpt := q.Facts.Rcpt
 	a := &answer{Address: rcpt.String(), Item: q.Item}
 	var d route.Decision
@@ -205,13 +205,13 @@ func (t *trial) route(ctx context.Context, q route.Request, above mail.Handling)
 	switch a.Result {
 	case "deliver":
 		a.addHandling(said)
-		a.Out = t.prospects(ctx, q, said, d.Target.Transport, len(a.Hosts) == 0)
+		a.Out = t.previewDelivery(ctx, q, said, d.Target.Transport, len(a.Hosts) == 0)
 	case "expand", "discard":
 		delete(t.seen, expand.Key(rcpt, q.Item)) // as on a node, an expanded address may appear again
 		come := make([]bool, len(d.Into))
 		for i, c := range d.Into {
 			key := expand.Key(c.Address, c.Item)
-			come[i] = (c.Self || !t.seen[key]) && t.shown < mostShown
+			come[i] = (c.Self || !t.seen[key]) && t.shown < maxExpansions
 			if come[i] {
 				t.seen[key] = true
 				t.shown++
@@ -222,14 +222,14 @@ func (t *trial) route(ctx context.Context, q route.Request, above mail.Handling)
 				a.Into = append(a.Into, &answer{Address: c.Address.String(), Item: c.Item, Trace: explain.Trace{Steps: []route.Step{}, Result: "duplicate"}})
 				continue
 			}
-			a.Into = append(a.Into, t.child(ctx, q, c, d.Router, above, said))
+			a.Into = append(a.Into, t.routeChild(ctx, q, c, d.Router, above, said))
 		}
 	}
 	return a
 }
 
 // routeChild routes c, one of the addresses that router produced when it expanded parent.
-func (t *trial) child(ctx context.Context, of route.Request, c route.Child, router string, above, said mail.Handling) *answer {
+func (t *simulator) routeChild(ctx context.Context, of route.Request, c route.Child, router string, above, said mail.Handling) *answer {
 	if c.Self {
 		said = above
 	}
@@ -261,7 +261,7 @@ func printTree(w io.Writer, a *answer, indent string) error {
 	}
 	switch a.Result {
 	case "deliver":
-		a.tellSaid(&b, indent+"    ")
+		a.writeHandling(&b, indent+"    ")
 		for _, line := range a.Out.lines() {
 			fmt.Fprintf(&b, "%s    %s\n", indent, console.OneLine(line))
 		}
@@ -282,7 +282,7 @@ func printTree(w io.Writer, a *answer, indent string) error {
 }
 
 // writeHandling writes the bounce address, header changes and address data that the routers set.
-func (a *answer) tellSaid(b *strings.Builder, indent string) {
+func (a *answer) writeHandling(b *strings.Builder, indent string) {
 	if a.ErrorsTo != nil {
 		fmt.Fprintf(b, "%sbounces go to <%s>\n", indent, *a.ErrorsTo)
 	}

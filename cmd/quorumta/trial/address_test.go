@@ -90,8 +90,8 @@ func TestAddress(t *testing.T) {
 		"a delay":              {addressCmd{Address: "later@corp.example"}, 1, "  → defers: 451 4.3.0 tomorrow\n"},
 		"one of several fails": {addressCmd{Address: "mixed@corp.example"}, 2, "    later@corp.example\n"},
 		"a null MX":            {addressCmd{Address: "x@null.far.example"}, 2, "does not accept mail (null MX)\n"},
-		"by sender and client": {addressCmd{Address: "ann@corp.example", who: who{Sender: "x@robot.example", Client: "10.1.2.3"}}, 0, "  robots: accepted\n  → delivered by transport nowhere\n"},
-		"by the header":        {addressCmd{Address: "ann@far.example", who: who{Header: []string{"X-Other: 1", "X-Team: sales"}}}, 0, "  team: accepted\n  → delivered by transport nowhere\n"},
+		"by sender and client": {addressCmd{Address: "ann@corp.example", messageFlags: messageFlags{Sender: "x@robot.example", Client: "10.1.2.3"}}, 0, "  robots: accepted\n  → delivered by transport nowhere\n"},
+		"by the header":        {addressCmd{Address: "ann@far.example", messageFlags: messageFlags{Header: []string{"X-Other: 1", "X-Team: sales"}}}, 0, "  team: accepted\n  → delivered by transport nowhere\n"},
 		"what is said":         {addressCmd{Address: "ann@corp.example"}, 0, "  aliases: declined, no entry for this address\n"},
 		"data":                 {addressCmd{Address: "ann@corp.example"}, 0, "  local: accepted\n  → delivered by transport nowhere\n    removes X-*\n    data ann\n"},
 		"a list": {addressCmd{Address: "list@corp.example"}, 2, `    bounces go to <owner@corp.example>
@@ -143,7 +143,7 @@ batv: {if: 'sender.domain == "corp.example"', keys: {"1": batv.key}, key: "1"}
 		}
 	}
 	var out bytes.Buffer
-	c := addressCmd{Address: "x@far.example", who: who{Sender: "ann@corp.example"}, Config: path}
+	c := addressCmd{Address: "x@far.example", messageFlags: messageFlags{Sender: "ann@corp.example"}, Config: path}
 	if err := c.Run(t.Context(), console.Streams{Out: &out, Err: t.Output()}); err != nil {
 		t.Fatal(err)
 	}
@@ -264,7 +264,7 @@ func TestOwnListener(t *testing.T) {
 func TestAddressRefuses(t *testing.T) {
 	path := routedFile(t)
 	for name, c := range map[string]addressCmd{
-		"no address": {Address: "a b"}, "null": {}, "client": {Address: "a@b.example", who: who{Client: "x"}}, "sender": {Address: "a@b.example", who: who{Sender: "x y"}}, "header": {Address: "a@b.example", who: who{Header: []string{"X Team: 1"}}},
+		"no address": {Address: "a b"}, "null": {}, "client": {Address: "a@b.example", messageFlags: messageFlags{Client: "x"}}, "sender": {Address: "a@b.example", messageFlags: messageFlags{Sender: "x y"}}, "header": {Address: "a@b.example", messageFlags: messageFlags{Header: []string{"X Team: 1"}}},
 	} {
 		c.Config = path
 		if err := c.Run(t.Context(), console.Streams{Out: t.Output(), Err: t.Output()}); console.Status(err) != console.ExitUsage {
@@ -284,7 +284,7 @@ func TestExpressions(t *testing.T) {
 		`rcpt.local.split("@")[3]`:                       "!evaluate",
 	} {
 		var out bytes.Buffer
-		c := expressionCmd{Expression: expr, Rcpt: "ann@corp.example", Config: path, who: who{Sender: "robot@x.example", Client: "192.0.2.1"}}
+		c := expressionCmd{Expression: expr, Rcpt: "ann@corp.example", Config: path, messageFlags: messageFlags{Sender: "robot@x.example", Client: "192.0.2.1"}}
 		err := c.Run(console.Streams{Out: &out, Err: t.Output()})
 		if wrong, ok := strings.CutPrefix(want, "!"); ok {
 			if err == nil || !strings.Contains(err.Error(), wrong) {

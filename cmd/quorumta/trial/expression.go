@@ -12,7 +12,7 @@ import (
 type expressionCmd struct {
 	Expression string `arg:"" help:"CEL condition, or CEL expression that returns a string."`
 	Rcpt       string `help:"Recipient address." placeholder:"ADDRESS"`
-	who
+	messageFlags
 	Config string `help:"Configuration file with any networks, lists and lookup tables used in the expression." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`

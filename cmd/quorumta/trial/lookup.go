@@ -14,7 +14,7 @@ import (
 )
 
 // exitNotFound is the exit status if the key is not found, as with postmap -q.
-const exitNothing console.Exit = 1
+const exitNotFound console.Exit = 1
 
 // lookupCmd implements "quorumta test lookup", the equivalent of postmap -q.
 type lookupCmd struct {
@@ -61,7 +61,7 @@ func (c *lookupCmd) Run(ctx context.Context, s console.Streams) error {
 		err = a.print(s.Out)
 	}
 	if err == nil && !a.Found {
-		return exitNothing
+		return exitNotFound
 	}
 	return err
 }

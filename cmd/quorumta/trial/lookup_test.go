@@ -24,7 +24,7 @@ func TestLookup(t *testing.T) {
 		err  error
 	}{
 		{lookupCmd{Name: "access", Key: "Ann@Pills.Test"}, "REJECT no pills\n  matched key pills.test, " + table + ":2\n", nil},
-		{lookupCmd{Name: "access", Key: "ann@pills.test", Get: true}, "not found\n", exitNothing},
+		{lookupCmd{Name: "access", Key: "ann@pills.test", Get: true}, "not found\n", exitNotFound},
 		{lookupCmd{Name: "access", Key: "pills.test", JSON: true}, `"line": 2`, nil},
 		{lookupCmd{Name: "pairs", Key: "a"}, "b\n  matched key a\n", nil},
 		{lookupCmd{Name: "acess", Key: "a"}, "", console.UsageError{Text: "no lookup named acess is defined in " + path}},

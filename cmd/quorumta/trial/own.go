@@ -11,7 +11,7 @@ import (
 
 // newLoopGuard returns a mail loop guard that knows the addresses on which the configured node listens. It
 // uses only local information and contacts no other node.
-func own(f *config.File) *loopguard.Guard {
+func newLoopGuard(f *config.File) *loopguard.Guard {
 	var listeners []net.Addr
 	for _, l := range f.Listeners {
 		if strings.HasPrefix(l.Address, "systemd:") || strings.Contains(l.Address, "/") {

@@ -60,19 +60,19 @@ func (c *retryCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	e, err := c.example()
+	e, err := c.buildError()
 	if err != nil {
 		return err
 	}
-	plan := c.follow(all, e, time.Now().UTC().Truncate(time.Millisecond), rules.Warnings(f.DSN.WarnAfter))
+	plan := c.simulateRetries(all, e, time.Now().UTC().Truncate(time.Millisecond), rules.Warnings(f.DSN.WarnAfter))
 	if c.JSON {
 		return console.PrintJSON(s.Out, plan)
 	}
-	return c.print(s, plan)
+	return c.printPlan(s, plan)
 }
 
 // buildError builds the simulated delivery error from the command line.
-func (c *retryCmd) example() (retry.Error, error) {
+func (c *retryCmd) buildError() (retry.Error, error) {
 	e, ok := retry.Example(c.Error)
 	if !ok {
 		return e, console.UsageError{Text: fmt.Sprintf("--error %s: unknown error type; use one of %s", c.Error, strings.Join(retry.PatternNames(), ", "))}
@@ -95,7 +95,7 @@ func (c *retryCmd) example() (retry.Error, error) {
 
 // simulateRetries returns the schedule that results if the first attempt fails with e at now and every retry
 // fails too. It lists at most --limit attempts.
-func (c *retryCmd) follow(all *retry.Rules, e retry.Error, now time.Time, warnings retry.Warnings) retryPlan {
+func (c *retryCmd) simulateRetries(all *retry.Rules, e retry.Error, now time.Time, warnings retry.Warnings) retryPlan {
 	e.Now = now
 	first := all.Plan(e)
 	out := retryPlan{
@@ -126,7 +126,7 @@ func (c *retryCmd) follow(all *retry.Rules, e retry.Error, now time.Time, warnin
 }
 
 // printPlan prints the rule verdicts, the attempts, the delay warnings and the bounce time.
-func (c *retryCmd) print(s console.Streams, p retryPlan) error {
+func (c *retryCmd) printPlan(s console.Streams, p retryPlan) error {
 	for _, r := range p.Rules {
 		line := r.Rule + ": " + r.Verdict
 		if r.Why != "" {
@@ -145,7 +145,7 @@ func (c *retryCmd) print(s console.Streams, p retryPlan) error {
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, a := range p.Attempts {
-		fmt.Fprintf(w, "%s\tafter %s\t%s\n", a.At.Format(time.RFC3339), after(a.AfterS), a.Step)
+		fmt.Fprintf(w, "%s\tafter %s\t%s\n", a.At.Format(time.RFC3339), secondsToDuration(a.AfterS), a.Step)
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -154,11 +154,11 @@ func (c *retryCmd) print(s console.Streams, p retryPlan) error {
 		fmt.Fprintln(s.Out, "H steps use random intervals, so these times are only an example")
 	}
 	for _, at := range p.Warnings {
-		fmt.Fprintf(s.Out, "the sender gets a delay warning at the first attempt after %s\n", after(at))
+		fmt.Fprintf(s.Out, "the sender gets a delay warning at the first attempt after %s\n", secondsToDuration(at))
 	}
-	_, err := fmt.Fprintf(s.Out, "the message bounces at the first failure after %s\n", after(p.FinalAfter))
+	_, err := fmt.Fprintf(s.Out, "the message bounces at the first failure after %s\n", secondsToDuration(p.FinalAfter))
 	return err
 }
 
 // secondsToDuration converts seconds to a time.Duration.
-func after(seconds int64) time.Duration { return time.Duration(seconds) * time.Second }
+func secondsToDuration(seconds int64) time.Duration { return time.Duration(seconds) * time.Second }

@@ -18,7 +18,7 @@ type rewriteCmd struct {
 	Address string `arg:"" help:"Email address to rewrite."`
 	In      string `help:"Show how the address is rewritten in only this header or part of the envelope: from, sender, reply_to, to, cc, bcc, envelope_from, envelope_to or smtp. Default: all of them." placeholder:"PLACE"`
 	UTF8    bool   `help:"Treat the message as sent with SMTPUTF8." name:"utf8"`
-	who
+	messageFlags
 	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
@@ -61,18 +61,18 @@ func (c *rewriteCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	list, err := c.places(all.Leaving("smtp", true), a)
+	list, err := c.rewriteInPlaces(all.Leaving("smtp", true), a)
 	if err != nil {
 		return err
 	}
 	if c.JSON {
 		return console.PrintJSON(s.Out, map[string]any{"address": a.String(), "places": list})
 	}
-	return tellRewritten(s, list)
+	return printRewrites(s, list)
 }
 
 // rewriteInPlaces applies the rules to a in every header and envelope field, or only in the one named by --in.
-func (c *rewriteCmd) places(all rewrite.Rules, a mail.Address) ([]rewritten, error) {
+func (c *rewriteCmd) rewriteInPlaces(all rewrite.Rules, a mail.Address) ([]rewritten, error) {
 	facts, err := c.facts(mail.Address{})
 	if err != nil {
 		return nil, err
@@ -94,8 +94,8 @@ func (c *rewriteCmd) places(all rewrite.Rules, a mail.Address) ([]rewritten, err
 			return nil, err
 		}
 		for _, step := range steps {
-			out.Steps = append(out.Steps, rewriteStep{Rule: step.Rule, Result: shown(step.Address)})
-			out.Result = shown(step.Address)
+			out.Steps = append(out.Steps, rewriteStep{Rule: step.Rule, Result: formatAddress(step.Address)})
+			out.Result = formatAddress(step.Address)
 			if step.Phrase != nil && p.Place&rewrite.Headers != 0 {
 				out.Phrase = step.Phrase
 			}
@@ -109,7 +109,7 @@ func (c *rewriteCmd) places(all rewrite.Rules, a mail.Address) ([]rewritten, err
 }
 
 // formatAddress returns a as a string, or "<>" for the null address.
-func shown(a mail.Address) string {
+func formatAddress(a mail.Address) string {
 	if a.IsNull() {
 		return "<>"
 	}
@@ -118,7 +118,7 @@ func shown(a mail.Address) string {
 
 // printRewrites prints one row for each header or envelope field, with the result and the rules that produced
 // it.
-func tellRewritten(s console.Streams, list []rewritten) error {
+func printRewrites(s console.Streams, list []rewritten) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, r := range list {
 		result := r.Result

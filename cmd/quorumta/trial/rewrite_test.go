@@ -36,7 +36,7 @@ func TestRewrite(t *testing.T) {
 		`from           "The Boss" <ceo@new.example>  canonical: boss@new.example, boss: ceo@new.example`: {Address: "boss@old.example"},
 		`envelope_from  boss@new.example              canonical: boss@new.example`:                        {Address: "boss@old.example"},
 		`smtp           boss@old.example`: {Address: "boss@old.example"},
-		`envelope_from  <>  silent: <>`:   {Address: "robot@x.example", In: "envelope_from", who: who{Sender: "robot@robot.example"}},
+		`envelope_from  <>  silent: <>`:   {Address: "robot@x.example", In: "envelope_from", messageFlags: messageFlags{Sender: "robot@robot.example"}},
 		`smtp           deferred: 4.3.5 rewrite rule broken, broken@x.example: invalid result "broken"`: {Address: "broken@x.example"},
 		`"result": "ceo@new.example"`: {Address: "boss@old.example", JSON: true, In: "from"},
 		`"phrase": "The Boss"`:        {Address: "boss@old.example", JSON: true},
@@ -150,7 +150,7 @@ func TestRewritesWhatARedirectMakes(t *testing.T) {
 	path := write(t, rewritingLists)
 	ask := func(address string) (answer, string) {
 		var out bytes.Buffer
-		c := addressCmd{Address: address, Config: path, JSON: true, who: who{Sender: "ann@corp.example"}}
+		c := addressCmd{Address: address, Config: path, JSON: true, messageFlags: messageFlags{Sender: "ann@corp.example"}}
 		if err := c.Run(t.Context(), console.Streams{Out: &out, Err: t.Output()}); console.Status(err) > 1 {
 			t.Fatal(err)
 		}

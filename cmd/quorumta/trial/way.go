@@ -26,7 +26,7 @@ import (
 )
 
 // deliveryPreview describes how a message would be sent, and how it would be retried after a failure.
-type prospects struct {
+type deliveryPreview struct {
 	// ReturnPath is the outbound reverse-path, and Signatures lists the DKIM and ARC signatures. Unprepared is
 	// the reason that the message could not be prepared for sending.
 	ReturnPath string   `json:"return_path"`
@@ -34,11 +34,11 @@ type prospects struct {
 	Unprepared string   `json:"unprepared,omitempty"`
 	// Retry lists the retry rules by type of error. The error "*" stands for every error that no other rule
 	// covers.
-	Retry []retried `json:"retry"`
+	Retry []retrySummary `json:"retry"`
 }
 
 // retrySummary is a retry rule with the types of error that it applies to.
-type retried struct {
+type retrySummary struct {
 	Rule   string   `json:"rule"`
 	Steps  []string `json:"steps"`
 	Errors []string `json:"errors"`
@@ -46,14 +46,14 @@ type retried struct {
 
 // setUpTracer loads the transports, destination limits, retry rules and outbound rules that are needed to
 // explain a delivery.
-func (t *trial) trace(f *config.File, log *slog.Logger) error {
+func (t *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
 	transports, err := rules.Transports(f)
 	if err != nil {
 		return err
 	}
 	sites := site.New(site.Options{})
 	sites.SetTransports(transports)
-	policies := mtasts.New(mtasts.Options{TXT: t.texts, Dial: t.resolver.DialContext, Log: log})
+	policies := mtasts.New(mtasts.Options{TXT: t.lookupTXT, Dial: t.resolver.DialContext, Log: log})
 	t.tracer = explain.Tracer{
 		Router: t.table, Known: f.Known(), TLS: &tlspolicy.Checker{Resolver: t.resolver, STS: policies}, Now: time.Now,
 		Leaving: func(x route.Target, f *policy.Facts) (route.Target, error) { return sites.Leaving(x, f, "") },
@@ -66,23 +66,23 @@ func (t *trial) trace(f *config.File, log *slog.Logger) error {
 	}
 	// Signing keys and secrets may be readable only by the relay's user. Routes can be shown without them, so
 	// an error here is not fatal.
-	t.outgoing, t.unprepared = rules.Outgoing(f, rules.Keys(log), rules.Lookup(t.resolver))
+	t.outgoing, t.outgoingErr = rules.Outgoing(f, rules.Keys(log), rules.Lookup(t.resolver))
 	return nil
 }
 
 // lookupTXT returns the TXT records of name, for MTA-STS.
-func (t *trial) texts(ctx context.Context, name string) ([]string, error) {
+func (t *simulator) lookupTXT(ctx context.Context, name string) ([]string, error) {
 	texts, _, err := t.resolver.LookupTXT(ctx, name)
 	return texts, err
 }
 
 // previewDelivery prepares a minimal message for the transport and returns its return path, signatures and
 // retry rules. local is true for delivery on this machine.
-func (t *trial) prospects(ctx context.Context, q route.Request, said mail.Handling, transport string, local bool) *prospects {
+func (t *simulator) previewDelivery(ctx context.Context, q route.Request, said mail.Handling, transport string, local bool) *deliveryPreview {
 	from := said.ReturnPath(q.Facts.Sender)
-	p := &prospects{ReturnPath: from.String(), Retry: t.retry(q.Facts)}
-	if t.unprepared != nil {
-		p.Unprepared = t.unprepared.Error()
+	p := &deliveryPreview{ReturnPath: from.String(), Retry: t.summarizeRetryRules(q.Facts)}
+	if t.outgoingErr != nil {
+		p.Unprepared = t.outgoingErr.Error()
 		return p
 	}
 	text := []byte("From: <" + q.Facts.Sender.String() + ">\r\n\r\n")
@@ -104,7 +104,7 @@ func (t *trial) prospects(ctx context.Context, q route.Request, said mail.Handli
 	}
 	for _, f := range h {
 		if f.Is("DKIM-Signature") || f.Is("ARC-Seal") {
-			p.Signatures = append(p.Signatures, f.Name()+" "+signer(f.Text()))
+			p.Signatures = append(p.Signatures, f.Name()+" "+signatureTags(f.Text()))
 		}
 	}
 	slices.Sort(p.Signatures)
@@ -112,7 +112,7 @@ func (t *trial) prospects(ctx context.Context, q route.Request, said mail.Handli
 }
 
 // signatureTags returns the algorithm, domain and selector tags of a DKIM or ARC signature.
-func signer(field string) string {
+func signatureTags(field string) string {
 	var words []string
 	for tag := range strings.SplitSeq(field, ";") {
 		if tag = strings.TrimSpace(tag); strings.HasPrefix(tag, "d=") || strings.HasPrefix(tag, "s=") || strings.HasPrefix(tag, "a=") {
@@ -124,8 +124,8 @@ func signer(field string) string {
 }
 
 // summarizeRetryRules groups the types of delivery error by the retry rule that would apply to them.
-func (t *trial) retry(f *policy.Facts) []retried {
-	var list []retried
+func (t *simulator) summarizeRetryRules(f *policy.Facts) []retrySummary {
+	var list []retrySummary
 	for _, name := range retry.PatternNames() {
 		e, ok := retry.Example(name)
 		if !ok {
@@ -133,9 +133,9 @@ func (t *trial) retry(f *policy.Facts) []retried {
 		}
 		e.Recipient, e.Sender, e.Now = f.Rcpt, f.Sender, time.Now()
 		plan := t.retries.Plan(e)
-		i := slices.IndexFunc(list, func(r retried) bool { return r.Rule == plan.Rule })
+		i := slices.IndexFunc(list, func(r retrySummary) bool { return r.Rule == plan.Rule })
 		if i < 0 {
-			r := retried{Rule: plan.Rule, Steps: []string{}}
+			r := retrySummary{Rule: plan.Rule, Steps: []string{}}
 			for _, step := range plan.Steps {
 				r.Steps = append(r.Steps, step.String())
 			}
@@ -152,7 +152,7 @@ func (t *trial) retry(f *policy.Facts) []retried {
 }
 
 // lines formats the preview as lines of text.
-func (p *prospects) lines() []string {
+func (p *deliveryPreview) lines() []string {
 	lines := []string{"return path <" + p.ReturnPath + ">"}
 	for _, s := range p.Signatures {
 		lines = append(lines, "signed: "+s)

@@ -14,7 +14,7 @@ type Column struct {
 	Means string
 	// extract returns the column's value as a string, int64, time.Time or []string, according to Type. A zero
 	// value is exported as null.
-	of func(*row) any
+	extract func(*row) any
 }
 
 // Type is the data type of a column.
@@ -31,16 +31,18 @@ const (
 // row is an event whose optional parts have been replaced by zero values, so that none is nil.
 type row struct {
 	*api.Numbered
-	tried   *api.Attempted
-	born    *api.Born
-	refusal *api.Refusal
+	attempt  *api.Attempted
+	accepted *api.Born
+	refusal  *api.Refusal
 }
 
 // newRow wraps an event in a row.
-func rowOf(e *api.Numbered) *row { return &row{e, or(e.Attempted), or(e.Born), or(e.Refusal)} }
+func newRow(e *api.Numbered) *row {
+	return &row{e, orZero(e.Attempted), orZero(e.Born), orZero(e.Refusal)}
+}
 
 // orZero returns p, or a pointer to a zero value if p is nil.
-func or[T any](p *T) *T {
+func orZero[T any](p *T) *T {
 	if p == nil {
 		return new(T)
 	}
@@ -48,7 +50,7 @@ func or[T any](p *T) *T {
 }
 
 // firstNonEmpty returns a, or b if a is empty.
-func orList(a, b []string) []string {
+func firstNonEmpty(a, b []string) []string {
 	if len(a) == 0 {
 		return b
 	}
@@ -60,7 +62,7 @@ func (r *row) rules() []string {
 	if r.refusal.Rule != "" {
 		return []string{r.refusal.Rule}
 	}
-	return r.born.Rules
+	return r.accepted.Rules
 }
 
 // due returns the time of the next attempt, or the zero time if the event has none.
@@ -80,30 +82,30 @@ var Columns = []Column{
 	{"id", Text, "message ID", func(r *row) any { return string(r.ID) }},
 	{"recipient", Text, "recipient that the event concerns", func(r *row) any { return r.Recipient }},
 	{"node", Text, "node that performed the action", func(r *row) any { return r.Node }},
-	{"sender", Text, "envelope sender; null for a DSN. This column and those down to `count` are set only for `accepted` and `refused`", func(r *row) any { return r.born.From + r.refusal.From }},
-	{"recipients", List, "envelope recipients", func(r *row) any { return orList(r.born.To, r.refusal.To) }},
-	{"size", Number, "message size in bytes", func(r *row) any { return r.born.Size }},
-	{"subject", Text, "beginning of the Subject header", func(r *row) any { return r.born.Subject }},
-	{"header_id", Text, "Message-ID header", func(r *row) any { return r.born.HeaderID }},
-	{"client", Text, "IP address of the client", func(r *row) any { return r.born.Client + r.refusal.Client }},
-	{"helo", Text, "HELO or EHLO name of the client", func(r *row) any { return r.born.Helo + r.refusal.Helo }},
-	{"login", Text, "authenticated user", func(r *row) any { return r.born.Login + r.refusal.Login }},
-	{"application", Text, "application that submitted the message through the HTTP API", func(r *row) any { return r.born.Application + r.refusal.Application }},
+	{"sender", Text, "envelope sender; null for a DSN. This column and those down to `count` are set only for `accepted` and `refused`", func(r *row) any { return r.accepted.From + r.refusal.From }},
+	{"recipients", List, "envelope recipients", func(r *row) any { return firstNonEmpty(r.accepted.To, r.refusal.To) }},
+	{"size", Number, "message size in bytes", func(r *row) any { return r.accepted.Size }},
+	{"subject", Text, "beginning of the Subject header", func(r *row) any { return r.accepted.Subject }},
+	{"header_id", Text, "Message-ID header", func(r *row) any { return r.accepted.HeaderID }},
+	{"client", Text, "IP address of the client", func(r *row) any { return r.accepted.Client + r.refusal.Client }},
+	{"helo", Text, "HELO or EHLO name of the client", func(r *row) any { return r.accepted.Helo + r.refusal.Helo }},
+	{"login", Text, "authenticated user", func(r *row) any { return r.accepted.Login + r.refusal.Login }},
+	{"application", Text, "application that submitted the message through the HTTP API", func(r *row) any { return r.accepted.Application + r.refusal.Application }},
 	{"rules", List, "policy rules that decided the outcome", func(r *row) any { return r.rules() }},
-	{"cause", Text, "ID of the message that a DSN or other report refers to", func(r *row) any { return string(r.born.Cause) }},
+	{"cause", Text, "ID of the message that a DSN or other report refers to", func(r *row) any { return string(r.accepted.Cause) }},
 	{"stage", Text, "SMTP stage at which the mail was rejected", func(r *row) any { return r.refusal.Stage }},
 	{"count", Number, "number of rejections that the row represents", func(r *row) any { return int64(r.refusal.Count) }},
 	{"attempt", Number, "number of the delivery attempt for this message, starting at 1", func(r *row) any { return int64(r.Attempt) }},
-	{"router", Text, "router name. This column and those down to `error` describe a delivery attempt", func(r *row) any { return r.tried.Router }},
-	{"transport", Text, "transport name", func(r *row) any { return r.tried.Transport }},
-	{"host", Text, "name of the next hop", func(r *row) any { return r.tried.Host }},
-	{"ip", Text, "IP address of the next hop", func(r *row) any { return r.tried.IP }},
-	{"tls", Text, "TLS version, cipher and verification method", func(r *row) any { return r.tried.TLS }},
-	{"reply", Text, "reply from the next hop; for `refused`, the reply to the client", func(r *row) any { return r.tried.Reply + r.refusal.Reply }},
-	{"took_ms", Number, "duration of the attempt in milliseconds", func(r *row) any { return r.tried.TookMS }},
-	{"error", Text, "error category, such as `connect`", func(r *row) any { return r.tried.Error }},
+	{"router", Text, "router name. This column and those down to `error` describe a delivery attempt", func(r *row) any { return r.attempt.Router }},
+	{"transport", Text, "transport name", func(r *row) any { return r.attempt.Transport }},
+	{"host", Text, "name of the next hop", func(r *row) any { return r.attempt.Host }},
+	{"ip", Text, "IP address of the next hop", func(r *row) any { return r.attempt.IP }},
+	{"tls", Text, "TLS version, cipher and verification method", func(r *row) any { return r.attempt.TLS }},
+	{"reply", Text, "reply from the next hop; for `refused`, the reply to the client", func(r *row) any { return r.attempt.Reply + r.refusal.Reply }},
+	{"took_ms", Number, "duration of the attempt in milliseconds", func(r *row) any { return r.attempt.TookMS }},
+	{"error", Text, "error category, such as `connect`", func(r *row) any { return r.attempt.Error }},
 	{"due", Time, "time of the next attempt", func(r *row) any { return r.due() }},
-	{"targets", List, "new addresses for `expanded`, new hosts for `rerouted`", func(r *row) any { return orList(r.Into, r.Hosts) }},
+	{"targets", List, "new addresses for `expanded`, new hosts for `rerouted`", func(r *row) any { return firstNonEmpty(r.Into, r.Hosts) }},
 	{"operator", Text, "user who performed the action", func(r *row) any { return r.By }},
 	{"why", Text, "reason given for the action", func(r *row) any { return r.Why }},
 }

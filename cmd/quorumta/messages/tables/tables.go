@@ -28,7 +28,7 @@ type Writer interface {
 func New(format string, to io.Writer) Writer {
 	switch format {
 	case "parquet":
-		return newParquet(to)
+		return newParquetWriter(to)
 	case "csv":
 		w := &csvWriter{Writer: csv.NewWriter(to)}
 		for _, c := range Columns {
@@ -41,7 +41,7 @@ func New(format string, to io.Writer) Writer {
 }
 
 // isNull reports whether a column value is empty or zero, and is therefore exported as null.
-func null(value any) bool {
+func isNull(value any) bool {
 	switch v := value.(type) {
 	case time.Time:
 		return v.IsZero()
@@ -56,14 +56,14 @@ type jsonWriter struct{ to io.Writer }
 
 // Write implements Writer.
 func (w jsonWriter) Write(e *api.Numbered) error {
-	r, line := rowOf(e), []byte{'{'}
+	r, line := newRow(e), []byte{'{'}
 	for _, c := range Columns {
-		value := c.of(r)
-		if null(value) {
+		value := c.extract(r)
+		if isNull(value) {
 			continue
 		}
 		if t, ok := value.(time.Time); ok {
-			value = stamp(t)
+			value = formatTimestamp(t)
 		}
 		text, err := json.Marshal(value)
 		if err != nil {
@@ -79,7 +79,7 @@ func (w jsonWriter) Write(e *api.Numbered) error {
 func (jsonWriter) Close() error { return nil }
 
 // formatTimestamp formats t in UTC with millisecond precision.
-func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+func formatTimestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // csvWriter writes CSV, escaping text that a spreadsheet would interpret as a formula.
 type csvWriter struct {
@@ -89,20 +89,20 @@ type csvWriter struct {
 
 // Write implements Writer.
 func (w *csvWriter) Write(e *api.Numbered) error {
-	r := rowOf(e)
+	r := newRow(e)
 	for i, c := range Columns {
-		value := c.of(r)
+		value := c.extract(r)
 		switch v := value.(type) {
 		case string:
 			w.cells[i] = textfile.Cell(v)
 		case int64:
 			w.cells[i] = strconv.FormatInt(v, 10)
 		case time.Time:
-			w.cells[i] = stamp(v)
+			w.cells[i] = formatTimestamp(v)
 		case []string:
 			w.cells[i] = textfile.Cell(strings.Join(v, " "))
 		}
-		if null(value) {
+		if isNull(value) {
 			w.cells[i] = ""
 		}
 	}
@@ -116,7 +116,7 @@ func (w *csvWriter) Close() error {
 }
 
 // rowsPerGroup is the size of a Parquet row group, which is buffered in memory.
-const rowsOfGroup = 100_000
+const rowsPerGroup = 100_000
 
 // parquetWriter writes Parquet. Its columns are sorted by name, as in the schema.
 type parquetWriter struct {
@@ -126,7 +126,7 @@ type parquetWriter struct {
 }
 
 // newParquetWriter returns a writer for a Zstandard-compressed Parquet file with a schema built from Columns.
-func newParquet(to io.Writer) *parquetWriter {
+func newParquetWriter(to io.Writer) *parquetWriter {
 	group, named := parquet.Group{}, map[string]*Column{}
 	for i, c := range Columns {
 		named[c.Name], group[c.Name] = &Columns[i], map[Type]parquet.Node{
@@ -135,7 +135,7 @@ func newParquet(to io.Writer) *parquetWriter {
 		}[c.Type]
 	}
 	schema := parquet.NewSchema("event", group)
-	w := &parquetWriter{file: parquet.NewGenericWriter[any](to, schema, parquet.Compression(&parquet.Zstd), parquet.MaxRowsPerRowGroup(rowsOfGroup))}
+	w := &parquetWriter{file: parquet.NewGenericWriter[any](to, schema, parquet.Compression(&parquet.Zstd), parquet.MaxRowsPerRowGroup(rowsPerGroup))}
 	for _, path := range schema.Columns() {
 		w.columns = append(w.columns, named[path[0]])
 	}
@@ -144,11 +144,11 @@ func newParquet(to io.Writer) *parquetWriter {
 
 // Write implements Writer.
 func (w *parquetWriter) Write(e *api.Numbered) error {
-	r := rowOf(e)
+	r := newRow(e)
 	w.values = w.values[:0]
 	for i, c := range w.columns {
-		value := c.of(r)
-		if null(value) {
+		value := c.extract(r)
+		if isNull(value) {
 			w.values = append(w.values, parquet.NullValue().Level(0, 0, i))
 			continue
 		}
