@@ -1,5 +1,5 @@
-// Command quorumta-client takes mail from the programs of a host to nodes of quorumta: it is
-// their sendmail. It is started for each message, and small, so that it is quick.
+// Command quorumta-client is a sendmail replacement that submits mail from local programs to quorumta nodes.
+// It runs once per message, so it is kept small to start quickly.
 package main
 
 import (

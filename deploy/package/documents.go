@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// manual has the program write its pages and completions, and makes the client's page of what
-// docs/sendmail.md says.
+// buildManPages has the built binary write its man pages and completions, and generates the client's man page
+// from docs/sendmail.md.
 func (j *job) manual() error {
 	share := filepath.Join(j.Stage, "share")
 	if err := os.MkdirAll(share, 0o755); err != nil {
@@ -61,17 +61,18 @@ func (j *job) manual() error {
 	return nil
 }
 
-// moveZsh puts zsh's completion where each form of packages takes it from: systems differ in
-// where zsh looks.
+// moveZsh moves the zsh completion to its own staging directory, because each package format installs it in a
+// different place.
 func (j *job) moveZsh(share string) error {
 	from, to := filepath.Join(share, "zsh/site-functions"), filepath.Join(j.Stage, "zsh")
-	if _, err := os.Stat(from); err != nil { // the program that was given has none
+	if _, err := os.Stat(from); err != nil { // the binary given by --program wrote none
 		return errors.Join(os.Mkdir(to, 0o755), os.WriteFile(filepath.Join(to, "_quorumta"), []byte("#compdef quorumta\n"), 0o644))
 	}
 	return errors.Join(os.Rename(from, to), os.Remove(filepath.Join(share, "zsh")))
 }
 
-// clientPage is the manual page of the sendmail command. Links lead nowhere in it.
+// clientPage converts the Markdown text to the man page of the sendmail command. Links are reduced to their
+// text.
 func (j *job) clientPage(text []byte) ([]byte, error) {
 	_, body, _ := bytes.Cut(text, []byte("\n"))
 	body = regexp.MustCompile(`\[([^\]]+)\]\([^)]*\)`).ReplaceAll(body, []byte("$1"))
@@ -82,6 +83,7 @@ func (j *job) clientPage(text []byte) ([]byte, error) {
 	return cmd.Output()
 }
 
+// compressPages replaces each section 5 and 8 man page under dir with a gzipped copy.
 func compressPages(dir string) error {
 	return filepath.WalkDir(filepath.Join(dir), func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".8") && !strings.HasSuffix(path, ".5") {
@@ -95,7 +97,7 @@ func compressPages(dir string) error {
 	})
 }
 
-// writeCompressed writes the same octets each time.
+// writeCompressed writes text to path with gzip. The output is reproducible.
 func writeCompressed(path string, text []byte) error {
 	var b bytes.Buffer
 	z, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
@@ -108,8 +110,8 @@ func writeCompressed(path string, text []byte) error {
 	return errors.Join(z.Close(), os.WriteFile(path, b.Bytes(), 0o644))
 }
 
-// documents puts together what is below /usr/share/doc: the manual, the examples and the files for
-// Prometheus with the node, and with both whose code is in the program.
+// stageDocs assembles the files for /usr/share/doc: the manual, examples and Prometheus files for the node,
+// and a changelog and copyright file for both packages.
 func (j *job) documents() error {
 	doc := filepath.Join(j.Stage, "doc/quorumta")
 	for from, to := range map[string]string{"docs": ".", "deploy/examples": "examples", "deploy/prometheus": "prometheus"} {
@@ -137,16 +139,16 @@ func (j *job) documents() error {
 	return nil
 }
 
-// apache is the text that Debian has on every machine.
+// apacheLicense matches the text of the Apache License, which every Debian system already has.
 var apache = regexp.MustCompile(`(?s)[ \t]*Apache License\s+Version 2\.0, January 2004.*?END OF TERMS AND CONDITIONS`)
 
-// asDebianHas leaves out texts that are on every machine with Debian.
+// debianCopyright replaces the Apache License text in a copyright file with a reference to Debian's copy.
 func asDebianHas(rights []byte) []byte {
 	const where = "The Apache License, Version 2.0, is in /usr/share/common-licenses/Apache-2.0."
 	return append([]byte(where+"\n\n"), apache.ReplaceAll(rights, []byte(where))...)
 }
 
-// copyright is the licence of a program and those of all modules that are in it.
+// copyright returns the license of the program, followed by those of all the modules linked into it.
 func (j *job) copyright(program string) ([]byte, error) {
 	var b bytes.Buffer
 	own, err := licences(j.Root)
@@ -161,7 +163,7 @@ func (j *job) copyright(program string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	users := map[string][]string{} // modules by the text of their licence
+	users := map[string][]string{} // modules by license text
 	for d := json.NewDecoder(strings.NewReader(out)); ; {
 		var p struct {
 			Module *struct{ Path, Version, Dir string }
@@ -192,7 +194,7 @@ func (j *job) copyright(program string) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// licences are the texts in a folder by which its code may be used.
+// readLicenses returns the concatenated license and notice files in dir.
 func licences(dir string) ([]byte, error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {

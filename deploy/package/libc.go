@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// needsLibc is the dependency of a program on the C library, as a form of packages has it: on
-// the oldest version that has all that is called. "" is for a program that calls nothing of it.
+// libcDependency returns the binary's dependency on glibc in the syntax of the package format, deb or rpm. It
+// names the oldest version that has all imported symbols, and is "" if the binary imports none.
 func needsLibc(program, form string) (string, error) {
 	f, err := elf.Open(program)
 	if err != nil {

@@ -1,9 +1,9 @@
-// Command package builds quorumta from its checkout and makes the packages of it, .deb and
-// .rpm:
+// Command package builds quorumta from the Git checkout and creates .deb and .rpm packages:
 //
 //	go run ./deploy/package --to /tmp/packages
 //
-// What nfpm needs is no module of the relay's: it is fetched and built as a program.
+// It downloads and builds nfpm as a separate program, so that nfpm's dependencies stay out of the relay's
+// go.mod.
 package main
 
 import (
@@ -20,19 +20,20 @@ import (
 	"time"
 )
 
-// The programs that are fetched: nfpm makes packages, and go-md2man manual pages.
+// The tools to download: nfpm creates packages, and go-md2man creates man pages.
 const (
 	nfpm   = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3"
 	md2man = "github.com/cpuguy83/go-md2man/v2@v2.0.7"
 )
 
-// job is what is to be packed.
+// job holds the settings of one packaging run.
 type job struct {
-	// Root is the checkout, Stage a folder for what is made on the way, To that for packages.
+	// Root is the checkout, Stage is a temporary directory for intermediate files, and To is the output
+	// directory.
 	Root, Stage, To string
-	// Program is a node's program that is there already; "" builds it.
+	// Program is the path of a prebuilt quorumta binary. If it is "", the binary is built.
 	Program string
-	// Version is the packages', Made when the commit was, Maintainer who answers for them.
+	// Version and Maintainer go into the package metadata. Made is the time of the commit.
 	Version    string
 	Made       time.Time
 	Maintainer string
@@ -50,6 +51,7 @@ func main() {
 	}
 }
 
+// run performs all packaging steps in a temporary staging directory.
 func (j *job) run() (err error) {
 	if j.Root, err = j.output("git", "rev-parse", "--show-toplevel"); err != nil {
 		return fmt.Errorf("run this command in a Git checkout of quorumta: %w", err)
@@ -72,7 +74,7 @@ func (j *job) run() (err error) {
 	return nil
 }
 
-// date finds the version of the checkout and when its commit was made.
+// readGitMetadata sets the commit time from Git, and also the version and maintainer unless they were given.
 func (j *job) date() error {
 	if os.Getenv("DEBEMAIL") == "" {
 		who, err := j.output("git", "log", "-1", "--format=%an <%ae>")
@@ -93,7 +95,7 @@ func (j *job) date() error {
 	j.Made = time.Unix(at, 0).UTC()
 	if j.Version == "" {
 		tag, err := j.output("git", "describe", "--tags", "--match", "v[0-9]*")
-		if err != nil { // no release is behind it
+		if err != nil { // no release tag precedes the commit
 			tag = "v0.0.0~" + j.Made.Format("20060102150405") + "." + hash
 		}
 		j.Version = tag
@@ -102,8 +104,8 @@ func (j *job) date() error {
 	return nil
 }
 
-// versionOf writes a tag, or what git describes, as packages have versions: v1.2.0-rc1 comes
-// before 1.2.0, and v1.2.0-4-gabc after it.
+// packageVersion converts a tag or "git describe" output to a package version, so that v1.2.0-rc1 sorts before
+// 1.2.0 and v1.2.0-4-gabc after it.
 func versionOf(tag string) string {
 	parts := strings.Split(strings.TrimPrefix(tag, "v"), "-")
 	version := parts[0]
@@ -117,7 +119,7 @@ func versionOf(tag string) string {
 	return version
 }
 
-// fetch builds the programs that others have written.
+// installTools downloads and builds nfpm and go-md2man in the staging directory.
 func (j *job) fetch() error {
 	for _, program := range []string{nfpm, md2man} {
 		if _, err := j.output("env", "GOBIN="+j.Stage, "go", "install", program); err != nil {
@@ -144,7 +146,7 @@ func (j *job) build() error {
 	return err
 }
 
-// output runs a program in the checkout and returns what it prints.
+// runCommand runs a program in the checkout and returns its trimmed standard output.
 func (j *job) output(name string, args ...string) (string, error) {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = j.Root
@@ -157,7 +159,7 @@ func (j *job) output(name string, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// pack writes a package of each form for the node and for the client.
+// createPackages creates the .deb and .rpm packages for the node and the client.
 func (j *job) pack() error {
 	if err := os.MkdirAll(j.To, 0o755); err != nil {
 		return err

@@ -1,5 +1,7 @@
-// Package called takes mail from the programs of a host to nodes of quorumta: it is what they
-// call as sendmail, mailq, newaliases, rmail, runq and exim.
+// Package called implements the command-line interface (CLI) of quorumta-client, which local programs invoke
+// as sendmail, mailq, newaliases, rmail, runq or exim.
+//
+// Mail that no node accepts for a temporary reason is spooled on the local disk and forwarded later.
 package called
 
 import (
@@ -31,24 +33,25 @@ As "sendmail", "mailq", "newaliases", "rmail", "runq" or "exim" it is called by 
 names. "forward" runs in the foreground, and sends what waits on this host, which has no node.
 "postfix" sends what a Postfix that is gone has left in its queue, which is in /var/spool/postfix.`
 
-// program is one call.
+// program holds the standard streams and the configuration of one invocation.
 type program struct {
 	in       io.Reader
 	out, err io.Writer
 	conf     *config
 }
 
-// By reports whether a program was called by one of the names.
+// By reports whether the base name of path is a sendmail-compatible command name that Run handles, such as
+// sendmail or mailq.
 func By(path string) bool { return slices.Contains(names, filepath.Base(path)) }
 
-// Run answers a command line, with the program's name before it, and returns the exit status.
+// Run executes the command line args, which starts with the program name, and returns the exit status.
 func Run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return run(ctx, args, &program{in: os.Stdin, out: os.Stdout, err: mail.Terminal(os.Stderr)})
 }
 
-// run runs a command line, with the program's name before it, and returns the exit status.
+// run is Run with the standard streams taken from p.
 func run(ctx context.Context, args []string, p *program) int {
 	name := filepath.Base(args[0])
 	if args = args[1:]; strings.HasPrefix(name, "quorumta") {
@@ -68,9 +71,11 @@ func run(ctx context.Context, args []string, p *program) int {
 	return int(sendmail.Later)
 }
 
-// names are those by which programs call the sendmail command.
+// commandNames lists the sendmail-compatible names under which the program can be invoked.
 var names = []string{"sendmail", "mailq", "newaliases", "rmail", "runq", "exim", "exim4"}
 
+// dispatch parses the arguments of the named command, reads the configuration if needed, and runs the selected
+// mode.
 func (p *program) call(ctx context.Context, name string, args []string) (err error) {
 	if name != "forward" && name != "postfix" && !slices.Contains(names, name) {
 		return sendmail.Fail(sendmail.Usage, "%s", usage)
@@ -82,7 +87,7 @@ func (p *program) call(ctx context.Context, name string, args []string) (err err
 		}
 	}
 	switch c.Mode {
-	case sendmail.Aliases: // nodes read theirs when they change
+	case sendmail.Aliases: // nodes reload alias files automatically
 		return nil
 	case sendmail.Ignore:
 		_, err = fmt.Fprintln(p.err, "delivery bypassed by -N option")
@@ -115,7 +120,7 @@ func (p *program) call(ctx context.Context, name string, args []string) (err err
 	return p.deliver(ctx, c)
 }
 
-// caller is the account that has started the program.
+// currentAccount returns the login name and full name of the user who started the program.
 func caller() sendmail.Account {
 	uid := strconv.Itoa(os.Getuid())
 	u, err := user.LookupId(uid)
@@ -125,11 +130,11 @@ func caller() sendmail.Account {
 		}
 	}
 	name, _, _ := strings.Cut(u.Name, ",")
-	name = strings.ReplaceAll(name, "&", strings.ToUpper(u.Username[:1])+u.Username[1:]) // passwd(5) of BSD
+	name = strings.ReplaceAll(name, "&", strings.ToUpper(u.Username[:1])+u.Username[1:]) // see BSD passwd(5)
 	return sendmail.Account{Name: u.Username, FullName: name}
 }
 
-// forward sends what waits on this host, until it is told to end.
+// forward sends the mail spooled on this host to the nodes until ctx is canceled.
 func (p *program) forward(ctx context.Context) error {
 	s, err := p.conf.sender()
 	if err != nil {

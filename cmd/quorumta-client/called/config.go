@@ -28,37 +28,36 @@ import (
 )
 
 const (
-	// configFile is read if it is there; the variable names another one.
+	// configFile is read if it exists. The environment variable configVariable overrides its path.
 	configFile     = "/etc/quorumta/client.yaml"
 	configVariable = "QUORUMTA_CLIENT"
-	// nodeVariable names the configuration of a node on this host, which says where it listens.
+	// nodeVariable names the configuration file of a local node, from which the socket paths are taken.
 	nodeVariable = "QUORUMTA_CONFIG"
-	// socket is where a node on this host takes mail; the others are its admin.queue and
-	// admin.socket.
+	// The default sockets of a local node: mail submission, admin.queue and admin.socket.
 	socket      = "/run/quorumta/sendmail"
 	queueSocket = "/run/quorumta/queue"
 	adminSocket = "/run/quorumta/admin.sock"
-	// dialTime is how long a node may take to answer a connection.
+	// dialTimeout limits the time to connect to a node.
 	dialTime = 5 * time.Second
 )
 
-// config is what a host says that has no node, or one elsewhere.
+// config is the content of client.yaml. It is needed if the nodes are on other hosts or use non-default paths.
 type config struct {
-	// Nodes are host:port, or paths of Unix sockets.
+	// Nodes lists host:port addresses or Unix socket paths.
 	Nodes []string `yaml:"nodes"`
-	// Domain is what names without one get on their way to other hosts.
+	// Domain is appended to unqualified addresses in mail sent to nodes on other hosts.
 	Domain string `yaml:"domain"`
-	// Drop is the folder for mail that no node takes now.
+	// Drop is the spool directory for mail that no node accepts at the moment.
 	Drop string `yaml:"drop"`
-	// Queue and Admin are where the node of this host says what waits, and takes orders.
+	// Queue and Admin are the local node's sockets for listing the queue and for administrative actions.
 	Queue string `yaml:"queue"`
 	Admin string `yaml:"admin"`
-	// TLS is off, try, require or verify, as at routers, and CA the file of who signs.
+	// TLS is off, try, require or verify, as for routers. CA is the file of trusted CA certificates.
 	TLS string `yaml:"tls"`
 	CA  string `yaml:"ca"`
 }
 
-// readConfig reads the file, if there is one.
+// readConfig reads the client's configuration file, if there is one, and fills in the defaults.
 func readConfig() (*config, error) {
 	c := &config{}
 	path := cmp.Or(os.Getenv(configVariable), configFile)
@@ -69,7 +68,7 @@ func readConfig() (*config, error) {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && os.Getenv(configVariable) == "":
-	case err != nil && onlyComments(path): // as the package has it, after a chown of the whole folder
+	case err != nil && onlyComments(path): // the packaged file, after a chown of the whole directory
 	case err != nil:
 		return nil, err
 	default:
@@ -91,10 +90,10 @@ func readConfig() (*config, error) {
 	return c, nil
 }
 
-// trusted fails for a file that another account than root or the caller's can change. It says into
-// which folder mail is written, with the rights of the caller.
+// checkOwnership returns an error if the file is world-writable or is owned by anyone but root or the current
+// user. The file names the spool directory, which is written with the current user's permissions.
 func trusted(path string) error {
-	for _, look := range []func(string) (fs.FileInfo, error){os.Lstat, os.Stat} { // a link and what it names
+	for _, look := range []func(string) (fs.FileInfo, error){os.Lstat, os.Stat} { // check both a symlink and its target
 		info, err := look(path)
 		if err != nil {
 			return err
@@ -110,8 +109,8 @@ func trusted(path string) error {
 	return nil
 }
 
-// onlyComments reports whether path is a small file without any setting. Its owner does not matter
-// then, since nothing in it is used.
+// hasOnlyComments reports whether path is a small file without any setting. Its owner does not matter then,
+// since nothing in it is used.
 func onlyComments(path string) bool {
 	const limit = 64 << 10
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
@@ -134,7 +133,7 @@ func onlyComments(path string) bool {
 	return true
 }
 
-// readNode takes what a node's configuration says of its sockets.
+// readNodeSockets takes the submission, queue and admin socket paths from a node's configuration file.
 func (c *config) readNode(path string) error {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -171,6 +170,8 @@ func (c *config) readNode(path string) error {
 	return nil
 }
 
+// decode parses and validates the YAML text of client.yaml into c. Relative paths are resolved against the
+// directory of path.
 func (c *config) decode(path string, text []byte) error {
 	d := &strict.Decoder{
 		File: path, Where: map[string]strict.Position{},
@@ -202,7 +203,7 @@ func (c *config) decode(path string, text []byte) error {
 	return nil
 }
 
-// hostname is what this host calls itself in mail. Debian has it in a file.
+// mailHostname returns this host's mail name: Debian's /etc/mailname, else the host name, else "localhost".
 func hostname() string {
 	if text, err := textfile.Read("/etc/mailname"); err == nil {
 		if name := strings.TrimSpace(string(text)); isDomain(name) {
@@ -215,13 +216,14 @@ func hostname() string {
 	return "localhost"
 }
 
+// isDomain reports whether name is valid as the domain of an email address.
 func isDomain(name string) bool {
 	a, err := mail.ParseAddress("x@" + name)
 	return err == nil && a.Local == "x"
 }
 
-// sender offers mail to the nodes: to those of this host first, then to the others in any
-// order, so that they share the work.
+// newSender returns a sender that tries local sockets first, then the remote nodes in random order to spread
+// the load.
 func (c *config) sender() (*submit.Sender, error) {
 	security, err := c.security()
 	if err != nil {
@@ -251,12 +253,13 @@ func (c *config) sender() (*submit.Sender, error) {
 	return s, nil
 }
 
+// dialer returns a function that connects to address within dialTimeout.
 func dialer(network, address string) func(context.Context) (net.Conn, error) {
 	d := net.Dialer{Timeout: dialTime}
 	return func(ctx context.Context) (net.Conn, error) { return d.DialContext(ctx, network, address) }
 }
 
-// security is how nodes on other hosts are spoken with; nil: in the clear.
+// tlsConfig returns the TLS configuration for remote nodes, or nil if TLS is off.
 func (c *config) security() (*tls.Config, error) {
 	if c.TLS == "off" {
 		return nil, nil

@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 )
 
-// content prints what a message says: its header (vh), its body (vb) or both (vc).
+// printContent prints a message's header (vh), body (vb) or both (vc), like Exim's -M options.
 func (p *program) content(ctx context.Context, id, what string) error {
 	var said struct {
 		Text  []byte `json:"text"`
@@ -40,7 +40,7 @@ func (p *program) content(ctx context.Context, id, what string) error {
 	return err
 }
 
-// numbered has each field begin with its length, as Exim keeps them.
+// formatEximHeader prefixes each header field with its length, as in Exim's spool files.
 func numbered(header string) string {
 	var b strings.Builder
 	field := ""

@@ -17,8 +17,8 @@ import (
 	"quorumta/mail"
 )
 
-// deliver takes a message from standard input to a node. Where that fails for no fault of the
-// message, it is kept on this host.
+// deliver reads a message from standard input and submits it to a node. Recipients that fail temporarily are
+// spooled on this host. If only some recipients are rejected, the sender gets a bounce.
 func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 	m, err := c.Message(p.in, caller(), time.Now())
 	if err != nil {
@@ -47,7 +47,8 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 	if len(r.Refused) == 0 {
 		return nil
 	}
-	// Who hears of a failure sends again, to all of them. So a report tells of some.
+	// A caller that sees a failure would resend to all recipients, so partial rejections are reported with a
+	// DSN.
 	report := m.Report(r.Refused, strings.ToLower(rand.Text()), s.Host, time.Now())
 	if report == nil {
 		return nil
@@ -58,7 +59,7 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 	return p.keep(report, r)
 }
 
-// refused says why nobody is sent the message.
+// rejectionError returns the error, with its exit status, for a message whose recipients were all rejected.
 func refused(list []submit.Refused) error {
 	status := sendmail.Unavailable
 	if strings.HasPrefix(list[0].Reply.Enhanced, "5.1.") {
@@ -75,8 +76,8 @@ func refused(list []submit.Refused) error {
 	return sendmail.Fail(status, "%s", strings.Join(lines, "\n"))
 }
 
-// keep writes what no node has taken to this host's disk, and tells the log that it is there
-// alone.
+// spoolRemaining writes the message to the local spool for the recipients that no node accepted, and logs to
+// syslog that it is not replicated.
 func (p *program) keep(m *submit.Message, r submit.Result) error {
 	if len(r.Left) == 0 {
 		return nil
@@ -89,18 +90,18 @@ func (p *program) keep(m *submit.Message, r submit.Result) error {
 	if log, err := syslog.New(syslog.LOG_MAIL|syslog.LOG_WARNING, "quorumta-client"); err == nil {
 		_ = log.Warning(fmt.Sprintf("no node is accepting mail; message spooled on this host without replication: id=%s from=%s recipients=%d folder=%s reason=%q",
 			m.ID, mail.Printable(m.From), len(r.Left), p.conf.Drop, r.Why))
-		_ = log.Close() // the mail is kept, whether the log hears of it or not
+		_ = log.Close() // the mail is spooled even if logging fails
 	}
 	return nil
 }
 
-// The exit statuses of -bv, as Exim has them.
+// The exit statuses of -bv, as in Exim.
 const (
 	unknownNow   = 1
 	willNotBeHad = 2
 )
 
-// verify says of each address whether a node takes mail for it.
+// verify implements -bv: it prints whether a node would accept mail for each address.
 func (p *program) verify(ctx context.Context, c *sendmail.Call) error {
 	s, err := p.conf.sender()
 	if err != nil {
@@ -133,7 +134,8 @@ func (p *program) verify(ctx context.Context, c *sendmail.Call) error {
 	return nil
 }
 
-// talk lets the caller speak SMTP with a node.
+// proxySMTP implements -bs: it connects standard input and output to the SMTP service of the first reachable
+// node.
 func (p *program) talk(ctx context.Context) error {
 	s, err := p.conf.sender()
 	if err != nil {
@@ -148,7 +150,7 @@ func (p *program) talk(ctx context.Context) error {
 		}
 		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 		go func() {
-			_, _ = io.Copy(conn, p.in) // the node ends the conversation
+			_, _ = io.Copy(conn, p.in) // the node ends the session
 			if half, ok := conn.(interface{ CloseWrite() error }); ok {
 				_ = half.CloseWrite()
 			}

@@ -13,7 +13,7 @@ import (
 	"quorumta/mail"
 )
 
-// exim writes a message as Exim's -bp does.
+// writeEximEntry writes a queue listing entry in the format of Exim's -bp.
 func (w *waiting) exim(b *bytes.Buffer, to, _ []string) {
 	frozen := map[string]string{"held": " *** frozen ***"}[w.State]
 	fmt.Fprintf(b, "%3s %5d %s <%s>%s\n", age(time.Since(w.At)), w.Size, w.eximID(), mail.Printable(w.From), frozen)
@@ -23,7 +23,7 @@ func (w *waiting) exim(b *bytes.Buffer, to, _ []string) {
 	b.WriteByte('\n')
 }
 
-// age is how long ago something was, in the largest unit that fits.
+// formatAge formats d in minutes, hours or days, depending on its size.
 func age(d time.Duration) string {
 	switch {
 	case d < 90*time.Minute:
@@ -34,8 +34,8 @@ func age(d time.Duration) string {
 	return fmt.Sprintf("%dd", int(d.Hours()/24))
 }
 
-// eximID is the id in the form of Exim's, as the log has it with log.format exim. What waits on
-// this host has an id of another kind, of which it has a hash.
+// eximID returns the message ID in Exim's format, as it appears in the log with log.format exim. A locally
+// spooled message has a different kind of ID, so its Exim ID is derived from a hash.
 func (w *waiting) eximID() string {
 	if id := mail.MessageID(w.ID).Exim(); id != "" {
 		return id
@@ -44,8 +44,7 @@ func (w *waiting) eximID() string {
 	return mail.NewMessageID(w.At, 0, [5]byte(sum[:5])).Exim()
 }
 
-// acts are what Exim's -M does to messages, by what follows the M: our name for it, and what is
-// said when it is done.
+// eximActions maps the letters after Exim's -M option to the queue action and the confirmation to print.
 var acts = map[string]struct{ act, said string }{
 	"":   {"retry", "is being retried"},
 	"f":  {"hold", "is now frozen"},
@@ -58,7 +57,7 @@ var acts = map[string]struct{ act, said string }{
 	"vc": {"", ""},
 }
 
-// operate does what a panel asks of messages.
+// runEximAction implements Exim's -M options, which hosting control panels use to view and manage messages.
 func (p *program) operate(ctx context.Context, c *sendmail.Call) error {
 	act, known := acts[c.Detail]
 	if !known {
@@ -97,7 +96,7 @@ func (p *program) operate(ctx context.Context, c *sendmail.Call) error {
 	return nil
 }
 
-// view prints what is known of a message, or what it says.
+// viewMessage prints a message's history (vl), or its header or body.
 func (p *program) view(ctx context.Context, id, what string) error {
 	if what == "vl" {
 		return p.history(ctx, id)
@@ -105,7 +104,8 @@ func (p *program) view(ctx context.Context, id, what string) error {
 	return p.content(ctx, id, what)
 }
 
-// find is the id of a message that Exim's form of it names, or our own.
+// resolveMessageID converts a message ID in quorumta's or Exim's format to quorumta's. For Exim's format, it
+// searches the queue.
 func (p *program) find(ctx context.Context, name string) (string, error) {
 	if id, err := mail.ParseMessageID(name); err == nil {
 		return string(id), nil
@@ -124,7 +124,7 @@ func (p *program) find(ctx context.Context, name string) (string, error) {
 	return found, nil
 }
 
-// history prints what has become of a message so far.
+// printHistory prints a message's events, like Exim's -Mvl.
 func (p *program) history(ctx context.Context, id string) error {
 	var shown struct {
 		History []struct {

@@ -16,11 +16,11 @@ import (
 	"quorumta/internal/sendmail"
 )
 
-// postfixQueue is where Postfix keeps mail.
+// postfixQueue is Postfix's default queue directory.
 const postfixQueue = "/var/spool/postfix"
 
-// postfix sends what a Postfix that is gone has left in its queue, and removes what a node has taken.
-// What was on hold stays, unless its folder is named.
+// importPostfixQueue submits the messages left in the queue of a stopped Postfix, and removes each file once
+// it has been submitted or spooled. Held messages are skipped unless their directory is named.
 func (p *program) postfix(ctx context.Context, folder string) error {
 	if text, err := os.ReadFile(filepath.Join(folder, "pid/master.pid")); err == nil {
 		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
@@ -42,7 +42,7 @@ func (p *program) postfix(ctx context.Context, folder string) error {
 			if err != nil || ctx.Err() != nil || !e.Type().IsRegular() {
 				return errors.Join(err, ctx.Err())
 			}
-			if info, err := e.Info(); err != nil || info.Mode()&0o100 == 0 { // half written: its client has no reply
+			if info, err := e.Info(); err != nil || info.Mode()&0o100 == 0 { // incomplete file, never acknowledged to the client
 				return err
 			}
 			if err := p.letter(ctx, path); err != nil {
@@ -64,7 +64,7 @@ func (p *program) postfix(ctx context.Context, folder string) error {
 	return nil
 }
 
-// letter sends a message to those who have not got it yet.
+// submitQueueFile submits the message in a Postfix queue file to its remaining recipients.
 func (p *program) letter(ctx context.Context, path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -73,7 +73,7 @@ func (p *program) letter(ctx context.Context, path string) error {
 	defer func() { _ = f.Close() }()
 	l := &letter{file: f}
 	from, to, err := l.envelope()
-	if err != nil || len(to) == 0 { // all have it
+	if err != nil || len(to) == 0 { // no recipients remain if to is empty
 		return err
 	}
 	c, err := sendmail.Parse("sendmail", append([]string{"-i", "-G", "-f", from, "--"}, to...))
@@ -85,13 +85,13 @@ func (p *program) letter(ctx context.Context, path string) error {
 	return one.deliver(ctx, c)
 }
 
-// letter reads a file of Postfix's queue: records of a type, a length in groups of 7 bits, the lowest
-// first, and that many octets (rec_type.h of Postfix has the types).
+// queueFile reads a Postfix queue file. Each record consists of a type byte, a length in 7-bit groups with the
+// lowest first, and that many bytes. Postfix's rec_type.h lists the types.
 type letter struct {
 	file  *os.File
 	in    *bufio.Reader
 	jumps int
-	left  []byte // of a line that is being read
+	left  []byte // unread rest of the current line
 	begun bool
 	ended bool
 }
@@ -101,18 +101,18 @@ const (
 	recordRecipient = 'R'
 	recordContent   = 'M'
 	recordLine      = 'N'
-	recordPart      = 'L' // of a line
+	recordPart      = 'L' // part of a long line
 	recordAfter     = 'X'
 	recordPointer   = 'p'
 	recordEnd       = 'E'
-	// longestRecord and mostJumps bound what a damaged file may ask for.
+	// maxRecordSize and maxJumps limit the work that a corrupt file can cause.
 	longestRecord = 1 << 20
 	mostJumps     = 100_000
 )
 
 var errLetter = errors.New("incomplete or invalid Postfix queue file")
 
-// next is the next record, wherever a change by a milter has put it.
+// nextRecord returns the next record, following the pointer records that milter edits leave.
 func (l *letter) next() (kind byte, text []byte, err error) {
 	for {
 		if kind, err = l.in.ReadByte(); err != nil {
@@ -150,6 +150,7 @@ func (l *letter) next() (kind byte, text []byte, err error) {
 	}
 }
 
+// seek continues reading at the given file offset.
 func (l *letter) seek(at int64) error {
 	if _, err := l.file.Seek(at, io.SeekStart); err != nil {
 		return err
@@ -158,7 +159,7 @@ func (l *letter) seek(at int64) error {
 	return nil
 }
 
-// envelope is who sends, and who has not got the message yet. It reads to the end, and begins anew.
+// readEnvelope reads the whole file to find the sender and the undelivered recipients, then rewinds it.
 func (l *letter) envelope() (from string, to []string, err error) {
 	if err := l.seek(0); err != nil {
 		return "", nil, err
@@ -180,7 +181,7 @@ func (l *letter) envelope() (from string, to []string, err error) {
 	}
 }
 
-// Read reads the content.
+// Read implements io.Reader for the message content, with LF line endings.
 func (l *letter) Read(b []byte) (int, error) {
 	for len(l.left) == 0 {
 		if l.ended {

@@ -17,7 +17,7 @@ import (
 	"quorumta/mail"
 )
 
-// waiting is a message that waits, as nodes tell it.
+// queuedMessage is a message in a node's QueueList response.
 type waiting struct {
 	ID         string      `json:"id"`
 	At         time.Time   `json:"at"`
@@ -34,7 +34,7 @@ type recipient struct {
 	Reply   string `json:"reply"`
 }
 
-// open are its recipients who wait, each with the last failure.
+// pendingRecipients returns the recipients that are still queued and, for each, its last failure.
 func (w *waiting) open() (to, why []string) {
 	for _, r := range w.Recipients {
 		if r.State == "pending" || r.State == "in_flight" || r.State == "held" {
@@ -44,7 +44,8 @@ func (w *waiting) open() (to, why []string) {
 	return to, why
 }
 
-// call asks the node of this host by a socket.
+// callAPI calls an admin API method over a Unix socket. It sends request and decodes the reply into response,
+// both as JSON.
 func call(ctx context.Context, socket, method string, q, a any) error {
 	text, err := json.Marshal(q)
 	if err != nil {
@@ -67,13 +68,13 @@ func call(ctx context.Context, socket, method string, q, a any) error {
 		var said struct {
 			Message string `json:"message"`
 		}
-		_ = json.NewDecoder(answer.Body).Decode(&said) // the status says enough
+		_ = json.NewDecoder(answer.Body).Decode(&said) // fall back to the HTTP status
 		return errors.New(mail.Printable(cmp.Or(said.Message, answer.Status)))
 	}
 	return json.NewDecoder(answer.Body).Decode(a)
 }
 
-// each calls f for each message that waits in the cluster.
+// forEachQueued calls f for each message in the cluster's queue.
 func (p *program) each(ctx context.Context, f func(*waiting)) error {
 	q := struct {
 		Cursor string `json:"cursor,omitempty"`
@@ -96,8 +97,8 @@ func (p *program) each(ctx context.Context, f func(*waiting)) error {
 	}
 }
 
-// list prints what waits: in the cluster, and for a node on this host where the caller may see
-// that. The form is Postfix's, or Exim's for who asks exim.
+// listQueue prints the cluster's queue and the local spool, as far as the user may read them. It uses the
+// format of Postfix's mailq, or Exim's when invoked as exim.
 func (p *program) list(ctx context.Context, c *sendmail.Call) error {
 	var b bytes.Buffer
 	write := (*waiting).postfix
@@ -133,7 +134,7 @@ func (p *program) list(ctx context.Context, c *sendmail.Call) error {
 	return err
 }
 
-// here shows what waits on this host.
+// forEachSpooled calls f for each message in this host's spool directory.
 func (p *program) here(f func(*waiting)) error {
 	folder := drop.Folder(p.conf.Drop)
 	names, err := folder.Names()
@@ -143,7 +144,7 @@ func (p *program) here(f func(*waiting)) error {
 	for _, name := range names {
 		m, err := folder.Open(name)
 		if err != nil {
-			continue // it has gone, or is none
+			continue // already forwarded, or not a message
 		}
 		w := waiting{ID: name, At: m.At, From: m.From, Size: m.Content.Size()}
 		_ = m.Close()
@@ -155,8 +156,8 @@ func (p *program) here(f func(*waiting)) error {
 	return nil
 }
 
-// postfix writes a message as Postfix's mailq does. Programs that read it know ids of hex
-// digits alone.
+// writePostfixEntry writes a queue listing entry in the format of Postfix's mailq. The ID is in hex, because
+// programs that parse the listing expect that.
 func (w *waiting) postfix(b *bytes.Buffer, to, why []string) {
 	mark := map[string]string{"held": "!", "in_flight": "*"}[w.State]
 	fmt.Fprintf(b, "%-11s %8d %s  %s\n", cmp.Or(mail.MessageID(w.ID).Hex(), fmt.Sprintf("%X", w.ID[:min(6, len(w.ID))]))+mark, w.Size, w.At.Local().Format("Mon Jan _2 15:04:05"), cmp.Or(mail.Printable(w.From), "MAILER-DAEMON"))
@@ -171,7 +172,8 @@ func (w *waiting) postfix(b *bytes.Buffer, to, why []string) {
 	b.WriteByte('\n')
 }
 
-// flush has what waits tried now: all of it, or what is chosen by recipient or sender.
+// flush asks the node to retry queued mail now: all of it, or only that for a recipient domain (-R) or sender
+// (-S).
 func (p *program) flush(ctx context.Context, c *sendmail.Call) error {
 	q := struct {
 		Act    string `json:"act"`
@@ -180,7 +182,7 @@ func (p *program) flush(ctx context.Context, c *sendmail.Call) error {
 		Sender string `json:"sender,omitempty"`
 		Domain string `json:"domain,omitempty"`
 	}{Act: "retry", By: caller().Name, All: true}
-	what := strings.TrimLeft(c.Detail, "qifl")  // how Exim is to go about it
+	what := strings.TrimLeft(c.Detail, "qifl")  // ignore Exim's queue run modifiers
 	if len(what) == 1 && len(c.Arguments) > 0 { // exim -R example.com
 		what += c.Arguments[0]
 	}

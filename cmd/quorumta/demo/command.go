@@ -9,7 +9,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 )
 
-// Command shows a cluster at work.
+// Command implements "quorumta demo".
 type Command struct {
 	Nodes    int           `help:"Number of nodes; must be odd." default:"3"`
 	For      time.Duration `help:"How long to send mail. Default: 30s, or 60s with --chaos. With --web, the demo runs until you interrupt it."`
@@ -20,7 +20,7 @@ type Command struct {
 	Keep     bool          `help:"Keep the configuration, data and logs after the demo ends, and print their location."`
 }
 
-// Run shows the demo; its status is the verdict.
+// Run validates the flags and runs the demo. Without --web, it fails if mail was lost.
 func (c *Command) Run(ctx context.Context, s console.Streams) error {
 	if c.Nodes < 1 || c.Nodes%2 == 0 {
 		return console.UsageError{Text: "--nodes must be an odd number, such as 1, 3 or 5"}

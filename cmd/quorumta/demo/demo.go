@@ -16,30 +16,30 @@ import (
 	"quorumta/bench/verdict"
 )
 
-// Options says what is shown.
+// Options configures a demo run.
 type Options struct {
-	// Binary is the program itself.
+	// Binary is the path of the quorumta binary that runs the nodes.
 	Binary string
 	Nodes  int
-	// For is how long load is made.
+	// For is how long to send mail.
 	For time.Duration
-	// Chaos kills nodes meanwhile.
+	// Chaos kills and restarts nodes while mail is being sent.
 	Chaos bool
-	// Keep leaves the cluster's folder behind.
+	// Keep preserves the cluster's directory after the demo.
 	Keep bool
-	// Rate is messages a second, Sessions how many connections carry them.
+	// Rate is in messages per second, and Sessions is the number of concurrent SMTP connections.
 	Rate     float64
 	Sessions int
 }
 
-// settle is how long the queue may take to empty at the end.
+// drainTimeout is how long the queue may take to empty at the end.
 const settle = 2 * time.Minute
 
 // ErrBroken is returned when mail was lost, or was delivered when it should not have been.
 var ErrBroken = errors.New("the demo found lost or unexpected mail: see the table above; run it with --keep to keep the node logs")
 
-// Run shows the demo and returns ErrBroken if anything acknowledged was lost
-// or came twice without being in doubt.
+// Run starts a cluster, relays mail through it and prints the result. It returns ErrBroken if an acknowledged
+// message was lost, or was duplicated without being marked in doubt.
 func Run(ctx context.Context, o Options, out io.Writer) error {
 	dir, cleanup, err := prepare(o, out)
 	if err != nil {

@@ -26,15 +26,14 @@ import (
 	"quorumta/internal/api/keys"
 )
 
-// viewPorts and apiPorts are how far a node's view, and its port for applications, are from its port
-// for mail.
+// The offsets of a node's web UI port and HTTP API port from its SMTP port.
 const (
 	viewPorts = 500
 	apiPorts  = 600
 )
 
-// Show runs a cluster among people who write to each other, and shows its view in a browser
-// until ctx ends.
+// Show runs a cluster with simulated mail traffic and serves its web UI until ctx is canceled or o.For has
+// passed. It opens a browser if there is a display.
 func Show(ctx context.Context, o Options, out io.Writer) error {
 	dir, cleanup, err := prepare(o, out)
 	if err != nil {
@@ -70,7 +69,7 @@ func Show(ctx context.Context, o Options, out io.Writer) error {
 	return nil
 }
 
-// Stage is a cluster with the scene around it.
+// Stage is a running demo cluster with its simulated senders and next hops.
 type Stage struct {
 	*trial.Trial
 	cancel context.CancelFunc
@@ -78,7 +77,7 @@ type Stage struct {
 	own    *http.CrossOriginProtection
 }
 
-// Begin starts one whose nodes serve the view.
+// Begin starts a Stage in dir, with the web UI and HTTP API enabled on every node. The caller must close it.
 func Begin(ctx context.Context, binary, dir string, nodes int) (*Stage, error) {
 	hops, err := scene.Open()
 	if err != nil {
@@ -117,34 +116,34 @@ func Begin(ctx context.Context, binary, dir string, nodes int) (*Stage, error) {
 	return s, nil
 }
 
-// Close ends all of it.
+// Close stops the nodes and the simulated traffic, and waits for both.
 func (s *Stage) Close() {
 	s.cancel()
 	s.Trial.Close()
 	s.ended.Wait()
 }
 
-// portOf is where a node takes mail, by its configuration.
+// smtpAddress extracts the address of the "mx" listener from a generated configuration.
 func portOf(config []byte) string {
 	_, rest, _ := bytes.Cut(config, []byte("name: mx, address: \""))
 	address, _, _ := bytes.Cut(rest, []byte{'"'})
 	return string(address)
 }
 
-// viewOf is where the node has its view that takes mail at the address.
+// webAddress returns the web UI address of the node with the given SMTP address.
 func viewOf(smtp string) string { return beside(smtp, viewPorts) }
 
-// beside is an address with another port, so far from its own.
+// offsetPort returns address with its port number increased by offset.
 func beside(address string, ports int) string {
 	host, port, _ := net.SplitHostPort(address)
 	n, _ := strconv.Atoi(port)
 	return net.JoinHostPort(host, strconv.Itoa(n+ports))
 }
 
-// URL is where a node's view is.
+// URL returns the base URL of a node's web UI.
 func (s *Stage) URL(n *proc.Node) string { return "http://" + viewOf(n.SMTP) }
 
-// Link lets a browser into the view, by a node that runs.
+// Link returns a login link for the web UI from the first running node that provides one.
 func (s *Stage) Link(ctx context.Context) (string, error) {
 	for _, n := range s.Cluster.Nodes {
 		if n.Running() {
@@ -156,12 +155,12 @@ func (s *Stage) Link(ctx context.Context) (string, error) {
 	return "", errors.New("no node is running; start one first")
 }
 
-// strip stands above the pages: what is run, with buttons.
+// buttonsTemplate renders the buttons that kill and start nodes, which appear above every page.
 const strip = `<aside class="acts" aria-label="Demo"><form method="post" action="/demo" class="acts">{{range .}}
 <button name="{{if .Running}}kill{{else}}start{{end}}" value="{{.Name}}"{{if .Running}} class="grave"{{end}}>{{if .Running}}Kill{{else}}Start{{end}} {{.Name}}</button>{{end}}</form></aside>`
 
-// Handler shows the view of a node that runs, with the buttons above it. Who comes first is let
-// in.
+// Handler returns a reverse proxy to the web UI of a running node, with the demo's buttons added. Visitors are
+// logged in automatically.
 func (s *Stage) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /demo", s.press)
@@ -171,7 +170,7 @@ func (s *Stage) Handler() http.Handler {
 			if to, err := url.Parse(s.URL(s.alive())); err == nil {
 				r.SetURL(to)
 			}
-			r.Out.Host = r.In.Host // the view compares it with where a form comes from
+			r.Out.Host = r.In.Host // the web UI compares Host with the origin of forms
 			r.Out.Header.Del("Accept-Encoding")
 		},
 		ModifyResponse: s.above,
@@ -184,7 +183,7 @@ func (s *Stage) Handler() http.Handler {
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if host, _, _ := net.SplitHostPort(r.Host); host != "127.0.0.1" && host != "localhost" {
-			http.Error(w, "open the demo at 127.0.0.1 or localhost", http.StatusMisdirectedRequest) // no other site's name leads here
+			http.Error(w, "open the demo at 127.0.0.1 or localhost", http.StatusMisdirectedRequest) // prevents DNS rebinding
 			return
 		}
 		if _, err := r.Cookie("quorumta"); err != nil && r.Method == http.MethodGet && (r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/m")) {
@@ -200,12 +199,13 @@ func (s *Stage) Handler() http.Handler {
 	return s.own.Handler(mux)
 }
 
-// alive is the first node that runs.
+// firstRunningNode returns the first node that is running, or the first node if none is.
 func (s *Stage) alive() *proc.Node {
 	nodes := s.Cluster.Nodes
 	return nodes[max(0, slices.IndexFunc(nodes, (*proc.Node).Running))]
 }
 
+// renderButtons returns the HTML for the buttons that kill and start nodes.
 func (s *Stage) buttons() []byte {
 	var b bytes.Buffer
 	if err := template.Must(template.New("strip").Parse(strip)).Execute(&b, s.Cluster.Nodes); err != nil {
@@ -214,7 +214,7 @@ func (s *Stage) buttons() []byte {
 	return b.Bytes()
 }
 
-// above puts the buttons into a page.
+// injectButtons inserts the demo's buttons above the header of an HTML response.
 func (s *Stage) above(r *http.Response) error {
 	if !strings.HasPrefix(r.Header.Get("Content-Type"), "text/html") {
 		return nil
@@ -232,7 +232,7 @@ func (s *Stage) above(r *http.Response) error {
 	return nil
 }
 
-// press kills or starts a node.
+// handleButton kills or starts the node named in the form, then redirects to the home page.
 func (s *Stage) press(w http.ResponseWriter, r *http.Request) {
 	for _, n := range s.Cluster.Nodes {
 		switch n.Name {
@@ -244,7 +244,7 @@ func (s *Stage) press(w http.ResponseWriter, r *http.Request) {
 				return
 			}
 			ready, cancel := context.WithTimeout(r.Context(), 20*time.Second)
-			_ = n.WaitReady(ready) // it is seen in the view when it is back
+			_ = n.WaitReady(ready) // the web UI shows when the node is back
 			cancel()
 		}
 	}

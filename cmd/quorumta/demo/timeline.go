@@ -54,6 +54,7 @@ func (l *timeline) begin(ctx context.Context) error {
 	return nil
 }
 
+// printf prints one row with the elapsed time, the message counts and the formatted text.
 func (l *timeline) printf(format string, args ...any) {
 	delivered := l.trial.Sink.Stats().Recipients
 	fmt.Fprintf(l.out, "%5.1fs  %8d  %9d  %s\n", time.Since(l.started).Seconds(), l.load.Report().Acknowledged, delivered, fmt.Sprintf(format, args...))

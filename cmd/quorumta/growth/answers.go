@@ -20,7 +20,8 @@ import (
 	"quorumta/internal/security/login"
 )
 
-// replyReaders are the readers of what the programs answer that a relay asks.
+// replyReaders returns the test cases for parsers of replies from filters, policy services, authentication
+// backends and DNS.
 func replyReaders() []reader {
 	read := func(f func(io.Reader) error) func(string) {
 		return func(s string) { _ = f(strings.NewReader(s)) }
@@ -44,23 +45,24 @@ func replyReaders() []reader {
 	}
 }
 
-// offer is how a milter begins that wants no answers of its own before the end of a message.
+// milterNegotiation is the opening packet of a milter that replies only at the end of a message.
 const offer = "\x00\x00\x00\x0dO" + "\x00\x00\x00\x06" + "\x00\x00\x01\xff" + "\x00\x0f\xf0\x80"
 
-// packet is one of a milter. A # in it counts for the three letters of a word.
+// milterPacket encodes a milter reply packet. Its length field counts each # in data as the three-letter word
+// that will replace it.
 func packet(answer byte, data string) string {
 	length := 1 + len(data) + (len(word(0))-1)*strings.Count(data, "#")
 	return string(binary.BigEndian.AppendUint32(nil, uint32(length))) + string(answer) + data
 }
 
-// servers are those of a filter, of which each says the same.
+// scriptedServers returns filter options whose connections read the server's replies from script.
 func servers(said io.Reader) filter.ServersOptions {
 	return filter.ServersOptions{Addresses: []string{"a:1"}, Log: slog.New(slog.DiscardHandler), Dial: func(context.Context, string, string) (net.Conn, error) {
 		return scripted{Reader: said}, nil
 	}}
 }
 
-// shown is how a message goes by a filter.
+// runFilter passes a minimal message through f.
 func shown(f filter.Filter) error {
 	ctx := context.Background()
 	look, err := f.Begin(ctx, &filter.Mail{})
@@ -75,11 +77,19 @@ func shown(f filter.Filter) error {
 	return err
 }
 
+// fromMilter runs the milter client against a server that sends the given bytes.
 func fromMilter(said io.Reader) error { return shown(milter.New(servers(said), "")) }
-func fromSpamd(said io.Reader) error  { return shown(spamd.New(servers(said))) }
-func fromClamd(said io.Reader) error  { return shown(clamd.New(servers(said))) }
+
+// fromSpamd runs the spamd client against a server that sends the given bytes.
+func fromSpamd(said io.Reader) error { return shown(spamd.New(servers(said))) }
+
+// fromClamd runs the clamd client against a server that sends the given bytes.
+func fromClamd(said io.Reader) error { return shown(clamd.New(servers(said))) }
+
+// fromRspamd runs the rspamd client against a server that sends the given bytes.
 func fromRspamd(said io.Reader) error { return shown(rspamd.New(servers(said))) }
 
+// fromPolicyService queries a policy service that sends the given bytes.
 func fromPolicyService(said io.Reader) error {
 	return atSocket(said, func(path string) error {
 		c := policyservice.New()
@@ -89,6 +99,7 @@ func fromPolicyService(said io.Reader) error {
 	})
 }
 
+// fromDovecot attempts a login against a Dovecot server that sends the given bytes.
 func fromDovecot(said io.Reader) error {
 	return atSocket(said, func(path string) error {
 		d := login.NewDovecot([]string{path})
@@ -98,6 +109,7 @@ func fromDovecot(said io.Reader) error {
 	})
 }
 
+// fromSaslauthd attempts a login against a saslauthd server that sends the given bytes.
 func fromSaslauthd(said io.Reader) error {
 	return atSocket(said, func(path string) error {
 		_, err := login.NewSaslauthd(path).Check(context.Background(), login.Attempt{Login: "a", Password: "b"})
@@ -105,7 +117,8 @@ func fromSaslauthd(said io.Reader) error {
 	})
 }
 
-// atSocket has a server say something to whoever asks it.
+// withScriptedSocket calls query with the path of a temporary Unix socket whose server sends script to its
+// client.
 func atSocket(said io.Reader, ask func(path string) error) (err error) {
 	inFolder(func(dir string) {
 		path := filepath.Join(dir, "socket")
@@ -120,7 +133,7 @@ func atSocket(said io.Reader, ask func(path string) error) (err error) {
 				if err != nil {
 					return
 				}
-				_, _ = io.Copy(c, said) // who has heard enough hangs up
+				_, _ = io.Copy(c, said) // the client may disconnect early
 				_ = c.(*net.UnixConn).CloseWrite()
 				_, _ = io.Copy(io.Discard, c)
 				_ = c.Close()
@@ -133,7 +146,7 @@ func atSocket(said io.Reader, ask func(path string) error) (err error) {
 	return err
 }
 
-// fromDNS asks for all that a name has.
+// fromDNS looks up the MX, address and TXT records of b.example in a zone with the given records.
 func fromDNS(records string) {
 	inZone(records, func(ask dns.Clients) {
 		ctx := context.Background()

@@ -9,11 +9,10 @@ import (
 	"runtime/coverage"
 )
 
-// cost is what it takes to do something.
+// cost is the number of statements executed and bytes allocated by an operation.
 type cost struct{ statements, octets uint64 }
 
-// costOf does something, and counts the statements that are run meanwhile, and the octets that are
-// allocated.
+// measureCost calls do and returns the number of statements that it executed and bytes that it allocated.
 func costOf(do func()) cost {
 	var before, after runtime.MemStats
 	if err := coverage.ClearCounters(); err != nil {
@@ -33,9 +32,9 @@ func costOf(do func()) cost {
 	return cost{n, after.TotalAlloc - before.TotalAlloc}
 }
 
-// sum adds up the counters of a file as package runtime/coverage writes it: a head of 32 octets,
-// one of 16 with the number of functions and the lengths of two tables, these, and for each
-// function how many counters it has, its package, its number, and the counters.
+// sumCounters returns the sum of all counters in a file written by runtime/coverage. The file has a 32-byte
+// header, a 16-byte segment header with the number of functions and the lengths of two tables, and then those
+// tables. Each function follows with its number of counters, package, index and counters.
 func sum(file []byte) (total uint64, err error) {
 	const head, segment, kind, varints = 32, 16, 24, 2
 	if len(file) < head+segment || string(file[:4]) != "\x00cwm" || file[kind] != varints {

@@ -20,10 +20,11 @@ import (
 	"quorumta/smtp/watch"
 )
 
-// longest is more than any text that is read here.
+// noLimit is a limit larger than any input used here.
 const longest = 1 << 30
 
-// headers are the readers of messages, each with a field, or a part, that goes on and on.
+// messageReaders returns the test cases for message parsers, each with a header field or MIME part of
+// unbounded length.
 func headers() []reader {
 	message := messages(rewriting())
 	list := []reader{
@@ -46,7 +47,7 @@ func headers() []reader {
 	)
 }
 
-// rewriting are rules that change all addresses.
+// rewriteAllRules returns rewrite rules that change every address in the headers.
 func rewriting() rewrite.Rules {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
@@ -63,7 +64,7 @@ func rewriting() rewrite.Rules {
 	return rewrite.Rules{{Name: "all", If: all, To: to, In: rewrite.Headers}}
 }
 
-// messages reads messages as sessions, filters and deliveries do.
+// newMessageParser returns a function that processes a message as SMTP sessions, filters and deliveries do.
 func messages(rewrites rewrite.Rules) func(text string) {
 	return func(text string) {
 		content(text)
@@ -81,7 +82,7 @@ func messages(rewrites rewrite.Rules) func(text string) {
 	}
 }
 
-// content reads all of a message.
+// parseContent runs the header scanner, the MIME parser and the 7-bit conversion planner on a message.
 func content(text string) {
 	var seen watch.Header
 	seen.Pass([]byte(text))
@@ -92,7 +93,7 @@ func content(text string) {
 	}
 }
 
-// fields reads each field as if it had addresses.
+// parseFields runs the address and text parsers on every field of h.
 func fields(h header.Header) {
 	header.Texts(h.Bytes())
 	for _, f := range h {
@@ -106,7 +107,7 @@ func fields(h header.Header) {
 	}
 }
 
-// signatures reads those of a header, of which none holds.
+// verifySignatures parses and verifies the DKIM and ARC signatures in h, none of which is valid.
 func signatures(h header.Header) {
 	for i, f := range h.All("DKIM-Signature") {
 		if s, err := dkim.Parse(f); err == nil && i < 10 {

@@ -18,19 +18,19 @@ import (
 	"quorumta/mail/header"
 )
 
-// limit is the largest text that a reader takes.
+// limit is a test case for the maximum input size of a parser.
 type limit struct {
 	name string
 	most int
-	// before and behind stand around the shape, which is repeated.
+	// The input is prefix, then shape repeated, then suffix.
 	before, shape, behind string
-	// read fails where a text is too long.
+	// read parses the input and returns an error if it is too long.
 	read func(io.Reader) error
-	// through: the rest of what is too long has to be read, and is forgotten.
+	// readsAll is set if the protocol requires oversized input to be read to its end and discarded.
 	through bool
 }
 
-// limits are those of the readers of what others send.
+// limits returns the size limits of the parsers of untrusted input.
 func limits() []limit {
 	mail := "EHLO a\r\nMAIL FROM:<a@b.example>\r\nRCPT TO:<a@b.example>\r\nDATA\r\n"
 	return []limit{
@@ -59,10 +59,13 @@ func limits() []limit {
 	}
 }
 
-// greeted is how our client hears a server that greets, and extended how it hears the answer to EHLO.
-func greeted(r io.Reader) error  { return heard(r, strings.NewReader("250 a\r\n")) }
+// readGreeting runs the SMTP client against a server whose greeting is read from r.
+func greeted(r io.Reader) error { return heard(r, strings.NewReader("250 a\r\n")) }
+
+// readEHLOReply runs the SMTP client against a server whose EHLO reply is read from r.
 func extended(r io.Reader) error { return heard(strings.NewReader("220 a\r\n"), r) }
 
+// runHandshake runs the SMTP client's handshake against a scripted greeting and EHLO reply.
 func heard(greeting, extensions io.Reader) error {
 	conn, err := smtpc.Greet(context.Background(), &polite{scripted: scripted{Reader: greeting}, next: extensions}, smtpc.Options{Hostname: "a.example"})
 	if err == nil {
@@ -71,12 +74,14 @@ func heard(greeting, extensions io.Reader) error {
 	return err
 }
 
-// polite is a server that says nothing more before it is asked.
+// lockstepConn is a scripted connection that withholds its second reply until the client has written a
+// command.
 type polite struct {
 	scripted
 	next io.Reader
 }
 
+// Write discards b and makes the second reply available.
 func (p *polite) Write(b []byte) (int, error) {
 	if p.next != nil {
 		p.Reader, p.next = p.next, nil
@@ -84,6 +89,7 @@ func (p *polite) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// Read returns the current reply. It simulates a timeout if the client reads on without sending a command.
 func (p *polite) Read(b []byte) (int, error) {
 	n, err := p.Reader.Read(b)
 	if err == io.EOF && p.next != nil {
@@ -92,7 +98,7 @@ func (p *polite) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// served is how our server answers a client; an error has the reply that refuses something.
+// checkSMTPSession feeds r to the SMTP server and returns the first 5xx reply as an error.
 func served(r io.Reader) error {
 	var said strings.Builder
 	serve(r, &said)
@@ -104,7 +110,8 @@ func served(r io.Reader) error {
 	return nil
 }
 
-// serveRequest is how a request to the API goes.
+// serveRequest passes r as a request body to the admin API's size-limited handler. It returns an error unless
+// the status is 200.
 func serveRequest(r io.Reader) error {
 	handler := admin.Bounded(connect.NewUnaryHandler("/a", func(context.Context, *connect.Request[admin.SearchRequest]) (*connect.Response[admin.Done], error) {
 		return connect.NewResponse(&admin.Done{}), nil
@@ -119,7 +126,7 @@ func serveRequest(r io.Reader) error {
 	return nil
 }
 
-// counted counts what is read.
+// countingReader counts the bytes read through it.
 type counted struct {
 	io.Reader
 	octets int
@@ -131,10 +138,11 @@ func (c *counted) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// holds is what is wrong with the limit; "" where a text below it is read, and one that is ten times
-// as long is refused, without being read or kept.
+// check verifies that input below the limit is accepted, and that input ten times the limit is rejected
+// without being buffered or, unless readsAll is set, read in full. It returns a description of the violation,
+// or "".
 func (l *limit) holds() string {
-	const ahead = 1 << 19 // what buffers and sockets take
+	const ahead = 1 << 19 // allowance for buffers and sockets
 	text := func(length int) string { return l.before + strings.Repeat(l.shape, length/len(l.shape)) + l.behind }
 	short, err := strings.NewReader(text(l.most*8/10)), error(nil)
 	usual := costOf(func() { err = l.read(short) })

@@ -1,12 +1,14 @@
-// Command growth finds readers whose work grows faster than what they read. It has all that read
-// what strangers send, or operators write, read texts of several shapes, and counts the statements
-// that are run and the octets that are allocated. What is ten times as long as a reader takes has to be
-// refused without being kept. The test builds it so that it can count:
+// Command growth is a complexity check that finds parsers whose cost grows faster than their input.
+//
+// It feeds repetitive input of several shapes to every parser of untrusted or operator-written text, and
+// counts the statements executed and the bytes allocated. It also checks that input ten times a parser's size
+// limit is rejected without being buffered. Counting statements requires a coverage build, which the test
+// creates:
 //
 //	go build -cover -covermode=atomic -coverpkg=quorumta/...,slices ./cmd/quorumta/growth
 //
-// With -length it prints instead how long the slowest shape of each reader takes, for a tenth of
-// the length and for all of it.
+// With -length, it instead prints the CPU time of each parser's slowest shape, at a tenth of that length and
+// at the full length.
 package main
 
 import (
@@ -18,7 +20,7 @@ import (
 	"time"
 )
 
-// short is the length of the shorter texts in octets, and times how much longer the others are.
+// shortLength is the size in bytes of the shorter input. The longer input is lengthFactor times that size.
 const short, times = 2 << 10, 4
 
 func main() {
@@ -56,18 +58,18 @@ func main() {
 	}
 }
 
-// reader is something that reads texts.
+// reader is a test case: a parser and the input shapes to try on it.
 type reader struct {
 	name string
 	read func(text string)
-	// before and behind stand around a shape, which is repeated; a # in it is another word each
-	// time.
+	// The input is prefix, then a repeated shape, then suffix. Each repetition replaces # in the shape with a
+	// different word.
 	before, behind string
 	shapes         []string
 	begun          bool
 }
 
-// text is one of a length.
+// buildInput repeats shape until it fills at least length bytes, between the reader's prefix and suffix.
 func (r *reader) text(shape string, length int) string {
 	var b strings.Builder
 	b.WriteString(r.before)
@@ -78,7 +80,7 @@ func (r *reader) text(shape string, length int) string {
 	return b.String()
 }
 
-// word is a word of letters for each number.
+// nthWord returns a distinct word of at least three lowercase letters for each i.
 func word(i int) string {
 	var b []byte
 	for ; i > 0 || len(b) < 3; i /= 26 {
@@ -87,10 +89,11 @@ func word(i int) string {
 	return string(b)
 }
 
-// grows is how the work grows for a shape; "" where it does as the length.
+// checkGrowth compares the cost of parsing a short and a long input of the given shape. It describes the costs
+// if they grow faster than linearly, and returns "" otherwise.
 func (r *reader) grows(shape string) string {
 	small, large := r.text(shape, short), r.text(shape, times*short)
-	if !r.begun { // what is done once is done
+	if !r.begun { // exclude one-time initialization
 		r.begun = true
 		r.read(small)
 	}
@@ -109,7 +112,7 @@ func (r *reader) grows(shape string) string {
 	return ""
 }
 
-// slowest is the shape that takes longest.
+// slowestShape returns the shape that takes the most CPU time to parse at the given length.
 func (r *reader) slowest(length int) (of string) {
 	most := time.Duration(-1)
 	for _, shape := range r.shapes {
@@ -120,7 +123,7 @@ func (r *reader) slowest(length int) (of string) {
 	return of
 }
 
-// time is the processor's time that a text takes.
+// timeParse returns the CPU time needed to parse one input of the given shape and length.
 func (r *reader) time(shape string, length int) time.Duration {
 	text := r.text(shape, length)
 	began := processor()
@@ -128,7 +131,7 @@ func (r *reader) time(shape string, length int) time.Duration {
 	return processor() - began
 }
 
-// processor is the processor's time that the program has taken.
+// cpuTime returns the CPU time that this process has used so far.
 func processor() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)

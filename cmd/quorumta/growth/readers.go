@@ -15,24 +15,25 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// nasty are shapes that readers have to go through again and again if they are not careful:
-// what nests, what is repeated, what has no end.
+// hostileShapes are fragments that, when repeated, make a careless parser rescan its input: nested, repeated
+// and unterminated constructs.
 var nasty = []string{
 	"(", ")", "()", "(a ", `"`, `"" `, `\`, ",", ";", ":", "<", ">", "<>", "[", "{", "}", "=", "%", "%41", "%{", "${", "@", ".", "/", "*", "'", "+", "|",
 	" ", "a ", "a", "#", "#.", "#,", "#;", "#=#;", "#=#; ", "#@b.example,", "#@#.example, ", `"#" <a@#.example>, `, "a@b.example,", "(#) a@b,", "#:;",
 	"=?", "=?a?q?", "=?a?q?b", "=?a?b?YQ?=", "=?utf-8?q?=C3?= ", "=?utf-8?B?Y?==?utf-8?B?WE?=", "ü", "\xff", "\x01", "#\r\n ", "\r\n ", "\r\n\t#;",
 }
 
-// lines are shapes of texts in lines.
+// lineShapes are fragments for line-oriented formats.
 var lines = []string{
 	"\r\n", "#\r\n", "#:#\r\n", "a: b\r\n", "a:\r\n", "a: b\r\n c\r\n", " a\r\n", "#: #\r\n", "--\r\n", "-\r\n", "a\n", "\r", "\x00", "#=#\r\n", "# #\n", "[#]\n", "# = $#\n", "# = a\\\n",
 	"a=${b\n", `"#"` + "\n", "/#/ REJECT\n", "if /#/\n", "10.0.0.0/8 #\n", "#, #\n", "begin #\n",
 }
 
-// planted is a reader that takes too long, so that the test can see that such are found.
+// planted is the name of a deliberately quadratic parser, which lets the test verify that such parsers are
+// detected.
 const planted = "planted"
 
-// readers are all that read what strangers send, or operators write.
+// allReaders returns the test cases for all parsers of untrusted or operator-written text.
 func readers() []reader {
 	table := providers.Default()
 	list := []reader{
@@ -63,7 +64,7 @@ func readers() []reader {
 	return slices.Concat(list, headers(), records(), written(), talks(), replyReaders(), feedbackReaders())
 }
 
-// feedbackReaders read the parts of bounces and complaints.
+// feedbackReaders returns the test cases for parsing bounces and complaints.
 func feedbackReaders() []reader {
 	const report = "Content-Type: multipart/report; boundary=b\r\n\r\n--b\r\nContent-Type: "
 	read := func(s string) { _, _ = feedback.Read(strings.NewReader(s)) }
@@ -78,7 +79,7 @@ func feedbackReaders() []reader {
 	}
 }
 
-// address reads an address in all the ways that there are.
+// parseAddress runs every address parser and formatter on s.
 func address(s string) {
 	if a, err := mail.ParseAddress(s); err == nil {
 		_, _ = a.HostName()

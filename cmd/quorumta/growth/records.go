@@ -14,7 +14,7 @@ import (
 	"quorumta/internal/security/mailauth/spf"
 )
 
-// records are the readers of what domains publish.
+// recordReaders returns the test cases for parsers of DKIM, SPF and DMARC records.
 func records() []reader {
 	return []reader{
 		{name: "DKIM records", shapes: nasty, before: "v=DKIM1; p=", read: func(s string) { _, _ = dkim.ParseRecord(s) }},
@@ -31,7 +31,7 @@ func records() []reader {
 	}
 }
 
-// plain are shapes that can stand in a master file.
+// zoneFileSafe returns the shapes that can appear unescaped in a quoted string of a DNS zone file.
 func plain(shapes []string) (list []string) {
 	for _, s := range shapes {
 		if utf8.ValidString(s) && !strings.ContainsAny(s, "\r\n\"\\\x01") {
@@ -41,7 +41,8 @@ func plain(shapes []string) (list []string) {
 	return list
 }
 
-// published has somebody ask for a text, which is there for b.example and all below it.
+// withTXTRecord calls query with DNS clients that return text as the TXT record of every name in the zone
+// "example".
 func published(text string, ask func(dns.Clients)) {
 	var b strings.Builder
 	for text = text[:min(len(text), 60_000)]; text != ""; text = text[min(len(text), 250):] {
@@ -50,7 +51,7 @@ func published(text string, ask func(dns.Clients)) {
 	inZone(fmt.Sprintf("@ TXT%s\n* TXT%s\n", b.String(), b.String()), ask)
 }
 
-// inZone has somebody ask about the records of a domain, example.
+// withZone calls query with DNS clients that answer from a local zone "example" with the given records.
 func inZone(records string, ask func(dns.Clients)) {
 	inFile("@ SOA a b 1 1 1 1 1\n"+records, func(path string) {
 		settings, err := dns.Prepare(dns.Options{Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:9")}, Zones: []dns.Zone{{Name: "example", File: path}}})

@@ -14,7 +14,7 @@ import (
 	"quorumta/smtp/wire"
 )
 
-// talks are the readers of what clients and servers say.
+// smtpReaders returns the test cases for the SMTP server, the SMTP client and the PROXY protocol.
 func talks() []reader {
 	hello := "EHLO a\r\n"
 	return []reader{
@@ -28,17 +28,17 @@ func talks() []reader {
 	}
 }
 
-// balanced is how our server hears a balancer.
+// readProxyHeader parses a PROXY protocol header from input.
 func balanced(heard io.Reader) error {
 	_, err := caller.BehindBalancer(scripted{Reader: heard})
 	return err
 }
 
-// scripted is a connection on which all is said already.
+// scriptedConn is a net.Conn that reads from a fixed script.
 type scripted struct {
 	net.Conn
 	io.Reader
-	said io.Writer // nil: nobody listens
+	said io.Writer // nil discards writes
 }
 
 func (s scripted) Read(b []byte) (int, error) { return s.Reader.Read(b) }
@@ -55,24 +55,25 @@ func (scripted) SetWriteDeadline(time.Time) error { return nil }
 func (scripted) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 func (scripted) LocalAddr() net.Addr              { return &net.TCPAddr{} }
 
-// What our server takes here, in octets: less than usual, so that much more is here at once.
+// The SMTP server's limits in bytes. They are lower than usual, so that input far beyond them still fits in
+// memory.
 const (
 	mostCommand = 4096
 	mostLine    = 1000
 	mostMessage = 2 << 20
 )
 
-// client says something to our server.
+// sendToServer feeds text to the SMTP server and discards the replies.
 func client(text string) { serve(strings.NewReader(text), io.Discard) }
 
-// serve has our server hear a client, and say something.
+// serveSMTP runs one SMTP server session that reads commands from input and writes replies to output.
 func serve(heard io.Reader, said io.Writer) {
 	wire.NewConn(context.Background(), scripted{Reader: heard, said: said}, &wire.Options{
 		Hostname: "b.example", Backend: taking{}, MaxMessage: mostMessage, MaxRecipients: longest, MaxCommand: mostCommand, MaxLine: mostLine, Idle: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}).Serve()
 }
 
-// taking are sessions that take everything.
+// acceptAll is an SMTP backend and session that accepts and discards all mail.
 type taking struct{}
 
 func (taking) NewSession(*wire.Conn) (gosmtp.Session, error) { return taking{}, nil }

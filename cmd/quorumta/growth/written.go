@@ -24,7 +24,8 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// written are the readers of what operators, programs on a host and applications write.
+// localInputReaders returns the test cases for parsers of input from operators, local programs and
+// applications.
 func written() []reader {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
@@ -70,7 +71,7 @@ func written() []reader {
 	}
 }
 
-// logLines are lines of Postfix, Exim and Sendmail.
+// logLines holds sample log lines of Postfix, Exim and Sendmail.
 var logLines = []string{
 	"Dec  1 10:00:00 a postfix/smtp[1]: #: to=<#@b.example>, relay=b.example[192.0.2.1]:25, delay=1, status=sent (250 ok)\n",
 	"Dec  1 10:00:00 a postfix/smtpd[1]: #: client=a[192.0.2.1]\n",
@@ -79,13 +80,14 @@ var logLines = []string{
 	"2026-12-01 10:00:00 1abcde-000000000#-0000 <= #@b.example H=(a) [192.0.2.1] P=esmtp S=1\n",
 }
 
+// parseMailLog parses s as the log of another mail server.
 func otherLogs(s string) {
 	inFile(s, func(path string) {
 		_ = logs.Read([]string{path}, &logs.Visitor{Recipient: func(logs.Recipient) error { return nil }, Message: func([]logs.Recipient) error { return nil }})
 	})
 }
 
-// tables reads a table in all forms.
+// parseTables parses s in every lookup table format.
 func tables(s string) {
 	for _, o := range []table.Options{{}, {Form: table.Nets}, {Form: table.Patterns}, {Single: true, Subdomains: true, Locals: true}} {
 		_, _ = table.Pairs(s, o)
@@ -93,19 +95,22 @@ func tables(s string) {
 	}
 }
 
+// parseConfig loads s as a quorumta configuration file.
 func configuration(s string) {
 	inFile(s, func(path string) { _, _ = config.Load(path, "") })
 }
 
+// convertPostfix converts s as a Postfix main.cf.
 func postfixFile(s string) {
 	inFile(s, func(path string) { _, _ = postfix.Convert(postfix.Source{Main: path}) })
 }
 
+// convertExim converts s as an Exim configuration.
 func eximFile(s string) {
 	inFile(s, func(path string) { _, _ = exim.Convert(exim.Source{Path: path}) })
 }
 
-// inFile has a text read from a file.
+// withTempFile writes s to a temporary file and calls read with its path.
 func inFile(s string, read func(path string)) {
 	inFolder(func(dir string) {
 		path := filepath.Join(dir, "file")
@@ -116,7 +121,7 @@ func inFile(s string, read func(path string)) {
 	})
 }
 
-// inFolder has something done in an empty folder.
+// withTempDir calls do with an empty temporary directory, and removes it afterward.
 func inFolder(do func(dir string)) {
 	dir, err := os.MkdirTemp("", "growth-")
 	if err != nil {
@@ -126,7 +131,8 @@ func inFolder(do func(dir string)) {
 	do(dir)
 }
 
-// batch begins a request for one recipient.
+// batchPrefix is the beginning of a batch send request with one recipient.
 const batch = `{"from": "a@a.example", "recipients": [{"to": "b@b.example", "values": {"a": "<"}}], `
 
+// checkBatch validates text as a batch send request.
 func checkBatch(text string) { _ = api.CheckBatch([]byte(text), "a.example", 1<<30) }

@@ -23,7 +23,7 @@ import (
 	"quorumta/node/rules"
 )
 
-// Commands are the relays whose configurations are read.
+// Commands holds the subcommands of "quorumta import".
 type Commands struct {
 	Postfix  postfixCmd  `cmd:"" help:"Convert a Postfix configuration (main.cf and master.cf)."`
 	Exim     eximCmd     `cmd:"" help:"Convert an Exim configuration."`
@@ -31,7 +31,7 @@ type Commands struct {
 	Compare  compareCmd  `cmd:"" help:"Replay the old mail server's logs against a new configuration and report any differences."`
 }
 
-// output is where the configuration and the report go.
+// output holds the flags that all converters share, such as where to write the configuration and the report.
 type output struct {
 	Out      string `help:"Write the converted configuration to this file. Default: standard output." placeholder:"FILE"`
 	Report   string `help:"Write the conversion report to this file. The report explains how each setting was handled. Default: standard error." placeholder:"FILE"`
@@ -47,7 +47,7 @@ type postfixCmd struct {
 	output
 }
 
-// Run writes the configuration and the report.
+// Run converts a Postfix configuration and writes the result and the report.
 func (c *postfixCmd) Run(s console.Streams) error {
 	host, err := os.Hostname()
 	if err != nil {
@@ -69,7 +69,7 @@ type eximCmd struct {
 	output
 }
 
-// Run writes the configuration and the report.
+// Run converts an Exim configuration and writes the result and the report.
 func (c *eximCmd) Run(s console.Streams) error {
 	host, err := os.Hostname()
 	if err != nil {
@@ -87,7 +87,7 @@ type sendmailCmd struct {
 	output
 }
 
-// Run writes the configuration and the report.
+// Run converts a Sendmail configuration and writes the result and the report.
 func (c *sendmailCmd) Run(s console.Streams) error {
 	host, err := os.Hostname()
 	if err != nil {
@@ -100,7 +100,8 @@ func (c *sendmailCmd) Run(s console.Streams) error {
 	return c.write(result, c.Config, s)
 }
 
-// absolute is a path that holds wherever the configuration is written.
+// absolutePath makes path absolute, so that it stays valid wherever the configuration is written. It returns
+// path unchanged on error.
 func absolute(path string) string {
 	if whole, err := filepath.Abs(path); err == nil {
 		return whole
@@ -108,20 +109,20 @@ func absolute(path string) string {
 	return path
 }
 
-// Where the node of a machine has its configuration, and takes the mail of the sendmail command.
+// The default configuration directory of the local node, and its socket for the sendmail command.
 const (
 	usualFolder = "/etc/quorumta/"
 	usualSocket = "/run/quorumta/sendmail"
 )
 
-// programs is the socket for the sendmail command: the one that the node has, or the usual one.
-// A node elsewhere than in the usual folder, as for a test, gets none unless it has one: it would
-// take the mail that is meant for the machine's own.
+// sendmailSocket returns the socket path for the sendmail command: the one in the --node file, or else the
+// default. It returns "" for a node without such a socket outside the default directory, such as a test node,
+// which must not receive mail meant for the machine's real node.
 func (o *output) programs() string {
 	if o.Node == "" {
 		return usualSocket
 	}
-	if f, err := config.LoadAny(o.Node, ""); err == nil { // write tells of a file that cannot be read
+	if f, err := config.LoadAny(o.Node, ""); err == nil { // writeResult reports an unreadable file
 		for _, l := range f.Listeners {
 			if l.Local() && l.Submission != nil {
 				return l.Address
@@ -134,8 +135,8 @@ func (o *output) programs() string {
 	return ""
 }
 
-// write puts both texts where they belong. The report comes first: whoever reads the
-// configuration at a terminal has it at the end.
+// writeResult writes the password files, the report and the converted configuration. The report comes before
+// the configuration, so that on a terminal the configuration is printed last.
 func (o *output) write(r *migrate.Result, from string, s console.Streams) error {
 	node := migrate.Node
 	if o.Node != "" {
@@ -172,7 +173,8 @@ func (o *output) write(r *migrate.Result, from string, s console.Streams) error 
 	})
 }
 
-// fit takes out what this version of the program does not know.
+// dropUnsupported removes the converted settings that this version cannot load. Unless leaveOut is set, it
+// then calls Result.Spare with a check that the result is not an open relay.
 func fit(r *migrate.Result, node string, leaveOut bool) error {
 	folder, err := os.MkdirTemp("", "quorumta-import-")
 	if err != nil {
@@ -204,7 +206,8 @@ func fit(r *migrate.Result, node string, leaveOut bool) error {
 	return nil
 }
 
-// isOpen reports whether anybody may send to anybody with a configuration.
+// isOpenRelay writes the configuration text to path, loads it, and reports whether it lets any client send to
+// any recipient.
 func isOpen(path, text string) (bool, error) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		return false, err
@@ -226,7 +229,8 @@ func isOpen(path, text string) (bool, error) {
 	return len(rules.Open(f, stage)) > 0, err
 }
 
-// file writes to a new file, or to the stream where no file is named.
+// writeFile calls write with a new file at path, or with stream if path is empty. It overwrites an existing
+// file only with --force.
 func (o *output) file(path string, stream io.Writer, write func(io.Writer) error) error {
 	if path == "" {
 		return write(stream)
@@ -246,14 +250,14 @@ func (o *output) file(path string, stream io.Writer, write func(io.Writer) error
 }
 
 var (
-	// ownSections are those of a configuration that are about the node, whatever mail it
-	// relays.
+	// nodeSections matches the top-level keys that describe the node itself rather than how it relays mail.
 	ownSections = regexp.MustCompile(`^(node|user|data|cluster|admin|keep|log):`)
-	// relative is a path in them that is relative to the file.
+	// relativePath matches a setting in those sections whose value is a relative path.
 	relative = regexp.MustCompile(`\b(data|ca|cert|key|ca_key|socket): ([\w][\w./-]*)`)
 )
 
-// ofNode takes the sections about the node out of a file.
+// extractNodeSections returns the node-specific sections of a configuration, with relative paths resolved
+// against folder.
 func ofNode(text, folder string) string {
 	var b strings.Builder
 	inside := false

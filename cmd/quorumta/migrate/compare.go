@@ -17,7 +17,8 @@ import (
 	"quorumta/mail"
 )
 
-// compareCmd proves a new configuration by yesterday's mail.
+// compareCmd implements "quorumta import compare", which tests a new configuration against the old mail
+// server's logs.
 type compareCmd struct {
 	Config string   `required:"" help:"New configuration file to test." placeholder:"FILE" type:"existingfile"`
 	Node   string   `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
@@ -26,35 +27,37 @@ type compareCmd struct {
 	JSON   bool     `name:"json" help:"Print the output as JSON."`
 }
 
-// comparison is what came out.
+// comparison is the result of the command. It is also the JSON output.
 type comparison struct {
 	Recipients int `json:"recipients"`
 	Same       int `json:"same"`
-	// NoDNS is how many cannot be told, since the name servers do not answer.
+	// NoDNS counts the recipients that could not be compared because DNS lookups failed.
 	NoDNS int `json:"no_dns,omitempty"`
-	// Groups are those that differ, the largest first.
+	// Groups lists the differences, largest group first.
 	Groups []*group `json:"groups"`
-	// Untold is how many answers hang on what no log can tell, by what that is.
+	// Untold counts the results that depend on information missing from the logs, by the kind of information.
 	Untold map[string]int `json:"untold"`
-	// Unread are lines whose addresses are none, and Headless recipients whose message began before
-	// the logs did: nobody knows whom it was from.
+	// Unread counts the log lines with invalid addresses. Headless counts the recipients whose message arrived
+	// before the logs begin, so that the sender is unknown.
 	Unread   int `json:"unread"`
 	Headless int `json:"headless,omitempty"`
 }
 
-// group are recipients that differ in the same way.
+// group is a set of recipients whose results differ in the same way.
 type group struct {
 	Count int `json:"count"`
-	// Was is what the old relay did, Now what the new configuration does, and By the rule or the
-	// router that decides that.
+	// Was is what the old relay did, Now is what the new configuration does, and By is the rule or router that
+	// decides it.
 	Was string `json:"was"`
 	Now string `json:"now"`
 	By  string `json:"by"`
-	// Hangs is what the answer hangs on that no log can tell.
+	// Hangs lists the information missing from the logs on which the result depends.
 	Hangs []string `json:"hangs,omitempty"`
-	// Like is how many groups by the same rule, with other names, are counted here as well.
+	// Like is the number of similar groups, with the same rule but other hosts or addresses, that were merged
+	// into this one.
 	Like int `json:"like,omitempty"`
-	// File and Line are one of the group, Asked what the old program says of it today.
+	// File and Line identify an example from the log. Asked is the old mail server's current result for that
+	// example.
 	File  string `json:"file"`
 	Line  string `json:"line"`
 	Asked string `json:"asked,omitempty"`
@@ -62,10 +65,10 @@ type group struct {
 	example logs.Recipient
 }
 
-// exitDiffers is the status where some recipients differ, or may, as diff has it.
+// exitDiffers is the exit status if some results differ or could not be compared, as with diff(1).
 const exitDiffers console.Exit = 1
 
-// Run compares.
+// Run replays the logs against the configuration and prints the differences.
 func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 	f, err := config.LoadAny(c.Config, c.Node)
 	if err != nil {
@@ -102,20 +105,21 @@ func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 	return err
 }
 
-// comparer asks a judge about what logs say.
+// comparer compares the outcomes in the logs with the evaluator's results.
 type comparer struct {
 	comparison
 	ctx    context.Context
 	judge  *judge
 	groups map[string]*group
-	// known are the newest results, by the question.
+	// cache holds recent results, keyed by client, sender and recipient.
 	known map[string]*result
 }
 
-// mostKnown bounds the results that are remembered.
+// maxCachedResults limits the size of comparer.cache.
 const mostKnown = 20_000
 
-// result is what becomes of a recipient now.
+// cachedResult returns what the new configuration does with r, from the cache if possible. It fails only if an
+// address is invalid.
 func (c *comparer) result(r *logs.Recipient) (*result, error) {
 	key := strings.Join([]string{r.IP, r.Name, r.Helo, r.Login, r.Service, r.Sender, r.Original, r.Refused, strconv.FormatInt(r.Size, 10)}, "\x00")
 	if now, ok := c.known[key]; ok {
@@ -126,7 +130,7 @@ func (c *comparer) result(r *logs.Recipient) (*result, error) {
 	if errors.Is(err, mail.ErrBadAddress) {
 		return nil, err
 	}
-	if err != nil { // as a node has it
+	if err != nil { // a node would defer the mail
 		now.reply, now.by = "451 4.3.0 "+err.Error(), "nobody can tell"
 	}
 	if len(c.known) >= mostKnown {
@@ -136,10 +140,10 @@ func (c *comparer) result(r *logs.Recipient) (*result, error) {
 	return &now, nil
 }
 
-// recipient compares what became of one.
+// compareRecipient compares the logged outcome for one recipient with the new result, and updates the counts.
 func (c *comparer) recipient(r logs.Recipient) error {
 	if r.Waits {
-		return c.ctx.Err() // what became of it is in a later line
+		return c.ctx.Err() // a later line has the final outcome
 	}
 	c.Recipients++
 	now, err := c.result(&r)
@@ -161,13 +165,14 @@ func (c *comparer) recipient(r logs.Recipient) error {
 	return c.ctx.Err()
 }
 
-// message looks for those who get a message now and did not before.
+// findExtraRecipients records a difference for each address that would now receive the message but did not
+// according to the log.
 func (c *comparer) message(all []logs.Recipient) error {
 	got, changed := map[string]bool{}, map[string]bool{}
 	for i := range all {
 		got[strings.ToLower(all[i].To)] = true
 		if now, err := c.result(&all[i]); err != nil || now.hops(all[i].To) == nil {
-			changed[all[i].Original] = true // which was told already
+			changed[all[i].Original] = true // compareRecipient has already reported this
 		}
 	}
 	for i := range all {
@@ -175,7 +180,7 @@ func (c *comparer) message(all []logs.Recipient) error {
 			changed[r.Original] = true
 			known, _ := c.result(r)
 			now := *known
-			now.looked = false // who gets it is not in the DNS
+			now.looked = false // the set of recipients does not depend on DNS
 			for _, to := range slices.Sorted(maps.Keys(now.ways)) {
 				local, _, _ := strings.Cut(to, "@")
 				if !got[to] && !got[local] {
@@ -187,7 +192,7 @@ func (c *comparer) message(all []logs.Recipient) error {
 	return c.ctx.Err()
 }
 
-// add counts a difference.
+// addDifference counts a difference in its group, creating the group with r as its example if necessary.
 func (c *comparer) add(r *logs.Recipient, now *result, was, is string) {
 	name := strings.Join([]string{was, is, now.by}, "\x00")
 	if c.groups[name] == nil {
@@ -200,10 +205,11 @@ func (c *comparer) add(r *logs.Recipient, now *result, was, is string) {
 	c.groups[name].Count++
 }
 
-// mostAlike is how many groups are told by one rule or router, before the smaller ones are added up.
+// maxSimilarGroups is the maximum number of similar groups reported for one rule or router. Smaller groups are
+// merged into the last one.
 const mostAlike = 10
 
-// summary are groups, the largest first.
+// summarizeGroups sorts groups by size, largest first, and merges similar groups beyond maxSimilarGroups.
 func summary(groups []*group) (out []*group) {
 	slices.SortFunc(groups, func(a, b *group) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.Line, b.Line)) })
 	alike := map[string][]*group{}
@@ -223,7 +229,7 @@ func summary(groups []*group) (out []*group) {
 	return out
 }
 
-// print writes the comparison for people.
+// print writes the comparison as readable text.
 func (c *comparison) print(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "of %d recipients, %d would get the same result\n", c.Recipients, c.Same)

@@ -1,2 +1,3 @@
-// Package migrate is the command import: it reads what other relays are configured by.
+// Package migrate implements the "quorumta import" commands, which convert a Postfix, Exim or Sendmail
+// configuration and test the result against the old server's logs. They never send mail.
 package migrate

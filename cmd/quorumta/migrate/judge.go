@@ -28,24 +28,26 @@ import (
 	decide "quorumta/smtp/rules"
 )
 
-// judge says what a configuration does with a recipient of an old log.
+// evaluator determines what a configuration would do with a recipient from an old log. It is not safe for
+// concurrent use.
 type judge struct {
 	file     *config.File
 	resolver *resolver
 	opened   *rules.Opened
-	// connect and rcpt are the rules of both stages.
+	// connect and rcpt are the policy rules of those two SMTP stages.
 	connect, rcpt []decide.Rule
 	table         *route.Table
 	rewrites      rewrite.Rules
 	sources       policy.Sources
-	// now is the recipient that is judged. What the old relay replied tells what the DNS and block lists
-	// said that day.
+	// current is the recipient being evaluated. The old relay's reply shows what DNS and the blocklists
+	// answered at the time.
 	now *logs.Recipient
-	// hangs are what the answer hangs on that no log can tell.
+	// unknowns collects the information missing from the logs on which the current result depends.
 	hangs map[string]bool
 }
 
-// newJudge reads a configuration. Nothing is sent; the DNS alone is asked.
+// newEvaluator builds the policy rules, rewrite rules and routers of f. Evaluation performs DNS queries but
+// sends no mail.
 func newJudge(f *config.File) (*judge, error) {
 	j := &judge{file: f, hangs: map[string]bool{}, resolver: &resolver{}}
 	settings, err := rules.DNS(f)
@@ -79,15 +81,16 @@ func newJudge(f *config.File) (*judge, error) {
 	return j, nil
 }
 
-// dnsThen is what answers hang on whose DNS may have changed.
+// unknownPastDNS labels results that depend on DNS data that may have changed since the log was written.
 const dnsThen = "the DNS of that day"
 
-// answers are those that rules get to what they ask for.
+// policySources returns stand-ins for the external checks that policy rules can call. They infer the answer
+// from the log where possible; otherwise they return a neutral answer and record it in unknowns.
 func (j *judge) answers() policy.Sources {
 	untold := func(what string) { j.hangs[what] = true }
 	return policy.Sources{
 		Refusal: func(ctx context.Context, f *policy.Facts) (string, error) {
-			if j.now.Original == "" { // the client was refused before it named one
+			if j.now.Original == "" { // the client was rejected before it named a recipient
 				return "", nil
 			}
 			facts := *f
@@ -125,15 +128,16 @@ func (j *judge) answers() policy.Sources {
 	}
 }
 
+// close releases the lookup tables and the resolver.
 func (j *judge) close() {
 	j.opened.Drop()
 	j.resolver.Close()
 }
 
-// ports are services by the port that their listener has.
+// servicePorts maps service names in logs to port suffixes of listener addresses.
 var ports = map[string]string{"submission": ":587", "submissions": ":465", "smtps": ":465"}
 
-// listener is the one that stands for the service of a line.
+// listenerFor returns the name of the listener that corresponds to the logged service, or "" if there is none.
 func (j *judge) listener(r *logs.Recipient) string {
 	port := ports[r.Service]
 	if port == "" && r.Service != "" && strings.Trim(r.Service, "0123456789") == "" {
@@ -160,11 +164,11 @@ func (j *judge) listener(r *logs.Recipient) string {
 	return ""
 }
 
-// facts are those of a recipient.
+// facts builds the policy variables for a logged recipient.
 func (j *judge) facts(ctx context.Context, r *logs.Recipient) (*policy.Facts, error) {
 	f := &policy.Facts{ClientName: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), TLS: r.TLS, Listener: j.listener(r), Size: r.Size, Recipients: 1}
 	f.ClientIP, _ = netip.ParseAddr(r.IP)
-	if f.Helo == "" && r.Refused == "" { // it is not told, and was good enough
+	if f.Helo == "" && r.Refused == "" { // the log omits the HELO name, but it was accepted
 		if f.Helo = r.Name; f.Helo == "" {
 			f.Helo = "[" + r.IP + "]"
 		}
@@ -187,7 +191,7 @@ func (j *judge) facts(ctx context.Context, r *logs.Recipient) (*policy.Facts, er
 	return f, nil
 }
 
-// evaluate asks the configuration about a recipient.
+// evaluate runs the policy rules and routers for a logged recipient and returns the result.
 func (j *judge) evaluate(ctx context.Context, r *logs.Recipient) (result, error) {
 	clear(j.hangs)
 	j.now = r
@@ -197,11 +201,11 @@ func (j *judge) evaluate(ctx context.Context, r *logs.Recipient) (result, error)
 		return out, err
 	}
 	isPostmaster := strings.EqualFold(f.Rcpt.Local, "postmaster") && strings.EqualFold(f.Rcpt.Domain, j.file.Hostname)
-	if isPostmaster { // always taken (RFC 5321, section 4.5.1)
+	if isPostmaster { // always accepted (RFC 5321, section 4.5.1)
 		f.Rcpt, out.by = mail.Address(j.file.Postmaster), "rule postmaster"
 	}
 	to := []mail.Recipient{{Address: f.Rcpt}}
-	if f.ClientIP.IsValid() && !isPostmaster { // of a program of the machine no client was judged
+	if f.ClientIP.IsValid() && !isPostmaster { // mail from a local program has no client to check
 		if to, err = j.admit(f, &out); err != nil || out.reply != "" {
 			out.hangs = j.untold()
 			return out, err
@@ -218,10 +222,11 @@ func (j *judge) evaluate(ctx context.Context, r *logs.Recipient) (result, error)
 	return out, err
 }
 
-// added is how much of a size in a log the old relay may have added itself.
+// sizeAllowance is the number of bytes that the old relay may have added to a message before logging its size.
 const added = 2_000
 
-// admit goes through all that may refuse a client, and returns who gets its mail.
+// applyPolicy applies the size limit and the connect and RCPT rules, and records the decision in out. It
+// returns the recipients to route, or none if the mail is rejected, deferred or discarded.
 func (j *judge) admit(f *policy.Facts, out *result) ([]mail.Recipient, error) {
 	if most := int64(j.file.Limits.Message); most > 0 && f.Size > most+added {
 		out.by, out.reply = "limits.message", fmt.Sprintf("552 5.3.4 more than %d bytes", most)
@@ -257,7 +262,8 @@ func (j *judge) admit(f *policy.Facts, out *result) ([]mail.Recipient, error) {
 	return to.Led(said).Recipients, nil
 }
 
-// rewritten is what the rules for a place make of an address.
+// rewriteAddress returns a as rewritten by the rules for the given place. It returns a unchanged if no rule
+// matches or rewriting fails.
 func (j *judge) rewritten(f *policy.Facts, a mail.Address, in rewrite.Place) mail.Address {
 	if steps, err := j.rewrites.Rewrite(f, a, in, true); err == nil && len(steps) > 0 {
 		return steps[len(steps)-1].Address
@@ -265,13 +271,14 @@ func (j *judge) rewritten(f *policy.Facts, a mail.Address, in rewrite.Place) mai
 	return a
 }
 
-// untold are what the last answer has hung on.
+// sortedUnknowns returns, in sorted order, the missing information on which the last result depended.
 func (j *judge) untold() []string { return slices.Sorted(maps.Keys(j.hangs)) }
 
-// errLoop ends a route that never does.
+// errLoop is returned when alias expansion is too deep or too large.
 var errLoop = errors.New("alias loop detected")
 
-// follow finds where a recipient's mail goes, by all aliases.
+// routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure
+// in out.
 func (j *judge) follow(ctx context.Context, out *result, q route.Request, seen map[string]bool) error {
 	if len(q.Ancestors) > 30 || len(seen) > 1000 {
 		return errLoop

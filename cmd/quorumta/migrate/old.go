@@ -15,15 +15,15 @@ import (
 	"quorumta/internal/config/migrate/logs"
 )
 
-// questionTime bounds a question to the old program.
+// queryTimeout limits one query to the old mail server.
 const questionTime = 20 * time.Second
 
-// reply is the last line of one in a dialogue.
+// finalReplyLine matches the last line of an SMTP reply.
 var reply = regexp.MustCompile(`(?m)^[245]\d\d [^\r\n]*`)
 
-// oldReply is what the program that wrote a line of the log says today of its recipient. No mail is sent.
+// oldReply asks the mail server that wrote a log line how it would handle that recipient now. No mail is sent.
 func oldReply(ctx context.Context, r *logs.Recipient) string {
-	// Strangers write these, and they become arguments and commands.
+	// These values are untrusted, and are used in command arguments and SMTP commands.
 	if strings.HasPrefix(r.Sender, "-") || strings.HasPrefix(r.Original, "-") || strings.HasPrefix(r.IP, "-") ||
 		strings.ContainsAny(r.Sender+r.Original+r.Helo+r.Name+r.Login+r.IP, "\r\n ") {
 		return "not queried, because the address or client name is unsafe to pass to a command"
@@ -39,7 +39,8 @@ func oldReply(ctx context.Context, r *logs.Recipient) string {
 	return r.Program + " cannot be queried"
 }
 
-// eximReply is Exim's reply to the client and, for mail that it takes, where that goes.
+// eximReply returns Exim's routing result (-bt) for mail that was accepted, or its SMTP reply (-bh) for mail
+// that was rejected.
 func eximReply(ctx context.Context, r *logs.Recipient) string {
 	program, err := exec.LookPath("exim4")
 	if err != nil {
@@ -54,8 +55,9 @@ func eximReply(ctx context.Context, r *logs.Recipient) string {
 	return dialogue(exec.CommandContext(ctx, program, "-bh", r.IP), "", r)
 }
 
-// postfixReply is the reply of Postfix's SMTP server. That judges a client only if it runs as Postfix's
-// own user, and XCLIENT tells it who the client is. The services of master.cf have to run.
+// postfixReply returns the reply of Postfix's smtpd for the logged client and recipient. smtpd applies its
+// restrictions only when it runs as the Postfix user, and XCLIENT tells it who the client is. The services in
+// master.cf must be running.
 func postfixReply(ctx context.Context, r *logs.Recipient) string {
 	out, err := exec.CommandContext(ctx, "postconf", "-hx", "daemon_directory", "mail_owner").Output()
 	settings := strings.Fields(string(out))
@@ -71,7 +73,7 @@ func postfixReply(ctx context.Context, r *logs.Recipient) string {
 	}
 	uid, _ := strconv.ParseUint(owner.Uid, 10, 32)
 	gid, _ := strconv.ParseUint(owner.Gid, 10, 32)
-	// Its refusals must not count as a client's in tomorrow's log.
+	// A distinct syslog name keeps these rejections out of later comparisons.
 	cmd := exec.CommandContext(ctx, settings[0]+"/smtpd", "-S", "-o", "smtpd_authorized_xclient_hosts=static:all", "-o", "syslog_name="+logs.Asked)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
 	address := r.IP
@@ -81,11 +83,11 @@ func postfixReply(ctx context.Context, r *logs.Recipient) string {
 	return dialogue(cmd, "XCLIENT ADDR="+address+" NAME="+cmp.Or(r.Name, "[UNAVAILABLE]")+" LOGIN="+cmp.Or(r.Login, "[UNAVAILABLE]")+"\r\n", r)
 }
 
-// dialogue offers a recipient to a server that reads its standard input, and returns the first refusal,
-// or the reply to RCPT.
+// probeRecipient runs an SMTP dialogue up to RCPT on the standard input of cmd, starting with the commands in
+// first. It returns the first negative reply, or else the reply to RCPT.
 func dialogue(cmd *exec.Cmd, first string, r *logs.Recipient) string {
 	cmd.Stdin = strings.NewReader(first + "EHLO " + cmp.Or(r.Helo, r.Name, "localhost") + "\r\nMAIL FROM:<" + r.Sender + ">\r\nRCPT TO:<" + cmp.Or(r.Original, "postmaster") + ">\r\nQUIT\r\n")
-	out, _ := cmd.Output() // what it has printed tells whether it failed
+	out, _ := cmd.Output() // the output shows whether it failed
 	replies := reply.FindAllString(string(out), -1)
 	for _, line := range replies {
 		if line[0] != '2' {

@@ -10,22 +10,23 @@ import (
 	"quorumta/internal/dns"
 )
 
-// mostSilence is how long the name servers may fail, with no answer in between, before they are not
-// asked any more. Else each domain of a log would cost a time-out.
+// maxFailureTime is how long DNS queries may keep failing before the resolver stops sending them. Otherwise
+// every domain in a log would cost a timeout.
 const mostSilence = 20 * time.Second
 
-// resolver notes where the name servers do not answer. It is a route.Resolver.
+// resolver is a route.Resolver that records DNS failures and gives up if they persist.
 type resolver struct {
 	*dns.Resolver
 
 	mu sync.Mutex
-	// failed is set by a question without an answer.
+	// failed is set by a query that fails temporarily or times out.
 	failed bool
-	// silence is the time that was spent on such questions since the last answer.
+	// failureTime is the time spent on such queries since the last answer.
 	silence time.Duration
 }
 
-// lookUp asks one question, unless the name servers are given up.
+// lookUp runs query and records whether it failed. After maxFailureTime of failures, it returns
+// dns.ErrTemporary without running the query.
 func (r *resolver) lookUp(question func() error) error {
 	r.mu.Lock()
 	givenUp := r.silence > mostSilence
@@ -44,7 +45,7 @@ func (r *resolver) lookUp(question func() error) error {
 	return err
 }
 
-// hasFailed reports whether a question had no answer since the last call.
+// checkAndClearFailed reports whether a query has failed since the last call.
 func (r *resolver) hasFailed() (failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,7 +71,7 @@ func (r *resolver) LookupNamed(ctx context.Context, name string) (host dns.Named
 	return host, err
 }
 
-// TakesMail reports whether a domain can get mail.
+// TakesMail reports whether DNS shows that the domain can receive mail.
 func (r *resolver) TakesMail(ctx context.Context, domain string) (takes bool, err error) {
 	err = r.lookUp(func() error { takes, err = r.Resolver.TakesMail(ctx, domain); return err })
 	return takes, err

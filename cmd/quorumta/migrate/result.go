@@ -10,9 +10,10 @@ import (
 	"quorumta/internal/config/migrate/logs"
 )
 
-// hop is where mail goes: a host, or the zero hop, a mailbox of this machine.
+// hop is a next hop. The zero value stands for a local mailbox.
 type hop struct{ host, port string }
 
+// String returns the host, with the port unless it is 25, or a description of a local mailbox.
 func (h hop) String() string {
 	switch {
 	case h.host == "":
@@ -23,33 +24,34 @@ func (h hop) String() string {
 	return net.JoinHostPort(h.host, h.port)
 }
 
-// result is what becomes of a recipient now.
+// result is what the new configuration does with a recipient.
 type result struct {
-	// reply refuses the client; "" where the mail is taken.
+	// reply is the negative SMTP reply, or "" if the mail is accepted.
 	reply string
-	// by is the rule or the router that decides.
+	// by names the rule or router that decided.
 	by string
-	// ways are where the mail goes, by the final recipient. It goes nowhere where there is none.
+	// nextHops holds the next hops of each final recipient. It is empty if the mail is not delivered.
 	ways map[string][]hop
-	// looked: the DNS has named the hosts.
+	// usedDNS is set if the next hops came from DNS.
 	looked bool
-	// failure is why routers have no way for it, or for one in its place.
+	// failure is the routing error for the recipient or one of its expansions.
 	failure string
-	// waits: that failure is for now. blind: a question to the DNS had no answer.
+	// deferred is set if failure is temporary, and dnsFailed if a DNS query failed.
 	waits, blind bool
-	// held: it waits for an operator.
+	// held is set if the mail is put on hold.
 	held bool
-	// hangs are what the answer hangs on that no log can tell.
+	// unknowns lists the information missing from the logs on which the result depends.
 	hangs []string
 }
 
-// hops are where the mail of a final recipient of the log goes; nil: it does not go there.
+// hopsFor returns the next hops for a final recipient in the log, or nil if that recipient would not receive
+// the mail.
 func (n *result) hops(to string) []hop {
 	to = strings.ToLower(to)
 	if strings.Contains(to, "@") && !strings.HasPrefix(to, "|") && !strings.HasPrefix(to, "/") {
 		return n.ways[to]
 	}
-	// A mailbox, a file or a command of this machine.
+	// The recipient is a local mailbox, file or command.
 	for name, hops := range n.ways {
 		if local, _, _ := strings.Cut(name, "@"); hops[0] == (hop{}) && (local == to || to == "" || to[0] == '|' || to[0] == '/') {
 			return hops
@@ -58,7 +60,7 @@ func (n *result) hops(to string) []hop {
 	return nil
 }
 
-// goes says where the mail goes now.
+// describe returns a phrase for what happens to accepted mail, such as "held" or "sent to HOST".
 func (n *result) goes() string {
 	switch {
 	case n.held:
@@ -74,13 +76,15 @@ func (n *result) goes() string {
 	return "thrown away"
 }
 
-// named are the addresses in a reply.
+// addressInReply matches the email and IP addresses in an SMTP reply.
 var named = regexp.MustCompile(`<[^<>]*>:? ?|\[[0-9a-fA-F.:]+\] ?`)
 
-// refusal is a reply as it was given to many.
+// describeRejection describes a negative reply without its addresses, so that similar rejections can be
+// grouped.
 func refusal(reply string) string { return "refused with " + named.ReplaceAllString(reply, "") }
 
-// differs says what was and what is; "" where both are the same.
+// describeDifference describes the logged outcome and the new result for a recipient. It returns two empty
+// strings if they are equivalent.
 func differs(r *logs.Recipient, now *result) (was, is string) {
 	switch {
 	case r.Refused != "" && now.reply != "":
@@ -91,7 +95,7 @@ func differs(r *logs.Recipient, now *result) (was, is string) {
 	case r.Refused != "":
 		return refusal(r.Refused), "taken"
 	case now.reply != "" && r.Failed:
-		return "", "" // the sender hears it at once
+		return "", "" // the mail still fails; the sender only learns it sooner
 	case now.reply != "":
 		return "taken", "refused with " + now.reply
 	case r.Unknown:

@@ -1,5 +1,5 @@
-// Package scene is a small world for the cluster of a demo: people who write, and next hops that
-// take mail, put it off, refuse it, or are not there.
+// Package scene simulates mail traffic for the demo: senders, an application, and next hops that accept, defer
+// or reject mail, or are unreachable.
 package scene
 
 import (
@@ -16,24 +16,24 @@ import (
 	"github.com/emersion/go-smtp"
 )
 
-// The domains of the scene, by what their host does.
+// The simulated domains, named after their behavior.
 const (
-	Well    = "shop.example"    // takes all
-	Full    = "campus.example"  // has a full mailbox, maria's
-	Strict  = "mailhub.example" // knows few people
+	Well    = "shop.example"    // accepts all mail
+	Full    = "campus.example"  // defers mail to maria, whose mailbox is full
+	Strict  = "mailhub.example" // rejects every recipient except lena
 	Away    = "partner.example" // refuses connections
-	Leisure = "slow.example"    // takes a long time
-	Listed  = "prizes.example"  // is refused by the relay
+	Leisure = "slow.example"    // responds slowly to DATA
+	Listed  = "prizes.example"  // is rejected as a sender domain by the relay
 )
 
-// Hops is a next hop for all domains but one, for which there is none.
+// Hops is an SMTP server that acts as the next hop for the simulated recipient domains, except Away.
 type Hops struct {
 	server *smtp.Server
 	at     net.Listener
 	away   string
 }
 
-// Open listens on loopback.
+// Open returns a Hops that listens on a loopback port. Call Run to serve connections.
 func Open() (*Hops, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -56,16 +56,17 @@ func Open() (*Hops, error) {
 	return h, nil
 }
 
-// Away is an address of the scene that refuses connections.
+// Away returns a loopback address that refuses connections.
 func (h *Hops) Away() string { return h.away }
 
-// Run takes mail until ctx ends.
+// Run serves SMTP connections until ctx is canceled.
 func (h *Hops) Run(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { _ = h.server.Close() })()
-	_ = h.server.Serve(h.at) // it ends with Close alone
+	_ = h.server.Serve(h.at) // returns only after Close
 }
 
-// Edit has a node of the cluster send the scene's mail there, keep its content, and refuse who is Listed.
+// Edit returns a node's configuration changed to route the simulated domains to h, retain message content and
+// reject senders in the Listed domain.
 func (h *Hops) Edit(config []byte) []byte {
 	routers := fmt.Sprintf(`
   - {name: away, if: rcpt.domain == %q, hosts: [%q]}
@@ -81,11 +82,12 @@ func (h *Hops) Edit(config []byte) []byte {
 	return bytes.Join([][]byte{config[:end], config[end+1:]}, []byte(routers))
 }
 
-// session answers by the domain and the name of recipients.
+// session is an SMTP session whose replies depend on the recipient's address.
 type session struct{ slow bool }
 
 func (s *session) Mail(string, *smtp.MailOptions) error { s.slow = false; return nil }
 
+// Rcpt defers or rejects the recipients that the Full and Strict domains do not accept.
 func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	name, domain, _ := strings.Cut(strings.ToLower(to), "@")
 	switch {
@@ -98,6 +100,8 @@ func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	return nil
 }
 
+// Data discards the message and replies with a made-up queue ID, after a delay if a recipient is in the
+// Leisure domain.
 func (s *session) Data(r io.Reader) error {
 	if _, err := io.Copy(io.Discard, r); err != nil {
 		return err

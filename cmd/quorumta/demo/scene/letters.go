@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// Letter is a message of somebody in the scene.
+// Letter is the envelope and subject of a simulated message.
 type Letter struct {
 	From    string
 	To      []string
 	Subject string
 }
 
-// letters are what people write, again and again.
+// letters holds the sample messages from which Write picks at random.
 var letters = []Letter{
 	{"billing@" + Well, []string{"maria@" + Full}, "Invoice 2217"},
 	{"tom@" + Well, []string{"lena@" + Strict}, "Re: Thursday’s delivery"},
@@ -30,12 +30,12 @@ var letters = []Letter{
 	{"offers@" + Listed, []string{"tom@" + Well}, "You have won"},
 }
 
-// Write has people write to the nodes, now one and now another, until ctx ends.
+// Write sends a random sample message at each interval, rotating through the nodes, until ctx is canceled.
 func Write(ctx context.Context, nodes []string, every time.Duration) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for i := 0; ; i++ {
-		for try := range nodes { // one may be dead
+		for try := range nodes { // a node may be down
 			if Send(ctx, nodes[(i+try)%len(nodes)], letters[rand.IntN(len(letters))]) == nil {
 				break
 			}
@@ -48,7 +48,7 @@ func Write(ctx context.Context, nodes []string, every time.Duration) {
 	}
 }
 
-// Send hands a letter to a node.
+// Send submits l by SMTP to the node at the given address.
 func Send(ctx context.Context, node string, l Letter) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()

@@ -11,16 +11,17 @@ import (
 	"time"
 )
 
-// Shop is an application that sends by HTTP. Where events are to be posted to nobody answers.
+// Shop simulates an application that sends mail through the HTTP API. Its webhook URL is deliberately
+// unreachable.
 type Shop struct {
-	// At are where applications come in, Key lets the shop in.
+	// At lists the HTTP API addresses of the nodes, and Key is the shop's API key.
 	At  []string
 	Key string
-	// Away is a port that refuses connections.
+	// Away is an address that refuses connections, used for the webhook.
 	Away string
 }
 
-// Sell has the shop write to its customers until ctx ends.
+// Sell registers the webhook and sends an order confirmation at each interval until ctx is canceled.
 func (s *Shop) Sell(ctx context.Context, every time.Duration) {
 	customers := []string{"ann@" + Full, "lena@" + Strict, "hall@" + Strict, "tom@" + Well, "ann@" + Leisure}
 	tick := time.NewTicker(every)
@@ -32,7 +33,7 @@ func (s *Shop) Sell(ctx context.Context, every time.Duration) {
 			hooked = s.request(ctx, at, "WebhookSet", map[string]any{"name": "orders", "url": "https://" + s.Away + "/orders"}) == nil
 		}
 		order := 4000 + i
-		_ = s.request(ctx, at, "MessageSend", map[string]any{ // the node may be dead: customers buy again
+		_ = s.request(ctx, at, "MessageSend", map[string]any{ // ignore errors: the node may be down
 			"key": fmt.Sprint("order-", order), "from": "Shop <orders@" + Well + ">", "to": []string{customers[rand.IntN(len(customers))]},
 			"subject": fmt.Sprintf("Your order %d", order), "text": "Thank you.", "tags": map[string]string{"order": fmt.Sprint(order)},
 		})
@@ -44,7 +45,7 @@ func (s *Shop) Sell(ctx context.Context, every time.Duration) {
 	}
 }
 
-// request asks a node for something.
+// request calls an HTTP API method on the node at addr, with params as the JSON body.
 func (s *Shop) request(ctx context.Context, at, method string, what map[string]any) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
