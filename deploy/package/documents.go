@@ -19,7 +19,7 @@ import (
 
 // buildManPages has the built binary write its man pages and completions, and generates the client's man page
 // from docs/sendmail.md.
-func (j *job) manual() error {
+func (j *job) buildManPages() error {
 	share := filepath.Join(j.Stage, "share")
 	if err := os.MkdirAll(share, 0o755); err != nil {
 		return err
@@ -112,7 +112,7 @@ func writeCompressed(path string, text []byte) error {
 
 // stageDocs assembles the files for /usr/share/doc: the manual, examples and Prometheus files for the node,
 // and a changelog and copyright file for both packages.
-func (j *job) documents() error {
+func (j *job) stageDocs() error {
 	doc := filepath.Join(j.Stage, "doc/quorumta")
 	for from, to := range map[string]string{"docs": ".", "deploy/examples": "examples", "deploy/prometheus": "prometheus"} {
 		if err := os.CopyFS(filepath.Join(doc, to), os.DirFS(filepath.Join(j.Root, from))); err != nil {
@@ -128,7 +128,7 @@ func (j *job) documents() error {
 		changes := fmt.Sprintf("%s (%s) unstable; urgency=medium\n\n  * Built from the source tree at this version.\n\n -- %s  %s\n", name, j.Version, j.Maintainer, j.Made.Format(time.RFC1123Z))
 		if err := errors.Join(
 			os.WriteFile(filepath.Join(j.Stage, name+".rpm.copyright"), rights, 0o644),
-			os.WriteFile(filepath.Join(j.Stage, name+".deb.copyright"), asDebianHas(rights), 0o644),
+			os.WriteFile(filepath.Join(j.Stage, name+".deb.copyright"), debianCopyright(rights), 0o644),
 		); err != nil {
 			return err
 		}
@@ -140,18 +140,18 @@ func (j *job) documents() error {
 }
 
 // apacheLicense matches the text of the Apache License, which every Debian system already has.
-var apache = regexp.MustCompile(`(?s)[ \t]*Apache License\s+Version 2\.0, January 2004.*?END OF TERMS AND CONDITIONS`)
+var apacheLicense = regexp.MustCompile(`(?s)[ \t]*Apache License\s+Version 2\.0, January 2004.*?END OF TERMS AND CONDITIONS`)
 
 // debianCopyright replaces the Apache License text in a copyright file with a reference to Debian's copy.
-func asDebianHas(rights []byte) []byte {
+func debianCopyright(rights []byte) []byte {
 	const where = "The Apache License, Version 2.0, is in /usr/share/common-licenses/Apache-2.0."
-	return append([]byte(where+"\n\n"), apache.ReplaceAll(rights, []byte(where))...)
+	return append([]byte(where+"\n\n"), apacheLicense.ReplaceAll(rights, []byte(where))...)
 }
 
 // copyright returns the license of the program, followed by those of all the modules linked into it.
 func (j *job) copyright(program string) ([]byte, error) {
 	var b bytes.Buffer
-	own, err := licences(j.Root)
+	own, err := readLicenses(j.Root)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (j *job) copyright(program string) ([]byte, error) {
 		own = []byte("quorumta has no license yet.\n")
 	}
 	fmt.Fprintf(&b, "quorumta\n\n%s", own)
-	out, err := j.output("go", "list", "-tags=pebblegozstd", "-deps", "-json=Module", "./cmd/"+program)
+	out, err := j.runCommand("go", "list", "-tags=pebblegozstd", "-deps", "-json=Module", "./cmd/"+program)
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +176,7 @@ func (j *job) copyright(program string) ([]byte, error) {
 		if p.Module == nil || p.Module.Version == "" {
 			continue
 		}
-		text, err := licences(p.Module.Dir)
+		text, err := readLicenses(p.Module.Dir)
 		if err != nil {
 			return nil, err
 		}
@@ -195,7 +195,7 @@ func (j *job) copyright(program string) ([]byte, error) {
 }
 
 // readLicenses returns the concatenated license and notice files in dir.
-func licences(dir string) ([]byte, error) {
+func readLicenses(dir string) ([]byte, error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err

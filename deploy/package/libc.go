@@ -10,7 +10,7 @@ import (
 
 // libcDependency returns the binary's dependency on glibc in the syntax of the package format, deb or rpm. It
 // names the oldest version that has all imported symbols, and is "" if the binary imports none.
-func needsLibc(program, form string) (string, error) {
+func libcDependency(program, form string) (string, error) {
 	f, err := elf.Open(program)
 	if err != nil {
 		return "", err

@@ -53,20 +53,20 @@ func main() {
 
 // run performs all packaging steps in a temporary staging directory.
 func (j *job) run() (err error) {
-	if j.Root, err = j.output("git", "rev-parse", "--show-toplevel"); err != nil {
+	if j.Root, err = j.runCommand("git", "rev-parse", "--show-toplevel"); err != nil {
 		return fmt.Errorf("run this command in a Git checkout of quorumta: %w", err)
 	}
 	if j.To, err = filepath.Abs(j.To); err != nil {
 		return err
 	}
-	if err := j.date(); err != nil {
+	if err := j.readGitMetadata(); err != nil {
 		return err
 	}
 	if j.Stage, err = os.MkdirTemp("", "package"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(j.Stage)) }()
-	for _, step := range []func() error{j.fetch, j.build, j.manual, j.documents, j.pack} {
+	for _, step := range []func() error{j.installTools, j.build, j.buildManPages, j.stageDocs, j.createPackages} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -75,15 +75,15 @@ func (j *job) run() (err error) {
 }
 
 // readGitMetadata sets the commit time from Git, and also the version and maintainer unless they were given.
-func (j *job) date() error {
+func (j *job) readGitMetadata() error {
 	if os.Getenv("DEBEMAIL") == "" {
-		who, err := j.output("git", "log", "-1", "--format=%an <%ae>")
+		who, err := j.runCommand("git", "log", "-1", "--format=%an <%ae>")
 		if err != nil {
 			return fmt.Errorf("read the Git history: %w", err)
 		}
 		j.Maintainer = who
 	}
-	out, err := j.output("git", "log", "-1", "--format=%ct %h")
+	out, err := j.runCommand("git", "log", "-1", "--format=%ct %h")
 	if err != nil {
 		return fmt.Errorf("read the Git history: %w", err)
 	}
@@ -94,19 +94,19 @@ func (j *job) date() error {
 	}
 	j.Made = time.Unix(at, 0).UTC()
 	if j.Version == "" {
-		tag, err := j.output("git", "describe", "--tags", "--match", "v[0-9]*")
+		tag, err := j.runCommand("git", "describe", "--tags", "--match", "v[0-9]*")
 		if err != nil { // no release tag precedes the commit
 			tag = "v0.0.0~" + j.Made.Format("20060102150405") + "." + hash
 		}
 		j.Version = tag
 	}
-	j.Version = versionOf(j.Version)
+	j.Version = packageVersion(j.Version)
 	return nil
 }
 
 // packageVersion converts a tag or "git describe" output to a package version, so that v1.2.0-rc1 sorts before
 // 1.2.0 and v1.2.0-4-gabc after it.
-func versionOf(tag string) string {
+func packageVersion(tag string) string {
 	parts := strings.Split(strings.TrimPrefix(tag, "v"), "-")
 	version := parts[0]
 	for i, part := range parts[1:] {
@@ -120,9 +120,9 @@ func versionOf(tag string) string {
 }
 
 // installTools downloads and builds nfpm and go-md2man in the staging directory.
-func (j *job) fetch() error {
+func (j *job) installTools() error {
 	for _, program := range []string{nfpm, md2man} {
-		if _, err := j.output("env", "GOBIN="+j.Stage, "go", "install", program); err != nil {
+		if _, err := j.runCommand("env", "GOBIN="+j.Stage, "go", "install", program); err != nil {
 			return err
 		}
 	}
@@ -142,12 +142,12 @@ func (j *job) build() error {
 		}
 		names = names[1:]
 	}
-	_, err := j.output(filepath.Join(j.Root, "deploy/build"), append([]string{j.Stage, j.Version}, names...)...)
+	_, err := j.runCommand(filepath.Join(j.Root, "deploy/build"), append([]string{j.Stage, j.Version}, names...)...)
 	return err
 }
 
 // runCommand runs a program in the checkout and returns its trimmed standard output.
-func (j *job) output(name string, args ...string) (string, error) {
+func (j *job) runCommand(name string, args ...string) (string, error) {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = j.Root
 	var said bytes.Buffer
@@ -160,13 +160,13 @@ func (j *job) output(name string, args ...string) (string, error) {
 }
 
 // createPackages creates the .deb and .rpm packages for the node and the client.
-func (j *job) pack() error {
+func (j *job) createPackages() error {
 	if err := os.MkdirAll(j.To, 0o755); err != nil {
 		return err
 	}
 	for file, program := range map[string]string{"node.yaml": "quorumta", "client.yaml": "quorumta-client"} {
 		for _, form := range []string{"deb", "rpm"} {
-			libc, err := needsLibc(filepath.Join(j.Stage, program), form)
+			libc, err := libcDependency(filepath.Join(j.Stage, program), form)
 			if err != nil {
 				return err
 			}

@@ -42,7 +42,7 @@ type program struct {
 
 // By reports whether the base name of path is a sendmail-compatible command name that Run handles, such as
 // sendmail or mailq.
-func By(path string) bool { return slices.Contains(names, filepath.Base(path)) }
+func By(path string) bool { return slices.Contains(commandNames, filepath.Base(path)) }
 
 // Run executes the command line args, which starts with the program name, and returns the exit status.
 func Run(args []string) int {
@@ -60,7 +60,7 @@ func run(ctx context.Context, args []string, p *program) int {
 		}
 		name, args = args[0], args[1:]
 	}
-	err := p.call(ctx, name, args)
+	err := p.dispatch(ctx, name, args)
 	if err == nil {
 		return 0
 	}
@@ -72,16 +72,16 @@ func run(ctx context.Context, args []string, p *program) int {
 }
 
 // commandNames lists the sendmail-compatible names under which the program can be invoked.
-var names = []string{"sendmail", "mailq", "newaliases", "rmail", "runq", "exim", "exim4"}
+var commandNames = []string{"sendmail", "mailq", "newaliases", "rmail", "runq", "exim", "exim4"}
 
 // dispatch parses the arguments of the named command, reads the configuration if needed, and runs the selected
 // mode.
-func (p *program) call(ctx context.Context, name string, args []string) (err error) {
-	if name != "forward" && name != "postfix" && !slices.Contains(names, name) {
+func (p *program) dispatch(ctx context.Context, name string, args []string) (err error) {
+	if name != "forward" && name != "postfix" && !slices.Contains(commandNames, name) {
 		return sendmail.Fail(sendmail.Usage, "%s", usage)
 	}
 	c := &sendmail.Call{}
-	if slices.Contains(names, name) {
+	if slices.Contains(commandNames, name) {
 		if c, err = sendmail.Parse(name, args); err != nil {
 			return err
 		}
@@ -103,17 +103,17 @@ func (p *program) call(ctx context.Context, name string, args []string) (err err
 	case "forward":
 		return p.forward(ctx)
 	case "postfix":
-		return p.postfix(ctx, strings.Join(append(args, postfixQueue)[:1], ""))
+		return p.importPostfixQueue(ctx, strings.Join(append(args, postfixQueue)[:1], ""))
 	}
 	switch c.Mode {
 	case sendmail.Talk:
-		return p.talk(ctx)
+		return p.proxySMTP(ctx)
 	case sendmail.Verify:
 		return p.verify(ctx, c)
 	case sendmail.List:
-		return p.list(ctx, c)
+		return p.listQueue(ctx, c)
 	case sendmail.Operate:
-		return p.operate(ctx, c)
+		return p.runEximAction(ctx, c)
 	case sendmail.Flush:
 		return p.flush(ctx, c)
 	}
@@ -121,7 +121,7 @@ func (p *program) call(ctx context.Context, name string, args []string) (err err
 }
 
 // currentAccount returns the login name and full name of the user who started the program.
-func caller() sendmail.Account {
+func currentAccount() sendmail.Account {
 	uid := strconv.Itoa(os.Getuid())
 	u, err := user.LookupId(uid)
 	if err != nil {
@@ -136,7 +136,7 @@ func caller() sendmail.Account {
 
 // forward sends the mail spooled on this host to the nodes until ctx is canceled.
 func (p *program) forward(ctx context.Context) error {
-	s, err := p.conf.sender()
+	s, err := p.conf.newSender()
 	if err != nil {
 		return &sendmail.Failure{Status: sendmail.Config, Err: err}
 	}

@@ -202,7 +202,7 @@ func TestPackagedConfigOfAnotherAccount(t *testing.T) {
 		if err := os.Chown(os.Getenv(configVariable), 2003, 2003); err != nil {
 			t.Fatal(err)
 		}
-		if c, err := readConfig(); taken != (err == nil) || taken && c.Nodes[0] != socket {
+		if c, err := readConfig(); taken != (err == nil) || taken && c.Nodes[0] != submitSocket {
 			t.Errorf("with %q: %+v, %v", more, c, err)
 		}
 	}

@@ -34,11 +34,11 @@ const (
 	// nodeVariable names the configuration file of a local node, from which the socket paths are taken.
 	nodeVariable = "QUORUMTA_CONFIG"
 	// The default sockets of a local node: mail submission, admin.queue and admin.socket.
-	socket      = "/run/quorumta/sendmail"
-	queueSocket = "/run/quorumta/queue"
-	adminSocket = "/run/quorumta/admin.sock"
+	submitSocket = "/run/quorumta/sendmail"
+	queueSocket  = "/run/quorumta/queue"
+	adminSocket  = "/run/quorumta/admin.sock"
 	// dialTimeout limits the time to connect to a node.
-	dialTime = 5 * time.Second
+	dialTimeout = 5 * time.Second
 )
 
 // config is the content of client.yaml. It is needed if the nodes are on other hosts or use non-default paths.
@@ -61,14 +61,14 @@ type config struct {
 func readConfig() (*config, error) {
 	c := &config{}
 	path := cmp.Or(os.Getenv(configVariable), configFile)
-	err := trusted(path)
+	err := checkOwnership(path)
 	var text []byte
 	if err == nil {
 		text, err = textfile.Read(path)
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && os.Getenv(configVariable) == "":
-	case err != nil && onlyComments(path): // the packaged file, after a chown of the whole directory
+	case err != nil && hasOnlyComments(path): // the packaged file, after a chown of the whole directory
 	case err != nil:
 		return nil, err
 	default:
@@ -77,24 +77,24 @@ func readConfig() (*config, error) {
 		}
 	}
 	if own := os.Getenv(nodeVariable); own != "" && len(c.Nodes) == 0 {
-		if err := c.readNode(own); err != nil {
+		if err := c.readNodeSockets(own); err != nil {
 			return nil, err
 		}
 	}
 	if len(c.Nodes) == 0 {
-		c.Nodes = []string{socket}
+		c.Nodes = []string{submitSocket}
 	}
 	c.Drop = cmp.Or(c.Drop, value.DropFolder)
 	c.Queue, c.Admin = cmp.Or(c.Queue, queueSocket), cmp.Or(c.Admin, adminSocket)
-	c.Domain = cmp.Or(c.Domain, hostname())
+	c.Domain = cmp.Or(c.Domain, mailHostname())
 	return c, nil
 }
 
 // checkOwnership returns an error if the file is world-writable or is owned by anyone but root or the current
 // user. The file names the spool directory, which is written with the current user's permissions.
-func trusted(path string) error {
-	for _, look := range []func(string) (fs.FileInfo, error){os.Lstat, os.Stat} { // check both a symlink and its target
-		info, err := look(path)
+func checkOwnership(path string) error {
+	for _, stat := range []func(string) (fs.FileInfo, error){os.Lstat, os.Stat} { // check both a symlink and its target
+		info, err := stat(path)
 		if err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func trusted(path string) error {
 
 // hasOnlyComments reports whether path is a small file without any setting. Its owner does not matter then,
 // since nothing in it is used.
-func onlyComments(path string) bool {
+func hasOnlyComments(path string) bool {
 	const limit = 64 << 10
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -134,7 +134,7 @@ func onlyComments(path string) bool {
 }
 
 // readNodeSockets takes the submission, queue and admin socket paths from a node's configuration file.
-func (c *config) readNode(path string) error {
+func (c *config) readNodeSockets(path string) error {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return err
@@ -204,7 +204,7 @@ func (c *config) decode(path string, text []byte) error {
 }
 
 // mailHostname returns this host's mail name: Debian's /etc/mailname, else the host name, else "localhost".
-func hostname() string {
+func mailHostname() string {
 	if text, err := textfile.Read("/etc/mailname"); err == nil {
 		if name := strings.TrimSpace(string(text)); isDomain(name) {
 			return name
@@ -224,8 +224,8 @@ func isDomain(name string) bool {
 
 // newSender returns a sender that tries local sockets first, then the remote nodes in random order to spread
 // the load.
-func (c *config) sender() (*submit.Sender, error) {
-	security, err := c.security()
+func (c *config) newSender() (*submit.Sender, error) {
+	security, err := c.tlsConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -255,12 +255,12 @@ func (c *config) sender() (*submit.Sender, error) {
 
 // dialer returns a function that connects to address within dialTimeout.
 func dialer(network, address string) func(context.Context) (net.Conn, error) {
-	d := net.Dialer{Timeout: dialTime}
+	d := net.Dialer{Timeout: dialTimeout}
 	return func(ctx context.Context) (net.Conn, error) { return d.DialContext(ctx, network, address) }
 }
 
 // tlsConfig returns the TLS configuration for remote nodes, or nil if TLS is off.
-func (c *config) security() (*tls.Config, error) {
+func (c *config) tlsConfig() (*tls.Config, error) {
 	if c.TLS == "off" {
 		return nil, nil
 	}

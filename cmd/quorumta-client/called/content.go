@@ -10,7 +10,7 @@ import (
 )
 
 // printContent prints a message's header (vh), body (vb) or both (vc), like Exim's -M options.
-func (p *program) content(ctx context.Context, id, what string) error {
+func (p *program) printContent(ctx context.Context, id, what string) error {
 	var said struct {
 		Text  []byte `json:"text"`
 		Whole bool   `json:"whole"`
@@ -18,8 +18,8 @@ func (p *program) content(ctx context.Context, id, what string) error {
 	q := struct {
 		ID string `json:"id"`
 		By string `json:"by"`
-	}{id, caller().Name}
-	if err := call(ctx, p.conf.Admin, "QueueContent", q, &said); err != nil {
+	}{id, currentAccount().Name}
+	if err := callAPI(ctx, p.conf.Admin, "QueueContent", q, &said); err != nil {
 		return err
 	}
 	text := bytes.ReplaceAll(said.Text, []byte("\r\n"), []byte("\n"))
@@ -28,7 +28,7 @@ func (p *program) content(ctx context.Context, id, what string) error {
 	var err error
 	switch what {
 	case "vh":
-		_, err = fmt.Fprint(out, numbered(string(header)))
+		_, err = fmt.Fprint(out, formatEximHeader(string(header)))
 	case "vb":
 		_, err = out.Write(body)
 	default:
@@ -41,7 +41,7 @@ func (p *program) content(ctx context.Context, id, what string) error {
 }
 
 // formatEximHeader prefixes each header field with its length, as in Exim's spool files.
-func numbered(header string) string {
+func formatEximHeader(header string) string {
 	var b strings.Builder
 	field := ""
 	end := func() {

@@ -20,11 +20,11 @@ import (
 // deliver reads a message from standard input and submits it to a node. Recipients that fail temporarily are
 // spooled on this host. If only some recipients are rejected, the sender gets a bounce.
 func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
-	m, err := c.Message(p.in, caller(), time.Now())
+	m, err := c.Message(p.in, currentAccount(), time.Now())
 	if err != nil {
 		return err
 	}
-	s, err := p.conf.sender()
+	s, err := p.conf.newSender()
 	if err != nil {
 		return &sendmail.Failure{Status: sendmail.Config, Err: err}
 	}
@@ -36,9 +36,9 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 		return &sendmail.Failure{Status: sendmail.InOut, Err: err}
 	}
 	if len(r.Refused) == len(m.To) {
-		return refused(r.Refused)
+		return rejectionError(r.Refused)
 	}
-	if err := p.keep(m, r); err != nil {
+	if err := p.spoolRemaining(m, r); err != nil {
 		return err
 	}
 	if c.Verbose {
@@ -56,11 +56,11 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 	if r, err = s.Send(ctx, report); err != nil {
 		return err
 	}
-	return p.keep(report, r)
+	return p.spoolRemaining(report, r)
 }
 
 // rejectionError returns the error, with its exit status, for a message whose recipients were all rejected.
-func refused(list []submit.Refused) error {
+func rejectionError(list []submit.Refused) error {
 	status := sendmail.Unavailable
 	if strings.HasPrefix(list[0].Reply.Enhanced, "5.1.") {
 		status = sendmail.NoUser
@@ -78,7 +78,7 @@ func refused(list []submit.Refused) error {
 
 // spoolRemaining writes the message to the local spool for the recipients that no node accepted, and logs to
 // syslog that it is not replicated.
-func (p *program) keep(m *submit.Message, r submit.Result) error {
+func (p *program) spoolRemaining(m *submit.Message, r submit.Result) error {
 	if len(r.Left) == 0 {
 		return nil
 	}
@@ -97,13 +97,13 @@ func (p *program) keep(m *submit.Message, r submit.Result) error {
 
 // The exit statuses of -bv, as in Exim.
 const (
-	unknownNow   = 1
-	willNotBeHad = 2
+	exitUnverified = 1
+	exitRejected   = 2
 )
 
 // verify implements -bv: it prints whether a node would accept mail for each address.
 func (p *program) verify(ctx context.Context, c *sendmail.Call) error {
-	s, err := p.conf.sender()
+	s, err := p.conf.newSender()
 	if err != nil {
 		return &sendmail.Failure{Status: sendmail.Config, Err: err}
 	}
@@ -111,18 +111,18 @@ func (p *program) verify(ctx context.Context, c *sendmail.Call) error {
 	if len(list) == 0 {
 		return sendmail.Fail(sendmail.Usage, "no recipient address given")
 	}
-	replies, err := s.Verify(ctx, caller().Name, list)
+	replies, err := s.Verify(ctx, currentAccount().Name, list)
 	if err != nil {
-		return &sendmail.Failure{Status: unknownNow, Err: err}
+		return &sendmail.Failure{Status: exitUnverified, Err: err}
 	}
 	worst := sendmail.Status(0)
 	for i, r := range replies {
 		text := "is accepted"
 		switch {
 		case r.Permanent():
-			text, worst = "is rejected: "+r.String(), willNotBeHad
+			text, worst = "is rejected: "+r.String(), exitRejected
 		case !r.Positive():
-			text, worst = "cannot be verified now: "+r.String(), max(worst, unknownNow)
+			text, worst = "cannot be verified now: "+r.String(), max(worst, exitUnverified)
 		}
 		if _, err := fmt.Fprintf(p.out, "%s %s\n", mail.Printable(list[i]), mail.Printable(text)); err != nil {
 			return err
@@ -136,8 +136,8 @@ func (p *program) verify(ctx context.Context, c *sendmail.Call) error {
 
 // proxySMTP implements -bs: it connects standard input and output to the SMTP service of the first reachable
 // node.
-func (p *program) talk(ctx context.Context) error {
-	s, err := p.conf.sender()
+func (p *program) proxySMTP(ctx context.Context) error {
+	s, err := p.conf.newSender()
 	if err != nil {
 		return &sendmail.Failure{Status: sendmail.Config, Err: err}
 	}

@@ -14,9 +14,9 @@ import (
 )
 
 // writeEximEntry writes a queue listing entry in the format of Exim's -bp.
-func (w *waiting) exim(b *bytes.Buffer, to, _ []string) {
+func (w *queuedMessage) writeEximEntry(b *bytes.Buffer, to, _ []string) {
 	frozen := map[string]string{"held": " *** frozen ***"}[w.State]
-	fmt.Fprintf(b, "%3s %5d %s <%s>%s\n", age(time.Since(w.At)), w.Size, w.eximID(), mail.Printable(w.From), frozen)
+	fmt.Fprintf(b, "%3s %5d %s <%s>%s\n", formatAge(time.Since(w.At)), w.Size, w.eximID(), mail.Printable(w.From), frozen)
 	for _, one := range to {
 		fmt.Fprintf(b, "          %s\n", mail.Printable(one))
 	}
@@ -24,7 +24,7 @@ func (w *waiting) exim(b *bytes.Buffer, to, _ []string) {
 }
 
 // formatAge formats d in minutes, hours or days, depending on its size.
-func age(d time.Duration) string {
+func formatAge(d time.Duration) string {
 	switch {
 	case d < 90*time.Minute:
 		return fmt.Sprintf("%dm", int(max(d, 0).Minutes()))
@@ -36,7 +36,7 @@ func age(d time.Duration) string {
 
 // eximID returns the message ID in Exim's format, as it appears in the log with log.format exim. A locally
 // spooled message has a different kind of ID, so its Exim ID is derived from a hash.
-func (w *waiting) eximID() string {
+func (w *queuedMessage) eximID() string {
 	if id := mail.MessageID(w.ID).Exim(); id != "" {
 		return id
 	}
@@ -45,7 +45,7 @@ func (w *waiting) eximID() string {
 }
 
 // eximActions maps the letters after Exim's -M option to the queue action and the confirmation to print.
-var acts = map[string]struct{ act, said string }{
+var eximActions = map[string]struct{ act, said string }{
 	"":   {"retry", "is being retried"},
 	"f":  {"hold", "is now frozen"},
 	"t":  {"release", "is no longer frozen"},
@@ -58,8 +58,8 @@ var acts = map[string]struct{ act, said string }{
 }
 
 // runEximAction implements Exim's -M options, which hosting control panels use to view and manage messages.
-func (p *program) operate(ctx context.Context, c *sendmail.Call) error {
-	act, known := acts[c.Detail]
+func (p *program) runEximAction(ctx context.Context, c *sendmail.Call) error {
+	act, known := eximActions[c.Detail]
 	if !known {
 		return sendmail.Fail(sendmail.Usage, "option -M%s is not supported; run quorumta help queue to see the available actions", c.Detail)
 	}
@@ -67,12 +67,12 @@ func (p *program) operate(ctx context.Context, c *sendmail.Call) error {
 		return sendmail.Fail(sendmail.Usage, "option -M%s requires at least one message ID", c.Detail)
 	}
 	for _, name := range c.Arguments {
-		id, err := p.find(ctx, name)
+		id, err := p.resolveMessageID(ctx, name)
 		if err != nil {
 			return err
 		}
 		if strings.HasPrefix(c.Detail, "v") {
-			if err := p.view(ctx, id, c.Detail); err != nil {
+			if err := p.viewMessage(ctx, id, c.Detail); err != nil {
 				return err
 			}
 			continue
@@ -81,12 +81,12 @@ func (p *program) operate(ctx context.Context, c *sendmail.Call) error {
 			Act string `json:"act,omitempty"`
 			ID  string `json:"id"`
 			By  string `json:"by"`
-		}{act.act, id, caller().Name}
+		}{act.act, id, currentAccount().Name}
 		method := "QueueAct"
 		if act.act == "" {
 			method = "QueueBounce"
 		}
-		if err := call(ctx, p.conf.Admin, method, q, &struct{}{}); err != nil {
+		if err := callAPI(ctx, p.conf.Admin, method, q, &struct{}{}); err != nil {
 			return err
 		}
 		if _, err := fmt.Fprintf(p.out, "Message %s %s\n", mail.Printable(name), act.said); err != nil {
@@ -97,21 +97,21 @@ func (p *program) operate(ctx context.Context, c *sendmail.Call) error {
 }
 
 // viewMessage prints a message's history (vl), or its header or body.
-func (p *program) view(ctx context.Context, id, what string) error {
+func (p *program) viewMessage(ctx context.Context, id, what string) error {
 	if what == "vl" {
-		return p.history(ctx, id)
+		return p.printHistory(ctx, id)
 	}
-	return p.content(ctx, id, what)
+	return p.printContent(ctx, id, what)
 }
 
 // resolveMessageID converts a message ID in quorumta's or Exim's format to quorumta's. For Exim's format, it
 // searches the queue.
-func (p *program) find(ctx context.Context, name string) (string, error) {
+func (p *program) resolveMessageID(ctx context.Context, name string) (string, error) {
 	if id, err := mail.ParseMessageID(name); err == nil {
 		return string(id), nil
 	}
 	found := ""
-	if err := p.each(ctx, func(w *waiting) {
+	if err := p.forEachQueued(ctx, func(w *queuedMessage) {
 		if w.eximID() == name {
 			found = w.ID
 		}
@@ -125,7 +125,7 @@ func (p *program) find(ctx context.Context, name string) (string, error) {
 }
 
 // printHistory prints a message's events, like Exim's -Mvl.
-func (p *program) history(ctx context.Context, id string) error {
+func (p *program) printHistory(ctx context.Context, id string) error {
 	var shown struct {
 		History []struct {
 			Event     string    `json:"event"`
@@ -141,7 +141,7 @@ func (p *program) history(ctx context.Context, id string) error {
 	q := struct {
 		ID string `json:"id"`
 	}{id}
-	if err := call(ctx, p.conf.Admin, "QueueShow", q, &shown); err != nil {
+	if err := callAPI(ctx, p.conf.Admin, "QueueShow", q, &shown); err != nil {
 		return err
 	}
 	for _, e := range shown.History {

@@ -21,7 +21,7 @@ const postfixQueue = "/var/spool/postfix"
 
 // importPostfixQueue submits the messages left in the queue of a stopped Postfix, and removes each file once
 // it has been submitted or spooled. Held messages are skipped unless their directory is named.
-func (p *program) postfix(ctx context.Context, folder string) error {
+func (p *program) importPostfixQueue(ctx context.Context, folder string) error {
 	if text, err := os.ReadFile(filepath.Join(folder, "pid/master.pid")); err == nil {
 		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
 		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
@@ -45,7 +45,7 @@ func (p *program) postfix(ctx context.Context, folder string) error {
 			if info, err := e.Info(); err != nil || info.Mode()&0o100 == 0 { // incomplete file, never acknowledged to the client
 				return err
 			}
-			if err := p.letter(ctx, path); err != nil {
+			if err := p.submitQueueFile(ctx, path); err != nil {
 				left++
 				fmt.Fprintf(p.err, "%s was not sent: %v\n", path, err)
 				return nil
@@ -65,14 +65,14 @@ func (p *program) postfix(ctx context.Context, folder string) error {
 }
 
 // submitQueueFile submits the message in a Postfix queue file to its remaining recipients.
-func (p *program) letter(ctx context.Context, path string) error {
+func (p *program) submitQueueFile(ctx context.Context, path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.Close() }()
-	l := &letter{file: f}
-	from, to, err := l.envelope()
+	l := &queueFile{file: f}
+	from, to, err := l.readEnvelope()
 	if err != nil || len(to) == 0 { // no recipients remain if to is empty
 		return err
 	}
@@ -87,7 +87,7 @@ func (p *program) letter(ctx context.Context, path string) error {
 
 // queueFile reads a Postfix queue file. Each record consists of a type byte, a length in 7-bit groups with the
 // lowest first, and that many bytes. Postfix's rec_type.h lists the types.
-type letter struct {
+type queueFile struct {
 	file  *os.File
 	in    *bufio.Reader
 	jumps int
@@ -106,41 +106,41 @@ const (
 	recordPointer   = 'p'
 	recordEnd       = 'E'
 	// maxRecordSize and maxJumps limit the work that a corrupt file can cause.
-	longestRecord = 1 << 20
-	mostJumps     = 100_000
+	maxRecordSize = 1 << 20
+	maxJumps      = 100_000
 )
 
-var errLetter = errors.New("incomplete or invalid Postfix queue file")
+var errQueueFile = errors.New("incomplete or invalid Postfix queue file")
 
 // nextRecord returns the next record, following the pointer records that milter edits leave.
-func (l *letter) next() (kind byte, text []byte, err error) {
+func (l *queueFile) nextRecord() (kind byte, text []byte, err error) {
 	for {
 		if kind, err = l.in.ReadByte(); err != nil {
-			return 0, nil, errLetter
+			return 0, nil, errQueueFile
 		}
 		length := 0
 		for shift := 0; ; shift += 7 {
 			b, err := l.in.ReadByte()
 			if err != nil || shift > 28 {
-				return 0, nil, errLetter
+				return 0, nil, errQueueFile
 			}
 			if length |= int(b&0x7f) << shift; b < 0x80 {
 				break
 			}
 		}
-		if length > longestRecord {
-			return 0, nil, errLetter
+		if length > maxRecordSize {
+			return 0, nil, errQueueFile
 		}
 		text = make([]byte, length)
 		if _, err := io.ReadFull(l.in, text); err != nil {
-			return 0, nil, errLetter
+			return 0, nil, errQueueFile
 		}
 		if kind != recordPointer {
 			return kind, text, nil
 		}
 		at, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-		if l.jumps++; err != nil || l.jumps > mostJumps {
-			return 0, nil, errLetter
+		if l.jumps++; err != nil || l.jumps > maxJumps {
+			return 0, nil, errQueueFile
 		}
 		if at > 0 {
 			if err := l.seek(at); err != nil {
@@ -151,7 +151,7 @@ func (l *letter) next() (kind byte, text []byte, err error) {
 }
 
 // seek continues reading at the given file offset.
-func (l *letter) seek(at int64) error {
+func (l *queueFile) seek(at int64) error {
 	if _, err := l.file.Seek(at, io.SeekStart); err != nil {
 		return err
 	}
@@ -160,12 +160,12 @@ func (l *letter) seek(at int64) error {
 }
 
 // readEnvelope reads the whole file to find the sender and the undelivered recipients, then rewinds it.
-func (l *letter) envelope() (from string, to []string, err error) {
+func (l *queueFile) readEnvelope() (from string, to []string, err error) {
 	if err := l.seek(0); err != nil {
 		return "", nil, err
 	}
 	for {
-		switch kind, text, err := l.next(); {
+		switch kind, text, err := l.nextRecord(); {
 		case err != nil:
 			return "", nil, err
 		case kind == recordFrom:
@@ -182,12 +182,12 @@ func (l *letter) envelope() (from string, to []string, err error) {
 }
 
 // Read implements io.Reader for the message content, with LF line endings.
-func (l *letter) Read(b []byte) (int, error) {
+func (l *queueFile) Read(b []byte) (int, error) {
 	for len(l.left) == 0 {
 		if l.ended {
 			return 0, io.EOF
 		}
-		kind, text, err := l.next()
+		kind, text, err := l.nextRecord()
 		switch {
 		case err != nil:
 			return 0, err

@@ -18,7 +18,7 @@ import (
 )
 
 // queuedMessage is a message in a node's QueueList response.
-type waiting struct {
+type queuedMessage struct {
 	ID         string      `json:"id"`
 	At         time.Time   `json:"at"`
 	State      string      `json:"state"`
@@ -35,7 +35,7 @@ type recipient struct {
 }
 
 // pendingRecipients returns the recipients that are still queued and, for each, its last failure.
-func (w *waiting) open() (to, why []string) {
+func (w *queuedMessage) pendingRecipients() (to, why []string) {
 	for _, r := range w.Recipients {
 		if r.State == "pending" || r.State == "in_flight" || r.State == "held" {
 			to, why = append(to, r.Address), append(why, cmp.Or(r.Reply, r.Error))
@@ -46,13 +46,13 @@ func (w *waiting) open() (to, why []string) {
 
 // callAPI calls an admin API method over a Unix socket. It sends request and decodes the reply into response,
 // both as JSON.
-func call(ctx context.Context, socket, method string, q, a any) error {
-	text, err := json.Marshal(q)
+func callAPI(ctx context.Context, socket, method string, request, response any) error {
+	text, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{Timeout: dialTime}).DialContext(ctx, "unix", socket)
+		return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "unix", socket)
 	}}}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node/v1/"+method, bytes.NewReader(text))
 	if err != nil {
@@ -71,21 +71,21 @@ func call(ctx context.Context, socket, method string, q, a any) error {
 		_ = json.NewDecoder(answer.Body).Decode(&said) // fall back to the HTTP status
 		return errors.New(mail.Printable(cmp.Or(said.Message, answer.Status)))
 	}
-	return json.NewDecoder(answer.Body).Decode(a)
+	return json.NewDecoder(answer.Body).Decode(response)
 }
 
 // forEachQueued calls f for each message in the cluster's queue.
-func (p *program) each(ctx context.Context, f func(*waiting)) error {
+func (p *program) forEachQueued(ctx context.Context, f func(*queuedMessage)) error {
 	q := struct {
 		Cursor string `json:"cursor,omitempty"`
 		Limit  int    `json:"limit"`
 	}{Limit: 1000}
 	for {
 		var page struct {
-			Messages []waiting `json:"messages"`
-			Cursor   string    `json:"cursor"`
+			Messages []queuedMessage `json:"messages"`
+			Cursor   string          `json:"cursor"`
 		}
-		if err := call(ctx, p.conf.Queue, "QueueList", q, &page); err != nil {
+		if err := callAPI(ctx, p.conf.Queue, "QueueList", q, &page); err != nil {
 			return err
 		}
 		for i := range page.Messages {
@@ -99,21 +99,21 @@ func (p *program) each(ctx context.Context, f func(*waiting)) error {
 
 // listQueue prints the cluster's queue and the local spool, as far as the user may read them. It uses the
 // format of Postfix's mailq, or Exim's when invoked as exim.
-func (p *program) list(ctx context.Context, c *sendmail.Call) error {
+func (p *program) listQueue(ctx context.Context, c *sendmail.Call) error {
 	var b bytes.Buffer
-	write := (*waiting).postfix
+	write := (*queuedMessage).writePostfixEntry
 	if c.Exim() {
-		write = (*waiting).exim
+		write = (*queuedMessage).writeEximEntry
 	}
 	count, size := 0, int64(0)
-	show := func(w *waiting) {
-		if to, why := w.open(); len(to) > 0 {
+	show := func(w *queuedMessage) {
+		if to, why := w.pendingRecipients(); len(to) > 0 {
 			count, size = count+1, size+w.Size
 			write(w, &b, to, why)
 		}
 	}
-	asked := p.each(ctx, show)
-	if err := p.here(show); asked != nil && err != nil {
+	asked := p.forEachQueued(ctx, show)
+	if err := p.forEachSpooled(show); asked != nil && err != nil {
 		return &sendmail.Failure{Status: sendmail.Unavailable, Err: fmt.Errorf("cannot reach a node at %s; check that it is running and that admin.queue is set in its configuration: %w", p.conf.Queue, asked)}
 	}
 	if asked != nil {
@@ -135,7 +135,7 @@ func (p *program) list(ctx context.Context, c *sendmail.Call) error {
 }
 
 // forEachSpooled calls f for each message in this host's spool directory.
-func (p *program) here(f func(*waiting)) error {
+func (p *program) forEachSpooled(f func(*queuedMessage)) error {
 	folder := drop.Folder(p.conf.Drop)
 	names, err := folder.Names()
 	if err != nil {
@@ -146,7 +146,7 @@ func (p *program) here(f func(*waiting)) error {
 		if err != nil {
 			continue // already forwarded, or not a message
 		}
-		w := waiting{ID: name, At: m.At, From: m.From, Size: m.Content.Size()}
+		w := queuedMessage{ID: name, At: m.At, From: m.From, Size: m.Content.Size()}
 		_ = m.Close()
 		for _, to := range m.To {
 			w.Recipients = append(w.Recipients, recipient{Address: to, State: "pending", Error: "spooled on this host until a node is available"})
@@ -158,7 +158,7 @@ func (p *program) here(f func(*waiting)) error {
 
 // writePostfixEntry writes a queue listing entry in the format of Postfix's mailq. The ID is in hex, because
 // programs that parse the listing expect that.
-func (w *waiting) postfix(b *bytes.Buffer, to, why []string) {
+func (w *queuedMessage) writePostfixEntry(b *bytes.Buffer, to, why []string) {
 	mark := map[string]string{"held": "!", "in_flight": "*"}[w.State]
 	fmt.Fprintf(b, "%-11s %8d %s  %s\n", cmp.Or(mail.MessageID(w.ID).Hex(), fmt.Sprintf("%X", w.ID[:min(6, len(w.ID))]))+mark, w.Size, w.At.Local().Format("Mon Jan _2 15:04:05"), cmp.Or(mail.Printable(w.From), "MAILER-DAEMON"))
 	last := ""
@@ -181,7 +181,7 @@ func (p *program) flush(ctx context.Context, c *sendmail.Call) error {
 		All    bool   `json:"all,omitempty"`
 		Sender string `json:"sender,omitempty"`
 		Domain string `json:"domain,omitempty"`
-	}{Act: "retry", By: caller().Name, All: true}
+	}{Act: "retry", By: currentAccount().Name, All: true}
 	what := strings.TrimLeft(c.Detail, "qifl")  // ignore Exim's queue run modifiers
 	if len(what) == 1 && len(c.Arguments) > 0 { // exim -R example.com
 		what += c.Arguments[0]
@@ -196,5 +196,5 @@ func (p *program) flush(ctx context.Context, c *sendmail.Call) error {
 			return sendmail.Fail(sendmail.Usage, "option -q%s is not supported; nodes retry automatically according to the retry section of their configuration", c.Detail)
 		}
 	}
-	return call(ctx, p.conf.Admin, "QueueAct", q, &struct{}{})
+	return callAPI(ctx, p.conf.Admin, "QueueAct", q, &struct{}{})
 }

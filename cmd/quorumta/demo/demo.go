@@ -33,7 +33,7 @@ type Options struct {
 }
 
 // drainTimeout is how long the queue may take to empty at the end.
-const settle = 2 * time.Minute
+const drainTimeout = 2 * time.Minute
 
 // ErrBroken is returned when mail was lost, or was delivered when it should not have been.
 var ErrBroken = errors.New("the demo found lost or unexpected mail: see the table above; run it with --keep to keep the node logs")
@@ -116,7 +116,7 @@ func relay(ctx context.Context, o Options, line *timeline) (load.Report, error) 
 	} else if err != nil {
 		return report, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, settle)
+	waiting, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	if err := line.trial.WaitEmpty(waiting); err != nil {
 		line.printf("Sending has stopped, but mail is still queued: %v", err)

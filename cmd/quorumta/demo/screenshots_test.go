@@ -41,13 +41,13 @@ func TestScreenshots(t *testing.T) {
 	b.enter(s)
 	const sender = "accounts@" + scene.Well // the background traffic does not use this address
 	b.send(s, scene.Letter{From: sender, To: []string{"maria@" + scene.Full, "lena@" + scene.Well, "tom@" + scene.Well}, Subject: "Invoice 2218"})
-	b.reloadUntil(s.URL(s.alive())+"/messages?q=from:"+sender, "Mailbox is full")
+	b.reloadUntil(s.URL(s.firstRunningNode())+"/messages?q=from:"+sender, "Mailbox is full")
 	b.click(".mail a")
 	b.see("Delivered to 2 other recipients")
 	b.see("Route for")
 	b.screenshot(filepath.Join(dir, "web-message.png"))
 
-	b.reloadUntil(s.URL(s.alive())+"/", "is refusing connections", scene.Full, "median latency")
+	b.reloadUntil(s.URL(s.firstRunningNode())+"/", "is refusing connections", scene.Full, "median latency")
 	// The statistics are cached. Wait for their next update, so that they agree with the queue size.
 	var asOf string
 	b.do(chromedp.Evaluate(`document.body.innerText.match(/Data as of [\d:]+/)[0]`, &asOf))

@@ -28,8 +28,8 @@ import (
 
 // The offsets of a node's web UI port and HTTP API port from its SMTP port.
 const (
-	viewPorts = 500
-	apiPorts  = 600
+	webPortOffset = 500
+	apiPortOffset = 600
 )
 
 // Show runs a cluster with simulated mail traffic and serves its web UI until ctx is canceled or o.For has
@@ -72,9 +72,9 @@ func Show(ctx context.Context, o Options, out io.Writer) error {
 // Stage is a running demo cluster with its simulated senders and next hops.
 type Stage struct {
 	*trial.Trial
-	cancel context.CancelFunc
-	ended  sync.WaitGroup
-	own    *http.CrossOriginProtection
+	cancel      context.CancelFunc
+	wg          sync.WaitGroup
+	originCheck *http.CrossOriginProtection
 }
 
 // Begin starts a Stage in dir, with the web UI and HTTP API enabled on every node. The caller must close it.
@@ -93,26 +93,26 @@ func Begin(ctx context.Context, binary, dir string, nodes int) (*Stage, error) {
 		return nil, fmt.Errorf("cannot write the API key file: %w", err)
 	}
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	s := &Stage{cancel: cancel, own: http.NewCrossOriginProtection()}
-	s.ended.Go(func() { hops.Run(running) })
+	s := &Stage{cancel: cancel, originCheck: http.NewCrossOriginProtection()}
+	s.wg.Go(func() { hops.Run(running) })
 	starting, late := context.WithTimeout(ctx, 2*time.Minute)
 	defer late()
 	s.Trial, err = trial.Start(starting, trial.Options{
 		Binary: binary, Dir: dir, Nodes: nodes,
 		Edit: func(_ string, config []byte) []byte {
-			smtp := portOf(config)
-			shop.At = append(shop.At, beside(smtp, apiPorts))
+			smtp := smtpAddress(config)
+			shop.At = append(shop.At, offsetPort(smtp, apiPortOffset))
 			return fmt.Appendf(hops.Edit(config), "view: {listen: %q, tls: off}\napi: {listen: %q, tls: off, keys: %q, suppress: 24h, webhooks: {allow: loopback}}\n",
-				viewOf(smtp), beside(smtp, apiPorts), known)
+				webAddress(smtp), offsetPort(smtp, apiPortOffset), known)
 		},
 	})
 	if err != nil {
 		cancel()
-		s.ended.Wait()
+		s.wg.Wait()
 		return nil, fmt.Errorf("cannot start the demo cluster: %w", err)
 	}
-	s.ended.Go(func() { scene.Write(running, s.Cluster.SMTP(), 400*time.Millisecond) })
-	s.ended.Go(func() { shop.Sell(running, 3*time.Second) })
+	s.wg.Go(func() { scene.Write(running, s.Cluster.SMTP(), 400*time.Millisecond) })
+	s.wg.Go(func() { shop.Sell(running, 3*time.Second) })
 	return s, nil
 }
 
@@ -120,28 +120,28 @@ func Begin(ctx context.Context, binary, dir string, nodes int) (*Stage, error) {
 func (s *Stage) Close() {
 	s.cancel()
 	s.Trial.Close()
-	s.ended.Wait()
+	s.wg.Wait()
 }
 
 // smtpAddress extracts the address of the "mx" listener from a generated configuration.
-func portOf(config []byte) string {
+func smtpAddress(config []byte) string {
 	_, rest, _ := bytes.Cut(config, []byte("name: mx, address: \""))
 	address, _, _ := bytes.Cut(rest, []byte{'"'})
 	return string(address)
 }
 
 // webAddress returns the web UI address of the node with the given SMTP address.
-func viewOf(smtp string) string { return beside(smtp, viewPorts) }
+func webAddress(smtp string) string { return offsetPort(smtp, webPortOffset) }
 
 // offsetPort returns address with its port number increased by offset.
-func beside(address string, ports int) string {
+func offsetPort(address string, offset int) string {
 	host, port, _ := net.SplitHostPort(address)
 	n, _ := strconv.Atoi(port)
-	return net.JoinHostPort(host, strconv.Itoa(n+ports))
+	return net.JoinHostPort(host, strconv.Itoa(n+offset))
 }
 
 // URL returns the base URL of a node's web UI.
-func (s *Stage) URL(n *proc.Node) string { return "http://" + viewOf(n.SMTP) }
+func (s *Stage) URL(n *proc.Node) string { return "http://" + webAddress(n.SMTP) }
 
 // Link returns a login link for the web UI from the first running node that provides one.
 func (s *Stage) Link(ctx context.Context) (string, error) {
@@ -156,29 +156,29 @@ func (s *Stage) Link(ctx context.Context) (string, error) {
 }
 
 // buttonsTemplate renders the buttons that kill and start nodes, which appear above every page.
-const strip = `<aside class="acts" aria-label="Demo"><form method="post" action="/demo" class="acts">{{range .}}
+const buttonsTemplate = `<aside class="acts" aria-label="Demo"><form method="post" action="/demo" class="acts">{{range .}}
 <button name="{{if .Running}}kill{{else}}start{{end}}" value="{{.Name}}"{{if .Running}} class="grave"{{end}}>{{if .Running}}Kill{{else}}Start{{end}} {{.Name}}</button>{{end}}</form></aside>`
 
 // Handler returns a reverse proxy to the web UI of a running node, with the demo's buttons added. Visitors are
 // logged in automatically.
 func (s *Stage) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /demo", s.press)
+	mux.HandleFunc("POST /demo", s.handleButton)
 	proxy := &httputil.ReverseProxy{
 		FlushInterval: -1,
 		Rewrite: func(r *httputil.ProxyRequest) {
-			if to, err := url.Parse(s.URL(s.alive())); err == nil {
+			if to, err := url.Parse(s.URL(s.firstRunningNode())); err == nil {
 				r.SetURL(to)
 			}
 			r.Out.Host = r.In.Host // the web UI compares Host with the origin of forms
 			r.Out.Header.Del("Accept-Encoding")
 		},
-		ModifyResponse: s.above,
+		ModifyResponse: s.injectButtons,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) {
 			w.Header().Set("Content-Type", "text/html; charset=utf-8")
 			w.WriteHeader(http.StatusBadGateway)
 			fmt.Fprint(w, "<!doctype html><title>No node is responding</title><h1>No node is responding</h1>")
-			_, _ = w.Write(s.buttons())
+			_, _ = w.Write(s.renderButtons())
 		},
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -196,26 +196,26 @@ func (s *Stage) Handler() http.Handler {
 		}
 		proxy.ServeHTTP(w, r)
 	})
-	return s.own.Handler(mux)
+	return s.originCheck.Handler(mux)
 }
 
 // firstRunningNode returns the first node that is running, or the first node if none is.
-func (s *Stage) alive() *proc.Node {
+func (s *Stage) firstRunningNode() *proc.Node {
 	nodes := s.Cluster.Nodes
 	return nodes[max(0, slices.IndexFunc(nodes, (*proc.Node).Running))]
 }
 
 // renderButtons returns the HTML for the buttons that kill and start nodes.
-func (s *Stage) buttons() []byte {
+func (s *Stage) renderButtons() []byte {
 	var b bytes.Buffer
-	if err := template.Must(template.New("strip").Parse(strip)).Execute(&b, s.Cluster.Nodes); err != nil {
+	if err := template.Must(template.New("strip").Parse(buttonsTemplate)).Execute(&b, s.Cluster.Nodes); err != nil {
 		return []byte(template.HTMLEscapeString(err.Error()))
 	}
 	return b.Bytes()
 }
 
 // injectButtons inserts the demo's buttons above the header of an HTML response.
-func (s *Stage) above(r *http.Response) error {
+func (s *Stage) injectButtons(r *http.Response) error {
 	if !strings.HasPrefix(r.Header.Get("Content-Type"), "text/html") {
 		return nil
 	}
@@ -225,7 +225,7 @@ func (s *Stage) above(r *http.Response) error {
 	}
 	_ = r.Body.Close()
 	if i := bytes.Index(text, []byte("<header>")); i >= 0 {
-		text = slices.Concat(text[:i], s.buttons(), text[i:])
+		text = slices.Concat(text[:i], s.renderButtons(), text[i:])
 	}
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(text)), int64(len(text))
 	r.Header.Set("Content-Length", strconv.Itoa(len(text)))
@@ -233,7 +233,7 @@ func (s *Stage) above(r *http.Response) error {
 }
 
 // handleButton kills or starts the node named in the form, then redirects to the home page.
-func (s *Stage) press(w http.ResponseWriter, r *http.Request) {
+func (s *Stage) handleButton(w http.ResponseWriter, r *http.Request) {
 	for _, n := range s.Cluster.Nodes {
 		switch n.Name {
 		case r.PostFormValue("kill"):

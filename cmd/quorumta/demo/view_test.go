@@ -190,7 +190,7 @@ func (b *browser) deliver(s *Stage, l scene.Letter) (page string) {
 	l.Subject += " " + mark
 	b.send(s, l)
 	for range 100 {
-		b.do(chromedp.Navigate(s.URL(s.alive())+"/messages?q=subject:"+mark), chromedp.WaitVisible("h1", chromedp.ByQuery),
+		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages?q=subject:"+mark), chromedp.WaitVisible("h1", chromedp.ByQuery),
 			chromedp.Evaluate(`document.querySelector(".mail a")?.href ?? ""`, &page))
 		if page != "" {
 			return page
@@ -204,7 +204,7 @@ func TestPages(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.enter(s)
 	message := b.deliver(s, scene.Letter{From: "pages@" + scene.Well, To: []string{"maria@" + scene.Full, "lena@" + scene.Well}, Subject: "Invoice 2218"})
-	base := s.URL(s.alive())
+	base := s.URL(s.firstRunningNode())
 	axe := accessible(t)
 	for _, page := range []struct{ at, says string }{
 		{base + "/", "Mail is flowing."},
@@ -280,7 +280,7 @@ func TestFaultsAreFound(t *testing.T) {
 		"label":          `main.append(document.createElement("input"))`,
 		"color-contrast": `const x = document.createElement("p"); x.textContent = "pale"; x.className = "pale"; main.append(x); x.style.color = "rgb(200, 200, 200)"; x.style.background = "rgb(255, 255, 255)"`,
 	} {
-		b.do(chromedp.Navigate(s.URL(s.alive())+"/messages"), chromedp.Evaluate(`{ const main = document.getElementById("main"); `+plant+` }`, nil))
+		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages"), chromedp.Evaluate(`{ const main = document.getElementById("main"); `+plant+` }`, nil))
 		if found := b.violations(axe); len(found) != 1 || !strings.HasPrefix(found[0], fault+": ") {
 			t.Errorf("%s is planted, and %q is found", fault, found)
 		}
@@ -303,7 +303,7 @@ func TestMarkupStaysText(t *testing.T) {
 	b.enter(s)
 	const markup = `<img src=x onerror=document.title='broken'><b>bold</b>`
 	page := b.deliver(s, scene.Letter{From: `"<b>bold</b>"@` + scene.Well, To: []string{"maria@" + scene.Full}, Subject: markup})
-	for _, at := range []string{page, s.URL(s.alive()) + "/messages?q=subject:onerror", s.URL(s.alive()) + "/messages?q=%3Cb%3Ebold%3C/b%3E", s.URL(s.alive()) + "/site/%3Cb%3Ebold%3C%2Fb%3E", s.URL(s.alive()) + "/senders?last=hour"} {
+	for _, at := range []string{page, s.URL(s.firstRunningNode()) + "/messages?q=subject:onerror", s.URL(s.firstRunningNode()) + "/messages?q=%3Cb%3Ebold%3C/b%3E", s.URL(s.firstRunningNode()) + "/site/%3Cb%3Ebold%3C%2Fb%3E", s.URL(s.firstRunningNode()) + "/senders?last=hour"} {
 		var bold int
 		var title string
 		b.do(chromedp.Navigate(at))
@@ -347,7 +347,7 @@ func TestActs(t *testing.T) {
 	for range 3 {
 		b.deliver(s, scene.Letter{From: others, To: []string{"maria@" + scene.Full}, Subject: "Many"})
 	}
-	b.do(chromedp.Navigate(s.URL(s.alive()) + "/messages?q=from:" + others))
+	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/messages?q=from:" + others))
 	b.see("3 messages")
 	b.click(`a[href^="/act?"]`)
 	b.click(`a[href^="/act/remove"]`)
@@ -356,10 +356,10 @@ func TestActs(t *testing.T) {
 	b.send(s, scene.Letter{From: others, To: []string{"maria@" + scene.Full}, Subject: "Later"})
 	b.do(chromedp.SendKeys("#why", "a test", chromedp.ByQuery), follow("form.panel button"))
 	b.see("Removed: 3 messages")
-	b.do(chromedp.Navigate(s.URL(s.alive()) + "/messages?q=from:" + others + "+is:open"))
+	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/messages?q=from:" + others + "+is:open"))
 	b.see("Later")
 
-	site := s.URL(s.alive()) + "/site/" + scene.Away
+	site := s.URL(s.firstRunningNode()) + "/site/" + scene.Away
 	b.do(chromedp.Navigate(site), follow(`a[href$="/suspend"]`), chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
 	b.see("is suspended")
 	b.do(follow(`a[href$="/resume"]`), follow("form.panel button"))
@@ -373,7 +373,7 @@ func TestActs(t *testing.T) {
 		{"/site/" + scene.Leisure, "mail to " + scene.Leisure, scene.Letter{From: "acts@" + scene.Well, To: []string{"ann@" + scene.Leisure}, Subject: "Wait"}},
 		{"/of/sender/junk@" + scene.Well, "mail from junk@" + scene.Well, scene.Letter{From: "junk@" + scene.Well, To: []string{"lena@" + scene.Well}, Subject: "Wait"}},
 	} {
-		at := s.URL(s.alive()) + x.at
+		at := s.URL(s.firstRunningNode()) + x.at
 		b.do(chromedp.Navigate(at+"/suspend"), chromedp.SendKeys("#why", "junk", chromedp.ByQuery), follow("form.panel button"))
 		b.see("by root since")
 		var shown string
@@ -417,14 +417,14 @@ func TestSendAgainAndReroute(t *testing.T) {
 	fill()
 	b.see("has already been resent")
 
-	site := s.URL(s.alive()) + "/site/new.example"
+	site := s.URL(s.firstRunningNode()) + "/site/new.example"
 	for _, x := range []struct{ hosts, says string }{{"mx.new.example", "Rerouted to mx.new.example by root"}, {"", "is not suspended or rerouted"}} {
 		b.do(chromedp.Navigate(site), follow(`a[href$="/reroute"]`), chromedp.WaitVisible("#hosts", chromedp.ByQuery),
 			chromedp.Evaluate(fmt.Sprintf("document.getElementById('hosts').value = %q", x.hosts), nil),
 			chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
 		b.see(x.says)
 	}
-	b.do(chromedp.Navigate(s.URL(s.alive()) + "/audit"))
+	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/audit"))
 	for _, act := range []string{"Resent " + path.Base(page), "Rerouted the domain new.example", "Restored normal routing for new.example"} {
 		b.see(act)
 	}
@@ -434,7 +434,7 @@ func TestSendAgainAndReroute(t *testing.T) {
 func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.enter(s)
-	victim := s.alive()
+	victim := s.firstRunningNode()
 	b.see("Mail is flowing.")
 	// Where the others are the node asks them after its first page.
 	b.do(chromedp.ActionFunc(func(ctx context.Context) error {
@@ -470,7 +470,7 @@ func TestCertificatesLetIn(t *testing.T) {
 	defer cancel()
 	var at string
 	one, err := trial.Start(ctx, trial.Options{Binary: shared.binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {
-		at = viewOf(portOf(config))
+		at = webAddress(smtpAddress(config))
 		return append(config, []byte("view: {listen: \""+at+"\"}\n")...)
 	}})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 type cost struct{ statements, octets uint64 }
 
 // measureCost calls do and returns the number of statements that it executed and bytes that it allocated.
-func costOf(do func()) cost {
+func measureCost(do func()) cost {
 	var before, after runtime.MemStats
 	if err := coverage.ClearCounters(); err != nil {
 		log.Fatal(err)
@@ -25,7 +25,7 @@ func costOf(do func()) cost {
 	if err := coverage.WriteCounters(&b); err != nil {
 		log.Fatal(err)
 	}
-	n, err := sum(b.Bytes())
+	n, err := sumCounters(b.Bytes())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -35,10 +35,10 @@ func costOf(do func()) cost {
 // sumCounters returns the sum of all counters in a file written by runtime/coverage. The file has a 32-byte
 // header, a 16-byte segment header with the number of functions and the lengths of two tables, and then those
 // tables. Each function follows with its number of counters, package, index and counters.
-func sum(file []byte) (total uint64, err error) {
+func sumCounters(file []byte) (total uint64, err error) {
 	const head, segment, kind, varints = 32, 16, 24, 2
 	if len(file) < head+segment || string(file[:4]) != "\x00cwm" || file[kind] != varints {
-		return 0, errors.New("unsupported format of Go's coverage counter file; update the function sum for this Go version")
+		return 0, errors.New("unsupported format of Go's coverage counter file; update the function sumCounters for this Go version")
 	}
 	functions := binary.LittleEndian.Uint64(file[head:])
 	tables := binary.LittleEndian.Uint32(file[head+8:]) + binary.LittleEndian.Uint32(file[head+12:])

@@ -21,34 +21,34 @@ import (
 )
 
 // noLimit is a limit larger than any input used here.
-const longest = 1 << 30
+const noLimit = 1 << 30
 
 // messageReaders returns the test cases for message parsers, each with a header field or MIME part of
 // unbounded length.
-func headers() []reader {
-	message := messages(rewriting())
+func messageReaders() []reader {
+	message := newMessageParser(rewriteAllRules())
 	list := []reader{
-		{name: "headers", shapes: append([]string{"From: #@b.example\r\n", "Authentication-Results: #; a=b\r\n", "DKIM-Signature: #=#\r\n", "ARC-Seal: i=1; #=#\r\n", "Content-Type: a/b; name=#.#\r\n", "Received: by #\r\n"}, lines...), behind: "\r\n\r\nx\r\n", read: message},
-		{name: "parts", shapes: append([]string{"--e\r\n\r\n", "--e\r\nContent-Type: a/b; name=#.#\r\n\r\n#\r\n", "--e\r\nContent-Type: message/rfc822\r\n\r\n", "--e--\r\n", "--#\r\n"}, lines...), before: "Content-Type: multipart/mixed; boundary=e\r\n\r\n", read: message},
+		{name: "headers", shapes: append([]string{"From: #@b.example\r\n", "Authentication-Results: #; a=b\r\n", "DKIM-Signature: #=#\r\n", "ARC-Seal: i=1; #=#\r\n", "Content-Type: a/b; name=#.#\r\n", "Received: by #\r\n"}, lineShapes...), suffix: "\r\n\r\nx\r\n", read: message},
+		{name: "parts", shapes: append([]string{"--e\r\n\r\n", "--e\r\nContent-Type: a/b; name=#.#\r\n\r\n#\r\n", "--e\r\nContent-Type: message/rfc822\r\n\r\n", "--e--\r\n", "--#\r\n"}, lineShapes...), prefix: "Content-Type: multipart/mixed; boundary=e\r\n\r\n", read: message},
 		{name: "nesting parts", shapes: []string{"Content-Type: multipart/mixed; boundary=#\r\n\r\n--#\r\n", "Content-Type: message/rfc822\r\n\r\n", "Content-Type: message/rfc822\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n"}, read: message},
-		{name: "base64", shapes: []string{"YWFh\r\n", "=", "Y=", "UEsDBA==", " "}, before: "Content-Type: a/b; name=a.zip\r\nContent-Transfer-Encoding: base64\r\n\r\n", read: message},
-		{name: "quoted-printable", shapes: []string{"=41", "=", "=\r\n", "= ", "=4"}, before: "Content-Transfer-Encoding: quoted-printable\r\n\r\n", read: message},
+		{name: "base64", shapes: []string{"YWFh\r\n", "=", "Y=", "UEsDBA==", " "}, prefix: "Content-Type: a/b; name=a.zip\r\nContent-Transfer-Encoding: base64\r\n\r\n", read: message},
+		{name: "quoted-printable", shapes: []string{"=41", "=", "=\r\n", "= ", "=4"}, prefix: "Content-Transfer-Encoding: quoted-printable\r\n\r\n", read: message},
 	}
 	for _, begin := range []string{
 		"From: a@b.example ", "From: <", "To: ", "Subject: ", "Received: ", "Authentication-Results: ", "ARC-Authentication-Results: i=1; ", "Message-ID: ", "X-Ü: ", "Content-Transfer-Encoding: ",
 		"Content-Type: a/b; name=", `Content-Type: a/b; name="`, "Content-Disposition: a; filename*=", "Content-Disposition: a; filename*0*=a.b; ", "Content-Type: multipart/mixed; ",
 	} {
-		list = append(list, reader{name: begin, shapes: append([]string{"name*#=#;", "name=.#;", "filename*1=.#;"}, nasty...), before: begin, behind: "\r\n\r\nx\r\n", read: message})
+		list = append(list, reader{name: begin, shapes: append([]string{"name*#=#;", "name=.#;", "filename*1=.#;"}, hostileShapes...), prefix: begin, suffix: "\r\n\r\nx\r\n", read: message})
 	}
 	signature := "DKIM-Signature: v=1; a=rsa-sha256; d=b.example; s=s; bh=YQ==; b=YQ==; h=From:"
 	return append(list,
-		reader{name: "signed fields", shapes: append([]string{"#:", "X:"}, nasty...), before: signature, behind: "\r\nFrom: a@b.example\r\n\r\nx\r\n", read: message},
-		reader{name: "fields that are signed", shapes: []string{"X: #\r\n", "#: #\r\n"}, before: signature + strings.Repeat(":X", 2000) + "\r\n", behind: "\r\n\r\nx\r\n", read: message},
+		reader{name: "signed fields", shapes: append([]string{"#:", "X:"}, hostileShapes...), prefix: signature, suffix: "\r\nFrom: a@b.example\r\n\r\nx\r\n", read: message},
+		reader{name: "fields that are signed", shapes: []string{"X: #\r\n", "#: #\r\n"}, prefix: signature + strings.Repeat(":X", 2000) + "\r\n", suffix: "\r\n\r\nx\r\n", read: message},
 	)
 }
 
 // rewriteAllRules returns rewrite rules that change every address in the headers.
-func rewriting() rewrite.Rules {
+func rewriteAllRules() rewrite.Rules {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
 		panic(err)
@@ -65,25 +65,25 @@ func rewriting() rewrite.Rules {
 }
 
 // newMessageParser returns a function that processes a message as SMTP sessions, filters and deliveries do.
-func messages(rewrites rewrite.Rules) func(text string) {
+func newMessageParser(rewrites rewrite.Rules) func(text string) {
 	return func(text string) {
-		content(text)
-		h, err := header.Read(bufio.NewReader(strings.NewReader(text)), longest)
+		parseContent(text)
+		h, err := header.Read(bufio.NewReader(strings.NewReader(text)), noLimit)
 		if err != nil {
 			return
 		}
-		fields(h)
+		parseFields(h)
 		rules := submission.Rules{Domain: "b.example"}
 		completed := rules.Header(h, submission.Origin{ID: "1", From: mail.Address{Local: "a", Domain: "b.example"}})
 		changed, _, _ := rewrites.Header(&policy.Facts{}, completed, false)
 		_, _ = io.Copy(io.Discard, header.Edited(strings.NewReader(text), header.Edits(h, changed)))
 		r := authresults.Results{Hostname: "b.example", ARC: authresults.ARC{Result: authresults.Fail}}
-		signatures(r.Stamp(h))
+		verifySignatures(r.Stamp(h))
 	}
 }
 
 // parseContent runs the header scanner, the MIME parser and the 7-bit conversion planner on a message.
-func content(text string) {
+func parseContent(text string) {
 	var seen watch.Header
 	seen.Pass([]byte(text))
 	_ = seen.Subject()
@@ -94,7 +94,7 @@ func content(text string) {
 }
 
 // parseFields runs the address and text parsers on every field of h.
-func fields(h header.Header) {
+func parseFields(h header.Header) {
 	header.Texts(h.Bytes())
 	for _, f := range h {
 		value := f.Value()
@@ -108,7 +108,7 @@ func fields(h header.Header) {
 }
 
 // verifySignatures parses and verifies the DKIM and ARC signatures in h, none of which is valid.
-func signatures(h header.Header) {
+func verifySignatures(h header.Header) {
 	for i, f := range h.All("DKIM-Signature") {
 		if s, err := dkim.Parse(f); err == nil && i < 10 {
 			_ = s.Verify(h, nil, []string{"v=DKIM1; p=YQ=="}, time.Time{})

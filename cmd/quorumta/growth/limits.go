@@ -20,54 +20,54 @@ import (
 
 // limit is a test case for the maximum input size of a parser.
 type limit struct {
-	name string
-	most int
+	name     string
+	maxBytes int
 	// The input is prefix, then shape repeated, then suffix.
-	before, shape, behind string
+	prefix, shape, suffix string
 	// read parses the input and returns an error if it is too long.
 	read func(io.Reader) error
 	// readsAll is set if the protocol requires oversized input to be read to its end and discarded.
-	through bool
+	readsAll bool
 }
 
 // limits returns the size limits of the parsers of untrusted input.
 func limits() []limit {
 	mail := "EHLO a\r\nMAIL FROM:<a@b.example>\r\nRCPT TO:<a@b.example>\r\nDATA\r\n"
 	return []limit{
-		{name: "headers", most: 1 << 20, shape: "X: a\r\n", behind: "\r\n", read: func(r io.Reader) error {
+		{name: "headers", maxBytes: 1 << 20, shape: "X: a\r\n", suffix: "\r\n", read: func(r io.Reader) error {
 			_, err := header.Read(bufio.NewReader(r), 1<<20)
 			return err
 		}},
-		{name: "a field", most: 1 << 20, before: "X:", shape: " a\r\n", behind: "\r\n", read: func(r io.Reader) error {
+		{name: "a field", maxBytes: 1 << 20, prefix: "X:", shape: " a\r\n", suffix: "\r\n", read: func(r io.Reader) error {
 			_, err := header.Read(bufio.NewReader(r), 1<<20)
 			return err
 		}},
-		{name: "a server's reply", most: 4096, before: "220 ", shape: "a", behind: "\r\n", read: greeted},
-		{name: "a reply's lines", most: 256 * 7, shape: "220-a\r\n", behind: "220 a\r\n", read: greeted},
-		{name: "a command", most: mostCommand, before: "NOOP ", shape: "a", behind: "\r\n", read: served, through: true},
-		{name: "a line of a message", most: mostLine, before: mail, shape: "a", behind: "\r\n.\r\n", read: served, through: true},
-		{name: "a message", most: mostMessage, before: mail, shape: "a\r\n", behind: ".\r\n", read: served, through: true},
-		{name: "a PROXY header", most: 107, before: "PROXY UNKNOWN ", shape: "a", behind: "\r\n", read: balanced},
-		{name: "a milter's packet", most: 1 << 20, before: offer, shape: packet('h', "X\x00aaa\x00"), behind: packet('c', ""), read: fromMilter},
-		{name: "spamd's answer", most: 64 << 10, before: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", shape: "A,", read: fromSpamd},
-		{name: "clamd's answer", most: 4 << 10, before: "stream: ", shape: "a", behind: " FOUND\x00", read: fromClamd},
-		{name: "rspamd's answer", most: 1 << 20, before: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, shape: `"A":{},`, behind: `"B":{}}}`, read: fromRspamd},
-		{name: "a policy service's answer", most: 16 << 10, shape: "action=a\n", behind: "\n", read: fromPolicyService},
-		{name: "a policy service's line", most: 4 << 10, before: "action=", shape: "a", behind: "\n\n", read: fromPolicyService},
-		{name: "Dovecot's line", most: 16 << 10, before: "VERSION\t1\t1\n", shape: "a", behind: "\nMECH\tPLAIN\nDONE\nFAIL\t1\n", read: fromDovecot},
-		{name: "a request", most: 1 << 20, before: `{"query":"`, shape: "a", behind: `"}`, read: serveRequest},
+		{name: "a server's reply", maxBytes: 4096, prefix: "220 ", shape: "a", suffix: "\r\n", read: readGreeting},
+		{name: "a reply's lines", maxBytes: 256 * 7, shape: "220-a\r\n", suffix: "220 a\r\n", read: readGreeting},
+		{name: "a command", maxBytes: maxCommand, prefix: "NOOP ", shape: "a", suffix: "\r\n", read: checkSMTPSession, readsAll: true},
+		{name: "a line of a message", maxBytes: maxLine, prefix: mail, shape: "a", suffix: "\r\n.\r\n", read: checkSMTPSession, readsAll: true},
+		{name: "a message", maxBytes: maxMessage, prefix: mail, shape: "a\r\n", suffix: ".\r\n", read: checkSMTPSession, readsAll: true},
+		{name: "a PROXY header", maxBytes: 107, prefix: "PROXY UNKNOWN ", shape: "a", suffix: "\r\n", read: readProxyHeader},
+		{name: "a milter's packet", maxBytes: 1 << 20, prefix: milterNegotiation, shape: milterPacket('h', "X\x00aaa\x00"), suffix: milterPacket('c', ""), read: fromMilter},
+		{name: "spamd's answer", maxBytes: 64 << 10, prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", shape: "A,", read: fromSpamd},
+		{name: "clamd's answer", maxBytes: 4 << 10, prefix: "stream: ", shape: "a", suffix: " FOUND\x00", read: fromClamd},
+		{name: "rspamd's answer", maxBytes: 1 << 20, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, shape: `"A":{},`, suffix: `"B":{}}}`, read: fromRspamd},
+		{name: "a policy service's answer", maxBytes: 16 << 10, shape: "action=a\n", suffix: "\n", read: fromPolicyService},
+		{name: "a policy service's line", maxBytes: 4 << 10, prefix: "action=", shape: "a", suffix: "\n\n", read: fromPolicyService},
+		{name: "Dovecot's line", maxBytes: 16 << 10, prefix: "VERSION\t1\t1\n", shape: "a", suffix: "\nMECH\tPLAIN\nDONE\nFAIL\t1\n", read: fromDovecot},
+		{name: "a request", maxBytes: 1 << 20, prefix: `{"query":"`, shape: "a", suffix: `"}`, read: serveRequest},
 	}
 }
 
 // readGreeting runs the SMTP client against a server whose greeting is read from r.
-func greeted(r io.Reader) error { return heard(r, strings.NewReader("250 a\r\n")) }
+func readGreeting(r io.Reader) error { return runHandshake(r, strings.NewReader("250 a\r\n")) }
 
 // readEHLOReply runs the SMTP client against a server whose EHLO reply is read from r.
-func extended(r io.Reader) error { return heard(strings.NewReader("220 a\r\n"), r) }
+func readEHLOReply(r io.Reader) error { return runHandshake(strings.NewReader("220 a\r\n"), r) }
 
 // runHandshake runs the SMTP client's handshake against a scripted greeting and EHLO reply.
-func heard(greeting, extensions io.Reader) error {
-	conn, err := smtpc.Greet(context.Background(), &polite{scripted: scripted{Reader: greeting}, next: extensions}, smtpc.Options{Hostname: "a.example"})
+func runHandshake(greeting, extensions io.Reader) error {
+	conn, err := smtpc.Greet(context.Background(), &lockstepConn{scriptedConn: scriptedConn{Reader: greeting}, next: extensions}, smtpc.Options{Hostname: "a.example"})
 	if err == nil {
 		conn.Close()
 	}
@@ -76,13 +76,13 @@ func heard(greeting, extensions io.Reader) error {
 
 // lockstepConn is a scripted connection that withholds its second reply until the client has written a
 // command.
-type polite struct {
-	scripted
+type lockstepConn struct {
+	scriptedConn
 	next io.Reader
 }
 
 // Write discards b and makes the second reply available.
-func (p *polite) Write(b []byte) (int, error) {
+func (p *lockstepConn) Write(b []byte) (int, error) {
 	if p.next != nil {
 		p.Reader, p.next = p.next, nil
 	}
@@ -90,7 +90,7 @@ func (p *polite) Write(b []byte) (int, error) {
 }
 
 // Read returns the current reply. It simulates a timeout if the client reads on without sending a command.
-func (p *polite) Read(b []byte) (int, error) {
+func (p *lockstepConn) Read(b []byte) (int, error) {
 	n, err := p.Reader.Read(b)
 	if err == io.EOF && p.next != nil {
 		err = os.ErrDeadlineExceeded
@@ -99,9 +99,9 @@ func (p *polite) Read(b []byte) (int, error) {
 }
 
 // checkSMTPSession feeds r to the SMTP server and returns the first 5xx reply as an error.
-func served(r io.Reader) error {
+func checkSMTPSession(r io.Reader) error {
 	var said strings.Builder
-	serve(r, &said)
+	serveSMTP(r, &said)
 	for line := range strings.Lines(said.String()) {
 		if line[0] == '5' {
 			return errors.New(line)
@@ -127,12 +127,12 @@ func serveRequest(r io.Reader) error {
 }
 
 // countingReader counts the bytes read through it.
-type counted struct {
+type countingReader struct {
 	io.Reader
 	octets int
 }
 
-func (c *counted) Read(b []byte) (int, error) {
+func (c *countingReader) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
 	c.octets += n
 	return n, err
@@ -141,20 +141,20 @@ func (c *counted) Read(b []byte) (int, error) {
 // check verifies that input below the limit is accepted, and that input ten times the limit is rejected
 // without being buffered or, unless readsAll is set, read in full. It returns a description of the violation,
 // or "".
-func (l *limit) holds() string {
+func (l *limit) check() string {
 	const ahead = 1 << 19 // allowance for buffers and sockets
-	text := func(length int) string { return l.before + strings.Repeat(l.shape, length/len(l.shape)) + l.behind }
-	short, err := strings.NewReader(text(l.most*8/10)), error(nil)
-	usual := costOf(func() { err = l.read(short) })
+	text := func(length int) string { return l.prefix + strings.Repeat(l.shape, length/len(l.shape)) + l.suffix }
+	short, err := strings.NewReader(text(l.maxBytes*8/10)), error(nil)
+	usual := measureCost(func() { err = l.read(short) })
 	if err != nil {
-		return fmt.Sprintf("less than %d octets are not read: %v", l.most, err)
+		return fmt.Sprintf("less than %d octets are not read: %v", l.maxBytes, err)
 	}
-	long := &counted{Reader: strings.NewReader(text(10 * l.most))}
-	took := costOf(func() { err = l.read(long) })
+	long := &countingReader{Reader: strings.NewReader(text(10 * l.maxBytes))}
+	took := measureCost(func() { err = l.read(long) })
 	switch {
 	case err == nil:
-		return fmt.Sprintf("%d octets are read, and %d should be the most", long.octets, l.most)
-	case long.octets > 2*l.most+ahead && !l.through:
+		return fmt.Sprintf("%d octets are read, and %d should be the most", long.octets, l.maxBytes)
+	case long.octets > 2*l.maxBytes+ahead && !l.readsAll:
 		return fmt.Sprintf("%d octets are read before they are refused: %v", long.octets, err)
 	case took.octets > 2*usual.octets+ahead:
 		return fmt.Sprintf("%d octets of memory are taken for what is refused, %d for what is not: %v", took.octets, usual.octets, err)

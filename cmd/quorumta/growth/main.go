@@ -21,24 +21,24 @@ import (
 )
 
 // shortLength is the size in bytes of the shorter input. The longer input is lengthFactor times that size.
-const short, times = 2 << 10, 4
+const shortLength, lengthFactor = 2 << 10, 4
 
 func main() {
 	length := flag.Int("length", 0, "print how long `octets` take")
 	of := flag.String("of", "", "only readers whose `name` has this in it")
 	flag.Parse()
 	bad := 0
-	for _, r := range readers() {
+	for _, r := range allReaders() {
 		if !strings.Contains(r.name, *of) || r.name == planted && *of == "" {
 			continue
 		}
 		if *length > 0 {
-			shape := r.slowest(*length / 100)
-			fmt.Printf("%8.3f s, and %8.3f s for ten times as much: %s, %q\n", r.time(shape, *length/10).Seconds(), r.time(shape, *length).Seconds(), r.name, shape)
+			shape := r.slowestShape(*length / 100)
+			fmt.Printf("%8.3f s, and %8.3f s for ten times as much: %s, %q\n", r.timeParse(shape, *length/10).Seconds(), r.timeParse(shape, *length).Seconds(), r.name, shape)
 			continue
 		}
 		for _, shape := range r.shapes {
-			if fault := r.grows(shape); fault != "" {
+			if fault := r.checkGrowth(shape); fault != "" {
 				fmt.Printf("%s: %q: %s\n", r.name, shape, fault)
 				bad++
 			}
@@ -48,7 +48,7 @@ func main() {
 		if !strings.Contains(l.name, *of) || *length > 0 {
 			continue
 		}
-		if fault := l.holds(); fault != "" {
+		if fault := l.check(); fault != "" {
 			fmt.Printf("the limit of %s: %s\n", l.name, fault)
 			bad++
 		}
@@ -64,24 +64,24 @@ type reader struct {
 	read func(text string)
 	// The input is prefix, then a repeated shape, then suffix. Each repetition replaces # in the shape with a
 	// different word.
-	before, behind string
+	prefix, suffix string
 	shapes         []string
-	begun          bool
+	warmedUp       bool
 }
 
 // buildInput repeats shape until it fills at least length bytes, between the reader's prefix and suffix.
-func (r *reader) text(shape string, length int) string {
+func (r *reader) buildInput(shape string, length int) string {
 	var b strings.Builder
-	b.WriteString(r.before)
-	for i := 0; b.Len() < len(r.before)+length; i++ {
-		b.WriteString(strings.ReplaceAll(shape, "#", word(i)))
+	b.WriteString(r.prefix)
+	for i := 0; b.Len() < len(r.prefix)+length; i++ {
+		b.WriteString(strings.ReplaceAll(shape, "#", nthWord(i)))
 	}
-	b.WriteString(r.behind)
+	b.WriteString(r.suffix)
 	return b.String()
 }
 
 // nthWord returns a distinct word of at least three lowercase letters for each i.
-func word(i int) string {
+func nthWord(i int) string {
 	var b []byte
 	for ; i > 0 || len(b) < 3; i /= 26 {
 		b = append(b, byte('a'+i%26))
@@ -91,21 +91,21 @@ func word(i int) string {
 
 // checkGrowth compares the cost of parsing a short and a long input of the given shape. It describes the costs
 // if they grow faster than linearly, and returns "" otherwise.
-func (r *reader) grows(shape string) string {
-	small, large := r.text(shape, short), r.text(shape, times*short)
-	if !r.begun { // exclude one-time initialization
-		r.begun = true
+func (r *reader) checkGrowth(shape string) string {
+	small, large := r.buildInput(shape, shortLength), r.buildInput(shape, lengthFactor*shortLength)
+	if !r.warmedUp { // exclude one-time initialization
+		r.warmedUp = true
 		r.read(small)
 	}
-	none := costOf(func() { r.read(r.text(shape, 0)) })
-	a, b := costOf(func() { r.read(small) }), costOf(func() { r.read(large) })
+	none := measureCost(func() { r.read(r.buildInput(shape, 0)) })
+	a, b := measureCost(func() { r.read(small) }), measureCost(func() { r.read(large) })
 	for _, x := range []struct {
 		what              string
 		none, small, more uint64
 		few               uint64
 	}{{"statements", none.statements, a.statements, b.statements, 200_000}, {"octets", none.octets, a.octets, b.octets, 4 << 20}} {
 		grown := float64(x.more-min(x.more, x.none)) / float64(max(x.small, x.none+1)-x.none)
-		if x.more > x.few && grown > 1.6*times {
+		if x.more > x.few && grown > 1.6*lengthFactor {
 			return fmt.Sprintf("%d %s for %d octets, %d for %d", x.small, x.what, len(small), x.more, len(large))
 		}
 	}
@@ -113,10 +113,10 @@ func (r *reader) grows(shape string) string {
 }
 
 // slowestShape returns the shape that takes the most CPU time to parse at the given length.
-func (r *reader) slowest(length int) (of string) {
+func (r *reader) slowestShape(length int) (of string) {
 	most := time.Duration(-1)
 	for _, shape := range r.shapes {
-		if took := r.time(shape, length); took > most {
+		if took := r.timeParse(shape, length); took > most {
 			most, of = took, shape
 		}
 	}
@@ -124,15 +124,15 @@ func (r *reader) slowest(length int) (of string) {
 }
 
 // timeParse returns the CPU time needed to parse one input of the given shape and length.
-func (r *reader) time(shape string, length int) time.Duration {
-	text := r.text(shape, length)
-	began := processor()
+func (r *reader) timeParse(shape string, length int) time.Duration {
+	text := r.buildInput(shape, length)
+	began := cpuTime()
 	r.read(text)
-	return processor() - began
+	return cpuTime() - began
 }
 
 // cpuTime returns the CPU time that this process has used so far.
-func processor() time.Duration {
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())

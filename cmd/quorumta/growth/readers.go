@@ -17,14 +17,14 @@ import (
 
 // hostileShapes are fragments that, when repeated, make a careless parser rescan its input: nested, repeated
 // and unterminated constructs.
-var nasty = []string{
+var hostileShapes = []string{
 	"(", ")", "()", "(a ", `"`, `"" `, `\`, ",", ";", ":", "<", ">", "<>", "[", "{", "}", "=", "%", "%41", "%{", "${", "@", ".", "/", "*", "'", "+", "|",
 	" ", "a ", "a", "#", "#.", "#,", "#;", "#=#;", "#=#; ", "#@b.example,", "#@#.example, ", `"#" <a@#.example>, `, "a@b.example,", "(#) a@b,", "#:;",
 	"=?", "=?a?q?", "=?a?q?b", "=?a?b?YQ?=", "=?utf-8?q?=C3?= ", "=?utf-8?B?Y?==?utf-8?B?WE?=", "ü", "\xff", "\x01", "#\r\n ", "\r\n ", "\r\n\t#;",
 }
 
 // lineShapes are fragments for line-oriented formats.
-var lines = []string{
+var lineShapes = []string{
 	"\r\n", "#\r\n", "#:#\r\n", "a: b\r\n", "a:\r\n", "a: b\r\n c\r\n", " a\r\n", "#: #\r\n", "--\r\n", "-\r\n", "a\n", "\r", "\x00", "#=#\r\n", "# #\n", "[#]\n", "# = $#\n", "# = a\\\n",
 	"a=${b\n", `"#"` + "\n", "/#/ REJECT\n", "if /#/\n", "10.0.0.0/8 #\n", "#, #\n", "begin #\n",
 }
@@ -34,7 +34,7 @@ var lines = []string{
 const planted = "planted"
 
 // allReaders returns the test cases for all parsers of untrusted or operator-written text.
-func readers() []reader {
+func allReaders() []reader {
 	table := providers.Default()
 	list := []reader{
 		{name: planted, shapes: []string{"a"}, read: func(s string) {
@@ -45,23 +45,23 @@ func readers() []reader {
 				}
 			}
 		}},
-		{name: "addresses", shapes: nasty, before: "a@b.example", read: address},
-		{name: "encoded words", shapes: nasty, read: func(s string) {
+		{name: "addresses", shapes: hostileShapes, prefix: "a@b.example", read: parseAddress},
+		{name: "encoded words", shapes: hostileShapes, read: func(s string) {
 			encoded.Words(s)
 			encoded.Joined(s)
 			encoded.Text("utf-7", encoded.Percent(s))
 		}},
-		{name: "search words", shapes: nasty, read: func(s string) { _, _ = words.Parse(s, time.Time{}) }},
-		{name: "replies of hosts", shapes: append([]string{"too many ", `"a"@`, "a@b "}, nasty...), before: "421 4.7.0 ", read: func(s string) {
+		{name: "search words", shapes: hostileShapes, read: func(s string) { _, _ = words.Parse(s, time.Time{}) }},
+		{name: "replies of hosts", shapes: append([]string{"too many ", `"a"@`, "a@b "}, hostileShapes...), prefix: "421 4.7.0 ", read: func(s string) {
 			reply, _ := providers.ParseReply(s)
 			table.Match("gmail", reply)
 		}},
-		{name: "verdicts", shapes: nasty, before: "550 5.7.1 ", read: func(s string) { _, _, _ = policy.ParseVerdict(s) }},
-		{name: "MTA-STS records", shapes: nasty, before: "v=STSv1; id=", read: func(s string) { _, _ = mtasts.ParseRecord([]string{s, s}) }},
-		{name: "MTA-STS policies", shapes: append([]string{"mx: #.example\r\n"}, lines...), before: "version: STSv1\r\nmode: enforce\r\n", read: func(s string) { _, _ = mtasts.ParsePolicy([]byte(s)) }},
-		{name: "TLS report records", shapes: append([]string{"mailto:#@b.example,"}, nasty...), before: "v=TLSRPTv1; rua=", read: func(s string) { _, _ = tlsrpt.ParseRecord([]string{s}) }},
+		{name: "verdicts", shapes: hostileShapes, prefix: "550 5.7.1 ", read: func(s string) { _, _, _ = policy.ParseVerdict(s) }},
+		{name: "MTA-STS records", shapes: hostileShapes, prefix: "v=STSv1; id=", read: func(s string) { _, _ = mtasts.ParseRecord([]string{s, s}) }},
+		{name: "MTA-STS policies", shapes: append([]string{"mx: #.example\r\n"}, lineShapes...), prefix: "version: STSv1\r\nmode: enforce\r\n", read: func(s string) { _, _ = mtasts.ParsePolicy([]byte(s)) }},
+		{name: "TLS report records", shapes: append([]string{"mailto:#@b.example,"}, hostileShapes...), prefix: "v=TLSRPTv1; rua=", read: func(s string) { _, _ = tlsrpt.ParseRecord([]string{s}) }},
 	}
-	return slices.Concat(list, headers(), records(), written(), talks(), replyReaders(), feedbackReaders())
+	return slices.Concat(list, messageReaders(), recordReaders(), localInputReaders(), smtpReaders(), replyReaders(), feedbackReaders())
 }
 
 // feedbackReaders returns the test cases for parsing bounces and complaints.
@@ -71,16 +71,16 @@ func feedbackReaders() []reader {
 	shapes := append([]string{
 		"<#@b.example>:\r\n", "a@b.example 550 5.1.1 #\r\n", "Received: by a id #\r\n", "Original-Rcpt-To: #@b.example\r\n",
 		"Final-Recipient: rfc822; #@b.example\r\nAction: failed\r\n", "--b\r\n\r\n", "a@", "mail to ",
-	}, lines...)
+	}, lineShapes...)
 	return []reader{
-		{name: "bounces in plain text", shapes: shapes, before: "From: MAILER-DAEMON\r\nSubject: failure\r\n\r\n", read: read},
-		{name: "status notifications", shapes: shapes, before: report + "message/delivery-status\r\n\r\n", read: read},
-		{name: "feedback reports", shapes: shapes, before: report + "message/feedback-report\r\n\r\nFeedback-Type: abuse\r\n", read: read},
+		{name: "bounces in plain text", shapes: shapes, prefix: "From: MAILER-DAEMON\r\nSubject: failure\r\n\r\n", read: read},
+		{name: "status notifications", shapes: shapes, prefix: report + "message/delivery-status\r\n\r\n", read: read},
+		{name: "feedback reports", shapes: shapes, prefix: report + "message/feedback-report\r\n\r\nFeedback-Type: abuse\r\n", read: read},
 	}
 }
 
 // parseAddress runs every address parser and formatter on s.
-func address(s string) {
+func parseAddress(s string) {
 	if a, err := mail.ParseAddress(s); err == nil {
 		_, _ = a.HostName()
 		_ = a.Key()

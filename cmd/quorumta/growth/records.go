@@ -15,16 +15,16 @@ import (
 )
 
 // recordReaders returns the test cases for parsers of DKIM, SPF and DMARC records.
-func records() []reader {
+func recordReaders() []reader {
 	return []reader{
-		{name: "DKIM records", shapes: nasty, before: "v=DKIM1; p=", read: func(s string) { _, _ = dkim.ParseRecord(s) }},
-		{name: "SPF records", shapes: append([]string{"ip4:192.0.2.1 ", "a:#.b.example ", "exists:%{l1r+}.b.example ", "#=%{s} "}, plain(nasty)...), before: "v=spf1 ", read: func(s string) {
-			published(s, func(ask dns.Clients) {
+		{name: "DKIM records", shapes: hostileShapes, prefix: "v=DKIM1; p=", read: func(s string) { _, _ = dkim.ParseRecord(s) }},
+		{name: "SPF records", shapes: append([]string{"ip4:192.0.2.1 ", "a:#.b.example ", "exists:%{l1r+}.b.example ", "#=%{s} "}, zoneFileSafe(hostileShapes)...), prefix: "v=spf1 ", read: func(s string) {
+			withTXTRecord(s, func(ask dns.Clients) {
 				spf.Check(context.Background(), ask, spf.Query{IP: netip.MustParseAddr("192.0.2.9"), Local: "a", Domain: "b.example", Helo: "b.example"})
 			})
 		}},
-		{name: "DMARC records", shapes: plain(nasty), before: "v=DMARC1; p=none; ", read: func(s string) {
-			published(s, func(ask dns.Clients) {
+		{name: "DMARC records", shapes: zoneFileSafe(hostileShapes), prefix: "v=DMARC1; p=none; ", read: func(s string) {
+			withTXTRecord(s, func(ask dns.Clients) {
 				dmarc.Check(context.Background(), ask, "b.example", []dmarc.Identity{{Domain: "a.b.example"}})
 			})
 		}},
@@ -32,7 +32,7 @@ func records() []reader {
 }
 
 // zoneFileSafe returns the shapes that can appear unescaped in a quoted string of a DNS zone file.
-func plain(shapes []string) (list []string) {
+func zoneFileSafe(shapes []string) (list []string) {
 	for _, s := range shapes {
 		if utf8.ValidString(s) && !strings.ContainsAny(s, "\r\n\"\\\x01") {
 			list = append(list, s)
@@ -43,17 +43,17 @@ func plain(shapes []string) (list []string) {
 
 // withTXTRecord calls query with DNS clients that return text as the TXT record of every name in the zone
 // "example".
-func published(text string, ask func(dns.Clients)) {
+func withTXTRecord(text string, query func(dns.Clients)) {
 	var b strings.Builder
 	for text = text[:min(len(text), 60_000)]; text != ""; text = text[min(len(text), 250):] {
 		fmt.Fprintf(&b, " %q", text[:min(len(text), 250)])
 	}
-	inZone(fmt.Sprintf("@ TXT%s\n* TXT%s\n", b.String(), b.String()), ask)
+	withZone(fmt.Sprintf("@ TXT%s\n* TXT%s\n", b.String(), b.String()), query)
 }
 
 // withZone calls query with DNS clients that answer from a local zone "example" with the given records.
-func inZone(records string, ask func(dns.Clients)) {
-	inFile("@ SOA a b 1 1 1 1 1\n"+records, func(path string) {
+func withZone(records string, query func(dns.Clients)) {
+	withTempFile("@ SOA a b 1 1 1 1 1\n"+records, func(path string) {
 		settings, err := dns.Prepare(dns.Options{Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:9")}, Zones: []dns.Zone{{Name: "example", File: path}}})
 		if err != nil {
 			log.Fatal(err)
@@ -63,6 +63,6 @@ func inZone(records string, ask func(dns.Clients)) {
 			log.Fatal(err)
 		}
 		defer r.Close()
-		ask(r.Clients())
+		query(r.Clients())
 	})
 }

@@ -53,15 +53,15 @@ func (c *postfixCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	source := postfix.Source{Main: absolute(c.Main), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.programs()}
+	source := postfix.Source{Main: absolutePath(c.Main), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.sendmailSocket()}
 	if c.Master != "" {
-		source.Master = absolute(c.Master)
+		source.Master = absolutePath(c.Master)
 	}
 	result, err := postfix.Convert(source)
 	if err != nil {
 		return err
 	}
-	return c.write(result, c.Main, s)
+	return c.writeResult(result, c.Main, s)
 }
 
 type eximCmd struct {
@@ -75,11 +75,11 @@ func (c *eximCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	result, err := exim.Convert(exim.Source{Path: absolute(c.Config), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.programs()})
+	result, err := exim.Convert(exim.Source{Path: absolutePath(c.Config), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.sendmailSocket()})
 	if err != nil {
 		return err
 	}
-	return c.write(result, c.Config, s)
+	return c.writeResult(result, c.Config, s)
 }
 
 type sendmailCmd struct {
@@ -93,16 +93,16 @@ func (c *sendmailCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	result, err := sendmail.Convert(sendmail.Source{Path: absolute(c.Config), Hostname: host, Programs: c.programs()})
+	result, err := sendmail.Convert(sendmail.Source{Path: absolutePath(c.Config), Hostname: host, Programs: c.sendmailSocket()})
 	if err != nil {
 		return err
 	}
-	return c.write(result, c.Config, s)
+	return c.writeResult(result, c.Config, s)
 }
 
 // absolutePath makes path absolute, so that it stays valid wherever the configuration is written. It returns
 // path unchanged on error.
-func absolute(path string) string {
+func absolutePath(path string) string {
 	if whole, err := filepath.Abs(path); err == nil {
 		return whole
 	}
@@ -111,16 +111,16 @@ func absolute(path string) string {
 
 // The default configuration directory of the local node, and its socket for the sendmail command.
 const (
-	usualFolder = "/etc/quorumta/"
-	usualSocket = "/run/quorumta/sendmail"
+	defaultConfigDir      = "/etc/quorumta/"
+	defaultSendmailSocket = "/run/quorumta/sendmail"
 )
 
 // sendmailSocket returns the socket path for the sendmail command: the one in the --node file, or else the
 // default. It returns "" for a node without such a socket outside the default directory, such as a test node,
 // which must not receive mail meant for the machine's real node.
-func (o *output) programs() string {
+func (o *output) sendmailSocket() string {
 	if o.Node == "" {
-		return usualSocket
+		return defaultSendmailSocket
 	}
 	if f, err := config.LoadAny(o.Node, ""); err == nil { // writeResult reports an unreadable file
 		for _, l := range f.Listeners {
@@ -129,25 +129,25 @@ func (o *output) programs() string {
 			}
 		}
 	}
-	if strings.HasPrefix(absolute(o.Node), usualFolder) {
-		return usualSocket
+	if strings.HasPrefix(absolutePath(o.Node), defaultConfigDir) {
+		return defaultSendmailSocket
 	}
 	return ""
 }
 
 // writeResult writes the password files, the report and the converted configuration. The report comes before
 // the configuration, so that on a terminal the configuration is printed last.
-func (o *output) write(r *migrate.Result, from string, s console.Streams) error {
+func (o *output) writeResult(r *migrate.Result, from string, s console.Streams) error {
 	node := migrate.Node
 	if o.Node != "" {
 		text, err := textfile.Read(o.Node)
 		if err != nil {
 			return err
 		}
-		node = ofNode(string(text), filepath.Dir(absolute(o.Node)))
+		node = extractNodeSections(string(text), filepath.Dir(absolutePath(o.Node)))
 	}
-	for path, password := range r.Passwords(absolute(cmp.Or(o.Out, "quorumta.yaml"))) {
-		if err := o.file(path, nil, func(w io.Writer) error {
+	for path, password := range r.Passwords(absolutePath(cmp.Or(o.Out, "quorumta.yaml"))) {
+		if err := o.writeFile(path, nil, func(w io.Writer) error {
 			_, err := fmt.Fprintln(w, password)
 			return err
 		}); err != nil {
@@ -155,11 +155,11 @@ func (o *output) write(r *migrate.Result, from string, s console.Streams) error 
 		}
 	}
 	r.Missing()
-	if err := fit(r, node, o.LeaveOut); err != nil {
+	if err := dropUnsupported(r, node, o.LeaveOut); err != nil {
 		return err
 	}
 	r.Explain()
-	if err := o.file(o.Report, s.Err, func(w io.Writer) error {
+	if err := o.writeFile(o.Report, s.Err, func(w io.Writer) error {
 		if o.JSON {
 			return console.PrintJSON(w, r.Report.Sorted())
 		}
@@ -167,15 +167,16 @@ func (o *output) write(r *migrate.Result, from string, s console.Streams) error 
 	}); err != nil {
 		return err
 	}
-	return o.file(o.Out, s.Out, func(w io.Writer) error {
+	return o.writeFile(o.Out, s.Out, func(w io.Writer) error {
 		_, err := io.WriteString(w, r.Print(from, node))
 		return err
 	})
 }
 
 // dropUnsupported removes the converted settings that this version cannot load. Unless leaveOut is set, it
-// then calls Result.Spare with a check that the result is not an open relay.
-func fit(r *migrate.Result, node string, leaveOut bool) error {
+// also removes the rules that defer mail in place of unconvertible restrictions, wherever that does not
+// create an open relay.
+func dropUnsupported(r *migrate.Result, node string, leaveOut bool) error {
 	folder, err := os.MkdirTemp("", "quorumta-import-")
 	if err != nil {
 		return err
@@ -200,7 +201,7 @@ func fit(r *migrate.Result, node string, leaveOut bool) error {
 		return err
 	}
 	r.Spare(node, func(text string) bool {
-		open, wrong := isOpen(path, text)
+		open, wrong := isOpenRelay(path, text)
 		return open || wrong != nil
 	})
 	return nil
@@ -208,7 +209,7 @@ func fit(r *migrate.Result, node string, leaveOut bool) error {
 
 // isOpenRelay writes the configuration text to path, loads it, and reports whether it lets any client send to
 // any recipient.
-func isOpen(path, text string) (bool, error) {
+func isOpenRelay(path, text string) (bool, error) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		return false, err
 	}
@@ -231,7 +232,7 @@ func isOpen(path, text string) (bool, error) {
 
 // writeFile calls write with a new file at path, or with stream if path is empty. It overwrites an existing
 // file only with --force.
-func (o *output) file(path string, stream io.Writer, write func(io.Writer) error) error {
+func (o *output) writeFile(path string, stream io.Writer, write func(io.Writer) error) error {
 	if path == "" {
 		return write(stream)
 	}
@@ -251,22 +252,22 @@ func (o *output) file(path string, stream io.Writer, write func(io.Writer) error
 
 var (
 	// nodeSections matches the top-level keys that describe the node itself rather than how it relays mail.
-	ownSections = regexp.MustCompile(`^(node|user|data|cluster|admin|keep|log):`)
+	nodeSections = regexp.MustCompile(`^(node|user|data|cluster|admin|keep|log):`)
 	// relativePath matches a setting in those sections whose value is a relative path.
-	relative = regexp.MustCompile(`\b(data|ca|cert|key|ca_key|socket): ([\w][\w./-]*)`)
+	relativePath = regexp.MustCompile(`\b(data|ca|cert|key|ca_key|socket): ([\w][\w./-]*)`)
 )
 
 // extractNodeSections returns the node-specific sections of a configuration, with relative paths resolved
 // against folder.
-func ofNode(text, folder string) string {
+func extractNodeSections(text, folder string) string {
 	var b strings.Builder
 	inside := false
 	for line := range strings.Lines(text) {
 		if line[0] != ' ' && line[0] != '#' && strings.TrimSpace(line) != "" {
-			inside = ownSections.MatchString(line)
+			inside = nodeSections.MatchString(line)
 		}
 		if inside {
-			b.WriteString(relative.ReplaceAllStringFunc(line, func(pair string) string {
+			b.WriteString(relativePath.ReplaceAllStringFunc(line, func(pair string) string {
 				key, path, _ := strings.Cut(pair, ": ")
 				return key + ": " + filepath.Join(folder, path)
 			}))

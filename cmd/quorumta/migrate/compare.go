@@ -74,13 +74,13 @@ func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	j, err := newJudge(f)
+	j, err := newEvaluator(f)
 	if err != nil {
 		return err
 	}
 	defer j.close()
-	x := comparer{ctx: ctx, judge: j, comparison: comparison{Untold: map[string]int{}}, groups: map[string]*group{}, known: map[string]*result{}}
-	v := logs.Visitor{Recipient: x.recipient, Message: x.message}
+	x := comparer{ctx: ctx, evaluator: j, comparison: comparison{Untold: map[string]int{}}, groups: map[string]*group{}, cache: map[string]*result{}}
+	v := logs.Visitor{Recipient: x.compareRecipient, Message: x.findExtraRecipients}
 	if err := logs.Read(c.Logs, &v); err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 	if out.Headless = v.Headless; out.Recipients+out.Headless == 0 {
 		return fmt.Errorf("%s: no Postfix, Exim or Sendmail mail records found; check that these are mail log files", strings.Join(c.Logs, ", "))
 	}
-	out.Groups = summary(slices.Collect(maps.Values(x.groups)))
+	out.Groups = summarizeGroups(slices.Collect(maps.Values(x.groups)))
 	if c.Ask {
 		for _, g := range out.Groups {
 			g.Asked = oldReply(ctx, &g.example)
@@ -108,57 +108,57 @@ func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 // comparer compares the outcomes in the logs with the evaluator's results.
 type comparer struct {
 	comparison
-	ctx    context.Context
-	judge  *judge
-	groups map[string]*group
+	ctx       context.Context
+	evaluator *evaluator
+	groups    map[string]*group
 	// cache holds recent results, keyed by client, sender and recipient.
-	known map[string]*result
+	cache map[string]*result
 }
 
 // maxCachedResults limits the size of comparer.cache.
-const mostKnown = 20_000
+const maxCachedResults = 20_000
 
 // cachedResult returns what the new configuration does with r, from the cache if possible. It fails only if an
 // address is invalid.
-func (c *comparer) result(r *logs.Recipient) (*result, error) {
+func (c *comparer) cachedResult(r *logs.Recipient) (*result, error) {
 	key := strings.Join([]string{r.IP, r.Name, r.Helo, r.Login, r.Service, r.Sender, r.Original, r.Refused, strconv.FormatInt(r.Size, 10)}, "\x00")
-	if now, ok := c.known[key]; ok {
+	if now, ok := c.cache[key]; ok {
 		return now, nil
 	}
-	now, err := c.judge.evaluate(c.ctx, r)
-	now.blind = c.judge.resolver.hasFailed()
+	now, err := c.evaluator.evaluate(c.ctx, r)
+	now.dnsFailed = c.evaluator.resolver.checkAndClearFailed()
 	if errors.Is(err, mail.ErrBadAddress) {
 		return nil, err
 	}
 	if err != nil { // a node would defer the mail
 		now.reply, now.by = "451 4.3.0 "+err.Error(), "nobody can tell"
 	}
-	if len(c.known) >= mostKnown {
-		clear(c.known)
+	if len(c.cache) >= maxCachedResults {
+		clear(c.cache)
 	}
-	c.known[key] = &now
+	c.cache[key] = &now
 	return &now, nil
 }
 
 // compareRecipient compares the logged outcome for one recipient with the new result, and updates the counts.
-func (c *comparer) recipient(r logs.Recipient) error {
+func (c *comparer) compareRecipient(r logs.Recipient) error {
 	if r.Waits {
 		return c.ctx.Err() // a later line has the final outcome
 	}
 	c.Recipients++
-	now, err := c.result(&r)
+	now, err := c.cachedResult(&r)
 	if err != nil {
 		c.Unread++
 		return c.ctx.Err()
 	}
-	for _, what := range now.hangs {
+	for _, what := range now.unknowns {
 		c.Untold[what]++
 	}
-	switch was, is := differs(&r, now); {
-	case now.blind && (was != "" || now.reply != ""):
+	switch was, is := describeDifference(&r, now); {
+	case now.dnsFailed && (was != "" || now.reply != ""):
 		c.NoDNS++
 	case was != "":
-		c.add(&r, now, was, is)
+		c.addDifference(&r, now, was, is)
 	default:
 		c.Same++
 	}
@@ -167,24 +167,24 @@ func (c *comparer) recipient(r logs.Recipient) error {
 
 // findExtraRecipients records a difference for each address that would now receive the message but did not
 // according to the log.
-func (c *comparer) message(all []logs.Recipient) error {
+func (c *comparer) findExtraRecipients(all []logs.Recipient) error {
 	got, changed := map[string]bool{}, map[string]bool{}
 	for i := range all {
 		got[strings.ToLower(all[i].To)] = true
-		if now, err := c.result(&all[i]); err != nil || now.hops(all[i].To) == nil {
+		if now, err := c.cachedResult(&all[i]); err != nil || now.hopsFor(all[i].To) == nil {
 			changed[all[i].Original] = true // compareRecipient has already reported this
 		}
 	}
 	for i := range all {
 		if r := &all[i]; !changed[r.Original] {
 			changed[r.Original] = true
-			known, _ := c.result(r)
+			known, _ := c.cachedResult(r)
 			now := *known
-			now.looked = false // the set of recipients does not depend on DNS
-			for _, to := range slices.Sorted(maps.Keys(now.ways)) {
+			now.usedDNS = false // the set of recipients does not depend on DNS
+			for _, to := range slices.Sorted(maps.Keys(now.nextHops)) {
 				local, _, _ := strings.Cut(to, "@")
 				if !got[to] && !got[local] {
-					c.add(r, &now, "sent to nobody else", "sent to "+to+" as well")
+					c.addDifference(r, &now, "sent to nobody else", "sent to "+to+" as well")
 				}
 			}
 		}
@@ -193,12 +193,12 @@ func (c *comparer) message(all []logs.Recipient) error {
 }
 
 // addDifference counts a difference in its group, creating the group with r as its example if necessary.
-func (c *comparer) add(r *logs.Recipient, now *result, was, is string) {
+func (c *comparer) addDifference(r *logs.Recipient, now *result, was, is string) {
 	name := strings.Join([]string{was, is, now.by}, "\x00")
 	if c.groups[name] == nil {
-		hangs := now.hangs
-		if now.looked && !slices.Contains(hangs, dnsThen) {
-			hangs = append(slices.Clone(hangs), dnsThen)
+		hangs := now.unknowns
+		if now.usedDNS && !slices.Contains(hangs, unknownPastDNS) {
+			hangs = append(slices.Clone(hangs), unknownPastDNS)
 		}
 		c.groups[name] = &group{Was: was, Now: is, By: now.by, Hangs: hangs, File: r.File, Line: r.Line, example: *r}
 	}
@@ -207,19 +207,19 @@ func (c *comparer) add(r *logs.Recipient, now *result, was, is string) {
 
 // maxSimilarGroups is the maximum number of similar groups reported for one rule or router. Smaller groups are
 // merged into the last one.
-const mostAlike = 10
+const maxSimilarGroups = 10
 
 // summarizeGroups sorts groups by size, largest first, and merges similar groups beyond maxSimilarGroups.
-func summary(groups []*group) (out []*group) {
+func summarizeGroups(groups []*group) (out []*group) {
 	slices.SortFunc(groups, func(a, b *group) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.Line, b.Line)) })
 	alike := map[string][]*group{}
 	for _, g := range groups {
 		was, _, _ := strings.Cut(g.Was, " ")
 		now, _, _ := strings.Cut(g.Now, " ")
 		kind := strings.Join([]string{was, now, g.By}, "\x00")
-		if all := alike[kind]; len(all) == mostAlike {
-			all[mostAlike-1].Count += g.Count
-			all[mostAlike-1].Like++
+		if all := alike[kind]; len(all) == maxSimilarGroups {
+			all[maxSimilarGroups-1].Count += g.Count
+			all[maxSimilarGroups-1].Like++
 			continue
 		}
 		alike[kind] = append(alike[kind], g)

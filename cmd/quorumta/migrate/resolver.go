@@ -12,7 +12,7 @@ import (
 
 // maxFailureTime is how long DNS queries may keep failing before the resolver stops sending them. Otherwise
 // every domain in a log would cost a timeout.
-const mostSilence = 20 * time.Second
+const maxFailureTime = 20 * time.Second
 
 // resolver is a route.Resolver that records DNS failures and gives up if they persist.
 type resolver struct {
@@ -22,31 +22,31 @@ type resolver struct {
 	// failed is set by a query that fails temporarily or times out.
 	failed bool
 	// failureTime is the time spent on such queries since the last answer.
-	silence time.Duration
+	failureTime time.Duration
 }
 
 // lookUp runs query and records whether it failed. After maxFailureTime of failures, it returns
 // dns.ErrTemporary without running the query.
-func (r *resolver) lookUp(question func() error) error {
+func (r *resolver) lookUp(query func() error) error {
 	r.mu.Lock()
-	givenUp := r.silence > mostSilence
+	givenUp := r.failureTime > maxFailureTime
 	r.mu.Unlock()
 	began, err := time.Now(), dns.ErrTemporary
 	if !givenUp {
-		err = question()
+		err = query()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if errors.Is(err, dns.ErrTemporary) || errors.Is(err, context.DeadlineExceeded) {
-		r.failed, r.silence = true, r.silence+time.Since(began)
+		r.failed, r.failureTime = true, r.failureTime+time.Since(began)
 	} else {
-		r.silence = 0
+		r.failureTime = 0
 	}
 	return err
 }
 
 // checkAndClearFailed reports whether a query has failed since the last call.
-func (r *resolver) hasFailed() (failed bool) {
+func (r *resolver) checkAndClearFailed() (failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	failed, r.failed = r.failed, false

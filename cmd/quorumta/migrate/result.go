@@ -31,28 +31,28 @@ type result struct {
 	// by names the rule or router that decided.
 	by string
 	// nextHops holds the next hops of each final recipient. It is empty if the mail is not delivered.
-	ways map[string][]hop
+	nextHops map[string][]hop
 	// usedDNS is set if the next hops came from DNS.
-	looked bool
+	usedDNS bool
 	// failure is the routing error for the recipient or one of its expansions.
 	failure string
 	// deferred is set if failure is temporary, and dnsFailed if a DNS query failed.
-	waits, blind bool
+	deferred, dnsFailed bool
 	// held is set if the mail is put on hold.
 	held bool
 	// unknowns lists the information missing from the logs on which the result depends.
-	hangs []string
+	unknowns []string
 }
 
 // hopsFor returns the next hops for a final recipient in the log, or nil if that recipient would not receive
 // the mail.
-func (n *result) hops(to string) []hop {
+func (n *result) hopsFor(to string) []hop {
 	to = strings.ToLower(to)
 	if strings.Contains(to, "@") && !strings.HasPrefix(to, "|") && !strings.HasPrefix(to, "/") {
-		return n.ways[to]
+		return n.nextHops[to]
 	}
 	// The recipient is a local mailbox, file or command.
-	for name, hops := range n.ways {
+	for name, hops := range n.nextHops {
 		if local, _, _ := strings.Cut(name, "@"); hops[0] == (hop{}) && (local == to || to == "" || to[0] == '|' || to[0] == '/') {
 			return hops
 		}
@@ -61,14 +61,14 @@ func (n *result) hops(to string) []hop {
 }
 
 // describe returns a phrase for what happens to accepted mail, such as "held" or "sent to HOST".
-func (n *result) goes() string {
+func (n *result) describe() string {
 	switch {
 	case n.held:
 		return "held"
-	case len(n.ways) > 0:
-		names := slices.Sorted(maps.Keys(n.ways))
-		return "sent to " + n.ways[names[0]][0].String()
-	case n.waits:
+	case len(n.nextHops) > 0:
+		names := slices.Sorted(maps.Keys(n.nextHops))
+		return "sent to " + n.nextHops[names[0]][0].String()
+	case n.deferred:
 		return "kept waiting with " + n.failure
 	case n.failure != "":
 		return "returned to its sender with " + n.failure
@@ -77,40 +77,42 @@ func (n *result) goes() string {
 }
 
 // addressInReply matches the email and IP addresses in an SMTP reply.
-var named = regexp.MustCompile(`<[^<>]*>:? ?|\[[0-9a-fA-F.:]+\] ?`)
+var addressInReply = regexp.MustCompile(`<[^<>]*>:? ?|\[[0-9a-fA-F.:]+\] ?`)
 
 // describeRejection describes a negative reply without its addresses, so that similar rejections can be
 // grouped.
-func refusal(reply string) string { return "refused with " + named.ReplaceAllString(reply, "") }
+func describeRejection(reply string) string {
+	return "refused with " + addressInReply.ReplaceAllString(reply, "")
+}
 
 // describeDifference describes the logged outcome and the new result for a recipient. It returns two empty
 // strings if they are equivalent.
-func differs(r *logs.Recipient, now *result) (was, is string) {
+func describeDifference(r *logs.Recipient, now *result) (was, is string) {
 	switch {
 	case r.Refused != "" && now.reply != "":
 		if r.Refused[0] == now.reply[0] {
 			return "", ""
 		}
-		return refusal(r.Refused), "refused with " + now.reply
+		return describeRejection(r.Refused), "refused with " + now.reply
 	case r.Refused != "":
-		return refusal(r.Refused), "taken"
+		return describeRejection(r.Refused), "taken"
 	case now.reply != "" && r.Failed:
 		return "", "" // the mail still fails; the sender only learns it sooner
 	case now.reply != "":
 		return "taken", "refused with " + now.reply
 	case r.Unknown:
-		if now.failure != "" && !now.waits && now.hops(r.To) == nil {
+		if now.failure != "" && !now.deferred && now.hopsFor(r.To) == nil {
 			return "", ""
 		}
-		return "returned to its sender", now.goes()
+		return "returned to its sender", now.describe()
 	case r.Discarded:
-		if now.failure == "" && !now.held && len(now.ways) == 0 {
+		if now.failure == "" && !now.held && len(now.nextHops) == 0 {
 			return "", ""
 		}
-		return "thrown away", now.goes()
+		return "thrown away", now.describe()
 	}
 	old := hop{strings.ToLower(strings.TrimSuffix(r.Host, ".")), r.Port}
-	hops := now.hops(r.To)
+	hops := now.hopsFor(r.To)
 	for _, h := range hops {
 		if h.host == old.host && (old.port == "" || h.port == old.port) && !now.held {
 			return "", ""
@@ -119,8 +121,8 @@ func differs(r *logs.Recipient, now *result) (was, is string) {
 	if was = "sent to " + old.String(); hops != nil && !now.held {
 		return was, "sent to " + hops[0].String()
 	}
-	if len(now.ways) > 0 && !now.held {
-		return was, "sent to others: " + strings.Join(slices.Sorted(maps.Keys(now.ways)), ", ")
+	if len(now.nextHops) > 0 && !now.held {
+		return was, "sent to others: " + strings.Join(slices.Sorted(maps.Keys(now.nextHops)), ", ")
 	}
-	return was, now.goes()
+	return was, now.describe()
 }

@@ -229,13 +229,13 @@ func (t *simulator) route(ctx context.Context, q route.Request, above mail.Handl
 }
 
 // routeChild routes c, one of the addresses that router produced when it expanded parent.
-func (t *simulator) routeChild(ctx context.Context, of route.Request, c route.Child, router string, above, said mail.Handling) *answer {
+func (t *simulator) routeChild(ctx context.Context, parent route.Request, c route.Child, router string, above, said mail.Handling) *answer {
 	if c.Self {
 		said = above
 	}
-	facts := *of.Facts
+	facts := *parent.Facts
 	facts.Rcpt, facts.Data = c.Address, said.Data
-	ancestors := append([]route.Ancestor{{Address: of.Facts.Rcpt, Router: router}}, of.Ancestors...)
+	ancestors := append([]route.Ancestor{{Address: parent.Facts.Rcpt, Router: router}}, parent.Ancestors...)
 	return t.route(ctx, route.Request{Facts: &facts, Item: c.Item, Ancestors: ancestors, Explain: true}, said)
 }
 

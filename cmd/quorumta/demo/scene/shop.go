@@ -46,14 +46,14 @@ func (s *Shop) Sell(ctx context.Context, every time.Duration) {
 }
 
 // request calls an HTTP API method on the node at addr, with params as the JSON body.
-func (s *Shop) request(ctx context.Context, at, method string, what map[string]any) error {
+func (s *Shop) request(ctx context.Context, addr, method string, params map[string]any) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	body, err := json.Marshal(what)
+	body, err := json.Marshal(params)
 	if err != nil {
 		return err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+at+"/v1/"+method, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/v1/"+method, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}

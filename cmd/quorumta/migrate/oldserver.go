@@ -16,10 +16,10 @@ import (
 )
 
 // queryTimeout limits one query to the old mail server.
-const questionTime = 20 * time.Second
+const queryTimeout = 20 * time.Second
 
 // finalReplyLine matches the last line of an SMTP reply.
-var reply = regexp.MustCompile(`(?m)^[245]\d\d [^\r\n]*`)
+var finalReplyLine = regexp.MustCompile(`(?m)^[245]\d\d [^\r\n]*`)
 
 // oldReply asks the mail server that wrote a log line how it would handle that recipient now. No mail is sent.
 func oldReply(ctx context.Context, r *logs.Recipient) string {
@@ -28,7 +28,7 @@ func oldReply(ctx context.Context, r *logs.Recipient) string {
 		strings.ContainsAny(r.Sender+r.Original+r.Helo+r.Name+r.Login+r.IP, "\r\n ") {
 		return "not queried, because the address or client name is unsafe to pass to a command"
 	}
-	ctx, cancel := context.WithTimeout(ctx, questionTime)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	switch r.Program {
 	case "Exim":
@@ -52,7 +52,7 @@ func eximReply(ctx context.Context, r *logs.Recipient) string {
 		out, _ := exec.CommandContext(ctx, program, "-f", r.Sender, "-bt", r.Original).CombinedOutput()
 		return strings.TrimSpace(string(out))
 	}
-	return dialogue(exec.CommandContext(ctx, program, "-bh", r.IP), "", r)
+	return probeRecipient(exec.CommandContext(ctx, program, "-bh", r.IP), "", r)
 }
 
 // postfixReply returns the reply of Postfix's smtpd for the logged client and recipient. smtpd applies its
@@ -80,15 +80,15 @@ func postfixReply(ctx context.Context, r *logs.Recipient) string {
 	if strings.Contains(address, ":") {
 		address = "IPV6:" + address
 	}
-	return dialogue(cmd, "XCLIENT ADDR="+address+" NAME="+cmp.Or(r.Name, "[UNAVAILABLE]")+" LOGIN="+cmp.Or(r.Login, "[UNAVAILABLE]")+"\r\n", r)
+	return probeRecipient(cmd, "XCLIENT ADDR="+address+" NAME="+cmp.Or(r.Name, "[UNAVAILABLE]")+" LOGIN="+cmp.Or(r.Login, "[UNAVAILABLE]")+"\r\n", r)
 }
 
 // probeRecipient runs an SMTP dialogue up to RCPT on the standard input of cmd, starting with the commands in
 // first. It returns the first negative reply, or else the reply to RCPT.
-func dialogue(cmd *exec.Cmd, first string, r *logs.Recipient) string {
+func probeRecipient(cmd *exec.Cmd, first string, r *logs.Recipient) string {
 	cmd.Stdin = strings.NewReader(first + "EHLO " + cmp.Or(r.Helo, r.Name, "localhost") + "\r\nMAIL FROM:<" + r.Sender + ">\r\nRCPT TO:<" + cmp.Or(r.Original, "postmaster") + ">\r\nQUIT\r\n")
 	out, _ := cmd.Output() // the output shows whether it failed
-	replies := reply.FindAllString(string(out), -1)
+	replies := finalReplyLine.FindAllString(string(out), -1)
 	for _, line := range replies {
 		if line[0] != '2' {
 			return line

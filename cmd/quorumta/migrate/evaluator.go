@@ -30,7 +30,7 @@ import (
 
 // evaluator determines what a configuration would do with a recipient from an old log. It is not safe for
 // concurrent use.
-type judge struct {
+type evaluator struct {
 	file     *config.File
 	resolver *resolver
 	opened   *rules.Opened
@@ -41,15 +41,15 @@ type judge struct {
 	sources       policy.Sources
 	// current is the recipient being evaluated. The old relay's reply shows what DNS and the blocklists
 	// answered at the time.
-	now *logs.Recipient
+	current *logs.Recipient
 	// unknowns collects the information missing from the logs on which the current result depends.
-	hangs map[string]bool
+	unknowns map[string]bool
 }
 
 // newEvaluator builds the policy rules, rewrite rules and routers of f. Evaluation performs DNS queries but
 // sends no mail.
-func newJudge(f *config.File) (*judge, error) {
-	j := &judge{file: f, hangs: map[string]bool{}, resolver: &resolver{}}
+func newEvaluator(f *config.File) (*evaluator, error) {
+	j := &evaluator{file: f, unknowns: map[string]bool{}, resolver: &resolver{}}
 	settings, err := rules.DNS(f)
 	if err != nil {
 		return nil, err
@@ -77,38 +77,38 @@ func newJudge(f *config.File) (*judge, error) {
 	if j.table, err = rules.Routers(f, route.Options{Resolver: j.resolver}, j.opened.Tables, slog.New(slog.DiscardHandler)); err != nil {
 		return nil, err
 	}
-	j.sources = j.answers()
+	j.sources = j.policySources()
 	return j, nil
 }
 
 // unknownPastDNS labels results that depend on DNS data that may have changed since the log was written.
-const dnsThen = "the DNS of that day"
+const unknownPastDNS = "the DNS of that day"
 
 // policySources returns stand-ins for the external checks that policy rules can call. They infer the answer
 // from the log where possible; otherwise they return a neutral answer and record it in unknowns.
-func (j *judge) answers() policy.Sources {
-	untold := func(what string) { j.hangs[what] = true }
+func (j *evaluator) policySources() policy.Sources {
+	untold := func(what string) { j.unknowns[what] = true }
 	return policy.Sources{
 		Refusal: func(ctx context.Context, f *policy.Facts) (string, error) {
-			if j.now.Original == "" { // the client was rejected before it named a recipient
+			if j.current.Original == "" { // the client was rejected before it named a recipient
 				return "", nil
 			}
 			facts := *f
-			facts.Rcpt = j.rewritten(f, f.Rcpt, rewrite.EnvelopeTo)
+			facts.Rcpt = j.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
 			return verify.Refusal(ctx, j.table, &facts)
 		},
 		TakesMail: func(ctx context.Context, domain string) (bool, error) {
-			if strings.Contains(j.now.Refused, "Domain not found") {
+			if strings.Contains(j.current.Refused, "Domain not found") {
 				return false, nil
 			}
 			takes, err := j.resolver.TakesMail(ctx, domain)
 			if !takes {
-				untold(dnsThen)
+				untold(unknownPastDNS)
 			}
 			return takes, err
 		},
 		Listed: func(_ context.Context, zone, _ string) (string, error) {
-			if strings.Contains(j.now.Refused, zone) {
+			if strings.Contains(j.current.Refused, zone) {
 				return "listed that day", nil
 			}
 			untold("block lists")
@@ -129,17 +129,17 @@ func (j *judge) answers() policy.Sources {
 }
 
 // close releases the lookup tables and the resolver.
-func (j *judge) close() {
+func (j *evaluator) close() {
 	j.opened.Drop()
 	j.resolver.Close()
 }
 
 // servicePorts maps service names in logs to port suffixes of listener addresses.
-var ports = map[string]string{"submission": ":587", "submissions": ":465", "smtps": ":465"}
+var servicePorts = map[string]string{"submission": ":587", "submissions": ":465", "smtps": ":465"}
 
 // listenerFor returns the name of the listener that corresponds to the logged service, or "" if there is none.
-func (j *judge) listener(r *logs.Recipient) string {
-	port := ports[r.Service]
+func (j *evaluator) listenerFor(r *logs.Recipient) string {
+	port := servicePorts[r.Service]
 	if port == "" && r.Service != "" && strings.Trim(r.Service, "0123456789") == "" {
 		port = ":" + r.Service
 	}
@@ -165,8 +165,8 @@ func (j *judge) listener(r *logs.Recipient) string {
 }
 
 // facts builds the policy variables for a logged recipient.
-func (j *judge) facts(ctx context.Context, r *logs.Recipient) (*policy.Facts, error) {
-	f := &policy.Facts{ClientName: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), TLS: r.TLS, Listener: j.listener(r), Size: r.Size, Recipients: 1}
+func (j *evaluator) facts(ctx context.Context, r *logs.Recipient) (*policy.Facts, error) {
+	f := &policy.Facts{ClientName: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), TLS: r.TLS, Listener: j.listenerFor(r), Size: r.Size, Recipients: 1}
 	f.ClientIP, _ = netip.ParseAddr(r.IP)
 	if f.Helo == "" && r.Refused == "" { // the log omits the HELO name, but it was accepted
 		if f.Helo = r.Name; f.Helo == "" {
@@ -192,10 +192,10 @@ func (j *judge) facts(ctx context.Context, r *logs.Recipient) (*policy.Facts, er
 }
 
 // evaluate runs the policy rules and routers for a logged recipient and returns the result.
-func (j *judge) evaluate(ctx context.Context, r *logs.Recipient) (result, error) {
-	clear(j.hangs)
-	j.now = r
-	out := result{ways: map[string][]hop{}}
+func (j *evaluator) evaluate(ctx context.Context, r *logs.Recipient) (result, error) {
+	clear(j.unknowns)
+	j.current = r
+	out := result{nextHops: map[string][]hop{}}
 	f, err := j.facts(ctx, r)
 	if err != nil {
 		return out, err
@@ -206,36 +206,36 @@ func (j *judge) evaluate(ctx context.Context, r *logs.Recipient) (result, error)
 	}
 	to := []mail.Recipient{{Address: f.Rcpt}}
 	if f.ClientIP.IsValid() && !isPostmaster { // mail from a local program has no client to check
-		if to, err = j.admit(f, &out); err != nil || out.reply != "" {
-			out.hangs = j.untold()
+		if to, err = j.applyPolicy(f, &out); err != nil || out.reply != "" {
+			out.unknowns = j.sortedUnknowns()
 			return out, err
 		}
 	}
-	f.Sender = j.rewritten(f, f.Sender, rewrite.EnvelopeFrom)
+	f.Sender = j.rewriteAddress(f, f.Sender, rewrite.EnvelopeFrom)
 	for _, x := range to {
 		facts := *f
 		if facts.Rcpt = x.Address; r.Refused == "" {
-			err = cmp.Or(err, j.follow(ctx, &out, route.Request{Facts: &facts}, map[string]bool{}))
+			err = cmp.Or(err, j.routeRecipient(ctx, &out, route.Request{Facts: &facts}, map[string]bool{}))
 		}
 	}
-	out.hangs = j.untold()
+	out.unknowns = j.sortedUnknowns()
 	return out, err
 }
 
 // sizeAllowance is the number of bytes that the old relay may have added to a message before logging its size.
-const added = 2_000
+const sizeAllowance = 2_000
 
 // applyPolicy applies the size limit and the connect and RCPT rules, and records the decision in out. It
 // returns the recipients to route, or none if the mail is rejected, deferred or discarded.
-func (j *judge) admit(f *policy.Facts, out *result) ([]mail.Recipient, error) {
-	if most := int64(j.file.Limits.Message); most > 0 && f.Size > most+added {
+func (j *evaluator) applyPolicy(f *policy.Facts, out *result) ([]mail.Recipient, error) {
+	if most := int64(j.file.Limits.Message); most > 0 && f.Size > most+sizeAllowance {
 		out.by, out.reply = "limits.message", fmt.Sprintf("552 5.3.4 more than %d bytes", most)
 		return nil, nil
 	}
 	o, err := decide.Decide(j.connect, &policy.Facts{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Inquiry: f.Inquiry}}, nil)
 	said := [][]decide.Said{o.Said}
 	if err == nil && o.Do != policy.Reject && o.Do != policy.Defer {
-		f.Rcpt = j.rewritten(f, f.Rcpt, rewrite.SMTP)
+		f.Rcpt = j.rewriteAddress(f, f.Rcpt, rewrite.SMTP)
 		f.Vars = o.Vars
 		if o, err = decide.Decide(j.rcpt, f, nil); o.Do == "" {
 			if o.Decision = o.IfRefused; o.Do == "" {
@@ -258,13 +258,13 @@ func (j *judge) admit(f *policy.Facts, out *result) ([]mail.Recipient, error) {
 	case policy.Discard:
 		return nil, nil
 	}
-	to := decide.Letter{Recipients: []mail.Recipient{{Address: j.rewritten(f, f.Rcpt, rewrite.EnvelopeTo)}}}
+	to := decide.Letter{Recipients: []mail.Recipient{{Address: j.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)}}}
 	return to.Led(said).Recipients, nil
 }
 
 // rewriteAddress returns a as rewritten by the rules for the given place. It returns a unchanged if no rule
 // matches or rewriting fails.
-func (j *judge) rewritten(f *policy.Facts, a mail.Address, in rewrite.Place) mail.Address {
+func (j *evaluator) rewriteAddress(f *policy.Facts, a mail.Address, in rewrite.Place) mail.Address {
 	if steps, err := j.rewrites.Rewrite(f, a, in, true); err == nil && len(steps) > 0 {
 		return steps[len(steps)-1].Address
 	}
@@ -272,14 +272,14 @@ func (j *judge) rewritten(f *policy.Facts, a mail.Address, in rewrite.Place) mai
 }
 
 // sortedUnknowns returns, in sorted order, the missing information on which the last result depended.
-func (j *judge) untold() []string { return slices.Sorted(maps.Keys(j.hangs)) }
+func (j *evaluator) sortedUnknowns() []string { return slices.Sorted(maps.Keys(j.unknowns)) }
 
 // errLoop is returned when alias expansion is too deep or too large.
 var errLoop = errors.New("alias loop detected")
 
 // routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure
 // in out.
-func (j *judge) follow(ctx context.Context, out *result, q route.Request, seen map[string]bool) error {
+func (j *evaluator) routeRecipient(ctx context.Context, out *result, q route.Request, seen map[string]bool) error {
 	if len(q.Ancestors) > 30 || len(seen) > 1000 {
 		return errLoop
 	}
@@ -290,12 +290,12 @@ func (j *judge) follow(ctx context.Context, out *result, q route.Request, seen m
 		out.by = "router " + d.Router
 		for _, h := range d.Target.Hosts {
 			port := strconv.Itoa(int(h.Port))
-			out.ways[name] = append(out.ways[name], hop{strings.ToLower(strings.TrimSuffix(h.Name, ".")), port}, hop{h.Addr.String(), port})
+			out.nextHops[name] = append(out.nextHops[name], hop{strings.ToLower(strings.TrimSuffix(h.Name, ".")), port}, hop{h.Addr.String(), port})
 		}
 		if len(d.Target.Hosts) == 0 {
-			out.ways[name] = append(out.ways[name], hop{})
+			out.nextHops[name] = append(out.nextHops[name], hop{})
 		}
-		out.looked = out.looked || !d.Target.Named
+		out.usedDNS = out.usedDNS || !d.Target.Named
 	case route.Expand:
 		out.by = "router " + d.Router
 		for _, c := range d.Into {
@@ -307,13 +307,13 @@ func (j *judge) follow(ctx context.Context, out *result, q route.Request, seen m
 			facts := *q.Facts
 			facts.Rcpt = c.Address
 			next := route.Request{Facts: &facts, Item: c.Item, Ancestors: append([]route.Ancestor{{Address: q.Facts.Rcpt, Router: d.Router}}, q.Ancestors...)}
-			if err := j.follow(ctx, out, next, seen); err != nil {
+			if err := j.routeRecipient(ctx, out, next, seen); err != nil {
 				return err
 			}
 		}
 	default:
 		out.by = "router " + d.Router
-		out.failure, out.waits = d.Reply.String(), d.Kind == route.Defer
+		out.failure, out.deferred = d.Reply.String(), d.Kind == route.Defer
 	}
 	return nil
 }

@@ -28,42 +28,42 @@ func replyReaders() []reader {
 	}
 	return []reader{
 		{name: "milters' answers", shapes: []string{
-			packet('+', "a#@b.example\x00"), packet('-', "a#@b.example\x00"), packet('2', "a#@b.example\x00A=B\x00"), packet('h', "X\x00#\x00"), packet('i', "\x00\x00\x00\x00X\x00#\x00"),
-			packet('m', "\x00\x00\x00\x01X\x00#\x00"), packet('m', "\x00\x00\x00\x01X\x00\x00"), packet('m', "\x00\x00\x00\x01#\x00\x00"), packet('b', "#\r\n"), packet('p', ""), packet('q', "#\x00"),
-		}, before: offer, behind: packet('c', ""), read: read(fromMilter)},
-		{name: "a milter's reply", shapes: append([]string{"550-5.7.1 #\r\n"}, nasty...), read: func(s string) {
-			_ = fromMilter(strings.NewReader(offer + packet('y', "550-5.7.1 a\r\n"+strings.ReplaceAll(s, "\x00", "")+"\r\n550 5.7.1 a\x00")))
+			milterPacket('+', "a#@b.example\x00"), milterPacket('-', "a#@b.example\x00"), milterPacket('2', "a#@b.example\x00A=B\x00"), milterPacket('h', "X\x00#\x00"), milterPacket('i', "\x00\x00\x00\x00X\x00#\x00"),
+			milterPacket('m', "\x00\x00\x00\x01X\x00#\x00"), milterPacket('m', "\x00\x00\x00\x01X\x00\x00"), milterPacket('m', "\x00\x00\x00\x01#\x00\x00"), milterPacket('b', "#\r\n"), milterPacket('p', ""), milterPacket('q', "#\x00"),
+		}, prefix: milterNegotiation, suffix: milterPacket('c', ""), read: read(fromMilter)},
+		{name: "a milter's reply", shapes: append([]string{"550-5.7.1 #\r\n"}, hostileShapes...), read: func(s string) {
+			_ = fromMilter(strings.NewReader(milterNegotiation + milterPacket('y', "550-5.7.1 a\r\n"+strings.ReplaceAll(s, "\x00", "")+"\r\n550 5.7.1 a\x00")))
 		}},
-		{name: "spamd's answers", shapes: append([]string{"#,"}, lines...), before: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n", behind: "\r\n\r\nA,B", read: read(fromSpamd)},
-		{name: "spamd's tests", shapes: nasty, before: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", read: read(fromSpamd)},
-		{name: "clamd's answers", shapes: nasty, before: "stream: ", behind: " FOUND\x00", read: read(fromClamd)},
-		{name: "rspamd's answers", shapes: []string{`"#":{"score":1},`, `"#":{"score":1,"options":["#"]},`, `"":{},`}, before: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, behind: `"a":{}}}`, read: read(fromRspamd)},
-		{name: "answers of policy services", shapes: append([]string{"#=#\n", "action=#\n"}, nasty...), before: "action=", behind: "\n\n", read: read(fromPolicyService)},
-		{name: "Dovecot's answers", shapes: []string{"MECH\t#\n", "\t", "#\t", "#\n", "MECH\tPLAIN\nDONE\n", "OK\t1\t#\n", "FAIL\t1\t#=#\n"}, before: "VERSION\t1\t1\n", behind: "\nMECH\tPLAIN\nDONE\nFAIL\t1\n", read: read(fromDovecot)},
-		{name: "saslauthd's answers", shapes: nasty, before: "\xff\xffNO ", read: read(fromSaslauthd)},
+		{name: "spamd's answers", shapes: append([]string{"#,"}, lineShapes...), prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n", suffix: "\r\n\r\nA,B", read: read(fromSpamd)},
+		{name: "spamd's tests", shapes: hostileShapes, prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", read: read(fromSpamd)},
+		{name: "clamd's answers", shapes: hostileShapes, prefix: "stream: ", suffix: " FOUND\x00", read: read(fromClamd)},
+		{name: "rspamd's answers", shapes: []string{`"#":{"score":1},`, `"#":{"score":1,"options":["#"]},`, `"":{},`}, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, suffix: `"a":{}}}`, read: read(fromRspamd)},
+		{name: "answers of policy services", shapes: append([]string{"#=#\n", "action=#\n"}, hostileShapes...), prefix: "action=", suffix: "\n\n", read: read(fromPolicyService)},
+		{name: "Dovecot's answers", shapes: []string{"MECH\t#\n", "\t", "#\t", "#\n", "MECH\tPLAIN\nDONE\n", "OK\t1\t#\n", "FAIL\t1\t#=#\n"}, prefix: "VERSION\t1\t1\n", suffix: "\nMECH\tPLAIN\nDONE\nFAIL\t1\n", read: read(fromDovecot)},
+		{name: "saslauthd's answers", shapes: hostileShapes, prefix: "\xff\xffNO ", read: read(fromSaslauthd)},
 		{name: "answers of the DNS", shapes: []string{"b MX 1 #.\n", "b MX 1 #.example.\n", "b MX 1 #.example.\n#.example. A 192.0.2.1\n", "b TXT #\n", "b TXT # # #\n"}, read: fromDNS},
 	}
 }
 
 // milterNegotiation is the opening packet of a milter that replies only at the end of a message.
-const offer = "\x00\x00\x00\x0dO" + "\x00\x00\x00\x06" + "\x00\x00\x01\xff" + "\x00\x0f\xf0\x80"
+const milterNegotiation = "\x00\x00\x00\x0dO" + "\x00\x00\x00\x06" + "\x00\x00\x01\xff" + "\x00\x0f\xf0\x80"
 
 // milterPacket encodes a milter reply packet. Its length field counts each # in data as the three-letter word
 // that will replace it.
-func packet(answer byte, data string) string {
-	length := 1 + len(data) + (len(word(0))-1)*strings.Count(data, "#")
+func milterPacket(answer byte, data string) string {
+	length := 1 + len(data) + (len(nthWord(0))-1)*strings.Count(data, "#")
 	return string(binary.BigEndian.AppendUint32(nil, uint32(length))) + string(answer) + data
 }
 
 // scriptedServers returns filter options whose connections read the server's replies from script.
-func servers(said io.Reader) filter.ServersOptions {
+func scriptedServers(script io.Reader) filter.ServersOptions {
 	return filter.ServersOptions{Addresses: []string{"a:1"}, Log: slog.New(slog.DiscardHandler), Dial: func(context.Context, string, string) (net.Conn, error) {
-		return scripted{Reader: said}, nil
+		return scriptedConn{Reader: script}, nil
 	}}
 }
 
 // runFilter passes a minimal message through f.
-func shown(f filter.Filter) error {
+func runFilter(f filter.Filter) error {
 	ctx := context.Background()
 	look, err := f.Begin(ctx, &filter.Mail{})
 	if err != nil {
@@ -78,20 +78,20 @@ func shown(f filter.Filter) error {
 }
 
 // fromMilter runs the milter client against a server that sends the given bytes.
-func fromMilter(said io.Reader) error { return shown(milter.New(servers(said), "")) }
+func fromMilter(script io.Reader) error { return runFilter(milter.New(scriptedServers(script), "")) }
 
 // fromSpamd runs the spamd client against a server that sends the given bytes.
-func fromSpamd(said io.Reader) error { return shown(spamd.New(servers(said))) }
+func fromSpamd(script io.Reader) error { return runFilter(spamd.New(scriptedServers(script))) }
 
 // fromClamd runs the clamd client against a server that sends the given bytes.
-func fromClamd(said io.Reader) error { return shown(clamd.New(servers(said))) }
+func fromClamd(script io.Reader) error { return runFilter(clamd.New(scriptedServers(script))) }
 
 // fromRspamd runs the rspamd client against a server that sends the given bytes.
-func fromRspamd(said io.Reader) error { return shown(rspamd.New(servers(said))) }
+func fromRspamd(script io.Reader) error { return runFilter(rspamd.New(scriptedServers(script))) }
 
 // fromPolicyService queries a policy service that sends the given bytes.
-func fromPolicyService(said io.Reader) error {
-	return atSocket(said, func(path string) error {
+func fromPolicyService(script io.Reader) error {
+	return withScriptedSocket(script, func(path string) error {
 		c := policyservice.New()
 		defer c.Close()
 		_, err := c.Query(context.Background(), path, nil)
@@ -100,8 +100,8 @@ func fromPolicyService(said io.Reader) error {
 }
 
 // fromDovecot attempts a login against a Dovecot server that sends the given bytes.
-func fromDovecot(said io.Reader) error {
-	return atSocket(said, func(path string) error {
+func fromDovecot(script io.Reader) error {
+	return withScriptedSocket(script, func(path string) error {
 		d := login.NewDovecot([]string{path})
 		defer func() { _ = d.Close() }()
 		_, err := d.Check(context.Background(), login.Attempt{Login: "a", Password: "b"})
@@ -110,8 +110,8 @@ func fromDovecot(said io.Reader) error {
 }
 
 // fromSaslauthd attempts a login against a saslauthd server that sends the given bytes.
-func fromSaslauthd(said io.Reader) error {
-	return atSocket(said, func(path string) error {
+func fromSaslauthd(script io.Reader) error {
+	return withScriptedSocket(script, func(path string) error {
 		_, err := login.NewSaslauthd(path).Check(context.Background(), login.Attempt{Login: "a", Password: "b"})
 		return err
 	})
@@ -119,8 +119,8 @@ func fromSaslauthd(said io.Reader) error {
 
 // withScriptedSocket calls query with the path of a temporary Unix socket whose server sends script to its
 // client.
-func atSocket(said io.Reader, ask func(path string) error) (err error) {
-	inFolder(func(dir string) {
+func withScriptedSocket(script io.Reader, query func(path string) error) (err error) {
+	withTempDir(func(dir string) {
 		path := filepath.Join(dir, "socket")
 		l, e := net.Listen("unix", path)
 		if e != nil {
@@ -133,13 +133,13 @@ func atSocket(said io.Reader, ask func(path string) error) (err error) {
 				if err != nil {
 					return
 				}
-				_, _ = io.Copy(c, said) // the client may disconnect early
+				_, _ = io.Copy(c, script) // the client may disconnect early
 				_ = c.(*net.UnixConn).CloseWrite()
 				_, _ = io.Copy(io.Discard, c)
 				_ = c.Close()
 			}
 		})
-		err = ask(path)
+		err = query(path)
 		_ = l.Close()
 		all.Wait()
 	})
@@ -148,7 +148,7 @@ func atSocket(said io.Reader, ask func(path string) error) (err error) {
 
 // fromDNS looks up the MX, address and TXT records of b.example in a zone with the given records.
 func fromDNS(records string) {
-	inZone(records, func(ask dns.Clients) {
+	withZone(records, func(ask dns.Clients) {
 		ctx := context.Background()
 		_, _ = ask.Exchangers(ctx, "b.example")
 		_, _ = ask.Addresses(ctx, "b.example", false)
