@@ -7,15 +7,15 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// passwd has the accounts of the machine.
+// passwd is the path of the system's account database.
 const passwd = "/etc/passwd"
 
-// Account is one of this machine.
+// Account is a local user account from /etc/passwd.
 type Account struct{ Name, UID, Home string }
 
-// Accounts are those of this machine.
+// Accounts returns the accounts in this machine's /etc/passwd.
 func Accounts() (all []Account) {
-	text, _ := textfile.Read(passwd) // without the file there are none
+	text, _ := textfile.Read(passwd) // an unreadable file yields no accounts
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Split(line, ":"); len(f) == 7 {
 			all = append(all, Account{f[0], f[2], f[5]})
@@ -24,12 +24,13 @@ func Accounts() (all []Account) {
 	return all
 }
 
-// Home is the home folder of the recipient's account.
+// Home returns an expression for the home directory of the recipient's account, and adds the lookup that it
+// needs.
 func (r *Result) Home() Expression {
 	return r.Lookup("accounts", Row{}.With("file", passwd)).Call("get", Member("rcpt.local")).Call("split", Text(":")).Index(4)
 }
 
-// Among holds for recipients with one of these local parts.
+// LocalPartIn returns a condition that matches recipients whose local part is one of names.
 func Among(names []string) Expression {
 	if len(names) == 0 {
 		return Never()
@@ -41,11 +42,13 @@ func Among(names []string) Expression {
 	return Relation(Member("rcpt.local"), "in", List(list...))
 }
 
-// program finds a .forward file that is a filter, or names a command or a file.
+// filterOrCommand matches a .forward file that is an Exim or Sieve filter, or that delivers to a command or a
+// file.
 var program = regexp.MustCompile(`(?im)\A\s*#\s*(exim|sieve)\s+filter|^(?:[^#\n]*[,\s])?"?[|/]`)
 
-// Forwards are the routers for the .forward files that accounts have now, and what the report says of them.
-// The mail of an account waits if its file has more than addresses.
+// Forwards returns routers for the .forward files that exist at import time, along with the outcome and
+// explanation for the report. Mail for an account is deferred if its file is unreadable or contains anything
+// other than addresses.
 func (r *Result) Forwards(name string, when Expression, domain string, path func(Account) string) (rows []Row, fate Fate, why string) {
 	var plain, waiting []string
 	var files []Expression
@@ -72,7 +75,8 @@ func (r *Result) Forwards(name string, when Expression, domain string, path func
 	return rows, fate, why
 }
 
-// RecipientAccount is who runs a command for an account's mail. That of root is nobody's.
+// RecipientAccount returns an expression for the account that runs a delivery command: the recipient's own, or
+// nobody if the recipient is root.
 func RecipientAccount() Expression {
 	name := Member("rcpt.local.lowerAscii()")
 	return Choice(Relation(name, "==", Text("root")), Text("nobody"), name)

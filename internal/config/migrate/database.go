@@ -9,24 +9,25 @@ import (
 	"unicode"
 )
 
-// Marks stand in a query where the key, its local part or its domain is put in.
+// Placeholders for the lookup key, its local part and its domain in a query.
 const (
 	MarkKey    = "\x01"
 	MarkLocal  = "\x02"
 	MarkDomain = "\x03"
 )
 
-// marks are those as lookups[].sql.args has them.
+// placeholderArgs maps each placeholder to its name in lookups[].sql.args.
 var marks = map[rune]string{1: "key", 2: "local", 3: "domain"}
 
-// Database is one that tables are in.
+// Database holds the connection settings of an SQL database that contains lookup tables.
 type Database struct {
-	// Driver is mysql, postgres or sqlite. Host is a name, with or without a port, or the path of a
-	// socket. Name is the database's, for sqlite its file.
+	// Driver is mysql, postgres or sqlite. Host is a host name with an optional port, or a socket path. Name
+	// is the database name, or the file name for sqlite.
 	Driver, Host, Name, User, Password string
 }
 
-// Query is a lookup's settings. Marks in the query must stand within quotes; they become parameters.
+// Query returns the settings of a lookup that runs query. Placeholders must appear inside quotes, and become
+// bind parameters.
 func (d Database) Query(query string) (Row, error) {
 	var b strings.Builder
 	var args []string
@@ -40,7 +41,7 @@ func (d Database) Query(query string) (Row, error) {
 			return nil, errors.New("the SQL query has an unquoted placeholder or an unclosed quote")
 		}
 		b.WriteString(query[:at] + d.quoted(query[at:at+1], text, &args))
-		if query = rest; rest != "" && unicode.IsLetter(rune(rest[0])) { // a quote needs no blank behind it, a parameter does
+		if query = rest; rest != "" && unicode.IsLetter(rune(rest[0])) { // unlike a closing quote, a parameter needs a space after it
 			b.WriteByte(' ')
 		}
 	}
@@ -51,7 +52,8 @@ func (d Database) Query(query string) (Row, error) {
 	return Row{}.With("sql", Row{}.With("driver", d.Driver).With("dsn", d.dsn()).With("query", query).With("args", args)), nil
 }
 
-// quoted is a quoted text of a query, with parameters in the place of its marks.
+// parameterize returns an SQL expression for the string literal text with its placeholders replaced by bind
+// parameters, whose names it appends to args.
 func (d Database) quoted(quote, text string, args *[]string) string {
 	var parts []string
 	for text != "" {
@@ -81,7 +83,7 @@ func (d Database) quoted(quote, text string, args *[]string) string {
 	return "(" + strings.Join(parts, " || ") + ")"
 }
 
-// dsn is the database as its driver wants it named.
+// dsn returns the data source name in the syntax of the driver.
 func (d Database) dsn() string {
 	isSocket := strings.HasPrefix(d.Host, "/")
 	switch d.Driver {
@@ -97,20 +99,20 @@ func (d Database) dsn() string {
 	address := "tcp(" + d.Host + ")"
 	if isSocket {
 		address = "unix(" + d.Host + ")"
-	} else if d.Host == "localhost" { // as MySQL's library has it
+	} else if d.Host == "localhost" { // the MySQL client library treats localhost as the Unix socket
 		address = "unix(/run/mysqld/mysqld.sock)"
 	}
 	return d.User + ":" + d.Password + "@" + address + "/" + d.Name
 }
 
-// Search is one in an LDAP directory. Its Filter has %s, %u and %d for the key.
+// Search describes an LDAP search. In Filter, %s, %u and %d stand for the key, its local part and its domain.
 type Search struct {
 	Servers, Attributes                   []string
 	BindDN, Password, Base, Scope, Filter string
 	StartTLS                              bool
 }
 
-// Settings are those of the lookup that makes the search.
+// Settings returns the settings of a lookup that performs the search.
 func (s Search) Settings() (Row, error) {
 	switch {
 	case strings.ContainsAny(s.Base, "%"+MarkKey+MarkLocal+MarkDomain):
@@ -128,8 +130,9 @@ func (s Search) Settings() (Row, error) {
 	return Row{}.With("ldap", row.With("base", s.Base).With("scope", s.Scope).With("filter", s.Filter).With("attributes", s.Attributes)), nil
 }
 
-// Passwords takes those of directories out of the lookups, which want them in files. It returns them by
-// the files' paths, which begin with the prefix.
+// ExtractLDAPPasswords replaces each LDAP bind password in the lookups with a password_file setting, since
+// LDAP lookups read passwords from files. It returns the passwords by file path, for the caller to write. Each
+// path starts with prefix.
 func (r *Result) Passwords(prefix string) map[string]string {
 	files := map[string]string{}
 	for _, lookup := range r.Lookups {

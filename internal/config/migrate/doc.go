@@ -1,8 +1,9 @@
-// Package migrate writes configurations that do what those of other mail relays
-// say. Packages below it read theirs; here is what they share: expressions, rules
-// that come of lists of restrictions, the file that is written, and the report.
+// Package migrate holds what the Postfix, Exim and Sendmail importers share: an expression builder, the
+// conversion of restriction lists to policy rules, the YAML writer and the import report.
 //
-// Nothing is guessed. What cannot be said is left out and named in the report. If
-// leaving it out would let in more mail than before, a rule in its place defers
-// that mail until an operator has decided.
+// An importer never guesses. A setting that cannot be converted is omitted and listed in the report. Where
+// that could accept mail that used to be blocked, either a placeholder rule defers the mail until an operator
+// has reviewed it, or the report marks the setting as "more open".
+//
+// A Result is not safe for concurrent use.
 package migrate

@@ -8,20 +8,20 @@ import (
 )
 
 var (
-	// keyPath is a note that names a key of the new configuration, and no more.
+	// keyPath matches an explanation that consists only of a key of the generated configuration.
 	keyPath = regexp.MustCompile(`^[a-z]+(\[\])?(\.[a-z_0-9]+(\[\])?)*$`)
-	// namedRow is one that names a row.
+	// namedRow matches an explanation that only names a rule, router, listener or transport.
 	namedRow = regexp.MustCompile(`^the (rule|router|listener|transport) ([\w .-]+)$`)
 )
 
-// mostShown is how many rows a line of the report describes.
+// maxListed limits the rows or values that one report line lists.
 const mostShown = 12
 
-// Explain has each line of the report that only names a place in the new configuration say what
-// stands there. It is called once the configuration is complete.
+// Explain expands each report line that only names a key or row of the generated configuration, so that it
+// describes the value or row. Call it after the configuration is complete.
 func (r *Result) Explain() {
 	all := r.tree()
-	rules := map[Line][]Row{} // by the file and the line that they come from
+	rules := map[Line][]Row{} // keyed by source file and line
 	for _, row := range slices.Concat(r.Connect, r.Rcpt, r.Content) {
 		from, _ := row.Get("").(Line)
 		at := Line{File: from.File, Line: from.Line}
@@ -64,10 +64,10 @@ func (r *Result) Explain() {
 	}
 }
 
-// numbered is what tells rows apart that come from one line.
+// uniqueSuffix matches the suffix that distinguishes the names of rows generated from the same source line.
 var numbered = regexp.MustCompile(`_?\d*( \(.*\))?$`)
 
-// setTo says what a key is set to.
+// describeSetting returns a sentence stating that the key at path has the given values, or keeps its default.
 func setTo(path string, values []string) string {
 	if len(values) == 0 {
 		return path + " keeps its default"
@@ -75,7 +75,7 @@ func setTo(path string, values []string) string {
 	return path + " is set to " + listed(values, ", ")
 }
 
-// listed joins texts, but not too many.
+// joinTruncated joins the first maxListed texts and appends a count of the rest.
 func listed(texts []string, separator string) string {
 	if more := len(texts) - mostShown; more > 0 {
 		texts = append(texts[:mostShown:mostShown], fmt.Sprintf("and %d more", more))
@@ -83,7 +83,7 @@ func listed(texts []string, separator string) string {
 	return strings.Join(texts, separator)
 }
 
-// valuesAt are the values at a path of keys, each with the name of its row.
+// valuesAt returns the formatted values at a key path. A value from a named row is followed by that name.
 func valuesAt(value any, path []string) (values []string) {
 	switch v := value.(type) {
 	case nil:
@@ -107,7 +107,7 @@ func valuesAt(value any, path []string) (values []string) {
 	return []string{flow(value)}
 }
 
-// withoutSecrets is a row as a report may show it.
+// withoutSecrets returns a copy of row with its credentials masked.
 func withoutSecrets(row Row) Row {
 	shown := slices.Clone(row)
 	for i, k := range shown {
@@ -120,7 +120,7 @@ func withoutSecrets(row Row) Row {
 	return shown
 }
 
-// actions say what a key of a rule or a router does; %s is its value.
+// actions maps each key of a rule, router, listener or transport to a description, in which %s is the value.
 var actions = map[string]string{
 	"verdict": "applies the action returned by %s", "delay": "delays the reply by %s", "headers_add": "adds %s", "headers_remove": "removes %s", "set": "sets %s",
 	"hosts": "sends mail to %s", "accept": "delivers through the transport %s", "redirect": "redirects the recipient using %s", "copy": "sends a copy to %s",
@@ -128,7 +128,7 @@ var actions = map[string]string{
 	"smtp": "delivers by SMTP with %s", "lmtp": "delivers by LMTP with %s", "pipe": "runs %s", "maildir": "delivers to a Maildir with %s", "mbox": "delivers to an mbox file with %s",
 }
 
-// describe says what rows do.
+// describeRows returns one sentence per row that states what the row does and under which condition.
 func describe(kind string, rows []Row) string {
 	if len(rows) == 0 {
 		return "it applies to no mail, so no " + kind + " was generated"

@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// Expression is one of the condition language, with how tightly its outermost
-// operator binds, so that it gets parentheses only where it needs them.
+// Expression is the source text of an expression in the policy language. It tracks the precedence of its
+// outermost operator, so that parentheses are added only where needed.
 type Expression struct {
 	Text  string
 	binds binding
-	// parts are the texts that it joins, if it does.
+	// parts holds the operands if the expression is a string concatenation.
 	parts []Expression
-	// choice has the condition, and the two of which it chooses one.
+	// choice holds the condition and both branches if the expression is a conditional.
 	choice []Expression
 }
 
-// binding orders operators, the loosest first.
+// precedence ranks operators from the loosest binding to the tightest.
 type binding int
 
 const (
@@ -29,33 +29,34 @@ const (
 	bindsMember
 )
 
-// Constants that conditions are simplified with.
+// Boolean literals, which And, Or, Not and Choice simplify away.
 const (
 	always = "true"
 	never  = "false"
 )
 
-// Always and Never are conditions that hold for all, and for nobody.
+// Always returns the condition that is always true.
 func Always() Expression { return Member(always) }
 
-// Never is a condition that holds for nobody.
+// Never returns the condition that is always false.
 func Never() Expression { return Member(never) }
 
-// Condition is one that was written before, whatever its outermost operator is.
+// Condition wraps the source text of a condition whose outermost operator is unknown. It is parenthesized
+// whenever it is used as an operand.
 func Condition(text string) Expression { return Expression{Text: text, binds: bindsChoice} }
 
-// Member is an expression that can stand before a dot: a name, a call, a constant.
+// Member wraps source text that never needs parentheses, such as a name, a call or a literal.
 func Member(text string) Expression { return Expression{Text: text, binds: bindsMember} }
 
-// Relation is a comparison, or a test with "in".
+// Relation returns the binary expression "left operator right", normally a comparison or an "in" test.
 func Relation(left Expression, operator string, right Expression) Expression {
 	return Expression{Text: left.within(bindsSum) + " " + operator + " " + right.within(bindsSum), binds: bindsRelation}
 }
 
-// Text is a constant text.
+// Text returns a string literal.
 func Text(s string) Expression { return Member(quote(s)) }
 
-// quote writes a text as a constant: raw where backslashes would be doubled.
+// quote returns s as a string literal, using a raw literal where that avoids doubling backslashes.
 func quote(s string) string {
 	if strings.Contains(s, `\`) && !strings.ContainsAny(s, "\"\n\r") && !strings.HasSuffix(s, `\`) {
 		return `r"` + s + `"`
@@ -63,7 +64,7 @@ func quote(s string) string {
 	return strconv.Quote(s)
 }
 
-// Constant is the text that an expression always is.
+// Constant returns the value of e if e is a string literal.
 func (e Expression) Constant() (text string, ok bool) {
 	if raw, found := strings.CutPrefix(e.Text, `r"`); found && strings.Count(raw, `"`) == 1 && strings.HasSuffix(raw, `"`) {
 		return strings.TrimSuffix(raw, `"`), true
@@ -75,19 +76,20 @@ func (e Expression) Constant() (text string, ok bool) {
 	return text, err == nil
 }
 
-// IsAlways reports whether a condition holds for all.
+// IsAlways reports whether e is the literal true.
 func (e Expression) IsAlways() bool { return e.Text == always }
 
-// IsNever reports whether a condition holds for nobody.
+// IsNever reports whether e is the literal false.
 func (e Expression) IsNever() bool { return e.Text == never }
 
 var (
-	// comparison is one whose operator is certain to be its outermost.
+	// comparison matches an expression whose outermost operator is certain to be a comparison.
 	comparison = regexp.MustCompile(`^([\w.]+|lookups\.[^=!<>]*)( == | != | > | <= | < | >= )("[^"]*"|[\w.]+)$`)
-	// opposite has what holds where an operator does not.
+	// opposite maps each comparison operator to its negation.
 	opposite = map[string]string{" == ": " != ", " != ": " == ", " > ": " <= ", " <= ": " > ", " < ": " >= ", " >= ": " < "}
 )
 
+// asOperand returns the text of e, in parentheses if e binds more loosely than b.
 func (e Expression) within(b binding) string {
 	if e.binds < b {
 		return "(" + e.Text + ")"
@@ -95,24 +97,25 @@ func (e Expression) within(b binding) string {
 	return e.Text
 }
 
-// Call is a method of the expression.
+// Call returns the method call e.method(arguments).
 func (e Expression) Call(method string, arguments ...Expression) Expression {
 	return Member(e.within(bindsMember) + "." + method + "(" + joined(arguments) + ")")
 }
 
-// Index is a member of a list.
+// Index returns the list element e[i].
 func (e Expression) Index(i int) Expression {
 	return Member(e.within(bindsMember) + "[" + strconv.Itoa(i) + "]")
 }
 
-// Function is a call of a function.
+// Function returns the function call name(arguments).
 func Function(name string, arguments ...Expression) Expression {
 	return Member(name + "(" + joined(arguments) + ")")
 }
 
-// List is a list of expressions.
+// List returns a list literal.
 func List(members ...Expression) Expression { return Member("[" + joined(members) + "]") }
 
+// commaSeparated joins the source texts of list with commas.
 func joined(list []Expression) string {
 	texts := make([]string, len(list))
 	for i, e := range list {
@@ -121,7 +124,7 @@ func joined(list []Expression) string {
 	return strings.Join(texts, ", ")
 }
 
-// And holds where both do.
+// And returns a && b, simplified if an operand is constant or both are identical.
 func And(a, b Expression) Expression {
 	switch {
 	case a.IsNever() || b.IsNever():
@@ -134,7 +137,7 @@ func And(a, b Expression) Expression {
 	return Expression{Text: a.within(bindsAnd) + " && " + b.within(bindsAnd), binds: bindsAnd}
 }
 
-// Or holds where one of them does.
+// Or returns a || b, simplified if an operand is constant or both are identical.
 func Or(a, b Expression) Expression {
 	switch {
 	case a.IsAlways() || b.IsAlways():
@@ -147,7 +150,7 @@ func Or(a, b Expression) Expression {
 	return Expression{Text: a.within(bindsOr) + " || " + b.within(bindsOr), binds: bindsOr}
 }
 
-// Not holds where the other does not.
+// Not returns the negation of e. It inverts simple comparisons and removes double negations.
 func Not(e Expression) Expression {
 	if e.IsAlways() {
 		return Never()
@@ -167,7 +170,8 @@ func Not(e Expression) Expression {
 	return Member("!" + e.within(bindsMember))
 }
 
-// Choice is one expression where the condition holds, and else the other.
+// Choice returns "condition ? then : otherwise", simplified if the condition is constant or the branches are
+// identical.
 func Choice(condition, then, otherwise Expression) Expression {
 	switch {
 	case condition.IsAlways() || then.Text == otherwise.Text:
@@ -181,8 +185,8 @@ func Choice(condition, then, otherwise Expression) Expression {
 	}
 }
 
-// Test asks something of a text. Of one that is known the answer is, too; of a choice
-// each side is asked.
+// TestString returns a condition on the string expression e. A literal is decided immediately by known, each
+// branch of a conditional is tested separately, and any other expression is passed to build.
 func Test(e Expression, known func(string) bool, ask func(Expression) Expression) Expression {
 	if text, ok := e.Constant(); ok {
 		if known(text) {
@@ -197,7 +201,7 @@ func Test(e Expression, known func(string) bool, ask func(Expression) Expression
 	return Or(And(e.choice[0], then), And(Not(e.choice[0]), otherwise))
 }
 
-// Join is one text after the other.
+// Join returns the concatenation of string expressions, merging adjacent literals.
 func Join(list ...Expression) Expression {
 	var parts []Expression
 	for _, e := range list {
@@ -226,7 +230,7 @@ func Join(list ...Expression) Expression {
 	return Expression{Text: strings.Join(texts, " + "), binds: bindsSum, parts: parts}
 }
 
-// Template is an expression as it stands in texts: ${…}, and constants as they are.
+// Template returns e in template syntax: literals appear as plain text and other parts as ${…}.
 func (e Expression) Template() string {
 	if text, ok := e.Constant(); ok {
 		return text
@@ -241,8 +245,7 @@ func (e Expression) Template() string {
 	return b.String()
 }
 
-// Texts are the constants that an expression may be; what else it may be is not among
-// them.
+// Texts returns the string literals that e can evaluate to. Branches that are not literals are ignored.
 func (e Expression) Texts() []string {
 	if text, ok := e.Constant(); ok {
 		return []string{text}
@@ -253,7 +256,8 @@ func (e Expression) Texts() []string {
 	return append(e.choice[1].Texts(), e.choice[2].Texts()...)
 }
 
-// Replace has another constant in the place of one that an expression may be.
+// Replace returns e with the literal old replaced by the literal by, in e itself or in its conditional
+// branches.
 func (e Expression) Replace(old, by string) Expression {
 	if text, ok := e.Constant(); ok && text == old {
 		return Text(by)
@@ -264,7 +268,7 @@ func (e Expression) Replace(old, by string) Expression {
 	return Choice(e.choice[0], e.choice[1].Replace(old, by), e.choice[2].Replace(old, by))
 }
 
-// Is holds where an expression is the text, in whatever case.
+// EqualFold returns a condition that e equals text, ignoring case.
 func Is(e Expression, text string) Expression {
 	return Test(e, func(is string) bool { return strings.EqualFold(is, text) }, func(e Expression) Expression {
 		return Relation(e.Call("upperAscii"), "==", Text(strings.ToUpper(text)))

@@ -6,30 +6,31 @@ import (
 	"strings"
 )
 
-// Deferred starts the part of a note that says that a placeholder rule defers mail. Spare cuts it off.
+// Deferred starts the part of an explanation that says that a placeholder rule defers mail. DropPlaceholders
+// cuts it off.
 const Deferred = "; mail that it applies to is deferred (451)"
 
-// ComesIn ends what is said of a refusal that is left out.
+// OmittedAndAccepted ends the explanation for a restriction that is omitted.
 const ComesIn = "; it is omitted, so mail that it blocked is accepted unless another rule rejects it"
 
-// Fault is what a program says of a line of the file that it is to read.
+// Fault is an error that the configuration validator reports for a line of the generated file.
 type Fault struct {
 	Line int
 	What string
 }
 
-// From notes the line that a rule comes from.
+// From returns the row annotated with the source line that it was generated from.
 func (r Row) From(l Line) Row { return append(r, Key{"", l}) }
 
-// Fit takes out of the policy and the rates what the program that is to read the file
-// does not know, and tells of it. A refusal that is lost so becomes a deferral, unless
-// leaveOut is set. check returns what the program says of a text.
+// RemoveUnsupported validates the generated configuration with check, and removes and reports the policy rules
+// and rate limits that fail. A restriction in policy.rcpt is replaced by a deferral instead, unless leaveOut
+// is set.
 func (r *Result) Fit(node string, leaveOut bool, check func(text string) []Fault) {
-	for range 5 { // each time what is behind the first faults is seen
+	for range 5 { // each pass can reveal errors that earlier ones hid
 		text := r.Print("", node)
 		changed := false
 		faults := check(text)
-		for _, f := range slices.Backward(faults) { // from the end, so that places stay right
+		for _, f := range slices.Backward(faults) { // last first, so that row indexes stay valid
 			changed = r.fit(place(text, f.Line), f, leaveOut) || changed
 		}
 		if !changed {
@@ -39,7 +40,8 @@ func (r *Result) Fit(node string, leaveOut bool, check func(text string) []Fault
 	}
 }
 
-// refused tells of faults that remain, but for those in the node's own part of the file.
+// reportRemainingFaults adds faults to the report, except those in the node's own section of the file and
+// those about environment variables.
 func (r *Result) refused(text, node string, faults []Fault) {
 	for _, f := range faults {
 		if f.Line > strings.Count(node, "\n")+1 && !strings.Contains(f.What, "env.") {
@@ -48,9 +50,8 @@ func (r *Result) refused(text, node string, faults []Fault) {
 	}
 }
 
-// Spare takes out the rules that stand for refusals that cannot be said, where the relay is not open
-// without them: mail for others is refused all the same. open says of a text whether anybody may send
-// to anybody.
+// DropPlaceholders removes each placeholder rule that is not needed to prevent open relaying, and updates the
+// report. open reports whether a configuration text is an open relay.
 func (r *Result) Spare(node string, open func(text string) bool) {
 	for i := len(r.Rcpt) - 1; i >= 0; i-- {
 		row := r.Rcpt[i]
@@ -73,7 +74,7 @@ func (r *Result) Spare(node string, open func(text string) bool) {
 	}
 }
 
-// next is the line of a rule, or another number where it has none.
+// sourceLine returns the number of the source line that row came from, or otherwise if it is unknown.
 func next(row Row, otherwise int) int {
 	if line, ok := row.Get("").(Line); ok && line.Line > 0 {
 		return line.Line
@@ -81,19 +82,19 @@ func next(row Row, otherwise int) int {
 	return otherwise
 }
 
-// position is a row of a section; -1 stands for all of it.
+// position identifies a row in a section of the generated file. Row -1 means the whole section.
 type position struct {
 	section string
 	row     int
 }
 
 var (
-	// top begins a section, and stage one of the policy's.
+	// sectionStart matches the first line of a top-level section, and stageStart that of a policy stage.
 	top   = regexp.MustCompile(`^(\w+):`)
 	stage = regexp.MustCompile(`^  (\w+):$`)
 )
 
-// place finds the row that a line of the file belongs to.
+// locateRow returns the section and row that contain the given line of the generated file.
 func place(text string, line int) position {
 	at := position{row: -1}
 	item := "  - "
@@ -112,7 +113,8 @@ func place(text string, line int) position {
 	return at
 }
 
-// fit takes out or replaces what a fault is about; false where it is not the policy's.
+// removeFaultyRow removes the rule, rate limit or section at the given position, or replaces the rule with a
+// placeholder. It reports whether it changed anything.
 func (r *Result) fit(at position, f Fault, leaveOut bool) bool {
 	rows := map[string]*[]Row{"connect": &r.Connect, "rcpt": &r.Rcpt, "content": &r.Content, "rates": &r.Rates}[at.section]
 	if rows == nil || strings.Contains(f.What, "env.") || at.row >= len(*rows) {
@@ -138,7 +140,7 @@ func (r *Result) fit(at position, f Fault, leaveOut bool) bool {
 	default:
 		r.lost(row, Stricter, "this version does not support the converted rule ("+f.What+")"+Deferred+" until you edit the rule")
 		with := Row{row[0]}
-		if row.Get("reply") != unsaid { // its condition may be what is not known
+		if row.Get("reply") != unsaid { // a placeholder that still fails must have an invalid condition
 			with = with.With("if", row.Get("if"))
 		}
 		(*rows)[at.row] = with.With("do", "defer").With("reply", unsaid)
@@ -148,7 +150,7 @@ func (r *Result) fit(at position, f Fault, leaveOut bool) bool {
 	return true
 }
 
-// lost tells of a rule that is not there.
+// reportRemoved adds a report line for the source line of a removed rule, if that line is known.
 func (r *Result) lost(row Row, fate Fate, why string) {
 	line, ok := row.Get("").(Line)
 	if !ok {

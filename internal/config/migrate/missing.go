@@ -7,8 +7,8 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Missing takes out certificates and keys whose files are not here, so that the configuration works
-// on this machine, and tells of them.
+// RemoveUnusableTLS removes and reports TLS settings whose files do not exist, and client keys that other
+// users can read, so that the configuration loads on this machine.
 func (r *Result) Missing() {
 	tls, _ := r.Sections.Get("tls").(Row)
 	if path := absent(tls); path != "" {
@@ -31,7 +31,7 @@ func (r *Result) Missing() {
 	}
 }
 
-// absent is the first file of a section that is not there.
+// firstMissingFile returns the first absolute path in files that does not exist, or "".
 func absent(files Row) string {
 	for _, k := range files {
 		if path, ok := k.Value.(string); ok && strings.HasPrefix(path, "/") && !There(path) {
@@ -41,7 +41,8 @@ func absent(files Row) string {
 	return ""
 }
 
-// exposed is the key of a section, if others may read it: no node uses such a one.
+// exposedKeyFile returns the path of the private key in files if other users can read it, or "". Nodes refuse
+// to use such a key.
 func exposed(files Row) string {
 	path, _ := files.Get("key").(string)
 	if info, err := os.Stat(path); err == nil && textfile.Shared(info) {
@@ -50,7 +51,7 @@ func exposed(files Row) string {
 	return ""
 }
 
-// without is the row without some keys.
+// without returns a copy of the row that lacks the named keys.
 func (r Row) without(names ...string) Row {
 	left := Row{}
 next:

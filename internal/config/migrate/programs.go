@@ -2,14 +2,14 @@ package migrate
 
 import "slices"
 
-// Programs is the name of the listener for the sendmail command, and of its rules.
+// Programs is the name of the local listener, which serves the sendmail command.
 const Programs = "local"
 
-// FromPrograms holds for the mail that comes by that listener.
+// FromPrograms returns a condition that matches mail received on the local listener.
 func FromPrograms() Expression { return Relation(Member("client.listener"), "==", Text(Programs)) }
 
-// ListenForPrograms adds the listener for the sendmail command at a socket; "" is none. Names
-// without a domain get the one that is given.
+// ListenForPrograms adds the local listener on socket, unless socket is empty. The listener qualifies bare
+// names with domain.
 func (r *Result) ListenForPrograms(socket, domain string) {
 	if socket != "" {
 		row := Row{}.With("name", Programs).With("address", socket)
@@ -17,14 +17,15 @@ func (r *Result) ListenForPrograms(socket, domain string) {
 	}
 }
 
-// AcceptPrograms has the mail of that listener, if there is one, pass what is asked of clients: no
-// other relay asks it of the sendmail command. The steps come before that.
+// AcceptPrograms exempts mail on the local listener, if there is one, from the connect and recipient rules and
+// the rate limits, because other MTAs do not apply them to the sendmail command. The steps in before still run
+// first.
 func (r *Result) AcceptPrograms(before ...Step) {
 	if !slices.ContainsFunc(r.Listeners, func(l Row) bool { return l.Get("name") == Programs }) {
 		return
 	}
 	accept := Step{Name: "programs", Do: "accept"}
-	known := accept // the account that calls is its login
+	known := accept // the calling account counts as the authenticated user
 	known.If = Relation(Member("client.login"), "!=", Text(""))
 	r.Rcpt = append(Rules(append(before, known), FromPrograms(), true), r.Rcpt...)
 	if len(r.Connect) > 0 {
@@ -33,7 +34,7 @@ func (r *Result) AcceptPrograms(before ...Step) {
 	r.Rates = ForClients(r.Rates)
 }
 
-// ForClients are rows that do not hold for the mail of that listener.
+// ExceptLocalListener returns copies of rows whose conditions exclude mail received on the local listener.
 func ForClients(rows []Row) []Row {
 	all := make([]Row, len(rows))
 	for i, row := range rows {

@@ -11,12 +11,12 @@ import (
 	"quorumta/mail"
 )
 
-// Fate is what became of a line.
+// Fate is the outcome of converting one line of the source configuration.
 type Fate string
 
-// What may become of a line. Elsewhere is said where mail goes to other people or places. Open is said where mail comes in that was kept out.
-// Stricter is said where mail is deferred or refused because what would let it in, or
-// keep some of it out, cannot be said.
+// Conversion outcomes. Elsewhere means that mail may go to other recipients or hosts. Open means that mail
+// that used to be blocked may be accepted. Stricter means that more mail may be deferred or rejected, because
+// a permission or restriction could not be converted.
 const (
 	Elsewhere Fate = "goes elsewhere"
 	Open      Fate = "more open"
@@ -26,35 +26,35 @@ const (
 	Taken     Fate = "taken"
 )
 
-// order has the fates as a reader wants them: what needs a decision comes first.
+// fateOrder lists the outcomes in report order, with those that need a decision first.
 var order = []Fate{Elsewhere, Open, Stricter, LeftOut, Partly, Taken}
 
-// Line says what became of a line of the old configuration.
+// Line is one entry of the report: the outcome for a line of the source configuration.
 type Line struct {
 	File string `json:"file"`
 	Line int    `json:"line"`
-	// What is the option, with its value where that tells one from the other.
+	// What is the source option, with its value if that is needed to identify it.
 	What string `json:"what"`
 	Fate Fate   `json:"fate"`
-	// Why says where it went, or why it is left out and what to do.
+	// Why names the generated setting, or explains why the line was omitted and what to do about it.
 	Why string `json:"why"`
-	// Of names the router, transport or statement that the line is a part of, if any.
+	// Of names the router, transport or ACL statement that contains the line, if any.
 	Of string `json:"-"`
 }
 
-// Report tells of each line.
+// Report lists the outcome for each line of the source configuration.
 type Report []Line
 
-// NoEffect is said of a setting that nothing was made of.
+// NoEffect is the explanation for a setting that is ignored.
 const NoEffect = "there is no equivalent setting, so it is ignored"
 
-// hidden stands for a secret.
+// hidden replaces a secret in the report.
 const hidden = "(hidden)"
 
-// secret finds settings with passwords; its groups are what stands before them.
+// secret matches settings that contain passwords. Its groups capture the text before the secret.
 var secret = regexp.MustCompile(`^((?:hide )?(?:client_send|client_secret|server_secret|\w+sql_servers)\s*=\s*).*|(_password_maps = .*?\b(?:static|inline):).*|(\bpass=)(?:"[^"]*"|\S+)`)
 
-// Note adds a line to the report, once, and without passwords.
+// Note adds l to the report with its passwords masked, unless the report already has that line.
 func (r *Result) Note(l Line) {
 	l.What, l.Why = secret.ReplaceAllString(l.What, "$1$2$3"+hidden), secret.ReplaceAllString(l.Why, "$1$2$3"+hidden)
 	if r.noted[l] {
@@ -67,8 +67,8 @@ func (r *Result) Note(l Line) {
 	r.Report = append(r.Report, l)
 }
 
-// Sorted is the report with what needs a decision first, each part in the order in
-// which the files were read.
+// Sorted returns the report ordered by outcome, most urgent first, then by file and line. It merges the cipher
+// settings into one final line.
 func (r Report) Sorted() Report {
 	read := map[string]int{}
 	for _, l := range r {
@@ -77,7 +77,7 @@ func (r Report) Sorted() Report {
 		}
 	}
 	sorted := Report{}
-	first := map[Line]int{} // of those about one thing what is worse than taken counts
+	first := map[Line]int{} // for the same setting, any other outcome overrides Taken
 	for _, l := range r {
 		about := Line{File: l.File, Line: l.Line, What: l.What}
 		same, there := first[about]
@@ -99,10 +99,10 @@ func (r Report) Sorted() Report {
 	return sorted
 }
 
-// ciphered finds settings of how TLS is made: versions, suites, curves.
+// cipherSetting matches settings for TLS protocol versions, cipher suites and curves.
 var ciphered = regexp.MustCompile(`(?i)^(\w*(cipher|tls\w*_protocols|_eecdh|_dh\w*(file|param)|dhparam|tls_ssl_options|openssl_options|gnutls_|tls_dh_|tls_eccurve)\w*|tls_\w*cipherlist)\b`)
 
-// inOneLine has one line in the place of all about ciphers that nothing was made of.
+// mergeCipherLines replaces the lines about unconverted cipher settings with a single line that lists them.
 func inOneLine(list Report) Report {
 	var names []string
 	var first Line
@@ -122,10 +122,10 @@ func inOneLine(list Report) Report {
 	return append(rest, Line{File: first.File, Line: first.Line, What: ciphers + ": " + strings.Join(names, ", "), Fate: LeftOut, Why: "cipher and protocol settings are not converted; TLS 1.2 and 1.3 with secure ciphers are used by default, and tls.min and tls.ciphers on a listener allow older clients"})
 }
 
-// ciphers begins the line about them.
+// ciphers is the prefix of the merged line about cipher settings.
 const ciphers = "ciphers"
 
-// ofCiphers is 1 for that line, which comes last.
+// cipherRank returns 1 for the merged cipher line and 0 for any other, so that it sorts last.
 func ofCiphers(l Line) int {
 	if strings.HasPrefix(l.What, ciphers+": ") {
 		return 1
@@ -133,7 +133,7 @@ func ofCiphers(l Line) int {
 	return 0
 }
 
-// Count is how many lines have a fate.
+// Count returns the number of lines with outcome f.
 func (r Report) Count(f Fate) int {
 	n := 0
 	for _, l := range r {
@@ -144,7 +144,7 @@ func (r Report) Count(f Fate) int {
 	return n
 }
 
-// Print writes the report for people.
+// Print writes the sorted report and a summary as text.
 func (r Report) Print(w io.Writer) error {
 	r = r.Sorted()
 	for _, l := range r {

@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// Result is what is made of another relay's configuration.
+// Result is the configuration generated from another MTA's, together with the import report.
 type Result struct {
-	// Sections are those of the file that are not lists.
+	// Sections holds the top-level settings that have no field of their own below.
 	Sections Row
-	// Nets, Lists, Lookups and the others are the sections with rows.
+	// Nets, Lists, Lookups and the following fields hold the sections of the same names.
 	Nets, Lists Row
 	Lookups     []Row
 	Logins      []Row
@@ -27,19 +27,18 @@ type Result struct {
 	there
 }
 
-// there is what would be added a second time.
+// seen records what a Result already contains, to avoid duplicates.
 type there struct {
 	noted   map[Line]bool
-	lookups map[string]string // names by settings
+	lookups map[string]string // lookup names, keyed by their formatted settings
 	names   Names
 }
 
-// Stages are the rules of the policy.
+// Stages holds the policy rules of each SMTP stage.
 type Stages struct{ Connect, Rcpt, Content []Row }
 
-// Node is the part of a configuration that is about the node and its cluster, as
-// "quorumta init" writes it. Without a file of init's it names the files that init
-// makes in /etc/quorumta.
+// Node is the default node and cluster section of a generated configuration. It refers to the files that
+// "quorumta init" creates in /etc/quorumta, and is used when no file written by init is available.
 const Node = `node: n1
 data: /var/lib/quorumta
 cluster:
@@ -47,7 +46,7 @@ cluster:
   tls: {ca: ca.pem, cert: n1.pem, key: n1.key}
 `
 
-// Name is a name that no other lookup, list or net has.
+// Name reserves and returns an identifier, based on wanted, that no other lookup, list or network set uses.
 func (r *Result) Name(wanted string) string {
 	if r.names == nil {
 		r.names = Names{}
@@ -55,7 +54,8 @@ func (r *Result) Name(wanted string) string {
 	return r.names.New(Identifier(wanted))
 }
 
-// Lookup names a table. One that is there already keeps its name.
+// Lookup adds a lookup with the given settings and returns an expression that refers to it. An existing lookup
+// with identical settings is reused. If the file is missing, the lookup is marked optional and reported.
 func (r *Result) Lookup(wanted string, settings Row) Expression {
 	text := flow(settings)
 	if name, there := r.lookups[text]; there {
@@ -75,27 +75,30 @@ func (r *Result) Lookup(wanted string, settings Row) Expression {
 	return Member("lookups." + name)
 }
 
-// FileLookup names a file with keys and texts.
+// FileLookup is like Lookup for a key-value file. It names the lookup after the file.
 func (r *Result) FileLookup(path string, settings ...Key) Expression {
 	return r.Lookup(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(Row{{"file", path}}, settings...))
 }
 
-// Net names a set of networks.
+// Net adds a network set, or reuses an identical one, and returns an expression that refers to it.
 func (r *Result) Net(wanted string, value any) Expression {
 	return r.named(&r.Nets, "nets.", wanted, value)
 }
 
-// List names a set of texts.
+// List adds a string list, or reuses an identical one, and returns an expression that refers to it.
 func (r *Result) List(wanted string, value any) Expression {
 	return r.named(&r.Lists, "lists.", wanted, value)
 }
 
-// There reports whether a file is there, or may be: one for each domain.
+// FileMayExist reports whether path exists, or is a template (such as one file per domain) that cannot be
+// checked.
 func There(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil || strings.Contains(path, "${")
 }
 
+// addNamed adds value to rows under a unique name, unless it is already present, and returns a reference to
+// it. A value that names a missing file is reported and replaced by an empty list.
 func (r *Result) named(rows *Row, prefix, wanted string, value any) Expression {
 	if row, ok := value.(Row); ok {
 		if path, _ := row.Get("file").(string); path != "" && !There(path) {
@@ -113,7 +116,7 @@ func (r *Result) named(rows *Row, prefix, wanted string, value any) Expression {
 	return Member(prefix + name)
 }
 
-// Print is the file. The node's part comes first, as it is.
+// Print returns the generated configuration file, starting with the node section unchanged.
 func (r *Result) Print(source, node string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Generated from %s by quorumta import. docs/reference.md describes every key.\n%s", source, node)
@@ -124,7 +127,7 @@ func (r *Result) Print(source, node string) string {
 	return b.String()
 }
 
-// tree has all sections but those about the node.
+// tree returns all sections except the node section, in output order.
 func (r *Result) tree() Row {
 	return slices.Clone(r.Sections).With("nets", r.Nets).With("lists", r.Lists).With("lookups", r.Lookups).With("logins", r.Logins).
 		With("listeners", r.Listeners).With("rates", r.Rates).With("filters", r.Filters).

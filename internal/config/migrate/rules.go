@@ -6,33 +6,32 @@ import (
 	"strings"
 )
 
-// Step is a restriction of another relay: what happens to mail for which the
-// condition holds.
+// Step is one restriction of another MTA: an action for mail that matches a condition.
 type Step struct {
 	Name string
 	If   Expression
-	// Do is accept, reject, defer, discard or hold; none has effects only.
+	// Do is accept, reject, defer, discard or hold. If it is empty, the step only has side effects.
 	Do string
-	// Reply is what the client is told; a template.
+	// Reply is the template of the SMTP reply.
 	Reply string
-	// Verdict is a text that decides; OK in it ends the list where OK is true.
+	// Verdict is an expression that yields the action at run time, such as an access table lookup.
 	Verdict Expression
-	// OK is whether a verdict of OK ends the list, as accept does.
+	// OK reports whether a verdict of OK ends the list, as accept does.
 	OK bool
-	// Missing marks a step in the place of a restriction that cannot be said. Those
-	// behind it are written, too: they count once it is gone.
+	// Missing marks a placeholder for a restriction that cannot be converted. Later steps are still generated,
+	// and take effect once the placeholder is removed.
 	Missing bool
-	// GoesOn marks a step after which the next one is asked, whatever it does.
+	// GoesOn marks a step after which evaluation continues, whatever its action.
 	GoesOn bool
-	// From is the line that the step comes from.
+	// From is the source line of the step.
 	From Line
-	// Effects are further keys of the rule: set, headers_add, delay, dry_run.
+	// Effects holds additional keys of the rule, such as set, headers_add, delay and dry_run.
 	Effects Row
 }
 
-// Rules are the steps of a list as rules of a stage. A list of which the last one is
-// not the last has no say about acceptance: after its accept the next list goes on,
-// so that what stands behind an accept is asked of the others only.
+// Rules converts one restriction list to policy rules that apply under the condition here. Only the last list
+// of a stage can accept mail. In an earlier list, an accept just skips the rest of that list, so its negated
+// condition is added to the following rules.
 func Rules(steps []Step, here Expression, last bool) []Row {
 	rows := []Row{}
 	open := Always()
@@ -75,10 +74,11 @@ func Rules(steps []Step, here Expression, last bool) []Row {
 	return rows
 }
 
-// approving finds a verdict that is OK.
+// okVerdict matches a verdict of OK or PERMIT.
 var approving = regexp.MustCompile(`(?i)^(ok|permit)\b`)
 
-// approves holds where a verdict is OK. What is made of constants and the key is none.
+// verdictIsOK returns a condition that verdict is OK. A computed verdict that involves neither a lookup nor a
+// policy service is never considered OK.
 func approves(verdict Expression) Expression {
 	return Test(verdict, approving.MatchString, func(e Expression) Expression {
 		if !strings.Contains(e.Text, "lookups.") && !strings.Contains(e.Text, "policy_service(") {
@@ -88,13 +88,14 @@ func approves(verdict Expression) Expression {
 	})
 }
 
-// decides reports whether a verdict may be more than OK: one of constants alone may not.
+// canAct reports whether verdict can evaluate to something other than OK, DUNNO or the empty string.
 func decides(verdict Expression) bool {
 	return !Test(verdict, func(text string) bool {
 		return text != "" && !approving.MatchString(text) && !strings.EqualFold(text, "DUNNO")
 	}, func(Expression) Expression { return Always() }).IsNever()
 }
 
+// withIf returns the row with an "if" key, unless the condition is always true.
 func (r Row) withIf(condition Expression) Row {
 	if condition.IsAlways() {
 		return r
@@ -102,22 +103,22 @@ func (r Row) withIf(condition Expression) Row {
 	return r.With("if", condition.Text)
 }
 
-// Condition adds a condition to a row, unless it always holds.
+// Condition returns the row with an "if" key for c, unless c is always true.
 func (r Row) Condition(c Expression) Row { return r.withIf(c) }
 
-// Unsaid is the step in the place of a restriction that cannot be said: whoever it
-// might have refused waits until an operator has decided.
+// PlaceholderStep returns the step that replaces a restriction that cannot be converted. It defers mail that
+// matches when, until an operator has reviewed the rule.
 func Unsaid(name string, when Expression) Step {
 	return Step{Name: name, If: when, Do: "defer", Reply: unsaid, Missing: true}
 }
 
-// unsaid is the reply of a rule that stands for one that cannot be said.
+// placeholderReply is the SMTP reply of a placeholder rule. It also serves to recognize such rules.
 const unsaid = "451 4.7.1 Try again later"
 
-// Names gives names that nobody else has.
+// Names allocates unique names.
 type Names map[string]int
 
-// New is a name for rows, the wanted one if it is free.
+// New reserves and returns wanted, with a numeric suffix if that name is already taken.
 func (n Names) New(wanted string) string {
 	name := wanted
 	for i := n[wanted] + 1; n[name] > 0; i++ {
@@ -127,7 +128,7 @@ func (n Names) New(wanted string) string {
 	return name
 }
 
-// Identifier makes of a text a name that expressions can use.
+// Identifier converts text to a valid identifier of the policy language.
 func Identifier(text string) string {
 	name := strings.Trim(strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '_' {
@@ -141,7 +142,7 @@ func Identifier(text string) string {
 	return name
 }
 
-// reserved are words of the condition language that are no names.
+// reserved holds the keywords of the policy language, which cannot be identifiers.
 var reserved = map[string]bool{
 	"as": true, "break": true, "const": true, "continue": true, "else": true, "false": true, "for": true, "function": true,
 	"if": true, "import": true, "in": true, "let": true, "loop": true, "namespace": true, "null": true, "package": true,

@@ -6,21 +6,20 @@ import (
 	"strings"
 )
 
-// Row is a mapping whose keys stay in their order. Values are texts, numbers, bools,
-// lists of texts, rows and lists of rows. A key whose value is empty is left out. One
-// without a name is not written: it has the Line that a rule comes from.
+// Row is an ordered YAML mapping. Values are strings, numbers, booleans, string lists, rows and row lists.
+// With omits empty values. A key without a name is not written; it holds the source Line of a rule.
 type Row []Key
 
-// Key is a key of a row.
+// Key is a key-value pair in a Row.
 type Key struct {
 	Name  string
 	Value any
 }
 
-// longest is the length up to which a row stands on one line.
+// maxLineLength is the length above which a row is written in block style.
 const longest = 150
 
-// With is the row with one more key, unless the value says nothing.
+// With returns the row with the key appended, unless value is empty.
 func (r Row) With(name string, value any) Row {
 	if silent(value) {
 		return r
@@ -28,7 +27,7 @@ func (r Row) With(name string, value any) Row {
 	return append(r, Key{name, value})
 }
 
-// Get is a key's value, nil where there is none.
+// Get returns the value of the named key, or nil.
 func (r Row) Get(name string) any {
 	for _, k := range r {
 		if k.Name == name {
@@ -38,6 +37,7 @@ func (r Row) Get(name string) any {
 	return nil
 }
 
+// isEmpty reports whether value is a zero value or an empty list, which With omits.
 func silent(value any) bool {
 	switch v := value.(type) {
 	case nil:
@@ -49,7 +49,7 @@ func silent(value any) bool {
 	case []Row:
 		return len(v) == 0
 	case Row:
-		return v == nil // one that is there and empty says something: mx: {}
+		return v == nil // an empty non-nil row is meaningful, as in mx: {}
 	case bool:
 		return !v
 	case int:
@@ -58,14 +58,14 @@ func silent(value any) bool {
 	return false
 }
 
-// print writes a row as the sections of a file.
+// print writes the keys of the row as top-level YAML sections.
 func (r Row) print(b *strings.Builder) {
 	for _, k := range r {
 		write(b, k, "", "")
 	}
 }
 
-// write writes a key: on one line if that can be read, else in a block.
+// writeKey writes a key and its value, in flow style if that is readable and in block style otherwise.
 func write(b *strings.Builder, k Key, lead, indent string) {
 	if k.Name == "" {
 		return
@@ -93,7 +93,7 @@ func write(b *strings.Builder, k Key, lead, indent string) {
 	}
 }
 
-// item writes a row of a list.
+// writeListItem writes row as an item of a YAML block sequence.
 func item(b *strings.Builder, row Row, indent string) {
 	if line := flow(row); len(indent)+len(line) < longest {
 		fmt.Fprintf(b, "%s- %s\n", indent, line)
@@ -106,7 +106,7 @@ func item(b *strings.Builder, row Row, indent string) {
 	}
 }
 
-// flow writes a value within a line.
+// formatFlow formats value in single-line YAML flow style.
 func flow(value any) string {
 	var parts []string
 	switch v := value.(type) {
@@ -134,12 +134,13 @@ func flow(value any) string {
 }
 
 var (
-	// plain is what needs no quotes wherever it stands.
+	// plainScalar matches strings whose characters need no quoting in either YAML style.
 	plain = regexp.MustCompile(`^[\w./$(+][^\x00-\x1f\x7f,\[\]{}"'#]*$`)
-	// word is a key that needs none.
+	// plainKey matches keys that need no quoting.
 	word = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
 )
 
+// formatKey returns name as a YAML key, quoted if necessary.
 func key(name string) string {
 	if word.MatchString(name) {
 		return name
@@ -147,6 +148,7 @@ func key(name string) string {
 	return scalar(name)
 }
 
+// formatScalar returns s as a YAML scalar with the simplest quoting that preserves it.
 func scalar(s string) string {
 	switch {
 	case plain.MatchString(s) && !strings.Contains(s, ": ") && !strings.Contains(s, "?") && !strings.HasSuffix(s, ":") && !strings.HasSuffix(s, " ") && strings.Count(s, ":") < 2:
@@ -159,13 +161,14 @@ func scalar(s string) string {
 	return doubleQuoted(s)
 }
 
+// needsEscapes reports whether s contains control characters, line separators or invalid UTF-8.
 func control(s string) bool {
 	return strings.ContainsFunc(s, func(r rune) bool {
 		return r < ' ' || r == 0x7f || r == 0xfffd || r == 0x85 || r == 0x2028 || r == 0x2029
 	})
 }
 
-// doubleQuoted writes a text with characters that only escapes can carry.
+// doubleQuoted returns s as a double-quoted YAML scalar with escape sequences.
 func doubleQuoted(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')

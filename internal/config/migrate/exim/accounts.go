@@ -9,7 +9,8 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// pathOf is a path as it is for an account; false if it depends on more than the account.
+// expandAccountPath expands the path t for account a. It returns false if t depends on anything other than the
+// account's name and home directory.
 func pathOf(t expansion.Text, a migrate.Account) (string, bool) {
 	var b strings.Builder
 	for _, n := range t {
@@ -27,7 +28,8 @@ func pathOf(t expansion.Text, a migrate.Account) (string, bool) {
 	return b.String(), true
 }
 
-// forwards are the routers for one that reads a file of each account; false for others.
+// convertForwardRouter converts a redirect router that reads a file of each local account, such as .forward.
+// It returns false for any other router.
 func (c *conversion) forwards(d settings.Driver, when migrate.Expression) ([]migrate.Row, bool) {
 	o, ok := settings.Get(d.Options, "file")
 	local, _ := settings.Get(d.Options, "check_local_user")
@@ -47,8 +49,8 @@ func (c *conversion) forwards(d settings.Driver, when migrate.Expression) ([]mig
 	return rows, true
 }
 
-// files holds where all files are there that require_files names; ofAccounts: the router is for
-// accounts of the machine alone.
+// requiredFiles converts require_files to a condition, based on the files that exist at import time.
+// ofAccounts is set if the router applies only to local accounts.
 func (s scope) files(t expansion.Text, ofAccounts bool) (migrate.Expression, error) {
 	is := migrate.Always()
 	list, _ := members(t)
@@ -59,7 +61,7 @@ func (s scope) files(t expansion.Text, ofAccounts bool) (migrate.Expression, err
 		var e migrate.Expression
 		switch bare := strings.TrimLeft(sample, "!+ "); {
 		case known && !strings.HasPrefix(bare, "/"):
-			continue // an account that has to read them
+			continue // this item is the user who must be able to read the files
 		case fixed:
 			e = s.exists(bare)
 		case known && ofAccounts:
@@ -73,13 +75,13 @@ func (s scope) files(t expansion.Text, ofAccounts bool) (migrate.Expression, err
 		}
 		is = migrate.And(is, e)
 	}
-	if is.IsNever() { // whatever the others are
+	if is.IsNever() { // the unconvertible items cannot change the result
 		return is, nil
 	}
 	return is, unknown
 }
 
-// having holds for the accounts that have a file now.
+// accountsWithFile returns a condition that matches the accounts for which file exists at import time.
 func (s scope) having(file expansion.Text) migrate.Expression {
 	var names []string
 	for _, a := range migrate.Accounts() {

@@ -12,14 +12,13 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// stages are the options that name ACLs, in the order in which they are asked, with the
-// rules that they become.
+// stages lists the options that name ACLs, in evaluation order, with the policy stage that each converts to.
 var stages = []struct{ option, rules string }{
 	{"acl_smtp_connect", "connect"}, {"acl_smtp_helo", "rcpt"}, {"acl_smtp_mail", "rcpt"}, {"acl_smtp_rcpt", "rcpt"},
 	{"acl_smtp_predata", "content"}, {"acl_smtp_mime", "content"}, {"acl_smtp_data", "content"},
 }
 
-// acls are the ACLs of a dialogue.
+// convertACLs converts the ACLs of the SMTP dialogue to policy rules.
 func (c *conversion) acls() {
 	for _, stage := range stages {
 		o, ok := settings.Get(c.file.Main, stage.option)
@@ -31,7 +30,7 @@ func (c *conversion) acls() {
 			continue
 		}
 		a := c.acl(o.Value)
-		if verdicts[o.Value] != "" { // a verb alone
+		if verdicts[o.Value] != "" { // a bare verb instead of an ACL name
 			a = &settings.ACL{Name: o.Value, Statements: []settings.Statement{{Verb: o.Value, Line: o.Line}}}
 		}
 		if a == nil {
@@ -61,7 +60,8 @@ func (c *conversion) acls() {
 	}
 }
 
-// attachments is the ACL for the parts of a message, as far as it asks for their names and types.
+// convertMIMEACL converts acl_smtp_mime to a content rule. Of a MIME part, only the file name and content type
+// can be tested.
 func (c *conversion) attachments(o settings.Option) {
 	c.set["mime_filename"], c.set["mime_content_type"] = migrate.Member("p.name"), migrate.Member("p.type")
 	defer clear(c.set)
@@ -71,7 +71,7 @@ func (c *conversion) attachments(o settings.Option) {
 		return
 	}
 	c.took(o, "policy.content")
-	// Files within an archive have no type, and Exim does not see them.
+	// Files inside an archive have no content type, and Exim does not see them.
 	if refused := migrate.And(migrate.Relation(migrate.Member("p.type"), "!=", migrate.Text("")), migrate.Not(passes)); !refused.IsNever() {
 		row := migrate.Row{}.With("name", o.Value).From(migrate.Line{File: o.File, Line: o.No, What: o.Text})
 		row = row.Condition(migrate.Member("parts").Call("exists", migrate.Member("p"), refused))
@@ -79,7 +79,8 @@ func (c *conversion) attachments(o settings.Option) {
 	}
 }
 
-// unique gives rules names that those before them do not have.
+// withUniqueNames renames rows in place so that their names differ from each other and from those in before,
+// and returns them.
 func unique(before, rows []migrate.Row) []migrate.Row {
 	names := migrate.Names{}
 	for _, row := range before {
@@ -91,6 +92,7 @@ func unique(before, rows []migrate.Row) []migrate.Row {
 	return rows
 }
 
+// findACL returns the ACL with the given name, or nil.
 func (c *conversion) acl(name string) *settings.ACL {
 	for i := range c.file.ACLs {
 		if c.file.ACLs[i].Name == name {
@@ -100,18 +102,18 @@ func (c *conversion) acl(name string) *settings.ACL {
 	return nil
 }
 
-// verdicts are what verbs do where all conditions hold.
+// verdicts maps ACL verbs to rule actions.
 var verdicts = map[string]string{"accept": "accept", "deny": "reject", "drop": "reject", "defer": "defer", "discard": "discard", "require": "reject"}
 
-// steps are the statements of an ACL.
+// convertStatements converts the statements of an ACL to steps.
 func (c *conversion) steps(a *settings.ACL, stage string) []migrate.Step {
 	var steps []migrate.Step
-	open := migrate.Always() // for what applies before the statement
+	open := migrate.Always() // true for mail that no earlier statement has decided
 	defer clear(c.set)
 	for _, s := range a.Statements {
 		b := &building{conversion: c, Statement: s, stage: stage, when: migrate.Always(), open: open}
 		b.step = migrate.Step{Name: fmt.Sprintf("%s %d", s.Verb, s.No), Do: verdicts[s.Verb]}
-		// A rate counts the mail for which all other conditions hold.
+		// Convert ratelimit last, because it counts only mail that meets all other conditions.
 		isRate := func(o settings.Option) bool { return o.Name == "ratelimit" }
 		rates := slices.DeleteFunc(slices.Clone(s.Said), func(o settings.Option) bool { return !isRate(o) })
 		for _, o := range append(slices.DeleteFunc(slices.Clone(s.Said), isRate), rates...) {
@@ -133,40 +135,41 @@ func (c *conversion) steps(a *settings.ACL, stage string) []migrate.Step {
 	return steps
 }
 
-// building is a statement on its way to a step.
+// stepBuilder converts one ACL statement to steps.
 type building struct {
 	*conversion
 	settings.Statement
 	stage string
 	step  migrate.Step
-	// when are the conditions so far; open is what holds where the statement is asked.
+	// when combines the conditions converted so far. open is true for mail that reaches the statement.
 	when, open migrate.Expression
-	// before are the conditions in front of endpass.
+	// beforeEndpass combines the conditions that precede endpass, and is nil if there is no endpass.
 	before *migrate.Expression
-	// wrong are the conditions that cannot be said.
+	// failures lists the conditions that cannot be converted.
 	wrong []wrong
-	// quiet is set where something else sees to what the statement says.
+	// handledElsewhere is set if the statement became a rate limit or a logins setting, and needs no rule.
 	quiet bool
-	// refused is set where the routers' refusal decides.
+	// usesRouterVerdict is set if the routers' rejection of the recipient determines the result.
 	refused bool
-	// skips is set where the statement does not count if a server is away.
+	// skipOnError is set if the statement is ignored when a callout fails temporarily.
 	skips bool
 	extra []migrate.Step
 }
 
-// wrong is a condition, and why it cannot be said.
+// conversionFailure is a condition that cannot be converted, with the reason.
 type wrong struct {
 	of  settings.Option
 	why error
 }
 
-// harmless are parts of conditions, and of what is said of them, that keep strange mail
-// out, and nobody who may not send. Without them mail is taken as it is.
+// harmless lists substrings that identify checks for malformed or unwanted mail, as opposed to access control.
+// If such a check cannot be converted, it is omitted instead of deferring mail.
 var harmless = []string{"header_syntax", "header_names_ascii", "not_blind", "rcpt_count", "spam", "malware", "mime_"}
 
+// scope returns the default scope for expansions in the statement.
 func (b *building) scope() scope { return scope{conversion: b.conversion} }
 
-// add adds a condition.
+// addCondition adds e to the statement's conditions, negated if option o is.
 func (b *building) add(o settings.Option, e migrate.Expression) {
 	if o.Not {
 		e = migrate.Not(e)
@@ -174,8 +177,9 @@ func (b *building) add(o settings.Option, e migrate.Expression) {
 	b.when = migrate.And(b.when, e)
 }
 
-// unsaid handles what cannot be said. An accept without one of its conditions would let
-// in more; a refusal without it would keep out more, and is made a deferral.
+// reportUnconvertible reports a condition that cannot be converted. Dropping only that condition would make an
+// accept too permissive and a denial too strict, so an accept is omitted and a denial normally becomes a
+// deferral. It returns true if a denial is to be omitted instead.
 func (b *building) unsaid(o settings.Option, why error) (left bool) {
 	fate, text := migrate.Stricter, why.Error()
 	switch {
@@ -193,13 +197,13 @@ func (b *building) unsaid(o settings.Option, why error) (left bool) {
 	return left
 }
 
-// finish is what the statement becomes.
+// finish returns the steps for the statement, after all its options have been added.
 func (b *building) finish() []migrate.Step {
-	defer b.took(settings.Option{Line: b.Line}, "policy."+b.stage) // unless more was said of it
+	defer b.took(settings.Option{Line: b.Line}, "policy."+b.stage) // unless the line is already in the report
 	if b.quiet {
 		return b.extra
 	}
-	if len(b.wrong) > 0 && b.when.IsNever() && b.Verb != "require" { // it is about nobody
+	if len(b.wrong) > 0 && b.when.IsNever() && b.Verb != "require" { // the statement never matches
 		for _, w := range b.wrong {
 			b.took(w.of, "not needed: the statement never matches")
 		}
@@ -231,7 +235,7 @@ func (b *building) finish() []migrate.Step {
 	if b.Verb == "require" {
 		b.when = migrate.Not(b.when)
 	}
-	if b.before != nil { // what stands behind endpass refuses where it does not hold
+	if b.before != nil { // a condition that fails after endpass rejects the mail
 		not := b.step
 		not.Do, not.If, not.Name = "reject", migrate.And(*b.before, migrate.Not(b.when)), not.Name+" else"
 		not.Effects = nil
@@ -247,7 +251,7 @@ func (b *building) finish() []migrate.Step {
 	return append(b.extra, b.step)
 }
 
-// addOption takes one condition or modifier.
+// addOption converts one condition or modifier of the statement.
 func (b *building) addOption(o settings.Option) error {
 	if name, ok := strings.CutPrefix(o.Name, "set "); ok {
 		return b.variable(name, o)
@@ -269,8 +273,9 @@ func (b *building) addOption(o settings.Option) error {
 	return nil
 }
 
-// variable is set acl_m_name = text, which holds for mail that fits the conditions before it. Where
-// there are none, the text also stands where the ACL uses it.
+// setVariable converts "set acl_m_name = text" to a step that applies to mail that meets the preceding
+// conditions. If there are none, and the verb is not warn, the value is also inlined where the ACL uses the
+// variable.
 func (b *building) variable(name string, o settings.Option) error {
 	e, err := b.scope().string(o.Value)
 	if err == nil && len(b.wrong) > 0 {
@@ -298,15 +303,15 @@ func (b *building) variable(name string, o settings.Option) error {
 }
 
 var (
-	// coded begins with a code of its own.
+	// startsWithCode matches a message that starts with a reply code.
 	coded = regexp.MustCompile(`^[45]\d\d[ -]`)
-	// inner is an expression one of whose texts does.
+	// branchWithCode matches a conditional expression in which a branch starts with a reply code.
 	inner = regexp.MustCompile(`[:?] "[45]\d\d `)
 )
 
-// modify takes what is no condition.
+// applyModifier converts o if it is an ACL modifier, and reports whether it was one.
 func (b *building) modify(o settings.Option) (bool, error) {
-	if o.Name == "message" && b.Verb == "warn" { // the older way to add a field
+	if o.Name == "message" && b.Verb == "warn" { // the obsolete way to add a header
 		o.Name = "add_header"
 	}
 	switch o.Name {
@@ -316,7 +321,7 @@ func (b *building) modify(o settings.Option) (bool, error) {
 			b.note(o, migrate.Partly, err.Error()+"; the default reply text is used")
 			return true, nil
 		}
-		if inner.MatchString(e.Text) && b.step.Do != "accept" { // its code is known once there is mail
+		if inner.MatchString(e.Text) && b.step.Do != "accept" { // the reply code is known only at run time
 			b.step.Verdict, b.step.Do = e, ""
 			break
 		}
@@ -349,19 +354,19 @@ func (b *building) modify(o settings.Option) (bool, error) {
 }
 
 var (
-	// placed says where a field is put.
+	// headerPosition matches the position prefix of add_header, such as :at_start:.
 	placed = regexp.MustCompile(`^:\w+:\s*`)
-	// fieldName begins a field.
+	// fieldName matches the start of a header field: a name and a colon, or a template expression.
 	fieldName = regexp.MustCompile(`^([!-9;-~]+:|\$\{)`)
 )
 
-// addTo adds texts to a list of the rule.
+// appendEffect appends texts to a list-valued key of the rule, such as headers_add.
 func (b *building) addTo(key string, texts ...string) {
 	before, _ := b.step.Effects.Get(key).([]string)
 	b.step.Effects = without(b.step.Effects, key).With(key, append(before, texts...))
 }
 
-// delay has the reply wait.
+// setDelay converts the delay modifier, limiting it to one minute.
 func (b *building) delay(o settings.Option) {
 	d, err := time.ParseDuration(o.Value)
 	if err != nil {
@@ -375,8 +380,8 @@ func (b *building) delay(o settings.Option) {
 	b.step.Effects = without(b.step.Effects, "delay").With("delay", o.Value)
 }
 
-// reply is a message as the reply to a client. One whose code is not known before there
-// is mail is a text that the rule's code stands before.
+// replyTemplate converts an ACL message to an SMTP reply template. It adds the default code for the action do,
+// unless the message is empty or starts with a literal code.
 func reply(do string, e migrate.Expression) string {
 	text := e.Template()
 	if text == "" || coded.MatchString(text) {
@@ -388,7 +393,7 @@ func reply(do string, e migrate.Expression) string {
 	return "550 5.7.1 " + text
 }
 
-// control is what the relay is to do with the message.
+// applyControl converts the control modifier.
 func (b *building) control(o settings.Option) {
 	word, _, _ := strings.Cut(o.Value, "/")
 	switch word {

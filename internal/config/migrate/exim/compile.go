@@ -11,18 +11,18 @@ import (
 	"quorumta/internal/config/migrate/exim/expansion"
 )
 
-// scope says what variables stand for where a text is expanded.
+// scope defines the variables that are available to an Exim string expansion.
 type scope struct {
 	*conversion
-	// names are variables of the place: an authenticator has $auth1, a rewriting rule has
-	// the address as $local_part.
+	// names holds context-specific variables, such as $auth1 in an authenticator or $local_part in a rewrite
+	// rule.
 	names map[string]migrate.Expression
-	// value is $value, and groups are $1 and on, within a lookup or a match.
+	// value is $value inside a lookup, and groups returns $1, $2 and so on inside a match.
 	value  migrate.Expression
 	groups func(n int) migrate.Expression
 }
 
-// everywhere are variables that mean the same in each place.
+// globalVariables maps the Exim variables that mean the same in every context to policy expressions.
 var everywhere = map[string]string{
 	"local_part": "rcpt.local", "domain": "rcpt.domain", "local_part_data": "rcpt.local", "domain_data": "rcpt.domain", "original_local_part": "rcpt.local", "original_domain": "rcpt.domain",
 	"sender_address": "sender.address", "sender_address_domain": "sender.domain", "sender_address_local_part": "sender.local",
@@ -32,7 +32,7 @@ var everywhere = map[string]string{
 	"sender_address_data": `""`, "local_part_suffix": "rcpt.suffix", "local_part_prefix": "rcpt.prefix", "sender_rate": "string(rates.used)",
 }
 
-// text is a text as an expression.
+// compile converts a parsed expansion to a string expression.
 func (s scope) text(t expansion.Text) (migrate.Expression, error) {
 	parts := make([]migrate.Expression, len(t))
 	for i, n := range t {
@@ -44,10 +44,11 @@ func (s scope) text(t expansion.Text) (migrate.Expression, error) {
 	return migrate.Join(whole(grouped(parts))...), nil
 }
 
-// group is one of a match, as text takes it out.
+// captureCall matches the replaceMatches call that extracts a capture group.
 var group = regexp.MustCompile(`^(.*\.replaceMatches\(.*, )"([^"\\]*\$\d[^"\\]*)"\)$`)
 
-// grouped joins what comes of one match.
+// mergeCaptures merges adjacent captures of the same match, and any literal between them, into one
+// replaceMatches call.
 func grouped(parts []migrate.Expression) []migrate.Expression {
 	var list []migrate.Expression
 	for _, e := range parts {
@@ -72,7 +73,7 @@ func grouped(parts []migrate.Expression) []migrate.Expression {
 	return list
 }
 
-// whole finds local part, at sign and domain of one address beside each other.
+// mergeAddresses replaces each sequence X.local, "@", X.domain in parts with X.address.
 func whole(parts []migrate.Expression) []migrate.Expression {
 	var list []migrate.Expression
 	for i := 0; i < len(parts); i++ {
@@ -89,7 +90,7 @@ func whole(parts []migrate.Expression) []migrate.Expression {
 	return list
 }
 
-// string reads and compiles a text.
+// compileString parses an Exim expansion and converts it to a string expression.
 func (s scope) string(value string) (migrate.Expression, error) {
 	t, err := expansion.Parse(value)
 	if err != nil {
@@ -98,6 +99,7 @@ func (s scope) string(value string) (migrate.Expression, error) {
 	return s.text(t)
 }
 
+// compileNode converts one node of an expansion to a string expression.
 func (s scope) node(n expansion.Node) (migrate.Expression, error) {
 	switch n.Kind {
 	case expansion.Literal:
@@ -112,6 +114,7 @@ func (s scope) node(n expansion.Node) (migrate.Expression, error) {
 	return s.item(n)
 }
 
+// compileVariable returns the expression for the Exim variable $name.
 func (s scope) variable(name string) (migrate.Expression, error) {
 	if e, ok := s.names[name]; ok {
 		return e, nil
@@ -163,12 +166,12 @@ func (s scope) variable(name string) (migrate.Expression, error) {
 	return migrate.Expression{}, fmt.Errorf("the variable $%s has no equivalent", name)
 }
 
-// varName is an ACL's variable as vars has it.
+// varName converts the name of an ACL variable to its name in vars.
 func varName(name string) string {
 	return migrate.Identifier(strings.TrimPrefix(strings.TrimPrefix(name, "acl_m"), "acl_"))
 }
 
-// operator is ${name:text}.
+// compileOperator converts ${name:text}.
 func (s scope) operator(n expansion.Node) (migrate.Expression, error) {
 	t := n.Arguments[0]
 	if len(t) == 1 && t[0].Kind == expansion.Variable && expansion.IsField(t[0].Name) && strings.EqualFold(t[0].Name[strings.IndexByte(t[0].Name, '_')+1:], "from") {
@@ -210,7 +213,8 @@ func (s scope) operator(n expansion.Node) (migrate.Expression, error) {
 	return e, fmt.Errorf("the operator ${%s:…} cannot be converted", n.Name)
 }
 
-// arguments compiles the yes and the no of an item, which may be missing.
+// compileBranches converts the optional {yes}{no} arguments of an item, which start at index from. They
+// default to $value and the empty string.
 func (s scope) branches(n expansion.Node, from int, yes scope) (then, otherwise migrate.Expression, err error) {
 	then, otherwise = yes.value, migrate.Text("")
 	if len(n.Arguments) > from {
@@ -224,8 +228,8 @@ func (s scope) branches(n expansion.Node, from int, yes scope) (then, otherwise 
 	return
 }
 
-// choice is ${if condition {yes}{no}}. A forced failure is an empty text: where it
-// stands nothing is changed, or found.
+// compileIf converts ${if condition {yes}{no}}. A forced failure becomes the empty string, which means no
+// change or no match where it is used.
 func (s scope) choice(n expansion.Node) (migrate.Expression, error) {
 	c, groups, err := s.condition(n.Condition)
 	if err != nil {
@@ -246,11 +250,11 @@ func (s scope) choice(n expansion.Node) (migrate.Expression, error) {
 	return shorter(c, then, otherwise), nil
 }
 
-// call is a question to a table for one key.
+// lookupGet matches an expression that starts with an exact-key lookup.
 var call = regexp.MustCompile(`^lookups\.\w+\.get\(`)
 
-// shorter is a choice, said by the table itself where it is only about whether it has
-// an answer.
+// simplifyChoice returns "c ? then : otherwise", written as a lookup with a default value if c only tests that
+// the lookup then has a result.
 func shorter(c, then, otherwise migrate.Expression) migrate.Expression {
 	if call.MatchString(then.Text) && c.Text == then.Text+` != ""` {
 		return withDefault(then, otherwise)
@@ -258,7 +262,7 @@ func shorter(c, then, otherwise migrate.Expression) migrate.Expression {
 	return migrate.Choice(c, then, otherwise)
 }
 
-// withDefault gives a question to a table what it is to say where the table has none.
+// withDefault adds otherwise to a lookup call as the value to return if there is no match.
 func withDefault(question, otherwise migrate.Expression) migrate.Expression {
 	if text, ok := otherwise.Constant(); ok && text == "" {
 		return question
@@ -266,7 +270,7 @@ func withDefault(question, otherwise migrate.Expression) migrate.Expression {
 	return migrate.Member(strings.TrimSuffix(question.Text, ")") + ", " + otherwise.Text + ")")
 }
 
-// item is ${name{…}{…}}.
+// compileItem converts ${name{…}{…}}.
 func (s scope) item(n expansion.Node) (migrate.Expression, error) {
 	wrong := func(why string) (migrate.Expression, error) {
 		return migrate.Expression{}, fmt.Errorf("${%s…} %s", n.Name, why)
@@ -296,7 +300,7 @@ func (s scope) item(n expansion.Node) (migrate.Expression, error) {
 	return wrong("cannot be converted")
 }
 
-// constant is the text of nodes without anything to expand.
+// constant returns the value of t if it contains nothing to expand.
 func constant(t expansion.Text) (string, bool) {
 	switch {
 	case len(t) == 0:
@@ -307,7 +311,7 @@ func constant(t expansion.Text) (string, bool) {
 	return "", false
 }
 
-// goPattern is a pattern as Go has it, an error if it cannot have it.
+// goPattern returns p, or an error if it is not a valid Go regular expression.
 func goPattern(p string) (string, error) {
 	if _, err := regexp.Compile(p); err != nil {
 		return "", fmt.Errorf("the regular expression %s is not valid RE2 syntax: %w", p, err)
@@ -315,8 +319,8 @@ func goPattern(p string) (string, error) {
 	return p, nil
 }
 
-// substitute is ${sg{text}{pattern}{replacement}}: the last one is expanded again for
-// each match.
+// compileSubstitution converts ${sg{text}{pattern}{replacement}}. Exim expands the replacement again for each
+// match.
 func (s scope) substitute(n expansion.Node) (migrate.Expression, error) {
 	subject, err := s.text(n.Arguments[0])
 	if err != nil {
@@ -352,7 +356,7 @@ func (s scope) substitute(n expansion.Node) (migrate.Expression, error) {
 	return subject.Call("replaceMatches", migrate.Text(pattern), with), nil
 }
 
-// extract is ${extract{number}{separators}{text}} or ${extract{key}{text}}.
+// compileExtract converts ${extract{number}{separators}{text}} and ${extract{key}{text}}.
 func (s scope) extract(n expansion.Node) (migrate.Expression, error) {
 	if number, ok := constant(n.Arguments[0]); ok && len(n.Arguments) >= 3 {
 		i, err := strconv.Atoi(number)
@@ -389,7 +393,8 @@ func (s scope) extract(n expansion.Node) (migrate.Expression, error) {
 	return s.found(n, 2, table.Call("get", key), present(table, key))
 }
 
-// pair is ${extract{key}{text}}, whose text has key=value or key="a value" between blanks.
+// compileExtractKey converts ${extract{key}{text}}, where text holds space-separated key=value or key="a
+// value" pairs.
 func (s scope) pair(n expansion.Node, key, from migrate.Expression) (migrate.Expression, error) {
 	name, known := key.Constant()
 	if !known {
@@ -405,7 +410,8 @@ func (s scope) pair(n expansion.Node, key, from migrate.Expression) (migrate.Exp
 	return migrate.Choice(migrate.Relation(yes.value, "!=", migrate.Text("")), then, otherwise), nil
 }
 
-// found is what a lookup's yes and no make of an answer.
+// compileLookupBranches converts the {yes}{no} arguments of a lookup, given its result and the condition is
+// that it found a match.
 func (s scope) found(n expansion.Node, from int, answer, is migrate.Expression) (migrate.Expression, error) {
 	yes := s
 	yes.value = answer

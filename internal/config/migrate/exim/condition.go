@@ -9,9 +9,10 @@ import (
 	"quorumta/internal/config/migrate/exim/expansion"
 )
 
-// falsehoods are texts that count as false.
+// falseValues lists the strings that Exim treats as false.
 var falsehoods = []string{"", "0", "no", "false"}
 
+// isTrue reports whether Exim treats text as true.
 func isTrue(text string) bool {
 	for _, f := range falsehoods {
 		if strings.EqualFold(strings.TrimSpace(text), f) {
@@ -21,7 +22,7 @@ func isTrue(text string) bool {
 	return true
 }
 
-// truth is a text as a condition, as the option condition has it.
+// compileBool converts an expansion to a condition, as Exim's "condition" option interprets it.
 func (s scope) truth(t expansion.Text) (migrate.Expression, error) {
 	if text, ok := constant(t); ok {
 		if isTrue(text) {
@@ -65,7 +66,8 @@ func (s scope) truth(t expansion.Text) (migrate.Expression, error) {
 	}), nil
 }
 
-// condition is one of ${if …}, with what $1 and on stand for where it holds.
+// compileCondition converts the condition of ${if …}. For a match condition, groups returns the expressions
+// for $1, $2 and so on.
 func (s scope) condition(c *expansion.Condition) (e migrate.Expression, groups func(int) migrate.Expression, err error) {
 	if len(c.Inner) > 0 {
 		e = migrate.Always()
@@ -94,6 +96,7 @@ func (s scope) condition(c *expansion.Condition) (e migrate.Expression, groups f
 	return e, groups, err
 }
 
+// compileMatch converts a match{subject}{pattern} condition. groups returns the expressions for its captures.
 func (s scope) match(c *expansion.Condition) (e migrate.Expression, groups func(int) migrate.Expression, err error) {
 	if answer, rest, ok := s.inFile(c.Arguments[0], c.Arguments[1]); ok {
 		if rest != "" {
@@ -117,7 +120,7 @@ func (s scope) match(c *expansion.Condition) (e migrate.Expression, groups func(
 	}, nil
 }
 
-// simple are conditions with arguments that are texts.
+// compileSimpleCondition converts any condition other than and, or and match.
 func (s scope) simple(c *expansion.Condition) (migrate.Expression, error) {
 	if len(c.Arguments) == 0 {
 		return migrate.Expression{}, fmt.Errorf("the condition %s cannot be converted", c.Name)
@@ -131,7 +134,7 @@ func (s scope) simple(c *expansion.Condition) (migrate.Expression, error) {
 		return s.exists(strings.TrimSpace(path)), nil
 	}
 	if bound, known := constant(c.Arguments[len(c.Arguments)-1]); known && c.Name == "<" && bound == "0" && isVariable(c.Arguments[0], "local_user_uid") {
-		return migrate.Never(), nil // no account has a number below
+		return migrate.Never(), nil // user IDs are never negative
 	}
 	if c.Name == "bool" || c.Name == "bool_lax" {
 		return s.truth(c.Arguments[0])
@@ -172,12 +175,13 @@ func (s scope) simple(c *expansion.Condition) (migrate.Expression, error) {
 	return a, fmt.Errorf("the condition %s cannot be converted", c.Name)
 }
 
-// isVariable reports whether a text is a variable alone.
+// isVariable reports whether t consists only of the named variable.
 func isVariable(t expansion.Text, name string) bool {
 	return len(t) == 1 && t[0].Kind == expansion.Variable && t[0].Name == name
 }
 
-// exists looks whether a file is there now: who writes one later writes rules for it.
+// fileExists returns a constant condition for whether path exists at import time, and records that assumption
+// for the report.
 func (s scope) exists(path string) migrate.Expression {
 	_, err := os.Stat(path)
 	if s.there == nil {
@@ -190,7 +194,7 @@ func (s scope) exists(path string) migrate.Expression {
 	return migrate.Never()
 }
 
-// equal compares two texts; what is certain is said so.
+// equal returns the condition a == b, decided immediately where both sides are literals.
 func equal(a, b migrate.Expression) migrate.Expression {
 	if _, known := b.Constant(); !known {
 		a, b = b, a
@@ -204,6 +208,7 @@ func equal(a, b migrate.Expression) migrate.Expression {
 	})
 }
 
+// lower returns the string expression e in lowercase.
 func lower(e migrate.Expression) migrate.Expression {
 	if text, ok := e.Constant(); ok {
 		return migrate.Text(strings.ToLower(text))
@@ -211,7 +216,7 @@ func lower(e migrate.Expression) migrate.Expression {
 	return e.Call("lowerAscii")
 }
 
-// number is a text as a number.
+// toNumber converts a string expression to a numeric one. A literal may have the suffix K, M or G.
 func number(e migrate.Expression) migrate.Expression {
 	if text, ok := e.Constant(); ok {
 		text = strings.TrimSpace(text)
@@ -228,7 +233,7 @@ func number(e migrate.Expression) migrate.Expression {
 	return migrate.Function("int", e)
 }
 
-// member are conditions that look for a text in a list.
+// compileMembership converts the match_* and inlist conditions, which search a list.
 func (s scope) member(c *expansion.Condition) (migrate.Expression, error) {
 	a, err := s.text(c.Arguments[0])
 	if err != nil {
@@ -242,7 +247,7 @@ func (s scope) member(c *expansion.Condition) (migrate.Expression, error) {
 	case "match_address":
 		return s.list(addresses, a, c.Arguments[1])
 	case "match_ip":
-		if a.Text == everywhere["sender_host_address"] { // a report has no client, and "" is no address
+		if a.Text == everywhere["sender_host_address"] { // a DSN has no client, and "" is not a valid IP address
 			return s.list(hosts, valueOf(a), c.Arguments[1])
 		}
 		return s.list(hosts, migrate.Function("ip", a), c.Arguments[1])
@@ -267,8 +272,8 @@ func (s scope) member(c *expansion.Condition) (migrate.Expression, error) {
 	return members.Call("split", migrate.Text(string(separator))).Call("exists", migrate.Member("x"), migrate.Relation(one, "==", a)), nil
 }
 
-// blankSeparated finds texts with blanks between them that were made a list of Exim's,
-// and takes them as they are.
+// unwrapSpaceSeparated recognizes an expression that turns a space-separated string into an Exim list, and
+// returns that string and a space. Otherwise it returns its arguments unchanged.
 func blankSeparated(e migrate.Expression, separator byte) (migrate.Expression, byte) {
 	for _, blanks := range []string{`" +"`, `" "`, `r"\s+"`, `"[ ]+"`} {
 		for _, method := range []string{"replaceMatches", "replace"} {

@@ -11,7 +11,8 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// subjects are conditions that look for a fact in a list.
+// listConditions maps the conditions that search a list to the list type and the policy variable to search
+// for.
 var subjects = map[string]struct {
 	of   sort
 	fact string
@@ -20,8 +21,8 @@ var subjects = map[string]struct {
 	"sender_domains": {domains, "sender.domain"}, "senders": {addresses, "sender.address"}, "recipients": {addresses, "rcpt.address"},
 }
 
-// condition is one of a statement. An empty expression adds nothing: something else sees
-// to it.
+// convertCondition converts one ACL condition. It returns an empty expression if the condition is implemented
+// by other means.
 func (b *building) condition(o settings.Option) (migrate.Expression, error) {
 	s := b.scope()
 	if subject, ok := subjects[o.Name]; ok {
@@ -69,8 +70,8 @@ func (b *building) condition(o settings.Option) (migrate.Expression, error) {
 	return migrate.Expression{}, fmt.Errorf("the condition %s cannot be converted", o.Name)
 }
 
-// conditionText is condition = text. One that finds the login among those that may use an
-// address belongs to the logins, which ask it about the envelope and From.
+// convertGenericCondition converts "condition = text". A denial of users who do not own the sender address
+// becomes logins[].senders instead, which checks both the envelope sender and the From header.
 func (b *building) conditionText(o settings.Option, s scope) (migrate.Expression, error) {
 	t, err := expansion.Parse(o.Value)
 	if err != nil {
@@ -98,6 +99,7 @@ func (b *building) conditionText(o settings.Option, s scope) (migrate.Expression
 	return e, nil
 }
 
+// without returns a copy of r that lacks the named key.
 func without(r migrate.Row, name string) migrate.Row {
 	var rest migrate.Row
 	for _, k := range r {
@@ -108,7 +110,7 @@ func without(r migrate.Row, name string) migrate.Row {
 	return rest
 }
 
-// verify is what Exim looks up about an address or a client.
+// convertVerify converts the verify condition, which checks an address or the client.
 func (b *building) verify(o settings.Option) (migrate.Expression, error) {
 	what, options, _ := strings.Cut(o.Value, "/")
 	callout := strings.Contains(options, "callout")
@@ -119,7 +121,7 @@ func (b *building) verify(o settings.Option) (migrate.Expression, error) {
 			return migrate.Member("rcpt.verified"), nil
 		}
 		switch {
-		case o.Not && b.step.Do == "reject" && b.Verb != "require": // the routers' refusal decides
+		case o.Not && b.step.Do == "reject" && b.Verb != "require": // use the routers' rejection as the verdict
 			b.refused = true
 		case !o.Not && (b.Verb == "require" || b.before != nil) && len(b.wrong) == 0:
 			when := b.when
@@ -146,12 +148,12 @@ func (b *building) verify(o settings.Option) (migrate.Expression, error) {
 	return migrate.Expression{}, fmt.Errorf("verify = %s cannot be converted", o.Value)
 }
 
-// dnslists are lists in the DNS, of clients or of a domain.
+// convertDNSLists converts the dnslists condition, which looks up the client or a given key in DNS lists.
 func (b *building) dnslists(o settings.Option) (migrate.Expression, error) {
 	is := migrate.Never()
 	for _, member := range split(o.Value, ':') {
 		zone, key, keyed := strings.Cut(member, "/")
-		if strings.HasPrefix(zone, "+") { // what a failed lookup counts as
+		if strings.HasPrefix(zone, "+") { // an option for how to treat failed lookups
 			continue
 		}
 		zone, replies, picked := strings.Cut(zone, "=")
@@ -176,7 +178,7 @@ func (b *building) dnslists(o settings.Option) (migrate.Expression, error) {
 	return is, nil
 }
 
-// rate is a limit for what comes in, which has a section of its own.
+// convertRateLimit converts the ratelimit condition to an entry in rates, and returns an empty expression.
 func (b *building) rate(o settings.Option) (migrate.Expression, error) {
 	parts := strings.Split(o.Value, "/")
 	if len(parts) < 2 || o.Not || len(b.wrong) > 0 || b.Verb != "deny" && b.Verb != "drop" && b.Verb != "defer" {
@@ -221,10 +223,10 @@ func (b *building) rate(o settings.Option) (migrate.Expression, error) {
 	return migrate.Expression{}, nil
 }
 
-// deepest is how deep ACLs may name each other, as in Exim.
+// maxDepth limits the nesting of ACLs, as in Exim, and of named host lists.
 const deepest = 20
 
-// nested is an ACL within another: what it accepts.
+// convertNestedACL returns a condition that the ACL named by o accepts.
 func (b *building) nested(o settings.Option) (migrate.Expression, error) {
 	name, _, _ := strings.Cut(o.Value, " ")
 	a := b.acl(name)

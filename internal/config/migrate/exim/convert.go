@@ -10,46 +10,46 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// Source says what is read.
+// Source specifies the input of a conversion.
 type Source struct {
-	// Path is the configuration's file.
+	// Path is the path of the Exim configuration file.
 	Path string
-	// Hostname is the machine's, where the file has no primary_hostname.
+	// Hostname is the machine's host name, used if the file does not set primary_hostname.
 	Hostname string
-	// LeaveOut leaves out restrictions that cannot be said. Else the mail waits that
-	// they are about.
+	// LeaveOut omits restrictions and routers that cannot be converted, instead of deferring the mail that
+	// they apply to.
 	LeaveOut bool
-	// Programs is the socket for the sendmail command; "" where the node has none.
+	// Programs is the socket for the sendmail command, or empty if the node has none.
 	Programs string
 }
 
-// conversion is one configuration on its way.
+// conversion holds the state of one call to Convert.
 type conversion struct {
 	Source
 	file   *settings.File
 	result *migrate.Result
-	// set are the ACLs' variables whose text is known where they are used.
+	// knownVars holds the ACL variables whose values can be inlined.
 	set map[string]migrate.Expression
-	// unset are those whose text cannot be said, and why.
+	// failedVars holds the error for each ACL variable whose value cannot be converted.
 	unset map[string]error
-	// submission is what control = submission asks for; nil where nothing does.
+	// submission holds the settings from "control = submission", or nil if it is not used.
 	submission migrate.Row
-	// senders says which logins may use an address.
+	// senders is the expression for the users who may send from an address.
 	senders migrate.Expression
 	told    map[settings.Line]bool
-	// lost are drivers that nothing was made of.
+	// skippedDrivers holds the routers and transports whose options need no report lines of their own.
 	lost map[settings.Line]bool
-	// there says which files were there that conditions ask for.
+	// fileChecks records, for each path that a condition tests, whether it existed at import time.
 	there map[string]bool
-	// data has $domain_data and $local_part_data, where the router that is read has them from a table.
+	// data holds $domain_data and $local_part_data, if the current router obtains them from a lookup.
 	data map[string]func() migrate.Expression
-	// owners name the driver or the statement that a line is a part of.
+	// owners maps each option line to the name of its driver or the verb of its ACL statement.
 	owners map[settings.Line]string
-	// depth is how many ACLs have led to the one that is read.
+	// depth is the nesting depth of the ACL being converted.
 	depth int
 }
 
-// Convert reads Exim's configuration and says the same in ours.
+// Convert reads an Exim configuration and returns the equivalent configuration with its import report.
 func Convert(s Source) (*migrate.Result, error) {
 	f, err := settings.Read(s.Path)
 	if err != nil {
@@ -70,7 +70,8 @@ func Convert(s Source) (*migrate.Result, error) {
 	return c.result, nil
 }
 
-// owners name the driver or the statement that each line is a part of.
+// lineOwners maps each option line to the name of its router or transport, or to the verb of its ACL
+// statement.
 func owners(f *settings.File) map[settings.Line]string {
 	all := map[settings.Line]string{}
 	for _, d := range slices.Concat(f.Drivers["routers"], f.Drivers["transports"]) {
@@ -90,6 +91,7 @@ func owners(f *settings.File) map[settings.Line]string {
 	return all
 }
 
+// note adds the outcome for an option to the report.
 func (c *conversion) note(o settings.Option, fate migrate.Fate, why string) {
 	if o.File == "" {
 		o.Line = settings.Line{Text: o.Name, File: c.Path, No: 1}
@@ -98,23 +100,24 @@ func (c *conversion) note(o settings.Option, fate migrate.Fate, why string) {
 	c.result.Note(migrate.Line{File: o.File, Line: o.No, What: o.Text, Fate: fate, Why: why, Of: c.owners[o.Line]})
 }
 
+// noteConverted reports an option as fully converted, unless it is unset or already reported.
 func (c *conversion) took(o settings.Option, why string) {
 	if o.File != "" && !c.told[o.Line] {
 		c.note(o, migrate.Taken, why)
 	}
 }
 
-// here is the scope of what is asked of recipients.
+// defaultScope returns a scope without context-specific variables.
 func (c *conversion) here() scope { return scope{conversion: c} }
 
-// option is a main option's text, and whether it is set.
+// option returns the value of a main option and whether it is set.
 func (c *conversion) option(name string) (string, bool) {
 	o, ok := settings.Get(c.file.Main, name)
 	return o.Value, ok
 }
 
-// host is the relay's own name: that of the configuration, or another that an option
-// gives.
+// hostnameOption returns an expression for an option such as qualify_domain, which defaults to the server's
+// host name.
 func (c *conversion) host(name string) migrate.Expression {
 	value, set := c.option(name)
 	if name == "primary_hostname" && !set {
@@ -130,7 +133,7 @@ func (c *conversion) host(name string) migrate.Expression {
 	return e
 }
 
-// domain is that of recipients without one.
+// qualifyDomain returns the domain that is appended to unqualified recipients.
 func (c *conversion) domain() string {
 	for _, name := range []string{"qualify_recipient", "qualify_domain"} {
 		if value, ok := c.option(name); ok {
@@ -145,7 +148,7 @@ func (c *conversion) domain() string {
 	return name
 }
 
-// general are the sections about the node as a whole.
+// convertGeneral converts the node-wide settings: host name, postmaster, TLS, frozen messages and limits.
 func (c *conversion) general() {
 	name := c.Hostname
 	for _, option := range []string{"primary_hostname", "smtp_active_hostname"} {
@@ -215,7 +218,8 @@ func (c *conversion) general() {
 	c.result.Sections = r
 }
 
-// onePath is the file of an option. Of one that depends on the client it is the last that it names.
+// staticPath returns the file that an option names. If the value is an expansion, it returns the last literal
+// path in it and reports that.
 func (c *conversion) onePath(o settings.Option) string {
 	if !strings.Contains(o.Value, "$") {
 		return o.Value
@@ -230,10 +234,10 @@ func (c *conversion) onePath(o settings.Option) string {
 	return path
 }
 
-// lastPath finds a whole path between braces.
+// bracedPath matches a literal absolute path in braces.
 var lastPath = regexp.MustCompile(`\{\s*(/[^{}$\s]+)\s*\}`)
 
-// frozen is what becomes of frozen messages.
+// freezeSettings converts the timeouts for frozen messages.
 func (c *conversion) frozen() migrate.Row {
 	freeze := migrate.Row{}
 	for _, name := range []string{"ignore_bounce_errors_after", "timeout_frozen_after", "auto_thaw"} {
@@ -245,7 +249,7 @@ func (c *conversion) frozen() migrate.Row {
 	return freeze
 }
 
-// size is a number with Exim's K, M and G, which are powers of 1024.
+// convertSize converts Exim's size suffixes K, M and G (powers of 1024) to KB, MB and GB.
 func size(text string) string {
 	m := regexp.MustCompile(`^(\d+)([KkMmGg])$`).FindStringSubmatch(text)
 	if m == nil {
@@ -254,7 +258,7 @@ func size(text string) string {
 	return m[1] + strings.ToUpper(m[2]) + "B"
 }
 
-// silent are main options that need nothing here, and why.
+// notNeeded maps main options that need no further conversion to their explanation in the report.
 var silent = map[string]string{
 	"exim_path": "quorumta is a single binary", "exim_user": "the user key sets the account that the node runs as", "exim_group": "the user key sets the account that the node runs as",
 	"spool_directory": "the queue is stored in the directory set by the data key", "log_file_path": "the log is written to standard error", "pid_file_path": "the service manager tracks the process, so there is no PID file",
@@ -273,20 +277,20 @@ var silent = map[string]string{
 	"smtp_return_error_details": "a rejection uses the reply text of its rule", "accept_8bitmime": "8BITMIME is always offered", "trusted_users": "the listeners and logins sections control who may submit mail",
 }
 
-// ways are options of drivers that need nothing here.
+// ignoredDriverOptions lists the router and transport options that need no conversion.
 var ways = []string{
 	"debug_print", "driver", "verify_only", "expn", "multi_domain", "delivery_date_add", "envelope_to_add", "return_path_add", "maildir_format",
 	"mode", "directory_mode", "mode_fail_narrower", "create_directory", "return_output", "return_fail_output", "log_output", "check_ancestor",
 	"retry_use_local_part", "same_domain_copy_routing", "repeat_use", "hosts_try_fastopen", "hosts_try_chunking", "hosts_try_prdr", "dnssec_request_domains", "group", "message_prefix", "message_suffix",
 }
 
-// leading are options that change where mail goes.
+// routingOptions lists options that affect where mail is delivered.
 var leading = []string{
 	"system_filter", "hold_domains", "queue_only", "queue_domains", "queue_smtp_domains", "percent_hack_domains", "errors_to", "address_data",
 	"redirect_router", "pass_router", "fallback_hosts", "hosts", "widen_domains", "check_srv", "shadow_transport", "transport_filter", "return_path",
 }
 
-// without names an option that nothing was made of, by what that costs.
+// reportIgnored reports an option that was not converted, with an outcome that reflects the consequence.
 func (c *conversion) without(o settings.Option) {
 	switch {
 	case slices.Contains(leading, o.Name):
@@ -298,7 +302,8 @@ func (c *conversion) without(o settings.Option) {
 	}
 }
 
-// rest names what nothing was made of.
+// reportUnconverted adds a report line for each option, list and section that has none yet, and for each file
+// whose existence was tested.
 func (c *conversion) rest() {
 	for _, o := range c.file.Main {
 		switch {

@@ -15,31 +15,32 @@ import (
 )
 
 var (
-	// queried begins a member of a list that is a query.
+	// queryPrefix matches the start of a list item that is a database query.
 	queried = regexp.MustCompile(`^(mysql|pgsql|sqlite|ldapm?)\s*;\s*`)
-	// selected are the columns of a query.
+	// selectColumns captures the column list of a SELECT statement.
 	selected = regexp.MustCompile(`(?is)^\s*select\s+(.*?)(\sfrom\s|$)`)
-	// innermost is a call or a quoted text, whose commas separate no columns.
+	// innermost matches a parenthesized or quoted part of a query, in which commas do not separate columns.
 	innermost = regexp.MustCompile(`\([^()]*\)|'[^']*'`)
-	// server is host/database/user/password, with the path of a socket in parentheses.
+	// server matches host/database/user/password, with an optional socket path in parentheses after the host.
 	server = regexp.MustCompile(`^([^/(]*)(?:\(([^)]*)\))?/([^/]*)/([^/]*)/(.*)$`)
-	// ldapQuery is settings, then a URL: host, base, attributes, scope, filter.
+	// ldapQuery matches optional settings followed by an LDAP URL with host, base, attributes, scope and
+	// filter.
 	ldapQuery = regexp.MustCompile(`(?s)^(.*?)(ldap[si]?)://([^/]*)/([^?]*)\?([^?]*)\?([^?]*)\?(.*)$`)
-	// ldapSetting is name=value before the URL.
+	// ldapSetting matches a name=value setting before the URL.
 	ldapSetting = regexp.MustCompile(`(\w+)=(?:"([^"]*)"|(\S*))`)
 )
 
-// isQuery reports whether lookups of a type have a query in the place of a key and a file.
+// isQuery reports whether the lookup type how takes a query instead of a key and a file.
 func isQuery(how string) bool { return queried.MatchString(how + ";") }
 
-// question is a query to a database or a directory.
+// dbLookup is an SQL or LDAP query converted to a lookup and its key.
 type question struct {
 	table, key migrate.Expression
-	// wide: it has several columns, of which a lookup gives the first alone.
+	// multiColumn is set if the query returns several columns, of which a lookup returns only the first.
 	wide bool
 }
 
-// queryLookup is ${lookup mysql{query}{yes}{no}}, and the like.
+// compileQueryLookup converts ${lookup mysql{query}{yes}{no}} and the other query-style lookups.
 func (s scope) queryLookup(n expansion.Node) (migrate.Expression, error) {
 	q, err := s.question(n.How, n.Arguments[0])
 	if err != nil {
@@ -53,7 +54,7 @@ func (s scope) queryLookup(n expansion.Node) (migrate.Expression, error) {
 	return e, err
 }
 
-// question makes a lookup of a query.
+// addQueryLookup adds a lookup for the query t, whose lookup type is how.
 func (s scope) question(how string, t expansion.Text) (q question, err error) {
 	text, key, err := s.marked(t, false)
 	if err != nil {
@@ -72,14 +73,15 @@ func (s scope) question(how string, t expansion.Text) (q question, err error) {
 	return q, nil
 }
 
-// marked is a query with marks in the place of its variables, and the key that these are parts of.
-// apart: what is quoted together is taken apart, as $local_part@$domain beside @$domain has to be.
+// parameterizeQuery returns the query t with placeholders instead of its variables, and the lookup key that
+// those variables form. apart is set on the second pass, after the quote_* operators have been flattened,
+// which a query needs if it has both $local_part@$domain and @$domain.
 func (s scope) marked(t expansion.Text, apart bool) (text string, key migrate.Expression, err error) {
 	parts := make([]migrate.Expression, len(t))
 	var values []string
 	byText := map[string]migrate.Expression{}
 	for i, n := range t {
-		if n.Kind == expansion.Operator && strings.HasPrefix(n.Name, "quote_") { // a parameter needs no quoting
+		if n.Kind == expansion.Operator && strings.HasPrefix(n.Name, "quote_") { // bind parameters need no quoting
 			parts[i], err = s.text(n.Arguments[0])
 		} else {
 			parts[i], err = s.node(n)
@@ -120,7 +122,7 @@ func (s scope) marked(t expansion.Text, apart bool) (text string, key migrate.Ex
 	return strings.TrimSpace(b.String()), key, nil
 }
 
-// sql are the settings of a lookup that asks a database.
+// sqlSettings returns the lookup settings for an SQL query, and whether it selects several columns.
 func (s scope) sql(how, query string) (row migrate.Row, wide bool, err error) {
 	d := migrate.Database{Driver: strings.Replace(how, "pgsql", "postgres", 1)}
 	option := how + "_servers"
@@ -138,7 +140,7 @@ func (s scope) sql(how, query string) (row migrate.Row, wide bool, err error) {
 		return nil, false, fmt.Errorf("%s does not specify a database", option)
 	default:
 		d.Host, d.Name, d.User, d.Password = cmp.Or(m[2], m[1], "localhost"), m[3], m[4], m[5]
-		if how == "pgsql" { // its driver wants the socket's folder
+		if how == "pgsql" { // the PostgreSQL driver expects the socket's directory
 			d.Host, _, _ = strings.Cut(d.Host, "/.s.PGSQL")
 		}
 	}
@@ -156,7 +158,7 @@ func (s scope) sql(how, query string) (row migrate.Row, wide bool, err error) {
 	return row, strings.ContainsAny(columns[1], ",*"), err
 }
 
-// ldap are the settings of a lookup that asks a directory.
+// ldapSettings returns the lookup settings for an LDAP query, and whether it requests several attributes.
 func (s scope) ldap(query string) (row migrate.Row, wide bool, err error) {
 	m := ldapQuery.FindStringSubmatch(query)
 	if m == nil || strings.ContainsAny(m[1]+m[3], migrate.MarkKey+migrate.MarkLocal+migrate.MarkDomain) {

@@ -12,13 +12,13 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// withOwnPort is one of local_interfaces that has a port: 192.0.2.1.587, or [192.0.2.1]:587.
+// withOwnPort matches an item of local_interfaces that includes a port: 192.0.2.1.587 or [192.0.2.1]:587.
 var withOwnPort = regexp.MustCompile(`^(?:(\d+(?:\.\d+){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)\.|\[(.*)\]:)(\d+)$`)
 
-// endpoint is a listener's name, and where it takes mail.
+// endpoint is the name and address of a listener.
 type endpoint struct{ name, host, port string }
 
-// texts are the constant members of a main option that is a list.
+// optionItems returns the constant items of a list-valued main option, or of otherwise if the option is unset.
 func (c *conversion) texts(name, otherwise string) (texts []string) {
 	value, ok := c.option(name)
 	if !ok {
@@ -37,7 +37,7 @@ func (c *conversion) texts(name, otherwise string) (texts []string) {
 	return texts
 }
 
-// endpoints are the addresses and ports where Exim takes mail.
+// endpoints returns the addresses and ports that Exim listens on, each with a listener name.
 func (c *conversion) endpoints() (all []endpoint) {
 	names := migrate.Names{}
 	for _, port := range c.texts("daemon_smtp_ports", "smtp") {
@@ -65,7 +65,8 @@ func (c *conversion) endpoints() (all []endpoint) {
 	return all
 }
 
-// receivedPort is $received_port: that of the listener, and -1 for mail of programs.
+// receivedPort returns an expression for $received_port: the listener's port, or -1 for locally submitted
+// mail.
 func (c *conversion) receivedPort() migrate.Expression {
 	port := migrate.Text("-1")
 	for _, e := range slices.Backward(c.endpoints()) {
@@ -74,7 +75,8 @@ func (c *conversion) receivedPort() migrate.Expression {
 	return port
 }
 
-// receivedAddress is $received_ip_address, where each listener has one address.
+// receivedAddress returns an expression for $received_ip_address. It fails if a listener is bound to all
+// addresses.
 func (c *conversion) receivedAddress() (migrate.Expression, error) {
 	address := migrate.Text("")
 	for _, e := range slices.Backward(c.endpoints()) {
@@ -86,7 +88,7 @@ func (c *conversion) receivedAddress() (migrate.Expression, error) {
 	return address, nil
 }
 
-// listeners are the ports where Exim takes mail.
+// convertListeners adds a listener for each endpoint.
 func (c *conversion) listeners() {
 	if o, ok := settings.Get(c.file.Main, "received_header_text"); ok && !regexp.MustCompile(`sender_(host|rcvhost|helo|fullhost)`).MatchString(o.Value) {
 		c.submission = c.submission.With("hide_client", true)
@@ -111,7 +113,8 @@ func (c *conversion) listeners() {
 	}
 }
 
-// programs takes the mail of the sendmail command, which the ACLs for SMTP do not see.
+// addLocalListener adds the listener for the sendmail command, and exempts its mail from the rules and filters
+// generated from SMTP ACLs.
 func (c *conversion) programs() {
 	if c.Programs == "" {
 		return

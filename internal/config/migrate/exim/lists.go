@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// sort is what a list has.
+// listType is the type of the items in an Exim list.
 type sort int
 
 const (
@@ -21,10 +21,11 @@ const (
 	hosts
 )
 
-// kinds are the words that name lists of each sort.
+// listKeywords maps each list type to the keyword that defines a named list of that type.
 var kinds = map[sort]string{domains: "domainlist", localParts: "localpartlist", addresses: "addresslist", hosts: "hostlist"}
 
-// separated takes <; off the front of a list. Without it a colon separates.
+// cutSeparator removes a separator override such as "<;" from the start of a list, and returns the separator
+// and the rest. The default separator is a colon.
 func separated(t expansion.Text) (byte, expansion.Text) {
 	if len(t) == 0 || t[0].Kind != expansion.Literal {
 		return ':', t
@@ -40,7 +41,7 @@ func separated(t expansion.Text) (byte, expansion.Text) {
 	return rest[1], append(expansion.Text{first}, t[1:]...)
 }
 
-// split divides a text; a separator that stands twice is one of the member's own.
+// split splits a constant Exim list into its non-empty items. A doubled separator is a literal character.
 func split(s string, separator byte) []string {
 	const own = "\x00"
 	var list []string
@@ -52,7 +53,8 @@ func split(s string, separator byte) []string {
 	return list
 }
 
-// members are those of a list, each with what is expanded in it.
+// splitItems splits a parsed Exim list into its items, which may contain expansions, and also returns the
+// separator.
 func members(t expansion.Text) (list []expansion.Text, separator byte) {
 	const own = "\x00"
 	separator, t = separated(t)
@@ -82,20 +84,19 @@ func members(t expansion.Text) (list []expansion.Text, separator byte) {
 	return list, separator
 }
 
-// list asks whether a subject is in a list. The first member that fits decides; after
-// one with an exclamation mark at the end all others are in it.
+// matchList returns a condition that subject is in the list t. The first matching item decides. If the last
+// item is negated, anything that matches no item is in the list.
 func (s scope) list(of sort, subject migrate.Expression, t expansion.Text) (migrate.Expression, error) {
 	return s.within(of, subject, t, "")
 }
 
-// within does it for a list that may have a name, under which its constant members are
-// kept.
+// matchListAs is like matchList, but stores the constant items under name, if it is not empty.
 func (s scope) within(of sort, subject migrate.Expression, t expansion.Text, name string) (migrate.Expression, error) {
 	list, separator := members(t)
 	is := migrate.Never()
 	null := migrate.Never()
 	if _, rest := separated(t); of == addresses && len(rest) > 0 && strings.HasPrefix(strings.TrimSpace(rest[0].Text), string(separator)) {
-		null = migrate.Relation(subject, "==", migrate.Text("")) // an empty member is the null sender
+		null = migrate.Relation(subject, "==", migrate.Text("")) // an empty item matches the null sender
 	}
 	var constants []string
 	flush := func() {
@@ -115,7 +116,7 @@ func (s scope) within(of sort, subject migrate.Expression, t expansion.Text, nam
 		}
 		if fixed, ok := s.fixed(of, m, separator, name != ""); ok && !negated {
 			if fixed == "" {
-				continue // what is expanded to nothing
+				continue // the item expands to nothing
 			}
 			constants = append([]string{fixed}, constants...)
 			continue
@@ -138,8 +139,8 @@ func (s scope) within(of sort, subject migrate.Expression, t expansion.Text, nam
 	return migrate.Or(null, is), nil
 }
 
-// fixed is a member that is known before there is mail: a text, or what the environment
-// says.
+// staticItem returns the text of a list item that can be stored in lists or nets: a plain literal, or a
+// template that depends only on environment variables.
 func (s scope) fixed(of sort, m expansion.Text, separator byte, named bool) (string, bool) {
 	e, err := s.text(m)
 	if err != nil {
@@ -147,7 +148,7 @@ func (s scope) fixed(of sort, m expansion.Text, separator byte, named bool) (str
 	}
 	e, separator = blankSeparated(e, separator)
 	if !named && separator != ' ' && environment.MatchString(e.Text) {
-		return "", false // one text is compared
+		return "", false // it is a single value, compared directly
 	}
 	if text, ok := e.Constant(); ok {
 		if text == "" {
@@ -164,14 +165,15 @@ func (s scope) fixed(of sort, m expansion.Text, separator byte, named bool) (str
 }
 
 var (
-	// environment is a variable of the environment alone.
+	// envVariable matches an expression that is a single environment variable.
 	environment = regexp.MustCompile(`^env\.\w+$`)
-	// environments are such variables in a text.
+	// envReference matches a reference to an environment variable in a template.
 	environments = regexp.MustCompile(`\$\{env\.\w+\}`)
-	// oneAddress is an address without a pattern.
+	// oneAddress matches an address without wildcards.
 	oneAddress = regexp.MustCompile(`^[^*@+^][^*@]*@[^*@]+$`)
 )
 
+// isNet reports whether text is an IP address or a CIDR prefix.
 func isNet(text string) bool {
 	if _, err := netip.ParseAddr(text); err == nil {
 		return true
@@ -180,7 +182,8 @@ func isNet(text string) bool {
 	return err == nil
 }
 
-// constants asks whether the subject is one of several members that are known.
+// matchConstants returns a condition that subject is one of the static items in list, adding an entry to nets
+// or lists if needed.
 func (s scope) constants(of sort, subject migrate.Expression, list []string, name string) migrate.Expression {
 	var value any = list
 	if joined := strings.Join(list, " "); strings.Contains(joined, "${") {
@@ -201,7 +204,7 @@ func (s scope) constants(of sort, subject migrate.Expression, list []string, nam
 	return migrate.Relation(subject, "in", s.result.List(name, value))
 }
 
-// fits asks whether the subject is the one member.
+// matchItem returns a condition that subject matches the single list item m.
 func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migrate.Expression, error) {
 	if how := queried.FindStringSubmatch(m[0].Text); how != nil {
 		q, err := s.question(how[1], append(expansion.Text{{Kind: expansion.Literal, Text: m[0].Text[len(how[0]):]}}, m[1:]...))
@@ -216,7 +219,7 @@ func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migr
 		return e, err
 	}
 	text, ok := e.Constant()
-	if !ok && of != hosts && m[len(m)-1].Name == "lookup" { // it gives a list
+	if !ok && of != hosts && m[len(m)-1].Name == "lookup" { // the lookup returns a list
 		all := e.Call("lowerAscii").Call("replaceMatches", migrate.Text(`[\s,:]+`), migrate.Text(" ")).Call("split", migrate.Text(" "))
 		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", all)), nil
 	}
@@ -224,7 +227,7 @@ func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migr
 		return migrate.Relation(subject, "==", e), nil
 	}
 	kind, path, isTable := strings.Cut(text, ";")
-	if strings.HasPrefix(text, "/") { // a file with members
+	if strings.HasPrefix(text, "/") { // a file of list items
 		kind, path, isTable = "file", text, true
 	}
 	switch {
@@ -265,7 +268,8 @@ func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migr
 	return e, fmt.Errorf("the list item %s cannot be converted", text)
 }
 
-// address asks whether one fits a pattern, as "ann@corp.example", "*-list@*.example" or a domain.
+// matchAddress returns a condition that the address fact matches a pattern such as "ann@corp.example",
+// "*-list@*.example" or a bare domain.
 func (s scope) address(fact, pattern string) (migrate.Expression, error) {
 	local, domain, whole := strings.Cut(pattern, "@")
 	is := migrate.Always()
@@ -281,7 +285,8 @@ func (s scope) address(fact, pattern string) (migrate.Expression, error) {
 	return migrate.And(is, at), err
 }
 
-// textOf is a subject as a text, for patterns.
+// patternSubject returns the string that a regular expression is matched against: the client's host name for
+// client.ip, and otherwise subject itself.
 func textOf(subject migrate.Expression) migrate.Expression {
 	if subject.Text == "client.ip" {
 		return migrate.Member("client.name")
@@ -289,7 +294,7 @@ func textOf(subject migrate.Expression) migrate.Expression {
 	return subject
 }
 
-// inTable asks whether a table has the subject as a key.
+// inTable returns a condition that subject is a key in the file at path, for the lookup type how.
 func (s scope) inTable(of sort, subject migrate.Expression, how, path string) (migrate.Expression, error) {
 	if of == hosts && (how == "net-lsearch" || how == "file") || how == "net-iplsearch" || how == "iplsearch" {
 		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.Net("hosts", migrate.Row{}.With("file", path))), nil
@@ -300,7 +305,7 @@ func (s scope) inTable(of sort, subject migrate.Expression, how, path string) (m
 	if how != "file" {
 		s.remember(of, subject, func(otherwise migrate.Expression) migrate.Expression {
 			table, method, err := s.table(how, path, subject)
-			if err != nil { // the list fails below, for the same reason
+			if err != nil { // the same error is returned below
 				return otherwise
 			}
 			return table.Call(method, subject, otherwise)
@@ -323,14 +328,14 @@ func (s scope) inTable(of sort, subject migrate.Expression, how, path string) (m
 	return migrate.Relation(valueOf(subject), "in", table), nil
 }
 
-// remember notes a table that a recipient's domain or local part is looked for in: its text is
-// $domain_data or $local_part_data.
+// recordLookupData records a lookup of the recipient's domain or local part, so that its result is available
+// as $domain_data or $local_part_data.
 func (s scope) remember(of sort, subject migrate.Expression, text func(otherwise migrate.Expression) migrate.Expression) {
 	name := map[string]string{"rcpt.domain": "domain_data", "rcpt.local": "local_part_data"}[subject.Text]
 	if name == "" || of > localParts || s.data == nil {
 		return
 	}
-	later := s.data[name] // lists are read from their end
+	later := s.data[name] // lists are converted last item first
 	s.data[name] = func() migrate.Expression {
 		if later == nil {
 			return text(subject)
@@ -339,7 +344,7 @@ func (s scope) remember(of sort, subject migrate.Expression, text func(otherwise
 	}
 }
 
-// excluding takes those out of a file's list whom its lines with an exclamation mark except.
+// applyFileExclusions narrows the condition is by the negated ("!") lines of the list file at path.
 func (s scope) excluding(of sort, subject migrate.Expression, path string, is migrate.Expression) (migrate.Expression, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -360,7 +365,7 @@ func (s scope) excluding(of sort, subject migrate.Expression, path string, is mi
 	return is, nil
 }
 
-// named asks a list by its name.
+// matchNamedList returns a condition that subject is in the named list, as referenced by "+name".
 func (s scope) named(of sort, subject migrate.Expression, name string) (migrate.Expression, error) {
 	for _, l := range s.file.Lists {
 		if l.Name != name || !strings.HasPrefix(l.Text, kinds[of]) {

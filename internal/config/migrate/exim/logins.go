@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// logins are the authenticators that clients log in by.
+// convertAuthenticators converts the server side of the authenticators to backends in logins.
 func (c *conversion) logins() {
 	for _, d := range c.file.Drivers["authenticators"] {
 		kind, _ := settings.Get(d.Options, "driver")
@@ -50,7 +50,8 @@ func (c *conversion) logins() {
 	}
 }
 
-// offered are the logins that a listener takes.
+// listenerLogins returns the names of the authentication backends for a listener. A listener without TLS gets
+// none.
 func (c *conversion) offered(hasTLS bool) (names []string) {
 	o, set := settings.Get(c.file.Main, "auth_advertise_hosts")
 	switch {
@@ -68,7 +69,7 @@ func (c *conversion) offered(hasTLS bool) (names []string) {
 	return names
 }
 
-// login adds a back end, unless it is there.
+// addLoginBackend adds an authentication backend, unless an identical one exists.
 func (c *conversion) login(row migrate.Row, name string) {
 	for _, there := range c.result.Logins {
 		if there[1].Name == row[0].Name && there[1].Value == row[0].Value {
@@ -78,10 +79,11 @@ func (c *conversion) login(row migrate.Row, name string) {
 	c.result.Logins = append(c.result.Logins, append(migrate.Row{}.With("name", c.result.Name(name)), row...))
 }
 
-// saslauthd is a condition that asks that daemon, and nothing else.
+// saslauthd matches a server_condition that only queries saslauthd.
 var saslauthd = regexp.MustCompile(`^\$\{if\s+saslauthd\s*\{(\s*\{[^{}]*\}){2,4}\s*\}\s*(\{(1|yes|true)\}\s*(\{(0|no|false)?\})?)?\s*\}$`)
 
-// back finds out how a password is compared; nil if it cannot.
+// convertServerCondition converts a server_condition to the settings and name of an authentication backend, or
+// returns nil. user and password name the Exim variables that hold the credentials.
 func (c *conversion) back(value, user, password string) (migrate.Row, string) {
 	if saslauthd.MatchString(value) {
 		return migrate.Row{}.With("saslauthd", "/run/saslauthd/mux"), "saslauthd"
@@ -94,7 +96,7 @@ func (c *conversion) back(value, user, password string) (migrate.Row, string) {
 		user: migrate.Member("login"), password: migrate.Member("password"), user[4:]: migrate.Member("login"), password[4:]: migrate.Member("password"),
 	}}
 	n := t[0]
-	if n.Kind == expansion.Item && n.Name == "lookup" && len(n.Arguments) > 2 { // the comparison is within the lookup
+	if n.Kind == expansion.Item && n.Name == "lookup" && len(n.Arguments) > 2 { // the comparison is inside the lookup
 		if inner := n.Arguments[2]; len(inner) == 1 && inner[0].Kind == expansion.Choice {
 			bare := n
 			bare.Arguments = n.Arguments[:2]
@@ -110,14 +112,15 @@ func (c *conversion) back(value, user, password string) (migrate.Row, string) {
 	return s.compared(n.Condition)
 }
 
-// compared are conditions that compare a password with what is stored.
+// convertPasswordCheck converts a condition that compares the password with a stored one to the settings and
+// name of an authentication backend, or returns nil.
 func (s scope) compared(c *expansion.Condition) (migrate.Row, string) {
 	if c.Not {
 		return nil, ""
 	}
 	plain := false
 	switch c.Name {
-	case "and": // one compares; the others only ask whether there is something to compare
+	case "and": // one operand compares, and the others may only test for non-empty values
 		for _, inner := range c.Inner {
 			if row, name := s.compared(inner); row != nil && (inner.Name == "crypteq" || len(c.Inner) == 1) && !slices.ContainsFunc(c.Inner, func(other *expansion.Condition) bool {
 				return other != inner && !isNotEmpty(other)
@@ -152,12 +155,13 @@ func (s scope) compared(c *expansion.Condition) (migrate.Row, string) {
 	return nil, ""
 }
 
-// isNotEmpty reports whether a condition only asks that a text is not empty.
+// isNotEmpty reports whether c only tests that a string is not empty.
 func isNotEmpty(c *expansion.Condition) bool {
 	return c.Name == "def" && !c.Not || c.Name == "eq" && c.Not && (len(c.Arguments[0]) == 0 || len(c.Arguments[1]) == 0)
 }
 
-// pairs are logins with their passwords in one text: name:password name:password.
+// convertCredentialList converts an inlist condition on an environment variable of the form "name:password
+// name:password" to an authentication backend, or returns nil.
 func (s scope) pairs(c *expansion.Condition) (migrate.Row, string) {
 	pair, err := s.text(c.Arguments[0])
 	separator, rest := separated(c.Arguments[1])

@@ -10,8 +10,8 @@ import (
 	"quorumta/internal/config/migrate/exim/expansion"
 )
 
-// table is what a lookup's type makes of a file: how it is read for a key, and whether what that
-// stands for is looked for, too.
+// addFileLookup adds a lookup for the file at path with the Exim lookup type how. method is "get" for exact
+// keys, or "find" if partial keys are tried too.
 func (c *conversion) table(how, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
 	how, _, _ = strings.Cut(how, ",")
 	path = strings.TrimSuffix(path, ".db")
@@ -23,7 +23,7 @@ func (c *conversion) table(how, path string, key migrate.Expression) (table migr
 	case how == "lsearch" || how == "dbm" || how == "dbmnz" || how == "cdb":
 		method = "get"
 	case how == "lsearch*@" || how == "lsearch*":
-		forms := []string{"domain", "*"} // a name, or a local-part
+		forms := []string{"domain", "*"} // the key is a domain or a local part
 		if valueOf(key).Text != key.Text || strings.Contains(key.Text, `"@`) {
 			forms = []string{"address", "@domain", "*"}
 			if how == "lsearch*" {
@@ -47,7 +47,7 @@ func (c *conversion) table(how, path string, key migrate.Expression) (table migr
 	return c.result.Lookup(name, row), method, nil
 }
 
-// lookup is ${lookup{key}type{file}{yes}{no}}.
+// compileLookup converts ${lookup{key}type{file}{yes}{no}} and the query-style lookups.
 func (s scope) lookup(n expansion.Node) (migrate.Expression, error) {
 	if isQuery(n.How) {
 		return s.queryLookup(n)
@@ -84,13 +84,15 @@ func (s scope) lookup(n expansion.Node) (migrate.Expression, error) {
 	return s.found(n, 2, table.Call(method, key), present(table, key))
 }
 
-// folder is a table of the files of a folder: a name that is there is its own answer.
+// directoryLookup returns a lookup for dsearch: its keys are the file names in a directory, and each maps to
+// itself.
 func (s scope) folder(path string) migrate.Expression {
 	path = strings.TrimSpace(path)
 	return s.result.Lookup(filepath.Base(path), migrate.Row{}.With("folder", path))
 }
 
-// perDomain is a lookup in a file of the recipient's domain, as /etc/virtual/$domain.
+// compilePerDomainLookup converts a lookup in a file that is named after the recipient's domain, such as
+// /etc/virtual/$domain.
 func (s scope) perDomain(n expansion.Node) (migrate.Expression, error) {
 	path, err := s.text(n.Arguments[1])
 	if err != nil {
@@ -112,20 +114,20 @@ func (s scope) perDomain(n expansion.Node) (migrate.Expression, error) {
 	return s.found(n, 2, table.Call("get", address), present(table, address))
 }
 
-// nextHosts are those that the mail goes to, and firstHost is one of them.
+// nextHosts is the policy variable that lists the next hops, and firstHost is the first of them.
 const (
 	nextHosts = "site.hosts"
 	firstHost = "site.hosts[0]"
 )
 
-// present asks whether a table has the key itself, whatever its text is; "in" takes what
-// the key stands for as well.
+// hasExactKey returns a condition that table contains key, even with an empty value. The "in" operator would
+// also match partial keys.
 func present(table, key migrate.Expression) migrate.Expression {
 	return migrate.Relation(table.Call("get", key, migrate.Text("?")), "!=", migrate.Text("?"))
 }
 
-// valueOf is an address or IP address as a value that tables know what it stands for,
-// where a text is one.
+// typedValue returns the address or IP address value behind a string expression, from which a lookup can
+// derive partial keys. It returns any other expression unchanged.
 func valueOf(key migrate.Expression) migrate.Expression {
 	if inner, ok := strings.CutPrefix(key.Text, "string("); ok && strings.Count(inner, ")") == 1 {
 		return migrate.Member(strings.TrimSuffix(inner, ")"))
@@ -136,7 +138,8 @@ func valueOf(key migrate.Expression) migrate.Expression {
 	return key
 }
 
-// takesMail recognises a question to the DNS for a domain's mail hosts or addresses.
+// recognizeMXCheck recognizes dnsdb lookups of one domain's MX or address records, and returns the equivalent
+// dns.takes_mail call.
 func (s scope) takesMail(t expansion.Text) (migrate.Expression, bool) {
 	domain := ""
 	for _, n := range t {
@@ -160,16 +163,15 @@ func (s scope) takesMail(t expansion.Text) (migrate.Expression, bool) {
 }
 
 var (
-	// dnsQuery is the part of one before the name.
+	// dnsQuery matches the part of a dnsdb query before the domain name.
 	dnsQuery = regexp.MustCompile(`^(?:\w+,\s*)*(?:mxh?|a|aaaa|a\+)=$`)
-	// lineBegins and lineEnds are what stands around the key in a pattern that finds its
-	// line in a file.
+	// lineBegins and lineEnds match the text around the key in a pattern that finds the key's line in a file.
 	lineBegins = regexp.MustCompile(`^\(\?[im]*m[im]*\)\^([\w.-]*:?)(?:\\Q)?$`)
 	lineEnds   = regexp.MustCompile(`^(?:\\E)?\\s[+*](?:\(\\S\.\*\)\$?|(\S*))$`)
 )
 
-// inFile recognises a pattern that finds the line of a key in a file: a table whose keys
-// lsearch does not take.
+// recognizeFileMatch recognizes a match against ${readfile…} that finds the line for a key, an idiom for keys
+// that lsearch cannot handle. It returns the equivalent lookup, and any pattern that the result must match.
 func (s scope) inFile(subject, pattern expansion.Text) (answer migrate.Expression, rest string, ok bool) {
 	if len(subject) != 1 || subject[0].Name != "readfile" || len(pattern) < 3 {
 		return answer, "", false

@@ -11,8 +11,8 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// sent are the user and the password of client_send: "^user^password" for PLAIN, ": user : password"
-// for LOGIN.
+// parseClientSend returns the user name and password in client_send: "^user^password" for PLAIN, or ": user :
+// password" for LOGIN.
 func sent(value string) ([]expansion.Text, error) {
 	t, err := expansion.Parse(strings.ReplaceAll(value, "^^", "\x00"))
 	if err != nil {
@@ -53,14 +53,14 @@ func sent(value string) ([]expansion.Text, error) {
 	return fields[len(fields)-2:], nil
 }
 
-// asksForTLS reports whether a condition is about the connection's cipher.
+// testsTLS reports whether a condition refers to the cipher of the outbound connection.
 func asksForTLS(c *expansion.Condition) bool {
 	return slices.ContainsFunc(c.Inner, asksForTLS) || slices.ContainsFunc(c.Arguments, func(t expansion.Text) bool {
 		return isVariable(t, "tls_out_cipher") || isVariable(t, "tls_cipher")
 	})
 }
 
-// uncareted is a node without the doubling of carets that client_send wants.
+// removeCaretEscaping strips from n the ${sg…} calls that double carets for client_send.
 func uncareted(n expansion.Node) expansion.Node {
 	if n.Name == "sg" && len(n.Arguments) == 3 && len(n.Arguments[0]) == 1 {
 		if with, known := constant(n.Arguments[2]); known && with == "\x00" {
@@ -76,7 +76,8 @@ func uncareted(n expansion.Node) expansion.Node {
 	return n
 }
 
-// auth is a transport's login at next hops; nil where it has none.
+// convertRelayAuth returns the transports[].smtp.auth settings for a transport, or nil if it does not
+// authenticate.
 func (c *conversion) auth(d settings.Driver) migrate.Row {
 	var options []settings.Option
 	for _, name := range []string{"hosts_require_auth", "hosts_try_auth"} {
@@ -115,10 +116,10 @@ func (c *conversion) auth(d settings.Driver) migrate.Row {
 	default:
 		over = "tls"
 	}
-	// Without hosts_require_auth Exim sends without a login where it cannot log in.
+	// Without hosts_require_auth, Exim sends mail unauthenticated if it cannot authenticate.
 	optional := options[0].Name == "hosts_try_auth"
 	if _, known := user.Constant(); !optional && !known && !strings.Contains(user.Text, nextHosts) && login.Get("password") != nil {
-		// Mail for which the tables have no login waits, as a user without a password has it.
+		// If the tables have no credentials, use a user without a password, which defers the mail.
 		nobody := migrate.Relation(user, "==", migrate.Text(""))
 		login = append(migrate.Row{}.With("user", migrate.Choice(nobody, migrate.Text("unknown"), user).Template()), login[1:]...)
 	}
@@ -128,20 +129,21 @@ func (c *conversion) auth(d settings.Driver) migrate.Row {
 	return append(migrate.Row{}.Condition(when), login...).With("over", over).With("optional", optional).With("per_host", true)
 }
 
-// withoutLogin says where an optional login is not used, by what it goes over.
+// withoutLogin explains, for each value of auth.over, when optional authentication is skipped.
 var withoutLogin = map[string]string{
 	"clear": "mail is sent unauthenticated to a host that does not offer AUTH",
 	"tls":   "mail is sent unauthenticated to a host that does not offer both TLS and AUTH",
 	"":      "mail is sent unauthenticated (over TLS if available) to a host that lacks TLS, a valid certificate or AUTH",
 }
 
-// verifies reports whether tls_verify_hosts has any host.
+// verifiesAnyHost reports whether the tls_verify_hosts option o can match any host.
 func (c *conversion) verifies(o settings.Option) bool {
 	names, known := c.hostNames(o.Value, 0)
 	return !known || len(names) > 0
 }
 
-// client is the login of client_send = ^user^password; secured: it is sent over TLS alone.
+// clientCredentials returns the credentials from the first convertible client_send option. secured is set if
+// they are sent only over TLS.
 func (c *conversion) client() (login migrate.Row, user migrate.Expression, secured bool, err error) {
 	err = errors.New("no authenticator has client_send")
 	for _, d := range c.file.Drivers["authenticators"] {
@@ -180,14 +182,15 @@ func (c *conversion) client() (login migrate.Row, user migrate.Expression, secur
 	return login, user, secured, err
 }
 
-// atHosts holds where all next hosts are in a list: a password goes to no other.
+// allHostsInList returns a condition that every next hop is in the host list value, so that the password is
+// sent to no other host.
 func (c *conversion) atHosts(value string, user migrate.Expression) (migrate.Expression, error) {
 	if value == "*" || value == "$host" || value == "$host_address" {
 		return migrate.Always(), nil
 	}
 	names, known := c.hostNames(value, 0)
 	switch {
-	case !known && strings.Contains(user.Text, nextHosts): // a table says which host has a login
+	case !known && strings.Contains(user.Text, nextHosts): // a table determines which hosts have credentials
 		return migrate.Always(), nil
 	case !known:
 		return migrate.Never(), errors.New("the host list cannot be converted because it contains items other than host names")
@@ -211,8 +214,8 @@ func (c *conversion) atHosts(value string, user migrate.Expression) (migrate.Exp
 	return migrate.Member(nextHosts).Call("all", h, is), nil
 }
 
-// hostNames are the members of a list of hosts, each with its exclamation mark and its star; known is
-// false where it has others, as networks or tables.
+// hostNames returns the items of a host list, keeping any "!" and "*". known is false if the list has items
+// other than names, such as networks or lookups.
 func (c *conversion) hostNames(value string, depth int) (names []string, known bool) {
 	t, err := expansion.Parse(value)
 	if err != nil || depth > deepest {
@@ -237,8 +240,8 @@ func (c *conversion) hostNames(value string, depth int) (names []string, known b
 	return names, true
 }
 
-// hasHost reports whether an option of a transport has one of a router's hosts. Of hosts that are not
-// known before there is mail it cannot, and the report says so.
+// optionMatchesHosts reports whether a host list option of transport d matches any of a router's hosts. If
+// that cannot be determined at import time, it returns false and adds a report line.
 func (c *conversion) hasHost(d settings.Driver, option string, hosts []string) bool {
 	o, ok := settings.Get(d.Options, option)
 	if !ok {
@@ -264,7 +267,7 @@ func (c *conversion) hasHost(d settings.Driver, option string, hosts []string) b
 	})
 }
 
-// secured is a router with the TLS that its transport demands.
+// withTLSMode returns the router row with the TLS mode that transport d requires for its hosts.
 func (c *conversion) secured(row migrate.Row, d settings.Driver) migrate.Row {
 	var hosts []string
 	all, _ := row.Get("hosts").([]string)

@@ -10,16 +10,16 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// places are the flags of rewriting rules.
+// rewriteFlags maps the flags of rewrite rules to values of rewrites[].in.
 var places = []struct{ flags, in string }{
 	{"E", "envelope"}, {"F", "envelope_from"}, {"T", "envelope_to"}, {"h", "headers"},
 	{"f", "from"}, {"s", "sender"}, {"r", "reply_to"}, {"t", "to"}, {"c", "cc"}, {"b", "bcc"}, {"S", "smtp"},
 }
 
-// row is a rule: pattern, replacement, flags.
+// rewriteRule matches a rewrite rule: pattern, replacement and optional flags.
 var rewriting = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|\S+)\s+("(?:[^"\\]|\\.)*"|\S+)(?:\s+(\w+))?$`)
 
-// rewrites is the section rewrite.
+// convertRewrites converts the rewrite section.
 func (c *conversion) rewrites() {
 	for _, l := range c.file.Rows["rewrite"] {
 		row, err := c.rewrite(l)
@@ -32,6 +32,7 @@ func (c *conversion) rewrites() {
 	}
 }
 
+// convertRewrite converts one rewrite rule.
 func (c *conversion) rewrite(l settings.Line) (migrate.Row, error) {
 	m := rewriting.FindStringSubmatch(l.Text)
 	if m == nil {
@@ -51,7 +52,7 @@ func (c *conversion) rewrite(l settings.Line) (migrate.Row, error) {
 		return nil, err
 	}
 	row := migrate.Row{}.With("name", fmt.Sprintf("rewrite %d", l.No)).Condition(when)
-	if m[2] != "*" { // {fail} in braces is a text, and nobody means the address "fail"
+	if m[2] != "*" { // {fail} in braces is a plain string, but was surely meant as a forced failure
 		row = row.With("to", strings.ReplaceAll(to.Text, `"fail"`, `""`))
 	}
 	var in []string
@@ -63,8 +64,8 @@ func (c *conversion) rewrite(l settings.Line) (migrate.Row, error) {
 	return row.With("in", in).With("whole", strings.Contains(m[3], "w")).With("stop", strings.Contains(m[3], "q")).With("repeat", strings.Contains(m[3], "R")), nil
 }
 
-// fitting is the pattern of a rule as a condition. $1 and $2 are what its stars stand
-// for.
+// compileRewritePattern converts the pattern of a rewrite rule to a condition, and binds $1, $2 and so on in s
+// to its wildcards or captures.
 func (s *scope) fitting(pattern migrate.Expression) (migrate.Expression, error) {
 	text, ok := pattern.Constant()
 	if !ok {
@@ -123,10 +124,10 @@ func (s *scope) fitting(pattern migrate.Expression) (migrate.Expression, error) 
 	return when, nil
 }
 
-// retrying is a row of the section retry: pattern, error, rules.
+// retryRule matches a retry rule: pattern, error and schedule.
 var retrying = regexp.MustCompile(`^(\S+)\s+(\S+)\s+(?:senders=\S+\s+)?([FGH].*)$`)
 
-// retries is the section retry, whose steps are the same here.
+// convertRetries converts the retry section, whose schedules need only a change of punctuation.
 func (c *conversion) retries() {
 	var rows []migrate.Row
 	for _, l := range c.file.Rows["retry"] {
@@ -160,7 +161,7 @@ func (c *conversion) retries() {
 	c.result.Sections = c.result.Sections.With("retry", rows)
 }
 
-// rewritesOf are what a transport does to the addresses of mail that leaves by it.
+// convertTransportRewrites converts a transport's headers_rewrite and return_path options to rewrites.
 func (c *conversion) rewritesOf(d settings.Driver) {
 	if o, ok := settings.Get(d.Options, "headers_rewrite"); ok {
 		for i, rule := range split(o.Value, ':') {

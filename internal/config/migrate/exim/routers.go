@@ -12,10 +12,10 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// same are options that have the same name and meaning here.
+// affixOptions lists the router options that convert directly, with "local_part_" removed from their names.
 var same = []string{"local_part_prefix", "local_part_suffix", "local_part_prefix_optional", "local_part_suffix_optional"}
 
-// routers are Exim's, in their order.
+// convertRouters converts the routers in order.
 func (c *conversion) routers() {
 	for _, d := range c.file.Drivers["routers"] {
 		c.data = map[string]func() migrate.Expression{}
@@ -33,8 +33,8 @@ func (c *conversion) routers() {
 	c.data = nil
 }
 
-// unread is what stands for a router that cannot be said: its mail waits, since those behind it
-// would lead it elsewhere. A file that each user may have is left out.
+// placeholderRouter reports a router that cannot be converted, and returns one that defers its mail, since
+// later routers would misroute it. It returns nil if the router reads a per-user file or LeaveOut is set.
 func (c *conversion) unread(d settings.Driver, why error) []migrate.Row {
 	at := settings.Option{Line: d.Line}
 	if _, own := settings.Get(d.Options, "file"); own || c.LeaveOut {
@@ -51,14 +51,15 @@ func (c *conversion) unread(d settings.Driver, why error) []migrate.Row {
 	return []migrate.Row{c.affixed(d, migrate.Row{}.With("name", d.Name).Condition(when)).With("redirect", migrate.Row{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
 }
 
-// router is one as rows; several where a route_list has several rules, or several transports.
+// convertRouter converts one router. It returns several rows if the router has several route_list rules or
+// transports.
 func (c *conversion) router(d settings.Driver) ([]migrate.Row, error) {
 	kind, _ := settings.Get(d.Options, "driver")
 	when, err := c.precondition(d)
 	if err != nil {
 		return nil, err
 	}
-	if when.IsNever() { // it is about nobody
+	if when.IsNever() { // the router never matches
 		c.lost[d.Line] = true
 		return nil, nil
 	}
@@ -114,7 +115,7 @@ func (c *conversion) router(d settings.Driver) ([]migrate.Row, error) {
 	return all, nil
 }
 
-// affixed has a router's prefixes and suffixes.
+// withAffixes returns row with the local part prefixes and suffixes of router d.
 func (c *conversion) affixed(d settings.Driver, row migrate.Row) migrate.Row {
 	for _, name := range same {
 		if o, ok := settings.Get(d.Options, name); ok {
@@ -129,7 +130,8 @@ func (c *conversion) affixed(d settings.Driver, row migrate.Row) migrate.Row {
 	return row
 }
 
-// about is one precondition; about is false for other options.
+// convertPrecondition converts one router option to a condition. about is false if the option is not a
+// precondition.
 func (c *conversion) about(d settings.Driver, o settings.Option) (e migrate.Expression, about bool, err error) {
 	s := c.here()
 	t, err := expansion.Parse(o.Value)
@@ -161,7 +163,7 @@ func (c *conversion) about(d settings.Driver, o settings.Option) (e migrate.Expr
 	return e, true, err
 }
 
-// precondition is whose mail a router is asked about.
+// convertPreconditions returns the conjunction of a router's preconditions.
 func (c *conversion) precondition(d settings.Driver) (migrate.Expression, error) {
 	when := migrate.Always()
 	for _, o := range d.Options {
@@ -178,7 +180,8 @@ func (c *conversion) precondition(d settings.Driver) (migrate.Expression, error)
 	return when, nil
 }
 
-// ways are options that any router may have. There is a row for each transport that it may choose.
+// applyGenericOptions adds the options that are common to all router drivers, and returns one row for each
+// transport that the router can select.
 func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, error) {
 	s := c.here()
 	if o, ok := settings.Get(d.Options, "more"); ok && o.Value == "false" {
@@ -244,7 +247,8 @@ func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, er
 	return rows, nil
 }
 
-// only is a row with one more condition, the i-th of its name.
+// narrowRouter returns row with the additional condition is. If i is not 0, the name gets the suffix i+1. A
+// condition that is always true leaves row unchanged.
 func only(row migrate.Row, is migrate.Expression, i int) migrate.Row {
 	if is.IsAlways() {
 		return row
@@ -270,7 +274,8 @@ func only(row migrate.Row, is migrate.Expression, i int) migrate.Row {
 	return one
 }
 
-// manual is a manualroute router: a row for each rule of its list.
+// convertManualRoute converts a manualroute router to one row for route_data, or one for each rule of
+// route_list.
 func (c *conversion) manual(d settings.Driver, base migrate.Row, when migrate.Expression) ([]migrate.Row, error) {
 	if o, ok := settings.Get(d.Options, "route_data"); ok {
 		e, err := c.here().string(o.Value)
@@ -336,7 +341,7 @@ func (c *conversion) manual(d settings.Driver, base migrate.Row, when migrate.Ex
 	return rows, nil
 }
 
-// cutField cuts off what stands before white space.
+// cutField splits text at the first white space.
 func cutField(text string) (field, rest string) {
 	text = strings.TrimSpace(text)
 	if i := strings.IndexAny(text, " \t"); i >= 0 {
@@ -345,15 +350,16 @@ func cutField(text string) (field, rest string) {
 	return text, ""
 }
 
-// hostList is a list of hosts without quotes, and the options behind it. White space may stand
+// cutHostList splits text into an unquoted host list and the options after it. The list may have white space
 // around its colons.
 func hostList(text string) (list, options string) {
 	text = regexp.MustCompile(`\s*(:+)\s*`).ReplaceAllString(text, "$1")
 	return cutField(text)
 }
 
-// hostsOf is a text with hosts as Exim writes them, "a.example::26 : 10.0.0.7", as hosts have it:
-// a name there is a host, and no domain.
+// convertHostExpression wraps an expression that yields an Exim host list, such as "a.example::26 : 10.0.0.7",
+// so that it yields the syntax of routers[].hosts. Names are bracketed, because they are hosts and not MX
+// domains. A literal is returned unchanged.
 func hostsOf(e migrate.Expression) migrate.Expression {
 	if text, ok := e.Constant(); ok {
 		return migrate.Text(text)
@@ -363,10 +369,11 @@ func hostsOf(e migrate.Expression) migrate.Expression {
 		Call("replaceMatches", migrate.Text(`(^|\s)([^\s:]+)`), migrate.Text("$1[$2]"))
 }
 
-// byMX ends a name whose mail exchangers are meant.
+// byMX matches the /MX suffix of a name that is resolved through MX records.
 var byMX = regexp.MustCompile(`(?i)/mx(:\d+)?$`)
 
-// hops are the hosts of a list, whose ports stand behind two colons.
+// convertHostList converts an Exim host list, in which ports follow a double colon, to items of
+// routers[].hosts.
 func (c *conversion) hops(list string) ([]string, error) {
 	t, err := expansion.Parse(list)
 	if err != nil {
@@ -391,7 +398,7 @@ func (c *conversion) hops(list string) ([]string, error) {
 	return hops, nil
 }
 
-// single takes back the doubling of colons that a list of hosts wants.
+// undoubleColons reverses the doubling of colons that an Exim host list requires.
 func single(e migrate.Expression) migrate.Expression {
 	if text, ok := e.Constant(); ok {
 		return migrate.Text(strings.ReplaceAll(text, "::", ":"))
@@ -402,7 +409,7 @@ func single(e migrate.Expression) migrate.Expression {
 	return e
 }
 
-// redirect has others in the recipient's place.
+// convertRedirect returns the redirect settings for a redirect router.
 func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
 	r := migrate.Row{}
 	if o, ok := settings.Get(d.Options, "file"); ok {
@@ -457,7 +464,7 @@ func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
 	return r, nil
 }
 
-// aliasFile recognises ${lookup{$local_part}lsearch{FILE}}.
+// aliasFile returns FILE if t is exactly ${lookup{$local_part}lsearch{FILE}}.
 func aliasFile(t expansion.Text) (string, bool) {
 	if len(t) != 1 || t[0].Name != "lookup" || t[0].How != "lsearch" || len(t[0].Arguments) != 2 {
 		return "", false

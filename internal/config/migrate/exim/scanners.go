@@ -9,10 +9,11 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// spamPoints are those from which on SpamAssassin calls a message spam, unless it is told otherwise.
+// spamThreshold is SpamAssassin's default score at which a message counts as spam.
 const spamPoints = "5.0"
 
-// scanner names the filter that an option leads to: av_scanner, or spamd_address.
+// addScanner adds the filter for av_scanner or spamd_address, unless it exists, and returns its name.
+// otherwise is the address to use if the option is unset.
 func (c *conversion) scanner(option, name, kind, otherwise string) (string, error) {
 	o, ok := settings.Get(c.file.Main, option)
 	value := strings.TrimSpace(strings.TrimPrefix(o.Value, "clamd:"))
@@ -44,7 +45,8 @@ func (c *conversion) scanner(option, name, kind, otherwise string) (string, erro
 	return name, nil
 }
 
-// optional reports whether mail goes on while the scanner of a condition is away.
+// scannerIsOptional reports whether every statement that uses the named condition lets mail pass while the
+// scanner is down.
 func (c *conversion) optional(condition string) bool {
 	for _, a := range c.file.ACLs {
 		for _, s := range a.Statements {
@@ -56,7 +58,7 @@ func (c *conversion) optional(condition string) bool {
 	return true
 }
 
-// spamResult is a variable that the condition spam sets.
+// spamVariable returns the expression for $spam_score or another variable that the spam condition sets.
 func (c *conversion) spamResult(variable string) (migrate.Expression, error) {
 	name, err := c.scanner("spamd_address", "spamassassin", "spamd", "127.0.0.1 783")
 	score, found := migrate.Member("filters."+name+".score"), migrate.Member("filters."+name+".found")
@@ -73,13 +75,14 @@ func (c *conversion) spamResult(variable string) (migrate.Expression, error) {
 	return migrate.Choice(migrate.Relation(score, ">=", migrate.Member(spamPoints)), migrate.Text("reject"), migrate.Text("no action")), err
 }
 
-// malware holds where the scanner has found something.
+// malwareCondition returns a condition that the virus scanner found malware.
 func (c *conversion) malware() (migrate.Expression, error) {
 	name, err := c.scanner("av_scanner", "clamav", "clamd", "")
 	return migrate.Relation(migrate.Member("filters."+name+".found"), "!=", migrate.Text("")), err
 }
 
-// spam holds where SpamAssassin calls the message spam; with "user:true" it is only asked.
+// spamCondition returns a condition that the spam score reaches spamThreshold. With "user:true", the message
+// is scanned and the condition is always true.
 func (c *conversion) spam(value string) (migrate.Expression, error) {
 	name, err := c.scanner("spamd_address", "spamassassin", "spamd", "127.0.0.1 783")
 	if err != nil || strings.HasSuffix(strings.TrimSuffix(value, "/defer_ok"), ":true") {

@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
-// transports are Exim's ways out.
+// convertTransports converts the transports.
 func (c *conversion) transports() {
 	for _, d := range c.file.Drivers["transports"] {
 		kind, _ := settings.Get(d.Options, "driver")
@@ -46,7 +46,7 @@ func (c *conversion) transports() {
 	}
 }
 
-// has reports whether a transport was taken over.
+// hasTransport reports whether the named transport was converted.
 func (c *conversion) has(name string) bool {
 	for _, t := range c.result.Transports {
 		if t.Get("name") == name {
@@ -56,10 +56,11 @@ func (c *conversion) has(name string) bool {
 	return false
 }
 
-// word is one of a command, which Exim finds before it expands them: in quotes, or up to a blank.
+// commandWord matches one word of a command, quoted or not. Exim splits a command before it expands the words.
 var word = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|\S+`)
 
-// pipe runs a command, or what aliases name.
+// convertPipe adds the settings of a pipe transport to row, or returns nil if it cannot be converted. Without
+// a command, the transport runs those that aliases specify.
 func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
 	user, ofAccounts := c.owner(d)
 	command, runs := settings.Get(d.Options, "command")
@@ -79,7 +80,7 @@ func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
 		}
 		p = p.With("command", words)
 		c.took(command, "transports[].pipe.command")
-		// Exim begins with this line, unless message_prefix says otherwise.
+		// Exim starts with a "From " line unless message_prefix overrides it.
 		prefix, set := settings.Get(d.Options, "message_prefix")
 		p = p.With("from_line", !set || strings.HasPrefix(prefix.Value, "From "))
 	}
@@ -90,7 +91,7 @@ func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
 	return row.With("pipe", p.With("user", cmp.Or(user.Value, "nobody")))
 }
 
-// words are the program and the arguments of a command.
+// compileCommand splits a pipe command into its program and arguments, and converts each to a template.
 func (c *conversion) words(d settings.Driver, command string) (words []string, err error) {
 	if shell, _ := settings.Get(d.Options, "use_shell"); isTrue(shell.Value) {
 		return nil, errors.New("use_shell cannot be converted, because addresses are never inserted into a shell command line")
@@ -111,15 +112,15 @@ func (c *conversion) words(d settings.Driver, command string) (words []string, e
 	return words, nil
 }
 
-// delivering is the scope of transports to this machine: Exim's routers have left the local part in
-// lower case.
+// localDeliveryScope returns the scope for local transports, in which Exim's routers have lowercased the local
+// part.
 func (c *conversion) delivering() scope {
 	local := migrate.Member("rcpt.local.lowerAscii()")
 	return scope{conversion: c, names: map[string]migrate.Expression{"local_part": local, "local_part_data": local}}
 }
 
-// owner is whose rights a transport has: its own user, or that of the routers that name it.
-// ofAccounts: it is the recipient's account.
+// deliveryUser returns the user option of a transport, or else of a router that uses it. ofAccounts is set if
+// delivery runs as the recipient's account.
 func (c *conversion) owner(d settings.Driver) (user settings.Option, ofAccounts bool) {
 	isAccount := func(value string) bool {
 		return slices.Contains([]string{"local_part", "local_part_data", "local_user_uid"}, strings.Trim(value, "${}"))
@@ -141,7 +142,8 @@ func (c *conversion) owner(d settings.Driver) (user settings.Option, ofAccounts 
 	return settings.Option{}, false
 }
 
-// appendfile writes a Maildir or, where a file is named, a mailbox.
+// convertAppendfile adds the settings of a Maildir or mbox transport to row, or returns nil if the path cannot
+// be converted.
 func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row {
 	m, kind := migrate.Row{}, "maildir"
 	place, ok := settings.Get(d.Options, "directory")
@@ -149,7 +151,7 @@ func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row 
 		kind = "mbox"
 		place, ok = settings.Get(d.Options, "file")
 	}
-	if ok { // else it is for what aliases name
+	if ok { // otherwise aliases supply the path
 		e, err := c.delivering().string(place.Value)
 		if err != nil {
 			c.note(place, migrate.LeftOut, err.Error())
@@ -170,7 +172,8 @@ func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row 
 	return row.With(kind, m)
 }
 
-// smtp is what a transport says of connections.
+// convertSMTPTransport returns the settings of an smtp transport, and also converts its DKIM and rewrite
+// options.
 func (c *conversion) smtp(d settings.Driver) migrate.Row {
 	s := migrate.Row{}
 	s0 := c.here()
@@ -194,7 +197,8 @@ func (c *conversion) smtp(d settings.Driver) migrate.Row {
 	return s.With("auth", c.auth(d))
 }
 
-// leaving are keys of routers that stand with the transport in Exim.
+// transportHeaderSettings converts a transport's headers_add and headers_remove options, which are router
+// settings in quorumta.
 func (c *conversion) leaving(transport string) migrate.Row {
 	r := migrate.Row{}
 	for _, d := range c.file.Drivers["transports"] {
@@ -215,7 +219,8 @@ func (c *conversion) leaving(transport string) migrate.Row {
 	return r
 }
 
-// signatures are the DKIM options of a transport.
+// convertDKIM converts a transport's DKIM options, unless an earlier transport has already set the dkim
+// section.
 func (c *conversion) signatures(d settings.Driver) {
 	key, ok := settings.Get(d.Options, "dkim_private_key")
 	selector, _ := settings.Get(d.Options, "dkim_selector")
@@ -251,8 +256,8 @@ func (c *conversion) signatures(d settings.Driver) {
 	}
 }
 
-// keyFile is the file of a private key; one that is looked for in a folder need not be
-// there.
+// compileKeyFile converts dkim_private_key to a path expression. optional is set if the value checks that the
+// file exists, through dsearch or exists.
 func (s scope) keyFile(value string) (path migrate.Expression, optional bool, err error) {
 	t, err := expansion.Parse(value)
 	if err != nil {

@@ -1,7 +1,6 @@
-// Package logs reads what other mail relays have logged of each recipient: whom its mail came from,
-// and what became of it. Postfix's, Exim's and Sendmail's lines are known, in files that may be
-// rotated and compressed.
+// Package logs parses Postfix, Exim and Sendmail logs, which may be rotated and compressed, into one record
+// per recipient with its client, sender and outcome.
 //
-// A relay tells of a message in several lines. Those of a message are kept until it ends, or until
-// too many are open.
+// An MTA logs a message over several lines. The state of each message is kept until the message completes, or
+// until too many are incomplete. Visitor callbacks run on the goroutine that calls Read.
 package logs

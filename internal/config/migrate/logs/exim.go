@@ -7,28 +7,29 @@ import (
 )
 
 var (
-	// eximTime begins a line of Exim's main log, and most that it gives to syslog.
+	// eximTime matches the timestamp that starts a line of Exim's main log, and most lines that it sends to
+	// syslog.
 	eximTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?(?: [+-]\d{4})?(?: \[\d+\])? `)
-	// eximMessage is about a message: its id, a sign, and the rest.
+	// eximMessage matches a line about a message, and captures its ID, the event flag and the rest.
 	eximMessage = regexp.MustCompile(`^([0-9A-Za-z]{6}-[0-9A-Za-z]{6,11}-[0-9A-Za-z]{2,4}) (<=|=>|->|>>|\*\*|==|Completed)\s*(.*)$`)
-	// eximHost is H=name (helo) [ip]:port.
+	// eximHost matches H=name (helo) [ip]:port.
 	eximHost = regexp.MustCompile(`\bH=(?:([\w.-]+) )?(?:\((\S*)\) )?\[([^\]]*)\](?::(\d+))?`)
-	// eximRefused is a client that was refused: a recipient, a sender, or all that it has.
+	// eximRejection matches the rejection of a recipient, a sender, a HELO name or a connection.
 	eximRefused = regexp.MustCompile(`(?:F=<([^>]*)> )?(temporarily )?rejected (RCPT|MAIL|EHLO or HELO|connection in "connect" ACL):?(?: <([^>]*)>| [^ :]+)?:? ?(.*)$`)
-	// eximLogin is A=authenticator:name.
+	// eximLogin matches A=authenticator:name.
 	eximLogin = regexp.MustCompile(`\bA=[\w-]+:(\S+)`)
-	// eximSize is S=octets.
+	// eximSize matches S=bytes.
 	eximSize = regexp.MustCompile(` S=(\d+)`)
-	// eximTo is a recipient, with those that it comes from.
+	// eximTo matches a recipient, followed by its parent and original addresses.
 	eximTo = regexp.MustCompile(`^(\S+)(?: \(([^)]*)\))?(?: <([^>]*)>)?`)
 )
 
-// host is the client of a line of Exim.
+// parseEximClient extracts the client details from an Exim log line.
 func host(text string) From {
 	from := From{TLS: strings.Contains(text, " X=")}
 	if h := eximHost.FindStringSubmatch(text); h != nil {
 		if from.Name, from.Helo, from.IP = h[1], h[2], h[3]; from.Helo == "" {
-			from.Helo = from.Name // it has called itself so
+			from.Helo = from.Name // Exim omits the HELO name if it equals the host name
 		}
 	}
 	if a := eximLogin.FindStringSubmatch(text); a != nil {
@@ -37,7 +38,7 @@ func host(text string) From {
 	return from
 }
 
-// exim reads a line of Exim.
+// parseExim processes one Exim log line.
 func (r *reader) exim(text, line string) error {
 	r.writer = "Exim"
 	text = text[len(eximTime.FindString(text)):]
@@ -73,10 +74,10 @@ func (r *reader) exim(text, line string) error {
 	return r.delivered(line, m, d)
 }
 
-// eximRefused reads that a client was refused.
+// parseEximRejection reports a rejection to the visitor, if the Exim log line describes one.
 func (r *reader) eximRefused(text, line string) error {
 	x := eximRefused.FindStringSubmatch(text)
-	if x == nil || !strings.Contains(text, "H=") || strings.Contains(text, "message too big") { // its size is not told
+	if x == nil || !strings.Contains(text, "H=") || strings.Contains(text, "message too big") { // the message size is not logged
 		return nil
 	}
 	code := "550 "

@@ -2,11 +2,12 @@ package logs
 
 import "strings"
 
-// entry is one of journald's, as "journalctl --output=export" writes it: fields, a line each, and an
-// empty line.
+// journalEntry is a journald entry. "journalctl --output=export" writes one field per line and ends each entry
+// with an empty line.
 type entry struct{ program, text string }
 
-// journal reads a line of such an entry; done is false for all others.
+// parseJournalLine processes a line of journald's export format. done is false if the line is not a field of
+// interest or the end of an entry.
 func (r *reader) journal(line string) (done bool, err error) {
 	name, value, _ := strings.Cut(line, "=")
 	switch {

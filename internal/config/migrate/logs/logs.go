@@ -11,82 +11,83 @@ import (
 	"strings"
 )
 
-// Recipient is what a log says of one.
+// Recipient is the logged outcome for one recipient.
 type Recipient struct {
-	// Line is the one that says what became of the mail, and File where it stands.
+	// Line is the log line that records the outcome, and File is the file that contains it.
 	File, Line string
-	// Program has written it: Postfix, Exim or Sendmail.
+	// Program is the MTA that wrote the line: Postfix, Exim or Sendmail.
 	Program string
 	Envelope
-	// To is the recipient as the mail went out, Original as it came in. To is the local-part alone, or
-	// "/file" or "|command", where Exim has delivered on the machine itself. Both are "" where a client
-	// was refused before it named a recipient.
+	// To is the final recipient, and Original the recipient as received. For a local delivery by Exim, To is a
+	// bare local part, "/file" or "|command". Both are empty if the client was rejected before RCPT.
 	To, Original string
-	// Refused is the reply with which the client was refused; "" where the mail was taken.
+	// Refused is the SMTP reply that rejected the client, or empty if the mail was accepted.
 	Refused string
-	// Failed: the mail was taken, and no host took it for good. Waits: it was put off.
+	// Failed means that the mail was accepted and delivery failed permanently. Waits means that it was
+	// deferred.
 	Failed, Waits bool
-	// Unknown: it failed because the relay itself knew no way to the address. Discarded: it was thrown
-	// away.
+	// Unknown means that delivery failed because the MTA itself could not route the address. Discarded means
+	// that the mail was deliberately dropped.
 	Unknown, Discarded bool
-	// Host is who got the mail: a name or an address; "" for a delivery on the machine itself. Port is
-	// "" where the log does not tell it.
+	// Host is the name or IP address of the next hop, or empty for a local delivery. Port is empty if it was
+	// not logged.
 	Host, Port string
 }
 
-// Envelope is what a log says of a message. Its Size is 0 where nothing is said of that.
+// Envelope holds the logged details of a message. Size is 0 if it was not logged.
 type Envelope struct {
 	From
 	Sender string
 	Size   int64
 }
 
-// From is the client that a message came from. The zero From is a program of the machine.
+// From describes the client that sent a message. The zero value means a local program.
 type From struct {
 	IP, Name, Helo, Login string
-	// Service is the one that took it, as "submission"; "" for the usual one.
+	// Service names the receiving service, such as "submission". It is empty for the default service.
 	Service string
 	TLS     bool
 }
 
-// Visitor is told what logs say. An error ends the reading.
+// Visitor receives the parsed records. An error from a callback stops Read.
 type Visitor struct {
 	// Recipient is called for each recipient.
 	Recipient func(Recipient) error
-	// Message is called with all recipients of a message whose beginning and end the logs tell of.
+	// Message is called with all recipients of each message whose start and end both appear in the logs.
 	Message func([]Recipient) error
-	// Headless counts recipients whose message began before the logs did: nobody knows whom it was from.
+	// Headless counts recipients whose sender is unknown because the message arrived before the logs begin.
 	Headless int
 }
 
-// Asked is the name under which Postfix logs questions that no client has put. Such lines are not read.
+// Asked is the syslog name under which Postfix logs synthetic test queries. Read skips those lines.
 const Asked = "postfix-asked"
 
-// mostOpen is how many recipients and messages are remembered at once.
+// maxTracked limits the number of incomplete messages and their recipients that are held in memory.
 const mostOpen = 200_000
 
-// reader goes through the lines of files.
+// reader holds the parser state across lines and files.
 type reader struct {
 	visitor *Visitor
 	file    string
-	// writer is the relay whose line is read.
+	// mta names the MTA that wrote the current line.
 	writer string
 	open   map[string]*message
-	// kept counts what is in open.
+	// tracked counts the messages in open and their recipients.
 	kept int
-	// entry is one of journald's, of which more lines are to come.
+	// entry is the partly read journald entry.
 	entry entry
 }
 
-// message is one of which more lines are to come.
+// message is the state of a message that has not completed yet.
 type message struct {
 	Envelope
-	// known: the sender is; whole: so is the client, and all recipients are in to.
+	// hasSender is set once the sender is known. complete is set if the client is known too and to lists all
+	// recipients so far.
 	known, whole bool
 	to           []Recipient
 }
 
-// Read tells v what files say.
+// Read parses the log files in order and passes their records to v.
 func Read(paths []string, v *Visitor) error {
 	r := &reader{visitor: v, open: map[string]*message{}}
 	for _, path := range paths {
@@ -97,6 +98,7 @@ func Read(paths []string, v *Visitor) error {
 	return nil
 }
 
+// readFile parses one log file, decompressing it if necessary.
 func (r *reader) read(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -118,7 +120,7 @@ func (r *reader) read(path string) error {
 		if err != nil {
 			return err
 		}
-		if !long && !more { // nothing that is asked for is so long
+		if !long && !more { // skip overlong lines; no line of interest is that long
 			if err := r.line(string(bytes.TrimPrefix(line, []byte("\ufeff")))); err != nil {
 				return err
 			}
@@ -128,13 +130,14 @@ func (r *reader) read(path string) error {
 }
 
 var (
-	// tagged is a line of syslog: a date in some form, the machine, the program, and what that says.
+	// syslogLine matches a traditional syslog line with any date format, and captures the program and the
+	// message.
 	tagged = regexp.MustCompile(`^(?:\S+ +){1,6}?([\w.@-]+(?:/[\w.-]+)*)\[\d+\]: (.*)$`)
-	// numbered is one in the form of RFC 5424.
+	// rfc5424Line matches a syslog line in RFC 5424 format.
 	numbered = regexp.MustCompile(`^<\d+>1 \S+ \S+ (\S+) \S+ \S+ (?:-|\[.*?\]) (.*)$`)
 )
 
-// line reads one of any relay's.
+// parseLine detects the format of a log line and processes it.
 func (r *reader) line(line string) error {
 	if done, err := r.journal(line); done {
 		return err
@@ -152,7 +155,7 @@ func (r *reader) line(line string) error {
 	return nil
 }
 
-// program reads what a program has said.
+// dispatch passes a log message to the parser for the MTA that the program name belongs to.
 func (r *reader) program(name, text, line string) error {
 	switch folder, last := cut(name); {
 	case folder == Asked:
@@ -167,17 +170,17 @@ func (r *reader) program(name, text, line string) error {
 	return nil
 }
 
-// cut divides the name of a program at its last slash.
+// splitProgram splits a syslog program name at its last slash.
 func cut(name string) (folder, last string) {
 	i := strings.LastIndexByte(name, '/')
 	return name[:max(i, 0)], name[i+1:]
 }
 
-// message is one by its id, a new one if nothing was said of it.
+// trackMessage returns the state of the message with the given ID, creating it if necessary.
 func (r *reader) message(id string) *message {
 	m := r.open[id]
 	if m == nil {
-		if r.kept >= mostOpen { // whose end is in no file
+		if r.kept >= mostOpen { // assume that these messages never complete in the logs
 			clear(r.open)
 			r.kept = 0
 		}
@@ -188,7 +191,8 @@ func (r *reader) message(id string) *message {
 	return m
 }
 
-// end is the last that is said of a message.
+// finishMessage discards the state of a completed message, and passes it to the visitor if it was logged in
+// full.
 func (r *reader) end(id string) error {
 	m := r.open[id]
 	if m == nil {
@@ -202,7 +206,8 @@ func (r *reader) end(id string) error {
 	return r.visitor.Message(m.to)
 }
 
-// delivered hands on what became of a recipient.
+// emitDelivery passes the outcome of a delivery attempt to the visitor, or counts it as Headless if the sender
+// is unknown.
 func (r *reader) delivered(line string, m *message, x Recipient) error {
 	if !m.known {
 		r.visitor.Headless++
@@ -219,7 +224,7 @@ func (r *reader) delivered(line string, m *message, x Recipient) error {
 	return r.visitor.Recipient(x)
 }
 
-// refused hands on that a client was.
+// emitRejection passes a rejection to the visitor.
 func (r *reader) refused(line string, e Envelope, to, reply string) error {
 	return r.visitor.Recipient(Recipient{File: r.file, Line: line, Program: r.writer, Envelope: e, To: to, Original: to, Refused: reply})
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-// unpacked is the text of a file that may be compressed, whatever it is called.
+// decompress returns a reader for the contents of f and a function that releases it. It detects gzip, bzip2,
+// zstd and xz by their magic numbers.
 func unpacked(f *bufio.Reader) (text io.Reader, end func(), err error) {
 	head, _ := f.Peek(6)
 	end = func() {}

@@ -8,19 +8,19 @@ import (
 )
 
 var (
-	// ofMessage is about a message.
+	// queueIDLine matches a line that starts with a queue ID.
 	ofMessage = regexp.MustCompile(`^([0-9A-Za-z]{6,}): (.*)$`)
-	// client is a name and an address.
+	// postfixClient matches client=name[address].
 	client = regexp.MustCompile(`client=([^\[,]*)\[([^\]]*)\]`)
-	// rejected is a client that was refused: at which command, and with which reply.
+	// postfixRejection matches a rejection, and captures the SMTP command, the client and the reply.
 	rejected = regexp.MustCompile(`^[0-9A-Za-z]+: (?:milter-)?reject: (CONNECT|HELO|EHLO|MAIL|RCPT) from ([^\[]*)\[([^\]]*)\][^ ]* (\d\d\d .*)$`)
-	// relayed is the host that got the mail: its name, its address, and its port.
+	// postfixRelay matches the name, address and port of a next hop.
 	relayed = regexp.MustCompile(`^([^\[]*)\[(.*)\](?::(\d+))?$`)
-	// field is name=<value> or name=value.
+	// field matches name=<value> or name=value.
 	field = regexp.MustCompile(`(?:^|[ ,])(\w+)=(?:<([^>]*)>|([^ ,]*))`)
 )
 
-// fields are those of a line, by their names.
+// parseFields returns the name=value fields of text. The first occurrence of a name wins.
 func fields(text string) map[string]string {
 	all := map[string]string{}
 	for _, m := range field.FindAllStringSubmatch(text, -1) {
@@ -31,7 +31,8 @@ func fields(text string) map[string]string {
 	return all
 }
 
-// postfix reads a line of Postfix. The service is "postfix", or has a name of its own behind that.
+// parsePostfix processes one Postfix log line. service is "postfix", optionally followed by a slash and a
+// service name.
 func (r *reader) postfix(service, program, text, line string) error {
 	r.writer = "Postfix"
 	_, service = cut(service)
@@ -52,7 +53,7 @@ func (r *reader) postfix(service, program, text, line string) error {
 	case "smtpd":
 		if c := client.FindStringSubmatch(text); c != nil {
 			m := r.message(x[1])
-			// Whether it was encrypted is not said: what was taken was as it had to be.
+			// This line does not record TLS. Assume it, since accepted mail met any TLS requirement.
 			m.From, m.whole = From{IP: c[2], Name: known(c[1]), Login: said["sasl_username"], Service: service, TLS: true}, true
 		}
 	case "pickup":
@@ -73,7 +74,7 @@ func (r *reader) postfix(service, program, text, line string) error {
 	return nil
 }
 
-// postfixRefused reads that a client was refused.
+// parsePostfixRejection reports the rejection in x, a match of postfixRejection, to the visitor.
 func (r *reader) postfixRefused(service string, x []string, line string) error {
 	reply, rest := x[4], ""
 	for _, first := range []string{"; from=<", "; proto=", "; to=<"} {
@@ -81,7 +82,7 @@ func (r *reader) postfixRefused(service string, x []string, line string) error {
 			reply, rest = reply[:i], reply[i+2:]+rest
 		}
 	}
-	if x[1] != "RCPT" && strings.HasPrefix(reply[1:], "52 ") { // for its size, which is not told
+	if x[1] != "RCPT" && strings.HasPrefix(reply[1:], "52 ") { // rejected for its size, which is not logged
 		return nil
 	}
 	said := fields(rest)
@@ -89,17 +90,17 @@ func (r *reader) postfixRefused(service string, x []string, line string) error {
 	return r.refused(line, Envelope{From: from, Sender: said["from"]}, said["to"], reply)
 }
 
-// postfixDelivered reads what became of a recipient, and why.
+// parsePostfixDelivery fills in the status and next hop of a delivery attempt and reports it to the visitor.
 func (r *reader) postfixDelivered(m *message, x Recipient, said map[string]string, why, line string) error {
 	x.Failed, x.Waits = said["status"] == "bounced", said["status"] == "deferred"
 	x.Unknown = x.Unknown && x.Failed
 	if h := relayed.FindStringSubmatch(said["relay"]); h != nil {
-		if _, err := netip.ParseAddr(h[2]); err == nil { // else a socket
+		if _, err := netip.ParseAddr(h[2]); err == nil { // otherwise it is a socket path
 			x.Host, x.Port = h[1], h[3]
 		}
 	}
-	// A message that was forwarded has a number and lines of its own. And one for which no host was
-	// found has gone nowhere.
+	// A forwarded message has its own queue ID and log lines. A message for which no host was found has no
+	// next hop to report.
 	if strings.HasPrefix(why, "forwarded as ") || x.Failed && !x.Unknown && said["relay"] == "none" {
 		m.whole = false
 		return nil
@@ -107,7 +108,7 @@ func (r *reader) postfixDelivered(m *message, x Recipient, said map[string]strin
 	return r.delivered(line, m, x)
 }
 
-// known is a client's name, "" for one that has none.
+// clientName returns name, or "" if Postfix logged the client as "unknown".
 func known(name string) string {
 	if name == "unknown" {
 		return ""

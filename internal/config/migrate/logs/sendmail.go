@@ -7,15 +7,15 @@ import (
 )
 
 var (
-	// sendmailRefused is a client that a rule set refuses.
+	// sendmailRejection matches a rejection by one of the check_* rule sets.
 	sendmailRefused = regexp.MustCompile(`^ruleset=check_(rcpt|mail|relay), arg1=<?([^>,]*)>?,(?: arg2=[^,]*,)? relay=(.*), reject=(\d\d\d .*)$`)
-	// sendmailRelay is relay=name [ip].
+	// sendmailRelay matches relay=name [ip].
 	sendmailRelay = regexp.MustCompile(`relay=([^ ,\[]*) ?(?:\[([^\]]*)\])?`)
-	// sendmailTo are recipients, with commas between them.
+	// sendmailTo matches a comma-separated list of recipients.
 	sendmailTo = regexp.MustCompile(`^to=(.*?), (?:ctladdr|delay)=`)
 )
 
-// sendmail reads a line of Sendmail.
+// parseSendmail processes one Sendmail log line.
 func (r *reader) sendmail(text, line string) error {
 	x := ofMessage.FindStringSubmatch(text)
 	if x == nil {
@@ -23,7 +23,7 @@ func (r *reader) sendmail(text, line string) error {
 	}
 	text = x[2]
 	relay := sendmailRelay.FindStringSubmatch(text)
-	from := From{TLS: true} // whether it was encrypted stands elsewhere
+	from := From{TLS: true} // TLS is logged on a separate line, so assume it
 	if relay != nil && relay[2] != "" {
 		from.IP, from.Name = relay[2], strings.TrimSuffix(relay[1], ".")
 	}
@@ -58,7 +58,7 @@ func (r *reader) sendmail(text, line string) error {
 	if relay != nil && said["mailer"] != "local" {
 		d.Host = strings.TrimSuffix(relay[1], ".")
 	}
-	if !strings.Contains(d.Original, "@") { // an account of the machine
+	if !strings.Contains(d.Original, "@") { // a local account
 		d.Original = ""
 	}
 	m := r.message(x[1])

@@ -8,27 +8,27 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// checked is a row of header_checks.
+// headerCheck is one entry of a header_checks table.
 type checked struct {
 	pattern
-	// guards are what a field must be like besides: by "if" around the row, and by rows before it that
-	// end the search.
+	// guards are further patterns that the header must satisfy: those of enclosing "if" lines, and the negated
+	// patterns of earlier entries that end the search.
 	guards []pattern
-	// names are the fields that are meant, if the pattern says nothing but names.
+	// names lists the header names, if the pattern matches on names only.
 	names  []string
 	action string
 	at     migrate.Line
 }
 
 var (
-	// named is a pattern that is about fields by name alone.
+	// headerNamePattern matches a pattern that selects headers by name only.
 	named = regexp.MustCompile(`^(?:\(\?i\))?\^(?:\\s\*)?(?:([\w-]+)|\(([\w|-]+)\)):?(?:\.\*)?$`)
-	// received is one that is about Received.
+	// receivedPattern matches a pattern that selects the Received header.
 	received = regexp.MustCompile(`^(?:\(\?i\))?\^(?:\\s\*)?\(?Received`)
 )
 
-// checks reads the tables of a parameter like header_checks, whose rows are copied:
-// they say more than a lookup can.
+// loadHeaderChecks returns the entries of the tables in a parameter such as header_checks. The entries are
+// copied into rules, because a lookup cannot express them.
 func (c *conversion) checks(p *parameters, name string) []checked {
 	s, _ := p.find(name)
 	var list []checked
@@ -54,10 +54,10 @@ func (c *conversion) checks(p *parameters, name string) []checked {
 	return list
 }
 
-// mostPasses is how many rows that let a field pass are written into the rules behind them.
+// maxPassEntries limits the DUNNO and OK entries whose patterns are copied into the rules for later entries.
 const mostPasses = 20
 
-// readChecks reads the rows of one table.
+// parseHeaderChecks parses the entries of one table and reports those that cannot be converted.
 func (c *conversion) readChecks(file string, rows []logical) (list []checked) {
 	var within, passes []pattern
 	for _, row := range rows {
@@ -94,7 +94,7 @@ func (c *conversion) readChecks(file string, rows []logical) (list []checked) {
 	return list
 }
 
-// fits holds where a field is one that the row is about.
+// matches returns a condition that the header field matches the entry's pattern and all its guards.
 func (row checked) fits(field migrate.Expression) migrate.Expression {
 	is := migrate.Always()
 	for _, p := range append([]pattern{row.pattern}, row.guards...) {
@@ -107,19 +107,19 @@ func (row checked) fits(field migrate.Expression) migrate.Expression {
 	return is
 }
 
-// cleanup are the parameters of the service that looks at the content of a listener's mail.
+// cleanupParameters returns the parameters of the cleanup service that processes a listener's mail.
 func (c *conversion) cleanup(listener *parameters) *parameters {
 	return c.options(listener.value("cleanup_service_name"))
 }
 
-// hidesClients reports whether a check takes a listener's clients out of Received.
+// hidesClients reports whether a header check replaces the Received header of a listener's mail.
 func (c *conversion) hidesClients(listener *parameters) bool {
 	return slices.ContainsFunc(append(c.checks(c.cleanup(listener), "header_checks"), c.checks(c.main, "smtp_header_checks")...), func(row checked) bool {
 		return row.action == "REPLACE" && received.MatchString(row.is)
 	})
 }
 
-// removed are fields that are taken out of what leaves by SMTP.
+// removedHeaders returns the names of the headers that smtp_header_checks removes from outbound mail.
 func (c *conversion) removed() []string {
 	var names []string
 	for _, row := range c.checks(c.main, "smtp_header_checks") {
@@ -130,7 +130,8 @@ func (c *conversion) removed() []string {
 	return names
 }
 
-// content are rules about the content.
+// convertContentChecks converts header checks and message_drop_headers to rules in policy.content, and reports
+// on the data restrictions.
 func (c *conversion) content() {
 	names := migrate.Names{}
 	for _, name := range []string{"header_checks", "mime_header_checks"} {
@@ -175,7 +176,7 @@ func (c *conversion) content() {
 	}
 }
 
-// checkedAlike are the listeners by the tables that a parameter like header_checks has for them.
+// groupByChecks groups the listeners by their value of a parameter such as header_checks.
 func (c *conversion) checkedAlike(name string) (all []*group) {
 	for _, s := range c.services {
 		listener, p := s.options.set["#listener"].text, c.cleanup(s.options)
@@ -198,10 +199,11 @@ func (c *conversion) checkedAlike(name string) (all []*group) {
 	return all
 }
 
-// hiddenClients is what the report says of a row that replaces Received.
+// hiddenClients is the report's explanation for an entry that replaces the Received header.
 const hiddenClients = "converted to submission.hide_client, which omits the submitting client from the Received header"
 
-// contentRule is the rule for a row. A row about the names of files is asked about attachments, too.
+// addContentRule converts a header check to a rule in policy.content. A pattern that mentions "name" is also
+// tested against the file names of attachments.
 func (c *conversion) contentRule(name string, here migrate.Expression, row checked, mime bool) {
 	is := migrate.Member("fields").Call("exists", migrate.Member("f"), row.fits(migrate.Member("f")))
 	line := row.at

@@ -9,39 +9,39 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// Source says what is read.
+// Source specifies the input of a conversion.
 type Source struct {
-	// Main is main.cf. Master is master.cf; without it there is one listener, at port
+	// Main is the path of main.cf, and Master that of master.cf. Without Master there is one listener, on port
 	// 25.
 	Main, Master string
-	// Hostname is the machine's, where main.cf has no myhostname.
+	// Hostname is the machine's host name, used if main.cf does not set myhostname.
 	Hostname string
-	// LeaveOut leaves out restrictions that cannot be said. Else the mail waits that
-	// they are about.
+	// LeaveOut omits restrictions and routing tables that cannot be converted, instead of deferring the mail
+	// that they apply to.
 	LeaveOut bool
-	// Programs is the socket for the sendmail command; "" where the node has none.
+	// Programs is the socket for the sendmail command, or empty if the node has none.
 	Programs string
 }
 
-// conversion is one configuration on its way.
+// conversion holds the state of one call to Convert.
 type conversion struct {
 	Source
 	main     *parameters
 	services []service
 	result   *migrate.Result
-	// told are the settings that the report has a line on.
+	// reported holds the settings that already have a report line.
 	told map[setting]bool
-	// scanned are the lines of tables by their paths.
+	// tableLines caches the lines of table files by path.
 	scanned map[string][]logical
-	// guards has what is known of services: whether restrictions keep strangers from relaying.
+	// relayGuarded caches the result of preventsRelaying for each service.
 	guards map[*parameters]bool
-	// filtered is set once a rule may send mail to a content filter.
+	// filtered is set once a rule can send mail to a content filter.
 	filtered bool
-	// verifies is set once a rule asks next hops about addresses, needsHop once a command wants $nexthop.
+	// verifies is set once a rule uses address verification, and needsHop once a pipe command uses $nexthop.
 	verifies, needsHop bool
 }
 
-// Convert reads Postfix's configuration and says the same in ours.
+// Convert reads a Postfix configuration and returns the equivalent configuration with its import report.
 func Convert(s Source) (*migrate.Result, error) {
 	main, err := readMain(s.Main, s.Hostname)
 	if err != nil {
@@ -69,8 +69,8 @@ func Convert(s Source) (*migrate.Result, error) {
 	return c.result, nil
 }
 
-// note says what became of a parameter. One that is not set needs no word unless it
-// makes the result stricter.
+// note adds the outcome for a parameter to the report. A parameter that is not set explicitly is reported only
+// if the outcome is Stricter or LeftOut.
 func (c *conversion) note(p *parameters, name string, fate migrate.Fate, why string) {
 	s, ok := p.find(name)
 	if !ok {
@@ -83,12 +83,13 @@ func (c *conversion) note(p *parameters, name string, fate migrate.Fate, why str
 	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " = " + s.text, Fate: fate, Why: why})
 }
 
+// noteConverted reports a main.cf parameter as fully converted.
 func (c *conversion) took(name, why string) { c.note(c.main, name, migrate.Taken, why) }
 
-// yes reads a parameter that is yes or no.
+// isEnabled reports whether a boolean parameter is "yes".
 func yes(p *parameters, name string) bool { return p.value(name) == "yes" }
 
-// general are the sections about the node as a whole.
+// convertGeneral converts the node-wide settings: host name, postmaster, TLS and limits.
 func (c *conversion) general() {
 	m := c.main
 	r := migrate.Row{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+m.value("myorigin"))
@@ -150,17 +151,18 @@ func (c *conversion) general() {
 	c.result.Sections = r.With("limits", limits)
 }
 
-// leastRecipients is how many a message may have at least.
+// minRecipients is the smallest allowed value of limits.recipients.
 const leastRecipients = 100
 
 var (
-	// guarding finds parameters that keep mail out.
+	// restrictingParameter matches the names of parameters that block mail.
 	guarding = regexp.MustCompile(`^(smtpd_(proxy_filter|tls_req_ccert|sasl_exceptions_networks)|\w+_checks|postscreen_\w+_enable)$`)
-	// leading finds those that change where mail goes.
+	// routingParameter matches the names of parameters that affect routing.
 	leading = regexp.MustCompile(`^(\w*(transport|command|canonical|alias|generic|bcc|relayhost)_maps|always_bcc|relayhost|smtp_fallback_relay|fallback_relay|defer_transports|forward_path)$`)
 )
 
-// rest names what nothing was made of.
+// reportUnconverted adds a report line for each parameter that has none yet, and for each unsupported inet
+// service.
 func (c *conversion) rest() {
 	all := []*parameters{c.main}
 	for _, s := range c.services {
@@ -197,10 +199,10 @@ func (c *conversion) rest() {
 	}
 }
 
-// reference is how a parameter names another one in its text.
+// reference matches a reference to another parameter, such as $name or ${name}.
 var reference = regexp.MustCompile(`\$[{(]?(\w+)`)
 
-// mentioned are the parameters that others have in their texts.
+// referencedParameters returns the names of the parameters that other parameters refer to.
 func (c *conversion) mentioned() map[string]bool {
 	names := map[string]bool{}
 	add := func(p *parameters) {

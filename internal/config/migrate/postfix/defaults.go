@@ -1,7 +1,6 @@
 package postfix
 
-// defaults are Postfix's own where nothing is set, of the parameters that are looked
-// at here and are not empty by themselves.
+// defaults holds Postfix's non-empty default values for the parameters that the importer reads.
 var defaults = map[string]string{
 	"alias_maps":                                "hash:/etc/aliases",
 	"always_add_missing_headers":                "no",
@@ -74,7 +73,7 @@ var defaults = map[string]string{
 	"virtual_transport":                         "virtual",
 }
 
-// silent are parameters that a relay has nothing to say about, and why.
+// notNeeded maps parameters that need no conversion to the reason.
 var silent = map[string]string{
 	"compatibility_level":                  "it only selects the Postfix defaults, which the import takes into account",
 	"queue_directory":                      "the queue is stored in the directory set by the data key",

@@ -7,22 +7,24 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// key is what a table is asked for.
+// key describes what to look up in a table, and which partial keys to try.
 type key struct {
-	// whole is the value with what it stands for, as rcpt; text is its text.
+	// whole is the typed value, such as rcpt, from which a lookup derives partial keys. text is its string
+	// form.
 	whole, text migrate.Expression
-	// exact asks for the key alone.
+	// exact disables partial keys.
 	exact bool
-	// forms are what the key stands for in a table with keys, as lookups[].find has them.
+	// forms lists the key forms to try in an indexed table, in the syntax of lookups[].find.
 	forms []string
-	// domain is that of an address for which a name alone may stand, if it is our own.
+	// domain names the variable that holds the address's domain. If it is set and that domain is local, the
+	// bare local part is tried too.
 	domain string
-	// partial: the forms are parts of the key alone.
+	// partial is set if forms does not include the full key.
 	partial bool
 }
 
-// rounds are the key's forms in the order in which several tables are asked for them: the address,
-// its parts, and "*".
+// searchRounds splits the key's forms into the rounds in which Postfix searches a list of tables: the address,
+// then its parts, then "*".
 func (k key) rounds() []key {
 	if !slices.Contains(k.forms, "address") {
 		return []key{k}
@@ -40,12 +42,12 @@ func (k key) rounds() []key {
 	return all
 }
 
-// exactly asks for a fact itself.
+// exactKey returns a key that looks up the value of a policy variable, without partial keys.
 func exactly(fact string) key {
 	return key{whole: migrate.Member(fact), text: migrate.Member(fact), exact: true}
 }
 
-// detailed adds addresses without +detail, where Postfix knows of it.
+// withExtensionForm adds the address without its +extension to forms, if recipient_delimiter includes "+".
 func (c *conversion) detailed(forms ...string) []string {
 	if strings.Contains(c.main.value("recipient_delimiter"), "+") {
 		return slices.Insert(forms, 1, "plain")
@@ -53,7 +55,8 @@ func (c *conversion) detailed(forms ...string) []string {
 	return forms
 }
 
-// above is how a table has domains stand for those below them.
+// parentDomainForm returns the key form by which a Postfix feature matches subdomains, according to
+// parent_domain_matches_subdomains.
 func (c *conversion) above(user string) string {
 	if slices.Contains(words(c.main.value("parent_domain_matches_subdomains")), user) {
 		return "parents"
@@ -61,7 +64,7 @@ func (c *conversion) above(user string) string {
 	return ".parents"
 }
 
-// address is one as canonical(5), virtual(5) and most other tables are asked for it.
+// addressKey returns the key for an address in canonical(5), virtual(5) and most other tables.
 func (c *conversion) address(fact string) key {
 	return key{
 		whole: migrate.Member(fact), text: migrate.Member(fact + ".address"),
@@ -69,7 +72,7 @@ func (c *conversion) address(fact string) key {
 	}
 }
 
-// checked is a fact as access(5) is asked for it.
+// accessKey returns the key for a policy variable in an access(5) table.
 func (c *conversion) checked(fact string) key {
 	k := key{whole: migrate.Member(fact), text: migrate.Member(fact), forms: c.detailed("address", "domain", c.above("smtpd_access_maps"), "local@")}
 	switch fact {
@@ -83,12 +86,13 @@ func (c *conversion) checked(fact string) key {
 	return k
 }
 
-// routed is a recipient as transport(5) is asked for it.
+// transportKey returns the key for the recipient in a transport(5) table.
 func (c *conversion) routed() key {
 	return key{whole: migrate.Member("rcpt"), text: migrate.Member("rcpt.address"), forms: c.detailed("address", "domain", c.above("transport_maps"), "*")}
 }
 
-// isLocal holds for domains of this machine: names without a domain stand for addresses there.
+// isLocal returns a condition that domain is $myorigin or is in $mydestination. Bare names in a table match
+// addresses in those domains.
 func (c *conversion) isLocal(domain string) migrate.Expression {
 	origin := migrate.Relation(migrate.Member(domain), "==", migrate.Text(c.main.value("myorigin")))
 	all, err := c.readLists(c.main.value("mydestination"))

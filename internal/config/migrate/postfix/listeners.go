@@ -7,15 +7,15 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// ports are services that master.cf has by name.
+// ports maps the service names used in master.cf to port numbers.
 var ports = map[string]string{"smtp": "25", "submission": "587", "smtps": "465", "submissions": "465", "urd": "465"}
 
-// listeners are the smtpd services of master.cf.
+// convertListeners adds listeners for the smtpd and postscreen services of master.cf.
 func (c *conversion) listeners() {
 	names := migrate.Names{}
 	for i, s := range c.services {
 		screened := s.kind == "inet" && s.text == "postscreen"
-		if screened { // what it lets through goes to the service of this kind
+		if screened { // postscreen hands its clients to the smtpd service of type pass
 			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " postscreen", Fate: migrate.Taken, Why: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
 			s.options = c.behind(s)
 			c.services[i].options = s.options
@@ -43,7 +43,7 @@ func (c *conversion) listeners() {
 	c.took("inet_interfaces", "listeners[].address")
 }
 
-// behind are the parameters of the service that gets what postscreen lets through.
+// postscreenParameters returns the parameters of the smtpd service that receives clients from postscreen.
 func (c *conversion) behind(screen service) *parameters {
 	p := &parameters{set: map[string]setting{}, above: screen.options, hostname: screen.options.hostname, folder: screen.options.folder}
 	for _, s := range c.services {
@@ -57,7 +57,7 @@ func (c *conversion) behind(screen service) *parameters {
 	return p
 }
 
-// listenerName is a name for the service, which may be an address.
+// listenerName returns a listener name for a master.cf service, whose own name may be an address and port.
 func listenerName(service string) string {
 	if ports[service] != "" {
 		return service
@@ -65,7 +65,7 @@ func listenerName(service string) string {
 	return "port" + service[strings.LastIndexByte(service, ':')+1:]
 }
 
-// addresses are where a service listens.
+// listenAddresses returns the host:port addresses that a service listens on.
 func (c *conversion) addresses(s service) []string {
 	host, port := "", s.name
 	if i := strings.LastIndexByte(s.name, ':'); i >= 0 {
@@ -92,7 +92,7 @@ func (c *conversion) addresses(s service) []string {
 	return list
 }
 
-// listener is a row with what the service says of TLS, logins and submission.
+// configureListener adds a service's TLS, authentication, extension, banner and submission settings to row.
 func (c *conversion) listener(row migrate.Row, p *parameters) migrate.Row {
 	tls := map[string]string{"may": "offer", "encrypt": "require"}[p.value("smtpd_tls_security_level")]
 	switch {
@@ -146,14 +146,14 @@ func (c *conversion) listener(row migrate.Row, p *parameters) migrate.Row {
 	return c.submission(row, p)
 }
 
-// submission completes mail as cleanup(8) does for those whose headers it may change.
+// withSubmission adds submission settings to row, for the clients whose headers cleanup(8) would complete.
 func (c *conversion) submission(row migrate.Row, p *parameters) migrate.Row {
 	whose := words(p.value("local_header_rewrite_clients"))
 	s := migrate.Row{}
 	all := slices.Contains(whose, "static:all") || yes(p, "always_add_missing_headers")
 	hide := c.hidesClients(p)
 	switch {
-	case all || hide && c.cleanup(p) != c.cleanup(c.main): // a cleanup service of its own is for submission
+	case all || hide && c.cleanup(p) != c.cleanup(c.main): // a dedicated cleanup service indicates a submission port
 	case slices.Contains(whose, "permit_mynetworks"):
 		s = s.With("from", c.own(p))
 	case slices.Contains(whose, "permit_inet_interfaces"):
@@ -172,7 +172,8 @@ func (c *conversion) submission(row migrate.Row, p *parameters) migrate.Row {
 	return append(row, migrate.Key{Name: "submission", Value: s})
 }
 
-// login names the back end that knows the logins.
+// addLoginBackend adds the authentication backend of a service, unless it exists, and returns its name. It
+// returns "" for an unsupported SASL type.
 func (c *conversion) login(p *parameters) string {
 	path := p.value("smtpd_sasl_path")
 	row := migrate.Row{}

@@ -7,17 +7,17 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// list is a part of a parameter that names domains or networks: texts, files and tables.
+// list is a run of consecutive items in a domain or network list that are all negated or all positive.
 type list struct {
-	// not: its members are excepted from what follows.
+	// not is set if the items are exceptions to the later ones.
 	not   bool
 	texts []string
 	files []string
-	// asked are tables of which a key that is there is a member.
+	// tables lists the lookup tables whose keys are members.
 	asked []string
 }
 
-// readLists reads such a parameter: the first part that has a member decides.
+// parseLists parses a domain or network list. The first run that matches determines the result.
 func (c *conversion) readLists(value string) ([]list, error) {
 	var all []list
 	for _, word := range words(value) {
@@ -46,7 +46,7 @@ func (c *conversion) readLists(value string) ([]list, error) {
 	return all, nil
 }
 
-// first holds for members of lists, of which the first that has one decides.
+// firstMatch returns a condition that the first run for which has is true is not a negated one.
 func first(all []list, has func(list) migrate.Expression) migrate.Expression {
 	is := migrate.Never()
 	for _, l := range slices.Backward(all) {
@@ -59,7 +59,7 @@ func first(all []list, has func(list) migrate.Expression) migrate.Expression {
 	return is
 }
 
-// isOwn holds for clients of mynetworks.
+// inMyNetworks returns a condition that the client is in mynetworks.
 func (c *conversion) isOwn(p *parameters) migrate.Expression {
 	if _, set := p.find("mynetworks"); !set {
 		c.note(p, "mynetworks", migrate.Stricter, "mynetworks is not set, so Postfix derives it from the network interfaces; nets.mynetworks contains only the loopback addresses, so add your networks there")
@@ -77,7 +77,7 @@ func (c *conversion) isOwn(p *parameters) migrate.Expression {
 	return is
 }
 
-// isClient holds for clients of a list of networks and names.
+// clientInList returns a condition that the client's IP address or host name is in l.
 func (c *conversion) isClient(l list) migrate.Expression {
 	ip := migrate.Member("client.ip")
 	is := migrate.Never()
@@ -90,7 +90,7 @@ func (c *conversion) isClient(l list) migrate.Expression {
 			nets = append(nets, "127.0.0.0/8", "::1")
 		case c.above("mynetworks") != "parents":
 			names = append(names, text)
-		case !strings.HasPrefix(text, "."): // with a dot a name stands for nobody then
+		case !strings.HasPrefix(text, "."): // in this mode a name with a leading dot matches nothing
 			names = append(names, text, "*."+text)
 		}
 	}
@@ -113,7 +113,8 @@ func (c *conversion) isClient(l list) migrate.Expression {
 	return is
 }
 
-// own is the net of mynetworks by its name, for listeners.
+// myNetworksName returns the name of the first network set generated for mynetworks, or of an empty set if
+// there is none.
 func (c *conversion) own(p *parameters) string {
 	for _, part := range strings.Fields(strings.NewReplacer("(", " ", ")", " ").Replace(c.isOwn(p).Text)) {
 		if name, ok := strings.CutPrefix(part, "nets."); ok {
@@ -123,7 +124,7 @@ func (c *conversion) own(p *parameters) string {
 	return strings.TrimPrefix(c.result.Net("nobody", []string{}).Text, "nets.")
 }
 
-// domain asks whether a domain is one of those that a parameter names.
+// domainInParameter returns a condition that the domain subject is listed in the named parameter.
 func (c *conversion) domain(p *parameters, name, subject string) migrate.Expression {
 	all, err := c.readLists(p.value(name))
 	if err != nil {
@@ -135,13 +136,14 @@ func (c *conversion) domain(p *parameters, name, subject string) migrate.Express
 	}
 	c.note(p, name, migrate.Taken, "mail for these domains is accepted from any client")
 	above := ""
-	if name == "relay_domains" { // the others are compared as they are
+	if name == "relay_domains" { // the other lists do not match subdomains
 		above = c.above(name)
 	}
 	return first(all, func(l list) migrate.Expression { return c.hasDomain(l, name, subject, above) })
 }
 
-// hasDomain asks whether a part of a list has a domain; above is how those above it count.
+// domainInList returns a condition that the domain subject is in l. above is the key form for parent domains,
+// or "" for exact matches only.
 func (c *conversion) hasDomain(l list, name, subject, above string) migrate.Expression {
 	of := migrate.Member(subject)
 	is := migrate.Never()
@@ -175,12 +177,13 @@ func (c *conversion) hasDomain(l list, name, subject, above string) migrate.Expr
 	return is
 }
 
-// present holds where a table has an entry: a question to one table becomes "in".
+// isFound returns a condition that a lookup result is not empty.
 func present(answer migrate.Expression) migrate.Expression {
 	return migrate.Relation(answer, "!=", nothing())
 }
 
-// ours holds for recipients whose mail is taken from anybody.
+// inAcceptedDomains returns a condition that the recipient is in a local, virtual or relay domain, for which
+// any client may send mail.
 func (c *conversion) ours(p *parameters) migrate.Expression {
 	is := migrate.Never()
 	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains", "relay_domains"} {
@@ -189,8 +192,9 @@ func (c *conversion) ours(p *parameters) migrate.Expression {
 	return is
 }
 
-// authorized holds for those of them whose local part names no further way, as ann%far.example@ours.example
-// does: the next host might relay that, since it trusts us.
+// isAuthDestination is like inAcceptedDomains, but excludes sender-specified routing such as
+// ann%far.example@ours.example unless allow_untrusted_routing is set. A next hop that trusts this server might
+// relay such mail.
 func (c *conversion) authorized(p *parameters) migrate.Expression {
 	if yes(p, "allow_untrusted_routing") {
 		c.note(p, "allow_untrusted_routing", migrate.Taken, "local parts may contain @, % and !")
@@ -199,7 +203,7 @@ func (c *conversion) authorized(p *parameters) migrate.Expression {
 	return migrate.And(c.ours(p), migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))
 }
 
-// final holds for domains whose mail ends at this machine.
+// isFinalDestination returns a condition that the domain subject is a local or virtual domain.
 func (c *conversion) final(p *parameters, subject string) migrate.Expression {
 	is := migrate.Never()
 	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains"} {
@@ -208,12 +212,12 @@ func (c *conversion) final(p *parameters, subject string) migrate.Expression {
 	return is
 }
 
-// ownSender holds for senders in domains whose recipients are known here.
+// senderInOwnDomains returns a condition that the sender is in a local, virtual or relay domain.
 func (c *conversion) ownSender(p *parameters) migrate.Expression {
 	return migrate.Or(c.final(p, "sender.domain"), c.domain(p, "relay_domains", "sender.domain"))
 }
 
-// at holds at some listeners.
+// onListeners returns a condition that the client is connected to one of the named listeners.
 func at(listeners []string) migrate.Expression {
 	if len(listeners) == 1 {
 		return migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(listeners[0]))

@@ -7,7 +7,7 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// forwards has the routers for the accounts' .forward files.
+// addForwardRouters adds the routers for the .forward files of local accounts.
 func (c *conversion) forwards(here migrate.Expression) {
 	rows, fate, why := c.result.Forwards("forward", here, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
 	for _, row := range rows {
@@ -18,7 +18,8 @@ func (c *conversion) forwards(here migrate.Expression) {
 	}
 }
 
-// accounts have mailboxes on this machine.
+// addAccountDelivery adds the router and transport that deliver to local accounts, through mailbox_command or
+// to an mbox file or Maildir.
 func (c *conversion) accounts(here migrate.Expression) {
 	m := c.main
 	account := migrate.Member("rcpt.local.lowerAscii()")
@@ -48,8 +49,9 @@ func (c *conversion) accounts(here migrate.Expression) {
 	c.took(name, "the transport accounts")
 }
 
-// mailboxCommand runs a command by the shell, as the recipient's account. As in local(8), what a
-// stranger writes reaches it in variables alone, and without characters that mean something to a shell.
+// mailboxCommand returns the settings of a pipe transport that runs command in a shell as the recipient's
+// account. As in local(8), untrusted input reaches the command only in environment variables, with shell
+// metacharacters replaced.
 func mailboxCommand(command string) migrate.Row {
 	variables := migrate.Row{}
 	for _, v := range [][2]string{
@@ -62,7 +64,7 @@ func mailboxCommand(command string) migrate.Row {
 		With("account", migrate.RecipientAccount().Text).With("from_line", true).With("environment", variables)
 }
 
-// mailboxes are those of virtual domains.
+// addVirtualMailboxes adds the routers and transports for virtual_mailbox_domains.
 func (c *conversion) mailboxes() {
 	m := c.main
 	here := c.domain(m, "virtual_mailbox_domains", "rcpt.domain")
@@ -92,7 +94,8 @@ func (c *conversion) mailboxes() {
 	}
 }
 
-// channelOrWait routes to what a parameter names. Mail waits if that has no counterpart.
+// routeOrDefer adds a router for the transport that the named parameter specifies. If that transport cannot be
+// converted, the router defers the mail.
 func (c *conversion) channelOrWait(router, name string, when migrate.Expression) {
 	if c.channel(router, name, when) {
 		return
@@ -102,7 +105,8 @@ func (c *conversion) channelOrWait(router, name string, when migrate.Expression)
 	c.router(router, when, redirect(migrate.Text(":defer: 451 4.3.5 "+transport+" has not been migrated yet")))
 }
 
-// seenBy is the path of a socket that a transport names. One in a chroot sees queue_directory as its root.
+// socketPath resolves a socket path as the named transport sees it. For a chrooted transport, queue_directory
+// is the root.
 func (c *conversion) seenBy(transport, path string) string {
 	if slices.ContainsFunc(c.services, func(s service) bool { return s.kind == "unix" && s.name == transport && s.chroot }) {
 		path = strings.TrimPrefix(path, "/")

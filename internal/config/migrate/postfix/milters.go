@@ -9,20 +9,20 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// asked is a milter, and the listeners whose mail it sees.
+// milterUse is a milter and the listeners whose mail it filters.
 type asked struct {
 	row      migrate.Row
 	on       []string
-	programs bool // it sees mail that programs of the machine send
+	programs bool // it filters locally submitted mail
 }
 
-// mostTime is the longest that a filter has for a message.
+// maxFilterTimeout is the largest allowed value of filters[].timeout.
 const mostTime = 5 * time.Minute
 
-// filters are the milters of all services, in their order.
+// convertMilters adds a filter for each distinct milter of any service, in order of appearance.
 func (c *conversion) filters() {
 	var all []*asked
-	var unread []string // of one parameter
+	var unread []string // unparsable milters of the current parameter
 	add := func(spec string, s service) *asked {
 		row, ok := c.milter(spec, s)
 		if !ok {
@@ -78,7 +78,8 @@ func (c *conversion) filters() {
 	}
 }
 
-// noteMilters says where the milters of a parameter went, or which of them have no address.
+// noteMilters reports a milter parameter as converted, or lists the milters whose addresses could not be
+// parsed.
 func (c *conversion) noteMilters(p *parameters, name, why string, unread []string) {
 	fate := migrate.Taken
 	if len(unread) > 0 {
@@ -87,7 +88,7 @@ func (c *conversion) noteMilters(p *parameters, name, why string, unread []strin
 	c.note(p, name, fate, why)
 }
 
-// named is the row with a condition, where the milter sees only some mail.
+// conditionalRow returns the filter's settings, with a condition if the milter applies to only some listeners.
 func (m *asked) named(listeners []migrate.Row) migrate.Row {
 	var on, off []string
 	for _, l := range listeners {
@@ -106,7 +107,8 @@ func (m *asked) named(listeners []migrate.Row) migrate.Row {
 	return m.row.Condition(at(on))
 }
 
-// milter reads one, as inet:host:port, unix:path, or { inet:host:port, default_action=accept }.
+// parseMilter converts inet:host:port, unix:path or { inet:host:port, default_action=accept } to filter
+// settings.
 func (c *conversion) milter(spec string, s service) (row migrate.Row, ok bool) {
 	parts := words(spec)
 	if len(parts) == 0 {
@@ -122,7 +124,7 @@ func (c *conversion) milter(spec string, s service) (row migrate.Row, ok bool) {
 	case !found || at == "":
 		return nil, false
 	case kind == "inet":
-		if !strings.Contains(at, ":") { // a port of this machine
+		if !strings.Contains(at, ":") { // only a port, so the host is local
 			at = "127.0.0.1:" + at
 		}
 	case kind == "unix" || kind == "local":
@@ -150,7 +152,7 @@ func (c *conversion) milter(spec string, s service) (row migrate.Row, ok bool) {
 	return row, true
 }
 
-// milterName is what a milter is called: by its socket, or as what it usually is at its port.
+// milterName derives a filter name from a well-known port or socket path, and defaults to "milter".
 func milterName(at string) string {
 	known := map[string]string{"8891": "opendkim", "8893": "opendmarc", "11332": "rspamd", "7357": "clamav"}
 	if name := known[at[strings.LastIndexByte(at, ':')+1:]]; name != "" {

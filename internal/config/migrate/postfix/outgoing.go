@@ -8,13 +8,13 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// levels are Postfix's demands for TLS as routers have them.
+// tlsModes maps Postfix TLS security levels to values of routers[].tls.
 var levels = map[string]string{
 	"none": "off", "may": "try", "encrypt": "require", "dane": "try", "dane-only": "require",
 	"verify": "verify", "secure": "verify", "fingerprint": "verify",
 }
 
-// levelOf is smtp_tls_security_level, or what older parameters say.
+// securityLevel returns smtp_tls_security_level, or its equivalent according to the obsolete TLS parameters.
 func levelOf(p *parameters) string {
 	switch level := p.value("smtp_tls_security_level"); {
 	case level != "":
@@ -27,7 +27,8 @@ func levelOf(p *parameters) string {
 	return "none"
 }
 
-// options are the parameters of a transport.
+// serviceParameters returns the parameters of the named non-inet service, or those of main.cf if there is no
+// such service.
 func (c *conversion) options(transport string) *parameters {
 	for _, s := range c.services {
 		if s.kind != "inet" && s.name == transport {
@@ -37,8 +38,8 @@ func (c *conversion) options(transport string) *parameters {
 	return c.main
 }
 
-// send has a router for mail that leaves by a transport, and others before it for next hops of which
-// smtp_tls_policy_maps demand something else.
+// addSMTPRouters adds a router for mail sent through an SMTP transport. It is preceded by one router for each
+// different TLS mode that smtp_tls_policy_maps can select.
 func (c *conversion) send(name string, when migrate.Expression, settings migrate.Row, transport string, hop migrate.Expression) {
 	row := c.via(settings, transport, hop)
 	const maps = "smtp_tls_policy_maps"
@@ -65,11 +66,11 @@ func (c *conversion) send(name string, when migrate.Expression, settings migrate
 	c.router(name, when, row)
 }
 
-// levels are those that the tables of a parameter name, each once.
+// policyLevels returns the distinct TLS security levels that appear in the tables listed in value.
 func (c *conversion) levels(value string) (list []string) {
 	for _, spec := range words(value) {
 		texts := c.texts(spec)
-		if len(texts) == 0 { // a database may name any
+		if len(texts) == 0 { // a database can return any level
 			texts = []string{"none", "may", "encrypt", "dane-only", "verify", "secure"}
 		}
 		for _, text := range texts {
@@ -81,7 +82,7 @@ func (c *conversion) levels(value string) (list []string) {
 	return list
 }
 
-// demanding is a router with another demand for TLS.
+// withSecurityLevel returns a copy of a router with the TLS settings of a Postfix security level.
 func demanding(row migrate.Row, level string) migrate.Row {
 	other := migrate.Row{}
 	for _, k := range row {
@@ -98,8 +99,8 @@ func demanding(row migrate.Row, level string) migrate.Row {
 	return other
 }
 
-// via adds to a router what holds for mail that leaves by a transport, and the next hop as Postfix
-// has it, by which passwords are found.
+// withTransportSettings adds a transport's name, TLS mode and removed headers to a router. If passwords or
+// commands depend on the next hop, it stores hop, in Postfix syntax, as address_data.
 func (c *conversion) via(r migrate.Row, transport string, hop migrate.Expression) migrate.Row {
 	p := c.options(transport)
 	if builtIn[transport] == "" {
@@ -126,7 +127,8 @@ func (c *conversion) via(r migrate.Row, transport string, hop migrate.Expression
 	return r.With("headers_remove", c.removed())
 }
 
-// manyHops reports whether mail goes to several next hops, each of which may have a password.
+// hasSeveralNextHops reports whether mail can go to next hops other than relayhost, each of which may have its
+// own password.
 func (c *conversion) manyHops() bool {
 	for _, name := range []string{"transport_maps", "sender_dependent_relayhost_maps", "sender_dependent_default_transport_maps"} {
 		if c.main.value(name) != "" {
@@ -141,7 +143,7 @@ func (c *conversion) manyHops() bool {
 	return len(words(c.main.value("relayhost"))) == 0
 }
 
-// hosts are next hops as routers have them.
+// convertHosts converts Postfix next hops to the syntax of routers[].hosts.
 func (c *conversion) hosts(hops []string) []string {
 	var hosts []string
 	for _, hop := range hops {
@@ -150,15 +152,15 @@ func (c *conversion) hosts(hops []string) []string {
 	return hosts
 }
 
-// hops has a router go where tables say. Transports of one's own that differ in TLS have routers of
-// their own.
+// addTableRouters adds a router whose next hop is the table result to. Each custom SMTP transport with a
+// different TLS level gets its own router.
 func (c *conversion) hops(name, parameter string, when, to migrate.Expression) {
 	hop := to
-	if strings.HasSuffix(parameter, "transport_maps") { // the text begins with a transport
+	if strings.HasSuffix(parameter, "transport_maps") { // the result starts with a transport name
 		if slices.ContainsFunc(words(c.main.value(parameter)), func(spec string) bool {
 			texts := c.texts(spec)
 			return len(texts) == 0 || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(text, ":") })
-		}) { // a name alone is a transport, and no host
+		}) { // a bare name is a transport, not a host
 			to = to.Call("replaceMatches", migrate.Text("^[^:]+$"), migrate.Text("$0:"))
 		}
 		hop = to.Call("replaceMatches", migrate.Text("^[^:]*:"), nothing())
@@ -173,7 +175,8 @@ func (c *conversion) hops(name, parameter string, when, to migrate.Expression) {
 	c.send(name, when, migrate.Row{}.With("hosts", []string{to.Template()}), "smtp", hop)
 }
 
-// host is a next hop as routers have it: without brackets its MX records count.
+// convertHost converts a Postfix next hop to the syntax of routers[].hosts. A name without brackets is
+// resolved through MX records.
 func host(hop string) string {
 	port := ""
 	if i := strings.LastIndexByte(hop, ':'); i > strings.LastIndexByte(hop, ']') && !strings.Contains(hop[:i], ":") {
@@ -193,8 +196,8 @@ func host(hop string) string {
 	return name + port + "/mx"
 }
 
-// outside is where mail goes that leaves: for relay_domains by relay_transport, else by
-// default_transport. relayhost holds for both where they name no next hop.
+// addOutboundRouters adds the routers for remote mail: relay_transport for relay_domains, and
+// default_transport for the rest. Both use relayhost unless they specify a next hop.
 func (c *conversion) outside() {
 	m := c.main
 	way := func(name string) string {
@@ -213,7 +216,8 @@ func (c *conversion) outside() {
 	c.leave("", "default_transport", migrate.Always())
 }
 
-// leave has the routers for mail that goes by the transport that a parameter names.
+// addRoutersForTransport adds the routers for mail sent through the transport that the named parameter
+// specifies. Router names start with prefix.
 func (c *conversion) leave(prefix, name string, when migrate.Expression) {
 	m := c.main
 	transport, next, _ := strings.Cut(m.value(name), ":")
@@ -250,7 +254,8 @@ func (c *conversion) leave(prefix, name string, when migrate.Expression) {
 	c.send(prefix, when, migrate.Row{}.With("mx", migrate.Row{}).With("fallback", fallback), transport, migrate.Member("rcpt.domain"))
 }
 
-// smtp is a transport for mail that leaves.
+// addSMTPTransport converts the smtp_* parameters in m to a transport. It omits the default transport if that
+// needs no settings.
 func (c *conversion) smtp(name string, m *parameters) {
 	s := migrate.Row{}
 	if yes(m, "smtp_sasl_auth_enable") {
@@ -279,7 +284,7 @@ func (c *conversion) smtp(name string, m *parameters) {
 	}
 	c.note(m, "smtp_helo_name", migrate.Taken, "transports[].smtp.helo")
 	if address := m.value("smtp_bind_address"); address != "" {
-		if address != "0.0.0.0" { // which leaves the choice to the system
+		if address != "0.0.0.0" { // 0.0.0.0 lets the operating system choose
 			s = s.With("source", migrate.Text(address).Text)
 		}
 		c.note(m, "smtp_bind_address", migrate.Taken, "transports[].smtp.source")
@@ -289,8 +294,9 @@ func (c *conversion) smtp(name string, m *parameters) {
 	}
 }
 
-// auth is the login at next hops: name:password in smtp_sasl_password_maps, for the sender, the
-// host that is connected to, or the next hop as a parameter or a table has it.
+// convertRelayAuth returns the transports[].smtp.auth settings for the user:password entries of
+// smtp_sasl_password_maps. Entries are found by sender (if enabled), by the connected host, or by the next hop
+// as a parameter or table spells it.
 func (c *conversion) auth(m *parameters) migrate.Row {
 	t, err := c.tables(m.value("smtp_sasl_password_maps"))
 	if err != nil {
@@ -316,8 +322,8 @@ func (c *conversion) auth(m *parameters) migrate.Row {
 		parts := login.Call("split", migrate.Text(":"), migrate.Member("2"))
 		auth = auth.With("user", parts.Index(0).Template()).With("password", parts.Index(1).Template())
 	}
-	// noplaintext forbids PLAIN and LOGIN in the clear, and leaves them to TLS.
-	// Postfix sends without a login to a host that offers none.
+	// noplaintext allows PLAIN and LOGIN only over TLS. Postfix sends mail unauthenticated to a host that does
+	// not offer AUTH.
 	switch level := levels[levelOf(m)]; {
 	case level == "verify":
 		auth = auth.With("optional", true)
@@ -333,8 +339,8 @@ func (c *conversion) auth(m *parameters) migrate.Row {
 	return auth.With("per_host", true)
 }
 
-// hopOfHost is the next hop, as Postfix writes it, that has led to the host that is connected to. So
-// the password of one relayhost does not go to the next one, nor to smtp_fallback_relay.
+// connectedNextHop returns an expression for the next hop, in Postfix syntax, that led to the connected host.
+// This keeps the password of one relayhost from being sent to another, or to smtp_fallback_relay.
 func (c *conversion) hopOfHost(m *parameters) migrate.Expression {
 	all := words(m.value("relayhost"))
 	hop := migrate.Member("rcpt.data")
@@ -359,9 +365,10 @@ func (c *conversion) hopOfHost(m *parameters) migrate.Expression {
 	return hop
 }
 
-// filterRouters say how mail goes to content filters: with the TLS of the transport that is named.
+// addFilterRouters adds the routers that send mail to content filters, with the TLS level of the transport
+// that the filter names.
 func (c *conversion) filterRouters() {
-	const name = "access_filter" // a router of this name takes the place of the built-in one
+	const name = "access_filter" // a router with this name replaces the built-in one
 	if !c.filtered {
 		return
 	}
@@ -375,7 +382,7 @@ func (c *conversion) filterRouters() {
 	c.router(name, present(to), c.via(migrate.Row{}.With("hosts", hosts), "smtp", hop))
 }
 
-// retries are how long mail is kept, where main.cf says it.
+// convertRetries converts the backoff times, queue lifetimes and delay_warning_time, if main.cf sets them.
 func (c *conversion) retries() {
 	m := c.main
 	given := false
@@ -409,7 +416,8 @@ func (c *conversion) retries() {
 	c.took("delay_warning_time", "dsn.warn_after")
 }
 
-// steps double the time between attempts for a day, then keep the longest.
+// retrySteps returns a schedule that retries at the interval first until longest has elapsed, and then at the
+// interval longest until life has elapsed.
 func steps(first, longest, life string) []string {
 	if first == longest || life == "0d" {
 		return []string{"F " + life + " " + first}

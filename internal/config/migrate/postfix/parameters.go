@@ -11,35 +11,35 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// setting is a parameter as a file gives it.
+// setting is a parameter assignment with its unexpanded value and its location.
 type setting struct {
 	name, text string
 	file       string
 	line       int
 }
 
-// parameters are those of main.cf, with those of a service before them.
+// parameters holds the settings of main.cf, or the -o overrides of a master.cf service.
 type parameters struct {
 	set map[string]setting
-	// order has the names as they stand in the file, for the report.
+	// order lists the names in file order, for the report.
 	order []string
-	// above are those that hold where nothing is set here.
+	// parent supplies the parameters that are not set here.
 	above    *parameters
 	hostname string
-	// folder is that of main.cf.
+	// configDir is the directory that contains main.cf.
 	folder string
 }
 
-// logical is a line with those that continue it.
+// logicalLine is a line joined with its continuation lines.
 type logical struct {
 	text string
 	line int
 }
 
-// logicalLines joins what is continued and leaves comments out.
+// logicalLines splits text into logical lines, skipping comments and blank lines.
 func logicalLines(text string) []logical {
 	var lines []logical
-	var last []string // the parts of the last one
+	var last []string // the physical lines of the last logical line
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimRight(line, " \t\r")
 		trimmed := strings.TrimLeft(line, " \t")
@@ -60,7 +60,7 @@ func logicalLines(text string) []logical {
 	return lines
 }
 
-// readMain reads main.cf.
+// readMain parses main.cf, or another file with the same syntax.
 func readMain(path, hostname string) (*parameters, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -77,7 +77,7 @@ func readMain(path, hostname string) (*parameters, error) {
 	return p, nil
 }
 
-// assign sets a parameter; the last one counts.
+// assign sets a parameter, replacing any earlier assignment.
 func (p *parameters) assign(s setting) {
 	if _, there := p.set[s.name]; !there {
 		p.order = append(p.order, s.name)
@@ -85,7 +85,7 @@ func (p *parameters) assign(s setting) {
 	p.set[s.name] = s
 }
 
-// find is where a parameter is set; false where its default holds.
+// find returns the assignment of a parameter, and false if the parameter has its default value.
 func (p *parameters) find(name string) (setting, bool) {
 	for ; p != nil; p = p.above {
 		if s, ok := p.set[name]; ok {
@@ -95,9 +95,10 @@ func (p *parameters) find(name string) (setting, bool) {
 	return setting{name: name}, false
 }
 
-// value is a parameter with the others that it names.
+// value returns a parameter's value with all references expanded.
 func (p *parameters) value(name string) string { return p.expand(p.raw(name), 0) }
 
+// raw returns a parameter's unexpanded value, or its default.
 func (p *parameters) raw(name string) string {
 	if s, ok := p.find(name); ok {
 		return s.text
@@ -116,11 +117,10 @@ func (p *parameters) raw(name string) string {
 	return defaults[name]
 }
 
-// deepest is how deep parameters may name each other.
+// maxDepth limits the nesting of parameter references and restriction classes.
 const deepest = 100
 
-// expand puts in what $name, ${name?text}, ${name:text} and ${{a} == {b} ? {c} : {d}}
-// stand for.
+// expand evaluates $name, ${name?text}, ${name:text} and ${{a} == {b} ? {c} : {d}} in text.
 func (p *parameters) expand(text string, depth int) string {
 	var b strings.Builder
 	for i := 0; i < len(text); i++ {
@@ -156,11 +156,12 @@ func (p *parameters) expand(text string, depth int) string {
 	return b.String()
 }
 
+// isNameChar reports whether c can appear in a parameter name.
 func isName(c byte) bool {
 	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
-// closing is where the bracket at a position closes, -1 if it does not.
+// closingBracket returns the index of the bracket that matches the one at index open, or -1.
 func closing(text string, open int) int {
 	shut := map[byte]byte{'{': '}', '(': ')'}[text[open]]
 	depth := 0
@@ -177,10 +178,10 @@ func closing(text string, open int) int {
 	return -1
 }
 
-// comparison is {a} == {b}, with what follows it.
+// comparison matches the relational operator in {a} == {b}, with an optional "level" suffix.
 var comparison = regexp.MustCompile(`^\s*(==|!=|<=|>=|<|>)(?:level\b)?\s*`)
 
-// braced is what stands between the braces of ${…}.
+// expandBraced evaluates the text between the braces of ${…}.
 func (p *parameters) braced(text string, depth int) string {
 	holds := false
 	rest := ""
@@ -226,7 +227,7 @@ func (p *parameters) braced(text string, depth int) string {
 	return p.expand(otherwise, depth)
 }
 
-// cutBraces takes {inner} off the front of a text.
+// cutBraces splits a leading {inner} from text. ok is false if text does not start with balanced braces.
 func cutBraces(text string) (inner, rest string, ok bool) {
 	if !strings.HasPrefix(text, "{") {
 		return "", text, false
@@ -238,6 +239,8 @@ func cutBraces(text string) (inner, rest string, ok bool) {
 	return strings.TrimSpace(text[1:end]), text[end+1:], true
 }
 
+// compare applies a relational operator: numerically if both operands are numbers or levels, and lexically
+// otherwise.
 func compare(left, operator, right string) bool {
 	order := strings.Compare(left, right)
 	if a, b := numbers(left), numbers(right); a != nil && b != nil {
@@ -246,7 +249,8 @@ func compare(left, operator, right string) bool {
 	return map[string]bool{"==": order == 0, "!=": order != 0, "<": order < 0, ">": order > 0, "<=": order <= 0, ">=": order >= 0}[operator]
 }
 
-// numbers are the parts of a number or a level, as 3.10; nil for other texts.
+// parseVersion returns the components of a number or a compatibility level such as 3.10, or nil for any other
+// text.
 func numbers(text string) (parts []int) {
 	for part := range strings.SplitSeq(text, ".") {
 		n, err := strconv.Atoi(part)
@@ -258,8 +262,7 @@ func numbers(text string) (parts []int) {
 	return parts
 }
 
-// words are the members of a list: separated by commas and white space, with braces
-// around what has either.
+// words splits a Postfix list at commas and white space. Braces protect an item that contains either.
 func words(text string) []string {
 	var list []string
 	for i := 0; i < len(text); {
@@ -286,18 +289,18 @@ func words(text string) []string {
 	return list
 }
 
-// service is a line of master.cf.
+// service is an entry of master.cf.
 type service struct {
-	setting // its name is the service's, its text the command
+	setting // name is the service name, and text is the command
 	kind    string
 	options *parameters
-	// words are the arguments of the command.
+	// words holds the arguments of the command.
 	words []string
-	// chroot: its paths are below queue_directory.
+	// chroot is set if the service resolves paths below queue_directory.
 	chroot bool
 }
 
-// readMaster reads master.cf.
+// readMaster parses master.cf.
 func readMaster(path string, main *parameters) ([]service, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -305,7 +308,7 @@ func readMaster(path string, main *parameters) ([]service, error) {
 	}
 	var list []service
 	for _, l := range logicalLines(string(text)) {
-		fields := words(strings.ReplaceAll(l.text, ",", "\x00")) // commas do not separate here
+		fields := words(strings.ReplaceAll(l.text, ",", "\x00")) // commas are not separators here
 		if len(fields) < 8 {
 			return nil, fmt.Errorf("%s:%d: a service definition needs at least 8 fields, found %d", path, l.line, len(fields))
 		}
@@ -326,7 +329,7 @@ func readMaster(path string, main *parameters) ([]service, error) {
 	return list, nil
 }
 
-// standing is the master.cf where none is given: mail by SMTP at port 25, and from programs.
+// defaultServices returns the services assumed without a master.cf: smtpd on port 25, and pickup.
 func standing(main *parameters, path string) []service {
 	options := func() *parameters {
 		return &parameters{set: map[string]setting{}, above: main, hostname: main.hostname, folder: main.folder}
@@ -334,7 +337,7 @@ func standing(main *parameters, path string) []service {
 	return []service{{setting{"smtp", "smtpd", path, 1}, "inet", options(), nil, false}, {setting{"pickup", "pickup", path, 1}, "unix", options(), nil, false}}
 }
 
-// beside is a file's path; a relative one is in the folder.
+// resolvePath returns path, joined to dir if it is relative.
 func beside(folder, path string) string {
 	if filepath.IsAbs(path) {
 		return path

@@ -7,35 +7,35 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// restrictionLists are asked in this order about each recipient.
+// restrictionLists names the lists that are evaluated for each recipient, in order.
 var restrictionLists = []string{
 	"smtpd_client_restrictions", "smtpd_helo_restrictions", "smtpd_sender_restrictions",
 	"smtpd_relay_restrictions", "smtpd_recipient_restrictions",
 }
 
-// judging are the parameters beside those lists by which services differ in what they take.
+// policyParameters names the other parameters that can make services differ in the mail that they accept.
 var judging = []string{
 	"smtpd_reject_unlisted_recipient", "mynetworks", "relay_domains", "mydestination", "smtpd_sender_login_maps", "smtpd_sasl_auth_enable", "content_filter",
 	"smtpd_client_restrictions", "smtpd_restriction_classes", "#screen", "receive_override_options",
 	"local_recipient_maps", "relay_recipient_maps", "smtpd_reject_unlisted_sender",
 }
 
-// guards are the restrictions of which Postfix wants one before it serves.
+// relayGuards lists the restrictions of which Postfix requires at least one, to prevent open relaying.
 var guards = []string{
 	"reject", "defer", "defer_if_permit", "reject_unauth_destination", "defer_unauth_destination", "check_relay_domains",
 }
 
-// refusal is what the routers say of a recipient.
+// refusal is the policy variable that holds the routers' rejection of a recipient.
 const refusal = "rcpt.refusal"
 
-// group are listeners that judge alike.
+// listenerGroup is a set of listeners that share the same policy settings.
 type group struct {
 	p         *parameters
 	listeners []string
 	alike     string
 }
 
-// policy has the rules of each group of listeners that are judged alike.
+// convertPolicy groups the listeners by their restrictions, and generates policy.rcpt rules for each group.
 func (c *conversion) policy() {
 	var groups []*group
 	for _, s := range c.services {
@@ -67,12 +67,13 @@ func (c *conversion) policy() {
 	}
 }
 
-// overridden reports whether receive_override_options has a word.
+// hasOverride reports whether receive_override_options contains word.
 func overridden(p *parameters, word string) bool {
 	return slices.Contains(words(p.value("receive_override_options")), word)
 }
 
-// lists are the restrictions of a service as Postfix asks them.
+// orderedLists returns the names of a service's restriction lists in the order in which Postfix evaluates
+// them.
 func (c *conversion) lists(p *parameters) []string {
 	lists := slices.Clone(restrictionLists)
 	if !yes(p, "smtpd_relay_before_recipient_restrictions") {
@@ -81,7 +82,7 @@ func (c *conversion) lists(p *parameters) []string {
 	return lists
 }
 
-// guarded reports whether restrictions of a service keep strangers from relaying.
+// preventsRelaying reports whether a service's relay or recipient restrictions include one of relayGuards.
 func (c *conversion) guarded(p *parameters) bool {
 	is, known := c.guards[p]
 	if !known {
@@ -93,7 +94,8 @@ func (c *conversion) guarded(p *parameters) bool {
 	return is
 }
 
-// group has the rules for some listeners.
+// addGroupRules generates the policy.rcpt rules for the listeners that the condition here selects, and appends
+// suffix to their names.
 func (c *conversion) group(p *parameters, here migrate.Expression, suffix string) {
 	steps := [][]migrate.Step{c.screen(p)}
 	last := ""
@@ -108,7 +110,7 @@ func (c *conversion) group(p *parameters, here migrate.Expression, suffix string
 		}
 		list := c.steps(p, name, value, 0)
 		c.note(p, name, migrate.Taken, "policy.rcpt")
-		if value == last && len(steps) > 1 { // the same list twice in a row decides nothing anew
+		if value == last && len(steps) > 1 { // repeating the same list cannot change the result
 			steps = steps[:len(steps)-1]
 		}
 		last = value
@@ -116,11 +118,11 @@ func (c *conversion) group(p *parameters, here migrate.Expression, suffix string
 			steps = append(steps, list)
 		}
 	}
-	if slices.ContainsFunc(steps[len(steps)-1], mayDefer) { // Postfix looks for unknown recipients last
+	if slices.ContainsFunc(steps[len(steps)-1], mayDefer) { // Postfix checks for unknown recipients last
 		steps = append(steps, nil)
 	}
 	final := steps[len(steps)-1]
-	if yes(p, "smtpd_reject_unlisted_recipient") && !overridden(p, "no_unknown_recipient_checks") { // of clients, too, that a restriction before it permits
+	if yes(p, "smtpd_reject_unlisted_recipient") && !overridden(p, "no_unknown_recipient_checks") { // also applies to clients that an earlier restriction permits
 		unlisted := c.unlisted(p)
 		final = append(unlisted, slices.DeleteFunc(slices.Clone(final), func(s migrate.Step) bool {
 			return slices.ContainsFunc(unlisted, func(u migrate.Step) bool { return u.Name == s.Name && u.If.Text == s.If.Text })
@@ -144,12 +146,13 @@ func (c *conversion) group(p *parameters, here migrate.Expression, suffix string
 	}
 }
 
-// mayDefer reports whether a step may have an unknown recipient of our own domains wait.
+// mayDefer reports whether a step could defer an unknown recipient in one of the server's own domains.
 func mayDefer(s migrate.Step) bool {
 	return s.Do == "defer" && s.Name != "relay" || strings.HasPrefix(s.Verdict.Text, "policy_service(")
 }
 
-// unlisted refuses recipients that are in none of the tables that their domain has.
+// unlistedRecipientSteps returns the steps that reject recipients who are not in the tables of their address
+// class.
 func (c *conversion) unlisted(p *parameters) []migrate.Step {
 	steps := []migrate.Step{}
 	for _, class := range [][2]string{{"mydestination", "local_recipient"}, {"virtual_alias_domains", "virtual_alias"}, {"virtual_mailbox_domains", "virtual_mailbox"}} {
@@ -167,7 +170,7 @@ func (c *conversion) unlisted(p *parameters) []migrate.Step {
 	return steps
 }
 
-// unlistedSender does the same for senders.
+// unlistedSenderSteps returns the step that rejects senders who are not in the tables of their address class.
 func (c *conversion) unlistedSender(p *parameters) []migrate.Step {
 	is := migrate.And(c.ownSender(p), migrate.Not(migrate.Member("sender.known")))
 	for _, class := range classes {
@@ -176,14 +179,15 @@ func (c *conversion) unlistedSender(p *parameters) []migrate.Step {
 	return reject("unlisted sender", migrate.And(nonEmpty("sender.address"), is), "550 5.1.0 Unknown sender ${sender}")
 }
 
-// classes of domains have a parameter that names them, one with the tables of their addresses, and a name.
+// addressClasses lists, for each Postfix address class, its domains parameter, its recipient tables parameter
+// and its name.
 var classes = [][3]string{
 	{"relay_domains", "relay_recipient_maps", "relay recipient"},
 	{"virtual_mailbox_domains", "virtual_mailbox_maps", "virtual mailbox"},
 	{"mydestination", "local_recipient_maps", "local recipient"},
 }
 
-// notInTables holds where an address is in a class of domains, and in none of its tables.
+// notInTables returns a condition that the address fact is in a domain of the class but in none of its tables.
 func (c *conversion) notInTables(p *parameters, class [3]string, fact string) migrate.Expression {
 	is := c.domain(p, class[0], fact+".domain")
 	if is.IsNever() || p.value(class[1]) == "" {
@@ -198,7 +202,7 @@ func (c *conversion) notInTables(p *parameters, class [3]string, fact string) mi
 			c.note(p, class[1], migrate.Taken, "the routers determine which recipients exist")
 			return migrate.Never()
 		}
-		always := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look for them
+		always := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look these up
 		is = migrate.And(is, migrate.Not(migrate.Relation(migrate.Member(fact+".local.lowerAscii()"), "in", always)))
 	}
 	known, err := c.known(p.value(class[1]), fact)
@@ -210,7 +214,7 @@ func (c *conversion) notInTables(p *parameters, class [3]string, fact string) mi
 	if class[0] == "relay_domains" && c.overlaps(p) {
 		is = migrate.And(is, migrate.Not(c.final(p, fact+".domain")))
 	}
-	for _, other := range []string{"virtual_alias_maps", "recipient_canonical_maps", "canonical_maps"} { // which smtpd(8) asks as well
+	for _, other := range []string{"virtual_alias_maps", "recipient_canonical_maps", "canonical_maps"} { // smtpd(8) consults these too
 		if led, err := c.known(p.value(other), fact); err == nil {
 			known = migrate.Or(known, led)
 		}
@@ -218,8 +222,8 @@ func (c *conversion) notInTables(p *parameters, class [3]string, fact string) mi
 	return migrate.And(is, migrate.Not(known))
 }
 
-// overlaps reports whether mail for a domain may end at this machine though relay_domains has it as
-// well, or one above it.
+// relayDomainsOverlap reports whether a local or virtual domain might also match relay_domains, directly or as
+// a subdomain.
 func (c *conversion) overlaps(p *parameters) bool {
 	var texts [][]string
 	for _, names := range []string{p.value("relay_domains"), p.value("mydestination") + " " + p.value("virtual_alias_domains") + " " + p.value("virtual_mailbox_domains")} {
@@ -237,7 +241,7 @@ func (c *conversion) overlaps(p *parameters) bool {
 	})
 }
 
-// known holds for addresses that some table has.
+// inAnyTable returns a condition that the address fact is in one of the tables listed in value.
 func (c *conversion) known(value, fact string) (migrate.Expression, error) {
 	is := migrate.Never()
 	for _, spec := range words(value) {
@@ -253,7 +257,7 @@ func (c *conversion) known(value, fact string) (migrate.Expression, error) {
 	return is, nil
 }
 
-// rates are what anvil(8) counts, for clients that are not our own.
+// convertRateLimits converts the anvil(8) rate limits, which apply to clients outside mynetworks.
 func (c *conversion) rates() {
 	const exceptions = "smtpd_client_event_limit_exceptions"
 	row := migrate.Row{}

@@ -9,18 +9,19 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// asking are restrictions that are followed by a table, a list or a time.
+// takesArgument lists restrictions that are followed by an argument, besides most of those named check_* and
+// reject_rhsbl_*.
 var asking = []string{"reject_rbl_client", "permit_dnswl_client", "permit_rhswl_client", "check_policy_service", "sleep"}
 
-// steps are the restrictions of a list, in order. Classes are put in where they are
-// named.
+// convertRestrictions converts the restrictions in value to steps, in order, expanding restriction classes in
+// place.
 func (c *conversion) steps(p *parameters, list, value string, depth int) []migrate.Step {
 	var steps []migrate.Step
 	all := words(value)
 	dry := false
 	for i := 0; i < len(all); i++ {
 		word, argument := all[i], ""
-		if kind, _, isTable := strings.Cut(word, ":"); isTable && kind != "" { // a table alone is asked as its list is
+		if kind, _, isTable := strings.Cut(word, ":"); isTable && kind != "" { // a bare table takes its lookup key from the list
 			word, argument = "check_"+askedAbout(list)+"_access", word
 		} else if strings.HasPrefix(word, "check_") || strings.HasPrefix(word, "reject_rhsbl_") || slices.Contains(asking, word) {
 			if i++; i < len(all) {
@@ -53,7 +54,8 @@ func (c *conversion) steps(p *parameters, list, value string, depth int) []migra
 	return steps
 }
 
-// askedAbout is what a table is asked about that stands in a list without a restriction's name.
+// implicitSubject returns what a bare table in the named restriction list is searched for: client, helo,
+// sender or recipient.
 func askedAbout(list string) string {
 	switch list {
 	case "smtpd_client_restrictions":
@@ -66,9 +68,10 @@ func askedAbout(list string) string {
 	return "recipient"
 }
 
-// unsaid is what stands in the place of a restriction that cannot be said. Without one that lets
-// mail in the relay is stricter. Without one that keeps mail out it must not be open: mail of
-// strangers to others waits, unless another restriction refuses it.
+// handleUnconvertible reports a restriction that cannot be converted, and returns the steps that replace it.
+// Omitting a permit_* restriction is merely stricter. Omitting any other must not create an open relay, so a
+// placeholder defers mail to external domains, unless LeaveOut is set or another restriction prevents
+// relaying.
 func (c *conversion) unsaid(p *parameters, list, word string, why error) []migrate.Step {
 	line := c.line(p, list, word)
 	defer func() { c.result.Note(line) }()
@@ -84,7 +87,7 @@ func (c *conversion) unsaid(p *parameters, list, word string, why error) []migra
 	return []migrate.Step{migrate.Unsaid(word, migrate.Not(c.ours(p)))}
 }
 
-// line is where a restriction stands.
+// restrictionLine returns a report line for a restriction in the named list, with the outcome Stricter.
 func (c *conversion) line(p *parameters, list, word string) migrate.Line {
 	s, _ := p.find(list)
 	if s.file == "" {
@@ -93,20 +96,22 @@ func (c *conversion) line(p *parameters, list, word string) migrate.Line {
 	return migrate.Line{File: s.file, Line: s.line, What: list + ": " + word, Fate: migrate.Stricter}
 }
 
-// nonEmpty holds where a fact is no empty text.
+// nonEmpty returns a condition that a policy variable is not the empty string.
 func nonEmpty(fact string) migrate.Expression {
 	return migrate.Relation(migrate.Member(fact), "!=", migrate.Text(""))
 }
 
+// acceptsMail returns a condition that, according to DNS, the domain can receive mail.
 func takesMail(domain string) migrate.Expression {
 	return migrate.Function("dns.takes_mail", migrate.Member(domain))
 }
 
+// reject returns a single step that rejects matching mail with reply, or defers it if reply is 4xx.
 func reject(name string, when migrate.Expression, reply string) []migrate.Step {
 	return []migrate.Step{{Name: name, If: when, Do: verdictOf(reply), Reply: reply}}
 }
 
-// verdictOf is what a reply's code asks for.
+// actionForReply returns "defer" for a 4xx reply and "reject" for any other.
 func verdictOf(reply string) string {
 	if strings.HasPrefix(reply, "4") {
 		return "defer"
@@ -114,7 +119,7 @@ func verdictOf(reply string) string {
 	return "reject"
 }
 
-// coded is a reply with the code that a parameter gives, and an enhanced one of the
+// buildReply returns an SMTP reply with the code from the named parameter, and an enhanced status code of the
 // same class.
 func (c *conversion) coded(p *parameters, name, enhanced, text string) string {
 	code := p.value(name)
@@ -125,7 +130,7 @@ func (c *conversion) coded(p *parameters, name, enhanced, text string) string {
 	return code + " " + code[:1] + enhanced + " " + text
 }
 
-// step is one restriction.
+// convertRestriction converts one restriction and its argument to steps.
 func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step, error) {
 	accept := func(name string, when migrate.Expression) ([]migrate.Step, error) {
 		return []migrate.Step{{Name: name, If: when, Do: "accept"}}, nil
@@ -139,7 +144,7 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 		return accept("machine", migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("machine", []string{"127.0.0.0/8", "::1"})))
 	case "permit_sasl_authenticated":
 		if len(c.result.Logins) == 0 {
-			return nil, nil // nobody can log in
+			return nil, nil // no client can authenticate
 		}
 		return accept("logins", nonEmpty("client.login"))
 	case "permit_tls_all_clientcerts":
@@ -163,7 +168,7 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 		}
 		return []migrate.Step{{Name: "sleep", Effects: migrate.Row{}.With("delay", strconv.Itoa(seconds)+"s")}}, nil
 	case "reject_unauth_pipelining":
-		return nil, nil // the protocol sees to it
+		return nil, nil // the SMTP server always enforces this
 	case "reject_unlisted_sender":
 		return c.unlistedSender(p), nil
 	case "reject_multi_recipient_bounce":
@@ -172,7 +177,7 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 	}
 	if strings.HasSuffix(word, "_sender_login_mismatch") {
 		if !yes(p, "smtpd_sasl_auth_enable") {
-			return nil, nil // Postfix ignores it where nobody can log in
+			return nil, nil // Postfix ignores it if SASL is disabled
 		}
 		return c.owners(p, word)
 	}
@@ -185,7 +190,8 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 	return c.quality(p, word)
 }
 
-// quality are restrictions on what names and addresses must be like.
+// convertValidityCheck converts a restriction that checks the syntax, DNS records or deliverability of a name
+// or address, or that requires TLS.
 func (c *conversion) quality(p *parameters, word string) ([]migrate.Step, error) {
 	bare := func(subject string) migrate.Expression {
 		return migrate.Not(migrate.Member(subject).Call("contains", migrate.Text(".")))
@@ -200,7 +206,7 @@ func (c *conversion) quality(p *parameters, word string) ([]migrate.Step, error)
 	case "reject_non_fqdn_recipient":
 		return reject("non-FQDN recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), bare("rcpt.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The recipient address must have a fully qualified domain")), nil
 	case "reject_non_fqdn_helo_hostname", "reject_non_fqdn_hostname":
-		helo := migrate.Member("client.helo") // an address counts in brackets alone
+		helo := migrate.Member("client.helo") // an IP address is valid only in brackets
 		is := migrate.Or(migrate.And(bare("client.helo"), migrate.Not(helo.Call("startsWith", migrate.Text("[")))), migrate.Function("isIP", helo))
 		return reject("non-FQDN HELO", is, c.coded(p, "non_fqdn_reject_code", ".5.2", "The HELO name must be fully qualified")), nil
 	case "reject_invalid_helo_hostname", "reject_invalid_hostname":
@@ -228,7 +234,7 @@ func (c *conversion) quality(p *parameters, word string) ([]migrate.Step, error)
 	return nil, fmt.Errorf("%s cannot be converted", word)
 }
 
-// check are restrictions that tables decide.
+// convertAccessCheck converts check_policy_service or a check_*_access restriction.
 func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step, error) {
 	if word == "check_policy_service" {
 		address := argument
@@ -258,7 +264,7 @@ func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step
 	switch step.Name {
 	case "client":
 		step.Verdict = t(c.checked("[client.name, client.ip]"), nothing())
-		if c.hasKey(argument, "unknown") { // that of clients without a name
+		if c.hasKey(argument, "unknown") { // the key for clients without a host name
 			named := c.checked("[client.name, client.ip]")
 			named.whole = migrate.Member(`[client.name == "" ? "unknown" : client.name, client.ip]`)
 			step.Verdict = t(named, nothing())
@@ -283,7 +289,8 @@ func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step
 	return c.named(p, step, append(step.Verdict.Texts(), c.texts(argument)...))
 }
 
-// spf stands for a policy service that Postfix starts to check SPF, as policyd-spf.
+// replaceSPFService returns a built-in SPF check to replace a policy service such as policyd-spf that Postfix
+// spawns.
 func (c *conversion) spf(s service) []migrate.Step {
 	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
 		Why: "replaced by the rule \"SPF\", which rejects mail with an SPF result of fail; the policy service's own settings are not read, and no Received-SPF header is added"})
@@ -291,10 +298,12 @@ func (c *conversion) spf(s service) []migrate.Step {
 	return reject("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))), "550 5.7.23 SPF does not allow ${client.ip} to send mail for ${sender.domain}")
 }
 
-// notFinal has later rules accept what a table takes: HOLD does not relay.
+// notFinal returns the setting that leaves acceptance to later rules, so that a verdict such as HOLD does not
+// permit relaying.
 func notFinal() migrate.Row { return migrate.Row{{Name: "final", Value: "false"}} }
 
-// owners ties senders' addresses to the logins that own them.
+// convertSenderLoginCheck converts a reject_*sender_login_mismatch restriction, which ties sender addresses to
+// the users who own them.
 func (c *conversion) owners(p *parameters, word string) ([]migrate.Step, error) {
 	t, err := c.tables(p.value("smtpd_sender_login_maps"))
 	if err != nil {
@@ -322,8 +331,8 @@ func (c *conversion) owners(p *parameters, word string) ([]migrate.Step, error) 
 	return reject("owner", when, "553 5.7.1 You are not authorized to send as ${sender}"), nil
 }
 
-// named has the restrictions that a table names in the place of a verdict stand beside
-// it, for those whom it names them for.
+// expandTableRestrictions returns step followed by steps for the table results in texts that name restrictions
+// or classes. Each added step applies only if the table returns that result.
 func (c *conversion) named(p *parameters, step migrate.Step, texts []string) ([]migrate.Step, error) {
 	var more []migrate.Step
 	for _, text := range texts {
@@ -359,8 +368,8 @@ func (c *conversion) named(p *parameters, step migrate.Step, texts []string) ([]
 	return append([]migrate.Step{step}, more...), nil
 }
 
-// understood reports whether a verdict may be a text: one of access(5), or restrictions that are
-// asked without a table of main.cf.
+// isNativeVerdict reports whether a table result can be used as a verdict unchanged: it is an access(5)
+// action, a reply code, or restrictions that do not depend on main.cf.
 func (c *conversion) understood(p *parameters, text string) bool {
 	all := words(text)
 	first := strings.ToUpper(all[0])
@@ -372,15 +381,15 @@ func (c *conversion) understood(p *parameters, text string) bool {
 	})
 }
 
-// actions are the words of access(5) that a verdict understands.
+// actions lists the access(5) actions that a verdict supports.
 var actions = []string{
 	"OK", "DUNNO", "REJECT", "DEFER", "DISCARD", "HOLD", "PERMIT", "PREPEND", "REDIRECT", "BCC", "FILTER", "INFO", "WARN", "DEFER_IF_PERMIT", "DEFER_IF_REJECT",
 }
 
-// local are restrictions that go by what main.cf says.
+// mainCFRestrictions lists restrictions whose meaning depends on main.cf.
 var local = []string{"permit_mynetworks", "permit_auth_destination", "permit_inet_interfaces", "permit_mx_backup"}
 
-// hasKey reports whether a table in a file has a key.
+// hasKey reports whether a file-based table contains the given key.
 func (c *conversion) hasKey(spec, name string) bool {
 	kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 	return kind != "cidr" && !strings.HasPrefix(path, "{") && slices.ContainsFunc(c.scan(c.path(path)), func(l logical) bool {
@@ -389,7 +398,7 @@ func (c *conversion) hasKey(spec, name string) bool {
 	})
 }
 
-// texts are what the entries of a table in a file say, each once.
+// tableResults returns the distinct constant results of a file-based table, or nil for any other table.
 func (c *conversion) texts(spec string) []string {
 	spec = strings.TrimPrefix(spec, "proxy:")
 	kind, path, _ := strings.Cut(spec, ":")
@@ -411,7 +420,7 @@ func (c *conversion) texts(spec string) []string {
 	return list
 }
 
-// listed asks a list in the DNS about a client or a domain.
+// convertDNSList converts a restriction that looks up the client or a domain in a DNS blocklist or allowlist.
 func (c *conversion) listed(p *parameters, word, argument string) ([]migrate.Step, error) {
 	zone, _, _ := strings.Cut(argument, "=")
 	subject := map[string]string{

@@ -7,7 +7,7 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// places are where Postfix's classes of addresses stand.
+// rewriteTargets maps the values of parameters such as canonical_classes to those of rewrites[].in.
 var places = map[string][]string{
 	"envelope_sender":    {"envelope_from"},
 	"envelope_recipient": {"envelope_to"},
@@ -15,7 +15,8 @@ var places = map[string][]string{
 	"header_recipient":   {"to", "cc", "bcc"},
 }
 
-// in is the places of classes; none where all are meant.
+// targetsForClasses converts a Postfix class list to a value for rewrites[].in. It returns nil if the list
+// covers every target.
 func in(classes string) []string {
 	var list []string
 	for _, class := range words(classes) {
@@ -27,7 +28,7 @@ func in(classes string) []string {
 	return list
 }
 
-// rewrites are what cleanup(8) and smtp(8) do to addresses.
+// convertRewrites converts canonical maps, masquerading and smtp_generic_maps to rewrites.
 func (c *conversion) rewrites() {
 	m := c.main
 	for _, r := range [][2]string{
@@ -53,7 +54,8 @@ func (c *conversion) rewrites() {
 	}
 }
 
-// mapped is the new address that a parameter's tables give.
+// rewriteExpression returns the source text of an expression that maps an address through the named
+// parameter's tables, or "" if they are unset or cannot be converted.
 func (c *conversion) mapped(name string) string {
 	value := c.main.value(name)
 	if value == "" {
@@ -68,13 +70,13 @@ func (c *conversion) mapped(name string) string {
 	to := t(c.address("address"), nothing())
 	if slices.ContainsFunc(words(value), func(spec string) bool {
 		return slices.ContainsFunc(c.texts(spec), func(text string) bool { return !strings.Contains(text, "@") })
-	}) { // a name alone is one at $myorigin
+	}) { // bare names are qualified with $myorigin
 		to = to.Call("replaceMatches", migrate.Text("^[^@]+$"), migrate.Text("$0@"+c.main.value("myorigin")))
 	}
 	return to.Text
 }
 
-// masquerade has addresses at names below a domain become those of the domain.
+// convertMasquerade adds rewrites that strip subdomains from addresses, according to masquerade_domains.
 func (c *conversion) masquerade() {
 	m := c.main
 	except := migrate.Never()

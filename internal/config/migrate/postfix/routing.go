@@ -10,8 +10,8 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// routing has the routers in the order in which Postfix decides: aliases of virtual
-// domains for all, then transport_maps, then by the class of the domain.
+// convertRouting generates the transports and routers. The routers follow Postfix's order of precedence:
+// virtual aliases, then transport_maps, then the address class of the domain.
 func (c *conversion) routing() {
 	m := c.main
 	c.smtp("smtp", c.options("smtp"))
@@ -41,14 +41,15 @@ func (c *conversion) routing() {
 	c.outside()
 }
 
-// routerNames are those of the routers that ask a parameter's tables.
+// routerNames maps a table parameter to the name of the router that uses it.
 var routerNames = map[string]string{
 	"relocated_maps": "relocated", "virtual_alias_maps": "virtual", "transport_maps": "transport", "virtual_mailbox_maps": "mailboxes",
 	"sender_dependent_relayhost_maps": "by_sender", "sender_dependent_default_transport_maps": "by_sender",
 }
 
-// lookUp is what a parameter's tables say of a key; false where there are none. Where they cannot
-// be read mail waits that they may be about.
+// routingLookup returns an expression that looks up k in the named parameter's tables, and false if they are
+// unset or cannot be converted. In the latter case it adds a router that defers all mail, unless LeaveOut is
+// set.
 func (c *conversion) lookUp(name string, k key) (migrate.Expression, bool) {
 	value := c.main.value(name)
 	if value == "" {
@@ -68,6 +69,7 @@ func (c *conversion) lookUp(name string, k key) (migrate.Expression, bool) {
 	return nothing(), false
 }
 
+// addRouter appends a router, making its name unique.
 func (c *conversion) router(name string, when migrate.Expression, settings migrate.Row) {
 	names := migrate.Names{}
 	for _, r := range c.result.Routers {
@@ -76,11 +78,13 @@ func (c *conversion) router(name string, when migrate.Expression, settings migra
 	c.result.Routers = append(c.result.Routers, append(migrate.Row{}.With("name", names.New(name)).Condition(when), settings...))
 }
 
+// redirect returns the settings of a redirect router whose targets are the value of data.
 func redirect(data migrate.Expression) migrate.Row {
 	return migrate.Row{}.With("redirect", migrate.Row{}.With("data", data.Text))
 }
 
-// unknown has addresses fail that a class of domains does not have.
+// addUnknownUserRouter adds a router that fails all remaining recipients in an address class with "User
+// unknown".
 func (c *conversion) unknown(table string, class migrate.Expression) {
 	if class.IsNever() {
 		return
@@ -88,8 +92,8 @@ func (c *conversion) unknown(table string, class migrate.Expression) {
 	c.router("unknown_"+strings.ReplaceAll(table, " ", "_"), class, redirect(migrate.Text(":fail: 550 5.1.1 User unknown in "+table+" table")))
 }
 
-// suffixed has a router see addresses without +detail as well. Of tables with keys plus signs are
-// known.
+// withSuffixes makes a router also match addresses with an extension, according to recipient_delimiter. It
+// skips the delimiter known, which indexed tables handle themselves.
 func (c *conversion) suffixed(r migrate.Row, known string) migrate.Row {
 	var list []string
 	for _, delimiter := range strings.ReplaceAll(c.main.value("recipient_delimiter"), known, "") {
@@ -105,7 +109,8 @@ func (c *conversion) suffixed(r migrate.Row, known string) migrate.Row {
 	return r.With("suffix", list).With("suffix_optional", true)
 }
 
-// missing reports whether a table is Postfix's default, and not there.
+// isMissingDefaultAliases reports whether spec is the default value of alias_maps and /etc/aliases does not
+// exist.
 func (c *conversion) missing(spec string) bool {
 	kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 	if _, set := c.main.find("alias_maps"); set || kind != "hash" || path != "/etc/aliases" {
@@ -115,7 +120,7 @@ func (c *conversion) missing(spec string) bool {
 	return err != nil
 }
 
-// virtual has a redirect for virtual_alias_maps.
+// addVirtualAliases adds a redirect router for virtual_alias_maps.
 func (c *conversion) virtual() {
 	to, ok := c.lookUp("virtual_alias_maps", c.address("rcpt"))
 	if !ok {
@@ -125,8 +130,9 @@ func (c *conversion) virtual() {
 	c.router("virtual", migrate.Always(), c.suffixed(migrate.Row{}.With("redirect", r), "+"))
 }
 
-// withDetail hands +detail on to the addresses of a virtual alias that was found without it. A
-// stranger writes the detail, so it is handed on only if it cannot make another item of the list.
+// propagateExtension returns to, modified to carry the recipient's +extension over to the targets of a virtual
+// alias that matched without it. The extension is untrusted input, so it is propagated only if it cannot add
+// another item to the list.
 func (c *conversion) withDetail(to migrate.Expression) migrate.Expression {
 	const name = "propagate_unmatched_extensions"
 	t, err := c.tables(c.main.value("virtual_alias_maps"))
@@ -141,7 +147,7 @@ func (c *conversion) withDetail(to migrate.Expression) migrate.Expression {
 	return migrate.Choice(is, plain.Call("replace", migrate.Text("@"), migrate.Join(detail, migrate.Text("@"))), to)
 }
 
-// aliases has a redirect for each table of alias_maps, which names alone are asked for.
+// addAliasRouters adds a redirect router for each table in alias_maps, keyed by the local part.
 func (c *conversion) aliases(when migrate.Expression) {
 	for _, spec := range words(c.main.value("alias_maps")) {
 		if c.missing(spec) {
@@ -168,7 +174,8 @@ func (c *conversion) aliases(when migrate.Expression) {
 	c.took("alias_maps", "the router aliases")
 }
 
-// programs gives aliases that name commands and files the transports for them.
+// withAliasTransports adds pipe and file transports to the redirect r if the alias file at path delivers to
+// commands or files.
 func (c *conversion) programs(r migrate.Row, path string) migrate.Row {
 	command, file, folder := false, false, false
 	for _, l := range c.scan(path) {
@@ -186,7 +193,7 @@ func (c *conversion) programs(r migrate.Row, path string) migrate.Row {
 		r = r.With("pipe_transport", "commands")
 	}
 	if file || folder {
-		kind, settings := "mbox", migrate.Row{}.With("user", "nobody") // as default_privs has it
+		kind, settings := "mbox", migrate.Row{}.With("user", "nobody") // the default value of default_privs
 		if !file {
 			kind, settings = "maildir", migrate.Row{}
 		}
@@ -199,7 +206,7 @@ func (c *conversion) programs(r migrate.Row, path string) migrate.Row {
 	return r
 }
 
-// transport adds one, unless there is one with its name.
+// addTransport appends a transport, unless one with the same name exists.
 func (c *conversion) transport(t migrate.Row) {
 	if !c.hasTransport(t.Get("name").(string)) {
 		c.result.Transports = append(c.result.Transports, t)
@@ -210,7 +217,8 @@ func (c *conversion) hasTransport(name string) bool {
 	return slices.ContainsFunc(c.result.Transports, func(r migrate.Row) bool { return r.Get("name") == name })
 }
 
-// delivers reports whether mail for $mydestination goes to mailboxes.
+// hasMailboxFallback reports whether a transport parameter or luser_relay can deliver mail for $mydestination
+// to recipients without a local account.
 func (c *conversion) delivers() bool {
 	for _, name := range []string{"mailbox_transport", "fallback_transport", "local_transport"} {
 		if kind, _, _ := strings.Cut(c.main.value(name), ":"); kind != "" && kind != "local" && kind != "error" {
@@ -220,7 +228,7 @@ func (c *conversion) delivers() bool {
 	return c.main.value("luser_relay") != ""
 }
 
-// local is mail for $mydestination: aliases, then a mailbox.
+// addLocalRouters adds the routers for $mydestination: aliases and .forward files first, then mailboxes.
 func (c *conversion) local() {
 	m := c.main
 	here := c.domain(m, "mydestination", "rcpt.domain")
@@ -260,7 +268,8 @@ func (c *conversion) local() {
 	c.unknown("local recipient", here)
 }
 
-// luser reads luser_relay, whose names are those of the recipient.
+// convertLuserRelay converts the value of luser_relay to an expression, substituting $user, $local, $domain
+// and $recipient.
 func luser(text, origin string) migrate.Expression {
 	var parts []migrate.Expression
 	for text != "" {
@@ -279,8 +288,8 @@ func luser(text, origin string) migrate.Expression {
 	return all
 }
 
-// channel routes to what a parameter names as transport:next hop; false where nothing here is the
-// same.
+// routeToTransport adds a router for the transport:nexthop value of the named parameter. It returns false if
+// the transport has no equivalent.
 func (c *conversion) channel(router, name string, when migrate.Expression) bool {
 	transport, where, _ := strings.Cut(c.main.value(name), ":")
 	settings := migrate.Row{}
@@ -313,7 +322,7 @@ func (c *conversion) channel(router, name string, when migrate.Expression) bool 
 	return true
 }
 
-// socket names the transport to the LMTP server at a path.
+// lmtpTransport returns the name of the transport for the LMTP socket at path, adding one if necessary.
 func (c *conversion) socket(path string) string {
 	for _, t := range c.result.Transports {
 		if l, ok := t.Get("lmtp").(migrate.Row); ok && l.Get("socket") == path {

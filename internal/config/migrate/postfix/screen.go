@@ -9,8 +9,8 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// screen is what stands before all restrictions: postscreen(8), and the filter that the mail
-// goes to.
+// screeningSteps returns the steps that precede all restrictions: the selection of the content filter, and the
+// postscreen(8) checks.
 func (c *conversion) screen(p *parameters) []migrate.Step {
 	steps := c.filterStep(p)
 	for i := range steps {
@@ -48,7 +48,7 @@ func (c *conversion) screen(p *parameters) []migrate.Step {
 	return append(steps, c.scores(p, own)...)
 }
 
-// filterStep sends the mail of a service to its content_filter.
+// contentFilterSteps returns the step that sends a service's mail to its content_filter, if it has one.
 func (c *conversion) filterStep(p *parameters) []migrate.Step {
 	filter := p.value("content_filter")
 	if filter == "" {
@@ -62,7 +62,7 @@ func (c *conversion) filterStep(p *parameters) []migrate.Step {
 	return []migrate.Step{{Name: "content filter for programs", Verdict: migrate.Text("FILTER " + filter)}}
 }
 
-// scores are the lists in the DNS that postscreen asks, with their weights.
+// dnsblScoreSteps converts postscreen's weighted DNSBL checks. Clients that match own are exempt.
 func (c *conversion) scores(p *parameters, own migrate.Expression) []migrate.Step {
 	action := p.value("postscreen_dnsbl_action")
 	sites := words(p.value("postscreen_dnsbl_sites"))

@@ -12,16 +12,16 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// drivers are Postfix's types of tables in databases, as lookups have them.
+// drivers maps Postfix SQL table types to lookup drivers.
 var drivers = map[string]string{"mysql": "mysql", "pgsql": "postgres", "sqlite": "sqlite"}
 
-// otherPart finds a part of the key that lookups do not have, as %1.
+// unsupportedPlaceholder matches query placeholders that lookups do not support, such as %1.
 var otherPart = regexp.MustCompile(`%[^sud]`)
 
-// remote is a table in a database or a directory.
+// databaseTable converts the SQL or LDAP table whose configuration file is at path.
 func (c *conversion) remote(kind, path string) (table, error) {
 	file, err := readMain(c.path(path), "")
-	if err != nil { // the error may quote a line with the password
+	if err != nil { // do not wrap: the error might quote a password
 		return nil, fmt.Errorf("cannot read or parse the table configuration %s:%s", kind, path)
 	}
 	get := func(name string) string { return file.set[name].text }
@@ -46,7 +46,8 @@ func (c *conversion) remote(kind, path string) (table, error) {
 	}, nil
 }
 
-// forDomains is a table that is asked for whole addresses alone, and only for those in some domains.
+// restrictToDomains wraps t so that it is searched only for full addresses in the listed domains. An empty
+// list leaves t unchanged.
 func (c *conversion) forDomains(t table, domains string) (table, error) {
 	all, err := c.readLists(domains)
 	if err != nil || len(all) == 0 {
@@ -63,7 +64,8 @@ func (c *conversion) forDomains(t table, domains string) (table, error) {
 	}, nil
 }
 
-// settingsOf reads mysql_table(5), pgsql_table(5), sqlite_table(5) and ldap_table(5).
+// databaseSettings converts a mysql_table(5), pgsql_table(5), sqlite_table(5) or ldap_table(5) configuration
+// to lookup settings.
 func settingsOf(kind string, get func(string) string) (migrate.Row, error) {
 	for _, name := range []string{"special_result_attribute", "terminal_result_attribute", "leaf_result_attribute", "option_file"} {
 		if get(name) != "" {
@@ -71,7 +73,7 @@ func settingsOf(kind string, get func(string) string) (migrate.Row, error) {
 		}
 	}
 	query := cmp.Or(get("query"), get("query_filter"))
-	if query == "" && get("table") != "" { // the older way to write it
+	if query == "" && get("table") != "" { // the obsolete query interface
 		query = "SELECT " + get("select_field") + " FROM " + get("table") + " WHERE " + get("where_field") + " = '%s' " + get("additional_conditions")
 	}
 	if otherPart.MatchString(strings.ReplaceAll(query, "%%", "")) {
@@ -88,7 +90,7 @@ func settingsOf(kind string, get func(string) string) (migrate.Row, error) {
 	return d.Query(strings.NewReplacer("%%", "%", "%s", migrate.MarkKey, "%u", migrate.MarkLocal, "%d", migrate.MarkDomain).Replace(query))
 }
 
-// search is that of an LDAP table.
+// ldapSearch builds an LDAP search from an ldap_table(5) configuration.
 func search(get func(string) string, filter string) migrate.Search {
 	s := migrate.Search{
 		Base: get("search_base"), Scope: get("scope"), Filter: filter, StartTLS: get("start_tls") == "yes",

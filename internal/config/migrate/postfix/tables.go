@@ -13,14 +13,15 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// table is one of Postfix's: what it says of a key, or the other expression where it
-// says nothing.
+// table is a converted Postfix table. It returns an expression for the result of looking up k, which evaluates
+// to otherwise if there is no match.
 type table func(k key, otherwise migrate.Expression) migrate.Expression
 
-// nothing is the answer where a table has none.
+// emptyString returns the empty string literal, which is the result of a lookup without a match.
 func nothing() migrate.Expression { return migrate.Text("") }
 
-// tables are several. All are asked for an address before any is asked for its domain.
+// convertTables combines a list of tables into one. Every table is searched for the full address before any is
+// searched for its domain.
 func (c *conversion) tables(value string) (table, error) {
 	var list []table
 	for _, spec := range words(value) {
@@ -44,7 +45,7 @@ func (c *conversion) tables(value string) (table, error) {
 	}, nil
 }
 
-// table reads type:name.
+// convertTable converts a table specification of the form type:name.
 func (c *conversion) table(spec string) (table, error) {
 	kind, name, _ := strings.Cut(spec, ":")
 	name = strings.TrimSpace(name)
@@ -91,16 +92,16 @@ func (c *conversion) table(spec string) (table, error) {
 	return nil, fmt.Errorf("invalid table %q: expected type:name", spec)
 }
 
-// lookup is a table in a file. The source beside a compiled one is read.
+// fileTable returns a table backed by a file. It reads the source file instead of the compiled .db file.
 func (c *conversion) lookup(path string, settings migrate.Row) table {
 	path = c.path(strings.TrimSuffix(path, ".db"))
 	return c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(migrate.Row{}.With("file", path), settings...))
 }
 
-// accounts are the tables of the system, by their names for Postfix.
+// accounts maps the names of Postfix's unix: tables to system files.
 var accounts = map[string]string{"passwd.byname": "/etc/passwd", "group.byname": "/etc/group"}
 
-// lookupTable is a table that is one of lookups.
+// lookupTable returns a table backed by an entry in lookups, which is added on first use.
 func (c *conversion) lookupTable(name string, settings migrate.Row) table {
 	ask := func(k key, forms []string, otherwise migrate.Expression) migrate.Expression {
 		row, method := settings, "find"
@@ -116,7 +117,7 @@ func (c *conversion) lookupTable(name string, settings migrate.Row) table {
 		return c.result.Lookup(name, row).Call(method, k.whole, otherwise)
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
-		if k.partial && settings.Get("form") != nil { // patterns are asked for the whole key alone
+		if k.partial && settings.Get("form") != nil { // pattern tables are searched for the full key only
 			return otherwise
 		}
 		if at := slices.Index(k.forms, "@domain"); k.domain != "" && at >= 0 && c.hasNames(settings) {
@@ -126,7 +127,8 @@ func (c *conversion) lookupTable(name string, settings migrate.Row) table {
 	}
 }
 
-// hasNames reports whether a table has a name without a domain. A database or a directory may.
+// hasBareNames reports whether a table has a key that is a local part without a domain. It assumes that SQL
+// and LDAP tables do.
 func (c *conversion) hasNames(settings migrate.Row) bool {
 	path, ok := settings.Get("file").(string)
 	if !ok || settings.Get("form") != nil {
@@ -138,7 +140,7 @@ func (c *conversion) hasNames(settings migrate.Row) bool {
 	})
 }
 
-// union has the answers of all tables, with commas between them.
+// unionTable converts a unionmap, which joins the results of all its tables with commas.
 func (c *conversion) union(specs []string) (table, error) {
 	var list []table
 	for _, spec := range specs {
@@ -159,10 +161,10 @@ func (c *conversion) union(specs []string) (table, error) {
 	}, nil
 }
 
-// path is a file as Postfix finds it: its processes run in the queue's directory.
+// resolve returns the path of a file as Postfix finds it: its processes run in queue_directory.
 func (c *conversion) path(name string) string { return beside(c.main.value("queue_directory"), name) }
 
-// entry is a key and its text.
+// splitEntry splits a table line at the first white space into key and result.
 func entry(line string) (string, string) {
 	line = strings.TrimSpace(line)
 	i := strings.IndexAny(line, " \t")
@@ -172,7 +174,7 @@ func entry(line string) (string, string) {
 	return line[:i], strings.TrimSpace(line[i:])
 }
 
-// pairs are those of inline:{a=b, {c = d}}. The key that says most counts, wherever it stands.
+// inlineTable converts inline:{a=b, {c = d}}. The most specific key wins, regardless of its position.
 func (c *conversion) pairs(list []string) table {
 	rows := make([][2]string, len(list))
 	for i, pair := range list {
@@ -188,7 +190,7 @@ func (c *conversion) pairs(list []string) table {
 	}
 }
 
-// rank is the higher the earlier Postfix asks for a key of this shape.
+// keyPriority ranks a table key by its form. Postfix tries forms with a higher rank first.
 func rank(name string) int {
 	switch at := strings.IndexByte(name, '@'); {
 	case name == "*" || at == len(name)-1:
@@ -201,7 +203,7 @@ func rank(name string) int {
 	return 1
 }
 
-// matches holds where a key of a table stands for what is looked up.
+// keyMatches returns a condition that the table key name matches one of the forms of k.
 func (c *conversion) matches(k key, name string) migrate.Expression {
 	equal := func(e migrate.Expression, text string) migrate.Expression {
 		if known, constant := e.Constant(); constant {
@@ -221,7 +223,7 @@ func (c *conversion) matches(k key, name string) migrate.Expression {
 		of = migrate.Member(k.whole.Text + ".domain")
 	}
 	switch {
-	case k.exact && k.whole.Text != k.text.Text: // one of a list of hosts
+	case k.exact && k.whole.Text != k.text.Text: // k is a list of hosts
 		return migrate.Relation(migrate.Text(name), "in", k.whole)
 	case k.exact:
 		return equal(k.text, name)
@@ -248,18 +250,18 @@ func (c *conversion) matches(k key, name string) migrate.Expression {
 	return migrate.Or(form("domain", equal(of, name)), form("parents", of.Call("endsWith", migrate.Text("."+strings.ToLower(name)))))
 }
 
-// expression takes /pattern/flags off the front of a line.
+// patternEntry matches a line of the form [!]/pattern/flags result.
 var expression = regexp.MustCompile(`^(!?)/((?:[^/\\]|\\.)*)/([a-zA-Z]*)\s+(.*)$`)
 
-// pattern is a row of a table of patterns.
+// pattern is an entry of a regexp or pcre table.
 type pattern struct {
-	is   string // as Go has it
+	is   string // in Go syntax
 	not  bool
 	text string
 }
 
-// readPattern reads /pattern/flags text. Capitals count only with the flag i, which
-// turns Postfix's default around.
+// parsePattern parses "/pattern/flags result". As in Postfix, matching ignores case unless the i flag is
+// given.
 func readPattern(line string) (pattern, error) {
 	m := expression.FindStringSubmatch(strings.TrimSpace(line))
 	if m == nil {
@@ -276,9 +278,10 @@ func readPattern(line string) (pattern, error) {
 	return p, nil
 }
 
-// groups finds $1 and ${1} in the text of a row.
+// groupReference matches $1, ${1} and $(1) in the result of an entry.
 var groups = regexp.MustCompile(`\$(\d)|\$\{(\d)\}|\$\((\d)\)`)
 
+// inlinePatternTable converts the entries of an inline regexp or pcre table.
 func patterns(list []string) (table, error) {
 	rows := make([]pattern, len(list))
 	for i, line := range list {
@@ -304,6 +307,7 @@ func patterns(list []string) (table, error) {
 	}, nil
 }
 
+// inlineCIDRTable converts the entries of an inline cidr table.
 func networks(list []string) (table, error) {
 	for _, line := range list {
 		if net, _ := entry(line); strings.HasPrefix(net, "!") || net == "if" || net == "endif" {
@@ -319,7 +323,7 @@ func networks(list []string) (table, error) {
 	}, nil
 }
 
-// prefixed is a network with its length.
+// withPrefixLength returns net in CIDR notation, without brackets.
 func prefixed(net string) string {
 	net = strings.NewReplacer("[", "", "]", "").Replace(net)
 	switch {
@@ -331,7 +335,7 @@ func prefixed(net string) string {
 	return net + "/32"
 }
 
-// pipe has the answer of each table looked up in the next one.
+// pipeTable converts a pipemap, which looks up the result of each table in the next.
 func (c *conversion) pipe(specs []string) (table, error) {
 	var list []table
 	for _, spec := range specs {
@@ -355,7 +359,8 @@ func (c *conversion) pipe(specs []string) (table, error) {
 	}, nil
 }
 
-// network is a word of mynetworks as nets have it: without brackets, and IPv4 as itself.
+// normalizeNetwork converts an item of mynetworks to the syntax of nets: it removes brackets and unmaps
+// IPv4-mapped prefixes.
 func network(word string) string {
 	word = strings.NewReplacer("[", "", "]", "").Replace(word)
 	if p, err := netip.ParsePrefix(word); err == nil && p.Addr().Is4In6() && p.Bits() >= 96 {
@@ -364,12 +369,12 @@ func network(word string) string {
 	return word
 }
 
-// net reports whether a word is an address or a network; those of IPv6 have colons.
+// isNetwork reports whether word looks like an IPv4 or IPv6 address or network.
 func net(word string) bool {
 	return regexp.MustCompile(`^([0-9.]+|[0-9a-fA-F:]*:[0-9a-fA-F:]*)(/\d+)?$`).MatchString(word)
 }
 
-// scan reads a table's file, so that the report can name rows that are not understood.
+// readTable returns the logical lines of a table file, or nil if it is unreadable. The result is cached.
 func (c *conversion) scan(path string) []logical {
 	lines, read := c.scanned[path]
 	if !read {

@@ -8,12 +8,13 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// builtIn are the transports that every master.cf has, by what they do here.
+// builtIn maps the standard transports of master.cf to their kind.
 var builtIn = map[string]string{
 	"smtp": "smtp", "relay": "smtp", "lmtp": "lmtp", "error": "error", "retry": "error", "discard": "discard", "local": "local", "virtual": "virtual",
 }
 
-// kindOf is what a transport does: smtp, lmtp, pipe, error, discard; "" where it is not known.
+// transportKind returns the command of the named transport, such as smtp, lmtp, pipe, error or discard, or ""
+// if the transport is unknown.
 func (c *conversion) kindOf(name string) string {
 	for _, s := range c.services {
 		if s.kind == "unix" && s.name == name {
@@ -23,7 +24,7 @@ func (c *conversion) kindOf(name string) string {
 	return builtIn[name]
 }
 
-// services2transports has the transports of master.cf that something names.
+// convertTransports converts the custom transports in master.cf that are, or might be, referred to.
 func (c *conversion) services2transports() {
 	for _, s := range c.services {
 		if s.kind != "unix" || builtIn[s.name] != "" || !c.uses(s.name) && !c.fromDatabase() {
@@ -52,7 +53,8 @@ func (c *conversion) services2transports() {
 	}
 }
 
-// fromDatabase reports whether transport_maps has a table whose rows are not known: they may name any transport.
+// transportMapsUseDatabase reports whether transport_maps includes an SQL or LDAP table, which could return
+// any transport.
 func (c *conversion) fromDatabase() bool {
 	return slices.ContainsFunc(words(c.main.value("transport_maps")), func(spec string) bool {
 		kind, _, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
@@ -60,14 +62,15 @@ func (c *conversion) fromDatabase() bool {
 	})
 }
 
-// installed reports whether the user and the program of a transport pipe are on this machine.
+// isInstalled reports whether the user and the program of a pipe transport exist on this machine.
 func installed(transport migrate.Row) bool {
 	pipe := transport.Get("pipe").(migrate.Row)
 	user, _, _ := strings.Cut(pipe.Get("user").(string), ":")
 	return migrate.There(pipe.Get("command").([]string)[0]) && slices.ContainsFunc(migrate.Accounts(), func(a migrate.Account) bool { return a.Name == user })
 }
 
-// uses reports whether a parameter, or a table that says where mail goes, names a transport.
+// usesTransport reports whether any parameter, or any table that selects transports, refers to the named
+// transport.
 func (c *conversion) uses(name string) bool {
 	for _, p := range c.all() {
 		for parameter := range p.set {
@@ -79,7 +82,7 @@ func (c *conversion) uses(name string) bool {
 	return false
 }
 
-// names reports whether one parameter does, or a table in it.
+// parameterUsesTransport reports whether one parameter, or a table that it lists, refers to transport.
 func (c *conversion) names(p *parameters, parameter, transport string) bool {
 	named := regexp.MustCompile(`(^|[\s,={:])` + regexp.QuoteMeta(transport) + `(:|[\s,}]|$)`)
 	if strings.HasSuffix(parameter, "_transport") || parameter == "content_filter" {
@@ -93,7 +96,7 @@ func (c *conversion) names(p *parameters, parameter, transport string) bool {
 	})
 }
 
-// all are the parameters of main.cf and of all services.
+// allParameters returns the parameters of main.cf and of every service.
 func (c *conversion) all() []*parameters {
 	all := []*parameters{c.main}
 	for _, s := range c.services {
@@ -102,16 +105,16 @@ func (c *conversion) all() []*parameters {
 	return all
 }
 
-// argument is a name in the arguments of pipe(8).
+// pipeMacro matches a macro in the arguments of pipe(8).
 var argument = regexp.MustCompile(`\$\{?(\w+)\}?`)
 
-// arguments are those names as expressions.
+// pipeMacros maps pipe(8) macros to policy variables.
 var arguments = map[string]string{
 	"recipient": "rcpt", "original_recipient": "rcpt", "sender": "sender", "user": "rcpt.local", "mailbox": "rcpt.local", "domain": "rcpt.domain",
 	"nexthop": "rcpt.domain", "client_address": "client.ip", "client_helo": "client.helo", "sasl_username": "client.login", "size": "message.size",
 }
 
-// argument is the expression for a name in a transport's command; "" if there is none.
+// convertPipeMacro returns the expression for a macro in a transport's command, or "" if it has no equivalent.
 func (c *conversion) argument(transport, name string) string {
 	delimiters := regexp.QuoteMeta(c.main.value("recipient_delimiter"))
 	cut := func(pattern string) string {
@@ -131,7 +134,7 @@ func (c *conversion) argument(transport, name string) string {
 	return arguments[name]
 }
 
-// hasNextHop reports whether a parameter or a table names a next hop behind a transport.
+// hasNextHop reports whether a parameter or table specifies, or could specify, a next hop for transport.
 func (c *conversion) hasNextHop(transport string) bool {
 	var texts []string
 	for name := range c.main.set {
@@ -145,11 +148,12 @@ func (c *conversion) hasNextHop(transport string) bool {
 	return c.fromDatabase() || slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
 }
 
-// piped is a service of pipe(8) as a transport.
+// convertPipe converts a pipe(8) service to a transport. It returns false if the user or command is missing,
+// or a macro is unsupported.
 func (c *conversion) piped(s service) (migrate.Row, bool) {
 	p := migrate.Row{}
 	var command []string
-	folds := false // the recipient is in lower case
+	folds := false // the u flag lowercases the recipient
 	for _, word := range s.words {
 		name, value, ok := strings.Cut(word, "=")
 		switch {
@@ -182,13 +186,14 @@ func (c *conversion) piped(s service) (migrate.Row, bool) {
 	if len(command) == 0 || p.Get("user") == nil {
 		return nil, false
 	}
-	if !strings.HasPrefix(command[0], "/") { // as pipe(8) finds it
+	if !strings.HasPrefix(command[0], "/") { // pipe(8) searches /usr/bin
 		command[0] = "/usr/bin/" + command[0]
 	}
 	return migrate.Row{}.With("name", s.name).With("pipe", append(migrate.Row{{Name: "command", Value: command}}, p...)), true
 }
 
-// scanTransports names the rows of tables that lead to what is not here.
+// scanTransportTables adds the LMTP transports that the named parameter's indexed tables refer to, and reports
+// entries whose transport is unavailable.
 func (c *conversion) scanTransports(name string) {
 	for _, spec := range words(c.main.value(name)) {
 		kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")

@@ -7,28 +7,28 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// Source says what is read.
+// Source specifies the input of a conversion.
 type Source struct {
-	// Path is sendmail.mc, or the sendmail.cf that was made of it.
+	// Path is the path of sendmail.mc, or of the sendmail.cf generated from it.
 	Path string
-	// Hostname is the machine's, where the file names none.
+	// Hostname is the machine's host name, used if the file does not set one.
 	Hostname string
-	// Programs is the socket for the sendmail command; "" where the node has none.
+	// Programs is the socket for the sendmail command, or empty if the node has none.
 	Programs string
 }
 
-// conversion is one configuration on its way.
+// conversion holds the state of one call to Convert.
 type conversion struct {
 	Source
 	all    []said
 	told   map[int]bool
 	result *migrate.Result
 	host   string
-	// local and relayed hold for recipients whose mail is ours, and whose is passed on.
+	// local and relayed match recipients in local domains and in relay domains.
 	local, relayed migrate.Expression
 }
 
-// Convert reads Sendmail's configuration and says the same in ours.
+// Convert reads a Sendmail configuration and returns the equivalent configuration with its import report.
 func Convert(s Source) (*migrate.Result, error) {
 	all, err := read(s.Path)
 	if err != nil {
@@ -48,13 +48,15 @@ func Convert(s Source) (*migrate.Result, error) {
 	return c.result, nil
 }
 
+// note adds the outcome for macro i to the report.
 func (c *conversion) note(i int, fate migrate.Fate, why string) {
 	c.told[i] = true
 	s := &c.all[i]
 	c.result.Note(migrate.Line{File: c.Path, Line: s.line, What: s.text, Fate: fate, Why: why})
 }
 
-// find is where a macro stands with a first argument, "" for any; the last one counts.
+// findMacro returns the index of the last call of the named macro whose first argument is first, or -1. An
+// empty first matches any argument.
 func (c *conversion) find(name, first string) int {
 	for i := len(c.all) - 1; i >= 0; i-- {
 		if c.all[i].name == name && (first == "" || c.all[i].arg(0) == first) {
@@ -64,7 +66,7 @@ func (c *conversion) find(name, first string) int {
 	return -1
 }
 
-// defined is what define says, and notes where it went.
+// useDefine returns the value of define(name, …), or "", and reports the macro as converted.
 func (c *conversion) defined(name, why string) string {
 	i := c.find("define", name)
 	if i < 0 {
@@ -74,7 +76,8 @@ func (c *conversion) defined(name, why string) string {
 	return strings.Trim(c.all[i].arg(1), "`'")
 }
 
-// feature reports whether one is asked for, with its second argument.
+// useFeature returns the second argument of FEATURE(name, …) and whether the feature is enabled, and reports
+// the macro as converted.
 func (c *conversion) feature(name, why string) (argument string, on bool) {
 	i := c.find("FEATURE", name)
 	if i < 0 {
@@ -84,7 +87,8 @@ func (c *conversion) feature(name, why string) (argument string, on bool) {
 	return c.all[i].arg(1), true
 }
 
-// every are the arguments of all macros with a name.
+// useAll returns the words in the arguments of all calls of the named macro, and reports the calls as
+// converted.
 func (c *conversion) every(name, why string) (list []string) {
 	for i := range c.all {
 		if c.all[i].name == name {
@@ -95,7 +99,7 @@ func (c *conversion) every(name, why string) (list []string) {
 	return list
 }
 
-// general are the sections about the node as a whole.
+// convertGeneral converts the node-wide settings: host name, TLS, limits, retries and delay warnings.
 func (c *conversion) general() {
 	if name := strings.TrimPrefix(c.defined("confDOMAIN_NAME", "hostname"), "$w."); name != "" && !strings.Contains(name, "$") {
 		c.host = name
@@ -127,7 +131,7 @@ func (c *conversion) general() {
 	c.result.Sections = r
 }
 
-// domains are those of this host, and those whose mail is passed on.
+// convertDomains builds the conditions for local domains and relay domains.
 func (c *conversion) domains() {
 	names := append([]string{c.host, "localhost"}, c.every("LOCAL_DOMAIN", "lists.local")...)
 	domain := migrate.Member("rcpt.domain")
@@ -149,7 +153,8 @@ func (c *conversion) domains() {
 	}
 }
 
-// listeners are the ports of DAEMON_OPTIONS.
+// convertListeners adds a listener for each DAEMON_OPTIONS macro, or for Sendmail's default ports if there is
+// none.
 func (c *conversion) listeners() {
 	machine := strings.TrimPrefix(c.result.Net("machine", []string{"127.0.0.0/8", "::1"}).Text, "nets.")
 	tls := ""
@@ -196,7 +201,7 @@ func (c *conversion) listeners() {
 	}
 }
 
-// filters are the milters.
+// convertMilters adds a filter for each INPUT_MAIL_FILTER and MAIL_FILTER macro.
 func (c *conversion) filters() {
 	for i := range c.all {
 		s := &c.all[i]
@@ -230,7 +235,7 @@ func (c *conversion) filters() {
 	}
 }
 
-// silent are macros and features that need nothing here, and why.
+// notNeeded maps macros and features that need no conversion to the reason.
 var silent = map[string]string{
 	"include": "the included macros are used only by Sendmail's m4 build", "VERSIONID": "it is only a comment", "OSTYPE": "quorumta is a single binary", "DOMAIN": "it refers to a site-specific m4 file, which is not read",
 	"MAILER": "routers and transports determine how mail is delivered", "LOCAL_CONFIG": "it is an m4 directive", "divert": "it is an m4 directive", "ifdef": "it is an m4 directive",
@@ -240,7 +245,7 @@ var silent = map[string]string{
 	"no_default_msa": "listeners", "nocanonify": "host names in addresses are never canonicalized through DNS", "msp": "quorumta provides its own sendmail command",
 }
 
-// rest names what nothing was made of.
+// reportUnconverted adds a report line for each macro that has none yet.
 func (c *conversion) rest() {
 	for i := range c.all {
 		s := &c.all[i]

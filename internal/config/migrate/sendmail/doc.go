@@ -1,3 +1,3 @@
-// Package sendmail reads sendmail.mc, or what a sendmail.cf made of it names, and says the same in
-// a configuration of ours.
+// Package sendmail converts sendmail.mc, or the settings recognizable in a generated sendmail.cf, to a
+// quorumta configuration. Rewriting rule sets are not converted. Calls to Convert share no state.
 package sendmail

@@ -6,12 +6,13 @@ import (
 	"quorumta/internal/config/migrate"
 )
 
-// tagged is a part of the access database.
+// accessLookup returns a lookup for the entries of the access database that have the given tag, such as
+// "From:".
 func (c *conversion) tagged(path, name, tag string) migrate.Expression {
 	return c.result.Lookup(name, migrate.Row{}.With("file", path).With("tag", tag).With("subdomains", true))
 }
 
-// rule is a row of the policy.
+// addRule appends a uniquely named rule to policy.rcpt.
 func (c *conversion) rule(name string, when migrate.Expression, keys ...migrate.Key) {
 	names := migrate.Names{}
 	for _, row := range c.result.Rcpt {
@@ -20,15 +21,16 @@ func (c *conversion) rule(name string, when migrate.Expression, keys ...migrate.
 	c.result.Rcpt = append(c.result.Rcpt, append(migrate.Row{}.With("name", names.New(name)).Condition(when), keys...))
 }
 
+// ruleAction returns the "do" and "reply" keys of a rule.
 func do(verdict, reply string) []migrate.Key {
 	return migrate.Row{}.With("do", verdict).With("reply", reply)
 }
 
-// policy are the checks of clients, senders and recipients.
+// convertPolicy generates the client, sender and recipient checks in policy.rcpt.
 func (c *conversion) policy() {
 	ours := migrate.Or(c.local, c.relayed)
 	client := migrate.Member("[client.ip, client.name]")
-	sure := migrate.Never() // senders that need no domain in the DNS
+	sure := migrate.Never() // senders exempt from the DNS check of their domain
 	if spec, on := c.feature("access_db", "converted to tagged lookups and rules in policy.rcpt"); on {
 		path := tablePath(spec, "access")
 		senders, recipients, clients := c.tagged(path, "senders", "From:"), c.tagged(path, "recipients", "To:"), c.tagged(path, "clients", "Connect:")
@@ -69,7 +71,7 @@ func (c *conversion) policy() {
 	c.rule("rest", migrate.Always(), do("accept", "")...)
 }
 
-// rewrites are masquerading and the genericstable.
+// convertRewrites converts the genericstable and masquerading to rewrites.
 func (c *conversion) rewrites() {
 	here := migrate.Member(strings.ReplaceAll("("+c.local.Text+")", "rcpt.domain", "address.domain"))
 	places := []string{"from", "sender", "reply_to"}
@@ -101,12 +103,13 @@ func (c *conversion) rewrites() {
 	c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", "masquerade").Condition(is).With("to", to.Text).With("in", places))
 }
 
-// router adds one.
+// addRouter appends a router.
 func (c *conversion) router(name string, when migrate.Expression, keys ...migrate.Key) {
 	c.result.Routers = append(c.result.Routers, append(migrate.Row{}.With("name", name).Condition(when), keys...))
 }
 
-// host is where SMART_HOST and its like lead, as "relay:[mail.example]" has it; port is "" or :587.
+// convertHost converts a Sendmail next hop such as "relay:[mail.example]" to the syntax of routers[].hosts.
+// port is empty or of the form ":587".
 func host(text, port string) string {
 	if kind, rest, ok := strings.Cut(text, ":"); ok && !strings.Contains(kind, ".") {
 		text = rest
@@ -117,7 +120,8 @@ func host(text, port string) string {
 	return text + port + "/mx"
 }
 
-// routing are virtual users, aliases, the mailertable, and where all other mail goes.
+// convertRouting generates the routers for virtual users, the mailertable, aliases, local mail and all other
+// mail.
 func (c *conversion) routing() {
 	if i := c.find("FEATURE", "nullclient"); i >= 0 {
 		c.router("hub", migrate.Always(), migrate.Key{Name: "hosts", Value: []string{host(c.all[i].arg(1), "")}})
@@ -166,7 +170,7 @@ func (c *conversion) routing() {
 	c.router("internet", migrate.Always(), migrate.Key{Name: "mx", Value: migrate.Row{}})
 }
 
-// port is that of SMART_HOST, where the mailer's arguments name one.
+// smarthostPort returns ":PORT" if RELAY_MAILER_ARGS sets a port other than 25, and "" otherwise.
 func (c *conversion) port() string {
 	words := strings.Fields(c.defined("RELAY_MAILER_ARGS", "sets the port of the router \"smarthost\""))
 	if len(words) == 3 && words[0] == "TCP" && words[2] != "25" {
@@ -175,7 +179,8 @@ func (c *conversion) port() string {
 	return ""
 }
 
-// login is AuthInfo of the access database, or of a table of its own.
+// convertAuthInfo adds an SMTP transport that authenticates with the AuthInfo entries of the authinfo table or
+// the access database, if either is enabled.
 func (c *conversion) login() {
 	path := ""
 	if spec, on := c.feature("authinfo", "transports[].smtp.auth"); on {

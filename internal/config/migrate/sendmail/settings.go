@@ -8,7 +8,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// said is a macro of sendmail.mc with its arguments.
+// macro is a macro call in sendmail.mc.
 type said struct {
 	name string
 	args []string
@@ -16,7 +16,7 @@ type said struct {
 	line int
 }
 
-// arg is an argument, "" where there is none.
+// arg returns argument i without surrounding spaces, or "" if there is none.
 func (s *said) arg(i int) string {
 	if i < len(s.args) {
 		return strings.TrimSpace(s.args[i])
@@ -24,10 +24,10 @@ func (s *said) arg(i int) string {
 	return ""
 }
 
-// call begins a macro with arguments.
+// macroStart matches a macro name and its opening parenthesis.
 var call = regexp.MustCompile(`([A-Za-z_]\w*)\(`)
 
-// read reads the macros of a file: sendmail.mc, or those that a sendmail.cf stands for.
+// readMacros returns the macro calls in a sendmail.mc file, or the equivalent calls for a sendmail.cf file.
 func read(path string) ([]said, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -37,7 +37,7 @@ func read(path string) ([]said, error) {
 		return compiled(string(text)), nil
 	}
 	var list []said
-	quiet := false // between divert(-1) and divert(0) there are comments
+	quiet := false // text between divert(-1) and divert(0) is a comment
 	all := string(text)
 	for at := 0; at < len(all); {
 		end := strings.IndexByte(all[at:], '\n')
@@ -64,8 +64,8 @@ func read(path string) ([]said, error) {
 	return list, nil
 }
 
-// arguments are those of a macro whose bracket has opened, without one pair of quotes, and where it
-// ends.
+// parseArguments parses the macro arguments that start at offset at, just after the opening parenthesis. It
+// strips one level of m4 quotes, and returns the offset after the closing parenthesis.
 func arguments(text string, at int) (list []string, end int) {
 	var b strings.Builder
 	quotes, brackets := 0, 1
@@ -96,7 +96,7 @@ func arguments(text string, at int) (list []string, end int) {
 	return append(list, b.String()), at
 }
 
-// lines of sendmail.cf, as the macros that they come from.
+// cfMacros maps lines of sendmail.cf to the macros that generate them.
 var lines = []struct {
 	is   *regexp.Regexp
 	name string
@@ -128,7 +128,7 @@ var lines = []struct {
 	{regexp.MustCompile(`^X(\w+),\s*(.*)$`), "INPUT_MAIL_FILTER", nil},
 }
 
-// compiled are the macros that a sendmail.cf stands for.
+// parseCF returns the macro calls that correspond to the recognized lines of a sendmail.cf file.
 func compiled(text string) (list []said) {
 	for i, line := range strings.Split(text, "\n") {
 		for _, l := range lines {
@@ -140,8 +140,8 @@ func compiled(text string) (list []said) {
 	return list
 }
 
-// tablePath is the text of which a table was made, as "hash -o /etc/mail/access.db" names it; the
-// other path where nothing is named.
+// tablePath returns the source file of a map specification such as "hash -o /etc/mail/access.db". If spec has
+// no path, it returns the file otherwise in /etc/mail.
 func tablePath(spec, otherwise string) string {
 	for _, word := range strings.Fields(spec) {
 		if strings.HasPrefix(word, "/") {

@@ -1,5 +1,5 @@
-// Package expansion reads the texts in which Exim puts in variables, lookups and
-// choices, as a tree.
+// Package expansion parses Exim string expansions, with their variables, lookups and conditionals, into syntax
+// trees. It does not evaluate them, and is safe for concurrent use.
 package expansion
 
 import (
@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// kind tells nodes apart.
+// kind is the type of a Node.
 type kind int
 
 // The kinds of nodes.
@@ -19,24 +19,24 @@ const (
 	Choice   // ${if condition {…}{…}}
 )
 
-// Node is a part of a text that is expanded.
+// Node is one element of an expansion.
 type Node struct {
 	Kind kind
-	// Text is a literal's, Name that of all others.
+	// Text is the value of a literal. Name is the name of a variable, operator or item.
 	Text, Name string
 	Arguments  []Text
-	// How is a lookup's type.
+	// How is the lookup type, such as lsearch.
 	How string
-	// Condition is that of a choice.
+	// Condition is the condition of a Choice node.
 	Condition *Condition
-	// Fails is set where the word fail stands in the place of the last argument.
+	// fails is set if the keyword "fail" replaces the last argument.
 	fails bool
 }
 
 // Text is a sequence of nodes.
 type Text []Node
 
-// Condition is one of ${if …}.
+// Condition is the condition of ${if …}. Inner holds the operands of "and" and "or".
 type Condition struct {
 	Name      string
 	Not       bool
@@ -44,13 +44,13 @@ type Condition struct {
 	Inner     []*Condition
 }
 
-// parser reads expansions.
+// parser holds the input and the current offset.
 type parser struct {
 	in string
 	at int
 }
 
-// Parse reads a text with its expansions.
+// Parse parses an Exim expansion string.
 func Parse(s string) (Text, error) {
 	p := &parser{in: s}
 	t, err := p.text(false)
@@ -60,7 +60,7 @@ func Parse(s string) (Text, error) {
 	return t, err
 }
 
-// text reads up to the end, or to the brace that closes.
+// parseText parses up to the end of the input or, if inBraces is set, up to the closing brace.
 func (p *parser) text(inBraces bool) (Text, error) {
 	var t Text
 	var b strings.Builder
@@ -97,7 +97,7 @@ func (p *parser) text(inBraces bool) (Text, error) {
 	return t, nil
 }
 
-// escape reads what follows a backslash; \N…\N is taken as it is.
+// parseEscape parses a backslash escape and writes its value to b. Text between \N and \N is copied verbatim.
 func (p *parser) escape(b *strings.Builder) {
 	p.at++
 	if p.at == len(p.in) {
@@ -126,12 +126,12 @@ func (p *parser) escape(b *strings.Builder) {
 	p.at++
 }
 
-// IsWord reports whether a character may stand in a name.
+// IsWord reports whether c can appear in a name.
 func IsWord(c byte) bool {
 	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
-// word reads a name.
+// scanWord consumes and returns a name.
 func (p *parser) word() string {
 	from := p.at
 	for p.at < len(p.in) && IsWord(p.in[p.at]) {
@@ -140,13 +140,14 @@ func (p *parser) word() string {
 	return p.in[from:p.at]
 }
 
+// skipSpace advances past white space.
 func (p *parser) blanks() {
 	for p.at < len(p.in) && strings.IndexByte(" \t\n", p.in[p.at]) >= 0 {
 		p.at++
 	}
 }
 
-// next reports whether a character follows, and passes it.
+// consume advances past c if it is the next character, and reports whether it was.
 func (p *parser) next(c byte) bool {
 	if p.at < len(p.in) && p.in[p.at] == c {
 		p.at++
@@ -155,7 +156,8 @@ func (p *parser) next(c byte) bool {
 	return false
 }
 
-// fieldName reads the rest of $h_name: or $header_name:, whose names have dashes.
+// scanHeaderName consumes the rest of $h_name: or $header_name:, which may contain hyphens, and returns it
+// appended to name.
 func (p *parser) fieldName(name string) string {
 	for p.at < len(p.in) && strings.IndexByte(": \t\n}", p.in[p.at]) < 0 {
 		name += string(p.in[p.at])
@@ -165,13 +167,13 @@ func (p *parser) fieldName(name string) string {
 	return name
 }
 
-// IsField reports whether a variable is a field of the header, as h_subject.
+// IsField reports whether a variable name refers to a header field, as h_subject does.
 func IsField(name string) bool {
 	prefix, _, found := strings.Cut(name, "_")
 	return found && (prefix == "h" || prefix == "header" || prefix == "rh" || prefix == "bh" || prefix == "rheader" || prefix == "bheader")
 }
 
-// dollar reads $name, ${name}, ${operator:text} and ${item…}.
+// parseDollar parses $name, ${name}, ${operator:text} or ${item…}.
 func (p *parser) dollar() (Node, error) {
 	p.at++
 	if !p.next('{') {
@@ -206,7 +208,7 @@ func (p *parser) dollar() (Node, error) {
 	return p.item(name)
 }
 
-// item reads ${name{…}{…}}, with the type between the arguments of a lookup.
+// parseItem parses the arguments of ${name{…}{…}}, including the lookup type between them.
 func (p *parser) item(name string) (Node, error) {
 	n := Node{Kind: Item, Name: name}
 	for {
@@ -238,7 +240,7 @@ func (p *parser) item(name string) (Node, error) {
 	}
 }
 
-// choice reads what follows ${if.
+// parseIf parses the text that follows "${if".
 func (p *parser) choice() (Node, error) {
 	n := Node{Kind: Choice, Name: "if"}
 	var err error
@@ -250,7 +252,7 @@ func (p *parser) choice() (Node, error) {
 	return n, err
 }
 
-// condition reads one condition, up to the end of its arguments.
+// parseCondition parses one condition and its arguments.
 func (p *parser) condition() (*Condition, error) {
 	p.blanks()
 	c := &Condition{}
@@ -305,7 +307,7 @@ func (p *parser) condition() (*Condition, error) {
 	return c, nil
 }
 
-// arity is how many arguments a condition has.
+// arity returns the number of arguments that the named condition takes.
 func arity(name string) int {
 	switch name {
 	case "first_delivery", "queue_running":

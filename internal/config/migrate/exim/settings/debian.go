@@ -10,31 +10,32 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// answersFile has what Debian's package has asked for, and templateFile the configuration that it
-// goes into, unless that is split into the folder conf.d.
+// Files of Debian's exim4-config package. answersFile holds the debconf answers, and templateFile the
+// configuration that they are applied to, unless that is split into conf.d.
 const (
 	answersFile  = "update-exim4.conf.conf"
 	templateFile = "exim4.conf.template"
 	localMacros  = "exim4.conf.localmacros"
-	// ownFile is read in the place of all others, where it is there.
+	// overrideFile replaces all the other files, if it exists.
 	ownFile = "exim4.conf"
 )
 
-// kinds are those of configurations that the answers count for. With "none" the parts stand as they are.
+// configTypes lists the configuration types for which the answers apply. With "none", the files are used
+// unchanged.
 var kinds = []string{"internet", "smarthost", "satellite", "local"}
 
-// sections are the folders of conf.d, in order.
+// sections lists the subdirectories of conf.d in reading order.
 var sections = []string{"main", "acl", "router", "transport", "retry", "rewrite", "auth"}
 
 var (
-	// answer is name='value'.
+	// answerLine matches name='value'.
 	answer = regexp.MustCompile(`(?m)^\s*(\w+)=(?:'([^'\n]*)'|"([^"\n]*)"|(\S*))`)
-	// partName is what a file of conf.d is called that counts.
+	// partName matches the names of the files in conf.d that are read.
 	partName = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 )
 
-// debian reads the parts from which update-exim4.conf makes the configuration, if the path is one
-// of them.
+// readDebian reads the files from which update-exim4.conf builds the configuration, if path is the answers
+// file or the template. It reports whether it handled path.
 func (r *reader) debian(path string) (is bool, err error) {
 	folder := filepath.Dir(path)
 	if name := filepath.Base(path); name != answersFile && name != templateFile {
@@ -42,7 +43,7 @@ func (r *reader) debian(path string) (is bool, err error) {
 	}
 	text, err := textfile.Read(filepath.Join(folder, answersFile))
 	if err != nil {
-		return filepath.Base(path) == answersFile, err // a template alone is a file as others
+		return filepath.Base(path) == answersFile, err // a template without answers is an ordinary configuration file
 	}
 	if own := filepath.Join(folder, ownFile); exists(own) {
 		return true, r.include(own, 0)
@@ -67,7 +68,7 @@ func (r *reader) debian(path string) (is bool, err error) {
 		if err != nil {
 			return true, err
 		}
-		for _, f := range files { // in the order of their names
+		for _, f := range files { // sorted by name
 			file := filepath.Join(folder, "conf.d", section, f.Name())
 			if !partName.MatchString(f.Name()) || f.IsDir() {
 				continue
@@ -88,7 +89,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// defineMacros makes macros of what the package has asked for. What is there already stays.
+// defineMacros defines the macros that correspond to the debconf answers. Existing macros are kept.
 func (r *reader) defineMacros(a map[string]string) {
 	lower := func(name string) string { return strings.ToLower(a[name]) }
 	list := func(name string) string {
@@ -133,7 +134,7 @@ func (r *reader) defineMacros(a map[string]string) {
 	}
 }
 
-// define adds a macro, unless there is one.
+// define adds a macro, unless one with that name exists.
 func (r *reader) define(m macro) {
 	for _, there := range r.macros {
 		if there.name == m.name {

@@ -1,5 +1,6 @@
-// Package settings reads Exim's configuration into options, lists, ACLs and drivers, with
-// macros put in.
+// Package settings parses an Exim configuration into options, named lists, ACLs and drivers. It expands macros
+// and follows includes and conditionals, but leaves string expansions to package expansion. Calls to Read
+// share no state.
 package settings
 
 import (
@@ -14,17 +15,17 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Line is a logical one, with macros put in.
+// Line is a logical line after macro expansion, with its location.
 type Line struct {
 	Text string
 	File string
 	No   int
 }
 
-// Option is a setting, a condition or a modifier.
+// Option is a setting, an ACL condition or an ACL modifier.
 type Option struct {
 	Name, Value string
-	// Not is set where an exclamation mark stands before a condition.
+	// Not is set if the condition is negated with "!".
 	Not bool
 	Line
 }
@@ -36,47 +37,47 @@ type Driver struct {
 	Line
 }
 
-// Statement is one of an ACL: a verb, and what follows it.
+// Statement is an ACL statement: a verb with its conditions and modifiers, which are in Said.
 type Statement struct {
 	Verb string
 	Said []Option
 	Line
 }
 
-// ACL is one by its name.
+// ACL is a named access control list.
 type ACL struct {
 	Name       string
 	Statements []Statement
 }
 
-// File is the whole configuration.
+// File is a parsed configuration.
 type File struct {
 	Main []Option
-	// Lists are the named ones: domainlist, hostlist, addresslist, localpartlist.
+	// Lists holds the named lists: domainlist, hostlist, addresslist and localpartlist.
 	Lists []Option
 	ACLs  []ACL
-	// Drivers by section: routers, transports, authenticators.
+	// Drivers holds the drivers by section: routers, transports and authenticators.
 	Drivers map[string][]Driver
-	// Rows are those of the sections rewrite and retry.
+	// Rows holds the lines of all other sections, such as rewrite and retry.
 	Rows map[string][]Line
 }
 
-// macro is a text that stands for another.
+// macro is an Exim macro definition.
 type macro struct{ name, text string }
 
-// reader goes through the files.
+// reader holds the parser state across included files.
 type reader struct {
 	File
 	macros  []macro
 	section string
-	// skips are the conditions around the line: whether what follows is left out, and
-	// whether a branch has been taken.
+	// skips is the stack of enclosing .ifdef conditionals.
 	skips []skip
 }
 
+// skip is the state of one .ifdef: whether lines are being skipped, and whether a branch has been taken.
 type skip struct{ out, taken bool }
 
-// Read reads a configuration, with the files that it includes.
+// Read parses the configuration file at path and the files that it includes.
 func Read(path string) (*File, error) {
 	r := &reader{File: File{Drivers: map[string][]Driver{}, Rows: map[string][]Line{}}}
 	debian, err := r.debian(path)
@@ -89,6 +90,7 @@ func Read(path string) (*File, error) {
 	return &r.File, nil
 }
 
+// include parses the file at path, which is depth levels of .include deep.
 func (r *reader) include(path string, depth int) error {
 	if depth > 10 {
 		return fmt.Errorf("%s: .include is nested too deeply; check for files that include each other", path)
@@ -113,7 +115,8 @@ func (r *reader) include(path string, depth int) error {
 	return nil
 }
 
-// continued is the logical line that begins at a place, and where it ends.
+// joinContinuation joins the backslash-continued lines that start at index at, and returns the text and the
+// index of the last line.
 func continued(lines []string, at int) (text string, end int) {
 	var b strings.Builder
 	part, more := strings.CutSuffix(strings.TrimSpace(lines[at]), `\`)
@@ -132,23 +135,24 @@ func continued(lines []string, at int) (text string, end int) {
 }
 
 var (
-	// definition is NAME = text; a second = changes one that is there.
+	// definition matches NAME = text, or NAME == text for a redefinition.
 	definition = regexp.MustCompile(`^([A-Z_][A-Za-z0-9_]*)\s*(==?)\s*(.*)$`)
-	// directive is one for the reader.
+	// directive matches a conditional or include directive.
 	directive = regexp.MustCompile(`^\.(ifdef|ifndef|elifdef|elifndef|else|endif|include|include_if_exists)\b\s*(.*)$`)
-	// builtIn finds the macros by which Exim says what it can do. It is taken to have all, with GnuTLS.
+	// builtIn matches the macros that advertise Exim's build features. The parser assumes a GnuTLS build with
+	// all features.
 	builtIn = regexp.MustCompile(`\b_(HAVE|OPT|DRIVER)_`)
-	// header is a driver's or an ACL's name.
+	// header matches the line that names a driver or an ACL.
 	header = regexp.MustCompile(`^([\w.-]+)\s*:$`)
-	// verb begins a statement of an ACL.
+	// verb matches the verb that starts an ACL statement.
 	verb = regexp.MustCompile(`^(accept|defer|deny|discard|drop|require|warn)\b\s*`)
-	// setting is name = value, negated or not.
+	// setting matches name = value, optionally negated.
 	setting = regexp.MustCompile(`^(!?)\s*((?:set\s+)?[\w$]+)\s*=\s*(.*)$`)
-	// named is a list with a name.
+	// namedList matches the definition of a named list.
 	named = regexp.MustCompile(`^(domainlist|hostlist|addresslist|localpartlist)(?:_cache)?\s+(\w+)\s*=\s*(.*)$`)
 )
 
-// take takes one logical line.
+// parseLine processes one logical line: a directive, a macro definition, a section start or a setting.
 func (r *reader) take(l Line, depth int) error {
 	if m := directive.FindStringSubmatch(l.Text); m != nil {
 		return r.direct(m[1], m[2], l, depth)
@@ -178,7 +182,7 @@ func (r *reader) take(l Line, depth int) error {
 	return r.put(l)
 }
 
-// expand puts in what macros stand for.
+// expand substitutes the macros in text.
 func (r *reader) expand(text string) string {
 	for _, m := range r.macros {
 		text = strings.ReplaceAll(text, m.name, m.text)
@@ -186,7 +190,7 @@ func (r *reader) expand(text string) string {
 	return text
 }
 
-// direct follows .ifdef and the like.
+// applyDirective processes .ifdef, .include and the related directives.
 func (r *reader) direct(word, argument string, l Line, depth int) error {
 	defined := func() bool {
 		return r.expand(argument) != argument || builtIn.MatchString(argument) && argument != "_HAVE_OPENSSL"
@@ -227,7 +231,7 @@ func (r *reader) direct(word, argument string, l Line, depth int) error {
 	return nil
 }
 
-// put puts a line into its section.
+// addToSection parses a line according to the current section and stores it.
 func (r *reader) put(l Line) error {
 	wrong := func() error {
 		return fmt.Errorf("%s:%d: cannot parse %q in the %s section", l.File, l.No, l.Text, r.section)
@@ -259,7 +263,7 @@ func (r *reader) put(l Line) error {
 	return nil
 }
 
-// rule takes a line of an ACL.
+// parseACLLine parses and stores a line of the acl section. wrong returns the error for invalid syntax.
 func (r *reader) rule(l Line, wrong func() error) error {
 	if m := header.FindStringSubmatch(l.Text); m != nil {
 		r.ACLs = append(r.ACLs, ACL{Name: m[1]})
@@ -292,7 +296,7 @@ func (r *reader) rule(l Line, wrong func() error) error {
 	return nil
 }
 
-// readOption reads name = value, name alone, and no_name.
+// parseOption parses "name = value", or the boolean forms "name", "no_name" and "not_name".
 func readOption(l Line) Option {
 	name, value, ok := strings.Cut(l.Text, "=")
 	name = strings.TrimSpace(strings.TrimPrefix(name, "hide "))
@@ -307,7 +311,7 @@ func readOption(l Line) Option {
 	return Option{Name: name, Value: "true", Line: l}
 }
 
-// Unquote reads a value in quotes, which has escapes of its own.
+// Unquote removes the double quotes around value, if it has any, and interprets its escape sequences.
 func Unquote(value string) string {
 	if len(value) < 2 || value[0] != '"' || value[len(value)-1] != '"' {
 		return value
@@ -318,7 +322,7 @@ func Unquote(value string) string {
 	return strings.ReplaceAll(value[1:len(value)-1], `\\`, `\`)
 }
 
-// Get is an option's value, the last one if it stands twice.
+// Get returns the last option with the given name, and whether there is one.
 func Get(options []Option, name string) (Option, bool) {
 	for i := len(options) - 1; i >= 0; i-- {
 		if options[i].Name == name {
