@@ -44,7 +44,7 @@ func Among(names []string) Expression {
 
 // filterOrCommand matches a .forward file that is an Exim or Sieve filter, or that delivers to a command or a
 // file.
-var program = regexp.MustCompile(`(?im)\A\s*#\s*(exim|sieve)\s+filter|^(?:[^#\n]*[,\s])?"?[|/]`)
+var filterOrCommand = regexp.MustCompile(`(?im)\A\s*#\s*(exim|sieve)\s+filter|^(?:[^#\n]*[,\s])?"?[|/]`)
 
 // Forwards returns routers for the .forward files that exist at import time, along with the outcome and
 // explanation for the report. Mail for an account is deferred if its file is unreadable or contains anything
@@ -55,7 +55,7 @@ func (r *Result) Forwards(name string, when Expression, domain string, path func
 	for _, a := range Accounts() {
 		switch text, err := textfile.Read(path(a)); {
 		case !There(path(a)) || err == nil && strings.TrimSpace(string(text)) == "":
-		case err != nil || program.Match(text):
+		case err != nil || filterOrCommand.Match(text):
 			waiting = append(waiting, a.Name)
 		default:
 			plain, files = append(plain, a.Name), append(files, Member(Text(a.Name).Text+": "+Text(":include:"+path(a)).Text))
@@ -63,7 +63,7 @@ func (r *Result) Forwards(name string, when Expression, domain string, path func
 	}
 	fate, why = Partly, "no account currently has a forward file; files created later are not read"
 	if len(plain) > 0 {
-		data := "{" + joined(files) + "}[rcpt.local.lowerAscii()]"
+		data := "{" + commaSeparated(files) + "}[rcpt.local.lowerAscii()]"
 		rows = append(rows, Row{}.With("name", name).Condition(And(when, Among(plain))).With("redirect", Row{}.With("data", data).With("qualify_domain", domain)))
 		why = "the forward files of " + strings.Join(plain, ", ") + " are used; files created later are not read"
 	}

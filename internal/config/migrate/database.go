@@ -17,7 +17,7 @@ const (
 )
 
 // placeholderArgs maps each placeholder to its name in lookups[].sql.args.
-var marks = map[rune]string{1: "key", 2: "local", 3: "domain"}
+var placeholderArgs = map[rune]string{1: "key", 2: "local", 3: "domain"}
 
 // Database holds the connection settings of an SQL database that contains lookup tables.
 type Database struct {
@@ -37,10 +37,10 @@ func (d Database) Query(query string) (Row, error) {
 			break
 		}
 		text, rest, closed := strings.Cut(query[at+1:], query[at:at+1])
-		if marks[rune(query[at])] != "" || !closed {
+		if placeholderArgs[rune(query[at])] != "" || !closed {
 			return nil, errors.New("the SQL query has an unquoted placeholder or an unclosed quote")
 		}
-		b.WriteString(query[:at] + d.quoted(query[at:at+1], text, &args))
+		b.WriteString(query[:at] + d.parameterize(query[at:at+1], text, &args))
 		if query = rest; rest != "" && unicode.IsLetter(rune(rest[0])) { // unlike a closing quote, a parameter needs a space after it
 			b.WriteByte(' ')
 		}
@@ -54,7 +54,7 @@ func (d Database) Query(query string) (Row, error) {
 
 // parameterize returns an SQL expression for the string literal text with its placeholders replaced by bind
 // parameters, whose names it appends to args.
-func (d Database) quoted(quote, text string, args *[]string) string {
+func (d Database) parameterize(quote, text string, args *[]string) string {
 	var parts []string
 	for text != "" {
 		at := strings.IndexAny(text, MarkKey+MarkLocal+MarkDomain)
@@ -65,7 +65,7 @@ func (d Database) quoted(quote, text string, args *[]string) string {
 			parts, text = append(parts, quote+text[:at]+quote), text[at:]
 			continue
 		}
-		*args = append(*args, marks[rune(text[0])])
+		*args = append(*args, placeholderArgs[rune(text[0])])
 		parameter := "?"
 		if d.Driver == "postgres" {
 			parameter = "$" + strconv.Itoa(len(*args))

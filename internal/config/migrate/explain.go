@@ -15,7 +15,7 @@ var (
 )
 
 // maxListed limits the rows or values that one report line lists.
-const mostShown = 12
+const maxListed = 12
 
 // Explain expands each report line that only names a key or row of the generated configuration, so that it
 // describes the value or row. Call it after the configuration is complete.
@@ -31,7 +31,7 @@ func (r *Result) Explain() {
 	for kind, rows := range map[string][]Row{"rule": r.Rcpt, "router": r.Routers, "listener": r.Listeners, "transport": r.Transports} {
 		for _, row := range rows {
 			name, _ := row.Get("name").(string)
-			for _, n := range slices.Compact([]string{name, numbered.ReplaceAllString(name, "")}) {
+			for _, n := range slices.Compact([]string{name, uniqueSuffix.ReplaceAllString(name, "")}) {
 				named["the "+kind+" "+n] = append(named["the "+kind+" "+n], row)
 			}
 		}
@@ -45,19 +45,19 @@ func (r *Result) Explain() {
 		switch {
 		case l.Fate != Taken:
 		case row != nil:
-			l.Why = describe(row[1], named[l.Why])
+			l.Why = describeRows(row[1], named[l.Why])
 		case !keyPath.MatchString(l.Why):
 		case strings.HasPrefix(l.Why, "policy.") && len(own) > 0:
-			l.Why = describe("rule", own)
+			l.Why = describeRows("rule", own)
 		case l.Of != "" && len(owners) > 0:
-			l.Why = setTo(l.Why, valuesAt(owners, strings.Split(key, ".")))
+			l.Why = describeSetting(l.Why, valuesAt(owners, strings.Split(key, ".")))
 		case l.Of != "" && strings.HasPrefix(l.Why, "policy."):
 			l.Why = "converted as part of the preceding " + l.Of + " statement"
 		case strings.HasPrefix(l.Why, "policy.") && key == "":
 			l.Why = "no separate rule is needed in " + l.Why
 		default:
 			if values[l.Why] == "" {
-				values[l.Why] = setTo(l.Why, valuesAt(all, strings.Split(strings.ReplaceAll(l.Why, "[]", ""), ".")))
+				values[l.Why] = describeSetting(l.Why, valuesAt(all, strings.Split(strings.ReplaceAll(l.Why, "[]", ""), ".")))
 			}
 			l.Why = values[l.Why]
 		}
@@ -65,20 +65,20 @@ func (r *Result) Explain() {
 }
 
 // uniqueSuffix matches the suffix that distinguishes the names of rows generated from the same source line.
-var numbered = regexp.MustCompile(`_?\d*( \(.*\))?$`)
+var uniqueSuffix = regexp.MustCompile(`_?\d*( \(.*\))?$`)
 
 // describeSetting returns a sentence stating that the key at path has the given values, or keeps its default.
-func setTo(path string, values []string) string {
+func describeSetting(path string, values []string) string {
 	if len(values) == 0 {
 		return path + " keeps its default"
 	}
-	return path + " is set to " + listed(values, ", ")
+	return path + " is set to " + joinTruncated(values, ", ")
 }
 
 // joinTruncated joins the first maxListed texts and appends a count of the rest.
-func listed(texts []string, separator string) string {
-	if more := len(texts) - mostShown; more > 0 {
-		texts = append(texts[:mostShown:mostShown], fmt.Sprintf("and %d more", more))
+func joinTruncated(texts []string, separator string) string {
+	if more := len(texts) - maxListed; more > 0 {
+		texts = append(texts[:maxListed:maxListed], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(texts, separator)
 }
@@ -104,7 +104,7 @@ func valuesAt(value any, path []string) (values []string) {
 		}
 		value = withoutSecrets(v)
 	}
-	return []string{flow(value)}
+	return []string{formatFlow(value)}
 }
 
 // withoutSecrets returns a copy of row with its credentials masked.
@@ -129,7 +129,7 @@ var actions = map[string]string{
 }
 
 // describeRows returns one sentence per row that states what the row does and under which condition.
-func describe(kind string, rows []Row) string {
+func describeRows(kind string, rows []Row) string {
 	if len(rows) == 0 {
 		return "it applies to no mail, so no " + kind + " was generated"
 	}
@@ -145,7 +145,7 @@ func describe(kind string, rows []Row) string {
 			case k.Name == "dry_run":
 				does = append(does, "as a dry run (logged only)")
 			case actions[k.Name] != "":
-				does = append(does, strings.TrimSuffix(fmt.Sprintf(actions[k.Name], flow(k.Value)), " with {}"))
+				does = append(does, strings.TrimSuffix(fmt.Sprintf(actions[k.Name], formatFlow(k.Value)), " with {}"))
 			}
 		}
 		sentence := fmt.Sprintf("the %s %q %s", kind, row.Get("name"), strings.Join(does, ", "))
@@ -154,5 +154,5 @@ func describe(kind string, rows []Row) string {
 		}
 		sentences = append(sentences, sentence)
 	}
-	return listed(sentences, "; ")
+	return joinTruncated(sentences, "; ")
 }

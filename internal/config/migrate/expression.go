@@ -10,7 +10,7 @@ import (
 // outermost operator, so that parentheses are added only where needed.
 type Expression struct {
 	Text  string
-	binds binding
+	binds precedence
 	// parts holds the operands if the expression is a string concatenation.
 	parts []Expression
 	// choice holds the condition and both branches if the expression is a conditional.
@@ -18,10 +18,10 @@ type Expression struct {
 }
 
 // precedence ranks operators from the loosest binding to the tightest.
-type binding int
+type precedence int
 
 const (
-	bindsChoice binding = iota
+	bindsChoice precedence = iota
 	bindsOr
 	bindsAnd
 	bindsRelation
@@ -50,7 +50,7 @@ func Member(text string) Expression { return Expression{Text: text, binds: binds
 
 // Relation returns the binary expression "left operator right", normally a comparison or an "in" test.
 func Relation(left Expression, operator string, right Expression) Expression {
-	return Expression{Text: left.within(bindsSum) + " " + operator + " " + right.within(bindsSum), binds: bindsRelation}
+	return Expression{Text: left.asOperand(bindsSum) + " " + operator + " " + right.asOperand(bindsSum), binds: bindsRelation}
 }
 
 // Text returns a string literal.
@@ -90,7 +90,7 @@ var (
 )
 
 // asOperand returns the text of e, in parentheses if e binds more loosely than b.
-func (e Expression) within(b binding) string {
+func (e Expression) asOperand(b precedence) string {
 	if e.binds < b {
 		return "(" + e.Text + ")"
 	}
@@ -99,24 +99,24 @@ func (e Expression) within(b binding) string {
 
 // Call returns the method call e.method(arguments).
 func (e Expression) Call(method string, arguments ...Expression) Expression {
-	return Member(e.within(bindsMember) + "." + method + "(" + joined(arguments) + ")")
+	return Member(e.asOperand(bindsMember) + "." + method + "(" + commaSeparated(arguments) + ")")
 }
 
 // Index returns the list element e[i].
 func (e Expression) Index(i int) Expression {
-	return Member(e.within(bindsMember) + "[" + strconv.Itoa(i) + "]")
+	return Member(e.asOperand(bindsMember) + "[" + strconv.Itoa(i) + "]")
 }
 
 // Function returns the function call name(arguments).
 func Function(name string, arguments ...Expression) Expression {
-	return Member(name + "(" + joined(arguments) + ")")
+	return Member(name + "(" + commaSeparated(arguments) + ")")
 }
 
 // List returns a list literal.
-func List(members ...Expression) Expression { return Member("[" + joined(members) + "]") }
+func List(members ...Expression) Expression { return Member("[" + commaSeparated(members) + "]") }
 
 // commaSeparated joins the source texts of list with commas.
-func joined(list []Expression) string {
+func commaSeparated(list []Expression) string {
 	texts := make([]string, len(list))
 	for i, e := range list {
 		texts[i] = e.Text
@@ -134,7 +134,7 @@ func And(a, b Expression) Expression {
 	case b.IsAlways():
 		return a
 	}
-	return Expression{Text: a.within(bindsAnd) + " && " + b.within(bindsAnd), binds: bindsAnd}
+	return Expression{Text: a.asOperand(bindsAnd) + " && " + b.asOperand(bindsAnd), binds: bindsAnd}
 }
 
 // Or returns a || b, simplified if an operand is constant or both are identical.
@@ -147,7 +147,7 @@ func Or(a, b Expression) Expression {
 	case b.IsNever():
 		return a
 	}
-	return Expression{Text: a.within(bindsOr) + " || " + b.within(bindsOr), binds: bindsOr}
+	return Expression{Text: a.asOperand(bindsOr) + " || " + b.asOperand(bindsOr), binds: bindsOr}
 }
 
 // Not returns the negation of e. It inverts simple comparisons and removes double negations.
@@ -167,7 +167,7 @@ func Not(e Expression) Expression {
 		}
 		return Member(inner)
 	}
-	return Member("!" + e.within(bindsMember))
+	return Member("!" + e.asOperand(bindsMember))
 }
 
 // Choice returns "condition ? then : otherwise", simplified if the condition is constant or the branches are
@@ -180,14 +180,14 @@ func Choice(condition, then, otherwise Expression) Expression {
 		return otherwise
 	}
 	return Expression{
-		Text:  condition.within(bindsOr) + " ? " + then.within(bindsOr) + " : " + otherwise.Text,
+		Text:  condition.asOperand(bindsOr) + " ? " + then.asOperand(bindsOr) + " : " + otherwise.Text,
 		binds: bindsChoice, choice: []Expression{condition, then, otherwise},
 	}
 }
 
 // TestString returns a condition on the string expression e. A literal is decided immediately by known, each
 // branch of a conditional is tested separately, and any other expression is passed to build.
-func Test(e Expression, known func(string) bool, ask func(Expression) Expression) Expression {
+func Test(e Expression, known func(string) bool, build func(Expression) Expression) Expression {
 	if text, ok := e.Constant(); ok {
 		if known(text) {
 			return Always()
@@ -195,9 +195,9 @@ func Test(e Expression, known func(string) bool, ask func(Expression) Expression
 		return Never()
 	}
 	if e.choice == nil {
-		return ask(e)
+		return build(e)
 	}
-	then, otherwise := Test(e.choice[1], known, ask), Test(e.choice[2], known, ask)
+	then, otherwise := Test(e.choice[1], known, build), Test(e.choice[2], known, build)
 	return Or(And(e.choice[0], then), And(Not(e.choice[0]), otherwise))
 }
 
@@ -225,7 +225,7 @@ func Join(list ...Expression) Expression {
 	}
 	texts := make([]string, len(parts))
 	for i, e := range parts {
-		texts[i] = e.within(bindsSum)
+		texts[i] = e.asOperand(bindsSum)
 	}
 	return Expression{Text: strings.Join(texts, " + "), binds: bindsSum, parts: parts}
 }

@@ -64,7 +64,7 @@ func TestRules(t *testing.T) {
 	text := func(last bool) string {
 		var list []string
 		for _, row := range Rules(steps, Always(), last) {
-			list = append(list, flow(row))
+			list = append(list, formatFlow(row))
 		}
 		return strings.Join(list, "\n")
 	}

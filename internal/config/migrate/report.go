@@ -27,7 +27,7 @@ const (
 )
 
 // fateOrder lists the outcomes in report order, with those that need a decision first.
-var order = []Fate{Elsewhere, Open, Stricter, LeftOut, Partly, Taken}
+var fateOrder = []Fate{Elsewhere, Open, Stricter, LeftOut, Partly, Taken}
 
 // Line is one entry of the report: the outcome for a line of the source configuration.
 type Line struct {
@@ -89,25 +89,25 @@ func (r Report) Sorted() Report {
 			sorted[same] = l
 		}
 	}
-	sorted = inOneLine(sorted)
+	sorted = mergeCipherLines(sorted)
 	slices.SortStableFunc(sorted, func(a, b Line) int {
 		return cmp.Or(
-			cmp.Compare(ofCiphers(a), ofCiphers(b)),
-			cmp.Compare(slices.Index(order, a.Fate), slices.Index(order, b.Fate)),
+			cmp.Compare(cipherRank(a), cipherRank(b)),
+			cmp.Compare(slices.Index(fateOrder, a.Fate), slices.Index(fateOrder, b.Fate)),
 			cmp.Compare(read[a.File], read[b.File]), cmp.Compare(a.Line, b.Line))
 	})
 	return sorted
 }
 
 // cipherSetting matches settings for TLS protocol versions, cipher suites and curves.
-var ciphered = regexp.MustCompile(`(?i)^(\w*(cipher|tls\w*_protocols|_eecdh|_dh\w*(file|param)|dhparam|tls_ssl_options|openssl_options|gnutls_|tls_dh_|tls_eccurve)\w*|tls_\w*cipherlist)\b`)
+var cipherSetting = regexp.MustCompile(`(?i)^(\w*(cipher|tls\w*_protocols|_eecdh|_dh\w*(file|param)|dhparam|tls_ssl_options|openssl_options|gnutls_|tls_dh_|tls_eccurve)\w*|tls_\w*cipherlist)\b`)
 
 // mergeCipherLines replaces the lines about unconverted cipher settings with a single line that lists them.
-func inOneLine(list Report) Report {
+func mergeCipherLines(list Report) Report {
 	var names []string
 	var first Line
 	rest := slices.DeleteFunc(slices.Clone(list), func(l Line) bool {
-		if !ciphered.MatchString(l.What) || l.Fate == Taken && !strings.HasPrefix(l.Why, "not needed") {
+		if !cipherSetting.MatchString(l.What) || l.Fate == Taken && !strings.HasPrefix(l.Why, "not needed") {
 			return false
 		}
 		name, _, _ := strings.Cut(l.What, " ")
@@ -126,7 +126,7 @@ func inOneLine(list Report) Report {
 const ciphers = "ciphers"
 
 // cipherRank returns 1 for the merged cipher line and 0 for any other, so that it sorts last.
-func ofCiphers(l Line) int {
+func cipherRank(l Line) int {
 	if strings.HasPrefix(l.What, ciphers+": ") {
 		return 1
 	}

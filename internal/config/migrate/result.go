@@ -24,11 +24,11 @@ type Result struct {
 	Transports []Row
 	Routers    []Row
 	Report     Report
-	there
+	seen
 }
 
 // seen records what a Result already contains, to avoid duplicates.
-type there struct {
+type seen struct {
 	noted   map[Line]bool
 	lookups map[string]string // lookup names, keyed by their formatted settings
 	names   Names
@@ -57,7 +57,7 @@ func (r *Result) Name(wanted string) string {
 // Lookup adds a lookup with the given settings and returns an expression that refers to it. An existing lookup
 // with identical settings is reused. If the file is missing, the lookup is marked optional and reported.
 func (r *Result) Lookup(wanted string, settings Row) Expression {
-	text := flow(settings)
+	text := formatFlow(settings)
 	if name, there := r.lookups[text]; there {
 		return Member("lookups." + name)
 	}
@@ -82,12 +82,12 @@ func (r *Result) FileLookup(path string, settings ...Key) Expression {
 
 // Net adds a network set, or reuses an identical one, and returns an expression that refers to it.
 func (r *Result) Net(wanted string, value any) Expression {
-	return r.named(&r.Nets, "nets.", wanted, value)
+	return r.addNamed(&r.Nets, "nets.", wanted, value)
 }
 
 // List adds a string list, or reuses an identical one, and returns an expression that refers to it.
 func (r *Result) List(wanted string, value any) Expression {
-	return r.named(&r.Lists, "lists.", wanted, value)
+	return r.addNamed(&r.Lists, "lists.", wanted, value)
 }
 
 // FileMayExist reports whether path exists, or is a template (such as one file per domain) that cannot be
@@ -99,7 +99,7 @@ func There(path string) bool {
 
 // addNamed adds value to rows under a unique name, unless it is already present, and returns a reference to
 // it. A value that names a missing file is reported and replaced by an empty list.
-func (r *Result) named(rows *Row, prefix, wanted string, value any) Expression {
+func (r *Result) addNamed(rows *Row, prefix, wanted string, value any) Expression {
 	if row, ok := value.(Row); ok {
 		if path, _ := row.Get("file").(string); path != "" && !There(path) {
 			r.Note(Line{File: path, Line: 1, What: "list", Fate: Stricter, Why: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
@@ -107,7 +107,7 @@ func (r *Result) named(rows *Row, prefix, wanted string, value any) Expression {
 		}
 	}
 	for _, k := range *rows {
-		if flow(k.Value) == flow(value) {
+		if formatFlow(k.Value) == formatFlow(value) {
 			return Member(prefix + k.Name)
 		}
 	}

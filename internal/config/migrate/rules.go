@@ -49,10 +49,10 @@ func Rules(steps []Step, here Expression, last bool) []Row {
 		row := Row{{"name", s.Name}, {"", s.From}}.withIf(when)
 		switch {
 		case s.Verdict.Text != "":
-			if decides(s.Verdict) {
+			if canAct(s.Verdict) {
 				rows = append(rows, append(row.With("verdict", s.Verdict.Text), s.Effects...))
 			}
-			switch ok := And(s.If, approves(s.Verdict)); {
+			switch ok := And(s.If, verdictIsOK(s.Verdict)); {
 			case !s.OK || ok.IsNever():
 			case last:
 				rows = append(rows, Row{{"name", s.Name + " OK"}, {"", s.From}}.withIf(And(here, And(open, ok))).With("do", "accept"))
@@ -75,23 +75,23 @@ func Rules(steps []Step, here Expression, last bool) []Row {
 }
 
 // okVerdict matches a verdict of OK or PERMIT.
-var approving = regexp.MustCompile(`(?i)^(ok|permit)\b`)
+var okVerdict = regexp.MustCompile(`(?i)^(ok|permit)\b`)
 
 // verdictIsOK returns a condition that verdict is OK. A computed verdict that involves neither a lookup nor a
 // policy service is never considered OK.
-func approves(verdict Expression) Expression {
-	return Test(verdict, approving.MatchString, func(e Expression) Expression {
+func verdictIsOK(verdict Expression) Expression {
+	return Test(verdict, okVerdict.MatchString, func(e Expression) Expression {
 		if !strings.Contains(e.Text, "lookups.") && !strings.Contains(e.Text, "policy_service(") {
 			return Never()
 		}
-		return e.Call("matches", Text(approving.String()))
+		return e.Call("matches", Text(okVerdict.String()))
 	})
 }
 
 // canAct reports whether verdict can evaluate to something other than OK, DUNNO or the empty string.
-func decides(verdict Expression) bool {
+func canAct(verdict Expression) bool {
 	return !Test(verdict, func(text string) bool {
-		return text != "" && !approving.MatchString(text) && !strings.EqualFold(text, "DUNNO")
+		return text != "" && !okVerdict.MatchString(text) && !strings.EqualFold(text, "DUNNO")
 	}, func(Expression) Expression { return Always() }).IsNever()
 }
 
@@ -109,11 +109,11 @@ func (r Row) Condition(c Expression) Row { return r.withIf(c) }
 // PlaceholderStep returns the step that replaces a restriction that cannot be converted. It defers mail that
 // matches when, until an operator has reviewed the rule.
 func Unsaid(name string, when Expression) Step {
-	return Step{Name: name, If: when, Do: "defer", Reply: unsaid, Missing: true}
+	return Step{Name: name, If: when, Do: "defer", Reply: placeholderReply, Missing: true}
 }
 
 // placeholderReply is the SMTP reply of a placeholder rule. It also serves to recognize such rules.
-const unsaid = "451 4.7.1 Try again later"
+const placeholderReply = "451 4.7.1 Try again later"
 
 // Names allocates unique names.
 type Names map[string]int

@@ -17,11 +17,11 @@ type Key struct {
 }
 
 // maxLineLength is the length above which a row is written in block style.
-const longest = 150
+const maxLineLength = 150
 
 // With returns the row with the key appended, unless value is empty.
 func (r Row) With(name string, value any) Row {
-	if silent(value) {
+	if isEmpty(value) {
 		return r
 	}
 	return append(r, Key{name, value})
@@ -38,7 +38,7 @@ func (r Row) Get(name string) any {
 }
 
 // isEmpty reports whether value is a zero value or an empty list, which With omits.
-func silent(value any) bool {
+func isEmpty(value any) bool {
 	switch v := value.(type) {
 	case nil:
 		return true
@@ -61,32 +61,32 @@ func silent(value any) bool {
 // print writes the keys of the row as top-level YAML sections.
 func (r Row) print(b *strings.Builder) {
 	for _, k := range r {
-		write(b, k, "", "")
+		writeKey(b, k, "", "")
 	}
 }
 
 // writeKey writes a key and its value, in flow style if that is readable and in block style otherwise.
-func write(b *strings.Builder, k Key, lead, indent string) {
+func writeKey(b *strings.Builder, k Key, lead, indent string) {
 	if k.Name == "" {
 		return
 	}
-	line := key(k.Name) + ": " + flow(k.Value)
+	line := formatKey(k.Name) + ": " + formatFlow(k.Value)
 	rows, isList := k.Value.([]Row)
 	row, isRow := k.Value.(Row)
-	most := longest
+	most := maxLineLength
 	if indent == "" {
 		most = 100
 	}
 	switch {
 	case isList && (indent == "" || len(indent)+len(line) > most || k.Name == "rcpt" || k.Name == "connect" || k.Name == "content"):
-		fmt.Fprintf(b, "%s%s:\n", lead, key(k.Name))
+		fmt.Fprintf(b, "%s%s:\n", lead, formatKey(k.Name))
 		for _, row := range rows {
-			item(b, row, indent+"  ")
+			writeListItem(b, row, indent+"  ")
 		}
 	case isRow && len(row) > 0 && (len(indent)+len(line) > most || k.Name == "policy"):
-		fmt.Fprintf(b, "%s%s:\n", lead, key(k.Name))
+		fmt.Fprintf(b, "%s%s:\n", lead, formatKey(k.Name))
 		for _, inner := range row {
-			write(b, inner, indent+"  ", indent+"  ")
+			writeKey(b, inner, indent+"  ", indent+"  ")
 		}
 	default:
 		fmt.Fprintf(b, "%s%s\n", lead, line)
@@ -94,75 +94,75 @@ func write(b *strings.Builder, k Key, lead, indent string) {
 }
 
 // writeListItem writes row as an item of a YAML block sequence.
-func item(b *strings.Builder, row Row, indent string) {
-	if line := flow(row); len(indent)+len(line) < longest {
+func writeListItem(b *strings.Builder, row Row, indent string) {
+	if line := formatFlow(row); len(indent)+len(line) < maxLineLength {
 		fmt.Fprintf(b, "%s- %s\n", indent, line)
 		return
 	}
 	lead := indent + "- "
 	for _, k := range row {
-		write(b, k, lead, indent+"  ")
+		writeKey(b, k, lead, indent+"  ")
 		lead = indent + "  "
 	}
 }
 
 // formatFlow formats value in single-line YAML flow style.
-func flow(value any) string {
+func formatFlow(value any) string {
 	var parts []string
 	switch v := value.(type) {
 	case Row:
 		for _, k := range v {
 			if k.Name != "" {
-				parts = append(parts, key(k.Name)+": "+flow(k.Value))
+				parts = append(parts, formatKey(k.Name)+": "+formatFlow(k.Value))
 			}
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
 	case []Row:
 		for _, row := range v {
-			parts = append(parts, flow(row))
+			parts = append(parts, formatFlow(row))
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	case []string:
 		for _, s := range v {
-			parts = append(parts, scalar(s))
+			parts = append(parts, formatScalar(s))
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	case string:
-		return scalar(v)
+		return formatScalar(v)
 	}
 	return fmt.Sprint(value)
 }
 
 var (
 	// plainScalar matches strings whose characters need no quoting in either YAML style.
-	plain = regexp.MustCompile(`^[\w./$(+][^\x00-\x1f\x7f,\[\]{}"'#]*$`)
+	plainScalar = regexp.MustCompile(`^[\w./$(+][^\x00-\x1f\x7f,\[\]{}"'#]*$`)
 	// plainKey matches keys that need no quoting.
-	word = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
+	plainKey = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
 )
 
 // formatKey returns name as a YAML key, quoted if necessary.
-func key(name string) string {
-	if word.MatchString(name) {
+func formatKey(name string) string {
+	if plainKey.MatchString(name) {
 		return name
 	}
-	return scalar(name)
+	return formatScalar(name)
 }
 
 // formatScalar returns s as a YAML scalar with the simplest quoting that preserves it.
-func scalar(s string) string {
+func formatScalar(s string) string {
 	switch {
-	case plain.MatchString(s) && !strings.Contains(s, ": ") && !strings.Contains(s, "?") && !strings.HasSuffix(s, ":") && !strings.HasSuffix(s, " ") && strings.Count(s, ":") < 2:
+	case plainScalar.MatchString(s) && !strings.Contains(s, ": ") && !strings.Contains(s, "?") && !strings.HasSuffix(s, ":") && !strings.HasSuffix(s, " ") && strings.Count(s, ":") < 2:
 		return s
-	case !strings.ContainsAny(s, "\"\\\n\r\t") && !control(s):
+	case !strings.ContainsAny(s, "\"\\\n\r\t") && !needsEscapes(s):
 		return `"` + s + `"`
-	case !control(s):
+	case !needsEscapes(s):
 		return "'" + strings.ReplaceAll(s, "'", "''") + "'"
 	}
 	return doubleQuoted(s)
 }
 
 // needsEscapes reports whether s contains control characters, line separators or invalid UTF-8.
-func control(s string) bool {
+func needsEscapes(s string) bool {
 	return strings.ContainsFunc(s, func(r rune) bool {
 		return r < ' ' || r == 0x7f || r == 0xfffd || r == 0x85 || r == 0x2028 || r == 0x2029
 	})
@@ -176,7 +176,7 @@ func doubleQuoted(s string) string {
 		switch {
 		case r == '"' || r == '\\':
 			b.WriteString(`\` + string(r))
-		case control(string(r)):
+		case needsEscapes(string(r)):
 			fmt.Fprintf(&b, `\u%04X`, r)
 		default:
 			b.WriteRune(r)

@@ -11,7 +11,7 @@ import (
 
 // expandAccountPath expands the path t for account a. It returns false if t depends on anything other than the
 // account's name and home directory.
-func pathOf(t expansion.Text, a migrate.Account) (string, bool) {
+func expandAccountPath(t expansion.Text, a migrate.Account) (string, bool) {
 	var b strings.Builder
 	for _, n := range t {
 		switch {
@@ -30,42 +30,42 @@ func pathOf(t expansion.Text, a migrate.Account) (string, bool) {
 
 // convertForwardRouter converts a redirect router that reads a file of each local account, such as .forward.
 // It returns false for any other router.
-func (c *conversion) forwards(d settings.Driver, when migrate.Expression) ([]migrate.Row, bool) {
+func (c *conversion) convertForwardRouter(d settings.Driver, when migrate.Expression) ([]migrate.Row, bool) {
 	o, ok := settings.Get(d.Options, "file")
 	local, _ := settings.Get(d.Options, "check_local_user")
 	t, err := expansion.Parse(o.Value)
-	if _, known := pathOf(t, migrate.Account{}); !ok || err != nil || !known || local.Value != "true" {
+	if _, known := expandAccountPath(t, migrate.Account{}); !ok || err != nil || !known || local.Value != "true" {
 		return nil, false
 	}
-	rows, fate, why := c.result.Forwards(d.Name, when, c.domain(), func(a migrate.Account) string {
-		path, _ := pathOf(t, a)
+	rows, fate, why := c.result.Forwards(d.Name, when, c.qualifyDomain(), func(a migrate.Account) string {
+		path, _ := expandAccountPath(t, a)
 		return path
 	})
 	for i := range rows {
-		rows[i] = c.affixed(d, rows[i])
+		rows[i] = c.withAffixes(d, rows[i])
 	}
-	c.lost[d.Line] = true
+	c.skippedDrivers[d.Line] = true
 	c.note(settings.Option{Line: d.Line}, fate, why)
 	return rows, true
 }
 
 // requiredFiles converts require_files to a condition, based on the files that exist at import time.
 // ofAccounts is set if the router applies only to local accounts.
-func (s scope) files(t expansion.Text, ofAccounts bool) (migrate.Expression, error) {
+func (s scope) requiredFiles(t expansion.Text, ofAccounts bool) (migrate.Expression, error) {
 	is := migrate.Always()
-	list, _ := members(t)
+	list, _ := splitItems(t)
 	var unknown error
 	for _, m := range list {
-		sample, known := pathOf(m, migrate.Account{Name: "name", Home: "/home"})
+		sample, known := expandAccountPath(m, migrate.Account{Name: "name", Home: "/home"})
 		_, fixed := constant(m)
 		var e migrate.Expression
 		switch bare := strings.TrimLeft(sample, "!+ "); {
 		case known && !strings.HasPrefix(bare, "/"):
 			continue // this item is the user who must be able to read the files
 		case fixed:
-			e = s.exists(bare)
+			e = s.fileExists(bare)
 		case known && ofAccounts:
-			e = s.having(m)
+			e = s.accountsWithFile(m)
 		default:
 			unknown = errors.New("a file name that depends on the message cannot be converted")
 			continue
@@ -82,14 +82,14 @@ func (s scope) files(t expansion.Text, ofAccounts bool) (migrate.Expression, err
 }
 
 // accountsWithFile returns a condition that matches the accounts for which file exists at import time.
-func (s scope) having(file expansion.Text) migrate.Expression {
+func (s scope) accountsWithFile(file expansion.Text) migrate.Expression {
 	var names []string
 	for _, a := range migrate.Accounts() {
-		if path, _ := pathOf(file, a); migrate.There(strings.TrimLeft(path, "!+ ")) {
+		if path, _ := expandAccountPath(file, a); migrate.There(strings.TrimLeft(path, "!+ ")) {
 			names = append(names, a.Name)
 		}
 	}
-	sample, _ := pathOf(file, migrate.Account{Name: "NAME", Home: "~"})
-	s.there[strings.TrimLeft(sample, "!+ ")] = len(names) > 0
+	sample, _ := expandAccountPath(file, migrate.Account{Name: "NAME", Home: "~"})
+	s.fileChecks[strings.TrimLeft(sample, "!+ ")] = len(names) > 0
 	return migrate.Among(names)
 }

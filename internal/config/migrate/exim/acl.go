@@ -19,17 +19,17 @@ var stages = []struct{ option, rules string }{
 }
 
 // convertACLs converts the ACLs of the SMTP dialogue to policy rules.
-func (c *conversion) acls() {
+func (c *conversion) convertACLs() {
 	for _, stage := range stages {
 		o, ok := settings.Get(c.file.Main, stage.option)
 		if !ok {
 			continue
 		}
 		if stage.option == "acl_smtp_mime" {
-			c.attachments(o)
+			c.convertMIMEACL(o)
 			continue
 		}
-		a := c.acl(o.Value)
+		a := c.findACL(o.Value)
 		if verdicts[o.Value] != "" { // a bare verb instead of an ACL name
 			a = &settings.ACL{Name: o.Value, Statements: []settings.Statement{{Verb: o.Value, Line: o.Line}}}
 		}
@@ -42,35 +42,35 @@ func (c *conversion) acls() {
 			}
 			continue
 		}
-		c.took(o, "the statements of this ACL are converted to rules in policy."+stage.rules)
+		c.noteConverted(o, "the statements of this ACL are converted to rules in policy."+stage.rules)
 		last := stage.option == "acl_smtp_rcpt"
-		steps := c.steps(a, stage.rules)
+		steps := c.convertStatements(a, stage.rules)
 		if !last {
 			steps = append(steps, migrate.Step{Name: a.Name + " rest", Do: "reject", Reply: "550 5.7.1 Access denied"})
 		}
 		rows := migrate.Rules(steps, migrate.Always(), last)
 		switch stage.rules {
 		case "connect":
-			c.result.Connect = append(c.result.Connect, unique(c.result.Connect, rows)...)
+			c.result.Connect = append(c.result.Connect, withUniqueNames(c.result.Connect, rows)...)
 		case "rcpt":
-			c.result.Rcpt = append(c.result.Rcpt, unique(c.result.Rcpt, rows)...)
+			c.result.Rcpt = append(c.result.Rcpt, withUniqueNames(c.result.Rcpt, rows)...)
 		default:
-			c.result.Content = append(c.result.Content, unique(c.result.Content, rows)...)
+			c.result.Content = append(c.result.Content, withUniqueNames(c.result.Content, rows)...)
 		}
 	}
 }
 
 // convertMIMEACL converts acl_smtp_mime to a content rule. Of a MIME part, only the file name and content type
 // can be tested.
-func (c *conversion) attachments(o settings.Option) {
-	c.set["mime_filename"], c.set["mime_content_type"] = migrate.Member("p.name"), migrate.Member("p.type")
-	defer clear(c.set)
-	passes, err := (&building{conversion: c, stage: "content"}).nested(o)
+func (c *conversion) convertMIMEACL(o settings.Option) {
+	c.knownVars["mime_filename"], c.knownVars["mime_content_type"] = migrate.Member("p.name"), migrate.Member("p.type")
+	defer clear(c.knownVars)
+	passes, err := (&stepBuilder{conversion: c, stage: "content"}).convertNestedACL(o)
 	if err != nil {
 		c.note(o, migrate.Open, err.Error()+migrate.ComesIn)
 		return
 	}
-	c.took(o, "policy.content")
+	c.noteConverted(o, "policy.content")
 	// Files inside an archive have no content type, and Exim does not see them.
 	if refused := migrate.And(migrate.Relation(migrate.Member("p.type"), "!=", migrate.Text("")), migrate.Not(passes)); !refused.IsNever() {
 		row := migrate.Row{}.With("name", o.Value).From(migrate.Line{File: o.File, Line: o.No, What: o.Text})
@@ -81,7 +81,7 @@ func (c *conversion) attachments(o settings.Option) {
 
 // withUniqueNames renames rows in place so that their names differ from each other and from those in before,
 // and returns them.
-func unique(before, rows []migrate.Row) []migrate.Row {
+func withUniqueNames(before, rows []migrate.Row) []migrate.Row {
 	names := migrate.Names{}
 	for _, row := range before {
 		names[row[0].Value.(string)] = 1
@@ -93,7 +93,7 @@ func unique(before, rows []migrate.Row) []migrate.Row {
 }
 
 // findACL returns the ACL with the given name, or nil.
-func (c *conversion) acl(name string) *settings.ACL {
+func (c *conversion) findACL(name string) *settings.ACL {
 	for i := range c.file.ACLs {
 		if c.file.ACLs[i].Name == name {
 			return &c.file.ACLs[i]
@@ -106,19 +106,19 @@ func (c *conversion) acl(name string) *settings.ACL {
 var verdicts = map[string]string{"accept": "accept", "deny": "reject", "drop": "reject", "defer": "defer", "discard": "discard", "require": "reject"}
 
 // convertStatements converts the statements of an ACL to steps.
-func (c *conversion) steps(a *settings.ACL, stage string) []migrate.Step {
+func (c *conversion) convertStatements(a *settings.ACL, stage string) []migrate.Step {
 	var steps []migrate.Step
 	open := migrate.Always() // true for mail that no earlier statement has decided
-	defer clear(c.set)
+	defer clear(c.knownVars)
 	for _, s := range a.Statements {
-		b := &building{conversion: c, Statement: s, stage: stage, when: migrate.Always(), open: open}
+		b := &stepBuilder{conversion: c, Statement: s, stage: stage, when: migrate.Always(), open: open}
 		b.step = migrate.Step{Name: fmt.Sprintf("%s %d", s.Verb, s.No), Do: verdicts[s.Verb]}
 		// Convert ratelimit last, because it counts only mail that meets all other conditions.
 		isRate := func(o settings.Option) bool { return o.Name == "ratelimit" }
 		rates := slices.DeleteFunc(slices.Clone(s.Said), func(o settings.Option) bool { return !isRate(o) })
 		for _, o := range append(slices.DeleteFunc(slices.Clone(s.Said), isRate), rates...) {
 			if err := b.addOption(o); err != nil {
-				b.wrong = append(b.wrong, wrong{o, err})
+				b.failures = append(b.failures, conversionFailure{o, err})
 			}
 		}
 		more := b.finish()
@@ -136,7 +136,7 @@ func (c *conversion) steps(a *settings.ACL, stage string) []migrate.Step {
 }
 
 // stepBuilder converts one ACL statement to steps.
-type building struct {
+type stepBuilder struct {
 	*conversion
 	settings.Statement
 	stage string
@@ -144,20 +144,20 @@ type building struct {
 	// when combines the conditions converted so far. open is true for mail that reaches the statement.
 	when, open migrate.Expression
 	// beforeEndpass combines the conditions that precede endpass, and is nil if there is no endpass.
-	before *migrate.Expression
+	beforeEndpass *migrate.Expression
 	// failures lists the conditions that cannot be converted.
-	wrong []wrong
+	failures []conversionFailure
 	// handledElsewhere is set if the statement became a rate limit or a logins setting, and needs no rule.
-	quiet bool
+	handledElsewhere bool
 	// usesRouterVerdict is set if the routers' rejection of the recipient determines the result.
-	refused bool
+	usesRouterVerdict bool
 	// skipOnError is set if the statement is ignored when a callout fails temporarily.
-	skips bool
-	extra []migrate.Step
+	skipOnError bool
+	extra       []migrate.Step
 }
 
 // conversionFailure is a condition that cannot be converted, with the reason.
-type wrong struct {
+type conversionFailure struct {
 	of  settings.Option
 	why error
 }
@@ -167,10 +167,10 @@ type wrong struct {
 var harmless = []string{"header_syntax", "header_names_ascii", "not_blind", "rcpt_count", "spam", "malware", "mime_"}
 
 // scope returns the default scope for expansions in the statement.
-func (b *building) scope() scope { return scope{conversion: b.conversion} }
+func (b *stepBuilder) scope() scope { return scope{conversion: b.conversion} }
 
 // addCondition adds e to the statement's conditions, negated if option o is.
-func (b *building) add(o settings.Option, e migrate.Expression) {
+func (b *stepBuilder) addCondition(o settings.Option, e migrate.Expression) {
 	if o.Not {
 		e = migrate.Not(e)
 	}
@@ -180,7 +180,7 @@ func (b *building) add(o settings.Option, e migrate.Expression) {
 // reportUnconvertible reports a condition that cannot be converted. Dropping only that condition would make an
 // accept too permissive and a denial too strict, so an accept is omitted and a denial normally becomes a
 // deferral. It returns true if a denial is to be omitted instead.
-func (b *building) unsaid(o settings.Option, why error) (left bool) {
+func (b *stepBuilder) reportUnconvertible(o settings.Option, why error) (left bool) {
 	fate, text := migrate.Stricter, why.Error()
 	switch {
 	case b.Verb == "accept" || b.Verb == "discard":
@@ -198,21 +198,21 @@ func (b *building) unsaid(o settings.Option, why error) (left bool) {
 }
 
 // finish returns the steps for the statement, after all its options have been added.
-func (b *building) finish() []migrate.Step {
-	defer b.took(settings.Option{Line: b.Line}, "policy."+b.stage) // unless the line is already in the report
-	if b.quiet {
+func (b *stepBuilder) finish() []migrate.Step {
+	defer b.noteConverted(settings.Option{Line: b.Line}, "policy."+b.stage) // unless the line is already in the report
+	if b.handledElsewhere {
 		return b.extra
 	}
-	if len(b.wrong) > 0 && b.when.IsNever() && b.Verb != "require" { // the statement never matches
-		for _, w := range b.wrong {
-			b.took(w.of, "not needed: the statement never matches")
+	if len(b.failures) > 0 && b.when.IsNever() && b.Verb != "require" { // the statement never matches
+		for _, w := range b.failures {
+			b.noteConverted(w.of, "not needed: the statement never matches")
 		}
 		return b.extra
 	}
-	if len(b.wrong) > 0 {
+	if len(b.failures) > 0 {
 		leave := b.Verb == "accept" || b.Verb == "discard" || b.Verb == "warn"
-		for _, w := range b.wrong {
-			leave = b.unsaid(w.of, w.why) || leave
+		for _, w := range b.failures {
+			leave = b.reportUnconvertible(w.of, w.why) || leave
 		}
 		if leave {
 			return b.extra
@@ -223,24 +223,24 @@ func (b *building) finish() []migrate.Step {
 		}
 		return append(b.extra, migrate.Unsaid(b.step.Name, when))
 	}
-	if b.refused {
+	if b.usesRouterVerdict {
 		return append(b.extra, migrate.Step{Name: b.step.Name, If: b.when, Verdict: migrate.Member("rcpt.refusal")})
 	}
 	if b.Verb == "warn" && len(b.step.Effects) == 0 {
 		return b.extra
 	}
-	if b.skips || b.Verb == "warn" && !b.when.IsAlways() {
+	if b.skipOnError || b.Verb == "warn" && !b.when.IsAlways() {
 		b.step.Effects = b.step.Effects.With("on_error", "skip")
 	}
 	if b.Verb == "require" {
 		b.when = migrate.Not(b.when)
 	}
-	if b.before != nil { // a condition that fails after endpass rejects the mail
+	if b.beforeEndpass != nil { // a condition that fails after endpass rejects the mail
 		not := b.step
-		not.Do, not.If, not.Name = "reject", migrate.And(*b.before, migrate.Not(b.when)), not.Name+" else"
+		not.Do, not.If, not.Name = "reject", migrate.And(*b.beforeEndpass, migrate.Not(b.when)), not.Name+" else"
 		not.Effects = nil
 		b.extra = append(b.extra, not)
-		b.step.If = *b.before
+		b.step.If = *b.beforeEndpass
 		b.step.Reply = ""
 		return append(b.extra, b.step)
 	}
@@ -252,48 +252,48 @@ func (b *building) finish() []migrate.Step {
 }
 
 // addOption converts one condition or modifier of the statement.
-func (b *building) addOption(o settings.Option) error {
+func (b *stepBuilder) addOption(o settings.Option) error {
 	if name, ok := strings.CutPrefix(o.Name, "set "); ok {
-		return b.variable(name, o)
+		return b.setVariable(name, o)
 	}
-	if modifier, err := b.modify(o); modifier {
+	if modifier, err := b.applyModifier(o); modifier {
 		if err == nil {
-			b.took(o, "policy."+b.stage)
+			b.noteConverted(o, "policy."+b.stage)
 		}
 		return err
 	}
-	e, err := b.condition(o)
+	e, err := b.convertCondition(o)
 	if err != nil {
 		return err
 	}
 	if e.Text != "" {
-		b.add(o, e)
+		b.addCondition(o, e)
 	}
-	b.took(o, "policy."+b.stage)
+	b.noteConverted(o, "policy."+b.stage)
 	return nil
 }
 
 // setVariable converts "set acl_m_name = text" to a step that applies to mail that meets the preceding
 // conditions. If there are none, and the verb is not warn, the value is also inlined where the ACL uses the
 // variable.
-func (b *building) variable(name string, o settings.Option) error {
-	e, err := b.scope().string(o.Value)
-	if err == nil && len(b.wrong) > 0 {
-		err = b.wrong[0].why
+func (b *stepBuilder) setVariable(name string, o settings.Option) error {
+	e, err := b.scope().compileString(o.Value)
+	if err == nil && len(b.failures) > 0 {
+		err = b.failures[0].why
 	}
-	delete(b.set, name)
+	delete(b.knownVars, name)
 	if err != nil {
-		b.unset[name] = err
+		b.failedVars[name] = err
 		b.note(o, migrate.LeftOut, err.Error()+"; the variable is not set")
 		return nil
 	}
 	if b.when.IsAlways() {
-		delete(b.unset, name)
+		delete(b.failedVars, name)
 		if b.Verb != "warn" {
-			b.set[name] = e
+			b.knownVars[name] = e
 		}
 	}
-	b.took(o, "converted to a rule that sets vars."+varName(name))
+	b.noteConverted(o, "converted to a rule that sets vars."+varName(name))
 	effects := migrate.Row{}.With("set", migrate.Row{{Name: varName(name), Value: e.Template()}})
 	if b.Verb == "warn" && !b.when.IsAlways() {
 		effects = effects.With("on_error", "skip")
@@ -304,47 +304,47 @@ func (b *building) variable(name string, o settings.Option) error {
 
 var (
 	// startsWithCode matches a message that starts with a reply code.
-	coded = regexp.MustCompile(`^[45]\d\d[ -]`)
+	startsWithCode = regexp.MustCompile(`^[45]\d\d[ -]`)
 	// branchWithCode matches a conditional expression in which a branch starts with a reply code.
-	inner = regexp.MustCompile(`[:?] "[45]\d\d `)
+	branchWithCode = regexp.MustCompile(`[:?] "[45]\d\d `)
 )
 
 // applyModifier converts o if it is an ACL modifier, and reports whether it was one.
-func (b *building) modify(o settings.Option) (bool, error) {
+func (b *stepBuilder) applyModifier(o settings.Option) (bool, error) {
 	if o.Name == "message" && b.Verb == "warn" { // the obsolete way to add a header
 		o.Name = "add_header"
 	}
 	switch o.Name {
 	case "message":
-		e, err := b.scope().string(o.Value)
+		e, err := b.scope().compileString(o.Value)
 		if err != nil {
 			b.note(o, migrate.Partly, err.Error()+"; the default reply text is used")
 			return true, nil
 		}
-		if inner.MatchString(e.Text) && b.step.Do != "accept" { // the reply code is known only at run time
+		if branchWithCode.MatchString(e.Text) && b.step.Do != "accept" { // the reply code is known only at run time
 			b.step.Verdict, b.step.Do = e, ""
 			break
 		}
-		b.step.Reply = reply(b.step.Do, e)
+		b.step.Reply = replyTemplate(b.step.Do, e)
 	case "endpass":
 		before := b.when
-		b.before, b.when = &before, migrate.Always()
+		b.beforeEndpass, b.when = &before, migrate.Always()
 	case "delay":
-		b.delay(o)
+		b.setDelay(o)
 	case "add_header":
-		for _, field := range strings.Split(strings.ReplaceAll(placed.ReplaceAllString(o.Value, ""), `\n`, "\n"), "\n") {
-			if e, err := b.scope().string(strings.TrimSpace(field)); err != nil {
+		for _, field := range strings.Split(strings.ReplaceAll(headerPosition.ReplaceAllString(o.Value, ""), `\n`, "\n"), "\n") {
+			if e, err := b.scope().compileString(strings.TrimSpace(field)); err != nil {
 				b.note(o, migrate.Partly, err.Error()+"; the header is not added")
 			} else if fieldName.MatchString(e.Template()) {
-				b.addTo("headers_add", e.Text)
+				b.appendEffect("headers_add", e.Text)
 			}
 		}
 	case "remove_header":
-		b.addTo("headers_remove", split(o.Value, ':')...)
+		b.appendEffect("headers_remove", split(o.Value, ':')...)
 	case "control":
-		b.control(o)
+		b.applyControl(o)
 	case "log_message", "logwrite", "log_reject_target":
-		b.took(o, "not needed: the log and the message history record the name of the rule instead")
+		b.noteConverted(o, "not needed: the log and the message history record the name of the rule instead")
 	case "continue", "queue":
 		b.note(o, migrate.LeftOut, migrate.NoEffect)
 	default:
@@ -355,19 +355,19 @@ func (b *building) modify(o settings.Option) (bool, error) {
 
 var (
 	// headerPosition matches the position prefix of add_header, such as :at_start:.
-	placed = regexp.MustCompile(`^:\w+:\s*`)
+	headerPosition = regexp.MustCompile(`^:\w+:\s*`)
 	// fieldName matches the start of a header field: a name and a colon, or a template expression.
 	fieldName = regexp.MustCompile(`^([!-9;-~]+:|\$\{)`)
 )
 
 // appendEffect appends texts to a list-valued key of the rule, such as headers_add.
-func (b *building) addTo(key string, texts ...string) {
+func (b *stepBuilder) appendEffect(key string, texts ...string) {
 	before, _ := b.step.Effects.Get(key).([]string)
 	b.step.Effects = without(b.step.Effects, key).With(key, append(before, texts...))
 }
 
 // setDelay converts the delay modifier, limiting it to one minute.
-func (b *building) delay(o settings.Option) {
+func (b *stepBuilder) setDelay(o settings.Option) {
 	d, err := time.ParseDuration(o.Value)
 	if err != nil {
 		b.note(o, migrate.LeftOut, "the delay is not a constant duration, so the reply is not delayed")
@@ -382,9 +382,9 @@ func (b *building) delay(o settings.Option) {
 
 // replyTemplate converts an ACL message to an SMTP reply template. It adds the default code for the action do,
 // unless the message is empty or starts with a literal code.
-func reply(do string, e migrate.Expression) string {
+func replyTemplate(do string, e migrate.Expression) string {
 	text := e.Template()
-	if text == "" || coded.MatchString(text) {
+	if text == "" || startsWithCode.MatchString(text) {
 		return text
 	}
 	if do == "defer" {
@@ -394,7 +394,7 @@ func reply(do string, e migrate.Expression) string {
 }
 
 // applyControl converts the control modifier.
-func (b *building) control(o settings.Option) {
+func (b *stepBuilder) applyControl(o settings.Option) {
 	word, _, _ := strings.Cut(o.Value, "/")
 	switch word {
 	case "submission":
@@ -404,7 +404,7 @@ func (b *building) control(o settings.Option) {
 				continue
 			}
 			if t, err := expansion.Parse(said.Value); err == nil {
-				if e, err := b.scope().list(hosts, migrate.Member("client.ip"), t); err == nil && strings.HasPrefix(e.Text, "client.ip in nets.") {
+				if e, err := b.scope().matchList(hosts, migrate.Member("client.ip"), t); err == nil && strings.HasPrefix(e.Text, "client.ip in nets.") {
 					s = s.With("from", strings.TrimPrefix(e.Text, "client.ip in nets."))
 				}
 			}
@@ -413,19 +413,19 @@ func (b *building) control(o settings.Option) {
 		if b.submission == nil || b.submission.Get("from") != nil && len(s) == 0 && !ofLogins {
 			b.submission = s
 		}
-		b.took(o, "listeners[].submission")
+		b.noteConverted(o, "listeners[].submission")
 	case "freeze":
 		hold := migrate.Row{{Name: "final", Value: "false"}} // holding mail does not accept it
 		if b.stage != "rcpt" {
 			hold = nil
 		}
-		if len(b.wrong) == 0 {
+		if len(b.failures) == 0 {
 			b.extra = append(b.extra, migrate.Step{Name: b.step.Name + " freeze", If: b.when, Do: "hold", Effects: hold, GoesOn: true})
 		}
 	case "fakereject", "fakedefer":
 		b.note(o, migrate.Partly, "the client receives a success reply instead of the fake error")
 	case "dmarc_disable_verify", "dkim_disable_verify", "no_enforce_sync", "enforce_sync", "no_delay_flush", "no_callout_flush", "queue_only", "no_multiline_responses":
-		b.took(o, "not needed: it does not affect which mail is accepted or how it is routed")
+		b.noteConverted(o, "not needed: it does not affect which mail is accepted or how it is routed")
 	default:
 		b.note(o, migrate.LeftOut, migrate.NoEffect)
 	}

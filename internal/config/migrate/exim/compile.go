@@ -23,7 +23,7 @@ type scope struct {
 }
 
 // globalVariables maps the Exim variables that mean the same in every context to policy expressions.
-var everywhere = map[string]string{
+var globalVariables = map[string]string{
 	"local_part": "rcpt.local", "domain": "rcpt.domain", "local_part_data": "rcpt.local", "domain_data": "rcpt.domain", "original_local_part": "rcpt.local", "original_domain": "rcpt.domain",
 	"sender_address": "sender.address", "sender_address_domain": "sender.domain", "sender_address_local_part": "sender.local",
 	"sender_host_address": "string(client.ip)", "sender_host_name": "client.name", "sender_helo_name": "client.helo",
@@ -33,28 +33,28 @@ var everywhere = map[string]string{
 }
 
 // compile converts a parsed expansion to a string expression.
-func (s scope) text(t expansion.Text) (migrate.Expression, error) {
+func (s scope) compile(t expansion.Text) (migrate.Expression, error) {
 	parts := make([]migrate.Expression, len(t))
 	for i, n := range t {
 		var err error
-		if parts[i], err = s.node(n); err != nil {
+		if parts[i], err = s.compileNode(n); err != nil {
 			return migrate.Expression{}, err
 		}
 	}
-	return migrate.Join(whole(grouped(parts))...), nil
+	return migrate.Join(mergeAddresses(mergeCaptures(parts))...), nil
 }
 
 // captureCall matches the replaceMatches call that extracts a capture group.
-var group = regexp.MustCompile(`^(.*\.replaceMatches\(.*, )"([^"\\]*\$\d[^"\\]*)"\)$`)
+var captureCall = regexp.MustCompile(`^(.*\.replaceMatches\(.*, )"([^"\\]*\$\d[^"\\]*)"\)$`)
 
 // mergeCaptures merges adjacent captures of the same match, and any literal between them, into one
 // replaceMatches call.
-func grouped(parts []migrate.Expression) []migrate.Expression {
+func mergeCaptures(parts []migrate.Expression) []migrate.Expression {
 	var list []migrate.Expression
 	for _, e := range parts {
-		next := group.FindStringSubmatch(e.Text)
+		next := captureCall.FindStringSubmatch(e.Text)
 		for back := 1; next != nil && back <= 2 && back <= len(list); back++ {
-			before := group.FindStringSubmatch(list[len(list)-back].Text)
+			before := captureCall.FindStringSubmatch(list[len(list)-back].Text)
 			between := ""
 			if back == 2 {
 				var ok bool
@@ -74,7 +74,7 @@ func grouped(parts []migrate.Expression) []migrate.Expression {
 }
 
 // mergeAddresses replaces each sequence X.local, "@", X.domain in parts with X.address.
-func whole(parts []migrate.Expression) []migrate.Expression {
+func mergeAddresses(parts []migrate.Expression) []migrate.Expression {
 	var list []migrate.Expression
 	for i := 0; i < len(parts); i++ {
 		if i+2 < len(parts) && parts[i+1].Text == `"@"` {
@@ -91,41 +91,41 @@ func whole(parts []migrate.Expression) []migrate.Expression {
 }
 
 // compileString parses an Exim expansion and converts it to a string expression.
-func (s scope) string(value string) (migrate.Expression, error) {
+func (s scope) compileString(value string) (migrate.Expression, error) {
 	t, err := expansion.Parse(value)
 	if err != nil {
 		return migrate.Expression{}, err
 	}
-	return s.text(t)
+	return s.compile(t)
 }
 
 // compileNode converts one node of an expansion to a string expression.
-func (s scope) node(n expansion.Node) (migrate.Expression, error) {
+func (s scope) compileNode(n expansion.Node) (migrate.Expression, error) {
 	switch n.Kind {
 	case expansion.Literal:
 		return migrate.Text(n.Text), nil
 	case expansion.Variable:
-		return s.variable(n.Name)
+		return s.compileVariable(n.Name)
 	case expansion.Operator:
-		return s.operator(n)
+		return s.compileOperator(n)
 	case expansion.Choice:
-		return s.choice(n)
+		return s.compileIf(n)
 	}
-	return s.item(n)
+	return s.compileItem(n)
 }
 
 // compileVariable returns the expression for the Exim variable $name.
-func (s scope) variable(name string) (migrate.Expression, error) {
+func (s scope) compileVariable(name string) (migrate.Expression, error) {
 	if e, ok := s.names[name]; ok {
 		return e, nil
 	}
-	if e, ok := s.set[name]; ok {
+	if e, ok := s.knownVars[name]; ok {
 		return e, nil
 	}
 	if text := s.data[name]; text != nil {
 		return text(), nil
 	}
-	if err := s.unset[name]; err != nil {
+	if err := s.failedVars[name]; err != nil {
 		return migrate.Expression{}, fmt.Errorf("$%s is set by an expression that cannot be converted: %w", name, err)
 	}
 	if name == "value" && s.value.Text != "" {
@@ -136,9 +136,9 @@ func (s scope) variable(name string) (migrate.Expression, error) {
 	}
 	switch name {
 	case "primary_hostname", "smtp_active_hostname", "qualify_domain", "qualify_recipient":
-		return s.host(name), nil
+		return s.hostnameOption(name), nil
 	case "spam_score", "spam_score_int", "spam_action", "spam_report":
-		return s.spamResult(name)
+		return s.spamVariable(name)
 	case "received_port", "interface_port":
 		return s.receivedPort(), nil
 	case "received_ip_address", "interface_address":
@@ -148,7 +148,7 @@ func (s scope) variable(name string) (migrate.Expression, error) {
 	case "home":
 		return s.result.Home(), nil
 	case "malware_name":
-		filter, err := s.scanner("av_scanner", "clamav", "clamd", "")
+		filter, err := s.addScanner("av_scanner", "clamav", "clamd", "")
 		return migrate.Member("filters." + filter + ".found"), err
 	case "tls_in_cipher", "tls_cipher":
 		return migrate.Choice(migrate.Member("client.tls"), migrate.Text("TLS"), migrate.Text("")), nil
@@ -160,7 +160,7 @@ func (s scope) variable(name string) (migrate.Expression, error) {
 	if strings.HasPrefix(name, "acl_m") || strings.HasPrefix(name, "acl_c") {
 		return migrate.Member("vars." + varName(name)), nil
 	}
-	if e, ok := everywhere[name]; ok && e != `""` {
+	if e, ok := globalVariables[name]; ok && e != `""` {
 		return migrate.Member(e), nil
 	}
 	return migrate.Expression{}, fmt.Errorf("the variable $%s has no equivalent", name)
@@ -172,7 +172,7 @@ func varName(name string) string {
 }
 
 // compileOperator converts ${name:text}.
-func (s scope) operator(n expansion.Node) (migrate.Expression, error) {
+func (s scope) compileOperator(n expansion.Node) (migrate.Expression, error) {
 	t := n.Arguments[0]
 	if len(t) == 1 && t[0].Kind == expansion.Variable && expansion.IsField(t[0].Name) && strings.EqualFold(t[0].Name[strings.IndexByte(t[0].Name, '_')+1:], "from") {
 		switch n.Name {
@@ -184,7 +184,7 @@ func (s scope) operator(n expansion.Node) (migrate.Expression, error) {
 			return migrate.Member("from.local"), nil
 		}
 	}
-	e, err := s.text(t)
+	e, err := s.compile(t)
 	if err != nil {
 		return e, err
 	}
@@ -215,23 +215,23 @@ func (s scope) operator(n expansion.Node) (migrate.Expression, error) {
 
 // compileBranches converts the optional {yes}{no} arguments of an item, which start at index from. They
 // default to $value and the empty string.
-func (s scope) branches(n expansion.Node, from int, yes scope) (then, otherwise migrate.Expression, err error) {
+func (s scope) compileBranches(n expansion.Node, from int, yes scope) (then, otherwise migrate.Expression, err error) {
 	then, otherwise = yes.value, migrate.Text("")
 	if len(n.Arguments) > from {
-		if then, err = yes.text(n.Arguments[from]); err != nil {
+		if then, err = yes.compile(n.Arguments[from]); err != nil {
 			return
 		}
 	}
 	if len(n.Arguments) > from+1 {
-		otherwise, err = s.text(n.Arguments[from+1])
+		otherwise, err = s.compile(n.Arguments[from+1])
 	}
 	return
 }
 
 // compileIf converts ${if condition {yes}{no}}. A forced failure becomes the empty string, which means no
 // change or no match where it is used.
-func (s scope) choice(n expansion.Node) (migrate.Expression, error) {
-	c, groups, err := s.condition(n.Condition)
+func (s scope) compileIf(n expansion.Node) (migrate.Expression, error) {
+	c, groups, err := s.compileCondition(n.Condition)
 	if err != nil {
 		return c, err
 	}
@@ -243,35 +243,35 @@ func (s scope) choice(n expansion.Node) (migrate.Expression, error) {
 	if len(n.Arguments) == 0 {
 		return migrate.Choice(c, migrate.Text("true"), migrate.Text("")), nil
 	}
-	then, otherwise, err := s.branches(n, 0, yes)
+	then, otherwise, err := s.compileBranches(n, 0, yes)
 	if err != nil {
 		return c, err
 	}
-	return shorter(c, then, otherwise), nil
+	return simplifyChoice(c, then, otherwise), nil
 }
 
 // lookupGet matches an expression that starts with an exact-key lookup.
-var call = regexp.MustCompile(`^lookups\.\w+\.get\(`)
+var lookupGet = regexp.MustCompile(`^lookups\.\w+\.get\(`)
 
 // simplifyChoice returns "c ? then : otherwise", written as a lookup with a default value if c only tests that
 // the lookup then has a result.
-func shorter(c, then, otherwise migrate.Expression) migrate.Expression {
-	if call.MatchString(then.Text) && c.Text == then.Text+` != ""` {
+func simplifyChoice(c, then, otherwise migrate.Expression) migrate.Expression {
+	if lookupGet.MatchString(then.Text) && c.Text == then.Text+` != ""` {
 		return withDefault(then, otherwise)
 	}
 	return migrate.Choice(c, then, otherwise)
 }
 
 // withDefault adds otherwise to a lookup call as the value to return if there is no match.
-func withDefault(question, otherwise migrate.Expression) migrate.Expression {
+func withDefault(lookup, otherwise migrate.Expression) migrate.Expression {
 	if text, ok := otherwise.Constant(); ok && text == "" {
-		return question
+		return lookup
 	}
-	return migrate.Member(strings.TrimSuffix(question.Text, ")") + ", " + otherwise.Text + ")")
+	return migrate.Member(strings.TrimSuffix(lookup.Text, ")") + ", " + otherwise.Text + ")")
 }
 
 // compileItem converts ${name{…}{…}}.
-func (s scope) item(n expansion.Node) (migrate.Expression, error) {
+func (s scope) compileItem(n expansion.Node) (migrate.Expression, error) {
 	wrong := func(why string) (migrate.Expression, error) {
 		return migrate.Expression{}, fmt.Errorf("${%s…} %s", n.Name, why)
 	}
@@ -280,10 +280,10 @@ func (s scope) item(n expansion.Node) (migrate.Expression, error) {
 	}
 	switch n.Name {
 	case "lookup":
-		return s.lookup(n)
+		return s.compileLookup(n)
 	case "sg":
 		if len(n.Arguments) == 3 {
-			return s.substitute(n)
+			return s.compileSubstitution(n)
 		}
 	case "env":
 		name, ok := constant(n.Arguments[0])
@@ -292,10 +292,10 @@ func (s scope) item(n expansion.Node) (migrate.Expression, error) {
 		}
 		yes := s
 		yes.value = migrate.Member("env." + name)
-		then, _, err := s.branches(n, 1, yes)
+		then, _, err := s.compileBranches(n, 1, yes)
 		return then, err
 	case "extract":
-		return s.extract(n)
+		return s.compileExtract(n)
 	}
 	return wrong("cannot be converted")
 }
@@ -321,8 +321,8 @@ func goPattern(p string) (string, error) {
 
 // compileSubstitution converts ${sg{text}{pattern}{replacement}}. Exim expands the replacement again for each
 // match.
-func (s scope) substitute(n expansion.Node) (migrate.Expression, error) {
-	subject, err := s.text(n.Arguments[0])
+func (s scope) compileSubstitution(n expansion.Node) (migrate.Expression, error) {
+	subject, err := s.compile(n.Arguments[0])
 	if err != nil {
 		return subject, err
 	}
@@ -343,7 +343,7 @@ func (s scope) substitute(n expansion.Node) (migrate.Expression, error) {
 	}
 	again := s
 	again.groups = func(i int) migrate.Expression { return migrate.Text("$" + strconv.Itoa(i)) }
-	with, err := again.string(replacement)
+	with, err := again.compileString(replacement)
 	if err != nil {
 		return subject, err
 	}
@@ -357,45 +357,45 @@ func (s scope) substitute(n expansion.Node) (migrate.Expression, error) {
 }
 
 // compileExtract converts ${extract{number}{separators}{text}} and ${extract{key}{text}}.
-func (s scope) extract(n expansion.Node) (migrate.Expression, error) {
+func (s scope) compileExtract(n expansion.Node) (migrate.Expression, error) {
 	if number, ok := constant(n.Arguments[0]); ok && len(n.Arguments) >= 3 {
 		i, err := strconv.Atoi(number)
 		separator, known := constant(n.Arguments[1])
 		if err != nil || i < 1 || !known || separator == "" {
 			return migrate.Expression{}, fmt.Errorf("${extract{%s}…} cannot be converted", number)
 		}
-		e, err := s.text(n.Arguments[2])
+		e, err := s.compile(n.Arguments[2])
 		if err != nil {
 			return e, err
 		}
 		field := migrate.Join(e, migrate.Text(strings.Repeat(separator[:1], i))).Call("split", migrate.Text(separator[:1])).Index(i - 1)
 		yes := s
 		yes.value = field
-		then, _, err := s.branches(n, 3, yes)
+		then, _, err := s.compileBranches(n, 3, yes)
 		return then, err
 	}
 	if len(n.Arguments) < 2 {
 		return migrate.Expression{}, fmt.Errorf("${extract…} is missing an argument")
 	}
-	key, err := s.text(n.Arguments[0])
+	key, err := s.compile(n.Arguments[0])
 	if err != nil {
 		return key, err
 	}
-	from, err := s.text(n.Arguments[1])
+	from, err := s.compile(n.Arguments[1])
 	if err != nil {
 		return key, err
 	}
 	name, isEnv := strings.CutPrefix(from.Text, "env.")
 	if !isEnv || strings.ContainsAny(name, " (") {
-		return s.pair(n, key, from)
+		return s.compileExtractKey(n, key, from)
 	}
 	table := s.result.Lookup(name, migrate.Row{}.With("pairs", "${env."+name+"}"))
-	return s.found(n, 2, table.Call("get", key), present(table, key))
+	return s.compileLookupBranches(n, 2, table.Call("get", key), hasExactKey(table, key))
 }
 
 // compileExtractKey converts ${extract{key}{text}}, where text holds space-separated key=value or key="a
 // value" pairs.
-func (s scope) pair(n expansion.Node, key, from migrate.Expression) (migrate.Expression, error) {
+func (s scope) compileExtractKey(n expansion.Node, key, from migrate.Expression) (migrate.Expression, error) {
 	name, known := key.Constant()
 	if !known {
 		return key, errors.New("${extract…} cannot be converted because its key is not constant")
@@ -403,7 +403,7 @@ func (s scope) pair(n expansion.Node, key, from migrate.Expression) (migrate.Exp
 	pattern := `(?is)^(?:[^\s="]+\s*=\s*(?:"[^"]*"|[^\s"]*)\s+|\s)*?` + regexp.QuoteMeta(strings.TrimSpace(name)) + `\s*=\s*(?:"([^"]*)"|(\S*)).*$|^.*$`
 	yes := s
 	yes.value = from.Call("replaceMatches", migrate.Text(pattern), migrate.Text("$1$2"))
-	then, otherwise, err := s.branches(n, 2, yes)
+	then, otherwise, err := s.compileBranches(n, 2, yes)
 	if err != nil || len(n.Arguments) == 2 {
 		return then, err
 	}
@@ -412,10 +412,10 @@ func (s scope) pair(n expansion.Node, key, from migrate.Expression) (migrate.Exp
 
 // compileLookupBranches converts the {yes}{no} arguments of a lookup, given its result and the condition is
 // that it found a match.
-func (s scope) found(n expansion.Node, from int, answer, is migrate.Expression) (migrate.Expression, error) {
+func (s scope) compileLookupBranches(n expansion.Node, from int, answer, is migrate.Expression) (migrate.Expression, error) {
 	yes := s
 	yes.value = answer
-	then, otherwise, err := s.branches(n, from, yes)
+	then, otherwise, err := s.compileBranches(n, from, yes)
 	switch {
 	case err != nil:
 		return answer, err

@@ -10,11 +10,11 @@ import (
 )
 
 // falseValues lists the strings that Exim treats as false.
-var falsehoods = []string{"", "0", "no", "false"}
+var falseValues = []string{"", "0", "no", "false"}
 
 // isTrue reports whether Exim treats text as true.
 func isTrue(text string) bool {
-	for _, f := range falsehoods {
+	for _, f := range falseValues {
 		if strings.EqualFold(strings.TrimSpace(text), f) {
 			return false
 		}
@@ -23,7 +23,7 @@ func isTrue(text string) bool {
 }
 
 // compileBool converts an expansion to a condition, as Exim's "condition" option interprets it.
-func (s scope) truth(t expansion.Text) (migrate.Expression, error) {
+func (s scope) compileBool(t expansion.Text) (migrate.Expression, error) {
 	if text, ok := constant(t); ok {
 		if isTrue(text) {
 			return migrate.Always(), nil
@@ -32,7 +32,7 @@ func (s scope) truth(t expansion.Text) (migrate.Expression, error) {
 	}
 	if len(t) == 1 && t[0].Kind == expansion.Choice {
 		n := t[0]
-		c, groups, err := s.condition(n.Condition)
+		c, groups, err := s.compileCondition(n.Condition)
 		if err != nil {
 			return c, err
 		}
@@ -42,24 +42,24 @@ func (s scope) truth(t expansion.Text) (migrate.Expression, error) {
 		}
 		then, otherwise := migrate.Always(), migrate.Never()
 		if len(n.Arguments) > 0 {
-			if then, err = yes.truth(n.Arguments[0]); err != nil {
+			if then, err = yes.compileBool(n.Arguments[0]); err != nil {
 				return c, err
 			}
 		}
 		if len(n.Arguments) > 1 {
-			if otherwise, err = s.truth(n.Arguments[1]); err != nil {
+			if otherwise, err = s.compileBool(n.Arguments[1]); err != nil {
 				return c, err
 			}
 		}
 		return migrate.Or(migrate.And(c, then), migrate.And(migrate.Not(c), otherwise)), nil
 	}
-	e, err := s.text(t)
+	e, err := s.compile(t)
 	if err != nil {
 		return e, err
 	}
 	return migrate.Test(e, isTrue, func(e migrate.Expression) migrate.Expression {
-		list := make([]migrate.Expression, len(falsehoods))
-		for i, f := range falsehoods {
+		list := make([]migrate.Expression, len(falseValues))
+		for i, f := range falseValues {
 			list[i] = migrate.Text(f)
 		}
 		return migrate.Not(migrate.Relation(e, "in", migrate.List(list...)))
@@ -68,14 +68,14 @@ func (s scope) truth(t expansion.Text) (migrate.Expression, error) {
 
 // compileCondition converts the condition of ${if …}. For a match condition, groups returns the expressions
 // for $1, $2 and so on.
-func (s scope) condition(c *expansion.Condition) (e migrate.Expression, groups func(int) migrate.Expression, err error) {
+func (s scope) compileCondition(c *expansion.Condition) (e migrate.Expression, groups func(int) migrate.Expression, err error) {
 	if len(c.Inner) > 0 {
 		e = migrate.Always()
 		if c.Name == "or" {
 			e = migrate.Never()
 		}
 		for _, inner := range c.Inner {
-			one, _, err := s.condition(inner)
+			one, _, err := s.compileCondition(inner)
 			if err != nil {
 				return e, nil, err
 			}
@@ -86,9 +86,9 @@ func (s scope) condition(c *expansion.Condition) (e migrate.Expression, groups f
 			}
 		}
 	} else if c.Name == "match" {
-		e, groups, err = s.match(c)
+		e, groups, err = s.compileMatch(c)
 	} else {
-		e, err = s.simple(c)
+		e, err = s.compileSimpleCondition(c)
 	}
 	if err == nil && c.Not {
 		e = migrate.Not(e)
@@ -97,14 +97,14 @@ func (s scope) condition(c *expansion.Condition) (e migrate.Expression, groups f
 }
 
 // compileMatch converts a match{subject}{pattern} condition. groups returns the expressions for its captures.
-func (s scope) match(c *expansion.Condition) (e migrate.Expression, groups func(int) migrate.Expression, err error) {
-	if answer, rest, ok := s.inFile(c.Arguments[0], c.Arguments[1]); ok {
+func (s scope) compileMatch(c *expansion.Condition) (e migrate.Expression, groups func(int) migrate.Expression, err error) {
+	if answer, rest, ok := s.recognizeFileMatch(c.Arguments[0], c.Arguments[1]); ok {
 		if rest != "" {
 			return answer.Call("matches", migrate.Text("^"+rest)), nil, nil
 		}
 		return migrate.Relation(answer, "!=", migrate.Text("")), func(int) migrate.Expression { return answer }, nil
 	}
-	subject, err := s.text(c.Arguments[0])
+	subject, err := s.compile(c.Arguments[0])
 	if err != nil {
 		return subject, nil, err
 	}
@@ -121,28 +121,28 @@ func (s scope) match(c *expansion.Condition) (e migrate.Expression, groups func(
 }
 
 // compileSimpleCondition converts any condition other than and, or and match.
-func (s scope) simple(c *expansion.Condition) (migrate.Expression, error) {
+func (s scope) compileSimpleCondition(c *expansion.Condition) (migrate.Expression, error) {
 	if len(c.Arguments) == 0 {
 		return migrate.Expression{}, fmt.Errorf("the condition %s cannot be converted", c.Name)
 	}
 	if c.Name == "eq" && len(c.Arguments[1]) == 0 {
-		if takes, ok := s.takesMail(c.Arguments[0]); ok {
+		if takes, ok := s.recognizeMXCheck(c.Arguments[0]); ok {
 			return migrate.Not(takes), nil
 		}
 	}
 	if path, known := constant(c.Arguments[0]); c.Name == "exists" && known {
-		return s.exists(strings.TrimSpace(path)), nil
+		return s.fileExists(strings.TrimSpace(path)), nil
 	}
 	if bound, known := constant(c.Arguments[len(c.Arguments)-1]); known && c.Name == "<" && bound == "0" && isVariable(c.Arguments[0], "local_user_uid") {
 		return migrate.Never(), nil // user IDs are never negative
 	}
 	if c.Name == "bool" || c.Name == "bool_lax" {
-		return s.truth(c.Arguments[0])
+		return s.compileBool(c.Arguments[0])
 	}
 	if strings.HasPrefix(c.Name, "match_") || c.Name == "inlist" || c.Name == "inlisti" {
-		return s.member(c)
+		return s.compileMembership(c)
 	}
-	a, err := s.text(c.Arguments[0])
+	a, err := s.compile(c.Arguments[0])
 	if err != nil {
 		return a, err
 	}
@@ -158,7 +158,7 @@ func (s scope) simple(c *expansion.Condition) (migrate.Expression, error) {
 	if len(c.Arguments) < 2 {
 		return a, fmt.Errorf("the condition %s cannot be converted", c.Name)
 	}
-	b, err := s.text(c.Arguments[1])
+	b, err := s.compile(c.Arguments[1])
 	if err != nil {
 		return b, err
 	}
@@ -168,9 +168,9 @@ func (s scope) simple(c *expansion.Condition) (migrate.Expression, error) {
 	case "eqi":
 		return equal(lower(a), lower(b)), nil
 	case "=", "==":
-		return migrate.Relation(number(a), "==", number(b)), nil
+		return migrate.Relation(toNumber(a), "==", toNumber(b)), nil
 	case "<", ">", "<=", ">=":
-		return migrate.Relation(number(a), c.Name, number(b)), nil
+		return migrate.Relation(toNumber(a), c.Name, toNumber(b)), nil
 	}
 	return a, fmt.Errorf("the condition %s cannot be converted", c.Name)
 }
@@ -182,12 +182,12 @@ func isVariable(t expansion.Text, name string) bool {
 
 // fileExists returns a constant condition for whether path exists at import time, and records that assumption
 // for the report.
-func (s scope) exists(path string) migrate.Expression {
+func (s scope) fileExists(path string) migrate.Expression {
 	_, err := os.Stat(path)
-	if s.there == nil {
-		s.there = map[string]bool{}
+	if s.fileChecks == nil {
+		s.fileChecks = map[string]bool{}
 	}
-	s.there[path] = err == nil
+	s.fileChecks[path] = err == nil
 	if err == nil {
 		return migrate.Always()
 	}
@@ -217,7 +217,7 @@ func lower(e migrate.Expression) migrate.Expression {
 }
 
 // toNumber converts a string expression to a numeric one. A literal may have the suffix K, M or G.
-func number(e migrate.Expression) migrate.Expression {
+func toNumber(e migrate.Expression) migrate.Expression {
 	if text, ok := e.Constant(); ok {
 		text = strings.TrimSpace(text)
 		for suffix, zeros := range map[string]int{"K": 1 << 10, "M": 1 << 20, "G": 1 << 30} {
@@ -234,26 +234,26 @@ func number(e migrate.Expression) migrate.Expression {
 }
 
 // compileMembership converts the match_* and inlist conditions, which search a list.
-func (s scope) member(c *expansion.Condition) (migrate.Expression, error) {
-	a, err := s.text(c.Arguments[0])
+func (s scope) compileMembership(c *expansion.Condition) (migrate.Expression, error) {
+	a, err := s.compile(c.Arguments[0])
 	if err != nil {
 		return a, err
 	}
 	switch c.Name {
 	case "match_domain":
-		return s.list(domains, a, c.Arguments[1])
+		return s.matchList(domains, a, c.Arguments[1])
 	case "match_local_part":
-		return s.list(localParts, a, c.Arguments[1])
+		return s.matchList(localParts, a, c.Arguments[1])
 	case "match_address":
-		return s.list(addresses, a, c.Arguments[1])
+		return s.matchList(addresses, a, c.Arguments[1])
 	case "match_ip":
-		if a.Text == everywhere["sender_host_address"] { // a DSN has no client, and "" is not a valid IP address
-			return s.list(hosts, valueOf(a), c.Arguments[1])
+		if a.Text == globalVariables["sender_host_address"] { // a DSN has no client, and "" is not a valid IP address
+			return s.matchList(hosts, typedValue(a), c.Arguments[1])
 		}
-		return s.list(hosts, migrate.Function("ip", a), c.Arguments[1])
+		return s.matchList(hosts, migrate.Function("ip", a), c.Arguments[1])
 	}
-	separator, rest := separated(c.Arguments[1])
-	list, err := s.text(rest)
+	separator, rest := cutSeparator(c.Arguments[1])
+	list, err := s.compile(rest)
 	if err != nil {
 		return list, err
 	}
@@ -264,7 +264,7 @@ func (s scope) member(c *expansion.Condition) (migrate.Expression, error) {
 		}
 		return migrate.Relation(a, "in", migrate.List(members...)), nil
 	}
-	members, separator := blankSeparated(list, separator)
+	members, separator := unwrapSpaceSeparated(list, separator)
 	one := migrate.Member("x").Call("trim")
 	if c.Name == "inlisti" {
 		one, a = lower(one), lower(a)
@@ -274,7 +274,7 @@ func (s scope) member(c *expansion.Condition) (migrate.Expression, error) {
 
 // unwrapSpaceSeparated recognizes an expression that turns a space-separated string into an Exim list, and
 // returns that string and a space. Otherwise it returns its arguments unchanged.
-func blankSeparated(e migrate.Expression, separator byte) (migrate.Expression, byte) {
+func unwrapSpaceSeparated(e migrate.Expression, separator byte) (migrate.Expression, byte) {
 	for _, blanks := range []string{`" +"`, `" "`, `r"\s+"`, `"[ ]+"`} {
 		for _, method := range []string{"replaceMatches", "replace"} {
 			if inner, ok := strings.CutSuffix(e.Text, "."+method+"("+blanks+`, "`+string(separator)+`")`); ok {

@@ -29,18 +29,18 @@ type conversion struct {
 	file   *settings.File
 	result *migrate.Result
 	// knownVars holds the ACL variables whose values can be inlined.
-	set map[string]migrate.Expression
+	knownVars map[string]migrate.Expression
 	// failedVars holds the error for each ACL variable whose value cannot be converted.
-	unset map[string]error
+	failedVars map[string]error
 	// submission holds the settings from "control = submission", or nil if it is not used.
 	submission migrate.Row
 	// senders is the expression for the users who may send from an address.
-	senders migrate.Expression
-	told    map[settings.Line]bool
+	senders  migrate.Expression
+	reported map[settings.Line]bool
 	// skippedDrivers holds the routers and transports whose options need no report lines of their own.
-	lost map[settings.Line]bool
+	skippedDrivers map[settings.Line]bool
 	// fileChecks records, for each path that a condition tests, whether it existed at import time.
-	there map[string]bool
+	fileChecks map[string]bool
 	// data holds $domain_data and $local_part_data, if the current router obtains them from a lookup.
 	data map[string]func() migrate.Expression
 	// owners maps each option line to the name of its driver or the verb of its ACL statement.
@@ -55,24 +55,24 @@ func Convert(s Source) (*migrate.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &conversion{Source: s, file: f, result: &migrate.Result{}, set: map[string]migrate.Expression{}, unset: map[string]error{}, told: map[settings.Line]bool{}, there: map[string]bool{}, lost: map[settings.Line]bool{}}
-	c.owners = owners(f)
-	c.general()
-	c.logins()
-	c.acls()
-	c.listeners()
-	c.programs()
-	c.rewrites()
-	c.transports()
-	c.routers()
-	c.retries()
-	c.rest()
+	c := &conversion{Source: s, file: f, result: &migrate.Result{}, knownVars: map[string]migrate.Expression{}, failedVars: map[string]error{}, reported: map[settings.Line]bool{}, fileChecks: map[string]bool{}, skippedDrivers: map[settings.Line]bool{}}
+	c.owners = lineOwners(f)
+	c.convertGeneral()
+	c.convertAuthenticators()
+	c.convertACLs()
+	c.convertListeners()
+	c.addLocalListener()
+	c.convertRewrites()
+	c.convertTransports()
+	c.convertRouters()
+	c.convertRetries()
+	c.reportUnconverted()
 	return c.result, nil
 }
 
 // lineOwners maps each option line to the name of its router or transport, or to the verb of its ACL
 // statement.
-func owners(f *settings.File) map[settings.Line]string {
+func lineOwners(f *settings.File) map[settings.Line]string {
 	all := map[settings.Line]string{}
 	for _, d := range slices.Concat(f.Drivers["routers"], f.Drivers["transports"]) {
 		for _, o := range d.Options {
@@ -96,19 +96,19 @@ func (c *conversion) note(o settings.Option, fate migrate.Fate, why string) {
 	if o.File == "" {
 		o.Line = settings.Line{Text: o.Name, File: c.Path, No: 1}
 	}
-	c.told[o.Line] = true
+	c.reported[o.Line] = true
 	c.result.Note(migrate.Line{File: o.File, Line: o.No, What: o.Text, Fate: fate, Why: why, Of: c.owners[o.Line]})
 }
 
 // noteConverted reports an option as fully converted, unless it is unset or already reported.
-func (c *conversion) took(o settings.Option, why string) {
-	if o.File != "" && !c.told[o.Line] {
+func (c *conversion) noteConverted(o settings.Option, why string) {
+	if o.File != "" && !c.reported[o.Line] {
 		c.note(o, migrate.Taken, why)
 	}
 }
 
 // defaultScope returns a scope without context-specific variables.
-func (c *conversion) here() scope { return scope{conversion: c} }
+func (c *conversion) defaultScope() scope { return scope{conversion: c} }
 
 // option returns the value of a main option and whether it is set.
 func (c *conversion) option(name string) (string, bool) {
@@ -118,15 +118,15 @@ func (c *conversion) option(name string) (string, bool) {
 
 // hostnameOption returns an expression for an option such as qualify_domain, which defaults to the server's
 // host name.
-func (c *conversion) host(name string) migrate.Expression {
+func (c *conversion) hostnameOption(name string) migrate.Expression {
 	value, set := c.option(name)
 	if name == "primary_hostname" && !set {
 		return migrate.Member("hostname")
 	}
 	if !set {
-		return c.host("primary_hostname")
+		return c.hostnameOption("primary_hostname")
 	}
-	e, err := c.here().string(value)
+	e, err := c.defaultScope().compileString(value)
 	if err != nil || c.result.Sections.Get("hostname") == e.Template() {
 		return migrate.Member("hostname")
 	}
@@ -134,10 +134,10 @@ func (c *conversion) host(name string) migrate.Expression {
 }
 
 // qualifyDomain returns the domain that is appended to unqualified recipients.
-func (c *conversion) domain() string {
+func (c *conversion) qualifyDomain() string {
 	for _, name := range []string{"qualify_recipient", "qualify_domain"} {
 		if value, ok := c.option(name); ok {
-			if e, err := c.here().string(value); err == nil {
+			if e, err := c.defaultScope().compileString(value); err == nil {
 				if text, known := e.Constant(); known {
 					return text
 				}
@@ -149,13 +149,13 @@ func (c *conversion) domain() string {
 }
 
 // convertGeneral converts the node-wide settings: host name, postmaster, TLS, frozen messages and limits.
-func (c *conversion) general() {
+func (c *conversion) convertGeneral() {
 	name := c.Hostname
 	for _, option := range []string{"primary_hostname", "smtp_active_hostname"} {
 		if o, ok := settings.Get(c.file.Main, option); ok {
-			if e, err := c.here().string(o.Value); err == nil {
+			if e, err := c.defaultScope().compileString(o.Value); err == nil {
 				name = e.Template()
-				c.took(o, "hostname")
+				c.noteConverted(o, "hostname")
 			} else {
 				c.note(o, migrate.LeftOut, err.Error())
 			}
@@ -165,37 +165,37 @@ func (c *conversion) general() {
 	c.result.Sections = r
 	domain := name
 	if o, ok := settings.Get(c.file.Main, "qualify_domain"); ok {
-		if e, err := c.here().string(o.Value); err == nil {
+		if e, err := c.defaultScope().compileString(o.Value); err == nil {
 			domain = strings.ReplaceAll(e.Template(), "${hostname}", name)
 		}
 	}
 	r = r.With("postmaster", "postmaster@"+domain)
 	for _, option := range []string{"qualify_domain", "qualify_recipient"} {
 		if o, ok := settings.Get(c.file.Main, option); ok {
-			c.took(o, "used in the postmaster address and to qualify addresses that have no domain")
+			c.noteConverted(o, "used in the postmaster address and to qualify addresses that have no domain")
 		}
 	}
 	if cert, ok := settings.Get(c.file.Main, "tls_certificate"); ok {
-		tls := migrate.Row{}.With("cert", c.onePath(cert))
-		c.took(cert, "tls.cert")
+		tls := migrate.Row{}.With("cert", c.staticPath(cert))
+		c.noteConverted(cert, "tls.cert")
 		key, there := settings.Get(c.file.Main, "tls_privatekey")
 		if !there {
 			key = cert
 		}
-		tls = tls.With("key", c.onePath(key))
-		c.took(key, "tls.key")
+		tls = tls.With("key", c.staticPath(key))
+		c.noteConverted(key, "tls.key")
 		for _, asked := range []string{"tls_verify_hosts", "tls_try_verify_hosts"} {
 			ca, has := settings.Get(c.file.Main, "tls_verify_certificates")
 			if o, ok := settings.Get(c.file.Main, asked); ok && has && o.Value != "" {
 				tls = tls.With("clients", ca.Value)
-				c.took(o, "tls.clients")
-				c.took(ca, "tls.clients")
+				c.noteConverted(o, "tls.clients")
+				c.noteConverted(ca, "tls.clients")
 				break
 			}
 		}
 		r = r.With("tls", tls)
 	}
-	if freeze := c.frozen(); len(freeze) > 0 {
+	if freeze := c.freezeSettings(); len(freeze) > 0 {
 		r = r.With("freeze", freeze)
 	}
 	limits := migrate.Row{}
@@ -204,13 +204,13 @@ func (c *conversion) general() {
 		if !ok || o.Value == "0" {
 			continue
 		}
-		e, err := c.here().string(o.Value)
+		e, err := c.defaultScope().compileString(o.Value)
 		if err != nil {
 			c.note(o, migrate.LeftOut, err.Error())
 			continue
 		}
-		limits = limits.With(l[1], size(e.Template()))
-		c.took(o, "limits."+l[1])
+		limits = limits.With(l[1], convertSize(e.Template()))
+		c.noteConverted(o, "limits."+l[1])
 	}
 	if len(limits) > 0 {
 		r = r.With("limits", limits)
@@ -220,11 +220,11 @@ func (c *conversion) general() {
 
 // staticPath returns the file that an option names. If the value is an expansion, it returns the last literal
 // path in it and reports that.
-func (c *conversion) onePath(o settings.Option) string {
+func (c *conversion) staticPath(o settings.Option) string {
 	if !strings.Contains(o.Value, "$") {
 		return o.Value
 	}
-	paths := lastPath.FindAllStringSubmatch(o.Value, -1)
+	paths := bracedPath.FindAllStringSubmatch(o.Value, -1)
 	if len(paths) == 0 {
 		c.note(o, migrate.Stricter, "the file name depends on the client and cannot be converted; set the file in the tls section")
 		return "/" + o.Name
@@ -235,22 +235,22 @@ func (c *conversion) onePath(o settings.Option) string {
 }
 
 // bracedPath matches a literal absolute path in braces.
-var lastPath = regexp.MustCompile(`\{\s*(/[^{}$\s]+)\s*\}`)
+var bracedPath = regexp.MustCompile(`\{\s*(/[^{}$\s]+)\s*\}`)
 
 // freezeSettings converts the timeouts for frozen messages.
-func (c *conversion) frozen() migrate.Row {
+func (c *conversion) freezeSettings() migrate.Row {
 	freeze := migrate.Row{}
 	for _, name := range []string{"ignore_bounce_errors_after", "timeout_frozen_after", "auto_thaw"} {
 		if o, ok := settings.Get(c.file.Main, name); ok && strings.Trim(o.Value, "0smhdw") != "" {
 			freeze = freeze.With(name, o.Value)
-			c.took(o, "freeze."+name)
+			c.noteConverted(o, "freeze."+name)
 		}
 	}
 	return freeze
 }
 
 // convertSize converts Exim's size suffixes K, M and G (powers of 1024) to KB, MB and GB.
-func size(text string) string {
+func convertSize(text string) string {
 	m := regexp.MustCompile(`^(\d+)([KkMmGg])$`).FindStringSubmatch(text)
 	if m == nil {
 		return text
@@ -259,7 +259,7 @@ func size(text string) string {
 }
 
 // notNeeded maps main options that need no further conversion to their explanation in the report.
-var silent = map[string]string{
+var notNeeded = map[string]string{
 	"exim_path": "quorumta is a single binary", "exim_user": "the user key sets the account that the node runs as", "exim_group": "the user key sets the account that the node runs as",
 	"spool_directory": "the queue is stored in the directory set by the data key", "log_file_path": "the log is written to standard error", "pid_file_path": "the service manager tracks the process, so there is no PID file",
 	"log_selector": "every step of a message is logged", "syslog_timestamp": "the log is written to standard error", "write_rejectlog": "the log is written to standard error",
@@ -278,22 +278,22 @@ var silent = map[string]string{
 }
 
 // ignoredDriverOptions lists the router and transport options that need no conversion.
-var ways = []string{
+var ignoredDriverOptions = []string{
 	"debug_print", "driver", "verify_only", "expn", "multi_domain", "delivery_date_add", "envelope_to_add", "return_path_add", "maildir_format",
 	"mode", "directory_mode", "mode_fail_narrower", "create_directory", "return_output", "return_fail_output", "log_output", "check_ancestor",
 	"retry_use_local_part", "same_domain_copy_routing", "repeat_use", "hosts_try_fastopen", "hosts_try_chunking", "hosts_try_prdr", "dnssec_request_domains", "group", "message_prefix", "message_suffix",
 }
 
 // routingOptions lists options that affect where mail is delivered.
-var leading = []string{
+var routingOptions = []string{
 	"system_filter", "hold_domains", "queue_only", "queue_domains", "queue_smtp_domains", "percent_hack_domains", "errors_to", "address_data",
 	"redirect_router", "pass_router", "fallback_hosts", "hosts", "widen_domains", "check_srv", "shadow_transport", "transport_filter", "return_path",
 }
 
 // reportIgnored reports an option that was not converted, with an outcome that reflects the consequence.
-func (c *conversion) without(o settings.Option) {
+func (c *conversion) reportIgnored(o settings.Option) {
 	switch {
-	case slices.Contains(leading, o.Name):
+	case slices.Contains(routingOptions, o.Name):
 		c.note(o, migrate.Elsewhere, migrate.NoEffect)
 	case strings.HasPrefix(o.Name, "acl_") && !strings.Contains(o.Name, "quit") || o.Name == "host_reject_connection" || o.Name == "helo_verify_hosts":
 		c.note(o, migrate.Open, "there is no equivalent setting"+migrate.ComesIn)
@@ -304,38 +304,38 @@ func (c *conversion) without(o settings.Option) {
 
 // reportUnconverted adds a report line for each option, list and section that has none yet, and for each file
 // whose existence was tested.
-func (c *conversion) rest() {
+func (c *conversion) reportUnconverted() {
 	for _, o := range c.file.Main {
 		switch {
-		case c.told[o.Line]:
-		case silent[o.Name] != "":
-			c.took(o, silent[o.Name])
+		case c.reported[o.Line]:
+		case notNeeded[o.Name] != "":
+			c.noteConverted(o, notNeeded[o.Name])
 		case o.Value == "" || o.Value == "false":
-			c.took(o, "not needed: the option is disabled, which is the default in quorumta")
+			c.noteConverted(o, "not needed: the option is disabled, which is the default in quorumta")
 		default:
-			c.without(o)
+			c.reportIgnored(o)
 		}
 	}
 	for _, l := range c.file.Lists {
-		if !c.told[l.Line] {
-			c.took(l, "not needed: no converted setting refers to this list")
+		if !c.reported[l.Line] {
+			c.noteConverted(l, "not needed: no converted setting refers to this list")
 		}
 	}
-	for _, path := range slices.Sorted(maps.Keys(c.there)) {
-		is := map[bool]string{true: "exists", false: "does not exist"}[c.there[path]]
+	for _, path := range slices.Sorted(maps.Keys(c.fileChecks)) {
+		is := map[bool]string{true: "exists", false: "does not exist"}[c.fileChecks[path]]
 		c.result.Note(migrate.Line{File: path, Line: 1, What: "exists", Fate: migrate.Partly, Why: "the file " + is + " at import time, and the generated rules assume that this does not change"})
 	}
 	for _, all := range c.file.Drivers {
 		for _, d := range all {
 			for _, o := range d.Options {
 				switch {
-				case c.told[o.Line] || c.lost[d.Line]:
+				case c.reported[o.Line] || c.skippedDrivers[d.Line]:
 				case o.Name == "verify" && o.Value == "false":
 					c.note(o, migrate.Partly, "the router is also used for address verification")
-				case slices.Contains(ways, o.Name) || o.Name == "verify":
-					c.took(o, "not needed: it does not affect routing")
+				case slices.Contains(ignoredDriverOptions, o.Name) || o.Name == "verify":
+					c.noteConverted(o, "not needed: it does not affect routing")
 				default:
-					c.without(o)
+					c.reportIgnored(o)
 				}
 			}
 		}

@@ -16,9 +16,9 @@ import (
 
 var (
 	// queryPrefix matches the start of a list item that is a database query.
-	queried = regexp.MustCompile(`^(mysql|pgsql|sqlite|ldapm?)\s*;\s*`)
+	queryPrefix = regexp.MustCompile(`^(mysql|pgsql|sqlite|ldapm?)\s*;\s*`)
 	// selectColumns captures the column list of a SELECT statement.
-	selected = regexp.MustCompile(`(?is)^\s*select\s+(.*?)(\sfrom\s|$)`)
+	selectColumns = regexp.MustCompile(`(?is)^\s*select\s+(.*?)(\sfrom\s|$)`)
 	// innermost matches a parenthesized or quoted part of a query, in which commas do not separate columns.
 	innermost = regexp.MustCompile(`\([^()]*\)|'[^']*'`)
 	// server matches host/database/user/password, with an optional socket path in parentheses after the host.
@@ -31,40 +31,40 @@ var (
 )
 
 // isQuery reports whether the lookup type how takes a query instead of a key and a file.
-func isQuery(how string) bool { return queried.MatchString(how + ";") }
+func isQuery(how string) bool { return queryPrefix.MatchString(how + ";") }
 
 // dbLookup is an SQL or LDAP query converted to a lookup and its key.
-type question struct {
+type dbLookup struct {
 	table, key migrate.Expression
 	// multiColumn is set if the query returns several columns, of which a lookup returns only the first.
-	wide bool
+	multiColumn bool
 }
 
 // compileQueryLookup converts ${lookup mysql{query}{yes}{no}} and the other query-style lookups.
-func (s scope) queryLookup(n expansion.Node) (migrate.Expression, error) {
-	q, err := s.question(n.How, n.Arguments[0])
+func (s scope) compileQueryLookup(n expansion.Node) (migrate.Expression, error) {
+	q, err := s.addQueryLookup(n.How, n.Arguments[0])
 	if err != nil {
 		return q.key, err
 	}
 	value := q.table.Call("get", q.key)
-	e, err := s.found(n, 1, value, present(q.table, q.key))
-	if err == nil && q.wide && strings.Contains(e.Text, value.Text) {
+	e, err := s.compileLookupBranches(n, 1, value, hasExactKey(q.table, q.key))
+	if err == nil && q.multiColumn && strings.Contains(e.Text, value.Text) {
 		err = errors.New("the query returns several columns, but a lookup can return only one")
 	}
 	return e, err
 }
 
 // addQueryLookup adds a lookup for the query t, whose lookup type is how.
-func (s scope) question(how string, t expansion.Text) (q question, err error) {
-	text, key, err := s.marked(t, false)
+func (s scope) addQueryLookup(how string, t expansion.Text) (q dbLookup, err error) {
+	text, key, err := s.parameterizeQuery(t, false)
 	if err != nil {
 		return q, err
 	}
 	var row migrate.Row
 	if strings.HasPrefix(how, "ldap") {
-		row, q.wide, err = s.ldap(text)
+		row, q.multiColumn, err = s.ldapSettings(text)
 	} else {
-		row, q.wide, err = s.sql(how, text)
+		row, q.multiColumn, err = s.sqlSettings(how, text)
 	}
 	if err != nil {
 		return q, err
@@ -76,15 +76,15 @@ func (s scope) question(how string, t expansion.Text) (q question, err error) {
 // parameterizeQuery returns the query t with placeholders instead of its variables, and the lookup key that
 // those variables form. apart is set on the second pass, after the quote_* operators have been flattened,
 // which a query needs if it has both $local_part@$domain and @$domain.
-func (s scope) marked(t expansion.Text, apart bool) (text string, key migrate.Expression, err error) {
+func (s scope) parameterizeQuery(t expansion.Text, apart bool) (text string, key migrate.Expression, err error) {
 	parts := make([]migrate.Expression, len(t))
 	var values []string
 	byText := map[string]migrate.Expression{}
 	for i, n := range t {
 		if n.Kind == expansion.Operator && strings.HasPrefix(n.Name, "quote_") { // bind parameters need no quoting
-			parts[i], err = s.text(n.Arguments[0])
+			parts[i], err = s.compile(n.Arguments[0])
 		} else {
-			parts[i], err = s.node(n)
+			parts[i], err = s.compileNode(n)
 		}
 		if err != nil {
 			return "", key, err
@@ -105,12 +105,12 @@ func (s scope) marked(t expansion.Text, apart bool) (text string, key migrate.Ex
 				flat = append(flat, n)
 			}
 		}
-		return s.marked(flat, true)
+		return s.parameterizeQuery(flat, true)
 	case len(values) == 1:
 		key, marks[values[0]] = byText[values[0]], migrate.MarkKey
 	case len(values) == 2 && at >= 0:
 		marks[values[1-at]], marks[values[at]] = migrate.MarkLocal, migrate.MarkDomain
-		key = migrate.Join(whole([]migrate.Expression{byText[values[1-at]], migrate.Text("@"), byText[values[at]]})...)
+		key = migrate.Join(mergeAddresses([]migrate.Expression{byText[values[1-at]], migrate.Text("@"), byText[values[at]]})...)
 	default:
 		return "", key, errors.New("the query cannot be converted because it must use either one variable, or a local part and a domain")
 	}
@@ -123,7 +123,7 @@ func (s scope) marked(t expansion.Text, apart bool) (text string, key migrate.Ex
 }
 
 // sqlSettings returns the lookup settings for an SQL query, and whether it selects several columns.
-func (s scope) sql(how, query string) (row migrate.Row, wide bool, err error) {
+func (s scope) sqlSettings(how, query string) (row migrate.Row, wide bool, err error) {
 	d := migrate.Database{Driver: strings.Replace(how, "pgsql", "postgres", 1)}
 	option := how + "_servers"
 	if how == "sqlite" {
@@ -148,18 +148,18 @@ func (s scope) sql(how, query string) (row migrate.Row, wide bool, err error) {
 	for innermost.MatchString(bare) {
 		bare = innermost.ReplaceAllString(bare, " ")
 	}
-	columns := selected.FindStringSubmatch(bare)
+	columns := selectColumns.FindStringSubmatch(bare)
 	if columns == nil {
 		return nil, false, errors.New("only SELECT queries can be converted")
 	}
 	if row, err = d.Query(query); err == nil {
-		s.took(o, "the generated lookups query only the first of these databases")
+		s.noteConverted(o, "the generated lookups query only the first of these databases")
 	}
 	return row, strings.ContainsAny(columns[1], ",*"), err
 }
 
 // ldapSettings returns the lookup settings for an LDAP query, and whether it requests several attributes.
-func (s scope) ldap(query string) (row migrate.Row, wide bool, err error) {
+func (s scope) ldapSettings(query string) (row migrate.Row, wide bool, err error) {
 	m := ldapQuery.FindStringSubmatch(query)
 	if m == nil || strings.ContainsAny(m[1]+m[3], migrate.MarkKey+migrate.MarkLocal+migrate.MarkDomain) {
 		return nil, false, errors.New("the LDAP query must be a URL with attributes, a scope and a filter, and its server and credentials must be constant")
@@ -174,14 +174,14 @@ func (s scope) ldap(query string) (row migrate.Row, wide bool, err error) {
 	hosts := []string{m[3]}
 	if o, ok := settings.Get(s.file.Main, "ldap_default_servers"); ok && m[3] == "" {
 		hosts = split(o.Value, ':')
-		s.took(o, "the generated lookups query these servers")
+		s.noteConverted(o, "the generated lookups query these servers")
 	}
 	for _, host := range hosts {
 		search.Servers = append(search.Servers, m[2]+"://"+cmp.Or(host, "localhost"))
 	}
 	if o, ok := settings.Get(s.file.Main, "ldap_start_tls"); ok && isTrue(o.Value) {
 		search.StartTLS = m[2] == "ldap"
-		s.took(o, "lookups[].ldap.starttls")
+		s.noteConverted(o, "lookups[].ldap.starttls")
 	}
 	for _, setting := range ldapSetting.FindAllStringSubmatch(m[1], -1) {
 		switch strings.ToLower(setting[1]) {

@@ -77,7 +77,7 @@ func TestOptions(t *testing.T) {
 }
 
 func TestExpressions(t *testing.T) {
-	c := &conversion{file: &settings.File{}, set: nil}
+	c := &conversion{file: &settings.File{}, knownVars: nil}
 	for text, want := range map[string]string{
 		`$local_part@$domain`:                   `rcpt.address`,
 		`\N^a\d$\N`:                             `r"^a\d$"`,
@@ -93,13 +93,13 @@ func TestExpressions(t *testing.T) {
 		`${if >{$message_size}{10K}{big}}`:                                      `message.size > 10 * 1024 ? "big" : ""`,
 		`${if eq{${lookup dnsdb{mxh=$domain}}${lookup dnsdb{a=$domain}}}{}{x}}`: `!dns.takes_mail(rcpt.domain) ? "x" : ""`,
 	} {
-		got, err := c.here().string(text)
+		got, err := c.defaultScope().compileString(text)
 		if err != nil || got.Text != want {
 			t.Errorf("%s\nis   %s (%v)\nwant %s", text, got.Text, err, want)
 		}
 	}
 	for _, text := range []string{`${run{/bin/true}}`, `${perl{f}}`, `$spam_bar`, `${if eq{a}`, `${lookup mysql{select 1}}`, `${if match{$domain}{(?=x)}{1}}`} {
-		if got, err := c.here().string(text); err == nil {
+		if got, err := c.defaultScope().compileString(text); err == nil {
 			t.Errorf("%s became %s, and cannot be said", text, got.Text)
 		}
 	}

@@ -19,7 +19,7 @@ var withOwnPort = regexp.MustCompile(`^(?:(\d+(?:\.\d+){3}|[0-9a-fA-F]*:[0-9a-fA
 type endpoint struct{ name, host, port string }
 
 // optionItems returns the constant items of a list-valued main option, or of otherwise if the option is unset.
-func (c *conversion) texts(name, otherwise string) (texts []string) {
+func (c *conversion) optionItems(name, otherwise string) (texts []string) {
 	value, ok := c.option(name)
 	if !ok {
 		value = otherwise
@@ -28,7 +28,7 @@ func (c *conversion) texts(name, otherwise string) (texts []string) {
 	if err != nil {
 		return nil
 	}
-	list, _ := members(t)
+	list, _ := splitItems(t)
 	for _, m := range list {
 		if text, known := constant(m); known {
 			texts = append(texts, text)
@@ -40,8 +40,8 @@ func (c *conversion) texts(name, otherwise string) (texts []string) {
 // endpoints returns the addresses and ports that Exim listens on, each with a listener name.
 func (c *conversion) endpoints() (all []endpoint) {
 	names := migrate.Names{}
-	for _, port := range c.texts("daemon_smtp_ports", "smtp") {
-		for _, host := range c.texts("local_interfaces", "0.0.0.0") {
+	for _, port := range c.optionItems("daemon_smtp_ports", "smtp") {
+		for _, host := range c.optionItems("local_interfaces", "0.0.0.0") {
 			e := endpoint{host: host, port: cmp.Or(ports[port], port)}
 			if m := withOwnPort.FindStringSubmatch(host); m != nil {
 				e.host, e.port = m[1]+m[2], m[3]
@@ -89,12 +89,12 @@ func (c *conversion) receivedAddress() (migrate.Expression, error) {
 }
 
 // convertListeners adds a listener for each endpoint.
-func (c *conversion) listeners() {
+func (c *conversion) convertListeners() {
 	if o, ok := settings.Get(c.file.Main, "received_header_text"); ok && !regexp.MustCompile(`sender_(host|rcvhost|helo|fullhost)`).MatchString(o.Value) {
 		c.submission = c.submission.With("hide_client", true)
-		c.took(o, "converted to submission.hide_client, which omits the submitting client from the Received header")
+		c.noteConverted(o, "converted to submission.hide_client, which omits the submitting client from the Received header")
 	}
-	implicit := c.texts("tls_on_connect_ports", "")
+	implicit := c.optionItems("tls_on_connect_ports", "")
 	offered, set := settings.Get(c.file.Main, "tls_advertise_hosts")
 	hasCertificate, wanted := c.result.Sections.Get("tls") != nil, !set || offered.Value != ""
 	if wanted && !hasCertificate {
@@ -109,13 +109,13 @@ func (c *conversion) listeners() {
 		case wanted:
 			row = row.With("tls", "offer")
 		}
-		c.result.Listeners = append(c.result.Listeners, row.With("logins", c.offered(row.Get("tls") != nil)).With("submission", c.submission))
+		c.result.Listeners = append(c.result.Listeners, row.With("logins", c.listenerLogins(row.Get("tls") != nil)).With("submission", c.submission))
 	}
 }
 
 // addLocalListener adds the listener for the sendmail command, and exempts its mail from the rules and filters
 // generated from SMTP ACLs.
-func (c *conversion) programs() {
+func (c *conversion) addLocalListener() {
 	if c.Programs == "" {
 		return
 	}

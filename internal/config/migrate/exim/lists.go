@@ -12,21 +12,21 @@ import (
 )
 
 // listType is the type of the items in an Exim list.
-type sort int
+type listType int
 
 const (
-	domains sort = iota
+	domains listType = iota
 	localParts
 	addresses
 	hosts
 )
 
 // listKeywords maps each list type to the keyword that defines a named list of that type.
-var kinds = map[sort]string{domains: "domainlist", localParts: "localpartlist", addresses: "addresslist", hosts: "hostlist"}
+var listKeywords = map[listType]string{domains: "domainlist", localParts: "localpartlist", addresses: "addresslist", hosts: "hostlist"}
 
 // cutSeparator removes a separator override such as "<;" from the start of a list, and returns the separator
 // and the rest. The default separator is a colon.
-func separated(t expansion.Text) (byte, expansion.Text) {
+func cutSeparator(t expansion.Text) (byte, expansion.Text) {
 	if len(t) == 0 || t[0].Kind != expansion.Literal {
 		return ':', t
 	}
@@ -55,9 +55,9 @@ func split(s string, separator byte) []string {
 
 // splitItems splits a parsed Exim list into its items, which may contain expansions, and also returns the
 // separator.
-func members(t expansion.Text) (list []expansion.Text, separator byte) {
+func splitItems(t expansion.Text) (list []expansion.Text, separator byte) {
 	const own = "\x00"
-	separator, t = separated(t)
+	separator, t = cutSeparator(t)
 	current := expansion.Text{}
 	end := func() {
 		if len(current) > 0 {
@@ -86,22 +86,22 @@ func members(t expansion.Text) (list []expansion.Text, separator byte) {
 
 // matchList returns a condition that subject is in the list t. The first matching item decides. If the last
 // item is negated, anything that matches no item is in the list.
-func (s scope) list(of sort, subject migrate.Expression, t expansion.Text) (migrate.Expression, error) {
-	return s.within(of, subject, t, "")
+func (s scope) matchList(of listType, subject migrate.Expression, t expansion.Text) (migrate.Expression, error) {
+	return s.matchListAs(of, subject, t, "")
 }
 
 // matchListAs is like matchList, but stores the constant items under name, if it is not empty.
-func (s scope) within(of sort, subject migrate.Expression, t expansion.Text, name string) (migrate.Expression, error) {
-	list, separator := members(t)
+func (s scope) matchListAs(of listType, subject migrate.Expression, t expansion.Text, name string) (migrate.Expression, error) {
+	list, separator := splitItems(t)
 	is := migrate.Never()
 	null := migrate.Never()
-	if _, rest := separated(t); of == addresses && len(rest) > 0 && strings.HasPrefix(strings.TrimSpace(rest[0].Text), string(separator)) {
+	if _, rest := cutSeparator(t); of == addresses && len(rest) > 0 && strings.HasPrefix(strings.TrimSpace(rest[0].Text), string(separator)) {
 		null = migrate.Relation(subject, "==", migrate.Text("")) // an empty item matches the null sender
 	}
 	var constants []string
 	flush := func() {
 		if len(constants) > 0 {
-			is = migrate.Or(s.constants(of, subject, constants, name), is)
+			is = migrate.Or(s.matchConstants(of, subject, constants, name), is)
 		}
 		constants = nil
 	}
@@ -114,7 +114,7 @@ func (s scope) within(of sort, subject migrate.Expression, t expansion.Text, nam
 				m = append(expansion.Text{{Kind: expansion.Literal, Text: strings.TrimSpace(bare)}}, m[1:]...)
 			}
 		}
-		if fixed, ok := s.fixed(of, m, separator, name != ""); ok && !negated {
+		if fixed, ok := s.staticItem(of, m, separator, name != ""); ok && !negated {
 			if fixed == "" {
 				continue // the item expands to nothing
 			}
@@ -122,7 +122,7 @@ func (s scope) within(of sort, subject migrate.Expression, t expansion.Text, nam
 			continue
 		}
 		flush()
-		fits, err := s.fits(of, subject, m)
+		fits, err := s.matchItem(of, subject, m)
 		if err != nil {
 			return fits, err
 		}
@@ -141,13 +141,13 @@ func (s scope) within(of sort, subject migrate.Expression, t expansion.Text, nam
 
 // staticItem returns the text of a list item that can be stored in lists or nets: a plain literal, or a
 // template that depends only on environment variables.
-func (s scope) fixed(of sort, m expansion.Text, separator byte, named bool) (string, bool) {
-	e, err := s.text(m)
+func (s scope) staticItem(of listType, m expansion.Text, separator byte, named bool) (string, bool) {
+	e, err := s.compile(m)
 	if err != nil {
 		return "", false
 	}
-	e, separator = blankSeparated(e, separator)
-	if !named && separator != ' ' && environment.MatchString(e.Text) {
+	e, separator = unwrapSpaceSeparated(e, separator)
+	if !named && separator != ' ' && envVariable.MatchString(e.Text) {
 		return "", false // it is a single value, compared directly
 	}
 	if text, ok := e.Constant(); ok {
@@ -161,14 +161,14 @@ func (s scope) fixed(of sort, m expansion.Text, separator byte, named bool) (str
 		return text, !special
 	}
 	template := e.Template()
-	return template, !strings.Contains(environments.ReplaceAllString(template, ""), "${")
+	return template, !strings.Contains(envReference.ReplaceAllString(template, ""), "${")
 }
 
 var (
 	// envVariable matches an expression that is a single environment variable.
-	environment = regexp.MustCompile(`^env\.\w+$`)
+	envVariable = regexp.MustCompile(`^env\.\w+$`)
 	// envReference matches a reference to an environment variable in a template.
-	environments = regexp.MustCompile(`\$\{env\.\w+\}`)
+	envReference = regexp.MustCompile(`\$\{env\.\w+\}`)
 	// oneAddress matches an address without wildcards.
 	oneAddress = regexp.MustCompile(`^[^*@+^][^*@]*@[^*@]+$`)
 )
@@ -184,7 +184,7 @@ func isNet(text string) bool {
 
 // matchConstants returns a condition that subject is one of the static items in list, adding an entry to nets
 // or lists if needed.
-func (s scope) constants(of sort, subject migrate.Expression, list []string, name string) migrate.Expression {
+func (s scope) matchConstants(of listType, subject migrate.Expression, list []string, name string) migrate.Expression {
 	var value any = list
 	if joined := strings.Join(list, " "); strings.Contains(joined, "${") {
 		value = joined
@@ -193,28 +193,28 @@ func (s scope) constants(of sort, subject migrate.Expression, list []string, nam
 		if name == "" {
 			name = "hosts"
 		}
-		return migrate.Relation(valueOf(subject), "in", s.result.Net(name, value))
+		return migrate.Relation(typedValue(subject), "in", s.result.Net(name, value))
 	}
 	if name == "" && len(list) == 1 && !strings.ContainsAny(list[0], "*$") {
 		return migrate.Relation(subject, "==", migrate.Text(list[0]))
 	}
 	if name == "" {
-		name = map[sort]string{domains: "domains", localParts: "local_parts", addresses: "addresses"}[of]
+		name = map[listType]string{domains: "domains", localParts: "local_parts", addresses: "addresses"}[of]
 	}
 	return migrate.Relation(subject, "in", s.result.List(name, value))
 }
 
 // matchItem returns a condition that subject matches the single list item m.
-func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migrate.Expression, error) {
-	if how := queried.FindStringSubmatch(m[0].Text); how != nil {
-		q, err := s.question(how[1], append(expansion.Text{{Kind: expansion.Literal, Text: m[0].Text[len(how[0]):]}}, m[1:]...))
+func (s scope) matchItem(of listType, subject migrate.Expression, m expansion.Text) (migrate.Expression, error) {
+	if how := queryPrefix.FindStringSubmatch(m[0].Text); how != nil {
+		q, err := s.addQueryLookup(how[1], append(expansion.Text{{Kind: expansion.Literal, Text: m[0].Text[len(how[0]):]}}, m[1:]...))
 		if err != nil {
 			return q.key, err
 		}
-		s.remember(of, subject, func(otherwise migrate.Expression) migrate.Expression { return q.table.Call("get", q.key, otherwise) })
-		return present(q.table, q.key), nil
+		s.recordLookupData(of, subject, func(otherwise migrate.Expression) migrate.Expression { return q.table.Call("get", q.key, otherwise) })
+		return hasExactKey(q.table, q.key), nil
 	}
-	e, err := s.text(m)
+	e, err := s.compile(m)
 	if err != nil {
 		return e, err
 	}
@@ -236,24 +236,24 @@ func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migr
 	case text == "":
 		return migrate.Never(), nil
 	case of == hosts && isNet(text):
-		return migrate.Relation(valueOf(subject), "in", s.result.Net("hosts", []string{text})), nil
+		return migrate.Relation(typedValue(subject), "in", s.result.Net("hosts", []string{text})), nil
 	case strings.HasPrefix(text, "+"):
-		return s.named(of, subject, text[1:])
+		return s.matchNamedList(of, subject, text[1:])
 	case strings.HasPrefix(text, "^"):
 		pattern, err := goPattern("(?i)" + text)
-		return textOf(subject).Call("matches", migrate.Text(pattern)), err
+		return patternSubject(subject).Call("matches", migrate.Text(pattern)), err
 	case isTable:
 		return s.inTable(of, subject, strings.TrimPrefix(kind, "@@"), strings.TrimSpace(path))
 	case strings.HasPrefix(text, "@mx_"):
 		return e, fmt.Errorf("the list item %s cannot be converted", text)
 	case text == "@" && of == domains:
-		return migrate.Relation(subject, "==", s.host("primary_hostname")), nil
+		return migrate.Relation(subject, "==", s.hostnameOption("primary_hostname")), nil
 	case of == addresses && strings.HasSuffix(subject.Text, ".address"):
-		return s.address(strings.TrimSuffix(subject.Text, ".address"), text)
+		return s.matchAddress(strings.TrimSuffix(subject.Text, ".address"), text)
 	case of == hosts && (text == "@" || text == "@[]"):
-		return migrate.Relation(valueOf(subject), "in", s.result.Net("machine", []string{"127.0.0.0/8", "::1"})), nil
+		return migrate.Relation(typedValue(subject), "in", s.result.Net("machine", []string{"127.0.0.0/8", "::1"})), nil
 	case text == "localhost" && of == hosts:
-		return migrate.Relation(valueOf(subject), "in", s.result.Net("machine", []string{"127.0.0.0/8", "::1"})), nil
+		return migrate.Relation(typedValue(subject), "in", s.result.Net("machine", []string{"127.0.0.0/8", "::1"})), nil
 	case of == domains || of == localParts:
 		if below, wild := strings.CutPrefix(text, "*"); wild {
 			return subject.Call("endsWith", migrate.Text(below)), nil
@@ -270,24 +270,24 @@ func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migr
 
 // matchAddress returns a condition that the address fact matches a pattern such as "ann@corp.example",
 // "*-list@*.example" or a bare domain.
-func (s scope) address(fact, pattern string) (migrate.Expression, error) {
+func (s scope) matchAddress(fact, pattern string) (migrate.Expression, error) {
 	local, domain, whole := strings.Cut(pattern, "@")
 	is := migrate.Always()
 	if !whole {
 		domain = pattern
 	} else if local != "" && local != "*" {
 		var err error
-		if is, err = s.fits(localParts, migrate.Member(fact+".local"), expansion.Text{{Kind: expansion.Literal, Text: local}}); err != nil {
+		if is, err = s.matchItem(localParts, migrate.Member(fact+".local"), expansion.Text{{Kind: expansion.Literal, Text: local}}); err != nil {
 			return is, err
 		}
 	}
-	at, err := s.fits(domains, migrate.Member(fact+".domain"), expansion.Text{{Kind: expansion.Literal, Text: domain}})
+	at, err := s.matchItem(domains, migrate.Member(fact+".domain"), expansion.Text{{Kind: expansion.Literal, Text: domain}})
 	return migrate.And(is, at), err
 }
 
 // patternSubject returns the string that a regular expression is matched against: the client's host name for
 // client.ip, and otherwise subject itself.
-func textOf(subject migrate.Expression) migrate.Expression {
+func patternSubject(subject migrate.Expression) migrate.Expression {
 	if subject.Text == "client.ip" {
 		return migrate.Member("client.name")
 	}
@@ -295,16 +295,16 @@ func textOf(subject migrate.Expression) migrate.Expression {
 }
 
 // inTable returns a condition that subject is a key in the file at path, for the lookup type how.
-func (s scope) inTable(of sort, subject migrate.Expression, how, path string) (migrate.Expression, error) {
+func (s scope) inTable(of listType, subject migrate.Expression, how, path string) (migrate.Expression, error) {
 	if of == hosts && (how == "net-lsearch" || how == "file") || how == "net-iplsearch" || how == "iplsearch" {
 		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.Net("hosts", migrate.Row{}.With("file", path))), nil
 	}
 	if strings.HasPrefix(how, "dsearch") {
-		return present(s.folder(path), subject), nil
+		return hasExactKey(s.directoryLookup(path), subject), nil
 	}
 	if how != "file" {
-		s.remember(of, subject, func(otherwise migrate.Expression) migrate.Expression {
-			table, method, err := s.table(how, path, subject)
+		s.recordLookupData(of, subject, func(otherwise migrate.Expression) migrate.Expression {
+			table, method, err := s.addFileLookup(how, path, subject)
 			if err != nil { // the same error is returned below
 				return otherwise
 			}
@@ -313,24 +313,24 @@ func (s scope) inTable(of sort, subject migrate.Expression, how, path string) (m
 	}
 	if of == addresses && (how == "file" || how == "lsearch") {
 		name := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt")
-		return migrate.Relation(valueOf(subject), "in", s.result.Lookup(name, migrate.Row{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
+		return migrate.Relation(typedValue(subject), "in", s.result.Lookup(name, migrate.Row{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
 	}
 	if of == domains && how == "lsearch" || how == "file" {
-		return s.excluding(of, subject, path, migrate.Relation(subject, "in", s.result.List(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Row{}.With("file", path))))
+		return s.applyFileExclusions(of, subject, path, migrate.Relation(subject, "in", s.result.List(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Row{}.With("file", path))))
 	}
-	table, method, err := s.table(how, path, subject)
+	table, method, err := s.addFileLookup(how, path, subject)
 	if err != nil {
 		return table, err
 	}
 	if method == "get" {
-		return present(table, subject), nil
+		return hasExactKey(table, subject), nil
 	}
-	return migrate.Relation(valueOf(subject), "in", table), nil
+	return migrate.Relation(typedValue(subject), "in", table), nil
 }
 
 // recordLookupData records a lookup of the recipient's domain or local part, so that its result is available
 // as $domain_data or $local_part_data.
-func (s scope) remember(of sort, subject migrate.Expression, text func(otherwise migrate.Expression) migrate.Expression) {
+func (s scope) recordLookupData(of listType, subject migrate.Expression, text func(otherwise migrate.Expression) migrate.Expression) {
 	name := map[string]string{"rcpt.domain": "domain_data", "rcpt.local": "local_part_data"}[subject.Text]
 	if name == "" || of > localParts || s.data == nil {
 		return
@@ -345,7 +345,7 @@ func (s scope) remember(of sort, subject migrate.Expression, text func(otherwise
 }
 
 // applyFileExclusions narrows the condition is by the negated ("!") lines of the list file at path.
-func (s scope) excluding(of sort, subject migrate.Expression, path string, is migrate.Expression) (migrate.Expression, error) {
+func (s scope) applyFileExclusions(of listType, subject migrate.Expression, path string, is migrate.Expression) (migrate.Expression, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return is, nil
@@ -355,7 +355,7 @@ func (s scope) excluding(of sort, subject migrate.Expression, path string, is mi
 		if !not {
 			continue
 		}
-		fits, err := s.fits(of, subject, expansion.Text{{Kind: expansion.Literal, Text: strings.TrimSpace(bare)}})
+		fits, err := s.matchItem(of, subject, expansion.Text{{Kind: expansion.Literal, Text: strings.TrimSpace(bare)}})
 		if err != nil {
 			return fits, err
 		}
@@ -366,17 +366,17 @@ func (s scope) excluding(of sort, subject migrate.Expression, path string, is mi
 }
 
 // matchNamedList returns a condition that subject is in the named list, as referenced by "+name".
-func (s scope) named(of sort, subject migrate.Expression, name string) (migrate.Expression, error) {
+func (s scope) matchNamedList(of listType, subject migrate.Expression, name string) (migrate.Expression, error) {
 	for _, l := range s.file.Lists {
-		if l.Name != name || !strings.HasPrefix(l.Text, kinds[of]) {
+		if l.Name != name || !strings.HasPrefix(l.Text, listKeywords[of]) {
 			continue
 		}
 		t, err := expansion.Parse(l.Value)
 		if err != nil {
 			return migrate.Expression{}, err
 		}
-		s.took(l, "converted to an entry in nets or lists, or inlined in the conditions that use it")
-		return s.within(of, subject, t, name)
+		s.noteConverted(l, "converted to an entry in nets or lists, or inlined in the conditions that use it")
+		return s.matchListAs(of, subject, t, name)
 	}
-	return migrate.Expression{}, fmt.Errorf("%s %s is not defined", kinds[of], name)
+	return migrate.Expression{}, fmt.Errorf("%s %s is not defined", listKeywords[of], name)
 }

@@ -11,19 +11,19 @@ import (
 )
 
 // convertAuthenticators converts the server side of the authenticators to backends in logins.
-func (c *conversion) logins() {
+func (c *conversion) convertAuthenticators() {
 	for _, d := range c.file.Drivers["authenticators"] {
 		kind, _ := settings.Get(d.Options, "driver")
-		c.took(settings.Option{Line: d.Line}, "converted to logins (inbound) or transports[].smtp.auth (outbound)")
+		c.noteConverted(settings.Option{Line: d.Line}, "converted to logins (inbound) or transports[].smtp.auth (outbound)")
 		for _, name := range []string{"driver", "public_name", "server_prompts", "server_set_id", "server_advertise_condition", "server_mail_auth_condition", "client_name", "client_secret"} {
 			if o, ok := settings.Get(d.Options, name); ok {
-				c.took(o, "PLAIN and LOGIN are offered to clients, only over TLS; outbound authentication uses the credentials from client_send")
+				c.noteConverted(o, "PLAIN and LOGIN are offered to clients, only over TLS; outbound authentication uses the credentials from client_send")
 			}
 		}
 		if kind.Value == "dovecot" {
 			if o, ok := settings.Get(d.Options, "server_socket"); ok {
-				c.login(migrate.Row{}.With("dovecot", o.Value), "dovecot")
-				c.took(o, "logins[].dovecot")
+				c.addLoginBackend(migrate.Row{}.With("dovecot", o.Value), "dovecot")
+				c.noteConverted(o, "logins[].dovecot")
 			}
 			continue
 		}
@@ -40,19 +40,19 @@ func (c *conversion) logins() {
 			c.note(o, migrate.Stricter, "the SASL mechanism "+mechanism.Value+" is not converted; clients must use PLAIN or LOGIN")
 			continue
 		}
-		row, name := c.back(o.Value, user, password)
+		row, name := c.convertServerCondition(o.Value, user, password)
 		if row == nil {
 			c.note(o, migrate.Stricter, "the password check cannot be converted; SMTP AUTH is unavailable until you add a backend to logins")
 			continue
 		}
-		c.login(row, name)
-		c.took(o, "logins")
+		c.addLoginBackend(row, name)
+		c.noteConverted(o, "logins")
 	}
 }
 
 // listenerLogins returns the names of the authentication backends for a listener. A listener without TLS gets
 // none.
-func (c *conversion) offered(hasTLS bool) (names []string) {
+func (c *conversion) listenerLogins(hasTLS bool) (names []string) {
 	o, set := settings.Get(c.file.Main, "auth_advertise_hosts")
 	switch {
 	case len(c.result.Logins) == 0 || set && o.Value == "":
@@ -70,7 +70,7 @@ func (c *conversion) offered(hasTLS bool) (names []string) {
 }
 
 // addLoginBackend adds an authentication backend, unless an identical one exists.
-func (c *conversion) login(row migrate.Row, name string) {
+func (c *conversion) addLoginBackend(row migrate.Row, name string) {
 	for _, there := range c.result.Logins {
 		if there[1].Name == row[0].Name && there[1].Value == row[0].Value {
 			return
@@ -84,7 +84,7 @@ var saslauthd = regexp.MustCompile(`^\$\{if\s+saslauthd\s*\{(\s*\{[^{}]*\}){2,4}
 
 // convertServerCondition converts a server_condition to the settings and name of an authentication backend, or
 // returns nil. user and password name the Exim variables that hold the credentials.
-func (c *conversion) back(value, user, password string) (migrate.Row, string) {
+func (c *conversion) convertServerCondition(value, user, password string) (migrate.Row, string) {
 	if saslauthd.MatchString(value) {
 		return migrate.Row{}.With("saslauthd", "/run/saslauthd/mux"), "saslauthd"
 	}
@@ -100,7 +100,7 @@ func (c *conversion) back(value, user, password string) (migrate.Row, string) {
 		if inner := n.Arguments[2]; len(inner) == 1 && inner[0].Kind == expansion.Choice {
 			bare := n
 			bare.Arguments = n.Arguments[:2]
-			if answer, err := s.lookup(bare); err == nil {
+			if answer, err := s.compileLookup(bare); err == nil {
 				s.value = answer
 				n = inner[0]
 			}
@@ -109,12 +109,12 @@ func (c *conversion) back(value, user, password string) (migrate.Row, string) {
 	if n.Kind != expansion.Choice {
 		return nil, ""
 	}
-	return s.compared(n.Condition)
+	return s.convertPasswordCheck(n.Condition)
 }
 
 // convertPasswordCheck converts a condition that compares the password with a stored one to the settings and
 // name of an authentication backend, or returns nil.
-func (s scope) compared(c *expansion.Condition) (migrate.Row, string) {
+func (s scope) convertPasswordCheck(c *expansion.Condition) (migrate.Row, string) {
 	if c.Not {
 		return nil, ""
 	}
@@ -122,7 +122,7 @@ func (s scope) compared(c *expansion.Condition) (migrate.Row, string) {
 	switch c.Name {
 	case "and": // one operand compares, and the others may only test for non-empty values
 		for _, inner := range c.Inner {
-			if row, name := s.compared(inner); row != nil && (inner.Name == "crypteq" || len(c.Inner) == 1) && !slices.ContainsFunc(c.Inner, func(other *expansion.Condition) bool {
+			if row, name := s.convertPasswordCheck(inner); row != nil && (inner.Name == "crypteq" || len(c.Inner) == 1) && !slices.ContainsFunc(c.Inner, func(other *expansion.Condition) bool {
 				return other != inner && !isNotEmpty(other)
 			}) {
 				return row, name
@@ -130,7 +130,7 @@ func (s scope) compared(c *expansion.Condition) (migrate.Row, string) {
 		}
 		return nil, ""
 	case "inlist":
-		return s.pairs(c)
+		return s.convertCredentialList(c)
 	case "eq":
 		plain = true
 	case "crypteq":
@@ -138,8 +138,8 @@ func (s scope) compared(c *expansion.Condition) (migrate.Row, string) {
 		return nil, ""
 	}
 	for i := range 2 {
-		one, err := s.text(c.Arguments[i])
-		other, err2 := s.text(c.Arguments[1-i])
+		one, err := s.compile(c.Arguments[i])
+		other, err2 := s.compile(c.Arguments[1-i])
 		if err != nil || err2 != nil || one.Text != "password" || strings.Contains(other.Text, "password") {
 			continue
 		}
@@ -162,15 +162,15 @@ func isNotEmpty(c *expansion.Condition) bool {
 
 // convertCredentialList converts an inlist condition on an environment variable of the form "name:password
 // name:password" to an authentication backend, or returns nil.
-func (s scope) pairs(c *expansion.Condition) (migrate.Row, string) {
-	pair, err := s.text(c.Arguments[0])
-	separator, rest := separated(c.Arguments[1])
-	list, err2 := s.text(rest)
+func (s scope) convertCredentialList(c *expansion.Condition) (migrate.Row, string) {
+	pair, err := s.compile(c.Arguments[0])
+	separator, rest := cutSeparator(c.Arguments[1])
+	list, err2 := s.compile(rest)
 	if err != nil || err2 != nil || pair.Text != `login + ":" + password` {
 		return nil, ""
 	}
-	list, separator = blankSeparated(list, separator)
-	if !environment.MatchString(list.Text) || separator != ' ' {
+	list, separator = unwrapSpaceSeparated(list, separator)
+	if !envVariable.MatchString(list.Text) || separator != ' ' {
 		return nil, ""
 	}
 	table := s.result.Lookup(strings.TrimPrefix(list.Text, "env."), migrate.Row{}.With("pairs", list.Template()))

@@ -12,7 +12,7 @@ import (
 
 // addFileLookup adds a lookup for the file at path with the Exim lookup type how. method is "get" for exact
 // keys, or "find" if partial keys are tried too.
-func (c *conversion) table(how, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
+func (c *conversion) addFileLookup(how, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
 	how, _, _ = strings.Cut(how, ",")
 	path = strings.TrimSuffix(path, ".db")
 	if !filepath.IsAbs(path) {
@@ -24,7 +24,7 @@ func (c *conversion) table(how, path string, key migrate.Expression) (table migr
 		method = "get"
 	case how == "lsearch*@" || how == "lsearch*":
 		forms := []string{"domain", "*"} // the key is a domain or a local part
-		if valueOf(key).Text != key.Text || strings.Contains(key.Text, `"@`) {
+		if typedValue(key).Text != key.Text || strings.Contains(key.Text, `"@`) {
 			forms = []string{"address", "@domain", "*"}
 			if how == "lsearch*" {
 				forms = []string{"address", "*"}
@@ -48,29 +48,29 @@ func (c *conversion) table(how, path string, key migrate.Expression) (table migr
 }
 
 // compileLookup converts ${lookup{key}type{file}{yes}{no}} and the query-style lookups.
-func (s scope) lookup(n expansion.Node) (migrate.Expression, error) {
+func (s scope) compileLookup(n expansion.Node) (migrate.Expression, error) {
 	if isQuery(n.How) {
-		return s.queryLookup(n)
+		return s.compileQueryLookup(n)
 	}
 	if len(n.Arguments) < 2 || strings.HasPrefix(n.How, "dnsdb") {
 		return migrate.Expression{}, fmt.Errorf("${lookup %s{…}} cannot be converted", n.How)
 	}
 	path, ok := constant(n.Arguments[1])
 	if !ok {
-		return s.perDomain(n)
+		return s.compilePerDomainLookup(n)
 	}
 	if strings.HasPrefix(n.How, "dsearch") {
-		key, err := s.text(n.Arguments[0])
+		key, err := s.compile(n.Arguments[0])
 		if err != nil {
 			return key, err
 		}
-		return s.found(n, 2, key, present(s.folder(path), key))
+		return s.compileLookupBranches(n, 2, key, hasExactKey(s.directoryLookup(path), key))
 	}
-	key, err := s.text(n.Arguments[0])
+	key, err := s.compile(n.Arguments[0])
 	if err != nil {
 		return key, err
 	}
-	table, method, err := s.table(n.How, strings.TrimSpace(path), key)
+	table, method, err := s.addFileLookup(n.How, strings.TrimSpace(path), key)
 	if err != nil {
 		return table, err
 	}
@@ -78,27 +78,27 @@ func (s scope) lookup(n expansion.Node) (migrate.Expression, error) {
 		key = migrate.Member(nextHosts)
 	}
 	if method == "find" {
-		key = valueOf(key)
-		return s.found(n, 2, table.Call(method, key), migrate.Relation(key, "in", table))
+		key = typedValue(key)
+		return s.compileLookupBranches(n, 2, table.Call(method, key), migrate.Relation(key, "in", table))
 	}
-	return s.found(n, 2, table.Call(method, key), present(table, key))
+	return s.compileLookupBranches(n, 2, table.Call(method, key), hasExactKey(table, key))
 }
 
 // directoryLookup returns a lookup for dsearch: its keys are the file names in a directory, and each maps to
 // itself.
-func (s scope) folder(path string) migrate.Expression {
+func (s scope) directoryLookup(path string) migrate.Expression {
 	path = strings.TrimSpace(path)
 	return s.result.Lookup(filepath.Base(path), migrate.Row{}.With("folder", path))
 }
 
 // compilePerDomainLookup converts a lookup in a file that is named after the recipient's domain, such as
 // /etc/virtual/$domain.
-func (s scope) perDomain(n expansion.Node) (migrate.Expression, error) {
-	path, err := s.text(n.Arguments[1])
+func (s scope) compilePerDomainLookup(n expansion.Node) (migrate.Expression, error) {
+	path, err := s.compile(n.Arguments[1])
 	if err != nil {
 		return path, err
 	}
-	key, err := s.text(n.Arguments[0])
+	key, err := s.compile(n.Arguments[0])
 	if err != nil {
 		return key, err
 	}
@@ -108,10 +108,10 @@ func (s scope) perDomain(n expansion.Node) (migrate.Expression, error) {
 	}
 	table := s.result.Lookup(filepath.Base(filepath.Dir(template)), migrate.Row{}.With("file", template))
 	if strings.Contains(n.How, "*") {
-		return s.found(n, 2, table.Call("find", migrate.Member("rcpt")), migrate.Relation(migrate.Member("rcpt"), "in", table))
+		return s.compileLookupBranches(n, 2, table.Call("find", migrate.Member("rcpt")), migrate.Relation(migrate.Member("rcpt"), "in", table))
 	}
 	address := migrate.Member("rcpt.address")
-	return s.found(n, 2, table.Call("get", address), present(table, address))
+	return s.compileLookupBranches(n, 2, table.Call("get", address), hasExactKey(table, address))
 }
 
 // nextHosts is the policy variable that lists the next hops, and firstHost is the first of them.
@@ -122,13 +122,13 @@ const (
 
 // hasExactKey returns a condition that table contains key, even with an empty value. The "in" operator would
 // also match partial keys.
-func present(table, key migrate.Expression) migrate.Expression {
+func hasExactKey(table, key migrate.Expression) migrate.Expression {
 	return migrate.Relation(table.Call("get", key, migrate.Text("?")), "!=", migrate.Text("?"))
 }
 
 // typedValue returns the address or IP address value behind a string expression, from which a lookup can
 // derive partial keys. It returns any other expression unchanged.
-func valueOf(key migrate.Expression) migrate.Expression {
+func typedValue(key migrate.Expression) migrate.Expression {
 	if inner, ok := strings.CutPrefix(key.Text, "string("); ok && strings.Count(inner, ")") == 1 {
 		return migrate.Member(strings.TrimSuffix(inner, ")"))
 	}
@@ -140,7 +140,7 @@ func valueOf(key migrate.Expression) migrate.Expression {
 
 // recognizeMXCheck recognizes dnsdb lookups of one domain's MX or address records, and returns the equivalent
 // dns.takes_mail call.
-func (s scope) takesMail(t expansion.Text) (migrate.Expression, bool) {
+func (s scope) recognizeMXCheck(t expansion.Text) (migrate.Expression, bool) {
 	domain := ""
 	for _, n := range t {
 		if n.Kind != expansion.Item || n.Name != "lookup" || !strings.HasPrefix(n.How, "dnsdb") || len(n.Arguments) != 1 {
@@ -150,7 +150,7 @@ func (s scope) takesMail(t expansion.Text) (migrate.Expression, bool) {
 		if len(query) != 2 || query[0].Kind != expansion.Literal || !dnsQuery.MatchString(query[0].Text) {
 			return migrate.Expression{}, false
 		}
-		e, err := s.node(query[1])
+		e, err := s.compileNode(query[1])
 		if err != nil || domain != "" && e.Text != domain {
 			return migrate.Expression{}, false
 		}
@@ -172,7 +172,7 @@ var (
 
 // recognizeFileMatch recognizes a match against ${readfile…} that finds the line for a key, an idiom for keys
 // that lsearch cannot handle. It returns the equivalent lookup, and any pattern that the result must match.
-func (s scope) inFile(subject, pattern expansion.Text) (answer migrate.Expression, rest string, ok bool) {
+func (s scope) recognizeFileMatch(subject, pattern expansion.Text) (answer migrate.Expression, rest string, ok bool) {
 	if len(subject) != 1 || subject[0].Name != "readfile" || len(pattern) < 3 {
 		return answer, "", false
 	}
@@ -182,7 +182,7 @@ func (s scope) inFile(subject, pattern expansion.Text) (answer migrate.Expressio
 	if !known || begins == nil || ends == nil {
 		return answer, "", false
 	}
-	key, err := s.text(pattern[1 : len(pattern)-1])
+	key, err := s.compile(pattern[1 : len(pattern)-1])
 	if err != nil {
 		return answer, "", false
 	}

@@ -13,16 +13,16 @@ import (
 
 // parseClientSend returns the user name and password in client_send: "^user^password" for PLAIN, or ": user :
 // password" for LOGIN.
-func sent(value string) ([]expansion.Text, error) {
+func parseClientSend(value string) ([]expansion.Text, error) {
 	t, err := expansion.Parse(strings.ReplaceAll(value, "^^", "\x00"))
 	if err != nil {
 		return nil, err
 	}
-	list, _ := members(t)
+	list, _ := splitItems(t)
 	var fields []expansion.Text
 	for _, member := range list {
 		if len(member) == 1 && member[0].Kind == expansion.Choice && len(member[0].Arguments) > 0 {
-			if n := member[0]; asksForTLS(n.Condition) && len(n.Arguments) == 1 {
+			if n := member[0]; testsTLS(n.Condition) && len(n.Arguments) == 1 {
 				member = n.Arguments[0]
 			} else if slices.ContainsFunc(n.Arguments[0], func(n expansion.Node) bool { return strings.Contains(n.Text, "^") }) {
 				return nil, errors.New("a client_send that chooses between credentials cannot be converted")
@@ -34,7 +34,7 @@ func sent(value string) ([]expansion.Text, error) {
 		fields = append(fields, nil)
 		for _, n := range member {
 			if n.Kind != expansion.Literal {
-				fields[len(fields)-1] = append(fields[len(fields)-1], uncareted(n))
+				fields[len(fields)-1] = append(fields[len(fields)-1], removeCaretEscaping(n))
 				continue
 			}
 			for i, piece := range strings.Split(n.Text, "^") {
@@ -54,23 +54,23 @@ func sent(value string) ([]expansion.Text, error) {
 }
 
 // testsTLS reports whether a condition refers to the cipher of the outbound connection.
-func asksForTLS(c *expansion.Condition) bool {
-	return slices.ContainsFunc(c.Inner, asksForTLS) || slices.ContainsFunc(c.Arguments, func(t expansion.Text) bool {
+func testsTLS(c *expansion.Condition) bool {
+	return slices.ContainsFunc(c.Inner, testsTLS) || slices.ContainsFunc(c.Arguments, func(t expansion.Text) bool {
 		return isVariable(t, "tls_out_cipher") || isVariable(t, "tls_cipher")
 	})
 }
 
 // removeCaretEscaping strips from n the ${sg…} calls that double carets for client_send.
-func uncareted(n expansion.Node) expansion.Node {
+func removeCaretEscaping(n expansion.Node) expansion.Node {
 	if n.Name == "sg" && len(n.Arguments) == 3 && len(n.Arguments[0]) == 1 {
 		if with, known := constant(n.Arguments[2]); known && with == "\x00" {
-			return uncareted(n.Arguments[0][0])
+			return removeCaretEscaping(n.Arguments[0][0])
 		}
 	}
 	for i, t := range n.Arguments {
 		n.Arguments[i] = slices.Clone(t)
 		for j := range t {
-			n.Arguments[i][j] = uncareted(t[j])
+			n.Arguments[i][j] = removeCaretEscaping(t[j])
 		}
 	}
 	return n
@@ -78,7 +78,7 @@ func uncareted(n expansion.Node) expansion.Node {
 
 // convertRelayAuth returns the transports[].smtp.auth settings for a transport, or nil if it does not
 // authenticate.
-func (c *conversion) auth(d settings.Driver) migrate.Row {
+func (c *conversion) convertRelayAuth(d settings.Driver) migrate.Row {
 	var options []settings.Option
 	for _, name := range []string{"hosts_require_auth", "hosts_try_auth"} {
 		if o, ok := settings.Get(d.Options, name); ok && o.Value != "" {
@@ -88,12 +88,12 @@ func (c *conversion) auth(d settings.Driver) migrate.Row {
 	if len(options) == 0 {
 		return nil
 	}
-	login, user, secured, err := c.client()
+	login, user, secured, err := c.clientCredentials()
 	when := migrate.Never()
 	for _, o := range options {
 		is := migrate.Never()
 		if err == nil {
-			is, err = c.atHosts(o.Value, user)
+			is, err = c.allHostsInList(o.Value, user)
 		}
 		when = migrate.Or(when, is)
 	}
@@ -101,7 +101,7 @@ func (c *conversion) auth(d settings.Driver) migrate.Row {
 		if err != nil {
 			c.note(o, migrate.Stricter, err.Error()+"; outbound mail is sent without authentication until you set transports[].smtp.auth")
 		}
-		c.took(o, "transports[].smtp.auth")
+		c.noteConverted(o, "transports[].smtp.auth")
 	}
 	if err != nil || when.IsNever() {
 		return nil
@@ -111,7 +111,7 @@ func (c *conversion) auth(d settings.Driver) migrate.Row {
 	over := "clear"
 	switch {
 	case !secured && required.Value == "":
-	case c.verifies(verified):
+	case c.verifiesAnyHost(verified):
 		over = ""
 	default:
 		over = "tls"
@@ -137,14 +137,14 @@ var withoutLogin = map[string]string{
 }
 
 // verifiesAnyHost reports whether the tls_verify_hosts option o can match any host.
-func (c *conversion) verifies(o settings.Option) bool {
+func (c *conversion) verifiesAnyHost(o settings.Option) bool {
 	names, known := c.hostNames(o.Value, 0)
 	return !known || len(names) > 0
 }
 
 // clientCredentials returns the credentials from the first convertible client_send option. secured is set if
 // they are sent only over TLS.
-func (c *conversion) client() (login migrate.Row, user migrate.Expression, secured bool, err error) {
+func (c *conversion) clientCredentials() (login migrate.Row, user migrate.Expression, secured bool, err error) {
 	err = errors.New("no authenticator has client_send")
 	for _, d := range c.file.Drivers["authenticators"] {
 		o, ok := settings.Get(d.Options, "client_send")
@@ -152,22 +152,22 @@ func (c *conversion) client() (login migrate.Row, user migrate.Expression, secur
 			continue
 		}
 		if login != nil {
-			c.took(o, "the credentials of the earlier authenticator are used for all mechanisms")
+			c.noteConverted(o, "the credentials of the earlier authenticator are used for all mechanisms")
 			continue
 		}
 		var fields []expansion.Text
 		here := scope{conversion: c, names: map[string]migrate.Expression{"host": migrate.Member(firstHost)}}
-		if fields, err = sent(o.Value); err != nil {
+		if fields, err = parseClientSend(o.Value); err != nil {
 			continue
 		}
 		var secret migrate.Expression
-		if user, err = here.text(fields[0]); err != nil {
+		if user, err = here.compile(fields[0]); err != nil {
 			continue
 		}
 		if password := fields[1]; len(password) == 1 && password[0].Name == "readfile" {
 			file, _ := constant(password[0].Arguments[0])
 			login = migrate.Row{}.With("user", user.Template()).With("password_file", file)
-		} else if secret, err = here.text(password); err == nil {
+		} else if secret, err = here.compile(password); err == nil {
 			login = migrate.Row{}.With("user", user.Template()).With("password", secret.Template())
 		} else {
 			continue
@@ -176,15 +176,15 @@ func (c *conversion) client() (login migrate.Row, user migrate.Expression, secur
 		if secured = strings.Contains(o.Value+condition.Value, "_cipher"); condition.Value != "" && !strings.Contains(condition.Value, "_cipher") {
 			return nil, user, false, errors.New("a client_condition that tests anything other than TLS cannot be converted")
 		}
-		c.took(condition, "transports[].smtp.auth.over")
-		c.took(o, "transports[].smtp.auth")
+		c.noteConverted(condition, "transports[].smtp.auth.over")
+		c.noteConverted(o, "transports[].smtp.auth")
 	}
 	return login, user, secured, err
 }
 
 // allHostsInList returns a condition that every next hop is in the host list value, so that the password is
 // sent to no other host.
-func (c *conversion) atHosts(value string, user migrate.Expression) (migrate.Expression, error) {
+func (c *conversion) allHostsInList(value string, user migrate.Expression) (migrate.Expression, error) {
 	if value == "*" || value == "$host" || value == "$host_address" {
 		return migrate.Always(), nil
 	}
@@ -218,10 +218,10 @@ func (c *conversion) atHosts(value string, user migrate.Expression) (migrate.Exp
 // other than names, such as networks or lookups.
 func (c *conversion) hostNames(value string, depth int) (names []string, known bool) {
 	t, err := expansion.Parse(value)
-	if err != nil || depth > deepest {
+	if err != nil || depth > maxDepth {
 		return nil, false
 	}
-	list, _ := members(t)
+	list, _ := splitItems(t)
 	for _, m := range list {
 		text, ok := constant(m)
 		if i := slices.IndexFunc(c.file.Lists, func(l settings.Option) bool { return "+"+l.Name == text }); ok && i >= 0 {
@@ -242,21 +242,21 @@ func (c *conversion) hostNames(value string, depth int) (names []string, known b
 
 // optionMatchesHosts reports whether a host list option of transport d matches any of a router's hosts. If
 // that cannot be determined at import time, it returns false and adds a report line.
-func (c *conversion) hasHost(d settings.Driver, option string, hosts []string) bool {
+func (c *conversion) optionMatchesHosts(d settings.Driver, option string, hosts []string) bool {
 	o, ok := settings.Get(d.Options, option)
 	if !ok {
 		return false
 	}
 	names, known := c.hostNames(o.Value, 0)
 	if known && (len(names) == 0 || len(names) == 1 && names[0] == "*") {
-		c.took(o, "routers[].tls")
+		c.noteConverted(o, "routers[].tls")
 		return len(names) == 1
 	}
 	if !known || len(hosts) == 0 {
 		c.note(o, migrate.Open, "this option is not applied to hosts that come from DNS or a table; add a separate router with a tls setting for that mail")
 		return false
 	}
-	c.took(o, "routers[].tls")
+	c.noteConverted(o, "routers[].tls")
 	return slices.ContainsFunc(hosts, func(host string) bool {
 		for _, name := range names {
 			if fits, _ := path.Match(strings.TrimPrefix(name, "!"), host); fits {
@@ -268,7 +268,7 @@ func (c *conversion) hasHost(d settings.Driver, option string, hosts []string) b
 }
 
 // withTLSMode returns the router row with the TLS mode that transport d requires for its hosts.
-func (c *conversion) secured(row migrate.Row, d settings.Driver) migrate.Row {
+func (c *conversion) withTLSMode(row migrate.Row, d settings.Driver) migrate.Row {
 	var hosts []string
 	all, _ := row.Get("hosts").([]string)
 	for _, host := range all {
@@ -279,7 +279,7 @@ func (c *conversion) secured(row migrate.Row, d settings.Driver) migrate.Row {
 	if len(hosts) < len(all) {
 		hosts = nil
 	}
-	required, verified, avoided := c.hasHost(d, "hosts_require_tls", hosts), c.hasHost(d, "tls_verify_hosts", hosts), c.hasHost(d, "hosts_avoid_tls", hosts)
+	required, verified, avoided := c.optionMatchesHosts(d, "hosts_require_tls", hosts), c.optionMatchesHosts(d, "tls_verify_hosts", hosts), c.optionMatchesHosts(d, "hosts_avoid_tls", hosts)
 	needsLogin, _ := settings.Get(d.Options, "hosts_require_auth")
 	switch {
 	case verified && (required || needsLogin.Value != ""):

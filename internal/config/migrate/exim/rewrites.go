@@ -11,43 +11,43 @@ import (
 )
 
 // rewriteFlags maps the flags of rewrite rules to values of rewrites[].in.
-var places = []struct{ flags, in string }{
+var rewriteFlags = []struct{ flags, in string }{
 	{"E", "envelope"}, {"F", "envelope_from"}, {"T", "envelope_to"}, {"h", "headers"},
 	{"f", "from"}, {"s", "sender"}, {"r", "reply_to"}, {"t", "to"}, {"c", "cc"}, {"b", "bcc"}, {"S", "smtp"},
 }
 
 // rewriteRule matches a rewrite rule: pattern, replacement and optional flags.
-var rewriting = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|\S+)\s+("(?:[^"\\]|\\.)*"|\S+)(?:\s+(\w+))?$`)
+var rewriteRule = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|\S+)\s+("(?:[^"\\]|\\.)*"|\S+)(?:\s+(\w+))?$`)
 
 // convertRewrites converts the rewrite section.
-func (c *conversion) rewrites() {
+func (c *conversion) convertRewrites() {
 	for _, l := range c.file.Rows["rewrite"] {
-		row, err := c.rewrite(l)
+		row, err := c.convertRewrite(l)
 		if err != nil {
 			c.note(settings.Option{Line: l}, migrate.Elsewhere, err.Error()+"; addresses are not rewritten")
 			continue
 		}
-		c.took(settings.Option{Line: l}, "the rewrite "+fmt.Sprintf("%q replaces the address with %v", row.Get("name"), row.Get("to")))
+		c.noteConverted(settings.Option{Line: l}, "the rewrite "+fmt.Sprintf("%q replaces the address with %v", row.Get("name"), row.Get("to")))
 		c.result.Rewrites = append(c.result.Rewrites, row)
 	}
 }
 
 // convertRewrite converts one rewrite rule.
-func (c *conversion) rewrite(l settings.Line) (migrate.Row, error) {
-	m := rewriting.FindStringSubmatch(l.Text)
+func (c *conversion) convertRewrite(l settings.Line) (migrate.Row, error) {
+	m := rewriteRule.FindStringSubmatch(l.Text)
 	if m == nil {
 		return nil, fmt.Errorf("expected a pattern, a replacement and optional flags")
 	}
 	s := scope{conversion: c, names: map[string]migrate.Expression{"local_part": migrate.Member("address.local"), "domain": migrate.Member("address.domain")}}
-	pattern, err := s.string(settings.Unquote(m[1]))
+	pattern, err := s.compileString(settings.Unquote(m[1]))
 	if err != nil {
 		return nil, err
 	}
-	when, err := s.fitting(pattern)
+	when, err := s.compileRewritePattern(pattern)
 	if err != nil {
 		return nil, err
 	}
-	to, err := s.string(settings.Unquote(m[2]))
+	to, err := s.compileString(settings.Unquote(m[2]))
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (c *conversion) rewrite(l settings.Line) (migrate.Row, error) {
 		row = row.With("to", strings.ReplaceAll(to.Text, `"fail"`, `""`))
 	}
 	var in []string
-	for _, p := range places {
+	for _, p := range rewriteFlags {
 		if strings.Contains(m[3], p.flags) {
 			in = append(in, p.in)
 		}
@@ -66,7 +66,7 @@ func (c *conversion) rewrite(l settings.Line) (migrate.Row, error) {
 
 // compileRewritePattern converts the pattern of a rewrite rule to a condition, and binds $1, $2 and so on in s
 // to its wildcards or captures.
-func (s *scope) fitting(pattern migrate.Expression) (migrate.Expression, error) {
+func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expression, error) {
 	text, ok := pattern.Constant()
 	if !ok {
 		name, domain, joined := strings.Cut(pattern.Text, ` + `)
@@ -107,7 +107,7 @@ func (s *scope) fitting(pattern migrate.Expression) (migrate.Expression, error) 
 		if err != nil {
 			return when, err
 		}
-		is, err := s.list(domains, migrate.Member("address.domain"), t)
+		is, err := s.matchList(domains, migrate.Member("address.domain"), t)
 		if err != nil {
 			return is, err
 		}
@@ -125,13 +125,13 @@ func (s *scope) fitting(pattern migrate.Expression) (migrate.Expression, error) 
 }
 
 // retryRule matches a retry rule: pattern, error and schedule.
-var retrying = regexp.MustCompile(`^(\S+)\s+(\S+)\s+(?:senders=\S+\s+)?([FGH].*)$`)
+var retryRule = regexp.MustCompile(`^(\S+)\s+(\S+)\s+(?:senders=\S+\s+)?([FGH].*)$`)
 
 // convertRetries converts the retry section, whose schedules need only a change of punctuation.
-func (c *conversion) retries() {
+func (c *conversion) convertRetries() {
 	var rows []migrate.Row
 	for _, l := range c.file.Rows["retry"] {
-		m := retrying.FindStringSubmatch(l.Text)
+		m := retryRule.FindStringSubmatch(l.Text)
 		if m == nil || strings.Contains(l.Text, "senders=") {
 			c.note(settings.Option{Line: l}, migrate.LeftOut, "this retry rule cannot be converted; the remaining retry rules apply")
 			continue
@@ -140,7 +140,7 @@ func (c *conversion) retries() {
 		t, err := expansion.Parse(m[1])
 		if err == nil {
 			var is migrate.Expression
-			if is, err = c.here().list(domains, migrate.Member("rcpt.domain"), t); err == nil {
+			if is, err = c.defaultScope().matchList(domains, migrate.Member("rcpt.domain"), t); err == nil {
 				row = row.Condition(is)
 			}
 		}
@@ -156,16 +156,16 @@ func (c *conversion) retries() {
 			steps = append(steps, strings.Join(strings.Fields(strings.ReplaceAll(step, ",", " ")), " "))
 		}
 		rows = append(rows, row.With("steps", steps))
-		c.took(settings.Option{Line: l}, "retry")
+		c.noteConverted(settings.Option{Line: l}, "retry")
 	}
 	c.result.Sections = c.result.Sections.With("retry", rows)
 }
 
 // convertTransportRewrites converts a transport's headers_rewrite and return_path options to rewrites.
-func (c *conversion) rewritesOf(d settings.Driver) {
+func (c *conversion) convertTransportRewrites(d settings.Driver) {
 	if o, ok := settings.Get(d.Options, "headers_rewrite"); ok {
 		for i, rule := range split(o.Value, ':') {
-			row, err := c.rewrite(settings.Line{Text: rule, No: o.No})
+			row, err := c.convertRewrite(settings.Line{Text: rule, No: o.No})
 			if err != nil {
 				c.note(o, migrate.Partly, err.Error()+"; these addresses are not rewritten")
 				continue
@@ -176,16 +176,16 @@ func (c *conversion) rewritesOf(d settings.Driver) {
 			}
 			c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
 		}
-		c.took(o, "converted to header rewrites for mail sent through the transport "+d.Name)
+		c.noteConverted(o, "converted to header rewrites for mail sent through the transport "+d.Name)
 	}
 	o, ok := settings.Get(d.Options, "return_path")
 	s := scope{conversion: c, names: map[string]migrate.Expression{
 		"sender_address": migrate.Member("address.address"), "return_path": migrate.Member("address.address"),
 		"sender_address_local_part": migrate.Member("address.local"), "sender_address_domain": migrate.Member("address.domain"),
 	}}
-	if to, err := s.string(o.Value); ok && err == nil && !strings.Contains(to.Text, "rcpt.") {
+	if to, err := s.compileString(o.Value); ok && err == nil && !strings.Contains(to.Text, "rcpt.") {
 		row := migrate.Row{}.With("name", d.Name+" sender").With("to", to.Text).With("in", []string{"envelope_from"})
 		c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
-		c.took(o, "converted to a sender rewrite for mail sent through the transport "+d.Name)
+		c.noteConverted(o, "converted to a sender rewrite for mail sent through the transport "+d.Name)
 	}
 }

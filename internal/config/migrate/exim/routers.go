@@ -13,21 +13,21 @@ import (
 )
 
 // affixOptions lists the router options that convert directly, with "local_part_" removed from their names.
-var same = []string{"local_part_prefix", "local_part_suffix", "local_part_prefix_optional", "local_part_suffix_optional"}
+var affixOptions = []string{"local_part_prefix", "local_part_suffix", "local_part_prefix_optional", "local_part_suffix_optional"}
 
 // convertRouters converts the routers in order.
-func (c *conversion) routers() {
+func (c *conversion) convertRouters() {
 	for _, d := range c.file.Drivers["routers"] {
 		c.data = map[string]func() migrate.Expression{}
-		rows, err := c.router(d)
+		rows, err := c.convertRouter(d)
 		if err != nil {
-			c.lost[d.Line] = true
-			rows = c.unread(d, err)
+			c.skippedDrivers[d.Line] = true
+			rows = c.placeholderRouter(d, err)
 		}
 		if slices.ContainsFunc(rows, func(r migrate.Row) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {
 			c.note(settings.Option{Line: d.Line}, migrate.Open, "the router tests a header, which is not available at RCPT time; unknown recipients that it might match are accepted and bounced later")
 		}
-		c.took(settings.Option{Line: d.Line}, "the router "+d.Name)
+		c.noteConverted(settings.Option{Line: d.Line}, "the router "+d.Name)
 		c.result.Routers = append(c.result.Routers, rows...)
 	}
 	c.data = nil
@@ -35,7 +35,7 @@ func (c *conversion) routers() {
 
 // placeholderRouter reports a router that cannot be converted, and returns one that defers its mail, since
 // later routers would misroute it. It returns nil if the router reads a per-user file or LeaveOut is set.
-func (c *conversion) unread(d settings.Driver, why error) []migrate.Row {
+func (c *conversion) placeholderRouter(d settings.Driver, why error) []migrate.Row {
 	at := settings.Option{Line: d.Line}
 	if _, own := settings.Get(d.Options, "file"); own || c.LeaveOut {
 		c.note(at, migrate.Elsewhere, why.Error()+"; the router is omitted, so its mail falls through to later routers")
@@ -43,27 +43,27 @@ func (c *conversion) unread(d settings.Driver, why error) []migrate.Row {
 	}
 	when := migrate.Always()
 	for _, o := range d.Options {
-		if e, about, err := c.about(d, o); about && err == nil {
+		if e, about, err := c.convertPrecondition(d, o); about && err == nil {
 			when = migrate.And(when, e)
 		}
 	}
 	c.note(at, migrate.Stricter, why.Error()+"; mail that this router might match is deferred (451) until you rewrite the router")
-	return []migrate.Row{c.affixed(d, migrate.Row{}.With("name", d.Name).Condition(when)).With("redirect", migrate.Row{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
+	return []migrate.Row{c.withAffixes(d, migrate.Row{}.With("name", d.Name).Condition(when)).With("redirect", migrate.Row{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
 }
 
 // convertRouter converts one router. It returns several rows if the router has several route_list rules or
 // transports.
-func (c *conversion) router(d settings.Driver) ([]migrate.Row, error) {
+func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Row, error) {
 	kind, _ := settings.Get(d.Options, "driver")
-	when, err := c.precondition(d)
+	when, err := c.convertPreconditions(d)
 	if err != nil {
 		return nil, err
 	}
 	if when.IsNever() { // the router never matches
-		c.lost[d.Line] = true
+		c.skippedDrivers[d.Line] = true
 		return nil, nil
 	}
-	base := c.affixed(d, migrate.Row{}.With("name", d.Name).Condition(when))
+	base := c.withAffixes(d, migrate.Row{}.With("name", d.Name).Condition(when))
 	unseen, _ := settings.Get(d.Options, "unseen")
 	var rows []migrate.Row
 	switch kind.Value {
@@ -73,19 +73,19 @@ func (c *conversion) router(d settings.Driver) ([]migrate.Row, error) {
 		literal := migrate.Member("rcpt.domain").Call("startsWith", migrate.Text("["))
 		rows = []migrate.Row{migrate.Row{}.With("name", d.Name).Condition(migrate.And(literal, when)).With("mx", migrate.Row{})}
 	case "manualroute":
-		if rows, err = c.manual(d, base, when); err != nil {
+		if rows, err = c.convertManualRoute(d, base, when); err != nil {
 			return nil, err
 		}
 	case "redirect":
-		if rows, ok := c.forwards(d, when); ok {
+		if rows, ok := c.convertForwardRouter(d, when); ok {
 			return rows, nil
 		}
-		r, err := c.redirect(d)
+		r, err := c.convertRedirect(d)
 		if err != nil {
 			return nil, err
 		}
 		if data, ok := r.Get("data").(string); ok && unseen.Value == "true" {
-			c.took(unseen, "routers[].copy")
+			c.noteConverted(unseen, "routers[].copy")
 			return []migrate.Row{base.With("copy", data)}, nil
 		}
 		rows = []migrate.Row{base.With("redirect", r)}
@@ -101,12 +101,12 @@ func (c *conversion) router(d settings.Driver) ([]migrate.Row, error) {
 		for i := range rows {
 			rows[i] = rows[i].With("unseen", true)
 		}
-		c.took(unseen, "routers[].unseen")
+		c.noteConverted(unseen, "routers[].unseen")
 	}
-	c.took(kind, "determines the type of the router "+d.Name)
+	c.noteConverted(kind, "determines the type of the router "+d.Name)
 	var all []migrate.Row
 	for _, row := range rows {
-		more, err := c.ways(d, row)
+		more, err := c.applyGenericOptions(d, row)
 		if err != nil {
 			return nil, err
 		}
@@ -116,15 +116,15 @@ func (c *conversion) router(d settings.Driver) ([]migrate.Row, error) {
 }
 
 // withAffixes returns row with the local part prefixes and suffixes of router d.
-func (c *conversion) affixed(d settings.Driver, row migrate.Row) migrate.Row {
-	for _, name := range same {
+func (c *conversion) withAffixes(d settings.Driver, row migrate.Row) migrate.Row {
+	for _, name := range affixOptions {
 		if o, ok := settings.Get(d.Options, name); ok {
 			var value any = o.Value == "true"
 			if !strings.HasSuffix(name, "_optional") {
 				value = split(o.Value, ':')
 			}
 			row = row.With(strings.TrimPrefix(name, "local_part_"), value)
-			c.took(o, "routers[]."+strings.TrimPrefix(name, "local_part_"))
+			c.noteConverted(o, "routers[]."+strings.TrimPrefix(name, "local_part_"))
 		}
 	}
 	return row
@@ -132,25 +132,25 @@ func (c *conversion) affixed(d settings.Driver, row migrate.Row) migrate.Row {
 
 // convertPrecondition converts one router option to a condition. about is false if the option is not a
 // precondition.
-func (c *conversion) about(d settings.Driver, o settings.Option) (e migrate.Expression, about bool, err error) {
-	s := c.here()
+func (c *conversion) convertPrecondition(d settings.Driver, o settings.Option) (e migrate.Expression, about bool, err error) {
+	s := c.defaultScope()
 	t, err := expansion.Parse(o.Value)
 	if err != nil {
 		return e, true, err
 	}
 	switch o.Name {
 	case "condition":
-		e, err = s.truth(t)
+		e, err = s.compileBool(t)
 	case "domains", "local_parts", "senders":
-		e, err = s.list(subjects[o.Name].of, migrate.Member(subjects[o.Name].fact), t)
+		e, err = s.matchList(listConditions[o.Name].of, migrate.Member(listConditions[o.Name].fact), t)
 	case "require_files":
-		e, err = s.files(t, slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "check_local_user" && o.Value == "true" }))
+		e, err = s.requiredFiles(t, slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "check_local_user" && o.Value == "true" }))
 	case "check_local_user":
 		if o.Value == "false" {
 			return migrate.Always(), true, nil
 		}
 		c.note(o, migrate.Partly, "converted to routers[].if; accounts are looked up in /etc/passwd on each node")
-		return present(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")), migrate.Member("rcpt.local")), true, nil
+		return hasExactKey(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")), migrate.Member("rcpt.local")), true, nil
 	case "verify_only", "expn_only", "address_test_only":
 		if o.Value == "false" {
 			return migrate.Always(), true, nil
@@ -164,17 +164,17 @@ func (c *conversion) about(d settings.Driver, o settings.Option) (e migrate.Expr
 }
 
 // convertPreconditions returns the conjunction of a router's preconditions.
-func (c *conversion) precondition(d settings.Driver) (migrate.Expression, error) {
+func (c *conversion) convertPreconditions(d settings.Driver) (migrate.Expression, error) {
 	when := migrate.Always()
 	for _, o := range d.Options {
-		e, about, err := c.about(d, o)
+		e, about, err := c.convertPrecondition(d, o)
 		switch {
 		case !about:
 			continue
 		case err != nil:
 			return e, fmt.Errorf("%s: %w", o.Name, err)
 		}
-		c.took(o, "routers[].if")
+		c.noteConverted(o, "routers[].if")
 		when = migrate.And(when, e)
 	}
 	return when, nil
@@ -182,32 +182,32 @@ func (c *conversion) precondition(d settings.Driver) (migrate.Expression, error)
 
 // applyGenericOptions adds the options that are common to all router drivers, and returns one row for each
 // transport that the router can select.
-func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, error) {
-	s := c.here()
+func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]migrate.Row, error) {
+	s := c.defaultScope()
 	if o, ok := settings.Get(d.Options, "more"); ok && o.Value == "false" {
 		row = row.With("more", false)
 		row = append(row, migrate.Key{Name: "more", Value: "false"})
-		c.took(o, "routers[].more")
+		c.noteConverted(o, "routers[].more")
 	}
 	for _, name := range []string{"errors_to", "address_data"} {
 		if o, ok := settings.Get(d.Options, name); ok {
-			if e, err := s.string(o.Value); err == nil {
+			if e, err := s.compileString(o.Value); err == nil {
 				row = row.With(name, e.Text)
-				c.took(o, "routers[]."+name)
+				c.noteConverted(o, "routers[]."+name)
 			}
 		}
 	}
 	if o, ok := settings.Get(d.Options, "self"); ok {
-		c.took(o, "not needed: quorumta never sends mail to its own listeners")
+		c.noteConverted(o, "not needed: quorumta never sends mail to its own listeners")
 	}
 	if o, ok := settings.Get(d.Options, "host_find_failed"); ok && slices.Contains([]string{"fail", "defer", "pass", "decline"}, o.Value) {
 		row = row.With("host_find_failed", o.Value)
-		c.took(o, "routers[].host_find_failed")
+		c.noteConverted(o, "routers[].host_find_failed")
 	}
 	if o, ok := settings.Get(d.Options, "ignore_target_hosts"); ok {
 		nets := []string{}
 		if t, err := expansion.Parse(o.Value); err == nil {
-			list, _ := members(t)
+			list, _ := splitItems(t)
 			for _, m := range list {
 				if text, known := constant(m); known && isNet(text) {
 					nets = append(nets, text)
@@ -217,13 +217,13 @@ func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, er
 			}
 		}
 		row = row.With("ignore_target_hosts", []string{strings.TrimPrefix(c.result.Net("ignored", nets).Text, "nets.")})
-		c.took(o, "routers[].ignore_target_hosts")
+		c.noteConverted(o, "routers[].ignore_target_hosts")
 	}
 	o, ok := settings.Get(d.Options, "transport")
 	if !ok {
 		return []migrate.Row{row}, nil
 	}
-	e, err := s.string(o.Value)
+	e, err := s.compileString(o.Value)
 	if err != nil {
 		return nil, fmt.Errorf("transport option: %w", err)
 	}
@@ -231,14 +231,14 @@ func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, er
 	if len(names) == 0 {
 		return nil, fmt.Errorf("the transport %s cannot be converted because its name is not constant", o.Value)
 	}
-	c.took(o, "routers[].transport")
+	c.noteConverted(o, "routers[].transport")
 	var rows []migrate.Row
 	for i, name := range names {
 		is := migrate.Test(e, func(text string) bool { return text == name }, func(migrate.Expression) migrate.Expression { return migrate.Never() })
 		if is.IsNever() || slices.Contains(names[:i], name) {
 			continue
 		}
-		more, err := c.by(d, only(row, is, i), name)
+		more, err := c.attachTransport(d, narrowRouter(row, is, i), name)
 		if err != nil {
 			return nil, err
 		}
@@ -249,7 +249,7 @@ func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, er
 
 // narrowRouter returns row with the additional condition is. If i is not 0, the name gets the suffix i+1. A
 // condition that is always true leaves row unchanged.
-func only(row migrate.Row, is migrate.Expression, i int) migrate.Row {
+func narrowRouter(row migrate.Row, is migrate.Expression, i int) migrate.Row {
 	if is.IsAlways() {
 		return row
 	}
@@ -276,20 +276,20 @@ func only(row migrate.Row, is migrate.Expression, i int) migrate.Row {
 
 // convertManualRoute converts a manualroute router to one row for route_data, or one for each rule of
 // route_list.
-func (c *conversion) manual(d settings.Driver, base migrate.Row, when migrate.Expression) ([]migrate.Row, error) {
+func (c *conversion) convertManualRoute(d settings.Driver, base migrate.Row, when migrate.Expression) ([]migrate.Row, error) {
 	if o, ok := settings.Get(d.Options, "route_data"); ok {
-		e, err := c.here().string(o.Value)
+		e, err := c.defaultScope().compileString(o.Value)
 		if err != nil {
 			return nil, err
 		}
-		hops := []string{hostsOf(single(e)).Template()}
+		hops := []string{convertHostExpression(undoubleColons(e)).Template()}
 		if text, known := e.Constant(); known {
-			list, _ := hostList(text)
-			if hops, err = c.hops(list); err != nil {
+			list, _ := cutHostList(text)
+			if hops, err = c.convertHostList(list); err != nil {
 				return nil, err
 			}
 		}
-		c.took(o, "routers[].hosts")
+		c.noteConverted(o, "routers[].hosts")
 		return []migrate.Row{base.With("hosts", hops)}, nil
 	}
 	o, ok := settings.Get(d.Options, "route_list")
@@ -308,7 +308,7 @@ func (c *conversion) manual(d settings.Driver, base migrate.Row, when migrate.Ex
 		if err != nil {
 			return nil, err
 		}
-		is, err := c.here().list(domains, migrate.Member("rcpt.domain"), t)
+		is, err := c.defaultScope().matchList(domains, migrate.Member("rcpt.domain"), t)
 		if err != nil {
 			return nil, err
 		}
@@ -316,9 +316,9 @@ func (c *conversion) manual(d settings.Driver, base migrate.Row, when migrate.Ex
 		if quoted, ok := strings.CutPrefix(list, `"`); ok {
 			list, after, _ = strings.Cut(quoted, `"`)
 		} else if !strings.Contains(list, "${") {
-			list, after = hostList(list)
+			list, after = cutHostList(list)
 		}
-		hops, err := c.hops(list)
+		hops, err := c.convertHostList(list)
 		if err != nil {
 			return nil, err
 		}
@@ -332,12 +332,12 @@ func (c *conversion) manual(d settings.Driver, base migrate.Row, when migrate.Ex
 				row = append(row, k)
 			}
 		}
-		if slices.ContainsFunc(strings.Fields(after), c.has) {
+		if slices.ContainsFunc(strings.Fields(after), c.hasTransport) {
 			return nil, errors.New("a route_list rule that names a transport cannot be converted")
 		}
 		rows = append(rows, row.With("hosts", hops))
 	}
-	c.took(o, "routers[].hosts")
+	c.noteConverted(o, "routers[].hosts")
 	return rows, nil
 }
 
@@ -352,7 +352,7 @@ func cutField(text string) (field, rest string) {
 
 // cutHostList splits text into an unquoted host list and the options after it. The list may have white space
 // around its colons.
-func hostList(text string) (list, options string) {
+func cutHostList(text string) (list, options string) {
 	text = regexp.MustCompile(`\s*(:+)\s*`).ReplaceAllString(text, "$1")
 	return cutField(text)
 }
@@ -360,7 +360,7 @@ func hostList(text string) (list, options string) {
 // convertHostExpression wraps an expression that yields an Exim host list, such as "a.example::26 : 10.0.0.7",
 // so that it yields the syntax of routers[].hosts. Names are bracketed, because they are hosts and not MX
 // domains. A literal is returned unchanged.
-func hostsOf(e migrate.Expression) migrate.Expression {
+func convertHostExpression(e migrate.Expression) migrate.Expression {
 	if text, ok := e.Constant(); ok {
 		return migrate.Text(text)
 	}
@@ -374,15 +374,15 @@ var byMX = regexp.MustCompile(`(?i)/mx(:\d+)?$`)
 
 // convertHostList converts an Exim host list, in which ports follow a double colon, to items of
 // routers[].hosts.
-func (c *conversion) hops(list string) ([]string, error) {
+func (c *conversion) convertHostList(list string) ([]string, error) {
 	t, err := expansion.Parse(list)
 	if err != nil {
 		return nil, err
 	}
-	all, _ := members(t)
+	all, _ := splitItems(t)
 	var hops []string
 	for _, m := range all {
-		e, err := c.here().text(m)
+		e, err := c.defaultScope().compile(m)
 		if err != nil {
 			return nil, err
 		}
@@ -392,14 +392,14 @@ func (c *conversion) hops(list string) ([]string, error) {
 		case strings.Contains(e.Text, "env."):
 			hops = append(hops, e.Template())
 		default:
-			hops = append(hops, hostsOf(e).Template())
+			hops = append(hops, convertHostExpression(e).Template())
 		}
 	}
 	return hops, nil
 }
 
 // undoubleColons reverses the doubling of colons that an Exim host list requires.
-func single(e migrate.Expression) migrate.Expression {
+func undoubleColons(e migrate.Expression) migrate.Expression {
 	if text, ok := e.Constant(); ok {
 		return migrate.Text(strings.ReplaceAll(text, "::", ":"))
 	}
@@ -410,7 +410,7 @@ func single(e migrate.Expression) migrate.Expression {
 }
 
 // convertRedirect returns the redirect settings for a redirect router.
-func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
+func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
 	r := migrate.Row{}
 	if o, ok := settings.Get(d.Options, "file"); ok {
 		return nil, fmt.Errorf("a per-recipient file (file = %s) cannot be converted", o.Value)
@@ -426,7 +426,7 @@ func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
 	if path, ok := aliasFile(t); ok && migrate.There(path) {
 		r = r.With("files", []string{path}).With("key", "rcpt.local")
 	} else {
-		e, err := c.here().text(t)
+		e, err := c.defaultScope().compile(t)
 		if err != nil {
 			return nil, err
 		}
@@ -435,30 +435,30 @@ func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
 		}
 		r = r.With("data", e.Text)
 	}
-	c.took(o, "routers[].redirect")
+	c.noteConverted(o, "routers[].redirect")
 	if domain, ok := settings.Get(d.Options, "qualify_domain"); ok {
 		r = r.With("qualify_domain", domain.Value)
-		c.took(domain, "routers[].redirect.qualify_domain")
+		c.noteConverted(domain, "routers[].redirect.qualify_domain")
 	} else if keep, ok := settings.Get(d.Options, "qualify_preserve_domain"); !ok || keep.Value == "false" {
-		r = r.With("qualify_domain", c.domain())
+		r = r.With("qualify_domain", c.qualifyDomain())
 	} else {
-		c.took(keep, "addresses without a domain are qualified with the recipient's domain")
+		c.noteConverted(keep, "addresses without a domain are qualified with the recipient's domain")
 	}
 	for _, name := range []string{"pipe_transport", "file_transport"} {
 		t, ok := settings.Get(d.Options, name)
 		if !ok {
 			continue
 		}
-		if c.has(t.Value) {
+		if c.hasTransport(t.Value) {
 			r = r.With(name, t.Value)
-			c.took(t, "routers[].redirect."+name)
+			c.noteConverted(t, "routers[].redirect."+name)
 		} else {
 			c.note(t, migrate.Stricter, "the transport "+t.Value+" cannot be converted; mail for aliases that need it is deferred")
 		}
 	}
 	for _, name := range []string{"allow_fail", "allow_defer", "check_ancestor", "directory_transport"} {
 		if o, ok := settings.Get(d.Options, name); ok {
-			c.took(o, "not needed: aliases always support this")
+			c.noteConverted(o, "not needed: aliases always support this")
 		}
 	}
 	return r, nil

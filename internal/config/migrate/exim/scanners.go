@@ -10,11 +10,11 @@ import (
 )
 
 // spamThreshold is SpamAssassin's default score at which a message counts as spam.
-const spamPoints = "5.0"
+const spamThreshold = "5.0"
 
 // addScanner adds the filter for av_scanner or spamd_address, unless it exists, and returns its name.
 // otherwise is the address to use if the option is unset.
-func (c *conversion) scanner(option, name, kind, otherwise string) (string, error) {
+func (c *conversion) addScanner(option, name, kind, otherwise string) (string, error) {
 	o, ok := settings.Get(c.file.Main, option)
 	value := strings.TrimSpace(strings.TrimPrefix(o.Value, "clamd:"))
 	switch {
@@ -36,9 +36,9 @@ func (c *conversion) scanner(option, name, kind, otherwise string) (string, erro
 			return name, nil
 		}
 	}
-	c.took(o, "filters")
+	c.noteConverted(o, "filters")
 	row := migrate.Row{}.With("name", name).With(kind, at)
-	if c.optional(map[string]string{"av_scanner": "malware", "spamd_address": "spam"}[option]) {
+	if c.scannerIsOptional(map[string]string{"av_scanner": "malware", "spamd_address": "spam"}[option]) {
 		row = row.With("on_error", "skip")
 	}
 	c.result.Filters = append(c.result.Filters, row)
@@ -47,7 +47,7 @@ func (c *conversion) scanner(option, name, kind, otherwise string) (string, erro
 
 // scannerIsOptional reports whether every statement that uses the named condition lets mail pass while the
 // scanner is down.
-func (c *conversion) optional(condition string) bool {
+func (c *conversion) scannerIsOptional(condition string) bool {
 	for _, a := range c.file.ACLs {
 		for _, s := range a.Statements {
 			if o, ok := settings.Get(s.Said, condition); ok && s.Verb != "warn" && !strings.Contains(o.Value, "/defer_ok") {
@@ -59,8 +59,8 @@ func (c *conversion) optional(condition string) bool {
 }
 
 // spamVariable returns the expression for $spam_score or another variable that the spam condition sets.
-func (c *conversion) spamResult(variable string) (migrate.Expression, error) {
-	name, err := c.scanner("spamd_address", "spamassassin", "spamd", "127.0.0.1 783")
+func (c *conversion) spamVariable(variable string) (migrate.Expression, error) {
+	name, err := c.addScanner("spamd_address", "spamassassin", "spamd", "127.0.0.1 783")
 	score, found := migrate.Member("filters."+name+".score"), migrate.Member("filters."+name+".found")
 	switch {
 	case variable == "spam_score":
@@ -72,21 +72,21 @@ func (c *conversion) spamResult(variable string) (migrate.Expression, error) {
 	case name == "rspamd":
 		return found.Call("split", migrate.Text(":")).Index(0), err
 	}
-	return migrate.Choice(migrate.Relation(score, ">=", migrate.Member(spamPoints)), migrate.Text("reject"), migrate.Text("no action")), err
+	return migrate.Choice(migrate.Relation(score, ">=", migrate.Member(spamThreshold)), migrate.Text("reject"), migrate.Text("no action")), err
 }
 
 // malwareCondition returns a condition that the virus scanner found malware.
-func (c *conversion) malware() (migrate.Expression, error) {
-	name, err := c.scanner("av_scanner", "clamav", "clamd", "")
+func (c *conversion) malwareCondition() (migrate.Expression, error) {
+	name, err := c.addScanner("av_scanner", "clamav", "clamd", "")
 	return migrate.Relation(migrate.Member("filters."+name+".found"), "!=", migrate.Text("")), err
 }
 
 // spamCondition returns a condition that the spam score reaches spamThreshold. With "user:true", the message
 // is scanned and the condition is always true.
-func (c *conversion) spam(value string) (migrate.Expression, error) {
-	name, err := c.scanner("spamd_address", "spamassassin", "spamd", "127.0.0.1 783")
+func (c *conversion) spamCondition(value string) (migrate.Expression, error) {
+	name, err := c.addScanner("spamd_address", "spamassassin", "spamd", "127.0.0.1 783")
 	if err != nil || strings.HasSuffix(strings.TrimSuffix(value, "/defer_ok"), ":true") {
 		return migrate.Always(), err
 	}
-	return migrate.Relation(migrate.Member("filters."+name+".score"), ">=", migrate.Member(spamPoints)), nil
+	return migrate.Relation(migrate.Member("filters."+name+".score"), ">=", migrate.Member(spamThreshold)), nil
 }

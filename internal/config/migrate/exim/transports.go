@@ -13,7 +13,7 @@ import (
 )
 
 // convertTransports converts the transports.
-func (c *conversion) transports() {
+func (c *conversion) convertTransports() {
 	for _, d := range c.file.Drivers["transports"] {
 		kind, _ := settings.Get(d.Options, "driver")
 		row := migrate.Row{}.With("name", d.Name)
@@ -21,33 +21,33 @@ func (c *conversion) transports() {
 		switch {
 		case kind.Value == "smtp" && protocol.Value == "lmtp":
 			row = row.With("lmtp", migrate.Row{})
-			c.took(protocol, "transports[].lmtp")
+			c.noteConverted(protocol, "transports[].lmtp")
 		case kind.Value == "smtp":
-			row = row.With("smtp", c.smtp(d))
+			row = row.With("smtp", c.convertSMTPTransport(d))
 		case kind.Value == "lmtp":
 			o, _ := settings.Get(d.Options, "socket")
 			row = row.With("lmtp", migrate.Row{}.With("socket", o.Value))
-			c.took(o, "transports[].lmtp.socket")
+			c.noteConverted(o, "transports[].lmtp.socket")
 		case kind.Value == "appendfile":
-			row = c.appendfile(d, row)
+			row = c.convertAppendfile(d, row)
 		case kind.Value == "pipe":
-			row = c.pipe(d, row)
+			row = c.convertPipe(d, row)
 		default:
 			c.note(settings.Option{Line: d.Line}, migrate.LeftOut, "the transport driver "+kind.Value+" cannot be converted; define a replacement in transports")
 			row = nil
 		}
 		if row == nil {
-			c.lost[d.Line] = true
+			c.skippedDrivers[d.Line] = true
 			continue
 		}
-		c.took(kind, "determines the type of the transport "+d.Name)
-		c.took(settings.Option{Line: d.Line}, "the transport "+d.Name)
+		c.noteConverted(kind, "determines the type of the transport "+d.Name)
+		c.noteConverted(settings.Option{Line: d.Line}, "the transport "+d.Name)
 		c.result.Transports = append(c.result.Transports, row)
 	}
 }
 
 // hasTransport reports whether the named transport was converted.
-func (c *conversion) has(name string) bool {
+func (c *conversion) hasTransport(name string) bool {
 	for _, t := range c.result.Transports {
 		if t.Get("name") == name {
 			return true
@@ -57,12 +57,12 @@ func (c *conversion) has(name string) bool {
 }
 
 // commandWord matches one word of a command, quoted or not. Exim splits a command before it expands the words.
-var word = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|\S+`)
+var commandWord = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|\S+`)
 
 // convertPipe adds the settings of a pipe transport to row, or returns nil if it cannot be converted. Without
 // a command, the transport runs those that aliases specify.
-func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
-	user, ofAccounts := c.owner(d)
+func (c *conversion) convertPipe(d settings.Driver, row migrate.Row) migrate.Row {
+	user, ofAccounts := c.deliveryUser(d)
 	command, runs := settings.Get(d.Options, "command")
 	p := migrate.Row{}
 	if strings.Contains(user.Value, "$") && !ofAccounts {
@@ -70,7 +70,7 @@ func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
 		return nil
 	}
 	if runs {
-		words, err := c.words(d, command.Value)
+		words, err := c.compileCommand(d, command.Value)
 		if err == nil && user.Value == "" && !ofAccounts {
 			err = errors.New("no user is set for the command")
 		}
@@ -79,12 +79,12 @@ func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
 			return nil
 		}
 		p = p.With("command", words)
-		c.took(command, "transports[].pipe.command")
+		c.noteConverted(command, "transports[].pipe.command")
 		// Exim starts with a "From " line unless message_prefix overrides it.
 		prefix, set := settings.Get(d.Options, "message_prefix")
 		p = p.With("from_line", !set || strings.HasPrefix(prefix.Value, "From "))
 	}
-	c.took(user, "transports[].pipe.user")
+	c.noteConverted(user, "transports[].pipe.user")
 	if ofAccounts {
 		return row.With("pipe", p.With("account", migrate.RecipientAccount().Text))
 	}
@@ -92,15 +92,15 @@ func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
 }
 
 // compileCommand splits a pipe command into its program and arguments, and converts each to a template.
-func (c *conversion) words(d settings.Driver, command string) (words []string, err error) {
+func (c *conversion) compileCommand(d settings.Driver, command string) (words []string, err error) {
 	if shell, _ := settings.Get(d.Options, "use_shell"); isTrue(shell.Value) {
 		return nil, errors.New("use_shell cannot be converted, because addresses are never inserted into a shell command line")
 	}
-	for _, text := range word.FindAllString(command, -1) {
+	for _, text := range commandWord.FindAllString(command, -1) {
 		if len(text) > 1 && text[0] == '\'' {
 			text = text[1 : len(text)-1]
 		}
-		e, err := c.delivering().string(settings.Unquote(text))
+		e, err := c.localDeliveryScope().compileString(settings.Unquote(text))
 		if err != nil {
 			return nil, err
 		}
@@ -114,14 +114,14 @@ func (c *conversion) words(d settings.Driver, command string) (words []string, e
 
 // localDeliveryScope returns the scope for local transports, in which Exim's routers have lowercased the local
 // part.
-func (c *conversion) delivering() scope {
+func (c *conversion) localDeliveryScope() scope {
 	local := migrate.Member("rcpt.local.lowerAscii()")
 	return scope{conversion: c, names: map[string]migrate.Expression{"local_part": local, "local_part_data": local}}
 }
 
 // deliveryUser returns the user option of a transport, or else of a router that uses it. ofAccounts is set if
 // delivery runs as the recipient's account.
-func (c *conversion) owner(d settings.Driver) (user settings.Option, ofAccounts bool) {
+func (c *conversion) deliveryUser(d settings.Driver) (user settings.Option, ofAccounts bool) {
 	isAccount := func(value string) bool {
 		return slices.Contains([]string{"local_part", "local_part_data", "local_user_uid"}, strings.Trim(value, "${}"))
 	}
@@ -144,7 +144,7 @@ func (c *conversion) owner(d settings.Driver) (user settings.Option, ofAccounts 
 
 // convertAppendfile adds the settings of a Maildir or mbox transport to row, or returns nil if the path cannot
 // be converted.
-func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row {
+func (c *conversion) convertAppendfile(d settings.Driver, row migrate.Row) migrate.Row {
 	m, kind := migrate.Row{}, "maildir"
 	place, ok := settings.Get(d.Options, "directory")
 	if _, isMaildir := settings.Get(d.Options, "maildir_format"); !ok && !isMaildir {
@@ -152,7 +152,7 @@ func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row 
 		place, ok = settings.Get(d.Options, "file")
 	}
 	if ok { // otherwise aliases supply the path
-		e, err := c.delivering().string(place.Value)
+		e, err := c.localDeliveryScope().compileString(place.Value)
 		if err != nil {
 			c.note(place, migrate.LeftOut, err.Error())
 			return nil
@@ -160,46 +160,46 @@ func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row 
 		if kind == "maildir" && strings.Contains(place.Value, "home") {
 			c.note(place, migrate.Partly, "the Maildir is written as its owner, which requires the node to run as root")
 		}
-		c.took(place, "transports[]."+kind+".path")
+		c.noteConverted(place, "transports[]."+kind+".path")
 		m = m.With("path", e.Text)
 	}
-	if o, _ := c.owner(d); strings.Contains(o.Value, "$") {
+	if o, _ := c.deliveryUser(d); strings.Contains(o.Value, "$") {
 		c.note(o, migrate.Partly, "each mailbox is written as its owner, which requires the node to run as root")
 	} else if o.Value != "" {
 		m = m.With("user", o.Value)
-		c.took(o, "transports[]."+kind+".user")
+		c.noteConverted(o, "transports[]."+kind+".user")
 	}
 	return row.With(kind, m)
 }
 
 // convertSMTPTransport returns the settings of an smtp transport, and also converts its DKIM and rewrite
 // options.
-func (c *conversion) smtp(d settings.Driver) migrate.Row {
+func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Row {
 	s := migrate.Row{}
-	s0 := c.here()
+	s0 := c.defaultScope()
 	if ca, ok := settings.Get(d.Options, "tls_verify_certificates"); ok && ca.Value != "system" {
 		s = s.With("tls", migrate.Row{}.With("ca", ca.Value))
-		c.took(ca, "transports[].smtp.tls.ca")
+		c.noteConverted(ca, "transports[].smtp.tls.ca")
 	}
 	for _, o := range [][2]string{{"helo_data", "helo"}, {"interface", "source"}} {
 		if said, ok := settings.Get(d.Options, o[0]); ok {
-			if e, err := s0.string(said.Value); err == nil {
+			if e, err := s0.compileString(said.Value); err == nil {
 				s = s.With(o[1], e.Text)
-				c.took(said, "transports[].smtp."+o[1])
+				c.noteConverted(said, "transports[].smtp."+o[1])
 			}
 		}
 	}
-	c.signatures(d)
-	c.rewritesOf(d)
+	c.convertDKIM(d)
+	c.convertTransportRewrites(d)
 	if o, _ := settings.Get(c.file.Main, "disable_ipv6"); isTrue(o.Value) {
 		s = s.With("ip", "4")
 	}
-	return s.With("auth", c.auth(d))
+	return s.With("auth", c.convertRelayAuth(d))
 }
 
 // transportHeaderSettings converts a transport's headers_add and headers_remove options, which are router
 // settings in quorumta.
-func (c *conversion) leaving(transport string) migrate.Row {
+func (c *conversion) transportHeaderSettings(transport string) migrate.Row {
 	r := migrate.Row{}
 	for _, d := range c.file.Drivers["transports"] {
 		if d.Name != transport {
@@ -207,12 +207,12 @@ func (c *conversion) leaving(transport string) migrate.Row {
 		}
 		if o, ok := settings.Get(d.Options, "headers_remove"); ok && !strings.Contains(o.Value, "$") {
 			r = r.With("headers_remove", split(o.Value, ':'))
-			c.took(o, "routers[].headers_remove")
+			c.noteConverted(o, "routers[].headers_remove")
 		}
 		if o, ok := settings.Get(d.Options, "headers_add"); ok {
-			if e, err := c.here().string(o.Value); err == nil {
+			if e, err := c.defaultScope().compileString(o.Value); err == nil {
 				r = r.With("headers_add", []string{e.Text})
-				c.took(o, "routers[].headers_add")
+				c.noteConverted(o, "routers[].headers_add")
 			}
 		}
 	}
@@ -221,21 +221,21 @@ func (c *conversion) leaving(transport string) migrate.Row {
 
 // convertDKIM converts a transport's DKIM options, unless an earlier transport has already set the dkim
 // section.
-func (c *conversion) signatures(d settings.Driver) {
+func (c *conversion) convertDKIM(d settings.Driver) {
 	key, ok := settings.Get(d.Options, "dkim_private_key")
 	selector, _ := settings.Get(d.Options, "dkim_selector")
 	domain, _ := settings.Get(d.Options, "dkim_domain")
 	if !ok || selector.Value == "" || domain.Value == "" || c.result.Sections.Get("dkim") != nil {
 		return
 	}
-	s := c.here()
+	s := c.defaultScope()
 	row := migrate.Row{}.With("name", "dkim")
-	of, err := s.string(domain.Value)
+	of, err := s.compileString(domain.Value)
 	if err == nil {
 		row = row.With("domain", of.Text)
 		s.names = map[string]migrate.Expression{"dkim_domain": of}
 		var by migrate.Expression
-		if by, err = s.string(selector.Value); err == nil {
+		if by, err = s.compileString(selector.Value); err == nil {
 			row = row.With("selector", by.Text)
 			s.names["dkim_selector"] = by
 		}
@@ -244,7 +244,7 @@ func (c *conversion) signatures(d settings.Driver) {
 		c.note(key, migrate.LeftOut, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
 	}
-	path, optional, err := s.keyFile(key.Value)
+	path, optional, err := s.compileKeyFile(key.Value)
 	if err != nil {
 		c.note(key, migrate.LeftOut, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
@@ -252,29 +252,29 @@ func (c *conversion) signatures(d settings.Driver) {
 	row = row.With("key", path.Text).With("optional", optional)
 	c.result.Sections = c.result.Sections.With("dkim", []migrate.Row{row})
 	for _, o := range []settings.Option{key, selector, domain} {
-		c.took(o, "dkim")
+		c.noteConverted(o, "dkim")
 	}
 }
 
 // compileKeyFile converts dkim_private_key to a path expression. optional is set if the value checks that the
 // file exists, through dsearch or exists.
-func (s scope) keyFile(value string) (path migrate.Expression, optional bool, err error) {
+func (s scope) compileKeyFile(value string) (path migrate.Expression, optional bool, err error) {
 	t, err := expansion.Parse(value)
 	if err != nil {
 		return path, false, err
 	}
 	if len(t) == 1 && t[0].Name == "lookup" && strings.HasPrefix(t[0].How, "dsearch") && len(t[0].Arguments) >= 2 {
-		name, err := s.text(t[0].Arguments[0])
+		name, err := s.compile(t[0].Arguments[0])
 		if err != nil {
 			return path, false, err
 		}
-		folder, err := s.text(t[0].Arguments[1])
+		folder, err := s.compile(t[0].Arguments[1])
 		return migrate.Join(folder, migrate.Text("/"), name), true, err
 	}
 	if len(t) == 1 && t[0].Kind == expansion.Choice && t[0].Condition.Name == "exists" && len(t[0].Arguments) > 0 {
-		path, err = s.text(t[0].Arguments[0])
+		path, err = s.compile(t[0].Arguments[0])
 		return path, true, err
 	}
-	path, err = s.text(t)
+	path, err = s.compile(t)
 	return path, false, err
 }

@@ -15,7 +15,7 @@ var (
 	// eximHost matches H=name (helo) [ip]:port.
 	eximHost = regexp.MustCompile(`\bH=(?:([\w.-]+) )?(?:\((\S*)\) )?\[([^\]]*)\](?::(\d+))?`)
 	// eximRejection matches the rejection of a recipient, a sender, a HELO name or a connection.
-	eximRefused = regexp.MustCompile(`(?:F=<([^>]*)> )?(temporarily )?rejected (RCPT|MAIL|EHLO or HELO|connection in "connect" ACL):?(?: <([^>]*)>| [^ :]+)?:? ?(.*)$`)
+	eximRejection = regexp.MustCompile(`(?:F=<([^>]*)> )?(temporarily )?rejected (RCPT|MAIL|EHLO or HELO|connection in "connect" ACL):?(?: <([^>]*)>| [^ :]+)?:? ?(.*)$`)
 	// eximLogin matches A=authenticator:name.
 	eximLogin = regexp.MustCompile(`\bA=[\w-]+:(\S+)`)
 	// eximSize matches S=bytes.
@@ -25,7 +25,7 @@ var (
 )
 
 // parseEximClient extracts the client details from an Exim log line.
-func host(text string) From {
+func parseEximClient(text string) From {
 	from := From{TLS: strings.Contains(text, " X=")}
 	if h := eximHost.FindStringSubmatch(text); h != nil {
 		if from.Name, from.Helo, from.IP = h[1], h[2], h[3]; from.Helo == "" {
@@ -39,24 +39,24 @@ func host(text string) From {
 }
 
 // parseExim processes one Exim log line.
-func (r *reader) exim(text, line string) error {
-	r.writer = "Exim"
+func (r *reader) parseExim(text, line string) error {
+	r.mta = "Exim"
 	text = text[len(eximTime.FindString(text)):]
 	x := eximMessage.FindStringSubmatch(text)
 	if x == nil {
-		return r.eximRefused(text, line)
+		return r.parseEximRejection(text, line)
 	}
 	if x[2] == "Completed" {
-		return r.end(x[1])
+		return r.finishMessage(x[1])
 	}
-	m := r.message(x[1])
+	m := r.trackMessage(x[1])
 	if x[2] == "<=" {
 		sender, rest, _ := strings.Cut(x[3], " ")
-		m.Envelope = Envelope{From: host(rest), Sender: strings.Trim(sender, "<>")}
+		m.Envelope = Envelope{From: parseEximClient(rest), Sender: strings.Trim(sender, "<>")}
 		if s := eximSize.FindStringSubmatch(rest); s != nil {
 			m.Size, _ = strconv.ParseInt(s[1], 10, 64)
 		}
-		m.known, m.whole = true, true
+		m.hasSender, m.complete = true, true
 		return nil
 	}
 	to := eximTo.FindStringSubmatch(x[3])
@@ -71,12 +71,12 @@ func (r *reader) exim(text, line string) error {
 	}
 	d.Discarded = d.To == ":blackhole:"
 	d.Unknown = d.Failed && !strings.Contains(x[3], " T=")
-	return r.delivered(line, m, d)
+	return r.emitDelivery(line, m, d)
 }
 
 // parseEximRejection reports a rejection to the visitor, if the Exim log line describes one.
-func (r *reader) eximRefused(text, line string) error {
-	x := eximRefused.FindStringSubmatch(text)
+func (r *reader) parseEximRejection(text, line string) error {
+	x := eximRejection.FindStringSubmatch(text)
 	if x == nil || !strings.Contains(text, "H=") || strings.Contains(text, "message too big") { // the message size is not logged
 		return nil
 	}
@@ -84,9 +84,9 @@ func (r *reader) eximRefused(text, line string) error {
 	if x[2] != "" {
 		code = "451 "
 	}
-	e := Envelope{From: host(text), Sender: x[1]}
+	e := Envelope{From: parseEximClient(text), Sender: x[1]}
 	if x[3] == "MAIL" {
 		e.Sender, x[4] = x[4], ""
 	}
-	return r.refused(line, e, x[4], strings.TrimSpace(code+x[5]))
+	return r.emitRejection(line, e, x[4], strings.TrimSpace(code+x[5]))
 }

@@ -4,11 +4,11 @@ import "strings"
 
 // journalEntry is a journald entry. "journalctl --output=export" writes one field per line and ends each entry
 // with an empty line.
-type entry struct{ program, text string }
+type journalEntry struct{ program, text string }
 
 // parseJournalLine processes a line of journald's export format. done is false if the line is not a field of
 // interest or the end of an entry.
-func (r *reader) journal(line string) (done bool, err error) {
+func (r *reader) parseJournalLine(line string) (done bool, err error) {
 	name, value, _ := strings.Cut(line, "=")
 	switch {
 	case name == "SYSLOG_IDENTIFIER":
@@ -17,8 +17,8 @@ func (r *reader) journal(line string) (done bool, err error) {
 		r.entry.text = value
 	case line == "":
 		e := r.entry
-		if r.entry = (entry{}); e.text != "" {
-			err = r.program(e.program, e.text, e.text)
+		if r.entry = (journalEntry{}); e.text != "" {
+			err = r.dispatch(e.program, e.text, e.text)
 		}
 	default:
 		return false, nil

@@ -63,19 +63,19 @@ type Visitor struct {
 const Asked = "postfix-asked"
 
 // maxTracked limits the number of incomplete messages and their recipients that are held in memory.
-const mostOpen = 200_000
+const maxTracked = 200_000
 
 // reader holds the parser state across lines and files.
 type reader struct {
 	visitor *Visitor
 	file    string
 	// mta names the MTA that wrote the current line.
-	writer string
-	open   map[string]*message
+	mta  string
+	open map[string]*message
 	// tracked counts the messages in open and their recipients.
-	kept int
+	tracked int
 	// entry is the partly read journald entry.
-	entry entry
+	entry journalEntry
 }
 
 // message is the state of a message that has not completed yet.
@@ -83,15 +83,15 @@ type message struct {
 	Envelope
 	// hasSender is set once the sender is known. complete is set if the client is known too and to lists all
 	// recipients so far.
-	known, whole bool
-	to           []Recipient
+	hasSender, complete bool
+	to                  []Recipient
 }
 
 // Read parses the log files in order and passes their records to v.
 func Read(paths []string, v *Visitor) error {
 	r := &reader{visitor: v, open: map[string]*message{}}
 	for _, path := range paths {
-		if err := r.read(path); err != nil {
+		if err := r.readFile(path); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
@@ -99,13 +99,13 @@ func Read(paths []string, v *Visitor) error {
 }
 
 // readFile parses one log file, decompressing it if necessary.
-func (r *reader) read(path string) error {
+func (r *reader) readFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	text, end, err := unpacked(bufio.NewReaderSize(f, 1<<16))
+	text, end, err := decompress(bufio.NewReaderSize(f, 1<<16))
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (r *reader) read(path string) error {
 			return err
 		}
 		if !long && !more { // skip overlong lines; no line of interest is that long
-			if err := r.line(string(bytes.TrimPrefix(line, []byte("\ufeff")))); err != nil {
+			if err := r.parseLine(string(bytes.TrimPrefix(line, []byte("\ufeff")))); err != nil {
 				return err
 			}
 		}
@@ -132,75 +132,75 @@ func (r *reader) read(path string) error {
 var (
 	// syslogLine matches a traditional syslog line with any date format, and captures the program and the
 	// message.
-	tagged = regexp.MustCompile(`^(?:\S+ +){1,6}?([\w.@-]+(?:/[\w.-]+)*)\[\d+\]: (.*)$`)
+	syslogLine = regexp.MustCompile(`^(?:\S+ +){1,6}?([\w.@-]+(?:/[\w.-]+)*)\[\d+\]: (.*)$`)
 	// rfc5424Line matches a syslog line in RFC 5424 format.
-	numbered = regexp.MustCompile(`^<\d+>1 \S+ \S+ (\S+) \S+ \S+ (?:-|\[.*?\]) (.*)$`)
+	rfc5424Line = regexp.MustCompile(`^<\d+>1 \S+ \S+ (\S+) \S+ \S+ (?:-|\[.*?\]) (.*)$`)
 )
 
 // parseLine detects the format of a log line and processes it.
-func (r *reader) line(line string) error {
-	if done, err := r.journal(line); done {
+func (r *reader) parseLine(line string) error {
+	if done, err := r.parseJournalLine(line); done {
 		return err
 	}
-	form := tagged
+	form := syslogLine
 	if strings.HasPrefix(line, "<") {
-		form = numbered
+		form = rfc5424Line
 	}
 	if m := form.FindStringSubmatch(line); m != nil {
-		return r.program(m[1], m[2], line)
+		return r.dispatch(m[1], m[2], line)
 	}
 	if eximTime.MatchString(line) {
-		return r.exim(line, line)
+		return r.parseExim(line, line)
 	}
 	return nil
 }
 
 // dispatch passes a log message to the parser for the MTA that the program name belongs to.
-func (r *reader) program(name, text, line string) error {
-	switch folder, last := cut(name); {
+func (r *reader) dispatch(name, text, line string) error {
+	switch folder, last := splitProgram(name); {
 	case folder == Asked:
 	case folder != "":
-		return r.postfix(folder, last, text, line)
+		return r.parsePostfix(folder, last, text, line)
 	case strings.HasPrefix(name, "exim"):
-		return r.exim(text, line)
+		return r.parseExim(text, line)
 	case strings.Contains(name, "sendmail") || strings.HasPrefix(name, "sm-"):
-		r.writer = "Sendmail"
-		return r.sendmail(text, line)
+		r.mta = "Sendmail"
+		return r.parseSendmail(text, line)
 	}
 	return nil
 }
 
 // splitProgram splits a syslog program name at its last slash.
-func cut(name string) (folder, last string) {
+func splitProgram(name string) (folder, last string) {
 	i := strings.LastIndexByte(name, '/')
 	return name[:max(i, 0)], name[i+1:]
 }
 
 // trackMessage returns the state of the message with the given ID, creating it if necessary.
-func (r *reader) message(id string) *message {
+func (r *reader) trackMessage(id string) *message {
 	m := r.open[id]
 	if m == nil {
-		if r.kept >= mostOpen { // assume that these messages never complete in the logs
+		if r.tracked >= maxTracked { // assume that these messages never complete in the logs
 			clear(r.open)
-			r.kept = 0
+			r.tracked = 0
 		}
 		m = &message{}
 		r.open[id] = m
-		r.kept++
+		r.tracked++
 	}
 	return m
 }
 
 // finishMessage discards the state of a completed message, and passes it to the visitor if it was logged in
 // full.
-func (r *reader) end(id string) error {
+func (r *reader) finishMessage(id string) error {
 	m := r.open[id]
 	if m == nil {
 		return nil
 	}
 	delete(r.open, id)
-	r.kept -= 1 + len(m.to)
-	if !m.whole || !m.known || len(m.to) == 0 {
+	r.tracked -= 1 + len(m.to)
+	if !m.complete || !m.hasSender || len(m.to) == 0 {
 		return nil
 	}
 	return r.visitor.Message(m.to)
@@ -208,23 +208,23 @@ func (r *reader) end(id string) error {
 
 // emitDelivery passes the outcome of a delivery attempt to the visitor, or counts it as Headless if the sender
 // is unknown.
-func (r *reader) delivered(line string, m *message, x Recipient) error {
-	if !m.known {
+func (r *reader) emitDelivery(line string, m *message, x Recipient) error {
+	if !m.hasSender {
 		r.visitor.Headless++
 		return nil
 	}
-	x.File, x.Line, x.Program, x.Envelope = r.file, line, r.writer, m.Envelope
+	x.File, x.Line, x.Program, x.Envelope = r.file, line, r.mta, m.Envelope
 	if x.Original == "" {
 		x.Original = x.To
 	}
-	if !x.Waits && m.whole {
+	if !x.Waits && m.complete {
 		m.to = append(m.to, x)
-		r.kept++
+		r.tracked++
 	}
 	return r.visitor.Recipient(x)
 }
 
 // emitRejection passes a rejection to the visitor.
-func (r *reader) refused(line string, e Envelope, to, reply string) error {
-	return r.visitor.Recipient(Recipient{File: r.file, Line: line, Program: r.writer, Envelope: e, To: to, Original: to, Refused: reply})
+func (r *reader) emitRejection(line string, e Envelope, to, reply string) error {
+	return r.visitor.Recipient(Recipient{File: r.file, Line: line, Program: r.mta, Envelope: e, To: to, Original: to, Refused: reply})
 }

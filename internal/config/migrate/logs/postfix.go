@@ -9,19 +9,19 @@ import (
 
 var (
 	// queueIDLine matches a line that starts with a queue ID.
-	ofMessage = regexp.MustCompile(`^([0-9A-Za-z]{6,}): (.*)$`)
+	queueIDLine = regexp.MustCompile(`^([0-9A-Za-z]{6,}): (.*)$`)
 	// postfixClient matches client=name[address].
-	client = regexp.MustCompile(`client=([^\[,]*)\[([^\]]*)\]`)
+	postfixClient = regexp.MustCompile(`client=([^\[,]*)\[([^\]]*)\]`)
 	// postfixRejection matches a rejection, and captures the SMTP command, the client and the reply.
-	rejected = regexp.MustCompile(`^[0-9A-Za-z]+: (?:milter-)?reject: (CONNECT|HELO|EHLO|MAIL|RCPT) from ([^\[]*)\[([^\]]*)\][^ ]* (\d\d\d .*)$`)
+	postfixRejection = regexp.MustCompile(`^[0-9A-Za-z]+: (?:milter-)?reject: (CONNECT|HELO|EHLO|MAIL|RCPT) from ([^\[]*)\[([^\]]*)\][^ ]* (\d\d\d .*)$`)
 	// postfixRelay matches the name, address and port of a next hop.
-	relayed = regexp.MustCompile(`^([^\[]*)\[(.*)\](?::(\d+))?$`)
+	postfixRelay = regexp.MustCompile(`^([^\[]*)\[(.*)\](?::(\d+))?$`)
 	// field matches name=<value> or name=value.
 	field = regexp.MustCompile(`(?:^|[ ,])(\w+)=(?:<([^>]*)>|([^ ,]*))`)
 )
 
 // parseFields returns the name=value fields of text. The first occurrence of a name wins.
-func fields(text string) map[string]string {
+func parseFields(text string) map[string]string {
 	all := map[string]string{}
 	for _, m := range field.FindAllStringSubmatch(text, -1) {
 		if _, there := all[m[1]]; !there {
@@ -33,49 +33,49 @@ func fields(text string) map[string]string {
 
 // parsePostfix processes one Postfix log line. service is "postfix", optionally followed by a slash and a
 // service name.
-func (r *reader) postfix(service, program, text, line string) error {
-	r.writer = "Postfix"
-	_, service = cut(service)
+func (r *reader) parsePostfix(service, program, text, line string) error {
+	r.mta = "Postfix"
+	_, service = splitProgram(service)
 	if strings.HasPrefix(service, "postfix") {
 		service = ""
 	}
-	if x := rejected.FindStringSubmatch(text); x != nil {
-		return r.postfixRefused(service, x, line)
+	if x := postfixRejection.FindStringSubmatch(text); x != nil {
+		return r.parsePostfixRejection(service, x, line)
 	}
-	x := ofMessage.FindStringSubmatch(text)
+	x := queueIDLine.FindStringSubmatch(text)
 	if x == nil || x[1] == "NOQUEUE" {
 		return nil
 	}
 	if text = x[2]; text == "removed" {
-		return r.end(x[1])
+		return r.finishMessage(x[1])
 	}
-	switch said := fields(text); program {
+	switch said := parseFields(text); program {
 	case "smtpd":
-		if c := client.FindStringSubmatch(text); c != nil {
-			m := r.message(x[1])
+		if c := postfixClient.FindStringSubmatch(text); c != nil {
+			m := r.trackMessage(x[1])
 			// This line does not record TLS. Assume it, since accepted mail met any TLS requirement.
-			m.From, m.whole = From{IP: c[2], Name: known(c[1]), Login: said["sasl_username"], Service: service, TLS: true}, true
+			m.From, m.complete = From{IP: c[2], Name: clientName(c[1]), Login: said["sasl_username"], Service: service, TLS: true}, true
 		}
 	case "pickup":
-		r.message(x[1]).whole = true
+		r.trackMessage(x[1]).complete = true
 	case "qmgr":
 		if from, ok := said["from"]; ok {
-			m := r.message(x[1])
-			m.Sender, m.known = from, true
+			m := r.trackMessage(x[1])
+			m.Sender, m.hasSender = from, true
 			m.Size, _ = strconv.ParseInt(said["size"], 10, 64)
 		}
 	case "smtp", "lmtp", "local", "virtual", "pipe", "error", "discard":
 		if said["to"] != "" && said["status"] != "" {
 			_, why, _ := strings.Cut(text, " (")
 			d := Recipient{To: said["to"], Original: said["orig_to"], Unknown: program == "error" || strings.Contains(strings.ToLower(why), "unknown user"), Discarded: program == "discard"}
-			return r.postfixDelivered(r.message(x[1]), d, said, why, line)
+			return r.parsePostfixDelivery(r.trackMessage(x[1]), d, said, why, line)
 		}
 	}
 	return nil
 }
 
 // parsePostfixRejection reports the rejection in x, a match of postfixRejection, to the visitor.
-func (r *reader) postfixRefused(service string, x []string, line string) error {
+func (r *reader) parsePostfixRejection(service string, x []string, line string) error {
 	reply, rest := x[4], ""
 	for _, first := range []string{"; from=<", "; proto=", "; to=<"} {
 		if i := strings.LastIndex(reply, first); i >= 0 {
@@ -85,16 +85,16 @@ func (r *reader) postfixRefused(service string, x []string, line string) error {
 	if x[1] != "RCPT" && strings.HasPrefix(reply[1:], "52 ") { // rejected for its size, which is not logged
 		return nil
 	}
-	said := fields(rest)
-	from := From{IP: x[3], Name: known(x[2]), Helo: said["helo"], Login: said["sasl_username"], Service: service}
-	return r.refused(line, Envelope{From: from, Sender: said["from"]}, said["to"], reply)
+	said := parseFields(rest)
+	from := From{IP: x[3], Name: clientName(x[2]), Helo: said["helo"], Login: said["sasl_username"], Service: service}
+	return r.emitRejection(line, Envelope{From: from, Sender: said["from"]}, said["to"], reply)
 }
 
 // parsePostfixDelivery fills in the status and next hop of a delivery attempt and reports it to the visitor.
-func (r *reader) postfixDelivered(m *message, x Recipient, said map[string]string, why, line string) error {
+func (r *reader) parsePostfixDelivery(m *message, x Recipient, said map[string]string, why, line string) error {
 	x.Failed, x.Waits = said["status"] == "bounced", said["status"] == "deferred"
 	x.Unknown = x.Unknown && x.Failed
-	if h := relayed.FindStringSubmatch(said["relay"]); h != nil {
+	if h := postfixRelay.FindStringSubmatch(said["relay"]); h != nil {
 		if _, err := netip.ParseAddr(h[2]); err == nil { // otherwise it is a socket path
 			x.Host, x.Port = h[1], h[3]
 		}
@@ -102,14 +102,14 @@ func (r *reader) postfixDelivered(m *message, x Recipient, said map[string]strin
 	// A forwarded message has its own queue ID and log lines. A message for which no host was found has no
 	// next hop to report.
 	if strings.HasPrefix(why, "forwarded as ") || x.Failed && !x.Unknown && said["relay"] == "none" {
-		m.whole = false
+		m.complete = false
 		return nil
 	}
-	return r.delivered(line, m, x)
+	return r.emitDelivery(line, m, x)
 }
 
 // clientName returns name, or "" if Postfix logged the client as "unknown".
-func known(name string) string {
+func clientName(name string) string {
 	if name == "unknown" {
 		return ""
 	}

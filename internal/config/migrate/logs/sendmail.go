@@ -8,7 +8,7 @@ import (
 
 var (
 	// sendmailRejection matches a rejection by one of the check_* rule sets.
-	sendmailRefused = regexp.MustCompile(`^ruleset=check_(rcpt|mail|relay), arg1=<?([^>,]*)>?,(?: arg2=[^,]*,)? relay=(.*), reject=(\d\d\d .*)$`)
+	sendmailRejection = regexp.MustCompile(`^ruleset=check_(rcpt|mail|relay), arg1=<?([^>,]*)>?,(?: arg2=[^,]*,)? relay=(.*), reject=(\d\d\d .*)$`)
 	// sendmailRelay matches relay=name [ip].
 	sendmailRelay = regexp.MustCompile(`relay=([^ ,\[]*) ?(?:\[([^\]]*)\])?`)
 	// sendmailTo matches a comma-separated list of recipients.
@@ -16,8 +16,8 @@ var (
 )
 
 // parseSendmail processes one Sendmail log line.
-func (r *reader) sendmail(text, line string) error {
-	x := ofMessage.FindStringSubmatch(text)
+func (r *reader) parseSendmail(text, line string) error {
+	x := queueIDLine.FindStringSubmatch(text)
 	if x == nil {
 		return nil
 	}
@@ -27,8 +27,8 @@ func (r *reader) sendmail(text, line string) error {
 	if relay != nil && relay[2] != "" {
 		from.IP, from.Name = relay[2], strings.TrimSuffix(relay[1], ".")
 	}
-	said := fields(text)
-	if no := sendmailRefused.FindStringSubmatch(text); no != nil {
+	said := parseFields(text)
+	if no := sendmailRejection.FindStringSubmatch(text); no != nil {
 		e := Envelope{From: from}
 		if m := r.open[x[1]]; m != nil {
 			e.Sender = m.Sender
@@ -39,11 +39,11 @@ func (r *reader) sendmail(text, line string) error {
 		case "relay":
 			no[2] = ""
 		}
-		return r.refused(line, e, no[2], no[4])
+		return r.emitRejection(line, e, no[2], no[4])
 	}
 	if sender, ok := said["from"]; ok {
-		m := r.message(x[1])
-		m.Envelope, m.known = Envelope{From: from, Sender: sender}, true
+		m := r.trackMessage(x[1])
+		m.Envelope, m.hasSender = Envelope{From: from, Sender: sender}, true
 		m.Size, _ = strconv.ParseInt(said["size"], 10, 64)
 		return nil
 	}
@@ -61,10 +61,10 @@ func (r *reader) sendmail(text, line string) error {
 	if !strings.Contains(d.Original, "@") { // a local account
 		d.Original = ""
 	}
-	m := r.message(x[1])
+	m := r.trackMessage(x[1])
 	for one := range strings.SplitSeq(to[1], ",") {
 		d.To = strings.Trim(one, "<>")
-		if err := r.delivered(line, m, d); err != nil {
+		if err := r.emitDelivery(line, m, d); err != nil {
 			return err
 		}
 	}

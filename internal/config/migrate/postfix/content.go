@@ -9,7 +9,7 @@ import (
 )
 
 // headerCheck is one entry of a header_checks table.
-type checked struct {
+type headerCheck struct {
 	pattern
 	// guards are further patterns that the header must satisfy: those of enclosing "if" lines, and the negated
 	// patterns of earlier entries that end the search.
@@ -22,16 +22,16 @@ type checked struct {
 
 var (
 	// headerNamePattern matches a pattern that selects headers by name only.
-	named = regexp.MustCompile(`^(?:\(\?i\))?\^(?:\\s\*)?(?:([\w-]+)|\(([\w|-]+)\)):?(?:\.\*)?$`)
+	headerNamePattern = regexp.MustCompile(`^(?:\(\?i\))?\^(?:\\s\*)?(?:([\w-]+)|\(([\w|-]+)\)):?(?:\.\*)?$`)
 	// receivedPattern matches a pattern that selects the Received header.
-	received = regexp.MustCompile(`^(?:\(\?i\))?\^(?:\\s\*)?\(?Received`)
+	receivedPattern = regexp.MustCompile(`^(?:\(\?i\))?\^(?:\\s\*)?\(?Received`)
 )
 
 // loadHeaderChecks returns the entries of the tables in a parameter such as header_checks. The entries are
 // copied into rules, because a lookup cannot express them.
-func (c *conversion) checks(p *parameters, name string) []checked {
+func (c *conversion) loadHeaderChecks(p *parameters, name string) []headerCheck {
 	s, _ := p.find(name)
-	var list []checked
+	var list []headerCheck
 	for _, spec := range words(p.value(name)) {
 		kind, path, _ := strings.Cut(spec, ":")
 		inner, _, inline := cutBraces(strings.TrimSpace(path))
@@ -39,15 +39,15 @@ func (c *conversion) checks(p *parameters, name string) []checked {
 		case kind != "regexp" && kind != "pcre":
 			c.note(p, name, migrate.Open, spec+" is not a regexp or pcre table"+migrate.ComesIn)
 		case inline:
-			var rows []logical
+			var rows []logicalLine
 			for _, row := range words(inner) {
-				rows = append(rows, logical{row, s.line})
+				rows = append(rows, logicalLine{row, s.line})
 			}
-			list = append(list, c.readChecks(s.file, rows)...)
-		case !migrate.There(c.path(path)):
+			list = append(list, c.parseHeaderChecks(s.file, rows)...)
+		case !migrate.There(c.resolve(path)):
 			c.note(p, name, migrate.Open, path+" does not exist"+migrate.ComesIn)
 		default:
-			list = append(list, c.readChecks(c.path(path), c.scan(c.path(path)))...)
+			list = append(list, c.parseHeaderChecks(c.resolve(path), c.readTable(c.resolve(path)))...)
 		}
 	}
 	c.note(p, name, migrate.Taken, "the table entries are copied into rules, so later changes to the table have no effect")
@@ -55,15 +55,15 @@ func (c *conversion) checks(p *parameters, name string) []checked {
 }
 
 // maxPassEntries limits the DUNNO and OK entries whose patterns are copied into the rules for later entries.
-const mostPasses = 20
+const maxPassEntries = 20
 
 // parseHeaderChecks parses the entries of one table and reports those that cannot be converted.
-func (c *conversion) readChecks(file string, rows []logical) (list []checked) {
+func (c *conversion) parseHeaderChecks(file string, rows []logicalLine) (list []headerCheck) {
 	var within, passes []pattern
 	for _, row := range rows {
 		at := migrate.Line{File: file, Line: row.line, What: row.text, Fate: migrate.Open}
 		if condition, ok := strings.CutPrefix(row.text, "if "); ok {
-			p, err := readPattern(condition + " DUNNO")
+			p, err := parsePattern(condition + " DUNNO")
 			if err != nil {
 				p = pattern{}
 			}
@@ -74,16 +74,16 @@ func (c *conversion) readChecks(file string, rows []logical) (list []checked) {
 			within = within[:max(len(within)-1, 0)]
 			continue
 		}
-		p, err := readPattern(row.text)
-		if err != nil || slices.Contains(within, pattern{}) || len(passes) > mostPasses {
+		p, err := parsePattern(row.text)
+		if err != nil || slices.Contains(within, pattern{}) || len(passes) > maxPassEntries {
 			at.Why = "this entry, or one that it depends on, has a pattern that cannot be converted" + migrate.ComesIn
 			c.result.Note(at)
 			continue
 		}
-		one := checked{at: at, guards: slices.Concat(within, passes)}
-		one.action, p.text = entry(p.text)
+		one := headerCheck{at: at, guards: slices.Concat(within, passes)}
+		one.action, p.text = splitEntry(p.text)
 		one.action, one.pattern = strings.ToUpper(one.action), p
-		if m := named.FindStringSubmatch(p.is); m != nil && !p.not && len(one.guards) == 0 {
+		if m := headerNamePattern.FindStringSubmatch(p.is); m != nil && !p.not && len(one.guards) == 0 {
 			one.names = strings.Split(m[1]+m[2], "|")
 		}
 		if one.action == "DUNNO" || one.action == "OK" {
@@ -95,7 +95,7 @@ func (c *conversion) readChecks(file string, rows []logical) (list []checked) {
 }
 
 // matches returns a condition that the header field matches the entry's pattern and all its guards.
-func (row checked) fits(field migrate.Expression) migrate.Expression {
+func (row headerCheck) matches(field migrate.Expression) migrate.Expression {
 	is := migrate.Always()
 	for _, p := range append([]pattern{row.pattern}, row.guards...) {
 		one := field.Call("matches", migrate.Text(p.is))
@@ -108,21 +108,21 @@ func (row checked) fits(field migrate.Expression) migrate.Expression {
 }
 
 // cleanupParameters returns the parameters of the cleanup service that processes a listener's mail.
-func (c *conversion) cleanup(listener *parameters) *parameters {
-	return c.options(listener.value("cleanup_service_name"))
+func (c *conversion) cleanupParameters(listener *parameters) *parameters {
+	return c.serviceParameters(listener.value("cleanup_service_name"))
 }
 
 // hidesClients reports whether a header check replaces the Received header of a listener's mail.
 func (c *conversion) hidesClients(listener *parameters) bool {
-	return slices.ContainsFunc(append(c.checks(c.cleanup(listener), "header_checks"), c.checks(c.main, "smtp_header_checks")...), func(row checked) bool {
-		return row.action == "REPLACE" && received.MatchString(row.is)
+	return slices.ContainsFunc(append(c.loadHeaderChecks(c.cleanupParameters(listener), "header_checks"), c.loadHeaderChecks(c.main, "smtp_header_checks")...), func(row headerCheck) bool {
+		return row.action == "REPLACE" && receivedPattern.MatchString(row.is)
 	})
 }
 
 // removedHeaders returns the names of the headers that smtp_header_checks removes from outbound mail.
-func (c *conversion) removed() []string {
+func (c *conversion) removedHeaders() []string {
 	var names []string
-	for _, row := range c.checks(c.main, "smtp_header_checks") {
+	for _, row := range c.loadHeaderChecks(c.main, "smtp_header_checks") {
 		if row.action == "IGNORE" {
 			names = append(names, row.names...)
 		}
@@ -132,35 +132,35 @@ func (c *conversion) removed() []string {
 
 // convertContentChecks converts header checks and message_drop_headers to rules in policy.content, and reports
 // on the data restrictions.
-func (c *conversion) content() {
+func (c *conversion) convertContentChecks() {
 	names := migrate.Names{}
 	for _, name := range []string{"header_checks", "mime_header_checks"} {
-		for _, g := range c.checkedAlike(name) {
+		for _, g := range c.groupByChecks(name) {
 			here := migrate.Always()
 			if len(g.listeners) < len(c.result.Listeners) {
-				here = at(g.listeners)
+				here = onListeners(g.listeners)
 			}
-			for _, row := range c.checks(g.p, name) {
-				c.contentRule(names.New("header"), here, row, name == "mime_header_checks")
+			for _, row := range c.loadHeaderChecks(g.p, name) {
+				c.addContentRule(names.New("header"), here, row, name == "mime_header_checks")
 			}
 		}
 	}
 	if fields := words(c.main.value("message_drop_headers")); len(fields) > 0 {
 		c.result.Content = append(c.result.Content, migrate.Row{}.With("name", "dropped headers").With("headers_remove", fields))
-		c.took("message_drop_headers", "these headers are removed from all mail")
+		c.noteConverted("message_drop_headers", "these headers are removed from all mail")
 	}
-	for _, row := range c.checks(c.main, "smtp_header_checks") {
+	for _, row := range c.loadHeaderChecks(c.main, "smtp_header_checks") {
 		switch row.at.Fate = migrate.Taken; {
 		case row.action == "IGNORE" && row.names != nil:
 			row.at.Why = "the header is removed from mail sent by SMTP"
-		case row.action == "REPLACE" && received.MatchString(row.is):
+		case row.action == "REPLACE" && receivedPattern.MatchString(row.is):
 			row.at.Why = hiddenClients
 		default:
 			row.at.Fate, row.at.Why = migrate.LeftOut, "this action cannot be converted; the header is sent unchanged"
 		}
 		c.result.Note(row.at)
 	}
-	for _, p := range c.all() {
+	for _, p := range c.allParameters() {
 		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
 			for _, word := range words(p.value(name)) {
 				if word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.Contains(word, ":") {
@@ -169,7 +169,7 @@ func (c *conversion) content() {
 			}
 			c.note(p, name, migrate.Taken, "clients that send commands out of turn are always rejected")
 		}
-		if overridden(p, "no_address_mappings") {
+		if hasOverride(p, "no_address_mappings") {
 			c.note(p, "receive_override_options", migrate.Partly, "aliases and rewrites apply to mail from all listeners, but aliases are not expanded for mail that is sent to a content filter")
 		}
 		c.note(p, "receive_override_options", migrate.Taken, "the listed checks and milters are disabled for this listener")
@@ -177,22 +177,22 @@ func (c *conversion) content() {
 }
 
 // groupByChecks groups the listeners by their value of a parameter such as header_checks.
-func (c *conversion) checkedAlike(name string) (all []*group) {
+func (c *conversion) groupByChecks(name string) (all []*listenerGroup) {
 	for _, s := range c.services {
-		listener, p := s.options.set["#listener"].text, c.cleanup(s.options)
+		listener, p := s.options.set["#listener"].text, c.cleanupParameters(s.options)
 		if s.text == "pickup" && c.Programs != "" {
 			listener = migrate.Programs
 		}
 		if listener == "" {
 			continue
 		}
-		if overridden(s.options, "no_header_body_checks") {
+		if hasOverride(s.options, "no_header_body_checks") {
 			c.note(p, name, migrate.Taken, "the table does not apply to listeners with no_header_body_checks")
 			continue
 		}
-		i := slices.IndexFunc(all, func(g *group) bool { return g.alike == p.value(name) })
+		i := slices.IndexFunc(all, func(g *listenerGroup) bool { return g.alike == p.value(name) })
 		if i < 0 {
-			i, all = len(all), append(all, &group{p: p, alike: p.value(name)})
+			i, all = len(all), append(all, &listenerGroup{p: p, alike: p.value(name)})
 		}
 		all[i].listeners = append(all[i].listeners, strings.Fields(listener)...)
 	}
@@ -204,14 +204,14 @@ const hiddenClients = "converted to submission.hide_client, which omits the subm
 
 // addContentRule converts a header check to a rule in policy.content. A pattern that mentions "name" is also
 // tested against the file names of attachments.
-func (c *conversion) contentRule(name string, here migrate.Expression, row checked, mime bool) {
-	is := migrate.Member("fields").Call("exists", migrate.Member("f"), row.fits(migrate.Member("f")))
+func (c *conversion) addContentRule(name string, here migrate.Expression, row headerCheck, mime bool) {
+	is := migrate.Member("fields").Call("exists", migrate.Member("f"), row.matches(migrate.Member("f")))
 	line := row.at
 	line.Fate, line.Why = migrate.Taken, "policy.content"
 	if strings.Contains(strings.ToLower(row.is), "name") && !row.not {
 		field := migrate.Join(migrate.Text(`Content-Disposition: attachment; filename="`), migrate.Member("p.name"), migrate.Text(`"`))
 		other := migrate.Join(migrate.Text("Content-Type: "), migrate.Member("p.type"), migrate.Text(`; name="`), migrate.Member("p.name"), migrate.Text(`"`))
-		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.fits(field), row.fits(other)))
+		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.matches(field), row.matches(other)))
 		is = migrate.Or(is, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
 	} else if mime {
 		line.Fate, line.Why = migrate.Open, "only MIME header checks that match attachment file names can be converted"+migrate.ComesIn
@@ -222,18 +222,18 @@ func (c *conversion) contentRule(name string, here migrate.Expression, row check
 	switch {
 	case row.action == "IGNORE" && row.names != nil:
 		rule = rule.Condition(here).With("headers_remove", row.names)
-	case row.action == "IGNORE" && !row.not && len(row.guards) == 0 && !received.MatchString(row.is):
+	case row.action == "IGNORE" && !row.not && len(row.guards) == 0 && !receivedPattern.MatchString(row.is):
 		rule = rule.Condition(here).With("headers_remove", []string{"/" + row.is + "/"})
-	case row.action == "REPLACE" && received.MatchString(row.is):
+	case row.action == "REPLACE" && receivedPattern.MatchString(row.is):
 		rule, line.Why = nil, hiddenClients
 	case row.action == "REJECT" || row.action == "DISCARD" || row.action == "HOLD":
 		rule = rule.Condition(migrate.And(here, is)).With("do", strings.ToLower(row.action))
 		if row.action == "REJECT" && row.text != "" {
-			rule = rule.With("reply", "550 5.7.1 "+groups.ReplaceAllString(row.text, ""))
+			rule = rule.With("reply", "550 5.7.1 "+groupReference.ReplaceAllString(row.text, ""))
 		}
-	case row.action == "PREPEND" && !groups.MatchString(row.text):
+	case row.action == "PREPEND" && !groupReference.MatchString(row.text):
 		rule = rule.Condition(migrate.And(here, is)).With("headers_add", []string{migrate.Text(row.text).Text})
-	case (row.action == "REDIRECT" || row.action == "BCC") && !groups.MatchString(row.text):
+	case (row.action == "REDIRECT" || row.action == "BCC") && !groupReference.MatchString(row.text):
 		rule = rule.Condition(migrate.And(here, is)).With(map[string]string{"REDIRECT": "redirect", "BCC": "copy"}[row.action], row.text)
 	case row.action == "REDIRECT" || row.action == "BCC" || row.action == "FILTER":
 		rule, line.Fate, line.Why = nil, migrate.Elsewhere, "this action cannot be converted; mail with a matching header is routed normally"

@@ -74,7 +74,7 @@ var defaults = map[string]string{
 }
 
 // notNeeded maps parameters that need no conversion to the reason.
-var silent = map[string]string{
+var notNeeded = map[string]string{
 	"compatibility_level":                  "it only selects the Postfix defaults, which the import takes into account",
 	"queue_directory":                      "the queue is stored in the directory set by the data key",
 	"data_directory":                       "the queue is stored in the directory set by the data key",

@@ -25,7 +25,7 @@ type key struct {
 
 // searchRounds splits the key's forms into the rounds in which Postfix searches a list of tables: the address,
 // then its parts, then "*".
-func (k key) rounds() []key {
+func (k key) searchRounds() []key {
 	if !slices.Contains(k.forms, "address") {
 		return []key{k}
 	}
@@ -43,12 +43,12 @@ func (k key) rounds() []key {
 }
 
 // exactKey returns a key that looks up the value of a policy variable, without partial keys.
-func exactly(fact string) key {
+func exactKey(fact string) key {
 	return key{whole: migrate.Member(fact), text: migrate.Member(fact), exact: true}
 }
 
 // withExtensionForm adds the address without its +extension to forms, if recipient_delimiter includes "+".
-func (c *conversion) detailed(forms ...string) []string {
+func (c *conversion) withExtensionForm(forms ...string) []string {
 	if strings.Contains(c.main.value("recipient_delimiter"), "+") {
 		return slices.Insert(forms, 1, "plain")
 	}
@@ -57,7 +57,7 @@ func (c *conversion) detailed(forms ...string) []string {
 
 // parentDomainForm returns the key form by which a Postfix feature matches subdomains, according to
 // parent_domain_matches_subdomains.
-func (c *conversion) above(user string) string {
+func (c *conversion) parentDomainForm(user string) string {
 	if slices.Contains(words(c.main.value("parent_domain_matches_subdomains")), user) {
 		return "parents"
 	}
@@ -65,16 +65,16 @@ func (c *conversion) above(user string) string {
 }
 
 // addressKey returns the key for an address in canonical(5), virtual(5) and most other tables.
-func (c *conversion) address(fact string) key {
+func (c *conversion) addressKey(fact string) key {
 	return key{
 		whole: migrate.Member(fact), text: migrate.Member(fact + ".address"),
-		forms: c.detailed("address", "@domain"), domain: fact + ".domain",
+		forms: c.withExtensionForm("address", "@domain"), domain: fact + ".domain",
 	}
 }
 
 // accessKey returns the key for a policy variable in an access(5) table.
-func (c *conversion) checked(fact string) key {
-	k := key{whole: migrate.Member(fact), text: migrate.Member(fact), forms: c.detailed("address", "domain", c.above("smtpd_access_maps"), "local@")}
+func (c *conversion) accessKey(fact string) key {
+	k := key{whole: migrate.Member(fact), text: migrate.Member(fact), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("smtpd_access_maps"), "local@")}
 	switch fact {
 	case "sender", "rcpt":
 		k.text = migrate.Member(fact + ".address")
@@ -87,22 +87,22 @@ func (c *conversion) checked(fact string) key {
 }
 
 // transportKey returns the key for the recipient in a transport(5) table.
-func (c *conversion) routed() key {
-	return key{whole: migrate.Member("rcpt"), text: migrate.Member("rcpt.address"), forms: c.detailed("address", "domain", c.above("transport_maps"), "*")}
+func (c *conversion) transportKey() key {
+	return key{whole: migrate.Member("rcpt"), text: migrate.Member("rcpt.address"), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("transport_maps"), "*")}
 }
 
 // isLocal returns a condition that domain is $myorigin or is in $mydestination. Bare names in a table match
 // addresses in those domains.
 func (c *conversion) isLocal(domain string) migrate.Expression {
 	origin := migrate.Relation(migrate.Member(domain), "==", migrate.Text(c.main.value("myorigin")))
-	all, err := c.readLists(c.main.value("mydestination"))
+	all, err := c.parseLists(c.main.value("mydestination"))
 	if err != nil || len(all) == 0 {
 		return origin
 	}
 	l := all[0]
 	switch {
-	case len(all) > 1 || l.not || len(l.files)+len(l.asked) > 0:
-		return migrate.Or(origin, c.domain(c.main, "mydestination", domain))
+	case len(all) > 1 || l.not || len(l.files)+len(l.tables) > 0:
+		return migrate.Or(origin, c.domainInParameter(c.main, "mydestination", domain))
 	case !slices.ContainsFunc(l.texts, func(text string) bool { return strings.EqualFold(text, c.main.value("myorigin")) }):
 		l.texts = append(l.texts, c.main.value("myorigin"))
 	}

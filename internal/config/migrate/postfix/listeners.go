@@ -11,19 +11,19 @@ import (
 var ports = map[string]string{"smtp": "25", "submission": "587", "smtps": "465", "submissions": "465", "urd": "465"}
 
 // convertListeners adds listeners for the smtpd and postscreen services of master.cf.
-func (c *conversion) listeners() {
+func (c *conversion) convertListeners() {
 	names := migrate.Names{}
 	for i, s := range c.services {
 		screened := s.kind == "inet" && s.text == "postscreen"
 		if screened { // postscreen hands its clients to the smtpd service of type pass
 			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " postscreen", Fate: migrate.Taken, Why: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
-			s.options = c.behind(s)
+			s.options = c.postscreenParameters(s)
 			c.services[i].options = s.options
 		}
 		if s.kind != "inet" || s.text != "smtpd" && !screened {
 			continue
 		}
-		addresses := c.addresses(s)
+		addresses := c.listenAddresses(s)
 		name := names.New(listenerName(s.name))
 		c.services[i].text, c.services[i].kind = "smtpd", "inet"
 		c.services[i].options.set["#listener"] = setting{name: "#listener", text: name}
@@ -36,16 +36,16 @@ func (c *conversion) listeners() {
 				c.services[i].options.set["#listener"] = setting{name: "#listener", text: c.services[i].options.set["#listener"].text + " " + row.Get("name").(string)}
 			}
 			row = row.With("address", address)
-			c.result.Listeners = append(c.result.Listeners, c.listener(row, s.options))
+			c.result.Listeners = append(c.result.Listeners, c.configureListener(row, s.options))
 		}
 		c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " smtpd", Fate: migrate.Taken, Why: "the listener " + name})
 	}
-	c.took("inet_interfaces", "listeners[].address")
+	c.noteConverted("inet_interfaces", "listeners[].address")
 }
 
 // postscreenParameters returns the parameters of the smtpd service that receives clients from postscreen.
-func (c *conversion) behind(screen service) *parameters {
-	p := &parameters{set: map[string]setting{}, above: screen.options, hostname: screen.options.hostname, folder: screen.options.folder}
+func (c *conversion) postscreenParameters(screen service) *parameters {
+	p := &parameters{set: map[string]setting{}, parent: screen.options, hostname: screen.options.hostname, configDir: screen.options.configDir}
 	for _, s := range c.services {
 		if s.kind == "pass" && s.text == "smtpd" {
 			for _, name := range s.options.order {
@@ -66,7 +66,7 @@ func listenerName(service string) string {
 }
 
 // listenAddresses returns the host:port addresses that a service listens on.
-func (c *conversion) addresses(s service) []string {
+func (c *conversion) listenAddresses(s service) []string {
 	host, port := "", s.name
 	if i := strings.LastIndexByte(s.name, ':'); i >= 0 {
 		host, port = s.name[:i], s.name[i+1:]
@@ -93,14 +93,14 @@ func (c *conversion) addresses(s service) []string {
 }
 
 // configureListener adds a service's TLS, authentication, extension, banner and submission settings to row.
-func (c *conversion) listener(row migrate.Row, p *parameters) migrate.Row {
+func (c *conversion) configureListener(row migrate.Row, p *parameters) migrate.Row {
 	tls := map[string]string{"may": "offer", "encrypt": "require"}[p.value("smtpd_tls_security_level")]
 	switch {
-	case yes(p, "smtpd_tls_wrappermode"):
+	case isEnabled(p, "smtpd_tls_wrappermode"):
 		tls = "implicit"
-	case tls == "" && yes(p, "smtpd_enforce_tls"):
+	case tls == "" && isEnabled(p, "smtpd_enforce_tls"):
 		tls = "require"
-	case tls == "" && yes(p, "smtpd_use_tls"):
+	case tls == "" && isEnabled(p, "smtpd_use_tls"):
 		tls = "offer"
 	}
 	if tls != "" && c.result.Sections.Get("tls") == nil {
@@ -111,13 +111,13 @@ func (c *conversion) listener(row migrate.Row, p *parameters) migrate.Row {
 		c.note(p, name, migrate.Taken, "listeners[].tls")
 	}
 	row = row.With("tls", tls)
-	if yes(p, "smtpd_sasl_auth_enable") {
-		switch login := c.login(p); {
+	if isEnabled(p, "smtpd_sasl_auth_enable") {
+		switch login := c.addLoginBackend(p); {
 		case tls == "":
 			c.note(p, "smtpd_sasl_auth_enable", migrate.Stricter, "SMTP AUTH requires TLS; users cannot authenticate on this listener until you configure a certificate and set listeners[].tls")
 		case login != "":
 			row = row.With("logins", []string{login})
-			if tls == "offer" && !yes(p, "smtpd_tls_auth_only") {
+			if tls == "offer" && !isEnabled(p, "smtpd_tls_auth_only") {
 				c.note(p, "smtpd_sasl_auth_enable", migrate.Partly, "converted to listeners[].logins, which requires TLS; clients can no longer authenticate over plaintext connections")
 			}
 		}
@@ -143,19 +143,19 @@ func (c *conversion) listener(row migrate.Row, p *parameters) migrate.Row {
 			c.note(p, "smtpd_banner", migrate.Taken, "listeners[].banner")
 		}
 	}
-	return c.submission(row, p)
+	return c.withSubmission(row, p)
 }
 
 // withSubmission adds submission settings to row, for the clients whose headers cleanup(8) would complete.
-func (c *conversion) submission(row migrate.Row, p *parameters) migrate.Row {
+func (c *conversion) withSubmission(row migrate.Row, p *parameters) migrate.Row {
 	whose := words(p.value("local_header_rewrite_clients"))
 	s := migrate.Row{}
-	all := slices.Contains(whose, "static:all") || yes(p, "always_add_missing_headers")
+	all := slices.Contains(whose, "static:all") || isEnabled(p, "always_add_missing_headers")
 	hide := c.hidesClients(p)
 	switch {
-	case all || hide && c.cleanup(p) != c.cleanup(c.main): // a dedicated cleanup service indicates a submission port
+	case all || hide && c.cleanupParameters(p) != c.cleanupParameters(c.main): // a dedicated cleanup service indicates a submission port
 	case slices.Contains(whose, "permit_mynetworks"):
-		s = s.With("from", c.own(p))
+		s = s.With("from", c.myNetworksName(p))
 	case slices.Contains(whose, "permit_inet_interfaces"):
 		s = s.With("from", strings.TrimPrefix(c.result.Net("machine", []string{"127.0.0.0/8", "::1"}).Text, "nets."))
 	case !slices.Contains(whose, "permit_sasl_authenticated"):
@@ -174,7 +174,7 @@ func (c *conversion) submission(row migrate.Row, p *parameters) migrate.Row {
 
 // addLoginBackend adds the authentication backend of a service, unless it exists, and returns its name. It
 // returns "" for an unsupported SASL type.
-func (c *conversion) login(p *parameters) string {
+func (c *conversion) addLoginBackend(p *parameters) string {
 	path := p.value("smtpd_sasl_path")
 	row := migrate.Row{}
 	switch p.value("smtpd_sasl_type") {
@@ -182,7 +182,7 @@ func (c *conversion) login(p *parameters) string {
 		if host, ok := strings.CutPrefix(path, "inet:"); ok {
 			row = row.With("name", "dovecot").With("dovecot", host)
 		} else {
-			row = row.With("name", "dovecot").With("dovecot", beside(p.value("queue_directory"), strings.TrimPrefix(path, "unix:")))
+			row = row.With("name", "dovecot").With("dovecot", resolvePath(p.value("queue_directory"), strings.TrimPrefix(path, "unix:")))
 		}
 	case "cyrus":
 		row = row.With("name", "saslauthd").With("saslauthd", "/run/saslauthd/mux")

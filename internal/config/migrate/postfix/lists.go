@@ -14,11 +14,11 @@ type list struct {
 	texts []string
 	files []string
 	// tables lists the lookup tables whose keys are members.
-	asked []string
+	tables []string
 }
 
 // parseLists parses a domain or network list. The first run that matches determines the result.
-func (c *conversion) readLists(value string) ([]list, error) {
+func (c *conversion) parseLists(value string) ([]list, error) {
 	var all []list
 	for _, word := range words(value) {
 		bare, not := strings.CutPrefix(word, "!")
@@ -30,15 +30,15 @@ func (c *conversion) readLists(value string) ([]list, error) {
 		switch {
 		case strings.HasPrefix(bare, "/"):
 			l.files = append(l.files, bare)
-		case strings.HasPrefix(bare, "[") || net(bare):
-			l.texts = append(l.texts, network(bare))
+		case strings.HasPrefix(bare, "[") || isNetwork(bare):
+			l.texts = append(l.texts, normalizeNetwork(bare))
 		case isTable && kind == "cidr" && !strings.HasPrefix(name, "{"):
-			l.files = append(l.files, c.path(name))
+			l.files = append(l.files, c.resolve(name))
 		case isTable:
-			if _, err := c.table(bare); err != nil {
+			if _, err := c.convertTable(bare); err != nil {
 				return nil, err
 			}
-			l.asked = append(l.asked, bare)
+			l.tables = append(l.tables, bare)
 		case !slices.Contains(l.texts, bare):
 			l.texts = append(l.texts, bare)
 		}
@@ -47,7 +47,7 @@ func (c *conversion) readLists(value string) ([]list, error) {
 }
 
 // firstMatch returns a condition that the first run for which has is true is not a negated one.
-func first(all []list, has func(list) migrate.Expression) migrate.Expression {
+func firstMatch(all []list, has func(list) migrate.Expression) migrate.Expression {
 	is := migrate.Never()
 	for _, l := range slices.Backward(all) {
 		if l.not {
@@ -60,11 +60,11 @@ func first(all []list, has func(list) migrate.Expression) migrate.Expression {
 }
 
 // inMyNetworks returns a condition that the client is in mynetworks.
-func (c *conversion) isOwn(p *parameters) migrate.Expression {
+func (c *conversion) inMyNetworks(p *parameters) migrate.Expression {
 	if _, set := p.find("mynetworks"); !set {
 		c.note(p, "mynetworks", migrate.Stricter, "mynetworks is not set, so Postfix derives it from the network interfaces; nets.mynetworks contains only the loopback addresses, so add your networks there")
 	}
-	all, err := c.readLists(p.value("mynetworks"))
+	all, err := c.parseLists(p.value("mynetworks"))
 	if err != nil {
 		c.note(p, "mynetworks", migrate.Stricter, err.Error()+"; permit_mynetworks matches no clients until you define nets.mynetworks")
 		return migrate.Never()
@@ -72,23 +72,23 @@ func (c *conversion) isOwn(p *parameters) migrate.Expression {
 	if len(all) == 0 {
 		c.note(p, "mynetworks", migrate.Taken, "the list is empty, so no client may relay based on its IP address")
 	}
-	is := first(all, c.isClient)
+	is := firstMatch(all, c.clientInList)
 	c.note(p, "mynetworks", migrate.Taken, "a client is trusted if "+is.Text)
 	return is
 }
 
 // clientInList returns a condition that the client's IP address or host name is in l.
-func (c *conversion) isClient(l list) migrate.Expression {
+func (c *conversion) clientInList(l list) migrate.Expression {
 	ip := migrate.Member("client.ip")
 	is := migrate.Never()
 	nets, names := []string{}, []string{}
 	for _, text := range l.texts {
 		switch {
-		case net(text):
+		case isNetwork(text):
 			nets = append(nets, text)
 		case text == "localhost":
 			nets = append(nets, "127.0.0.0/8", "::1")
-		case c.above("mynetworks") != "parents":
+		case c.parentDomainForm("mynetworks") != "parents":
 			names = append(names, text)
 		case !strings.HasPrefix(text, "."): // in this mode a name with a leading dot matches nothing
 			names = append(names, text, "*."+text)
@@ -102,9 +102,9 @@ func (c *conversion) isClient(l list) migrate.Expression {
 	for _, file := range l.files {
 		is = migrate.Or(is, migrate.Relation(ip, "in", c.result.Net("mynetworks", migrate.Row{}.With("file", file))))
 	}
-	for _, spec := range l.asked {
-		if t, err := c.table(spec); err == nil {
-			is = migrate.Or(is, migrate.Relation(t(c.checked("client.ip"), nothing()), "!=", nothing()))
+	for _, spec := range l.tables {
+		if t, err := c.convertTable(spec); err == nil {
+			is = migrate.Or(is, migrate.Relation(t(c.accessKey("client.ip"), emptyString()), "!=", emptyString()))
 		}
 	}
 	if len(names) > 0 {
@@ -115,8 +115,8 @@ func (c *conversion) isClient(l list) migrate.Expression {
 
 // myNetworksName returns the name of the first network set generated for mynetworks, or of an empty set if
 // there is none.
-func (c *conversion) own(p *parameters) string {
-	for _, part := range strings.Fields(strings.NewReplacer("(", " ", ")", " ").Replace(c.isOwn(p).Text)) {
+func (c *conversion) myNetworksName(p *parameters) string {
+	for _, part := range strings.Fields(strings.NewReplacer("(", " ", ")", " ").Replace(c.inMyNetworks(p).Text)) {
 		if name, ok := strings.CutPrefix(part, "nets."); ok {
 			return name
 		}
@@ -125,8 +125,8 @@ func (c *conversion) own(p *parameters) string {
 }
 
 // domainInParameter returns a condition that the domain subject is listed in the named parameter.
-func (c *conversion) domain(p *parameters, name, subject string) migrate.Expression {
-	all, err := c.readLists(p.value(name))
+func (c *conversion) domainInParameter(p *parameters, name, subject string) migrate.Expression {
+	all, err := c.parseLists(p.value(name))
 	if err != nil {
 		c.note(p, name, migrate.Stricter, err.Error()+"; mail for these domains is rejected until you add them to lists")
 		return migrate.Never()
@@ -137,14 +137,14 @@ func (c *conversion) domain(p *parameters, name, subject string) migrate.Express
 	c.note(p, name, migrate.Taken, "mail for these domains is accepted from any client")
 	above := ""
 	if name == "relay_domains" { // the other lists do not match subdomains
-		above = c.above(name)
+		above = c.parentDomainForm(name)
 	}
-	return first(all, func(l list) migrate.Expression { return c.hasDomain(l, name, subject, above) })
+	return firstMatch(all, func(l list) migrate.Expression { return c.domainInList(l, name, subject, above) })
 }
 
 // domainInList returns a condition that the domain subject is in l. above is the key form for parent domains,
 // or "" for exact matches only.
-func (c *conversion) hasDomain(l list, name, subject, above string) migrate.Expression {
+func (c *conversion) domainInList(l list, name, subject, above string) migrate.Expression {
 	of := migrate.Member(subject)
 	is := migrate.Never()
 	texts := slices.Clone(l.texts)
@@ -158,7 +158,7 @@ func (c *conversion) hasDomain(l list, name, subject, above string) migrate.Expr
 	if len(texts) > 0 {
 		is = migrate.Relation(of, "in", c.result.List(name, texts))
 	}
-	k := exactly(subject)
+	k := exactKey(subject)
 	if above != "" {
 		k.exact, k.forms = false, []string{"domain", above}
 	}
@@ -169,25 +169,25 @@ func (c *conversion) hasDomain(l list, name, subject, above string) migrate.Expr
 		}
 		is = migrate.Or(is, migrate.Relation(of, "in", c.result.List(name, migrate.Row{}.With("file", file))))
 	}
-	for _, spec := range l.asked {
-		if t, err := c.table(spec); err == nil {
-			is = migrate.Or(is, present(t(k, nothing())))
+	for _, spec := range l.tables {
+		if t, err := c.convertTable(spec); err == nil {
+			is = migrate.Or(is, isFound(t(k, emptyString())))
 		}
 	}
 	return is
 }
 
 // isFound returns a condition that a lookup result is not empty.
-func present(answer migrate.Expression) migrate.Expression {
-	return migrate.Relation(answer, "!=", nothing())
+func isFound(answer migrate.Expression) migrate.Expression {
+	return migrate.Relation(answer, "!=", emptyString())
 }
 
 // inAcceptedDomains returns a condition that the recipient is in a local, virtual or relay domain, for which
 // any client may send mail.
-func (c *conversion) ours(p *parameters) migrate.Expression {
+func (c *conversion) inAcceptedDomains(p *parameters) migrate.Expression {
 	is := migrate.Never()
 	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains", "relay_domains"} {
-		is = migrate.Or(is, c.domain(p, name, "rcpt.domain"))
+		is = migrate.Or(is, c.domainInParameter(p, name, "rcpt.domain"))
 	}
 	return is
 }
@@ -195,30 +195,30 @@ func (c *conversion) ours(p *parameters) migrate.Expression {
 // isAuthDestination is like inAcceptedDomains, but excludes sender-specified routing such as
 // ann%far.example@ours.example unless allow_untrusted_routing is set. A next hop that trusts this server might
 // relay such mail.
-func (c *conversion) authorized(p *parameters) migrate.Expression {
-	if yes(p, "allow_untrusted_routing") {
+func (c *conversion) isAuthDestination(p *parameters) migrate.Expression {
+	if isEnabled(p, "allow_untrusted_routing") {
 		c.note(p, "allow_untrusted_routing", migrate.Taken, "local parts may contain @, % and !")
-		return c.ours(p)
+		return c.inAcceptedDomains(p)
 	}
-	return migrate.And(c.ours(p), migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))
+	return migrate.And(c.inAcceptedDomains(p), migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))
 }
 
 // isFinalDestination returns a condition that the domain subject is a local or virtual domain.
-func (c *conversion) final(p *parameters, subject string) migrate.Expression {
+func (c *conversion) isFinalDestination(p *parameters, subject string) migrate.Expression {
 	is := migrate.Never()
 	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains"} {
-		is = migrate.Or(is, c.domain(p, name, subject))
+		is = migrate.Or(is, c.domainInParameter(p, name, subject))
 	}
 	return is
 }
 
 // senderInOwnDomains returns a condition that the sender is in a local, virtual or relay domain.
-func (c *conversion) ownSender(p *parameters) migrate.Expression {
-	return migrate.Or(c.final(p, "sender.domain"), c.domain(p, "relay_domains", "sender.domain"))
+func (c *conversion) senderInOwnDomains(p *parameters) migrate.Expression {
+	return migrate.Or(c.isFinalDestination(p, "sender.domain"), c.domainInParameter(p, "relay_domains", "sender.domain"))
 }
 
 // onListeners returns a condition that the client is connected to one of the named listeners.
-func at(listeners []string) migrate.Expression {
+func onListeners(listeners []string) migrate.Expression {
 	if len(listeners) == 1 {
 		return migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(listeners[0]))
 	}

@@ -8,10 +8,10 @@ import (
 )
 
 // addForwardRouters adds the routers for the .forward files of local accounts.
-func (c *conversion) forwards(here migrate.Expression) {
+func (c *conversion) addForwardRouters(here migrate.Expression) {
 	rows, fate, why := c.result.Forwards("forward", here, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
 	for _, row := range rows {
-		c.result.Routers = append(c.result.Routers, c.suffixed(row, "\x00"))
+		c.result.Routers = append(c.result.Routers, c.withSuffixes(row, "\x00"))
 	}
 	if len(rows) > 0 {
 		c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "~/.forward", Fate: fate, Why: why})
@@ -20,16 +20,16 @@ func (c *conversion) forwards(here migrate.Expression) {
 
 // addAccountDelivery adds the router and transport that deliver to local accounts, through mailbox_command or
 // to an mbox file or Maildir.
-func (c *conversion) accounts(here migrate.Expression) {
+func (c *conversion) addAccountDelivery(here migrate.Expression) {
 	m := c.main
 	account := migrate.Member("rcpt.local.lowerAscii()")
-	known := migrate.And(here, present(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")).Call("get", account)))
+	known := migrate.And(here, isFound(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")).Call("get", account)))
 	if m.raw("mailbox_command") != "" {
-		c.transport(migrate.Row{}.With("name", "accounts").With("pipe", mailboxCommand(m.raw("mailbox_command"))))
-		c.router("accounts", known, c.suffixed(migrate.Row{}.With("accept", "accounts"), "\x00"))
-		c.took("mailbox_command", "the transport accounts")
+		c.addTransport(migrate.Row{}.With("name", "accounts").With("pipe", mailboxCommand(m.raw("mailbox_command"))))
+		c.addRouter("accounts", known, c.withSuffixes(migrate.Row{}.With("accept", "accounts"), "\x00"))
+		c.noteConverted("mailbox_command", "the transport accounts")
 		for _, name := range []string{"home_mailbox", "mail_spool_directory"} {
-			c.took(name, "not needed: mailbox_command takes precedence")
+			c.noteConverted(name, "not needed: mailbox_command takes precedence")
 		}
 		return
 	}
@@ -44,9 +44,9 @@ func (c *conversion) accounts(here migrate.Expression) {
 	if strings.HasSuffix(place, "/") {
 		kind = "maildir"
 	}
-	c.transport(migrate.Row{}.With("name", "accounts").With(kind, migrate.Row{}.With("path", path.Text)))
-	c.router("accounts", known, c.suffixed(migrate.Row{}.With("accept", "accounts"), "\x00"))
-	c.took(name, "the transport accounts")
+	c.addTransport(migrate.Row{}.With("name", "accounts").With(kind, migrate.Row{}.With("path", path.Text)))
+	c.addRouter("accounts", known, c.withSuffixes(migrate.Row{}.With("accept", "accounts"), "\x00"))
+	c.noteConverted(name, "the transport accounts")
 }
 
 // mailboxCommand returns the settings of a pipe transport that runs command in a shell as the recipient's
@@ -65,51 +65,51 @@ func mailboxCommand(command string) migrate.Row {
 }
 
 // addVirtualMailboxes adds the routers and transports for virtual_mailbox_domains.
-func (c *conversion) mailboxes() {
+func (c *conversion) addVirtualMailboxes() {
 	m := c.main
-	here := c.domain(m, "virtual_mailbox_domains", "rcpt.domain")
+	here := c.domainInParameter(m, "virtual_mailbox_domains", "rcpt.domain")
 	if here.IsNever() {
 		return
 	}
 	transport, _, _ := strings.Cut(m.value("virtual_transport"), ":")
 	accounts := migrate.Accounts()
 	owner := slices.IndexFunc(accounts, func(a migrate.Account) bool { return "static:"+a.UID == m.value("virtual_uid_maps") })
-	if c.kindOf(transport) != "virtual" || owner < 0 || m.value("virtual_mailbox_base") == "" {
-		c.channelOrWait("mailboxes", "virtual_transport", here)
+	if c.transportKind(transport) != "virtual" || owner < 0 || m.value("virtual_mailbox_base") == "" {
+		c.routeOrDefer("mailboxes", "virtual_transport", here)
 		return
 	}
-	place, ok := c.lookUp("virtual_mailbox_maps", c.address("rcpt"))
+	place, ok := c.routingLookup("virtual_mailbox_maps", c.addressKey("rcpt"))
 	if !ok {
 		return
 	}
-	path := migrate.Join(migrate.Text(strings.TrimSuffix(m.value("virtual_mailbox_base"), "/")+"/"), place.Call("replaceMatches", migrate.Text("/$"), nothing()))
+	path := migrate.Join(migrate.Text(strings.TrimSuffix(m.value("virtual_mailbox_base"), "/")+"/"), place.Call("replaceMatches", migrate.Text("/$"), emptyString()))
 	settings := migrate.Row{}.With("path", path.Text).With("user", accounts[owner].Name)
-	c.transport(migrate.Row{}.With("name", "maildirs").With("maildir", settings))
-	c.transport(migrate.Row{}.With("name", "mboxes").With("mbox", settings))
-	c.router("mailboxes", migrate.And(here, place.Call("endsWith", migrate.Text("/"))), migrate.Row{}.With("accept", "maildirs"))
-	c.router("mailboxes", migrate.And(here, present(place)), migrate.Row{}.With("accept", "mboxes"))
-	c.unknown("virtual mailbox", here)
+	c.addTransport(migrate.Row{}.With("name", "maildirs").With("maildir", settings))
+	c.addTransport(migrate.Row{}.With("name", "mboxes").With("mbox", settings))
+	c.addRouter("mailboxes", migrate.And(here, place.Call("endsWith", migrate.Text("/"))), migrate.Row{}.With("accept", "maildirs"))
+	c.addRouter("mailboxes", migrate.And(here, isFound(place)), migrate.Row{}.With("accept", "mboxes"))
+	c.addUnknownUserRouter("virtual mailbox", here)
 	for _, name := range []string{"virtual_transport", "virtual_mailbox_base", "virtual_uid_maps", "virtual_gid_maps"} {
-		c.took(name, "the transport maildirs")
+		c.noteConverted(name, "the transport maildirs")
 	}
 }
 
 // routeOrDefer adds a router for the transport that the named parameter specifies. If that transport cannot be
 // converted, the router defers the mail.
-func (c *conversion) channelOrWait(router, name string, when migrate.Expression) {
-	if c.channel(router, name, when) {
+func (c *conversion) routeOrDefer(router, name string, when migrate.Expression) {
+	if c.routeToTransport(router, name, when) {
 		return
 	}
 	transport, _, _ := strings.Cut(c.main.value(name), ":")
 	c.note(c.main, name, migrate.Stricter, "the transport "+transport+" cannot be converted; its mail is deferred (451) until you set a destination in the router "+router)
-	c.router(router, when, redirect(migrate.Text(":defer: 451 4.3.5 "+transport+" has not been migrated yet")))
+	c.addRouter(router, when, redirect(migrate.Text(":defer: 451 4.3.5 "+transport+" has not been migrated yet")))
 }
 
 // socketPath resolves a socket path as the named transport sees it. For a chrooted transport, queue_directory
 // is the root.
-func (c *conversion) seenBy(transport, path string) string {
+func (c *conversion) socketPath(transport, path string) string {
 	if slices.ContainsFunc(c.services, func(s service) bool { return s.kind == "unix" && s.name == transport && s.chroot }) {
 		path = strings.TrimPrefix(path, "/")
 	}
-	return c.path(path)
+	return c.resolve(path)
 }

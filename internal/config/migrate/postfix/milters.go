@@ -10,38 +10,38 @@ import (
 )
 
 // milterUse is a milter and the listeners whose mail it filters.
-type asked struct {
+type milterUse struct {
 	row      migrate.Row
 	on       []string
 	programs bool // it filters locally submitted mail
 }
 
 // maxFilterTimeout is the largest allowed value of filters[].timeout.
-const mostTime = 5 * time.Minute
+const maxFilterTimeout = 5 * time.Minute
 
 // convertMilters adds a filter for each distinct milter of any service, in order of appearance.
-func (c *conversion) filters() {
-	var all []*asked
+func (c *conversion) convertMilters() {
+	var all []*milterUse
 	var unread []string // unparsable milters of the current parameter
-	add := func(spec string, s service) *asked {
-		row, ok := c.milter(spec, s)
+	add := func(spec string, s service) *milterUse {
+		row, ok := c.parseMilter(spec, s)
 		if !ok {
 			unread = append(unread, spec)
-			return &asked{}
+			return &milterUse{}
 		}
 		for _, m := range all {
 			if m.row.Get("milter") == row.Get("milter") {
 				return m
 			}
 		}
-		all = append(all, &asked{row: row})
+		all = append(all, &milterUse{row: row})
 		return all[len(all)-1]
 	}
 	programs := service{options: c.main}
 	for _, s := range c.services {
 		if s.kind == "inet" && s.text == "smtpd" {
 			for _, spec := range words(s.options.value("smtpd_milters")) {
-				if overridden(s.options, "no_milters") {
+				if hasOverride(s.options, "no_milters") {
 					break
 				}
 				m := add(spec, s)
@@ -61,18 +61,18 @@ func (c *conversion) filters() {
 	c.noteMilters(c.main, "non_smtpd_milters", "converted to filters for mail submitted through the local socket (the sendmail command)", unread)
 	names := migrate.Names{}
 	for _, m := range all {
-		c.result.Filters = append(c.result.Filters, append(migrate.Row{{Name: "name", Value: names.New(milterName(m.row.Get("milter").(string)))}}, m.named(c.result.Listeners)...))
+		c.result.Filters = append(c.result.Filters, append(migrate.Row{{Name: "name", Value: names.New(milterName(m.row.Get("milter").(string)))}}, m.conditionalRow(c.result.Listeners)...))
 	}
 	if len(all) == 0 {
 		return
 	}
 	switch action := c.main.value("milter_default_action"); action {
 	case "accept", "tempfail":
-		c.took("milter_default_action", "filters[].on_error")
+		c.noteConverted("milter_default_action", "filters[].on_error")
 	default:
 		c.note(c.main, "milter_default_action", migrate.Partly, "this action is not supported by filters[].on_error; mail is deferred if a milter fails")
 	}
-	c.took("milter_content_timeout", "filters[].timeout")
+	c.noteConverted("milter_content_timeout", "filters[].timeout")
 	if c.main.value("smtpd_milter_maps") != "" {
 		c.note(c.main, "smtpd_milter_maps", migrate.LeftOut, "per-client milter selection is not converted, so milters see mail from all clients; use filters[].if to exclude clients")
 	}
@@ -89,7 +89,7 @@ func (c *conversion) noteMilters(p *parameters, name, why string, unread []strin
 }
 
 // conditionalRow returns the filter's settings, with a condition if the milter applies to only some listeners.
-func (m *asked) named(listeners []migrate.Row) migrate.Row {
+func (m *milterUse) conditionalRow(listeners []migrate.Row) migrate.Row {
 	var on, off []string
 	for _, l := range listeners {
 		if name := l.Get("name").(string); slices.Contains(m.on, name) {
@@ -102,14 +102,14 @@ func (m *asked) named(listeners []migrate.Row) migrate.Row {
 		return m.row
 	}
 	if m.programs {
-		return m.row.Condition(migrate.Not(at(off)))
+		return m.row.Condition(migrate.Not(onListeners(off)))
 	}
-	return m.row.Condition(at(on))
+	return m.row.Condition(onListeners(on))
 }
 
 // parseMilter converts inet:host:port, unix:path or { inet:host:port, default_action=accept } to filter
 // settings.
-func (c *conversion) milter(spec string, s service) (row migrate.Row, ok bool) {
+func (c *conversion) parseMilter(spec string, s service) (row migrate.Row, ok bool) {
 	parts := words(spec)
 	if len(parts) == 0 {
 		return nil, false
@@ -132,7 +132,7 @@ func (c *conversion) milter(spec string, s service) (row migrate.Row, ok bool) {
 		if s.chroot && filepath.IsAbs(at) {
 			at = filepath.Join(queue, at)
 		}
-		at = beside(queue, at)
+		at = resolvePath(queue, at)
 	default:
 		return nil, false
 	}
@@ -144,7 +144,7 @@ func (c *conversion) milter(spec string, s service) (row migrate.Row, ok bool) {
 		if strings.Trim(limit, "0123456789") == "" {
 			limit += "s"
 		}
-		if d, err := time.ParseDuration(limit); err != nil || d > mostTime {
+		if d, err := time.ParseDuration(limit); err != nil || d > maxFilterTimeout {
 			limit = "5m"
 		}
 		row = row.With("timeout", limit)

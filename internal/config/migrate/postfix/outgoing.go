@@ -9,19 +9,19 @@ import (
 )
 
 // tlsModes maps Postfix TLS security levels to values of routers[].tls.
-var levels = map[string]string{
+var tlsModes = map[string]string{
 	"none": "off", "may": "try", "encrypt": "require", "dane": "try", "dane-only": "require",
 	"verify": "verify", "secure": "verify", "fingerprint": "verify",
 }
 
 // securityLevel returns smtp_tls_security_level, or its equivalent according to the obsolete TLS parameters.
-func levelOf(p *parameters) string {
+func securityLevel(p *parameters) string {
 	switch level := p.value("smtp_tls_security_level"); {
 	case level != "":
 		return level
-	case yes(p, "smtp_enforce_tls"):
+	case isEnabled(p, "smtp_enforce_tls"):
 		return "encrypt"
-	case yes(p, "smtp_use_tls"):
+	case isEnabled(p, "smtp_use_tls"):
 		return "may"
 	}
 	return "none"
@@ -29,7 +29,7 @@ func levelOf(p *parameters) string {
 
 // serviceParameters returns the parameters of the named non-inet service, or those of main.cf if there is no
 // such service.
-func (c *conversion) options(transport string) *parameters {
+func (c *conversion) serviceParameters(transport string) *parameters {
 	for _, s := range c.services {
 		if s.kind != "inet" && s.name == transport {
 			return s.options
@@ -40,41 +40,41 @@ func (c *conversion) options(transport string) *parameters {
 
 // addSMTPRouters adds a router for mail sent through an SMTP transport. It is preceded by one router for each
 // different TLS mode that smtp_tls_policy_maps can select.
-func (c *conversion) send(name string, when migrate.Expression, settings migrate.Row, transport string, hop migrate.Expression) {
-	row := c.via(settings, transport, hop)
+func (c *conversion) addSMTPRouters(name string, when migrate.Expression, settings migrate.Row, transport string, hop migrate.Expression) {
+	row := c.withTransportSettings(settings, transport, hop)
 	const maps = "smtp_tls_policy_maps"
 	if value := c.main.value(maps); value != "" {
-		t, err := c.tables(value)
+		t, err := c.convertTables(value)
 		if err != nil {
 			c.note(c.main, maps, migrate.Open, err.Error()+"; only smtp_tls_security_level applies")
 		} else {
-			said := t(key{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, nothing())
-			for _, level := range c.levels(value) {
-				if levels[level] == levels[levelOf(c.options(transport))] {
+			said := t(key{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
+			for _, level := range c.policyLevels(value) {
+				if tlsModes[level] == tlsModes[securityLevel(c.serviceParameters(transport))] {
 					continue
 				}
 				is := migrate.Test(said, func(text string) bool { return text == level || strings.HasPrefix(text, level+" ") }, func(e migrate.Expression) migrate.Expression {
 					return e.Call("matches", migrate.Text("^"+level+`(\s|$)`))
 				})
 				if !is.IsNever() {
-					c.router(name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(when, is), demanding(row, level))
+					c.addRouter(name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(when, is), withSecurityLevel(row, level))
 				}
 			}
-			c.took(maps, "routers[].tls")
+			c.noteConverted(maps, "routers[].tls")
 		}
 	}
-	c.router(name, when, row)
+	c.addRouter(name, when, row)
 }
 
 // policyLevels returns the distinct TLS security levels that appear in the tables listed in value.
-func (c *conversion) levels(value string) (list []string) {
+func (c *conversion) policyLevels(value string) (list []string) {
 	for _, spec := range words(value) {
-		texts := c.texts(spec)
+		texts := c.tableResults(spec)
 		if len(texts) == 0 { // a database can return any level
 			texts = []string{"none", "may", "encrypt", "dane-only", "verify", "secure"}
 		}
 		for _, text := range texts {
-			if level, _ := entry(text); levels[level] != "" && !slices.Contains(list, level) {
+			if level, _ := splitEntry(text); tlsModes[level] != "" && !slices.Contains(list, level) {
 				list = append(list, level)
 			}
 		}
@@ -83,14 +83,14 @@ func (c *conversion) levels(value string) (list []string) {
 }
 
 // withSecurityLevel returns a copy of a router with the TLS settings of a Postfix security level.
-func demanding(row migrate.Row, level string) migrate.Row {
+func withSecurityLevel(row migrate.Row, level string) migrate.Row {
 	other := migrate.Row{}
 	for _, k := range row {
 		if k.Name != "tls" && k.Name != "dane" {
 			other = append(other, k)
 		}
 	}
-	if tls := levels[level]; tls != "try" {
+	if tls := tlsModes[level]; tls != "try" {
 		other = other.With("tls", tls)
 	}
 	if level == "dane-only" {
@@ -101,16 +101,16 @@ func demanding(row migrate.Row, level string) migrate.Row {
 
 // withTransportSettings adds a transport's name, TLS mode and removed headers to a router. If passwords or
 // commands depend on the next hop, it stores hop, in Postfix syntax, as address_data.
-func (c *conversion) via(r migrate.Row, transport string, hop migrate.Expression) migrate.Row {
-	p := c.options(transport)
+func (c *conversion) withTransportSettings(r migrate.Row, transport string, hop migrate.Expression) migrate.Row {
+	p := c.serviceParameters(transport)
 	if builtIn[transport] == "" {
 		r = r.With("transport", transport)
 	}
-	level := levelOf(p)
-	if yes(p, "smtp_tls_wrappermode") {
+	level := securityLevel(p)
+	if isEnabled(p, "smtp_tls_wrappermode") {
 		c.note(p, "smtp_tls_wrappermode", migrate.Partly, "implicit TLS is used on port 465 only")
 	}
-	if tls := levels[level]; tls != "try" {
+	if tls := tlsModes[level]; tls != "try" {
 		r = r.With("tls", tls)
 	}
 	if level == "dane-only" {
@@ -121,15 +121,15 @@ func (c *conversion) via(r migrate.Row, transport string, hop migrate.Expression
 	}
 	c.note(p, "smtp_tls_security_level", migrate.Taken, "routers[].tls")
 	c.note(p, "smtp_use_tls", migrate.Taken, "routers[].tls")
-	if c.needsHop || yes(c.main, "smtp_sasl_auth_enable") && c.manyHops() {
+	if c.needsHop || isEnabled(c.main, "smtp_sasl_auth_enable") && c.hasSeveralNextHops() {
 		r = r.With("address_data", hop.Text)
 	}
-	return r.With("headers_remove", c.removed())
+	return r.With("headers_remove", c.removedHeaders())
 }
 
 // hasSeveralNextHops reports whether mail can go to next hops other than relayhost, each of which may have its
 // own password.
-func (c *conversion) manyHops() bool {
+func (c *conversion) hasSeveralNextHops() bool {
 	for _, name := range []string{"transport_maps", "sender_dependent_relayhost_maps", "sender_dependent_default_transport_maps"} {
 		if c.main.value(name) != "" {
 			return true
@@ -144,40 +144,40 @@ func (c *conversion) manyHops() bool {
 }
 
 // convertHosts converts Postfix next hops to the syntax of routers[].hosts.
-func (c *conversion) hosts(hops []string) []string {
+func (c *conversion) convertHosts(hops []string) []string {
 	var hosts []string
 	for _, hop := range hops {
-		hosts = append(hosts, host(hop))
+		hosts = append(hosts, convertHost(hop))
 	}
 	return hosts
 }
 
 // addTableRouters adds a router whose next hop is the table result to. Each custom SMTP transport with a
 // different TLS level gets its own router.
-func (c *conversion) hops(name, parameter string, when, to migrate.Expression) {
+func (c *conversion) addTableRouters(name, parameter string, when, to migrate.Expression) {
 	hop := to
 	if strings.HasSuffix(parameter, "transport_maps") { // the result starts with a transport name
 		if slices.ContainsFunc(words(c.main.value(parameter)), func(spec string) bool {
-			texts := c.texts(spec)
+			texts := c.tableResults(spec)
 			return len(texts) == 0 || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(text, ":") })
 		}) { // a bare name is a transport, not a host
 			to = to.Call("replaceMatches", migrate.Text("^[^:]+$"), migrate.Text("$0:"))
 		}
-		hop = to.Call("replaceMatches", migrate.Text("^[^:]*:"), nothing())
+		hop = to.Call("replaceMatches", migrate.Text("^[^:]*:"), emptyString())
 	}
 	for _, s := range c.services {
-		if s.kind != "unix" || s.text != "smtp" || builtIn[s.name] != "" || levelOf(s.options) == levelOf(c.main) || !c.names(c.main, parameter, s.name) {
+		if s.kind != "unix" || s.text != "smtp" || builtIn[s.name] != "" || securityLevel(s.options) == securityLevel(c.main) || !c.parameterUsesTransport(c.main, parameter, s.name) {
 			continue
 		}
 		by := migrate.And(when, to.Call("startsWith", migrate.Text(s.name+":")))
-		c.send(name+"_"+s.name, by, migrate.Row{}.With("hosts", []string{to.Template()}), s.name, hop)
+		c.addSMTPRouters(name+"_"+s.name, by, migrate.Row{}.With("hosts", []string{to.Template()}), s.name, hop)
 	}
-	c.send(name, when, migrate.Row{}.With("hosts", []string{to.Template()}), "smtp", hop)
+	c.addSMTPRouters(name, when, migrate.Row{}.With("hosts", []string{to.Template()}), "smtp", hop)
 }
 
 // convertHost converts a Postfix next hop to the syntax of routers[].hosts. A name without brackets is
 // resolved through MX records.
-func host(hop string) string {
+func convertHost(hop string) string {
 	port := ""
 	if i := strings.LastIndexByte(hop, ':'); i > strings.LastIndexByte(hop, ']') && !strings.Contains(hop[:i], ":") {
 		hop, port = hop[:i], hop[i:]
@@ -198,68 +198,68 @@ func host(hop string) string {
 
 // addOutboundRouters adds the routers for remote mail: relay_transport for relay_domains, and
 // default_transport for the rest. Both use relayhost unless they specify a next hop.
-func (c *conversion) outside() {
+func (c *conversion) addOutboundRouters() {
 	m := c.main
 	way := func(name string) string {
 		transport, next, _ := strings.Cut(m.value(name), ":")
 		return cmp.Or(builtIn[transport], transport) + ":" + next
 	}
 	inner, outer := way("relay_transport"), way("default_transport")
-	if is := c.domain(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (inner != outer || m.value("sender_dependent_default_transport_maps") != "") {
-		c.leave("relay", "relay_transport", is)
+	if is := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (inner != outer || m.value("sender_dependent_default_transport_maps") != "") {
+		c.addRoutersForTransport("relay", "relay_transport", is)
 	}
-	c.took("relay_transport", "not needed: mail for relay_domains is routed like all other mail")
-	if to, ok := c.lookUp("sender_dependent_default_transport_maps", c.address("sender")); ok {
-		c.scanTransports("sender_dependent_default_transport_maps")
-		c.hops("by_sender", "sender_dependent_default_transport_maps", migrate.Always(), to)
+	c.noteConverted("relay_transport", "not needed: mail for relay_domains is routed like all other mail")
+	if to, ok := c.routingLookup("sender_dependent_default_transport_maps", c.addressKey("sender")); ok {
+		c.scanTransportTables("sender_dependent_default_transport_maps")
+		c.addTableRouters("by_sender", "sender_dependent_default_transport_maps", migrate.Always(), to)
 	}
-	c.leave("", "default_transport", migrate.Always())
+	c.addRoutersForTransport("", "default_transport", migrate.Always())
 }
 
 // addRoutersForTransport adds the routers for mail sent through the transport that the named parameter
 // specifies. Router names start with prefix.
-func (c *conversion) leave(prefix, name string, when migrate.Expression) {
+func (c *conversion) addRoutersForTransport(prefix, name string, when migrate.Expression) {
 	m := c.main
 	transport, next, _ := strings.Cut(m.value(name), ":")
 	called := func(name string) string { return strings.TrimPrefix(prefix+"_"+name, "_") }
 	if transport == "" {
 		transport = "smtp"
 	}
-	if kind := c.kindOf(transport); kind != "smtp" {
-		c.channelOrWait(called("outside"), name, when)
+	if kind := c.transportKind(transport); kind != "smtp" {
+		c.routeOrDefer(called("outside"), name, when)
 		return
 	}
 	if next != "" {
-		c.took(name, "the router "+called("outside"))
-		c.send(called("outside"), when, migrate.Row{}.With("hosts", c.hosts(words(next))), transport, migrate.Text(next))
+		c.noteConverted(name, "the router "+called("outside"))
+		c.addSMTPRouters(called("outside"), when, migrate.Row{}.With("hosts", c.convertHosts(words(next))), transport, migrate.Text(next))
 		return
 	}
-	c.took(name, "mail is sent through the transport "+transport)
-	if to, ok := c.lookUp("sender_dependent_relayhost_maps", c.address("sender")); ok {
-		c.hops(called("by_sender"), "sender_dependent_relayhost_maps", when, to)
+	c.noteConverted(name, "mail is sent through the transport "+transport)
+	if to, ok := c.routingLookup("sender_dependent_relayhost_maps", c.addressKey("sender")); ok {
+		c.addTableRouters(called("by_sender"), "sender_dependent_relayhost_maps", when, to)
 	}
 	var fallback []string
 	for _, hop := range words(m.value("smtp_fallback_relay")) {
-		fallback = append(fallback, host(hop))
+		fallback = append(fallback, convertHost(hop))
 	}
-	c.took("smtp_fallback_relay", "routers[].fallback")
+	c.noteConverted("smtp_fallback_relay", "routers[].fallback")
 	if hops := words(m.value("relayhost")); len(hops) > 0 {
-		c.took("relayhost", "the router relayhost")
-		c.send(called("relayhost"), when, migrate.Row{}.With("hosts", c.hosts(hops)).With("fallback", fallback), transport, migrate.Text(hops[0]))
+		c.noteConverted("relayhost", "the router relayhost")
+		c.addSMTPRouters(called("relayhost"), when, migrate.Row{}.With("hosts", c.convertHosts(hops)).With("fallback", fallback), transport, migrate.Text(hops[0]))
 		return
 	}
 	if prefix == "" {
 		prefix = "internet"
 	}
-	c.send(prefix, when, migrate.Row{}.With("mx", migrate.Row{}).With("fallback", fallback), transport, migrate.Member("rcpt.domain"))
+	c.addSMTPRouters(prefix, when, migrate.Row{}.With("mx", migrate.Row{}).With("fallback", fallback), transport, migrate.Member("rcpt.domain"))
 }
 
 // addSMTPTransport converts the smtp_* parameters in m to a transport. It omits the default transport if that
 // needs no settings.
-func (c *conversion) smtp(name string, m *parameters) {
+func (c *conversion) addSMTPTransport(name string, m *parameters) {
 	s := migrate.Row{}
-	if yes(m, "smtp_sasl_auth_enable") {
-		s = s.With("auth", c.auth(m))
+	if isEnabled(m, "smtp_sasl_auth_enable") {
+		s = s.With("auth", c.convertRelayAuth(m))
 		c.note(m, "smtp_sasl_auth_enable", migrate.Taken, "transports[].smtp.auth")
 	}
 	if family := map[string]string{"ipv4": "4", "ipv6": "6"}[strings.Join(words(m.value("inet_protocols")), " ")]; family != "" {
@@ -269,7 +269,7 @@ func (c *conversion) smtp(name string, m *parameters) {
 	tls := migrate.Row{}
 	for _, file := range [][2]string{{"smtp_tls_cert_file", "cert"}, {"smtp_tls_key_file", "key"}, {"smtp_tls_CAfile", "ca"}} {
 		if path := m.value(file[0]); path != "" {
-			tls = tls.With(file[1], c.path(path))
+			tls = tls.With(file[1], c.resolve(path))
 			c.note(m, file[0], migrate.Taken, "transports[].smtp.tls."+file[1])
 		}
 	}
@@ -290,25 +290,25 @@ func (c *conversion) smtp(name string, m *parameters) {
 		c.note(m, "smtp_bind_address", migrate.Taken, "transports[].smtp.source")
 	}
 	if len(s) > 0 || name != "smtp" {
-		c.transport(migrate.Row{}.With("name", name).With("smtp", s))
+		c.addTransport(migrate.Row{}.With("name", name).With("smtp", s))
 	}
 }
 
 // convertRelayAuth returns the transports[].smtp.auth settings for the user:password entries of
 // smtp_sasl_password_maps. Entries are found by sender (if enabled), by the connected host, or by the next hop
 // as a parameter or table spells it.
-func (c *conversion) auth(m *parameters) migrate.Row {
-	t, err := c.tables(m.value("smtp_sasl_password_maps"))
+func (c *conversion) convertRelayAuth(m *parameters) migrate.Row {
+	t, err := c.convertTables(m.value("smtp_sasl_password_maps"))
 	if err != nil {
 		c.note(m, "smtp_sasl_password_maps", migrate.Stricter, err.Error()+"; next hops that require authentication will reject mail until you set transports[].smtp.auth")
 		return nil
 	}
 	c.note(m, "smtp_sasl_password_maps", migrate.Taken, "transports[].smtp.auth")
-	hops := c.hopOfHost(m)
+	hops := c.connectedNextHop(m)
 	all := migrate.Relation(migrate.Member("site.hosts"), "+", migrate.List(hops))
-	login := t(key{whole: all, text: hops, exact: true}, nothing())
-	if yes(m, "smtp_sender_dependent_authentication") {
-		login = t(c.address("sender"), login)
+	login := t(key{whole: all, text: hops, exact: true}, emptyString())
+	if isEnabled(m, "smtp_sender_dependent_authentication") {
+		login = t(c.addressKey("sender"), login)
 		c.note(m, "smtp_sender_dependent_authentication", migrate.Taken, "transports[].smtp.auth")
 	}
 	auth := migrate.Row{}
@@ -324,7 +324,7 @@ func (c *conversion) auth(m *parameters) migrate.Row {
 	}
 	// noplaintext allows PLAIN and LOGIN only over TLS. Postfix sends mail unauthenticated to a host that does
 	// not offer AUTH.
-	switch level := levels[levelOf(m)]; {
+	switch level := tlsModes[securityLevel(m)]; {
 	case level == "verify":
 		auth = auth.With("optional", true)
 	case level == "require":
@@ -341,10 +341,10 @@ func (c *conversion) auth(m *parameters) migrate.Row {
 
 // connectedNextHop returns an expression for the next hop, in Postfix syntax, that led to the connected host.
 // This keeps the password of one relayhost from being sent to another, or to smtp_fallback_relay.
-func (c *conversion) hopOfHost(m *parameters) migrate.Expression {
+func (c *conversion) connectedNextHop(m *parameters) migrate.Expression {
 	all := words(m.value("relayhost"))
 	hop := migrate.Member("rcpt.data")
-	if !c.manyHops() && len(all) > 0 {
+	if !c.hasSeveralNextHops() && len(all) > 0 {
 		hop = migrate.Text(all[0])
 	}
 	others := slices.Concat(all[min(1, len(all)):], words(m.value("smtp_fallback_relay")))
@@ -353,7 +353,7 @@ func (c *conversion) hopOfHost(m *parameters) migrate.Expression {
 	}
 	connected := migrate.Member("site.hosts").Index(0)
 	named := hop.Call("lowerAscii").Call("startsWith", migrate.Join(migrate.Text("["), connected, migrate.Text("]")))
-	hop = migrate.Choice(migrate.And(hop.Call("startsWith", migrate.Text("[")), migrate.Not(named)), nothing(), hop)
+	hop = migrate.Choice(migrate.And(hop.Call("startsWith", migrate.Text("[")), migrate.Not(named)), emptyString(), hop)
 	for _, other := range others {
 		name, _, bracketed := strings.Cut(strings.TrimPrefix(other, "["), "]")
 		if !bracketed {
@@ -367,29 +367,29 @@ func (c *conversion) hopOfHost(m *parameters) migrate.Expression {
 
 // addFilterRouters adds the routers that send mail to content filters, with the TLS level of the transport
 // that the filter names.
-func (c *conversion) filterRouters() {
+func (c *conversion) addFilterRouters() {
 	const name = "access_filter" // a router with this name replaces the built-in one
 	if !c.filtered {
 		return
 	}
 	to := migrate.Member("vars." + name)
-	hop, hosts := to.Call("replaceMatches", migrate.Text("^[^:]*:"), nothing()), []string{to.Template()}
+	hop, hosts := to.Call("replaceMatches", migrate.Text("^[^:]*:"), emptyString()), []string{to.Template()}
 	for _, s := range c.services {
-		if s.kind == "unix" && s.text == "smtp" && builtIn[s.name] == "" && levelOf(s.options) != levelOf(c.options("smtp")) && c.uses(s.name) {
-			c.router(name+"_"+s.name, to.Call("startsWith", migrate.Text(s.name+":")), c.via(migrate.Row{}.With("hosts", hosts), s.name, hop))
+		if s.kind == "unix" && s.text == "smtp" && builtIn[s.name] == "" && securityLevel(s.options) != securityLevel(c.serviceParameters("smtp")) && c.usesTransport(s.name) {
+			c.addRouter(name+"_"+s.name, to.Call("startsWith", migrate.Text(s.name+":")), c.withTransportSettings(migrate.Row{}.With("hosts", hosts), s.name, hop))
 		}
 	}
-	c.router(name, present(to), c.via(migrate.Row{}.With("hosts", hosts), "smtp", hop))
+	c.addRouter(name, isFound(to), c.withTransportSettings(migrate.Row{}.With("hosts", hosts), "smtp", hop))
 }
 
 // convertRetries converts the backoff times, queue lifetimes and delay_warning_time, if main.cf sets them.
-func (c *conversion) retries() {
+func (c *conversion) convertRetries() {
 	m := c.main
 	given := false
 	for _, name := range []string{"minimal_backoff_time", "maximal_backoff_time", "maximal_queue_lifetime", "bounce_queue_lifetime"} {
 		_, set := m.find(name)
 		given = given || set
-		c.took(name, "retry")
+		c.noteConverted(name, "retry")
 	}
 	value := func(name, otherwise string) string {
 		text := m.value(name)
@@ -405,20 +405,20 @@ func (c *conversion) retries() {
 		first, longest, life := value("minimal_backoff_time", "300s"), value("maximal_backoff_time", "4000s"), value("maximal_queue_lifetime", "5d")
 		rows := []migrate.Row{}
 		if reports := value("bounce_queue_lifetime", "5d"); reports != life {
-			rows = append(rows, migrate.Row{}.With("name", "reports").With("if", `sender.address == ""`).With("steps", steps(first, longest, reports)))
+			rows = append(rows, migrate.Row{}.With("name", "reports").With("if", `sender.address == ""`).With("steps", retrySteps(first, longest, reports)))
 		}
-		rows = append(rows, migrate.Row{}.With("name", "default").With("steps", steps(first, longest, life)))
+		rows = append(rows, migrate.Row{}.With("name", "default").With("steps", retrySteps(first, longest, life)))
 		c.result.Sections = c.result.Sections.With("retry", rows)
 	}
 	if warn := value("delay_warning_time", "0h"); strings.Trim(warn, "0smhdw") != "" {
 		c.result.Sections = c.result.Sections.With("dsn", migrate.Row{}.With("warn_after", []string{warn}))
 	}
-	c.took("delay_warning_time", "dsn.warn_after")
+	c.noteConverted("delay_warning_time", "dsn.warn_after")
 }
 
 // retrySteps returns a schedule that retries at the interval first until longest has elapsed, and then at the
 // interval longest until life has elapsed.
-func steps(first, longest, life string) []string {
+func retrySteps(first, longest, life string) []string {
 	if first == longest || life == "0d" {
 		return []string{"F " + life + " " + first}
 	}

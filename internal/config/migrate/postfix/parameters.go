@@ -24,21 +24,21 @@ type parameters struct {
 	// order lists the names in file order, for the report.
 	order []string
 	// parent supplies the parameters that are not set here.
-	above    *parameters
+	parent   *parameters
 	hostname string
 	// configDir is the directory that contains main.cf.
-	folder string
+	configDir string
 }
 
 // logicalLine is a line joined with its continuation lines.
-type logical struct {
+type logicalLine struct {
 	text string
 	line int
 }
 
 // logicalLines splits text into logical lines, skipping comments and blank lines.
-func logicalLines(text string) []logical {
-	var lines []logical
+func logicalLines(text string) []logicalLine {
+	var lines []logicalLine
 	var last []string // the physical lines of the last logical line
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimRight(line, " \t\r")
@@ -52,7 +52,7 @@ func logicalLines(text string) []logical {
 		case len(lines) > 0:
 			lines[len(lines)-1].text = strings.Join(last, " ")
 		}
-		lines, last = append(lines, logical{line: i + 1}), []string{trimmed}
+		lines, last = append(lines, logicalLine{line: i + 1}), []string{trimmed}
 	}
 	if len(lines) > 0 {
 		lines[len(lines)-1].text = strings.Join(last, " ")
@@ -66,7 +66,7 @@ func readMain(path, hostname string) (*parameters, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &parameters{set: map[string]setting{}, hostname: hostname, folder: filepath.Dir(path)}
+	p := &parameters{set: map[string]setting{}, hostname: hostname, configDir: filepath.Dir(path)}
 	for _, l := range logicalLines(string(text)) {
 		name, value, ok := strings.Cut(l.text, "=")
 		if name = strings.TrimSpace(name); !ok || name == "" || strings.ContainsAny(name, " \t") {
@@ -87,7 +87,7 @@ func (p *parameters) assign(s setting) {
 
 // find returns the assignment of a parameter, and false if the parameter has its default value.
 func (p *parameters) find(name string) (setting, bool) {
-	for ; p != nil; p = p.above {
+	for ; p != nil; p = p.parent {
 		if s, ok := p.set[name]; ok {
 			return s, true
 		}
@@ -107,7 +107,7 @@ func (p *parameters) raw(name string) string {
 	case "myhostname":
 		return p.hostname
 	case "config_directory":
-		return p.folder
+		return p.configDir
 	case "mydomain":
 		if _, domain, ok := strings.Cut(p.value("myhostname"), "."); ok {
 			return domain
@@ -118,13 +118,13 @@ func (p *parameters) raw(name string) string {
 }
 
 // maxDepth limits the nesting of parameter references and restriction classes.
-const deepest = 100
+const maxDepth = 100
 
 // expand evaluates $name, ${name?text}, ${name:text} and ${{a} == {b} ? {c} : {d}} in text.
 func (p *parameters) expand(text string, depth int) string {
 	var b strings.Builder
 	for i := 0; i < len(text); i++ {
-		if text[i] != '$' || i+1 == len(text) || depth > deepest {
+		if text[i] != '$' || i+1 == len(text) || depth > maxDepth {
 			b.WriteByte(text[i])
 			continue
 		}
@@ -133,16 +133,16 @@ func (p *parameters) expand(text string, depth int) string {
 			b.WriteByte('$')
 			i++
 		case next == '{' || next == '(':
-			end := closing(text, i+1)
+			end := closingBracket(text, i+1)
 			if end < 0 {
 				b.WriteString(text[i:])
 				return b.String()
 			}
-			b.WriteString(p.braced(strings.TrimSpace(text[i+2:end]), depth+1))
+			b.WriteString(p.expandBraced(strings.TrimSpace(text[i+2:end]), depth+1))
 			i = end
 		default:
 			end := i + 1
-			for end < len(text) && isName(text[end]) {
+			for end < len(text) && isNameChar(text[end]) {
 				end++
 			}
 			if end == i+1 {
@@ -157,12 +157,12 @@ func (p *parameters) expand(text string, depth int) string {
 }
 
 // isNameChar reports whether c can appear in a parameter name.
-func isName(c byte) bool {
+func isNameChar(c byte) bool {
 	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
 // closingBracket returns the index of the bracket that matches the one at index open, or -1.
-func closing(text string, open int) int {
+func closingBracket(text string, open int) int {
 	shut := map[byte]byte{'{': '}', '(': ')'}[text[open]]
 	depth := 0
 	for i := open; i < len(text); i++ {
@@ -182,7 +182,7 @@ func closing(text string, open int) int {
 var comparison = regexp.MustCompile(`^\s*(==|!=|<=|>=|<|>)(?:level\b)?\s*`)
 
 // expandBraced evaluates the text between the braces of ${…}.
-func (p *parameters) braced(text string, depth int) string {
+func (p *parameters) expandBraced(text string, depth int) string {
 	holds := false
 	rest := ""
 	if strings.HasPrefix(text, "{") {
@@ -196,7 +196,7 @@ func (p *parameters) braced(text string, depth int) string {
 		rest = strings.TrimSpace(tail)
 	} else {
 		end := 0
-		for end < len(text) && isName(text[end]) {
+		for end < len(text) && isNameChar(text[end]) {
 			end++
 		}
 		value := p.expand(p.raw(text[:end]), depth)
@@ -232,7 +232,7 @@ func cutBraces(text string) (inner, rest string, ok bool) {
 	if !strings.HasPrefix(text, "{") {
 		return "", text, false
 	}
-	end := closing(text, 0)
+	end := closingBracket(text, 0)
 	if end < 0 {
 		return "", text, false
 	}
@@ -243,7 +243,7 @@ func cutBraces(text string) (inner, rest string, ok bool) {
 // otherwise.
 func compare(left, operator, right string) bool {
 	order := strings.Compare(left, right)
-	if a, b := numbers(left), numbers(right); a != nil && b != nil {
+	if a, b := parseVersion(left), parseVersion(right); a != nil && b != nil {
 		order = slices.Compare(a, b)
 	}
 	return map[string]bool{"==": order == 0, "!=": order != 0, "<": order < 0, ">": order > 0, "<=": order <= 0, ">=": order >= 0}[operator]
@@ -251,7 +251,7 @@ func compare(left, operator, right string) bool {
 
 // parseVersion returns the components of a number or a compatibility level such as 3.10, or nil for any other
 // text.
-func numbers(text string) (parts []int) {
+func parseVersion(text string) (parts []int) {
 	for part := range strings.SplitSeq(text, ".") {
 		n, err := strconv.Atoi(part)
 		if err != nil {
@@ -312,7 +312,7 @@ func readMaster(path string, main *parameters) ([]service, error) {
 		if len(fields) < 8 {
 			return nil, fmt.Errorf("%s:%d: a service definition needs at least 8 fields, found %d", path, l.line, len(fields))
 		}
-		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{set: map[string]setting{}, above: main, hostname: main.hostname, folder: main.folder}, fields[8:], fields[4] == "y" || fields[4] == "-" && main.value("compatibility_level") == "0"}
+		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{set: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}, fields[8:], fields[4] == "y" || fields[4] == "-" && main.value("compatibility_level") == "0"}
 		for i := 8; i < len(fields); i++ {
 			option, ok := strings.CutPrefix(fields[i], "-o")
 			if ok && option == "" && i+1 < len(fields) {
@@ -330,17 +330,17 @@ func readMaster(path string, main *parameters) ([]service, error) {
 }
 
 // defaultServices returns the services assumed without a master.cf: smtpd on port 25, and pickup.
-func standing(main *parameters, path string) []service {
+func defaultServices(main *parameters, path string) []service {
 	options := func() *parameters {
-		return &parameters{set: map[string]setting{}, above: main, hostname: main.hostname, folder: main.folder}
+		return &parameters{set: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}
 	}
 	return []service{{setting{"smtp", "smtpd", path, 1}, "inet", options(), nil, false}, {setting{"pickup", "pickup", path, 1}, "unix", options(), nil, false}}
 }
 
 // resolvePath returns path, joined to dir if it is relative.
-func beside(folder, path string) string {
+func resolvePath(dir, path string) string {
 	if filepath.IsAbs(path) {
 		return path
 	}
-	return filepath.Join(folder, path)
+	return filepath.Join(dir, path)
 }

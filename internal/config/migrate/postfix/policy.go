@@ -14,14 +14,14 @@ var restrictionLists = []string{
 }
 
 // policyParameters names the other parameters that can make services differ in the mail that they accept.
-var judging = []string{
+var policyParameters = []string{
 	"smtpd_reject_unlisted_recipient", "mynetworks", "relay_domains", "mydestination", "smtpd_sender_login_maps", "smtpd_sasl_auth_enable", "content_filter",
 	"smtpd_client_restrictions", "smtpd_restriction_classes", "#screen", "receive_override_options",
 	"local_recipient_maps", "relay_recipient_maps", "smtpd_reject_unlisted_sender",
 }
 
 // relayGuards lists the restrictions of which Postfix requires at least one, to prevent open relaying.
-var guards = []string{
+var relayGuards = []string{
 	"reject", "defer", "defer_if_permit", "reject_unauth_destination", "defer_unauth_destination", "check_relay_domains",
 }
 
@@ -29,86 +29,86 @@ var guards = []string{
 const refusal = "rcpt.refusal"
 
 // listenerGroup is a set of listeners that share the same policy settings.
-type group struct {
+type listenerGroup struct {
 	p         *parameters
 	listeners []string
 	alike     string
 }
 
 // convertPolicy groups the listeners by their restrictions, and generates policy.rcpt rules for each group.
-func (c *conversion) policy() {
-	var groups []*group
+func (c *conversion) convertPolicy() {
+	var groups []*listenerGroup
 	for _, s := range c.services {
 		listener := s.options.set["#listener"].text
 		if listener == "" {
 			continue
 		}
 		var all []string
-		for _, name := range append(slices.Clone(restrictionLists), judging...) {
+		for _, name := range append(slices.Clone(restrictionLists), policyParameters...) {
 			all = append(all, strings.Join(words(s.options.value(name)), " "))
 		}
 		for _, class := range words(s.options.value("smtpd_restriction_classes")) {
 			all = append(all, s.options.value(class))
 		}
 		alike := strings.Join(all, "\n")
-		i := slices.IndexFunc(groups, func(g *group) bool { return g.alike == alike })
+		i := slices.IndexFunc(groups, func(g *listenerGroup) bool { return g.alike == alike })
 		if i < 0 {
 			i = len(groups)
-			groups = append(groups, &group{p: s.options, alike: alike})
+			groups = append(groups, &listenerGroup{p: s.options, alike: alike})
 		}
 		groups[i].listeners = append(groups[i].listeners, strings.Fields(listener)...)
 	}
 	for _, g := range groups {
 		here, suffix := migrate.Always(), ""
 		if len(groups) > 1 {
-			here, suffix = at(g.listeners), " ("+strings.Join(g.listeners, ", ")+")"
+			here, suffix = onListeners(g.listeners), " ("+strings.Join(g.listeners, ", ")+")"
 		}
-		c.group(g.p, here, suffix)
+		c.addGroupRules(g.p, here, suffix)
 	}
 }
 
 // hasOverride reports whether receive_override_options contains word.
-func overridden(p *parameters, word string) bool {
+func hasOverride(p *parameters, word string) bool {
 	return slices.Contains(words(p.value("receive_override_options")), word)
 }
 
 // orderedLists returns the names of a service's restriction lists in the order in which Postfix evaluates
 // them.
-func (c *conversion) lists(p *parameters) []string {
+func (c *conversion) orderedLists(p *parameters) []string {
 	lists := slices.Clone(restrictionLists)
-	if !yes(p, "smtpd_relay_before_recipient_restrictions") {
+	if !isEnabled(p, "smtpd_relay_before_recipient_restrictions") {
 		lists[3], lists[4] = lists[4], lists[3]
 	}
 	return lists
 }
 
 // preventsRelaying reports whether a service's relay or recipient restrictions include one of relayGuards.
-func (c *conversion) guarded(p *parameters) bool {
-	is, known := c.guards[p]
+func (c *conversion) preventsRelaying(p *parameters) bool {
+	is, known := c.relayGuarded[p]
 	if !known {
 		is = slices.ContainsFunc([]string{"smtpd_relay_restrictions", "smtpd_recipient_restrictions"}, func(name string) bool {
-			return slices.ContainsFunc(words(p.value(name)), func(word string) bool { return slices.Contains(guards, word) })
+			return slices.ContainsFunc(words(p.value(name)), func(word string) bool { return slices.Contains(relayGuards, word) })
 		})
-		c.guards[p] = is
+		c.relayGuarded[p] = is
 	}
 	return is
 }
 
 // addGroupRules generates the policy.rcpt rules for the listeners that the condition here selects, and appends
 // suffix to their names.
-func (c *conversion) group(p *parameters, here migrate.Expression, suffix string) {
-	steps := [][]migrate.Step{c.screen(p)}
+func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffix string) {
+	steps := [][]migrate.Step{c.screeningSteps(p)}
 	last := ""
-	for _, name := range c.lists(p) {
+	for _, name := range c.orderedLists(p) {
 		value := strings.Join(words(p.value(name)), " ")
-		if name == "smtpd_relay_restrictions" && !c.guarded(p) {
+		if name == "smtpd_relay_restrictions" && !c.preventsRelaying(p) {
 			value = "permit_mynetworks permit_sasl_authenticated defer_unauth_destination"
 			c.note(p, name, migrate.Stricter, "no restriction prevents open relaying, which Postfix itself refuses to run with; the default Postfix relay restrictions are used instead")
 		}
 		if value == "" {
 			continue
 		}
-		list := c.steps(p, name, value, 0)
+		list := c.convertRestrictions(p, name, value, 0)
 		c.note(p, name, migrate.Taken, "policy.rcpt")
 		if value == last && len(steps) > 1 { // repeating the same list cannot change the result
 			steps = steps[:len(steps)-1]
@@ -122,14 +122,14 @@ func (c *conversion) group(p *parameters, here migrate.Expression, suffix string
 		steps = append(steps, nil)
 	}
 	final := steps[len(steps)-1]
-	if yes(p, "smtpd_reject_unlisted_recipient") && !overridden(p, "no_unknown_recipient_checks") { // also applies to clients that an earlier restriction permits
-		unlisted := c.unlisted(p)
+	if isEnabled(p, "smtpd_reject_unlisted_recipient") && !hasOverride(p, "no_unknown_recipient_checks") { // also applies to clients that an earlier restriction permits
+		unlisted := c.unlistedRecipientSteps(p)
 		final = append(unlisted, slices.DeleteFunc(slices.Clone(final), func(s migrate.Step) bool {
 			return slices.ContainsFunc(unlisted, func(u migrate.Step) bool { return u.Name == s.Name && u.If.Text == s.If.Text })
 		})...)
 	}
-	if yes(p, "smtpd_reject_unlisted_sender") {
-		sender, _ := c.step(p, "reject_unlisted_sender", "")
+	if isEnabled(p, "smtpd_reject_unlisted_sender") {
+		sender, _ := c.convertRestriction(p, "reject_unlisted_sender", "")
 		final = append(sender, final...)
 		c.note(p, "smtpd_reject_unlisted_sender", migrate.Taken, "the rule unlisted sender")
 	}
@@ -153,27 +153,27 @@ func mayDefer(s migrate.Step) bool {
 
 // unlistedRecipientSteps returns the steps that reject recipients who are not in the tables of their address
 // class.
-func (c *conversion) unlisted(p *parameters) []migrate.Step {
+func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 	steps := []migrate.Step{}
 	for _, class := range [][2]string{{"mydestination", "local_recipient"}, {"virtual_alias_domains", "virtual_alias"}, {"virtual_mailbox_domains", "virtual_mailbox"}} {
-		if reply := c.coded(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
-			steps = append(steps, reject("unknown "+class[1], migrate.And(c.domain(p, class[0], "rcpt.domain"), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
+		if reply := c.buildReply(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
+			steps = append(steps, reject("unknown "+class[1], migrate.And(c.domainInParameter(p, class[0], "rcpt.domain"), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
 		}
 	}
-	if !c.ours(p).IsNever() {
+	if !c.inAcceptedDomains(p).IsNever() {
 		steps = append(steps, migrate.Step{Name: "unknown", Verdict: migrate.Member(refusal)})
 	}
-	for _, class := range classes {
+	for _, class := range addressClasses {
 		steps = append(steps, reject("unknown "+class[2], c.notInTables(p, class, "rcpt"),
-			c.coded(p, "unknown_"+strings.ReplaceAll(class[2], " ", "_")+"_reject_code", ".1.1", "User unknown in "+class[2]+" table"))...)
+			c.buildReply(p, "unknown_"+strings.ReplaceAll(class[2], " ", "_")+"_reject_code", ".1.1", "User unknown in "+class[2]+" table"))...)
 	}
 	return steps
 }
 
 // unlistedSenderSteps returns the step that rejects senders who are not in the tables of their address class.
-func (c *conversion) unlistedSender(p *parameters) []migrate.Step {
-	is := migrate.And(c.ownSender(p), migrate.Not(migrate.Member("sender.known")))
-	for _, class := range classes {
+func (c *conversion) unlistedSenderSteps(p *parameters) []migrate.Step {
+	is := migrate.And(c.senderInOwnDomains(p), migrate.Not(migrate.Member("sender.known")))
+	for _, class := range addressClasses {
 		is = migrate.Or(is, c.notInTables(p, class, "sender"))
 	}
 	return reject("unlisted sender", migrate.And(nonEmpty("sender.address"), is), "550 5.1.0 Unknown sender ${sender}")
@@ -181,7 +181,7 @@ func (c *conversion) unlistedSender(p *parameters) []migrate.Step {
 
 // addressClasses lists, for each Postfix address class, its domains parameter, its recipient tables parameter
 // and its name.
-var classes = [][3]string{
+var addressClasses = [][3]string{
 	{"relay_domains", "relay_recipient_maps", "relay recipient"},
 	{"virtual_mailbox_domains", "virtual_mailbox_maps", "virtual mailbox"},
 	{"mydestination", "local_recipient_maps", "local recipient"},
@@ -189,33 +189,33 @@ var classes = [][3]string{
 
 // notInTables returns a condition that the address fact is in a domain of the class but in none of its tables.
 func (c *conversion) notInTables(p *parameters, class [3]string, fact string) migrate.Expression {
-	is := c.domain(p, class[0], fact+".domain")
+	is := c.domainInParameter(p, class[0], fact+".domain")
 	if is.IsNever() || p.value(class[1]) == "" {
-		if !is.IsNever() && class[0] == "mydestination" && !c.delivers() {
+		if !is.IsNever() && class[0] == "mydestination" && !c.hasMailboxFallback() {
 			c.note(p, class[1], migrate.Partly, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
 		c.note(p, class[1], migrate.Taken, "not needed: this parameter does not reject any recipients")
 		return migrate.Never()
 	}
 	if class[0] == "mydestination" {
-		if text := p.raw(class[1]); !c.delivers() && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps") {
+		if text := p.raw(class[1]); !c.hasMailboxFallback() && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps") {
 			c.note(p, class[1], migrate.Taken, "the routers determine which recipients exist")
 			return migrate.Never()
 		}
 		always := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look these up
 		is = migrate.And(is, migrate.Not(migrate.Relation(migrate.Member(fact+".local.lowerAscii()"), "in", always)))
 	}
-	known, err := c.known(p.value(class[1]), fact)
+	known, err := c.inAnyTable(p.value(class[1]), fact)
 	if err != nil {
 		c.note(p, class[1], migrate.Open, err.Error()+"; recipients are not checked against this table")
 		return migrate.Never()
 	}
 	c.note(p, class[1], migrate.Taken, "the rule unknown "+class[2])
-	if class[0] == "relay_domains" && c.overlaps(p) {
-		is = migrate.And(is, migrate.Not(c.final(p, fact+".domain")))
+	if class[0] == "relay_domains" && c.relayDomainsOverlap(p) {
+		is = migrate.And(is, migrate.Not(c.isFinalDestination(p, fact+".domain")))
 	}
 	for _, other := range []string{"virtual_alias_maps", "recipient_canonical_maps", "canonical_maps"} { // smtpd(8) consults these too
-		if led, err := c.known(p.value(other), fact); err == nil {
+		if led, err := c.inAnyTable(p.value(other), fact); err == nil {
 			known = migrate.Or(known, led)
 		}
 	}
@@ -224,13 +224,13 @@ func (c *conversion) notInTables(p *parameters, class [3]string, fact string) mi
 
 // relayDomainsOverlap reports whether a local or virtual domain might also match relay_domains, directly or as
 // a subdomain.
-func (c *conversion) overlaps(p *parameters) bool {
+func (c *conversion) relayDomainsOverlap(p *parameters) bool {
 	var texts [][]string
 	for _, names := range []string{p.value("relay_domains"), p.value("mydestination") + " " + p.value("virtual_alias_domains") + " " + p.value("virtual_mailbox_domains")} {
-		all, err := c.readLists(names)
+		all, err := c.parseLists(names)
 		var some []string
 		for _, l := range all {
-			if some = append(some, l.texts...); err != nil || len(l.asked)+len(l.files) > 0 {
+			if some = append(some, l.texts...); err != nil || len(l.tables)+len(l.files) > 0 {
 				return true
 			}
 		}
@@ -242,29 +242,29 @@ func (c *conversion) overlaps(p *parameters) bool {
 }
 
 // inAnyTable returns a condition that the address fact is in one of the tables listed in value.
-func (c *conversion) known(value, fact string) (migrate.Expression, error) {
+func (c *conversion) inAnyTable(value, fact string) (migrate.Expression, error) {
 	is := migrate.Never()
 	for _, spec := range words(value) {
-		if c.missing(spec) {
+		if c.isMissingDefaultAliases(spec) {
 			continue
 		}
-		t, err := c.table(spec)
+		t, err := c.convertTable(spec)
 		if err != nil {
 			return is, err
 		}
-		is = migrate.Or(is, present(t(c.address(fact), nothing())))
+		is = migrate.Or(is, isFound(t(c.addressKey(fact), emptyString())))
 	}
 	return is, nil
 }
 
 // convertRateLimits converts the anvil(8) rate limits, which apply to clients outside mynetworks.
-func (c *conversion) rates() {
+func (c *conversion) convertRateLimits() {
 	const exceptions = "smtpd_client_event_limit_exceptions"
 	row := migrate.Row{}
 	for _, r := range [][2]string{{"smtpd_client_message_rate_limit", "messages"}, {"smtpd_client_recipient_rate_limit", "recipients"}, {"smtpd_client_connection_rate_limit", "connections"}} {
 		if s, set := c.main.find(r[0]); set && c.main.value(r[0]) != "0" {
 			row = row.With(r[1], c.main.value(r[0])+"/1m")
-			c.took(r[0], "rates")
+			c.noteConverted(r[0], "rates")
 			row = row.From(migrate.Line{File: s.file, Line: s.line, What: s.name + " = " + s.text})
 		}
 	}
@@ -274,6 +274,6 @@ func (c *conversion) rates() {
 	if s, set := c.main.find(exceptions); set && s.text != "$mynetworks" {
 		c.note(c.main, exceptions, migrate.Partly, "the rate limits apply to all clients except those in mynetworks")
 	}
-	c.took(exceptions, "rates[].if")
-	c.result.Rates = append(c.result.Rates, append(migrate.Row{}.With("name", "clients").Condition(migrate.Not(c.isOwn(c.main))).With("per", "string(client.ip)"), row...))
+	c.noteConverted(exceptions, "rates[].if")
+	c.result.Rates = append(c.result.Rates, append(migrate.Row{}.With("name", "clients").Condition(migrate.Not(c.inMyNetworks(c.main))).With("per", "string(client.ip)"), row...))
 }

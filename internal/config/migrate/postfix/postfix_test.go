@@ -194,7 +194,7 @@ func TestDatabases(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.result = &migrate.Result{}
-		table, err := c.remote("mysql", "table.cf")
+		table, err := c.databaseTable("mysql", "table.cf")
 		if want == "" {
 			if err == nil {
 				t.Errorf("%s became a table", text)
@@ -204,7 +204,7 @@ func TestDatabases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		table(exactly("rcpt.address"), nothing())
+		table(exactKey("rcpt.address"), emptyString())
 		if text := c.result.Print("", ""); !strings.Contains(text, want) {
 			t.Errorf("%v\n%s\nwant %s", err, text, want)
 		}

@@ -11,19 +11,19 @@ import (
 
 // takesArgument lists restrictions that are followed by an argument, besides most of those named check_* and
 // reject_rhsbl_*.
-var asking = []string{"reject_rbl_client", "permit_dnswl_client", "permit_rhswl_client", "check_policy_service", "sleep"}
+var takesArgument = []string{"reject_rbl_client", "permit_dnswl_client", "permit_rhswl_client", "check_policy_service", "sleep"}
 
 // convertRestrictions converts the restrictions in value to steps, in order, expanding restriction classes in
 // place.
-func (c *conversion) steps(p *parameters, list, value string, depth int) []migrate.Step {
+func (c *conversion) convertRestrictions(p *parameters, list, value string, depth int) []migrate.Step {
 	var steps []migrate.Step
 	all := words(value)
 	dry := false
 	for i := 0; i < len(all); i++ {
 		word, argument := all[i], ""
 		if kind, _, isTable := strings.Cut(word, ":"); isTable && kind != "" { // a bare table takes its lookup key from the list
-			word, argument = "check_"+askedAbout(list)+"_access", word
-		} else if strings.HasPrefix(word, "check_") || strings.HasPrefix(word, "reject_rhsbl_") || slices.Contains(asking, word) {
+			word, argument = "check_"+implicitSubject(list)+"_access", word
+		} else if strings.HasPrefix(word, "check_") || strings.HasPrefix(word, "reject_rhsbl_") || slices.Contains(takesArgument, word) {
 			if i++; i < len(all) {
 				argument = all[i]
 			}
@@ -32,18 +32,18 @@ func (c *conversion) steps(p *parameters, list, value string, depth int) []migra
 			dry = true
 			continue
 		}
-		if slices.Contains(words(p.value("smtpd_restriction_classes")), word) && depth < deepest {
+		if slices.Contains(words(p.value("smtpd_restriction_classes")), word) && depth < maxDepth {
 			c.note(p, "smtpd_restriction_classes", migrate.Taken, "each class is expanded wherever it is used")
 			c.note(p, word, migrate.Taken, "the restrictions of this class are expanded into rules wherever the class is used")
-			steps = append(steps, c.steps(p, list, p.value(word), depth+1)...)
+			steps = append(steps, c.convertRestrictions(p, list, p.value(word), depth+1)...)
 			continue
 		}
-		more, err := c.step(p, word, argument)
+		more, err := c.convertRestriction(p, word, argument)
 		if err != nil {
-			more = c.unsaid(p, list, strings.TrimSpace(word+" "+argument), err)
+			more = c.handleUnconvertible(p, list, strings.TrimSpace(word+" "+argument), err)
 		}
 		for j := range more {
-			more[j].From = c.line(p, list, strings.TrimSpace(word+" "+argument))
+			more[j].From = c.restrictionLine(p, list, strings.TrimSpace(word+" "+argument))
 			if dry {
 				more[j].Effects = more[j].Effects.With("dry_run", true)
 			}
@@ -56,7 +56,7 @@ func (c *conversion) steps(p *parameters, list, value string, depth int) []migra
 
 // implicitSubject returns what a bare table in the named restriction list is searched for: client, helo,
 // sender or recipient.
-func askedAbout(list string) string {
+func implicitSubject(list string) string {
 	switch list {
 	case "smtpd_client_restrictions":
 		return "client"
@@ -72,23 +72,23 @@ func askedAbout(list string) string {
 // Omitting a permit_* restriction is merely stricter. Omitting any other must not create an open relay, so a
 // placeholder defers mail to external domains, unless LeaveOut is set or another restriction prevents
 // relaying.
-func (c *conversion) unsaid(p *parameters, list, word string, why error) []migrate.Step {
-	line := c.line(p, list, word)
+func (c *conversion) handleUnconvertible(p *parameters, list, word string, why error) []migrate.Step {
+	line := c.restrictionLine(p, list, word)
 	defer func() { c.result.Note(line) }()
 	switch {
 	case strings.HasPrefix(word, "permit_"):
 		line.Why = why.Error() + "; it is omitted, so later rules decide on the mail that it permitted"
 		return nil
-	case c.LeaveOut || c.guarded(p):
+	case c.LeaveOut || c.preventsRelaying(p):
 		line.Fate, line.Why = migrate.Open, why.Error()+migrate.ComesIn
 		return nil
 	}
 	line.Why = why.Error() + "; mail to external domains is deferred (451) until you replace or remove the placeholder rule"
-	return []migrate.Step{migrate.Unsaid(word, migrate.Not(c.ours(p)))}
+	return []migrate.Step{migrate.Unsaid(word, migrate.Not(c.inAcceptedDomains(p)))}
 }
 
 // restrictionLine returns a report line for a restriction in the named list, with the outcome Stricter.
-func (c *conversion) line(p *parameters, list, word string) migrate.Line {
+func (c *conversion) restrictionLine(p *parameters, list, word string) migrate.Line {
 	s, _ := p.find(list)
 	if s.file == "" {
 		s.file, s.line = c.Main, 1
@@ -102,17 +102,17 @@ func nonEmpty(fact string) migrate.Expression {
 }
 
 // acceptsMail returns a condition that, according to DNS, the domain can receive mail.
-func takesMail(domain string) migrate.Expression {
+func acceptsMail(domain string) migrate.Expression {
 	return migrate.Function("dns.takes_mail", migrate.Member(domain))
 }
 
 // reject returns a single step that rejects matching mail with reply, or defers it if reply is 4xx.
 func reject(name string, when migrate.Expression, reply string) []migrate.Step {
-	return []migrate.Step{{Name: name, If: when, Do: verdictOf(reply), Reply: reply}}
+	return []migrate.Step{{Name: name, If: when, Do: actionForReply(reply), Reply: reply}}
 }
 
 // actionForReply returns "defer" for a 4xx reply and "reject" for any other.
-func verdictOf(reply string) string {
+func actionForReply(reply string) string {
 	if strings.HasPrefix(reply, "4") {
 		return "defer"
 	}
@@ -121,7 +121,7 @@ func verdictOf(reply string) string {
 
 // buildReply returns an SMTP reply with the code from the named parameter, and an enhanced status code of the
 // same class.
-func (c *conversion) coded(p *parameters, name, enhanced, text string) string {
+func (c *conversion) buildReply(p *parameters, name, enhanced, text string) string {
 	code := p.value(name)
 	c.note(p, name, migrate.Taken, "used as the reply code of the corresponding rules in policy.rcpt")
 	if len(code) != 3 || code[0] != '4' && code[0] != '5' {
@@ -131,7 +131,7 @@ func (c *conversion) coded(p *parameters, name, enhanced, text string) string {
 }
 
 // convertRestriction converts one restriction and its argument to steps.
-func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step, error) {
+func (c *conversion) convertRestriction(p *parameters, word, argument string) ([]migrate.Step, error) {
 	accept := func(name string, when migrate.Expression) ([]migrate.Step, error) {
 		return []migrate.Step{{Name: name, If: when, Do: "accept"}}, nil
 	}
@@ -139,7 +139,7 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 	case "permit":
 		return accept("permit", migrate.Always())
 	case "permit_mynetworks":
-		return accept("mynetworks", c.isOwn(p))
+		return accept("mynetworks", c.inMyNetworks(p))
 	case "permit_inet_interfaces":
 		return accept("machine", migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("machine", []string{"127.0.0.0/8", "::1"})))
 	case "permit_sasl_authenticated":
@@ -150,17 +150,17 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 	case "permit_tls_all_clientcerts":
 		return accept("certificates", nonEmpty("client.certificate"))
 	case "permit_auth_destination":
-		return accept("ours", c.authorized(p))
+		return accept("ours", c.isAuthDestination(p))
 	case "reject":
 		return []migrate.Step{{Name: "reject", Do: "reject", Reply: "554 5.7.1 Access denied"}}, nil
 	case "defer":
 		return []migrate.Step{{Name: "defer", Do: "defer", Reply: "450 4.7.1 Try again later"}}, nil
 	case "reject_unauth_destination":
-		return reject("relay", migrate.Not(c.authorized(p)), c.coded(p, "relay_domains_reject_code", ".7.1", "Relay access denied")), nil
+		return reject("relay", migrate.Not(c.isAuthDestination(p)), c.buildReply(p, "relay_domains_reject_code", ".7.1", "Relay access denied")), nil
 	case "defer_unauth_destination":
-		return reject("relay", migrate.Not(c.authorized(p)), "454 4.7.1 Relay access denied"), nil
+		return reject("relay", migrate.Not(c.isAuthDestination(p)), "454 4.7.1 Relay access denied"), nil
 	case "reject_unlisted_recipient":
-		return c.unlisted(p), nil
+		return c.unlistedRecipientSteps(p), nil
 	case "sleep":
 		seconds, err := strconv.Atoi(argument)
 		if err != nil {
@@ -170,72 +170,72 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 	case "reject_unauth_pipelining":
 		return nil, nil // the SMTP server always enforces this
 	case "reject_unlisted_sender":
-		return c.unlistedSender(p), nil
+		return c.unlistedSenderSteps(p), nil
 	case "reject_multi_recipient_bounce":
 		several := migrate.Relation(migrate.Member("message.recipients"), ">", migrate.Member("0"))
-		return reject("multi-recipient bounce", migrate.And(migrate.Relation(migrate.Member("sender.address"), "==", nothing()), several), "550 5.5.3 A bounce must have exactly one recipient"), nil
+		return reject("multi-recipient bounce", migrate.And(migrate.Relation(migrate.Member("sender.address"), "==", emptyString()), several), "550 5.5.3 A bounce must have exactly one recipient"), nil
 	}
 	if strings.HasSuffix(word, "_sender_login_mismatch") {
-		if !yes(p, "smtpd_sasl_auth_enable") {
+		if !isEnabled(p, "smtpd_sasl_auth_enable") {
 			return nil, nil // Postfix ignores it if SASL is disabled
 		}
-		return c.owners(p, word)
+		return c.convertSenderLoginCheck(p, word)
 	}
 	switch {
 	case strings.HasPrefix(word, "check_"):
-		return c.check(p, word, argument)
+		return c.convertAccessCheck(p, word, argument)
 	case strings.Contains(word, "_rbl_") || strings.Contains(word, "_rhsbl_") || strings.Contains(word, "wl_client"):
-		return c.listed(p, word, argument)
+		return c.convertDNSList(p, word, argument)
 	}
-	return c.quality(p, word)
+	return c.convertValidityCheck(p, word)
 }
 
 // convertValidityCheck converts a restriction that checks the syntax, DNS records or deliverability of a name
 // or address, or that requires TLS.
-func (c *conversion) quality(p *parameters, word string) ([]migrate.Step, error) {
+func (c *conversion) convertValidityCheck(p *parameters, word string) ([]migrate.Step, error) {
 	bare := func(subject string) migrate.Expression {
 		return migrate.Not(migrate.Member(subject).Call("contains", migrate.Text(".")))
 	}
 	switch word {
 	case "reject_unknown_sender_domain":
-		return reject("sender's domain", migrate.And(migrate.Not(c.final(p, "sender.domain")), migrate.Not(takesMail("sender.domain"))), c.coded(p, "unknown_address_reject_code", ".1.8", "Sender domain ${sender.domain} does not exist or does not accept mail")), nil
+		return reject("sender's domain", migrate.And(migrate.Not(c.isFinalDestination(p, "sender.domain")), migrate.Not(acceptsMail("sender.domain"))), c.buildReply(p, "unknown_address_reject_code", ".1.8", "Sender domain ${sender.domain} does not exist or does not accept mail")), nil
 	case "reject_unknown_recipient_domain":
-		return reject("recipient's domain", migrate.And(migrate.Not(c.final(p, "rcpt.domain")), migrate.Not(takesMail("rcpt.domain"))), c.coded(p, "unknown_address_reject_code", ".1.2", "Recipient domain ${rcpt.domain} does not exist or does not accept mail")), nil
+		return reject("recipient's domain", migrate.And(migrate.Not(c.isFinalDestination(p, "rcpt.domain")), migrate.Not(acceptsMail("rcpt.domain"))), c.buildReply(p, "unknown_address_reject_code", ".1.2", "Recipient domain ${rcpt.domain} does not exist or does not accept mail")), nil
 	case "reject_non_fqdn_sender":
-		return reject("non-FQDN sender", migrate.And(nonEmpty("sender.address"), bare("sender.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The sender address must have a fully qualified domain")), nil
+		return reject("non-FQDN sender", migrate.And(nonEmpty("sender.address"), bare("sender.domain")), c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The sender address must have a fully qualified domain")), nil
 	case "reject_non_fqdn_recipient":
-		return reject("non-FQDN recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), bare("rcpt.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The recipient address must have a fully qualified domain")), nil
+		return reject("non-FQDN recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), bare("rcpt.domain")), c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The recipient address must have a fully qualified domain")), nil
 	case "reject_non_fqdn_helo_hostname", "reject_non_fqdn_hostname":
 		helo := migrate.Member("client.helo") // an IP address is valid only in brackets
 		is := migrate.Or(migrate.And(bare("client.helo"), migrate.Not(helo.Call("startsWith", migrate.Text("[")))), migrate.Function("isIP", helo))
-		return reject("non-FQDN HELO", is, c.coded(p, "non_fqdn_reject_code", ".5.2", "The HELO name must be fully qualified")), nil
+		return reject("non-FQDN HELO", is, c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The HELO name must be fully qualified")), nil
 	case "reject_invalid_helo_hostname", "reject_invalid_hostname":
 		is := migrate.Member("client.helo").Call("matches", migrate.Text(`^([A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.|$))+$|^\[.*\]$`))
-		return reject("invalid HELO", migrate.Not(is), c.coded(p, "invalid_hostname_reject_code", ".5.2", "Invalid HELO name")), nil
+		return reject("invalid HELO", migrate.Not(is), c.buildReply(p, "invalid_hostname_reject_code", ".5.2", "Invalid HELO name")), nil
 	case "reject_unknown_helo_hostname", "reject_unknown_hostname":
-		is := migrate.Or(migrate.Member("client.helo").Call("startsWith", migrate.Text("[")), takesMail("client.helo"))
-		return reject("unknown HELO", migrate.Not(is), c.coded(p, "unknown_hostname_reject_code", ".7.1", "HELO name ${client.helo} not found in DNS")), nil
+		is := migrate.Or(migrate.Member("client.helo").Call("startsWith", migrate.Text("[")), acceptsMail("client.helo"))
+		return reject("unknown HELO", migrate.Not(is), c.buildReply(p, "unknown_hostname_reject_code", ".7.1", "HELO name ${client.helo} not found in DNS")), nil
 	case "reject_unknown_reverse_client_hostname":
-		line := c.line(p, "smtpd_client_restrictions", word)
+		line := c.restrictionLine(p, "smtpd_client_restrictions", word)
 		line.Why = "a client is also rejected if its reverse DNS name does not resolve back to its IP address"
 		c.result.Note(line)
 		fallthrough
 	case "reject_unknown_client_hostname", "reject_unknown_client":
-		return reject("client without a name", migrate.Not(nonEmpty("client.name")), c.coded(p, "unknown_client_reject_code", ".7.25", "${client.ip} has no verified reverse DNS name")), nil
+		return reject("client without a name", migrate.Not(nonEmpty("client.name")), c.buildReply(p, "unknown_client_reject_code", ".7.25", "${client.ip} has no verified reverse DNS name")), nil
 	case "reject_plaintext_session":
-		return reject("no TLS", migrate.Not(migrate.Member("client.tls")), c.coded(p, "plaintext_reject_code", ".7.1", "TLS is required")), nil
+		return reject("no TLS", migrate.Not(migrate.Member("client.tls")), c.buildReply(p, "plaintext_reject_code", ".7.1", "TLS is required")), nil
 	case "reject_unverified_recipient":
 		c.verifies = true
-		return reject("not verified", migrate.Not(migrate.Member("rcpt.verified")), c.coded(p, "unverified_recipient_reject_code", ".1.1", "The recipient address could not be verified at the next hop")), nil
+		return reject("not verified", migrate.Not(migrate.Member("rcpt.verified")), c.buildReply(p, "unverified_recipient_reject_code", ".1.1", "The recipient address could not be verified at the next hop")), nil
 	case "reject_unverified_sender":
 		c.verifies = true
-		return reject("sender not verified", migrate.Not(migrate.Member("sender.verified")), c.coded(p, "unverified_sender_reject_code", ".1.8", "The sender address could not be verified")), nil
+		return reject("sender not verified", migrate.Not(migrate.Member("sender.verified")), c.buildReply(p, "unverified_sender_reject_code", ".1.8", "The sender address could not be verified")), nil
 	}
 	return nil, fmt.Errorf("%s cannot be converted", word)
 }
 
 // convertAccessCheck converts check_policy_service or a check_*_access restriction.
-func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step, error) {
+func (c *conversion) convertAccessCheck(p *parameters, word, argument string) ([]migrate.Step, error) {
 	if word == "check_policy_service" {
 		address := argument
 		if inner, _, ok := cutBraces(argument); ok {
@@ -243,11 +243,11 @@ func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step
 		}
 		address = strings.TrimPrefix(address, "inet:")
 		if path, ok := strings.CutPrefix(address, "unix:"); ok {
-			address = beside(p.value("queue_directory"), path)
+			address = resolvePath(p.value("queue_directory"), path)
 			for _, s := range c.services {
 				if s.kind == "unix" && "private/"+s.name == path {
 					if strings.Contains(strings.Join(s.words, " "), "spf") {
-						return c.spf(s), nil
+						return c.replaceSPFService(s), nil
 					}
 					c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
 						Why: "policy.rcpt queries this policy service at " + address + ", but Postfix is what starts it; run it as a separate service on that socket"})
@@ -256,42 +256,42 @@ func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step
 		}
 		return []migrate.Step{{Name: "policy service", Verdict: migrate.Function("policy_service", migrate.Text(address)), OK: true, Effects: notFinal()}}, nil
 	}
-	t, err := c.table(argument)
+	t, err := c.convertTable(argument)
 	if err != nil {
 		return nil, err
 	}
 	step := migrate.Step{Name: strings.TrimSuffix(strings.TrimPrefix(word, "check_"), "_access"), OK: true, Effects: notFinal()}
 	switch step.Name {
 	case "client":
-		step.Verdict = t(c.checked("[client.name, client.ip]"), nothing())
+		step.Verdict = t(c.accessKey("[client.name, client.ip]"), emptyString())
 		if c.hasKey(argument, "unknown") { // the key for clients without a host name
-			named := c.checked("[client.name, client.ip]")
+			named := c.accessKey("[client.name, client.ip]")
 			named.whole = migrate.Member(`[client.name == "" ? "unknown" : client.name, client.ip]`)
-			step.Verdict = t(named, nothing())
+			step.Verdict = t(named, emptyString())
 		}
 		if !strings.HasPrefix(step.Verdict.Text, "lookups.") || strings.HasPrefix(argument, "cidr:") {
-			step.Verdict = t(c.checked("client.ip"), nothing())
+			step.Verdict = t(c.accessKey("client.ip"), emptyString())
 			if !strings.HasPrefix(argument, "cidr:") {
-				step.Verdict = t(c.checked("client.name"), step.Verdict)
+				step.Verdict = t(c.accessKey("client.name"), step.Verdict)
 			}
 		}
 	case "helo":
-		step.Verdict = t(c.checked("client.helo"), nothing())
+		step.Verdict = t(c.accessKey("client.helo"), emptyString())
 	case "sasl":
-		step.Verdict = t(exactly("client.login"), nothing())
+		step.Verdict = t(exactKey("client.login"), emptyString())
 	case "sender":
-		step.Verdict = t(c.checked("sender"), nothing())
+		step.Verdict = t(c.accessKey("sender"), emptyString())
 	case "recipient":
-		step.Verdict = t(c.checked("rcpt"), nothing())
+		step.Verdict = t(c.accessKey("rcpt"), emptyString())
 	default:
 		return nil, fmt.Errorf("%s cannot be converted", word)
 	}
-	return c.named(p, step, append(step.Verdict.Texts(), c.texts(argument)...))
+	return c.expandTableRestrictions(p, step, append(step.Verdict.Texts(), c.tableResults(argument)...))
 }
 
 // replaceSPFService returns a built-in SPF check to replace a policy service such as policyd-spf that Postfix
 // spawns.
-func (c *conversion) spf(s service) []migrate.Step {
+func (c *conversion) replaceSPFService(s service) []migrate.Step {
 	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
 		Why: "replaced by the rule \"SPF\", which rejects mail with an SPF result of fail; the policy service's own settings are not read, and no Received-SPF header is added"})
 	remote := migrate.Not(migrate.Member("client.ip").Call("isLoopback"))
@@ -304,14 +304,14 @@ func notFinal() migrate.Row { return migrate.Row{{Name: "final", Value: "false"}
 
 // convertSenderLoginCheck converts a reject_*sender_login_mismatch restriction, which ties sender addresses to
 // the users who own them.
-func (c *conversion) owners(p *parameters, word string) ([]migrate.Step, error) {
-	t, err := c.tables(p.value("smtpd_sender_login_maps"))
+func (c *conversion) convertSenderLoginCheck(p *parameters, word string) ([]migrate.Step, error) {
+	t, err := c.convertTables(p.value("smtpd_sender_login_maps"))
 	if err != nil {
 		return nil, err
 	}
-	owners := t(c.address("sender"), nothing())
-	login := migrate.Relation(migrate.Member("client.login"), "!=", nothing())
-	owned := present(owners)
+	owners := t(c.addressKey("sender"), emptyString())
+	login := migrate.Relation(migrate.Member("client.login"), "!=", emptyString())
+	owned := isFound(owners)
 	owns := migrate.Relation(migrate.Member("client.login"), "in", owners.Call("replaceMatches", migrate.Text(`[,\s]+`), migrate.Text(" ")).Call("split", migrate.Text(" ")))
 	var when migrate.Expression
 	switch strings.TrimSuffix(strings.TrimPrefix(word, "reject_"), "sender_login_mismatch") {
@@ -333,13 +333,13 @@ func (c *conversion) owners(p *parameters, word string) ([]migrate.Step, error) 
 
 // expandTableRestrictions returns step followed by steps for the table results in texts that name restrictions
 // or classes. Each added step applies only if the table returns that result.
-func (c *conversion) named(p *parameters, step migrate.Step, texts []string) ([]migrate.Step, error) {
+func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, texts []string) ([]migrate.Step, error) {
 	var more []migrate.Step
 	for _, text := range texts {
-		word, _ := entry(text)
+		word, _ := splitEntry(text)
 		c.filtered = c.filtered || strings.EqualFold(word, "FILTER")
 		c.verifies = c.verifies || strings.Contains(text, "reject_unverified_")
-		if word == "" || c.understood(p, text) {
+		if word == "" || c.isNativeVerdict(p, text) {
 			continue
 		}
 		when := migrate.Relation(step.Verdict, "==", migrate.Text(text))
@@ -349,7 +349,7 @@ func (c *conversion) named(p *parameters, step migrate.Step, texts []string) ([]
 		if when.IsNever() {
 			continue
 		}
-		for _, s := range c.steps(p, "smtpd_recipient_restrictions", text, 1) {
+		for _, s := range c.convertRestrictions(p, "smtpd_recipient_restrictions", text, 1) {
 			if s.If.Text == "" {
 				s.If = migrate.Always()
 			}
@@ -370,14 +370,14 @@ func (c *conversion) named(p *parameters, step migrate.Step, texts []string) ([]
 
 // isNativeVerdict reports whether a table result can be used as a verdict unchanged: it is an access(5)
 // action, a reply code, or restrictions that do not depend on main.cf.
-func (c *conversion) understood(p *parameters, text string) bool {
+func (c *conversion) isNativeVerdict(p *parameters, text string) bool {
 	all := words(text)
 	first := strings.ToUpper(all[0])
 	if slices.Contains(actions, first) || first[0] >= '0' && first[0] <= '9' {
 		return true
 	}
 	return !slices.ContainsFunc(all, func(word string) bool {
-		return strings.Contains(word, ":") || strings.HasPrefix(word, "check_") || slices.Contains(local, word) || slices.Contains(words(p.value("smtpd_restriction_classes")), word)
+		return strings.Contains(word, ":") || strings.HasPrefix(word, "check_") || slices.Contains(mainCFRestrictions, word) || slices.Contains(words(p.value("smtpd_restriction_classes")), word)
 	})
 }
 
@@ -387,33 +387,33 @@ var actions = []string{
 }
 
 // mainCFRestrictions lists restrictions whose meaning depends on main.cf.
-var local = []string{"permit_mynetworks", "permit_auth_destination", "permit_inet_interfaces", "permit_mx_backup"}
+var mainCFRestrictions = []string{"permit_mynetworks", "permit_auth_destination", "permit_inet_interfaces", "permit_mx_backup"}
 
 // hasKey reports whether a file-based table contains the given key.
 func (c *conversion) hasKey(spec, name string) bool {
 	kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
-	return kind != "cidr" && !strings.HasPrefix(path, "{") && slices.ContainsFunc(c.scan(c.path(path)), func(l logical) bool {
-		key, _ := entry(l.text)
+	return kind != "cidr" && !strings.HasPrefix(path, "{") && slices.ContainsFunc(c.readTable(c.resolve(path)), func(l logicalLine) bool {
+		key, _ := splitEntry(l.text)
 		return strings.EqualFold(key, name)
 	})
 }
 
 // tableResults returns the distinct constant results of a file-based table, or nil for any other table.
-func (c *conversion) texts(spec string) []string {
+func (c *conversion) tableResults(spec string) []string {
 	spec = strings.TrimPrefix(spec, "proxy:")
 	kind, path, _ := strings.Cut(spec, ":")
 	if strings.HasPrefix(path, "{") || !slices.Contains([]string{"hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash", "cidr", "regexp", "pcre"}, kind) {
 		return nil
 	}
 	var list []string
-	for _, l := range c.scan(c.path(strings.TrimSuffix(path, ".db"))) {
-		_, text := entry(l.text)
+	for _, l := range c.readTable(c.resolve(strings.TrimSuffix(path, ".db"))) {
+		_, text := splitEntry(l.text)
 		if kind == "regexp" || kind == "pcre" {
-			if m := expression.FindStringSubmatch(l.text); m != nil {
+			if m := patternEntry.FindStringSubmatch(l.text); m != nil {
 				text = m[4]
 			}
 		}
-		if text != "" && !slices.Contains(list, text) && !groups.MatchString(text) {
+		if text != "" && !slices.Contains(list, text) && !groupReference.MatchString(text) {
 			list = append(list, text)
 		}
 	}
@@ -421,7 +421,7 @@ func (c *conversion) texts(spec string) []string {
 }
 
 // convertDNSList converts a restriction that looks up the client or a domain in a DNS blocklist or allowlist.
-func (c *conversion) listed(p *parameters, word, argument string) ([]migrate.Step, error) {
+func (c *conversion) convertDNSList(p *parameters, word, argument string) ([]migrate.Step, error) {
 	zone, _, _ := strings.Cut(argument, "=")
 	subject := map[string]string{
 		"reject_rbl_client": "client.ip", "permit_dnswl_client": "client.ip",
@@ -436,5 +436,5 @@ func (c *conversion) listed(p *parameters, word, argument string) ([]migrate.Ste
 	if strings.HasPrefix(word, "permit_") {
 		return []migrate.Step{{Name: zone, If: is, Do: "accept"}}, nil
 	}
-	return reject(zone, is, c.coded(p, "maps_rbl_reject_code", ".7.1", "${"+subject+"} is listed at "+zone)), nil
+	return reject(zone, is, c.buildReply(p, "maps_rbl_reject_code", ".7.1", "${"+subject+"} is listed at "+zone)), nil
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // rewriteTargets maps the values of parameters such as canonical_classes to those of rewrites[].in.
-var places = map[string][]string{
+var rewriteTargets = map[string][]string{
 	"envelope_sender":    {"envelope_from"},
 	"envelope_recipient": {"envelope_to"},
 	"header_sender":      {"from", "sender", "reply_to"},
@@ -17,10 +17,10 @@ var places = map[string][]string{
 
 // targetsForClasses converts a Postfix class list to a value for rewrites[].in. It returns nil if the list
 // covers every target.
-func in(classes string) []string {
+func targetsForClasses(classes string) []string {
 	var list []string
 	for _, class := range words(classes) {
-		list = append(list, places[class]...)
+		list = append(list, rewriteTargets[class]...)
 	}
 	if len(list) == 8 {
 		return nil
@@ -29,23 +29,23 @@ func in(classes string) []string {
 }
 
 // convertRewrites converts canonical maps, masquerading and smtp_generic_maps to rewrites.
-func (c *conversion) rewrites() {
+func (c *conversion) convertRewrites() {
 	m := c.main
 	for _, r := range [][2]string{
 		{"sender_canonical_maps", "sender_canonical_classes"},
 		{"recipient_canonical_maps", "recipient_canonical_classes"},
 		{"canonical_maps", "canonical_classes"},
 	} {
-		if to := c.mapped(r[0]); to != "" {
-			c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", strings.TrimSuffix(r[0], "_maps")).With("to", to).With("in", in(m.value(r[1]))))
-			c.took(r[1], "rewrites[].in")
+		if to := c.rewriteExpression(r[0]); to != "" {
+			c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", strings.TrimSuffix(r[0], "_maps")).With("to", to).With("in", targetsForClasses(m.value(r[1]))))
+			c.noteConverted(r[1], "rewrites[].in")
 		}
 	}
-	c.masquerade()
-	if to := c.mapped("smtp_generic_maps"); to != "" {
+	c.convertMasquerade()
+	if to := c.rewriteExpression("smtp_generic_maps"); to != "" {
 		transports := []string{"smtp"}
 		for _, s := range c.services {
-			if s.text == "smtp" && builtIn[s.name] == "" && c.uses(s.name) && s.options.value("smtp_generic_maps") == m.value("smtp_generic_maps") {
+			if s.text == "smtp" && builtIn[s.name] == "" && c.usesTransport(s.name) && s.options.value("smtp_generic_maps") == m.value("smtp_generic_maps") {
 				transports = append(transports, s.name)
 			}
 		}
@@ -56,20 +56,20 @@ func (c *conversion) rewrites() {
 
 // rewriteExpression returns the source text of an expression that maps an address through the named
 // parameter's tables, or "" if they are unset or cannot be converted.
-func (c *conversion) mapped(name string) string {
+func (c *conversion) rewriteExpression(name string) string {
 	value := c.main.value(name)
 	if value == "" {
 		return ""
 	}
-	t, err := c.tables(value)
+	t, err := c.convertTables(value)
 	if err != nil {
 		c.note(c.main, name, migrate.Elsewhere, err.Error()+"; addresses are not rewritten")
 		return ""
 	}
-	c.took(name, "rewrites")
-	to := t(c.address("address"), nothing())
+	c.noteConverted(name, "rewrites")
+	to := t(c.addressKey("address"), emptyString())
 	if slices.ContainsFunc(words(value), func(spec string) bool {
-		return slices.ContainsFunc(c.texts(spec), func(text string) bool { return !strings.Contains(text, "@") })
+		return slices.ContainsFunc(c.tableResults(spec), func(text string) bool { return !strings.Contains(text, "@") })
 	}) { // bare names are qualified with $myorigin
 		to = to.Call("replaceMatches", migrate.Text("^[^@]+$"), migrate.Text("$0@"+c.main.value("myorigin")))
 	}
@@ -77,12 +77,12 @@ func (c *conversion) mapped(name string) string {
 }
 
 // convertMasquerade adds rewrites that strip subdomains from addresses, according to masquerade_domains.
-func (c *conversion) masquerade() {
+func (c *conversion) convertMasquerade() {
 	m := c.main
 	except := migrate.Never()
 	if names := words(m.value("masquerade_exceptions")); len(names) > 0 {
 		except = migrate.Relation(migrate.Member("address.local"), "in", c.result.List("masquerade_exceptions", names))
-		c.took("masquerade_exceptions", "rewrites")
+		c.noteConverted("masquerade_exceptions", "rewrites")
 	}
 	below := func(domain string) migrate.Expression {
 		return migrate.Member("address.domain").Call("endsWith", migrate.Text("."+strings.ToLower(domain)))
@@ -96,8 +96,8 @@ func (c *conversion) masquerade() {
 		when := migrate.And(below(domain), migrate.Not(except))
 		to := migrate.Join(migrate.Member("address.local"), migrate.Text("@"+domain))
 		c.result.Rewrites = append(c.result.Rewrites,
-			migrate.Row{}.With("name", names.New("masquerade")).Condition(when).With("to", to.Text).With("in", in(m.value("masquerade_classes"))))
+			migrate.Row{}.With("name", names.New("masquerade")).Condition(when).With("to", to.Text).With("in", targetsForClasses(m.value("masquerade_classes"))))
 	}
-	c.took("masquerade_domains", "rewrites")
-	c.took("masquerade_classes", "rewrites[].in")
+	c.noteConverted("masquerade_domains", "rewrites")
+	c.noteConverted("masquerade_classes", "rewrites[].in")
 }

@@ -12,33 +12,33 @@ import (
 
 // convertRouting generates the transports and routers. The routers follow Postfix's order of precedence:
 // virtual aliases, then transport_maps, then the address class of the domain.
-func (c *conversion) routing() {
+func (c *conversion) convertRouting() {
 	m := c.main
-	c.smtp("smtp", c.options("smtp"))
-	c.services2transports()
-	c.filterRouters()
+	c.addSMTPTransport("smtp", c.serviceParameters("smtp"))
+	c.convertTransports()
+	c.addFilterRouters()
 	if to := m.value("always_bcc"); to != "" {
-		c.router("always_bcc", migrate.Always(), migrate.Row{}.With("copy", migrate.Text(to).Text))
-		c.took("always_bcc", "the router always_bcc")
+		c.addRouter("always_bcc", migrate.Always(), migrate.Row{}.With("copy", migrate.Text(to).Text))
+		c.noteConverted("always_bcc", "the router always_bcc")
 	}
 	for _, bcc := range [][2]string{{"sender_bcc_maps", "sender"}, {"recipient_bcc_maps", "rcpt"}} {
-		if to, ok := c.lookUp(bcc[0], c.address(bcc[1])); ok {
-			c.router(bcc[0], migrate.Always(), migrate.Row{}.With("copy", to.Text))
+		if to, ok := c.routingLookup(bcc[0], c.addressKey(bcc[1])); ok {
+			c.addRouter(bcc[0], migrate.Always(), migrate.Row{}.With("copy", to.Text))
 		}
 	}
-	if to, ok := c.lookUp("relocated_maps", c.address("rcpt")); ok {
-		moved := migrate.Choice(migrate.Relation(to, "==", nothing()), nothing(), migrate.Join(migrate.Text(":fail: 550 5.1.6 User has moved to "), to))
-		c.router("relocated", migrate.Always(), redirect(moved))
+	if to, ok := c.routingLookup("relocated_maps", c.addressKey("rcpt")); ok {
+		moved := migrate.Choice(migrate.Relation(to, "==", emptyString()), emptyString(), migrate.Join(migrate.Text(":fail: 550 5.1.6 User has moved to "), to))
+		c.addRouter("relocated", migrate.Always(), redirect(moved))
 	}
-	c.virtual()
-	c.unknown("virtual alias", c.domain(m, "virtual_alias_domains", "rcpt.domain"))
-	if to, ok := c.lookUp("transport_maps", c.routed()); ok {
-		c.scanTransports("transport_maps")
-		c.hops("transport", "transport_maps", migrate.Always(), to)
+	c.addVirtualAliases()
+	c.addUnknownUserRouter("virtual alias", c.domainInParameter(m, "virtual_alias_domains", "rcpt.domain"))
+	if to, ok := c.routingLookup("transport_maps", c.transportKey()); ok {
+		c.scanTransportTables("transport_maps")
+		c.addTableRouters("transport", "transport_maps", migrate.Always(), to)
 	}
-	c.local()
-	c.mailboxes()
-	c.outside()
+	c.addLocalRouters()
+	c.addVirtualMailboxes()
+	c.addOutboundRouters()
 }
 
 // routerNames maps a table parameter to the name of the router that uses it.
@@ -50,27 +50,27 @@ var routerNames = map[string]string{
 // routingLookup returns an expression that looks up k in the named parameter's tables, and false if they are
 // unset or cannot be converted. In the latter case it adds a router that defers all mail, unless LeaveOut is
 // set.
-func (c *conversion) lookUp(name string, k key) (migrate.Expression, bool) {
+func (c *conversion) routingLookup(name string, k key) (migrate.Expression, bool) {
 	value := c.main.value(name)
 	if value == "" {
-		return nothing(), false
+		return emptyString(), false
 	}
-	t, err := c.tables(value)
+	t, err := c.convertTables(value)
 	if err == nil {
-		c.took(name, "the router "+cmp.Or(routerNames[name], name))
-		return t(k, nothing()), true
+		c.noteConverted(name, "the router "+cmp.Or(routerNames[name], name))
+		return t(k, emptyString()), true
 	}
 	if c.LeaveOut {
 		c.note(c.main, name, migrate.Elsewhere, err.Error()+"; mail is routed as if this table did not exist")
-		return nothing(), false
+		return emptyString(), false
 	}
 	c.note(c.main, name, migrate.Stricter, err.Error()+"; all mail is deferred (451) until you edit the router "+name)
-	c.router(name, migrate.Always(), redirect(migrate.Text(":defer: 451 4.3.5 "+name+" has not been migrated yet")))
-	return nothing(), false
+	c.addRouter(name, migrate.Always(), redirect(migrate.Text(":defer: 451 4.3.5 "+name+" has not been migrated yet")))
+	return emptyString(), false
 }
 
 // addRouter appends a router, making its name unique.
-func (c *conversion) router(name string, when migrate.Expression, settings migrate.Row) {
+func (c *conversion) addRouter(name string, when migrate.Expression, settings migrate.Row) {
 	names := migrate.Names{}
 	for _, r := range c.result.Routers {
 		names[r.Get("name").(string)] = 1
@@ -85,16 +85,16 @@ func redirect(data migrate.Expression) migrate.Row {
 
 // addUnknownUserRouter adds a router that fails all remaining recipients in an address class with "User
 // unknown".
-func (c *conversion) unknown(table string, class migrate.Expression) {
+func (c *conversion) addUnknownUserRouter(table string, class migrate.Expression) {
 	if class.IsNever() {
 		return
 	}
-	c.router("unknown_"+strings.ReplaceAll(table, " ", "_"), class, redirect(migrate.Text(":fail: 550 5.1.1 User unknown in "+table+" table")))
+	c.addRouter("unknown_"+strings.ReplaceAll(table, " ", "_"), class, redirect(migrate.Text(":fail: 550 5.1.1 User unknown in "+table+" table")))
 }
 
 // withSuffixes makes a router also match addresses with an extension, according to recipient_delimiter. It
 // skips the delimiter known, which indexed tables handle themselves.
-func (c *conversion) suffixed(r migrate.Row, known string) migrate.Row {
+func (c *conversion) withSuffixes(r migrate.Row, known string) migrate.Row {
 	var list []string
 	for _, delimiter := range strings.ReplaceAll(c.main.value("recipient_delimiter"), known, "") {
 		list = append(list, string(delimiter)+"*")
@@ -102,7 +102,7 @@ func (c *conversion) suffixed(r migrate.Row, known string) migrate.Row {
 	if strings.Trim(c.main.value("recipient_delimiter"), "+") != "" {
 		c.note(c.main, "recipient_delimiter", migrate.Partly, "aliases and local accounts honor this delimiter, but other tables recognize only +")
 	}
-	c.took("recipient_delimiter", "table lookups also try the address without its +extension")
+	c.noteConverted("recipient_delimiter", "table lookups also try the address without its +extension")
 	if len(list) == 0 {
 		return r
 	}
@@ -111,7 +111,7 @@ func (c *conversion) suffixed(r migrate.Row, known string) migrate.Row {
 
 // isMissingDefaultAliases reports whether spec is the default value of alias_maps and /etc/aliases does not
 // exist.
-func (c *conversion) missing(spec string) bool {
+func (c *conversion) isMissingDefaultAliases(spec string) bool {
 	kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 	if _, set := c.main.find("alias_maps"); set || kind != "hash" || path != "/etc/aliases" {
 		return false
@@ -121,36 +121,36 @@ func (c *conversion) missing(spec string) bool {
 }
 
 // addVirtualAliases adds a redirect router for virtual_alias_maps.
-func (c *conversion) virtual() {
-	to, ok := c.lookUp("virtual_alias_maps", c.address("rcpt"))
+func (c *conversion) addVirtualAliases() {
+	to, ok := c.routingLookup("virtual_alias_maps", c.addressKey("rcpt"))
 	if !ok {
 		return
 	}
-	r := migrate.Row{}.With("data", c.withDetail(to).Text).With("qualify_domain", c.main.value("myorigin"))
-	c.router("virtual", migrate.Always(), c.suffixed(migrate.Row{}.With("redirect", r), "+"))
+	r := migrate.Row{}.With("data", c.propagateExtension(to).Text).With("qualify_domain", c.main.value("myorigin"))
+	c.addRouter("virtual", migrate.Always(), c.withSuffixes(migrate.Row{}.With("redirect", r), "+"))
 }
 
 // propagateExtension returns to, modified to carry the recipient's +extension over to the targets of a virtual
 // alias that matched without it. The extension is untrusted input, so it is propagated only if it cannot add
 // another item to the list.
-func (c *conversion) withDetail(to migrate.Expression) migrate.Expression {
+func (c *conversion) propagateExtension(to migrate.Expression) migrate.Expression {
 	const name = "propagate_unmatched_extensions"
-	t, err := c.tables(c.main.value("virtual_alias_maps"))
+	t, err := c.convertTables(c.main.value("virtual_alias_maps"))
 	if err != nil || !strings.Contains(c.main.value("recipient_delimiter"), "+") || !slices.Contains(words(c.main.value(name)), "virtual") {
 		return to
 	}
 	local := migrate.Member("rcpt.local")
-	plain := t(exactly(migrate.Member("rcpt.address").Call("replaceMatches", migrate.Text("[+][^@]*@"), migrate.Text("@")).Text), nothing())
-	is := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(present(t(exactly("rcpt.address"), nothing()))), present(plain)))
-	detail := local.Call("replaceMatches", migrate.Text("^[^+]+"), nothing())
+	plain := t(exactKey(migrate.Member("rcpt.address").Call("replaceMatches", migrate.Text("[+][^@]*@"), migrate.Text("@")).Text), emptyString())
+	is := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(isFound(t(exactKey("rcpt.address"), emptyString()))), isFound(plain)))
+	detail := local.Call("replaceMatches", migrate.Text("^[^+]+"), emptyString())
 	c.note(c.main, name, migrate.Partly, "address extensions (+detail) are propagated only by virtual aliases")
 	return migrate.Choice(is, plain.Call("replace", migrate.Text("@"), migrate.Join(detail, migrate.Text("@"))), to)
 }
 
 // addAliasRouters adds a redirect router for each table in alias_maps, keyed by the local part.
-func (c *conversion) aliases(when migrate.Expression) {
+func (c *conversion) addAliasRouters(when migrate.Expression) {
 	for _, spec := range words(c.main.value("alias_maps")) {
-		if c.missing(spec) {
+		if c.isMissingDefaultAliases(spec) {
 			continue
 		}
 		spec = strings.TrimPrefix(spec, "proxy:")
@@ -158,27 +158,27 @@ func (c *conversion) aliases(when migrate.Expression) {
 		r := migrate.Row{}
 		switch kind {
 		case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
-			path = c.path(path)
+			path = c.resolve(path)
 			r = r.With("files", []string{path})
 		default:
-			t, err := c.table(spec)
+			t, err := c.convertTable(spec)
 			if err != nil {
 				c.note(c.main, "alias_maps", migrate.Partly, err.Error())
 				continue
 			}
-			r = r.With("data", t(exactly("rcpt.local"), nothing()).Text)
+			r = r.With("data", t(exactKey("rcpt.local"), emptyString()).Text)
 		}
-		r = c.programs(r.With("qualify_domain", c.main.value("myorigin")), path)
-		c.router("aliases", when, c.suffixed(migrate.Row{}.With("redirect", r), "\x00"))
+		r = c.withAliasTransports(r.With("qualify_domain", c.main.value("myorigin")), path)
+		c.addRouter("aliases", when, c.withSuffixes(migrate.Row{}.With("redirect", r), "\x00"))
 	}
-	c.took("alias_maps", "the router aliases")
+	c.noteConverted("alias_maps", "the router aliases")
 }
 
 // withAliasTransports adds pipe and file transports to the redirect r if the alias file at path delivers to
 // commands or files.
-func (c *conversion) programs(r migrate.Row, path string) migrate.Row {
+func (c *conversion) withAliasTransports(r migrate.Row, path string) migrate.Row {
 	command, file, folder := false, false, false
-	for _, l := range c.scan(path) {
+	for _, l := range c.readTable(path) {
 		_, items, _ := strings.Cut(l.text, ":")
 		for item := range strings.SplitSeq(items, ",") {
 			item = strings.Trim(strings.TrimSpace(item), `"`)
@@ -189,7 +189,7 @@ func (c *conversion) programs(r migrate.Row, path string) migrate.Row {
 		}
 	}
 	if command {
-		c.transport(migrate.Row{}.With("name", "commands").With("pipe", migrate.Row{}.With("user", "nobody")))
+		c.addTransport(migrate.Row{}.With("name", "commands").With("pipe", migrate.Row{}.With("user", "nobody")))
 		r = r.With("pipe_transport", "commands")
 	}
 	if file || folder {
@@ -197,7 +197,7 @@ func (c *conversion) programs(r migrate.Row, path string) migrate.Row {
 		if !file {
 			kind, settings = "maildir", migrate.Row{}
 		}
-		c.transport(migrate.Row{}.With("name", "files").With(kind, settings))
+		c.addTransport(migrate.Row{}.With("name", "files").With(kind, settings))
 		r = r.With("file_transport", "files")
 	}
 	if file && folder {
@@ -207,7 +207,7 @@ func (c *conversion) programs(r migrate.Row, path string) migrate.Row {
 }
 
 // addTransport appends a transport, unless one with the same name exists.
-func (c *conversion) transport(t migrate.Row) {
+func (c *conversion) addTransport(t migrate.Row) {
 	if !c.hasTransport(t.Get("name").(string)) {
 		c.result.Transports = append(c.result.Transports, t)
 	}
@@ -219,7 +219,7 @@ func (c *conversion) hasTransport(name string) bool {
 
 // hasMailboxFallback reports whether a transport parameter or luser_relay can deliver mail for $mydestination
 // to recipients without a local account.
-func (c *conversion) delivers() bool {
+func (c *conversion) hasMailboxFallback() bool {
 	for _, name := range []string{"mailbox_transport", "fallback_transport", "local_transport"} {
 		if kind, _, _ := strings.Cut(c.main.value(name), ":"); kind != "" && kind != "local" && kind != "error" {
 			return true
@@ -229,48 +229,48 @@ func (c *conversion) delivers() bool {
 }
 
 // addLocalRouters adds the routers for $mydestination: aliases and .forward files first, then mailboxes.
-func (c *conversion) local() {
+func (c *conversion) addLocalRouters() {
 	m := c.main
-	here := c.domain(m, "mydestination", "rcpt.domain")
+	here := c.domainInParameter(m, "mydestination", "rcpt.domain")
 	if here.IsNever() {
 		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay"} {
-			c.took(name, "not needed: mydestination is empty")
+			c.noteConverted(name, "not needed: mydestination is empty")
 		}
 		return
 	}
 	if text, ok := strings.CutPrefix(m.value("local_transport"), "error:"); ok {
-		c.router("local", here, redirect(migrate.Text(":fail: 550 5.1.1 "+text)))
-		c.took("local_transport", "the router local")
+		c.addRouter("local", here, redirect(migrate.Text(":fail: 550 5.1.1 "+text)))
+		c.noteConverted("local_transport", "the router local")
 		return
 	}
 	if kind, _, _ := strings.Cut(m.value("local_transport"), ":"); kind == "local" {
-		c.aliases(here)
-		c.forwards(here)
-		c.took("local_transport", "mail for mydestination is expanded through aliases and then delivered to local mailboxes")
+		c.addAliasRouters(here)
+		c.addForwardRouters(here)
+		c.noteConverted("local_transport", "mail for mydestination is expanded through aliases and then delivered to local mailboxes")
 	} else {
-		c.channelOrWait("local", "local_transport", here)
+		c.routeOrDefer("local", "local_transport", here)
 		return
 	}
 	if m.value("mailbox_transport") != "" {
-		c.channelOrWait("mailboxes", "mailbox_transport", here)
+		c.routeOrDefer("mailboxes", "mailbox_transport", here)
 		return
 	}
-	c.accounts(here)
+	c.addAccountDelivery(here)
 	if m.value("fallback_transport") != "" {
-		c.channelOrWait("others", "fallback_transport", here)
+		c.routeOrDefer("others", "fallback_transport", here)
 		return
 	}
 	if to, set := m.find("luser_relay"); set && to.text != "" {
-		c.router("others", here, redirect(luser(to.text, m.value("myorigin"))))
-		c.took("luser_relay", "the router others")
+		c.addRouter("others", here, redirect(convertLuserRelay(to.text, m.value("myorigin"))))
+		c.noteConverted("luser_relay", "the router others")
 		return
 	}
-	c.unknown("local recipient", here)
+	c.addUnknownUserRouter("local recipient", here)
 }
 
 // convertLuserRelay converts the value of luser_relay to an expression, substituting $user, $local, $domain
 // and $recipient.
-func luser(text, origin string) migrate.Expression {
+func convertLuserRelay(text, origin string) migrate.Expression {
 	var parts []migrate.Expression
 	for text != "" {
 		at := regexp.MustCompile(`\$\{?(user|local|domain|recipient)\}?`).FindStringSubmatchIndex(text)
@@ -290,17 +290,17 @@ func luser(text, origin string) migrate.Expression {
 
 // routeToTransport adds a router for the transport:nexthop value of the named parameter. It returns false if
 // the transport has no equivalent.
-func (c *conversion) channel(router, name string, when migrate.Expression) bool {
+func (c *conversion) routeToTransport(router, name string, when migrate.Expression) bool {
 	transport, where, _ := strings.Cut(c.main.value(name), ":")
 	settings := migrate.Row{}
 	path, isUnix := strings.CutPrefix(where, "unix:")
-	kind := c.kindOf(transport)
+	kind := c.transportKind(transport)
 	switch {
 	case kind == "lmtp" && isUnix:
-		called := c.socket(c.seenBy(transport, path))
+		called := c.lmtpTransport(c.socketPath(transport, path))
 		settings = settings.With("accept", called)
 	case kind == "lmtp":
-		c.transport(migrate.Row{}.With("name", transport).With("lmtp", migrate.Row{}))
+		c.addTransport(migrate.Row{}.With("name", transport).With("lmtp", migrate.Row{}))
 		settings = settings.With("hosts", []string{strings.NewReplacer("[", "", "]", "").Replace(strings.TrimPrefix(where, "inet:"))}).With("transport", transport)
 	case kind == "pipe" && c.hasTransport(transport):
 		settings = settings.With("accept", transport)
@@ -308,22 +308,22 @@ func (c *conversion) channel(router, name string, when migrate.Expression) bool 
 			settings = settings.With("address_data", migrate.Text(where).Text)
 		}
 	case kind == "smtp" && where != "":
-		settings = c.via(migrate.Row{}.With("hosts", c.hosts(words(where))), transport, migrate.Text(where))
+		settings = c.withTransportSettings(migrate.Row{}.With("hosts", c.convertHosts(words(where))), transport, migrate.Text(where))
 	case kind == "discard":
-		c.transport(migrate.Row{}.With("name", "nowhere").With("discard", migrate.Row{}))
+		c.addTransport(migrate.Row{}.With("name", "nowhere").With("discard", migrate.Row{}))
 		settings = settings.With("accept", "nowhere")
 	case kind == "error":
 		settings = redirect(migrate.Text(":fail: 550 5.1.1 " + where))
 	default:
 		return false
 	}
-	c.router(router, when, settings)
-	c.took(name, "the router "+router)
+	c.addRouter(router, when, settings)
+	c.noteConverted(name, "the router "+router)
 	return true
 }
 
 // lmtpTransport returns the name of the transport for the LMTP socket at path, adding one if necessary.
-func (c *conversion) socket(path string) string {
+func (c *conversion) lmtpTransport(path string) string {
 	for _, t := range c.result.Transports {
 		if l, ok := t.Get("lmtp").(migrate.Row); ok && l.Get("socket") == path {
 			return t.Get("name").(string)
@@ -334,6 +334,6 @@ func (c *conversion) socket(path string) string {
 		names[t.Get("name").(string)] = 1
 	}
 	name := names.New("mailboxes")
-	c.transport(migrate.Row{}.With("name", name).With("lmtp", migrate.Row{}.With("socket", path).With("verify", c.verifies)))
+	c.addTransport(migrate.Row{}.With("name", name).With("lmtp", migrate.Row{}.With("socket", path).With("verify", c.verifies)))
 	return name
 }

@@ -16,21 +16,21 @@ import (
 var drivers = map[string]string{"mysql": "mysql", "pgsql": "postgres", "sqlite": "sqlite"}
 
 // unsupportedPlaceholder matches query placeholders that lookups do not support, such as %1.
-var otherPart = regexp.MustCompile(`%[^sud]`)
+var unsupportedPlaceholder = regexp.MustCompile(`%[^sud]`)
 
 // databaseTable converts the SQL or LDAP table whose configuration file is at path.
-func (c *conversion) remote(kind, path string) (table, error) {
-	file, err := readMain(c.path(path), "")
+func (c *conversion) databaseTable(kind, path string) (table, error) {
+	file, err := readMain(c.resolve(path), "")
 	if err != nil { // do not wrap: the error might quote a password
 		return nil, fmt.Errorf("cannot read or parse the table configuration %s:%s", kind, path)
 	}
 	get := func(name string) string { return file.set[name].text }
-	row, err := settingsOf(kind, get)
+	row, err := databaseSettings(kind, get)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	t := c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), row)
-	if t, err = c.forDomains(t, get("domain")); err != nil {
+	if t, err = c.restrictToDomains(t, get("domain")); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	format := cmp.Or(get("result_format"), get("result_filter"), "%s")
@@ -41,15 +41,15 @@ func (c *conversion) remote(kind, path string) (table, error) {
 		return nil, fmt.Errorf("%s: only %%s is supported in result_format", path)
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
-		found := t(k, nothing())
-		return migrate.Choice(present(found), found.Call("replaceMatches", migrate.Text("[^,]+"), migrate.Text(strings.ReplaceAll(format, "%s", "$0"))), otherwise)
+		found := t(k, emptyString())
+		return migrate.Choice(isFound(found), found.Call("replaceMatches", migrate.Text("[^,]+"), migrate.Text(strings.ReplaceAll(format, "%s", "$0"))), otherwise)
 	}, nil
 }
 
 // restrictToDomains wraps t so that it is searched only for full addresses in the listed domains. An empty
 // list leaves t unchanged.
-func (c *conversion) forDomains(t table, domains string) (table, error) {
-	all, err := c.readLists(domains)
+func (c *conversion) restrictToDomains(t table, domains string) (table, error) {
+	all, err := c.parseLists(domains)
 	if err != nil || len(all) == 0 {
 		return t, err
 	}
@@ -58,15 +58,15 @@ func (c *conversion) forDomains(t table, domains string) (table, error) {
 		if !k.exact && len(k.forms) == 0 {
 			return otherwise
 		}
-		domain := k.text.Call("lowerAscii").Call("replaceMatches", migrate.Text("^.+@|^.*$"), nothing())
-		is := first(all, func(l list) migrate.Expression { return c.hasDomain(l, "table_domains", domain.Text, "") })
+		domain := k.text.Call("lowerAscii").Call("replaceMatches", migrate.Text("^.+@|^.*$"), emptyString())
+		is := firstMatch(all, func(l list) migrate.Expression { return c.domainInList(l, "table_domains", domain.Text, "") })
 		return migrate.Choice(is, t(k, otherwise), otherwise)
 	}, nil
 }
 
 // databaseSettings converts a mysql_table(5), pgsql_table(5), sqlite_table(5) or ldap_table(5) configuration
 // to lookup settings.
-func settingsOf(kind string, get func(string) string) (migrate.Row, error) {
+func databaseSettings(kind string, get func(string) string) (migrate.Row, error) {
 	for _, name := range []string{"special_result_attribute", "terminal_result_attribute", "leaf_result_attribute", "option_file"} {
 		if get(name) != "" {
 			return nil, fmt.Errorf("%s has no equivalent in lookups", name)
@@ -76,11 +76,11 @@ func settingsOf(kind string, get func(string) string) (migrate.Row, error) {
 	if query == "" && get("table") != "" { // the obsolete query interface
 		query = "SELECT " + get("select_field") + " FROM " + get("table") + " WHERE " + get("where_field") + " = '%s' " + get("additional_conditions")
 	}
-	if otherPart.MatchString(strings.ReplaceAll(query, "%%", "")) {
+	if unsupportedPlaceholder.MatchString(strings.ReplaceAll(query, "%%", "")) {
 		return nil, errors.New("only the placeholders %s, %u and %d are supported in a query")
 	}
 	if kind == "ldap" {
-		return search(get, cmp.Or(query, "(mailacceptinggeneralid=%s)")).Settings()
+		return ldapSearch(get, cmp.Or(query, "(mailacceptinggeneralid=%s)")).Settings()
 	}
 	host := append(words(get("hosts")), "localhost")[0]
 	d := migrate.Database{
@@ -91,7 +91,7 @@ func settingsOf(kind string, get func(string) string) (migrate.Row, error) {
 }
 
 // ldapSearch builds an LDAP search from an ldap_table(5) configuration.
-func search(get func(string) string, filter string) migrate.Search {
+func ldapSearch(get func(string) string, filter string) migrate.Search {
 	s := migrate.Search{
 		Base: get("search_base"), Scope: get("scope"), Filter: filter, StartTLS: get("start_tls") == "yes",
 		Attributes: words(cmp.Or(get("result_attribute"), "maildrop")),

@@ -18,14 +18,14 @@ import (
 type table func(k key, otherwise migrate.Expression) migrate.Expression
 
 // emptyString returns the empty string literal, which is the result of a lookup without a match.
-func nothing() migrate.Expression { return migrate.Text("") }
+func emptyString() migrate.Expression { return migrate.Text("") }
 
 // convertTables combines a list of tables into one. Every table is searched for the full address before any is
 // searched for its domain.
-func (c *conversion) tables(value string) (table, error) {
+func (c *conversion) convertTables(value string) (table, error) {
 	var list []table
 	for _, spec := range words(value) {
-		t, err := c.table(spec)
+		t, err := c.convertTable(spec)
 		if err != nil {
 			return nil, err
 		}
@@ -34,7 +34,7 @@ func (c *conversion) tables(value string) (table, error) {
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
 		rounds := []key{k}
 		if len(list) > 1 {
-			rounds = k.rounds()
+			rounds = k.searchRounds()
 		}
 		for _, k := range slices.Backward(rounds) {
 			for _, t := range slices.Backward(list) {
@@ -46,7 +46,7 @@ func (c *conversion) tables(value string) (table, error) {
 }
 
 // convertTable converts a table specification of the form type:name.
-func (c *conversion) table(spec string) (table, error) {
+func (c *conversion) convertTable(spec string) (table, error) {
 	kind, name, _ := strings.Cut(spec, ":")
 	name = strings.TrimSpace(name)
 	inline, isInline := "", false
@@ -55,35 +55,35 @@ func (c *conversion) table(spec string) (table, error) {
 	}
 	switch kind {
 	case "proxy":
-		return c.table(name)
+		return c.convertTable(name)
 	case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
-		return c.lookup(name, nil), nil
+		return c.fileTable(name, nil), nil
 	case "regexp", "pcre":
 		if isInline {
-			return patterns(words(inline))
+			return inlinePatternTable(words(inline))
 		}
-		return c.lookup(name, migrate.Row{}.With("form", "patterns")), nil
+		return c.fileTable(name, migrate.Row{}.With("form", "patterns")), nil
 	case "cidr":
 		if isInline {
-			return networks(words(inline))
+			return inlineCIDRTable(words(inline))
 		}
-		return c.lookup(name, migrate.Row{}.With("form", "nets")), nil
+		return c.fileTable(name, migrate.Row{}.With("form", "nets")), nil
 	case "static":
 		if isInline {
 			name = inline
 		}
 		return func(key, migrate.Expression) migrate.Expression { return migrate.Text(name) }, nil
 	case "inline":
-		return c.pairs(words(inline)), nil
+		return c.inlineTable(words(inline)), nil
 	case "pipemap":
-		return c.pipe(words(inline))
+		return c.pipeTable(words(inline))
 	case "mysql", "pgsql", "sqlite", "ldap":
-		return c.remote(kind, name)
+		return c.databaseTable(kind, name)
 	case "unionmap":
-		return c.union(words(inline))
+		return c.unionTable(words(inline))
 	case "unix":
 		if file := accounts[name]; file != "" {
-			return c.lookup(file, nil), nil
+			return c.fileTable(file, nil), nil
 		}
 		return nil, fmt.Errorf("the table %s is not supported", spec)
 	case "memcache", "tcp", "socketmap", "nis", "environ", "fail", "randmap":
@@ -93,8 +93,8 @@ func (c *conversion) table(spec string) (table, error) {
 }
 
 // fileTable returns a table backed by a file. It reads the source file instead of the compiled .db file.
-func (c *conversion) lookup(path string, settings migrate.Row) table {
-	path = c.path(strings.TrimSuffix(path, ".db"))
+func (c *conversion) fileTable(path string, settings migrate.Row) table {
+	path = c.resolve(strings.TrimSuffix(path, ".db"))
 	return c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(migrate.Row{}.With("file", path), settings...))
 }
 
@@ -120,7 +120,7 @@ func (c *conversion) lookupTable(name string, settings migrate.Row) table {
 		if k.partial && settings.Get("form") != nil { // pattern tables are searched for the full key only
 			return otherwise
 		}
-		if at := slices.Index(k.forms, "@domain"); k.domain != "" && at >= 0 && c.hasNames(settings) {
+		if at := slices.Index(k.forms, "@domain"); k.domain != "" && at >= 0 && c.hasBareNames(settings) {
 			return migrate.Choice(c.isLocal(k.domain), ask(k, slices.Insert(slices.Clone(k.forms), at, "local"), otherwise), ask(k, k.forms, otherwise))
 		}
 		return ask(k, k.forms, otherwise)
@@ -129,22 +129,22 @@ func (c *conversion) lookupTable(name string, settings migrate.Row) table {
 
 // hasBareNames reports whether a table has a key that is a local part without a domain. It assumes that SQL
 // and LDAP tables do.
-func (c *conversion) hasNames(settings migrate.Row) bool {
+func (c *conversion) hasBareNames(settings migrate.Row) bool {
 	path, ok := settings.Get("file").(string)
 	if !ok || settings.Get("form") != nil {
 		return !ok
 	}
-	return path == accounts["passwd.byname"] || slices.ContainsFunc(c.scan(path), func(l logical) bool {
-		name, text := entry(l.text)
+	return path == accounts["passwd.byname"] || slices.ContainsFunc(c.readTable(path), func(l logicalLine) bool {
+		name, text := splitEntry(l.text)
 		return !strings.Contains(name, "@") && (!strings.Contains(name, ".") || strings.Contains(text, "@"))
 	})
 }
 
 // unionTable converts a unionmap, which joins the results of all its tables with commas.
-func (c *conversion) union(specs []string) (table, error) {
+func (c *conversion) unionTable(specs []string) (table, error) {
 	var list []table
 	for _, spec := range specs {
-		t, err := c.table(spec)
+		t, err := c.convertTable(spec)
 		if err != nil {
 			return nil, err
 		}
@@ -153,19 +153,21 @@ func (c *conversion) union(specs []string) (table, error) {
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
 		var answers []migrate.Expression
 		for _, t := range list {
-			answers = append(answers, t(k, nothing()))
+			answers = append(answers, t(k, emptyString()))
 		}
 		x := migrate.Member("x")
-		all := migrate.List(answers...).Call("filter", x, migrate.Relation(x, "!=", nothing())).Call("join", migrate.Text(","))
-		return migrate.Choice(migrate.Relation(all, "==", nothing()), otherwise, all)
+		all := migrate.List(answers...).Call("filter", x, migrate.Relation(x, "!=", emptyString())).Call("join", migrate.Text(","))
+		return migrate.Choice(migrate.Relation(all, "==", emptyString()), otherwise, all)
 	}, nil
 }
 
 // resolve returns the path of a file as Postfix finds it: its processes run in queue_directory.
-func (c *conversion) path(name string) string { return beside(c.main.value("queue_directory"), name) }
+func (c *conversion) resolve(name string) string {
+	return resolvePath(c.main.value("queue_directory"), name)
+}
 
 // splitEntry splits a table line at the first white space into key and result.
-func entry(line string) (string, string) {
+func splitEntry(line string) (string, string) {
 	line = strings.TrimSpace(line)
 	i := strings.IndexAny(line, " \t")
 	if i < 0 {
@@ -175,23 +177,23 @@ func entry(line string) (string, string) {
 }
 
 // inlineTable converts inline:{a=b, {c = d}}. The most specific key wins, regardless of its position.
-func (c *conversion) pairs(list []string) table {
+func (c *conversion) inlineTable(list []string) table {
 	rows := make([][2]string, len(list))
 	for i, pair := range list {
 		name, text, _ := strings.Cut(pair, "=")
 		rows[i] = [2]string{strings.TrimSpace(name), strings.TrimSpace(text)}
 	}
-	slices.SortStableFunc(rows, func(a, b [2]string) int { return cmp.Or(rank(a[0])-rank(b[0]), len(a[0])-len(b[0])) })
+	slices.SortStableFunc(rows, func(a, b [2]string) int { return cmp.Or(keyPriority(a[0])-keyPriority(b[0]), len(a[0])-len(b[0])) })
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
 		for _, row := range rows {
-			otherwise = migrate.Choice(c.matches(k, row[0]), migrate.Text(row[1]), otherwise)
+			otherwise = migrate.Choice(c.keyMatches(k, row[0]), migrate.Text(row[1]), otherwise)
 		}
 		return otherwise
 	}
 }
 
 // keyPriority ranks a table key by its form. Postfix tries forms with a higher rank first.
-func rank(name string) int {
+func keyPriority(name string) int {
 	switch at := strings.IndexByte(name, '@'); {
 	case name == "*" || at == len(name)-1:
 		return 0
@@ -204,7 +206,7 @@ func rank(name string) int {
 }
 
 // keyMatches returns a condition that the table key name matches one of the forms of k.
-func (c *conversion) matches(k key, name string) migrate.Expression {
+func (c *conversion) keyMatches(k key, name string) migrate.Expression {
 	equal := func(e migrate.Expression, text string) migrate.Expression {
 		if known, constant := e.Constant(); constant {
 			return migrate.Is(migrate.Text(known), text)
@@ -251,7 +253,7 @@ func (c *conversion) matches(k key, name string) migrate.Expression {
 }
 
 // patternEntry matches a line of the form [!]/pattern/flags result.
-var expression = regexp.MustCompile(`^(!?)/((?:[^/\\]|\\.)*)/([a-zA-Z]*)\s+(.*)$`)
+var patternEntry = regexp.MustCompile(`^(!?)/((?:[^/\\]|\\.)*)/([a-zA-Z]*)\s+(.*)$`)
 
 // pattern is an entry of a regexp or pcre table.
 type pattern struct {
@@ -262,8 +264,8 @@ type pattern struct {
 
 // parsePattern parses "/pattern/flags result". As in Postfix, matching ignores case unless the i flag is
 // given.
-func readPattern(line string) (pattern, error) {
-	m := expression.FindStringSubmatch(strings.TrimSpace(line))
+func parsePattern(line string) (pattern, error) {
+	m := patternEntry.FindStringSubmatch(strings.TrimSpace(line))
 	if m == nil {
 		return pattern{}, fmt.Errorf("the pattern table entry %q cannot be converted", line)
 	}
@@ -279,14 +281,14 @@ func readPattern(line string) (pattern, error) {
 }
 
 // groupReference matches $1, ${1} and $(1) in the result of an entry.
-var groups = regexp.MustCompile(`\$(\d)|\$\{(\d)\}|\$\((\d)\)`)
+var groupReference = regexp.MustCompile(`\$(\d)|\$\{(\d)\}|\$\((\d)\)`)
 
 // inlinePatternTable converts the entries of an inline regexp or pcre table.
-func patterns(list []string) (table, error) {
+func inlinePatternTable(list []string) (table, error) {
 	rows := make([]pattern, len(list))
 	for i, line := range list {
 		var err error
-		if rows[i], err = readPattern(line); err != nil {
+		if rows[i], err = parsePattern(line); err != nil {
 			return nil, err
 		}
 	}
@@ -298,8 +300,8 @@ func patterns(list []string) (table, error) {
 				is = migrate.Not(is)
 			}
 			text := migrate.Text(row.text)
-			if groups.MatchString(row.text) {
-				text = k.text.Call("replaceMatches", migrate.Text("(?s)^.*?(?:"+row.is+").*$"), migrate.Text(groups.ReplaceAllString(row.text, "$$$1$2$3")))
+			if groupReference.MatchString(row.text) {
+				text = k.text.Call("replaceMatches", migrate.Text("(?s)^.*?(?:"+row.is+").*$"), migrate.Text(groupReference.ReplaceAllString(row.text, "$$$1$2$3")))
 			}
 			otherwise = migrate.Choice(is, text, otherwise)
 		}
@@ -308,23 +310,23 @@ func patterns(list []string) (table, error) {
 }
 
 // inlineCIDRTable converts the entries of an inline cidr table.
-func networks(list []string) (table, error) {
+func inlineCIDRTable(list []string) (table, error) {
 	for _, line := range list {
-		if net, _ := entry(line); strings.HasPrefix(net, "!") || net == "if" || net == "endif" {
+		if net, _ := splitEntry(line); strings.HasPrefix(net, "!") || net == "if" || net == "endif" {
 			return nil, fmt.Errorf("the cidr table entry %q cannot be converted", line)
 		}
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
 		for i := len(list) - 1; i >= 0; i-- {
-			net, text := entry(list[i])
-			otherwise = migrate.Choice(migrate.Function("cidr", migrate.Text(prefixed(net))).Call("containsIP", k.whole), migrate.Text(text), otherwise)
+			net, text := splitEntry(list[i])
+			otherwise = migrate.Choice(migrate.Function("cidr", migrate.Text(withPrefixLength(net))).Call("containsIP", k.whole), migrate.Text(text), otherwise)
 		}
 		return otherwise
 	}, nil
 }
 
 // withPrefixLength returns net in CIDR notation, without brackets.
-func prefixed(net string) string {
+func withPrefixLength(net string) string {
 	net = strings.NewReplacer("[", "", "]", "").Replace(net)
 	switch {
 	case strings.Contains(net, "/"):
@@ -336,10 +338,10 @@ func prefixed(net string) string {
 }
 
 // pipeTable converts a pipemap, which looks up the result of each table in the next.
-func (c *conversion) pipe(specs []string) (table, error) {
+func (c *conversion) pipeTable(specs []string) (table, error) {
 	var list []table
 	for _, spec := range specs {
-		t, err := c.table(spec)
+		t, err := c.convertTable(spec)
 		if err != nil {
 			return nil, err
 		}
@@ -351,8 +353,8 @@ func (c *conversion) pipe(specs []string) (table, error) {
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
 		there := migrate.Always()
 		for _, t := range list[:len(list)-1] {
-			answer := t(k, nothing())
-			there = migrate.And(there, migrate.Relation(answer, "!=", nothing()))
+			answer := t(k, emptyString())
+			there = migrate.And(there, migrate.Relation(answer, "!=", emptyString()))
 			k = key{whole: answer, text: answer, exact: true}
 		}
 		return migrate.Choice(there, list[len(list)-1](k, otherwise), otherwise)
@@ -361,7 +363,7 @@ func (c *conversion) pipe(specs []string) (table, error) {
 
 // normalizeNetwork converts an item of mynetworks to the syntax of nets: it removes brackets and unmaps
 // IPv4-mapped prefixes.
-func network(word string) string {
+func normalizeNetwork(word string) string {
 	word = strings.NewReplacer("[", "", "]", "").Replace(word)
 	if p, err := netip.ParsePrefix(word); err == nil && p.Addr().Is4In6() && p.Bits() >= 96 {
 		return netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96).String()
@@ -370,21 +372,21 @@ func network(word string) string {
 }
 
 // isNetwork reports whether word looks like an IPv4 or IPv6 address or network.
-func net(word string) bool {
+func isNetwork(word string) bool {
 	return regexp.MustCompile(`^([0-9.]+|[0-9a-fA-F:]*:[0-9a-fA-F:]*)(/\d+)?$`).MatchString(word)
 }
 
 // readTable returns the logical lines of a table file, or nil if it is unreadable. The result is cached.
-func (c *conversion) scan(path string) []logical {
-	lines, read := c.scanned[path]
+func (c *conversion) readTable(path string) []logicalLine {
+	lines, read := c.tableLines[path]
 	if !read {
 		if text, err := textfile.Read(path); err == nil {
 			lines = logicalLines(string(text))
 		}
-		if c.scanned == nil {
-			c.scanned = map[string][]logical{}
+		if c.tableLines == nil {
+			c.tableLines = map[string][]logicalLine{}
 		}
-		c.scanned[path] = lines
+		c.tableLines[path] = lines
 	}
 	return lines
 }

@@ -15,7 +15,7 @@ var builtIn = map[string]string{
 
 // transportKind returns the command of the named transport, such as smtp, lmtp, pipe, error or discard, or ""
 // if the transport is unknown.
-func (c *conversion) kindOf(name string) string {
+func (c *conversion) transportKind(name string) string {
 	for _, s := range c.services {
 		if s.kind == "unix" && s.name == name {
 			return s.text
@@ -25,9 +25,9 @@ func (c *conversion) kindOf(name string) string {
 }
 
 // convertTransports converts the custom transports in master.cf that are, or might be, referred to.
-func (c *conversion) services2transports() {
+func (c *conversion) convertTransports() {
 	for _, s := range c.services {
-		if s.kind != "unix" || builtIn[s.name] != "" || !c.uses(s.name) && !c.fromDatabase() {
+		if s.kind != "unix" || builtIn[s.name] != "" || !c.usesTransport(s.name) && !c.transportMapsUseDatabase() {
 			continue
 		}
 		note := func(fate migrate.Fate, why string) {
@@ -35,16 +35,16 @@ func (c *conversion) services2transports() {
 		}
 		switch s.text {
 		case "smtp":
-			c.smtp(s.name, s.options)
+			c.addSMTPTransport(s.name, s.options)
 			note(migrate.Taken, "the transport "+s.name)
 		case "lmtp":
-			c.transport(migrate.Row{}.With("name", s.name).With("lmtp", migrate.Row{}))
+			c.addTransport(migrate.Row{}.With("name", s.name).With("lmtp", migrate.Row{}))
 			note(migrate.Taken, "the transport "+s.name)
 		case "pipe":
-			if row, ok := c.piped(s); !c.uses(s.name) && !(ok && installed(row)) {
+			if row, ok := c.convertPipe(s); !c.usesTransport(s.name) && !(ok && isInstalled(row)) {
 				note(migrate.LeftOut, "the service's user or command does not exist on this machine; if transport_maps refers to the service, that mail is deferred")
 			} else if ok {
-				c.transport(row)
+				c.addTransport(row)
 				note(migrate.Taken, "the transport "+s.name)
 			} else {
 				note(migrate.Stricter, "the pipe command cannot be converted; its mail is deferred until you define the transport "+s.name)
@@ -55,7 +55,7 @@ func (c *conversion) services2transports() {
 
 // transportMapsUseDatabase reports whether transport_maps includes an SQL or LDAP table, which could return
 // any transport.
-func (c *conversion) fromDatabase() bool {
+func (c *conversion) transportMapsUseDatabase() bool {
 	return slices.ContainsFunc(words(c.main.value("transport_maps")), func(spec string) bool {
 		kind, _, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 		return drivers[kind] != "" || kind == "ldap"
@@ -63,7 +63,7 @@ func (c *conversion) fromDatabase() bool {
 }
 
 // isInstalled reports whether the user and the program of a pipe transport exist on this machine.
-func installed(transport migrate.Row) bool {
+func isInstalled(transport migrate.Row) bool {
 	pipe := transport.Get("pipe").(migrate.Row)
 	user, _, _ := strings.Cut(pipe.Get("user").(string), ":")
 	return migrate.There(pipe.Get("command").([]string)[0]) && slices.ContainsFunc(migrate.Accounts(), func(a migrate.Account) bool { return a.Name == user })
@@ -71,10 +71,10 @@ func installed(transport migrate.Row) bool {
 
 // usesTransport reports whether any parameter, or any table that selects transports, refers to the named
 // transport.
-func (c *conversion) uses(name string) bool {
-	for _, p := range c.all() {
+func (c *conversion) usesTransport(name string) bool {
+	for _, p := range c.allParameters() {
 		for parameter := range p.set {
-			if c.names(p, parameter, name) {
+			if c.parameterUsesTransport(p, parameter, name) {
 				return true
 			}
 		}
@@ -83,7 +83,7 @@ func (c *conversion) uses(name string) bool {
 }
 
 // parameterUsesTransport reports whether one parameter, or a table that it lists, refers to transport.
-func (c *conversion) names(p *parameters, parameter, transport string) bool {
+func (c *conversion) parameterUsesTransport(p *parameters, parameter, transport string) bool {
 	named := regexp.MustCompile(`(^|[\s,={:])` + regexp.QuoteMeta(transport) + `(:|[\s,}]|$)`)
 	if strings.HasSuffix(parameter, "_transport") || parameter == "content_filter" {
 		return named.MatchString(p.value(parameter))
@@ -92,12 +92,12 @@ func (c *conversion) names(p *parameters, parameter, transport string) bool {
 		return false
 	}
 	return named.MatchString(p.value(parameter)) || slices.ContainsFunc(words(p.value(parameter)), func(spec string) bool {
-		return slices.ContainsFunc(c.texts(spec), named.MatchString)
+		return slices.ContainsFunc(c.tableResults(spec), named.MatchString)
 	})
 }
 
 // allParameters returns the parameters of main.cf and of every service.
-func (c *conversion) all() []*parameters {
+func (c *conversion) allParameters() []*parameters {
 	all := []*parameters{c.main}
 	for _, s := range c.services {
 		all = append(all, s.options)
@@ -106,19 +106,19 @@ func (c *conversion) all() []*parameters {
 }
 
 // pipeMacro matches a macro in the arguments of pipe(8).
-var argument = regexp.MustCompile(`\$\{?(\w+)\}?`)
+var pipeMacro = regexp.MustCompile(`\$\{?(\w+)\}?`)
 
 // pipeMacros maps pipe(8) macros to policy variables.
-var arguments = map[string]string{
+var pipeMacros = map[string]string{
 	"recipient": "rcpt", "original_recipient": "rcpt", "sender": "sender", "user": "rcpt.local", "mailbox": "rcpt.local", "domain": "rcpt.domain",
 	"nexthop": "rcpt.domain", "client_address": "client.ip", "client_helo": "client.helo", "sasl_username": "client.login", "size": "message.size",
 }
 
 // convertPipeMacro returns the expression for a macro in a transport's command, or "" if it has no equivalent.
-func (c *conversion) argument(transport, name string) string {
+func (c *conversion) convertPipeMacro(transport, name string) string {
 	delimiters := regexp.QuoteMeta(c.main.value("recipient_delimiter"))
 	cut := func(pattern string) string {
-		return migrate.Member("rcpt.local").Call("replaceMatches", migrate.Text(strings.ReplaceAll(pattern, "D", strings.ReplaceAll(delimiters, "-", `\-`))), nothing()).Text
+		return migrate.Member("rcpt.local").Call("replaceMatches", migrate.Text(strings.ReplaceAll(pattern, "D", strings.ReplaceAll(delimiters, "-", `\-`))), emptyString()).Text
 	}
 	switch {
 	case name == "user" && delimiters != "":
@@ -131,7 +131,7 @@ func (c *conversion) argument(transport, name string) string {
 		c.needsHop = true
 		return `(rcpt.data == "" ? rcpt.domain : rcpt.data)`
 	}
-	return arguments[name]
+	return pipeMacros[name]
 }
 
 // hasNextHop reports whether a parameter or table specifies, or could specify, a next hop for transport.
@@ -143,14 +143,14 @@ func (c *conversion) hasNextHop(transport string) bool {
 		}
 	}
 	for _, spec := range words(c.main.value("transport_maps")) {
-		texts = append(texts, c.texts(spec)...)
+		texts = append(texts, c.tableResults(spec)...)
 	}
-	return c.fromDatabase() || slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
+	return c.transportMapsUseDatabase() || slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
 }
 
 // convertPipe converts a pipe(8) service to a transport. It returns false if the user or command is missing,
 // or a macro is unsupported.
-func (c *conversion) piped(s service) (migrate.Row, bool) {
+func (c *conversion) convertPipe(s service) (migrate.Row, bool) {
 	p := migrate.Row{}
 	var command []string
 	folds := false // the u flag lowercases the recipient
@@ -162,8 +162,8 @@ func (c *conversion) piped(s service) (migrate.Row, bool) {
 				command, word = []string{}, value
 			}
 			known := true
-			word = argument.ReplaceAllStringFunc(word, func(found string) string {
-				fact := c.argument(s.name, argument.FindStringSubmatch(found)[1])
+			word = pipeMacro.ReplaceAllStringFunc(word, func(found string) string {
+				fact := c.convertPipeMacro(s.name, pipeMacro.FindStringSubmatch(found)[1])
 				known = known && fact != ""
 				if fact == "rcpt" {
 					fact = "rcpt.address"
@@ -194,24 +194,24 @@ func (c *conversion) piped(s service) (migrate.Row, bool) {
 
 // scanTransportTables adds the LMTP transports that the named parameter's indexed tables refer to, and reports
 // entries whose transport is unavailable.
-func (c *conversion) scanTransports(name string) {
+func (c *conversion) scanTransportTables(name string) {
 	for _, spec := range words(c.main.value(name)) {
 		kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 		if !slices.Contains([]string{"hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash"}, kind) {
 			continue
 		}
-		path = c.path(path)
-		for _, l := range c.scan(path) {
-			_, text := entry(l.text)
+		path = c.resolve(path)
+		for _, l := range c.readTable(path) {
+			_, text := splitEntry(l.text)
 			transport, next, isHop := strings.Cut(text, ":")
-			if isHop && c.kindOf(transport) == "lmtp" {
+			if isHop && c.transportKind(transport) == "lmtp" {
 				lmtp := migrate.Row{}
 				if socket, isUnix := strings.CutPrefix(next, "unix:"); isUnix {
-					lmtp = lmtp.With("socket", c.seenBy(transport, socket)).With("verify", c.verifies)
+					lmtp = lmtp.With("socket", c.socketPath(transport, socket)).With("verify", c.verifies)
 				}
-				c.transport(migrate.Row{}.With("name", transport).With("lmtp", lmtp))
+				c.addTransport(migrate.Row{}.With("name", transport).With("lmtp", lmtp))
 			}
-			if kind := c.kindOf(transport); !isHop || transport == "" || kind != "" && kind != "local" && kind != "virtual" {
+			if kind := c.transportKind(transport); !isHop || transport == "" || kind != "" && kind != "local" && kind != "virtual" {
 				continue
 			}
 			c.result.Note(migrate.Line{File: path, Line: l.line, What: l.text, Fate: migrate.Stricter,

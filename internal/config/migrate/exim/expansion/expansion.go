@@ -53,7 +53,7 @@ type parser struct {
 // Parse parses an Exim expansion string.
 func Parse(s string) (Text, error) {
 	p := &parser{in: s}
-	t, err := p.text(false)
+	t, err := p.parseText(false)
 	if err == nil && p.at < len(p.in) {
 		err = fmt.Errorf("unmatched closing brace")
 	}
@@ -61,7 +61,7 @@ func Parse(s string) (Text, error) {
 }
 
 // parseText parses up to the end of the input or, if inBraces is set, up to the closing brace.
-func (p *parser) text(inBraces bool) (Text, error) {
+func (p *parser) parseText(inBraces bool) (Text, error) {
 	var t Text
 	var b strings.Builder
 	flush := func() {
@@ -77,10 +77,10 @@ func (p *parser) text(inBraces bool) (Text, error) {
 			flush()
 			return t, nil
 		case c == '\\':
-			p.escape(&b)
+			p.parseEscape(&b)
 		case c == '$':
 			flush()
-			n, err := p.dollar()
+			n, err := p.parseDollar()
 			if err != nil {
 				return nil, err
 			}
@@ -98,7 +98,7 @@ func (p *parser) text(inBraces bool) (Text, error) {
 }
 
 // parseEscape parses a backslash escape and writes its value to b. Text between \N and \N is copied verbatim.
-func (p *parser) escape(b *strings.Builder) {
+func (p *parser) parseEscape(b *strings.Builder) {
 	p.at++
 	if p.at == len(p.in) {
 		b.WriteByte('\\')
@@ -132,7 +132,7 @@ func IsWord(c byte) bool {
 }
 
 // scanWord consumes and returns a name.
-func (p *parser) word() string {
+func (p *parser) scanWord() string {
 	from := p.at
 	for p.at < len(p.in) && IsWord(p.in[p.at]) {
 		p.at++
@@ -141,14 +141,14 @@ func (p *parser) word() string {
 }
 
 // skipSpace advances past white space.
-func (p *parser) blanks() {
+func (p *parser) skipSpace() {
 	for p.at < len(p.in) && strings.IndexByte(" \t\n", p.in[p.at]) >= 0 {
 		p.at++
 	}
 }
 
 // consume advances past c if it is the next character, and reports whether it was.
-func (p *parser) next(c byte) bool {
+func (p *parser) consume(c byte) bool {
 	if p.at < len(p.in) && p.in[p.at] == c {
 		p.at++
 		return true
@@ -158,12 +158,12 @@ func (p *parser) next(c byte) bool {
 
 // scanHeaderName consumes the rest of $h_name: or $header_name:, which may contain hyphens, and returns it
 // appended to name.
-func (p *parser) fieldName(name string) string {
+func (p *parser) scanHeaderName(name string) string {
 	for p.at < len(p.in) && strings.IndexByte(": \t\n}", p.in[p.at]) < 0 {
 		name += string(p.in[p.at])
 		p.at++
 	}
-	p.next(':')
+	p.consume(':')
 	return name
 }
 
@@ -174,54 +174,54 @@ func IsField(name string) bool {
 }
 
 // parseDollar parses $name, ${name}, ${operator:text} or ${item…}.
-func (p *parser) dollar() (Node, error) {
+func (p *parser) parseDollar() (Node, error) {
 	p.at++
-	if !p.next('{') {
-		name := p.word()
+	if !p.consume('{') {
+		name := p.scanWord()
 		if name != "" && name[0] >= '0' && name[0] <= '9' {
 			p.at -= len(name) - 1
 			name = name[:1]
 		}
 		if IsField(name) {
-			name = p.fieldName(name)
+			name = p.scanHeaderName(name)
 		}
 		if name == "" {
 			return Node{}, fmt.Errorf("$ is not followed by a variable name")
 		}
 		return Node{Kind: Variable, Name: name}, nil
 	}
-	p.blanks()
-	name := p.word()
+	p.skipSpace()
+	name := p.scanWord()
 	if IsField(name) {
-		name = p.fieldName(name)
+		name = p.scanHeaderName(name)
 	}
 	switch {
-	case p.next('}'):
+	case p.consume('}'):
 		return Node{Kind: Variable, Name: name}, nil
 	case name == "if":
-		return p.choice()
-	case p.next(':'):
-		t, err := p.text(true)
-		p.next('}')
+		return p.parseIf()
+	case p.consume(':'):
+		t, err := p.parseText(true)
+		p.consume('}')
 		return Node{Kind: Operator, Name: name, Arguments: []Text{t}}, err
 	}
-	return p.item(name)
+	return p.parseItem(name)
 }
 
 // parseItem parses the arguments of ${name{…}{…}}, including the lookup type between them.
-func (p *parser) item(name string) (Node, error) {
+func (p *parser) parseItem(name string) (Node, error) {
 	n := Node{Kind: Item, Name: name}
 	for {
-		p.blanks()
+		p.skipSpace()
 		switch {
-		case p.next('}'):
+		case p.consume('}'):
 			return n, nil
-		case p.next('{'):
-			t, err := p.text(true)
+		case p.consume('{'):
+			t, err := p.parseText(true)
 			if err != nil {
 				return n, err
 			}
-			p.next('}')
+			p.consume('}')
 			n.Arguments = append(n.Arguments, t)
 		default:
 			from := p.at
@@ -241,67 +241,67 @@ func (p *parser) item(name string) (Node, error) {
 }
 
 // parseIf parses the text that follows "${if".
-func (p *parser) choice() (Node, error) {
+func (p *parser) parseIf() (Node, error) {
 	n := Node{Kind: Choice, Name: "if"}
 	var err error
-	if n.Condition, err = p.condition(); err != nil {
+	if n.Condition, err = p.parseCondition(); err != nil {
 		return n, err
 	}
-	rest, err := p.item("if")
+	rest, err := p.parseItem("if")
 	n.Arguments, n.fails = rest.Arguments, rest.fails
 	return n, err
 }
 
 // parseCondition parses one condition and its arguments.
-func (p *parser) condition() (*Condition, error) {
-	p.blanks()
+func (p *parser) parseCondition() (*Condition, error) {
+	p.skipSpace()
 	c := &Condition{}
-	for p.next('!') {
+	for p.consume('!') {
 		c.Not = !c.Not
-		p.blanks()
+		p.skipSpace()
 	}
 	from := p.at
 	for p.at < len(p.in) && strings.IndexByte("{}: \t\n", p.in[p.at]) < 0 {
 		p.at++
 	}
 	c.Name = p.in[from:p.at]
-	if c.Name == "def" && p.next(':') {
-		name := p.word()
+	if c.Name == "def" && p.consume(':') {
+		name := p.scanWord()
 		if IsField(name) {
-			name = p.fieldName(name)
+			name = p.scanHeaderName(name)
 		}
 		c.Arguments = []Text{{{Kind: Variable, Name: name}}}
 		return c, nil
 	}
-	p.blanks()
+	p.skipSpace()
 	if c.Name == "and" || c.Name == "or" {
-		if !p.next('{') {
+		if !p.consume('{') {
 			return nil, fmt.Errorf("expected an opening brace after %s", c.Name)
 		}
-		for p.blanks(); p.next('{'); p.blanks() {
-			inner, err := p.condition()
+		for p.skipSpace(); p.consume('{'); p.skipSpace() {
+			inner, err := p.parseCondition()
 			if err != nil {
 				return nil, err
 			}
-			p.blanks()
-			if !p.next('}') {
+			p.skipSpace()
+			if !p.consume('}') {
 				return nil, fmt.Errorf("a condition inside %s is missing its closing brace", c.Name)
 			}
 			c.Inner = append(c.Inner, inner)
 		}
-		p.next('}')
+		p.consume('}')
 		return c, nil
 	}
 	for len(c.Arguments) < arity(c.Name) {
-		p.blanks()
-		if !p.next('{') {
+		p.skipSpace()
+		if !p.consume('{') {
 			return nil, fmt.Errorf("the condition %q is missing an argument", c.Name)
 		}
-		t, err := p.text(true)
+		t, err := p.parseText(true)
 		if err != nil {
 			return nil, err
 		}
-		p.next('}')
+		p.consume('}')
 		c.Arguments = append(c.Arguments, t)
 	}
 	return c, nil

@@ -17,26 +17,26 @@ const (
 	templateFile = "exim4.conf.template"
 	localMacros  = "exim4.conf.localmacros"
 	// overrideFile replaces all the other files, if it exists.
-	ownFile = "exim4.conf"
+	overrideFile = "exim4.conf"
 )
 
 // configTypes lists the configuration types for which the answers apply. With "none", the files are used
 // unchanged.
-var kinds = []string{"internet", "smarthost", "satellite", "local"}
+var configTypes = []string{"internet", "smarthost", "satellite", "local"}
 
 // sections lists the subdirectories of conf.d in reading order.
 var sections = []string{"main", "acl", "router", "transport", "retry", "rewrite", "auth"}
 
 var (
 	// answerLine matches name='value'.
-	answer = regexp.MustCompile(`(?m)^\s*(\w+)=(?:'([^'\n]*)'|"([^"\n]*)"|(\S*))`)
+	answerLine = regexp.MustCompile(`(?m)^\s*(\w+)=(?:'([^'\n]*)'|"([^"\n]*)"|(\S*))`)
 	// partName matches the names of the files in conf.d that are read.
 	partName = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 )
 
 // readDebian reads the files from which update-exim4.conf builds the configuration, if path is the answers
 // file or the template. It reports whether it handled path.
-func (r *reader) debian(path string) (is bool, err error) {
+func (r *reader) readDebian(path string) (is bool, err error) {
 	folder := filepath.Dir(path)
 	if name := filepath.Base(path); name != answersFile && name != templateFile {
 		return false, nil
@@ -45,11 +45,11 @@ func (r *reader) debian(path string) (is bool, err error) {
 	if err != nil {
 		return filepath.Base(path) == answersFile, err // a template without answers is an ordinary configuration file
 	}
-	if own := filepath.Join(folder, ownFile); exists(own) {
+	if own := filepath.Join(folder, overrideFile); exists(own) {
 		return true, r.include(own, 0)
 	}
 	answers := map[string]string{}
-	for _, m := range answer.FindAllStringSubmatch(string(text), -1) {
+	for _, m := range answerLine.FindAllStringSubmatch(string(text), -1) {
 		answers[m[1]] = strings.TrimSpace(m[2] + m[3] + m[4])
 	}
 	if local := filepath.Join(folder, localMacros); exists(local) {
@@ -57,7 +57,7 @@ func (r *reader) debian(path string) (is bool, err error) {
 			return true, err
 		}
 	}
-	if slices.Contains(kinds, strings.ToLower(answers["dc_eximconfig_configtype"])) {
+	if slices.Contains(configTypes, strings.ToLower(answers["dc_eximconfig_configtype"])) {
 		r.defineMacros(answers)
 	}
 	if answers["dc_use_split_config"] != "true" {

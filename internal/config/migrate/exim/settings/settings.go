@@ -80,7 +80,7 @@ type skip struct{ out, taken bool }
 // Read parses the configuration file at path and the files that it includes.
 func Read(path string) (*File, error) {
 	r := &reader{File: File{Drivers: map[string][]Driver{}, Rows: map[string][]Line{}}}
-	debian, err := r.debian(path)
+	debian, err := r.readDebian(path)
 	if !debian {
 		err = r.include(path, 0)
 	}
@@ -106,9 +106,9 @@ func (r *reader) include(path string, depth int) error {
 			continue
 		}
 		if strings.HasSuffix(l.Text, `\`) {
-			l.Text, i = continued(lines, i)
+			l.Text, i = joinContinuation(lines, i)
 		}
-		if err := r.take(l, depth); err != nil {
+		if err := r.parseLine(l, depth); err != nil {
 			return err
 		}
 	}
@@ -117,7 +117,7 @@ func (r *reader) include(path string, depth int) error {
 
 // joinContinuation joins the backslash-continued lines that start at index at, and returns the text and the
 // index of the last line.
-func continued(lines []string, at int) (text string, end int) {
+func joinContinuation(lines []string, at int) (text string, end int) {
 	var b strings.Builder
 	part, more := strings.CutSuffix(strings.TrimSpace(lines[at]), `\`)
 	b.WriteString(part)
@@ -149,13 +149,13 @@ var (
 	// setting matches name = value, optionally negated.
 	setting = regexp.MustCompile(`^(!?)\s*((?:set\s+)?[\w$]+)\s*=\s*(.*)$`)
 	// namedList matches the definition of a named list.
-	named = regexp.MustCompile(`^(domainlist|hostlist|addresslist|localpartlist)(?:_cache)?\s+(\w+)\s*=\s*(.*)$`)
+	namedList = regexp.MustCompile(`^(domainlist|hostlist|addresslist|localpartlist)(?:_cache)?\s+(\w+)\s*=\s*(.*)$`)
 )
 
 // parseLine processes one logical line: a directive, a macro definition, a section start or a setting.
-func (r *reader) take(l Line, depth int) error {
+func (r *reader) parseLine(l Line, depth int) error {
 	if m := directive.FindStringSubmatch(l.Text); m != nil {
-		return r.direct(m[1], m[2], l, depth)
+		return r.applyDirective(m[1], m[2], l, depth)
 	}
 	if n := len(r.skips); n > 0 && r.skips[n-1].out {
 		return nil
@@ -179,7 +179,7 @@ func (r *reader) take(l Line, depth int) error {
 		r.section = strings.TrimSpace(section)
 		return nil
 	}
-	return r.put(l)
+	return r.addToSection(l)
 }
 
 // expand substitutes the macros in text.
@@ -191,7 +191,7 @@ func (r *reader) expand(text string) string {
 }
 
 // applyDirective processes .ifdef, .include and the related directives.
-func (r *reader) direct(word, argument string, l Line, depth int) error {
+func (r *reader) applyDirective(word, argument string, l Line, depth int) error {
 	defined := func() bool {
 		return r.expand(argument) != argument || builtIn.MatchString(argument) && argument != "_HAVE_OPENSSL"
 	}
@@ -232,20 +232,20 @@ func (r *reader) direct(word, argument string, l Line, depth int) error {
 }
 
 // addToSection parses a line according to the current section and stores it.
-func (r *reader) put(l Line) error {
+func (r *reader) addToSection(l Line) error {
 	wrong := func() error {
 		return fmt.Errorf("%s:%d: cannot parse %q in the %s section", l.File, l.No, l.Text, r.section)
 	}
 	switch r.section {
 	case "":
 		l.Text = strings.TrimPrefix(l.Text, "hide ")
-		if m := named.FindStringSubmatch(l.Text); m != nil {
+		if m := namedList.FindStringSubmatch(l.Text); m != nil {
 			r.Lists = append(r.Lists, Option{Name: m[2], Value: Unquote(m[3]), Line: l})
 			return nil
 		}
-		r.Main = append(r.Main, readOption(l))
+		r.Main = append(r.Main, parseOption(l))
 	case "acl":
-		return r.rule(l, wrong)
+		return r.parseACLLine(l, wrong)
 	case "routers", "transports", "authenticators":
 		if m := header.FindStringSubmatch(l.Text); m != nil {
 			r.Drivers[r.section] = append(r.Drivers[r.section], Driver{Name: m[1], Line: l})
@@ -256,7 +256,7 @@ func (r *reader) put(l Line) error {
 			return wrong()
 		}
 		d := &all[len(all)-1]
-		d.Options = append(d.Options, readOption(l))
+		d.Options = append(d.Options, parseOption(l))
 	default:
 		r.Rows[r.section] = append(r.Rows[r.section], l)
 	}
@@ -264,7 +264,7 @@ func (r *reader) put(l Line) error {
 }
 
 // parseACLLine parses and stores a line of the acl section. wrong returns the error for invalid syntax.
-func (r *reader) rule(l Line, wrong func() error) error {
+func (r *reader) parseACLLine(l Line, wrong func() error) error {
 	if m := header.FindStringSubmatch(l.Text); m != nil {
 		r.ACLs = append(r.ACLs, ACL{Name: m[1]})
 		return nil
@@ -297,7 +297,7 @@ func (r *reader) rule(l Line, wrong func() error) error {
 }
 
 // parseOption parses "name = value", or the boolean forms "name", "no_name" and "not_name".
-func readOption(l Line) Option {
+func parseOption(l Line) Option {
 	name, value, ok := strings.Cut(l.Text, "=")
 	name = strings.TrimSpace(strings.TrimPrefix(name, "hide "))
 	if ok {

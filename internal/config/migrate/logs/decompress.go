@@ -13,7 +13,7 @@ import (
 
 // decompress returns a reader for the contents of f and a function that releases it. It detects gzip, bzip2,
 // zstd and xz by their magic numbers.
-func unpacked(f *bufio.Reader) (text io.Reader, end func(), err error) {
+func decompress(f *bufio.Reader) (text io.Reader, end func(), err error) {
 	head, _ := f.Peek(6)
 	end = func() {}
 	switch {

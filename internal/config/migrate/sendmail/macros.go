@@ -9,7 +9,7 @@ import (
 )
 
 // macro is a macro call in sendmail.mc.
-type said struct {
+type macro struct {
 	name string
 	args []string
 	text string
@@ -17,7 +17,7 @@ type said struct {
 }
 
 // arg returns argument i without surrounding spaces, or "" if there is none.
-func (s *said) arg(i int) string {
+func (s *macro) arg(i int) string {
 	if i < len(s.args) {
 		return strings.TrimSpace(s.args[i])
 	}
@@ -25,18 +25,18 @@ func (s *said) arg(i int) string {
 }
 
 // macroStart matches a macro name and its opening parenthesis.
-var call = regexp.MustCompile(`([A-Za-z_]\w*)\(`)
+var macroStart = regexp.MustCompile(`([A-Za-z_]\w*)\(`)
 
 // readMacros returns the macro calls in a sendmail.mc file, or the equivalent calls for a sendmail.cf file.
-func read(path string) ([]said, error) {
+func readMacros(path string) ([]macro, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
 	if strings.HasSuffix(path, ".cf") {
-		return compiled(string(text)), nil
+		return parseCF(string(text)), nil
 	}
-	var list []said
+	var list []macro
 	quiet := false // text between divert(-1) and divert(0) is a comment
 	all := string(text)
 	for at := 0; at < len(all); {
@@ -44,16 +44,16 @@ func read(path string) ([]said, error) {
 		if end < 0 {
 			end = len(all) - at
 		}
-		m := call.FindStringSubmatchIndex(all[at : at+end])
+		m := macroStart.FindStringSubmatchIndex(all[at : at+end])
 		comment := strings.Index(all[at:at+end], "dnl")
 		hash := strings.HasPrefix(strings.TrimSpace(all[at:at+end]), "#")
 		if m == nil || hash || comment >= 0 && comment < m[0] {
 			at += end + 1
 			continue
 		}
-		s := said{name: all[at+m[2] : at+m[3]], line: strings.Count(all[:at], "\n") + 1}
+		s := macro{name: all[at+m[2] : at+m[3]], line: strings.Count(all[:at], "\n") + 1}
 		var after int
-		s.args, after = arguments(all, at+m[1])
+		s.args, after = parseArguments(all, at+m[1])
 		s.text = strings.Join(strings.Fields(all[at+m[2]:after]), " ")
 		if at = after; s.name == "divert" {
 			quiet = strings.HasPrefix(s.arg(0), "-")
@@ -66,7 +66,7 @@ func read(path string) ([]said, error) {
 
 // parseArguments parses the macro arguments that start at offset at, just after the opening parenthesis. It
 // strips one level of m4 quotes, and returns the offset after the closing parenthesis.
-func arguments(text string, at int) (list []string, end int) {
+func parseArguments(text string, at int) (list []string, end int) {
 	var b strings.Builder
 	quotes, brackets := 0, 1
 	for ; at < len(text); at++ {
@@ -97,7 +97,7 @@ func arguments(text string, at int) (list []string, end int) {
 }
 
 // cfMacros maps lines of sendmail.cf to the macros that generate them.
-var lines = []struct {
+var cfMacros = []struct {
 	is   *regexp.Regexp
 	name string
 	args []string
@@ -129,11 +129,11 @@ var lines = []struct {
 }
 
 // parseCF returns the macro calls that correspond to the recognized lines of a sendmail.cf file.
-func compiled(text string) (list []said) {
+func parseCF(text string) (list []macro) {
 	for i, line := range strings.Split(text, "\n") {
-		for _, l := range lines {
+		for _, l := range cfMacros {
 			if m := l.is.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
-				list = append(list, said{name: l.name, args: append(append([]string{}, l.args...), m[1:]...), text: strings.TrimSpace(line), line: i + 1})
+				list = append(list, macro{name: l.name, args: append(append([]string{}, l.args...), m[1:]...), text: strings.TrimSpace(line), line: i + 1})
 			}
 		}
 	}

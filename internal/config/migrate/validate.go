@@ -31,10 +31,10 @@ func (r *Result) Fit(node string, leaveOut bool, check func(text string) []Fault
 		changed := false
 		faults := check(text)
 		for _, f := range slices.Backward(faults) { // last first, so that row indexes stay valid
-			changed = r.fit(place(text, f.Line), f, leaveOut) || changed
+			changed = r.removeFaultyRow(locateRow(text, f.Line), f, leaveOut) || changed
 		}
 		if !changed {
-			r.refused(text, node, faults)
+			r.reportRemainingFaults(text, node, faults)
 			return
 		}
 	}
@@ -42,10 +42,10 @@ func (r *Result) Fit(node string, leaveOut bool, check func(text string) []Fault
 
 // reportRemainingFaults adds faults to the report, except those in the node's own section of the file and
 // those about environment variables.
-func (r *Result) refused(text, node string, faults []Fault) {
+func (r *Result) reportRemainingFaults(text, node string, faults []Fault) {
 	for _, f := range faults {
 		if f.Line > strings.Count(node, "\n")+1 && !strings.Contains(f.What, "env.") {
-			r.Note(Line{File: "generated configuration", Line: 1, What: place(text, f.Line).section, Fate: Stricter, Why: f.What + "; nodes will not start until you fix this (quorumta check shows the line)"})
+			r.Note(Line{File: "generated configuration", Line: 1, What: locateRow(text, f.Line).section, Fate: Stricter, Why: f.What + "; nodes will not start until you fix this (quorumta check shows the line)"})
 		}
 	}
 }
@@ -55,7 +55,7 @@ func (r *Result) refused(text, node string, faults []Fault) {
 func (r *Result) Spare(node string, open func(text string) bool) {
 	for i := len(r.Rcpt) - 1; i >= 0; i-- {
 		row := r.Rcpt[i]
-		if row.Get("reply") != unsaid {
+		if row.Get("reply") != placeholderReply {
 			continue
 		}
 		all := r.Rcpt
@@ -67,7 +67,7 @@ func (r *Result) Spare(node string, open func(text string) bool) {
 		line, _ := row.Get("").(Line)
 		for j := range r.Report {
 			l := &r.Report[j]
-			if why, _, waits := strings.Cut(l.Why, Deferred); waits && l.File == line.File && l.Fate == Stricter && l.Line >= line.Line && (i+1 == len(all) || l.Line < next(all[i+1], l.Line+1)) {
+			if why, _, waits := strings.Cut(l.Why, Deferred); waits && l.File == line.File && l.Fate == Stricter && l.Line >= line.Line && (i+1 == len(all) || l.Line < sourceLine(all[i+1], l.Line+1)) {
 				l.Fate, l.Why = Open, why+ComesIn
 			}
 		}
@@ -75,7 +75,7 @@ func (r *Result) Spare(node string, open func(text string) bool) {
 }
 
 // sourceLine returns the number of the source line that row came from, or otherwise if it is unknown.
-func next(row Row, otherwise int) int {
+func sourceLine(row Row, otherwise int) int {
 	if line, ok := row.Get("").(Line); ok && line.Line > 0 {
 		return line.Line
 	}
@@ -90,18 +90,18 @@ type position struct {
 
 var (
 	// sectionStart matches the first line of a top-level section, and stageStart that of a policy stage.
-	top   = regexp.MustCompile(`^(\w+):`)
-	stage = regexp.MustCompile(`^  (\w+):$`)
+	sectionStart = regexp.MustCompile(`^(\w+):`)
+	stageStart   = regexp.MustCompile(`^  (\w+):$`)
 )
 
 // locateRow returns the section and row that contain the given line of the generated file.
-func place(text string, line int) position {
+func locateRow(text string, line int) position {
 	at := position{row: -1}
 	item := "  - "
 	for i, l := range strings.Split(text, "\n") {
-		if m := top.FindStringSubmatch(l); m != nil {
+		if m := sectionStart.FindStringSubmatch(l); m != nil {
 			at, item = position{m[1], -1}, "  - "
-		} else if m := stage.FindStringSubmatch(l); m != nil && (at.section == "policy" || item != "  - ") {
+		} else if m := stageStart.FindStringSubmatch(l); m != nil && (at.section == "policy" || item != "  - ") {
 			at, item = position{m[1], -1}, "    - "
 		} else if strings.HasPrefix(l, item) {
 			at.row++
@@ -115,14 +115,14 @@ func place(text string, line int) position {
 
 // removeFaultyRow removes the rule, rate limit or section at the given position, or replaces the rule with a
 // placeholder. It reports whether it changed anything.
-func (r *Result) fit(at position, f Fault, leaveOut bool) bool {
+func (r *Result) removeFaultyRow(at position, f Fault, leaveOut bool) bool {
 	rows := map[string]*[]Row{"connect": &r.Connect, "rcpt": &r.Rcpt, "content": &r.Content, "rates": &r.Rates}[at.section]
 	if rows == nil || strings.Contains(f.What, "env.") || at.row >= len(*rows) {
 		return false
 	}
 	if at.row < 0 {
 		for _, row := range *rows {
-			r.lost(row, Open, "this version does not support the section "+at.section+", so its rules are omitted")
+			r.reportRemoved(row, Open, "this version does not support the section "+at.section+", so its rules are omitted")
 		}
 		changed := len(*rows) > 0
 		*rows = nil
@@ -131,19 +131,19 @@ func (r *Result) fit(at position, f Fault, leaveOut bool) bool {
 	row := (*rows)[at.row]
 	do := row.Get("do")
 	switch {
-	case row.Get("reply") == unsaid && row.Get("if") == nil:
+	case row.Get("reply") == placeholderReply && row.Get("if") == nil:
 		return false
 	case do == "accept":
-		r.lost(row, Stricter, "this version does not support the converted rule ("+f.What+"); it is omitted, so later rules decide on the mail that it permitted")
+		r.reportRemoved(row, Stricter, "this version does not support the converted rule ("+f.What+"); it is omitted, so later rules decide on the mail that it permitted")
 	case at.section != "rcpt" || leaveOut || do == nil && row.Get("verdict") == nil:
-		r.lost(row, Open, "this version does not support the converted rule ("+f.What+"); it is omitted, so mail that it blocked may be accepted")
+		r.reportRemoved(row, Open, "this version does not support the converted rule ("+f.What+"); it is omitted, so mail that it blocked may be accepted")
 	default:
-		r.lost(row, Stricter, "this version does not support the converted rule ("+f.What+")"+Deferred+" until you edit the rule")
+		r.reportRemoved(row, Stricter, "this version does not support the converted rule ("+f.What+")"+Deferred+" until you edit the rule")
 		with := Row{row[0]}
-		if row.Get("reply") != unsaid { // a placeholder that still fails must have an invalid condition
+		if row.Get("reply") != placeholderReply { // a placeholder that still fails must have an invalid condition
 			with = with.With("if", row.Get("if"))
 		}
-		(*rows)[at.row] = with.With("do", "defer").With("reply", unsaid)
+		(*rows)[at.row] = with.With("do", "defer").With("reply", placeholderReply)
 		return true
 	}
 	*rows = slices.Delete(*rows, at.row, at.row+1)
@@ -151,7 +151,7 @@ func (r *Result) fit(at position, f Fault, leaveOut bool) bool {
 }
 
 // reportRemoved adds a report line for the source line of a removed rule, if that line is known.
-func (r *Result) lost(row Row, fate Fate, why string) {
+func (r *Result) reportRemoved(row Row, fate Fate, why string) {
 	line, ok := row.Get("").(Line)
 	if !ok {
 		return

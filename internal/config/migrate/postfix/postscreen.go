@@ -11,8 +11,8 @@ import (
 
 // screeningSteps returns the steps that precede all restrictions: the selection of the content filter, and the
 // postscreen(8) checks.
-func (c *conversion) screen(p *parameters) []migrate.Step {
-	steps := c.filterStep(p)
+func (c *conversion) screeningSteps(p *parameters) []migrate.Step {
+	steps := c.contentFilterSteps(p)
 	for i := range steps {
 		steps[i].Name = "content filter"
 	}
@@ -22,15 +22,15 @@ func (c *conversion) screen(p *parameters) []migrate.Step {
 	own := migrate.Never()
 	for _, spec := range words(p.value("postscreen_access_list")) {
 		if spec == "permit_mynetworks" {
-			own = migrate.Or(own, c.isOwn(p))
+			own = migrate.Or(own, c.inMyNetworks(p))
 			continue
 		}
-		t, err := c.table(spec)
+		t, err := c.convertTable(spec)
 		if err != nil {
 			c.note(p, "postscreen_access_list", migrate.Open, err.Error())
 			continue
 		}
-		said := t(c.checked("client.ip"), nothing())
+		said := t(c.accessKey("client.ip"), emptyString())
 		word := func(word string) migrate.Expression { return migrate.Is(said, word) }
 		if cmp.Or(p.value("postscreen_denylist_action"), p.value("postscreen_blacklist_action"), "ignore") != "ignore" {
 			steps = append(steps, reject("screen", migrate.And(migrate.Not(own), word("reject")), "550 5.3.2 Service currently unavailable")...)
@@ -45,11 +45,11 @@ func (c *conversion) screen(p *parameters) []migrate.Step {
 		c.result.Connect = append(c.result.Connect, migrate.Row{}.With("name", "greeting").Condition(migrate.Not(own)).With("delay", "6s"))
 		c.note(p, "postscreen_greet_action", migrate.Taken, "converted to a greeting delay in policy.connect; clients that talk before the greeting are rejected")
 	}
-	return append(steps, c.scores(p, own)...)
+	return append(steps, c.dnsblScoreSteps(p, own)...)
 }
 
 // contentFilterSteps returns the step that sends a service's mail to its content_filter, if it has one.
-func (c *conversion) filterStep(p *parameters) []migrate.Step {
+func (c *conversion) contentFilterSteps(p *parameters) []migrate.Step {
 	filter := p.value("content_filter")
 	if filter == "" {
 		return nil
@@ -63,7 +63,7 @@ func (c *conversion) filterStep(p *parameters) []migrate.Step {
 }
 
 // dnsblScoreSteps converts postscreen's weighted DNSBL checks. Clients that match own are exempt.
-func (c *conversion) scores(p *parameters, own migrate.Expression) []migrate.Step {
+func (c *conversion) dnsblScoreSteps(p *parameters, own migrate.Expression) []migrate.Step {
 	action := p.value("postscreen_dnsbl_action")
 	sites := words(p.value("postscreen_dnsbl_sites"))
 	c.note(p, "postscreen_dnsbl_action", migrate.Taken, "the rule screened")
@@ -84,7 +84,7 @@ func (c *conversion) scores(p *parameters, own migrate.Expression) []migrate.Ste
 		if !weighted || err != nil {
 			n = 1
 		}
-		is := present(migrate.Function("dnsbl", migrate.Text(zone), migrate.Member("client.ip")))
+		is := isFound(migrate.Function("dnsbl", migrate.Text(zone), migrate.Member("client.ip")))
 		sum = append(sum, fmt.Sprintf("(%s ? %d : 0)", is.Text, n))
 		if any = migrate.Or(any, is); n < threshold {
 			any = migrate.Always()

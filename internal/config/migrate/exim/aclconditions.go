@@ -13,8 +13,8 @@ import (
 
 // listConditions maps the conditions that search a list to the list type and the policy variable to search
 // for.
-var subjects = map[string]struct {
-	of   sort
+var listConditions = map[string]struct {
+	of   listType
 	fact string
 }{
 	"hosts": {hosts, "client.ip"}, "domains": {domains, "rcpt.domain"}, "local_parts": {localParts, "rcpt.local"},
@@ -23,18 +23,18 @@ var subjects = map[string]struct {
 
 // convertCondition converts one ACL condition. It returns an empty expression if the condition is implemented
 // by other means.
-func (b *building) condition(o settings.Option) (migrate.Expression, error) {
+func (b *stepBuilder) convertCondition(o settings.Option) (migrate.Expression, error) {
 	s := b.scope()
-	if subject, ok := subjects[o.Name]; ok {
+	if subject, ok := listConditions[o.Name]; ok {
 		t, err := expansion.Parse(o.Value)
 		if err != nil {
 			return migrate.Expression{}, err
 		}
-		return s.list(subject.of, migrate.Member(subject.fact), t)
+		return s.matchList(subject.of, migrate.Member(subject.fact), t)
 	}
 	switch o.Name {
 	case "condition":
-		return b.conditionText(o, s)
+		return b.convertGenericCondition(o, s)
 	case "authenticated":
 		if o.Value != "*" && slices.ContainsFunc(b.file.Drivers["authenticators"], func(d settings.Driver) bool {
 			_, client := settings.Get(d.Options, "client_send")
@@ -46,9 +46,9 @@ func (b *building) condition(o settings.Option) (migrate.Expression, error) {
 	case "encrypted":
 		return migrate.Member("client.tls"), nil
 	case "verify":
-		return b.verify(o)
+		return b.convertVerify(o)
 	case "dnslists":
-		return b.dnslists(o)
+		return b.convertDNSLists(o)
 	case "spf":
 		var results []migrate.Expression
 		for _, result := range split(strings.NewReplacer("err_temp", "temperror", "err_perm", "permerror").Replace(o.Value), ':') {
@@ -59,25 +59,25 @@ func (b *building) condition(o settings.Option) (migrate.Expression, error) {
 		}
 		return migrate.Relation(migrate.Member("spf.result"), "in", migrate.List(results...)), nil
 	case "malware":
-		return b.malware()
+		return b.malwareCondition()
 	case "spam":
-		return b.spam(o.Value)
+		return b.spamCondition(o.Value)
 	case "ratelimit":
-		return b.rate(o)
+		return b.convertRateLimit(o)
 	case "acl":
-		return b.nested(o)
+		return b.convertNestedACL(o)
 	}
 	return migrate.Expression{}, fmt.Errorf("the condition %s cannot be converted", o.Name)
 }
 
 // convertGenericCondition converts "condition = text". A denial of users who do not own the sender address
 // becomes logins[].senders instead, which checks both the envelope sender and the From header.
-func (b *building) conditionText(o settings.Option, s scope) (migrate.Expression, error) {
+func (b *stepBuilder) convertGenericCondition(o settings.Option, s scope) (migrate.Expression, error) {
 	t, err := expansion.Parse(o.Value)
 	if err != nil {
 		return migrate.Expression{}, err
 	}
-	e, err := s.truth(t)
+	e, err := s.compileBool(t)
 	if err != nil || b.Verb != "deny" || !o.Not || len(b.result.Logins) == 0 {
 		return e, err
 	}
@@ -88,7 +88,7 @@ func (b *building) conditionText(o settings.Option, s scope) (migrate.Expression
 	for _, whose := range []string{"sender", "from"} {
 		if strings.Contains(table, whose+".address") {
 			b.senders = migrate.Member(strings.NewReplacer(whose+".address", "address.address", whose+".domain", "address.domain", whose+".local", "address.local").Replace(table))
-			b.quiet = true
+			b.handledElsewhere = true
 			for i := range b.result.Logins {
 				b.result.Logins[i] = without(b.result.Logins[i], "senders").With("senders", b.senders.Text)
 			}
@@ -111,10 +111,10 @@ func without(r migrate.Row, name string) migrate.Row {
 }
 
 // convertVerify converts the verify condition, which checks an address or the client.
-func (b *building) verify(o settings.Option) (migrate.Expression, error) {
+func (b *stepBuilder) convertVerify(o settings.Option) (migrate.Expression, error) {
 	what, options, _ := strings.Cut(o.Value, "/")
 	callout := strings.Contains(options, "callout")
-	b.skips = b.skips || callout && strings.Contains(options, "defer_ok") && b.Verb != "accept"
+	b.skipOnError = b.skipOnError || callout && strings.Contains(options, "defer_ok") && b.Verb != "accept"
 	switch what = strings.TrimSpace(what); what {
 	case "recipient":
 		if callout {
@@ -122,11 +122,11 @@ func (b *building) verify(o settings.Option) (migrate.Expression, error) {
 		}
 		switch {
 		case o.Not && b.step.Do == "reject" && b.Verb != "require": // use the routers' rejection as the verdict
-			b.refused = true
-		case !o.Not && (b.Verb == "require" || b.before != nil) && len(b.wrong) == 0:
+			b.usesRouterVerdict = true
+		case !o.Not && (b.Verb == "require" || b.beforeEndpass != nil) && len(b.failures) == 0:
 			when := b.when
-			if b.before != nil {
-				when = *b.before
+			if b.beforeEndpass != nil {
+				when = *b.beforeEndpass
 			}
 			b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("recipient %d", o.No), If: when, Verdict: migrate.Member("rcpt.refusal")})
 		default:
@@ -149,7 +149,7 @@ func (b *building) verify(o settings.Option) (migrate.Expression, error) {
 }
 
 // convertDNSLists converts the dnslists condition, which looks up the client or a given key in DNS lists.
-func (b *building) dnslists(o settings.Option) (migrate.Expression, error) {
+func (b *stepBuilder) convertDNSLists(o settings.Option) (migrate.Expression, error) {
 	is := migrate.Never()
 	for _, member := range split(o.Value, ':') {
 		zone, key, keyed := strings.Cut(member, "/")
@@ -163,7 +163,7 @@ func (b *building) dnslists(o settings.Option) (migrate.Expression, error) {
 		about := migrate.Member("client.ip")
 		if keyed {
 			var err error
-			if about, err = b.scope().string(key); err != nil {
+			if about, err = b.scope().compileString(key); err != nil {
 				return about, err
 			}
 		}
@@ -179,9 +179,9 @@ func (b *building) dnslists(o settings.Option) (migrate.Expression, error) {
 }
 
 // convertRateLimit converts the ratelimit condition to an entry in rates, and returns an empty expression.
-func (b *building) rate(o settings.Option) (migrate.Expression, error) {
+func (b *stepBuilder) convertRateLimit(o settings.Option) (migrate.Expression, error) {
 	parts := strings.Split(o.Value, "/")
-	if len(parts) < 2 || o.Not || len(b.wrong) > 0 || b.Verb != "deny" && b.Verb != "drop" && b.Verb != "defer" {
+	if len(parts) < 2 || o.Not || len(b.failures) > 0 || b.Verb != "deny" && b.Verb != "drop" && b.Verb != "defer" {
 		return migrate.Expression{}, fmt.Errorf("ratelimit = %s cannot be converted", o.Value)
 	}
 	counts, per := "messages", migrate.Member("string(client.ip)")
@@ -197,7 +197,7 @@ func (b *building) rate(o settings.Option) (migrate.Expression, error) {
 			if strings.HasPrefix(part, "per_") {
 				return per, fmt.Errorf("the ratelimit option %s cannot be converted", part)
 			}
-			if per, err = b.scope().string(part); err != nil {
+			if per, err = b.scope().compileString(part); err != nil {
 				return per, err
 			}
 		}
@@ -213,49 +213,49 @@ func (b *building) rate(o settings.Option) (migrate.Expression, error) {
 		}
 		limited := b.scope()
 		limited.names = map[string]migrate.Expression{"sender_rate": migrate.Member("rates." + row.Get("name").(string) + ".used")}
-		if e, err := limited.string(m.Value); err == nil {
-			row = row.With("reply", reply(b.step.Do, e))
+		if e, err := limited.compileString(m.Value); err == nil {
+			row = row.With("reply", replyTemplate(b.step.Do, e))
 		}
 	}
 	b.result.Rates = append(b.result.Rates, row)
-	b.quiet = true
+	b.handledElsewhere = true
 	b.note(o, migrate.Taken, "rates")
 	return migrate.Expression{}, nil
 }
 
 // maxDepth limits the nesting of ACLs, as in Exim, and of named host lists.
-const deepest = 20
+const maxDepth = 20
 
 // convertNestedACL returns a condition that the ACL named by o accepts.
-func (b *building) nested(o settings.Option) (migrate.Expression, error) {
+func (b *stepBuilder) convertNestedACL(o settings.Option) (migrate.Expression, error) {
 	name, _, _ := strings.Cut(o.Value, " ")
-	a := b.acl(name)
-	if a == nil || b.depth > deepest {
+	a := b.findACL(name)
+	if a == nil || b.depth > maxDepth {
 		return migrate.Expression{}, fmt.Errorf("the ACL %s does not exist or is recursive", name)
 	}
 	b.depth++
 	defer func() { b.depth-- }()
 	is := migrate.Never()
 	for i := len(a.Statements) - 1; i >= 0; i-- {
-		s := &building{conversion: b.conversion, Statement: a.Statements[i], stage: b.stage, when: migrate.Always(), open: migrate.Always()}
+		s := &stepBuilder{conversion: b.conversion, Statement: a.Statements[i], stage: b.stage, when: migrate.Always(), open: migrate.Always()}
 		for _, said := range s.Said {
-			if modifier, _ := s.modify(said); modifier {
+			if modifier, _ := s.applyModifier(said); modifier {
 				continue
 			}
-			e, err := s.condition(said)
+			e, err := s.convertCondition(said)
 			if err == nil && e.Text == "" {
 				err = fmt.Errorf("the condition %s is supported only in a top-level ACL", said.Name)
 			}
 			if err != nil {
 				return is, fmt.Errorf("the nested ACL %s cannot be converted: %w", name, err)
 			}
-			s.add(said, e)
-			s.took(said, "policy."+b.stage)
+			s.addCondition(said, e)
+			s.noteConverted(said, "policy."+b.stage)
 		}
-		if s.before != nil {
+		if s.beforeEndpass != nil {
 			return is, fmt.Errorf("the nested ACL %s uses endpass, which cannot be converted", name)
 		}
-		b.took(settings.Option{Line: s.Line}, "inlined in the rule that calls the ACL "+name)
+		b.noteConverted(settings.Option{Line: s.Line}, "inlined in the rule that calls the ACL "+name)
 		switch s.Verb {
 		case "accept", "discard":
 			is = migrate.Or(s.when, is)

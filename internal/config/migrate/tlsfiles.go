@@ -11,7 +11,7 @@ import (
 // users can read, so that the configuration loads on this machine.
 func (r *Result) Missing() {
 	tls, _ := r.Sections.Get("tls").(Row)
-	if path := absent(tls); path != "" {
+	if path := firstMissingFile(tls); path != "" {
 		r.Note(Line{File: path, Line: 1, What: "tls", Fate: Stricter, Why: "file not found; the listeners offer neither TLS nor SMTP AUTH until you set tls, listeners[].tls and listeners[].logins"})
 		r.Sections = r.Sections.without("tls")
 		for i, l := range r.Listeners {
@@ -21,10 +21,10 @@ func (r *Result) Missing() {
 	for i, t := range r.Transports {
 		smtp, _ := t.Get("smtp").(Row)
 		tls, _ := smtp.Get("tls").(Row)
-		if path := absent(tls); path != "" {
+		if path := firstMissingFile(tls); path != "" {
 			r.Note(Line{File: path, Line: 1, What: "transports[].smtp.tls", Fate: LeftOut, Why: "file not found; outbound TLS uses the system CA certificates and no client certificate until you set transports[].smtp.tls"})
 			r.Transports[i] = t.without("smtp").With("smtp", smtp.without("tls"))
-		} else if path := exposed(tls); path != "" {
+		} else if path := exposedKeyFile(tls); path != "" {
 			r.Note(Line{File: path, Line: 1, What: "transports[].smtp.tls.key", Fate: LeftOut, Why: "other users can read this private key, so no client certificate is presented to next hops; run chmod 600 on the file, then set transports[].smtp.tls.cert and transports[].smtp.tls.key"})
 			r.Transports[i] = t.without("smtp").With("smtp", smtp.without("tls").With("tls", tls.without("cert", "key")))
 		}
@@ -32,7 +32,7 @@ func (r *Result) Missing() {
 }
 
 // firstMissingFile returns the first absolute path in files that does not exist, or "".
-func absent(files Row) string {
+func firstMissingFile(files Row) string {
 	for _, k := range files {
 		if path, ok := k.Value.(string); ok && strings.HasPrefix(path, "/") && !There(path) {
 			return path
@@ -43,7 +43,7 @@ func absent(files Row) string {
 
 // exposedKeyFile returns the path of the private key in files if other users can read it, or "". Nodes refuse
 // to use such a key.
-func exposed(files Row) string {
+func exposedKeyFile(files Row) string {
 	path, _ := files.Get("key").(string)
 	if info, err := os.Stat(path); err == nil && textfile.Shared(info) {
 		return path
