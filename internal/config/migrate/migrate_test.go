@@ -7,8 +7,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// What is written is read as it was meant, whatever is in it.
-func TestScalars(t *testing.T) {
+// Any string survives being written as YAML and parsed again.
+func TestStringsRoundTripThroughYAML(t *testing.T) {
 	for _, text := range []string{"a", "a b", "a: b", "a:", ":25", "*", "!x", "- a", "a #b", "#a", `"a"`, "'", `a\b`, `a"b'c`, "a,b", "[a]", "{a}", "a\nb", "\tx", "é", "::1", "10:30:59", "${a}", "x ", " x", "=", "|", ">", "%a", "@a", "`a`", "a\x00b", "0.0.0.0/0", "~", "?a", "a=? b=?"} {
 		var back struct {
 			Flow struct{ A []yaml.Node } `yaml:"flow"`
@@ -18,16 +18,16 @@ func TestScalars(t *testing.T) {
 		}
 		r := &Result{Sections: Row{{"flow", Row{{"a", []string{text, "b"}}}}, {"list", []Row{{{"text", text}}}}}}
 		if err := yaml.Unmarshal([]byte(r.Print("x", "")), &back); err != nil {
-			t.Errorf("%q: %v\n%s", text, err, r.Print("x", ""))
+			t.Errorf("cannot parse the YAML written for %q: %v\n%s", text, err, r.Print("x", ""))
 			continue
 		}
 		if len(back.Flow.A) != 2 || back.Flow.A[0].Value != text || back.List[0].Text.Value != text {
-			t.Errorf("%q came back as %q and %q", text, back.Flow.A[0].Value, back.List[0].Text.Value)
+			t.Errorf("wrote %q, but parsed it back as %q (flow style) and %q (list item)", text, back.Flow.A[0].Value, back.List[0].Text.Value)
 		}
 	}
 }
 
-func TestExpressions(t *testing.T) {
+func TestExpressionsAreSimplifiedAndParenthesized(t *testing.T) {
 	a, b, c := Member("a"), Member("b"), Member("c")
 	is := Relation(Member("x.y"), "==", Text("z"))
 	for want, e := range map[string]Expression{
@@ -48,17 +48,17 @@ func TestExpressions(t *testing.T) {
 		`a && x.y != "z" ? b : c`: Choice(And(a, Not(is)), b, c),
 	} {
 		if e.Text != want {
-			t.Errorf("%s, want %s", e.Text, want)
+			t.Errorf("expression = %s, want %s", e.Text, want)
 		}
 	}
 	if got := Join(a, Text(" x "), b).Template(); got != "${a} x ${b}" {
-		t.Errorf("the template is %s", got)
+		t.Errorf("Template() = %s, want ${a} x ${b}", got)
 	}
 }
 
-// After an accept of a list that is not the last the next list goes on; and nothing
-// that would be asked behind a restriction that cannot be said is lost.
-func TestRules(t *testing.T) {
+// An accept in a list other than the last only skips the rest of that list. Steps after a placeholder are
+// still generated.
+func TestOnlyTheLastListAcceptsMail(t *testing.T) {
 	own := Relation(Member("client.ip"), "in", Member("nets.own"))
 	steps := []Step{{Name: "own", If: own, Do: "accept"}, Unsaid("odd", Member("x")), {Name: "rest", Do: "reject"}, {Name: "never", Do: "accept"}}
 	text := func(last bool) string {
@@ -71,17 +71,17 @@ func TestRules(t *testing.T) {
 	if got, want := text(true), `{name: own, if: client.ip in nets.own, do: accept}
 {name: odd, if: x, do: defer, reply: 451 4.7.1 Try again later}
 {name: rest, do: reject}`; got != want {
-		t.Errorf("the last list is\n%s\nwant\n%s", got, want)
+		t.Errorf("Rules(last=true) =\n%s\nwant\n%s", got, want)
 	}
 	if got, want := text(false), `{name: odd, if: "!(client.ip in nets.own) && x", do: defer, reply: 451 4.7.1 Try again later}
 {name: rest, if: "!(client.ip in nets.own)", do: reject}`; got != want {
-		t.Errorf("one before it is\n%s\nwant\n%s", got, want)
+		t.Errorf("Rules(last=false) =\n%s\nwant\n%s", got, want)
 	}
 }
 
-// What the program does not know is taken out of the policy; a refusal that is lost so
-// keeps the mail waiting, first that of its condition, then all.
-func TestFit(t *testing.T) {
+// Rules that fail validation are removed. Unless leaveOut is set, a restriction becomes a deferral: of the
+// mail that matches its condition or, if the condition is invalid too, of all mail.
+func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 	make := func() *Result {
 		return &Result{
 			Stages: Stages{Rcpt: Rules([]Step{
@@ -119,10 +119,10 @@ func TestFit(t *testing.T) {
 		r := make()
 		r.Fit("", leaveOut, check)
 		if _, got, _ := strings.Cut(r.Print("", ""), "every key.\n"); strings.TrimLeft(got, "\n") != want {
-			t.Errorf("%v:\n%s\nwant\n%s", leaveOut, got, want)
+			t.Errorf("leaveOut=%v: configuration is\n%s\nwant\n%s", leaveOut, got, want)
 		}
 		if n := r.Report.Count(Open) + r.Report.Count(Stricter); n != 3 {
-			t.Errorf("%v: %d lines tell of it: %v", leaveOut, n, r.Report)
+			t.Errorf("leaveOut=%v: report has %d open or stricter lines, want 3: %v", leaveOut, n, r.Report)
 		}
 	}
 }

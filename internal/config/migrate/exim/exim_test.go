@@ -13,10 +13,10 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-var update = flag.Bool("update", false, "write the expected files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
-// what a configuration becomes, and what is said of it.
-func TestConvert(t *testing.T) {
+// The generated configuration and the report match the golden files.
+func TestConvertMatchesGoldenFiles(t *testing.T) {
 	path, err := filepath.Abs("testdata/hosting.conf")
 	if err != nil {
 		t.Fatal(err)
@@ -43,12 +43,12 @@ func TestConvert(t *testing.T) {
 			t.Fatal(err)
 		}
 		if text != string(expected) {
-			t.Errorf("%s is not as expected (-update writes it):\n%s", file, text)
+			t.Errorf("%s differs from the golden file (run with -update to rewrite it); got:\n%s", file, text)
 		}
 	}
 }
 
-// TestOptions: main options are read as Exim itself reads them, with macros and all.
+// TestOptions checks that main options, after macro expansion, have the values that exim -bP prints.
 func TestOptions(t *testing.T) {
 	exim := testenv.Program(t, "exim4-daemon-heavy", "exim4")
 	f, err := settings.Read("testdata/hosting.conf")
@@ -60,23 +60,23 @@ func TestOptions(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "exim.conf")
-	text = bytes.ReplaceAll(text, []byte("malware = *"), []byte("condition = no")) // not every Exim knows it
+	text = bytes.ReplaceAll(text, []byte("malware = *"), []byte("condition = no")) // not every Exim build supports it
 	if err := os.WriteFile(path, text, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"primary_hostname", "acl_smtp_rcpt", "tls_certificate", "message_size_limit", "daemon_smtp_ports", "tls_on_connect_ports"} {
 		out, err := exec.CommandContext(t.Context(), exim, "-C", path, "-bP", name).CombinedOutput()
 		if err != nil {
-			t.Fatalf("%s: %v", out, err)
+			t.Fatalf("exim -bP failed: %s: %v", out, err)
 		}
 		_, want, _ := strings.Cut(strings.TrimSpace(string(out)), " = ")
 		if o, _ := settings.Get(f.Main, name); o.Value != want {
-			t.Errorf("%s is %q, Exim says %q", name, o.Value, want)
+			t.Errorf("option %s = %q, but exim -bP prints %q", name, o.Value, want)
 		}
 	}
 }
 
-func TestExpressions(t *testing.T) {
+func TestExpansionsCompileToExpressions(t *testing.T) {
 	c := &conversion{file: &settings.File{}, knownVars: nil}
 	for text, want := range map[string]string{
 		`$local_part@$domain`:                   `rcpt.address`,
@@ -95,17 +95,17 @@ func TestExpressions(t *testing.T) {
 	} {
 		got, err := c.defaultScope().compileString(text)
 		if err != nil || got.Text != want {
-			t.Errorf("%s\nis   %s (%v)\nwant %s", text, got.Text, err, want)
+			t.Errorf("compileString(%s) = %s, %v; want %s", text, got.Text, err, want)
 		}
 	}
 	for _, text := range []string{`${run{/bin/true}}`, `${perl{f}}`, `$spam_bar`, `${if eq{a}`, `${lookup mysql{select 1}}`, `${if match{$domain}{(?=x)}{1}}`} {
 		if got, err := c.defaultScope().compileString(text); err == nil {
-			t.Errorf("%s became %s, and cannot be said", text, got.Text)
+			t.Errorf("compileString(%s) = %s, want an error", text, got.Text)
 		}
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestSyntaxErrorsIncludeTheLocation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "exim.conf")
 	for text, want := range map[string]string{
 		"begin acl\naccept\n":           ":2: cannot parse \"accept\" in the acl section",
@@ -117,13 +117,14 @@ func TestMistakes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Convert(Source{Path: path}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("Convert(%q) = %v, want an error containing %q", text, err, want)
 		}
 	}
 }
 
-// TestMailboxes: appendfile with a file, as Debian's mail_spool has it, goes on writing there.
-func TestMailboxes(t *testing.T) {
+// An appendfile transport with a file option, like Debian's mail_spool, becomes an mbox transport with the
+// same path.
+func TestAppendfileBecomesMbox(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "exim.conf")
 	text := "begin routers\nlocal:\n  driver = accept\n  check_local_user\n  transport = spool\nbegin transports\nspool:\n  driver = appendfile\n  file = /var/mail/$local_part\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -134,13 +135,12 @@ func TestMailboxes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text := r.Print("", ""); !strings.Contains(text, `mbox: {path: '"/var/mail/" + rcpt.local.lowerAscii()'}`) {
-		t.Error(text)
+		t.Errorf("the generated configuration has no mbox transport for /var/mail:\n%s", text)
 	}
 }
 
-// TestDebianNone: with the kind "none" the package's answers do not count, and a file exim4.conf
-// comes before all parts.
-func TestDebianNone(t *testing.T) {
+// The debconf answers are ignored for the configuration type "none", and exim4.conf overrides all other files.
+func TestDebianConfigurationPrecedence(t *testing.T) {
 	folder := t.TempDir()
 	for _, step := range [][3]string{
 		{"exim4.conf.template", ".ifdef DCsmarthost\nprimary_hostname = DCsmarthost\n.else\nprimary_hostname = parts.example\n.endif\n", ""},
@@ -156,7 +156,7 @@ func TestDebianNone(t *testing.T) {
 		}
 		r, err := Convert(Source{Path: filepath.Join(folder, "update-exim4.conf.conf")})
 		if err != nil || r.Sections.Get("hostname") != step[2] {
-			t.Errorf("want %s: %v, %v", step[2], r, err)
+			t.Errorf("want hostname %s, but Convert() = %v, %v", step[2], r, err)
 		}
 	}
 }

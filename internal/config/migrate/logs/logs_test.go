@@ -17,7 +17,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// lines are of the three relays, as they, syslog and journald write them.
+// lines holds log lines of the three MTAs in their native, syslog and journald formats.
 const lines = `Dec 21 10:00:01 hub postfix/smtpd[11]: 4XyZ12abc: client=mx.a.test[203.0.113.9]
 Dec 21 10:00:01 hub postfix/smtpd[11]: 4XyZ12abc: reject: RCPT from mx.a.test[203.0.113.9]: 550 5.1.1 <no@ours.test>: Recipient address rejected: User unknown; from=<joe@a.test> to=<no@ours.test> proto=ESMTP helo=<mx>
 Dec 21 10:00:01 hub postfix/qmgr[12]: 4XyZ12abc: from=<joe@a.test>, size=900, nrcpt=2 (queue active)
@@ -52,7 +52,7 @@ SYSLOG_IDENTIFIER=postfix/smtpd
 
 `
 
-// want is what they tell.
+// want is the expected summary of lines.
 const want = `203.0.113.9/mx.a.test/mx/ joe@a.test>no@ours.test(no@ours.test) refused 550
 203.0.113.9/mx.a.test// joe@a.test>ann@home.test(info@ours.test) at isp.test:25
 203.0.113.9/mx.a.test// joe@a.test>ben@ours.test(ben@ours.test) at : failed
@@ -76,7 +76,7 @@ message of 3
 1 headless
 `
 
-// summary is what a file tells.
+// summary passes text to Read as a log file and returns one line for each visitor call.
 func summary(t *testing.T, text []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "mail.log.1")
@@ -109,17 +109,17 @@ func summary(t *testing.T, text []byte) string {
 	return b.String()
 }
 
-func TestRead(t *testing.T) {
+func TestReadParsesAllLogFormats(t *testing.T) {
 	if got := summary(t, []byte(lines)); got != want {
-		t.Errorf("got\n%s\nwant\n%s", got, want)
+		t.Errorf("summary of the log =\n%s\nwant\n%s", got, want)
 	}
 	if got := summary(t, []byte("\ufeff"+strings.ReplaceAll(lines, "\n", "\r\n"))); got != want {
-		t.Errorf("as Windows saves it\n%s\nwant\n%s", got, want)
+		t.Errorf("summary of the log with a BOM and CRLF line endings =\n%s\nwant\n%s", got, want)
 	}
 }
 
-// TestCompressed: logs are read as logrotate has packed them, whatever they are called.
-func TestCompressed(t *testing.T) {
+// Compression is detected from the content, regardless of the file name.
+func TestReadDecompressesLogs(t *testing.T) {
 	for name, pack := range map[string]func(io.Writer) (io.WriteCloser, error){
 		"gzip": func(w io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(w), nil },
 		"zstd": func(w io.Writer) (io.WriteCloser, error) { return zstd.NewWriter(w) },
@@ -137,7 +137,7 @@ func TestCompressed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := summary(t, b.Bytes()); got != want {
-			t.Errorf("%s: got\n%s", name, got)
+			t.Errorf("summary of the %s log =\n%s\nwant\n%s", name, got, want)
 		}
 	}
 	cmd := exec.Command(testenv.Program(t, "bzip2", "bzip2"))
@@ -147,6 +147,6 @@ func TestCompressed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := summary(t, packed); got != want {
-		t.Errorf("bzip2: got\n%s", got)
+		t.Errorf("summary of the bzip2 log =\n%s\nwant\n%s", got, want)
 	}
 }

@@ -13,10 +13,10 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-var update = flag.Bool("update", false, "write the expected files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // what a configuration becomes, and what is said of it.
-func TestConvert(t *testing.T) {
+func TestConvertMatchesGoldenFiles(t *testing.T) {
 	for _, name := range []string{"border", "office"} {
 		t.Run(name, func(t *testing.T) {
 			folder, err := filepath.Abs(filepath.Join("testdata", name))
@@ -106,7 +106,7 @@ func TestPostconf(t *testing.T) {
 	}
 }
 
-func TestExpand(t *testing.T) {
+func TestParameterReferencesAreExpanded(t *testing.T) {
 	p := &parameters{set: map[string]setting{"a": {text: "x"}, "b": {text: "${a}y"}, "empty": {}}}
 	for text, want := range map[string]string{
 		"$a-$b":                   "x-xy",
@@ -127,7 +127,7 @@ func TestExpand(t *testing.T) {
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestSyntaxErrorsIncludeTheLine(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "main.cf")
 	for text, want := range map[string]string{
 		"myhostname = a.example\nrelayhost\n": ":2: cannot parse \"relayhost\"",
@@ -142,8 +142,8 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-// TestMilters: one without an address that can be read is named, since mail comes in without it.
-func TestMilters(t *testing.T) {
+// TestUnparsableMilterIsReported: one without an address that can be read is named, since mail comes in without it.
+func TestUnparsableMilterIsReported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "main.cf")
 	if err := os.WriteFile(path, []byte("smtpd_milters = inet:8893, 127.0.0.1:8891\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -160,8 +160,8 @@ func TestMilters(t *testing.T) {
 	}
 }
 
-// TestAccounts: who has an account keeps the mailbox in which the command mail looks.
-func TestAccounts(t *testing.T) {
+// TestLocalAccountsKeepTheirMailboxes: who has an account keeps the mailbox in which the command mail looks.
+func TestLocalAccountsKeepTheirMailboxes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "main.cf")
 	if err := os.WriteFile(path, []byte("mydestination = mail.corp.example\nalias_maps =\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -178,9 +178,9 @@ func TestAccounts(t *testing.T) {
 	}
 }
 
-// TestDatabases: a table in a database becomes a lookup with parameters, unless the key
+// TestSQLTablesUseBindParameters: a table in a database becomes a lookup with parameters, unless the key
 // stands outside quotes.
-func TestDatabases(t *testing.T) {
+func TestSQLTablesUseBindParameters(t *testing.T) {
 	folder := t.TempDir()
 	c := &conversion{main: &parameters{set: map[string]setting{"queue_directory": {text: folder}}}}
 	for text, want := range map[string]string{
