@@ -14,15 +14,15 @@ import (
 	"quorumta/mail"
 )
 
-// An account may have several names: bob and bob@corp.example, where who checks its password looks at
-// the name alone. Whichever an operator writes, client.login is the same. So comparisons and tables
-// see all names. No expression can name these two.
+// An account may have several names, such as bob and bob@corp.example if the authentication backend ignores
+// the domain. client.login must match whichever name an operator writes, so comparisons and table lookups are
+// rewritten to use all of them. These two identifiers are internal: no expression can refer to them.
 const (
 	clientLogins = "@client.logins"
 	isLogin      = "@is_login"
 )
 
-// accounts declare what rewritten expressions need.
+// loginOptions declares the variable and the function that rewritten client.login comparisons use.
 func accounts() []cel.EnvOption {
 	return []cel.EnvOption{
 		cel.Variable(clientLogins, cel.ListType(cel.StringType)),
@@ -30,7 +30,7 @@ func accounts() []cel.EnvOption {
 	}
 }
 
-// logins are all names of the client's account.
+// logins returns all names of the client's account.
 func (f *Facts) logins() []string {
 	if len(f.Logins) == 0 {
 		return []string{f.Login}
@@ -38,7 +38,7 @@ func (f *Facts) logins() []string {
 	return f.Logins
 }
 
-// anyLogin reports whether one of the names is a text, or is in a list.
+// anyLogin reports whether one of names equals other or, if other is a container, is in it.
 func anyLogin(names, other ref.Val) ref.Val {
 	for it := names.(traits.Lister).Iterator(); it.HasNext() == types.True; {
 		name := it.Next()
@@ -60,8 +60,8 @@ func isClientLogin(e ast.Expr) bool {
 	return e.Kind() == ast.IdentKind && e.AsIdent() == "client.login"
 }
 
-// compareLogin has a comparison with client.login see all names, and reports whether e is one. With ""
-// it only asks whether somebody has logged in.
+// rewriteLoginComparison rewrites a comparison with client.login to use all names of the account, and reports
+// whether it did. A comparison with "" only tests whether the client has authenticated, and is left alone.
 func compareLogin(ctx *cel.OptimizerContext, e ast.Expr) bool {
 	call := e.AsCall()
 	login, other := call.Args()[0], call.Args()[1]
@@ -82,7 +82,8 @@ func compareLogin(ctx *cel.OptimizerContext, e ast.Expr) bool {
 	return true
 }
 
-// loginKeys has a table asked for all names, and reports whether client.login is among its keys.
+// rewriteLoginKeys replaces client.login in a lookup key with all names of the account, and reports whether it
+// occurred.
 func loginKeys(ctx *cel.OptimizerContext, key ast.Expr) bool {
 	if isClientLogin(key) {
 		key.SetKindCase(ctx.NewIdent(clientLogins))

@@ -11,17 +11,18 @@ import (
 	"quorumta/mail"
 )
 
-// AddressFacts is what expressions see that rewrite addresses: address, address.local,
-// address.domain and address.address, and of the Facts what is the same for all
-// recipients of a message: client, sender, message.size and message.report, and vars.
+// AddressFacts holds the variables of address rewriting expressions: address, address.local, address.domain
+// and address.address, plus those of Facts that are the same for all recipients of a message: client, sender,
+// message.size, message.report and vars.
 type AddressFacts struct {
 	*Facts
 	Address mail.Address
-	// quick is the memory of forQuick.
+	// quick is the storage that forQuick reuses.
 	quick Facts
 }
 
-// forQuick are the facts as quickTextFact wants them.
+// forQuick returns the facts for the fast path, with the address in Rcpt, where quickStringVariable expects
+// it.
 func (f *AddressFacts) forQuick() *Facts {
 	if f.quick = (Facts{}); f.Facts != nil {
 		f.quick = *f.Facts
@@ -34,8 +35,8 @@ func (f *AddressFacts) forQuick() *Facts {
 // concurrent use.
 type AddressCondition struct{ condition *Condition }
 
-// AddressCondition compiles a condition about an address; the empty one is
-// always true. The error is as that of Condition.
+// AddressCondition compiles a condition on an address. The empty condition is always true. Errors are as for
+// Condition.
 func (e *Env) AddressCondition(expr string) (*AddressCondition, error) {
 	c, err := e.addresses.condition(expr, nil)
 	if err != nil {
@@ -44,7 +45,7 @@ func (e *Env) AddressCondition(expr string) (*AddressCondition, error) {
 	return &AddressCondition{c}, nil
 }
 
-// Eval evaluates the condition; an error is never to be taken for false.
+// Eval evaluates the condition. Callers must never treat an error as false.
 func (c *AddressCondition) Eval(f *AddressFacts) (bool, error) {
 	if quick := c.condition.quick; quick != nil {
 		if holds, ok := quick(f.forQuick()); ok {
@@ -61,8 +62,7 @@ type AddressText struct {
 	texts
 }
 
-// AddressText compiles an expression whose result is a string. The error is as
-// that of Text.
+// AddressText compiles an expression over AddressFacts that returns a string. Errors are as for Text.
 func (e *Env) AddressText(expr string) (*AddressText, error) {
 	programs, err := e.addresses.texts(expr, nil)
 	if err != nil {
@@ -71,14 +71,12 @@ func (e *Env) AddressText(expr string) (*AddressText, error) {
 	return &AddressText{source: expr, texts: programs}, nil
 }
 
-// Eval evaluates the expression; an error is a run-time failure, as that of
-// Text.
+// Eval evaluates the expression. Errors are as for Text.Eval.
 func (t *AddressText) Eval(f *AddressFacts) (string, error) {
 	return evaluate(t.program, t.source, (*addressActivation)(f))
 }
 
-// Marked evaluates the expression with what comes from facts marked, as that of
-// Text.
+// Marked evaluates the expression with taint markers on untrusted input, like Text.Marked.
 func (t *AddressText) Marked(f *AddressFacts) (string, error) {
 	if t.quick != nil && t.quick.empty(f.forQuick()) {
 		return "", nil
@@ -86,7 +84,7 @@ func (t *AddressText) Marked(f *AddressFacts) (string, error) {
 	return evaluate(t.marking, t.source, (*addressActivation)(f))
 }
 
-// addressVariables are the names of AddressFacts.
+// addressVariables returns the variables that AddressFacts provides.
 func addressVariables() []variable {
 	list := []variable{
 		{"address", cel.StringType},

@@ -17,12 +17,11 @@ import (
 	"quorumta/mail"
 )
 
-// What takes its time is asked only where the answer hangs on it, in whatever order an
-// expression is written. It is unknown to the interpreter first, which says then either
-// the result, or what that waits for. The first of these is asked, and the expression is
-// evaluated again, until there is a result.
+// Slow queries run only if the result depends on them, whatever the order of the operands. Their values start
+// out unknown to the interpreter, which returns either the result or the unknowns that it needs. The first of
+// those is resolved and the expression is evaluated again, until there is a result.
 
-// What can be asked, as expressions name it.
+// The kinds of query, named as in expressions.
 const (
 	askName    = "client.name"
 	askKnown   = "rcpt.known"
@@ -34,7 +33,7 @@ const (
 	askGet     = "get"
 )
 
-// mostQuestions bounds what one expression asks for.
+// maxQueries limits the slow queries of one evaluation.
 const mostQuestions = 100
 
 var (
@@ -42,11 +41,11 @@ var (
 	errNobody    = errors.New("this lookup is not available in this context")
 )
 
-// question is what an answer is remembered for: what is asked, of which table or list,
-// about what.
+// query is the cache key of a result: the kind of query, the table, list or service that answers it, and the
+// key.
 type question struct{ what, of, key string }
 
-// String is the question as an expression asks it.
+// String formats the query in the syntax of expressions.
 func (q question) String() string {
 	key, _, _ := strings.Cut(q.key, "\x00")
 	switch q.what {
@@ -70,7 +69,7 @@ func (q question) String() string {
 	return q.what
 }
 
-// answer is what was said: a text, yes or no, or what an expression sees.
+// queryResult is the result of a query: a string, a boolean or a CEL value, depending on its kind.
 type answer struct {
 	text  string
 	yes   bool
@@ -78,21 +77,21 @@ type answer struct {
 	err   error
 }
 
-// asking shows an expression its facts, and what tables and others say. It lives as
-// long as an evaluation.
+// resolver is the CEL activation that adds tables and slow queries to an expression's variables. It lasts for
+// one evaluation.
 type asking struct {
 	cel.Activation
 	env *Env
-	// facts are nil where the expression is about no mail, inquiry where the facts
-	// have none, until something is asked.
+	// facts is nil if the expression is not about a mail transaction. If facts has no Inquiry, inquiry is nil
+	// until the first slow query.
 	facts   *Facts
 	inquiry *Inquiry
-	// open are the questions that the interpreter has met without an answer; each is
-	// known to it by its place, from 1.
+	// pending lists the unresolved queries that the interpreter has reached. The ID of a CEL unknown is its
+	// position here, counting from 1.
 	open []question
 }
 
-// factsOf are the facts of mail that an expression sees; nil for others.
+// factsOf returns the Facts behind an activation, or nil if it has none.
 func factsOf(vars cel.Activation) *Facts {
 	switch f := vars.(type) {
 	case *activation:
@@ -107,7 +106,7 @@ func factsOf(vars cel.Activation) *Facts {
 	return nil
 }
 
-// evaluate runs a program whose condition may need lookups.
+// evalWithLookups runs the program repeatedly, resolving one pending query each time, until it has a result.
 func (p *program) evaluate(vars cel.Activation) (ref.Val, error) {
 	a := asking{Activation: vars, env: p.env, facts: factsOf(vars)}
 	if a.facts != nil {
@@ -128,7 +127,7 @@ func (p *program) evaluate(vars cel.Activation) (ref.Val, error) {
 	return nil, errQuestions
 }
 
-// needsLookup reports whether an expression may ask.
+// needsLookup reports whether e refers to a table or a slow query.
 func needsLookup(e ast.Expr) bool {
 	found := false
 	ast.PreOrderVisit(e, ast.NewExprVisitor(func(e ast.Expr) {
@@ -144,7 +143,8 @@ func needsLookup(e ast.Expr) bool {
 	return found
 }
 
-// lookUp is what is known of a question; unknown is not nil where that is nothing yet.
+// cachedResult returns the cached result of q. If there is none, it adds q to the pending queries and returns
+// a CEL unknown.
 func (a *asking) lookUp(q question) (known answer, unknown ref.Val) {
 	if a.inquiry != nil {
 		if x, ok := a.inquiry.answers[q]; ok {
@@ -155,7 +155,7 @@ func (a *asking) lookUp(q question) (known answer, unknown ref.Val) {
 	return answer{}, types.NewUnknown(int64(len(a.open)), nil)
 }
 
-// value is what an expression sees of an answer.
+// value returns the result of q converted to a CEL value, or a CEL unknown or error.
 func (a *asking) value(q question, of func(answer) ref.Val) ref.Val {
 	x, unknown := a.lookUp(q)
 	switch {
@@ -195,8 +195,8 @@ func (a *asking) ResolveName(name string) (any, bool) {
 	return a.Activation.ResolveName(name)
 }
 
-// aboutRecipient is the question whether routers know the recipient. They may look at
-// what rules have set.
+// recipientQuery returns the query whether the routers accept the recipient. The key includes the variables
+// that rules have set, because routers can read them.
 func (a *asking) aboutRecipient() question {
 	key := a.facts.Rcpt.String()
 	for _, v := range a.facts.Vars {
@@ -218,8 +218,8 @@ func (a *asking) ResolveFunction(name string) (functions.LateBoundOp, bool) {
 	return nil, false
 }
 
-// takesMail is dns.takes_mail of a domain or an address. The null sender has no domain
-// to be asked for, and an address literal none in the DNS.
+// takesMail implements dns.takes_mail for a domain or an address. It is true without a query for the null
+// sender and for address literals, which have no domain in the DNS.
 func (a *asking) takesMail(_ string, args ...ref.Val) ref.Val {
 	domain := string(args[0].(types.String))
 	domain = domain[strings.LastIndexByte(domain, '@')+1:]
@@ -229,7 +229,7 @@ func (a *asking) takesMail(_ string, args ...ref.Val) ref.Val {
 	return a.value(question{what: askMail, key: domain}, yes)
 }
 
-// listed is dnsbl of a zone, and an address or a domain.
+// dnsbl implements dnsbl(zone, key) for an IP address or a domain.
 func (a *asking) listed(_ string, args ...ref.Val) ref.Val {
 	key := keyOf(args[1])
 	if key == "" {
@@ -238,7 +238,7 @@ func (a *asking) listed(_ string, args ...ref.Val) ref.Val {
 	return a.value(question{askListed, string(args[0].(types.String)), key}, text)
 }
 
-// keyOf is a text or an address as a key, "" where there is none.
+// keyOf converts a string or an IP address to a lookup key. It returns "" for any other value.
 func keyOf(v ref.Val) string {
 	switch v := v.(type) {
 	case types.String:
@@ -251,7 +251,7 @@ func keyOf(v ref.Val) string {
 	return ""
 }
 
-// find asks whoever knows.
+// execute runs q against its source or, during replay, reads its recorded result.
 func (a *asking) find(ctx context.Context, q question) (x answer) {
 	s := &a.inquiry.sources
 	if s.Past != nil && q.outside() {

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// freeCost is the estimated cost up to which an expression runs unmetered,
-	// in CEL's units: some tens of microseconds at worst.
+	// maxUnmeteredCost is the estimated cost, in CEL's units, up to which an expression runs without a cost
+	// limit: some tens of microseconds at worst.
 	freeCost = 20_000
-	// maxCost stops a metered expression: some milliseconds.
+	// maxCost aborts a metered expression after some milliseconds.
 	maxCost = 1_000_000
-	// textSize is the longest text a variable is taken to have when costs are
-	// estimated: an address has at most 254 octets, a host name 255.
+	// textSize is the string length that cost estimates assume: an address has at most 254 octets, a host name
+	// 255.
 	textSize = 256
-	// listSize is the longest list a variable is taken to have.
+	// listSize is the list length that cost estimates assume.
 	listSize = 1000
 )
 
@@ -31,7 +31,7 @@ const (
 type Condition struct {
 	source  string
 	program *program // nil for the empty expression
-	// quick answers without the interpreter where it can; nil where it never does.
+	// quick is the fast path that avoids the interpreter, or nil if the expression has none.
 	quick quickBool
 }
 
@@ -39,11 +39,11 @@ type Condition struct {
 type program struct {
 	cel cel.Program
 	env *Env
-	// asks: it may ask a table, or for what takes its time.
+	// hasLookups reports whether the expression refers to a table or a slow query.
 	asks bool
 }
 
-// eval evaluates over the facts of an expression's kind.
+// eval runs the program with the given variables.
 func (p *program) eval(vars cel.Activation) (ref.Val, error) {
 	if p.asks {
 		return p.evaluate(vars)
@@ -52,16 +52,17 @@ func (p *program) eval(vars cel.Activation) (ref.Val, error) {
 	return value, err
 }
 
-// Condition compiles an expression; the empty one is always true. The error is
-// a Faults: line and column within the expression and what was expected.
-// Where groups are given, as "sender" and "rcpt", only names of these are known, and
-// what is named by the operator or by rules. "asked" stands for what only rules of the
-// policy can ask: rcpt.known, rcpt.refusal, dns.takes_mail and dnsbl.
+// Condition compiles a boolean expression. The empty expression is always true. The error is a Faults, with
+// positions within the expression.
+//
+// If groups are given, such as "sender" and "rcpt", the expression may use only variables of those groups and
+// names defined by the configuration or by rules. The group "asked" allows the queries that are reserved for
+// policy rules, such as rcpt.known, rcpt.refusal, dns.takes_mail and dnsbl.
 func (e *Env) Condition(expr string, groups ...string) (*Condition, error) {
 	return e.conditions.condition(expr, groups)
 }
 
-// String is the expression as it was written.
+// String returns the source of the expression.
 func (c *Condition) String() string {
 	if c == nil {
 		return ""
@@ -69,8 +70,8 @@ func (c *Condition) String() string {
 	return c.source
 }
 
-// Eval evaluates the condition. An error is a run-time failure, which is never
-// to be taken for false (451 4.3.5).
+// Eval evaluates the condition. An error is a run-time failure (451 4.3.5), which callers must never treat as
+// false.
 func (c *Condition) Eval(f *Facts) (bool, error) {
 	if c != nil && c.quick != nil {
 		if holds, ok := c.quick(f); ok {
@@ -80,6 +81,7 @@ func (c *Condition) Eval(f *Facts) (bool, error) {
 	return c.eval((*activation)(f))
 }
 
+// eval evaluates the condition with the interpreter.
 func (c *Condition) eval(vars cel.Activation) (bool, error) {
 	if c == nil || c.program == nil {
 		return true, nil
@@ -95,6 +97,7 @@ func (c *Condition) eval(vars cel.Activation) (bool, error) {
 	return bool(result), nil
 }
 
+// compileCondition compiles a boolean expression in this scope.
 func (s scope) condition(expr string, groups []string) (*Condition, error) {
 	c := &Condition{source: expr}
 	if strings.TrimSpace(expr) == "" {
@@ -109,10 +112,10 @@ func (s scope) condition(expr string, groups []string) (*Condition, error) {
 	return c, err
 }
 
-// check reads an expression whose result has the type, nil for any. The error is a
-// Faults.
+// check parses and type-checks an expression, and normalizes its comparisons. The result must have type want,
+// unless that is nil. The error is a Faults.
 func (s scope) check(expr string, groups []string, want *cel.Type) (*cel.Ast, error) {
-	expr = string(textfile.Unquoted([]byte(expr))) // it may be pasted from a page
+	expr = string(textfile.Unquoted([]byte(expr))) // it may have been pasted from a web page
 	parsed, issues := s.env.Parse(expr)
 	if issues.Err() != nil {
 		return nil, faultsOf(expr, issues)
@@ -130,7 +133,7 @@ func (s scope) check(expr string, groups []string, want *cel.Type) (*cel.Ast, er
 	return s.respell(expr, checked)
 }
 
-// program makes one of a checked expression.
+// compileProgram builds the program for a checked expression, with a cost limit unless it is provably cheap.
 func (s scope) program(checked *cel.Ast) (*program, error) {
 	options := []cel.ProgramOption{cel.EvalOptions(cel.OptOptimize)}
 	if !s.cheap(checked) {
@@ -143,14 +146,14 @@ func (s scope) program(checked *cel.Ast) (*program, error) {
 	return &program{p, s.of, needsLookup(checked.NativeRep().Expr())}, nil
 }
 
-// cheap reports whether the expression provably costs little, so that metering
-// it, which doubles its time, can be spared.
+// isCheap reports whether the estimated cost is low enough to skip metering, which doubles the evaluation
+// time.
 func (s scope) cheap(checked *cel.Ast) bool {
 	estimate, err := s.env.EstimateCost(checked, sizes{})
 	return err == nil && estimate.Max <= freeCost
 }
 
-// sizes tells the cost estimate how long variables get.
+// sizeEstimator gives CEL's cost estimate the assumed sizes of variables and the costs of our functions.
 type sizes struct{}
 
 // EstimateSize implements cost.Estimator.

@@ -16,55 +16,53 @@ import (
 	"quorumta/mail/parts"
 )
 
-// Content is what conditions see once the content of a message is here. Each function is
-// called once for a message at most, and only where an answer hangs on it; nil where there
-// is nobody to ask. An error is that of the expression: errors.Is tells
-// parts.ErrMalformed, for which the message is refused for good.
+// Content provides the variables that are available once the message content has been received. Each function
+// is called at most once per message, and only if a result depends on it. It is nil if the value is
+// unavailable. Its error becomes the expression's error. If that matches parts.ErrMalformed, the message is
+// rejected permanently.
 type Content struct {
-	// Fields are those of the header, "Name: value" each, unfolded: fields.
+	// Fields returns the unfolded header fields as "Name: value", for the variable fields.
 	Fields func() ([]string, error)
-	// Parts are those of the message, and the files in its zip archives: parts.
+	// Parts returns the MIME parts and the files in zip attachments, for the variable parts.
 	Parts func() ([]parts.Part, error)
-	// Longest is the length of the longest line in octets: message.longest_line.
+	// Longest returns the length of the longest line in octets, for message.longest_line.
 	Longest func() (int, error)
-	// Filters are what filters have found, by their names: filters.NAME.score and .found.
-	// One that is not there has found nothing.
+	// Filters holds the results of content filters by name, for filters.NAME.score and .found. A missing
+	// filter has found nothing.
 	Filters map[string]Found
-	// SPF, DKIM and DMARC are spf.result; dkim.domains, whose signatures hold; and
+	// SPF, DKIM and DMARC return spf.result, dkim.domains (the domains with valid signatures) and
 	// dmarc.result.
 	SPF   func() (string, error)
 	DKIM  func() ([]string, error)
 	DMARC func() (string, error)
-	// Wanted is what the author's domain wants done with mail that fails: dmarc.policy.
+	// Wanted returns the DMARC policy of the author's domain, for dmarc.policy.
 	Wanted func() (string, error)
 }
 
-// Found is what a filter has found: a score, and a virus's name or a scanner's words.
+// Found is the result of a content filter: a score, and a virus name or the scanner's description.
 type Found struct {
 	Score float64
 	Found string
 }
 
-// Connection is a client's, as policy services are told of it.
+// Connection describes a client connection for policy services.
 type Connection struct {
-	// Port is the client's, and Server where it has connected to; zero where the listener
+	// Port is the client's port, and Server the address that it connected to. Both are zero if the listener
 	// has no ports.
 	Port   uint16
 	Server netip.AddrPort
-	// Old: it has said HELO instead of EHLO.
+	// Old reports that the client sent HELO instead of EHLO.
 	Old bool
-	// TLS is the version, as "TLSv1.3", with its Cipher; "" in the clear.
+	// TLS is the protocol version, such as "TLSv1.3", and Cipher the cipher suite. Both are "" without TLS.
 	TLS, Cipher string
-	// Mechanism is that of the login, "" for none. Author is whom AUTH at MAIL names.
+	// Mechanism is the SASL mechanism, or "". Author is the AUTH parameter of MAIL.
 	Mechanism, Author string
-	// Issuer has signed the client's certificate, where somebody whom the listener trusts vouches
-	// for it. Fingerprint and Key are the SHA-256 of any certificate and of its public key, as
-	// "AB:CD:…".
+	// Issuer is the issuer of the client certificate, if the listener trusts it. Fingerprint and Key are the
+	// SHA-256 hashes of the certificate, trusted or not, and of its public key, as "AB:CD:…".
 	Issuer, Fingerprint, Key string
 }
 
-// ContentOf has conditions see a message, which is read from its beginning when the first of
-// them asks for it, and then no more.
+// ContentOf returns a Content that opens and parses the message once, when an expression first needs it.
 func ContentOf(open func() (io.Reader, error)) *Content {
 	var summary *parts.Summary
 	var err error
@@ -87,7 +85,7 @@ func ContentOf(open func() (io.Reader, error)) *Content {
 	}
 }
 
-// What can be asked about the mail itself, as expressions name it.
+// The kinds of query about the message or transaction, named as in expressions.
 const (
 	askFields   = "fields"
 	askParts    = "parts"
@@ -99,23 +97,23 @@ const (
 	askVerified = "rcpt.verified"
 	askSender   = "sender.verified"
 	askService  = "policy_service"
-	// askUsed is rates.NAME.used.
+	// queryRateUsed is the query for rates.NAME.used.
 	askUsed = "rates"
 )
 
-// ContentFacts are the groups of names that rules see which are asked once the content is
-// here, for Env.Condition and its like.
+// ContentFacts returns the variable groups of rules that run after the content is received, for Env.Condition
+// and similar methods.
 func ContentFacts() []string {
 	return append([]string{"client", "sender", "rcpt", "message", "spf", "asked"}, contentGroups...)
 }
 
-// contentGroups are the names for which there has to be content.
+// contentGroups lists the variables and groups that require the message content.
 var contentGroups = []string{"from", "header", askFields, askParts, askLongest, "filters", "dkim", "dmarc"}
 
-// partType is what CEL takes a part for.
+// partType is the CEL type of a MIME part.
 var partType = cel.ObjectType("parts.Part")
 
-// askedVariables are the names of what is asked about the mail itself.
+// lazyVariables lists the variables about the message that are resolved on demand.
 var askedVariables = []variable{
 	{askFields, cel.ListType(cel.StringType)},
 	{askParts, cel.ListType(partType)},
@@ -128,7 +126,7 @@ var askedVariables = []variable{
 	{askSender, cel.BoolType},
 }
 
-// measured are the names of what filters find and rates count.
+// filterAndRateVariables returns the variables for the configured filters and rate limits.
 func measured(n Names) (list []variable) {
 	for _, name := range n.Filters {
 		list = append(list, variable{"filters." + name + ".score", cel.DoubleType}, variable{"filters." + name + ".found", cel.StringType})
@@ -139,7 +137,7 @@ func measured(n Names) (list []variable) {
 	return list
 }
 
-// found is filters.NAME.score or filters.NAME.found.
+// filterResult returns the value of filters.NAME.score or filters.NAME.found.
 func (f *Facts) found(name string) (any, bool) {
 	filter, what, ok := strings.Cut(strings.TrimPrefix(name, "filters."), ".")
 	if !ok {
@@ -155,12 +153,12 @@ func (f *Facts) found(name string) (any, bool) {
 	return types.String(x.Found), true
 }
 
-// aboutMail reports whether a name asks about the mail itself.
+// isLazyVariable reports whether name is in lazyVariables or is a rate limit variable.
 func aboutMail(name string) bool {
 	return strings.HasPrefix(name, askUsed+".") || slices.ContainsFunc(askedVariables, func(v variable) bool { return v.name == name })
 }
 
-// questionOf is what such a name asks.
+// variableQuery returns the query that resolves a lazy variable.
 func (a *asking) questionOf(name string) question {
 	if rate, ok := strings.CutPrefix(name, askUsed+"."); ok {
 		return question{askUsed, strings.TrimSuffix(rate, ".used"), a.aboutRecipient().key}
@@ -171,8 +169,8 @@ func (a *asking) questionOf(name string) question {
 	return question{what: name}
 }
 
-// service is policy_service of an address. It may say something else once the content is
-// here.
+// policyService implements policy_service(address). Results are cached separately before and after the content
+// is received, because they may differ.
 func (a *asking) service(_ string, args ...ref.Val) ref.Val {
 	if a.facts == nil {
 		return types.WrapErr(errNobody)
@@ -186,7 +184,7 @@ func (a *asking) service(_ string, args ...ref.Val) ref.Val {
 
 func given(x answer) ref.Val { return x.value }
 
-// resolveFact answers a question about the mail itself.
+// resolveFact runs a query about the message, its sender or recipient, a policy service or a rate limit.
 func (a *asking) resolveFact(ctx context.Context, q question) (ref.Val, error) {
 	s, c := &a.inquiry.sources, a.facts.Content
 	if c == nil {
@@ -226,13 +224,16 @@ func (a *asking) resolveFact(ctx context.Context, q question) (ref.Val, error) {
 	return nil, errNobody
 }
 
+// stringValue converts a function's string result to a CEL value.
 func textOf(text string, err error) (ref.Val, error) { return types.String(text), err }
 
+// listValueOf converts a function's string list result to a CEL value.
 func listOf(texts []string, err error) (ref.Val, error) {
 	return types.NewStringList(types.DefaultTypeAdapter, texts), err
 }
 
-// describe is what was said, for people.
+// formatForTrace formats a query result for display. A list whose elements cannot be formatted is shown as its
+// length.
 func describe(value ref.Val) string {
 	text, err := writeOut(value)
 	if list, ok := value.(traits.Lister); ok && err != nil {

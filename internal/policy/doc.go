@@ -1,16 +1,15 @@
-// Package policy evaluates CEL conditions over what is known of a client, a
-// sender, a recipient and a message, and decides by ordered rules.
+// Package policy compiles and evaluates the CEL expressions of policy rules, over variables that describe a
+// client, a sender, a recipient and a message.
 //
-// Conditions are typed and bounded. A misspelt name, a wrong type or a result
-// that is not a bool is found when the condition is compiled, with its line
-// and column. What cannot be shown then to be cheap is metered when it runs.
-// A run-time error is an error, never "false". A Text is an expression over the
-// same facts whose result is a text: a path, a host name, a header.
+// Expressions are typed and bounded. A misspelled name or a wrong type is reported at compile time, with its
+// line and column. An expression that is not provably cheap runs with a cost limit. A run-time error is an
+// error, never "false". A Condition returns a boolean, and a Text a string such as a path, a host name or a
+// header.
 //
-// What nets, lists and tables stand for is bound to their names after expressions are
-// compiled, and changes while these are evaluated: tables are read again.
+// Networks, lists and tables are bound to their names after compilation, and may be rebound during evaluation
+// when tables are reloaded. An Env and its compiled expressions are safe for concurrent use.
 //
-// What takes its time, as the DNS, is asked only where the rest of an expression leaves
-// the answer open (Inquiry). Most conditions of a policy are evaluated without CEL's
-// interpreter, with the same answer.
+// Slow queries, such as DNS lookups, run only if the rest of an expression leaves the result open. An Inquiry,
+// which belongs to one goroutine, caches them. Most conditions take a fast path that gives the same result
+// without CEL's interpreter.
 package policy

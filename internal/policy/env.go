@@ -24,49 +24,46 @@ import (
 const (
 	// maxExpression is the longest expression, in code points.
 	maxExpression = 8 << 10
-	// maxDepth is how deep expressions nest.
+	// maxDepth limits the nesting of expressions.
 	maxDepth = 50
 )
 
-// Env holds the nets, lists and tables that expressions may name; safe for
-// concurrent use.
+// Env holds the networks, lists and tables that expressions can refer to. It is safe for concurrent use.
 type Env struct {
 	nets    map[string]*binding[NetSet]
 	lists   map[string]*binding[NameSet]
 	lookups map[string]*binding[Table]
-	// hostname is the constant of that name.
+	// hostname is the value of the constant hostname.
 	hostname string
-	// lookupType is what CEL takes lookups.NAME for.
+	// lookupType is the CEL type of lookups.NAME.
 	lookupType *cel.Type
-	// conditions is the environment of Condition, messages that of
-	// MessageCondition, reports that of ReportCondition, sites that of
-	// SiteCondition, addresses that of AddressCondition and AddressText.
+	// The scopes of Condition, MessageCondition, ReportCondition and SiteCondition, and of AddressCondition
+	// and AddressText.
 	conditions, messages, reports, sites, addresses scope
 
 	outages outages
 }
 
-// scope is a CEL environment and the names that it knows.
+// scope is a CEL environment and the names declared in it.
 type scope struct {
 	env   *cel.Env
 	of    *Env
 	names []string
-	// content are groups of names for which the message's content is read: they
-	// are known only to expressions that say so.
+	// content lists the groups that require the message content. An expression can use them only if it is
+	// compiled with those groups.
 	content []string
 }
 
-// identifier is a name that can stand after "nets."; one with a dash stands there in
-// backticks.
+// identifier matches a name that can follow "nets.". Expressions put a name with a dash in backticks.
 var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_-]*$`)
 
-// reserved are the words that CEL keeps for itself.
+// reserved lists CEL's reserved words.
 var reserved = []string{
 	"as", "break", "const", "continue", "else", "false", "for", "function", "if", "import", "in",
 	"let", "loop", "namespace", "null", "package", "return", "true", "var", "void", "while",
 }
 
-// CheckName tells why a name cannot stand after "nets.", "lists." or "lookups.".
+// CheckName returns an error if name cannot follow "nets.", "lists." or "lookups.".
 func CheckName(name string) error {
 	if !identifier.MatchString(name) {
 		return fmt.Errorf("%q cannot be used as a name in expressions: use only letters, digits, _ and -", name)
@@ -77,7 +74,7 @@ func CheckName(name string) error {
 	return nil
 }
 
-// NewEnv makes an environment of nets and lists; it fails where a name cannot be used.
+// NewEnv returns an environment with the given networks and lists. It fails if a name is invalid.
 func NewEnv(nets map[string][]netip.Prefix, lists map[string][]string) (*Env, error) {
 	n := Names{Nets: map[string][]netip.Prefix{}, Lists: map[string][]string{}}
 	for name, prefixes := range nets {
@@ -89,7 +86,7 @@ func NewEnv(nets map[string][]netip.Prefix, lists map[string][]string) (*Env, er
 	return New(n)
 }
 
-// New makes an environment; it fails where a name cannot be used.
+// New returns an environment for the configured names. It fails if a name is invalid.
 func New(n Names) (*Env, error) {
 	e := &Env{
 		nets: map[string]*binding[NetSet]{}, lists: map[string]*binding[NameSet]{}, lookups: map[string]*binding[Table]{},
@@ -113,7 +110,7 @@ func New(n Names) (*Env, error) {
 			cel.Overload("dnsbl_text", []*cel.Type{cel.StringType, cel.StringType}, cel.StringType, cel.LateFunctionBinding())),
 		cel.Function(askService, cel.Overload("policy_service_text", []*cel.Type{cel.StringType}, cel.StringType, cel.LateFunctionBinding())),
 		ext.NativeTypes(reflect.TypeFor[parts.Part](), ext.ParseStructTags(true)),
-		cel.CrossTypeNumericComparisons(true), // a score has a point, and what it is compared with often none
+		cel.CrossTypeNumericComparisons(true), // scores are doubles, but are often compared with integers
 		cel.EnableIdentifierEscapeSyntax(),
 		cel.ParserExpressionSizeLimit(maxExpression),
 		cel.ParserRecursionLimit(maxDepth),
@@ -137,7 +134,8 @@ func New(n Names) (*Env, error) {
 	return e, nil
 }
 
-// named are the declarations of what an operator has named, and the names.
+// declareNames creates the bindings for the configured names, and returns their CEL declarations and qualified
+// names.
 func (e *Env) named(n Names, netType, listType *cel.Type) (options []cel.EnvOption, names []string, err error) {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(n.Nets)) {
@@ -168,7 +166,7 @@ func (e *Env) named(n Names, netType, listType *cel.Type) (options []cel.EnvOpti
 		options = append(options, cel.Variable("lookups."+name, e.lookupType))
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Environment)) {
-		if identifier.MatchString(name) { // others can be in an environment, and in no expression
+		if identifier.MatchString(name) { // other names are valid in the environment, but not in expressions
 			names = append(names, "env."+name)
 			options = append(options, cel.Constant("env."+name, cel.StringType, types.String(n.Environment[name])))
 		}
@@ -178,6 +176,7 @@ func (e *Env) named(n Names, netType, listType *cel.Type) (options []cel.EnvOpti
 	return options, names, errors.Join(faults...)
 }
 
+// newScope returns a scope that extends base with the given variables.
 func (e *Env) extend(base *cel.Env, names []string, variables []variable) (scope, error) {
 	s := scope{of: e, names: slices.Clone(names)}
 	var options []cel.EnvOption
@@ -193,8 +192,7 @@ func (e *Env) extend(base *cel.Env, names []string, variables []variable) (scope
 	return s, nil
 }
 
-// In reports whether the address is in the named net; in one that is not bound there
-// is none.
+// In reports whether addr is in the named network. It returns false if the name is not bound.
 func (e *Env) In(addr netip.Addr, net string) bool {
 	b := e.nets[net]
 	if b == nil {
@@ -204,7 +202,7 @@ func (e *Env) In(addr netip.Addr, net string) bool {
 	return set != nil && (*set).Contains(addr)
 }
 
-// Lists reports whether the text is in the named list, as In does.
+// Lists reports whether text is in the named list. It returns false if the name is not bound.
 func (e *Env) Lists(text, list string) bool {
 	b := e.lists[list]
 	if b == nil {

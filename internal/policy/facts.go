@@ -13,8 +13,8 @@ import (
 	"quorumta/mail"
 )
 
-// Facts is what conditions see; factVariables has the names, and the manual says what
-// they mean. Domains are in lower case.
+// Facts holds the values of the policy variables. factVariables lists their names, and the manual describes
+// them. Domains are lowercase.
 type Facts struct {
 	ClientIP   netip.Addr
 	ClientName string
@@ -24,50 +24,48 @@ type Facts struct {
 	Listener   string
 	Sender     mail.Address
 	Rcpt       mail.Address
-	// Prefix and Suffix are what a router has cut off Rcpt's local-part, and Data
-	// what one has said of it for others (address_data), which may be marked.
+	// Prefix and Suffix are the parts that a router removed from Rcpt's local-part. Data is the router's
+	// address_data, and may contain taint markers.
 	Prefix, Suffix, Data string
-	// Size is what the client announced, or the content's; 0 if unknown.
+	// Size is the size that the client declared, or the actual size. It is 0 if unknown.
 	Size int64
-	// Recipients counts those accepted so far.
+	// Recipients is the number of recipients accepted so far.
 	Recipients int
-	// Report: the message is a report that we made ourselves.
+	// Report is true if the message is a DSN that we generated.
 	Report bool
 	Fields
 }
 
-// Fields is what few expressions ask for. A function is called only where an
-// expression uses what it gives; nil where there is nothing to ask.
+// Fields holds the less commonly used parts of Facts. A function is called only if an expression uses its
+// result, and is nil if the value is unavailable.
 type Fields struct {
-	// Inquiry answers what takes its time, and remembers it.
+	// Inquiry runs and caches slow queries.
 	Inquiry *Inquiry
-	// Certificate is the name in the client's certificate, where somebody whom the
-	// listener trusts vouches for it: client.certificate.
+	// Certificate is the name in the client certificate, if the listener trusts it, for client.certificate.
 	Certificate string
-	// Logins are all names of the account that the client has logged in to, the account's own first;
-	// nil where there is Login alone.
+	// Logins lists all names of the authenticated account, the primary name first. It is nil if Login is the
+	// only name.
 	Logins []string
-	// Connection is what policy services are told beside what conditions see.
+	// Connection returns the additional details that policy services receive.
 	Connection func() Connection
 	// Resubmitted says that the message was accepted before under its idempotency key. Rate limits
 	// counted it then, and ignore it now.
 	Resubmitted bool
-	// Hosts are the names of those that the mail goes to, for transports alone: site.hosts.
+	// Hosts lists the destination's host names, for site.hosts. Only transports set it.
 	Hosts []string
-	// Vars are the texts that rules have set, which may be marked: vars.NAME.
+	// Vars holds the variables that rules have set, for vars.NAME. They may contain taint markers.
 	Vars mail.Vars
-	// Content is nil before the content is here.
+	// Content is nil until the message content has been received.
 	Content *Content
-	// Name finds the client's name where ClientName is "". An error is that of the
-	// expression.
+	// Name looks up the client's host name if ClientName is "". Its error becomes the expression's error.
 	Name func() (string, error)
-	// Author finds the address in From, null if there is none.
+	// Author returns the address in the From header, or the null address.
 	Author func() mail.Address
-	// Header finds the fields by names in lower case, each unfolded; of a field that
-	// occurs several times, all with ", " between them. An error is that of the
-	// expression.
+	// Header returns the unfolded header fields by lowercase name. Repeated fields are joined with ", ". Its
+	// error becomes the expression's error.
 	Header func() (map[string]string, error)
-	// Field, unless nil, finds one of these, where all of them may be too much to ask.
+	// Field, if not nil, returns a single header field, for cases in which reading all of them is too
+	// expensive.
 	Field func(name string) (text string, there bool, err error)
 }
 
@@ -77,7 +75,8 @@ type variable struct {
 	typ  *cel.Type
 }
 
-// factVariables are the names of Facts; activation.ResolveName knows each.
+// factVariables lists the variables of Facts. activation.ResolveName resolves them, except for the slow
+// queries, which resolver handles.
 var factVariables = []variable{
 	{"client.ip", ext.IPType},
 	{"client.name", cel.StringType},
@@ -112,7 +111,7 @@ var factVariables = []variable{
 	{taintflow.Vars, cel.MapType(cel.StringType, cel.StringType)},
 }
 
-// textFacts are the facts that are texts, and are there without asking.
+// textFacts maps the string variables that need no lookup to their accessors.
 var textFacts = map[string]func(*Facts) string{
 	"client.helo":        func(f *Facts) string { return f.Helo },
 	"client.login":       func(f *Facts) string { return f.Login },
@@ -132,7 +131,7 @@ var textFacts = map[string]func(*Facts) string{
 	taintflow.Data:       func(f *Facts) string { return f.Data },
 }
 
-// activation shows Facts to the interpreter as they are, without a map.
+// activation exposes Facts to the interpreter without building a map.
 type activation Facts
 
 // ResolveName implements interpreter.Activation.
@@ -141,7 +140,7 @@ func (f *activation) ResolveName(name string) (any, bool) {
 	case "client.ip":
 		return ext.IP{Addr: f.ClientIP.Unmap()}, true
 	case askName:
-		return types.String(f.ClientName), true // where it is not known, asking does
+		return types.String(f.ClientName), true // resolver looks the name up if it is not known yet
 	case "client.tls":
 		return types.Bool(f.TLS), true
 	case "message.size":
@@ -172,6 +171,7 @@ func (f *activation) ResolveName(name string) (any, bool) {
 	return nil, false
 }
 
+// author returns the address in the From header, or the null address if it is unavailable.
 func (f *Facts) author() mail.Address {
 	if f.Author == nil {
 		return mail.Address{}
@@ -179,6 +179,7 @@ func (f *Facts) author() mail.Address {
 	return f.Author()
 }
 
+// header returns the CEL value of the variable header.
 func (f *activation) header() any {
 	if f.Field != nil {
 		return someFields{newFieldMap(nil), f}
@@ -196,8 +197,8 @@ func (f *activation) header() any {
 // Parent implements interpreter.Activation.
 func (f *activation) Parent() interpreter.Activation { return nil }
 
-// addressPart is what a name stands for that ends in .local or .domain, or means the
-// whole address.
+// addressPart returns the local-part of a if name ends in .local, its domain if name ends in .domain, and
+// otherwise the whole address.
 func addressPart(a mail.Address, name string) types.String {
 	switch {
 	case strings.HasSuffix(name, ".local"):
@@ -208,8 +209,8 @@ func addressPart(a mail.Address, name string) types.String {
 	return types.String(a.String())
 }
 
-// wholeAddress reports whether a name stands for a whole address; that of a message's
-// sender is "" where it is null.
+// isWholeAddress reports whether the named variable holds a complete mail address. The null sender has the
+// value "".
 func wholeAddress(name string) bool {
 	switch name {
 	case "sender", "rcpt", "from", "address":

@@ -9,14 +9,13 @@ import (
 	"quorumta/internal/policy/diagnose"
 )
 
-// Fault is something wrong in an expression; Line and Column count from 1, in
-// code points.
+// Fault is an error in an expression. Line and Column count code points, starting at 1.
 type Fault struct {
 	Line, Column int
 	What         string
 }
 
-// Faults are all that is wrong in an expression.
+// Faults lists all errors in an expression.
 type Faults []Fault
 
 // Error implements error.
@@ -28,8 +27,8 @@ func (f Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// faultsOf are the library's findings in our words. Of an expression that does not
-// parse the first one counts: the others follow from it.
+// faultsOf translates CEL's issues into user-facing errors. Only the first syntax error is reported, because
+// the others result from it.
 func faultsOf(expr string, issues *cel.Issues) Faults {
 	var faults Faults
 	for _, e := range issues.Errors() {
@@ -42,8 +41,8 @@ func faultsOf(expr string, issues *cel.Issues) Faults {
 	return faults
 }
 
-// checkNames finds names that are not known, before the type checker would
-// complain about the first part of them only.
+// checkNames reports unknown and unavailable names. It runs before the type checker, which would mention only
+// the first component of a dotted name.
 func (s scope) checkNames(parsed *cel.Ast, groups []string) (faults Faults) {
 	names := diagnose.Names{Env: s.env, Known: s.names, Content: s.content, Groups: groups}
 	for _, m := range names.Check(parsed) {
@@ -52,6 +51,5 @@ func (s scope) checkNames(parsed *cel.Ast, groups []string) (faults Faults) {
 	return faults
 }
 
-// Distance is how many letters are to be changed, added or dropped to make one
-// word of the other: what was probably meant by a misspelt name.
+// Distance returns the Levenshtein distance between a and b, for suggesting a correction of a misspelled name.
 func Distance(a, b string) int { return diagnose.Distance(a, b) }

@@ -9,22 +9,22 @@ import (
 	"quorumta/mail"
 )
 
-// Mark marks what could mean something in a text of strangers. Who makes texts of
-// theirs and an administrator's, as a table does for $1, has theirs go through it.
+// Mark puts taint markers on the special characters of untrusted input. Code that combines such input with an
+// administrator's text, as a table does for $1, must call it on the input.
 func Mark(text string) string { return taint.Mark(text) }
 
-// Foreign reports whether a text has characters that come from strangers and
-// could mean something.
+// Foreign reports whether text contains taint markers.
 func Foreign(text string) bool { return taint.Foreign(text) }
 
-// Plain is a text without marks, as people read it.
+// Plain returns text without taint markers.
 func Plain(text string) string { return taint.Plain(text) }
 
-// ParseAddress reads a marked text as mail.ParseAddress does: what is marked is a
-// part of the local-part or of the domain, wherever it stands.
+// ParseAddress is like mail.ParseAddress, but treats tainted characters as data in the local-part or domain,
+// never as syntax.
 func ParseAddress(text string) (mail.Address, error) { return taint.ParseAddress(text) }
 
-// ParseAddresses reads a marked text with addresses, between which there are commas.
+// ParseAddresses parses a comma-separated list of addresses that may contain taint markers. Each address must
+// have a domain.
 func ParseAddresses(text string) (list []mail.Address, err error) {
 	for one := range strings.SplitSeq(text, ",") {
 		if one = strings.TrimSpace(one); one == "" {
@@ -42,8 +42,8 @@ func ParseAddresses(text string) (list []mail.Address, err error) {
 	return list, nil
 }
 
-// Addresses are those that the template names; none for a nil one. What comes from strangers is a
-// part of one.
+// Addresses evaluates the template as a list of addresses. Untrusted input cannot add an address to the list.
+// A nil template returns none.
 func (t *Template) Addresses(f *Facts) ([]mail.Address, error) {
 	if t == nil {
 		return nil, nil
@@ -55,13 +55,13 @@ func (t *Template) Addresses(f *Facts) ([]mail.Address, error) {
 	return ParseAddresses(text)
 }
 
-// ErrPath is the error for what cannot be a part of a path.
+// ErrPath reports untrusted input that is unsafe in a file path.
 var ErrPath = taint.ErrPath
 
-// Path reads a marked text as a path: what is marked never leads from one folder
-// into another.
+// Path converts text with taint markers to a file path. It returns ErrPath if the tainted part could lead to
+// another directory.
 func Path(text string) (string, error) { return taint.Path(text) }
 
-// Command reads a marked text as the line of a command, of words between white
-// space, in quotes or not: what is marked stays within its word.
+// Command converts text with taint markers to a command line, quoting words so that tainted input stays within
+// its word.
 func Command(text string) string { return taint.Command(text) }

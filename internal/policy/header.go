@@ -10,7 +10,7 @@ import (
 	"quorumta/mail"
 )
 
-// textMap is a map of texts in which "" stands for what is not there.
+// textMap is a CEL string map in which a missing key has the value "".
 type textMap struct {
 	traits.Mapper
 	get func(name string) (text string, there bool)
@@ -43,8 +43,8 @@ func (m textMap) Contains(name ref.Val) ref.Val {
 	return m.Mapper.Contains(name)
 }
 
-// newFieldMap is a header as routers see it, with fields by their names in lower case:
-// they can be asked for in whatever case, and a message that lacks one must not wait.
+// newFieldMap returns a CEL map for header fields keyed by lowercase name. Lookups ignore case, and a missing
+// field is "" so that it does not defer the message.
 func newFieldMap(fields map[string]string) textMap {
 	return textMap{types.NewStringStringMap(types.DefaultTypeAdapter, fields), func(name string) (string, bool) {
 		text, there := fields[strings.ToLower(name)]
@@ -52,7 +52,7 @@ func newFieldMap(fields map[string]string) textMap {
 	}}
 }
 
-// newVarMap is what rules have set, each text read by a function.
+// newVarMap returns a CEL map of the variables that rules have set, with read applied to each value.
 func newVarMap(vars mail.Vars, read func(string) string) textMap {
 	texts := make(map[string]string, len(vars))
 	for _, v := range vars {
@@ -64,14 +64,15 @@ func newVarMap(vars mail.Vars, read func(string) string) textMap {
 	}}
 }
 
-// someFields is a header whose fields are asked for one by one.
+// lazyHeader is a CEL map that fetches header fields one at a time.
 type someFields struct {
 	traits.Mapper
 	facts *activation
 }
 
+// field fetches the named header field, ignoring case.
 func (m someFields) field(name ref.Val) (text string, there bool, err error) {
-	written, _ := name.(types.String) // the type of header has no other keys
+	written, _ := name.(types.String) // header has only string keys
 	return m.facts.Field(strings.ToLower(string(written)))
 }
 
@@ -105,7 +106,7 @@ func (m someFields) Size() ref.Val {
 	return types.Int(len(all))
 }
 
-// Iterator implements traits.Mapper. Where the header cannot be had, the error is its one name.
+// Iterator implements traits.Mapper. If the header cannot be read, it yields the error as the only key.
 func (m someFields) Iterator() traits.Iterator {
 	all, err := m.facts.Header()
 	if err != nil {

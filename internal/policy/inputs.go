@@ -14,33 +14,33 @@ import (
 	"quorumta/mail/parts"
 )
 
-// Inputs are what rules were shown of some mail beside its client and its envelope, as it goes on
-// record, so that other rules can be tried on that mail later. The form is stored: "name=text&name=text",
-// in which %XX stands for an octet.
+// Inputs records the values, other than the client and the envelope, that rules saw for a message, so that
+// other rules can be replayed against it later. The format is stored on disk: "name=text&name=text", with %XX
+// escapes.
 type Inputs string
 
-// MostInputs bounds the inputs of a message, in octets. Those of its envelope come on top.
+// MaxInputs limits the recorded inputs of a message, in octets. Inputs from the envelope do not count.
 const MostInputs = 4 << 10
 
-// Authors stands for the addresses in From among the names of the fields that are kept.
+// Authors is the pseudo header name under which the addresses in From are recorded.
 const Authors = ":authors"
 
-// NotKeptError says that the record cannot tell something that a rule asks about past mail.
+// NotKeptError reports that a replayed rule needs a value that was not recorded.
 type NotKeptError struct {
-	// What is named as expressions do.
+	// What is the value's name in expressions.
 	What string
 }
 
 // Error implements error.
 func (e *NotKeptError) Error() string { return e.What + " was not recorded" }
 
-// NotKept reports whether an error says that the record cannot tell.
+// NotKept reports whether err is or wraps a NotKeptError.
 func NotKept(err error) bool {
 	_, is := errors.AsType[*NotKeptError](err)
 	return is
 }
 
-// With has one more input. Where there is no room for it, it is left out.
+// With returns in with one more input, or unchanged if the result would exceed MaxInputs.
 func (in Inputs) With(name, text string) Inputs {
 	if len(in)+len(name)+len(text) > MostInputs {
 		return in
@@ -51,7 +51,7 @@ func (in Inputs) With(name, text string) Inputs {
 	return in
 }
 
-// WithAll has one more input, however long it is.
+// WithAll returns in with one more input, ignoring the size limit.
 func (in Inputs) WithAll(name, text string) Inputs {
 	one := Inputs(escaped(name) + "=" + escaped(text))
 	if in == "" {
@@ -60,7 +60,7 @@ func (in Inputs) WithAll(name, text string) Inputs {
 	return in + "&" + one
 }
 
-// And has those of another too.
+// And returns the concatenation of in and more.
 func (in Inputs) And(more Inputs) Inputs {
 	if in == "" || more == "" {
 		return in + more
@@ -68,7 +68,7 @@ func (in Inputs) And(more Inputs) Inputs {
 	return in + "&" + more
 }
 
-// Get is the first input of a name.
+// Get returns the first input with the given name.
 func (in Inputs) Get(name string) (text string, kept bool) {
 	name = escaped(name)
 	for rest := string(in); rest != ""; {
@@ -86,7 +86,8 @@ func (in Inputs) Get(name string) (text string, kept bool) {
 	return "", false
 }
 
-// escaped is a text without control characters, and in valid UTF-8.
+// escapeInput percent-encodes control characters and separators, and all non-ASCII bytes if text is not valid
+// UTF-8.
 func escaped(text string) string {
 	valid := utf8.ValidString(text)
 	special := func(c byte) bool { return c < ' ' || c == '%' || c == '&' || c == '=' || c >= utf8.RuneSelf && !valid }
@@ -108,11 +109,11 @@ func escaped(text string) string {
 	return string(b)
 }
 
-// input is the name under which the answer to a question is kept.
+// inputName returns the name under which the result of q is recorded in Inputs.
 func (q question) input() string { return strings.TrimRight("?"+q.what+" "+q.of+" "+q.key, " ") }
 
-// outside reports whether the DNS, another server or the content answers a question. Tables, routers
-// and counts are part of a configuration, and are asked anew.
+// isExternal reports whether the DNS, another server or the message content answers q. Tables, routers and
+// rate limits belong to the configuration, so replay queries them again.
 func (q question) outside() bool {
 	switch q.what {
 	case askMail, askListed, askSPF, askDKIM, askDMARC, askWanted, askVerified, askSender, askService:
@@ -121,13 +122,14 @@ func (q question) outside() bool {
 	return q.ofContent()
 }
 
+// readsContent reports whether q is answered by parsing the message content.
 func (q question) ofContent() bool {
 	return q.what == askFields || q.what == askParts || q.what == askLongest
 }
 
-// AddAnswers adds to inputs what was answered from outside in the transaction. That of the routers
-// is among them, for these may have asked the DNS. Of many questions so many count from either end: the
-// first are about the client, and the last about the newest recipient.
+// AddAnswers returns in plus the results of the transaction's external queries. Router results are included,
+// because they may depend on the DNS. Only the first and the last limit queries are considered: the first
+// concern the client, and the last the newest recipient.
 func (i *Inquiry) AddAnswers(in Inputs, most int) Inputs {
 	if i == nil {
 		return in
@@ -162,12 +164,13 @@ func (i *Inquiry) AddAnswers(in Inputs, most int) Inputs {
 	return in
 }
 
-// KeptRefusal is what the routers have said of the recipient of the facts, by the record.
+// KeptRefusal returns the recorded reply of the routers for the recipient in f.
 func (in Inputs) KeptRefusal(f *Facts) (reply string, kept bool) {
 	return in.Get((&asking{facts: f}).aboutRecipient().input())
 }
 
-// recall answers a question from the record. It reports false where the content has to be read for that.
+// recordedResult answers q from the recorded inputs. It reports false if the message content must be read
+// instead.
 func (a *asking) recall(q question) (x answer, answered bool) {
 	past := a.inquiry.sources.Past
 	text, kept := past.Inputs.Get(q.input())
@@ -205,14 +208,14 @@ func (a *asking) recall(q question) (x answer, answered bool) {
 	return x, true
 }
 
-// Past is mail that came before, for rules that are tried on it.
+// Past holds the recorded inputs of an earlier message, for replaying rules.
 type Past struct {
 	Inputs Inputs
-	// Missed is the last thing that a rule has asked for in vain; "" where there is none.
+	// Missed is the last value that a rule needed but that was not recorded, or "".
 	Missed string
 }
 
-// Miss notes that the record cannot tell something, and returns the error for that.
+// Miss sets Missed and returns the corresponding NotKeptError.
 func (p *Past) Miss(what string) error {
 	p.Missed = what
 	return &NotKeptError{what}

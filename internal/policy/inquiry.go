@@ -9,59 +9,56 @@ import (
 	"time"
 )
 
-// Sources answer what takes its time. Where one is nil, expressions that ask for it
-// fail.
+// Sources holds the functions that answer slow queries. An expression fails if it needs one that is nil.
 type Sources struct {
-	// Name finds client.name: "" where the client has none.
+	// Name looks up client.name. It returns "" if the client has no name.
 	Name func(context.Context) (string, error)
-	// Refusal is the reply with which routers refuse the recipient of the facts, as
-	// "550 5.1.1 text"; "" where they know it. rcpt.known and rcpt.refusal ask it.
+	// Refusal returns the reply with which the routers reject the recipient, such as "550 5.1.1 text", or ""
+	// if they accept it. It serves rcpt.known, rcpt.refusal and sender.known.
 	Refusal func(context.Context, *Facts) (reply string, err error)
-	// TakesMail reports whether the DNS has a place for a domain's mail.
+	// TakesMail reports whether the DNS lists a mail host for the domain.
 	TakesMail func(ctx context.Context, domain string) (bool, error)
-	// Listed is why a DNS list has an address or a domain; "" where it has not.
+	// Listed returns the reason why a DNS blocklist lists an address or a domain, or "" if it does not.
 	Listed func(ctx context.Context, zone, key string) (string, error)
-	// SPF is what the DNS says of the client and the sender: "pass", "fail" and so on. Once
-	// the content is here, Content.SPF is asked instead, if it is there.
+	// SPF returns the SPF result for the client and sender, such as "pass" or "fail". Content.SPF takes
+	// precedence if it is set.
 	SPF func(context.Context, *Facts) (string, error)
-	// Verified reports whether the next hop of the recipient takes it.
+	// Verified reports whether the next hop accepts the recipient.
 	Verified func(context.Context, *Facts) (bool, error)
-	// SenderVerified reports whether the host takes the sender to which reports would go.
+	// SenderVerified reports whether the host that would receive DSNs accepts the sender's address.
 	SenderVerified func(context.Context, *Facts) (bool, error)
-	// PolicyService is what one of Postfix's policy services says, for ParseVerdict.
+	// PolicyService returns the action from a Postfix policy service, for ParseVerdict.
 	PolicyService func(ctx context.Context, address string, f *Facts) (string, error)
-	// Used is what a rate has counted for the mail.
+	// Used returns the current count of the named rate limit for this mail.
 	Used func(ctx context.Context, rate string, f *Facts) (int64, error)
-	// Changing reports whether who has asked tables since a time may have missed what their files
-	// have by now; nil: no file changes.
+	// Changing reports whether table lookups made since the given time may have missed changes to the table
+	// files. Nil means that no file changes.
 	Changing func(since time.Time) bool
-	// Past, unless nil, answers in the place of all who are outside: the mail came before.
+	// Past, if not nil, answers external queries from recorded inputs during replay.
 	Past *Past
 }
 
-// tableTime is how long a table may take where a transaction says nothing.
+// defaultLookupTimeout limits a slow query that is made without an Inquiry.
 const tableTime = 10 * time.Second
 
-// Inquiry remembers what was asked in a transaction, so that nothing is asked twice.
-// It belongs to one goroutine. Without one, an expression remembers for itself, and
-// knows tables and the client's name alone.
+// Inquiry caches the slow queries of one transaction, so that none runs twice. It belongs to one goroutine. An
+// evaluation without an Inquiry has its own cache and no Sources.
 type Inquiry struct {
 	ctx     context.Context
 	most    time.Duration
 	sources Sources
 	answers map[question]answer
-	// silent are tables and lists that did not answer in time, with the error: who
-	// asks them again does not wait again.
+	// timedOut holds the error of each source that has timed out, so that later queries to it fail at once.
 	silent map[question]error
 	asked  []Asked
 	id     string
 }
 
-// Asked is a question that took its time, for people who want to know.
+// Asked describes a completed slow query, for traces.
 type Asked struct {
-	// Question is as an expression has it: lookups.staff.find("ann@corp.example").
+	// Question is the query in the syntax of expressions: lookups.staff.find("ann@corp.example").
 	Question string
-	// Answer is a text; "true" or "false" for what is yes or no.
+	// Answer is the formatted result. A boolean is "true" or "false".
 	Answer string
 	Err    error
 	Took   time.Duration
@@ -69,7 +66,7 @@ type Asked struct {
 	question question
 }
 
-// NewInquiry begins a transaction; each question may take most.
+// NewInquiry returns the Inquiry for a new transaction. The timeout applies to each query.
 func NewInquiry(ctx context.Context, most time.Duration, s *Sources) *Inquiry {
 	i := &Inquiry{ctx: ctx, most: most}
 	if s != nil {
@@ -78,7 +75,7 @@ func NewInquiry(ctx context.Context, most time.Duration, s *Sources) *Inquiry {
 	return i
 }
 
-// Within has questions end with another context from here on, and returns the one before.
+// Within makes later queries use ctx, and returns the previous context.
 func (i *Inquiry) Within(ctx context.Context) (before context.Context) {
 	if i == nil {
 		return nil
@@ -87,7 +84,7 @@ func (i *Inquiry) Within(ctx context.Context) (before context.Context) {
 	return before
 }
 
-// ID tells transactions apart; "" without one.
+// ID returns a random ID for the transaction, or "" if i is nil.
 func (i *Inquiry) ID() string {
 	if i == nil {
 		return ""
@@ -98,7 +95,7 @@ func (i *Inquiry) ID() string {
 	return i.id
 }
 
-// Asked is what was asked so far, in order.
+// Asked returns the slow queries made so far, in order.
 func (i *Inquiry) Asked() []Asked {
 	if i == nil {
 		return nil
@@ -106,12 +103,13 @@ func (i *Inquiry) Asked() []Asked {
 	return i.asked
 }
 
-// errItself: a router asks whether routers know the recipient that it is asked about.
+// errCircular reports that a router's expression needs the routing result for the recipient that is being
+// routed.
 var errItself = errors.New("circular dependency: a router's expression depends on the routing result for the same recipient")
 
-// resolve finds the answer to a question, and remembers it.
+// resolve runs q with a timeout, caches the result and adds it to the trace.
 func (i *Inquiry) resolve(q question, a *asking) {
-	if i.answers == nil { // most transactions ask nothing
+	if i.answers == nil { // most transactions make no slow query
 		i.answers, i.silent = map[question]answer{}, map[question]error{}
 	}
 	whom := question{what: q.what, of: q.of}

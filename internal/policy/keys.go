@@ -9,10 +9,9 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// askInTurn has a table asked for each key of a list by itself, where keys are of several types
-// or take their time: [client.ip, client.name] looks for no name of clients whose address
-// the table has. e is such a call, "list in table" or "table.find(list)"; asks reports what
-// takes its time.
+// splitKeyList rewrites "list in table" or "table.find(list)" as one lookup per key if the keys have different
+// types or one of them is slow. Thus [client.ip, client.name] does not resolve the name of a client whose
+// address is in the table. isSlow reports whether a key is slow.
 func askInTurn(ctx *cel.OptimizerContext, a *ast.AST, e ast.Expr, asks func(ast.Expr) bool) {
 	call := e.AsCall()
 	args := call.Args()

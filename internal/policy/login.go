@@ -9,17 +9,17 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// LoginText is a compiled expression of type string about somebody who wants to log in:
-// login, login.local and login.domain. Safe for concurrent use.
+// LoginText is a compiled string expression about a login attempt, with the variables login, login.local and
+// login.domain. It is safe for concurrent use.
 type LoginText struct {
 	source string
 	texts
 }
 
-// loginNames are what a LoginText knows beside what the operator has named.
+// loginNames lists the variables of a LoginText, in addition to the configured names.
 var loginNames = []string{"login", "login.local", "login.domain"}
 
-// LoginText compiles an expression about a login. The error is as that of Text.
+// LoginText compiles an expression about a login attempt. Errors are as for Text.
 func (e *Env) LoginText(expr string) (*LoginText, error) {
 	s := e.conditions
 	var variables []cel.EnvOption
@@ -38,8 +38,8 @@ func (e *Env) LoginText(expr string) (*LoginText, error) {
 	return &LoginText{source: expr, texts: programs}, nil
 }
 
-// Eval evaluates the expression for Facts.Login, in lower case. An error is a run-time
-// failure: then nobody can tell who may log in.
+// Eval evaluates the expression for Facts.Login, which must be lowercase. An error is a temporary failure: it
+// is unknown whether the user may log in.
 func (t *LoginText) Eval(f *Facts) (string, error) {
 	return evaluate(t.program, t.source, (*loginActivation)(f))
 }

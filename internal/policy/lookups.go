@@ -12,15 +12,15 @@ import (
 	"cel.dev/cel-go/ext"
 )
 
-// tableValue is lookups.NAME as a CEL value of one evaluation.
+// tableValue is the CEL value of lookups.NAME during one evaluation.
 type tableValue struct {
 	opaque
 	table  *binding[Table]
 	asking *asking
 }
 
-// tableFunctions are what tables can be asked. The functions with @ give texts with the
-// marks that they have (origins).
+// tableFunctions declares the operator in and the functions find and get for tables. The variants prefixed
+// with @ keep the taint markers in their results (see package taintflow).
 func tableFunctions(table *cel.Type) []cel.EnvOption {
 	keys := map[string]*cel.Type{"text": cel.StringType, "ip": ext.IPType, "texts": cel.ListType(cel.StringType)}
 	var in []cel.FunctionOpt
@@ -49,13 +49,13 @@ func tableFunctions(table *cel.Type) []cel.EnvOption {
 
 func asIs(text string) string { return text }
 
-// look2 is what a table says of a key, "" for nothing.
+// lookupOrEmpty returns the table's value for key, or "" if there is none.
 func look2(how string, read func(string) string, table, key ref.Val) ref.Val {
 	return look3(how, read, []ref.Val{table, key, types.String("")})
 }
 
-// look3 is what a table says of a key, or the last argument, which may still be unknown, or
-// an error: that counts only where the table says nothing.
+// lookupOrDefault returns the value of table args[0] for key args[1], or else the default args[2]. The default
+// may be unknown or an error, which matters only if the key is not found.
 func look3(how string, read func(string) string, args []ref.Val) ref.Val {
 	for _, arg := range args[:2] {
 		if types.IsUnknownOrError(arg) {
@@ -74,7 +74,7 @@ func look3(how string, read func(string) string, args []ref.Val) ref.Val {
 	return args[2]
 }
 
-// find asks for a key, or for each in a list until one is there.
+// find looks up a key, or each key of a list until one is found.
 func (v *tableValue) find(how string, key ref.Val) (x answer, unknown ref.Val) {
 	if list, ok := key.(traits.Lister); ok {
 		for it := list.Iterator(); it.HasNext() == types.True; {
@@ -98,7 +98,7 @@ func (v *tableValue) find(how string, key ref.Val) (x answer, unknown ref.Val) {
 	return look(ctx, v.table, q), nil
 }
 
-// look asks a table.
+// queryTable runs q against the table that is currently bound to b.
 func look(ctx context.Context, b *binding[Table], q question) (x answer) {
 	table := b.to.Load()
 	if table == nil {

@@ -10,20 +10,20 @@ import (
 	"quorumta/mail"
 )
 
-// MessageFacts is what expressions see that choose queued messages: sender
-// (also sender.local, sender.domain), recipients and domains (lists of those
-// still open), size, age, state, tries and subject.
+// MessageFacts holds the variables of expressions that select queued messages: sender (also sender.local and
+// sender.domain), recipients and domains (of the recipients still queued), size, age, state, tries and
+// subject.
 type MessageFacts struct {
 	Sender mail.Address
-	// Recipients are the open ones.
+	// Recipients lists the recipients that are still queued.
 	Recipients []mail.Address
-	// Size is the content's, in bytes.
+	// Size is the content size in bytes.
 	Size int64
-	// Age is since acceptance; written as age > duration("4h").
+	// Age is the time since acceptance, as in age > duration("4h").
 	Age time.Duration
 	// State is "due", "deferred", "held" or "in_flight".
 	State string
-	// Tries is the most that any open recipient has had.
+	// Tries is the highest number of attempts among the queued recipients.
 	Tries   uint32
 	Subject string
 }
@@ -32,8 +32,8 @@ type MessageFacts struct {
 // concurrent use.
 type MessageCondition struct{ condition *Condition }
 
-// MessageCondition compiles an expression that chooses messages; the empty one
-// chooses all. The error is as that of Condition.
+// MessageCondition compiles an expression that selects messages. The empty expression selects all. Errors are
+// as for Condition.
 func (e *Env) MessageCondition(expr string) (*MessageCondition, error) {
 	c, err := e.messages.condition(expr, nil)
 	if err != nil {
@@ -42,12 +42,12 @@ func (e *Env) MessageCondition(expr string) (*MessageCondition, error) {
 	return &MessageCondition{c}, nil
 }
 
-// Eval evaluates the condition; an error is never to be taken for false.
+// Eval evaluates the condition. Callers must never treat an error as false.
 func (c *MessageCondition) Eval(f *MessageFacts) (bool, error) {
 	return c.condition.eval((*messageActivation)(f))
 }
 
-// messageVariables are the names of MessageFacts; messageActivation knows each.
+// messageVariables lists the variables that messageActivation resolves.
 var messageVariables = []variable{
 	{"sender", cel.StringType},
 	{"sender.local", cel.StringType},
@@ -90,7 +90,7 @@ func (f *messageActivation) ResolveName(name string) (any, bool) {
 // Parent implements interpreter.Activation.
 func (f *messageActivation) Parent() interpreter.Activation { return nil }
 
-// list has each text once.
+// distinctList applies text to each recipient and returns the distinct results as a CEL list.
 func (f *messageActivation) list(text func(mail.Address) string) any {
 	seen := make(map[string]bool, len(f.Recipients))
 	var out []string

@@ -7,57 +7,55 @@ import (
 	"sync/atomic"
 )
 
-// Names are what an operator has named for expressions.
+// Names holds the names that the configuration defines for expressions.
 type Names struct {
-	// Nets and Lists are known by name; one that is nil is bound later (Bind).
+	// Nets and Lists are keyed by name. A nil value is bound later by Bind.
 	Nets  map[string][]netip.Prefix
 	Lists map[string][]string
-	// Lookups are the names of tables, which are all bound later.
+	// Lookups lists the names of tables, all of which are bound later.
 	Lookups []string
-	// Filters and Rates are those that filters.NAME and rates.NAME are known of.
+	// Filters and Rates list the valid names for filters.NAME and rates.NAME.
 	Filters, Rates []string
-	// Hostname is the relay's own name: hostname.
+	// Hostname is the relay's own name, for the constant hostname.
 	Hostname string
-	// Zone is where this node is, or "": zone.
+	// Zone is this node's zone or "", for the constant zone.
 	Zone string
-	// Environment is what env.NAME stands for.
+	// Environment holds the values of env.NAME.
 	Environment map[string]string
 }
 
-// Table answers lookups.NAME. It is asked by many goroutines at once, with keys as
-// people write them: it knows about capitals and other spellings. The null sender is
-// "<>", and "" is never asked for. Where a text has parts of the key in it, as $1 of a
-// pattern, these go through Mark: what strangers wrote is only ever text.
+// Table implements lookups.NAME. It must be safe for concurrent use, and must normalize case and spelling of
+// keys itself. The key of the null sender is "<>", and "" is never looked up. Parts of the key that appear in
+// a result, such as $1 of a pattern, must pass through Mark, so that untrusted input is never interpreted.
 type Table interface {
-	// Find tries what a key stands for, nearest first.
+	// Find looks up the key and then its fallback keys, most specific first.
 	Find(ctx context.Context, key string) (text string, found bool, err error)
-	// Get asks for the key alone.
+	// Get looks up only the exact key.
 	Get(ctx context.Context, key string) (text string, found bool, err error)
-	// Waits reports whether an answer may take its time: the table is asked only where
-	// nothing else decides, within a time, and once in a transaction for each key.
+	// Waits reports whether lookups may be slow. A slow table is queried only if the result depends on it,
+	// with a timeout, and once per key and transaction.
 	Waits() bool
 }
 
-// NetSet is what nets.NAME stands for; safe for concurrent use.
+// NetSet implements nets.NAME. It must be safe for concurrent use.
 type NetSet interface{ Contains(netip.Addr) bool }
 
-// NameSet is what lists.NAME stands for; safe for concurrent use. It takes texts as
-// they come, and knows about capitals and other spellings.
+// NameSet implements lists.NAME. It must be safe for concurrent use, and must normalize case and spelling
+// itself.
 type NameSet interface{ Contains(string) bool }
 
-// Bind gives names what they stand for, in the place of what they stood for; those
-// that are not mentioned keep it. Expressions that are compiled already see it, and
-// may be evaluated meanwhile. A name that nothing is bound to is an error where an
-// expression asks for it.
+// Bind replaces the values of the given names and leaves other names unchanged. Compiled expressions see the
+// new values, and may be evaluated concurrently. An expression that uses an unbound name fails.
 func (e *Env) Bind(nets map[string]NetSet, lists map[string]NameSet, lookups map[string]Table) {
 	bindAll(e.nets, nets)
 	bindAll(e.lists, lists)
 	bindAll(e.lookups, lookups)
 }
 
-// binding is what a name stands for: nothing, until something is bound to it.
+// binding holds the current value of a name, which is nil until the name is bound.
 type binding[T any] struct{ to atomic.Pointer[T] }
 
+// bindAll stores each value in the binding of the same name, ignoring undeclared names.
 func bindAll[T any](names map[string]*binding[T], to map[string]T) {
 	for name, value := range to {
 		if b := names[name]; b != nil {
@@ -66,5 +64,5 @@ func bindAll[T any](names map[string]*binding[T], to map[string]T) {
 	}
 }
 
-// errUnbound is the error for a name that stands for nothing yet.
+// errUnbound returns the error for a name that is not bound yet.
 func errUnbound(name string) error { return fmt.Errorf("%s has not been loaded yet", name) }

@@ -6,15 +6,15 @@ import (
 	"quorumta/mail"
 )
 
-// writtenNames is a set of texts and of whole subtrees of the domain name space.
+// staticNameSet is a fixed set of strings and domain subtrees.
 type writtenNames struct {
 	exact map[string]struct{}
 	// below holds example.com for ".example.com" and "*.example.com".
 	below map[string]struct{}
 }
 
-// newNames reads entries: example.com stands for itself, *.example.com and .example.com
-// for all names below.
+// newStaticNameSet builds a set in which example.com matches itself, and *.example.com or .example.com matches
+// all subdomains.
 func newNames(entries []string) writtenNames {
 	s := writtenNames{exact: map[string]struct{}{}, below: map[string]struct{}{}}
 	for _, entry := range entries {
@@ -28,7 +28,7 @@ func newNames(entries []string) writtenNames {
 	return s
 }
 
-// Contains reports whether a text is in the set, in whatever spelling.
+// Contains reports whether name is in the set, after normalizing it with mail.Fold.
 func (s writtenNames) Contains(name string) bool {
 	name = mail.Fold(name)
 	if _, ok := s.exact[name]; ok {

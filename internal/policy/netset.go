@@ -6,11 +6,11 @@ import (
 	"sort"
 )
 
-// writtenNets is a set of addresses: disjoint prefixes in ascending order.
+// staticNetSet is a fixed set of IP addresses, stored as disjoint prefixes in ascending order.
 type writtenNets []netip.Prefix
 
-// newNets relies on prefixes being nested or disjoint: sorted, each one
-// that lies within its predecessor is dropped.
+// newStaticNetSet sorts the prefixes and drops those within their predecessor. This works because any two
+// prefixes are nested or disjoint.
 func newNets(prefixes []netip.Prefix) writtenNets {
 	sorted := make([]netip.Prefix, 0, len(prefixes))
 	for _, p := range prefixes {

@@ -5,16 +5,15 @@ import (
 	"unicode/utf8"
 )
 
-// piece is a piece of a text: what stands for itself, or an expression.
+// segment is a part of a template: literal text or an expression.
 type piece struct {
 	Text       string
 	Expression bool
-	// At is where Text begins in the whole, in octets.
+	// At is the byte offset of Text in the template.
 	At int
 }
 
-// splitText takes a text apart. open is where a ${ stands that has no end, -1 where each has
-// one.
+// splitTemplate splits a template into segments. open is the offset of an unclosed ${, or -1.
 func splitText(text string) (parts []piece, open int) {
 	for at := 0; at < len(text); {
 		before, after, found := strings.Cut(text[at:], "${")
@@ -35,7 +34,8 @@ func splitText(text string) (parts []piece, open int) {
 	return parts, -1
 }
 
-// closingBrace finds the brace that ends an expression: not one within quotes, or of a map.
+// closingBrace returns the index of the brace that ends an expression, skipping strings and map literals, or
+// -1.
 func closingBrace(s string) int {
 	var quote byte
 	depth := 0
@@ -60,7 +60,7 @@ func closingBrace(s string) int {
 	return -1
 }
 
-// cutLines shortens each line of a text to a number of octets, between characters.
+// truncateLines shortens each line of text to at most limit bytes, at a character boundary.
 func cutLines(text string, most int) string {
 	if len(text) <= most {
 		return text

@@ -12,14 +12,14 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// Most conditions of a policy compare a fact with a text or a number, or look for it in a net, a
-// list or a table. These are evaluated here, in a tenth of the time that the interpreter
-// takes; what is not, or fails, goes to the interpreter. Both give the same answer.
+// Most policy conditions compare a variable with a string or a number, or look it up in a network, list or
+// table. This fast path evaluates them in a tenth of the interpreter's time. Anything that it does not
+// support, or that fails, falls back to the interpreter. Both give the same result.
 
-// quickBool is a part of a condition; ok is false where the interpreter has to tell.
+// quickBool evaluates a condition on the fast path. ok is false if the interpreter must decide.
 type quickBool func(*Facts) (holds, ok bool)
 
-// quickly is nil for what is left to the interpreter.
+// quickCondition compiles x for the fast path. It returns nil if x is not supported.
 func (e *Env) quickly(x ast.Expr) quickBool {
 	if x.Kind() != ast.CallKind {
 		return quickFact(x)
@@ -64,7 +64,7 @@ func (e *Env) quickly(x ast.Expr) quickBool {
 	return nil
 }
 
-// quickNet asks whether the client is in a net that is written in the condition.
+// quickContainsIP compiles cidr("…").containsIP(client.ip), or returns nil for any other form.
 func quickNet(call ast.CallExpr) quickBool {
 	net := call.Target().AsCall()
 	if net.FunctionName() != "cidr" || call.Args()[0].AsIdent() != "client.ip" {
@@ -78,7 +78,7 @@ func quickNet(call ast.CallExpr) quickBool {
 	return func(f *Facts) (bool, bool) { return prefix.Contains(f.ClientIP.Unmap()), true }
 }
 
-// quickFact is a condition that is a fact.
+// quickBoolVariable compiles a boolean variable, or returns nil if it is not supported.
 func quickFact(x ast.Expr) quickBool {
 	if x.Kind() != ast.IdentKind {
 		return nil
@@ -92,14 +92,14 @@ func quickFact(x ast.Expr) quickBool {
 	return nil
 }
 
-// quickJunction is && or ||. One part decides where it is what settles, true for ||,
+// quickJunction compiles && or ||. Any operand with the value decisive (true for ||) determines the result,
 // whatever the others are.
 func (e *Env) quickJunction(args []ast.Expr, settles bool) quickBool {
 	var parts []quickBool
 	all := true
 	for _, arg := range args {
 		part := e.quickly(arg)
-		if part == nil || !all && readsHeader(arg) { // the part before may spare that
+		if part == nil || !all && readsHeader(arg) { // an earlier operand may make reading it unnecessary
 			all = false
 			continue
 		}
@@ -121,7 +121,7 @@ func (e *Env) quickJunction(args []ast.Expr, settles bool) quickBool {
 	}
 }
 
-// readsHeader reports whether an expression asks for the header, which may have to be fetched.
+// readsHeader reports whether x uses the message header, which may have to be fetched.
 func readsHeader(x ast.Expr) (reads bool) {
 	ast.PreOrderVisit(x, ast.NewExprVisitor(func(x ast.Expr) {
 		if x.Kind() == ast.IdentKind {
@@ -132,13 +132,13 @@ func readsHeader(x ast.Expr) (reads bool) {
 	return reads
 }
 
-// quickCompare compares two numbers.
+// quickCompare compiles a comparison of two integers.
 func (e *Env) quickCompare(operator string, args []ast.Expr) quickBool {
 	one, other := e.quickNumber(args[0]), e.quickNumber(args[1])
 	if one == nil || other == nil {
 		return nil
 	}
-	holds := map[string][3]bool{ // where the first is less, the same, greater
+	holds := map[string][3]bool{ // the result if the first is less, equal, greater
 		operators.Less: {true, false, false}, operators.LessEquals: {true, true, false}, operators.Equals: {false, true, false},
 		operators.NotEquals: {true, false, true}, operators.GreaterEquals: {false, true, true}, operators.Greater: {false, false, true},
 	}[operator]
@@ -149,7 +149,7 @@ func (e *Env) quickCompare(operator string, args []ast.Expr) quickBool {
 	}
 }
 
-// quickMatch asks whether a text matches a pattern that is written in the condition.
+// quickMatch compiles text.matches(pattern) for a literal pattern.
 func (e *Env) quickMatch(call ast.CallExpr) quickBool {
 	if !call.IsMemberFunction() || len(call.Args()) != 1 {
 		return nil
@@ -170,7 +170,7 @@ func (e *Env) quickMatch(call ast.CallExpr) quickBool {
 	}
 }
 
-// quickSearch is a search in a text for another.
+// quickSearch compiles startsWith, endsWith or contains, using search as the implementation.
 func (e *Env) quickSearch(call ast.CallExpr, search func(text, what string) bool) quickBool {
 	if !call.IsMemberFunction() || len(call.Args()) != 1 {
 		return nil
@@ -186,7 +186,7 @@ func (e *Env) quickSearch(call ast.CallExpr, search func(text, what string) bool
 	}
 }
 
-// quickIn asks whether something is in a net, a list or a table.
+// quickIn compiles the operator in for a network, a list or a table.
 func (e *Env) quickIn(member, of ast.Expr) quickBool {
 	if of.Kind() == ast.ListKind {
 		return e.quickMember(member, of.AsList().Elements())
@@ -221,7 +221,7 @@ func (e *Env) quickIn(member, of ast.Expr) quickBool {
 	return nil
 }
 
-// quickMember asks whether a text is one of several that are written in the condition.
+// quickMember compiles the operator in for a literal list of strings.
 func (e *Env) quickMember(member ast.Expr, elements []ast.Expr) quickBool {
 	text := e.quickText(member)
 	var texts []string

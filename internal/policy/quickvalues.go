@@ -14,14 +14,15 @@ import (
 	"quorumta/mail"
 )
 
-// quickText is a text in an expression, as quickBool is a condition.
+// quickText evaluates a string on the fast path. ok is false if the interpreter must decide.
 type quickText func(*Facts) (text string, ok bool)
 
-// mostQuick is the length of the longest field, pattern or text to match that goes without the
-// interpreter, which alone limits what an expression costs.
+// maxQuickLength is the longest header field, pattern or matched string that the fast path handles. Only the
+// interpreter enforces a cost limit.
 const mostQuick = 256
 
-// empty reports whether the text is certainly "", with marks or without. So says a table of most addresses.
+// isEmpty reports whether the fast path finds that the string is "", so that it needs no taint markers. Tables
+// return "" for most addresses.
 func (t quickText) empty(f *Facts) bool {
 	if t == nil {
 		return false
@@ -30,7 +31,7 @@ func (t quickText) empty(f *Facts) bool {
 	return ok && text == ""
 }
 
-// quickText is nil for what is left to the interpreter.
+// quickText compiles a string expression for the fast path. It returns nil if x is not supported.
 func (e *Env) quickText(x ast.Expr) quickText {
 	switch x.Kind() {
 	case ast.LiteralKind:
@@ -58,8 +59,8 @@ func (e *Env) quickText(x ast.Expr) quickText {
 	return nil
 }
 
-// quickTextFact is nil for a name that stands for no text that is there. Of AddressFacts the address is
-// shown as the recipient, which those do not have.
+// quickStringVariable returns the accessor of a string variable, or nil if the fast path has none. The address
+// of AddressFacts is read from Rcpt, which those expressions cannot otherwise use.
 func quickTextFact(name string) func(*Facts) string {
 	switch group, part, _ := strings.Cut(name, "."); group {
 	case "address":
@@ -70,7 +71,7 @@ func quickTextFact(name string) func(*Facts) string {
 	return textFacts[name]
 }
 
-// quickNumber is nil for what is left to the interpreter.
+// quickNumber compiles an integer expression for the fast path. It returns nil if x is not supported.
 func (e *Env) quickNumber(x ast.Expr) func(*Facts) (n int64, ok bool) {
 	if n, ok := x.AsLiteral().(types.Int); ok {
 		return func(*Facts) (int64, bool) { return int64(n), true }
@@ -100,7 +101,7 @@ func (e *Env) quickNumber(x ast.Expr) func(*Facts) (n int64, ok bool) {
 	return nil
 }
 
-// quickCall is a text that a function gives.
+// quickCall compiles a call that returns a string, or returns nil if it is not supported.
 func (e *Env) quickCall(call ast.CallExpr) quickText {
 	switch name := call.FunctionName(); name {
 	case foldText, senderKey:
@@ -142,7 +143,7 @@ func (e *Env) quickCall(call ast.CallExpr) quickText {
 	return nil
 }
 
-// quickField is a field of the header.
+// quickField returns an accessor for the named header field.
 func quickField(name string) quickText {
 	return func(f *Facts) (text string, ok bool) {
 		var err error
@@ -158,7 +159,8 @@ func quickField(name string) quickText {
 	}
 }
 
-// quickLook asks a table that does not wait.
+// quickLookup queries a table on the fast path. ok is false if the table is slow or unbound, or the lookup
+// fails.
 func quickLook(f *Facts, b *binding[Table], q question, key quickText) (x answer, ok bool) {
 	table := b.to.Load()
 	if q.key, ok = key(f); !ok || table == nil || (*table).Waits() {

@@ -12,16 +12,13 @@ import (
 	"quorumta/internal/policy/taintflow"
 )
 
-// ReportFacts is what conditions see that decide about delivery reports: client,
-// sender, rcpt and message.size as Facts has them; message.age; message.bulk;
-// header["list-id"] and other fields of the original message by their names in
-// lower case; report ("failure", "delay", "success"), error (a kind's name),
-// reply.code, reply.text.
+// ReportFacts holds the variables of conditions on DSNs: client, sender, rcpt and message.size as in Facts;
+// message.age; message.bulk; header, with the original message's fields by lowercase name; report ("failure",
+// "delay" or "success"); error (the name of the error kind); reply.code and reply.text.
 type ReportFacts struct {
 	Facts
 	Age time.Duration
-	// Header has the fields of the message, by names in lower case, each unfolded;
-	// of a field that occurs several times, all with ", " between them.
+	// Header holds the unfolded header fields by lowercase name. Repeated fields are joined with ", ".
 	Header map[string]string
 	Report string
 	Error  string
@@ -29,8 +26,8 @@ type ReportFacts struct {
 	Text   string
 }
 
-// Bulk reports whether the message was written to many or by a machine: nobody
-// waits for a word about its delay (RFC 3834, section 2; RFC 2369; RFC 2919).
+// Bulk reports whether the message is list, bulk or automatic mail, whose sender needs no delay warning (RFC
+// 3834, section 2; RFC 2369; RFC 2919).
 func (f *ReportFacts) Bulk() bool {
 	for _, name := range []string{"list-id", "list-post", "list-help", "list-subscribe", "list-unsubscribe"} {
 		if f.Header[name] != "" {
@@ -46,8 +43,8 @@ func (f *ReportFacts) Bulk() bool {
 // use. Nil is always true.
 type ReportCondition struct{ condition *Condition }
 
-// ReportCondition compiles an expression; the empty one is always true. The
-// error is as that of Condition.
+// ReportCondition compiles a condition on a DSN. The empty condition is always true. Errors are as for
+// Condition.
 func (e *Env) ReportCondition(expr string) (*ReportCondition, error) {
 	c, err := e.reports.condition(expr, nil)
 	if err != nil {
@@ -56,7 +53,7 @@ func (e *Env) ReportCondition(expr string) (*ReportCondition, error) {
 	return &ReportCondition{c}, nil
 }
 
-// Eval evaluates the condition; an error is never to be taken for false.
+// Eval evaluates the condition. Callers must never treat an error as false.
 func (c *ReportCondition) Eval(f *ReportFacts) (bool, error) {
 	if c == nil {
 		return true, nil
@@ -64,7 +61,7 @@ func (c *ReportCondition) Eval(f *ReportFacts) (bool, error) {
 	return c.condition.eval((*reportActivation)(f))
 }
 
-// reportVariables are the names of ReportFacts; reportActivation knows each.
+// reportVariables lists the variables that reportActivation resolves.
 var reportVariables = []variable{
 	{"client.ip", ext.IPType},
 	{"client.name", cel.StringType},

@@ -2,12 +2,12 @@ package policy
 
 import "quorumta/mail"
 
-// Decision is what a stage has decided, and by which rule; "" stands for none.
+// Decision is the verdict of a policy stage and the rule that gave it. Either may be "".
 type Decision struct {
 	Rule string
 	Do   Verdict
-	// Reply is what the client is told where the verdict refuses.
+	// Reply is sent to the client if the verdict rejects or defers.
 	Reply mail.Reply
-	// Limited says that Rule is a rate, whose limit is reached.
+	// Limited reports that Rule is a rate limit that has been reached.
 	Limited bool
 }

@@ -6,9 +6,8 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// SiteFacts is what conditions about sites see: site.key, site.hosts,
-// site.address (what the mail leaves from), and router and rcpt.domain of the
-// mail that first went there.
+// SiteFacts holds the variables of conditions on a destination: site.key, site.hosts, site.address (the source
+// address), and router and rcpt.domain of the first mail sent there.
 type SiteFacts struct {
 	Key     string
 	Hosts   []string
@@ -20,8 +19,8 @@ type SiteFacts struct {
 // SiteCondition is a compiled condition over SiteFacts, safe for concurrent use.
 type SiteCondition struct{ condition *Condition }
 
-// SiteCondition compiles a condition about sites; the empty one is always true.
-// The error is as that of Condition.
+// SiteCondition compiles a condition on a destination. The empty condition is always true. Errors are as for
+// Condition.
 func (e *Env) SiteCondition(expr string) (*SiteCondition, error) {
 	c, err := e.sites.condition(expr, nil)
 	if err != nil {
@@ -30,12 +29,12 @@ func (e *Env) SiteCondition(expr string) (*SiteCondition, error) {
 	return &SiteCondition{c}, nil
 }
 
-// Eval evaluates the condition; an error is never to be taken for false.
+// Eval evaluates the condition. Callers must never treat an error as false.
 func (c *SiteCondition) Eval(f *SiteFacts) (bool, error) {
 	return c.condition.eval((*siteActivation)(f))
 }
 
-// siteVariables are the names of SiteFacts; siteActivation knows each.
+// siteVariables lists the variables that siteActivation resolves.
 var siteVariables = []variable{
 	{"site.key", cel.StringType},
 	{"site.hosts", cel.ListType(cel.StringType)},

@@ -13,12 +13,11 @@ import (
 	"quorumta/mail"
 )
 
-// foldText compares texts as mail.Fold has them; no expression can name it.
+// foldText is the internal CEL function for mail.Fold. No expression can refer to it.
 const foldText = "@fold"
 
-// spellings has ==, != and in take an address or a domain for the same in all its
-// spellings, as lists do. It rewrites an expression that is known to be right: the
-// fact, and what it is compared with, each go through mail.Fold.
+// normalizer rewrites a checked expression so that ==, != and in treat all spellings of an address or domain
+// as equal, as named lists do. Both operands pass through mail.Fold.
 type spellings struct{}
 
 // Optimize implements cel.ASTOptimizer.
@@ -43,7 +42,7 @@ func (spellings) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 		}
 		left, right := call.Args()[0], call.Args()[1]
 		if !spelt(left) && !spelt(right) || call.FunctionName() == operators.In && !spelt(right) && right.Kind() != ast.ListKind {
-			return // lists know of spellings
+			return // named lists normalize their keys themselves
 		}
 		fold(ctx, left)
 		fold(ctx, right)
@@ -51,8 +50,8 @@ func (spellings) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 	return ctx.NewAST(a.Expr())
 }
 
-// spelt reports whether an expression is a fact that is an address, a part of one, a
-// domain or a login, or a list of such.
+// needsNormalizing reports whether e is a variable that holds an address, a part of one, a host name or a
+// login name, or a list of these.
 func spelt(e ast.Expr) bool {
 	if e.Kind() != ast.IdentKind {
 		return false
@@ -62,10 +61,11 @@ func spelt(e ast.Expr) bool {
 		slices.Contains([]string{"recipients", "domains", "site.hosts", "client.name", "client.helo", "client.login", "client.certificate", "login", "hostname"}, name)
 }
 
-// senderKey gives the null sender the key that tables have for it.
+// senderKey is the internal CEL function that maps the null sender to its table key.
 const senderKey = "@key"
 
-// rewriteLookup has a table asked for the null sender as <>, and reports whether a table is asked.
+// rewriteLookup reports whether call is a table lookup and, if so, rewrites it to look up the null sender as
+// <>.
 func rewriteLookup(ctx *cel.OptimizerContext, call ast.CallExpr) bool {
 	switch {
 	case len(call.Args()) == 0:
@@ -80,6 +80,7 @@ func rewriteLookup(ctx *cel.OptimizerContext, call ast.CallExpr) bool {
 	return true
 }
 
+// rewriteNullKeys wraps each address variable in a lookup key in senderKey.
 func nullKeys(ctx *cel.OptimizerContext, e ast.Expr) {
 	switch {
 	case e.Kind() == ast.ListKind:
@@ -91,7 +92,7 @@ func nullKeys(ctx *cel.OptimizerContext, e ast.Expr) {
 	}
 }
 
-// orNull is the key of an address in tables.
+// orNull returns the table key of an address: "<>" for the null sender, otherwise the address.
 func orNull(address string) string {
 	if address == "" {
 		return "<>"
@@ -99,7 +100,8 @@ func orNull(address string) string {
 	return address
 }
 
-// fold puts a text, or a list of some, into the one spelling.
+// normalizeOperand rewrites a string or a list of strings to pass through mail.Fold. Literals are folded at
+// once.
 func fold(ctx *cel.OptimizerContext, e ast.Expr) {
 	switch e.Kind() {
 	case ast.LiteralKind:
@@ -115,7 +117,7 @@ func fold(ctx *cel.OptimizerContext, e ast.Expr) {
 	}
 }
 
-// respell has a checked expression compare addresses and domains by their meaning.
+// normalizeComparisons applies normalizer to a checked expression.
 func (s scope) respell(expr string, checked *cel.Ast) (*cel.Ast, error) {
 	if !strings.Contains(expr, "==") && !strings.Contains(expr, "!=") && !strings.Contains(expr, "in") && !strings.Contains(expr, "lookups") {
 		return checked, nil

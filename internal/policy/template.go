@@ -16,8 +16,8 @@ import (
 	"quorumta/internal/policy/taint"
 )
 
-// Template is a text with ${expression}s, safe for concurrent use. All else in it stands
-// for itself. Nil is always "".
+// Template is literal text with embedded ${expression}s. It is safe for concurrent use. A nil Template
+// evaluates to "".
 type Template struct {
 	source string
 	parts  []part
@@ -29,9 +29,9 @@ type part struct {
 	texts
 }
 
-// Template compiles a text. The error is a Faults, with places within the text; groups
-// are those of Condition. An expression may have a text, a number, an address or another
-// value that can be written out.
+// Template compiles a template. The error is a Faults, with positions within text, and groups is as for
+// Condition. An expression may return a string, a number, an IP address or any other value that can be
+// formatted.
 func (e *Env) Template(text string, groups ...string) (*Template, error) {
 	t := &Template{source: text}
 	split, open := splitText(text)
@@ -57,7 +57,7 @@ func (e *Env) Template(text string, groups ...string) (*Template, error) {
 	return t, nil
 }
 
-// written compiles an expression whose result can be written out. The error is a Faults.
+// compilePrintable compiles an expression whose result can be formatted as a string. The error is a Faults.
 func (s scope) written(expr string, groups []string) (texts, error) {
 	if strings.TrimSpace(expr) == "" {
 		return texts{}, Faults{{1, 1, "expected an expression between ${ and }, such as ${rcpt.domain}"}}
@@ -76,8 +76,8 @@ func (s scope) written(expr string, groups []string) (texts, error) {
 	return s.marking(expr, checked)
 }
 
-// shifted are the faults of an expression as those of the text that it stands in, behind
-// what is before it.
+// shiftFaults converts positions within an expression to positions within its template, given the text that
+// precedes it.
 func shifted(before string, faults Faults) Faults {
 	lines := strings.Count(before, "\n")
 	columns := utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:])
@@ -90,7 +90,7 @@ func shifted(before string, faults Faults) Faults {
 	return faults
 }
 
-// String is the text as it was written.
+// String returns the source of the template.
 func (t *Template) String() string {
 	if t == nil {
 		return ""
@@ -98,28 +98,28 @@ func (t *Template) String() string {
 	return t.source
 }
 
-// Constant reports whether the text has no expression.
+// Constant reports whether the template contains no expression.
 func (t *Template) Constant() bool {
 	return t == nil || len(t.parts) == 0 || len(t.parts) == 1 && t.parts[0].program == nil
 }
 
-// Eval is the text with what its expressions give: numbers and others written out, each
-// on one line. An error is a run-time failure, as that of Text.
+// Eval expands the template, formatting each value on a single line. Errors are as for Text.Eval.
 func (t *Template) Eval(f *Facts) (string, error) {
 	return t.Fill(f, func(_, _, value string) (string, error) { return taint.OneLine(value), nil })
 }
 
-// Fill is the text with what each expression gives as escape writes it, which is told
-// what stands before that, and the expression.
+// Fill expands the template and passes each value through escape, which also receives the output so far and
+// the expression's source.
 func (t *Template) Fill(f *Facts, escape func(before, expr, value string) (string, error)) (string, error) {
 	return t.fill(f, func(p part) *program { return p.program }, escape)
 }
 
-// Marked is Eval with what comes from facts marked, as that of Text.
+// Marked is like Eval, but puts taint markers on untrusted input, like Text.Marked.
 func (t *Template) Marked(f *Facts) (string, error) {
 	return t.fill(f, func(p part) *program { return p.marking }, func(_, _, value string) (string, error) { return taint.OneLine(value), nil })
 }
 
+// fill expands the template, using program to select the plain or the marking program of each part.
 func (t *Template) fill(f *Facts, program func(part) *program, escape func(before, expr, value string) (string, error)) (string, error) {
 	if t.Constant() {
 		return t.String(), nil
@@ -142,10 +142,10 @@ func (t *Template) fill(f *Facts, program func(part) *program, escape func(befor
 	return b.String(), nil
 }
 
-// value is what one of the part's programs gives, written out.
+// value runs one of the part's programs and formats the result.
 func (p part) value(f *Facts, program *program) (string, error) {
 	if p.quick != nil {
-		if text, ok := p.quick(f); ok && (text == "" || program == p.program) { // it has no marks
+		if text, ok := p.quick(f); ok && (text == "" || program == p.program) { // no taint markers are needed
 			return text, nil
 		}
 	}
@@ -156,24 +156,24 @@ func (p part) value(f *Facts, program *program) (string, error) {
 	return writeOut(value)
 }
 
-// mostReply is how long a line of a reply can be: 512 octets with its codes and its end
-// (RFC 5321, section 4.5.3.1.5).
+// maxReplyLine limits the text of a reply line. With the codes and CRLF, a line may have 512 octets (RFC 5321,
+// section 4.5.3.1.5).
 const mostReply = 500
 
-// Reply is Eval for a reply to a client: lines that are too long for one are cut.
+// Reply is like Eval, but truncates lines to fit an SMTP reply.
 func (t *Template) Reply(f *Facts) (string, error) {
 	text, err := t.Eval(f)
 	return cutLines(text, mostReply), err
 }
 
-// writeOut is a value as people write it.
+// formatValue formats a CEL value for insertion into a string.
 func writeOut(value ref.Val) (string, error) {
 	switch v := value.(type) {
 	case types.String:
 		return string(v), nil
 	case types.Double:
 		text := strconv.FormatFloat(float64(v), 'f', -1, 64)
-		if !strings.ContainsAny(text, ".IN") { // a score of 12.0 is no count
+		if !strings.ContainsAny(text, ".IN") { // print a score as 12.0, so that it does not look like a count
 			text += ".0"
 		}
 		return text, nil

@@ -10,23 +10,21 @@ import (
 	"quorumta/internal/policy/taintflow"
 )
 
-// Text is a compiled expression of type string, safe for concurrent use. A
-// constant is written as an expression too: "archive@corp.example" in quotes.
-// Nil is always "".
+// Text is a compiled string expression, safe for concurrent use. A constant is an expression too, and needs
+// quotes: "archive@corp.example". A nil Text evaluates to "".
 type Text struct {
 	source string
 	texts
 }
 
-// texts are the programs of an expression for a text: one gives it as it is, the
-// other with what comes from facts marked. quick gives it as it is without the interpreter,
-// of mail alone; nil where that never can.
+// textPrograms holds the compiled forms of a string expression. program returns the plain string, and marking
+// the string with taint markers. quick is the fast path for the plain string, or nil.
 type texts struct {
 	program, marking *program
 	quick            quickText
 }
 
-// texts compiles an expression whose result is a string. The error is a Faults.
+// compileText compiles an expression that returns a string. The error is a Faults.
 func (s scope) texts(expr string, groups []string) (texts, error) {
 	checked, err := s.check(expr, groups, cel.StringType)
 	if err != nil {
@@ -35,7 +33,7 @@ func (s scope) texts(expr string, groups []string) (texts, error) {
 	return s.marking(expr, checked)
 }
 
-// marking makes both programs of a checked expression.
+// compilePrograms builds the plain, marking and fast-path forms of a checked expression.
 func (s scope) marking(expr string, checked *cel.Ast) (texts, error) {
 	optimizer, err := cel.NewStaticOptimizer(taintflow.Marking{Address: wholeAddress})
 	if err != nil {
@@ -52,8 +50,7 @@ func (s scope) marking(expr string, checked *cel.Ast) (texts, error) {
 	return t, err
 }
 
-// Text compiles an expression whose result is a string; there must be one. The
-// error and groups are those of Condition.
+// Text compiles a non-empty expression that returns a string. Errors and groups are as for Condition.
 func (e *Env) Text(expr string, groups ...string) (*Text, error) {
 	if strings.TrimSpace(expr) == "" {
 		return nil, Faults{{Line: 1, Column: 1, What: `expected an expression that returns a string; write '""' for an empty string`}}
@@ -65,7 +62,8 @@ func (e *Env) Text(expr string, groups ...string) (*Text, error) {
 	return &Text{source: expr, texts: programs}, nil
 }
 
-// textAdvice helps who has forgotten the inner quotes, as people do with YAML.
+// addQuotingHint adds a hint to err if expr looks like a string constant without its inner quotes, a common
+// mistake in YAML.
 func textAdvice(expr string, err error) error {
 	faults, ok := err.(Faults)
 	if !ok || strings.ContainsAny(expr, `"'([`) || strings.Contains(faults[len(faults)-1].What, "did you mean") {
@@ -75,7 +73,7 @@ func textAdvice(expr string, err error) error {
 	return faults
 }
 
-// String is the expression as it was written.
+// String returns the source of the expression.
 func (t *Text) String() string {
 	if t == nil {
 		return ""
@@ -83,8 +81,8 @@ func (t *Text) String() string {
 	return t.source
 }
 
-// Eval evaluates the expression. An error is a run-time failure: what depends
-// on the text is put off (451 4.3.5), never done with another one.
+// Eval evaluates the expression. On an error, callers must defer the operation (451 4.3.5) and never
+// substitute another value.
 func (t *Text) Eval(f *Facts) (string, error) {
 	if t == nil {
 		return "", nil
@@ -97,9 +95,8 @@ func (t *Text) Eval(f *Facts) (string, error) {
 	return evaluate(t.program, t.source, (*activation)(f))
 }
 
-// Marked evaluates the expression for a reader to whom characters mean something:
-// ParseAddress, Path, Command, a list of addresses. What comes from facts is marked,
-// and never means anything but itself. The error is that of Eval.
+// Marked is like Eval, but puts taint markers on untrusted input so that it is never interpreted as syntax.
+// Use it for results that go to ParseAddress, ParseAddresses, Path or Command.
 func (t *Text) Marked(f *Facts) (string, error) {
 	if t == nil || t.quick.empty(f) {
 		return "", nil
@@ -107,7 +104,7 @@ func (t *Text) Marked(f *Facts) (string, error) {
 	return evaluate(t.marking, t.source, (*activation)(f))
 }
 
-// evaluate runs the program of a text.
+// evalString runs a program that must return a string.
 func evaluate(p *program, source string, vars cel.Activation) (string, error) {
 	value, err := p.eval(vars)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Unanswered is the error of an expression that hangs on what nobody can tell now: a table or
-// a name server is away. It says what was asked, and how long that took if it was long.
+// Unanswered is the error of an expression that depends on an unavailable source, such as a table or a DNS
+// server. Its message includes the query, and the duration if that was a second or more.
 type Unanswered struct {
 	Err  error
 	Took time.Duration
@@ -25,12 +25,12 @@ func (u *Unanswered) Error() string {
 	return fmt.Sprintf("%v (after %v)", u.Err, u.Took.Round(time.Second/10))
 }
 
-// Unwrap gives what the table or the name server has come to.
+// Unwrap returns the source's error.
 func (u *Unanswered) Unwrap() error { return u.Err }
 
-// Level is where the error belongs in a log: it is a warning once in a while, and else only
-// information, for each message that waits has the same one. The transaction's goroutine
-// calls it.
+// Level returns the log level for the error. Every deferred message has the same error, so it is a warning
+// only once per source and warnInterval, and otherwise informational. Only the transaction's goroutine may
+// call it.
 func (u *Unanswered) Level() slog.Level {
 	if !u.news {
 		return slog.LevelInfo
@@ -39,32 +39,31 @@ func (u *Unanswered) Level() slog.Level {
 	return slog.LevelWarn
 }
 
-// outages are who did not answer, with the time at which somebody was warned of it. Safe for
-// concurrent use.
+// outages records when a warning was last issued for each failing source. It is safe for concurrent use.
 type outages struct {
 	mu     sync.Mutex
 	warned map[question]time.Time
 }
 
-// warnAgain is how long an outage is no news.
+// warnInterval is the minimum time between warnings about one source.
 const warnAgain = 5 * time.Minute
 
-// unanswered is the error that a question has come to: an Unanswered where somebody else was
-// asked. nil stays nil.
+// wrapError wraps err in an Unanswered if it is the failure of a source. Other errors, and nil, are returned
+// unchanged.
 func (o *outages) unanswered(err error, whom question, took time.Duration) error {
 	switch {
 	case err == nil || errors.Is(err, errNobody) || errors.Is(err, errItself) || NotKept(err):
 		return err
 	case whom.ofContent():
-		return err // the content is here
+		return err // the content is local
 	case whom.what == askVerified:
-		whom.of = "" // strangers choose it
+		whom.of = "" // untrusted clients choose the domain
 	}
 	return &Unanswered{Err: err, Took: took, news: o.news(whom, time.Now())}
 }
 
-// news reports whether it is time to warn. Those who are asked stand in the configuration, so
-// that there are never many.
+// shouldWarn reports whether a warning about the source is due, and if so records it. The configuration names
+// the sources, so the map stays small.
 func (o *outages) news(whom question, now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -10,9 +10,8 @@ import (
 	"cel.dev/cel-go/ext"
 )
 
-// opaque is what nets, lists and tables have in common as CEL values: nothing can be done
-// to them but to ask them. Types that embed it implement ref.Val, and traits.Container
-// for the operator in.
+// opaque is the common part of the CEL values for networks, lists and tables, which can only be queried. Types
+// that embed it implement ref.Val, and traits.Container for the operator in.
 type opaque struct {
 	name string
 	typ  *cel.Type

@@ -6,7 +6,7 @@ import (
 	"quorumta/mail"
 )
 
-// Verdict is what a rule decides; "" decides nothing, and later rules are asked.
+// Verdict is the decision of a rule. "" means no decision: evaluation continues with the next rule.
 type Verdict string
 
 // The verdicts.
@@ -14,14 +14,14 @@ const (
 	Accept Verdict = "accept"
 	Reject Verdict = "reject"
 	Defer  Verdict = "defer"
-	// Discard has the client believe that its mail was taken, and sends nothing.
+	// Discard accepts the mail from the client, but does not deliver it.
 	Discard Verdict = "discard"
-	// Hold takes the mail, and an operator decides what becomes of it.
+	// Hold accepts the mail and holds it for an operator.
 	Hold Verdict = "hold"
 )
 
-// Reply is what a client is told of a verdict where nobody says more (RFC 3463, X.7.1:
-// delivery not authorized); the zero Reply where that is not refused.
+// Reply returns the default reply for a verdict (RFC 3463, X.7.1: delivery not authorized), or the zero Reply
+// unless it is Reject or Defer.
 func (v Verdict) Reply() mail.Reply {
 	switch v {
 	case Reject:
@@ -32,18 +32,17 @@ func (v Verdict) Reply() mail.Reply {
 	return mail.Reply{}
 }
 
-// FilterVar is the variable with the host that mail goes to before all routers, as FILTER has
-// said; it is written as transport(5) has it.
+// FilterVar names the variable that holds the next hop set by a FILTER action, in transport(5) syntax. It
+// overrides all routers.
 const FilterVar = "access_filter"
 
-// Action is what a text of a table or a service says is to be done with mail.
+// Action is a parsed action from an access table or a policy service.
 type Action = access.Action
 
-// ParseAction reads what a table or a service says of mail: "REJECT text", "550 5.7.1 text",
-// "ERROR:5.7.1:550 text", "DISCARD", and all else that access(5) has, in small letters or
-// capitals. RELAY accepts; OK and DUNNO decide nothing. Of a refusal's reply the verdict's own
-// stands for what the text does not say. An error says what is expected, and means that
-// nobody can tell now.
+// ParseAction parses an action from a table or a policy service, ignoring case: "REJECT text", "550 5.7.1
+// text", "ERROR:5.7.1:550 text", "DISCARD" and the rest of access(5). RELAY accepts, while OK and DUNNO decide
+// nothing. Missing parts of a reply default to those of Verdict.Reply. An error describes the expected syntax,
+// and is a temporary failure.
 func ParseAction(text string) (Action, error) {
 	a, err := access.Parse(taint.OneLine(text))
 	own := Verdict(a.Do).Reply()
@@ -59,7 +58,8 @@ func ParseAction(text string) (Action, error) {
 	return a, err
 }
 
-// ParseVerdict reads such a text where it can do nothing but decide.
+// ParseVerdict is like ParseAction, but returns only the verdict and the reply. DEFER_IF_REJECT decides
+// nothing.
 func ParseVerdict(text string) (Verdict, mail.Reply, error) {
 	a, err := ParseAction(text)
 	if a.If == string(Reject) {

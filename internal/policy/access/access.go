@@ -1,5 +1,5 @@
-// Package access reads what access tables say of mail, as Postfix (access(5)) and
-// Sendmail have them.
+// Package access parses the actions of Postfix (access(5)) and Sendmail access tables. It has no mutable
+// state.
 package access
 
 import (
@@ -10,36 +10,36 @@ import (
 	"quorumta/mail"
 )
 
-// Action is what a text says is to be done with mail.
+// Action is a parsed access table action.
 type Action struct {
-	// Do is accept, reject, defer, discard or hold; "" decides nothing, and later rules are
-	// asked.
+	// Do is accept, reject, defer, discard or hold. "" means no decision: evaluation continues with the next
+	// rule.
 	Do string
-	// If is the verdict of later rules that Do takes the place of, accept or reject; "": Do
-	// counts at once.
+	// If, when set to accept or reject, makes Do replace that verdict of a later rule. Otherwise Do applies at
+	// once.
 	If string
-	// Reply is what the text has of a refusal's reply.
+	// Reply holds the parts of the SMTP reply that the action specifies.
 	Reply mail.Reply
-	// Field is "Name: value" for the header.
+	// Field is a header field to prepend, as "Name: value".
 	Field string
-	// To gets the mail in the recipient's place, and Copy beside it.
+	// To replaces the recipient (REDIRECT), and Copy is an additional one (BCC).
 	To, Copy string
-	// Next is where the mail goes before all others, as transport(5) has it.
+	// Next overrides the next hop (FILTER), in transport(5) syntax.
 	Next string
-	// Note is for the log, with Warn as a warning.
+	// Note is text to log, as a warning if Warn is set.
 	Note string
 	Warn bool
-	// Restrictions are what main.cf has, word by word.
+	// Restrictions holds the words of a main.cf restriction list.
 	Restrictions []string
 }
 
-// words are those of access tables, and of policy services, that decide. What says OK there
-// opens no relay here: it goes on to the next rule, as DUNNO does.
+// verdicts maps the keywords of access tables and policy services to verdicts. OK does not permit relaying:
+// like DUNNO, it continues with the next rule.
 var words = map[string]string{
 	"ok": "", "dunno": "", "skip": "", "permit": "", "relay": "accept", "accept": "accept", "reject": "reject", "defer": "defer", "discard": "discard", "hold": "hold",
 }
 
-// others are the words that do something else with what stands behind them.
+// argumentActions maps the remaining keywords to functions that store their argument.
 var others = map[string]func(a *Action, rest string){
 	"prepend":  func(a *Action, rest string) { a.Field = rest },
 	"redirect": func(a *Action, rest string) { a.To = rest },
@@ -55,20 +55,20 @@ var others = map[string]func(a *Action, rest string){
 	},
 }
 
-// restriction is a word of main.cf.
+// restriction matches the name of a main.cf restriction.
 var restriction = regexp.MustCompile(`^(?:(?:permit|reject|defer|check|warn_if)_[a-z0-9_]+|sleep)$`)
 
-// refusal is a reply as tables write it: a code, an enhanced code or none, a text or none.
+// refusal matches a 4xx or 5xx code, with an optional enhanced code and optional text.
 var refusal = regexp.MustCompile(`^([45]\d\d)(?:[ -]+([245]\.\d{1,3}\.\d{1,3}))?(?:[ -]+(.*))?$`)
 
-// enhanced is an enhanced code before a text.
+// enhanced matches an enhanced status code and optional text.
 var enhanced = regexp.MustCompile(`^([245]\.\d{1,3}\.\d{1,3})(?:[ :]+(.*))?$`)
 
-// Parse reads a text on one line. An error says what is expected.
+// Parse parses a single-line action. An error describes the expected syntax.
 func Parse(text string) (a Action, err error) {
 	text = strings.TrimSpace(text)
 	if text == "" || text[0] == '#' || len(text) != 3 && strings.Trim(text, "0123456789") == "" {
-		return a, nil // numbers alone are OK: programs write them that note who has logged in elsewhere
+		return a, nil // an all-numeric result means OK; POP-before-SMTP programs write these
 	}
 	word, rest, _ := strings.Cut(text, " ")
 	word, rest = strings.ToLower(strings.TrimSuffix(word, ",")), strings.TrimSpace(rest)
@@ -79,7 +79,7 @@ func Parse(text string) (a Action, err error) {
 		return a, nil
 	}
 	if other := others[word]; other != nil {
-		var a Action // on the heap, where the result would be for every text
+		var a Action // this escapes to the heap; using the result variable would allocate on every call
 		if other(&a, rest); rest == "" && a.Do == "" && a.Note == "" && word != "info" && word != "warn" {
 			return Action{}, fmt.Errorf("action %q has a missing or invalid argument: %s", text, usage[word])
 		}
@@ -102,17 +102,17 @@ func Parse(text string) (a Action, err error) {
 	return a, fmt.Errorf("%q is not a valid action: expected REJECT, DEFER, DISCARD, HOLD, RELAY, OK, DUNNO, another access(5) action or a reply such as 550 5.7.1 text", text)
 }
 
-// usage is what stands behind words that say nothing alone.
+// usage shows the syntax of the actions that require an argument.
 var usage = map[string]string{
 	"prepend": "expected PREPEND Name: value", "redirect": "expected REDIRECT ann@corp.example",
 	"bcc": "expected BCC ann@corp.example", "filter": "expected FILTER smtp:[127.0.0.1]:10025",
 }
 
-// classes are the first digits of the codes of refusals.
+// classes maps a verdict to the first digit of its reply code.
 var classes = map[string]string{"reject": "5", "defer": "4"}
 
-// parseError takes apart what stands behind Sendmail's "ERROR:", as "5.7.1:550 text" or
-// "550 text", with quotes around it or not.
+// parseError splits the text after Sendmail's "ERROR:", such as "5.7.1:550 text" or "550 text", into the reply
+// and the enhanced code. The reply may be quoted.
 func parseError(text string) (refused, code string) {
 	if before, after, ok := strings.Cut(text, ":"); ok && enhanced.MatchString(strings.TrimSpace(before)) {
 		code, text = strings.TrimSpace(before), after
@@ -120,7 +120,7 @@ func parseError(text string) (refused, code string) {
 	return strings.TrimSpace(strings.Trim(strings.TrimSpace(text), `"`)), code
 }
 
-// parseRefusal reads a reply; ok is false where the text is none.
+// parseRefusal parses a 4xx or 5xx reply. ok is false if text is not one.
 func parseRefusal(text string) (do string, reply mail.Reply, ok bool) {
 	m := refusal.FindStringSubmatch(text)
 	if m == nil {
@@ -133,8 +133,8 @@ func parseRefusal(text string) (do string, reply mail.Reply, ok bool) {
 	return do, replyOf(code, m[1][:1], strings.TrimSpace(m[2]+" "+m[3])), true
 }
 
-// replyOf is a reply with a text that may begin with an enhanced code. The first digit
-// of that is the class of the reply (RFC 3463, section 3.1).
+// newReply builds a reply from text that may start with an enhanced code, whose first digit is replaced by
+// class (RFC 3463, section 3.1).
 func replyOf(code int, class, text string) mail.Reply {
 	reply := mail.Reply{Code: code, Text: text}
 	if m := enhanced.FindStringSubmatch(text); m != nil {

@@ -1,7 +1,7 @@
 package diagnose
 
-// Distance is how many letters are to be changed, added or dropped to make one
-// word of the other (Levenshtein): what was probably meant by a misspelt name.
+// Distance returns the Levenshtein distance between a and b in bytes, for suggesting a correction of a
+// misspelled name.
 func Distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -1,9 +1,8 @@
-// Package diagnose says what is wrong in an expression in the words of who writes it,
-// with what to write instead: a parser and a type checker speak of their own matters.
+// Package diagnose turns errors from CEL's parser and type checker into messages for administrators, with a
+// suggested fix. It has no mutable state.
 package diagnose
 
-// Mistake is something wrong in an expression; Line and Column count from 1, in code
-// points.
+// Mistake is an error in an expression. Line and Column count code points, starting at 1.
 type Mistake struct {
 	Line, Column int
 	What         string

@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// Name says what was probably meant by a name a.b.c that is not known: the nearest of
-// those that are, or what its group has. roots are the first parts of those that can be
-// used here; alone, the expression has nothing else.
+// NameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of
+// its group. roots lists the usable first components. alone reports that the name is the whole expression.
 func Name(path, known, roots []string, alone bool) string {
 	name, group := strings.Join(path[:min(Depth(path[0]), len(path))], "."), path[0]
 	if meant := grouped(path, known, roots); meant != "" {
@@ -49,8 +48,8 @@ func Name(path, known, roots []string, alone bool) string {
 	return fmt.Sprintf("; available names: %s; if you meant a string, quote it: %q", strings.Join(roots, ", "), name)
 }
 
-// grouped is a name that stands without its group, as office for nets.office, or whose
-// group has another name elsewhere; "" where there is none like it.
+// suggestGroup returns the corrected name if path lacks its group (office for nets.office) or uses another
+// program's name for the group. Otherwise it returns "".
 func grouped(path, known, roots []string) string {
 	if other := elsewhere[path[0]]; other != "" && slices.Contains(roots, other) {
 		return strings.Join(append([]string{other}, path[1:]...), ".")
@@ -65,11 +64,11 @@ func grouped(path, known, roots []string) string {
 	return ""
 }
 
-// elsewhere are the names that other programs have for groups.
+// groupSynonyms maps other programs' names for groups to ours.
 var elsewhere = map[string]string{"recipient": "rcpt", "from": "sender", "mail_from": "sender", "rcpt_to": "rcpt", "net": "nets", "list": "lists", "lookup": "lookups", "tables": "lookups"}
 
-// Dash says that a name has to stand in backticks, as a-b in group.a-b, which subtracts;
-// "" where no such name is known.
+// DashHint returns advice to use backticks if path is the start of a known name with a dash, since group.a-b
+// parses as a subtraction. Otherwise it returns "".
 func Dash(path, known []string) string {
 	if len(path) == 2 {
 		for _, k := range known {
@@ -81,7 +80,7 @@ func Dash(path, known []string) string {
 	return ""
 }
 
-// Call says what is wrong with a function that is called of a name, "" for nothing.
+// CallError describes the error in calling function on the name path, or returns "" if it finds none.
 func Call(path []string, function string, arguments int, known []string) string {
 	name := strings.Join(append(slices.Clone(path), Written(function)), ".")
 	switch {
@@ -99,7 +98,7 @@ func Call(path []string, function string, arguments int, known []string) string 
 	return ""
 }
 
-// Written is a name as it stands behind a dot; it may have more parts.
+// QuoteName puts the first component of name in backticks if it contains a dash, as expressions require.
 func Written(name string) string {
 	name, rest, more := strings.Cut(name, ".")
 	if strings.Contains(name, "-") {
@@ -111,7 +110,7 @@ func Written(name string) string {
 	return name
 }
 
-// Depth is how many parts the names of a group have: filters.spam.score has three.
+// Depth returns the number of components in the names of a group. For example, filters.spam.score has three.
 func Depth(group string) int {
 	if group == "filters" || group == "rates" {
 		return 3

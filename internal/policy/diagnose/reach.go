@@ -12,18 +12,18 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// Names are what an expression may name.
+// Names describes the names that an expression may use.
 type Names struct {
 	Env *cel.Env
-	// Known are all names, Content those, or groups of them, for which the message's
-	// content is read: they are known only to expressions that say so.
+	// Known lists all names. Content lists the names and groups that require the message content, which are
+	// available only if Groups includes them.
 	Known, Content []string
-	// Groups are the ones that this expression sees, all without any. "asked" stands for
-	// what only rules of the policy can ask.
+	// Groups restricts the expression to these groups, unless it is empty. "asked" allows the queries that are
+	// reserved for policy rules.
 	Groups []string
 }
 
-// Check finds names that are not known.
+// Check returns an error for each name that is unknown, unavailable or misused.
 func (n Names) Check(parsed *cel.Ast) []Mistake {
 	w := nameWalk{Names: n, info: parsed.NativeRep().SourceInfo(), top: parsed.NativeRep().Expr().ID()}
 	w.walk(parsed.NativeRep().Expr(), nil)
@@ -37,7 +37,7 @@ type nameWalk struct {
 	found []Mistake
 }
 
-// walk descends; local are the variables of the macros around e.
+// walk checks the names in e recursively. local lists the variables of the enclosing macros.
 func (w *nameWalk) walk(e ast.Expr, local []string) {
 	switch e.Kind() {
 	case ast.CallKind:
@@ -80,13 +80,14 @@ func (w *nameWalk) walk(e ast.Expr, local []string) {
 	}
 }
 
-// asked are the names that only rules of the policy can ask, beside rates.
+// policyOnlyNames lists the variables that only policy rules can use, in addition to rates.
 var asked = []string{"rcpt.known", "rcpt.refusal", "rcpt.verified", "sender.known", "sender.verified", "spf.result"}
 
-// onlyPolicy is said of what other expressions than rules of the policy cannot ask.
+// onlyPolicy ends the message about a name that only policy rules can use.
 const onlyPolicy = " is available only in policy rules"
 
-// call looks at the function and its target; done where its arguments do not matter.
+// checkCall checks the function and target of a call. It returns true if it reported an error, so that the
+// arguments can be skipped.
 func (w *nameWalk) call(e ast.Expr, local []string) (done bool) {
 	call := e.AsCall()
 	name, target, what := call.FunctionName(), e, ""
@@ -122,10 +123,11 @@ func (w *nameWalk) call(e ast.Expr, local []string) (done bool) {
 	return what != ""
 }
 
-// server is where a policy service listens.
+// serviceAddress matches the address of a policy service.
 var server = regexp.MustCompile(`^((inet:)?[^\s/]+:\d+|(unix:)?/\S+)$`)
 
-// misplaced says what is wrong with a text that is no place of a policy service, or has none.
+// checkServiceAddress returns a message if args is a literal that is not a valid list of policy service
+// addresses, and otherwise "".
 func misplaced(args []ast.Expr) string {
 	if len(args) != 1 || args[0].Kind() != ast.LiteralKind {
 		return ""
@@ -138,18 +140,17 @@ func misplaced(args []ast.Expr) string {
 	return fmt.Sprintf(`expected a policy service address such as "127.0.0.1:10023" or "/run/service.sock", got %q`, string(text))
 }
 
-// unasked reports whether what takes its time cannot be asked.
+// queriesForbidden reports whether the expression may not use the queries that are reserved for policy rules.
 func (w *nameWalk) unasked() bool { return len(w.Groups) > 0 && !slices.Contains(w.Groups, "asked") }
 
-// qualified reports whether the call is of a function with a dotted name, as
-// ip.isCanonical(…).
+// isQualifiedCall reports whether call is of a function with a dotted name, such as ip.isCanonical(…).
 func (w *nameWalk) qualified(call ast.CallExpr) bool {
 	path, root := selection(call.Target())
 	return root != nil && w.Env.HasFunction(strings.Join(append(path, call.FunctionName()), "."))
 }
 
-// selection is a chain of names a.b.c and its first part, nil if e is more
-// than that.
+// selection returns the components of a dotted name a.b.c and its first identifier. root is nil if e is not
+// such a name.
 func selection(e ast.Expr) (path []string, root ast.Expr) {
 	switch e.Kind() {
 	case ast.IdentKind:
@@ -161,7 +162,7 @@ func selection(e ast.Expr) (path []string, root ast.Expr) {
 	return nil, nil
 }
 
-// check accepts a known name, and type names such as string.
+// checkName reports an error unless path is an available name or a type name such as string.
 func (w *nameWalk) check(root ast.Expr, path []string) {
 	name := strings.TrimPrefix(strings.Join(path[:min(Depth(path[0]), len(path))], "."), ".")
 	group, _, _ := strings.Cut(name, ".")
@@ -186,19 +187,21 @@ func (w *nameWalk) check(root ast.Expr, path []string) {
 	w.fault(root, what)
 }
 
-// known are the groups without what is none.
+// variableGroups returns Groups without the pseudo-group "asked".
 func (w *nameWalk) known() []string {
 	return slices.DeleteFunc(slices.Clone(w.Groups), func(group string) bool { return group == "asked" })
 }
 
+// addMistake records an error at the position of an expression.
 func (w *nameWalk) fault(at ast.Expr, what string) {
 	where := w.info.GetStartLocation(at.ID())
 	w.found = append(w.found, Mistake{where.Line(), where.Column() + 1, what})
 }
 
-// everywhere are the groups that an operator and rules fill.
+// globalGroups lists the groups that the configuration and rules define, which are available in every context.
 var everywhere = []string{"nets", "lists", "lookups", "env", "hostname", "zone", "vars", "rates"}
 
+// isUnavailable reports whether name is outside the groups that the expression may use.
 func (w *nameWalk) outOfReach(name string) bool {
 	group, _, _ := strings.Cut(name, ".")
 	if w.beforeContent(name) {
@@ -207,17 +210,19 @@ func (w *nameWalk) outOfReach(name string) bool {
 	return len(w.Groups) > 0 && !slices.Contains(everywhere, group) && !slices.Contains(w.Groups, group)
 }
 
-// beforeContent reports whether a name is that of something in the content, which is not here.
+// needsContent reports whether name requires message content that is not available in this context.
 func (w *nameWalk) beforeContent(name string) bool {
 	group, _, _ := strings.Cut(name, ".")
 	return slices.ContainsFunc(w.Content, func(of string) bool { return (of == group || of == name) && !slices.Contains(w.Groups, of) })
 }
 
+// isTypeName reports whether CEL itself defines name, as it does for types.
 func (w *nameWalk) typeName(name string) bool {
 	_, ok := w.Env.CELTypeProvider().FindIdent(name)
 	return ok
 }
 
+// roots returns the distinct first components of the known names, except for unavailable content groups.
 func (w *nameWalk) roots() []string {
 	var roots []string
 	for _, known := range w.Known {

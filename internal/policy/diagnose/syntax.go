@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 )
 
-// Syntax says what is wrong in an expression that does not parse, and where. Line and
-// column, from 1 and from 0, are where the parser gave up, which says little: most
-// mistakes are signs and words of other languages, and are looked for.
+// Syntax explains why an expression does not parse. line (from 1) and column (from 0) are where the parser
+// failed, which is often unhelpful. Most errors are operators and keywords from other languages, so Syntax
+// looks for those first.
 func Syntax(expr string, line, column int) Mistake {
 	r := reader{expr: expr, failed: offset(expr, line, column)}
 	for _, m := range token.FindAllStringSubmatchIndex(expr, -1) {
@@ -30,23 +30,22 @@ func Syntax(expr string, line, column int) Mistake {
 	return r.fault(r.failed, word+" is not expected here")
 }
 
-// token is a part of an expression. Its groups are: texts; IPv4 addresses and
-// nets; numbers with separators; numbers and the words behind them; words;
-// operators; all other signs. What stands in backticks is in none.
+// token matches one token. Its groups are: strings; IPv4 addresses and networks; numbers with separators; a
+// number and the word after it; words; operators; any other character. Text in backticks is in no group.
 var token = regexp.MustCompile("(?s)`[^`\n]*`|" + `(r?"(?:\\.|[^"\\\n])*"|r?'(?:\\.|[^'\\\n])*')|(\d+(?:\.\d+){3}(?:/\d+)?)|(\d{1,3}(?:[,_']\d{3})+)\b|(\d+(?:\.\d+)?) ?([A-Za-z]+)\b|([A-Za-z_]\w*)|([=!<>&|~]+)|(\S)`)
 
-// reader goes through an expression; failed is where the parser gave up, open the
-// brackets that are open, last the token before this one.
+// scanner checks the tokens of an expression in order. failed is the offset at which the parser failed, open
+// holds the offsets of unclosed brackets, and last is the most recent token.
 type reader struct {
 	expr   string
 	failed int
 	open   []int
 	last   string
-	// listed: the innermost bracket is no [, and follows "in".
+	// listed reports that the innermost bracket follows "in" and is not [.
 	listed bool
 }
 
-// read is what is wrong with a token, "" for nothing.
+// checkToken describes the error in the token with submatch indexes m, or returns "".
 func (r *reader) read(m []int) string {
 	group := func(n int) string {
 		if m[2*n] < 0 {
@@ -80,7 +79,7 @@ func (r *reader) read(m []int) string {
 	return ""
 }
 
-// signs are operators of other languages.
+// operatorHints maps operators from other languages to advice.
 var signs = map[string]string{
 	"=": "use == to test for equality", "===": "use == to test for equality", "!==": `use != for "not equal"`, "<>": `use != for "not equal"`,
 	"=~": matching, "~": matching, "!~": matching, "&": `use && for "and"`, "|": `use || for "or"`, "=>": `use >= for "at least"`, "=<": `use <= for "at most"`,
@@ -88,14 +87,14 @@ var signs = map[string]string{
 
 const matching = `use TEXT.matches("…") to match a regular expression`
 
-// words are those that mean something between two values, in other languages.
+// keywordHints maps keywords from other languages to advice.
 var words = map[string]string{
 	"and": `use && for "and"`, "or": `use || for "or"`, "xor": `use != between two conditions for "exclusive or"`, "is": "use == to test for equality", "eq": "use == to test for equality", "ne": `use != for "not equal"`,
 	"like": matching, "matches": matching, "regex": matching, "contains": `write TEXT.contains("…")`, "startswith": `write TEXT.startsWith("…")`, "endswith": `write TEXT.endsWith("…")`,
 	"if": `write the condition without the word "if"`, "then": "write a conditional value as CONDITION ? A : B", "else": "write a conditional value as CONDITION ? A : B",
 }
 
-// word is what is wrong with a word, which ends at an index.
+// checkWord describes the error in the word that ends at offset end, or returns "".
 func (r *reader) word(word, before string, end int) string {
 	low := strings.ToLower(word)
 	if before == "." {
@@ -117,7 +116,7 @@ const plainQuotes = `use straight quotes around strings: "…" or '…'`
 
 const notIs = `use ! for "not", as in !(CONDITION)`
 
-// sign is what is wrong with a sign at an index.
+// checkPunctuation tracks brackets and describes the error in the character at offset at, or returns "".
 func (r *reader) sign(sign string, at int, before string) string {
 	switch sign {
 	case "(", "[", "{":
@@ -147,7 +146,7 @@ func (r *reader) sign(sign string, at int, before string) string {
 	return ""
 }
 
-// unit says how a number is written that has a unit of size or time.
+// unitHint explains how to write a number that has a size or time unit. It returns "" for other suffixes.
 func unit(number, unit string) string {
 	n, err := strconv.ParseFloat(number, 64)
 	if err != nil {
@@ -173,8 +172,8 @@ func unit(number, unit string) string {
 	return ""
 }
 
-// days are units of time that a duration does not have, in hours; times those that
-// it has, by what people write.
+// days maps time units that CEL durations lack to hours. times maps common spellings to the units that
+// durations have.
 var (
 	days  = map[string]float64{"d": 24, "day": 24, "days": 24, "w": 168, "week": 168, "weeks": 168}
 	times = map[string]string{
@@ -182,7 +181,7 @@ var (
 	}
 )
 
-// badEscape finds a backslash that means nothing in a text.
+// badEscape describes the first invalid escape sequence in a string literal, or returns "".
 func badEscape(text string) string {
 	if text[0] == 'r' {
 		return ""
@@ -198,8 +197,7 @@ func badEscape(text string) string {
 	return ""
 }
 
-// offset is the index in bytes of a line, from 1, and a column, from 0, in code
-// points.
+// offset converts a line (from 1) and a column (from 0, in code points) to a byte offset.
 func offset(expr string, line, column int) int {
 	at := 0
 	for ; line > 1; line-- {
@@ -212,7 +210,7 @@ func offset(expr string, line, column int) int {
 	return at
 }
 
-// fault is one at an index.
+// mistakeAt returns a Mistake at the given byte offset.
 func (r *reader) fault(at int, what string) Mistake {
 	before := r.expr[:at]
 	return Mistake{strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1, what}

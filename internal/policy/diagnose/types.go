@@ -6,21 +6,20 @@ import (
 	"strings"
 )
 
-// overload is what the library says of an operator or a function that is not there
-// for the values that it is given; unknown of one that is not there at all.
+// overload and unknown match CEL's messages about wrong operand types and undeclared functions.
 var (
 	overload = regexp.MustCompile(`^found no matching overload for '(.+)' applied to '(.*)'$`)
 	unknown  = regexp.MustCompile(`^undeclared reference to '(\S+)'(?: \(did you mean '(\S+)'\?\))?`)
 )
 
-// kinds are the types in the manual's words, the longest names first.
+// typeNames replaces CEL type names with the manual's terms, longest names first.
 var kinds = strings.NewReplacer(
 	"list(parts.Part)", "a list of MIME parts", "parts.Part", "a MIME part", "list(string)", "a list of strings", "map(string, string)", "a map", "google.protobuf.Duration", "a duration", "google.protobuf.Timestamp", "a timestamp",
 	"net.IP", "an IP address", "net.CIDR", "a network", "duration", "a duration", "timestamp", "a timestamp", "string", "a string", "int", "an integer", "uint", "an integer",
 	"double", "a floating-point number", "bool", "a boolean", "names", "a named list", "null", "null", "net", "a named network", "lookup", "a lookup table", ", ", " and ",
 )
 
-// Result says what is wrong with an expression that gives something else than is wanted.
+// Result returns the message for an expression whose result has the wrong type.
 func Result(is, wanted string) string {
 	what := "the expression returns " + kinds.Replace(is) + ", but " + kinds.Replace(wanted) + " is required"
 	switch {
@@ -32,8 +31,7 @@ func Result(is, wanted string) string {
 	return what
 }
 
-// Types says what the type checker has found as people would, with what to do about
-// it.
+// Types rewrites a message from the type checker for administrators, with a suggested fix if there is one.
 func Types(what string) string {
 	if m := unknown.FindStringSubmatch(what); m != nil {
 		if strings.EqualFold(m[1], "not") {
@@ -72,7 +70,7 @@ func Types(what string) string {
 	return name + "() cannot be called on " + kinds.Replace(target) + " with " + kinds.Replace(arguments) + advice(what)
 }
 
-// pattern says why a regular expression cannot be had.
+// explainRegexpError rewrites the error of an invalid regular expression, with a suggested fix.
 func pattern(why string) string {
 	if _, sign, ok := strings.Cut(why, "`(?"); ok {
 		return "regular expressions do not support (?" + strings.Trim(sign, "`") + `: replace lookahead or lookbehind with a separate condition, such as !TEXT.matches("…")`
@@ -80,7 +78,7 @@ func pattern(why string) string {
 	return "invalid regular expression: " + why + `; to match a special character literally, escape it with a backslash in a raw string, r"…"`
 }
 
-// advice answers the mistakes about types that people make most.
+// typeHint returns advice for the most common type errors, or "".
 func advice(what string) string {
 	switch {
 	case strings.Contains(what, "'dnsbl'"):

@@ -9,10 +9,11 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Attribute is something that a service is told.
+// Attribute is a name and value in a policy request.
 type Attribute struct{ Name, Value string }
 
-// request is what is written for attributes. What strangers wrote stays one value.
+// encodeRequest serializes attributes. Control characters and invalid UTF-8 become "?", so that untrusted
+// input cannot inject an attribute.
 func request(attributes []Attribute) string {
 	var b strings.Builder
 	for _, a := range attributes {
@@ -30,8 +31,8 @@ func request(attributes []Attribute) string {
 	return b.String()
 }
 
-// Attributes are all that Postfix 3.10 sends. What is not known is "", and a client without a
-// name "unknown".
+// Attributes returns the attributes that Postfix 3.10 sends. Unknown values are "", and a missing client name
+// is "unknown".
 func Attributes(f *policy.Facts) []Attribute {
 	c := policy.Connection{}
 	if f.Connection != nil {
@@ -84,7 +85,7 @@ func Attributes(f *policy.Facts) []Attribute {
 	}
 }
 
-// clientName is what the DNS has for the client, if its name leads back to it.
+// clientName returns the client's forward-confirmed reverse DNS name, or "unknown".
 func clientName(f *policy.Facts) string {
 	name := f.ClientName
 	if name == "" && f.Name != nil {
@@ -96,6 +97,7 @@ func clientName(f *policy.Facts) string {
 	return name
 }
 
+// formatIP returns the IP address of a, or "" if it is invalid.
 func address(a netip.AddrPort) string {
 	if !a.IsValid() {
 		return ""
@@ -103,6 +105,7 @@ func address(a netip.AddrPort) string {
 	return a.Addr().Unmap().String()
 }
 
+// formatPort returns n in decimal, or "" for 0.
 func port(n uint16) string {
 	if n == 0 {
 		return ""
@@ -110,7 +113,7 @@ func port(n uint16) string {
 	return strconv.Itoa(int(n))
 }
 
-// keySize is that of a cipher by its name.
+// keySize returns the key size in bits of the named cipher suite.
 func keySize(cipher string) string {
 	switch {
 	case cipher == "":

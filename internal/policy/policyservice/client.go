@@ -17,28 +17,28 @@ import (
 )
 
 const (
-	// mostIdle is how many connections to one server are kept, and idleTime for how long.
+	// maxIdle limits the idle connections per server, and idleTimeout their idle time.
 	mostIdle = 20
 	idleTime = 5 * time.Minute
-	// restTime is how long a server that does not answer is asked after the others.
+	// failureBackoff is how long a failed server is tried after the others.
 	restTime = 30 * time.Second
-	// mostAnswer is the longest answer, in octets.
+	// maxResponseBytes limits the size of a response.
 	mostAnswer = 16 << 10
 )
 
-// Client asks services. Many sessions use one at once; the zero value is not ready.
+// Client queries policy services. It is safe for concurrent use. Create one with New.
 type Client struct {
 	dial func(ctx context.Context, network, address string) (net.Conn, error)
 	now  func() time.Time
 
 	mu sync.Mutex
-	// idle are connections that nobody uses, by server, the latest last.
+	// idle holds the idle connections by server, most recently used last.
 	idle map[string][]*conn
-	// failed is when servers failed, until they answer again.
+	// failed holds the time of each server's last failure, until it responds again.
 	failed map[string]time.Time
 }
 
-// New makes a client.
+// New returns a Client with no connections.
 func New() *Client {
 	var d net.Dialer
 	return &Client{dial: d.DialContext, now: time.Now, idle: map[string][]*conn{}, failed: map[string]time.Time{}}
@@ -63,9 +63,8 @@ type conn struct {
 	used time.Time
 }
 
-// Query returns the answer of the first of the servers that has one; several stand with blanks or
-// commas between them. Each gets its part of the time that is left. An error says what each
-// has failed with.
+// Query tries the servers, separated by spaces or commas, and returns the action from the first that responds.
+// Each gets an equal share of the remaining time. The error lists every server's failure.
 func (c *Client) Query(ctx context.Context, servers string, attributes []Attribute) (string, error) {
 	list := c.inTurn(strings.FieldsFunc(servers, func(r rune) bool { return r == ' ' || r == ',' }))
 	if len(list) == 0 {
@@ -79,7 +78,7 @@ func (c *Client) Query(ctx context.Context, servers string, attributes []Attribu
 		}
 		answer, err := c.query(part, server, attributes)
 		cancel()
-		if errors.Is(err, os.ErrDeadlineExceeded) { // the connection's clock may be ahead of ctx
+		if errors.Is(err, os.ErrDeadlineExceeded) { // the connection's deadline may fire before that of ctx
 			err = context.DeadlineExceeded
 		}
 		c.judge(server, err)
@@ -91,7 +90,7 @@ func (c *Client) Query(ctx context.Context, servers string, attributes []Attribu
 	return "", errors.Join(failures...)
 }
 
-// inTurn has those servers last that failed a moment ago.
+// orderServers moves recently failed servers to the end, in place.
 func (c *Client) inTurn(servers []string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -105,6 +104,7 @@ func (c *Client) inTurn(servers []string) []string {
 	return servers
 }
 
+// recordResult records a failure of the server, or clears it if err is nil.
 func (c *Client) judge(server string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,8 +115,8 @@ func (c *Client) judge(server string, err error) {
 	}
 }
 
-// query asks one server. A connection that was idle may have been closed meanwhile: then there
-// is a new one.
+// query queries one server. If a reused connection fails, which happens when the server has closed it, query
+// retries on another.
 func (c *Client) query(ctx context.Context, server string, attributes []Attribute) (string, error) {
 	network, address, err := Address(server)
 	if err != nil {
@@ -144,7 +144,7 @@ func (c *Client) query(ctx context.Context, server string, attributes []Attribut
 	}
 }
 
-// take is a connection that is idle, nil for none. Those that were idle for too long end.
+// takeIdle removes and returns a usable idle connection, or nil. It closes expired ones.
 func (c *Client) take(server string) *conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,8 +166,8 @@ func (c *Client) take(server string) *conn {
 	return x
 }
 
-// quiet reports whether a service says nothing that nobody has asked: that would be taken for the answer
-// to the next question, which is about another client.
+// isQuiet reports whether the connection is open and has no unsolicited data, which would be mistaken for the
+// response about the next client.
 func (x *conn) quiet() bool {
 	socket, ok := x.Conn.(syscall.Conn)
 	if x.r.Buffered() > 0 || !ok {
@@ -184,6 +184,7 @@ func (x *conn) quiet() bool {
 	return err == nil && why == syscall.EAGAIN
 }
 
+// putIdle adds a connection to the idle pool, or closes it if the pool is full.
 func (c *Client) keep(server string, x *conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -195,7 +196,7 @@ func (c *Client) keep(server string, x *conn) {
 	c.idle[server] = append(c.idle[server], x)
 }
 
-// query asks over a connection, until ctx ends.
+// query sends one request and returns the action. It is aborted when ctx ends.
 func (x *conn) query(ctx context.Context, attributes []Attribute) (string, error) {
 	end, _ := ctx.Deadline()
 	if err := x.SetDeadline(end); err != nil {
@@ -211,7 +212,7 @@ func (x *conn) query(ctx context.Context, attributes []Attribute) (string, error
 		return "", ctx.Err()
 	}
 	if err == nil && !stop() {
-		return "", ctx.Err() // its deadline has passed: nobody else can use it
+		return "", ctx.Err() // the deadline has been expired, so the connection cannot be reused
 	}
 	return answer, err
 }
@@ -242,8 +243,8 @@ func (x *conn) readReply() (string, error) {
 	}
 }
 
-// Address is where a server listens: "127.0.0.1:10023", "/run/service.sock", or with "inet:" or
-// "unix:" before it, as Postfix has it.
+// Address parses "127.0.0.1:10023" or "/run/service.sock", with an optional "inet:" or "unix:" prefix as in
+// Postfix, into arguments for net.Dial.
 func Address(server string) (network, address string, err error) {
 	if path, ok := strings.CutPrefix(server, "unix:"); ok || strings.HasPrefix(server, "/") {
 		if !strings.HasPrefix(path, "/") {

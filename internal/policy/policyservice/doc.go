@@ -1,7 +1,6 @@
-// Package policyservice asks policy services that were written for Postfix, as postgrey and
-// policyd-spf, in Postfix's protocol: lines of name=value, an empty one, and an answer
-// "action=…" in the words of access(5).
+// Package policyservice is a client for the Postfix policy delegation protocol, which services such as
+// postgrey and policyd-spf implement.
 //
-// Connections are used again, since services keep them open. Of several servers the first is
-// asked that works.
+// A request is a list of name=value lines and an empty line. The response is "action=…" with an access(5)
+// action. Connections are reused, and several servers are tried in order. A Client is safe for concurrent use.
 package policyservice

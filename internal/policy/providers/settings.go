@@ -16,29 +16,29 @@ import (
 //go:embed table.yaml
 var builtIn []byte
 
-// Settings are the section known_sites of the configuration. The file table.yaml has the same form.
+// Settings is the known_sites section of the configuration. table.yaml has the same format.
 type Settings struct {
-	// Use is how much of table.yaml counts: all, general (the rows for any host) or none. "" is all.
+	// Use selects the built-in entries: all (the default), general (only rules for any host) or none.
 	Use string `yaml:"use" json:"use,omitempty"`
-	// Providers and Replies change what has their name in the table, key by key. Those with new
-	// names come before the table's.
+	// Providers and Replies override built-in entries of the same name, key by key. New entries come before
+	// the built-in ones.
 	Providers []Provider `yaml:"providers" json:"providers"`
 	Replies   []Row      `yaml:"replies" json:"replies"`
 }
 
-// Fault is a mistake in Settings.
+// Fault is an error in Settings.
 type Fault struct {
-	// Path is where it is: "replies[0].match".
+	// Path is the location of the error, such as "replies[0].match".
 	Path, What, Hint string
 }
 
-// Default is the table as it comes with the program.
+// Default returns the built-in table.
 func Default() *Table {
-	t, _ := New(Settings{}) // a test sees to it that the file has no faults
+	t, _ := New(Settings{}) // a test checks that the file has no errors
 	return t
 }
 
-// New makes the table that the settings ask for. It is not to be used if there are faults.
+// New builds the table for the given settings. It must not be used if any faults are returned.
 func New(s Settings) (*Table, []Fault) {
 	var base Settings
 	if err := yaml.Unmarshal(builtIn, &base); err != nil {
@@ -59,7 +59,7 @@ func New(s Settings) (*Table, []Fault) {
 	return &b.table, b.faults
 }
 
-// builder puts a table together.
+// builder assembles a Table and collects errors.
 type builder struct {
 	table  Table
 	faults []Fault
@@ -69,7 +69,7 @@ func (b *builder) fault(path, what, hint string) {
 	b.faults = append(b.faults, Fault{path, what, hint})
 }
 
-// checkName notes a name that is missing, or is among those seen.
+// checkName records an error if name is empty or a duplicate, and adds it to seen.
 func (b *builder) checkName(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
@@ -80,12 +80,13 @@ func (b *builder) checkName(path, name string, seen map[string]bool) {
 	seen[name] = true
 }
 
-// providerName is what may stand in the keys of notes and the labels of metrics.
+// providerName matches names that are safe in shared key-value keys and metric labels.
 var providerName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,39}$`)
 
-// Others stands for all hosts that are no provider's.
+// Others is the name for all hosts that belong to no provider.
 const Others = "others"
 
+// addProviders validates changes, merges them into the built-in providers and adds all to the table.
 func (b *builder) addProviders(base, changes []Provider) {
 	seen := map[string]bool{}
 	for i, p := range changes {
@@ -111,7 +112,7 @@ func (b *builder) addProviders(base, changes []Provider) {
 	b.table.providers = append(b.table.providers, base...)
 }
 
-// domains are names as hosts are compared with them.
+// normalizeDomains validates domain names and converts them to the form that hosts are compared with.
 func (b *builder) domains(path string, names []string) (domains []string) {
 	for i, name := range names {
 		domain := strings.ToLower(strings.Trim(strings.TrimPrefix(name, "*."), "."))
@@ -123,6 +124,7 @@ func (b *builder) domains(path string, names []string) (domains []string) {
 	return domains
 }
 
+// withOverrides returns p with the fields that are set in by, and with by's Off.
 func (p Provider) changed(by Provider) Provider {
 	if len(by.Hosts) > 0 {
 		p.Hosts = by.Hosts
@@ -137,6 +139,8 @@ func (p Provider) changed(by Provider) Provider {
 	return p
 }
 
+// addRows merges changes into the built-in reply rules and adds all to the table. It omits the unchanged rules
+// of disabled providers.
 func (b *builder) addRows(base, changes []Row) {
 	seen, paths := map[string]bool{}, map[string]string{}
 	for i, r := range changes {
@@ -160,6 +164,8 @@ func (b *builder) addRows(base, changes []Row) {
 	}
 }
 
+// withOverrides returns r with the fields that are set in by, and with by's Off. A new meaning resets the
+// action.
 func (r Row) changed(by Row) Row {
 	if by.Means != "" && by.Means != r.Means {
 		r.Means, r.Do = by.Means, ""
@@ -170,6 +176,7 @@ func (r Row) changed(by Row) Row {
 	return r
 }
 
+// addRow validates and compiles a reply rule and adds it to the table, unless it is disabled.
 func (b *builder) addRow(path string, r Row) {
 	if r.Off {
 		return
@@ -193,14 +200,15 @@ func (b *builder) addRow(path string, r Row) {
 	})
 }
 
-// choice notes a value that is given, and is none of those allowed.
+// checkChoice records an error if value is set and is not in allowed.
 func (b *builder) choice(path, value string, allowed []string) {
 	if value != "" && !slices.Contains(allowed, value) {
 		b.fault(path, fmt.Sprintf("invalid value %q", value), "use one of "+strings.Join(allowed, ", "))
 	}
 }
 
-// pattern compiles an expression to which capitals make no difference; nil for "".
+// compilePattern compiles a case-insensitive regular expression. It returns nil for "", and records an error
+// if it is invalid.
 func (b *builder) pattern(path, expression string) *regexp.Regexp {
 	if expression == "" {
 		return nil

@@ -9,57 +9,56 @@ import (
 	"quorumta/mail"
 )
 
-// Provider is a company that receives mail for many, and the limits with which each of its
-// sites begins. The limits are those of all nodes together, for each address that mail leaves
-// from; 0 is no limit.
+// Provider describes a large mail provider and the initial limits of each of its destinations. Limits are
+// cluster-wide and per source address. 0 means no limit.
 type Provider struct {
 	Name string `yaml:"name" json:"name"`
-	// Hosts are domains: the provider's hosts have these names, or names below them.
+	// Hosts lists domains. A host belongs to the provider if it is one of them or a subdomain.
 	Hosts                 []string `yaml:"hosts" json:"hosts"`
 	Connections           int      `yaml:"connections" json:"connections"`
 	MessagesPerMinute     int      `yaml:"messages_per_minute" json:"messages_per_minute"`
 	MessagesPerConnection int      `yaml:"messages_per_connection" json:"messages_per_connection"`
-	// GrowsTo is how many times its connections and its rate a site may get; 0 means 1.
+	// GrowsTo is the factor by which a destination's connection and rate limits may grow. 0 means 1.
 	GrowsTo int      `yaml:"grows_to" json:"grows_to"`
 	Sources []string `yaml:"sources" json:"sources,omitempty"`
-	// Off takes the provider's limits and rows away.
+	// Off disables the provider's limits and reply rules.
 	Off bool `yaml:"off" json:"off,omitempty"`
 }
 
-// Row says what some replies mean.
+// Row is a rule that classifies replies.
 type Row struct {
 	Name string `yaml:"name" json:"name"`
-	// Provider is whose hosts reply so; "": any host.
+	// Provider restricts the rule to that provider's hosts. "" means any host.
 	Provider string `yaml:"provider" json:"provider,omitempty"`
-	// Match and Also must be found in the reply, Unless must not. They are regular expressions,
-	// and see the reply in one line, with "@" in the place of each mail address.
+	// Match and Also must match the reply, and Unless must not. They are regular expressions, applied to the
+	// reply on one line with each mail address replaced by "@".
 	Match  string  `yaml:"match" json:"match"`
 	Also   string  `yaml:"also" json:"also,omitempty"`
 	Unless string  `yaml:"unless" json:"unless,omitempty"`
 	Means  Meaning `yaml:"means" json:"means"`
-	// Do is what follows; "": what is usual for the meaning.
+	// Do is the action. "" selects the default for the meaning.
 	Do   Action `yaml:"do" json:"do"`
 	Note string `yaml:"note" json:"note,omitempty"`
-	// Off takes the row away.
+	// Off disables the rule.
 	Off bool `yaml:"off" json:"-"`
 }
 
-// Table is providers and rows, ready for use.
+// Table holds the providers and the compiled reply rules.
 type Table struct {
 	providers []Provider
 	rows      []compiled
 }
 
-// compiled is a row with its patterns; also and unless may be nil.
+// compiledRow is a Row with its patterns. also and unless may be nil.
 type compiled struct {
 	Row
 	match, also, unless *regexp.Regexp
 }
 
-// Providers are all providers, also those that are off.
+// Providers returns all providers, including disabled ones.
 func (t *Table) Providers() []Provider { return slices.Clone(t.providers) }
 
-// Rows are the rows in the order in which they are tried.
+// Rows returns the reply rules in the order in which they are tried.
 func (t *Table) Rows() []Row {
 	rows := make([]Row, len(t.rows))
 	for i := range t.rows {
@@ -68,7 +67,7 @@ func (t *Table) Rows() []Row {
 	return rows
 }
 
-// ProviderOf is the provider to whom all the hosts belong; the zero Provider if there is none.
+// ProviderOf returns the provider to which all the hosts belong, or the zero Provider.
 func (t *Table) ProviderOf(hosts ...string) Provider {
 	for _, p := range t.providers {
 		if len(hosts) > 0 && !slices.ContainsFunc(hosts, func(h string) bool { return !p.has(h) }) {
@@ -78,6 +77,7 @@ func (t *Table) ProviderOf(hosts ...string) Provider {
 	return Provider{}
 }
 
+// ownsHost reports whether host is in one of the provider's domains.
 func (p *Provider) has(host string) bool {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	return slices.ContainsFunc(p.Hosts, func(domain string) bool {
@@ -86,9 +86,8 @@ func (p *Provider) has(host string) bool {
 	})
 }
 
-// Match is the first row that fits a reply from a host of the provider, which may be "". Its Do
-// is what follows from this very reply. It is the zero Row if none fits, or the reply refuses
-// nothing.
+// Match returns the first rule that matches a reply from a host of provider, which may be "". Its Do is
+// adjusted to the reply's class. It returns the zero Row if none matches or the reply is not 4xx or 5xx.
 func (t *Table) Match(provider string, r mail.Reply) Row {
 	if !r.Transient() && !r.Permanent() {
 		return Row{}
@@ -105,23 +104,24 @@ func (t *Table) Match(provider string, r mail.Reply) Row {
 	return Row{}
 }
 
+// matches reports whether line satisfies the rule's three patterns.
 func (c *compiled) fits(line string) bool {
 	return c.match.MatchString(line) && (c.also == nil || c.also.MatchString(line)) && (c.unless == nil || !c.unless.MatchString(line))
 }
 
-// Hosts repeat addresses in their replies, and strangers choose these. Their words must not count.
+// Replies echo addresses, which untrusted clients choose, so words in them must not match a rule.
 var (
 	quotedAddress = regexp.MustCompile(`"(?:[^"\\]|\\.)*"@`)
 	plainAddress  = regexp.MustCompile(`[^\s<>()@:;,]*@[^\s<>():;,]+`)
 )
 
-// longestLine is how much of a reply is read, in bytes.
+// maxLineBytes is how much of a reply is matched.
 const longestLine = 1000
 
-// codes is how a reply begins.
+// codes matches the reply code and the optional enhanced code.
 var codes = regexp.MustCompile(`^([2-5]\d\d)(?:[ -]+|$)(?:([245]\.\d{1,3}\.\d{1,3})(?: |$))?`)
 
-// ParseReply reads a reply as logs and reports show it; false if it does not begin with a code.
+// ParseReply parses a reply as logs and DSNs show it. It returns false if line does not start with a code.
 func ParseReply(line string) (mail.Reply, bool) {
 	line = strings.TrimSpace(line)
 	m := codes.FindStringSubmatch(line)
@@ -132,11 +132,11 @@ func ParseReply(line string) (mail.Reply, bool) {
 	return mail.Reply{Code: code, Enhanced: m[2], Text: line[len(m[0]):]}, true
 }
 
-// lineOf is a reply as patterns see it.
+// normalizeReply formats a reply for matching: on one line, truncated, and with addresses replaced by "@".
 func lineOf(r mail.Reply) string {
 	line := r.String()
 	if strings.TrimSpace(r.Text) == "" {
-		return line // with the space that patterns expect after a code
+		return line // keep the space that patterns expect after the code
 	}
 	if strings.Contains(line, "@") {
 		line = plainAddress.ReplaceAllString(quotedAddress.ReplaceAllString(line, "@"), "@")

@@ -1,9 +1,9 @@
 package providers
 
-// Meaning is what a reply says.
+// Meaning is the classification of a reply.
 type Meaning string
 
-// The meanings that code asks for. Meanings has all.
+// The meanings that code refers to. Meanings lists all.
 const (
 	TooFast    Meaning = "too_fast"
 	Reputation Meaning = "reputation"
@@ -11,10 +11,11 @@ const (
 	Policy     Meaning = "policy"
 )
 
-// Blames reports whether the host objects to us or our mail, and not to a recipient or the hour.
+// Blames reports whether the host objects to us or our mail, as opposed to a problem with a recipient or with
+// the host.
 func (m Meaning) Blames() bool { return m == TooFast || m == Reputation || m == Listed || m == Policy }
 
-// Action is what follows from a reply.
+// Action is the response to a classified reply.
 type Action string
 
 // The actions. Actions describes them.
@@ -31,13 +32,14 @@ const (
 	Suppress         Action = "suppress"
 )
 
-// Slows reports whether the site is to get less mail in a time.
+// Slows reports whether the action reduces the sending rate to the destination.
 func (a Action) Slows() bool { return a == Slow || a == Pause }
 
-// SparesOtherHosts reports whether the site's other hosts would reply the same, and are not asked.
+// SparesOtherHosts reports whether the destination's other hosts are skipped, because they would give the same
+// reply.
 func (a Action) SparesOtherHosts() bool { return a.Slows() || a == FewerConnections || a == Wait }
 
-// Meanings are all meanings, each with the action of a row that names none.
+// Meanings lists all meanings with their default actions.
 var Meanings = []struct {
 	Name Meaning
 	Do   Action
@@ -59,7 +61,7 @@ var Meanings = []struct {
 	{"no_such_address", Suppress, "the recipient does not exist or is disabled"},
 }
 
-// Actions are all actions.
+// Actions lists all actions with their descriptions.
 var Actions = []struct {
 	Name Action
 	Text string
@@ -76,8 +78,8 @@ var Actions = []struct {
 	{Suppress, "like `give_up`, and suppress the recipient if `api.suppress` is set"},
 }
 
-// after is what an action comes to after a reply. The code of the reply alone decides whether
-// the recipient fails.
+// forReplyClass adjusts the action to a permanent or temporary reply. Only the reply code decides whether the
+// recipient fails.
 func (a Action) after(permanent bool) Action {
 	switch {
 	case !permanent && (a == GiveUp || a == Suppress):
@@ -88,6 +90,7 @@ func (a Action) after(permanent bool) Action {
 	return a
 }
 
+// defaultAction returns the default action for m, or "" if m is unknown.
 func usualAction(m Meaning) Action {
 	for _, x := range Meanings {
 		if x.Name == m {

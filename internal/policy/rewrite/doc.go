@@ -1,9 +1,7 @@
-// Package rewrite rewrites addresses by rules, in the envelope and in the fields
-// of the header, as Exim's section "begin rewrite" does.
+// Package rewrite rewrites addresses in the envelope and the header, like Exim's "begin rewrite" section.
 //
-// A rule says where it applies and for which addresses, and computes the new
-// address from the old one. Rules are gone through in order, each with what
-// those before it have made. What is no address is left alone where it stands;
-// what a rule makes must be one: else the message waits (451 4.3.5) until the
-// rule is mended, and nothing is lost. Where no rule fits not an octet changes.
+// A rule specifies where and to which addresses it applies, and computes the new address from the old one.
+// Rules run in order, each on the result of the previous ones. Text that is not an address is left alone. If a
+// rule produces an invalid address, the message is deferred (451 4.3.5) until the rule is fixed, so nothing is
+// lost. If no rule matches, no byte changes. Rules are safe for concurrent use.
 package rewrite

@@ -10,8 +10,8 @@ import (
 	"quorumta/mail/header"
 )
 
-// placeOf is the place that a field of the header is; 0 for others. Those of who
-// has sent a message on (RFC 5322, section 3.6.6) are as those of its author.
+// placeOf returns the Place of a header field, or 0 if it has none. Resent- fields (RFC 5322, section 3.6.6)
+// count as their plain equivalents.
 func placeOf(f header.Field) Place {
 	switch strings.TrimPrefix(strings.ToLower(f.Name()), "resent-") {
 	case "from":
@@ -30,10 +30,9 @@ func placeOf(f header.Field) Place {
 	return 0
 }
 
-// Header rewrites the addresses in a header and returns it with the names of the
-// rules that changed it. Where none did it is the header that was given. Groups,
-// comments and display names stay, and so do all octets of what is not
-// rewritten. The error is an *Error.
+// Header rewrites the addresses in h, and returns the result and the names of the rules that changed it. If
+// none did, it returns h itself. Groups, comments, display names and all other bytes that are not rewritten
+// are preserved. The error is an *Error.
 func (rules Rules) Header(f *policy.Facts, h header.Header, utf8 bool) (header.Header, []string, error) {
 	var names []string
 	out := h
@@ -69,15 +68,14 @@ type editor struct {
 	facts *policy.Facts
 	in    Place
 	utf8  bool
-	// by are the rules that changed something.
+	// by lists the rules that changed something.
 	by []string
-	// out is the field as far as it is made, copied how much of the old one is in
-	// it.
+	// out is the new field so far, and copied is the number of bytes consumed from the old one.
 	out    strings.Builder
 	copied int
 }
 
-// field is the field with its addresses rewritten.
+// rewriteField returns f with its addresses rewritten.
 func (e *editor) field(f header.Field) (header.Field, error) {
 	value := f.Value()
 	before := strings.IndexByte(string(f), ':') + 1
@@ -109,23 +107,22 @@ func (e *editor) field(f header.Field) (header.Field, error) {
 	return header.Field(e.out.String()), nil
 }
 
-// maxLine is the longest line of a message, without its CRLF (RFC 5322, section
-// 2.1.1).
+// maxLine is the line length limit without CRLF (RFC 5322, section 2.1.1).
 const maxLine = 998
 
-// replace puts an address in the place of a mailbox's, and with a phrase in that
-// of the whole mailbox. A line that becomes too long by it is folded before it.
+// replace replaces the address of mailbox m with a, or the whole mailbox if phrase is not nil. If the line
+// would become too long, it is folded before the mailbox.
 func (e *editor) replace(f string, before int, m header.Mailbox, a mail.Address, phrase *string) {
 	start, end, text := before+m.AddrStart, before+m.AddrEnd, a.String()
 	if phrase != nil {
 		start, end = before+m.Start, before+m.End
 		if *phrase != "" {
-			named := (&netmail.Address{Name: *phrase, Address: "x@x"}).String() // RFC 2047 where it is not ASCII
+			named := (&netmail.Address{Name: *phrase, Address: "x@x"}).String() // RFC 2047 encoding if it is not ASCII
 			text = strings.TrimSuffix(named, "<x@x>") + "<" + text + ">"
 		}
 	}
 	e.out.WriteString(f[e.copied : before+m.Start])
-	line := e.out.String() // as far as it is made
+	line := e.out.String() // the output so far
 	line = line[strings.LastIndexByte(line, '\n')+1:]
 	rest, _, _ := strings.Cut(f[end:before+m.End], "\r\n")
 	if len(text) > end-start && len(line)+start-(before+m.Start)+len(text)+len(rest) > maxLine-1 && strings.Trim(line, " \t") != "" {

@@ -2,8 +2,8 @@ package rewrite
 
 import "slices"
 
-// Leaving are the rules for mail that leaves by a transport: those for it, and with all
-// those for all mail.
+// Leaving returns the rules for mail sent through a transport. If all is true, it includes the rules that are
+// not tied to any transport.
 func (rules Rules) Leaving(transport string, all bool) Rules {
 	if all && !slices.ContainsFunc(rules, func(r Rule) bool { return r.Transports != nil }) {
 		return rules

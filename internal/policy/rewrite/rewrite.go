@@ -11,11 +11,11 @@ import (
 	"quorumta/mail"
 )
 
-// Place is a set of places where addresses stand.
+// Place is a set of locations in which addresses appear.
 type Place uint16
 
-// The places. SMTP is MAIL and RCPT before the policy has judged them; the
-// envelope is what comes of them afterwards.
+// The places. SMTP means the MAIL and RCPT commands before policy checks. The envelope is rewritten after
+// them.
 const (
 	From Place = 1 << iota
 	Sender
@@ -37,7 +37,7 @@ type Named struct {
 	Place Place
 }
 
-// Places are the single places.
+// Places returns each individual place with its name.
 func Places() []Named {
 	return []Named{
 		{"from", From}, {"sender", Sender}, {"reply_to", ReplyTo}, {"to", To}, {"cc", Cc}, {"bcc", Bcc},
@@ -45,9 +45,8 @@ func Places() []Named {
 	}
 }
 
-// ParsePlaces makes a set of names; none mean the headers and the envelope. The
-// names headers and envelope stand for several. An unknown one stands for
-// nothing.
+// ParsePlaces converts names to a set. An empty list means the headers and the envelope. The names headers and
+// envelope each select several places. Unknown names are ignored.
 func ParsePlaces(names []string) Place {
 	if len(names) == 0 {
 		return Headers | Envelope
@@ -72,28 +71,26 @@ func ParsePlaces(names []string) Place {
 // Rule is one rule; safe for concurrent use.
 type Rule struct {
 	Name string
-	// If is nil or the condition under which it fits.
+	// If is the condition under which the rule applies.
 	If *policy.AddressCondition
-	// To makes the new address; nil, or "" as its result, leaves the old one.
+	// To computes the new address. If it is nil or returns "", the address is unchanged.
 	To *policy.AddressText
 	In Place
-	// Whole: what To makes has a display name too, which takes the place of the
-	// one in the header.
+	// Whole means that the result of To includes a display name, which replaces the one in the header.
 	Whole bool
-	// Repeat: the rule is asked again about what it has made, as long as it fits,
-	// and ten times at most.
+	// Repeat applies the rule to its own result while it matches, up to ten more times.
 	Repeat bool
-	// Stop: rules behind it are not asked when it has fitted.
+	// Stop skips the remaining rules if this one matched.
 	Stop bool
-	// Transports are those by which mail leaves that it changes, its header and the
-	// envelope's sender; none: it changes all mail. Leaving finds it.
+	// Transports restricts the rule to the header and envelope sender of mail sent through these transports.
+	// Such a rule takes effect only through Leaving. Nil means all mail.
 	Transports []string
 }
 
-// Rules are asked in their order. Nil changes nothing.
+// Rules is a list of rules that apply in order. A nil list changes nothing.
 type Rules []Rule
 
-// In reports whether any rule is for one of the places.
+// In reports whether any rule that is not tied to a transport applies to one of the places.
 func (rules Rules) In(p Place) bool {
 	for i := range rules {
 		if rules[i].In&p != 0 && rules[i].Transports == nil {
@@ -103,16 +100,15 @@ func (rules Rules) In(p Place) bool {
 	return false
 }
 
-// Step is a rule that fitted, and what the address was after it.
+// Step records a matching rule and the address that it produced.
 type Step struct {
 	Rule    string
 	Address mail.Address
-	// Phrase is the display name that the rule has made; nil for none.
+	// Phrase is the display name that the rule produced, or nil.
 	Phrase *string
 }
 
-// Error is a rule that cannot be used for an address. Whatever it was asked for
-// waits until it has been mended.
+// Error reports that a rule failed for an address. The mail is deferred until the rule is fixed.
 type Error struct {
 	Rule    string
 	Address mail.Address
@@ -124,16 +120,15 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("rewrite rule %s, %s: %v", e.Rule, e.Address, e.Err)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// repeats is how often a rule is asked again, as in Exim.
+// maxRepeats limits how often a rule is reapplied, as in Exim.
 const repeats = 10
 
-// Rewrite asks the rules for a place about an address. The steps are in order,
-// none if no rule fitted; the last has the new address. utf8 says that there may
-// be UTF-8 in it (RFC 6531). The null address is left alone, and only as the
-// envelope's sender an address becomes it, by "<>". The error is an *Error.
+// Rewrite applies the rules for a place to an address, and returns a step for each match. The last step has
+// the new address. utf8 allows UTF-8 in the result (RFC 6531). The null address is never rewritten, and only
+// the envelope sender can be rewritten to it, with "<>". The error is an *Error.
 func (rules Rules) Rewrite(f *policy.Facts, a mail.Address, in Place, utf8 bool) ([]Step, error) {
 	var steps []Step
 	now := policy.AddressFacts{Facts: f, Address: a}
@@ -171,7 +166,7 @@ func (rules Rules) Rewrite(f *policy.Facts, a mail.Address, in Place, utf8 bool)
 	return steps, nil
 }
 
-// apply makes the step of one rule; false where it does not fit.
+// apply applies the rule once, and reports whether it matched.
 func (r *Rule) apply(f *policy.AddressFacts, in Place, utf8 bool) (Step, bool, error) {
 	step := Step{Rule: r.Name, Address: f.Address}
 	holds, err := r.If.Eval(f)
@@ -188,7 +183,7 @@ func (r *Rule) apply(f *policy.AddressFacts, in Place, utf8 bool) (Step, bool, e
 		return step, true, nil
 	case r.Whole:
 		step.Address, step.Phrase, err = parseWhole(text)
-	case text[0] == '@': // the same local-part elsewhere, as canonical(5) has it
+	case text[0] == '@': // keep the local-part, as in canonical(5)
 		step.Address, err = parse("x" + text)
 		step.Address.Local = f.Address.Local
 	default:
@@ -203,11 +198,11 @@ func (r *Rule) apply(f *policy.AddressFacts, in Place, utf8 bool) (Step, bool, e
 	return step, true, err
 }
 
-// errNoDomain: addresses are never completed.
+// errNoDomain reports an unqualified result. Rewriting never appends a domain.
 var errNoDomain = errors.New("the address has no domain")
 
-// parse reads a result. The local-part of an address is given to expressions
-// without its quotes, and is a local-part here whatever it has.
+// parseResult parses a rule's result, which must have a domain. Expressions see local-parts unquoted, and
+// taint markers keep their special characters from being parsed as syntax.
 func parse(text string) (mail.Address, error) {
 	a, err := policy.ParseAddress(text)
 	if err == nil && a.Domain == "" {
@@ -216,11 +211,10 @@ func parse(text string) (mail.Address, error) {
 	return a, err
 }
 
-// maxWhole is the longest mailbox that is put into a header: it stands in one
-// line (RFC 5322, section 2.1.1).
+// maxMailboxLength limits a rewritten mailbox, so that it fits on one header line (RFC 5322, section 2.1.1).
 const maxWhole = 900
 
-// parseWhole reads a mailbox with a display name (RFC 5322, section 3.4).
+// parseMailbox parses a mailbox with a display name (RFC 5322, section 3.4).
 func parseWhole(text string) (mail.Address, *string, error) {
 	m, err := netmail.ParseAddress(text)
 	if err != nil {
@@ -239,7 +233,8 @@ func parseWhole(text string) (mail.Address, *string, error) {
 	return a, &m.Name, err
 }
 
-// ascii is an address for a message without SMTPUTF8.
+// toASCII converts the domain to ASCII for a message without SMTPUTF8. It fails if the local-part is not
+// ASCII.
 func ascii(a mail.Address) (mail.Address, error) {
 	if a.ASCII() {
 		return a, nil

@@ -1,6 +1,6 @@
-// Package submission completes mail where it is written: programs on a host, and people's
-// mail clients, leave to the relay what a message needs on its way (RFC 6409, section 8).
-// Mail that is only relayed has all of it, and nobody may touch it.
+// Package submission completes the addresses and header of submitted mail, which local programs and mail
+// clients leave to the server (RFC 6409, section 8). It must not be applied to relayed mail. Rules are
+// read-only and safe for concurrent use.
 package submission
 
 import (
@@ -12,32 +12,32 @@ import (
 	"quorumta/mail/header"
 )
 
-// Rules say what is completed, and what nobody outside is to read.
+// Rules configures how submitted mail is completed and which information is removed.
 type Rules struct {
-	// Domain is what names without one get.
+	// Domain is appended to unqualified addresses.
 	Domain string
 	// HideClient leaves the client out of our Received field.
 	HideClient bool
-	// Remove are names of fields that are taken out; one may end in a *.
+	// Remove lists the header fields to remove. A name may end in *.
 	Remove []string
-	// Bare leaves names without a domain as they are: who reads the mail next gives them one.
+	// Bare leaves unqualified addresses in the header for the next program to complete.
 	Bare bool
 }
 
-// Origin is what is known of a message beside its content.
+// Origin holds information about a message that is not in its content.
 type Origin struct {
-	// From is the sender in the envelope, and Name what people call them; "" where nobody knows.
+	// From is the envelope sender, and Name the display name or "".
 	From mail.Address
 	Name string
-	// ID is not that of any other message.
+	// ID is unique to the message.
 	ID string
 	At time.Time
-	// UTF8: the header may have characters that are not ASCII.
+	// UTF8 reports that the header may contain non-ASCII characters.
 	UTF8 bool
 }
 
-// Recipient completes an address of the envelope, as it stands between < and >. Alone,
-// "postmaster" is the relay's (RFC 5321, section 4.5.1), and stays.
+// Recipient appends the domain to an unqualified envelope recipient, given without angle brackets. A bare
+// "postmaster" is valid and unchanged (RFC 5321, section 4.5.1).
 func (r *Rules) Recipient(s string) string {
 	if valid(s) {
 		return s
@@ -45,7 +45,7 @@ func (r *Rules) Recipient(s string) string {
 	return r.Sender(s)
 }
 
-// Sender does the same for who sends. Nobody, the null sender, stays nobody.
+// Sender appends the domain to an unqualified envelope sender. The null sender is unchanged.
 func (r *Rules) Sender(s string) string {
 	if whole := s + "@" + r.Domain; s != "" && valid(whole) {
 		return whole
@@ -58,7 +58,7 @@ func valid(address string) bool {
 	return err == nil
 }
 
-// Header is a client's header as it is to go out; the one that is given stays as it is.
+// Header returns a copy of h with fields removed, addresses qualified and missing fields added.
 func (r *Rules) Header(h header.Header, o Origin) header.Header {
 	var out header.Header
 	prefix := ""
@@ -74,8 +74,8 @@ func (r *Rules) Header(h header.Header, o Origin) header.Header {
 	return complete(out, prefix, r.missing(out, prefix, o))
 }
 
-// missing are the fields that a message needs (RFC 5322, section 3.6). Of one that somebody
-// has sent on they are those of the last who did: its own are its author's (section 3.6.6).
+// missingFields returns the From, Date and Message-ID fields that h lacks (RFC 5322, section 3.6). A resent
+// message gets the Resent- fields instead, because the others belong to its author (section 3.6.6).
 func (r *Rules) missing(h header.Header, prefix string, o Origin) []header.Field {
 	var add []header.Field
 	if h.Get(prefix+"From") == "" {
@@ -100,8 +100,8 @@ func (r *Rules) missing(h header.Header, prefix string, o Origin) []header.Field
 	return add
 }
 
-// complete adds fields at the end of a header. Those of who sends a message on go before
-// all others. A line that is no field ends the header for many programs: they go before it.
+// insertFields adds Resent- fields at the start of the header, and other fields at the end. They go before any
+// malformed line, which many programs treat as the end of the header.
 func complete(h header.Header, prefix string, add []header.Field) header.Header {
 	if len(add) == 0 {
 		return h
@@ -117,8 +117,8 @@ func complete(h header.Header, prefix string, add []header.Field) header.Header 
 	return append(append(out, add...), h[at:]...)
 }
 
-// field is one with its bare names completed. It stays as it is where a new field could not
-// have what is in it.
+// qualifyField appends the domain to the unqualified addresses in f. It returns f unchanged if the result
+// would be too long or would need UTF-8 that is not allowed.
 func (r *Rules) field(f header.Field, allowUTF8 bool) header.Field {
 	if r.Bare || !header.HasAddresses(f.Name()) {
 		return f
@@ -150,8 +150,7 @@ func ascii(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r >= 0x80 })
 }
 
-// maxLine is the longest line of a message, without its end (RFC 5322, section 2.1.1); the
-// name of the field stands in the first.
+// maxLine is the line length limit without CRLF (RFC 5322, section 2.1.1), less space for the field name.
 const maxLine = 998 - len("Resent-Reply-To:")
 
 func tooLong(value string) bool {

@@ -1,10 +1,7 @@
-// Package taint keeps what strangers wrote apart from what an administrator wrote,
-// within one text.
+// Package taint marks untrusted input within a string, so that it is never interpreted as syntax.
 //
-// A text that an expression has made is read afterwards: as a list of addresses, a
-// command, a path. What an administrator wrote in the expression means there what it
-// always means; what strangers wrote is only ever text. So each character that means
-// something in one of these places is marked where it comes from a fact: it is replaced
-// by one of a private plane of Unicode, character for character, which no reader takes
-// for anything but a letter.
+// The result of an expression is often parsed afterward as a list of addresses, a command or a path. The
+// administrator's text must keep its meaning there, while untrusted input must remain data. Each special
+// character of untrusted input is therefore replaced, one for one, by a marker from a Unicode private use
+// plane, which parsers treat as an ordinary letter. All functions are safe for concurrent use.
 package taint

@@ -7,14 +7,15 @@ import (
 	"quorumta/mail"
 )
 
-// marks is where the private characters begin; there is one for each of ASCII.
+// markerBase is the first marker. There is one marker for each ASCII character.
 const marks = mail.Marks
 
-// meaning are the characters of ASCII that mean something to a reader, beside
-// those that control something. A dot does where it may lead out of a folder.
+// specialChars lists the printable ASCII characters that have a meaning to some parser. A dot is special only
+// where it could lead out of a directory.
 const meaning = ` "#'(),/:;<>@[\]|`
 
-// Mark is a text with all that could mean something marked.
+// Mark replaces special and control characters with markers, including a dot at the start or after another
+// dot. Markers already in text become U+FFFD.
 func Mark(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r == '.' || r < ' ' || r >= 0x7f || strings.ContainsRune(meaning, r) }) {
 		return text
@@ -33,8 +34,8 @@ func Mark(text string) string {
 	}, text)
 }
 
-// MarkAddress is an address with all marked but what it is made of: the quotes
-// around its local-part, what they quote with, and the @ behind it.
+// MarkAddress is like Mark, but preserves the structure of an address: the quotes around the local-part, its
+// escaping backslashes and the @.
 func MarkAddress(text string) string {
 	end := strings.LastIndexByte(text, '@')
 	if end < 0 {
@@ -63,8 +64,7 @@ func MarkAddress(text string) string {
 
 func marked(r rune) bool { return mail.Marked(r) }
 
-// OneLine is a text with a blank for each character that ends a line or controls
-// something, marked or not.
+// OneLine replaces each line break and control character, marked or not, with a space.
 func OneLine(text string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -79,23 +79,22 @@ func OneLine(text string) string {
 
 func controls(r rune) bool { return r < ' ' || r >= 0x7f && r < 0xa0 || r == '\u2028' || r == '\u2029' }
 
-// Foreign reports whether a text has characters that come from strangers and
-// could mean something.
+// Foreign reports whether text contains taint markers.
 func Foreign(text string) bool { return strings.ContainsFunc(text, marked) }
 
-// Plain is a text without marks, as people read it.
+// Plain returns text with each marker replaced by its original character.
 func Plain(text string) string {
 	if strings.IndexByte(text, first) < 0 {
-		return text // as nearly all are
+		return text // the common case
 	}
 	return mail.Unmarked(text)
 }
 
-// first is the first octet of each mark in UTF-8.
+// markerLeadByte is the first byte of every marker in UTF-8.
 const first = 0xf3
 
-// ParseAddress reads a marked text as mail.ParseAddress does: what is marked is a
-// part of the local-part or of the domain, wherever it stands.
+// ParseAddress is like mail.ParseAddress, but treats tainted characters as data in the local-part or domain,
+// never as syntax.
 func ParseAddress(text string) (mail.Address, error) {
 	if !Foreign(text) {
 		return mail.ParseAddress(text)
@@ -114,7 +113,7 @@ func ParseAddress(text string) (mail.Address, error) {
 	if at < 0 {
 		return mail.Address{}, errNoDomain
 	}
-	// What an administrator wrote has to be right as it stands.
+	// The administrator's part must be valid on its own.
 	written := strings.Map(func(r rune) rune {
 		if marked(r) {
 			return 'x'
@@ -133,7 +132,7 @@ func ParseAddress(text string) (mail.Address, error) {
 
 var errNoDomain = errors.New("the address has no domain")
 
-// unquote takes out the backslashes that quote.
+// unquote removes escaping backslashes.
 func unquote(s string) string {
 	var b strings.Builder
 	quoted := false
@@ -145,11 +144,11 @@ func unquote(s string) string {
 	return b.String()
 }
 
-// ErrPath is the error for what cannot be a part of a path.
+// ErrPath reports untrusted input that is unsafe in a file path.
 var ErrPath = errors.New("a value taken from the message is not safe to use as a file name")
 
-// Path reads a marked text as a path: what is marked never leads from one folder
-// into another.
+// Path converts text with markers to a file path. It returns ErrPath for a tainted slash or control character,
+// or a tainted component that consists of dots.
 func Path(text string) (string, error) {
 	if strings.ContainsFunc(text, func(r rune) bool { return r == marks+'/' || r >= marks && r < marks+' ' }) {
 		return "", ErrPath
@@ -162,8 +161,8 @@ func Path(text string) (string, error) {
 	return Plain(text), nil
 }
 
-// Command reads a marked text as the line of a command, of words between white
-// space, in quotes or not: what is marked stays within its word.
+// Command converts text with markers to a command line of optionally quoted words. Words with markers are
+// quoted, so that tainted input stays within its word.
 func Command(text string) string {
 	if !Foreign(text) {
 		return text
@@ -180,7 +179,7 @@ func Command(text string) string {
 	return strings.Join(words, " ")
 }
 
-// wordEnd is where the first word of a command ends.
+// wordEnd returns the index after the first word of a command line.
 func wordEnd(s string) int {
 	if s[0] != '"' && s[0] != '\'' {
 		if end := strings.IndexAny(s, " \t"); end >= 0 {
@@ -199,7 +198,7 @@ func wordEnd(s string) int {
 	return len(s)
 }
 
-// quoteWord puts a word into double quotes, in which a backslash quotes.
+// quoteWord removes the markers from a word and puts it in double quotes, with backslash escapes.
 func quoteWord(word string) string {
 	switch {
 	case len(word) > 1 && word[0] == '"' && word[len(word)-1] == '"':

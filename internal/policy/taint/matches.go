@@ -13,19 +13,18 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// MatchesReplaced is the name of the function that replaces matches.
+// MatchesReplaced is the name of the CEL function replaceMatches.
 const MatchesReplaced = "replaceMatches"
 
 const (
-	// mostText is the longest text that it makes: groups can be repeated.
+	// maxResultBytes limits the result, which can grow because groups may be repeated.
 	mostText = 64 << 10
-	// mostPatterns is how many compiled patterns are kept. Nearly all are constants.
+	// maxCachedPatterns limits the cache of compiled patterns. Nearly all patterns are constants.
 	mostPatterns = 1000
 )
 
-// ReplaceMatches declares text.replaceMatches(pattern, new), and the same with @ before
-// its name for texts with marks: matches are found under them, and what is taken over
-// keeps its own.
+// ReplaceMatches declares the CEL function text.replaceMatches(pattern, new), and its variant prefixed with @
+// for strings with markers. Matching ignores markers, and copied text keeps them.
 func ReplaceMatches() []cel.EnvOption {
 	known := &patterns{compiled: map[string]*regexp.Regexp{}}
 	replace := func(args ...ref.Val) ref.Val {
@@ -50,7 +49,7 @@ func ReplaceMatches() []cel.EnvOption {
 	}
 }
 
-// price is what a call costs: a search, as matches has it, and the text that it makes.
+// callCost returns the cost model of a call: the cost of matches plus the length of the result.
 func price(text, pattern cost.QuantityExpr) []cost.OverloadModelOption {
 	search := cost.Mul(
 		cost.Scale(cost.Sum(cost.Length(text), cost.Const(1)), cost.StringTraversalCostFactor),
@@ -58,12 +57,13 @@ func price(text, pattern cost.QuantityExpr) []cost.OverloadModelOption {
 	return []cost.OverloadModelOption{cost.EvalCost(cost.Sum(cost.Const(cost.CallCost), search, cost.Length(cost.Result()))), cost.ResultSize(cost.AtMost(cost.Const(mostText)))}
 }
 
-// patterns are those that were compiled.
+// patternCache caches compiled regular expressions. It is safe for concurrent use.
 type patterns struct {
 	mu       sync.Mutex
 	compiled map[string]*regexp.Regexp
 }
 
+// get returns the compiled pattern, and caches it unless the cache is full.
 func (p *patterns) get(pattern string) (*regexp.Regexp, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,7 +77,7 @@ func (p *patterns) get(pattern string) (*regexp.Regexp, error) {
 	return is, err
 }
 
-// replaceMatches puts a text in the place of each match.
+// replaceMatches replaces each match in text with by, expanding $0 to $9 and $$.
 func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, error) {
 	plain := Plain(text)
 	matches := pattern.FindAllStringSubmatchIndex(plain, -1)
@@ -112,8 +112,8 @@ func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, err
 	return b.String() + text[at[last]:], nil
 }
 
-// offsets are where each octet of a text without marks stands in the one with them: both
-// have the same characters otherwise.
+// markedOffsets maps each byte offset in plain to the offset of the same character in text, which differs from
+// plain only by its markers.
 func offsets(plain, text string) []int {
 	at := make([]int, len(plain)+1)
 	there := 0

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Trim is a text without the white space around it, marked or not.
+// Trim removes leading and trailing white space, marked or not.
 func Trim(text string) string {
 	plain := Plain(text)
 	left := utf8.RuneCountInString(plain) - utf8.RuneCountInString(strings.TrimLeftFunc(plain, unicode.IsSpace))
@@ -15,8 +15,7 @@ func Trim(text string) string {
 	return string([]rune(text)[left : left+kept])
 }
 
-// cuts finds what a text has under its marks: where each begins and ends, in
-// characters, n at most.
+// findRanges returns the start and end of up to n occurrences of what in text, or of all if n is negative.
 func cuts(text, what []rune, n int) [][2]int {
 	var found [][2]int
 	for i := 0; i+len(what) <= len(text) && (n < 0 || len(found) < n); {
@@ -30,8 +29,7 @@ func cuts(text, what []rune, n int) [][2]int {
 	return found
 }
 
-// Replace puts one text in the place of another, which it finds under the marks: n
-// times, or everywhere where that is negative.
+// Replace is like strings.Replace, but ignores markers when searching and preserves them in the result.
 func Replace(text, what, by string, n int) string {
 	marked, with := []rune(text), []rune(by)
 	var out []rune
@@ -43,10 +41,9 @@ func Replace(text, what, by string, n int) string {
 	return string(append(out, marked[last:]...))
 }
 
-// Split is strings.SplitN for a text with marks, under which it finds what is between
-// the parts.
+// Split is like strings.SplitN, but ignores markers when searching and preserves them in the result.
 func Split(text, by string, n int) []string {
-	if n == 0 || by == "" { // nothing is looked for
+	if n == 0 || by == "" { // no search is needed
 		return strings.SplitN(text, by, n)
 	}
 	if n > 0 {

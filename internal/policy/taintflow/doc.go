@@ -1,3 +1,3 @@
-// Package taintflow has expressions tell what their result is made of: what comes from facts
-// is marked in it, and means nothing but itself to whoever reads the result.
+// Package taintflow rewrites CEL expressions to propagate taint markers, so that untrusted input is marked in
+// their results (see package taint). It has no mutable state.
 package taintflow

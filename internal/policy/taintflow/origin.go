@@ -14,25 +14,23 @@ import (
 	"quorumta/internal/policy/taint"
 )
 
-// Names of functions and variables that no expression can name, for @ is no letter
-// there.
+// Internal functions and variables. No expression can refer to them, because @ is not valid in an identifier.
 const (
 	markText    = "@mark"
 	markMailbox = "@mark_address"
 	plainText   = "@plain"
-	// Data is rcpt.data with its marks, MarkedVars what rules have set with theirs.
+	// Data and MarkedVars are rcpt.data and vars with their taint markers.
 	Data       = "@data"
 	MarkedVars = "@vars"
 )
 
-// Vars is how expressions name what rules have set.
+// Vars is the name of the map of variables that rules have set.
 const Vars = "vars"
 
-// Marking rewrites an expression, once it is known to be right, so that facts are marked
-// where they become a part of the result; where they are only compared, searched or
-// counted they stay as they are.
+// Marking rewrites a checked expression to mark variables wherever they become part of the result. Variables
+// that are only compared, searched or counted are left alone.
 type Marking struct {
-	// Address reports whether a name stands for a whole address.
+	// Address reports whether the named variable holds a complete mail address.
 	Address func(name string) bool
 }
 
@@ -48,8 +46,8 @@ type walk struct {
 	ctx *cel.OptimizerContext
 }
 
-// value rewrites an expression that becomes a part of the result. local are the
-// variables of the macros around it, which hold what is marked.
+// markValue rewrites an expression that becomes part of the result. local lists the variables of the enclosing
+// macros, whose values are already marked.
 func (w walk) value(e ast.Expr, local []string) {
 	switch e.Kind() {
 	case ast.LiteralKind:
@@ -88,17 +86,17 @@ func (w walk) value(e ast.Expr, local []string) {
 	}
 }
 
-// IsVars reports whether an expression is what rules have set, which has its marks.
+// IsVars reports whether e refers to vars, and not to a macro variable of that name.
 func IsVars(e ast.Expr, local []string) bool {
 	return e.Kind() == ast.IdentKind && e.AsIdent() == Vars && !slices.Contains(local, Vars)
 }
 
-// fact marks what a name stands for, unless that has been done.
+// markVariable marks the value of a variable, unless it is trusted or already marked.
 func (w walk) fact(e ast.Expr, local []string) {
 	name := e.AsIdent()
 	switch {
 	case slices.Contains(local, name):
-	case name == "hostname" || name == "zone" || strings.HasPrefix(name, "env."): // an administrator's
+	case name == "hostname" || name == "zone" || strings.HasPrefix(name, "env."): // set by the administrator
 	case name == "rcpt.data":
 		e.SetKindCase(w.ctx.NewIdent(Data))
 	case w.Address(name):
@@ -108,20 +106,22 @@ func (w walk) fact(e ast.Expr, local []string) {
 	}
 }
 
-// passes are the functions whose result has the characters of their target or of
-// their arguments, by the arguments that it has them of: 0 is the target.
+// propagatedArgs maps a function to the operands whose characters appear in its result. The target of a method
+// is operand 0.
 var passes = map[string][]int{
 	operators.Add: {0, 1}, operators.Conditional: {1, 2}, operators.Index: {0},
 	"join": {0, 1}, "lowerAscii": {0}, "upperAscii": {0}, "reverse": {0}, "substring": {0}, "charAt": {0},
 	"format": {0, 1}, "strings.quote": {0}, "replace": {0, 2}, taint.MatchesReplaced: {0, 2}, "split": {0}, "trim": {0},
 	"find": {2}, "get": {2},
-	"policy_service": {}, // an administrator's
+	"policy_service": {}, // trusted like the administrator
 }
 
-// searching are those of them that look for characters in their target, which they
-// have to find under the marks, and those that ask a table, which has marked its text.
+// markerAware lists the functions that need their @ variant: those that search their target, and so must
+// ignore markers, and table lookups, which mark their own results.
 var searching = []string{"replace", taint.MatchesReplaced, "split", "trim", "find", "get"}
 
+// markCall rewrites a call that becomes part of the result. If the function is not in propagatedArgs, its
+// whole result is marked.
 func (w walk) call(e ast.Expr, local []string) {
 	call := e.AsCall()
 	of, ok := passes[call.FunctionName()]
@@ -139,7 +139,7 @@ func (w walk) call(e ast.Expr, local []string) {
 		return
 	}
 	if call.FunctionName() == operators.Index && args[0].Kind() == ast.IdentKind && !slices.Contains(local, args[0].AsIdent()) {
-		w.whole(e, local) // a field of the header
+		w.whole(e, local) // a header field
 		return
 	}
 	for i, arg := range args {
@@ -154,13 +154,14 @@ func (w walk) call(e ast.Expr, local []string) {
 	}
 }
 
-// whole marks all of a result that cannot be told apart.
+// markWhole marks the entire result of e, for cases in which trusted and untrusted parts cannot be
+// distinguished.
 func (w walk) whole(e ast.Expr, local []string) {
 	w.plain(e, local)
 	Wrap(w.ctx, markText, e)
 }
 
-// plain has an expression that only looks at its parts see them without marks.
+// unmarkLocals rewrites an expression that only inspects values to see the macro variables without markers.
 func (w walk) plain(e ast.Expr, local []string) {
 	if len(local) == 0 {
 		return
@@ -201,21 +202,21 @@ func (w walk) plain(e ast.Expr, local []string) {
 	}
 }
 
-// Wrap puts a function around an expression.
+// Wrap replaces e in place with the call function(e).
 func Wrap(ctx *cel.OptimizerContext, function string, e ast.Expr) {
 	inner := ctx.NewLiteral(types.True)
 	inner.SetKindCase(e)
 	e.SetKindCase(ctx.NewCall(function, inner))
 }
 
-// Each declares a function that does the same to a text, and to each in a list. Its name
-// begins with @.
+// Each declares a CEL function that applies f to a string, or to each string in a list. name must start with
+// @.
 func Each(name string, f func(string) string) cel.EnvOption {
 	t := cel.TypeParamType("T")
 	return cel.Function(name, cel.Overload(name[1:], []*cel.Type{t}, t, cel.UnaryBinding(func(v ref.Val) ref.Val { return overTexts(v, f) })))
 }
 
-// Functions are what the rewritten expressions call.
+// Functions declares the variables and functions that rewritten expressions use.
 func Functions() []cel.EnvOption {
 	text, number := cel.StringType, cel.IntType
 	return []cel.EnvOption{
@@ -231,7 +232,7 @@ func Functions() []cel.EnvOption {
 	}
 }
 
-// overTexts has a function done to a text, and to each in a list.
+// mapStrings applies f to a string, or recursively to the elements of a list. A map is an error.
 func overTexts(v ref.Val, f func(string) string) ref.Val {
 	switch v := v.(type) {
 	case types.String:
@@ -250,7 +251,7 @@ func overTexts(v ref.Val, f func(string) string) ref.Val {
 
 func trimMarked(v ref.Val) ref.Val { return types.String(taint.Trim(string(v.(types.String)))) }
 
-// bound is the optional last argument, a number; without it there is no bound.
+// optionalLimit returns the integer args[i], or -1 (no limit) if it is absent.
 func bound(args []ref.Val, i int) int {
 	if len(args) > i {
 		return int(args[i].(types.Int))
