@@ -23,7 +23,7 @@ const (
 )
 
 // loginOptions declares the variable and the function that rewritten client.login comparisons use.
-func accounts() []cel.EnvOption {
+func loginOptions() []cel.EnvOption {
 	return []cel.EnvOption{
 		cel.Variable(clientLogins, cel.ListType(cel.StringType)),
 		cel.Function(isLogin, cel.Overload("is_login", []*cel.Type{cel.ListType(cel.StringType), cel.DynType}, cel.BoolType, cel.BinaryBinding(anyLogin))),
@@ -62,7 +62,7 @@ func isClientLogin(e ast.Expr) bool {
 
 // rewriteLoginComparison rewrites a comparison with client.login to use all names of the account, and reports
 // whether it did. A comparison with "" only tests whether the client has authenticated, and is left alone.
-func compareLogin(ctx *cel.OptimizerContext, e ast.Expr) bool {
+func rewriteLoginComparison(ctx *cel.OptimizerContext, e ast.Expr) bool {
 	call := e.AsCall()
 	login, other := call.Args()[0], call.Args()[1]
 	if !isClientLogin(login) && call.FunctionName() != operators.In {
@@ -72,7 +72,7 @@ func compareLogin(ctx *cel.OptimizerContext, e ast.Expr) bool {
 		return false
 	}
 	if other.Kind() != ast.IdentKind || !strings.HasPrefix(other.AsIdent(), "lists.") {
-		fold(ctx, other)
+		normalizeOperand(ctx, other)
 	}
 	same := ctx.NewCall(isLogin, ctx.NewIdent(clientLogins), other)
 	if call.FunctionName() == operators.NotEquals {
@@ -84,7 +84,7 @@ func compareLogin(ctx *cel.OptimizerContext, e ast.Expr) bool {
 
 // rewriteLoginKeys replaces client.login in a lookup key with all names of the account, and reports whether it
 // occurred.
-func loginKeys(ctx *cel.OptimizerContext, key ast.Expr) bool {
+func rewriteLoginKeys(ctx *cel.OptimizerContext, key ast.Expr) bool {
 	if isClientLogin(key) {
 		key.SetKindCase(ctx.NewIdent(clientLogins))
 		return true
@@ -92,6 +92,6 @@ func loginKeys(ctx *cel.OptimizerContext, key ast.Expr) bool {
 	if key.Kind() != ast.ListKind {
 		return false
 	}
-	found := slices.DeleteFunc(slices.Clone(key.AsList().Elements()), func(e ast.Expr) bool { return !loginKeys(ctx, e) })
+	found := slices.DeleteFunc(slices.Clone(key.AsList().Elements()), func(e ast.Expr) bool { return !rewriteLoginKeys(ctx, e) })
 	return len(found) > 0
 }

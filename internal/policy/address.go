@@ -38,7 +38,7 @@ type AddressCondition struct{ condition *Condition }
 // AddressCondition compiles a condition on an address. The empty condition is always true. Errors are as for
 // Condition.
 func (e *Env) AddressCondition(expr string) (*AddressCondition, error) {
-	c, err := e.addresses.condition(expr, nil)
+	c, err := e.addresses.compileCondition(expr, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -59,29 +59,29 @@ func (c *AddressCondition) Eval(f *AddressFacts) (bool, error) {
 // for concurrent use.
 type AddressText struct {
 	source string
-	texts
+	textPrograms
 }
 
 // AddressText compiles an expression over AddressFacts that returns a string. Errors are as for Text.
 func (e *Env) AddressText(expr string) (*AddressText, error) {
-	programs, err := e.addresses.texts(expr, nil)
+	programs, err := e.addresses.compileText(expr, nil)
 	if err != nil {
-		return nil, textAdvice(expr, err)
+		return nil, addQuotingHint(expr, err)
 	}
-	return &AddressText{source: expr, texts: programs}, nil
+	return &AddressText{source: expr, textPrograms: programs}, nil
 }
 
 // Eval evaluates the expression. Errors are as for Text.Eval.
 func (t *AddressText) Eval(f *AddressFacts) (string, error) {
-	return evaluate(t.program, t.source, (*addressActivation)(f))
+	return evalString(t.program, t.source, (*addressActivation)(f))
 }
 
 // Marked evaluates the expression with taint markers on untrusted input, like Text.Marked.
 func (t *AddressText) Marked(f *AddressFacts) (string, error) {
-	if t.quick != nil && t.quick.empty(f.forQuick()) {
+	if t.quick != nil && t.quick.isEmpty(f.forQuick()) {
 		return "", nil
 	}
-	return evaluate(t.marking, t.source, (*addressActivation)(f))
+	return evalString(t.marking, t.source, (*addressActivation)(f))
 }
 
 // addressVariables returns the variables that AddressFacts provides.

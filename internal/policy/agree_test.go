@@ -90,12 +90,12 @@ func (r conditions) condition(depth int) string {
 // known evaluates a program once all is known that it meets.
 func known(p *program, f *Facts) (ref.Val, error) {
 	for {
-		a := asking{Activation: (*activation)(f), env: p.env, facts: f, inquiry: f.Inquiry}
+		a := resolver{Activation: (*activation)(f), env: p.env, facts: f, inquiry: f.Inquiry}
 		value, _, err := p.cel.Eval(&a)
-		if len(a.open) == 0 {
+		if len(a.pending) == 0 {
 			return value, err
 		}
-		for _, q := range a.open {
+		for _, q := range a.pending {
 			a.inquiry.resolve(q, &a)
 		}
 	}

@@ -23,54 +23,54 @@ import (
 
 // The kinds of query, named as in expressions.
 const (
-	askName    = "client.name"
-	askKnown   = "rcpt.known"
-	askRefusal = "rcpt.refusal"
-	askReturns = "sender.known"
-	askMail    = "dns.takes_mail"
-	askListed  = "dnsbl"
-	askFind    = "find"
-	askGet     = "get"
+	queryClientName  = "client.name"
+	queryRcptKnown   = "rcpt.known"
+	queryRcptRefusal = "rcpt.refusal"
+	querySenderKnown = "sender.known"
+	queryTakesMail   = "dns.takes_mail"
+	queryDNSBL       = "dnsbl"
+	queryFind        = "find"
+	queryGet         = "get"
 )
 
 // maxQueries limits the slow queries of one evaluation.
-const mostQuestions = 100
+const maxQueries = 100
 
 var (
-	errQuestions = fmt.Errorf("the expression needs more than %d external lookups", mostQuestions)
-	errNobody    = errors.New("this lookup is not available in this context")
+	errTooManyQueries = fmt.Errorf("the expression needs more than %d external lookups", maxQueries)
+	errNoSource       = errors.New("this lookup is not available in this context")
 )
 
 // query is the cache key of a result: the kind of query, the table, list or service that answers it, and the
 // key.
-type question struct{ what, of, key string }
+type query struct{ kind, source, key string }
 
 // String formats the query in the syntax of expressions.
-func (q question) String() string {
+func (q query) String() string {
 	key, _, _ := strings.Cut(q.key, "\x00")
-	switch q.what {
-	case askFind, askGet:
-		return fmt.Sprintf("lookups.%s.%s(%q)", diagnose.Written(q.of), q.what, key)
-	case askListed:
-		return fmt.Sprintf("dnsbl(%q, %q)", q.of, key)
-	case askMail:
+	switch q.kind {
+	case queryFind, queryGet:
+		return fmt.Sprintf("lookups.%s.%s(%q)", diagnose.Written(q.source), q.kind, key)
+	case queryDNSBL:
+		return fmt.Sprintf("dnsbl(%q, %q)", q.source, key)
+	case queryTakesMail:
 		return fmt.Sprintf("dns.takes_mail(%q)", key)
-	case askRefusal:
+	case queryRcptRefusal:
 		return "rcpt.refusal of " + key
-	case askReturns:
+	case querySenderKnown:
 		return "sender.known of " + key
-	case askVerified:
+	case queryRcptVerified:
 		return "rcpt.verified of " + key
-	case askService:
-		return fmt.Sprintf("policy_service(%q)", q.of)
-	case askUsed:
-		return "rates." + diagnose.Written(q.of) + ".used"
+	case queryPolicyService:
+		return fmt.Sprintf("policy_service(%q)", q.source)
+	case queryRateUsed:
+		return "rates." + diagnose.Written(q.source) + ".used"
 	}
-	return q.what
+	return q.kind
 }
 
 // queryResult is the result of a query: a string, a boolean or a CEL value, depending on its kind.
-type answer struct {
+type queryResult struct {
 	text  string
 	yes   bool
 	value ref.Val
@@ -79,7 +79,7 @@ type answer struct {
 
 // resolver is the CEL activation that adds tables and slow queries to an expression's variables. It lasts for
 // one evaluation.
-type asking struct {
+type resolver struct {
 	cel.Activation
 	env *Env
 	// facts is nil if the expression is not about a mail transaction. If facts has no Inquiry, inquiry is nil
@@ -88,7 +88,7 @@ type asking struct {
 	inquiry *Inquiry
 	// pending lists the unresolved queries that the interpreter has reached. The ID of a CEL unknown is its
 	// position here, counting from 1.
-	open []question
+	pending []query
 }
 
 // factsOf returns the Facts behind an activation, or nil if it has none.
@@ -107,24 +107,24 @@ func factsOf(vars cel.Activation) *Facts {
 }
 
 // evalWithLookups runs the program repeatedly, resolving one pending query each time, until it has a result.
-func (p *program) evaluate(vars cel.Activation) (ref.Val, error) {
-	a := asking{Activation: vars, env: p.env, facts: factsOf(vars)}
+func (p *program) evalWithLookups(vars cel.Activation) (ref.Val, error) {
+	a := resolver{Activation: vars, env: p.env, facts: factsOf(vars)}
 	if a.facts != nil {
 		a.inquiry = a.facts.Inquiry
 	}
-	for range mostQuestions {
+	for range maxQueries {
 		value, _, err := p.cel.Eval(&a)
 		waits, ok := value.(*types.Unknown)
 		if !ok || err != nil {
 			return value, err
 		}
 		if a.inquiry == nil {
-			a.inquiry = NewInquiry(context.Background(), tableTime, nil)
+			a.inquiry = NewInquiry(context.Background(), defaultLookupTimeout, nil)
 		}
-		a.inquiry.resolve(a.open[waits.IDs()[0]-1], &a)
-		a.open = a.open[:0]
+		a.inquiry.resolve(a.pending[waits.IDs()[0]-1], &a)
+		a.pending = a.pending[:0]
 	}
-	return nil, errQuestions
+	return nil, errTooManyQueries
 }
 
 // needsLookup reports whether e refers to a table or a slow query.
@@ -134,10 +134,10 @@ func needsLookup(e ast.Expr) bool {
 		switch e.Kind() {
 		case ast.IdentKind:
 			name := e.AsIdent()
-			found = found || name == askName || name == askKnown || name == askRefusal || name == askReturns || strings.HasPrefix(name, "lookups.") || aboutMail(name)
+			found = found || name == queryClientName || name == queryRcptKnown || name == queryRcptRefusal || name == querySenderKnown || strings.HasPrefix(name, "lookups.") || isLazyVariable(name)
 		case ast.CallKind:
 			name := e.AsCall().FunctionName()
-			found = found || name == askMail || name == askListed || name == askService
+			found = found || name == queryTakesMail || name == queryDNSBL || name == queryPolicyService
 		}
 	}))
 	return found
@@ -145,19 +145,19 @@ func needsLookup(e ast.Expr) bool {
 
 // cachedResult returns the cached result of q. If there is none, it adds q to the pending queries and returns
 // a CEL unknown.
-func (a *asking) lookUp(q question) (known answer, unknown ref.Val) {
+func (a *resolver) cachedResult(q query) (known queryResult, unknown ref.Val) {
 	if a.inquiry != nil {
 		if x, ok := a.inquiry.answers[q]; ok {
 			return x, nil
 		}
 	}
-	a.open = append(a.open, q)
-	return answer{}, types.NewUnknown(int64(len(a.open)), nil)
+	a.pending = append(a.pending, q)
+	return queryResult{}, types.NewUnknown(int64(len(a.pending)), nil)
 }
 
 // value returns the result of q converted to a CEL value, or a CEL unknown or error.
-func (a *asking) value(q question, of func(answer) ref.Val) ref.Val {
-	x, unknown := a.lookUp(q)
+func (a *resolver) value(q query, of func(queryResult) ref.Val) ref.Val {
+	x, unknown := a.cachedResult(q)
 	switch {
 	case unknown != nil:
 		return unknown
@@ -167,75 +167,75 @@ func (a *asking) value(q question, of func(answer) ref.Val) ref.Val {
 	return of(x)
 }
 
-func text(x answer) ref.Val  { return types.String(x.text) }
-func yes(x answer) ref.Val   { return types.Bool(x.yes) }
-func empty(x answer) ref.Val { return types.Bool(x.text == "") }
+func resultText(x queryResult) ref.Val    { return types.String(x.text) }
+func resultBool(x queryResult) ref.Val    { return types.Bool(x.yes) }
+func resultIsEmpty(x queryResult) ref.Val { return types.Bool(x.text == "") }
 
 // ResolveName implements interpreter.Activation.
-func (a *asking) ResolveName(name string) (any, bool) {
+func (a *resolver) ResolveName(name string) (any, bool) {
 	switch {
 	case strings.HasPrefix(name, "lookups."):
 		if table := a.env.lookups[name[len("lookups."):]]; table != nil {
 			return &tableValue{opaque{name[len("lookups."):], a.env.lookupType}, table, a}, true
 		}
 	case a.facts == nil:
-	case name == askName && a.facts.ClientName == "" && (a.facts.Name != nil || a.inquiry != nil && a.inquiry.sources.Name != nil):
-		return a.value(question{what: askName}, text), true
-	case name == askKnown:
-		return a.value(a.aboutRecipient(), empty), true
-	case name == askRefusal:
-		return a.value(a.aboutRecipient(), text), true
-	case name == askReturns && a.facts.Sender.IsNull():
+	case name == queryClientName && a.facts.ClientName == "" && (a.facts.Name != nil || a.inquiry != nil && a.inquiry.sources.Name != nil):
+		return a.value(query{kind: queryClientName}, resultText), true
+	case name == queryRcptKnown:
+		return a.value(a.recipientQuery(), resultIsEmpty), true
+	case name == queryRcptRefusal:
+		return a.value(a.recipientQuery(), resultText), true
+	case name == querySenderKnown && a.facts.Sender.IsNull():
 		return types.True, true
-	case name == askReturns:
-		return a.value(question{what: askReturns, key: a.facts.Sender.String()}, empty), true
-	case aboutMail(name):
-		return a.value(a.questionOf(name), given), true
+	case name == querySenderKnown:
+		return a.value(query{kind: querySenderKnown, key: a.facts.Sender.String()}, resultIsEmpty), true
+	case isLazyVariable(name):
+		return a.value(a.variableQuery(name), resultValue), true
 	}
 	return a.Activation.ResolveName(name)
 }
 
 // recipientQuery returns the query whether the routers accept the recipient. The key includes the variables
 // that rules have set, because routers can read them.
-func (a *asking) aboutRecipient() question {
+func (a *resolver) recipientQuery() query {
 	key := a.facts.Rcpt.String()
 	for _, v := range a.facts.Vars {
 		key += "\x00" + v.Name + "=" + v.Text
 	}
-	return question{what: askRefusal, key: key}
+	return query{kind: queryRcptRefusal, key: key}
 }
 
 // ResolveFunction implements interpreter.FunctionActivation.
-func (a *asking) ResolveFunction(name string) (functions.LateBoundOp, bool) {
+func (a *resolver) ResolveFunction(name string) (functions.LateBoundOp, bool) {
 	switch name {
-	case askMail:
+	case queryTakesMail:
 		return a.takesMail, true
-	case askListed:
-		return a.listed, true
-	case askService:
-		return a.service, true
+	case queryDNSBL:
+		return a.dnsbl, true
+	case queryPolicyService:
+		return a.policyService, true
 	}
 	return nil, false
 }
 
 // takesMail implements dns.takes_mail for a domain or an address. It is true without a query for the null
 // sender and for address literals, which have no domain in the DNS.
-func (a *asking) takesMail(_ string, args ...ref.Val) ref.Val {
+func (a *resolver) takesMail(_ string, args ...ref.Val) ref.Val {
 	domain := string(args[0].(types.String))
 	domain = domain[strings.LastIndexByte(domain, '@')+1:]
 	if domain == "" || domain[0] == '[' {
 		return types.True
 	}
-	return a.value(question{what: askMail, key: domain}, yes)
+	return a.value(query{kind: queryTakesMail, key: domain}, resultBool)
 }
 
 // dnsbl implements dnsbl(zone, key) for an IP address or a domain.
-func (a *asking) listed(_ string, args ...ref.Val) ref.Val {
+func (a *resolver) dnsbl(_ string, args ...ref.Val) ref.Val {
 	key := keyOf(args[1])
 	if key == "" {
 		return types.String("")
 	}
-	return a.value(question{askListed, string(args[0].(types.String)), key}, text)
+	return a.value(query{queryDNSBL, string(args[0].(types.String)), key}, resultText)
 }
 
 // keyOf converts a string or an IP address to a lookup key. It returns "" for any other value.
@@ -252,31 +252,31 @@ func keyOf(v ref.Val) string {
 }
 
 // execute runs q against its source or, during replay, reads its recorded result.
-func (a *asking) find(ctx context.Context, q question) (x answer) {
+func (a *resolver) execute(ctx context.Context, q query) (x queryResult) {
 	s := &a.inquiry.sources
-	if s.Past != nil && q.outside() {
-		if x, answered := a.recall(q); answered {
+	if s.Past != nil && q.isExternal() {
+		if x, answered := a.recordedResult(q); answered {
 			return x
 		}
 	}
-	x.err = errNobody
+	x.err = errNoSource
 	switch {
-	case q.what == askName && a.facts.Name != nil:
+	case q.kind == queryClientName && a.facts.Name != nil:
 		x.text, x.err = a.facts.Name()
-	case q.what == askName && s.Name != nil:
+	case q.kind == queryClientName && s.Name != nil:
 		x.text, x.err = s.Name(ctx)
-	case q.what == askRefusal && s.Refusal != nil:
+	case q.kind == queryRcptRefusal && s.Refusal != nil:
 		x.text, x.err = s.Refusal(ctx, a.facts)
-	case q.what == askReturns && s.Refusal != nil:
+	case q.kind == querySenderKnown && s.Refusal != nil:
 		back := *a.facts
 		back.Sender, back.Rcpt = mail.Address{}, a.facts.Sender
 		x.text, x.err = s.Refusal(ctx, &back)
-	case q.what == askMail && s.TakesMail != nil:
+	case q.kind == queryTakesMail && s.TakesMail != nil:
 		x.yes, x.err = s.TakesMail(ctx, q.key)
-	case q.what == askListed && s.Listed != nil:
-		x.text, x.err = s.Listed(ctx, q.of, q.key)
-	case q.what == askFind || q.what == askGet:
-		return look(ctx, a.env.lookups[q.of], q)
+	case q.kind == queryDNSBL && s.Listed != nil:
+		x.text, x.err = s.Listed(ctx, q.source, q.key)
+	case q.kind == queryFind || q.kind == queryGet:
+		return queryTable(ctx, a.env.lookups[q.source], q)
 	case a.facts != nil:
 		x.value, x.err = a.resolveFact(ctx, q)
 	}

@@ -240,7 +240,7 @@ func TestAskingEnds(t *testing.T) {
 		t.Errorf("a silent list is asked %d times", asked)
 	}
 	known = condition(t, w.env, `rcpt.known`)
-	if _, err := known.Eval(w.facts); !errors.Is(err, errItself) {
+	if _, err := known.Eval(w.facts); !errors.Is(err, errCircular) {
 		t.Errorf("%v", err)
 	}
 	many := condition(t, w.env, `client.helo.split("").exists(x, dnsbl(x, client.ip) != "")`)
@@ -250,7 +250,7 @@ func TestAskingEnds(t *testing.T) {
 		helo.WriteRune(rune('一' + i))
 	}
 	w.facts.Helo = helo.String()
-	if _, err := many.Eval(w.facts); !errors.Is(err, errQuestions) || len(w.asked) != mostQuestions {
+	if _, err := many.Eval(w.facts); !errors.Is(err, errTooManyQueries) || len(w.asked) != maxQueries {
 		t.Errorf("%v after %d questions", err, len(w.asked))
 	}
 }

@@ -16,7 +16,7 @@ import (
 const (
 	// maxUnmeteredCost is the estimated cost, in CEL's units, up to which an expression runs without a cost
 	// limit: some tens of microseconds at worst.
-	freeCost = 20_000
+	maxUnmeteredCost = 20_000
 	// maxCost aborts a metered expression after some milliseconds.
 	maxCost = 1_000_000
 	// textSize is the string length that cost estimates assume: an address has at most 254 octets, a host name
@@ -40,13 +40,13 @@ type program struct {
 	cel cel.Program
 	env *Env
 	// hasLookups reports whether the expression refers to a table or a slow query.
-	asks bool
+	hasLookups bool
 }
 
 // eval runs the program with the given variables.
 func (p *program) eval(vars cel.Activation) (ref.Val, error) {
-	if p.asks {
-		return p.evaluate(vars)
+	if p.hasLookups {
+		return p.evalWithLookups(vars)
 	}
 	value, _, err := p.cel.Eval(vars)
 	return value, err
@@ -59,7 +59,7 @@ func (p *program) eval(vars cel.Activation) (ref.Val, error) {
 // names defined by the configuration or by rules. The group "asked" allows the queries that are reserved for
 // policy rules, such as rcpt.known, rcpt.refusal, dns.takes_mail and dnsbl.
 func (e *Env) Condition(expr string, groups ...string) (*Condition, error) {
-	return e.conditions.condition(expr, groups)
+	return e.conditions.compileCondition(expr, groups)
 }
 
 // String returns the source of the expression.
@@ -98,7 +98,7 @@ func (c *Condition) eval(vars cel.Activation) (bool, error) {
 }
 
 // compileCondition compiles a boolean expression in this scope.
-func (s scope) condition(expr string, groups []string) (*Condition, error) {
+func (s scope) compileCondition(expr string, groups []string) (*Condition, error) {
 	c := &Condition{source: expr}
 	if strings.TrimSpace(expr) == "" {
 		return c, nil
@@ -107,8 +107,8 @@ func (s scope) condition(expr string, groups []string) (*Condition, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.quick = s.of.quickly(checked.NativeRep().Expr())
-	c.program, err = s.program(checked)
+	c.quick = s.owner.quickCondition(checked.NativeRep().Expr())
+	c.program, err = s.compileProgram(checked)
 	return c, err
 }
 
@@ -130,34 +130,34 @@ func (s scope) check(expr string, groups []string, want *cel.Type) (*cel.Ast, er
 	if t := checked.OutputType(); want != nil && !t.IsExactType(want) {
 		return nil, Faults{{Line: 1, Column: 1, What: diagnose.Result(cel.FormatCELType(t), cel.FormatCELType(want))}}
 	}
-	return s.respell(expr, checked)
+	return s.normalizeComparisons(expr, checked)
 }
 
 // compileProgram builds the program for a checked expression, with a cost limit unless it is provably cheap.
-func (s scope) program(checked *cel.Ast) (*program, error) {
+func (s scope) compileProgram(checked *cel.Ast) (*program, error) {
 	options := []cel.ProgramOption{cel.EvalOptions(cel.OptOptimize)}
-	if !s.cheap(checked) {
+	if !s.isCheap(checked) {
 		options = append(options, cel.CostLimit(maxCost))
 	}
 	p, err := s.env.Program(checked, options...)
 	if err != nil {
 		return nil, Faults{{Line: 1, Column: 1, What: diagnose.Types(err.Error())}}
 	}
-	return &program{p, s.of, needsLookup(checked.NativeRep().Expr())}, nil
+	return &program{p, s.owner, needsLookup(checked.NativeRep().Expr())}, nil
 }
 
 // isCheap reports whether the estimated cost is low enough to skip metering, which doubles the evaluation
 // time.
-func (s scope) cheap(checked *cel.Ast) bool {
-	estimate, err := s.env.EstimateCost(checked, sizes{})
-	return err == nil && estimate.Max <= freeCost
+func (s scope) isCheap(checked *cel.Ast) bool {
+	estimate, err := s.env.EstimateCost(checked, sizeEstimator{})
+	return err == nil && estimate.Max <= maxUnmeteredCost
 }
 
 // sizeEstimator gives CEL's cost estimate the assumed sizes of variables and the costs of our functions.
-type sizes struct{}
+type sizeEstimator struct{}
 
 // EstimateSize implements cost.Estimator.
-func (sizes) EstimateSize(element cost.AstNode) *cost.SizeEstimate {
+func (sizeEstimator) EstimateSize(element cost.AstNode) *cost.SizeEstimate {
 	if len(element.Path()) == 0 {
 		return nil
 	}
@@ -168,7 +168,7 @@ func (sizes) EstimateSize(element cost.AstNode) *cost.SizeEstimate {
 }
 
 // EstimateCallCost implements cost.Estimator.
-func (sizes) EstimateCallCost(function, overload string, _ *cost.AstNode, _ []cost.AstNode) *cost.CallEstimate {
+func (sizeEstimator) EstimateCallCost(function, overload string, _ *cost.AstNode, _ []cost.AstNode) *cost.CallEstimate {
 	switch {
 	case overload == "ip_in_net" || overload == "text_in_names":
 		return &cost.CallEstimate{CostEstimate: cost.Estimate{Min: 1, Max: 10}}

@@ -87,18 +87,18 @@ func ContentOf(open func() (io.Reader, error)) *Content {
 
 // The kinds of query about the message or transaction, named as in expressions.
 const (
-	askFields   = "fields"
-	askParts    = "parts"
-	askLongest  = "message.longest_line"
-	askSPF      = "spf.result"
-	askDKIM     = "dkim.domains"
-	askDMARC    = "dmarc.result"
-	askWanted   = "dmarc.policy"
-	askVerified = "rcpt.verified"
-	askSender   = "sender.verified"
-	askService  = "policy_service"
+	queryFields         = "fields"
+	queryParts          = "parts"
+	queryLongestLine    = "message.longest_line"
+	querySPF            = "spf.result"
+	queryDKIM           = "dkim.domains"
+	queryDMARC          = "dmarc.result"
+	queryDMARCPolicy    = "dmarc.policy"
+	queryRcptVerified   = "rcpt.verified"
+	querySenderVerified = "sender.verified"
+	queryPolicyService  = "policy_service"
 	// queryRateUsed is the query for rates.NAME.used.
-	askUsed = "rates"
+	queryRateUsed = "rates"
 )
 
 // ContentFacts returns the variable groups of rules that run after the content is received, for Env.Condition
@@ -108,37 +108,37 @@ func ContentFacts() []string {
 }
 
 // contentGroups lists the variables and groups that require the message content.
-var contentGroups = []string{"from", "header", askFields, askParts, askLongest, "filters", "dkim", "dmarc"}
+var contentGroups = []string{"from", "header", queryFields, queryParts, queryLongestLine, "filters", "dkim", "dmarc"}
 
 // partType is the CEL type of a MIME part.
 var partType = cel.ObjectType("parts.Part")
 
 // lazyVariables lists the variables about the message that are resolved on demand.
-var askedVariables = []variable{
-	{askFields, cel.ListType(cel.StringType)},
-	{askParts, cel.ListType(partType)},
-	{askLongest, cel.IntType},
-	{askSPF, cel.StringType},
-	{askDKIM, cel.ListType(cel.StringType)},
-	{askDMARC, cel.StringType},
-	{askWanted, cel.StringType},
-	{askVerified, cel.BoolType},
-	{askSender, cel.BoolType},
+var lazyVariables = []variable{
+	{queryFields, cel.ListType(cel.StringType)},
+	{queryParts, cel.ListType(partType)},
+	{queryLongestLine, cel.IntType},
+	{querySPF, cel.StringType},
+	{queryDKIM, cel.ListType(cel.StringType)},
+	{queryDMARC, cel.StringType},
+	{queryDMARCPolicy, cel.StringType},
+	{queryRcptVerified, cel.BoolType},
+	{querySenderVerified, cel.BoolType},
 }
 
 // filterAndRateVariables returns the variables for the configured filters and rate limits.
-func measured(n Names) (list []variable) {
+func filterAndRateVariables(n Names) (list []variable) {
 	for _, name := range n.Filters {
 		list = append(list, variable{"filters." + name + ".score", cel.DoubleType}, variable{"filters." + name + ".found", cel.StringType})
 	}
 	for _, name := range n.Rates {
-		list = append(list, variable{askUsed + "." + name + ".used", cel.IntType})
+		list = append(list, variable{queryRateUsed + "." + name + ".used", cel.IntType})
 	}
 	return list
 }
 
 // filterResult returns the value of filters.NAME.score or filters.NAME.found.
-func (f *Facts) found(name string) (any, bool) {
+func (f *Facts) filterResult(name string) (any, bool) {
 	filter, what, ok := strings.Cut(strings.TrimPrefix(name, "filters."), ".")
 	if !ok {
 		return nil, false
@@ -154,88 +154,88 @@ func (f *Facts) found(name string) (any, bool) {
 }
 
 // isLazyVariable reports whether name is in lazyVariables or is a rate limit variable.
-func aboutMail(name string) bool {
-	return strings.HasPrefix(name, askUsed+".") || slices.ContainsFunc(askedVariables, func(v variable) bool { return v.name == name })
+func isLazyVariable(name string) bool {
+	return strings.HasPrefix(name, queryRateUsed+".") || slices.ContainsFunc(lazyVariables, func(v variable) bool { return v.name == name })
 }
 
 // variableQuery returns the query that resolves a lazy variable.
-func (a *asking) questionOf(name string) question {
-	if rate, ok := strings.CutPrefix(name, askUsed+"."); ok {
-		return question{askUsed, strings.TrimSuffix(rate, ".used"), a.aboutRecipient().key}
+func (a *resolver) variableQuery(name string) query {
+	if rate, ok := strings.CutPrefix(name, queryRateUsed+"."); ok {
+		return query{queryRateUsed, strings.TrimSuffix(rate, ".used"), a.recipientQuery().key}
 	}
-	if name == askVerified {
-		return question{askVerified, a.facts.Rcpt.Domain, a.aboutRecipient().key}
+	if name == queryRcptVerified {
+		return query{queryRcptVerified, a.facts.Rcpt.Domain, a.recipientQuery().key}
 	}
-	return question{what: name}
+	return query{kind: name}
 }
 
 // policyService implements policy_service(address). Results are cached separately before and after the content
 // is received, because they may differ.
-func (a *asking) service(_ string, args ...ref.Val) ref.Val {
+func (a *resolver) policyService(_ string, args ...ref.Val) ref.Val {
 	if a.facts == nil {
-		return types.WrapErr(errNobody)
+		return types.WrapErr(errNoSource)
 	}
-	q := question{askService, string(args[0].(types.String)), a.aboutRecipient().key}
+	q := query{queryPolicyService, string(args[0].(types.String)), a.recipientQuery().key}
 	if a.facts.Content != nil {
 		q.key += "\x00content"
 	}
-	return a.value(q, given)
+	return a.value(q, resultValue)
 }
 
-func given(x answer) ref.Val { return x.value }
+func resultValue(x queryResult) ref.Val { return x.value }
 
 // resolveFact runs a query about the message, its sender or recipient, a policy service or a rate limit.
-func (a *asking) resolveFact(ctx context.Context, q question) (ref.Val, error) {
+func (a *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
 	s, c := &a.inquiry.sources, a.facts.Content
 	if c == nil {
 		c = &Content{}
 	}
 	switch {
-	case q.what == askFields && c.Fields != nil:
-		return listOf(c.Fields())
-	case q.what == askParts && c.Parts != nil:
+	case q.kind == queryFields && c.Fields != nil:
+		return listValueOf(c.Fields())
+	case q.kind == queryParts && c.Parts != nil:
 		list, err := c.Parts()
 		return types.NewDynamicList(a.env.conditions.env.CELTypeAdapter(), list), err
-	case q.what == askLongest && c.Longest != nil:
+	case q.kind == queryLongestLine && c.Longest != nil:
 		n, err := c.Longest()
 		return types.Int(n), err
-	case q.what == askSPF && c.SPF != nil:
-		return textOf(c.SPF())
-	case q.what == askSPF && s.SPF != nil:
-		return textOf(s.SPF(ctx, a.facts))
-	case q.what == askDKIM && c.DKIM != nil:
-		return listOf(c.DKIM())
-	case q.what == askDMARC && c.DMARC != nil:
-		return textOf(c.DMARC())
-	case q.what == askWanted && c.Wanted != nil:
-		return textOf(c.Wanted())
-	case q.what == askVerified && s.Verified != nil:
+	case q.kind == querySPF && c.SPF != nil:
+		return stringValue(c.SPF())
+	case q.kind == querySPF && s.SPF != nil:
+		return stringValue(s.SPF(ctx, a.facts))
+	case q.kind == queryDKIM && c.DKIM != nil:
+		return listValueOf(c.DKIM())
+	case q.kind == queryDMARC && c.DMARC != nil:
+		return stringValue(c.DMARC())
+	case q.kind == queryDMARCPolicy && c.Wanted != nil:
+		return stringValue(c.Wanted())
+	case q.kind == queryRcptVerified && s.Verified != nil:
 		yes, err := s.Verified(ctx, a.facts)
 		return types.Bool(yes), err
-	case q.what == askSender && s.SenderVerified != nil:
+	case q.kind == querySenderVerified && s.SenderVerified != nil:
 		yes, err := s.SenderVerified(ctx, a.facts)
 		return types.Bool(yes), err
-	case q.what == askService && s.PolicyService != nil:
-		return textOf(s.PolicyService(ctx, q.of, a.facts))
-	case q.what == askUsed && s.Used != nil:
-		n, err := s.Used(ctx, q.of, a.facts)
+	case q.kind == queryPolicyService && s.PolicyService != nil:
+		return stringValue(s.PolicyService(ctx, q.source, a.facts))
+	case q.kind == queryRateUsed && s.Used != nil:
+		n, err := s.Used(ctx, q.source, a.facts)
 		return types.Int(n), err
 	}
-	return nil, errNobody
+	return nil, errNoSource
 }
 
 // stringValue converts a function's string result to a CEL value.
-func textOf(text string, err error) (ref.Val, error) { return types.String(text), err }
+func stringValue(text string, err error) (ref.Val, error) { return types.String(text), err }
 
 // listValueOf converts a function's string list result to a CEL value.
-func listOf(texts []string, err error) (ref.Val, error) {
+func listValueOf(texts []string, err error) (ref.Val, error) {
 	return types.NewStringList(types.DefaultTypeAdapter, texts), err
 }
 
 // formatForTrace formats a query result for display. A list whose elements cannot be formatted is shown as its
 // length.
-func describe(value ref.Val) string {
-	text, err := writeOut(value)
+func formatForTrace(value ref.Val) string {
+	text, err := formatValue(value)
 	if list, ok := value.(traits.Lister); ok && err != nil {
 		return fmt.Sprint(list.Size())
 	}

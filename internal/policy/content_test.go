@@ -116,7 +116,7 @@ func TestContentCannotBeParsed(t *testing.T) {
 	}
 	f.Content, f.Inquiry = nil, nil
 	for _, expr := range []string{`size(parts) == 0`, `dmarc.result == "pass"`} {
-		if _, err := mustCondition(t, env, expr).Eval(f); !errors.Is(err, errNobody) {
+		if _, err := mustCondition(t, env, expr).Eval(f); !errors.Is(err, errNoSource) {
 			t.Errorf("%s without content: %v", expr, err)
 		}
 	}

@@ -47,7 +47,7 @@ type Env struct {
 // scope is a CEL environment and the names declared in it.
 type scope struct {
 	env   *cel.Env
-	of    *Env
+	owner *Env
 	names []string
 	// content lists the groups that require the message content. An expression can use them only if it is
 	// compiled with those groups.
@@ -93,22 +93,22 @@ func New(n Names) (*Env, error) {
 		hostname: n.Hostname, lookupType: cel.ObjectType("lookup", traits.ContainerType),
 	}
 	netType, listType := cel.ObjectType("net", traits.ContainerType), cel.ObjectType("names", traits.ContainerType)
-	named, names, err := e.named(n, netType, listType)
+	named, names, err := e.declareNames(n, netType, listType)
 	if err != nil {
 		return nil, err
 	}
-	options := slices.Concat(named, taintflow.Functions(), accounts(), tableFunctions(e.lookupType), taint.ReplaceMatches(), []cel.EnvOption{
+	options := slices.Concat(named, taintflow.Functions(), loginOptions(), tableFunctions(e.lookupType), taint.ReplaceMatches(), []cel.EnvOption{
 		taintflow.Each(foldText, mail.Fold), taintflow.Each(senderKey, orNull),
 		ext.Strings(),
 		ext.Network(),
 		cel.Function(operators.In,
 			cel.Overload("ip_in_net", []*cel.Type{ext.IPType, netType}, cel.BoolType),
 			cel.Overload("text_in_names", []*cel.Type{cel.StringType, listType}, cel.BoolType)),
-		cel.Function(askMail, cel.Overload("dns_takes_mail", []*cel.Type{cel.StringType}, cel.BoolType, cel.LateFunctionBinding())),
-		cel.Function(askListed,
+		cel.Function(queryTakesMail, cel.Overload("dns_takes_mail", []*cel.Type{cel.StringType}, cel.BoolType, cel.LateFunctionBinding())),
+		cel.Function(queryDNSBL,
 			cel.Overload("dnsbl_ip", []*cel.Type{cel.StringType, ext.IPType}, cel.StringType, cel.LateFunctionBinding()),
 			cel.Overload("dnsbl_text", []*cel.Type{cel.StringType, cel.StringType}, cel.StringType, cel.LateFunctionBinding())),
-		cel.Function(askService, cel.Overload("policy_service_text", []*cel.Type{cel.StringType}, cel.StringType, cel.LateFunctionBinding())),
+		cel.Function(queryPolicyService, cel.Overload("policy_service_text", []*cel.Type{cel.StringType}, cel.StringType, cel.LateFunctionBinding())),
 		ext.NativeTypes(reflect.TypeFor[parts.Part](), ext.ParseStructTags(true)),
 		cel.CrossTypeNumericComparisons(true), // scores are doubles, but are often compared with integers
 		cel.EnableIdentifierEscapeSyntax(),
@@ -123,10 +123,10 @@ func New(n Names) (*Env, error) {
 		into      *scope
 		variables []variable
 	}{
-		{&e.conditions, slices.Concat(factVariables, askedVariables, measured(n))}, {&e.messages, messageVariables}, {&e.reports, reportVariables},
+		{&e.conditions, slices.Concat(factVariables, lazyVariables, filterAndRateVariables(n))}, {&e.messages, messageVariables}, {&e.reports, reportVariables},
 		{&e.sites, siteVariables}, {&e.addresses, addressVariables()},
 	} {
-		if *s.into, err = e.extend(base, names, s.variables); err != nil {
+		if *s.into, err = e.newScope(base, names, s.variables); err != nil {
 			return nil, err
 		}
 	}
@@ -136,13 +136,13 @@ func New(n Names) (*Env, error) {
 
 // declareNames creates the bindings for the configured names, and returns their CEL declarations and qualified
 // names.
-func (e *Env) named(n Names, netType, listType *cel.Type) (options []cel.EnvOption, names []string, err error) {
+func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.EnvOption, names []string, err error) {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(n.Nets)) {
 		faults = append(faults, CheckName(name))
 		e.nets[name] = new(binding[NetSet])
 		if prefixes := n.Nets[name]; prefixes != nil {
-			bindAll(e.nets, map[string]NetSet{name: newNets(prefixes)})
+			bindAll(e.nets, map[string]NetSet{name: newStaticNetSet(prefixes)})
 		}
 		names = append(names, "nets."+name)
 		options = append(options, cel.Constant("nets."+name, netType, &netValue{opaque{name, netType}, e.nets[name]}))
@@ -151,7 +151,7 @@ func (e *Env) named(n Names, netType, listType *cel.Type) (options []cel.EnvOpti
 		faults = append(faults, CheckName(name))
 		e.lists[name] = new(binding[NameSet])
 		if entries := n.Lists[name]; entries != nil {
-			bindAll(e.lists, map[string]NameSet{name: newNames(entries)})
+			bindAll(e.lists, map[string]NameSet{name: newStaticNameSet(entries)})
 		}
 		names = append(names, "lists."+name)
 		options = append(options, cel.Constant("lists."+name, listType, &listValue{opaque{name, listType}, e.lists[name]}))
@@ -177,8 +177,8 @@ func (e *Env) named(n Names, netType, listType *cel.Type) (options []cel.EnvOpti
 }
 
 // newScope returns a scope that extends base with the given variables.
-func (e *Env) extend(base *cel.Env, names []string, variables []variable) (scope, error) {
-	s := scope{of: e, names: slices.Clone(names)}
+func (e *Env) newScope(base *cel.Env, names []string, variables []variable) (scope, error) {
+	s := scope{owner: e, names: slices.Clone(names)}
 	var options []cel.EnvOption
 	for _, v := range variables {
 		options = append(options, cel.Variable(v.name, v.typ))

@@ -96,9 +96,9 @@ var factVariables = []variable{
 	{"rcpt.prefix", cel.StringType},
 	{"rcpt.suffix", cel.StringType},
 	{"rcpt.data", cel.StringType},
-	{askKnown, cel.BoolType},
-	{askRefusal, cel.StringType},
-	{askReturns, cel.BoolType},
+	{queryRcptKnown, cel.BoolType},
+	{queryRcptRefusal, cel.StringType},
+	{querySenderKnown, cel.BoolType},
 	{"message.size", cel.IntType},
 	{"message.recipients", cel.IntType},
 	{"message.report", cel.BoolType},
@@ -139,7 +139,7 @@ func (f *activation) ResolveName(name string) (any, bool) {
 	switch name {
 	case "client.ip":
 		return ext.IP{Addr: f.ClientIP.Unmap()}, true
-	case askName:
+	case queryClientName:
 		return types.String(f.ClientName), true // resolver looks the name up if it is not known yet
 	case "client.tls":
 		return types.Bool(f.TLS), true
@@ -166,7 +166,7 @@ func (f *activation) ResolveName(name string) (any, bool) {
 		return types.String(text((*Facts)(f))), true
 	}
 	if strings.HasPrefix(name, "filters.") {
-		return (*Facts)(f).found(name)
+		return (*Facts)(f).filterResult(name)
 	}
 	return nil, false
 }
@@ -182,7 +182,7 @@ func (f *Facts) author() mail.Address {
 // header returns the CEL value of the variable header.
 func (f *activation) header() any {
 	if f.Field != nil {
-		return someFields{newFieldMap(nil), f}
+		return lazyHeader{newFieldMap(nil), f}
 	}
 	fields := map[string]string{}
 	if f.Header != nil {
@@ -211,7 +211,7 @@ func addressPart(a mail.Address, name string) types.String {
 
 // isWholeAddress reports whether the named variable holds a complete mail address. The null sender has the
 // value "".
-func wholeAddress(name string) bool {
+func isWholeAddress(name string) bool {
 	switch name {
 	case "sender", "rcpt", "from", "address":
 		return true

@@ -65,22 +65,22 @@ func newVarMap(vars mail.Vars, read func(string) string) textMap {
 }
 
 // lazyHeader is a CEL map that fetches header fields one at a time.
-type someFields struct {
+type lazyHeader struct {
 	traits.Mapper
 	facts *activation
 }
 
 // field fetches the named header field, ignoring case.
-func (m someFields) field(name ref.Val) (text string, there bool, err error) {
+func (m lazyHeader) field(name ref.Val) (text string, there bool, err error) {
 	written, _ := name.(types.String) // header has only string keys
 	return m.facts.Field(strings.ToLower(string(written)))
 }
 
 // Find implements traits.Mapper.
-func (m someFields) Find(name ref.Val) (ref.Val, bool) { return m.Get(name), true }
+func (m lazyHeader) Find(name ref.Val) (ref.Val, bool) { return m.Get(name), true }
 
 // Get implements traits.Mapper.
-func (m someFields) Get(name ref.Val) ref.Val {
+func (m lazyHeader) Get(name ref.Val) ref.Val {
 	text, _, err := m.field(name)
 	if err != nil {
 		return types.WrapErr(err)
@@ -89,7 +89,7 @@ func (m someFields) Get(name ref.Val) ref.Val {
 }
 
 // Contains implements traits.Mapper.
-func (m someFields) Contains(name ref.Val) ref.Val {
+func (m lazyHeader) Contains(name ref.Val) ref.Val {
 	_, there, err := m.field(name)
 	if err != nil {
 		return types.WrapErr(err)
@@ -98,7 +98,7 @@ func (m someFields) Contains(name ref.Val) ref.Val {
 }
 
 // Size implements traits.Mapper.
-func (m someFields) Size() ref.Val {
+func (m lazyHeader) Size() ref.Val {
 	all, err := m.facts.Header()
 	if err != nil {
 		return types.WrapErr(err)
@@ -107,7 +107,7 @@ func (m someFields) Size() ref.Val {
 }
 
 // Iterator implements traits.Mapper. If the header cannot be read, it yields the error as the only key.
-func (m someFields) Iterator() traits.Iterator {
+func (m lazyHeader) Iterator() traits.Iterator {
 	all, err := m.facts.Header()
 	if err != nil {
 		return types.NewRefValList(types.DefaultTypeAdapter, []ref.Val{types.WrapErr(err)}).Iterator()

@@ -53,7 +53,7 @@ func (in Inputs) With(name, text string) Inputs {
 
 // WithAll returns in with one more input, ignoring the size limit.
 func (in Inputs) WithAll(name, text string) Inputs {
-	one := Inputs(escaped(name) + "=" + escaped(text))
+	one := Inputs(escapeInput(name) + "=" + escapeInput(text))
 	if in == "" {
 		return one
 	}
@@ -70,7 +70,7 @@ func (in Inputs) And(more Inputs) Inputs {
 
 // Get returns the first input with the given name.
 func (in Inputs) Get(name string) (text string, kept bool) {
-	name = escaped(name)
+	name = escapeInput(name)
 	for rest := string(in); rest != ""; {
 		if len(rest) > len(name) && rest[len(name)] == '=' && rest[:len(name)] == name {
 			text, _, _ = strings.Cut(rest[len(name)+1:], "&")
@@ -88,7 +88,7 @@ func (in Inputs) Get(name string) (text string, kept bool) {
 
 // escapeInput percent-encodes control characters and separators, and all non-ASCII bytes if text is not valid
 // UTF-8.
-func escaped(text string) string {
+func escapeInput(text string) string {
 	valid := utf8.ValidString(text)
 	special := func(c byte) bool { return c < ' ' || c == '%' || c == '&' || c == '=' || c >= utf8.RuneSelf && !valid }
 	var b []byte
@@ -110,21 +110,21 @@ func escaped(text string) string {
 }
 
 // inputName returns the name under which the result of q is recorded in Inputs.
-func (q question) input() string { return strings.TrimRight("?"+q.what+" "+q.of+" "+q.key, " ") }
+func (q query) inputName() string { return strings.TrimRight("?"+q.kind+" "+q.source+" "+q.key, " ") }
 
 // isExternal reports whether the DNS, another server or the message content answers q. Tables, routers and
 // rate limits belong to the configuration, so replay queries them again.
-func (q question) outside() bool {
-	switch q.what {
-	case askMail, askListed, askSPF, askDKIM, askDMARC, askWanted, askVerified, askSender, askService:
+func (q query) isExternal() bool {
+	switch q.kind {
+	case queryTakesMail, queryDNSBL, querySPF, queryDKIM, queryDMARC, queryDMARCPolicy, queryRcptVerified, querySenderVerified, queryPolicyService:
 		return true
 	}
-	return q.ofContent()
+	return q.readsContent()
 }
 
 // readsContent reports whether q is answered by parsing the message content.
-func (q question) ofContent() bool {
-	return q.what == askFields || q.what == askParts || q.what == askLongest
+func (q query) readsContent() bool {
+	return q.kind == queryFields || q.kind == queryParts || q.kind == queryLongestLine
 }
 
 // AddAnswers returns in plus the results of the transaction's external queries. Router results are included,
@@ -141,13 +141,13 @@ func (i *Inquiry) AddAnswers(in Inputs, most int) Inputs {
 	for _, asked := range all {
 		q := asked.question
 		x := i.answers[q]
-		if x.err != nil || !q.outside() && q.what != askRefusal {
+		if x.err != nil || !q.isExternal() && q.kind != queryRcptRefusal {
 			continue
 		}
 		text := x.text
 		switch value := x.value.(type) {
 		case nil:
-			if q.what == askMail {
+			if q.kind == queryTakesMail {
 				text = strconv.FormatBool(x.yes)
 			}
 		case types.String:
@@ -159,46 +159,46 @@ func (i *Inquiry) AddAnswers(in Inputs, most int) Inputs {
 			}
 			text = string(encoded)
 		}
-		in = in.With(q.input(), text)
+		in = in.With(q.inputName(), text)
 	}
 	return in
 }
 
 // KeptRefusal returns the recorded reply of the routers for the recipient in f.
 func (in Inputs) KeptRefusal(f *Facts) (reply string, kept bool) {
-	return in.Get((&asking{facts: f}).aboutRecipient().input())
+	return in.Get((&resolver{facts: f}).recipientQuery().inputName())
 }
 
 // recordedResult answers q from the recorded inputs. It reports false if the message content must be read
 // instead.
-func (a *asking) recall(q question) (x answer, answered bool) {
+func (a *resolver) recordedResult(q query) (x queryResult, answered bool) {
 	past := a.inquiry.sources.Past
-	text, kept := past.Inputs.Get(q.input())
+	text, kept := past.Inputs.Get(q.inputName())
 	if !kept {
-		if q.ofContent() {
+		if q.readsContent() {
 			return x, false
 		}
-		what := q.what
-		if q.what == askListed || q.what == askService {
-			what += "(" + strconv.Quote(q.of) + ")"
+		what := q.kind
+		if q.kind == queryDNSBL || q.kind == queryPolicyService {
+			what += "(" + strconv.Quote(q.source) + ")"
 		}
-		return answer{err: past.Miss(what)}, true
+		return queryResult{err: past.Miss(what)}, true
 	}
-	switch q.what {
-	case askListed:
+	switch q.kind {
+	case queryDNSBL:
 		x.text = text
-	case askMail:
+	case queryTakesMail:
 		x.yes = text == "true"
-	case askVerified, askSender:
+	case queryRcptVerified, querySenderVerified:
 		x.value = types.Bool(text == "true")
-	case askLongest:
+	case queryLongestLine:
 		n, err := strconv.Atoi(text)
 		x.value, x.err = types.Int(n), err
-	case askFields, askDKIM:
+	case queryFields, queryDKIM:
 		var list []string
 		err := json.Unmarshal([]byte(text), &list)
-		x.value, x.err = listOf(list, err)
-	case askParts:
+		x.value, x.err = listValueOf(list, err)
+	case queryParts:
 		var list []parts.Part
 		x.err = json.Unmarshal([]byte(text), &list)
 		x.value = types.NewDynamicList(a.env.conditions.env.CELTypeAdapter(), list)

@@ -39,19 +39,19 @@ type Sources struct {
 }
 
 // defaultLookupTimeout limits a slow query that is made without an Inquiry.
-const tableTime = 10 * time.Second
+const defaultLookupTimeout = 10 * time.Second
 
 // Inquiry caches the slow queries of one transaction, so that none runs twice. It belongs to one goroutine. An
 // evaluation without an Inquiry has its own cache and no Sources.
 type Inquiry struct {
 	ctx     context.Context
-	most    time.Duration
+	timeout time.Duration
 	sources Sources
-	answers map[question]answer
+	answers map[query]queryResult
 	// timedOut holds the error of each source that has timed out, so that later queries to it fail at once.
-	silent map[question]error
-	asked  []Asked
-	id     string
+	timedOut map[query]error
+	asked    []Asked
+	id       string
 }
 
 // Asked describes a completed slow query, for traces.
@@ -63,12 +63,12 @@ type Asked struct {
 	Err    error
 	Took   time.Duration
 
-	question question
+	question query
 }
 
 // NewInquiry returns the Inquiry for a new transaction. The timeout applies to each query.
-func NewInquiry(ctx context.Context, most time.Duration, s *Sources) *Inquiry {
-	i := &Inquiry{ctx: ctx, most: most}
+func NewInquiry(ctx context.Context, timeout time.Duration, s *Sources) *Inquiry {
+	i := &Inquiry{ctx: ctx, timeout: timeout}
 	if s != nil {
 		i.sources = *s
 	}
@@ -105,36 +105,36 @@ func (i *Inquiry) Asked() []Asked {
 
 // errCircular reports that a router's expression needs the routing result for the recipient that is being
 // routed.
-var errItself = errors.New("circular dependency: a router's expression depends on the routing result for the same recipient")
+var errCircular = errors.New("circular dependency: a router's expression depends on the routing result for the same recipient")
 
 // resolve runs q with a timeout, caches the result and adds it to the trace.
-func (i *Inquiry) resolve(q question, a *asking) {
+func (i *Inquiry) resolve(q query, a *resolver) {
 	if i.answers == nil { // most transactions make no slow query
-		i.answers, i.silent = map[question]answer{}, map[question]error{}
+		i.answers, i.timedOut = map[query]queryResult{}, map[query]error{}
 	}
-	whom := question{what: q.what, of: q.of}
-	if err := i.silent[whom]; err != nil {
-		i.answers[q] = answer{err: err}
+	whom := query{kind: q.kind, source: q.source}
+	if err := i.timedOut[whom]; err != nil {
+		i.answers[q] = queryResult{err: err}
 		return
 	}
-	i.answers[q] = answer{err: errItself}
+	i.answers[q] = queryResult{err: errCircular}
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(i.ctx, i.most)
+	ctx, cancel := context.WithTimeout(i.ctx, i.timeout)
 	defer cancel()
-	x := a.find(ctx, q)
+	x := a.execute(ctx, q)
 	took := time.Since(began)
 	asked := Asked{Question: q.String(), Answer: x.text, Err: x.err, Took: took, question: q}
-	x.err = a.env.outages.unanswered(x.err, whom, took)
+	x.err = a.env.outages.wrapError(x.err, whom, took)
 	i.answers[q] = x
-	if x.err != nil && whom.of != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		i.silent[whom] = x.err
+	if x.err != nil && whom.source != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		i.timedOut[whom] = x.err
 	}
 	switch {
 	case x.err != nil:
-	case q.what == askMail:
+	case q.kind == queryTakesMail:
 		asked.Answer = strconv.FormatBool(x.yes)
 	case x.value != nil:
-		asked.Answer = describe(x.value)
+		asked.Answer = formatForTrace(x.value)
 	}
 	i.asked = append(i.asked, asked)
 }

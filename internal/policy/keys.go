@@ -12,14 +12,14 @@ import (
 // splitKeyList rewrites "list in table" or "table.find(list)" as one lookup per key if the keys have different
 // types or one of them is slow. Thus [client.ip, client.name] does not resolve the name of a client whose
 // address is in the table. isSlow reports whether a key is slow.
-func askInTurn(ctx *cel.OptimizerContext, a *ast.AST, e ast.Expr, asks func(ast.Expr) bool) {
+func splitKeyList(ctx *cel.OptimizerContext, a *ast.AST, e ast.Expr, isSlow func(ast.Expr) bool) {
 	call := e.AsCall()
 	args := call.Args()
 	if args[0].Kind() != ast.ListKind || args[0].AsList().Size() < 2 {
 		return
 	}
 	elements := args[0].AsList().Elements()
-	if a.GetType(args[0].ID()).IsExactType(types.NewListType(types.StringType)) && !slices.ContainsFunc(elements, asks) {
+	if a.GetType(args[0].ID()).IsExactType(types.NewListType(types.StringType)) && !slices.ContainsFunc(elements, isSlow) {
 		return
 	}
 	last := len(elements) - 1

@@ -13,7 +13,7 @@ import (
 // login.domain. It is safe for concurrent use.
 type LoginText struct {
 	source string
-	texts
+	textPrograms
 }
 
 // loginNames lists the variables of a LoginText, in addition to the configured names.
@@ -31,17 +31,17 @@ func (e *Env) LoginText(expr string) (*LoginText, error) {
 		return nil, err
 	}
 	s.names = slices.Concat(s.names, loginNames)
-	programs, err := s.texts(expr, []string{"login"})
+	programs, err := s.compileText(expr, []string{"login"})
 	if err != nil {
-		return nil, textAdvice(expr, err)
+		return nil, addQuotingHint(expr, err)
 	}
-	return &LoginText{source: expr, texts: programs}, nil
+	return &LoginText{source: expr, textPrograms: programs}, nil
 }
 
 // Eval evaluates the expression for Facts.Login, which must be lowercase. An error is a temporary failure: it
 // is unknown whether the user may log in.
 func (t *LoginText) Eval(f *Facts) (string, error) {
-	return evaluate(t.program, t.source, (*loginActivation)(f))
+	return evalString(t.program, t.source, (*loginActivation)(f))
 }
 
 type loginActivation Facts

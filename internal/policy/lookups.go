@@ -16,7 +16,7 @@ import (
 type tableValue struct {
 	opaque
 	table  *binding[Table]
-	asking *asking
+	asking *resolver
 }
 
 // tableFunctions declares the operator in and the functions find and get for tables. The variants prefixed
@@ -28,19 +28,19 @@ func tableFunctions(table *cel.Type) []cel.EnvOption {
 		in = append(in, cel.Overload(name+"_in_table", []*cel.Type{key, table}, cel.BoolType))
 	}
 	options := []cel.EnvOption{cel.Function(operators.In, in...)}
-	for _, how := range []string{askFind, askGet} {
+	for _, how := range []string{queryFind, queryGet} {
 		var plain, marked []cel.FunctionOpt
 		for name, key := range keys {
 			two, three := []*cel.Type{table, key}, []*cel.Type{table, key, cel.StringType}
 			id := "table_" + how + "_" + name
 			plain = append(plain,
-				cel.MemberOverload(id, two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return look2(how, Plain, t, key) })),
+				cel.MemberOverload(id, two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(how, Plain, t, key) })),
 				cel.MemberOverload(id+"_or", three, cel.StringType, cel.OverloadIsNonStrict(),
-					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return look3(how, Plain, args) })))
+					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return lookupOrDefault(how, Plain, args) })))
 			marked = append(marked,
-				cel.Overload(id+"_marked", two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return look2(how, asIs, t, key) })),
+				cel.Overload(id+"_marked", two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(how, asIs, t, key) })),
 				cel.Overload(id+"_or_marked", three, cel.StringType, cel.OverloadIsNonStrict(),
-					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return look3(how, asIs, args) })))
+					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return lookupOrDefault(how, asIs, args) })))
 		}
 		options = append(options, cel.Function(how, plain...), cel.Function("@"+how, marked...))
 	}
@@ -50,13 +50,13 @@ func tableFunctions(table *cel.Type) []cel.EnvOption {
 func asIs(text string) string { return text }
 
 // lookupOrEmpty returns the table's value for key, or "" if there is none.
-func look2(how string, read func(string) string, table, key ref.Val) ref.Val {
-	return look3(how, read, []ref.Val{table, key, types.String("")})
+func lookupOrEmpty(how string, read func(string) string, table, key ref.Val) ref.Val {
+	return lookupOrDefault(how, read, []ref.Val{table, key, types.String("")})
 }
 
 // lookupOrDefault returns the value of table args[0] for key args[1], or else the default args[2]. The default
 // may be unknown or an error, which matters only if the key is not found.
-func look3(how string, read func(string) string, args []ref.Val) ref.Val {
+func lookupOrDefault(how string, read func(string) string, args []ref.Val) ref.Val {
 	for _, arg := range args[:2] {
 		if types.IsUnknownOrError(arg) {
 			return arg
@@ -75,7 +75,7 @@ func look3(how string, read func(string) string, args []ref.Val) ref.Val {
 }
 
 // find looks up a key, or each key of a list until one is found.
-func (v *tableValue) find(how string, key ref.Val) (x answer, unknown ref.Val) {
+func (v *tableValue) find(how string, key ref.Val) (x queryResult, unknown ref.Val) {
 	if list, ok := key.(traits.Lister); ok {
 		for it := list.Iterator(); it.HasNext() == types.True; {
 			if x, unknown = v.find(how, it.Next()); x.yes || x.err != nil || unknown != nil {
@@ -84,27 +84,27 @@ func (v *tableValue) find(how string, key ref.Val) (x answer, unknown ref.Val) {
 		}
 		return x, unknown
 	}
-	q := question{how, v.name, keyOf(key)}
+	q := query{how, v.name, keyOf(key)}
 	if q.key == "" {
-		return answer{}, nil
+		return queryResult{}, nil
 	}
 	if table := v.table.to.Load(); table != nil && (*table).Waits() {
-		return v.asking.lookUp(q)
+		return v.asking.cachedResult(q)
 	}
 	ctx := context.Background()
 	if i := v.asking.inquiry; i != nil {
 		ctx = i.ctx
 	}
-	return look(ctx, v.table, q), nil
+	return queryTable(ctx, v.table, q), nil
 }
 
 // queryTable runs q against the table that is currently bound to b.
-func look(ctx context.Context, b *binding[Table], q question) (x answer) {
+func queryTable(ctx context.Context, b *binding[Table], q query) (x queryResult) {
 	table := b.to.Load()
 	if table == nil {
-		return answer{err: errUnbound("lookups." + q.of)}
+		return queryResult{err: errUnbound("lookups." + q.source)}
 	}
-	if q.what == askGet {
+	if q.kind == queryGet {
 		x.text, x.yes, x.err = (*table).Get(ctx, q.key)
 	} else {
 		x.text, x.yes, x.err = (*table).Find(ctx, q.key)
@@ -117,7 +117,7 @@ func look(ctx context.Context, b *binding[Table], q question) (x answer) {
 
 // Contains implements traits.Container, and with it the operator in.
 func (v *tableValue) Contains(key ref.Val) ref.Val {
-	x, unknown := v.find(askFind, key)
+	x, unknown := v.find(queryFind, key)
 	switch {
 	case unknown != nil:
 		return unknown

@@ -35,7 +35,7 @@ type MessageCondition struct{ condition *Condition }
 // MessageCondition compiles an expression that selects messages. The empty expression selects all. Errors are
 // as for Condition.
 func (e *Env) MessageCondition(expr string) (*MessageCondition, error) {
-	c, err := e.messages.condition(expr, nil)
+	c, err := e.messages.compileCondition(expr, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -70,9 +70,9 @@ func (f *messageActivation) ResolveName(name string) (any, bool) {
 	case "sender", "sender.local", "sender.domain", "sender.address":
 		return addressPart(f.Sender, name), true
 	case "recipients":
-		return f.list(mail.Address.String), true
+		return f.distinctList(mail.Address.String), true
 	case "domains":
-		return f.list(func(a mail.Address) string { return a.Domain }), true
+		return f.distinctList(func(a mail.Address) string { return a.Domain }), true
 	case "size":
 		return types.Int(f.Size), true
 	case "age":
@@ -91,7 +91,7 @@ func (f *messageActivation) ResolveName(name string) (any, bool) {
 func (f *messageActivation) Parent() interpreter.Activation { return nil }
 
 // distinctList applies text to each recipient and returns the distinct results as a CEL list.
-func (f *messageActivation) list(text func(mail.Address) string) any {
+func (f *messageActivation) distinctList(text func(mail.Address) string) any {
 	seen := make(map[string]bool, len(f.Recipients))
 	var out []string
 	for _, a := range f.Recipients {

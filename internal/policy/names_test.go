@@ -26,7 +26,7 @@ func TestBoundLater(t *testing.T) {
 		t.Error("something is in a set that is not there")
 	}
 	for _, entry := range []string{"example.com", "other.example"} {
-		env.Bind(map[string]NetSet{"office": newNets(prefixes("10.20.0.0/16"))}, map[string]NameSet{"ours": newNames([]string{entry}), "others": nil}, nil)
+		env.Bind(map[string]NetSet{"office": newStaticNetSet(prefixes("10.20.0.0/16"))}, map[string]NameSet{"ours": newStaticNameSet([]string{entry}), "others": nil}, nil)
 		if in, err := inside.Eval(testFacts()); !in || err != nil {
 			t.Errorf("%v, %v", in, err)
 		}

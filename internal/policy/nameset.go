@@ -7,7 +7,7 @@ import (
 )
 
 // staticNameSet is a fixed set of strings and domain subtrees.
-type writtenNames struct {
+type staticNameSet struct {
 	exact map[string]struct{}
 	// below holds example.com for ".example.com" and "*.example.com".
 	below map[string]struct{}
@@ -15,8 +15,8 @@ type writtenNames struct {
 
 // newStaticNameSet builds a set in which example.com matches itself, and *.example.com or .example.com matches
 // all subdomains.
-func newNames(entries []string) writtenNames {
-	s := writtenNames{exact: map[string]struct{}{}, below: map[string]struct{}{}}
+func newStaticNameSet(entries []string) staticNameSet {
+	s := staticNameSet{exact: map[string]struct{}{}, below: map[string]struct{}{}}
 	for _, entry := range entries {
 		entry = strings.TrimSpace(entry)
 		set := s.exact
@@ -29,7 +29,7 @@ func newNames(entries []string) writtenNames {
 }
 
 // Contains reports whether name is in the set, after normalizing it with mail.Fold.
-func (s writtenNames) Contains(name string) bool {
+func (s staticNameSet) Contains(name string) bool {
 	name = mail.Fold(name)
 	if _, ok := s.exact[name]; ok {
 		return true

@@ -7,11 +7,11 @@ import (
 )
 
 // staticNetSet is a fixed set of IP addresses, stored as disjoint prefixes in ascending order.
-type writtenNets []netip.Prefix
+type staticNetSet []netip.Prefix
 
 // newStaticNetSet sorts the prefixes and drops those within their predecessor. This works because any two
 // prefixes are nested or disjoint.
-func newNets(prefixes []netip.Prefix) writtenNets {
+func newStaticNetSet(prefixes []netip.Prefix) staticNetSet {
 	sorted := make([]netip.Prefix, 0, len(prefixes))
 	for _, p := range prefixes {
 		sorted = append(sorted, unmapPrefix(p).Masked())
@@ -22,7 +22,7 @@ func newNets(prefixes []netip.Prefix) writtenNets {
 		}
 		return a.Bits() - b.Bits()
 	})
-	var set writtenNets
+	var set staticNetSet
 	for _, p := range sorted {
 		if n := len(set); n > 0 && set[n-1].Overlaps(p) {
 			continue
@@ -41,7 +41,7 @@ func unmapPrefix(p netip.Prefix) netip.Prefix {
 }
 
 // Contains reports whether an address is in the set.
-func (s writtenNets) Contains(addr netip.Addr) bool {
+func (s staticNetSet) Contains(addr netip.Addr) bool {
 	addr = addr.Unmap().WithZone("")
 	after := sort.Search(len(s), func(i int) bool { return addr.Less(s[i].Addr()) })
 	return after > 0 && s[after-1].Contains(addr)

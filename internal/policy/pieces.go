@@ -6,7 +6,7 @@ import (
 )
 
 // segment is a part of a template: literal text or an expression.
-type piece struct {
+type segment struct {
 	Text       string
 	Expression bool
 	// At is the byte offset of Text in the template.
@@ -14,11 +14,11 @@ type piece struct {
 }
 
 // splitTemplate splits a template into segments. open is the offset of an unclosed ${, or -1.
-func splitText(text string) (parts []piece, open int) {
+func splitTemplate(text string) (parts []segment, open int) {
 	for at := 0; at < len(text); {
 		before, after, found := strings.Cut(text[at:], "${")
 		if before != "" {
-			parts = append(parts, piece{Text: before, At: at})
+			parts = append(parts, segment{Text: before, At: at})
 		}
 		if !found {
 			break
@@ -28,7 +28,7 @@ func splitText(text string) (parts []piece, open int) {
 		if end < 0 {
 			return parts, at - len("${")
 		}
-		parts = append(parts, piece{after[:end], true, at})
+		parts = append(parts, segment{after[:end], true, at})
 		at += end + 1
 	}
 	return parts, -1
@@ -61,14 +61,14 @@ func closingBrace(s string) int {
 }
 
 // truncateLines shortens each line of text to at most limit bytes, at a character boundary.
-func cutLines(text string, most int) string {
-	if len(text) <= most {
+func truncateLines(text string, limit int) string {
+	if len(text) <= limit {
 		return text
 	}
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
-		if len(line) > most {
-			end := most
+		if len(line) > limit {
+			end := limit
 			for end > 0 && !utf8.RuneStart(line[end]) {
 				end--
 			}

@@ -16,7 +16,7 @@ func TestSplit(t *testing.T) {
 		"a ${b ${c}":          "a |open at 2",
 		"${":                  "open at 0",
 	} {
-		parts, open := splitText(text)
+		parts, open := splitTemplate(text)
 		var got []string
 		for _, p := range parts {
 			if !strings.HasPrefix(text[p.At:], p.Text) {
@@ -38,7 +38,7 @@ func TestSplit(t *testing.T) {
 
 func TestCut(t *testing.T) {
 	for text, want := range map[string]string{"abcd": "abcd", "abcde\nfghijk\nx": "abcd\nfghi\nx", "abcü": "abc", "üüü": "üü"} {
-		if got := cutLines(text, 4); got != want {
+		if got := truncateLines(text, 4); got != want {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}
 	}

@@ -279,7 +279,7 @@ func TestEverydayConditionsAreCheap(t *testing.T) {
 		if issues.Err() != nil {
 			t.Fatal(issues.Err())
 		}
-		if !env.conditions.cheap(checked) {
+		if !env.conditions.isCheap(checked) {
 			t.Errorf("%s is metered", expr)
 		}
 	}

@@ -20,9 +20,9 @@ import (
 type quickBool func(*Facts) (holds, ok bool)
 
 // quickCondition compiles x for the fast path. It returns nil if x is not supported.
-func (e *Env) quickly(x ast.Expr) quickBool {
+func (e *Env) quickCondition(x ast.Expr) quickBool {
 	if x.Kind() != ast.CallKind {
-		return quickFact(x)
+		return quickBoolVariable(x)
 	}
 	call := x.AsCall()
 	args := call.Args()
@@ -30,7 +30,7 @@ func (e *Env) quickly(x ast.Expr) quickBool {
 	case operators.LogicalAnd, operators.LogicalOr:
 		return e.quickJunction(args, name == operators.LogicalOr)
 	case operators.LogicalNot:
-		if inner := e.quickly(args[0]); inner != nil {
+		if inner := e.quickCondition(args[0]); inner != nil {
 			return func(f *Facts) (bool, bool) {
 				holds, ok := inner(f)
 				return !holds, ok
@@ -59,13 +59,13 @@ func (e *Env) quickly(x ast.Expr) quickBool {
 	case "contains":
 		return e.quickSearch(call, strings.Contains)
 	case "containsIP":
-		return quickNet(call)
+		return quickContainsIP(call)
 	}
 	return nil
 }
 
 // quickContainsIP compiles cidr("…").containsIP(client.ip), or returns nil for any other form.
-func quickNet(call ast.CallExpr) quickBool {
+func quickContainsIP(call ast.CallExpr) quickBool {
 	net := call.Target().AsCall()
 	if net.FunctionName() != "cidr" || call.Args()[0].AsIdent() != "client.ip" {
 		return nil
@@ -79,7 +79,7 @@ func quickNet(call ast.CallExpr) quickBool {
 }
 
 // quickBoolVariable compiles a boolean variable, or returns nil if it is not supported.
-func quickFact(x ast.Expr) quickBool {
+func quickBoolVariable(x ast.Expr) quickBool {
 	if x.Kind() != ast.IdentKind {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (e *Env) quickJunction(args []ast.Expr, settles bool) quickBool {
 	var parts []quickBool
 	all := true
 	for _, arg := range args {
-		part := e.quickly(arg)
+		part := e.quickCondition(arg)
 		if part == nil || !all && readsHeader(arg) { // an earlier operand may make reading it unnecessary
 			all = false
 			continue
@@ -156,7 +156,7 @@ func (e *Env) quickMatch(call ast.CallExpr) quickBool {
 	}
 	text := e.quickText(call.Target())
 	written, ok := call.Args()[0].AsLiteral().(types.String)
-	if text == nil || !ok || len(written) > mostQuick {
+	if text == nil || !ok || len(written) > maxQuickLength {
 		return nil
 	}
 	pattern, err := regexp.Compile(string(written))
@@ -165,7 +165,7 @@ func (e *Env) quickMatch(call ast.CallExpr) quickBool {
 	}
 	return func(f *Facts) (bool, bool) {
 		s, ok := text(f)
-		ok = ok && len(s) <= mostQuick
+		ok = ok && len(s) <= maxQuickLength
 		return ok && pattern.MatchString(s), ok
 	}
 }
@@ -214,7 +214,7 @@ func (e *Env) quickIn(member, of ast.Expr) quickBool {
 	}
 	if table := e.lookups[name]; group == "lookups" && table != nil {
 		return func(f *Facts) (bool, bool) {
-			x, ok := quickLook(f, table, question{what: askFind, of: name}, text)
+			x, ok := quickLookup(f, table, query{kind: queryFind, source: name}, text)
 			return x.yes, ok
 		}
 	}

@@ -19,11 +19,11 @@ type quickText func(*Facts) (text string, ok bool)
 
 // maxQuickLength is the longest header field, pattern or matched string that the fast path handles. Only the
 // interpreter enforces a cost limit.
-const mostQuick = 256
+const maxQuickLength = 256
 
 // isEmpty reports whether the fast path finds that the string is "", so that it needs no taint markers. Tables
 // return "" for most addresses.
-func (t quickText) empty(f *Facts) bool {
+func (t quickText) isEmpty(f *Facts) bool {
 	if t == nil {
 		return false
 	}
@@ -39,13 +39,13 @@ func (e *Env) quickText(x ast.Expr) quickText {
 			return func(*Facts) (string, bool) { return string(text), true }
 		}
 	case ast.IdentKind:
-		if x.AsIdent() == askName {
+		if x.AsIdent() == queryClientName {
 			return func(f *Facts) (string, bool) { return f.ClientName, f.ClientName != "" }
 		}
 		if x.AsIdent() == "hostname" {
 			return func(*Facts) (string, bool) { return e.hostname, true }
 		}
-		if fact := quickTextFact(x.AsIdent()); fact != nil {
+		if fact := quickStringVariable(x.AsIdent()); fact != nil {
 			return func(f *Facts) (string, bool) { return fact(f), true }
 		}
 	case ast.SelectKind:
@@ -61,7 +61,7 @@ func (e *Env) quickText(x ast.Expr) quickText {
 
 // quickStringVariable returns the accessor of a string variable, or nil if the fast path has none. The address
 // of AddressFacts is read from Rcpt, which those expressions cannot otherwise use.
-func quickTextFact(name string) func(*Facts) string {
+func quickStringVariable(name string) func(*Facts) string {
 	switch group, part, _ := strings.Cut(name, "."); group {
 	case "address":
 		return textFacts["rcpt."+cmp.Or(part, "address")]
@@ -126,7 +126,7 @@ func (e *Env) quickCall(call ast.CallExpr) quickText {
 				return strings.ToLower(text), ok && !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
 			}
 		}
-	case askFind, askGet:
+	case queryFind, queryGet:
 		target := call.Target()
 		if len(call.Args()) != 1 || target.Kind() != ast.IdentKind {
 			return nil
@@ -135,7 +135,7 @@ func (e *Env) quickCall(call ast.CallExpr) quickText {
 		table, key := e.lookups[of], e.quickText(call.Args()[0])
 		if table != nil && key != nil {
 			return func(f *Facts) (string, bool) {
-				x, ok := quickLook(f, table, question{what: name, of: of}, key)
+				x, ok := quickLookup(f, table, query{kind: name, source: of}, key)
 				return Plain(x.text), ok
 			}
 		}
@@ -155,24 +155,24 @@ func quickField(name string) quickText {
 			all, err = f.Header()
 			text = all[name]
 		}
-		return text, err == nil && len(text) <= mostQuick
+		return text, err == nil && len(text) <= maxQuickLength
 	}
 }
 
 // quickLookup queries a table on the fast path. ok is false if the table is slow or unbound, or the lookup
 // fails.
-func quickLook(f *Facts, b *binding[Table], q question, key quickText) (x answer, ok bool) {
+func quickLookup(f *Facts, b *binding[Table], q query, key quickText) (x queryResult, ok bool) {
 	table := b.to.Load()
 	if q.key, ok = key(f); !ok || table == nil || (*table).Waits() {
-		return answer{}, false
+		return queryResult{}, false
 	}
 	if q.key == "" {
-		return answer{}, true
+		return queryResult{}, true
 	}
 	ctx := context.Background()
 	if f.Inquiry != nil {
 		ctx = f.Inquiry.ctx
 	}
-	x = look(ctx, b, q)
+	x = queryTable(ctx, b, q)
 	return x, x.err == nil
 }

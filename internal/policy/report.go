@@ -46,7 +46,7 @@ type ReportCondition struct{ condition *Condition }
 // ReportCondition compiles a condition on a DSN. The empty condition is always true. Errors are as for
 // Condition.
 func (e *Env) ReportCondition(expr string) (*ReportCondition, error) {
-	c, err := e.reports.condition(expr, nil)
+	c, err := e.reports.compileCondition(expr, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ type SiteCondition struct{ condition *Condition }
 // SiteCondition compiles a condition on a destination. The empty condition is always true. Errors are as for
 // Condition.
 func (e *Env) SiteCondition(expr string) (*SiteCondition, error) {
-	c, err := e.sites.condition(expr, nil)
+	c, err := e.sites.compileCondition(expr, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -18,18 +18,18 @@ const foldText = "@fold"
 
 // normalizer rewrites a checked expression so that ==, != and in treat all spellings of an address or domain
 // as equal, as named lists do. Both operands pass through mail.Fold.
-type spellings struct{}
+type normalizer struct{}
 
 // Optimize implements cel.ASTOptimizer.
-func (spellings) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
+func (normalizer) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 	ast.PostOrderVisit(a.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() != ast.CallKind {
 			return
 		}
 		call := e.AsCall()
 		if rewriteLookup(ctx, call) {
-			loginKeys(ctx, call.Args()[0])
-			askInTurn(ctx, a, e, func(e ast.Expr) bool {
+			rewriteLoginKeys(ctx, call.Args()[0])
+			splitKeyList(ctx, a, e, func(e ast.Expr) bool {
 				return needsLookup(e) || e.Kind() == ast.IdentKind && e.AsIdent() == clientLogins
 			})
 			return
@@ -37,27 +37,27 @@ func (spellings) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 		if !slices.Contains([]string{operators.Equals, operators.NotEquals, operators.In}, call.FunctionName()) || len(call.Args()) != 2 {
 			return
 		}
-		if compareLogin(ctx, e) {
+		if rewriteLoginComparison(ctx, e) {
 			return
 		}
 		left, right := call.Args()[0], call.Args()[1]
-		if !spelt(left) && !spelt(right) || call.FunctionName() == operators.In && !spelt(right) && right.Kind() != ast.ListKind {
+		if !needsNormalizing(left) && !needsNormalizing(right) || call.FunctionName() == operators.In && !needsNormalizing(right) && right.Kind() != ast.ListKind {
 			return // named lists normalize their keys themselves
 		}
-		fold(ctx, left)
-		fold(ctx, right)
+		normalizeOperand(ctx, left)
+		normalizeOperand(ctx, right)
 	}))
 	return ctx.NewAST(a.Expr())
 }
 
 // needsNormalizing reports whether e is a variable that holds an address, a part of one, a host name or a
 // login name, or a list of these.
-func spelt(e ast.Expr) bool {
+func needsNormalizing(e ast.Expr) bool {
 	if e.Kind() != ast.IdentKind {
 		return false
 	}
 	name := e.AsIdent()
-	return wholeAddress(name) || strings.HasSuffix(name, ".domain") || strings.HasSuffix(name, ".local") ||
+	return isWholeAddress(name) || strings.HasSuffix(name, ".domain") || strings.HasSuffix(name, ".local") ||
 		slices.Contains([]string{"recipients", "domains", "site.hosts", "client.name", "client.helo", "client.login", "client.certificate", "login", "hostname"}, name)
 }
 
@@ -70,10 +70,10 @@ func rewriteLookup(ctx *cel.OptimizerContext, call ast.CallExpr) bool {
 	switch {
 	case len(call.Args()) == 0:
 		return false
-	case call.IsMemberFunction() && (call.FunctionName() == askFind || call.FunctionName() == askGet):
-		nullKeys(ctx, call.Args()[0])
+	case call.IsMemberFunction() && (call.FunctionName() == queryFind || call.FunctionName() == queryGet):
+		rewriteNullKeys(ctx, call.Args()[0])
 	case call.FunctionName() == operators.In && call.Args()[1].Kind() == ast.IdentKind && strings.HasPrefix(call.Args()[1].AsIdent(), "lookups."):
-		nullKeys(ctx, call.Args()[0])
+		rewriteNullKeys(ctx, call.Args()[0])
 	default:
 		return false
 	}
@@ -81,13 +81,13 @@ func rewriteLookup(ctx *cel.OptimizerContext, call ast.CallExpr) bool {
 }
 
 // rewriteNullKeys wraps each address variable in a lookup key in senderKey.
-func nullKeys(ctx *cel.OptimizerContext, e ast.Expr) {
+func rewriteNullKeys(ctx *cel.OptimizerContext, e ast.Expr) {
 	switch {
 	case e.Kind() == ast.ListKind:
 		for _, element := range e.AsList().Elements() {
-			nullKeys(ctx, element)
+			rewriteNullKeys(ctx, element)
 		}
-	case e.Kind() == ast.IdentKind && wholeAddress(e.AsIdent()):
+	case e.Kind() == ast.IdentKind && isWholeAddress(e.AsIdent()):
 		taintflow.Wrap(ctx, senderKey, e)
 	}
 }
@@ -102,7 +102,7 @@ func orNull(address string) string {
 
 // normalizeOperand rewrites a string or a list of strings to pass through mail.Fold. Literals are folded at
 // once.
-func fold(ctx *cel.OptimizerContext, e ast.Expr) {
+func normalizeOperand(ctx *cel.OptimizerContext, e ast.Expr) {
 	switch e.Kind() {
 	case ast.LiteralKind:
 		if text, ok := e.AsLiteral().(types.String); ok {
@@ -110,7 +110,7 @@ func fold(ctx *cel.OptimizerContext, e ast.Expr) {
 		}
 	case ast.ListKind:
 		for _, element := range e.AsList().Elements() {
-			fold(ctx, element)
+			normalizeOperand(ctx, element)
 		}
 	default:
 		taintflow.Wrap(ctx, foldText, e)
@@ -118,11 +118,11 @@ func fold(ctx *cel.OptimizerContext, e ast.Expr) {
 }
 
 // normalizeComparisons applies normalizer to a checked expression.
-func (s scope) respell(expr string, checked *cel.Ast) (*cel.Ast, error) {
+func (s scope) normalizeComparisons(expr string, checked *cel.Ast) (*cel.Ast, error) {
 	if !strings.Contains(expr, "==") && !strings.Contains(expr, "!=") && !strings.Contains(expr, "in") && !strings.Contains(expr, "lookups") {
 		return checked, nil
 	}
-	optimizer, err := cel.NewStaticOptimizer(spellings{})
+	optimizer, err := cel.NewStaticOptimizer(normalizer{})
 	if err != nil {
 		return nil, Faults{{Line: 1, Column: 1, What: err.Error()}}
 	}

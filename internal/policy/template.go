@@ -26,7 +26,7 @@ type Template struct {
 // part is a literal, or an expression.
 type part struct {
 	literal, source string
-	texts
+	textPrograms
 }
 
 // Template compiles a template. The error is a Faults, with positions within text, and groups is as for
@@ -34,7 +34,7 @@ type part struct {
 // formatted.
 func (e *Env) Template(text string, groups ...string) (*Template, error) {
 	t := &Template{source: text}
-	split, open := splitText(text)
+	split, open := splitTemplate(text)
 	var faults Faults
 	for _, x := range split {
 		p := part{literal: x.Text}
@@ -42,14 +42,14 @@ func (e *Env) Template(text string, groups ...string) (*Template, error) {
 			p.literal = ""
 			p.source = x.Text
 			var err error
-			if p.texts, err = e.conditions.written(x.Text, groups); err != nil {
-				faults = append(faults, shifted(text[:x.At], err.(Faults))...)
+			if p.textPrograms, err = e.conditions.compilePrintable(x.Text, groups); err != nil {
+				faults = append(faults, shiftFaults(text[:x.At], err.(Faults))...)
 			}
 		}
 		t.parts = append(t.parts, p)
 	}
 	if open >= 0 {
-		faults = append(faults, shifted(text[:open], Faults{{1, 1, "${ has no closing }"}})...)
+		faults = append(faults, shiftFaults(text[:open], Faults{{1, 1, "${ has no closing }"}})...)
 	}
 	if len(faults) > 0 {
 		return nil, faults
@@ -58,27 +58,27 @@ func (e *Env) Template(text string, groups ...string) (*Template, error) {
 }
 
 // compilePrintable compiles an expression whose result can be formatted as a string. The error is a Faults.
-func (s scope) written(expr string, groups []string) (texts, error) {
+func (s scope) compilePrintable(expr string, groups []string) (textPrograms, error) {
 	if strings.TrimSpace(expr) == "" {
-		return texts{}, Faults{{1, 1, "expected an expression between ${ and }, such as ${rcpt.domain}"}}
+		return textPrograms{}, Faults{{1, 1, "expected an expression between ${ and }, such as ${rcpt.domain}"}}
 	}
 	checked, err := s.check(expr, groups, nil)
 	if err != nil {
-		return texts{}, err
+		return textPrograms{}, err
 	}
 	switch t := checked.OutputType(); t.Kind() {
 	case types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind, types.DurationKind, types.TimestampKind, types.ListKind, types.DynKind:
 	default:
 		if !t.IsExactType(ext.IPType) {
-			return texts{}, Faults{{1, 1, fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
+			return textPrograms{}, Faults{{1, 1, fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
 		}
 	}
-	return s.marking(expr, checked)
+	return s.compilePrograms(expr, checked)
 }
 
 // shiftFaults converts positions within an expression to positions within its template, given the text that
 // precedes it.
-func shifted(before string, faults Faults) Faults {
+func shiftFaults(before string, faults Faults) Faults {
 	lines := strings.Count(before, "\n")
 	columns := utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:])
 	for i := range faults {
@@ -153,21 +153,21 @@ func (p part) value(f *Facts, program *program) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("evaluate %q: %w", p.source, err)
 	}
-	return writeOut(value)
+	return formatValue(value)
 }
 
 // maxReplyLine limits the text of a reply line. With the codes and CRLF, a line may have 512 octets (RFC 5321,
 // section 4.5.3.1.5).
-const mostReply = 500
+const maxReplyLine = 500
 
 // Reply is like Eval, but truncates lines to fit an SMTP reply.
 func (t *Template) Reply(f *Facts) (string, error) {
 	text, err := t.Eval(f)
-	return cutLines(text, mostReply), err
+	return truncateLines(text, maxReplyLine), err
 }
 
 // formatValue formats a CEL value for insertion into a string.
-func writeOut(value ref.Val) (string, error) {
+func formatValue(value ref.Val) (string, error) {
 	switch v := value.(type) {
 	case types.String:
 		return string(v), nil
@@ -189,7 +189,7 @@ func writeOut(value ref.Val) (string, error) {
 	case traits.Lister:
 		var texts []string
 		for it := v.Iterator(); it.HasNext() == types.True; {
-			text, err := writeOut(it.Next())
+			text, err := formatValue(it.Next())
 			if err != nil {
 				return "", err
 			}

@@ -14,38 +14,38 @@ import (
 // quotes: "archive@corp.example". A nil Text evaluates to "".
 type Text struct {
 	source string
-	texts
+	textPrograms
 }
 
 // textPrograms holds the compiled forms of a string expression. program returns the plain string, and marking
 // the string with taint markers. quick is the fast path for the plain string, or nil.
-type texts struct {
+type textPrograms struct {
 	program, marking *program
 	quick            quickText
 }
 
 // compileText compiles an expression that returns a string. The error is a Faults.
-func (s scope) texts(expr string, groups []string) (texts, error) {
+func (s scope) compileText(expr string, groups []string) (textPrograms, error) {
 	checked, err := s.check(expr, groups, cel.StringType)
 	if err != nil {
-		return texts{}, err
+		return textPrograms{}, err
 	}
-	return s.marking(expr, checked)
+	return s.compilePrograms(expr, checked)
 }
 
 // compilePrograms builds the plain, marking and fast-path forms of a checked expression.
-func (s scope) marking(expr string, checked *cel.Ast) (texts, error) {
-	optimizer, err := cel.NewStaticOptimizer(taintflow.Marking{Address: wholeAddress})
+func (s scope) compilePrograms(expr string, checked *cel.Ast) (textPrograms, error) {
+	optimizer, err := cel.NewStaticOptimizer(taintflow.Marking{Address: isWholeAddress})
 	if err != nil {
-		return texts{}, Faults{{Line: 1, Column: 1, What: err.Error()}}
+		return textPrograms{}, Faults{{Line: 1, Column: 1, What: err.Error()}}
 	}
 	rewritten, issues := optimizer.Optimize(s.env, checked)
 	if issues.Err() != nil {
-		return texts{}, faultsOf(expr, issues)
+		return textPrograms{}, faultsOf(expr, issues)
 	}
-	t := texts{quick: s.of.quickText(checked.NativeRep().Expr())}
-	if t.program, err = s.program(checked); err == nil {
-		t.marking, err = s.program(rewritten)
+	t := textPrograms{quick: s.owner.quickText(checked.NativeRep().Expr())}
+	if t.program, err = s.compileProgram(checked); err == nil {
+		t.marking, err = s.compileProgram(rewritten)
 	}
 	return t, err
 }
@@ -55,16 +55,16 @@ func (e *Env) Text(expr string, groups ...string) (*Text, error) {
 	if strings.TrimSpace(expr) == "" {
 		return nil, Faults{{Line: 1, Column: 1, What: `expected an expression that returns a string; write '""' for an empty string`}}
 	}
-	programs, err := e.conditions.texts(expr, groups)
+	programs, err := e.conditions.compileText(expr, groups)
 	if err != nil {
-		return nil, textAdvice(expr, err)
+		return nil, addQuotingHint(expr, err)
 	}
-	return &Text{source: expr, texts: programs}, nil
+	return &Text{source: expr, textPrograms: programs}, nil
 }
 
 // addQuotingHint adds a hint to err if expr looks like a string constant without its inner quotes, a common
 // mistake in YAML.
-func textAdvice(expr string, err error) error {
+func addQuotingHint(expr string, err error) error {
 	faults, ok := err.(Faults)
 	if !ok || strings.ContainsAny(expr, `"'([`) || strings.Contains(faults[len(faults)-1].What, "did you mean") {
 		return err
@@ -92,20 +92,20 @@ func (t *Text) Eval(f *Facts) (string, error) {
 			return text, nil
 		}
 	}
-	return evaluate(t.program, t.source, (*activation)(f))
+	return evalString(t.program, t.source, (*activation)(f))
 }
 
 // Marked is like Eval, but puts taint markers on untrusted input so that it is never interpreted as syntax.
 // Use it for results that go to ParseAddress, ParseAddresses, Path or Command.
 func (t *Text) Marked(f *Facts) (string, error) {
-	if t == nil || t.quick.empty(f) {
+	if t == nil || t.quick.isEmpty(f) {
 		return "", nil
 	}
-	return evaluate(t.marking, t.source, (*activation)(f))
+	return evalString(t.marking, t.source, (*activation)(f))
 }
 
 // evalString runs a program that must return a string.
-func evaluate(p *program, source string, vars cel.Activation) (string, error) {
+func evalString(p *program, source string, vars cel.Activation) (string, error) {
 	value, err := p.eval(vars)
 	if err != nil {
 		return "", fmt.Errorf("evaluate %q: %w", source, err)

@@ -14,7 +14,7 @@ type Unanswered struct {
 	Err  error
 	Took time.Duration
 
-	news bool
+	warn bool
 }
 
 // Error implements error.
@@ -32,46 +32,46 @@ func (u *Unanswered) Unwrap() error { return u.Err }
 // only once per source and warnInterval, and otherwise informational. Only the transaction's goroutine may
 // call it.
 func (u *Unanswered) Level() slog.Level {
-	if !u.news {
+	if !u.warn {
 		return slog.LevelInfo
 	}
-	u.news = false
+	u.warn = false
 	return slog.LevelWarn
 }
 
 // outages records when a warning was last issued for each failing source. It is safe for concurrent use.
 type outages struct {
 	mu     sync.Mutex
-	warned map[question]time.Time
+	warned map[query]time.Time
 }
 
 // warnInterval is the minimum time between warnings about one source.
-const warnAgain = 5 * time.Minute
+const warnInterval = 5 * time.Minute
 
 // wrapError wraps err in an Unanswered if it is the failure of a source. Other errors, and nil, are returned
 // unchanged.
-func (o *outages) unanswered(err error, whom question, took time.Duration) error {
+func (o *outages) wrapError(err error, whom query, took time.Duration) error {
 	switch {
-	case err == nil || errors.Is(err, errNobody) || errors.Is(err, errItself) || NotKept(err):
+	case err == nil || errors.Is(err, errNoSource) || errors.Is(err, errCircular) || NotKept(err):
 		return err
-	case whom.ofContent():
+	case whom.readsContent():
 		return err // the content is local
-	case whom.what == askVerified:
-		whom.of = "" // untrusted clients choose the domain
+	case whom.kind == queryRcptVerified:
+		whom.source = "" // untrusted clients choose the domain
 	}
-	return &Unanswered{Err: err, Took: took, news: o.news(whom, time.Now())}
+	return &Unanswered{Err: err, Took: took, warn: o.shouldWarn(whom, time.Now())}
 }
 
 // shouldWarn reports whether a warning about the source is due, and if so records it. The configuration names
 // the sources, so the map stays small.
-func (o *outages) news(whom question, now time.Time) bool {
+func (o *outages) shouldWarn(whom query, now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if at, ok := o.warned[whom]; ok && now.Sub(at) < warnAgain {
+	if at, ok := o.warned[whom]; ok && now.Sub(at) < warnInterval {
 		return false
 	}
 	if o.warned == nil {
-		o.warned = map[question]time.Time{}
+		o.warned = map[query]time.Time{}
 	}
 	o.warned[whom] = now
 	return true

@@ -35,12 +35,12 @@ type Action struct {
 
 // verdicts maps the keywords of access tables and policy services to verdicts. OK does not permit relaying:
 // like DUNNO, it continues with the next rule.
-var words = map[string]string{
+var verdicts = map[string]string{
 	"ok": "", "dunno": "", "skip": "", "permit": "", "relay": "accept", "accept": "accept", "reject": "reject", "defer": "defer", "discard": "discard", "hold": "hold",
 }
 
 // argumentActions maps the remaining keywords to functions that store their argument.
-var others = map[string]func(a *Action, rest string){
+var argumentActions = map[string]func(a *Action, rest string){
 	"prepend":  func(a *Action, rest string) { a.Field = rest },
 	"redirect": func(a *Action, rest string) { a.To = rest },
 	"bcc":      func(a *Action, rest string) { a.Copy = rest },
@@ -48,10 +48,10 @@ var others = map[string]func(a *Action, rest string){
 	"info":     func(a *Action, rest string) { a.Note = rest },
 	"warn":     func(a *Action, rest string) { a.Note, a.Warn = rest, true },
 	"defer_if_permit": func(a *Action, rest string) {
-		a.Do, a.If, a.Reply = "defer", "accept", replyOf(0, classes["defer"], rest)
+		a.Do, a.If, a.Reply = "defer", "accept", newReply(0, classes["defer"], rest)
 	},
 	"defer_if_reject": func(a *Action, rest string) {
-		a.Do, a.If, a.Reply = "defer", "reject", replyOf(0, classes["defer"], rest)
+		a.Do, a.If, a.Reply = "defer", "reject", newReply(0, classes["defer"], rest)
 	},
 }
 
@@ -72,13 +72,13 @@ func Parse(text string) (a Action, err error) {
 	}
 	word, rest, _ := strings.Cut(text, " ")
 	word, rest = strings.ToLower(strings.TrimSuffix(word, ",")), strings.TrimSpace(rest)
-	if do, ok := words[word]; ok {
+	if do, ok := verdicts[word]; ok {
 		if a.Do = do; do == "reject" || do == "defer" {
-			a.Reply = replyOf(0, classes[do], rest)
+			a.Reply = newReply(0, classes[do], rest)
 		}
 		return a, nil
 	}
-	if other := others[word]; other != nil {
+	if other := argumentActions[word]; other != nil {
 		var a Action // this escapes to the heap; using the result variable would allocate on every call
 		if other(&a, rest); rest == "" && a.Do == "" && a.Note == "" && word != "info" && word != "warn" {
 			return Action{}, fmt.Errorf("action %q has a missing or invalid argument: %s", text, usage[word])
@@ -130,12 +130,12 @@ func parseRefusal(text string) (do string, reply mail.Reply, ok bool) {
 		do = "defer"
 	}
 	code := int(m[1][0]-'0')*100 + int(m[1][1]-'0')*10 + int(m[1][2]-'0')
-	return do, replyOf(code, m[1][:1], strings.TrimSpace(m[2]+" "+m[3])), true
+	return do, newReply(code, m[1][:1], strings.TrimSpace(m[2]+" "+m[3])), true
 }
 
 // newReply builds a reply from text that may start with an enhanced code, whose first digit is replaced by
 // class (RFC 3463, section 3.1).
-func replyOf(code int, class, text string) mail.Reply {
+func newReply(code int, class, text string) mail.Reply {
 	reply := mail.Reply{Code: code, Text: text}
 	if m := enhanced.FindStringSubmatch(text); m != nil {
 		reply.Enhanced, reply.Text = class+m[1][1:], m[2]

@@ -10,7 +10,7 @@ import (
 // its group. roots lists the usable first components. alone reports that the name is the whole expression.
 func Name(path, known, roots []string, alone bool) string {
 	name, group := strings.Join(path[:min(Depth(path[0]), len(path))], "."), path[0]
-	if meant := grouped(path, known, roots); meant != "" {
+	if meant := suggestGroup(path, known, roots); meant != "" {
 		return "; did you mean " + meant + "?"
 	}
 	nearest, distance := "", 3
@@ -50,8 +50,8 @@ func Name(path, known, roots []string, alone bool) string {
 
 // suggestGroup returns the corrected name if path lacks its group (office for nets.office) or uses another
 // program's name for the group. Otherwise it returns "".
-func grouped(path, known, roots []string) string {
-	if other := elsewhere[path[0]]; other != "" && slices.Contains(roots, other) {
+func suggestGroup(path, known, roots []string) string {
+	if other := groupSynonyms[path[0]]; other != "" && slices.Contains(roots, other) {
 		return strings.Join(append([]string{other}, path[1:]...), ".")
 	}
 	if len(path) == 1 {
@@ -65,7 +65,7 @@ func grouped(path, known, roots []string) string {
 }
 
 // groupSynonyms maps other programs' names for groups to ours.
-var elsewhere = map[string]string{"recipient": "rcpt", "from": "sender", "mail_from": "sender", "rcpt_to": "rcpt", "net": "nets", "list": "lists", "lookup": "lookups", "tables": "lookups"}
+var groupSynonyms = map[string]string{"recipient": "rcpt", "from": "sender", "mail_from": "sender", "rcpt_to": "rcpt", "net": "nets", "list": "lists", "lookup": "lookups", "tables": "lookups"}
 
 // DashHint returns advice to use backticks if path is the start of a known name with a dash, since group.a-b
 // parses as a subtraction. Otherwise it returns "".

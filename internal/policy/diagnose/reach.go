@@ -41,7 +41,7 @@ type nameWalk struct {
 func (w *nameWalk) walk(e ast.Expr, local []string) {
 	switch e.Kind() {
 	case ast.CallKind:
-		if w.call(e, local) {
+		if w.checkCall(e, local) {
 			return
 		}
 		for _, arg := range e.AsCall().Args() {
@@ -67,7 +67,7 @@ func (w *nameWalk) walk(e ast.Expr, local []string) {
 	case ast.IdentKind, ast.SelectKind:
 		path, root := selection(e)
 		if e.Kind() == ast.SelectKind && e.AsSelect().IsTestOnly() && len(w.Content) > 0 && slices.Equal(path[:len(path)-1], []string{"header"}) {
-			w.fault(root, fmt.Sprintf(`has() cannot test for a header, because a missing header reads as "": write %q in header`, path[1]))
+			w.addMistake(root, fmt.Sprintf(`has() cannot test for a header, because a missing header reads as "": write %q in header`, path[1]))
 			return
 		}
 		if root == nil {
@@ -75,20 +75,20 @@ func (w *nameWalk) walk(e ast.Expr, local []string) {
 			return
 		}
 		if !slices.Contains(local, path[0]) {
-			w.check(root, path)
+			w.checkName(root, path)
 		}
 	}
 }
 
 // policyOnlyNames lists the variables that only policy rules can use, in addition to rates.
-var asked = []string{"rcpt.known", "rcpt.refusal", "rcpt.verified", "sender.known", "sender.verified", "spf.result"}
+var policyOnlyNames = []string{"rcpt.known", "rcpt.refusal", "rcpt.verified", "sender.known", "sender.verified", "spf.result"}
 
 // onlyPolicy ends the message about a name that only policy rules can use.
 const onlyPolicy = " is available only in policy rules"
 
 // checkCall checks the function and target of a call. It returns true if it reported an error, so that the
 // arguments can be skipped.
-func (w *nameWalk) call(e ast.Expr, local []string) (done bool) {
+func (w *nameWalk) checkCall(e ast.Expr, local []string) (done bool) {
 	call := e.AsCall()
 	name, target, what := call.FunctionName(), e, ""
 	switch {
@@ -97,15 +97,15 @@ func (w *nameWalk) call(e ast.Expr, local []string) (done bool) {
 		path, target = selection(call.Args()[0])
 		what = Dash(path, w.Known)
 	case !call.IsMemberFunction():
-		if (name == "dnsbl" || name == "policy_service") && w.unasked() {
+		if (name == "dnsbl" || name == "policy_service") && w.queriesForbidden() {
 			what = name + onlyPolicy
 		} else if name == "policy_service" {
-			if what = misplaced(call.Args()); what != "" {
+			if what = checkServiceAddress(call.Args()); what != "" {
 				target = call.Args()[0]
 			}
 		}
-	case w.qualified(call):
-		if target = call.Target(); name == "takes_mail" && w.unasked() {
+	case w.isQualifiedCall(call):
+		if target = call.Target(); name == "takes_mail" && w.queriesForbidden() {
 			what = "dns.takes_mail" + onlyPolicy
 		}
 	default:
@@ -118,33 +118,35 @@ func (w *nameWalk) call(e ast.Expr, local []string) (done bool) {
 		}
 	}
 	if what != "" {
-		w.fault(target, what)
+		w.addMistake(target, what)
 	}
 	return what != ""
 }
 
 // serviceAddress matches the address of a policy service.
-var server = regexp.MustCompile(`^((inet:)?[^\s/]+:\d+|(unix:)?/\S+)$`)
+var serviceAddress = regexp.MustCompile(`^((inet:)?[^\s/]+:\d+|(unix:)?/\S+)$`)
 
 // checkServiceAddress returns a message if args is a literal that is not a valid list of policy service
 // addresses, and otherwise "".
-func misplaced(args []ast.Expr) string {
+func checkServiceAddress(args []ast.Expr) string {
 	if len(args) != 1 || args[0].Kind() != ast.LiteralKind {
 		return ""
 	}
 	text, ok := args[0].AsLiteral().(types.String)
 	servers := strings.FieldsFunc(string(text), func(r rune) bool { return r == ' ' || r == ',' })
-	if !ok || len(servers) > 0 && !slices.ContainsFunc(servers, func(s string) bool { return !server.MatchString(s) }) {
+	if !ok || len(servers) > 0 && !slices.ContainsFunc(servers, func(s string) bool { return !serviceAddress.MatchString(s) }) {
 		return ""
 	}
 	return fmt.Sprintf(`expected a policy service address such as "127.0.0.1:10023" or "/run/service.sock", got %q`, string(text))
 }
 
 // queriesForbidden reports whether the expression may not use the queries that are reserved for policy rules.
-func (w *nameWalk) unasked() bool { return len(w.Groups) > 0 && !slices.Contains(w.Groups, "asked") }
+func (w *nameWalk) queriesForbidden() bool {
+	return len(w.Groups) > 0 && !slices.Contains(w.Groups, "asked")
+}
 
 // isQualifiedCall reports whether call is of a function with a dotted name, such as ip.isCanonical(…).
-func (w *nameWalk) qualified(call ast.CallExpr) bool {
+func (w *nameWalk) isQualifiedCall(call ast.CallExpr) bool {
 	path, root := selection(call.Target())
 	return root != nil && w.Env.HasFunction(strings.Join(append(path, call.FunctionName()), "."))
 }
@@ -163,61 +165,61 @@ func selection(e ast.Expr) (path []string, root ast.Expr) {
 }
 
 // checkName reports an error unless path is an available name or a type name such as string.
-func (w *nameWalk) check(root ast.Expr, path []string) {
+func (w *nameWalk) checkName(root ast.Expr, path []string) {
 	name := strings.TrimPrefix(strings.Join(path[:min(Depth(path[0]), len(path))], "."), ".")
 	group, _, _ := strings.Cut(name, ".")
 	known := slices.Contains(w.Known, name) || slices.Contains(w.Known, group) && (group == "header" || group == "vars")
 	what := ""
 	switch {
-	case known && (slices.Contains(asked, name) || group == "rates") && w.unasked():
+	case known && (slices.Contains(policyOnlyNames, name) || group == "rates") && w.queriesForbidden():
 		what = name + onlyPolicy
-	case known && group == "from" && w.outOfReach(name):
+	case known && group == "from" && w.isUnavailable(name):
 		what = fmt.Sprintf("%s is not available here; it comes from the From header, which only policy.content, dkim and arc rules can read", name)
-	case known && group == "header" && w.outOfReach(name):
+	case known && group == "header" && w.isUnavailable(name):
 		what = "header is not available here; only policy.content rules and the conditions of routers, priorities and dsn can use it"
-	case known && w.beforeContent(name):
+	case known && w.needsContent(name):
 		what = name + " is not available here; only policy.content rules can use it, after the message content is received"
-	case known && w.outOfReach(name):
-		what = fmt.Sprintf("%s is not available here; you can use only %s, nets and lists", name, strings.Join(w.known(), ", "))
-	case known || w.typeName(group):
+	case known && w.isUnavailable(name):
+		what = fmt.Sprintf("%s is not available here; you can use only %s, nets and lists", name, strings.Join(w.variableGroups(), ", "))
+	case known || w.isTypeName(group):
 		return
 	default:
 		what = "unknown name " + name + Name(path, w.Known, w.roots(), root.ID() == w.top)
 	}
-	w.fault(root, what)
+	w.addMistake(root, what)
 }
 
 // variableGroups returns Groups without the pseudo-group "asked".
-func (w *nameWalk) known() []string {
+func (w *nameWalk) variableGroups() []string {
 	return slices.DeleteFunc(slices.Clone(w.Groups), func(group string) bool { return group == "asked" })
 }
 
 // addMistake records an error at the position of an expression.
-func (w *nameWalk) fault(at ast.Expr, what string) {
+func (w *nameWalk) addMistake(at ast.Expr, what string) {
 	where := w.info.GetStartLocation(at.ID())
 	w.found = append(w.found, Mistake{where.Line(), where.Column() + 1, what})
 }
 
 // globalGroups lists the groups that the configuration and rules define, which are available in every context.
-var everywhere = []string{"nets", "lists", "lookups", "env", "hostname", "zone", "vars", "rates"}
+var globalGroups = []string{"nets", "lists", "lookups", "env", "hostname", "zone", "vars", "rates"}
 
 // isUnavailable reports whether name is outside the groups that the expression may use.
-func (w *nameWalk) outOfReach(name string) bool {
+func (w *nameWalk) isUnavailable(name string) bool {
 	group, _, _ := strings.Cut(name, ".")
-	if w.beforeContent(name) {
+	if w.needsContent(name) {
 		return true
 	}
-	return len(w.Groups) > 0 && !slices.Contains(everywhere, group) && !slices.Contains(w.Groups, group)
+	return len(w.Groups) > 0 && !slices.Contains(globalGroups, group) && !slices.Contains(w.Groups, group)
 }
 
 // needsContent reports whether name requires message content that is not available in this context.
-func (w *nameWalk) beforeContent(name string) bool {
+func (w *nameWalk) needsContent(name string) bool {
 	group, _, _ := strings.Cut(name, ".")
 	return slices.ContainsFunc(w.Content, func(of string) bool { return (of == group || of == name) && !slices.Contains(w.Groups, of) })
 }
 
 // isTypeName reports whether CEL itself defines name, as it does for types.
-func (w *nameWalk) typeName(name string) bool {
+func (w *nameWalk) isTypeName(name string) bool {
 	_, ok := w.Env.CELTypeProvider().FindIdent(name)
 	return ok
 }

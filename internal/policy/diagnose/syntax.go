@@ -13,21 +13,21 @@ import (
 // failed, which is often unhelpful. Most errors are operators and keywords from other languages, so Syntax
 // looks for those first.
 func Syntax(expr string, line, column int) Mistake {
-	r := reader{expr: expr, failed: offset(expr, line, column)}
+	r := scanner{expr: expr, failed: offset(expr, line, column)}
 	for _, m := range token.FindAllStringSubmatchIndex(expr, -1) {
-		if what := r.read(m); what != "" {
-			return r.fault(m[0], what)
+		if what := r.checkToken(m); what != "" {
+			return r.mistakeAt(m[0], what)
 		}
 	}
 	switch {
 	case len(r.open) > 0:
 		at := r.open[len(r.open)-1]
-		return r.fault(at, "the "+expr[at:at+1]+" is not closed")
+		return r.mistakeAt(at, "the "+expr[at:at+1]+" is not closed")
 	case strings.TrimSpace(expr[r.failed:]) == "":
-		return r.fault(r.failed, "the expression is incomplete: something is missing at the end")
+		return r.mistakeAt(r.failed, "the expression is incomplete: something is missing at the end")
 	}
 	word := token.FindString(expr[r.failed:])
-	return r.fault(r.failed, word+" is not expected here")
+	return r.mistakeAt(r.failed, word+" is not expected here")
 }
 
 // token matches one token. Its groups are: strings; IPv4 addresses and networks; numbers with separators; a
@@ -36,7 +36,7 @@ var token = regexp.MustCompile("(?s)`[^`\n]*`|" + `(r?"(?:\\.|[^"\\\n])*"|r?'(?:
 
 // scanner checks the tokens of an expression in order. failed is the offset at which the parser failed, open
 // holds the offsets of unclosed brackets, and last is the most recent token.
-type reader struct {
+type scanner struct {
 	expr   string
 	failed int
 	open   []int
@@ -46,7 +46,7 @@ type reader struct {
 }
 
 // checkToken describes the error in the token with submatch indexes m, or returns "".
-func (r *reader) read(m []int) string {
+func (r *scanner) checkToken(m []int) string {
 	group := func(n int) string {
 		if m[2*n] < 0 {
 			return ""
@@ -65,22 +65,22 @@ func (r *reader) read(m []int) string {
 	case group(3) != "" && r.failed > m[0] && r.failed < m[1]:
 		return "numbers cannot contain separators: write " + strings.NewReplacer(",", "", "_", "", "'", "").Replace(group(3))
 	case group(5) != "":
-		if what := unit(group(4), group(5)); what != "" {
+		if what := unitHint(group(4), group(5)); what != "" {
 			return what
 		}
-		return r.word(group(5), "", m[1])
+		return r.checkWord(group(5), "", m[1])
 	case group(6) != "":
-		return r.word(group(6), before, m[1])
+		return r.checkWord(group(6), before, m[1])
 	case group(7) != "":
-		return signs[group(7)]
+		return operatorHints[group(7)]
 	case group(8) != "":
-		return r.sign(group(8), m[0], before)
+		return r.checkPunctuation(group(8), m[0], before)
 	}
 	return ""
 }
 
 // operatorHints maps operators from other languages to advice.
-var signs = map[string]string{
+var operatorHints = map[string]string{
 	"=": "use == to test for equality", "===": "use == to test for equality", "!==": `use != for "not equal"`, "<>": `use != for "not equal"`,
 	"=~": matching, "~": matching, "!~": matching, "&": `use && for "and"`, "|": `use || for "or"`, "=>": `use >= for "at least"`, "=<": `use <= for "at most"`,
 }
@@ -88,14 +88,14 @@ var signs = map[string]string{
 const matching = `use TEXT.matches("…") to match a regular expression`
 
 // keywordHints maps keywords from other languages to advice.
-var words = map[string]string{
+var keywordHints = map[string]string{
 	"and": `use && for "and"`, "or": `use || for "or"`, "xor": `use != between two conditions for "exclusive or"`, "is": "use == to test for equality", "eq": "use == to test for equality", "ne": `use != for "not equal"`,
 	"like": matching, "matches": matching, "regex": matching, "contains": `write TEXT.contains("…")`, "startswith": `write TEXT.startsWith("…")`, "endswith": `write TEXT.endsWith("…")`,
 	"if": `write the condition without the word "if"`, "then": "write a conditional value as CONDITION ? A : B", "else": "write a conditional value as CONDITION ? A : B",
 }
 
 // checkWord describes the error in the word that ends at offset end, or returns "".
-func (r *reader) word(word, before string, end int) string {
+func (r *scanner) checkWord(word, before string, end int) string {
 	low := strings.ToLower(word)
 	if before == "." {
 		if low == "in" {
@@ -104,7 +104,7 @@ func (r *reader) word(word, before string, end int) string {
 		return ""
 	}
 	if low != "not" {
-		return words[low]
+		return keywordHints[low]
 	}
 	if next := strings.Fields(r.expr[end:]); len(next) > 0 && strings.EqualFold(next[0], "in") {
 		return `write "not in" as !(VALUE in LIST)`
@@ -117,7 +117,7 @@ const plainQuotes = `use straight quotes around strings: "…" or '…'`
 const notIs = `use ! for "not", as in !(CONDITION)`
 
 // checkPunctuation tracks brackets and describes the error in the character at offset at, or returns "".
-func (r *reader) sign(sign string, at int, before string) string {
+func (r *scanner) checkPunctuation(sign string, at int, before string) string {
 	switch sign {
 	case "(", "[", "{":
 		r.open = append(r.open, at)
@@ -147,7 +147,7 @@ func (r *reader) sign(sign string, at int, before string) string {
 }
 
 // unitHint explains how to write a number that has a size or time unit. It returns "" for other suffixes.
-func unit(number, unit string) string {
+func unitHint(number, unit string) string {
 	n, err := strconv.ParseFloat(number, 64)
 	if err != nil {
 		return ""
@@ -211,7 +211,7 @@ func offset(expr string, line, column int) int {
 }
 
 // mistakeAt returns a Mistake at the given byte offset.
-func (r *reader) fault(at int, what string) Mistake {
+func (r *scanner) mistakeAt(at int, what string) Mistake {
 	before := r.expr[:at]
 	return Mistake{strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1, what}
 }

@@ -13,7 +13,7 @@ var (
 )
 
 // typeNames replaces CEL type names with the manual's terms, longest names first.
-var kinds = strings.NewReplacer(
+var typeNames = strings.NewReplacer(
 	"list(parts.Part)", "a list of MIME parts", "parts.Part", "a MIME part", "list(string)", "a list of strings", "map(string, string)", "a map", "google.protobuf.Duration", "a duration", "google.protobuf.Timestamp", "a timestamp",
 	"net.IP", "an IP address", "net.CIDR", "a network", "duration", "a duration", "timestamp", "a timestamp", "string", "a string", "int", "an integer", "uint", "an integer",
 	"double", "a floating-point number", "bool", "a boolean", "names", "a named list", "null", "null", "net", "a named network", "lookup", "a lookup table", ", ", " and ",
@@ -21,10 +21,10 @@ var kinds = strings.NewReplacer(
 
 // Result returns the message for an expression whose result has the wrong type.
 func Result(is, wanted string) string {
-	what := "the expression returns " + kinds.Replace(is) + ", but " + kinds.Replace(wanted) + " is required"
+	what := "the expression returns " + typeNames.Replace(is) + ", but " + typeNames.Replace(wanted) + " is required"
 	switch {
 	case is == "lookup":
-		return "the expression returns a lookup table, but " + kinds.Replace(wanted) + " is required; query the table with lookups.NAME.find(KEY)"
+		return "the expression returns a lookup table, but " + typeNames.Replace(wanted) + " is required; query the table with lookups.NAME.find(KEY)"
 	case is == "string" && wanted == "bool":
 		return what + `; add a comparison, as in … != ""`
 	}
@@ -49,7 +49,7 @@ func Types(what string) string {
 		return "a MIME part has no field " + strings.Trim(field, "'") + "; its fields are name, extension, type and size"
 	}
 	if why, ok := strings.CutPrefix(what, "error parsing regexp: "); ok {
-		return pattern(why)
+		return explainRegexpError(why)
 	}
 	m := overload.FindStringSubmatch(what)
 	if m == nil {
@@ -61,17 +61,17 @@ func Types(what string) string {
 	}
 	target, arguments, method := strings.Cut(m[2], ".(")
 	if !method {
-		return strconv.Quote(name) + " cannot be applied to " + kinds.Replace(strings.Trim(m[2], "()")) + advice(what)
+		return strconv.Quote(name) + " cannot be applied to " + typeNames.Replace(strings.Trim(m[2], "()")) + typeHint(what)
 	}
 	arguments = strings.TrimSuffix(arguments, ")")
 	if arguments == "" {
-		return name + "() cannot be called on " + kinds.Replace(target) + " without arguments"
+		return name + "() cannot be called on " + typeNames.Replace(target) + " without arguments"
 	}
-	return name + "() cannot be called on " + kinds.Replace(target) + " with " + kinds.Replace(arguments) + advice(what)
+	return name + "() cannot be called on " + typeNames.Replace(target) + " with " + typeNames.Replace(arguments) + typeHint(what)
 }
 
 // explainRegexpError rewrites the error of an invalid regular expression, with a suggested fix.
-func pattern(why string) string {
+func explainRegexpError(why string) string {
 	if _, sign, ok := strings.Cut(why, "`(?"); ok {
 		return "regular expressions do not support (?" + strings.Trim(sign, "`") + `: replace lookahead or lookbehind with a separate condition, such as !TEXT.matches("…")`
 	}
@@ -79,7 +79,7 @@ func pattern(why string) string {
 }
 
 // typeHint returns advice for the most common type errors, or "".
-func advice(what string) string {
+func typeHint(what string) string {
 	switch {
 	case strings.Contains(what, "'dnsbl'"):
 		return `; write dnsbl("ZONE", client.ip) or dnsbl("ZONE", DOMAIN)`

@@ -14,7 +14,7 @@ type Attribute struct{ Name, Value string }
 
 // encodeRequest serializes attributes. Control characters and invalid UTF-8 become "?", so that untrusted
 // input cannot inject an attribute.
-func request(attributes []Attribute) string {
+func encodeRequest(attributes []Attribute) string {
 	var b strings.Builder
 	for _, a := range attributes {
 		b.WriteString(a.Name)
@@ -54,12 +54,12 @@ func Attributes(f *policy.Facts) []Attribute {
 		{"request", "smtpd_access_policy"},
 		{"protocol_state", state},
 		{"protocol_name", protocol},
-		{"client_address", address(netip.AddrPortFrom(f.ClientIP, 0))},
+		{"client_address", formatIP(netip.AddrPortFrom(f.ClientIP, 0))},
 		{"client_name", name},
-		{"client_port", port(c.Port)},
+		{"client_port", formatPort(c.Port)},
 		{"reverse_client_name", name},
-		{"server_address", address(c.Server)},
-		{"server_port", port(c.Server.Port())},
+		{"server_address", formatIP(c.Server)},
+		{"server_port", formatPort(c.Server.Port())},
 		{"helo_name", f.Helo},
 		{"sender", f.Sender.String()},
 		{"recipient", f.Rcpt.String()},
@@ -98,7 +98,7 @@ func clientName(f *policy.Facts) string {
 }
 
 // formatIP returns the IP address of a, or "" if it is invalid.
-func address(a netip.AddrPort) string {
+func formatIP(a netip.AddrPort) string {
 	if !a.IsValid() {
 		return ""
 	}
@@ -106,7 +106,7 @@ func address(a netip.AddrPort) string {
 }
 
 // formatPort returns n in decimal, or "" for 0.
-func port(n uint16) string {
+func formatPort(n uint16) string {
 	if n == 0 {
 		return ""
 	}

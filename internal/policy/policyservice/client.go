@@ -18,12 +18,12 @@ import (
 
 const (
 	// maxIdle limits the idle connections per server, and idleTimeout their idle time.
-	mostIdle = 20
-	idleTime = 5 * time.Minute
+	maxIdle     = 20
+	idleTimeout = 5 * time.Minute
 	// failureBackoff is how long a failed server is tried after the others.
-	restTime = 30 * time.Second
+	failureBackoff = 30 * time.Second
 	// maxResponseBytes limits the size of a response.
-	mostAnswer = 16 << 10
+	maxResponseBytes = 16 << 10
 )
 
 // Client queries policy services. It is safe for concurrent use. Create one with New.
@@ -66,7 +66,7 @@ type conn struct {
 // Query tries the servers, separated by spaces or commas, and returns the action from the first that responds.
 // Each gets an equal share of the remaining time. The error lists every server's failure.
 func (c *Client) Query(ctx context.Context, servers string, attributes []Attribute) (string, error) {
-	list := c.inTurn(strings.FieldsFunc(servers, func(r rune) bool { return r == ' ' || r == ',' }))
+	list := c.orderServers(strings.FieldsFunc(servers, func(r rune) bool { return r == ' ' || r == ',' }))
 	if len(list) == 0 {
 		return "", errors.New("no server address given")
 	}
@@ -81,7 +81,7 @@ func (c *Client) Query(ctx context.Context, servers string, attributes []Attribu
 		if errors.Is(err, os.ErrDeadlineExceeded) { // the connection's deadline may fire before that of ctx
 			err = context.DeadlineExceeded
 		}
-		c.judge(server, err)
+		c.recordResult(server, err)
 		if err == nil {
 			return answer, nil
 		}
@@ -91,11 +91,11 @@ func (c *Client) Query(ctx context.Context, servers string, attributes []Attribu
 }
 
 // orderServers moves recently failed servers to the end, in place.
-func (c *Client) inTurn(servers []string) []string {
+func (c *Client) orderServers(servers []string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	rests := func(server string) int {
-		if at, ok := c.failed[server]; ok && c.now().Sub(at) < restTime {
+		if at, ok := c.failed[server]; ok && c.now().Sub(at) < failureBackoff {
 			return 1
 		}
 		return 0
@@ -105,7 +105,7 @@ func (c *Client) inTurn(servers []string) []string {
 }
 
 // recordResult records a failure of the server, or clears it if err is nil.
-func (c *Client) judge(server string, err error) {
+func (c *Client) recordResult(server string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil {
@@ -123,7 +123,7 @@ func (c *Client) query(ctx context.Context, server string, attributes []Attribut
 		return "", err
 	}
 	for {
-		x := c.take(server)
+		x := c.takeIdle(server)
 		again := x != nil
 		if !again {
 			nc, err := c.dial(ctx, network, address)
@@ -134,7 +134,7 @@ func (c *Client) query(ctx context.Context, server string, attributes []Attribut
 		}
 		answer, err := x.query(ctx, attributes)
 		if err == nil {
-			c.keep(server, x)
+			c.putIdle(server, x)
 			return answer, nil
 		}
 		_ = x.Close()
@@ -145,11 +145,11 @@ func (c *Client) query(ctx context.Context, server string, attributes []Attribut
 }
 
 // takeIdle removes and returns a usable idle connection, or nil. It closes expired ones.
-func (c *Client) take(server string) *conn {
+func (c *Client) takeIdle(server string) *conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	list := c.idle[server]
-	for len(list) > 0 && c.now().Sub(list[0].used) > idleTime {
+	for len(list) > 0 && c.now().Sub(list[0].used) > idleTimeout {
 		_ = list[0].Close()
 		list = list[1:]
 	}
@@ -159,7 +159,7 @@ func (c *Client) take(server string) *conn {
 	}
 	x := list[len(list)-1]
 	c.idle[server] = list[:len(list)-1]
-	if !x.quiet() {
+	if !x.isQuiet() {
 		_ = x.Close()
 		return nil
 	}
@@ -168,7 +168,7 @@ func (c *Client) take(server string) *conn {
 
 // isQuiet reports whether the connection is open and has no unsolicited data, which would be mistaken for the
 // response about the next client.
-func (x *conn) quiet() bool {
+func (x *conn) isQuiet() bool {
 	socket, ok := x.Conn.(syscall.Conn)
 	if x.r.Buffered() > 0 || !ok {
 		return false
@@ -185,10 +185,10 @@ func (x *conn) quiet() bool {
 }
 
 // putIdle adds a connection to the idle pool, or closes it if the pool is full.
-func (c *Client) keep(server string, x *conn) {
+func (c *Client) putIdle(server string, x *conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.idle[server]) >= mostIdle {
+	if len(c.idle[server]) >= maxIdle {
 		_ = x.Close()
 		return
 	}
@@ -204,7 +204,7 @@ func (x *conn) query(ctx context.Context, attributes []Attribute) (string, error
 	}
 	stop := context.AfterFunc(ctx, func() { _ = x.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := io.WriteString(x, request(attributes)); err != nil {
+	if _, err := io.WriteString(x, encodeRequest(attributes)); err != nil {
 		return "", err
 	}
 	answer, err := x.readReply()
@@ -220,7 +220,7 @@ func (x *conn) query(ctx context.Context, attributes []Attribute) (string, error
 // readReply reads attributes up to an empty line, and returns the action.
 func (x *conn) readReply() (string, error) {
 	action, there := "", false
-	for left := mostAnswer; ; {
+	for left := maxResponseBytes; ; {
 		line, err := x.r.ReadSlice('\n')
 		if left -= len(line); left < 0 || errors.Is(err, bufio.ErrBufferFull) {
 			return "", errors.New("response is too long")

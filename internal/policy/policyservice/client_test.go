@@ -172,7 +172,7 @@ func TestFailures(t *testing.T) {
 			t.Errorf("%q, %v", answer, err)
 		}
 	}
-	if list := c.inTurn([]string{"unix:" + gone, "b"}); !slices.Equal(list, []string{"b", "unix:" + gone}) {
+	if list := c.orderServers([]string{"unix:" + gone, "b"}); !slices.Equal(list, []string{"b", "unix:" + gone}) {
 		t.Errorf("a server that fails is asked first: %q", list)
 	}
 }
@@ -194,7 +194,7 @@ func TestManyAtOnce(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if n := len(c.idle[s.Addr().String()]); n > mostIdle {
+	if n := len(c.idle[s.Addr().String()]); n > maxIdle {
 		t.Errorf("%d connections are kept", n)
 	}
 }

@@ -46,7 +46,7 @@ func New(s Settings) (*Table, []Fault) {
 	}
 	var b builder
 	if !slices.Contains([]string{"", "all", "general", "none"}, s.Use) {
-		b.fault("use", fmt.Sprintf("invalid value %q", s.Use), "use all, general or none")
+		b.addFault("use", fmt.Sprintf("invalid value %q", s.Use), "use all, general or none")
 	}
 	for i := range base.Providers {
 		base.Providers[i].Off = s.Use == "general" || s.Use == "none"
@@ -65,7 +65,7 @@ type builder struct {
 	faults []Fault
 }
 
-func (b *builder) fault(path, what, hint string) {
+func (b *builder) addFault(path, what, hint string) {
 	b.faults = append(b.faults, Fault{path, what, hint})
 }
 
@@ -73,9 +73,9 @@ func (b *builder) fault(path, what, hint string) {
 func (b *builder) checkName(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
-		b.fault(path, "name is missing", "run quorumta site known to list the built-in names")
+		b.addFault(path, "name is missing", "run quorumta site known to list the built-in names")
 	case seen[name]:
-		b.fault(path+".name", "the name "+name+" is used twice", "")
+		b.addFault(path+".name", "the name "+name+" is used twice", "")
 	}
 	seen[name] = true
 }
@@ -93,18 +93,18 @@ func (b *builder) addProviders(base, changes []Provider) {
 		path := fmt.Sprintf("providers[%d]", i)
 		b.checkName(path, p.Name, seen)
 		if p.Name != "" && !providerName.MatchString(p.Name) || p.Name == Others {
-			b.fault(path+".name", fmt.Sprintf("invalid provider name %q", p.Name), "use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
+			b.addFault(path+".name", fmt.Sprintf("invalid provider name %q", p.Name), "use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
 		}
 		if min(p.Connections, p.MessagesPerMinute, p.MessagesPerConnection, p.GrowsTo) < 0 {
-			b.fault(path, "limits must be greater than 0", "")
+			b.addFault(path, "limits must be greater than 0", "")
 		}
-		p.Hosts = b.domains(path+".hosts", p.Hosts)
+		p.Hosts = b.normalizeDomains(path+".hosts", p.Hosts)
 		at := slices.IndexFunc(base, func(x Provider) bool { return x.Name == p.Name })
 		switch {
 		case at >= 0:
-			base[at] = base[at].changed(p)
+			base[at] = base[at].withOverrides(p)
 		case len(p.Hosts) == 0:
-			b.fault(path, "unknown provider "+p.Name+"; a new provider requires hosts", "add hosts: [mx.big.example], or use a name listed by quorumta site known")
+			b.addFault(path, "unknown provider "+p.Name+"; a new provider requires hosts", "add hosts: [mx.big.example], or use a name listed by quorumta site known")
 		default:
 			b.table.providers = append(b.table.providers, p)
 		}
@@ -113,11 +113,11 @@ func (b *builder) addProviders(base, changes []Provider) {
 }
 
 // normalizeDomains validates domain names and converts them to the form that hosts are compared with.
-func (b *builder) domains(path string, names []string) (domains []string) {
+func (b *builder) normalizeDomains(path string, names []string) (domains []string) {
 	for i, name := range names {
 		domain := strings.ToLower(strings.Trim(strings.TrimPrefix(name, "*."), "."))
 		if _, err := mail.ParseAddress("a@" + domain); err != nil {
-			b.fault(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%q is not a domain", name), "use a name such as big.example, which also matches its subdomains")
+			b.addFault(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%q is not a domain", name), "use a name such as big.example, which also matches its subdomains")
 		}
 		domains = append(domains, domain)
 	}
@@ -125,7 +125,7 @@ func (b *builder) domains(path string, names []string) (domains []string) {
 }
 
 // withOverrides returns p with the fields that are set in by, and with by's Off.
-func (p Provider) changed(by Provider) Provider {
+func (p Provider) withOverrides(by Provider) Provider {
 	if len(by.Hosts) > 0 {
 		p.Hosts = by.Hosts
 	}
@@ -149,9 +149,9 @@ func (b *builder) addRows(base, changes []Row) {
 		at := slices.IndexFunc(base, func(x Row) bool { return x.Name == r.Name })
 		switch {
 		case at >= 0:
-			base[at], paths[r.Name] = base[at].changed(r), path
+			base[at], paths[r.Name] = base[at].withOverrides(r), path
 		case r.Match == "" || r.Means == "":
-			b.fault(path, "unknown reply rule "+r.Name+"; a new rule requires match and means", "run quorumta site known to list the built-in names")
+			b.addFault(path, "unknown reply rule "+r.Name+"; a new rule requires match and means", "run quorumta site known to list the built-in names")
 		default:
 			b.addRow(path, r)
 		}
@@ -166,7 +166,7 @@ func (b *builder) addRows(base, changes []Row) {
 
 // withOverrides returns r with the fields that are set in by, and with by's Off. A new meaning resets the
 // action.
-func (r Row) changed(by Row) Row {
+func (r Row) withOverrides(by Row) Row {
 	if by.Means != "" && by.Means != r.Means {
 		r.Means, r.Do = by.Means, ""
 	}
@@ -191,31 +191,31 @@ func (b *builder) addRow(path string, r Row) {
 	for _, p := range b.table.providers {
 		providers = append(providers, p.Name)
 	}
-	b.choice(path+".means", string(r.Means), meanings)
-	b.choice(path+".do", string(r.Do), actions)
-	b.choice(path+".provider", r.Provider, providers)
-	r.Do = cmp.Or(r.Do, usualAction(r.Means))
-	b.table.rows = append(b.table.rows, compiled{
-		r, b.pattern(path+".match", r.Match), b.pattern(path+".also", r.Also), b.pattern(path+".unless", r.Unless),
+	b.checkChoice(path+".means", string(r.Means), meanings)
+	b.checkChoice(path+".do", string(r.Do), actions)
+	b.checkChoice(path+".provider", r.Provider, providers)
+	r.Do = cmp.Or(r.Do, defaultAction(r.Means))
+	b.table.rows = append(b.table.rows, compiledRow{
+		r, b.compilePattern(path+".match", r.Match), b.compilePattern(path+".also", r.Also), b.compilePattern(path+".unless", r.Unless),
 	})
 }
 
 // checkChoice records an error if value is set and is not in allowed.
-func (b *builder) choice(path, value string, allowed []string) {
+func (b *builder) checkChoice(path, value string, allowed []string) {
 	if value != "" && !slices.Contains(allowed, value) {
-		b.fault(path, fmt.Sprintf("invalid value %q", value), "use one of "+strings.Join(allowed, ", "))
+		b.addFault(path, fmt.Sprintf("invalid value %q", value), "use one of "+strings.Join(allowed, ", "))
 	}
 }
 
 // compilePattern compiles a case-insensitive regular expression. It returns nil for "", and records an error
 // if it is invalid.
-func (b *builder) pattern(path, expression string) *regexp.Regexp {
+func (b *builder) compilePattern(path, expression string) *regexp.Regexp {
 	if expression == "" {
 		return nil
 	}
 	p, err := regexp.Compile("(?i)" + expression)
 	if err != nil {
-		b.fault(path, fmt.Sprintf("invalid reply pattern %q", expression), `use a regular expression such as '^421 .*too many'`)
+		b.addFault(path, fmt.Sprintf("invalid reply pattern %q", expression), `use a regular expression such as '^421 .*too many'`)
 	}
 	return p
 }

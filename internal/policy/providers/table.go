@@ -46,11 +46,11 @@ type Row struct {
 // Table holds the providers and the compiled reply rules.
 type Table struct {
 	providers []Provider
-	rows      []compiled
+	rows      []compiledRow
 }
 
 // compiledRow is a Row with its patterns. also and unless may be nil.
-type compiled struct {
+type compiledRow struct {
 	Row
 	match, also, unless *regexp.Regexp
 }
@@ -70,7 +70,7 @@ func (t *Table) Rows() []Row {
 // ProviderOf returns the provider to which all the hosts belong, or the zero Provider.
 func (t *Table) ProviderOf(hosts ...string) Provider {
 	for _, p := range t.providers {
-		if len(hosts) > 0 && !slices.ContainsFunc(hosts, func(h string) bool { return !p.has(h) }) {
+		if len(hosts) > 0 && !slices.ContainsFunc(hosts, func(h string) bool { return !p.ownsHost(h) }) {
 			return p
 		}
 	}
@@ -78,7 +78,7 @@ func (t *Table) ProviderOf(hosts ...string) Provider {
 }
 
 // ownsHost reports whether host is in one of the provider's domains.
-func (p *Provider) has(host string) bool {
+func (p *Provider) ownsHost(host string) bool {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	return slices.ContainsFunc(p.Hosts, func(domain string) bool {
 		front, ok := strings.CutSuffix(host, domain)
@@ -92,12 +92,12 @@ func (t *Table) Match(provider string, r mail.Reply) Row {
 	if !r.Transient() && !r.Permanent() {
 		return Row{}
 	}
-	line := lineOf(r)
+	line := normalizeReply(r)
 	for i := range t.rows {
 		c := &t.rows[i]
-		if (c.Provider == "" || c.Provider == provider) && c.fits(line) {
+		if (c.Provider == "" || c.Provider == provider) && c.matches(line) {
 			row := c.Row
-			row.Do = row.Do.after(r.Permanent())
+			row.Do = row.Do.forReplyClass(r.Permanent())
 			return row
 		}
 	}
@@ -105,7 +105,7 @@ func (t *Table) Match(provider string, r mail.Reply) Row {
 }
 
 // matches reports whether line satisfies the rule's three patterns.
-func (c *compiled) fits(line string) bool {
+func (c *compiledRow) matches(line string) bool {
 	return c.match.MatchString(line) && (c.also == nil || c.also.MatchString(line)) && (c.unless == nil || !c.unless.MatchString(line))
 }
 
@@ -116,7 +116,7 @@ var (
 )
 
 // maxLineBytes is how much of a reply is matched.
-const longestLine = 1000
+const maxLineBytes = 1000
 
 // codes matches the reply code and the optional enhanced code.
 var codes = regexp.MustCompile(`^([2-5]\d\d)(?:[ -]+|$)(?:([245]\.\d{1,3}\.\d{1,3})(?: |$))?`)
@@ -133,7 +133,7 @@ func ParseReply(line string) (mail.Reply, bool) {
 }
 
 // normalizeReply formats a reply for matching: on one line, truncated, and with addresses replaced by "@".
-func lineOf(r mail.Reply) string {
+func normalizeReply(r mail.Reply) string {
 	line := r.String()
 	if strings.TrimSpace(r.Text) == "" {
 		return line // keep the space that patterns expect after the code
@@ -141,5 +141,5 @@ func lineOf(r mail.Reply) string {
 	if strings.Contains(line, "@") {
 		line = plainAddress.ReplaceAllString(quotedAddress.ReplaceAllString(line, "@"), "@")
 	}
-	return strings.Join(strings.Fields(line[:min(len(line), longestLine)]), " ")
+	return strings.Join(strings.Fields(line[:min(len(line), maxLineBytes)]), " ")
 }

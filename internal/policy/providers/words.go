@@ -80,7 +80,7 @@ var Actions = []struct {
 
 // forReplyClass adjusts the action to a permanent or temporary reply. Only the reply code decides whether the
 // recipient fails.
-func (a Action) after(permanent bool) Action {
+func (a Action) forReplyClass(permanent bool) Action {
 	switch {
 	case !permanent && (a == GiveUp || a == Suppress):
 		return Retry
@@ -91,7 +91,7 @@ func (a Action) after(permanent bool) Action {
 }
 
 // defaultAction returns the default action for m, or "" if m is unknown.
-func usualAction(m Meaning) Action {
+func defaultAction(m Meaning) Action {
 	for _, x := range Meanings {
 		if x.Name == m {
 			return x.Do

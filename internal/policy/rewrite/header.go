@@ -42,7 +42,7 @@ func (rules Rules) Header(f *policy.Facts, h header.Header, utf8 bool) (header.H
 			continue
 		}
 		e := editor{rules: rules, facts: f, in: in, utf8: utf8}
-		changed, err := e.field(field)
+		changed, err := e.rewriteField(field)
 		if err != nil {
 			return h, nil, err
 		}
@@ -76,7 +76,7 @@ type editor struct {
 }
 
 // rewriteField returns f with its addresses rewritten.
-func (e *editor) field(f header.Field) (header.Field, error) {
+func (e *editor) rewriteField(f header.Field) (header.Field, error) {
 	value := f.Value()
 	before := strings.IndexByte(string(f), ':') + 1
 	for _, m := range header.Mailboxes(value) {

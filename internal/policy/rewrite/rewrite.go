@@ -124,7 +124,7 @@ func (e *Error) Error() string {
 func (e *Error) Unwrap() error { return e.Err }
 
 // maxRepeats limits how often a rule is reapplied, as in Exim.
-const repeats = 10
+const maxRepeats = 10
 
 // Rewrite applies the rules for a place to an address, and returns a step for each match. The last step has
 // the new address. utf8 allows UTF-8 in the result (RFC 6531). The null address is never rewritten, and only
@@ -138,7 +138,7 @@ func (rules Rules) Rewrite(f *policy.Facts, a mail.Address, in Place, utf8 bool)
 			continue
 		}
 		fitted := false
-		for n := 0; r.In&in != 0 && n <= repeats && !now.Address.IsNull(); n++ {
+		for n := 0; r.In&in != 0 && n <= maxRepeats && !now.Address.IsNull(); n++ {
 			step, ok, err := r.apply(&now, in, utf8)
 			if err != nil {
 				return nil, &Error{Rule: r.Name, Address: now.Address, Err: err}
@@ -182,15 +182,15 @@ func (r *Rule) apply(f *policy.AddressFacts, in Place, utf8 bool) (Step, bool, e
 		step.Address = mail.Address{}
 		return step, true, nil
 	case r.Whole:
-		step.Address, step.Phrase, err = parseWhole(text)
+		step.Address, step.Phrase, err = parseMailbox(text)
 	case text[0] == '@': // keep the local-part, as in canonical(5)
-		step.Address, err = parse("x" + text)
+		step.Address, err = parseResult("x" + text)
 		step.Address.Local = f.Address.Local
 	default:
-		step.Address, err = parse(text)
+		step.Address, err = parseResult(text)
 	}
 	if err == nil && !utf8 {
-		step.Address, err = ascii(step.Address)
+		step.Address, err = toASCII(step.Address)
 	}
 	if err != nil {
 		err = fmt.Errorf("invalid result %q: %w", policy.Plain(text), err)
@@ -203,7 +203,7 @@ var errNoDomain = errors.New("the address has no domain")
 
 // parseResult parses a rule's result, which must have a domain. Expressions see local-parts unquoted, and
 // taint markers keep their special characters from being parsed as syntax.
-func parse(text string) (mail.Address, error) {
+func parseResult(text string) (mail.Address, error) {
 	a, err := policy.ParseAddress(text)
 	if err == nil && a.Domain == "" {
 		err = errNoDomain
@@ -212,10 +212,10 @@ func parse(text string) (mail.Address, error) {
 }
 
 // maxMailboxLength limits a rewritten mailbox, so that it fits on one header line (RFC 5322, section 2.1.1).
-const maxWhole = 900
+const maxMailboxLength = 900
 
 // parseMailbox parses a mailbox with a display name (RFC 5322, section 3.4).
-func parseWhole(text string) (mail.Address, *string, error) {
+func parseMailbox(text string) (mail.Address, *string, error) {
 	m, err := netmail.ParseAddress(text)
 	if err != nil {
 		return mail.Address{}, nil, err
@@ -226,7 +226,7 @@ func parseWhole(text string) (mail.Address, *string, error) {
 	switch {
 	case strings.ContainsFunc(m.Name, unicode.IsControl):
 		return a, nil, errors.New("the display name contains control characters")
-	case len(m.String()) > maxWhole:
+	case len(m.String()) > maxMailboxLength:
 		return a, nil, errors.New("the address is too long for a header line")
 	}
 	a, err = mail.ParseAddress(a.String())
@@ -235,7 +235,7 @@ func parseWhole(text string) (mail.Address, *string, error) {
 
 // toASCII converts the domain to ASCII for a message without SMTPUTF8. It fails if the local-part is not
 // ASCII.
-func ascii(a mail.Address) (mail.Address, error) {
+func toASCII(a mail.Address) (mail.Address, error) {
 	if a.ASCII() {
 		return a, nil
 	}

@@ -39,7 +39,7 @@ type Origin struct {
 // Recipient appends the domain to an unqualified envelope recipient, given without angle brackets. A bare
 // "postmaster" is valid and unchanged (RFC 5321, section 4.5.1).
 func (r *Rules) Recipient(s string) string {
-	if valid(s) {
+	if isValidAddress(s) {
 		return s
 	}
 	return r.Sender(s)
@@ -47,13 +47,13 @@ func (r *Rules) Recipient(s string) string {
 
 // Sender appends the domain to an unqualified envelope sender. The null sender is unchanged.
 func (r *Rules) Sender(s string) string {
-	if whole := s + "@" + r.Domain; s != "" && valid(whole) {
+	if whole := s + "@" + r.Domain; s != "" && isValidAddress(whole) {
 		return whole
 	}
 	return s
 }
 
-func valid(address string) bool {
+func isValidAddress(address string) bool {
 	_, err := mail.ParseAddress(address)
 	return err == nil
 }
@@ -69,14 +69,14 @@ func (r *Rules) Header(h header.Header, o Origin) header.Header {
 		if strings.HasPrefix(strings.ToLower(f.Name()), "resent-") {
 			prefix = "Resent-"
 		}
-		out = append(out, r.field(f, o.UTF8))
+		out = append(out, r.qualifyField(f, o.UTF8))
 	}
-	return complete(out, prefix, r.missing(out, prefix, o))
+	return insertFields(out, prefix, r.missingFields(out, prefix, o))
 }
 
 // missingFields returns the From, Date and Message-ID fields that h lacks (RFC 5322, section 3.6). A resent
 // message gets the Resent- fields instead, because the others belong to its author (section 3.6.6).
-func (r *Rules) missing(h header.Header, prefix string, o Origin) []header.Field {
+func (r *Rules) missingFields(h header.Header, prefix string, o Origin) []header.Field {
 	var add []header.Field
 	if h.Get(prefix+"From") == "" {
 		from := o.From
@@ -102,7 +102,7 @@ func (r *Rules) missing(h header.Header, prefix string, o Origin) []header.Field
 
 // insertFields adds Resent- fields at the start of the header, and other fields at the end. They go before any
 // malformed line, which many programs treat as the end of the header.
-func complete(h header.Header, prefix string, add []header.Field) header.Header {
+func insertFields(h header.Header, prefix string, add []header.Field) header.Header {
 	if len(add) == 0 {
 		return h
 	}
@@ -119,7 +119,7 @@ func complete(h header.Header, prefix string, add []header.Field) header.Header 
 
 // qualifyField appends the domain to the unqualified addresses in f. It returns f unchanged if the result
 // would be too long or would need UTF-8 that is not allowed.
-func (r *Rules) field(f header.Field, allowUTF8 bool) header.Field {
+func (r *Rules) qualifyField(f header.Field, allowUTF8 bool) header.Field {
 	if r.Bare || !header.HasAddresses(f.Name()) {
 		return f
 	}
@@ -127,7 +127,7 @@ func (r *Rules) field(f header.Field, allowUTF8 bool) header.Field {
 	var b strings.Builder
 	done := 0
 	for _, m := range header.Bare(value) {
-		if valid(value[m.AddrStart:m.AddrEnd] + "@" + r.Domain) {
+		if isValidAddress(value[m.AddrStart:m.AddrEnd] + "@" + r.Domain) {
 			b.WriteString(value[done:m.AddrEnd] + "@" + r.Domain)
 			done = m.AddrEnd
 		}
@@ -140,20 +140,20 @@ func (r *Rules) field(f header.Field, allowUTF8 bool) header.Field {
 	if !allowUTF8 && utf8.ValidString(value) {
 		value = header.EncodeNames(value)
 	}
-	if !allowUTF8 && !ascii(value) || tooLong(value) {
+	if !allowUTF8 && !isASCII(value) || hasOverlongLine(value) {
 		return f
 	}
 	return header.Field(string(f)[:strings.IndexByte(string(f), ':')+1] + value + "\r\n")
 }
 
-func ascii(s string) bool {
+func isASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r >= 0x80 })
 }
 
 // maxLine is the line length limit without CRLF (RFC 5322, section 2.1.1), less space for the field name.
 const maxLine = 998 - len("Resent-Reply-To:")
 
-func tooLong(value string) bool {
+func hasOverlongLine(value string) bool {
 	for line := range strings.Lines(value) {
 		if len(line) > maxLine {
 			return true

@@ -8,16 +8,16 @@ import (
 )
 
 // markerBase is the first marker. There is one marker for each ASCII character.
-const marks = mail.Marks
+const markerBase = mail.Marks
 
 // specialChars lists the printable ASCII characters that have a meaning to some parser. A dot is special only
 // where it could lead out of a directory.
-const meaning = ` "#'(),/:;<>@[\]|`
+const specialChars = ` "#'(),/:;<>@[\]|`
 
 // Mark replaces special and control characters with markers, including a dot at the start or after another
 // dot. Markers already in text become U+FFFD.
 func Mark(text string) string {
-	if !strings.ContainsFunc(text, func(r rune) bool { return r == '.' || r < ' ' || r >= 0x7f || strings.ContainsRune(meaning, r) }) {
+	if !strings.ContainsFunc(text, func(r rune) bool { return r == '.' || r < ' ' || r >= 0x7f || strings.ContainsRune(specialChars, r) }) {
 		return text
 	}
 	last := '.'
@@ -25,9 +25,9 @@ func Mark(text string) string {
 		before := last
 		last = r
 		switch {
-		case r < ' ', r == 0x7f, strings.ContainsRune(meaning, r), r == '.' && before == '.':
-			return marks + r
-		case marked(r):
+		case r < ' ', r == 0x7f, strings.ContainsRune(specialChars, r), r == '.' && before == '.':
+			return markerBase + r
+		case isMarker(r):
 			return '\uFFFD'
 		}
 		return r
@@ -62,36 +62,38 @@ func MarkAddress(text string) string {
 	return b.String() + domain
 }
 
-func marked(r rune) bool { return mail.Marked(r) }
+func isMarker(r rune) bool { return mail.Marked(r) }
 
 // OneLine replaces each line break and control character, marked or not, with a space.
 func OneLine(text string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
-		case controls(r):
+		case isControl(r):
 			return ' '
-		case marked(r) && controls(r-marks):
-			return marks + ' '
+		case isMarker(r) && isControl(r-markerBase):
+			return markerBase + ' '
 		}
 		return r
 	}, text)
 }
 
-func controls(r rune) bool { return r < ' ' || r >= 0x7f && r < 0xa0 || r == '\u2028' || r == '\u2029' }
+func isControl(r rune) bool {
+	return r < ' ' || r >= 0x7f && r < 0xa0 || r == '\u2028' || r == '\u2029'
+}
 
 // Foreign reports whether text contains taint markers.
-func Foreign(text string) bool { return strings.ContainsFunc(text, marked) }
+func Foreign(text string) bool { return strings.ContainsFunc(text, isMarker) }
 
 // Plain returns text with each marker replaced by its original character.
 func Plain(text string) string {
-	if strings.IndexByte(text, first) < 0 {
+	if strings.IndexByte(text, markerLeadByte) < 0 {
 		return text // the common case
 	}
 	return mail.Unmarked(text)
 }
 
 // markerLeadByte is the first byte of every marker in UTF-8.
-const first = 0xf3
+const markerLeadByte = 0xf3
 
 // ParseAddress is like mail.ParseAddress, but treats tainted characters as data in the local-part or domain,
 // never as syntax.
@@ -115,7 +117,7 @@ func ParseAddress(text string) (mail.Address, error) {
 	}
 	// The administrator's part must be valid on its own.
 	written := strings.Map(func(r rune) rune {
-		if marked(r) {
+		if isMarker(r) {
 			return 'x'
 		}
 		return r
@@ -150,7 +152,7 @@ var ErrPath = errors.New("a value taken from the message is not safe to use as a
 // Path converts text with markers to a file path. It returns ErrPath for a tainted slash or control character,
 // or a tainted component that consists of dots.
 func Path(text string) (string, error) {
-	if strings.ContainsFunc(text, func(r rune) bool { return r == marks+'/' || r >= marks && r < marks+' ' }) {
+	if strings.ContainsFunc(text, func(r rune) bool { return r == markerBase+'/' || r >= markerBase && r < markerBase+' ' }) {
 		return "", ErrPath
 	}
 	for part := range strings.SplitSeq(text, "/") {

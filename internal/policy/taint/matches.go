@@ -18,15 +18,15 @@ const MatchesReplaced = "replaceMatches"
 
 const (
 	// maxResultBytes limits the result, which can grow because groups may be repeated.
-	mostText = 64 << 10
+	maxResultBytes = 64 << 10
 	// maxCachedPatterns limits the cache of compiled patterns. Nearly all patterns are constants.
-	mostPatterns = 1000
+	maxCachedPatterns = 1000
 )
 
 // ReplaceMatches declares the CEL function text.replaceMatches(pattern, new), and its variant prefixed with @
 // for strings with markers. Matching ignores markers, and copied text keeps them.
 func ReplaceMatches() []cel.EnvOption {
-	known := &patterns{compiled: map[string]*regexp.Regexp{}}
+	known := &patternCache{compiled: map[string]*regexp.Regexp{}}
 	replace := func(args ...ref.Val) ref.Val {
 		text, _ := args[0].(types.String)
 		pattern, _ := args[1].(types.String)
@@ -45,33 +45,33 @@ func ReplaceMatches() []cel.EnvOption {
 	return []cel.EnvOption{
 		cel.Function(MatchesReplaced, cel.MemberOverload("replace_matches", three, cel.StringType, cel.FunctionBinding(replace))),
 		cel.Function("@"+MatchesReplaced, cel.Overload("replace_matches_marked", three, cel.StringType, cel.FunctionBinding(replace))),
-		cel.CostModel(cost.MemberOverload("replace_matches", price(cost.Target(), cost.Arg(0))...), cost.Overload("replace_matches_marked", price(cost.Arg(0), cost.Arg(1))...)),
+		cel.CostModel(cost.MemberOverload("replace_matches", callCost(cost.Target(), cost.Arg(0))...), cost.Overload("replace_matches_marked", callCost(cost.Arg(0), cost.Arg(1))...)),
 	}
 }
 
 // callCost returns the cost model of a call: the cost of matches plus the length of the result.
-func price(text, pattern cost.QuantityExpr) []cost.OverloadModelOption {
+func callCost(text, pattern cost.QuantityExpr) []cost.OverloadModelOption {
 	search := cost.Mul(
 		cost.Scale(cost.Sum(cost.Length(text), cost.Const(1)), cost.StringTraversalCostFactor),
 		cost.Scale(cost.Sum(cost.Length(pattern), cost.Const(1)), cost.RegexStringLengthCostFactor))
-	return []cost.OverloadModelOption{cost.EvalCost(cost.Sum(cost.Const(cost.CallCost), search, cost.Length(cost.Result()))), cost.ResultSize(cost.AtMost(cost.Const(mostText)))}
+	return []cost.OverloadModelOption{cost.EvalCost(cost.Sum(cost.Const(cost.CallCost), search, cost.Length(cost.Result()))), cost.ResultSize(cost.AtMost(cost.Const(maxResultBytes)))}
 }
 
 // patternCache caches compiled regular expressions. It is safe for concurrent use.
-type patterns struct {
+type patternCache struct {
 	mu       sync.Mutex
 	compiled map[string]*regexp.Regexp
 }
 
 // get returns the compiled pattern, and caches it unless the cache is full.
-func (p *patterns) get(pattern string) (*regexp.Regexp, error) {
+func (p *patternCache) get(pattern string) (*regexp.Regexp, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if is := p.compiled[pattern]; is != nil {
 		return is, nil
 	}
 	is, err := regexp.Compile(pattern)
-	if err == nil && len(p.compiled) < mostPatterns {
+	if err == nil && len(p.compiled) < maxCachedPatterns {
 		p.compiled[pattern] = is
 	}
 	return is, err
@@ -84,7 +84,7 @@ func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, err
 	if matches == nil {
 		return text, nil
 	}
-	at := offsets(plain, text)
+	at := markedOffsets(plain, text)
 	var b strings.Builder
 	last := 0
 	for _, m := range matches {
@@ -105,8 +105,8 @@ func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, err
 				b.WriteByte('$')
 			}
 		}
-		if last = m[1]; b.Len() > mostText {
-			return "", fmt.Errorf("the result of %s is longer than %d bytes", MatchesReplaced, mostText)
+		if last = m[1]; b.Len() > maxResultBytes {
+			return "", fmt.Errorf("the result of %s is longer than %d bytes", MatchesReplaced, maxResultBytes)
 		}
 	}
 	return b.String() + text[at[last]:], nil
@@ -114,7 +114,7 @@ func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, err
 
 // markedOffsets maps each byte offset in plain to the offset of the same character in text, which differs from
 // plain only by its markers.
-func offsets(plain, text string) []int {
+func markedOffsets(plain, text string) []int {
 	at := make([]int, len(plain)+1)
 	there := 0
 	for i := 0; i < len(plain); {

@@ -16,7 +16,7 @@ func Trim(text string) string {
 }
 
 // findRanges returns the start and end of up to n occurrences of what in text, or of all if n is negative.
-func cuts(text, what []rune, n int) [][2]int {
+func findRanges(text, what []rune, n int) [][2]int {
 	var found [][2]int
 	for i := 0; i+len(what) <= len(text) && (n < 0 || len(found) < n); {
 		if !slices.Equal(text[i:i+len(what)], what) {
@@ -34,7 +34,7 @@ func Replace(text, what, by string, n int) string {
 	marked, with := []rune(text), []rune(by)
 	var out []rune
 	last := 0
-	for _, cut := range cuts([]rune(Plain(text)), []rune(what), n) {
+	for _, cut := range findRanges([]rune(Plain(text)), []rune(what), n) {
 		out = append(append(out, marked[last:cut[0]]...), with...)
 		last = cut[1]
 	}
@@ -52,7 +52,7 @@ func Split(text, by string, n int) []string {
 	marked := []rune(text)
 	var parts []string
 	last := 0
-	for _, cut := range cuts([]rune(Plain(text)), []rune(by), n) {
+	for _, cut := range findRanges([]rune(Plain(text)), []rune(by), n) {
 		parts = append(parts, string(marked[last:cut[0]]))
 		last = cut[1]
 	}

@@ -37,7 +37,7 @@ type Marking struct {
 // Optimize implements cel.ASTOptimizer.
 func (m Marking) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 	w := walk{m, ctx}
-	w.value(a.Expr(), nil)
+	w.markValue(a.Expr(), nil)
 	return ctx.NewAST(a.Expr())
 }
 
@@ -48,19 +48,19 @@ type walk struct {
 
 // markValue rewrites an expression that becomes part of the result. local lists the variables of the enclosing
 // macros, whose values are already marked.
-func (w walk) value(e ast.Expr, local []string) {
+func (w walk) markValue(e ast.Expr, local []string) {
 	switch e.Kind() {
 	case ast.LiteralKind:
 	case ast.IdentKind:
-		w.fact(e, local)
+		w.markVariable(e, local)
 	case ast.ListKind:
 		for _, element := range e.AsList().Elements() {
-			w.value(element, local)
+			w.markValue(element, local)
 		}
 	case ast.MapKind:
 		for _, entry := range e.AsMap().Entries() {
-			w.plain(entry.AsMapEntry().Key(), local)
-			w.value(entry.AsMapEntry().Value(), local)
+			w.unmarkLocals(entry.AsMapEntry().Key(), local)
+			w.markValue(entry.AsMapEntry().Value(), local)
 		}
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
@@ -68,21 +68,21 @@ func (w walk) value(e ast.Expr, local []string) {
 		if c.HasIterVar2() {
 			inner = append(inner, c.IterVar2())
 		}
-		w.value(c.IterRange(), local)
-		w.value(c.AccuInit(), local)
-		w.plain(c.LoopCondition(), inner)
-		w.value(c.LoopStep(), inner)
-		w.value(c.Result(), inner)
+		w.markValue(c.IterRange(), local)
+		w.markValue(c.AccuInit(), local)
+		w.unmarkLocals(c.LoopCondition(), inner)
+		w.markValue(c.LoopStep(), inner)
+		w.markValue(c.Result(), inner)
 	case ast.CallKind:
-		w.call(e, local)
+		w.markCall(e, local)
 	case ast.SelectKind:
 		if IsVars(e.AsSelect().Operand(), local) && !e.AsSelect().IsTestOnly() {
 			e.AsSelect().Operand().SetKindCase(w.ctx.NewIdent(MarkedVars))
 			return
 		}
-		w.whole(e, local)
+		w.markWhole(e, local)
 	default:
-		w.whole(e, local)
+		w.markWhole(e, local)
 	}
 }
 
@@ -92,7 +92,7 @@ func IsVars(e ast.Expr, local []string) bool {
 }
 
 // markVariable marks the value of a variable, unless it is trusted or already marked.
-func (w walk) fact(e ast.Expr, local []string) {
+func (w walk) markVariable(e ast.Expr, local []string) {
 	name := e.AsIdent()
 	switch {
 	case slices.Contains(local, name):
@@ -108,7 +108,7 @@ func (w walk) fact(e ast.Expr, local []string) {
 
 // propagatedArgs maps a function to the operands whose characters appear in its result. The target of a method
 // is operand 0.
-var passes = map[string][]int{
+var propagatedArgs = map[string][]int{
 	operators.Add: {0, 1}, operators.Conditional: {1, 2}, operators.Index: {0},
 	"join": {0, 1}, "lowerAscii": {0}, "upperAscii": {0}, "reverse": {0}, "substring": {0}, "charAt": {0},
 	"format": {0, 1}, "strings.quote": {0}, "replace": {0, 2}, taint.MatchesReplaced: {0, 2}, "split": {0}, "trim": {0},
@@ -118,15 +118,15 @@ var passes = map[string][]int{
 
 // markerAware lists the functions that need their @ variant: those that search their target, and so must
 // ignore markers, and table lookups, which mark their own results.
-var searching = []string{"replace", taint.MatchesReplaced, "split", "trim", "find", "get"}
+var markerAware = []string{"replace", taint.MatchesReplaced, "split", "trim", "find", "get"}
 
 // markCall rewrites a call that becomes part of the result. If the function is not in propagatedArgs, its
 // whole result is marked.
-func (w walk) call(e ast.Expr, local []string) {
+func (w walk) markCall(e ast.Expr, local []string) {
 	call := e.AsCall()
-	of, ok := passes[call.FunctionName()]
+	of, ok := propagatedArgs[call.FunctionName()]
 	if !ok {
-		w.whole(e, local)
+		w.markWhole(e, local)
 		return
 	}
 	args := call.Args()
@@ -135,34 +135,34 @@ func (w walk) call(e ast.Expr, local []string) {
 	}
 	if call.FunctionName() == operators.Index && IsVars(args[0], local) {
 		args[0].SetKindCase(w.ctx.NewIdent(MarkedVars))
-		w.plain(args[1], local)
+		w.unmarkLocals(args[1], local)
 		return
 	}
 	if call.FunctionName() == operators.Index && args[0].Kind() == ast.IdentKind && !slices.Contains(local, args[0].AsIdent()) {
-		w.whole(e, local) // a header field
+		w.markWhole(e, local) // a header field
 		return
 	}
 	for i, arg := range args {
 		if slices.Contains(of, i) {
-			w.value(arg, local)
+			w.markValue(arg, local)
 		} else {
-			w.plain(arg, local)
+			w.unmarkLocals(arg, local)
 		}
 	}
-	if slices.Contains(searching, call.FunctionName()) {
+	if slices.Contains(markerAware, call.FunctionName()) {
 		e.SetKindCase(w.ctx.NewCall("@"+call.FunctionName(), args...))
 	}
 }
 
 // markWhole marks the entire result of e, for cases in which trusted and untrusted parts cannot be
 // distinguished.
-func (w walk) whole(e ast.Expr, local []string) {
-	w.plain(e, local)
+func (w walk) markWhole(e ast.Expr, local []string) {
+	w.unmarkLocals(e, local)
 	Wrap(w.ctx, markText, e)
 }
 
 // unmarkLocals rewrites an expression that only inspects values to see the macro variables without markers.
-func (w walk) plain(e ast.Expr, local []string) {
+func (w walk) unmarkLocals(e ast.Expr, local []string) {
 	if len(local) == 0 {
 		return
 	}
@@ -172,33 +172,33 @@ func (w walk) plain(e ast.Expr, local []string) {
 			Wrap(w.ctx, plainText, e)
 		}
 	case ast.SelectKind:
-		w.plain(e.AsSelect().Operand(), local)
+		w.unmarkLocals(e.AsSelect().Operand(), local)
 	case ast.CallKind:
 		if e.AsCall().IsMemberFunction() {
-			w.plain(e.AsCall().Target(), local)
+			w.unmarkLocals(e.AsCall().Target(), local)
 		}
 		for _, arg := range e.AsCall().Args() {
-			w.plain(arg, local)
+			w.unmarkLocals(arg, local)
 		}
 	case ast.ListKind:
 		for _, element := range e.AsList().Elements() {
-			w.plain(element, local)
+			w.unmarkLocals(element, local)
 		}
 	case ast.MapKind:
 		for _, entry := range e.AsMap().Entries() {
-			w.plain(entry.AsMapEntry().Key(), local)
-			w.plain(entry.AsMapEntry().Value(), local)
+			w.unmarkLocals(entry.AsMapEntry().Key(), local)
+			w.unmarkLocals(entry.AsMapEntry().Value(), local)
 		}
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
-		w.plain(c.IterRange(), local)
-		w.plain(c.AccuInit(), local)
+		w.unmarkLocals(c.IterRange(), local)
+		w.unmarkLocals(c.AccuInit(), local)
 		inner := slices.DeleteFunc(slices.Clone(local), func(name string) bool {
 			return name == c.IterVar() || name == c.AccuVar() || c.HasIterVar2() && name == c.IterVar2()
 		})
-		w.plain(c.LoopCondition(), inner)
-		w.plain(c.LoopStep(), inner)
-		w.plain(c.Result(), inner)
+		w.unmarkLocals(c.LoopCondition(), inner)
+		w.unmarkLocals(c.LoopStep(), inner)
+		w.unmarkLocals(c.Result(), inner)
 	}
 }
 
@@ -213,7 +213,7 @@ func Wrap(ctx *cel.OptimizerContext, function string, e ast.Expr) {
 // @.
 func Each(name string, f func(string) string) cel.EnvOption {
 	t := cel.TypeParamType("T")
-	return cel.Function(name, cel.Overload(name[1:], []*cel.Type{t}, t, cel.UnaryBinding(func(v ref.Val) ref.Val { return overTexts(v, f) })))
+	return cel.Function(name, cel.Overload(name[1:], []*cel.Type{t}, t, cel.UnaryBinding(func(v ref.Val) ref.Val { return mapStrings(v, f) })))
 }
 
 // Functions declares the variables and functions that rewritten expressions use.
@@ -233,7 +233,7 @@ func Functions() []cel.EnvOption {
 }
 
 // mapStrings applies f to a string, or recursively to the elements of a list. A map is an error.
-func overTexts(v ref.Val, f func(string) string) ref.Val {
+func mapStrings(v ref.Val, f func(string) string) ref.Val {
 	switch v := v.(type) {
 	case types.String:
 		return types.String(f(string(v)))
@@ -242,7 +242,7 @@ func overTexts(v ref.Val, f func(string) string) ref.Val {
 	case traits.Lister:
 		var list []ref.Val
 		for it := v.Iterator(); it.HasNext() == types.True; {
-			list = append(list, overTexts(it.Next(), f))
+			list = append(list, mapStrings(it.Next(), f))
 		}
 		return types.NewRefValList(types.DefaultTypeAdapter, list)
 	}
@@ -252,7 +252,7 @@ func overTexts(v ref.Val, f func(string) string) ref.Val {
 func trimMarked(v ref.Val) ref.Val { return types.String(taint.Trim(string(v.(types.String)))) }
 
 // optionalLimit returns the integer args[i], or -1 (no limit) if it is absent.
-func bound(args []ref.Val, i int) int {
+func optionalLimit(args []ref.Val, i int) int {
 	if len(args) > i {
 		return int(args[i].(types.Int))
 	}
@@ -261,10 +261,10 @@ func bound(args []ref.Val, i int) int {
 
 func replaceMarked(args ...ref.Val) ref.Val {
 	text := func(i int) string { return string(args[i].(types.String)) }
-	return types.String(taint.Replace(text(0), text(1), text(2), bound(args, 3)))
+	return types.String(taint.Replace(text(0), text(1), text(2), optionalLimit(args, 3)))
 }
 
 func splitMarked(args ...ref.Val) ref.Val {
-	parts := taint.Split(string(args[0].(types.String)), string(args[1].(types.String)), bound(args, 2))
+	parts := taint.Split(string(args[0].(types.String)), string(args[1].(types.String)), optionalLimit(args, 2))
 	return types.NewStringList(types.DefaultTypeAdapter, parts)
 }
