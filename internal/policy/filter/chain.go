@@ -9,29 +9,29 @@ import (
 	"quorumta/mail"
 )
 
-// Named is a filter as the configuration has it.
+// Named is a configured filter.
 type Named struct {
 	Name string
-	// If says whose mail it is shown; nil: all. Of a message to several it is shown where If
-	// holds for one of them, and is told of no others.
+	// If selects the mail that the filter sees. Nil selects all. A message with several recipients is scanned
+	// if the condition is true for one of them, and the filter is not told about the others.
 	If *policy.Condition
-	// ByRcpt: If looks at the recipient.
+	// ByRcpt reports that If depends on the recipient.
 	ByRcpt bool
-	// Skip: where it fails, mail goes on without it. Else the client has to come again.
+	// Skip lets mail pass unfiltered if the filter fails. Otherwise the mail is deferred.
 	Skip bool
-	// Changes: it may change messages, and is shown each as those before it have left it.
+	// Changes reports that the filter may modify messages. It sees the modifications of earlier filters.
 	Changes bool
-	// Most is the size of the largest message that it is shown, in octets; 0: there is none.
+	// Most is the size of the largest message to scan, in octets. 0 means no limit.
 	Most int64
 	Filter
 
-	meter *meter // nil: nobody counts
+	meter *meter // nil disables metrics
 }
 
-// Chain is the filters of a configuration, in their order. It serves many sessions at once.
+// Chain is the ordered list of configured filters. It is safe for concurrent use.
 type Chain []Named
 
-// applies reports whether the filter is shown a message.
+// applies evaluates the filter's condition. With Skip, an error counts as false.
 func (n *Named) applies(facts *policy.Facts) (bool, error) {
 	holds, err := n.If.Eval(facts)
 	if err != nil && !n.Skip {
@@ -40,14 +40,13 @@ func (n *Named) applies(facts *policy.Facts) (bool, error) {
 	return holds && err == nil, nil
 }
 
-// Rcpt asks those filters about one more recipient that want to know before the content
-// comes; the first refusal decides. m.Visit has to be there. An error means that nobody can
-// tell now.
+// Rcpt passes a new recipient to each RcptFilter and returns the first rejection or deferral. m.Visit must be
+// set. An error is a temporary failure.
 func (c Chain) Rcpt(ctx context.Context, m *Mail, facts *policy.Facts, to mail.Recipient) (policy.Decision, error) {
 	return c.early(m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Rcpt(ctx, m, to) })
 }
 
-// Refused tells those filters of a recipient whom others have refused that want to know.
+// Refused notifies each RcptFilter of a recipient that was rejected elsewhere.
 func (c Chain) Refused(ctx context.Context, m *Mail, facts *policy.Facts, to mail.Recipient, reply mail.Reply) error {
 	_, err := c.early(m, facts, func(f RcptFilter, m *Mail) (none policy.Decision, err error) {
 		return none, f.Refused(ctx, m, to, reply)
@@ -55,11 +54,12 @@ func (c Chain) Refused(ctx context.Context, m *Mail, facts *policy.Facts, to mai
 	return err
 }
 
-// Unknown tells them of a command that we do not know, as Rcpt does of a recipient.
+// Unknown passes an unknown SMTP command to each RcptFilter. The results are as for Rcpt.
 func (c Chain) Unknown(ctx context.Context, m *Mail, facts *policy.Facts, command string) (policy.Decision, error) {
 	return c.early(m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Unknown(ctx, m, command) })
 }
 
+// callRcptFilters calls each applicable RcptFilter in order, until one rejects, defers or fails without Skip.
 func (c Chain) early(m *Mail, facts *policy.Facts, ask func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
 	for i := range c {
 		n := &c[i]
@@ -94,8 +94,8 @@ func (c Chain) early(m *Mail, facts *policy.Facts, ask func(RcptFilter, *Mail) (
 	return none, nil
 }
 
-// Begin prepares to show a message to the filters whose condition holds. The Looks end with
-// ctx, and have to be closed. An error means that nobody can tell now.
+// Begin prepares to scan a message with the filters whose condition is true. The scans are canceled with ctx,
+// and the caller must close them. An error is a temporary failure.
 func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Facts) (*Looks, error) {
 	l := &Looks{ctx: ctx, mail: m}
 	for i := range c {
@@ -115,7 +115,8 @@ func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Facts) (*Looks,
 	return l, nil
 }
 
-// others are the recipients of a message who do not want the filter.
+// excludedRecipients returns the recipients for which the filter's condition is false, or nil unless ByRcpt is
+// set.
 func (n *Named) others(m *Mail, facts *policy.Facts) (others []mail.Address, err error) {
 	if !n.ByRcpt {
 		return nil, nil
@@ -134,7 +135,7 @@ func (n *Named) others(m *Mail, facts *policy.Facts) (others []mail.Address, err
 	return others, nil
 }
 
-// without is the message as it is told to who is not to know of some recipients.
+// withoutRecipients returns m without the given recipients. It does not modify m.
 func (m *Mail) without(others []mail.Address) *Mail {
 	if len(others) == 0 {
 		return m

@@ -11,9 +11,9 @@ import (
 	"quorumta/mail"
 )
 
-// Conn is a connection to a filter's program. All that is waited for it, from Begin on, is
-// bounded by the filter's time-out: the time in which a client sends does not count. One
-// goroutine uses it. Whoever has it says in the end how it went, by Good, Bad or Close.
+// Conn is a connection to a filter server, for use by one goroutine. The filter's timeout limits the total
+// time spent in Read and Write since Begin, so time spent waiting for the client does not count. The user must
+// report the outcome with Succeed, Fail or Close.
 type Conn struct {
 	conn   net.Conn
 	server *server
@@ -23,23 +23,23 @@ type Conn struct {
 	told   bool
 }
 
-// Begin has the time-out begin anew, and the connection end with ctx.
+// Begin starts a new exchange: it resets the timeout, and closes the connection when ctx ends.
 func (c *Conn) Begin(ctx context.Context) {
 	c.left, c.told = c.server.of.o.Timeout, false
 	c.Until(ctx)
 }
 
-// Until has the connection end with another context than before.
+// BindContext closes the connection when ctx ends, replacing the previous context.
 func (c *Conn) Until(ctx context.Context) {
 	c.Rest()
 	c.ctx = ctx
 	c.unbind = context.AfterFunc(ctx, func() { _ = c.conn.Close() })
 }
 
-// Busy has the time-out begin anew: the server says that it is still at work.
+// ResetTimeout restarts the timeout, for a server that has reported progress.
 func (c *Conn) Busy() { c.left = c.server.of.o.Timeout }
 
-// Rest has the connection outlive its context, until the next Begin.
+// UnbindContext lets the connection outlive its context, until the next Begin.
 func (c *Conn) Rest() {
 	if c.unbind != nil {
 		c.unbind()
@@ -53,6 +53,7 @@ func (c *Conn) Read(p []byte) (int, error) { return c.wait(c.conn.Read, p) }
 // Write implements io.Writer.
 func (c *Conn) Write(p []byte) (int, error) { return c.wait(c.conn.Write, p) }
 
+// timedIO runs a read or write within the remaining timeout, and deducts the time spent.
 func (c *Conn) wait(do func([]byte) (int, error), p []byte) (int, error) {
 	began := time.Now()
 	if c.left <= 0 {
@@ -69,18 +70,19 @@ func (c *Conn) wait(do func([]byte) (int, error), p []byte) (int, error) {
 	return n, err
 }
 
-// because says whose error that is; one that follows from the end of the context is that.
+// wrapError adds the server's address to err. If the context has ended, it returns the context's error
+// instead.
 func (c *Conn) because(err error) error {
 	switch {
 	case c.ctx.Err() != nil:
 		return c.ctx.Err()
 	case err == io.EOF:
-		return err // readers look for that
+		return err // readers compare with io.EOF
 	}
 	return fmt.Errorf("%s: %w", c.server.address, err)
 }
 
-// CloseWrite tells the server that nothing more comes.
+// CloseWrite shuts down the sending side, if the connection supports that.
 func (c *Conn) CloseWrite() error {
 	half, ok := c.conn.(interface{ CloseWrite() error })
 	if !ok {
@@ -92,13 +94,13 @@ func (c *Conn) CloseWrite() error {
 	return nil
 }
 
-// Nonsense is the error for an answer that is none.
+// ProtocolError returns an error for an invalid response, quoting its beginning.
 func (c *Conn) Nonsense(answer string) error {
 	const shown = 100
 	return fmt.Errorf("%s: %w: %.*s", c.server.address, errNonsense, shown, mail.Printable(answer))
 }
 
-// Good says that the server has done what was asked. The connection stays open.
+// Succeed records that the server handled the request. The connection stays open.
 func (c *Conn) Good() {
 	if !c.told {
 		c.told = true
@@ -106,8 +108,7 @@ func (c *Conn) Good() {
 	}
 }
 
-// Bad closes the connection because of an error of its own or of the server, and returns
-// that.
+// Fail closes the connection and returns err. It records a failure of the server unless the context has ended.
 func (c *Conn) Bad(err error) error {
 	if !c.told && c.ctx.Err() == nil {
 		c.told = true
@@ -117,7 +118,7 @@ func (c *Conn) Bad(err error) error {
 	return err
 }
 
-// Close closes the connection. Without Good or Bad before nothing is said of the server.
+// Close closes the connection without recording a success or a failure.
 func (c *Conn) Close() error {
 	if !c.told {
 		c.told = true
@@ -127,7 +128,7 @@ func (c *Conn) Close() error {
 	return c.conn.Close()
 }
 
-// drop closes it, and nothing is noted of the server.
+// drop closes the connection without changing the server's state at all.
 func (c *Conn) drop() {
 	c.told = true
 	_ = c.Close()

@@ -1,11 +1,10 @@
-// Package filter shows messages to programs that look at them: milters, and scanners for
-// spam and viruses.
+// Package filter passes messages to content filters: milters, spam scanners and virus scanners.
 //
-// A Chain has the filters of a configuration. For each message its Begin makes Looks, to
-// which the content is written while it arrives, and whose Finish tells what was found. A
-// scanner finds a score and names; what follows from these is decided by rules. A milter
-// decides, and changes the message, and what it asks for is in the Findings.
+// A Chain holds the configured filters and is safe for concurrent use. For each message, Chain.Begin returns
+// Scans, which belong to one goroutine. The content is written to them as it arrives, and Finish returns the
+// Findings. A scanner reports a score and names, on which policy rules then decide. A milter gives its own
+// verdict and can modify the message.
 //
-// Scanners see the content as it came, all at once. Milters see it one after the other, each
-// as those before it have left it.
+// Scanners run concurrently on the original content. Milters run in sequence, each on the result of the
+// previous ones.
 package filter

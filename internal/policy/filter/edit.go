@@ -6,39 +6,38 @@ import (
 	"quorumta/mail/header"
 )
 
-// Change says what an Edit does.
+// Change is the kind of an Edit.
 type Change uint8
 
-// The changes of a header that milters know.
+// The header modifications of the milter protocol.
 const (
-	// Add puts a field at the end.
+	// Add appends a field.
 	Add Change = iota + 1
-	// Insert puts a field at the place At of the header as it goes out, where our own Received
-	// is the first at 0.
+	// Insert inserts a field at index At of the outgoing header, in which our own Received field is at 0.
 	Insert
-	// Replace changes the At-th field of the name, from 1, and takes it out where the value
-	// is "". Where the header has not as many it adds the field.
+	// Replace replaces the At-th field with the given name, counting from 1, or removes it if the value is "".
+	// If there are fewer such fields, it appends the field.
 	Replace
 )
 
-// Edit is one change of a header.
+// Edit is one modification of a header.
 type Edit struct {
 	Do   Change
 	At   int
 	Name string
-	// Value is what stands behind the colon, octet by octet, for it may be signed.
+	// Value is the exact text after the colon. It must not be altered, because it may be signed.
 	Value string
-	// Most is the longest field that who asks for the change was shown, in octets: others do
-	// not count for At. 0: there is none.
+	// Most is the size in octets of the longest field that the filter could see. Longer fields do not count
+	// toward At. 0 means no limit.
 	Most int
 }
 
-// Shown reports whether a filter sees a field: a line that is none has no name, and some cannot
-// take long ones.
+// Shown reports whether f is sent to a filter: it must have a name and be at most limit octets long. A limit
+// of 0 means no limit.
 func Shown(f header.Field, most int) bool { return f.Name() != "" && (most == 0 || len(f) <= most) }
 
-// Apply makes the changes in a header, which is the client's, and leaves h as it is. above is
-// how many of the first fields go before our own Received.
+// Apply returns a copy of the client's header h with the edits applied. above is the number of leading fields
+// that go before our own Received field.
 func Apply(h header.Header, edits []Edit) (changed header.Header, above int) {
 	h = slices.Clone(h)
 	for _, e := range edits {
@@ -75,7 +74,7 @@ func Apply(h header.Header, edits []Edit) (changed header.Header, above int) {
 	return h, above
 }
 
-// behind is the place behind the first n fields that are shown.
+// indexAfterShown returns the index after the first n fields that the filter sees.
 func behind(h header.Header, n, most int) int {
 	for i, f := range h {
 		if n <= 0 {
@@ -88,7 +87,7 @@ func behind(h header.Header, n, most int) int {
 	return len(h)
 }
 
-// find is where the field is that an edit is about; the header's length where there is none.
+// findEditTarget returns the index of the field that e refers to, or len(h) if there is none.
 func find(h header.Header, e *Edit) int {
 	nth := e.At
 	for i, f := range h {

@@ -9,99 +9,96 @@ import (
 	"quorumta/mail"
 )
 
-// Client is who sends a message. What it says of itself is text of strangers: a filter's
-// protocol gets it on one line.
+// Client describes the sending client. Some values are untrusted input, which filters must keep on one line.
 type Client struct {
-	// IP is the zero Addr where the client has none: it is a program of this machine.
+	// IP is the zero Addr for a local program.
 	IP   netip.Addr
 	Port uint16
-	// Server is where it has connected to; the zero AddrPort where the listener has no ports.
+	// Server is the address that the client connected to, or zero if the listener has no ports.
 	Server netip.AddrPort
-	// Name is what the DNS vouches for; "" where there is none.
+	// Name is the verified reverse DNS name, or "".
 	Name string
 	Helo string
-	// Login and Mechanism are "" where nobody has logged in.
+	// Login and Mechanism are "" if the client has not authenticated.
 	Login     string
 	Mechanism string
 	Listener  string
-	// TLS is the version, as "TLSv1.3", with its Cipher; "" without TLS.
+	// TLS is the protocol version, such as "TLSv1.3", and Cipher the cipher suite. Both are "" without TLS.
 	TLS    string
 	Cipher string
-	// Certificate is the name in the client's certificate, where somebody whom the listener
-	// trusts vouches for it, and Issuer that of who has signed it.
+	// Certificate is the name in the client certificate, if the listener trusts it, and Issuer is the name of
+	// its issuer.
 	Certificate, Issuer string
 	// Hostname is our own name.
 	Hostname string
 }
 
-// Mail is what a filter is told of a message before its content comes.
+// Mail is the information that a filter receives before the content.
 type Mail struct {
 	Client   Client
 	Envelope mail.Envelope
-	// ID is what the log calls the transaction, until the message has an id. It is another
-	// one for each transaction.
+	// ID uniquely identifies the transaction in the log, until the message has an ID.
 	ID string
-	// Author is who has written the message, as AUTH at MAIL has it; "" where that says nothing.
+	// Author is the AUTH parameter of MAIL, or "".
 	Author string
-	// Size is the content's, in octets, where all of it is here when a filter begins; else 0.
-	// The chain says it.
+	// Size is the content size in octets if the content is complete when the scan begins, and otherwise 0. The
+	// chain sets it.
 	Size int64
-	// Visit is what filters keep of this client's connection between its messages; nil: they
-	// keep nothing.
+	// Visit holds the filters' state between messages on one client connection. If it is nil, they keep none.
 	Visit *Visit
 }
 
-// Filter looks at messages. One value serves many sessions at once.
+// Filter scans messages. It must be safe for concurrent use.
 type Filter interface {
-	// Begin starts looking at a message, whose content is written to the Look as it arrives.
-	// The Look ends with ctx. An error means that nobody looks at this message.
+	// Begin starts scanning a message, whose content is then written to the Scan as it arrives. The Scan is
+	// canceled with ctx. On an error, no scan has started.
 	Begin(ctx context.Context, m *Mail) (Look, error)
 }
 
-// RcptFilter is a Filter that also has a say before the content comes, while the client waits
-// for the reply to a command. m.Visit is there. A decision other than Reject and Defer is none.
+// RcptFilter is a Filter that also runs before the content, while the client waits for the reply to a command.
+// m.Visit is set. Decisions other than Reject and Defer are ignored.
 type RcptFilter interface {
 	Filter
-	// Rcpt is asked about one more recipient, who is not in m.Envelope yet.
+	// Rcpt checks a new recipient, which is not in m.Envelope yet.
 	Rcpt(ctx context.Context, m *Mail, to mail.Recipient) (policy.Decision, error)
-	// Refused is told of a recipient whom others have refused with a reply, if it wants to know.
+	// Refused reports a recipient that was rejected elsewhere with the given reply.
 	Refused(ctx context.Context, m *Mail, to mail.Recipient, reply mail.Reply) error
-	// Unknown is told of a command that we do not know.
+	// Unknown checks an unknown SMTP command.
 	Unknown(ctx context.Context, m *Mail, command string) (policy.Decision, error)
 }
 
-// Look is a filter at work on one message; one goroutine uses it. What it waits in Write and
-// Finish together is never longer than the filter's time-out.
+// Scan is one filter's work on one message, for use by one goroutine. The filter's timeout limits the total
+// time spent waiting in Write and Finish.
 type Look interface {
 	io.Writer
-	// Finish says that the content is whole, and waits for the finding.
+	// Finish signals the end of the content and waits for the result.
 	Finish(ctx context.Context) (Finding, error)
-	// Close gives up what is not finished. What Finding.Body reads ends with it.
+	// Close aborts an unfinished scan. Finding.Body cannot be read afterward.
 	Close() error
 }
 
-// Finding is what a filter has found, and what is to be done to the message. The zero Finding
-// has found nothing.
+// Finding is a filter's result, including the modifications that it requests. The zero Finding has found
+// nothing.
 type Finding struct {
 	Score float64
-	// Found is a virus's name, a scanner's action and symbols, or why a milter wants a
-	// message held; in one line, of text that strangers may have chosen.
+	// Found is a virus name, a scanner's action and symbols, or a milter's quarantine reason. It is one line,
+	// and may contain untrusted input.
 	Found string
-	// Decision is a milter's: Reject, Defer, Discard or Hold. "" leaves it to rules.
+	// Decision is a milter's verdict: Reject, Defer, Discard or Hold. "" leaves the decision to policy rules.
 	Decision policy.Decision
-	// Edits are changes of the header, in their order: Apply makes them.
+	// Edits lists header modifications in order, for Apply.
 	Edits []Edit
-	// Sender is the new one; nil leaves the old.
+	// Sender replaces the envelope sender, unless it is nil.
 	Sender *mail.Address
-	// AddRcpt come to those of the envelope, of which RemoveRcpt are taken out.
+	// AddRcpt and RemoveRcpt list the recipients to add to and remove from the envelope.
 	AddRcpt, RemoveRcpt []mail.Address
-	known               map[mail.Address]bool // whether they are of AddRcpt
-	// Parameters are those of MAIL that come with Sender, and those of RCPT for some of AddRcpt,
-	// as a client would write them: "NOTIFY=NEVER".
+	known               map[mail.Address]bool // true if in AddRcpt, false if in RemoveRcpt
+	// Parameters holds the MAIL parameters for Sender and the RCPT parameters for addresses in AddRcpt, in
+	// SMTP syntax: "NOTIFY=NEVER".
 	Parameters struct {
 		Mail string
 		Rcpt map[mail.Address]string
 	}
-	// Body reads a new body, each time from its beginning; nil leaves the old one.
+	// Body opens the replacement body from its beginning. Nil keeps the original body.
 	Body func() (io.ReadCloser, error)
 }

@@ -12,22 +12,22 @@ import (
 	"quorumta/mail/header"
 )
 
-// mostHeader is the longest header that can be changed, in octets.
+// maxHeaderBytes is the size of the largest header that can be modified.
 const mostHeader = 1 << 20
 
-// AddRecipient notes that somebody comes to those of the envelope.
+// AddRecipient adds a recipient, or cancels its earlier removal.
 func (f *Finding) AddRecipient(a mail.Address) {
 	comes, noted := f.comes(a)
 	switch {
 	case noted && !comes:
 		f.RemoveRcpt = slices.DeleteFunc(f.RemoveRcpt, func(b mail.Address) bool { return a == b })
-		delete(f.known, a) // who was there before keeps his wishes
+		delete(f.known, a) // an original recipient keeps its DSN parameters
 	case !noted:
 		f.AddRcpt, f.known[a] = append(f.AddRcpt, a), true
 	}
 }
 
-// With notes the parameters of somebody who comes to those of the envelope.
+// SetRcptParameters sets the RCPT parameters of an added recipient.
 func (f *Finding) With(a mail.Address, parameters string) {
 	if f.Parameters.Rcpt == nil {
 		f.Parameters.Rcpt = map[mail.Address]string{}
@@ -35,7 +35,7 @@ func (f *Finding) With(a mail.Address, parameters string) {
 	f.Parameters.Rcpt[a] = parameters
 }
 
-// RemoveRecipient notes that somebody does not get the message.
+// RemoveRecipient removes a recipient, including one that was added earlier.
 func (f *Finding) RemoveRecipient(a mail.Address) {
 	comes, noted := f.comes(a)
 	if comes {
@@ -46,7 +46,7 @@ func (f *Finding) RemoveRecipient(a mail.Address) {
 	}
 }
 
-// comes reports whether somebody is one of AddRcpt; noted: he is, or is one of RemoveRcpt.
+// recipientChange reports whether a is in AddRcpt, and whether it is in either AddRcpt or RemoveRcpt.
 func (f *Finding) comes(a mail.Address) (comes, noted bool) {
 	if len(f.known) != len(f.AddRcpt)+len(f.RemoveRcpt) || f.known == nil {
 		f.known = map[mail.Address]bool{}
@@ -61,8 +61,8 @@ func (f *Finding) comes(a mail.Address) (comes, noted bool) {
 	return comes, noted
 }
 
-// add is what a filter asks for beside those before it. Of two who want the message held the
-// first is named.
+// merge adds the finding of the named filter to those of earlier filters. If several hold the message, the
+// decision names the first.
 func (f *Finding) add(name string, next Finding) {
 	f.Edits = append(f.Edits, next.Edits...)
 	for _, a := range next.RemoveRcpt {
@@ -86,7 +86,7 @@ func (f *Finding) add(name string, next Finding) {
 	}
 }
 
-// mail is what the next filter is told of a message.
+// applyToMail returns a copy of m with the envelope changes applied, for the next filter.
 func (f *Finding) mail(m *Mail) *Mail {
 	changed := *m
 	e := &changed.Envelope
@@ -107,7 +107,8 @@ func (f *Finding) mail(m *Mail) *Mail {
 	return &changed
 }
 
-// changed is the content that the next filter is shown.
+// applyToContent wraps content so that the header edits and the replacement body are applied, for the next
+// filter.
 func (f *Finding) changed(content func() (io.Reader, error)) func() (io.Reader, error) {
 	edits, body := f.Edits, f.Body
 	return func() (io.Reader, error) {
@@ -133,14 +134,14 @@ func (f *Finding) changed(content func() (io.Reader, error)) func() (io.Reader, 
 	}
 }
 
-// closing closes what it has read to its end.
+// autoCloser closes its reader at EOF or on an error.
 type closing struct{ io.ReadCloser }
 
 // Read implements io.Reader.
 func (c *closing) Read(p []byte) (int, error) {
 	n, err := c.ReadCloser.Read(p)
 	if err != nil {
-		_ = c.Close() // all of it was read
+		_ = c.Close() // nothing more can be read
 	}
 	return n, err
 }

@@ -13,49 +13,48 @@ import (
 	"quorumta/mail"
 )
 
-// mostHeld is how much content waits before filters are asked: most messages are here as a
-// whole then, and a client that sends slowly keeps no filter busy.
+// maxBuffered is how much content is buffered before filters are contacted. Most messages fit entirely, so a
+// slow client does not occupy a filter.
 const mostHeld = 64 << 10
 
-// Looks are the filters of a chain at work on one message. One goroutine uses them.
+// Scans runs the filters of a chain on one message. It belongs to one goroutine.
 type Looks struct {
 	ctx  context.Context
 	mail *Mail
 	all  []*look
-	// held is the content as long as nobody has seen it.
+	// held buffers the content until the scans begin.
 	held  []byte
 	begun bool
 	size  int64
 }
 
-// look is one filter at work.
+// activeFilter is the state of one filter during a message.
 type look struct {
 	*Named
-	// at is nil before it is asked, and once it is not any more.
+	// scan is nil before the scan begins and after it is closed.
 	at  Look
 	err error
-	// long: the message is too large for it.
+	// tooLarge reports that the message exceeds the filter's size limit.
 	long bool
-	// others are recipients who do not want it.
+	// excluded lists the recipients to which the filter does not apply.
 	others []mail.Address
-	// told are those that it was told of.
+	// recipients lists those that the filter was given.
 	told []mail.Recipient
 }
 
-// Findings are what the filters of a chain have found of a message.
+// Findings holds the results of a chain for one message.
 type Findings struct {
-	// By has them by the filters' names; of one that was not asked, or has failed and may
-	// be passed over, there is none.
+	// By holds the results by filter name. Filters that did not run or were skipped after a failure have no
+	// entry.
 	By map[string]Finding
-	// All is what they ask for together: what the last has said of sender and body, the edits
-	// of all in their order, and the verdict. Its Decision names the filter as the rule.
+	// All combines the milters' results: the last sender and body, all edits in order, and the verdict. Its
+	// Decision names the filter as the rule.
 	All Finding
-	// Passed are those that have failed and were passed over, with the reason.
+	// Passed holds the error of each filter that failed and was skipped.
 	Passed map[string]error
 }
 
-// Write shows the filters more of the content. It never fails: what a filter's failure means
-// is told by Finish.
+// Write passes more content to the filters. It never fails: Finish reports filter errors.
 func (l *Looks) Write(p []byte) (int, error) {
 	l.size += int64(len(p))
 	switch {
@@ -78,8 +77,8 @@ func (l *Looks) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// streamed are those that see the content while it arrives: all but those that have to wait
-// for what another one changes.
+// streamingFilters returns the filters that see the content as it arrives: all scanners, and the first filter
+// that may modify it.
 func (l *Looks) streamed() []*look {
 	some, changed := make([]*look, 0, len(l.all)), false
 	for _, x := range l.all {
@@ -91,9 +90,9 @@ func (l *Looks) streamed() []*look {
 	return some
 }
 
-// Finish waits for what the filters find, once all the content was written. content reads it
-// again from its beginning, as often as it is called: for a filter that waits for another,
-// and for another server where one has failed. An error means that nobody can tell now.
+// Finish waits for the results after all content has been written. content must return a new reader from the
+// beginning on each call. It is used for filters that run after another, and to retry a failed scan. An error
+// is a temporary failure.
 func (l *Looks) Finish(ctx context.Context, content func() (io.Reader, error)) (*Findings, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -117,7 +116,7 @@ func (l *Looks) Finish(ctx context.Context, content func() (io.Reader, error)) (
 	out := &Findings{By: map[string]Finding{}, Passed: map[string]error{}}
 	decided := l.change(ctx, again, found, out)
 	if decided {
-		cancel() // nobody asks the others any more
+		cancel() // the scanners' results are not needed
 	}
 	scanners.Wait()
 	for i, x := range l.all {
@@ -134,8 +133,8 @@ func (l *Looks) Finish(ctx context.Context, content func() (io.Reader, error)) (
 	return out, nil
 }
 
-// change asks those that may change the message, one after the other, and reports whether one
-// has decided.
+// runModifiers runs the filters that may modify the message in sequence, and reports whether one rejected,
+// deferred or discarded it.
 func (l *Looks) change(ctx context.Context, content func() (io.Reader, error), found []Finding, out *Findings) bool {
 	first := true
 	for i, x := range l.all {
@@ -163,7 +162,7 @@ func (l *Looks) change(ctx context.Context, content func() (io.Reader, error), f
 	return false
 }
 
-// Close gives up what is not finished. New bodies end with it.
+// Close aborts unfinished scans and releases replacement bodies.
 func (l *Looks) Close() error {
 	for _, x := range l.all {
 		x.close()
@@ -171,7 +170,7 @@ func (l *Looks) Close() error {
 	return nil
 }
 
-// begin has the filter start with a message.
+// begin starts a new scan of m, closing any previous one.
 func (x *look) begin(ctx context.Context, m *Mail) {
 	x.close()
 	m = m.without(x.others)
@@ -179,7 +178,8 @@ func (x *look) begin(ctx context.Context, m *Mail) {
 	x.at, x.err = x.Begin(ctx, m)
 }
 
-// spare has a filter that discards a message take it from those alone who want the filter.
+// limitDiscard turns a discard into the removal of the filter's own recipients, if the message also has
+// others.
 func (x *look) spare(f *Finding) {
 	if f.Decision.Do != policy.Discard || len(x.others) == 0 {
 		return
@@ -190,7 +190,8 @@ func (x *look) spare(f *Finding) {
 	}
 }
 
-// write shows it a piece, behind which the content has a size.
+// write passes p to the scan. size is the content size including p. If that exceeds the filter's limit, the
+// scan is closed.
 func (x *look) write(size int64, p []byte) {
 	if x.err != nil || x.long {
 		return
@@ -202,8 +203,8 @@ func (x *look) write(size int64, p []byte) {
 	_, x.err = x.at.Write(p)
 }
 
-// finish ends what was begun, if it was. A filter that has failed meanwhile gets the
-// message once more, perhaps by another server.
+// finish completes the scan, first starting it if the content was only buffered. After a retryable failure it
+// scans the message once more, possibly on another server.
 func (x *look) finish(ctx context.Context, l *Looks, content func() (io.Reader, error)) (f Finding) {
 	if x.long = x.long || x.Most > 0 && l.size > x.Most; x.long {
 		return f
@@ -221,14 +222,14 @@ func (x *look) finish(ctx context.Context, l *Looks, content func() (io.Reader, 
 	return x.whole(ctx, l, l.sized(), content)
 }
 
-// sized is what a filter is told that begins when the content is here.
+// mailWithSize returns the Mail with Size set, for a scan that begins after the content is complete.
 func (l *Looks) sized() *Mail {
 	m := *l.mail
 	m.Size = l.size
 	return &m
 }
 
-// whole shows it a message that is here.
+// scanWhole runs a complete new scan, reading the message from content.
 func (x *look) whole(ctx context.Context, l *Looks, m *Mail, content func() (io.Reader, error)) (f Finding) {
 	r, err := content()
 	if err != nil {
@@ -246,17 +247,18 @@ func (x *look) whole(ctx context.Context, l *Looks, m *Mail, content func() (io.
 	return f
 }
 
+// close closes the current scan, if there is one.
 func (x *look) close() {
 	if x.at != nil {
-		_ = x.at.Close() // its finding is not wanted
+		_ = x.at.Close() // its result is not needed
 		x.at = nil
 	}
 }
 
-// errEnough: the filter does not want the rest.
+// errScanEnded stops the copy when the scan has failed or the message is too large.
 var errEnough = errors.New("the filter has finished and needs no more of the message content")
 
-// counted writes to a look until that has failed.
+// scanWriter writes to an activeFilter until it fails or its size limit is exceeded.
 type counted struct {
 	to   *look
 	size int64
@@ -271,8 +273,8 @@ func (c *counted) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// final reports whether a filter would fail again: it has used up its time, has no server, or
-// does not take such messages.
+// isFinal reports whether a retry would be pointless: the filter timed out, has no available server, or
+// refuses such messages.
 func final(err error) bool {
 	for _, why := range []error{ErrAway, ErrRefused, os.ErrDeadlineExceeded, context.DeadlineExceeded} {
 		if errors.Is(err, why) {

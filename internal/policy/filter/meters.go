@@ -10,15 +10,14 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// Meters count what filters say of mail, and tell which of their servers are away. They outlive
-// the chains that they watch.
+// Meters holds the metrics for filter results and server availability. It outlives the chains that it watches.
 type Meters struct {
 	answers metric.Int64Counter
 	took    metric.Float64Histogram
 	now     atomic.Pointer[Chain]
 }
 
-// The outcomes beside verdicts.
+// Outcomes other than verdicts.
 const (
 	saidNothing = "none"
 	failed      = "error"
@@ -26,10 +25,10 @@ const (
 	noRecipient = "recipient_refused"
 )
 
-// outcomes are all that are counted.
+// outcomes lists all values of the outcome label.
 var outcomes = []string{saidNothing, "reject", "defer", "discard", "hold", noRecipient, notShown, failed}
 
-// NewMeters makes the instruments.
+// NewMeters creates the filter metrics.
 func NewMeters(m metric.Meter) (*Meters, error) {
 	x := &Meters{}
 	var errs [3]error
@@ -43,7 +42,7 @@ func NewMeters(m metric.Meter) (*Meters, error) {
 	return x, errors.Join(errs[:]...)
 }
 
-// Watch has a chain counted that is to take the place of the one before, and serves nobody yet.
+// Watch attaches the metrics to c, which replaces the previous chain. c must not be in use yet.
 func (x *Meters) Watch(c Chain) {
 	for i := range c {
 		m := &meter{of: x, outcomes: map[string]metric.MeasurementOption{}}
@@ -51,13 +50,14 @@ func (x *Meters) Watch(c Chain) {
 		m.name = metric.WithAttributeSet(attribute.NewSet(name))
 		for _, o := range outcomes {
 			m.outcomes[o] = metric.WithAttributeSet(attribute.NewSet(name, attribute.String("outcome", o)))
-			x.answers.Add(context.Background(), 0, m.outcomes[o]) // an alarm on the increase sees the first
+			x.answers.Add(context.Background(), 0, m.outcomes[o]) // start at 0, so that an alert on increases sees the first event
 		}
 		c[i].meter = m
 	}
 	x.now.Store(&c)
 }
 
+// observeAvailability reports to the gauge whether each server of the current chain is down.
 func (x *Meters) observe(_ context.Context, to metric.Int64Observer) error {
 	c := x.now.Load()
 	if c == nil {
@@ -79,24 +79,25 @@ func (x *Meters) observe(_ context.Context, to metric.Int64Observer) error {
 	return nil
 }
 
-// meter counts what one filter says. Nil counts nothing.
+// meter records the metrics of one filter. A nil meter counts nothing.
 type meter struct {
 	of       *Meters
 	name     metric.MeasurementOption
 	outcomes map[string]metric.MeasurementOption
 }
 
+// count increments the counter for an outcome.
 func (m *meter) count(outcome string) {
 	if m != nil {
 		m.of.answers.Add(context.Background(), 1, m.outcomes[outcome])
 	}
 }
 
-// countResult counts what a filter said of a whole message, after a wait that began then.
+// countResult records the outcome of a scan and the time since began.
 func (x *look) countResult(began time.Time, f *Finding) {
 	switch {
 	case x.meter == nil || errors.Is(x.err, context.Canceled):
-		return // nobody waits for it any more
+		return // metrics are disabled, or the result is not needed
 	case x.err != nil:
 		x.meter.count(failed)
 	case x.long:

@@ -15,68 +15,68 @@ import (
 )
 
 const (
-	// usualTime is how long a filter may take for a message where nothing is said.
+	// defaultTimeout is the default time limit of a filter per message.
 	usualTime = 30 * time.Second
-	// connecting is how long a server has to take a connection before the next is asked.
+	// connectTimeout is how long a connection attempt may take before the next server is tried.
 	connecting = 3 * time.Second
-	// mostFailures is how many looks in a row may fail before a server counts as dead that
-	// takes connections: one message may take too long by its own fault.
+	// maxFailures is the number of consecutive failed scans after which a server that accepts connections is
+	// considered down. A single failure may be caused by the message.
 	mostFailures = 5
-	// avoided is how long a server that has failed is asked last.
+	// avoidPeriod is how long a server is tried last after a failure.
 	avoided = 10 * time.Second
-	// A dead server is asked whether it is back after rests between shortestRest and
-	// longestRest, as long as mail has wanted it within the last wanted.
+	// A server that is down is probed at intervals from minBackoff to maxBackoff, as long as mail has needed
+	// it within demandWindow.
 	shortestRest = 250 * time.Millisecond
 	longestRest  = 30 * time.Second
 	wanted       = 5 * time.Minute
 )
 
-// ServersOptions say where a filter's program answers.
+// ServersOptions configures the servers of a filter.
 type ServersOptions struct {
-	// Name is the filter's, for the log.
+	// Name is the filter's name, for the log.
 	Name string
-	// Addresses are host:port or the path of a socket. The first that is well is asked.
+	// Addresses lists host:port pairs or socket paths. The first healthy server is used.
 	Addresses []string
-	// Timeout is what all waiting for a message may take together; 0 means 30 s.
+	// Timeout limits the total wait per message. 0 means 30 s.
 	Timeout time.Duration
-	// TLS is nil for connections without; the server's name comes from its address.
+	// TLS is nil for plaintext connections. The server name is taken from the address.
 	TLS *tls.Config
-	// Dial connects to an address; nil: a net.Dialer does.
+	// Dial connects to an address. The default is a net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Ping asks a server whether it is well. It is called in the background.
+	// Ping checks a server's health. It is called in the background.
 	Ping func(*Conn) error
-	// Log gets what becomes of servers.
+	// Log receives changes of server availability.
 	Log *slog.Logger
 }
 
-// Servers are where a filter's program answers. A dead one costs the messages that find it
-// so their time, and no other: it is asked in the background whether it is back, as long as
-// there is mail for it. Many sessions use them at once.
+// Servers provides failover among a filter's servers. It is safe for concurrent use. A server that is down
+// delays only the messages that discover the failure. It is then probed in the background while there is mail
+// for it.
 type Servers struct {
 	o   ServersOptions
 	all []*server
 }
 
-// server is what is known of one.
+// server holds the health state of one address.
 type server struct {
 	of      *Servers
 	address string
 
 	mu sync.Mutex
-	// failed are the looks in a row that have, the last at a time. Nobody asks one that is
-	// dead.
+	// failed counts consecutive failures, and last is the time of the latest. No mail is sent to a dead
+	// server.
 	failed int
 	last   time.Time
 	dead   bool
-	// relapses count how often it has died since a look went well. After the second it gets
-	// one message at a time, and trying says that it has one.
+	// relapses counts how often the server was marked dead since its last success. From the second time it
+	// gets one message at a time, and trying reports that it has one.
 	relapses int
 	trying   bool
-	// wanted is when mail has last asked for it.
+	// wanted is when mail last needed the server.
 	wanted time.Time
 }
 
-// NewServers makes them. Nobody is asked yet.
+// NewServers returns the Servers for o, without connecting to any.
 func NewServers(o ServersOptions) *Servers {
 	o.Timeout = cmp.Or(o.Timeout, usualTime)
 	if o.Dial == nil {
@@ -89,8 +89,8 @@ func NewServers(o ServersOptions) *Servers {
 	return s
 }
 
-// Dial connects to the first server that is well. The connection ends with ctx. An error
-// wraps ErrAway.
+// Dial connects to the first healthy server. The connection is closed when ctx ends. If no server is
+// available, the error wraps ErrAway.
 func (s *Servers) Dial(ctx context.Context) (*Conn, error) {
 	var why []string
 	for _, failed := range []bool{false, true} {
@@ -116,7 +116,7 @@ func (s *Servers) Dial(ctx context.Context) (*Conn, error) {
 	return nil, fmt.Errorf("%w: %s", ErrAway, strings.Join(why, "; "))
 }
 
-// Away tells of each server, by its address, whether it is out of service.
+// Away yields each server's address and whether it is down.
 func (s *Servers) Away() iter.Seq2[string, bool] {
 	return func(yield func(string, bool) bool) {
 		for _, x := range s.all {
@@ -130,7 +130,8 @@ func (s *Servers) Away() iter.Seq2[string, bool] {
 	}
 }
 
-// take reports whether a message may use the server, which has failed lately or not.
+// tryAcquire reports whether a message may use the server. failed selects servers that have failed recently,
+// as opposed to those that have not.
 func (x *server) take(failed bool) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -142,7 +143,7 @@ func (x *server) take(failed bool) bool {
 	return true
 }
 
-// dial connects.
+// dial connects to the server, with a TLS handshake if configured.
 func (x *server) dial(ctx context.Context) (*Conn, error) {
 	within, cancel := context.WithTimeout(ctx, min(connecting, x.of.o.Timeout))
 	defer cancel()
@@ -169,22 +170,22 @@ func (x *server) dial(ctx context.Context) (*Conn, error) {
 	return c, nil
 }
 
-// release notes that a look was given up: nothing is known of the server.
+// release records that a scan was abandoned without showing whether the server is healthy.
 func (x *server) release() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.trying = false
 }
 
-// well notes that a look went well.
+// recordSuccess resets the server's failure counts.
 func (x *server) well() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.failed, x.relapses, x.trying = 0, 0, false
 }
 
-// lost notes that a look has failed by the server's fault. One that takes no connection is
-// dead.
+// recordFailure counts a failure. If the server is unreachable (away) or has failed too often, it is marked
+// dead and probed in the background.
 func (x *server) lost(why error, away bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -198,10 +199,10 @@ func (x *server) lost(why error, away bool) {
 	go x.revive(x.relapses)
 }
 
-// revive asks whether the server is back, until it is, or no mail wants it any more: the
-// next message tries it then.
+// probeUntilRecovered pings a dead server with backoff until it responds or no mail needs it anymore. In both
+// cases the next message may try it.
 func (x *server) revive(relapses int) {
-	rest := time.Duration(0) // it may have been a single message's fault
+	rest := time.Duration(0) // a single message may have caused the failure
 	if relapses > 1 {
 		rest = min(shortestRest<<min(relapses, 10), longestRest)
 	}
@@ -224,7 +225,7 @@ func (x *server) revive(relapses int) {
 	}
 }
 
-// ping asks the server whether it is well.
+// ping checks the server's health on a new connection.
 func (x *server) ping() error {
 	ctx, cancel := context.WithTimeout(context.Background(), min(2*connecting, x.of.o.Timeout))
 	defer cancel()
@@ -240,10 +241,10 @@ func (x *server) ping() error {
 }
 
 var (
-	// ErrAway is wrapped by the error of a filter none of whose servers is there.
+	// ErrAway is wrapped when none of a filter's servers is available.
 	ErrAway = errors.New("none of the filter's servers is available")
-	// ErrRefused is wrapped where a server does not take a message, as none like it will.
+	// ErrRefused is wrapped when a server cannot scan a message and a retry would not help.
 	ErrRefused = errors.New("cannot scan the message")
-	// errNonsense is wrapped where a server says what its protocol does not know.
+	// errProtocol is wrapped when a server's response violates its protocol.
 	errNonsense = errors.New("invalid response")
 )

@@ -6,16 +6,15 @@ import (
 	"sync"
 )
 
-// Visit is what filters keep of a client's connection: milters know connections, and have
-// one of their own for each. The zero Visit is ready. Whoever has made it closes it when the
-// client is gone.
+// Visit holds the filters' state for one client connection, such as the connection to each milter. The zero
+// Visit is ready to use. Its creator must close it when the client disconnects.
 type Visit struct {
 	mu   sync.Mutex
 	kept map[any]io.Closer
 	over bool
 }
 
-// Take hands out what was kept under a key, which is the filter; nil where there is nothing.
+// Take removes and returns the value stored under key, which is the filter. It returns nil if there is none.
 func (v *Visit) Take(key any) io.Closer {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -24,8 +23,8 @@ func (v *Visit) Take(key any) io.Closer {
 	return c
 }
 
-// Keep keeps something for the client's next message, in the place of what was kept. It is
-// closed at once where the client has gone.
+// Keep stores c for the client's next command and closes the value that it replaces. If the Visit is closed, c
+// is closed at once.
 func (v *Visit) Keep(key any, c io.Closer) {
 	v.mu.Lock()
 	old := v.kept[key]
@@ -39,11 +38,11 @@ func (v *Visit) Keep(key any, c io.Closer) {
 	}
 	v.mu.Unlock()
 	if old != nil {
-		_ = old.Close() // nobody waits for it
+		_ = old.Close() // there is no caller to report to
 	}
 }
 
-// Close closes all that is kept. It may be called again.
+// Close closes all stored values. It may be called more than once.
 func (v *Visit) Close() error {
 	v.mu.Lock()
 	kept := v.kept

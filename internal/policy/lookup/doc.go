@@ -1,9 +1,8 @@
-// Package lookup asks directories outside about keys: databases by SQL, servers
-// by LDAP. A Table is one question that the configuration names.
+// Package lookup queries external directories, such as SQL databases and LDAP servers, with caching and
+// backoff. A Table is one configured query, and is safe for concurrent use.
 //
-// An answer is one of three: texts, none, or an error, which says that nobody can
-// tell now. An error is never taken for none: mail waits, and nothing bounces
-// because a server is away. Answers are kept for a while, a key is asked about
-// once at a time, and a server that fails is left alone for moments that grow, so
-// that what hangs on it waits at once and not for a time-out each.
+// A lookup returns values, no values or an error. An error is a temporary failure and is never treated as "not
+// found", so mail is deferred and never bounces because a server is down. Results are cached, and concurrent
+// lookups of one key share a query. After repeated failures a table backs off exponentially, so that lookups
+// fail at once and do not each wait for a timeout.
 package lookup

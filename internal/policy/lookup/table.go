@@ -14,64 +14,62 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// Source is a directory; called from many goroutines.
+// Source is an external directory. It must be safe for concurrent use.
 type Source interface {
-	// Lookup finds what is said of a key; none: nothing is. An error that the
-	// directory itself has answered is Refused.
+	// Lookup returns the values for key, or none if it is not found. An error response from a working
+	// directory must be wrapped with Refused.
 	Lookup(ctx context.Context, key string) ([]string, error)
 	Close() error
 }
 
-// errRefused marks what a directory answered.
+// errRefused marks an error response from a working directory.
 var errRefused = errors.New("refused")
 
-// Refused marks an error as the answer of a directory that works: the others'
-// questions are asked all the same.
+// Refused marks err as the response of a working directory, so that it does not cause a backoff for other
+// keys.
 func Refused(err error) error { return fmt.Errorf("%w: %w", errRefused, err) }
 
-// IsRefused reports whether an error is the answer of a directory that works.
+// IsRefused reports whether err was wrapped by Refused.
 func IsRefused(err error) bool { return errors.Is(err, errRefused) }
 
-// Options are the settings of a Table; each zero means the default.
+// Options configures a Table. Zero values select the defaults.
 type Options struct {
 	Name   string
 	Source Source
-	// Timeout is for one question; 5 s.
+	// Timeout limits one query. The default is 5 s.
 	Timeout time.Duration
-	// Keep is how long an answer is kept, KeepMissing that nothing is said of a
-	// key; a minute, and a second: who has been added must not be unknown for long.
-	// Negative: not at all.
+	// Keep is the cache TTL of a result, by default a minute. KeepMissing is the TTL of "not found", by
+	// default a second, so that new users are found promptly. A negative value disables caching.
 	Keep, KeepMissing time.Duration
-	// Now is the wall clock; time.Now.
+	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
-	// Questions counts the questions, by lookup and result; nil: nobody does.
+	// Questions, if not nil, counts queries by lookup name and result.
 	Questions metric.Int64Counter
 }
 
 const (
-	// mostKept is how many answers are kept, with mostValues in all: one may have
-	// the members of a large list.
+	// maxCachedKeys and maxCachedValues limit the cache. One result may hold all members of a large list.
 	mostKept   = 20_000
 	mostValues = 1_000_000
-	// mostFailures in a row have a directory left alone, for firstRest at first,
-	// then twice as long each time, up to lastRest.
+	// After maxFailures consecutive failures, a table backs off for minBackoff, doubling with each further
+	// failure up to maxBackoff.
 	mostFailures = 5
 	firstRest    = time.Second
 	lastRest     = 30 * time.Second
-	// longestKey is the longest key that is asked about, in bytes.
+	// maxKeyBytes is the length of the longest key that is looked up.
 	longestKey = 1024
 )
 
-// Table is a question to a directory; safe for concurrent use.
+// Table is a cached query to a directory, safe for concurrent use.
 type Table struct {
 	o      Options
 	flight singleflight.Group
 
 	mu   sync.Mutex
 	kept map[string]answer
-	// values are those of all answers that are kept.
+	// values is the total number of values in the cache.
 	values int
-	// failures in a row, after which nobody asks before until; why is the last.
+	// failures counts consecutive failures, until is the end of the backoff, and lastErr is the latest error.
 	failures int
 	until    time.Time
 	why      error
@@ -82,7 +80,7 @@ type answer struct {
 	until  time.Time
 }
 
-// New makes a table.
+// New returns a Table with an empty cache.
 func New(o Options) *Table {
 	set := func(d *time.Duration, value time.Duration) {
 		if *d == 0 {
@@ -98,11 +96,11 @@ func New(o Options) *Table {
 	return &Table{o: o, kept: map[string]answer{}}
 }
 
-// Close ends the connections; what is asked at this moment fails.
+// Close closes the source's connections. Queries in progress may fail.
 func (t *Table) Close() error { return t.o.Source.Close() }
 
-// Find asks about keys in turn and returns what is said of the first of which
-// something is; none where nothing is said of any. It ends with ctx.
+// Find tries the keys in order, and returns the values of the first one found, and that key. It returns no
+// values if none is found, and stops at the first error or when ctx ends.
 func (t *Table) Find(ctx context.Context, keys ...string) (values []string, key string, err error) {
 	asked := map[string]bool{}
 	for _, key := range keys {
@@ -120,7 +118,8 @@ func (t *Table) Find(ctx context.Context, keys ...string) (values []string, key 
 	return nil, "", nil
 }
 
-// one asks about a key. One that no directory can hold is in none.
+// lookupKey returns the values for one key, from the cache or from a shared query. A key that no directory
+// could store is not found.
 func (t *Table) one(ctx context.Context, key string) ([]string, error) {
 	if key == "" || len(key) > longestKey || !utf8.ValidString(key) || strings.ContainsRune(key, 0) {
 		return nil, nil
@@ -133,7 +132,7 @@ func (t *Table) one(ctx context.Context, key string) ([]string, error) {
 		return a.values, nil
 	}
 	asking := t.flight.DoChan(key, func() (any, error) {
-		// Others may wait for it, who have not given up.
+		// Other callers may still be waiting for this query after ctx has ended.
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.o.Timeout)
 		defer cancel()
 		return t.query(bounded, key)
@@ -147,7 +146,7 @@ func (t *Table) one(ctx context.Context, key string) ([]string, error) {
 	}
 }
 
-// query asks the directory, unless it is left alone.
+// query queries the source and caches the result, unless the table is backing off.
 func (t *Table) query(ctx context.Context, key string) ([]string, error) {
 	if err := t.resting(); err != nil {
 		t.count(ctx, "resting")
@@ -177,8 +176,8 @@ func (t *Table) query(ctx context.Context, key string) ([]string, error) {
 	return values, nil
 }
 
-// resting says why the directory is left alone; nil: it is not. One question
-// after each rest finds out whether it is back.
+// checkBackoff returns an error while the table is backing off. After each backoff period, it lets one query
+// through as a probe.
 func (t *Table) resting() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -189,10 +188,12 @@ func (t *Table) resting() error {
 	case now.Before(t.until):
 		return fmt.Errorf("backing off after %d consecutive failures; last error: %w", t.failures, t.why)
 	}
-	t.until = now.Add(t.o.Timeout) // that one is the question
+	t.until = now.Add(t.o.Timeout) // this query is the probe
 	return nil
 }
 
+// recordFailureLocked counts a failure, and starts or extends the backoff. It ignores errors marked by
+// Refused.
 func (t *Table) failedLocked(err error) {
 	if IsRefused(err) {
 		return
@@ -208,6 +209,7 @@ func (t *Table) failedLocked(err error) {
 	}
 }
 
+// cacheLocked caches a result. If the cache is full, it evicts expired entries and then arbitrary ones.
 func (t *Table) keepLocked(key string, a answer) {
 	now := t.o.Now()
 	if !a.until.After(now) {
@@ -221,7 +223,7 @@ func (t *Table) keepLocked(key string, a answer) {
 				t.dropLocked(old)
 			}
 		}
-		for old := range t.kept { // any: their order is random
+		for old := range t.kept { // map order is random
 			if !full() {
 				break
 			}
@@ -232,19 +234,21 @@ func (t *Table) keepLocked(key string, a answer) {
 	t.values += len(a.values)
 }
 
+// evictLocked removes key from the cache.
 func (t *Table) dropLocked(key string) {
 	t.values -= len(t.kept[key].values)
 	delete(t.kept, key)
 }
 
+// count increments the query counter for a result.
 func (t *Table) count(ctx context.Context, result string) {
 	if t.o.Questions != nil {
 		t.o.Questions.Add(ctx, 1, metric.WithAttributes(attribute.String("lookup", t.o.Name), attribute.String("result", result)))
 	}
 }
 
-// Part is a key, or the part of an address that a question asks for: key, local
-// or domain. A key without the part is in no directory: false.
+// Part returns the named part of a key: "key", "local" or "domain". It returns false if the key has no such
+// part, in which case no directory contains it.
 func Part(key, name string) (string, bool) {
 	at := strings.LastIndexByte(key, '@')
 	switch {

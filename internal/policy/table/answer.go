@@ -7,57 +7,56 @@ import (
 	"strings"
 )
 
-// Question is what a table is asked.
+// Question is a table query.
 type Question struct {
 	// Key is an address, a domain, an IP address or any other text. The null
 	// reverse-path is "" or "<>".
 	Key string
-	// Whole: all that the key stands for is tried, nearest first, and not the key alone.
+	// Whole also tries the key's fallback keys, most specific first.
 	Whole bool
-	// Explain has the answer say where it stands.
+	// Explain adds the location of the matching entry to the answer.
 	Explain bool
-	// Mark, if not nil, is put around what comes from the key into the text of a
-	// pattern: to who reads the text, characters in it may mean something.
+	// Mark, if not nil, is applied to the parts of the key that a pattern substitutes into its result, because
+	// they may contain special characters.
 	Mark func(string) string
 }
 
-// Answer is what a table says of a key.
+// Answer is the result of a successful lookup.
 type Answer struct {
 	Text string
-	// Key is the entry that has answered, File and Line are where it stands, from 1;
-	// with Question.Explain alone.
+	// Key, File and Line (from 1) identify the matching entry. They are set only with Question.Explain.
 	Key  string
 	File string
 	Line int
 }
 
-// Table is one that answers; safe for concurrent use.
+// Table is a lookup table, safe for concurrent use.
 type Table interface {
-	// Lookup returns what is said; false where nothing is. An error says that nobody can
-	// tell now, and is never to be taken for that.
+	// Lookup returns the entry for a key, if there is one. An error is a temporary failure, and must never be
+	// treated as "not found".
 	Lookup(q Question) (a Answer, found bool, err error)
-	// Look reads again what has changed, and is called about twice a second by one
-	// goroutine. The error is a Fault or Faults, told once each: the table stays as
-	// it was.
+	// Look polls for changes and reloads the table. One goroutine calls it about twice a second. The error is
+	// a Fault or Faults, and leaves the table unchanged. A loaded file reports each error once.
 	Look() error
-	// Fresh reports whether the table is what its files say: one that is not has to be
-	// opened anew to be taken as they are.
+	// Fresh reports whether the loaded table matches its files. If not, reopening it picks up their current
+	// state.
 	Fresh() bool
-	// Waits reports whether an answer may have to wait for a disk.
+	// Waits reports whether a lookup may block on disk I/O.
 	Waits() bool
 }
 
-// Fault is something wrong in a file.
+// Fault is an error in a table file.
 type Fault struct {
 	File string
-	// Line counts from 1; 0 where the whole file is meant.
+	// Line counts from 1. It is 0 for an error about the whole file.
 	Line int
 	What string
-	// Refuses: the line seems to refuse or exclude somebody, who gets in without it.
+	// Refuses reports that the invalid line appears to reject or exclude mail, which may be accepted without
+	// it.
 	Refuses bool
 }
 
-// Error is file:line: what.
+// Error formats the fault as "file:line: message".
 func (f Fault) Error() string {
 	if f.Line == 0 {
 		return f.File + ": " + f.What
@@ -65,11 +64,11 @@ func (f Fault) Error() string {
 	return fmt.Sprintf("%s:%d: %s", f.File, f.Line, f.What)
 }
 
-// Faults are what is wrong in files, in the order of their lines. Of many the first are
-// told, and how many there are.
+// Faults lists errors in table files, in line order. A long list is truncated and ends with the number of
+// omitted errors.
 type Faults []Fault
 
-// Error has a line for each.
+// Error returns one line per fault.
 func (fs Faults) Error() string {
 	lines := make([]string, len(fs))
 	for i, f := range fs {
@@ -78,17 +77,18 @@ func (fs Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// mostFaults is how many are told one by one.
+// maxFaults is the number of errors per file that are reported individually.
 const mostFaults = 20
 
-// faults collects those of one file.
+// faults collects the errors of one file.
 type faults struct {
 	list Faults
 	more int
-	// refuses: one of those that are not in the list refuses somebody.
+	// refuses reports that one of the omitted lines appears to reject mail.
 	refuses bool
 }
 
+// add records an error on a line, or only counts it if the list is full.
 func (f *faults) add(line int, format string, args ...any) {
 	if len(f.list) == mostFaults {
 		f.more++
@@ -97,10 +97,10 @@ func (f *faults) add(line int, format string, args ...any) {
 	f.list = append(f.list, Fault{Line: line, What: fmt.Sprintf(format, args...)})
 }
 
-// refusing finds lines that refuse or exclude somebody, also where they cannot be read.
+// refusing matches lines that appear to reject or exclude mail, even if they are invalid.
 var refusing = regexp.MustCompile(`(?i)^\s*(?:!|if\s)|[\s:](?:error:|(?:reject|defer\w*|discard|hold|[45]\d\d)(?:\s|$))`)
 
-// skip notes a line that cannot be read.
+// addSkipped records an invalid line, and whether it appears to reject mail.
 func (f *faults) skip(line int, text []byte, err error) {
 	refuses := refusing.Match(text[:min(len(text), 1000)])
 	if len(f.list) == mostFaults {
@@ -111,10 +111,10 @@ func (f *faults) skip(line int, text []byte, err error) {
 	f.list = append(f.list, Fault{Line: line, What: err.Error(), Refuses: refuses})
 }
 
-// count is how many there are.
+// count returns the number of errors, including omitted ones.
 func (f *faults) count() int { return len(f.list) + f.more }
 
-// in are the faults, of a file.
+// forFile returns the errors sorted by line, with File set to path.
 func (f *faults) in(path string) Faults {
 	all := slices.Clone(f.list)
 	slices.SortStableFunc(all, func(a, b Fault) int { return a.Line - b.Line })

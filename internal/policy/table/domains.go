@@ -14,48 +14,48 @@ import (
 	"time"
 )
 
-// Domain stands in the path of a file for the domain of the key.
+// Domain is the placeholder in a file path for the domain of the key.
 const Domain = "${domain}"
 
 const (
-	// mostFiles is how many files of a Domains are kept in memory, mostText how large
-	// they are together.
+	// maxCachedFiles and maxCachedBytes limit the number and total size of the files that a Domains keeps in
+	// memory.
 	mostFiles = 1000
 	mostText  = 256 << 20
-	// mostFaulty is how many files are told of at once.
+	// maxBrokenFiles limits how many files with errors are tracked and reported.
 	mostFaulty = 100
 )
 
-// Domains is a table with a file for each domain, in which the local-part is a key, too.
+// Domains is a table with one file per domain, in which a bare local-part is also a key.
 type Domains struct {
 	path string
 	o    Options
 
 	mu    sync.Mutex
 	known map[string]*used
-	// broken are files that cannot be read: what is asked of them waits.
+	// broken holds the files that cannot be loaded. Lookups in them fail temporarily.
 	broken map[string]broken
-	// lost: all files are gone at once, as where a volume is away.
+	// lost reports that all files have disappeared at once, as when a volume is unmounted.
 	lost bool
 }
 
-// used is a file, and when it was asked for the last time.
+// cachedFile is a loaded file and the time of its last lookup.
 type used struct {
 	*File
 	at time.Time
 }
 
-// broken is a file as it was when it could not be read, and why.
+// brokenFile holds the stamp and the errors of a file that could not be loaded.
 type broken struct {
 	stamp  stamp
 	faults Faults
 }
 
-// name is what a domain must be to stand in a path.
+// domainName matches the domains that may be substituted into a path.
 var name = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_.-]{0,251}[a-z0-9_])?$`)
 
-// OpenDomains opens a table whose path has Domain in it, and reads those files over that
-// are there. One that cannot be read is in nobody's way but its domain's. The error is Faults.
+// OpenDomains opens a table whose path contains Domain, and loads the existing files. An invalid file affects
+// only its own domain. The error is a Faults.
 func OpenDomains(path string, o Options) (*Domains, error) {
 	o.Locals = true
 	d := &Domains{path: path, o: o, known: map[string]*used{}, broken: map[string]broken{}}
@@ -68,7 +68,7 @@ func OpenDomains(path string, o Options) (*Domains, error) {
 	return d, nil
 }
 
-// open reads a file that is not known.
+// open loads a file and caches it, or records it as broken.
 func (d *Domains) open(path string) (*File, error) {
 	f, err := Open(path, d.o)
 	d.mu.Lock()
@@ -80,14 +80,14 @@ func (d *Domains) open(path string) (*File, error) {
 		}
 		return nil, err
 	}
-	if u := d.known[path]; u != nil { // somebody else was faster
+	if u := d.known[path]; u != nil { // another goroutine loaded it first
 		return u.File, nil
 	}
 	d.keepLocked(path, f)
 	return f, nil
 }
 
-// Skipped are the lines that cannot be read, and the files of which nothing can.
+// Skipped returns the errors of unloadable files and of invalid lines.
 func (d *Domains) Skipped() (all Faults) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -102,7 +102,7 @@ func (d *Domains) Skipped() (all Faults) {
 	return all
 }
 
-// mend reads those files again that could not be read, and have changed.
+// retryBroken reloads the broken files that have changed.
 func (d *Domains) mend() {
 	d.mu.Lock()
 	files := maps.Clone(d.broken)
@@ -114,7 +114,7 @@ func (d *Domains) mend() {
 	}
 }
 
-// FaultsOf are those of an error of this package.
+// FaultsOf converts an error from this package to Faults. It returns nil for nil.
 func FaultsOf(err error) Faults {
 	var many Faults
 	var one Fault
@@ -129,10 +129,10 @@ func FaultsOf(err error) Faults {
 	return Faults{{What: err.Error()}}
 }
 
-// files are those that are there, as many as are kept.
+// listFiles returns the paths of up to maxCachedFiles existing per-domain files.
 func (d *Domains) files() []string {
 	escaped := regexp.MustCompile(`[*?\[\\]`).ReplaceAllString(d.path, `\$0`)
-	found, _ := filepath.Glob(strings.ReplaceAll(escaped, Domain, "*")) // of a pattern that is right
+	found, _ := filepath.Glob(strings.ReplaceAll(escaped, Domain, "*")) // the pattern is always valid
 	before, after, _ := strings.Cut(d.path, Domain)
 	found = slices.DeleteFunc(found, func(path string) bool {
 		middle := strings.TrimSuffix(strings.TrimPrefix(path, before), after)
@@ -141,7 +141,7 @@ func (d *Domains) files() []string {
 	return found[:min(len(found), mostFiles)]
 }
 
-// of is the file of a domain; "" where it is no name.
+// pathFor returns the file path for a domain, or "" if the domain is not a valid name.
 func (d *Domains) of(domain string) string {
 	if !name.MatchString(domain) || strings.Contains(domain, "..") {
 		return ""
@@ -163,7 +163,8 @@ func (d *Domains) Lookup(q Question) (Answer, bool, error) {
 	return f.Lookup(q)
 }
 
-// file is that of a path; nil where there is none.
+// loadFile returns the cached file for path, loading it if necessary. It returns nil if the file does not
+// exist.
 func (d *Domains) file(path string) (*File, error) {
 	d.mu.Lock()
 	if u := d.known[path]; u != nil {
@@ -182,7 +183,7 @@ func (d *Domains) file(path string) (*File, error) {
 	return d.open(path)
 }
 
-// keepLocked keeps a file, and forgets those that were asked for the longest ago.
+// cacheLocked caches a file, and evicts the least recently used ones if a limit is exceeded.
 func (d *Domains) keepLocked(path string, f *File) {
 	d.known[path] = &used{f, time.Now()}
 	size := int64(0)
@@ -208,12 +209,13 @@ func (d *Domains) keepLocked(path string, f *File) {
 	}
 }
 
+// errLost returns the error for the disappearance of all per-domain files.
 func errLost(path string) error {
 	return Fault{File: path, What: "all per-domain files have disappeared; the entries already loaded remain in use"}
 }
 
-// Look implements Table. A file that is gone is forgotten, for the domain has no entries
-// then; but not if all are.
+// Look implements Table. A deleted file is evicted, which leaves its domain without entries, unless all files
+// have disappeared.
 func (d *Domains) Look() error {
 	d.mend()
 	d.mu.Lock()
@@ -236,7 +238,7 @@ func (d *Domains) Look() error {
 	}
 	var all Faults
 	for path, f := range files {
-		if gone[path] && f.pending.size == -1 { // for the second time
+		if gone[path] && f.pending.size == -1 { // missing in two consecutive polls
 			d.mu.Lock()
 			delete(d.known, path)
 			d.mu.Unlock()
@@ -250,8 +252,8 @@ func (d *Domains) Look() error {
 	return nil
 }
 
-// away notes whether all files are gone, where all that are known are, and whether that
-// was so before.
+// updateLost records whether all files have disappeared, and returns the new and the previous state. known
+// reports that all cached files are missing.
 func (d *Domains) away(known bool) (lost, told bool) {
 	lost = known && len(d.files()) == 0
 	d.mu.Lock()
@@ -272,5 +274,5 @@ func (d *Domains) Fresh() bool {
 	return true
 }
 
-// Waits implements Table: a file may have to be read first.
+// Waits implements Table. A lookup may have to load a file.
 func (d *Domains) Waits() bool { return true }

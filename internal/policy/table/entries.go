@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// kinds are the kinds of keys that a table has: what it has none of is not asked for.
+// kinds is the set of key types in a table. Lookups skip fallback keys of absent types.
 type kinds uint8
 
 const (
@@ -22,6 +22,7 @@ const (
 	star
 )
 
+// kindOf classifies a normalized key.
 func kindOf(key []byte) kinds {
 	at := bytes.LastIndexByte(key, '@')
 	switch {
@@ -39,32 +40,31 @@ func kindOf(key []byte) kinds {
 	return domains
 }
 
-// entries are keys with their texts. They keep the file's text, and where entries begin
-// in it, for files may have millions.
+// entries is a hash table of keys. It stores only the file's text and offsets into it, because files may have
+// millions of entries.
 type entries struct {
 	o    Options
 	text []byte
 	seed maphash.Seed
-	// slots are found by the hash of the key, and those after it.
+	// slots is indexed by the key's hash, with linear probing.
 	slots []slot
 	count int
 	kinds kinds
-	// untagged: there are keys without any tag, which count for the table's too.
+	// untagged reports that there are keys without a tag, which also apply to the table's tag.
 	untagged bool
 }
 
-// slot is an entry: a part of its key's hash, and where it begins, plus one. The zero
-// slot is free.
+// slot holds part of a key's hash and the entry's offset plus one. The zero slot is free.
 type slot struct{ hash, at uint32 }
 
-// free begins a key that has no tag in the file, so that it gives way to one that has.
+// untaggedPrefix is prepended to keys without a tag, so that tagged keys take precedence.
 const free = 0
 
-// parseEntries reads a file of keys.
+// parseEntries indexes a file of keys. It records invalid lines in wrong and ineffective ones in dead.
 func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 	lines := bytes.Count(text, []byte("\n")) + 1
 	e := &entries{o: o, text: text, seed: maphash.MakeSeed(), slots: make([]slot, 1<<bits.Len(uint(lines+lines/2)))}
-	number, counted := 1, 0 // the line of an offset
+	number, counted := 1, 0 // the line number at offset counted
 	lineOf := func(at int) int {
 		number += bytes.Count(text[counted:at], []byte("\n"))
 		counted = at
@@ -123,10 +123,10 @@ var (
 	errMarkup    = errors.New("the line contains HTML, not a table entry")
 )
 
-// markup begins a line of HTML: no key has a < before a name without an @ behind it.
+// markup matches the start of an HTML tag. A key can start with < only if it contains an @.
 var markup = regexp.MustCompile(`^</?[A-Za-z!][^@]*$`)
 
-// unfit tells why a key cannot be one.
+// validateKey returns an error if key is not valid in a table of the given form.
 func unfit(key []byte, form Form) error {
 	switch {
 	case len(bytes.TrimSpace(key)) == 0:
@@ -142,7 +142,8 @@ func unfit(key []byte, form Form) error {
 	return nil
 }
 
-// misplaced says why a key is never asked for in a file of keys.
+// wrongFormHint explains why a pattern or a CIDR network never matches in a key table. It returns "" for other
+// keys.
 func misplaced(key []byte) string {
 	switch i := bytes.IndexByte(key, '/'); {
 	case i == 0 && bytes.IndexByte(key[1:], '/') > 0:
@@ -153,8 +154,8 @@ func misplaced(key []byte) string {
 	return ""
 }
 
-// key is that of an entry as it is asked for, without the table's tag; false for one that
-// has another.
+// indexKey appends the normalized form of an entry's key, without the table's tag, to to. It returns false if
+// the entry does not apply, such as one with another tag.
 func (e *entries) key(to, raw []byte) ([]byte, bool) {
 	if e.o.Form == Nets {
 		p, err := network(string(raw))
@@ -177,13 +178,13 @@ func (e *entries) key(to, raw []byte) ([]byte, bool) {
 	return fold(append(to, free), raw), true
 }
 
-// untaggedCounts reports whether Sendmail asks for a key without a tag where there is
-// none with this one.
+// allowsUntagged reports whether Sendmail falls back to an untagged key for this tag.
 func untaggedCounts(tag string) bool {
 	return strings.EqualFold(tag, "Connect:") || strings.EqualFold(tag, "From:") || strings.EqualFold(tag, "To:")
 }
 
-// insert notes where an entry is. If the key is there already that one stays.
+// insert indexes the entry at the given offset. For a duplicate key, it keeps the first entry and returns its
+// offset.
 func (e *entries) insert(key []byte, at int, room []byte) (first int, twice bool) {
 	hash := maphash.Bytes(e.seed, key)
 	i, first, found := e.probe(key, hash, room)
@@ -200,7 +201,7 @@ func (e *entries) insert(key []byte, at int, room []byte) (first int, twice bool
 	return 0, false
 }
 
-// probe finds the slot of a key, or the free one where it would be.
+// probe returns the slot of key and its entry's offset, or else the free slot where it belongs.
 func (e *entries) probe(key []byte, hash uint64, room []byte) (i uint64, at int, found bool) {
 	mask := uint64(len(e.slots) - 1)
 	for i = hash & mask; e.slots[i].at != 0; i = (i + 1) & mask {
@@ -208,7 +209,7 @@ func (e *entries) probe(key []byte, hash uint64, room []byte) (i uint64, at int,
 			continue
 		}
 		at = int(e.slots[i].at) - 1
-		_, entry, _, _ := next(e.text, at, true) // the key is in the first line
+		_, entry, _, _ := next(e.text, at, true) // the key is on the first line
 		raw, _, _ := cut(bytes.TrimLeft(entry, " \t"), e.o.Tag)
 		if k, _ := e.key(room, raw); bytes.Equal(k, key) {
 			return i, at, true
@@ -217,21 +218,22 @@ func (e *entries) probe(key []byte, hash uint64, room []byte) (i uint64, at int,
 	return i, 0, false
 }
 
+// hasKind reports whether the table has a key of type k.
 func (e *entries) has(k kinds) bool { return e.kinds&k != 0 }
 
 func (e *entries) size() int { return e.count }
 
-// search tries keys one after the other. It is no function, so that a key needs no memory: a
-// policy may ask hundreds of tables for each recipient.
+// search holds the state of a lookup that tries several keys. It is a struct and not a closure, so that keys
+// need no allocation: a policy may query hundreds of tables per recipient.
 type search struct {
 	of *entries
-	// at is where the entry is that was found, and by its key, where explain asks for that.
+	// at is the offset of the matching entry, and by is its key if explain is set.
 	at      int
 	explain bool
 	by      []byte
 }
 
-// try reports whether there is an entry.
+// try reports whether key has an entry, and records its position.
 func (s *search) try(key []byte) (found bool) {
 	var other, free [256]byte
 	e := s.of
@@ -269,7 +271,7 @@ func (e *entries) lookUp(q Question) (a Answer, ok bool) {
 	_, text, _ := cut(bytes.TrimLeft(entry, " \t"), e.o.Tag)
 	a.Text = string(text)
 	if strings.EqualFold(e.o.Tag, "From:") && strings.EqualFold(a.Text, "RELAY") {
-		a.Text = "OK" // anybody can write a sender: Sendmail accepts it, and relays nothing for it
+		a.Text = "OK" // senders can be forged, so Sendmail accepts the mail but does not permit relaying
 	}
 	if q.Explain {
 		a.Key, a.Line = string(s.by), lineAt(e.text, s.at)
@@ -277,13 +279,14 @@ func (e *entries) lookUp(q Question) (a Answer, ok bool) {
 	return a, true
 }
 
-// local asks for the local-part of an address alone.
+// tryLocalPart looks up only the local-part of an address.
 func (e *entries) local(key []byte, ask *search) bool {
 	at := bytes.LastIndexByte(key, '@')
 	return at > 0 && ask.try(key[:at])
 }
 
-// contains reports whether a text is in the list: itself, or its domain below another.
+// contains reports whether the list contains text or a wildcard for a parent of its domain. A domain matches
+// with or without a leading @.
 func (e *entries) contains(text string) bool {
 	var room [256]byte
 	s := search{of: e}
@@ -295,10 +298,10 @@ func (e *entries) contains(text string) bool {
 	return e.above(key[at+1:], &s)
 }
 
-// lineAt is the line of an offset.
+// lineAt returns the line number of an offset, counting from 1.
 func lineAt(text []byte, at int) int { return bytes.Count(text[:at], []byte("\n")) + 1 }
 
-// shown is a key for people.
+// abbreviateKey shortens a key for an error message.
 func shown(key []byte) string {
 	const most = 60
 	if len(key) > most {

@@ -13,40 +13,41 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// largest is the largest file, in bytes: 32 bits say where an entry begins.
+// maxFileBytes limits the file size, because entry offsets have 32 bits.
 const largest = 1 << 30
 
-// File is a table in a file. What it says changes with the file, whole or not at all.
+// File is a table that is loaded from a file and reloaded atomically when the file changes.
 type File struct {
 	path string
 	o    Options
 	now  atomic.Pointer[version]
 
-	// Of who calls Look: pending is a file that has changed, and still may, rounds
-	// is for how many more looks it must not. refused is one that was not taken.
+	// These belong to the goroutine that calls Look. pending is the stamp of a change that must stay stable
+	// for rounds more polls. refused is the stamp of a rejected version.
 	pending, refused stamp
 	rounds           int
 }
 
-// version is a file as it was read.
+// version is one loaded version of a file.
 type version struct {
 	content
 	stamp stamp
-	// ended: its last line had an end.
+	// ended reports that the file is empty or ends in a newline.
 	ended bool
-	// skipped are lines that cannot be read, unread how many there are.
+	// skipped lists invalid lines and dead lists ineffective ones. unread is the total number of invalid
+	// lines.
 	skipped, dead Faults
 	unread        int
 }
 
-// stamp tells a file from what it was before.
+// stamp identifies a version of a file, to detect changes.
 type stamp struct {
 	size  int64
 	at    time.Time
 	inode uint64
 }
 
-// Open reads a file. The error is a Fault or Faults.
+// Open loads a table from a file. Errors in the file are a Fault or Faults.
 func Open(path string, o Options) (*File, error) {
 	f := &File{path: path, o: o}
 	v, err := f.read()
@@ -57,16 +58,16 @@ func Open(path string, o Options) (*File, error) {
 	return f, nil
 }
 
-// Path is where the file is.
+// Path returns the path of the file.
 func (f *File) Path() string { return f.path }
 
-// Dead are the lines that never count, in a table that works without them.
+// Dead returns warnings about lines that have no effect or are not valid UTF-8.
 func (f *File) Dead() Faults { return f.now.Load().dead }
 
-// Skipped are the lines that cannot be read: the table works without them.
+// Skipped returns the invalid lines, which the table ignores.
 func (f *File) Skipped() Faults { return f.now.Load().skipped }
 
-// Size is how many entries there are.
+// Size returns the number of entries.
 func (f *File) Size() int { return f.now.Load().size() }
 
 // Lookup implements Table.
@@ -78,7 +79,7 @@ func (f *File) Lookup(q Question) (Answer, bool, error) {
 	return a, ok, nil
 }
 
-// Waits implements Table: it answers from memory.
+// Waits implements Table. Lookups are served from memory.
 func (f *File) Waits() bool { return false }
 
 // Fresh implements Table.
@@ -87,8 +88,8 @@ func (f *File) Fresh() bool {
 	return err == nil && s == f.now.Load().stamp
 }
 
-// Look implements Table. A file that is written in its place is read when it has not
-// changed for two looks, one that another was renamed to at the next.
+// Look implements Table. A file that is modified in place is reloaded once it has been stable for two more
+// polls, and a file replaced by a rename after one.
 func (f *File) Look() error {
 	now := f.now.Load()
 	s, err := f.stat()
@@ -124,7 +125,8 @@ func (f *File) Look() error {
 	return err
 }
 
-// exchange takes over what the file says, unless that cannot be what is meant.
+// reload loads the file and replaces the current version, unless the new one is empty, mostly invalid or
+// appears truncated.
 func (f *File) exchange(now *version) error {
 	v, err := f.read()
 	switch {
@@ -142,10 +144,10 @@ func (f *File) exchange(now *version) error {
 	return nil
 }
 
-// errChanging: the file was changed while it was read.
+// errChanging reports that the file changed while it was being read.
 var errChanging = errors.New("the file changed while it was being read: try again")
 
-// read reads the file.
+// read reads and parses the file.
 func (f *File) read() (*version, error) {
 	s, err := f.stat()
 	if err != nil {
@@ -166,7 +168,7 @@ func (f *File) read() (*version, error) {
 	if wrong.count() > 0 && c.size() == 0 {
 		return nil, wrong.in(f.path)
 	}
-	for _, x := range textfile.Foreign(text, "#") { // an old code page, perhaps in a text that nobody reads
+	for _, x := range textfile.Foreign(text, "#") { // a legacy encoding, possibly in text that is never used
 		if !slices.ContainsFunc(wrong.list, func(w Fault) bool { return w.Line == x.Line }) {
 			dead.add(x.Line, "%s", x.What)
 		}
@@ -177,7 +179,7 @@ func (f *File) read() (*version, error) {
 	}, nil
 }
 
-// noTable tells why a whole file cannot be a table, whatever single lines look like.
+// checkIsText returns errors if the file as a whole is not a table, but a web page or binary data.
 func noTable(text []byte) (no Faults) {
 	if textfile.Page(text) {
 		return Faults{{Line: 1, What: "the file contains a web page or an HTTP error instead of a table: check the job that downloads it"}}
@@ -190,6 +192,7 @@ func noTable(text []byte) (no Faults) {
 	return no
 }
 
+// stat returns the file's stamp. It fails unless the file is regular and within the size limit.
 func (f *File) stat() (stamp, error) {
 	info, err := os.Stat(f.path)
 	switch {
@@ -207,7 +210,7 @@ func (f *File) stat() (stamp, error) {
 	return s, nil
 }
 
-// cannot says that the file cannot be read, and why.
+// readError converts an I/O error to a Fault for the file.
 func (f *File) cannot(err error) error {
 	var path *os.PathError
 	if errors.As(err, &path) {

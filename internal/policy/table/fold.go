@@ -11,13 +11,12 @@ import (
 	"quorumta/mail"
 )
 
-// null is the key of the null reverse-path, as in access(5).
+// nullKey is the key of the null reverse-path, as in access(5).
 const null = "<>"
 
-// fold appends the one form in which keys are compared: in lower case, without the
-// quotes of a local-part, the domain in ASCII without dots at its end. "*.example.com"
-// is ".example.com", "*@example.com" is "@example.com", and "." is "*", as in a
-// mailertable.
+// normalizeKey appends the canonical form of key to to: lowercase, without quotes around the local-part, and
+// with the domain in ASCII without trailing dots. "*.example.com" becomes ".example.com", "*@example.com"
+// becomes "@example.com", and "." becomes "*", as in a mailertable.
 func fold(to, key []byte) []byte {
 	key = bytes.TrimSpace(key)
 	if n := len(key); n > 2 && key[0] == '<' && key[n-1] == '>' {
@@ -56,7 +55,7 @@ func fold(to, key []byte) []byte {
 	return to
 }
 
-// foldForeign is fold for keys that are not in ASCII alone.
+// normalizeUnicodeKey is normalizeKey for keys with non-ASCII characters.
 func foldForeign(to, key []byte) []byte {
 	at := bytes.LastIndexByte(key, '@')
 	local, domain := key[:at+1], key[at+1:]
@@ -68,7 +67,7 @@ func foldForeign(to, key []byte) []byte {
 	return append(to, mail.Fold(string(name))...)
 }
 
-// unquoted is an address without the quotes of its local-part; others stay.
+// unquoteLocalPart removes the quotes around an address's local-part. Other keys are unchanged.
 func unquoted(key []byte) []byte {
 	inside, rest, ok := cutQuoted(key)
 	if !ok || len(rest) > 0 && rest[0] != '@' {
@@ -77,7 +76,7 @@ func unquoted(key []byte) []byte {
 	return append(inside, rest...)
 }
 
-// cutQuoted reads the quoted string that a text begins with.
+// cutQuoted splits text into its leading quoted string, unescaped, and the rest.
 func cutQuoted(text []byte) (inside, rest []byte, ok bool) {
 	for i := 1; i < len(text); i++ {
 		switch text[i] {
@@ -94,7 +93,7 @@ func cutQuoted(text []byte) (inside, rest []byte, ok bool) {
 	return nil, nil, false
 }
 
-// ipv6 reads an address, also with the "IPv6:" of Sendmail's tables.
+// parseIPv6 parses a lowercase IP address, with an optional "ipv6:" prefix as in Sendmail's tables.
 func ipv6(text []byte) (netip.Addr, bool) {
 	text = bytes.TrimPrefix(text, []byte("ipv6:"))
 	for _, c := range text {

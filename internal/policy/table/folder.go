@@ -13,17 +13,17 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Folder is a directory in which a path is a key, and the file's first line the text. The text of
-// a directory in it is its name, as Exim's dsearch has it.
+// Folder is a table backed by a directory. A key is a relative path, and its value is the file's first line.
+// The value for a subdirectory is its name, as with Exim's dsearch.
 type Folder struct {
 	path string
 	root *os.Root
 }
 
-// longestLine is how much of a file is read, in bytes.
+// maxLineBytes limits how much of a file is read.
 const longestLine = 64 << 10
 
-// OpenFolder opens a directory. The error is a Fault.
+// OpenFolder opens a directory as a table. The error is a Fault.
 func OpenFolder(path string) (*Folder, error) {
 	root, err := os.OpenRoot(path)
 	if err != nil {
@@ -32,11 +32,11 @@ func OpenFolder(path string) (*Folder, error) {
 	return &Folder{path, root}, nil
 }
 
-// Close ends it.
+// Close closes the directory.
 func (f *Folder) Close() error { return f.root.Close() }
 
-// Lookup implements Table. What leads out of the directory is no key of it, and neither is
-// a name that begins with a dot, as those that a mounted volume keeps for itself.
+// Lookup implements Table. A key never matches if it leads out of the directory or has a component that starts
+// with a dot, like the internal files of a mounted volume.
 func (f *Folder) Lookup(q Question) (a Answer, found bool, err error) {
 	given := strings.TrimSpace(q.Key)
 	for _, name := range []string{given, string(fold(nil, []byte(given)))} {
@@ -59,11 +59,12 @@ func (f *Folder) Lookup(q Question) (a Answer, found bool, err error) {
 	return a, false, nil
 }
 
+// isSafeName reports whether name is a relative path without hidden components or NUL bytes.
 func inFolder(name string) bool {
 	return fs.ValidPath(name) && !strings.HasPrefix(name, ".") && !strings.Contains(name, "/.") && strings.IndexByte(name, 0) < 0
 }
 
-// absent reports whether an error says that there is no such file, or can be none.
+// isAbsent reports whether err means that the file does not or cannot exist.
 func absent(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoFile) || errors.Is(err, syscall.ENOTDIR) ||
 		errors.Is(err, syscall.ENAMETOOLONG) || errors.Is(err, syscall.EINVAL)
@@ -71,9 +72,9 @@ func absent(err error) bool {
 
 var errNoFile = errors.New("not a regular file")
 
-// first is the first line of a file, or the name of a directory.
+// firstLine returns the first line of a file, or the name of a directory.
 func (f *Folder) first(name string) (string, error) {
-	file, err := f.root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe would hang
+	file, err := f.root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a FIFO would block
 	if err != nil {
 		return "", err
 	}
@@ -92,11 +93,10 @@ func (f *Folder) first(name string) (string, error) {
 	return strings.TrimSpace(string(textfile.Decode(text))), nil
 }
 
-// Look implements Table: the directory is read when it is asked.
+// Look implements Table. It does nothing, because each lookup reads the directory.
 func (f *Folder) Look() error { return nil }
 
-// Fresh implements Table: it is the directory that the path leads to, which another may
-// have taken the place of.
+// Fresh implements Table. It reports whether the path still refers to the open directory.
 func (f *Folder) Fresh() bool {
 	here, err := f.root.Stat(".")
 	there, gone := os.Stat(f.path)

@@ -5,9 +5,8 @@ import (
 	"iter"
 )
 
-// Stands are all keys that a key stands for by the forms that are named, in their order. An IP
-// address stands for itself and the networks that are written as its first numbers, whatever
-// is named. For ann+x@a.corp.example the forms are
+// Stands yields the fallback keys of key for the named forms, in order. An IP address yields itself and its
+// shorter prefixes, regardless of forms. For ann+x@a.corp.example, the forms are:
 //
 //	address   ann+x@a.corp.example
 //	plain     ann@a.corp.example
@@ -39,7 +38,7 @@ func Stands(key string, forms []string) iter.Seq[string] {
 	}
 }
 
-// above yields the networks that are written as the first numbers of an address.
+// yieldIPPrefixes yields the prefixes of an IP address, removing one trailing component at a time.
 func above(key []byte, yield func(string) bool) {
 	for {
 		cut := bytes.LastIndexAny(key, ".:")
@@ -52,7 +51,8 @@ func above(key []byte, yield func(string) bool) {
 	}
 }
 
-// standing is what a folded key stands for by one form; at is where its @ is, -1 for a domain.
+// keysForForm returns the fallback keys of a normalized key for one form. at is the index of its @, or -1 for
+// a domain.
 func standing(key []byte, at int, form string) (list []string) {
 	if form == "*" {
 		return []string{"*"}
@@ -97,7 +97,8 @@ func standing(key []byte, at int, form string) (list []string) {
 	return locals
 }
 
-// parents are the domains above one, each with its dot or without.
+// parentDomains returns the parents of a domain, with a leading dot if dotted is true. An address literal has
+// none.
 func parents(domain string, dotted bool) (list []string) {
 	if len(domain) > 0 && domain[0] == '[' {
 		return nil

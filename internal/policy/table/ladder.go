@@ -5,11 +5,10 @@ import (
 	"net/netip"
 )
 
-// climb tries all that a folded key stands for, nearest first, until it says
-// yes. Of an address that is the address, the same without +detail, @domain, the domain,
-// the domains above it, local-part@ and *; of a domain it and those above; of an IP
-// address it and the networks that are written as its first numbers. With subdomains a
-// domain stands for all below it.
+// tryFallbacks tries a normalized key and its fallback keys, most specific first, until one matches. For an
+// address, these are the address without +detail, @domain, the domain, its parents and local-part@. For a
+// domain they are its parents, and for an IP address its prefixes. The last is always *. With Subdomains, a
+// domain also matches its subdomains.
 func (e *entries) climb(key []byte, ask *search) bool {
 	if ask.try(key) {
 		return true
@@ -31,10 +30,10 @@ func (e *entries) climb(key []byte, ask *search) bool {
 	return e.has(star) && ask.try([]byte("*"))
 }
 
-// climbAddress tries what an address stands for beside itself; at is that of its @.
+// tryAddressFallbacks tries the fallback keys of a mail address. at is the index of its @.
 func (e *entries) climbAddress(key []byte, at int, ask *search) bool {
 	local, domain := key[:at], key[at+1:]
-	plain := local // without detail
+	plain := local // without +detail
 	if plus := bytes.IndexByte(local, '+'); plus > 0 {
 		plain = local[:plus]
 	}
@@ -55,7 +54,7 @@ func (e *entries) climbAddress(key []byte, at int, ask *search) bool {
 	return ask.try(key[:at+1]) || detailed && ask.try(append(append(room[:0], plain...), '@'))
 }
 
-// above tries the domains above one.
+// tryParentDomains tries the parents of a domain, nearest first.
 func (e *entries) above(domain []byte, ask *search) bool {
 	if !e.has(below) && !e.o.Subdomains || len(domain) > 0 && domain[0] == '[' {
 		return false
@@ -80,7 +79,7 @@ func isAddress(key []byte) bool {
 	return err == nil
 }
 
-// networks tries an address without its last number, without its last two …
+// tryIPPrefixes tries the prefixes of an IP address, removing one trailing component at a time.
 func networks(key []byte, ask *search) bool {
 	for {
 		cut := bytes.LastIndexAny(key, ".:")

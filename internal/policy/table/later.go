@@ -5,14 +5,14 @@ import (
 	"sync/atomic"
 )
 
-// Later is a table whose file may not be there yet: until it is nobody can tell what it says.
+// Later is a table whose file may not exist yet. Until it does, lookups fail temporarily.
 type Later struct {
 	path string
 	o    Options
 	file atomic.Pointer[File]
 }
 
-// OpenLater opens a file if it is there. The error is that of Open.
+// OpenLater returns a Later, and loads the file if it exists. Errors are as for Open.
 func OpenLater(path string, o Options) (*Later, error) {
 	l := &Later{path: path, o: o}
 	return l, l.Look()
@@ -41,7 +41,7 @@ func (l *Later) Look() error {
 	return err
 }
 
-// Skipped are the lines that cannot be read.
+// Skipped returns the invalid lines, which the table ignores.
 func (l *Later) Skipped() Faults {
 	if f := l.file.Load(); f != nil {
 		return f.Skipped()

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// next finds the entry that begins at an offset or behind it, in one line, and where to
-// look for the one after it; ok is false at the end. What continues nothing is an entry
-// of its own, with its white space.
+// nextEntry returns the first entry at or after offset at, and the offset after it. Continuation lines are
+// joined unless single is true. ok is false at the end of text. A continuation line with no preceding entry is
+// returned with its leading white space.
 func next(text []byte, at int, single bool) (begin int, entry []byte, after int, ok bool) {
 	for begin = at; ; begin = after {
 		if begin >= len(text) {
@@ -33,7 +33,7 @@ func next(text []byte, at int, single bool) (begin int, entry []byte, after int,
 	return begin, entry, after, true
 }
 
-// continuation is the next line with something in it, if it begins with white space.
+// continuation returns the next line that is not blank or a comment, if it starts with white space.
 func continuation(text []byte, at int) (more []byte, after int) {
 	for at < len(text) {
 		if c := text[at]; c != ' ' && c != '\t' && c != '#' && c != '\r' && c != '\n' {
@@ -51,7 +51,7 @@ func continuation(text []byte, at int) (more []byte, after int) {
 	return nil, at
 }
 
-// line is the one that begins at an offset, without its end.
+// readLine returns the line at the given offset without trailing white space, and the offset of the next line.
 func line(text []byte, at int) (l []byte, after int) {
 	end := bytes.IndexByte(text[at:], '\n')
 	if end < 0 {
@@ -62,7 +62,7 @@ func line(text []byte, at int) (l []byte, after int) {
 	return bytes.TrimRight(l, " \t\r"), after
 }
 
-// blank reports whether a line is empty or a comment.
+// isBlank reports whether a line is empty or a comment.
 func blank(l []byte) bool {
 	l = bytes.TrimLeft(l, " \t\r")
 	return len(l) == 0 || l[0] == '#'
@@ -70,7 +70,7 @@ func blank(l []byte) bool {
 
 var errQuote = errors.New("the closing quote is missing")
 
-// cut tells the key of an entry from its text. tag is one that keys begin with here.
+// splitEntry splits an entry into its key and value. tag is the table's key prefix, if it has one.
 func cut(entry []byte, tag string) (key, text []byte, err error) {
 	rest := entry
 	if entry[0] == '"' {
@@ -99,9 +99,9 @@ func cut(entry []byte, tag string) (key, text []byte, err error) {
 	return word[:colon], behind(rest[colon:]), nil
 }
 
-// behind is the text behind a key. A colon after white space belongs to the text where
-// that has it at once or nothing else: ":[mail.example]" and ":" are next hops in
-// transport(5), and ":fail:" is an item of an alias.
+// trimSeparator returns the value from the text after a key. A colon after white space is part of the value
+// unless white space follows it: ":[mail.example]" and ":" are next hops in transport(5), and ":fail:" is an
+// alias item.
 func behind(rest []byte) []byte {
 	if len(rest) > 0 && rest[0] == ':' {
 		return bytes.TrimLeft(rest[1:], " \t")
@@ -113,14 +113,14 @@ func behind(rest []byte) []byte {
 	return rest
 }
 
-// tags are the words before keys of Sendmail's access database, in lower case.
+// tags lists the key prefixes of Sendmail's access database, in lowercase.
 var tags = []string{
 	"connect:", "from:", "to:", "spam:", "greetpause:", "clientrate:", "clientconn:", "auth:", "authinfo:",
 	"certissuer:", "certsubject:", "tls_clt:", "tls_srv:", "tls_rcpt:", "try_tls:", "srv_features:", "clt_features:", "ipv6:",
 }
 
-// keeps reports whether a colon in the first word of an entry is a part of the key: that
-// of a tag, an IPv6 address, or a port where a text follows.
+// colonInKey reports whether a colon in an entry's first word is part of the key, as in a tag, an IPv6 address
+// or a host:port followed by a value. more reports that text follows the word.
 func keeps(word []byte, colon int, more bool, tag string) bool {
 	if colon == len(word)-1 {
 		return false
@@ -152,8 +152,7 @@ func port(digits []byte) bool {
 	return len(digits) > 0 && len(digits) <= 5 && len(bytes.Trim(digits, "0123456789")) == 0
 }
 
-// isNetwork reports whether a text is an IPv6 address, a network, or the first numbers of
-// one.
+// isIPv6Prefix reports whether text is an IP address, a network, or the leading groups of an IPv6 address.
 func isNetwork(text string) bool {
 	text, _, _ = strings.Cut(text, "/")
 	if _, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {

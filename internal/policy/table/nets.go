@@ -10,15 +10,14 @@ import (
 	"strings"
 )
 
-// nets are networks with their texts. The first in the file in which an address is has
-// the word, as in cidr_table(5).
+// nets is a table of networks. The first entry in the file that contains an address wins, as in cidr_table(5).
 type nets struct {
 	entries
-	// lengths are those that prefixes have, of IPv4 and of IPv6.
+	// lengths4 and lengths6 list the prefix lengths in use, in ascending order.
 	lengths4, lengths6 []uint8
 }
 
-// parseNets reads a file of networks. One with conditions is asked line by line.
+// parseNets parses a file of networks. A file with conditions or negations is evaluated line by line.
 func parseNets(text []byte, o Options, wrong, dead *faults) content {
 	if conditional(text) {
 		return parseRules(text, o.Single, wrong, func(pattern, _ string) (matcher, error) {
@@ -51,11 +50,10 @@ func parseNets(text []byte, o Options, wrong, dead *faults) content {
 	return n
 }
 
-// mostCompared is how many networks a table may have for that each is compared with those
-// before it.
+// maxShadowCheck is the largest table that is checked for shadowed networks.
 const mostCompared = 100_000
 
-// each gives the networks with where their entries begin.
+// forEachNetwork calls f with the offset and the network of each entry, in no particular order.
 func (n *nets) each(f func(at int, p netip.Prefix)) {
 	for _, s := range n.slots {
 		if s.at != 0 {
@@ -66,16 +64,17 @@ func (n *nets) each(f func(at int, p netip.Prefix)) {
 	}
 }
 
+// keyAt returns the key, as written, of the entry at the given offset.
 func (n *nets) word(at int) string {
 	_, entry, _, _ := next(n.text, at, true)
 	raw, _, _ := cut(bytes.TrimLeft(entry, " \t"), "")
 	return string(raw)
 }
 
-// hidden tells of networks within one that stands above them.
+// reportShadowed adds a warning for each network that is contained in an earlier entry.
 func (n *nets) hidden(dead *faults) {
 	if n.o.Single {
-		return // a set has no order
+		return // order does not matter in a set
 	}
 	n.each(func(at int, p netip.Prefix) {
 		if first, ok := n.find(p.Addr(), p.Bits()); ok && first < at {
@@ -84,8 +83,7 @@ func (n *nets) hidden(dead *faults) {
 	})
 }
 
-// find is where the first entry begins that has an address in a network of as many bits
-// at most.
+// find returns the offset of the first entry that contains a and has a prefix length of at most maxBits.
 func (n *nets) find(a netip.Addr, most int) (first int, found bool) {
 	a = a.Unmap().WithZone("")
 	lengths := n.lengths6
@@ -125,7 +123,7 @@ func (n *nets) lookUp(q Question) (Answer, bool) {
 	return out, true
 }
 
-// uncommented is the text of a network, which is none where it is a comment.
+// stripComment returns "" if the value of a network is a comment, and otherwise the value.
 func uncommented(text string) string {
 	if remark([]byte(text)) {
 		return ""
@@ -133,20 +131,20 @@ func uncommented(text string) string {
 	return text
 }
 
-// remark reports whether a line or a text is a comment, as those are written who publish
-// lists of networks: none of their signs begins a network or a verdict.
+// isComment reports whether text starts with #, ; or //, which published network lists use for comments. No
+// network or action starts that way.
 func remark(text []byte) bool {
 	return bytes.HasPrefix(text, []byte("#")) || bytes.HasPrefix(text, []byte(";")) || bytes.HasPrefix(text, []byte("//"))
 }
 
-// binary is a network as a key.
+// appendNetworkKey appends the binary hash key of a network to to.
 func binary(to []byte, p netip.Prefix) []byte {
 	b := p.Addr().As16()
 	return append(append(to, b[:]...), uint8(p.Bits()), uint8(p.Addr().BitLen()))
 }
 
-// network reads 192.0.2.0/24, also as 192.0.2.0/255.255.255.0, an address, and 192.0.2 or
-// 192.0.2.* as 192.0.2.0/24. In lists of providers (RFC 8805) more fields follow behind a comma.
+// parseNetwork parses 192.0.2.0/24, 192.0.2.0/255.255.255.0, a single address, or 192.0.2 or 192.0.2.* for
+// 192.0.2.0/24. It ignores further fields after a comma, as in providers' feeds (RFC 8805).
 func network(text string) (netip.Prefix, error) {
 	bare, _, _ := strings.Cut(strings.NewReplacer("[", "", "]", "").Replace(text), ",")
 	if a, err := netip.ParseAddr(bare); err == nil {
@@ -158,7 +156,7 @@ func network(text string) (netip.Prefix, error) {
 			p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 		}
 		switch {
-		case p.Addr().Is4In6() && p.Bits() <= 32: // a tool has made the address longer, and not the length
+		case p.Addr().Is4In6() && p.Bits() <= 32: // a tool mapped the address to IPv6 without adjusting the length
 			return p, fmt.Errorf("%s is an IPv4-mapped IPv6 address with an IPv4 prefix length: write %s/%d", text, p.Addr().Unmap(), p.Bits())
 		case p != p.Masked():
 			return p, fmt.Errorf("%s has host bits set: use %s for the network or %s/%d for the single address", text, p.Masked(), p.Addr(), p.Addr().BitLen())
@@ -181,9 +179,10 @@ func network(text string) (netip.Prefix, error) {
 	return netip.Prefix{}, fmt.Errorf("%s is not a valid network: expected an IP address or a network such as 192.0.2.0/24 or 2001:db8::/32", strconv.Quote(text))
 }
 
-// within fits addresses of a network.
+// networkMatcher matches the addresses in a network.
 type within struct{ net netip.Prefix }
 
+// match implements matcher.
 func (w within) match(key string) (groups []string, ok bool) {
 	a, err := netip.ParseAddr(key)
 	return nil, err == nil && w.net.Contains(a.Unmap().WithZone(""))

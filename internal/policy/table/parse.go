@@ -2,41 +2,41 @@ package table
 
 import "strings"
 
-// Form is how a file is written.
+// Form is the format of a table file.
 type Form uint8
 
 const (
-	// Keys have a key and a text in each entry.
+	// Keys has a key and a value in each entry.
 	Keys Form = iota
-	// Nets have networks, as cidr_table(5).
+	// Nets has networks, as in cidr_table(5).
 	Nets
-	// Patterns have regular expressions, as regexp_table(5) and pcre_table(5).
+	// Patterns has regular expressions, as in regexp_table(5) and pcre_table(5).
 	Patterns
 )
 
-// Options say how a table is read and asked.
+// Options configures how a table is parsed and queried.
 type Options struct {
 	Form Form
-	// Tag is what keys begin with that count, as in Sendmail's access database; "": all.
+	// Tag selects the keys with this prefix, as in Sendmail's access database. "" selects all.
 	Tag string
-	// Subdomains: a domain stands for those below it.
+	// Subdomains makes a domain also match its subdomains.
 	Subdomains bool
-	// Find are the forms of Stands that count; nil: all but local and parents.
+	// Find lists the fallback key forms to try, as defined by Stands. Nil selects the order of tryFallbacks.
 	Find []string
-	// Locals: the local-part of an address is a key, too.
+	// Locals makes the bare local-part of an address a key too.
 	Locals bool
-	// Single: each line is an entry, also one that begins with white space.
+	// Single makes each line an entry, even if it starts with white space.
 	Single bool
 }
 
-// content is what a file says.
+// content is the parsed form of a file.
 type content interface {
 	lookUp(q Question) (Answer, bool)
 	size() int
 }
 
-// parse reads the text of a file. wrong are lines that cannot be read, and dead those that
-// never count: the table works without them.
+// parse parses the text of a file. wrong lists invalid lines and dead lists ineffective ones. The table works
+// without both.
 func parse(text []byte, o Options) (c content, wrong, dead faults) {
 	switch o.Form {
 	case Nets:
@@ -47,8 +47,8 @@ func parse(text []byte, o Options) (c content, wrong, dead faults) {
 	return parseEntries(text, o, &wrong, &dead), wrong, dead
 }
 
-// Pairs is a table of a text "a.example=mail.a.example b.example=…". A colon may stand
-// in the place of the sign.
+// Pairs builds a table from text such as "a.example=mail.a.example b.example=…". A colon may replace the
+// equals sign.
 func Pairs(text string, o Options) (Table, error) {
 	var b strings.Builder
 	var wrong faults
@@ -56,7 +56,7 @@ func Pairs(text string, o Options) (Table, error) {
 	for word := range strings.FieldsSeq(text) {
 		n++
 		cut := strings.IndexAny(word, "=:")
-		if cut <= 0 { // it may be a secret, and is not shown
+		if cut <= 0 { // the item may be a secret, so the message omits it
 			wrong.add(0, "item %d is not a key=value pair", n)
 			continue
 		}
@@ -72,7 +72,7 @@ func Pairs(text string, o Options) (Table, error) {
 	return constant{c}, nil
 }
 
-// quoted is a key between quotes, in which nothing means anything.
+// quoteKey quotes a key, so that none of its characters is parsed as a separator or a comment.
 func quoted(key string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(key) + `"`
 }
@@ -87,7 +87,7 @@ func (c constant) Lookup(q Question) (Answer, bool, error) {
 	return a, ok, nil
 }
 
-// Look implements Table: nothing changes.
+// Look implements Table. The table never changes.
 func (constant) Look() error { return nil }
 
 // Fresh implements Table.

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// parsePatterns reads a file of patterns.
+// parsePatterns parses a file of regular expressions.
 func parsePatterns(text []byte, wrong *faults) content {
 	return parseRules(text, false, wrong, compile)
 }
@@ -18,6 +18,7 @@ type pattern struct{ *regexp.Regexp }
 
 func (p pattern) groups() int { return p.NumSubexp() }
 
+// match implements matcher.
 func (p pattern) match(key string) (groups []string, ok bool) {
 	if p.NumSubexp() == 0 {
 		return nil, p.MatchString(key)
@@ -26,8 +27,8 @@ func (p pattern) match(key string) (groups []string, ok bool) {
 	return groups, groups != nil
 }
 
-// compile makes a pattern with the flags of regexp_table(5) and pcre_table(5): capitals
-// make no difference unless i stands there.
+// compilePattern compiles a pattern with the flags of regexp_table(5) and pcre_table(5). Matching ignores case
+// unless the flag i is given.
 func compile(source, flags string) (matcher, error) {
 	fold, dot, lines, lazy, begin := true, true, false, false, false
 	for _, f := range flags {
@@ -42,7 +43,7 @@ func compile(source, flags string) (matcher, error) {
 			lazy = !lazy
 		case 'A':
 			begin = !begin
-		case 'E', 'X': // as it is here anyway
+		case 'E', 'X': // already the behavior here
 		default:
 			return nil, fmt.Errorf("unsupported pattern flag %c: the supported flags are i, m, s, U, A and E", f)
 		}

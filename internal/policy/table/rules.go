@@ -8,36 +8,36 @@ import (
 	"strings"
 )
 
-// rules are the lines of a table in which the order counts, and some may depend on
-// others: if … endif.
+// rules is a table whose lines are evaluated in order, and may be grouped by if … endif.
 type rules []rule
 
 type rule struct {
 	matcher
-	// not: what does not fit counts.
+	// not negates the match.
 	not     bool
 	source  string
 	line    int
 	text    []piece
-	literal string // the text, where it is one piece
-	// end is, for an if, the index behind its endif.
+	literal string // the value, if it needs no expansion
+	// end is the index after the matching endif for an if, and otherwise 0.
 	end int
 }
 
-// matcher is a pattern, or a network.
+// matcher is a regular expression or a network.
 type matcher interface {
-	// match returns what the groups of a pattern have, from 0, which is all.
+	// match reports whether key matches. If the pattern has groups, it also returns the submatches, with the
+	// whole match at index 0.
 	match(key string) (groups []string, ok bool)
 	groups() int
 }
 
-// piece is a part of a text: as it is written, or what a group has.
+// piece is a part of a value: literal text, or a reference to a capture group.
 type piece struct {
 	text  string
 	group int
 }
 
-// conditional reports whether a file of networks has lines that depend on others.
+// hasConditions reports whether a file of networks has an if or a negated line.
 func conditional(text []byte) bool {
 	for at := 0; at < len(text); {
 		var l []byte
@@ -48,8 +48,8 @@ func conditional(text []byte) bool {
 	return false
 }
 
-// parseRules reads such a file; compile makes a matcher of a pattern with its flags. single:
-// each line is an entry, also one that begins with white space.
+// parseRules parses a file of ordered rules, using compile to build each matcher. If single is true, each line
+// is an entry, even if it starts with white space.
 func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, flags string) (matcher, error)) content {
 	var rs rules
 	var open []int
@@ -83,7 +83,7 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 			if r.end == 0 {
 				continue
 			}
-			r.matcher, r.not = nothing{}, false // what stands behind an if without a meaning counts for nobody
+			r.matcher, r.not = nothing{}, false // the block of an invalid if never applies
 		}
 		if r.line = number; r.end > 0 {
 			open = append(open, len(rs))
@@ -102,14 +102,14 @@ var (
 	errIf    = errors.New("if has no matching endif, so it applies to the rest of the file")
 )
 
-// nothing fits no key.
+// neverMatcher matches no key.
 type nothing struct{}
 
 func (nothing) match(string) (groups []string, ok bool) { return nil, false }
 
 func (nothing) groups() int { return 0 }
 
-// parseRule reads a line; that of an if has an end.
+// parseRule parses one line. For an if, it sets end to a nonzero placeholder.
 func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (r rule, err error) {
 	if l[0] == ' ' || l[0] == '\t' {
 		return r, errContinues
@@ -142,8 +142,7 @@ func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (
 	return r, err
 }
 
-// cutPattern tells the pattern of a line from its flags and its text. A network has no
-// delimiters.
+// cutPattern splits a line into its pattern, flags and value. A network has no delimiters.
 func cutPattern(l string) (pattern, flags, text string, err error) {
 	if l == "" {
 		return "", "", "", errors.New("the pattern is missing")
@@ -172,7 +171,7 @@ func cutPattern(l string) (pattern, flags, text string, err error) {
 	return "", "", "", fmt.Errorf("the pattern has no closing %c", c)
 }
 
-// pieces reads a text with $1, ${1} or $(1) in it; $$ is a $.
+// parseReplacement splits a value at its group references $1, ${1} or $(1). $$ is a literal $.
 func pieces(text string, groups int, not bool) (all []piece, err error) {
 	plain := ""
 	for text != "" {
@@ -208,7 +207,7 @@ func pieces(text string, groups int, not bool) (all []piece, err error) {
 
 func (rs rules) size() int { return len(rs) }
 
-// lookUp implements content: of all questions the key alone counts.
+// lookUp implements content. It matches only the key as given, without fallback keys.
 func (rs rules) lookUp(q Question) (Answer, bool) {
 	for i := 0; i < len(rs); {
 		r := &rs[i]
@@ -232,8 +231,8 @@ func (rs rules) lookUp(q Question) (Answer, bool) {
 	return Answer{}, false
 }
 
-// contains reports whether an address is in a set: by the first line that fits, of which one
-// with a ! excludes, as in Postfix's lists.
+// contains reports whether key is in the set. The first matching line decides, and one with ! excludes the
+// key, as in Postfix's lists.
 func (rs rules) contains(key string) bool {
 	for i := 0; i < len(rs); {
 		r := &rs[i]
@@ -250,7 +249,8 @@ func (rs rules) contains(key string) bool {
 	return false
 }
 
-// fill puts what groups have into a text.
+// expandReplacement builds a value from its pieces and the submatches, applying mark to each submatch if it is
+// not nil.
 func fill(text []piece, groups []string, mark func(string) string) string {
 	var b strings.Builder
 	for _, p := range text {

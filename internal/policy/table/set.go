@@ -2,7 +2,7 @@ package table
 
 import "net/netip"
 
-// Set is a list in a file: the first word of each line.
+// Set is a set of networks from a file, given by the first word of each line.
 type Set struct{ *File }
 
 // Contains reports whether an address is in one of the networks.
@@ -11,17 +11,16 @@ func (s Set) Contains(a netip.Addr) bool {
 	case *nets:
 		_, found := c.find(a, 128)
 		return found
-	case rules: // it has conditions
+	case rules: // the file has conditions
 		return c.contains(a.Unmap().WithZone("").String())
 	}
 	return false
 }
 
-// Names is a list in a file of texts, and, with a dot before them, of domains that stand
-// for those below.
+// Names is a set of strings from a file. A domain with a leading dot matches its subdomains.
 type Names struct{ *File }
 
-// Contains reports whether a text is in the list.
+// Contains reports whether text is in the set.
 func (s Names) Contains(text string) bool {
 	e, ok := s.now.Load().content.(*entries)
 	return ok && e.contains(text)

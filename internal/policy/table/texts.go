@@ -2,8 +2,8 @@ package table
 
 import "bytes"
 
-// Texts calls visit with the texts of a file of keys and their lines, from 1, until it
-// returns false. Other forms have none.
+// Texts calls visit with the line number and the value of each entry in a key table, until visit returns
+// false. It does nothing for other forms.
 func (f *File) Texts(visit func(line int, text string) bool) {
 	e, ok := f.now.Load().content.(*entries)
 	if !ok {

@@ -1,4 +1,5 @@
-// Package clamd asks ClamAV's daemon for viruses.
+// Package clamd is a virus filter that uses the ClamAV daemon. A Filter is safe for concurrent use, and each
+// scan has its own connection.
 package clamd
 
 import (
@@ -13,18 +14,19 @@ import (
 	"quorumta/mail"
 )
 
-// mostAnswer is the longest answer that is read, in octets.
+// maxResponseBytes limits the size of a response.
 const mostAnswer = 4 << 10
 
-// Filter has clamd look at messages. What it finds is the name of a virus.
+// Filter scans messages with clamd. Its finding is the name of a virus.
 type Filter struct{ servers *filter.Servers }
 
-// New makes one. It pings the servers itself.
+// New returns a clamd filter. It overrides o.Ping.
 func New(o filter.ServersOptions) *Filter {
 	o.Ping = ping
 	return &Filter{filter.NewServers(o)}
 }
 
+// ping checks that the server answers PING with PONG.
 func ping(c *filter.Conn) error {
 	if _, err := io.WriteString(c, "zPING\x00"); err != nil {
 		return err
@@ -36,7 +38,7 @@ func ping(c *filter.Conn) error {
 	return err
 }
 
-// read reads an answer, which ends with a zero octet (clamd(8), "zCOMMAND").
+// readResponse reads a NUL-terminated response (clamd(8), "zCOMMAND").
 func read(c *filter.Conn) (string, error) {
 	answer, err := bufio.NewReader(io.LimitReader(c, mostAnswer)).ReadString(0)
 	if err == io.EOF {
@@ -45,14 +47,14 @@ func read(c *filter.Conn) (string, error) {
 	return strings.TrimSpace(strings.TrimSuffix(answer, "\x00")), err
 }
 
-// look is a stream to clamd: pieces, each behind its length in four octets, and one of
-// length 0 at the end (clamd(8), INSTREAM).
+// scan streams a message to clamd as chunks, each preceded by a four-byte length. A length of 0 ends the
+// stream (clamd(8), INSTREAM).
 type look struct {
 	conn *filter.Conn
 	out  *bufio.Writer
 }
 
-// Servers are those that are asked.
+// Servers returns the filter's servers.
 func (f *Filter) Servers() *filter.Servers { return f.servers }
 
 // Begin implements filter.Filter.
@@ -62,14 +64,14 @@ func (f *Filter) Begin(ctx context.Context, _ *filter.Mail) (filter.Look, error)
 		return nil, err
 	}
 	l := &look{c, bufio.NewWriter(c)}
-	_, _ = l.out.WriteString("zINSTREAM\x00") // Write and Finish tell of its error
+	_, _ = l.out.WriteString("zINSTREAM\x00") // Write or Finish reports any error
 	return l, nil
 }
 
-// Write implements filter.Look.
+// Write implements filter.Scan.
 func (l *look) Write(p []byte) (int, error) {
 	if len(p) == 0 {
-		return 0, nil // that would be the end
+		return 0, nil // an empty chunk would end the stream
 	}
 	_, err := l.out.Write(binary.BigEndian.AppendUint32(nil, uint32(len(p))))
 	if err == nil {
@@ -81,7 +83,7 @@ func (l *look) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Finish implements filter.Look.
+// Finish implements filter.Scan.
 func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
 	l.conn.Until(ctx)
 	_, err := l.out.Write(make([]byte, 4))
@@ -98,7 +100,8 @@ func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
 	return l.found(answer)
 }
 
-// found reads "stream: OK", "stream: NAME FOUND" or "… ERROR".
+// parseResult parses "stream: OK", "stream: NAME FOUND" or "… ERROR", and records the outcome on the
+// connection.
 func (l *look) found(answer string) (f filter.Finding, err error) {
 	_, what, _ := strings.Cut(answer, ": ")
 	name, virus := strings.CutSuffix(what, " FOUND")
@@ -115,7 +118,8 @@ func (l *look) found(answer string) (f filter.Finding, err error) {
 	return f, nil
 }
 
-// cut is what a failed write comes to: clamd may have said why it has closed.
+// explainWriteError returns clamd's reason for closing the connection if it sent one, and otherwise fails with
+// err.
 func (l *look) cut(err error) error {
 	if answer, _ := read(l.conn); answer != "" {
 		if _, why := l.found(answer); why != nil {
@@ -125,5 +129,5 @@ func (l *look) cut(err error) error {
 	return l.conn.Bad(err)
 }
 
-// Close implements filter.Look.
+// Close implements filter.Scan.
 func (l *look) Close() error { return l.conn.Close() }

@@ -1,4 +1,4 @@
-// Package filtertest runs filters against servers that fail, and shows them messages.
+// Package filtertest provides test helpers that run filters against real and faulty servers.
 package filtertest
 
 import (
@@ -19,8 +19,8 @@ import (
 	"quorumta/mail"
 )
 
-// Listen serves connections until the test ends, and returns where. What serve leaves open
-// is closed.
+// Listen serves connections on a loopback port until the test ends, and returns its address. Each connection
+// is closed when serve returns.
 func Listen(t testing.TB, serve func(net.Conn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -34,7 +34,7 @@ func Listen(t testing.TB, serve func(net.Conn)) string {
 		for {
 			c, err := l.Accept()
 			if err != nil {
-				return // the test is over
+				return // the test has ended
 			}
 			mu.Lock()
 			open = append(open, c)
@@ -57,12 +57,12 @@ func Listen(t testing.TB, serve func(net.Conn)) string {
 	return l.Addr().String()
 }
 
-// Options are those of a filter that asks these servers.
+// Options returns filter options for the given servers.
 func Options(t testing.TB, timeout time.Duration, servers ...string) filter.ServersOptions {
 	return filter.ServersOptions{Name: t.Name(), Addresses: servers, Timeout: timeout, Log: slog.New(slog.DiscardHandler)}
 }
 
-// Mail is one from outside, to one recipient.
+// Mail returns a sample transaction from a remote client to one recipient.
 func Mail() *filter.Mail {
 	from, _ := mail.ParseAddress("ann@sender.example")
 	to, _ := mail.ParseAddress("bob@corp.example")
@@ -76,7 +76,7 @@ func Mail() *filter.Mail {
 	}
 }
 
-// Show shows a message to a filter as a chain does that has no other.
+// Show scans a message with a chain that contains only f.
 func Show(t testing.TB, f filter.Filter, m *filter.Mail, content io.ReadSeeker) (filter.Finding, error) {
 	t.Helper()
 	found, err := Chain(t, filter.Chain{{Name: "x", Filter: f, Changes: true}}, m, content)
@@ -86,14 +86,14 @@ func Show(t testing.TB, f filter.Filter, m *filter.Mail, content io.ReadSeeker) 
 	return found.By["x"], nil
 }
 
-// Chain shows a message to a chain, in pieces as a client's arrive.
+// Chain scans a message with c, writing it in chunks as a session does.
 func Chain(t testing.TB, c filter.Chain, m *filter.Mail, content io.ReadSeeker) (*filter.Findings, error) {
 	t.Helper()
 	l, err := c.Begin(t.Context(), m, &policy.Facts{})
 	if err != nil {
 		return nil, err
 	}
-	t.Cleanup(func() { _ = l.Close() }) // a new body is read by the test
+	t.Cleanup(func() { _ = l.Close() }) // the test may still read a replacement body
 	piece := make([]byte, 32<<10)
 	if _, err := io.CopyBuffer(l, struct{ io.Reader }{content}, piece); err != nil {
 		t.Fatal(err)
@@ -104,8 +104,8 @@ func Chain(t testing.TB, c filter.Chain, m *filter.Mail, content io.ReadSeeker) 
 	})
 }
 
-// Faults has a filter meet servers that are dead, silent, deaf, or break off, and such as
-// answer nonsense, or without an end. It has to say so in its time.
+// Faults checks that a filter fails within its timeout against servers that are down, silent, not reading,
+// closing early, or sending invalid or endless responses.
 func Faults(t *testing.T, open func(filter.ServersOptions) filter.Filter) {
 	const timeout = 2 * time.Second
 	servers := map[string]func(net.Conn){
@@ -131,10 +131,10 @@ func Faults(t *testing.T, open func(filter.ServersOptions) filter.Filter) {
 				f := open(Options(t, timeout, Listen(t, serve)))
 				found, err := Show(t, f, Mail(), strings.NewReader(content))
 				if err == nil {
-					t.Errorf("it has found %+v", found)
+					t.Errorf("Show() = %+v, nil; want an error", found)
 				}
-				if took := time.Since(began); took > 20*timeout { // of a busy machine
-					t.Errorf("it took %s", took)
+				if took := time.Since(began); took > 20*timeout { // allow for a busy machine
+					t.Errorf("Show() took %s, want it to end near the timeout", took)
 				}
 			})
 		}
@@ -142,7 +142,7 @@ func Faults(t *testing.T, open func(filter.ServersOptions) filter.Filter) {
 	t.Run("dead", func(t *testing.T) {
 		f := open(Options(t, timeout, testenv.Address(t).String()))
 		if _, err := Show(t, f, Mail(), strings.NewReader("\r\n")); !errors.Is(err, filter.ErrAway) {
-			t.Errorf("got %v", err)
+			t.Errorf("Show() error = %v, want ErrAway", err)
 		}
 	})
 	t.Run("deaf", func(t *testing.T) {
@@ -151,7 +151,7 @@ func Faults(t *testing.T, open func(filter.ServersOptions) filter.Filter) {
 		f := open(Options(t, timeout, Listen(t, func(net.Conn) { <-over })))
 		t.Cleanup(func() { close(over) })
 		if _, err := Show(t, f, Mail(), strings.NewReader(strings.Repeat("a line of a text\r\n", 2_000_000))); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("Show() error = %v, want a timeout", err)
 		}
 	})
 }

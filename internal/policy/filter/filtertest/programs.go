@@ -15,8 +15,8 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// Run runs a program until the test ends, with a folder for its temporary files that any user may
-// write to. What it has said is told where the test fails.
+// Run runs a program until the test ends, with a world-writable temporary directory. Its output is logged if
+// the test fails.
 func Run(t testing.TB, program string, args ...string) {
 	t.Helper()
 	var said output
@@ -29,7 +29,7 @@ func Run(t testing.TB, program string, args ...string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // with all that it has started
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the whole process group
 		_ = cmd.Wait()
 		if t.Failed() {
 			t.Logf("%s %s:\n%s", program, strings.Join(args, " "), said.String())
@@ -37,7 +37,7 @@ func Run(t testing.TB, program string, args ...string) {
 	})
 }
 
-// shared is a folder of the test that any user may write to.
+// sharedTempDir returns a temporary directory that any user may write to.
 func shared(t testing.TB) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -48,7 +48,7 @@ func shared(t testing.TB) string {
 	return dir
 }
 
-// output is what a program says, from two goroutines.
+// output collects a program's output. It is safe for concurrent use.
 type output struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -67,10 +67,10 @@ func (o *output) String() string {
 	return o.b.String()
 }
 
-// patience is how long a program may take to begin: some read large tables first.
+// startupTimeout is how long a program may take to start. Some load large databases first.
 const patience = 5 * time.Minute
 
-// Answers waits until a filter's program answers.
+// WaitUntilReady waits until the filter's server completes a scan.
 func Answers(t testing.TB, f filter.Filter) {
 	t.Helper()
 	var err error
@@ -79,11 +79,11 @@ func Answers(t testing.TB, f filter.Filter) {
 			return
 		}
 	}
-	t.Fatalf("it does not answer: %v", err)
+	t.Fatalf("the filter's server did not become ready: %v", err)
 }
 
-// Rspamd runs rspamd with one worker and rules in Lua until the test ends. It needs no other
-// service for its own test of spam.
+// Rspamd runs rspamd with the given worker configuration and Lua rules until the test ends. Its built-in spam
+// test needs no other service.
 func Rspamd(t testing.TB, worker, rules string) {
 	t.Helper()
 	program := testenv.Program(t, "rspamd", "rspamd")
@@ -97,8 +97,8 @@ lua = "` + dir + `/rules.lua";
 ` + worker + `
 actions { reject = 15; add_header = 6; }
 `
-	// At its first start on a machine rspamd compiles its list of top-level domains, which takes more
-	// than a minute beside other tests. It gets a short one.
+	// On its first start, rspamd compiles its list of top-level domains, which takes over a minute on a busy
+	// machine. Give it a short list.
 	for name, content := range map[string]string{"rspamd.conf": text, "rules.lua": rules, "domains": "com\nexample\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
 			t.Fatal(err)

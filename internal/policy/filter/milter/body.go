@@ -9,30 +9,30 @@ import (
 )
 
 const (
-	// bodyMemory is how much of a new body is kept in memory; a longer one goes to disk.
+	// bodyMemory is how much of a replacement body is kept in memory. A longer one spills to disk.
 	bodyMemory = 64 << 10
-	// mostBody is the longest new body, in octets.
+	// maxBodyBytes limits the size of a replacement body.
 	mostBody = 256 << 20
 )
 
-// body is a new body, which comes in pieces.
+// body accumulates a replacement body from chunks.
 type body struct {
 	dir   string
 	some  []byte
-	file  *os.File // nil while some is all
+	file  *os.File // nil while the whole body is in memory
 	size  int64
-	ended bool // by a CR, whose LF may still come
+	ended bool // the last byte was a CR, which an LF may follow
 }
 
 var errBody = errors.New("the replacement body is too large")
 
-// add appends a piece. Whatever a milter takes for the end of a line becomes CRLF: what else
-// is sent may be read as two messages.
+// add appends a chunk and converts bare CR and LF to CRLF, so that the next hop cannot read the body as two
+// messages.
 func (b *body) add(p []byte) error {
 	lines := make([]byte, 0, len(p)+len(p)/32)
 	for _, c := range p {
 		switch {
-		case c == '\n' && b.ended: // of the CR before
+		case c == '\n' && b.ended: // already written with the preceding CR
 		case c == '\n', c == '\r':
 			lines = append(lines, "\r\n"...)
 		default:
@@ -50,7 +50,7 @@ func (b *body) add(p []byte) error {
 	return b.flush()
 }
 
-// flush writes what is in memory to the file, which has no name: nothing is left of it.
+// flush moves the buffered data to an unlinked temporary file, which leaves nothing behind.
 func (b *body) flush() (err error) {
 	if b.file == nil {
 		if b.file, err = os.CreateTemp(b.dir, "body-*"); err != nil {
@@ -67,7 +67,7 @@ func (b *body) flush() (err error) {
 	return nil
 }
 
-// open reads it from its beginning.
+// open returns a reader for the body from its beginning.
 func (b *body) open() (io.ReadCloser, error) {
 	rest := bytes.NewReader(b.some)
 	if b.file == nil {
@@ -76,9 +76,10 @@ func (b *body) open() (io.ReadCloser, error) {
 	return io.NopCloser(io.MultiReader(io.NewSectionReader(b.file, 0, b.size-int64(len(b.some))), rest)), nil
 }
 
+// close releases the temporary file, if there is one.
 func (b *body) close() {
 	if b.file != nil {
-		_ = b.file.Close() // nobody misses it
+		_ = b.file.Close() // the content is no longer needed
 		b.file = nil
 	}
 }

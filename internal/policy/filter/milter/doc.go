@@ -1,11 +1,10 @@
-// Package milter speaks Sendmail's protocol for mail filters, as Postfix does: a milter is
-// told of a client, its messages and their recipients, and may refuse, hold, discard and
-// change them.
+// Package milter is a client for Sendmail's milter protocol that behaves like Postfix. A milter sees a client,
+// its messages and their recipients, and may reject, hold, discard or modify them.
 //
-// A milter has a connection for each client's, if the Mail has a Visit, and else one for each
-// message. It is told of the client, the sender and the first recipient at once, when RCPT
-// comes: what it refuses before is refused then.
+// There is one milter connection per client connection if the Mail has a Visit, and otherwise one per message.
+// The client, the sender and the first recipient are all sent at the first RCPT command, so earlier rejections
+// take effect there.
 //
-// All milters of libmilter's versions 2 to 6 are understood. A message may be shown to one
-// again from its beginning: where its connection was lost, or what it was told has changed.
+// Protocol versions 2 to 6 are supported. A message may be replayed from the start if the connection was lost
+// or the envelope has changed. A Filter is safe for concurrent use.
 package milter

@@ -16,37 +16,37 @@ import (
 )
 
 const (
-	// mostHeader is the longest header that is shown, in octets, and mostChanges how much a
-	// milter may say of changes beside a new body.
+	// maxHeaderBytes limits the header that is sent to a milter, and maxChangeBytes the modifications that it
+	// returns, apart from a replacement body.
 	mostHeader  = 1 << 20
 	mostChanges = 1 << 20
-	// mostPiece is the largest piece of a body that is shown: all milters take it.
+	// maxChunkBytes is the largest body chunk that all milters accept.
 	mostPiece = 1<<16 - 1
 )
 
-// look is a milter at work on one message.
+// scan passes one message to a milter.
 type look struct {
-	*talk // nil once it is over
+	*talk // nil after Finish has succeeded
 	of    *Filter
 	mail  *filter.Mail
-	// head is the header as far as it is here; nil once the milter has it.
+	// head buffers the header. It is nil once the header has been sent.
 	head []byte
-	// skip is a command of which the milter wants no more: it has seen enough of the fields,
-	// or of the body.
+	// skip is the command (header or body) that the milter wants no more of.
 	skip byte
-	// body is the new one.
+	// body is the replacement body, or nil.
 	body *body
-	// spelt are the recipients by their keys, once somebody asks.
+	// byKey indexes the recipients by normalized address. It is built on demand.
 	spelt map[string][]mail.Address
 }
 
-// data says that the content begins.
+// startData sends the DATA command and starts buffering the header.
 func (l *look) data() error {
 	l.head = make([]byte, 0, 4<<10)
 	return l.step(noData, quietData, cmdData, l.macros(atData, l.mail, mail.Address{}))
 }
 
-// step sends a command about the message, unless the milter has decided about that.
+// step sends a command about the message and records the response, unless the milter is done with the message
+// or skips that command.
 func (l *look) step(without, quiet uint32, command byte, macros string, data ...string) error {
 	if l.done || l.skip == command {
 		return nil
@@ -62,7 +62,7 @@ func (l *look) step(without, quiet uint32, command byte, macros string, data ...
 	return nil
 }
 
-// Write implements filter.Look.
+// Write implements filter.Scan.
 func (l *look) Write(p []byte) (int, error) {
 	n := len(p)
 	if l.head != nil && !l.done {
@@ -90,8 +90,8 @@ func (l *look) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// headEnd is where the body begins, behind the first empty line; -1 while that is not here.
-// Nothing before from ends a header.
+// headEnd returns the offset of the body, after the first empty line, or -1 if that has not arrived. Bytes
+// before from have already been searched.
 func headEnd(b []byte, from int) int {
 	empty := func(at int) int {
 		for _, line := range []string{"\n", "\r\n"} {
@@ -116,9 +116,9 @@ func headEnd(b []byte, from int) int {
 	}
 }
 
-// fields shows the header. Lines that are no fields are not shown, nor fields for which the
-// milter has no room: one that signs would sign half of it. A value ends without CRLF, and has
-// LF where it is folded, as Sendmail and Postfix have it.
+// sendHeader sends the header fields and the end of the header. It omits malformed lines, and fields too long
+// for the milter, since a signing milter would sign a truncated field. As in Sendmail and Postfix, values have
+// no final CRLF and are folded with LF.
 func (l *look) fields(head []byte) error {
 	l.head = nil
 	h, err := header.Read(bufio.NewReader(bytes.NewReader(head)), len(head))
@@ -140,7 +140,7 @@ func (l *look) fields(head []byte) error {
 	return l.step(noHeadEnd, quietHeadEnd, cmdHeadEnd, l.macros(atHeadEnd, l.mail, mail.Address{}))
 }
 
-// piece shows a piece of the body.
+// sendBodyChunk sends a chunk of the body and records the response.
 func (l *look) piece(p []byte) error {
 	if l.steps&noBody != 0 {
 		l.skip = cmdBody
@@ -168,7 +168,7 @@ func (l *look) piece(p []byte) error {
 	return nil
 }
 
-// Finish implements filter.Look.
+// Finish implements filter.Scan.
 func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
 	l.Until(ctx)
 	if l.head != nil {
@@ -189,7 +189,7 @@ func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
 	return f, nil
 }
 
-// end says that the message is whole, and reads what is to be changed until the verdict.
+// endMessage sends the end of the message, and reads modifications up to the final verdict.
 func (l *look) end() (f filter.Finding, err error) {
 	if names := l.macros(atEnd, l.mail, mail.Address{}); names != "" {
 		l.send(cmdMacro, string(rune(cmdEnd)), names)
@@ -228,10 +228,10 @@ func (l *look) end() (f filter.Finding, err error) {
 	}
 }
 
-// errChange: a change has less than it needs.
+// errChange reports a modification request with missing arguments.
 var errChange = errors.New("incomplete modification request")
 
-// change notes what a milter wants changed; false where the answer is none of that.
+// recordModification adds a modification request to f. It returns false if the response is of another kind.
 func (l *look) change(f *filter.Finding, answer byte, data []byte) (bool, error) {
 	at := 0
 	if answer == sayInsHeader || answer == sayChgHeader {
@@ -287,8 +287,8 @@ func (l *look) change(f *filter.Finding, answer byte, data []byte) (bool, error)
 	return true, nil
 }
 
-// alike are the recipients whose addresses mean the same as one: milters write them in small letters, or
-// without quotes.
+// matchingRecipients returns the recipients that are equivalent to a. Milters may return an address in
+// lowercase or without quotes.
 func (l *look) alike(a mail.Address) []mail.Address {
 	if l.spelt == nil {
 		l.spelt = map[string][]mail.Address{}
@@ -299,8 +299,8 @@ func (l *look) alike(a mail.Address) []mail.Address {
 	return l.spelt[a.Key()]
 }
 
-// address reads one as milters write it: with < and > or without, and without a domain where
-// that is ours.
+// parseAddress parses an address from a milter. Angle brackets are optional, and the domain defaults to our
+// host name.
 func (l *look) address(s string) (mail.Address, error) {
 	s = strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(s), "<"), ">")
 	if s != "" && !strings.Contains(s, "@") {
@@ -309,7 +309,7 @@ func (l *look) address(s string) (mail.Address, error) {
 	return mail.ParseAddress(s)
 }
 
-// Close implements filter.Look.
+// Close implements filter.Scan.
 func (l *look) Close() error {
 	if l.body != nil {
 		l.body.close()

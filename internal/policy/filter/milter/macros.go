@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 )
 
-// stage is a moment with macros of its own (SMFIM).
+// stage is a protocol stage with its own macros (SMFIM).
 type stage uint32
 
 const (
@@ -22,8 +22,8 @@ const (
 	atHeadEnd
 )
 
-// usualMacros are what Postfix sends where a milter makes no choice (postconf(5),
-// milter_*_macros). Names of more than one character stand in braces.
+// defaultMacros lists the macros that Postfix sends unless the milter chooses its own (postconf(5),
+// milter_*_macros). Names longer than one character are sent in braces.
 var usualMacros = map[stage][]string{
 	atConnect: {"j", "daemon_name", "daemon_addr", "v", "_"},
 	atHelo:    {"tls_version", "cipher", "cipher_bits", "cert_subject", "cert_issuer"},
@@ -34,11 +34,10 @@ var usualMacros = map[stage][]string{
 	atHeadEnd: {"i"},
 }
 
-// mailer is by what mail leaves, as far as milters know mailers.
+// mailer is the transport name that is reported to milters.
 const mailer = "smtp"
 
-// values are what macros stand for, by their names without braces. to is the recipient that
-// the milter is told about.
+// macroValues maps macro names, without braces, to their values. to is the current recipient.
 var values = map[string]func(m *filter.Mail, to mail.Address) string{
 	"j": func(m *filter.Mail, _ mail.Address) string { return m.Client.Hostname },
 	"v": func(*filter.Mail, mail.Address) string { return "quorumta" },
@@ -75,8 +74,8 @@ var values = map[string]func(m *filter.Mail, to mail.Address) string{
 	},
 }
 
-// refused are the macros for a recipient whom others have refused: the reply stands in the place of
-// where mail would go, as Sendmail and Postfix have it.
+// refusedMacros encodes the macros for a recipient that was rejected elsewhere. As in Sendmail and Postfix,
+// the reply replaces the routing information.
 func (t *talk) refused(m *filter.Mail, reply mail.Reply) string {
 	said := map[string]string{"rcpt_mailer": "error", "rcpt_host": reply.Enhanced, "rcpt_addr": reply.Text}
 	var b strings.Builder
@@ -90,7 +89,7 @@ func (t *talk) refused(m *filter.Mail, reply mail.Reply) string {
 	return b.String()
 }
 
-// macros are what a milter is told beside a command.
+// encodeMacros encodes the named macros as name and value pairs, omitting unknown and empty ones.
 func macros(names []string, m *filter.Mail, to mail.Address) string {
 	var b strings.Builder
 	for _, name := range names {
@@ -111,8 +110,7 @@ func macros(names []string, m *filter.Mail, to mail.Address) string {
 	return b.String()
 }
 
-// addressOf is the client's address. A program of this machine counts as one that connects
-// by it.
+// addressOf returns the client's IP address, or 127.0.0.1 for a local program.
 func addressOf(c *filter.Client) netip.Addr {
 	if !c.IP.IsValid() {
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
@@ -120,8 +118,7 @@ func addressOf(c *filter.Client) netip.Addr {
 	return c.IP.Unmap().WithZone("")
 }
 
-// serverOf is the address at which the client has connected, and portOf its port; "" where the
-// listener has none.
+// serverOf returns the IP address that the client connected to, or "" if the listener has none.
 func serverOf(c *filter.Client) string {
 	if !c.Server.IsValid() {
 		return ""
@@ -129,6 +126,7 @@ func serverOf(c *filter.Client) string {
 	return c.Server.Addr().Unmap().WithZone("").String()
 }
 
+// portOf returns the port that the client connected to, or "" if the listener has none.
 func portOf(c *filter.Client) string {
 	if !c.Server.IsValid() {
 		return ""
@@ -136,7 +134,7 @@ func portOf(c *filter.Client) string {
 	return strconv.Itoa(int(c.Server.Port()))
 }
 
-// nameOf is the client's name; milters know "unknown" for none.
+// nameOf returns the client's host name, "localhost" for a local program, or "unknown".
 func nameOf(c *filter.Client) string {
 	switch {
 	case !c.IP.IsValid():
@@ -147,7 +145,7 @@ func nameOf(c *filter.Client) string {
 	return c.Name
 }
 
-// hostOf is the client's name where it connects: its address stands for none.
+// hostOf returns the host name for the connect command: the client's name, or else its address in brackets.
 func hostOf(c *filter.Client) string {
 	if name := nameOf(c); name != "unknown" {
 		return name
@@ -155,6 +153,7 @@ func hostOf(c *filter.Client) string {
 	return "[" + addressOf(c).String() + "]"
 }
 
+// resolveStatus returns the value of the client_resolve macro.
 func resolved(c *filter.Client) string {
 	if nameOf(c) == "unknown" {
 		return "FAIL"
@@ -162,7 +161,7 @@ func resolved(c *filter.Client) string {
 	return "OK"
 }
 
-// bits is the length of a cipher's key, which its name tells.
+// cipherBits returns the key length of the named cipher suite, or "" if it is unknown.
 func bits(cipher string) string {
 	for _, n := range []string{"256", "128"} {
 		if strings.Contains(cipher, "_"+n+"_") || strings.Contains(cipher, "CHACHA20") {

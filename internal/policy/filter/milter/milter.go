@@ -16,14 +16,14 @@ import (
 // Filter is a milter with its servers. It implements filter.RcptFilter.
 type Filter struct {
 	servers *filter.Servers
-	// deaf: the milter has said that it does not want to know of recipients whom others refuse.
+	// ignoresRefused records that the milter did not request recipients that were rejected elsewhere.
 	deaf atomic.Bool
-	// dir is where new bodies are kept that are large.
+	// dir is the directory for large replacement bodies.
 	dir string
 }
 
-// New makes one. It pings the servers itself. dir is a directory for files that nobody else
-// sees; "" means the system's.
+// New returns a milter filter. It overrides o.Ping. dir is the directory for temporary files, or "" for the
+// system default.
 func New(o filter.ServersOptions, dir string) *Filter {
 	o.Ping = func(c *filter.Conn) error {
 		t := newTalk(c)
@@ -52,8 +52,8 @@ func (f *Filter) Rcpt(ctx context.Context, m *filter.Mail, to mail.Recipient) (p
 	return refused, nil
 }
 
-// Refused implements filter.RcptFilter. Nobody connects to a milter for that which has not wanted to
-// know before.
+// Refused implements filter.RcptFilter. It does not connect if the milter declined such notifications in its
+// last negotiation.
 func (f *Filter) Refused(ctx context.Context, m *filter.Mail, to mail.Recipient, reply mail.Reply) error {
 	if f.deaf.Load() {
 		return nil
@@ -88,11 +88,11 @@ func (f *Filter) Unknown(ctx context.Context, m *filter.Mail, command string) (p
 	return x.Decision, err
 }
 
-// Servers are those that are asked.
+// Servers returns the filter's servers.
 func (f *Filter) Servers() *filter.Servers { return f.servers }
 
-// Begin implements filter.Filter. Of several recipients whom the milter has not been asked
-// about before, it may refuse one: the message is refused then, since it has one reply.
+// Begin implements filter.Filter. If the milter rejects a recipient that it has not seen before, the whole
+// message is rejected, because only one reply remains.
 func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error) {
 	l := &look{of: f, mail: m}
 	t, err := f.talk(ctx, m.Visit, func(t *talk) error {
@@ -113,8 +113,8 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error)
 	return l, nil
 }
 
-// talk tells a milter something on the connection that it has for this client, if that still
-// holds, or on a new one.
+// withSession runs exchange on the client's existing milter session. If there is none, or it fails other than
+// by a timeout, exchange runs on a new one.
 func (f *Filter) talk(ctx context.Context, v *filter.Visit, tell func(*talk) error) (*talk, error) {
 	if v != nil {
 		if t, ok := v.Take(f).(*talk); ok {
@@ -126,7 +126,7 @@ func (f *Filter) talk(ctx context.Context, v *filter.Visit, tell func(*talk) err
 			if errors.Is(err, os.ErrDeadlineExceeded) {
 				return nil, t.Bad(err)
 			}
-			_ = t.Conn.Close() // it may have ended long ago
+			_ = t.Conn.Close() // the milter may have closed it long ago
 		}
 	}
 	c, err := f.servers.Dial(ctx)

@@ -12,32 +12,32 @@ import (
 	"quorumta/mail"
 )
 
-// talk is a connection to a milter, and what was told and said there.
+// session is a connection to a milter and its protocol state.
 type talk struct {
 	wire
-	// steps are what the milter can do without, and chosen the macros that it wants.
+	// steps holds the negotiated protocol flags, and chosen the macros that the milter requested.
 	steps  uint32
 	chosen map[stage][]string
 
-	// client is who it knows; met: it knows one.
+	// client is the client that the milter has been told about, if clientSent is true.
 	client filter.Client
 	met    bool
-	// always is what it has said of all mail of the client, and free that it wants to know
-	// nothing more of that.
+	// clientVerdict is the milter's verdict on all mail from the client. clientAccepted reports that it wants
+	// to see nothing more from the client.
 	always policy.Decision
 	free   bool
 
-	// telling: it is being told of a message, with this id, sender and recipients.
+	// inMessage reports that a message with this ID, sender and recipients is in progress.
 	telling bool
 	id      string
 	from    mail.Address
 	to      []mail.Address
-	// verdict is what it has said of the message, and done that it wants no more of that.
+	// verdict is the milter's verdict on the message. done reports that it wants no more of the message.
 	verdict policy.Decision
 	done    bool
 }
 
-// negotiate agrees with the milter on what it is told.
+// negotiate performs the option negotiation.
 func (t *talk) negotiate() error {
 	offer := binary.BigEndian.AppendUint32(nil, version)
 	offer = binary.BigEndian.AppendUint32(offer, offeredActions)
@@ -64,8 +64,8 @@ func (t *talk) negotiate() error {
 	return t.choose(data[12:])
 }
 
-// choose reads which macros the milter wants: a stage in four octets, and names with blanks
-// between them.
+// parseMacroRequests parses the milter's macro lists, each a four-byte stage followed by names separated by
+// spaces or commas.
 func (t *talk) choose(data []byte) error {
 	t.chosen = map[stage][]string{}
 	for len(data) > 4 {
@@ -80,17 +80,17 @@ func (t *talk) choose(data []byte) error {
 	return nil
 }
 
-// said is what a milter answers to a command.
+// response is a milter's response to a command.
 type said struct {
 	policy.Decision
-	// enough: it takes what this was about, and wants to know no more of it.
+	// accepted reports that the milter accepts the client or message and wants no more of it.
 	enough bool
-	// skip: it wants no more of the same.
+	// skip reports that the milter wants no more commands of this kind.
 	skip bool
 }
 
-// command sends a command with its macros, and reads the answer. A milter gets no command that it
-// can do without, but its macros all the same, and gives no answer that it has no use for.
+// command sends a command with its macros and reads the response. If the flag without was negotiated, only the
+// macros are sent. If the flag quiet was, no response is read.
 func (t *talk) command(without, quiet uint32, command byte, macros string, data ...string) (said, error) {
 	if macros != "" {
 		t.send(cmdMacro, string(rune(command)), macros)
@@ -109,7 +109,7 @@ func (t *talk) command(without, quiet uint32, command byte, macros string, data 
 	return t.read(answer, text)
 }
 
-// read understands an answer to what is no end of a message.
+// parseResponse parses a response that is not a modification request.
 func (t *talk) read(answer byte, text []byte) (said, error) {
 	switch answer {
 	case sayContinue:
@@ -132,8 +132,8 @@ func (t *talk) read(answer byte, text []byte) (said, error) {
 	return said{}, t.Nonsense(string(answer) + string(text))
 }
 
-// reply reads "550 5.7.1 text", which may have several lines: "550-5.7.1 one", "550 5.7.1
-// two". A percent sign is written twice.
+// parseReply parses a 4xx or 5xx reply such as "550 5.7.1 text", joining multiple lines. Percent signs arrive
+// doubled.
 func reply(lines string) (policy.Decision, bool) {
 	lines = strings.ReplaceAll(lines, "%%", "%")
 	var d policy.Decision
@@ -157,10 +157,10 @@ func reply(lines string) (policy.Decision, bool) {
 	return d, d.Do != ""
 }
 
-// macros are those of a stage.
+// macros encodes the macros for a stage.
 func (t *talk) macros(at stage, m *filter.Mail, to mail.Address) string {
 	names := t.names(at)
-	if at == atConnect || at == atHelo { // there is no message yet, as far as the milter knows
+	if at == atConnect || at == atHelo { // for the milter, there is no message yet
 		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 			return name == "i" || strings.Contains(name, "mail_") || strings.Contains(name, "auth_")
 		})
@@ -168,7 +168,7 @@ func (t *talk) macros(at stage, m *filter.Mail, to mail.Address) string {
 	return macros(names, m, to)
 }
 
-// names are those of the macros that the milter gets at a stage.
+// macroNames returns the macros that the milter receives at a stage.
 func (t *talk) names(at stage) []string {
 	if names, ok := t.chosen[at]; ok {
 		return names
@@ -176,10 +176,10 @@ func (t *talk) names(at stage) []string {
 	return usualMacros[at]
 }
 
-// meet has the milter know the client, and what that says of itself.
+// sendClient sends the connect and HELO commands, unless the milter already has this information.
 func (t *talk) meet(m *filter.Mail) error {
 	c := m.Client
-	c.Login, c.Mechanism = "", "" // these come with the message
+	c.Login, c.Mechanism = "", "" // these are sent with the message
 	if t.met && t.client == c {
 		return nil
 	}
@@ -204,16 +204,16 @@ func (t *talk) meet(m *filter.Mail) error {
 	return err
 }
 
-// settle notes what the milter has said of a client. It cannot discard what it has not seen:
-// Sendmail and Postfix pass over that, too.
+// recordClientVerdict records the response to connect or HELO. Discard is ignored at these stages, as in
+// Sendmail and Postfix.
 func (t *talk) settle(x said) {
 	if x.Do != policy.Discard {
 		t.always, t.free = x.Decision, x.enough
 	}
 }
 
-// sendEnvelope has the milter know the sender and the recipients, as far as it does not. It returns
-// how it refuses the first recipient that it does not take.
+// sendEnvelope sends the client, sender and recipients that the milter has not seen yet. It returns the first
+// rejection or deferral of a recipient.
 func (t *talk) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error) {
 	if err = t.meet(m); err != nil {
 		return refused, err
@@ -244,8 +244,8 @@ func (t *talk) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error)
 	return refused, nil
 }
 
-// knows reports whether the milter is being told of this message, and of no recipient whom
-// that has not.
+// continuesMessage reports whether m is the message in progress, and starts with the recipients that the
+// milter has accepted.
 func (t *talk) knows(m *filter.Mail) bool {
 	e := &m.Envelope
 	if !t.telling || t.id != m.ID || t.from != e.From || len(t.to) > len(e.Recipients) {
@@ -259,7 +259,7 @@ func (t *talk) knows(m *filter.Mail) bool {
 	return true
 }
 
-// begin starts a message.
+// beginMessage aborts any message in progress and sends the MAIL command.
 func (t *talk) begin(m *filter.Mail) error {
 	if t.telling {
 		t.send(cmdAbort)
@@ -281,10 +281,11 @@ func (t *talk) begin(m *filter.Mail) error {
 	return err
 }
 
-// keep leaves the connection to the client's next command, if it has a visit.
+// park records a success and stores the session in the Visit for the client's next command. Without a Visit it
+// closes the session.
 func (t *talk) keep(f *Filter, m *filter.Mail) {
 	t.Good()
-	if m.Visit == nil || t.in.Buffered() > 0 { // an answer too many would be taken for the next one
+	if m.Visit == nil || t.in.Buffered() > 0 { // an extra response would be mistaken for the next one
 		_ = t.Close()
 		return
 	}
@@ -292,12 +293,12 @@ func (t *talk) keep(f *Filter, m *filter.Mail) {
 	m.Visit.Keep(f, t)
 }
 
-// Close says that nothing more comes, and closes the connection.
+// Close aborts any message in progress, sends the quit command and closes the connection.
 func (t *talk) Close() error {
 	if t.telling {
 		t.send(cmdAbort)
 	}
 	t.send(cmdQuit)
-	_ = t.out.Flush() // it notices anyway
+	_ = t.out.Flush() // the milter notices the close anyway
 	return t.Conn.Close()
 }

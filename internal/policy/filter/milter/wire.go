@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/policy/filter"
 )
 
-// The commands that a milter gets (libmilter/mfdef.h, SMFIC).
+// Commands to a milter (libmilter/mfdef.h, SMFIC).
 const (
 	cmdAbort   = 'A'
 	cmdBody    = 'B'
@@ -28,7 +28,7 @@ const (
 	cmdUnknown = 'U'
 )
 
-// The answers that a milter gives (SMFIR).
+// Responses from a milter (SMFIR).
 const (
 	sayAddRcpt     = '+'
 	sayAddRcptArgs = '2'
@@ -51,7 +51,7 @@ const (
 	sayReply       = 'y'
 )
 
-// What a milter can do without (SMFIP): the lower ones are commands, the others answers.
+// Protocol flags (SMFIP). A no flag omits a command, and a quiet flag omits its response.
 const (
 	noConnect = 1 << iota
 	noHelo
@@ -64,7 +64,7 @@ const (
 	noUnknown
 	noData
 	maySkip
-	refusedRcpt // it wants to know of recipients whom others refuse
+	refusedRcpt // the milter wants recipients that were rejected elsewhere
 	quietConnect
 	quietHelo
 	quietMail
@@ -73,24 +73,24 @@ const (
 	quietUnknown
 	quietHeadEnd
 	quietBody
-	leadingBlank // values of fields have the blank behind the colon
+	leadingBlank // header values include the space after the colon
 
-	// It takes packets of 256 KiB and of 1 MiB.
+	// The milter accepts packets of 256 KiB or 1 MiB.
 	takes256K = 1 << 28
 	takes1M   = 1 << 29
 
 	offeredSteps = 2*leadingBlank - 1 | takes256K | takes1M
-	// offeredActions are all that there are (SMFIF): changes of header, body, recipients and
-	// sender, quarantine, and a choice of macros.
+	// offeredActions includes all actions (SMFIF): modifying the header, body, recipients and sender,
+	// quarantining, and choosing macros.
 	offeredActions = 0x1ff
 	version        = 6
 )
 
-// mostPacket is the largest packet that is read, in octets.
+// maxPacketBytes limits the size of a received packet.
 const mostPacket = 1 << 20
 
-// mostData is how much data a packet may have for a milter that has agreed on these steps:
-// libmilter ends the connection where it gets more.
+// maxDataBytes returns the largest payload for a milter with the given protocol flags. libmilter closes the
+// connection on a larger one.
 func mostData(steps uint32) int {
 	switch {
 	case steps&takes1M != 0:
@@ -101,14 +101,14 @@ func mostData(steps uint32) int {
 	return 1<<16 - 1
 }
 
-// wire writes and reads packets: the length in four octets, the command, and data.
+// wire reads and writes packets: a four-byte length, a command byte and data.
 type wire struct {
 	*filter.Conn
 	in  *bufio.Reader
 	out *bufio.Writer
 }
 
-// send writes a command. Errors are those of the next flush.
+// send buffers a command. The next flush reports any error.
 func (w *wire) send(command byte, data ...string) {
 	n := 1
 	for _, d := range data {
@@ -120,11 +120,12 @@ func (w *wire) send(command byte, data ...string) {
 	}
 }
 
-// text is a string as a packet has it. One that strangers have said never becomes two.
+// cString returns s terminated by NUL. Embedded NULs are removed, so that untrusted input cannot become two
+// strings.
 func text(s string) string { return strings.ReplaceAll(s, "\x00", "") + "\x00" }
 
-// receive reads the next answer. That the milter is still busy is none, and gives it more
-// time.
+// receive flushes the output and reads the next response. Progress notifications are skipped and restart the
+// timeout.
 func (w *wire) receive() (answer byte, data []byte, err error) {
 	if err := w.out.Flush(); err != nil {
 		return 0, nil, err
@@ -149,7 +150,7 @@ func (w *wire) receive() (answer byte, data []byte, err error) {
 	return answer, data, nil
 }
 
-// cutOff is what the end of a connection means while an answer is missing.
+// explainEOF converts an EOF while a response is expected into a descriptive error.
 func cutOff(err error) error {
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
 		return fmt.Errorf("the milter closed the connection: %w", io.ErrUnexpectedEOF)
@@ -157,7 +158,7 @@ func cutOff(err error) error {
 	return err
 }
 
-// texts are the strings of a packet.
+// splitCStrings splits packet data into its NUL-terminated strings.
 func texts(data []byte) []string {
 	return strings.Split(strings.TrimSuffix(string(data), "\x00"), "\x00")
 }

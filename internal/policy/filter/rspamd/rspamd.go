@@ -1,4 +1,5 @@
-// Package rspamd asks rspamd over HTTP how much a message looks like spam.
+// Package rspamd is a spam filter that uses rspamd's HTTP protocol. A Filter is safe for concurrent use, and
+// each scan has its own connection.
 package rspamd
 
 import (
@@ -21,24 +22,25 @@ import (
 )
 
 const (
-	// mostAnswer is the longest answer that is read, in octets.
+	// maxResponseBytes limits the size of a response.
 	mostAnswer = 1 << 20
-	// mostRecipients is how much is said of recipients: rspamd reads 80 KiB of header.
+	// maxRecipientBytes limits the Rcpt headers of a request, because rspamd reads only 80 KiB of headers.
 	mostRecipients = 32 << 10
-	// mostFound is how much is kept of the names of symbols.
+	// maxSummaryBytes limits the text with the action and the symbols.
 	mostFound = 2000
 )
 
-// Filter has rspamd look at messages. What it finds is a score, and as a text the action
-// that rspamd proposes and the symbols, those with the highest score first.
+// Filter scans messages with rspamd. Its finding is a score, and a text with the proposed action and the
+// symbols, highest score first.
 type Filter struct{ servers *filter.Servers }
 
-// New makes one. It pings the servers itself.
+// New returns an rspamd filter. It overrides o.Ping.
 func New(o filter.ServersOptions) *Filter {
 	o.Ping = ping
 	return &Filter{filter.NewServers(o)}
 }
 
+// ping checks that GET /ping succeeds without a server error.
 func ping(c *filter.Conn) error {
 	if _, err := io.WriteString(c, "GET /ping HTTP/1.1\r\nHost: rspamd\r\nConnection: close\r\n\r\n"); err != nil {
 		return err
@@ -53,15 +55,14 @@ func ping(c *filter.Conn) error {
 	return nil
 }
 
-// look is a request on its way. A body that comes while the client sends it has no length,
-// and goes in chunks.
+// scan is a request in progress. If the message size is not known yet, the body uses chunked encoding.
 type look struct {
 	conn   *filter.Conn
 	out    *bufio.Writer
-	chunks io.WriteCloser // nil where the length was told
+	chunks io.WriteCloser // nil if Content-Length was sent
 }
 
-// Servers are those that are asked.
+// Servers returns the filter's servers.
 func (f *Filter) Servers() *filter.Servers { return f.servers }
 
 // Begin implements filter.Filter.
@@ -78,14 +79,14 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error)
 		header.Set("Transfer-Encoding", "chunked")
 		l.chunks = httputil.NewChunkedWriter(l.out)
 	}
-	_, _ = l.out.WriteString("POST /checkv2 HTTP/1.1\r\n") // Write and Finish tell of its error
+	_, _ = l.out.WriteString("POST /checkv2 HTTP/1.1\r\n") // Write or Finish reports any error
 	_ = header.Write(l.out)
 	_, _ = l.out.WriteString("\r\n")
 	return l, nil
 }
 
-// about is what rspamd is told of a message beside its content (rspamd's manual, "HTTP
-// headers"). Each value is one line: strangers have said some.
+// requestHeader returns the HTTP headers that describe the client and the envelope (rspamd's manual, "HTTP
+// headers"). Each value is kept on one line, because some are untrusted.
 func about(m *filter.Mail) http.Header {
 	c, h := &m.Client, http.Header{"Host": {"rspamd"}, "Connection": {"close"}}
 	set := func(name, value string) {
@@ -115,7 +116,7 @@ func about(m *filter.Mail) http.Header {
 	return h
 }
 
-// Write implements filter.Look.
+// Write implements filter.Scan.
 func (l *look) Write(p []byte) (int, error) {
 	var to io.Writer = l.out
 	if l.chunks != nil {
@@ -128,11 +129,11 @@ func (l *look) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// Finish implements filter.Look.
+// Finish implements filter.Scan.
 func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
 	l.conn.Until(ctx)
 	if l.chunks != nil {
-		_ = l.chunks.Close() // Flush tells of its error
+		_ = l.chunks.Close() // Flush reports any error
 		_, _ = l.out.WriteString("\r\n")
 	}
 	if err := l.out.Flush(); err != nil {
@@ -141,7 +142,8 @@ func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
 	return l.readReply()
 }
 
-// cut is what a failed write comes to: rspamd may have said why it has closed.
+// explainWriteError returns rspamd's refusal if it sent one before closing the connection, and otherwise fails
+// with err.
 func (l *look) cut(err error) error {
 	if _, why := l.readReply(); errors.Is(why, filter.ErrRefused) {
 		return why
@@ -149,7 +151,7 @@ func (l *look) cut(err error) error {
 	return l.conn.Bad(err)
 }
 
-// verdict is what is read of an answer.
+// verdict holds the parts of rspamd's response that we use.
 type verdict struct {
 	Skipped bool `json:"is_skipped"`
 	Score   float64
@@ -158,6 +160,7 @@ type verdict struct {
 	Error   string
 }
 
+// readReply reads and parses the response, and records the outcome on the connection.
 func (l *look) readReply() (filter.Finding, error) {
 	var f filter.Finding
 	all := &io.LimitedReader{R: l.conn, N: mostAnswer}
@@ -181,8 +184,8 @@ func (l *look) readReply() (filter.Finding, error) {
 	return filter.Finding{Score: v.Score, Found: v.found()}, nil
 }
 
-// found is "reject: GTUBE MISSING_DATE"; "" where rspamd has nothing against the message and
-// no symbol has hit.
+// summary returns the action and the symbols, such as "reject: GTUBE MISSING_DATE". It is "" for "no action"
+// without symbols.
 func (v *verdict) found() string {
 	names := slices.SortedFunc(maps.Keys(v.Symbols), func(a, b string) int {
 		return cmp.Or(cmp.Compare(v.Symbols[b].Score, v.Symbols[a].Score), cmp.Compare(a, b))
@@ -200,5 +203,5 @@ func (v *verdict) found() string {
 	return text
 }
 
-// Close implements filter.Look.
+// Close implements filter.Scan.
 func (l *look) Close() error { return l.conn.Close() }

@@ -1,4 +1,5 @@
-// Package spamd asks SpamAssassin's daemon how much a message looks like spam.
+// Package spamd is a spam filter that uses the SpamAssassin daemon. A Filter is safe for concurrent use, and
+// each scan has its own connection.
 package spamd
 
 import (
@@ -16,22 +17,22 @@ import (
 	"quorumta/mail"
 )
 
-// mostAnswer is the longest answer that is read, in octets.
+// maxResponseBytes limits the size of a response.
 const mostAnswer = 64 << 10
 
-// Filter has spamd look at messages. What it finds is a score, and the names of the tests
-// that have hit.
+// Filter scans messages with spamd. Its finding is a score and the names of the matching tests.
 type Filter struct {
 	servers *filter.Servers
 	now     func() time.Time
 }
 
-// New makes one. It pings the servers itself.
+// New returns a spamd filter. It overrides o.Ping.
 func New(o filter.ServersOptions) *Filter {
 	o.Ping = ping
 	return &Filter{filter.NewServers(o), time.Now}
 }
 
+// ping checks that the server answers PING in the spamd protocol.
 func ping(c *filter.Conn) error {
 	_, err := io.WriteString(c, "PING SPAMC/1.2\r\n\r\n")
 	if err == nil {
@@ -47,14 +48,13 @@ func ping(c *filter.Conn) error {
 	return nil
 }
 
-// look is a message on its way to spamd. One that comes while the client sends it has no
-// length: its end is that of what we write.
+// scan is a request in progress. If the message size is not known yet, closing the sending side marks its end.
 type look struct {
 	conn *filter.Conn
 	out  *bufio.Writer
 }
 
-// Servers are those that are asked.
+// Servers returns the filter's servers.
 func (f *Filter) Servers() *filter.Servers { return f.servers }
 
 // Begin implements filter.Filter.
@@ -68,12 +68,12 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error)
 	if m.Size > 0 {
 		length = fmt.Sprintf("Content-length: %d\r\n", int64(len(before))+m.Size)
 	}
-	_, _ = l.out.WriteString("SYMBOLS SPAMC/1.5\r\n" + length + "\r\n" + before) // Write and Finish tell of its error
+	_, _ = l.out.WriteString("SYMBOLS SPAMC/1.5\r\n" + length + "\r\n" + before) // Write or Finish reports any error
 	return l, nil
 }
 
-// trace are the fields from which SpamAssassin knows where a message comes from: the content
-// begins with what the client has sent.
+// traceFields returns the Return-Path and Received fields from which SpamAssassin learns the message's origin.
+// The client's content does not include them.
 func trace(m *filter.Mail, now time.Time) string {
 	c := &m.Client
 	with := "ESMTP"
@@ -95,7 +95,8 @@ func trace(m *filter.Mail, now time.Time) string {
 		"Received: " + from + "by " + word(c.Hostname) + " with " + with + " id " + word(m.ID) + ";\r\n\t" + now.Format(time.RFC1123Z) + "\r\n"
 }
 
-// word is a name in a trace field: nothing in it ends or begins another part of that.
+// sanitizeName replaces characters that could break the syntax of a trace field with "?". An empty name
+// becomes "unknown".
 func word(s string) string {
 	if s == "" {
 		return "unknown"
@@ -109,7 +110,7 @@ func word(s string) string {
 	}, s)
 }
 
-// Write implements filter.Look.
+// Write implements filter.Scan.
 func (l *look) Write(p []byte) (int, error) {
 	n, err := l.out.Write(p)
 	if err != nil {
@@ -118,7 +119,7 @@ func (l *look) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// Finish implements filter.Look.
+// Finish implements filter.Scan.
 func (l *look) Finish(ctx context.Context) (f filter.Finding, err error) {
 	l.conn.Until(ctx)
 	if err = l.out.Flush(); err == nil {
@@ -134,7 +135,7 @@ func (l *look) Finish(ctx context.Context) (f filter.Finding, err error) {
 	return f, nil
 }
 
-// readReply reads what spamd says:
+// readReply reads and parses spamd's response:
 //
 //	SPAMD/1.1 0 EX_OK
 //	Spam: True ; 1000.0 / 5.0
@@ -173,5 +174,5 @@ func (l *look) readReply() (f filter.Finding, err error) {
 	return f, l.conn.Nonsense(head)
 }
 
-// Close implements filter.Look.
+// Close implements filter.Scan.
 func (l *look) Close() error { return l.conn.Close() }

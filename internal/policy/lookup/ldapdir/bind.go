@@ -11,11 +11,11 @@ import (
 	"quorumta/internal/policy/lookup"
 )
 
-// EntryName stands among the attributes for the name of an entry, which is none.
+// EntryName is the pseudo-attribute that selects an entry's distinguished name.
 const EntryName = "dn"
 
-// Name puts a key into the template of a distinguished name, by the same signs as in a
-// filter; false where the key lacks such a part. The key is escaped (RFC 4514).
+// ExpandDN substitutes the escaped key (RFC 4514) into a DN template, with the same placeholders as a filter.
+// ok is false if the key lacks a required part.
 func Name(template, key string) (dn string, ok bool, err error) {
 	if dn, ok, err = expand(template, key, ldap.EscapeDN); err != nil || !ok {
 		return "", false, wrap("dn "+template, err)
@@ -26,9 +26,8 @@ func Name(template, key string) (dn string, ok bool, err error) {
 	return dn, true, nil
 }
 
-// Fits reports whether the directory lets an entry in with a password. The empty one is
-// never asked about: it would let in anybody, as nobody (RFC 4513, section 5.1.2). An
-// error means that no server can tell.
+// CheckPassword reports whether a bind as dn with the password succeeds. An empty password is rejected without
+// a bind, because it would succeed anonymously (RFC 4513, section 5.1.2). An error is a temporary failure.
 func (s *Source) Fits(ctx context.Context, dn, password string) (bool, error) {
 	if dn == "" || password == "" {
 		return false, nil
@@ -58,8 +57,8 @@ func (s *Source) Fits(ctx context.Context, dn, password string) (bool, error) {
 	return len(fits) > 0, err
 }
 
-// barred reports whether a directory that has taken the password says that it has expired, that it
-// must be changed first, or that the account is locked (draft-behera-ldap-password-policy-10).
+// isAccountBlocked reports whether the controls of a successful bind indicate an expired password, a required
+// password change or a locked account (draft-behera-ldap-password-policy-10).
 func barred(controls []ldap.Control) bool {
 	if ldap.FindControl(controls, ldap.ControlTypeVChuPasswordMustChange) != nil {
 		return true
@@ -68,12 +67,12 @@ func barred(controls []ldap.Control) bool {
 	return ok && policy.Error >= 0
 }
 
-// inactive finds what directories say of accounts that are switched off, where their code could
-// also mean that they cannot tell: "Account inactivated. Contact system administrator."
+// inactive matches messages about disabled accounts, for result codes that could also mean a server problem:
+// "Account inactivated. Contact system administrator."
 var inactive = regexp.MustCompile(`(?i)inactiv|lock|disabl|expired|retry limit`)
 
-// refusal tells a wrong password, which is nil, and an account that is switched off from all else
-// that a directory may say.
+// classifyBindError returns nil if err means a wrong password or a disabled account, and otherwise an error
+// that names the server.
 func refusal(ctx context.Context, server string, err error) error {
 	var said *ldap.Error
 	if errors.As(err, &said) {

@@ -19,15 +19,14 @@ import (
 )
 
 const (
-	// pageSize is how many entries a server is asked for at once: Active Directory
-	// gives 1,000, OpenLDAP 500 (RFC 2696).
+	// pageSize is the number of entries per page (RFC 2696). Active Directory allows 1,000 and OpenLDAP 500.
 	pageSize = 500
-	// mostValues bounds an answer.
+	// maxValues limits the size of a result.
 	mostValues = 100_000
 )
 
-// conn is a connection to a server. The library waits without an end for some
-// answers, so that what is below it is closed when a question has ended.
+// conn is a connection to a server. The library waits forever for some responses, so the raw connection is
+// closed when a query is canceled.
 type conn struct {
 	*ldap.Conn
 	raw net.Conn
@@ -38,11 +37,10 @@ func (c *conn) close() {
 	_ = c.Conn.Close()
 }
 
-// address is where a URL leads.
+// parseServerURL returns the scheme of an LDAP URL, and the network and address to dial.
 func address(server string) (scheme, network, at string, err error) {
 	if rest, ok := strings.CutPrefix(server, "ldapi://"); ok {
-		// The path is where other URLs have the host, and escaped; as a path it is
-		// known, too.
+		// The escaped socket path takes the place of the host. An unescaped path is accepted too.
 		path := rest
 		if !strings.HasPrefix(rest, "/") {
 			path, _, _ = strings.Cut(rest, "/")
@@ -66,8 +64,7 @@ func address(server string) (scheme, network, at string, err error) {
 	return u.Scheme, "tcp", net.JoinHostPort(u.Hostname(), port), nil
 }
 
-// dial connects to a server and says who asks: the name is that of the settings, or "" for
-// nobody.
+// dial connects to a server and binds as name with the configured password. If name is "", it stays anonymous.
 func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
 	scheme, network, at, err := address(server)
 	if err != nil {
@@ -102,7 +99,8 @@ func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
 	return c, nil
 }
 
-// config is that for TLS with a server.
+// tlsConfig returns the TLS configuration for the server at the given address, with the current CA
+// certificates.
 func (s *Source) config(at string) (*tls.Config, error) {
 	config := s.o.TLS.Clone()
 	if config == nil {
@@ -118,6 +116,7 @@ func (s *Source) config(at string) (*tls.Config, error) {
 	return config, err
 }
 
+// startSession runs STARTTLS if it is configured, and binds as name unless that is "".
 func (s *Source) begin(ctx context.Context, c *conn, config *tls.Config, name string) error {
 	c.SetTimeout(left(ctx))
 	if s.o.StartTLS {
@@ -133,13 +132,13 @@ func (s *Source) begin(ctx context.Context, c *conn, config *tls.Config, name st
 	return nil
 }
 
-// left is how much of ctx's time is left.
+// timeLeft returns the time until ctx's deadline, at least a millisecond.
 func left(ctx context.Context) time.Duration {
 	deadline, _ := ctx.Deadline()
 	return max(time.Until(deadline), time.Millisecond)
 }
 
-// ended says what has closed a connection.
+// explainTimeout returns a timeout error if ctx has ended, which closes the connection, and otherwise err.
 func ended(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("timed out waiting for a response: %w", ctx.Err())
@@ -151,7 +150,7 @@ var scopes = map[string]int{
 	"": ldap.ScopeWholeSubtree, "sub": ldap.ScopeWholeSubtree, "one": ldap.ScopeSingleLevel, "base": ldap.ScopeBaseObject,
 }
 
-// find searches, and returns the values of the attributes.
+// find runs a search and returns the values of the configured attributes.
 func (c *conn) find(ctx context.Context, o *Options, filter string) ([]string, error) {
 	defer context.AfterFunc(ctx, func() { _ = c.raw.Close() })()
 	entries, err := c.entries(ctx, o, filter)
@@ -177,10 +176,9 @@ func (c *conn) find(ctx context.Context, o *Options, filter string) ([]string, e
 	return values, nil
 }
 
-// judge tells the answers of a directory that works from its failures. No result code means
-// that there is no entry: a search that finds nothing succeeds. A server without the base is
-// being filled, or has other branches, and one that is busy or refers to others cannot tell
-// either: the next one is asked.
+// classifyError wraps error responses from a working directory with lookup.Refused. No result code means "not
+// found", because an empty search succeeds. A missing base (the server is still loading, or holds other
+// subtrees), a busy server and a referral count as failures, so that the next server is tried.
 func judge(ctx context.Context, err error) error {
 	var said *ldap.Error
 	if !errors.As(err, &said) || said.ResultCode >= ldap.ErrorNetwork {
@@ -197,7 +195,7 @@ func judge(ctx context.Context, err error) error {
 	return lookup.Refused(err)
 }
 
-// entries are all that a filter finds, page by page.
+// searchEntries returns all entries that match filter, fetching them page by page.
 func (c *conn) entries(ctx context.Context, o *Options, filter string) ([]*ldap.Entry, error) {
 	page := ldap.NewControlPaging(pageSize)
 	var all []*ldap.Entry
@@ -226,8 +224,8 @@ func (c *conn) entries(ctx context.Context, o *Options, filter string) ([]*ldap.
 	}
 }
 
-// branchOf is the first of the places that a server refers to where people can be: Active
-// Directory names its own settings and names of the DNS, too.
+// firstUserReferral returns the first referral to a subtree that may contain users, or "". It skips Active
+// Directory's configuration, schema and DNS partitions.
 func branchOf(referrals []string) string {
 	for _, r := range referrals {
 		u, err := url.Parse(r)
@@ -242,8 +240,8 @@ func branchOf(referrals []string) string {
 	return ""
 }
 
-// values are those of an attribute. Active Directory gives 1,500 at once, under
-// the attribute's name with ";range=0-1499", and the rest to who asks for it.
+// attributeValues returns the non-empty values of an attribute. Active Directory returns 1,500 at a time, as
+// "name;range=0-1499", so further ranges are fetched as needed.
 func (c *conn) values(ctx context.Context, entry *ldap.Entry, name string) ([]string, error) {
 	var values []string
 	for from := 0; ; {
@@ -277,10 +275,9 @@ func (c *conn) values(ctx context.Context, entry *ldap.Entry, name string) ([]st
 	}
 }
 
-// described reports whether an attribute is the one that was asked for: options
-// behind its name make it no other (RFC 4512, section 2.5). With an option range
-// it has the values from begins on, and follows is where the others begin; 0: there
-// are none.
+// matchAttribute reports whether name is the wanted attribute, possibly with additional options (RFC 4512,
+// section 2.5). With a range option, begins is the index of its first value, and follows the start of the next
+// range, or 0 if there is none.
 func described(name, wanted string) (begins, follows int, ok bool) {
 	base, options, _ := strings.Cut(strings.ToLower(name), ";")
 	want, needed, _ := strings.Cut(strings.ToLower(wanted), ";")

@@ -1,4 +1,5 @@
-// Package ldapdir asks directories by LDAP (RFC 4511).
+// Package ldapdir queries LDAP directories (RFC 4511) and checks passwords against them, with failover among
+// servers. A Source is safe for concurrent use.
 package ldapdir
 
 import (
@@ -14,29 +15,26 @@ import (
 	"quorumta/internal/policy/lookup"
 )
 
-// Options are the settings of a Source.
+// Options configures a Source.
 type Options struct {
-	// Servers are URLs, "ldap://host:port", "ldaps://host" or "ldapi://%2Frun%2Fldapi",
-	// asked in order: one that does not answer holds up no question for long.
+	// Servers lists URLs such as "ldap://host:port", "ldaps://host" or "ldapi://%2Frun%2Fldapi", which are
+	// tried in order. An unresponsive server delays a query only briefly.
 	Servers []string
-	// StartTLS has a connection to an ldap server encrypted before it is used.
+	// StartTLS encrypts an ldap:// connection before it is used.
 	StartTLS bool
 	TLS      *tls.Config
-	// CA is a file of roots that servers' certificates are checked against, in the
-	// place of those of TLS. It is read anew when it has changed.
+	// CA is a file of root certificates that replace those in TLS. It is reloaded when it changes.
 	CA string
-	// BindDN and Password are who asks; "" for nobody.
+	// BindDN and Password are the credentials for searches. "" means anonymous.
 	BindDN, Password string
-	// Base and Scope (base, one or sub, which is "") say where is searched, Filter
-	// for what: %s in it stands for the key, %u for the local-part and %d for the
-	// domain, each escaped (RFC 4515, section 3).
+	// Base, Scope (base, one or the default sub) and Filter define the search. In Filter, %s is the key, %u
+	// its local-part and %d its domain, each escaped (RFC 4515, section 3).
 	Base, Scope, Filter string
-	// Attributes are those whose values are the answer; "dn" is an entry's name.
+	// Attributes lists the attributes whose values form the result. "dn" selects the entry's name.
 	Attributes []string
-	// Whole: where a server finds nothing, and refers to another one for a part of the
-	// branch, nobody can tell.
+	// Whole makes an empty result an error if the server refers part of the search to another server.
 	Whole bool
-	// Connections is the most at once to each server; 0 means 4.
+	// Connections limits the concurrent connections per server. 0 means 4.
 	Connections int
 }
 
@@ -48,15 +46,13 @@ type Source struct {
 }
 
 const (
-	// allTime is for a question that has no deadline.
+	// defaultTimeout applies to a query without a deadline.
 	allTime = 5 * time.Second
-	// patience is how long a server has a question for itself before the next one
-	// is asked as well.
+	// hedgeDelay is the longest wait for a server before the next one is queried as well.
 	patience = time.Second
 )
 
-// Open prepares a source; a server is connected to when it is asked. An error
-// says which setting cannot be used.
+// Open validates the options and returns a Source, which connects on first use.
 func Open(o Options) (*Source, error) {
 	if o.Connections == 0 {
 		o.Connections = 4
@@ -80,7 +76,7 @@ func (s *Source) Close() error {
 	return nil
 }
 
-// filter is the filter for a key; false where the key has no such part.
+// expandFilter returns the search filter for key. ok is false if the key lacks a required part.
 func (s *Source) filter(key string) (text string, ok bool, err error) {
 	text, ok, err = expand(s.o.Filter, key, ldap.EscapeFilter)
 	if err != nil || !ok {
@@ -92,6 +88,7 @@ func (s *Source) filter(key string) (text string, ok bool, err error) {
 	return text, true, nil
 }
 
+// wrapError prefixes err with what. It returns nil for nil.
 func wrap(what string, err error) error {
 	if err == nil {
 		return nil
@@ -99,8 +96,8 @@ func wrap(what string, err error) error {
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// expand puts the key, or parts of it, into a text, escaped; false where the key has no
-// such part.
+// expand replaces %s, %u and %d in text with the escaped key or its parts. ok is false if the key lacks a
+// required part.
 func expand(text, key string, escape func(string) string) (out string, ok bool, err error) {
 	var b strings.Builder
 	for {
@@ -126,7 +123,7 @@ func expand(text, key string, escape func(string) string) (out string, ok bool, 
 	}
 }
 
-// said is what a server has answered.
+// searchResult is the outcome of one attempt.
 type said struct {
 	values []string
 	err    error
@@ -141,11 +138,11 @@ func (s *Source) Lookup(ctx context.Context, key string) ([]string, error) {
 	return s.inTurn(ctx, func(ctx context.Context, t turn) ([]string, error) { return t.question(ctx, s, filter) })
 }
 
-// question is put to one server after the other, until one has answered.
+// operation is an LDAP request that can be attempted on any server.
 type question func(ctx context.Context, t turn) ([]string, error)
 
-// inTurn asks the servers. One that fails is followed by the next one at once, and a
-// silent one after a while, though it may still answer first.
+// runWithFailover runs q on the servers until one responds. The next attempt starts at once after a failure,
+// or after a delay if the server is silent, in which case that server may still respond first.
 func (s *Source) inTurn(ctx context.Context, q question) ([]string, error) {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
@@ -153,7 +150,7 @@ func (s *Source) inTurn(ctx context.Context, q question) ([]string, error) {
 		defer cancel()
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // whoever is late need not answer
+	defer cancel() // abort the remaining attempts
 	turns := s.turns(time.Now())
 	answers := make(chan said, len(turns))
 	var errs []error
@@ -182,7 +179,7 @@ func (s *Source) inTurn(ctx context.Context, q question) ([]string, error) {
 	}
 }
 
-// share is how long is waited for an answer until the next of so many turns.
+// attemptDelay returns how long to wait before the next attempt, given the number of attempts that remain.
 func share(ctx context.Context, more int) time.Duration {
 	deadline, _ := ctx.Deadline()
 	left := time.Until(deadline)

@@ -10,8 +10,8 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// roots are certificates in a file, which is read again when it has changed: a
-// CA is renewed while the node runs.
+// roots caches the CA certificates from a file and reloads them when it changes, so that a CA can be renewed
+// without a restart.
 type roots struct {
 	path string // "" for none
 
@@ -21,8 +21,8 @@ type roots struct {
 	size    int64
 }
 
-// current are the roots; nil for those of the settings. While the file cannot be
-// read the last ones stay.
+// current returns the CA certificates, or nil if no file is configured. While the file is unreadable, the last
+// loaded ones remain in use.
 func (r *roots) current() (*x509.CertPool, error) {
 	if r.path == "" {
 		return nil, nil

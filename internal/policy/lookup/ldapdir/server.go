@@ -9,38 +9,40 @@ import (
 	"quorumta/internal/policy/lookup"
 )
 
-// server is one that can be asked.
+// server holds the connection pool and the health state of one LDAP server.
 type server struct {
 	url string
-	// places has one for each connection; idle are those that nobody uses.
+	// slots is a semaphore that limits the connections in use, and idle holds the unused ones.
 	places chan struct{}
 	idle   chan *conn
 
 	mu sync.Mutex
-	// failed is when it did last; zero where it has answered since.
+	// failed is the time of the last failure, or zero if the server has responded since.
 	failed time.Time
 }
 
-// avoided is how long a server that has failed is asked last.
+// avoidPeriod is how long a server is tried last after a failure.
 const avoided = 30 * time.Second
 
 func newServer(url string, connections int) *server {
 	return &server{url: url, places: make(chan struct{}, connections), idle: make(chan *conn, connections)}
 }
 
+// setFailed records the time of a failure. The zero time clears it.
 func (s *server) note(failed time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failed = failed
 }
 
+// failedRecently reports whether the server failed within avoidPeriod.
 func (s *server) avoid(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.failed.IsZero() && now.Sub(s.failed) < avoided
 }
 
-// keep has a connection wait for the next question.
+// putIdle adds a connection to the pool, or closes it if the pool is full.
 func (s *server) keep(c *conn) {
 	select {
 	case s.idle <- c:
@@ -49,7 +51,7 @@ func (s *server) keep(c *conn) {
 	}
 }
 
-// drop closes the connections that wait.
+// closeIdle closes all idle connections.
 func (s *server) drop() {
 	for {
 		select {
@@ -61,17 +63,16 @@ func (s *server) drop() {
 	}
 }
 
-// turn is a server that is to be asked.
+// attempt is one try of an operation on a server.
 type turn struct {
 	*server
-	// open: over a connection that waits. It may lead nowhere: nobody is told when
-	// a firewall forgets one.
+	// open allows an idle connection to be reused. It may be dead, because firewalls drop connections
+	// silently.
 	open bool
 }
 
-// turns are the servers in the order in which they are asked: those last that
-// have failed a moment ago, and before them once more, by new connections, those
-// that are asked over old ones.
+// planAttempts returns the attempts in order: first the healthy servers, then again with new connections those
+// that had idle ones, and last the servers that failed recently.
 func (s *Source) turns(now time.Time) []turn {
 	var first, again, last []turn
 	for _, server := range s.servers {
@@ -88,7 +89,8 @@ func (s *Source) turns(now time.Time) []turn {
 	return append(append(first, again...), last...)
 }
 
-// late says that the server has not answered soon.
+// markSlow handles a late response: it closes the idle connections, and records a failure if the attempt
+// required a new connection.
 func (t turn) late() {
 	t.drop()
 	if !t.open {
@@ -96,7 +98,7 @@ func (t turn) late() {
 	}
 }
 
-// search asks the server, and tells who waits for an answer.
+// run runs q, updates the server's health state and sends the result to answers.
 func (t turn) search(ctx context.Context, q question, answers chan<- said) {
 	values, err := q(ctx, t)
 	switch {
@@ -108,8 +110,7 @@ func (t turn) search(ctx context.Context, q question, answers chan<- said) {
 	answers <- said{values, err}
 }
 
-// place waits for one of the connections that a server may have at once. leave gives it
-// back.
+// acquireSlot waits until the server is below its connection limit. Calling leave releases the slot.
 func (s *server) place(ctx context.Context) (leave func(), err error) {
 	select {
 	case s.places <- struct{}{}:
@@ -119,6 +120,7 @@ func (s *server) place(ctx context.Context) (leave func(), err error) {
 	}
 }
 
+// runSearch runs a search on the server. If a reused connection fails, it retries once on a new one.
 func (t turn) question(ctx context.Context, s *Source, filter string) ([]string, error) {
 	leave, err := t.place(ctx)
 	if err != nil {
@@ -136,13 +138,13 @@ func (t turn) question(ctx context.Context, s *Source, filter string) ([]string,
 			return values, err
 		}
 		c.close()
-		if !reused || ctx.Err() != nil { // else the server may have closed it meanwhile
+		if !reused || ctx.Err() != nil { // otherwise the server may have closed the idle connection
 			return nil, fmt.Errorf("%s: %w", t.url, err)
 		}
 	}
 }
 
-// connection is one that waits, if such a one will do, or a new one.
+// connection returns an idle connection if open is true and there is one, and otherwise a new one.
 func (t turn) connection(ctx context.Context, s *Source, open bool) (c *conn, reused bool, err error) {
 	for open {
 		select {

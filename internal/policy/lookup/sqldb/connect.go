@@ -14,7 +14,7 @@ import (
 	"modernc.org/sqlite"
 )
 
-// connector makes the connections of a driver.
+// newConnector returns the connector for the named driver.
 func connector(name, dsn string) (driver.Connector, error) {
 	switch name {
 	case "postgres":
@@ -27,7 +27,7 @@ func connector(name, dsn string) (driver.Connector, error) {
 		if err != nil {
 			return nil, withoutDSN(dsn, err)
 		}
-		settings.Logger = &mysql.NopLogger{} // what it tells is in the errors too
+		settings.Logger = &mysql.NopLogger{} // the errors contain the same information
 		return mysql.NewConnector(settings)
 	case "sqlite":
 		return &file{dsn: dsn, path: path(dsn)}, nil
@@ -35,15 +35,15 @@ func connector(name, dsn string) (driver.Connector, error) {
 	return nil, fmt.Errorf("unknown driver %q", name)
 }
 
-// postgres connects to PostgreSQL. The DSN is read for each connection, with the
-// files that it names: certificates and passwords are renewed meanwhile.
+// postgres connects to PostgreSQL. It parses the DSN for each connection, so that renewed certificate and
+// password files take effect.
 type postgres struct{ dsn string }
 
 // Driver implements driver.Connector.
 func (p *postgres) Driver() driver.Driver { return stdlib.GetDefaultDriver() }
 
-// Connect implements driver.Connector. Of several hosts each gets its part of the
-// time, unless the DSN says how much: a silent one does not use up all of it.
+// Connect implements driver.Connector. Unless the DSN sets a timeout, each host gets a share of the remaining
+// time, so that an unresponsive one cannot use it all.
 func (p *postgres) Connect(ctx context.Context) (driver.Conn, error) {
 	config, err := pgx.ParseConfig(p.dsn)
 	if err != nil {
@@ -54,16 +54,16 @@ func (p *postgres) Connect(ctx context.Context) (driver.Conn, error) {
 		hosts[fmt.Sprint(f.Host, " ", f.Port)] = true
 	}
 	if deadline, ok := ctx.Deadline(); ok && config.ConnectTimeout == 0 && len(hosts) > 1 {
-		// One part is for the question itself.
+		// Reserve one share for the query itself.
 		config.ConnectTimeout = max(time.Until(deadline)/time.Duration(len(hosts)+1), time.Millisecond)
 	}
 	return stdlib.GetConnector(*config).Connect(ctx)
 }
 
-// file opens an SQLite file.
+// sqliteConnector opens an SQLite file.
 type file struct{ dsn, path string }
 
-// path is the file that a DSN names; "" for a database in memory.
+// sqlitePath returns the file path in a DSN, or "" for an in-memory database.
 func path(dsn string) string {
 	name, query, _ := strings.Cut(strings.TrimPrefix(dsn, "file:"), "?")
 	if name == "" || strings.HasPrefix(name, ":memory:") || strings.Contains(query, "mode=memory") {
@@ -79,12 +79,11 @@ func path(dsn string) string {
 // Driver implements driver.Connector.
 func (f *file) Driver() driver.Driver { return &sqlite.Driver{} }
 
-// lockTime is how long a question waits for who writes; the question's own end
-// comes first.
+// busyTimeout is how long a query waits for a writer. The query's own deadline comes first.
 const lockTime = "60000" // ms
 
-// Connect implements driver.Connector. A file that is not there is an error: the
-// library would make an empty one.
+// Connect implements driver.Connector. A missing file is an error, because the library would create an empty
+// database.
 func (f *file) Connect(ctx context.Context) (driver.Conn, error) {
 	var info os.FileInfo
 	if f.path != "" {
@@ -111,8 +110,7 @@ func (f *file) Connect(ctx context.Context) (driver.Conn, error) {
 	return &opened{asked, pooled, f.path, info}, nil
 }
 
-// What the library's connections can do: asked is for questions, and pooled for
-// package sql, which keeps them.
+// The methods of the library's connections: queryConn for queries, and pooledConn for the pool of package sql.
 type (
 	asked interface {
 		driver.Conn
@@ -126,8 +124,8 @@ type (
 	}
 )
 
-// opened is a connection to a file. It ends when another file has taken the
-// place of that one, as programs do that make a database anew.
+// sqliteConn is a connection to an SQLite file. It becomes invalid when the file is replaced, as happens when
+// a program rebuilds the database.
 type opened struct {
 	asked
 	pooled
@@ -135,7 +133,8 @@ type opened struct {
 	info os.FileInfo
 }
 
-// ResetSession implements driver.SessionResetter: it comes before each question.
+// ResetSession implements driver.SessionResetter. It runs before a connection is reused, and rejects it if the
+// file was replaced.
 func (o *opened) ResetSession(ctx context.Context) error {
 	if o.path != "" {
 		if info, err := os.Stat(o.path); err != nil || !os.SameFile(info, o.info) {

@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// CheckDSN tells why a database cannot be found by what a driver is given. Nobody
-// is asked. The error has no password.
+// CheckDSN validates a DSN without connecting. For SQLite, the file must exist. The error never contains a
+// password.
 func CheckDSN(driver, dsn string) error {
 	switch driver {
 	case "postgres":
@@ -38,17 +38,17 @@ func CheckDSN(driver, dsn string) error {
 	return nil
 }
 
-// keys are what a DSN has in front of values, and a URL's scheme.
+// dsnKeys matches the parameter names and the URL scheme in a DSN.
 var keys = regexp.MustCompile(`[A-Za-z_]+(=|://)`)
 
-// withoutDSN is why a driver cannot read a DSN. Its own words repeat what it was given, which
-// may be any file's content, a private key's too, where dsn_file names the wrong one.
+// redactDSN returns a driver's parse error without any part of the DSN. Drivers quote their input, which could
+// be a private key or any other file if dsn_file is wrong.
 func withoutDSN(dsn string, err error) error {
 	if file := (*fs.PathError)(nil); errors.As(err, &file) {
 		return file
 	}
 	why := err.Error()
-	if i := strings.LastIndex(why, "`: "); i >= 0 { // pgconn begins with all of it
+	if i := strings.LastIndex(why, "`: "); i >= 0 { // pgconn starts with the whole DSN
 		why = why[i+len("`: "):]
 	}
 	given := strings.FieldsFunc(keys.ReplaceAllString(dsn, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })

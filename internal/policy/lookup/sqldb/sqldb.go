@@ -1,4 +1,5 @@
-// Package sqldb asks databases by SQL: PostgreSQL, MySQL and MariaDB, SQLite.
+// Package sqldb runs lookup queries against PostgreSQL, MySQL, MariaDB and SQLite. A Source is safe for
+// concurrent use.
 package sqldb
 
 import (
@@ -16,27 +17,27 @@ import (
 	"quorumta/internal/policy/lookup"
 )
 
-// Drivers are the names of the configuration, with those of the libraries.
+// Drivers maps the driver names in the configuration to those of the libraries.
 var Drivers = map[string]string{"postgres": "pgx", "mysql": "mysql", "sqlite": "sqlite"}
 
 const (
-	// mostRows bounds an answer.
+	// maxRows limits the size of a result.
 	mostRows = 100_000
-	// connIdle and connAge are how long a connection is kept without a question,
-	// and in all: so one to a server that has lost its part is not kept for ever.
+	// connIdle and connAge limit a connection's idle time and lifetime, so that one to a server that has lost
+	// its role is not kept forever.
 	connIdle = time.Minute
 	connAge  = 10 * time.Minute
 )
 
-// Options are the settings of a Source.
+// Options configures a Source.
 type Options struct {
-	// Driver is one of Drivers, DSN what its library takes.
+	// Driver is a key of Drivers, and DSN is the connection string for its library.
 	Driver, DSN string
-	// Query has a parameter for each of Args, which are key, local or domain; none
-	// mean the key. Its first column is the answer.
+	// Query has one parameter for each of Args, which are key, local or domain. The default is the key alone.
+	// The first column is the result.
 	Query string
 	Args  []string
-	// Connections is the most at once; 0 means 4.
+	// Connections limits the concurrent connections. 0 means 4.
 	Connections int
 }
 
@@ -45,12 +46,11 @@ type Source struct {
 	db    *sql.DB
 	query string
 	args  []string
-	// connections is the most that are kept.
+	// connections is the size of the idle pool.
 	connections int
 }
 
-// Open prepares a source; the database is connected to when it is asked. An error
-// says that the DSN cannot be read.
+// Open returns a Source, which connects on first use. It fails if the driver or the DSN is invalid.
 func Open(o Options) (*Source, error) {
 	connector, err := connector(o.Driver, o.DSN)
 	if err != nil {
@@ -74,8 +74,7 @@ func Open(o Options) (*Source, error) {
 // Close implements lookup.Source.
 func (s *Source) Close() error { return s.db.Close() }
 
-// Lookup implements lookup.Source. The key is a parameter of the query, never a
-// part of its text.
+// Lookup implements lookup.Source. The key is passed as a query parameter, never as part of the SQL text.
 func (s *Source) Lookup(ctx context.Context, key string) ([]string, error) {
 	args := make([]any, len(s.args))
 	for i, name := range s.args {
@@ -92,14 +91,14 @@ func (s *Source) Lookup(ctx context.Context, key string) ([]string, error) {
 	return a.values, a.err
 }
 
-// said is what a database has answered.
+// queryResult is the outcome of one attempt.
 type said struct {
 	values []string
 	err    error
 }
 
-// soon asks, and after half of the time once more by a new connection: nobody is
-// told when a firewall forgets an old one, or its server has lost its power.
+// hedgedQuery runs the query, and runs it again on a new connection if half the time passes without a
+// response. An old connection may have died silently, through a firewall or a power failure.
 func (s *Source) soon(ctx context.Context, args []any) said {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -107,7 +106,7 @@ func (s *Source) soon(ctx context.Context, args []any) said {
 		return said{values, err}
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // whoever is late need not answer
+	defer cancel() // abort the slower attempt
 	answers := make(chan said, 2)
 	ask := func() {
 		values, err := s.runQuery(ctx, args)
@@ -121,7 +120,7 @@ func (s *Source) soon(ctx context.Context, args []any) said {
 		return a
 	case <-late.C:
 	}
-	s.db.SetMaxIdleConns(-1) // closes those that wait
+	s.db.SetMaxIdleConns(-1) // closes the idle connections
 	s.db.SetMaxIdleConns(s.connections)
 	go ask()
 	a := <-answers
@@ -131,6 +130,7 @@ func (s *Source) soon(ctx context.Context, args []any) said {
 	return a
 }
 
+// runQuery runs the query and returns the non-empty values of its first column.
 func (s *Source) runQuery(ctx context.Context, args []any) ([]string, error) {
 	rows, err := s.db.QueryContext(ctx, s.query, args...)
 	if err != nil {
@@ -162,14 +162,14 @@ func (s *Source) runQuery(ctx context.Context, args []any) ([]string, error) {
 	return values, rows.Err()
 }
 
-// isReply reports whether an error is the answer of a database that works, as to
-// a query that it cannot read. One that takes no more connections does not.
+// isReply reports whether err is the response of a working database, such as a syntax error. Refusing a
+// connection does not count.
 func isReply(err error) bool {
 	var ofPostgres *pgconn.PgError
 	var ofMySQL *mysql.MySQLError
 	var ofSQLite *sqlite.Error
 	switch {
-	case errors.As(err, &ofPostgres): // data, and syntax or rights: classes of SQLSTATE
+	case errors.As(err, &ofPostgres): // SQLSTATE classes: data exception, and syntax error or access violation
 		return strings.HasPrefix(ofPostgres.Code, "22") || strings.HasPrefix(ofPostgres.Code, "42")
 	case errors.As(err, &ofMySQL):
 		return strings.HasPrefix(string(ofMySQL.SQLState[:]), "22") || strings.HasPrefix(string(ofMySQL.SQLState[:]), "42")
