@@ -43,12 +43,12 @@ func (n *Named) applies(facts *policy.Facts) (bool, error) {
 // Rcpt passes a new recipient to each RcptFilter and returns the first rejection or deferral. m.Visit must be
 // set. An error is a temporary failure.
 func (c Chain) Rcpt(ctx context.Context, m *Mail, facts *policy.Facts, to mail.Recipient) (policy.Decision, error) {
-	return c.early(m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Rcpt(ctx, m, to) })
+	return c.callRcptFilters(m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Rcpt(ctx, m, to) })
 }
 
 // Refused notifies each RcptFilter of a recipient that was rejected elsewhere.
 func (c Chain) Refused(ctx context.Context, m *Mail, facts *policy.Facts, to mail.Recipient, reply mail.Reply) error {
-	_, err := c.early(m, facts, func(f RcptFilter, m *Mail) (none policy.Decision, err error) {
+	_, err := c.callRcptFilters(m, facts, func(f RcptFilter, m *Mail) (none policy.Decision, err error) {
 		return none, f.Refused(ctx, m, to, reply)
 	})
 	return err
@@ -56,11 +56,11 @@ func (c Chain) Refused(ctx context.Context, m *Mail, facts *policy.Facts, to mai
 
 // Unknown passes an unknown SMTP command to each RcptFilter. The results are as for Rcpt.
 func (c Chain) Unknown(ctx context.Context, m *Mail, facts *policy.Facts, command string) (policy.Decision, error) {
-	return c.early(m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Unknown(ctx, m, command) })
+	return c.callRcptFilters(m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Unknown(ctx, m, command) })
 }
 
 // callRcptFilters calls each applicable RcptFilter in order, until one rejects, defers or fails without Skip.
-func (c Chain) early(m *Mail, facts *policy.Facts, ask func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
+func (c Chain) callRcptFilters(m *Mail, facts *policy.Facts, ask func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
 	for i := range c {
 		n := &c[i]
 		f, ok := n.Filter.(RcptFilter)
@@ -74,20 +74,20 @@ func (c Chain) early(m *Mail, facts *policy.Facts, ask func(RcptFilter, *Mail) (
 		if !asked {
 			continue
 		}
-		others, err := n.others(m, facts)
+		others, err := n.excludedRecipients(m, facts)
 		if err != nil {
 			return none, err
 		}
-		d, err := ask(f, m.without(others))
+		d, err := ask(f, m.withoutRecipients(others))
 		if err != nil {
-			n.meter.count(failed)
+			n.meter.count(outcomeError)
 		}
 		switch {
 		case err != nil && !n.Skip:
 			return none, fmt.Errorf("filter %s: %w", n.Name, err)
 		case err == nil && (d.Do == policy.Reject || d.Do == policy.Defer):
 			d.Rule = n.Name
-			n.meter.count(noRecipient)
+			n.meter.count(outcomeRcptRefused)
 			return d, nil
 		}
 	}
@@ -100,7 +100,7 @@ func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Facts) (*Looks,
 	l := &Looks{ctx: ctx, mail: m}
 	for i := range c {
 		n := &c[i]
-		others, err := n.others(m, facts)
+		others, err := n.excludedRecipients(m, facts)
 		asked := len(others) < len(m.Envelope.Recipients)
 		if err == nil && !n.ByRcpt {
 			asked, err = n.applies(facts)
@@ -109,7 +109,7 @@ func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Facts) (*Looks,
 			return nil, err
 		}
 		if asked {
-			l.all = append(l.all, &look{Named: n, others: others})
+			l.all = append(l.all, &activeFilter{Named: n, excluded: others})
 		}
 	}
 	return l, nil
@@ -117,7 +117,7 @@ func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Facts) (*Looks,
 
 // excludedRecipients returns the recipients for which the filter's condition is false, or nil unless ByRcpt is
 // set.
-func (n *Named) others(m *Mail, facts *policy.Facts) (others []mail.Address, err error) {
+func (n *Named) excludedRecipients(m *Mail, facts *policy.Facts) (others []mail.Address, err error) {
 	if !n.ByRcpt {
 		return nil, nil
 	}
@@ -136,7 +136,7 @@ func (n *Named) others(m *Mail, facts *policy.Facts) (others []mail.Address, err
 }
 
 // withoutRecipients returns m without the given recipients. It does not modify m.
-func (m *Mail) without(others []mail.Address) *Mail {
+func (m *Mail) withoutRecipients(others []mail.Address) *Mail {
 	if len(others) == 0 {
 		return m
 	}

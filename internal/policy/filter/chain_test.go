@@ -184,7 +184,7 @@ func TestFailures(t *testing.T) {
 	} {
 		for _, skip := range []bool{false, true} {
 			f := &told{fails: c.fails, middle: c.middle, finding: Finding{Found: "X"}}
-			found, err := show(t, Chain{{Name: "x", Skip: skip, Filter: f}}, small+strings.Repeat("a", mostHeld))
+			found, err := show(t, Chain{{Name: "x", Skip: skip, Filter: f}}, small+strings.Repeat("a", maxBuffered))
 			switch {
 			case len(f.seen) != c.looks:
 				t.Errorf("%s: %d looks, want %d", name, len(f.seen), c.looks)

@@ -15,17 +15,17 @@ import (
 // time spent in Read and Write since Begin, so time spent waiting for the client does not count. The user must
 // report the outcome with Succeed, Fail or Close.
 type Conn struct {
-	conn   net.Conn
-	server *server
-	ctx    context.Context
-	unbind func() bool
-	left   time.Duration
-	told   bool
+	conn     net.Conn
+	server   *server
+	ctx      context.Context
+	unbind   func() bool
+	left     time.Duration
+	reported bool
 }
 
 // Begin starts a new exchange: it resets the timeout, and closes the connection when ctx ends.
 func (c *Conn) Begin(ctx context.Context) {
-	c.left, c.told = c.server.of.o.Timeout, false
+	c.left, c.reported = c.server.owner.o.Timeout, false
 	c.Until(ctx)
 }
 
@@ -37,7 +37,7 @@ func (c *Conn) Until(ctx context.Context) {
 }
 
 // ResetTimeout restarts the timeout, for a server that has reported progress.
-func (c *Conn) Busy() { c.left = c.server.of.o.Timeout }
+func (c *Conn) Busy() { c.left = c.server.owner.o.Timeout }
 
 // UnbindContext lets the connection outlive its context, until the next Begin.
 func (c *Conn) Rest() {
@@ -48,31 +48,31 @@ func (c *Conn) Rest() {
 }
 
 // Read implements io.Reader.
-func (c *Conn) Read(p []byte) (int, error) { return c.wait(c.conn.Read, p) }
+func (c *Conn) Read(p []byte) (int, error) { return c.timedIO(c.conn.Read, p) }
 
 // Write implements io.Writer.
-func (c *Conn) Write(p []byte) (int, error) { return c.wait(c.conn.Write, p) }
+func (c *Conn) Write(p []byte) (int, error) { return c.timedIO(c.conn.Write, p) }
 
 // timedIO runs a read or write within the remaining timeout, and deducts the time spent.
-func (c *Conn) wait(do func([]byte) (int, error), p []byte) (int, error) {
+func (c *Conn) timedIO(do func([]byte) (int, error), p []byte) (int, error) {
 	began := time.Now()
 	if c.left <= 0 {
-		return 0, c.because(os.ErrDeadlineExceeded)
+		return 0, c.wrapError(os.ErrDeadlineExceeded)
 	}
 	if err := c.conn.SetDeadline(began.Add(c.left)); err != nil {
-		return 0, c.because(err)
+		return 0, c.wrapError(err)
 	}
 	n, err := do(p)
 	c.left -= time.Since(began)
 	if err != nil {
-		err = c.because(err)
+		err = c.wrapError(err)
 	}
 	return n, err
 }
 
 // wrapError adds the server's address to err. If the context has ended, it returns the context's error
 // instead.
-func (c *Conn) because(err error) error {
+func (c *Conn) wrapError(err error) error {
 	switch {
 	case c.ctx.Err() != nil:
 		return c.ctx.Err()
@@ -89,7 +89,7 @@ func (c *Conn) CloseWrite() error {
 		return nil
 	}
 	if err := half.CloseWrite(); err != nil {
-		return c.because(err)
+		return c.wrapError(err)
 	}
 	return nil
 }
@@ -97,22 +97,22 @@ func (c *Conn) CloseWrite() error {
 // ProtocolError returns an error for an invalid response, quoting its beginning.
 func (c *Conn) Nonsense(answer string) error {
 	const shown = 100
-	return fmt.Errorf("%s: %w: %.*s", c.server.address, errNonsense, shown, mail.Printable(answer))
+	return fmt.Errorf("%s: %w: %.*s", c.server.address, errProtocol, shown, mail.Printable(answer))
 }
 
 // Succeed records that the server handled the request. The connection stays open.
 func (c *Conn) Good() {
-	if !c.told {
-		c.told = true
-		c.server.well()
+	if !c.reported {
+		c.reported = true
+		c.server.recordSuccess()
 	}
 }
 
 // Fail closes the connection and returns err. It records a failure of the server unless the context has ended.
 func (c *Conn) Bad(err error) error {
-	if !c.told && c.ctx.Err() == nil {
-		c.told = true
-		c.server.lost(err, false)
+	if !c.reported && c.ctx.Err() == nil {
+		c.reported = true
+		c.server.recordFailure(err, false)
 	}
 	_ = c.Close()
 	return err
@@ -120,8 +120,8 @@ func (c *Conn) Bad(err error) error {
 
 // Close closes the connection without recording a success or a failure.
 func (c *Conn) Close() error {
-	if !c.told {
-		c.told = true
+	if !c.reported {
+		c.reported = true
 		c.server.release()
 	}
 	c.Rest()
@@ -130,6 +130,6 @@ func (c *Conn) Close() error {
 
 // drop closes the connection without changing the server's state at all.
 func (c *Conn) drop() {
-	c.told = true
+	c.reported = true
 	_ = c.Close()
 }

@@ -34,7 +34,7 @@ type Edit struct {
 
 // Shown reports whether f is sent to a filter: it must have a name and be at most limit octets long. A limit
 // of 0 means no limit.
-func Shown(f header.Field, most int) bool { return f.Name() != "" && (most == 0 || len(f) <= most) }
+func Shown(f header.Field, limit int) bool { return f.Name() != "" && (limit == 0 || len(f) <= limit) }
 
 // Apply returns a copy of the client's header h with the edits applied. above is the number of leading fields
 // that go before our own Received field.
@@ -50,14 +50,14 @@ func Apply(h header.Header, edits []Edit) (changed header.Header, above int) {
 			if at <= above {
 				above++
 			} else {
-				at = above + behind(h[above:], at-above-1, e.Most)
+				at = above + indexAfterShown(h[above:], at-above-1, e.Most)
 			}
 			h = slices.Insert(h, at, made)
 			continue
 		}
 		at := len(h)
 		if e.Do == Replace {
-			at = find(h, &e)
+			at = findEditTarget(h, &e)
 		}
 		switch {
 		case at == len(h) && (e.Do == Add || e.Value != ""):
@@ -75,12 +75,12 @@ func Apply(h header.Header, edits []Edit) (changed header.Header, above int) {
 }
 
 // indexAfterShown returns the index after the first n fields that the filter sees.
-func behind(h header.Header, n, most int) int {
+func indexAfterShown(h header.Header, n, limit int) int {
 	for i, f := range h {
 		if n <= 0 {
 			return i
 		}
-		if Shown(f, most) {
+		if Shown(f, limit) {
 			n--
 		}
 	}
@@ -88,7 +88,7 @@ func behind(h header.Header, n, most int) int {
 }
 
 // findEditTarget returns the index of the field that e refers to, or len(h) if there is none.
-func find(h header.Header, e *Edit) int {
+func findEditTarget(h header.Header, e *Edit) int {
 	nth := e.At
 	for i, f := range h {
 		if f.Is(e.Name) && Shown(f, e.Most) {

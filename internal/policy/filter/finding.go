@@ -13,11 +13,11 @@ import (
 )
 
 // maxHeaderBytes is the size of the largest header that can be modified.
-const mostHeader = 1 << 20
+const maxHeaderBytes = 1 << 20
 
 // AddRecipient adds a recipient, or cancels its earlier removal.
 func (f *Finding) AddRecipient(a mail.Address) {
-	comes, noted := f.comes(a)
+	comes, noted := f.recipientChange(a)
 	switch {
 	case noted && !comes:
 		f.RemoveRcpt = slices.DeleteFunc(f.RemoveRcpt, func(b mail.Address) bool { return a == b })
@@ -37,7 +37,7 @@ func (f *Finding) With(a mail.Address, parameters string) {
 
 // RemoveRecipient removes a recipient, including one that was added earlier.
 func (f *Finding) RemoveRecipient(a mail.Address) {
-	comes, noted := f.comes(a)
+	comes, noted := f.recipientChange(a)
 	if comes {
 		f.AddRcpt = slices.DeleteFunc(f.AddRcpt, func(b mail.Address) bool { return a == b })
 	}
@@ -47,7 +47,7 @@ func (f *Finding) RemoveRecipient(a mail.Address) {
 }
 
 // recipientChange reports whether a is in AddRcpt, and whether it is in either AddRcpt or RemoveRcpt.
-func (f *Finding) comes(a mail.Address) (comes, noted bool) {
+func (f *Finding) recipientChange(a mail.Address) (comes, noted bool) {
 	if len(f.known) != len(f.AddRcpt)+len(f.RemoveRcpt) || f.known == nil {
 		f.known = map[mail.Address]bool{}
 		for _, b := range f.AddRcpt {
@@ -63,7 +63,7 @@ func (f *Finding) comes(a mail.Address) (comes, noted bool) {
 
 // merge adds the finding of the named filter to those of earlier filters. If several hold the message, the
 // decision names the first.
-func (f *Finding) add(name string, next Finding) {
+func (f *Finding) merge(name string, next Finding) {
 	f.Edits = append(f.Edits, next.Edits...)
 	for _, a := range next.RemoveRcpt {
 		f.RemoveRecipient(a)
@@ -87,7 +87,7 @@ func (f *Finding) add(name string, next Finding) {
 }
 
 // applyToMail returns a copy of m with the envelope changes applied, for the next filter.
-func (f *Finding) mail(m *Mail) *Mail {
+func (f *Finding) applyToMail(m *Mail) *Mail {
 	changed := *m
 	e := &changed.Envelope
 	if f.Sender != nil {
@@ -95,7 +95,7 @@ func (f *Finding) mail(m *Mail) *Mail {
 	}
 	there := map[mail.Address]bool{}
 	e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(r mail.Recipient) bool {
-		comes, noted := f.comes(r.Address)
+		comes, noted := f.recipientChange(r.Address)
 		there[r.Address] = !noted || comes
 		return noted && !comes
 	})
@@ -109,7 +109,7 @@ func (f *Finding) mail(m *Mail) *Mail {
 
 // applyToContent wraps content so that the header edits and the replacement body are applied, for the next
 // filter.
-func (f *Finding) changed(content func() (io.Reader, error)) func() (io.Reader, error) {
+func (f *Finding) applyToContent(content func() (io.Reader, error)) func() (io.Reader, error) {
 	edits, body := f.Edits, f.Body
 	return func() (io.Reader, error) {
 		r, err := content()
@@ -117,7 +117,7 @@ func (f *Finding) changed(content func() (io.Reader, error)) func() (io.Reader, 
 			return r, err
 		}
 		rest := bufio.NewReader(r)
-		h, err := header.Read(rest, mostHeader)
+		h, err := header.Read(rest, maxHeaderBytes)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the message header: %w", err)
 		}
@@ -130,15 +130,15 @@ func (f *Finding) changed(content func() (io.Reader, error)) func() (io.Reader, 
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the replacement body: %w", err)
 		}
-		return io.MultiReader(head, &closing{other}), nil
+		return io.MultiReader(head, &autoCloser{other}), nil
 	}
 }
 
 // autoCloser closes its reader at EOF or on an error.
-type closing struct{ io.ReadCloser }
+type autoCloser struct{ io.ReadCloser }
 
 // Read implements io.Reader.
-func (c *closing) Read(p []byte) (int, error) {
+func (c *autoCloser) Read(p []byte) (int, error) {
 	n, err := c.ReadCloser.Read(p)
 	if err != nil {
 		_ = c.Close() // nothing more can be read

@@ -19,14 +19,14 @@ type Meters struct {
 
 // Outcomes other than verdicts.
 const (
-	saidNothing = "none"
-	failed      = "error"
-	notShown    = "too_large"
-	noRecipient = "recipient_refused"
+	outcomeNone        = "none"
+	outcomeError       = "error"
+	outcomeTooLarge    = "too_large"
+	outcomeRcptRefused = "recipient_refused"
 )
 
 // outcomes lists all values of the outcome label.
-var outcomes = []string{saidNothing, "reject", "defer", "discard", "hold", noRecipient, notShown, failed}
+var outcomes = []string{outcomeNone, "reject", "defer", "discard", "hold", outcomeRcptRefused, outcomeTooLarge, outcomeError}
 
 // NewMeters creates the filter metrics.
 func NewMeters(m metric.Meter) (*Meters, error) {
@@ -38,14 +38,14 @@ func NewMeters(m metric.Meter) (*Meters, error) {
 		metric.WithExplicitBucketBoundaries(.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30, 60, 300),
 		metric.WithDescription("Histogram: time that a client waits for a filter after sending its message; by filter"))
 	_, errs[2] = m.Int64ObservableGauge("quorumta_filter_away",
-		metric.WithDescription("1 while a filter server is unavailable and is being skipped; by filter, server"), metric.WithInt64Callback(x.observe))
+		metric.WithDescription("1 while a filter server is unavailable and is being skipped; by filter, server"), metric.WithInt64Callback(x.observeAvailability))
 	return x, errors.Join(errs[:]...)
 }
 
 // Watch attaches the metrics to c, which replaces the previous chain. c must not be in use yet.
 func (x *Meters) Watch(c Chain) {
 	for i := range c {
-		m := &meter{of: x, outcomes: map[string]metric.MeasurementOption{}}
+		m := &meter{meters: x, outcomes: map[string]metric.MeasurementOption{}}
 		name := attribute.String("filter", c[i].Name)
 		m.name = metric.WithAttributeSet(attribute.NewSet(name))
 		for _, o := range outcomes {
@@ -58,7 +58,7 @@ func (x *Meters) Watch(c Chain) {
 }
 
 // observeAvailability reports to the gauge whether each server of the current chain is down.
-func (x *Meters) observe(_ context.Context, to metric.Int64Observer) error {
+func (x *Meters) observeAvailability(_ context.Context, to metric.Int64Observer) error {
 	c := x.now.Load()
 	if c == nil {
 		return nil
@@ -81,7 +81,7 @@ func (x *Meters) observe(_ context.Context, to metric.Int64Observer) error {
 
 // meter records the metrics of one filter. A nil meter counts nothing.
 type meter struct {
-	of       *Meters
+	meters   *Meters
 	name     metric.MeasurementOption
 	outcomes map[string]metric.MeasurementOption
 }
@@ -89,24 +89,24 @@ type meter struct {
 // count increments the counter for an outcome.
 func (m *meter) count(outcome string) {
 	if m != nil {
-		m.of.answers.Add(context.Background(), 1, m.outcomes[outcome])
+		m.meters.answers.Add(context.Background(), 1, m.outcomes[outcome])
 	}
 }
 
 // countResult records the outcome of a scan and the time since began.
-func (x *look) countResult(began time.Time, f *Finding) {
+func (x *activeFilter) countResult(began time.Time, f *Finding) {
 	switch {
 	case x.meter == nil || errors.Is(x.err, context.Canceled):
 		return // metrics are disabled, or the result is not needed
 	case x.err != nil:
-		x.meter.count(failed)
-	case x.long:
-		x.meter.count(notShown)
+		x.meter.count(outcomeError)
+	case x.tooLarge:
+		x.meter.count(outcomeTooLarge)
 		return
 	case f.Decision.Do != "":
 		x.meter.count(string(f.Decision.Do))
 	default:
-		x.meter.count(saidNothing)
+		x.meter.count(outcomeNone)
 	}
-	x.meter.of.took.Record(context.Background(), time.Since(began).Seconds(), x.meter.name)
+	x.meter.meters.took.Record(context.Background(), time.Since(began).Seconds(), x.meter.name)
 }

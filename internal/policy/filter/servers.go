@@ -16,19 +16,19 @@ import (
 
 const (
 	// defaultTimeout is the default time limit of a filter per message.
-	usualTime = 30 * time.Second
+	defaultTimeout = 30 * time.Second
 	// connectTimeout is how long a connection attempt may take before the next server is tried.
-	connecting = 3 * time.Second
+	connectTimeout = 3 * time.Second
 	// maxFailures is the number of consecutive failed scans after which a server that accepts connections is
 	// considered down. A single failure may be caused by the message.
-	mostFailures = 5
+	maxFailures = 5
 	// avoidPeriod is how long a server is tried last after a failure.
-	avoided = 10 * time.Second
+	avoidPeriod = 10 * time.Second
 	// A server that is down is probed at intervals from minBackoff to maxBackoff, as long as mail has needed
 	// it within demandWindow.
-	shortestRest = 250 * time.Millisecond
-	longestRest  = 30 * time.Second
-	wanted       = 5 * time.Minute
+	minBackoff   = 250 * time.Millisecond
+	maxBackoff   = 30 * time.Second
+	demandWindow = 5 * time.Minute
 )
 
 // ServersOptions configures the servers of a filter.
@@ -59,7 +59,7 @@ type Servers struct {
 
 // server holds the health state of one address.
 type server struct {
-	of      *Servers
+	owner   *Servers
 	address string
 
 	mu sync.Mutex
@@ -78,13 +78,13 @@ type server struct {
 
 // NewServers returns the Servers for o, without connecting to any.
 func NewServers(o ServersOptions) *Servers {
-	o.Timeout = cmp.Or(o.Timeout, usualTime)
+	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
 	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
 	}
 	s := &Servers{o: o}
 	for _, a := range o.Addresses {
-		s.all = append(s.all, &server{of: s, address: a})
+		s.all = append(s.all, &server{owner: s, address: a})
 	}
 	return s
 }
@@ -95,7 +95,7 @@ func (s *Servers) Dial(ctx context.Context) (*Conn, error) {
 	var why []string
 	for _, failed := range []bool{false, true} {
 		for _, x := range s.all {
-			if !x.take(failed) {
+			if !x.tryAcquire(failed) {
 				continue
 			}
 			c, err := x.dial(ctx)
@@ -106,7 +106,7 @@ func (s *Servers) Dial(ctx context.Context) (*Conn, error) {
 				x.release()
 				return nil, ctx.Err()
 			}
-			x.lost(err, true)
+			x.recordFailure(err, true)
 			why = append(why, err.Error())
 		}
 	}
@@ -132,11 +132,11 @@ func (s *Servers) Away() iter.Seq2[string, bool] {
 
 // tryAcquire reports whether a message may use the server. failed selects servers that have failed recently,
 // as opposed to those that have not.
-func (x *server) take(failed bool) bool {
+func (x *server) tryAcquire(failed bool) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.wanted = time.Now()
-	if x.dead || x.trying || (x.failed > 0 && time.Since(x.last) < avoided) != failed {
+	if x.dead || x.trying || (x.failed > 0 && time.Since(x.last) < avoidPeriod) != failed {
 		return false
 	}
 	x.trying = x.relapses > 1
@@ -145,15 +145,15 @@ func (x *server) take(failed bool) bool {
 
 // dial connects to the server, with a TLS handshake if configured.
 func (x *server) dial(ctx context.Context) (*Conn, error) {
-	within, cancel := context.WithTimeout(ctx, min(connecting, x.of.o.Timeout))
+	within, cancel := context.WithTimeout(ctx, min(connectTimeout, x.owner.o.Timeout))
 	defer cancel()
 	network := "tcp"
 	if strings.HasPrefix(x.address, "/") {
 		network = "unix"
 	}
-	conn, err := x.of.o.Dial(within, network, x.address)
-	if err == nil && x.of.o.TLS != nil {
-		settings := x.of.o.TLS.Clone()
+	conn, err := x.owner.o.Dial(within, network, x.address)
+	if err == nil && x.owner.o.TLS != nil {
+		settings := x.owner.o.TLS.Clone()
 		settings.ServerName, _, _ = net.SplitHostPort(x.address)
 		secure := tls.Client(conn, settings)
 		if err = secure.HandshakeContext(within); err != nil {
@@ -178,7 +178,7 @@ func (x *server) release() {
 }
 
 // recordSuccess resets the server's failure counts.
-func (x *server) well() {
+func (x *server) recordSuccess() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.failed, x.relapses, x.trying = 0, 0, false
@@ -186,38 +186,38 @@ func (x *server) well() {
 
 // recordFailure counts a failure. If the server is unreachable (away) or has failed too often, it is marked
 // dead and probed in the background.
-func (x *server) lost(why error, away bool) {
+func (x *server) recordFailure(why error, away bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.trying, x.last = false, time.Now()
-	if x.failed++; x.dead || !away && x.failed < mostFailures && x.relapses < 2 {
+	if x.failed++; x.dead || !away && x.failed < maxFailures && x.relapses < 2 {
 		return
 	}
 	x.dead = true
 	x.relapses++
-	x.of.o.Log.Warn("filter server is unavailable", "filter", x.of.o.Name, "server", x.address, "error", why)
-	go x.revive(x.relapses)
+	x.owner.o.Log.Warn("filter server is unavailable", "filter", x.owner.o.Name, "server", x.address, "error", why)
+	go x.probeUntilRecovered(x.relapses)
 }
 
 // probeUntilRecovered pings a dead server with backoff until it responds or no mail needs it anymore. In both
 // cases the next message may try it.
-func (x *server) revive(relapses int) {
+func (x *server) probeUntilRecovered(relapses int) {
 	rest := time.Duration(0) // a single message may have caused the failure
 	if relapses > 1 {
-		rest = min(shortestRest<<min(relapses, 10), longestRest)
+		rest = min(minBackoff<<min(relapses, 10), maxBackoff)
 	}
 	for {
 		time.Sleep(rest)
-		rest = min(max(2*rest, shortestRest), longestRest)
+		rest = min(max(2*rest, minBackoff), maxBackoff)
 		err := x.ping()
 		x.mu.Lock()
-		unwanted := time.Since(x.wanted) > wanted
+		unwanted := time.Since(x.wanted) > demandWindow
 		if err == nil || unwanted {
 			x.dead, x.failed = false, 0
 		}
 		x.mu.Unlock()
 		if err == nil {
-			x.of.o.Log.Info("filter server has recovered", "filter", x.of.o.Name, "server", x.address)
+			x.owner.o.Log.Info("filter server has recovered", "filter", x.owner.o.Name, "server", x.address)
 		}
 		if err == nil || unwanted {
 			return
@@ -227,14 +227,14 @@ func (x *server) revive(relapses int) {
 
 // ping checks the server's health on a new connection.
 func (x *server) ping() error {
-	ctx, cancel := context.WithTimeout(context.Background(), min(2*connecting, x.of.o.Timeout))
+	ctx, cancel := context.WithTimeout(context.Background(), min(2*connectTimeout, x.owner.o.Timeout))
 	defer cancel()
 	c, err := x.dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.drop()
-	if err = x.of.o.Ping(c); err == nil {
+	if err = x.owner.o.Ping(c); err == nil {
 		err = ctx.Err()
 	}
 	return err
@@ -246,5 +246,5 @@ var (
 	// ErrRefused is wrapped when a server cannot scan a message and a retry would not help.
 	ErrRefused = errors.New("cannot scan the message")
 	// errProtocol is wrapped when a server's response violates its protocol.
-	errNonsense = errors.New("invalid response")
+	errProtocol = errors.New("invalid response")
 )

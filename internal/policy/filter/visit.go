@@ -9,9 +9,9 @@ import (
 // Visit holds the filters' state for one client connection, such as the connection to each milter. The zero
 // Visit is ready to use. Its creator must close it when the client disconnects.
 type Visit struct {
-	mu   sync.Mutex
-	kept map[any]io.Closer
-	over bool
+	mu     sync.Mutex
+	kept   map[any]io.Closer
+	closed bool
 }
 
 // Take removes and returns the value stored under key, which is the filter. It returns nil if there is none.
@@ -28,7 +28,7 @@ func (v *Visit) Take(key any) io.Closer {
 func (v *Visit) Keep(key any, c io.Closer) {
 	v.mu.Lock()
 	old := v.kept[key]
-	if v.over {
+	if v.closed {
 		old = c
 	} else {
 		if v.kept == nil {
@@ -46,7 +46,7 @@ func (v *Visit) Keep(key any, c io.Closer) {
 func (v *Visit) Close() error {
 	v.mu.Lock()
 	kept := v.kept
-	v.kept, v.over = nil, true
+	v.kept, v.closed = nil, true
 	v.mu.Unlock()
 	var errs []error
 	for _, c := range kept {

@@ -49,15 +49,15 @@ type Options struct {
 
 const (
 	// maxCachedKeys and maxCachedValues limit the cache. One result may hold all members of a large list.
-	mostKept   = 20_000
-	mostValues = 1_000_000
+	maxCachedKeys   = 20_000
+	maxCachedValues = 1_000_000
 	// After maxFailures consecutive failures, a table backs off for minBackoff, doubling with each further
 	// failure up to maxBackoff.
-	mostFailures = 5
-	firstRest    = time.Second
-	lastRest     = 30 * time.Second
+	maxFailures = 5
+	minBackoff  = time.Second
+	maxBackoff  = 30 * time.Second
 	// maxKeyBytes is the length of the longest key that is looked up.
-	longestKey = 1024
+	maxKeyBytes = 1024
 )
 
 // Table is a cached query to a directory, safe for concurrent use.
@@ -65,17 +65,17 @@ type Table struct {
 	o      Options
 	flight singleflight.Group
 
-	mu   sync.Mutex
-	kept map[string]answer
+	mu    sync.Mutex
+	cache map[string]cacheEntry
 	// values is the total number of values in the cache.
 	values int
 	// failures counts consecutive failures, until is the end of the backoff, and lastErr is the latest error.
 	failures int
 	until    time.Time
-	why      error
+	lastErr  error
 }
 
-type answer struct {
+type cacheEntry struct {
 	values []string
 	until  time.Time
 }
@@ -93,7 +93,7 @@ func New(o Options) *Table {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &Table{o: o, kept: map[string]answer{}}
+	return &Table{o: o, cache: map[string]cacheEntry{}}
 }
 
 // Close closes the source's connections. Queries in progress may fail.
@@ -108,7 +108,7 @@ func (t *Table) Find(ctx context.Context, keys ...string) (values []string, key 
 			continue
 		}
 		asked[key] = true
-		if values, err = t.one(ctx, key); err != nil || len(values) > 0 {
+		if values, err = t.lookupKey(ctx, key); err != nil || len(values) > 0 {
 			if err != nil {
 				err = fmt.Errorf("lookup %s: %w", t.o.Name, err)
 			}
@@ -120,12 +120,12 @@ func (t *Table) Find(ctx context.Context, keys ...string) (values []string, key 
 
 // lookupKey returns the values for one key, from the cache or from a shared query. A key that no directory
 // could store is not found.
-func (t *Table) one(ctx context.Context, key string) ([]string, error) {
-	if key == "" || len(key) > longestKey || !utf8.ValidString(key) || strings.ContainsRune(key, 0) {
+func (t *Table) lookupKey(ctx context.Context, key string) ([]string, error) {
+	if key == "" || len(key) > maxKeyBytes || !utf8.ValidString(key) || strings.ContainsRune(key, 0) {
 		return nil, nil
 	}
 	t.mu.Lock()
-	a, ok := t.kept[key]
+	a, ok := t.cache[key]
 	t.mu.Unlock()
 	if ok && t.o.Now().Before(a.until) {
 		t.count(ctx, "kept")
@@ -148,7 +148,7 @@ func (t *Table) one(ctx context.Context, key string) ([]string, error) {
 
 // query queries the source and caches the result, unless the table is backing off.
 func (t *Table) query(ctx context.Context, key string) ([]string, error) {
-	if err := t.resting(); err != nil {
+	if err := t.checkBackoff(); err != nil {
 		t.count(ctx, "resting")
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (t *Table) query(ctx context.Context, key string) ([]string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil {
-		t.failedLocked(err)
+		t.recordFailureLocked(err)
 		return nil, err
 	}
 	t.failures, t.until = 0, time.Time{}
@@ -172,21 +172,21 @@ func (t *Table) query(ctx context.Context, key string) ([]string, error) {
 	if len(values) == 0 {
 		keep = t.o.KeepMissing
 	}
-	t.keepLocked(key, answer{values, t.o.Now().Add(keep)})
+	t.cacheLocked(key, cacheEntry{values, t.o.Now().Add(keep)})
 	return values, nil
 }
 
 // checkBackoff returns an error while the table is backing off. After each backoff period, it lets one query
 // through as a probe.
-func (t *Table) resting() error {
+func (t *Table) checkBackoff() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.o.Now()
 	switch {
-	case t.failures < mostFailures:
+	case t.failures < maxFailures:
 		return nil
 	case now.Before(t.until):
-		return fmt.Errorf("backing off after %d consecutive failures; last error: %w", t.failures, t.why)
+		return fmt.Errorf("backing off after %d consecutive failures; last error: %w", t.failures, t.lastErr)
 	}
 	t.until = now.Add(t.o.Timeout) // this query is the probe
 	return nil
@@ -194,50 +194,50 @@ func (t *Table) resting() error {
 
 // recordFailureLocked counts a failure, and starts or extends the backoff. It ignores errors marked by
 // Refused.
-func (t *Table) failedLocked(err error) {
+func (t *Table) recordFailureLocked(err error) {
 	if IsRefused(err) {
 		return
 	}
 	t.failures++
-	t.why = err
-	if t.failures >= mostFailures {
-		rest := lastRest
-		if n := t.failures - mostFailures; n < 5 {
-			rest = min(lastRest, firstRest<<n)
+	t.lastErr = err
+	if t.failures >= maxFailures {
+		rest := maxBackoff
+		if n := t.failures - maxFailures; n < 5 {
+			rest = min(maxBackoff, minBackoff<<n)
 		}
 		t.until = t.o.Now().Add(rest)
 	}
 }
 
 // cacheLocked caches a result. If the cache is full, it evicts expired entries and then arbitrary ones.
-func (t *Table) keepLocked(key string, a answer) {
+func (t *Table) cacheLocked(key string, a cacheEntry) {
 	now := t.o.Now()
 	if !a.until.After(now) {
 		return
 	}
-	t.dropLocked(key)
-	full := func() bool { return len(t.kept) >= mostKept || t.values+len(a.values) > mostValues }
+	t.evictLocked(key)
+	full := func() bool { return len(t.cache) >= maxCachedKeys || t.values+len(a.values) > maxCachedValues }
 	if full() {
-		for old, x := range t.kept {
+		for old, x := range t.cache {
 			if !x.until.After(now) {
-				t.dropLocked(old)
+				t.evictLocked(old)
 			}
 		}
-		for old := range t.kept { // map order is random
+		for old := range t.cache { // map order is random
 			if !full() {
 				break
 			}
-			t.dropLocked(old)
+			t.evictLocked(old)
 		}
 	}
-	t.kept[key] = a
+	t.cache[key] = a
 	t.values += len(a.values)
 }
 
 // evictLocked removes key from the cache.
-func (t *Table) dropLocked(key string) {
-	t.values -= len(t.kept[key].values)
-	delete(t.kept, key)
+func (t *Table) evictLocked(key string) {
+	t.values -= len(t.cache[key].values)
+	delete(t.cache, key)
 }
 
 // count increments the query counter for a result.

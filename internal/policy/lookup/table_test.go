@@ -141,7 +141,7 @@ func TestABrokenDirectoryIsLeftAlone(t *testing.T) {
 			_, _, err := table.Find(t.Context(), fmt.Sprint(n))
 			return err
 		}
-		for range mostFailures {
+		for range maxFailures {
 			if err := ask(); err == nil || err.Error() != "lookup staff: connection refused" {
 				t.Error(err)
 			}
@@ -156,18 +156,18 @@ func TestABrokenDirectoryIsLeftAlone(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		if q := b.questions() - mostFailures; q < 18 || q > 25 {
+		if q := b.questions() - maxFailures; q < 18 || q > 25 {
 			t.Errorf("%d questions in ten minutes", q)
 		}
 		b.set(nil)
-		time.Sleep(lastRest)
+		time.Sleep(maxBackoff)
 		for range 3 {
 			if err := ask(); err != nil {
 				t.Errorf("it is back: %v", err)
 			}
 		}
 		b.set(Refused(errors.New("syntax error")))
-		for range 3 * mostFailures {
+		for range 3 * maxFailures {
 			if err := ask(); err == nil || strings.Contains(err.Error(), "backing off") {
 				t.Errorf("refused: %v", err)
 			}
@@ -190,12 +190,12 @@ func TestOnlySoMuchIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := New(Options{Source: &book{}, KeepMissing: time.Hour})
 		table.mu.Lock()
-		for i := range mostKept + 100 {
-			table.keepLocked(fmt.Sprint(i), answer{until: time.Now().Add(time.Hour)})
+		for i := range maxCachedKeys + 100 {
+			table.cacheLocked(fmt.Sprint(i), cacheEntry{until: time.Now().Add(time.Hour)})
 		}
-		n := len(table.kept)
+		n := len(table.cache)
 		table.mu.Unlock()
-		if n != mostKept {
+		if n != maxCachedKeys {
 			t.Errorf("%d are kept", n)
 		}
 	})
@@ -205,17 +205,17 @@ func TestOnlySoMuchIsKept(t *testing.T) {
 func TestLargeAnswersAreBounded(t *testing.T) {
 	b := &book{says: map[string][]string{}}
 	for _, key := range []string{"a", "b", "c", "d"} {
-		b.says[key] = make([]string, mostValues*2/5)
+		b.says[key] = make([]string, maxCachedValues*2/5)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		table := New(Options{Source: b})
 		for _, key := range []string{"a", "b", "c", "d", "d"} {
-			if values, _, err := table.Find(t.Context(), key); err != nil || len(values) != mostValues*2/5 {
+			if values, _, err := table.Find(t.Context(), key); err != nil || len(values) != maxCachedValues*2/5 {
 				t.Errorf("%s: %d values, %v", key, len(values), err)
 			}
 		}
-		if len(table.kept) != 2 || table.values != mostValues*4/5 || b.questions() != 4 {
-			t.Errorf("%d answers with %d values are kept, after %d questions", len(table.kept), table.values, b.questions())
+		if len(table.cache) != 2 || table.values != maxCachedValues*4/5 || b.questions() != 4 {
+			t.Errorf("%d answers with %d values are kept, after %d questions", len(table.cache), table.values, b.questions())
 		}
 	})
 }

@@ -78,7 +78,7 @@ func (fs Faults) Error() string {
 }
 
 // maxFaults is the number of errors per file that are reported individually.
-const mostFaults = 20
+const maxFaults = 20
 
 // faults collects the errors of one file.
 type faults struct {
@@ -90,7 +90,7 @@ type faults struct {
 
 // add records an error on a line, or only counts it if the list is full.
 func (f *faults) add(line int, format string, args ...any) {
-	if len(f.list) == mostFaults {
+	if len(f.list) == maxFaults {
 		f.more++
 		return
 	}
@@ -101,9 +101,9 @@ func (f *faults) add(line int, format string, args ...any) {
 var refusing = regexp.MustCompile(`(?i)^\s*(?:!|if\s)|[\s:](?:error:|(?:reject|defer\w*|discard|hold|[45]\d\d)(?:\s|$))`)
 
 // addSkipped records an invalid line, and whether it appears to reject mail.
-func (f *faults) skip(line int, text []byte, err error) {
+func (f *faults) addSkipped(line int, text []byte, err error) {
 	refuses := refusing.Match(text[:min(len(text), 1000)])
-	if len(f.list) == mostFaults {
+	if len(f.list) == maxFaults {
 		f.more++
 		f.refuses = f.refuses || refuses
 		return
@@ -115,7 +115,7 @@ func (f *faults) skip(line int, text []byte, err error) {
 func (f *faults) count() int { return len(f.list) + f.more }
 
 // forFile returns the errors sorted by line, with File set to path.
-func (f *faults) in(path string) Faults {
+func (f *faults) forFile(path string) Faults {
 	all := slices.Clone(f.list)
 	slices.SortStableFunc(all, func(a, b Fault) int { return a.Line - b.Line })
 	if f.more > 0 {

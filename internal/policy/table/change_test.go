@@ -231,10 +231,10 @@ func TestFewFilesAreKept(t *testing.T) {
 	f := open(t, "a b\n", Options{})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for i := range mostFiles + 5 {
-		d.keepLocked(strings.Repeat("x", i+1), f)
+	for i := range maxCachedFiles + 5 {
+		d.cacheLocked(strings.Repeat("x", i+1), f)
 	}
-	if n := len(d.known); n > mostFiles || n < mostFiles*8/10 || d.known["x"] != nil {
+	if n := len(d.known); n > maxCachedFiles || n < maxCachedFiles*8/10 || d.known["x"] != nil {
 		t.Errorf("%d files are kept", n)
 	}
 }

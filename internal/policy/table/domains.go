@@ -20,10 +20,10 @@ const Domain = "${domain}"
 const (
 	// maxCachedFiles and maxCachedBytes limit the number and total size of the files that a Domains keeps in
 	// memory.
-	mostFiles = 1000
-	mostText  = 256 << 20
+	maxCachedFiles = 1000
+	maxCachedBytes = 256 << 20
 	// maxBrokenFiles limits how many files with errors are tracked and reported.
-	mostFaulty = 100
+	maxBrokenFiles = 100
 )
 
 // Domains is a table with one file per domain, in which a bare local-part is also a key.
@@ -32,37 +32,37 @@ type Domains struct {
 	o    Options
 
 	mu    sync.Mutex
-	known map[string]*used
+	known map[string]*cachedFile
 	// broken holds the files that cannot be loaded. Lookups in them fail temporarily.
-	broken map[string]broken
+	broken map[string]brokenFile
 	// lost reports that all files have disappeared at once, as when a volume is unmounted.
 	lost bool
 }
 
 // cachedFile is a loaded file and the time of its last lookup.
-type used struct {
+type cachedFile struct {
 	*File
 	at time.Time
 }
 
 // brokenFile holds the stamp and the errors of a file that could not be loaded.
-type broken struct {
+type brokenFile struct {
 	stamp  stamp
 	faults Faults
 }
 
 // domainName matches the domains that may be substituted into a path.
-var name = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_.-]{0,251}[a-z0-9_])?$`)
+var domainName = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_.-]{0,251}[a-z0-9_])?$`)
 
 // OpenDomains opens a table whose path contains Domain, and loads the existing files. An invalid file affects
 // only its own domain. The error is a Faults.
 func OpenDomains(path string, o Options) (*Domains, error) {
 	o.Locals = true
-	d := &Domains{path: path, o: o, known: map[string]*used{}, broken: map[string]broken{}}
+	d := &Domains{path: path, o: o, known: map[string]*cachedFile{}, broken: map[string]brokenFile{}}
 	if _, err := os.Stat(filepath.Dir(path[:strings.Index(path, Domain)] + "x")); err != nil {
 		return nil, Faults{{File: path, What: "cannot read the per-domain files: their directory does not exist"}}
 	}
-	for _, path := range d.files() {
+	for _, path := range d.listFiles() {
 		_, _ = d.open(path)
 	}
 	return d, nil
@@ -75,15 +75,15 @@ func (d *Domains) open(path string) (*File, error) {
 	defer d.mu.Unlock()
 	delete(d.broken, path)
 	if err != nil {
-		if s, gone := (&File{path: path}).stat(); gone == nil && len(d.broken) < mostFaulty {
-			d.broken[path] = broken{s, FaultsOf(err)}
+		if s, gone := (&File{path: path}).stat(); gone == nil && len(d.broken) < maxBrokenFiles {
+			d.broken[path] = brokenFile{s, FaultsOf(err)}
 		}
 		return nil, err
 	}
 	if u := d.known[path]; u != nil { // another goroutine loaded it first
 		return u.File, nil
 	}
-	d.keepLocked(path, f)
+	d.cacheLocked(path, f)
 	return f, nil
 }
 
@@ -95,7 +95,7 @@ func (d *Domains) Skipped() (all Faults) {
 		all = append(all, d.broken[path].faults...)
 	}
 	for _, path := range slices.Sorted(maps.Keys(d.known)) {
-		if len(all) < mostFaulty {
+		if len(all) < maxBrokenFiles {
 			all = append(all, d.known[path].Skipped()...)
 		}
 	}
@@ -103,7 +103,7 @@ func (d *Domains) Skipped() (all Faults) {
 }
 
 // retryBroken reloads the broken files that have changed.
-func (d *Domains) mend() {
+func (d *Domains) retryBroken() {
 	d.mu.Lock()
 	files := maps.Clone(d.broken)
 	d.mu.Unlock()
@@ -130,20 +130,20 @@ func FaultsOf(err error) Faults {
 }
 
 // listFiles returns the paths of up to maxCachedFiles existing per-domain files.
-func (d *Domains) files() []string {
+func (d *Domains) listFiles() []string {
 	escaped := regexp.MustCompile(`[*?\[\\]`).ReplaceAllString(d.path, `\$0`)
 	found, _ := filepath.Glob(strings.ReplaceAll(escaped, Domain, "*")) // the pattern is always valid
 	before, after, _ := strings.Cut(d.path, Domain)
 	found = slices.DeleteFunc(found, func(path string) bool {
 		middle := strings.TrimSuffix(strings.TrimPrefix(path, before), after)
-		return d.of(middle) != path
+		return d.pathFor(middle) != path
 	})
-	return found[:min(len(found), mostFiles)]
+	return found[:min(len(found), maxCachedFiles)]
 }
 
 // pathFor returns the file path for a domain, or "" if the domain is not a valid name.
-func (d *Domains) of(domain string) string {
-	if !name.MatchString(domain) || strings.Contains(domain, "..") {
+func (d *Domains) pathFor(domain string) string {
+	if !domainName.MatchString(domain) || strings.Contains(domain, "..") {
 		return ""
 	}
 	return strings.ReplaceAll(d.path, Domain, domain)
@@ -151,12 +151,12 @@ func (d *Domains) of(domain string) string {
 
 // Lookup implements Table.
 func (d *Domains) Lookup(q Question) (Answer, bool, error) {
-	key := fold(nil, []byte(q.Key))
-	path := d.of(string(key[bytes.LastIndexByte(key, '@')+1:]))
+	key := normalizeKey(nil, []byte(q.Key))
+	path := d.pathFor(string(key[bytes.LastIndexByte(key, '@')+1:]))
 	if path == "" {
 		return Answer{}, false, nil
 	}
-	f, err := d.file(path)
+	f, err := d.loadFile(path)
 	if f == nil || err != nil {
 		return Answer{}, false, err
 	}
@@ -165,7 +165,7 @@ func (d *Domains) Lookup(q Question) (Answer, bool, error) {
 
 // loadFile returns the cached file for path, loading it if necessary. It returns nil if the file does not
 // exist.
-func (d *Domains) file(path string) (*File, error) {
+func (d *Domains) loadFile(path string) (*File, error) {
 	d.mu.Lock()
 	if u := d.known[path]; u != nil {
 		u.at = time.Now()
@@ -174,7 +174,7 @@ func (d *Domains) file(path string) (*File, error) {
 	}
 	lost := d.lost
 	d.mu.Unlock()
-	if _, err := os.Stat(path); absent(err) {
+	if _, err := os.Stat(path); isAbsent(err) {
 		if lost {
 			return nil, errLost(d.path)
 		}
@@ -184,13 +184,13 @@ func (d *Domains) file(path string) (*File, error) {
 }
 
 // cacheLocked caches a file, and evicts the least recently used ones if a limit is exceeded.
-func (d *Domains) keepLocked(path string, f *File) {
-	d.known[path] = &used{f, time.Now()}
+func (d *Domains) cacheLocked(path string, f *File) {
+	d.known[path] = &cachedFile{f, time.Now()}
 	size := int64(0)
 	for _, u := range d.known {
-		size += u.now.Load().stamp.size
+		size += u.current.Load().stamp.size
 	}
-	if len(d.known) <= mostFiles && size <= mostText {
+	if len(d.known) <= maxCachedFiles && size <= maxCachedBytes {
 		return
 	}
 	var old []string
@@ -201,10 +201,10 @@ func (d *Domains) keepLocked(path string, f *File) {
 	}
 	slices.SortFunc(old, func(a, b string) int { return cmp.Compare(d.known[a].at.UnixNano(), d.known[b].at.UnixNano()) })
 	for _, other := range old {
-		if len(d.known) <= mostFiles*9/10 && size <= mostText*9/10 {
+		if len(d.known) <= maxCachedFiles*9/10 && size <= maxCachedBytes*9/10 {
 			return
 		}
-		size -= d.known[other].now.Load().stamp.size
+		size -= d.known[other].current.Load().stamp.size
 		delete(d.known, other)
 	}
 }
@@ -217,7 +217,7 @@ func errLost(path string) error {
 // Look implements Table. A deleted file is evicted, which leaves its domain without entries, unless all files
 // have disappeared.
 func (d *Domains) Look() error {
-	d.mend()
+	d.retryBroken()
 	d.mu.Lock()
 	files := make(map[string]*File, len(d.known))
 	for path, u := range d.known {
@@ -226,11 +226,11 @@ func (d *Domains) Look() error {
 	d.mu.Unlock()
 	gone := map[string]bool{}
 	for path := range files {
-		if _, err := os.Stat(path); absent(err) {
+		if _, err := os.Stat(path); isAbsent(err) {
 			gone[path] = true
 		}
 	}
-	if lost, told := d.away(len(files) > 0 && len(gone) == len(files)); lost {
+	if lost, told := d.updateLost(len(files) > 0 && len(gone) == len(files)); lost {
 		if told {
 			return nil
 		}
@@ -254,8 +254,8 @@ func (d *Domains) Look() error {
 
 // updateLost records whether all files have disappeared, and returns the new and the previous state. known
 // reports that all cached files are missing.
-func (d *Domains) away(known bool) (lost, told bool) {
-	lost = known && len(d.files()) == 0
+func (d *Domains) updateLost(known bool) (lost, told bool) {
+	lost = known && len(d.listFiles()) == 0
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	told, d.lost = d.lost, lost

@@ -58,7 +58,7 @@ type entries struct {
 type slot struct{ hash, at uint32 }
 
 // untaggedPrefix is prepended to keys without a tag, so that tagged keys take precedence.
-const free = 0
+const untaggedPrefix = 0
 
 // parseEntries indexes a file of keys. It records invalid lines in wrong and ineffective ones in dead.
 func parseEntries(text []byte, o Options, wrong, dead *faults) content {
@@ -72,23 +72,23 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 	}
 	var room, other [256]byte
 	for at := 0; ; {
-		begin, entry, after, ok := next(text, at, o.Single)
+		begin, entry, after, ok := nextEntry(text, at, o.Single)
 		if !ok {
 			return e
 		}
 		at = after
-		if o.Form == Nets && remark(entry) {
+		if o.Form == Nets && isComment(entry) {
 			continue
 		}
 		if o.Single {
 			entry = bytes.TrimLeft(entry, " \t")
 		} else if entry[0] == ' ' || entry[0] == '\t' {
-			wrong.skip(lineOf(begin), entry, errContinues)
+			wrong.addSkipped(lineOf(begin), entry, errContinues)
 			continue
 		}
-		raw, _, err := cut(entry, o.Tag)
+		raw, _, err := splitEntry(entry, o.Tag)
 		if err == nil {
-			err = unfit(raw, o.Form)
+			err = validateKey(raw, o.Form)
 		}
 		switch {
 		case err != nil:
@@ -98,18 +98,18 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 			err = errComma
 		}
 		if err != nil {
-			wrong.skip(lineOf(begin), entry, err)
+			wrong.addSkipped(lineOf(begin), entry, err)
 			continue
 		}
-		if why := misplaced(raw); why != "" && o.Form == Keys {
+		if why := wrongFormHint(raw); why != "" && o.Form == Keys {
 			dead.add(lineOf(begin), "%s", why)
 		}
-		key, ok := e.key(room[:0], raw)
+		key, ok := e.indexKey(room[:0], raw)
 		if !ok {
 			continue
 		}
 		if first, twice := e.insert(key, begin, other[:0]); twice && !o.Single {
-			dead.add(lineOf(begin), "duplicate key %s is ignored: the entry on line %d takes precedence", shown(raw), lineAt(text, first))
+			dead.add(lineOf(begin), "duplicate key %s is ignored: the entry on line %d takes precedence", abbreviateKey(raw), lineAt(text, first))
 		}
 	}
 }
@@ -117,7 +117,7 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 var (
 	errKey       = errors.New("the key is missing before the colon")
 	errContinues = errors.New("the line starts with whitespace, but there is no previous entry to continue")
-	errForeign   = errors.New("the key is not valid UTF-8: save the file as UTF-8")
+	errNotUTF8   = errors.New("the key is not valid UTF-8: save the file as UTF-8")
 	errExcludes  = errors.New("lists do not support ! exclusions: write !(… in lists.NAME) in the condition instead")
 	errComma     = errors.New("separate the key from its value with whitespace, not a comma")
 	errMarkup    = errors.New("the line contains HTML, not a table entry")
@@ -127,15 +127,15 @@ var (
 var markup = regexp.MustCompile(`^</?[A-Za-z!][^@]*$`)
 
 // validateKey returns an error if key is not valid in a table of the given form.
-func unfit(key []byte, form Form) error {
+func validateKey(key []byte, form Form) error {
 	switch {
 	case len(bytes.TrimSpace(key)) == 0:
 		return errKey
 	case form == Nets:
-		_, err := network(string(key))
+		_, err := parseNetwork(string(key))
 		return err
 	case !utf8.Valid(key):
-		return errForeign
+		return errNotUTF8
 	case key[0] == '<' && markup.Match(key):
 		return errMarkup
 	}
@@ -144,11 +144,11 @@ func unfit(key []byte, form Form) error {
 
 // wrongFormHint explains why a pattern or a CIDR network never matches in a key table. It returns "" for other
 // keys.
-func misplaced(key []byte) string {
+func wrongFormHint(key []byte) string {
 	switch i := bytes.IndexByte(key, '/'); {
 	case i == 0 && bytes.IndexByte(key[1:], '/') > 0:
 		return "the key looks like a regular expression, which works only in a table with form: patterns"
-	case i > 0 && len(key) > i+1 && len(bytes.Trim(key[i+1:], "0123456789")) == 0 && isAddress(key[:i]):
+	case i > 0 && len(key) > i+1 && len(bytes.Trim(key[i+1:], "0123456789")) == 0 && isIPAddress(key[:i]):
 		return "the key looks like a CIDR network, which works only in a table with form: nets"
 	}
 	return ""
@@ -156,30 +156,30 @@ func misplaced(key []byte) string {
 
 // indexKey appends the normalized form of an entry's key, without the table's tag, to to. It returns false if
 // the entry does not apply, such as one with another tag.
-func (e *entries) key(to, raw []byte) ([]byte, bool) {
+func (e *entries) indexKey(to, raw []byte) ([]byte, bool) {
 	if e.o.Form == Nets {
-		p, err := network(string(raw))
-		return binary(to, p), err == nil
+		p, err := parseNetwork(string(raw))
+		return appendNetworkKey(to, p), err == nil
 	}
 	if e.o.Tag == "" {
-		return fold(to, raw), true
+		return normalizeKey(to, raw), true
 	}
-	if hasFold(raw, e.o.Tag) {
-		return fold(to, raw[len(e.o.Tag):]), true
+	if hasPrefixFold(raw, e.o.Tag) {
+		return normalizeKey(to, raw[len(e.o.Tag):]), true
 	}
-	if !untaggedCounts(e.o.Tag) {
+	if !allowsUntagged(e.o.Tag) {
 		return nil, false
 	}
 	for _, t := range tags {
-		if t != "ipv6:" && hasFold(raw, t) {
+		if t != "ipv6:" && hasPrefixFold(raw, t) {
 			return nil, false
 		}
 	}
-	return fold(append(to, free), raw), true
+	return normalizeKey(append(to, untaggedPrefix), raw), true
 }
 
 // allowsUntagged reports whether Sendmail falls back to an untagged key for this tag.
-func untaggedCounts(tag string) bool {
+func allowsUntagged(tag string) bool {
 	return strings.EqualFold(tag, "Connect:") || strings.EqualFold(tag, "From:") || strings.EqualFold(tag, "To:")
 }
 
@@ -193,7 +193,7 @@ func (e *entries) insert(key []byte, at int, room []byte) (first int, twice bool
 	}
 	e.slots[i] = slot{uint32(hash >> 32), uint32(at) + 1}
 	e.count++
-	if key[0] == free && e.o.Tag != "" {
+	if key[0] == untaggedPrefix && e.o.Tag != "" {
 		e.untagged = true
 		key = key[1:]
 	}
@@ -209,9 +209,9 @@ func (e *entries) probe(key []byte, hash uint64, room []byte) (i uint64, at int,
 			continue
 		}
 		at = int(e.slots[i].at) - 1
-		_, entry, _, _ := next(e.text, at, true) // the key is on the first line
-		raw, _, _ := cut(bytes.TrimLeft(entry, " \t"), e.o.Tag)
-		if k, _ := e.key(room, raw); bytes.Equal(k, key) {
+		_, entry, _, _ := nextEntry(e.text, at, true) // the key is on the first line
+		raw, _, _ := splitEntry(bytes.TrimLeft(entry, " \t"), e.o.Tag)
+		if k, _ := e.indexKey(room, raw); bytes.Equal(k, key) {
 			return i, at, true
 		}
 	}
@@ -219,14 +219,14 @@ func (e *entries) probe(key []byte, hash uint64, room []byte) (i uint64, at int,
 }
 
 // hasKind reports whether the table has a key of type k.
-func (e *entries) has(k kinds) bool { return e.kinds&k != 0 }
+func (e *entries) hasKind(k kinds) bool { return e.kinds&k != 0 }
 
 func (e *entries) size() int { return e.count }
 
 // search holds the state of a lookup that tries several keys. It is a struct and not a closure, so that keys
 // need no allocation: a policy may query hundreds of tables per recipient.
 type search struct {
-	of *entries
+	table *entries
 	// at is the offset of the matching entry, and by is its key if explain is set.
 	at      int
 	explain bool
@@ -236,7 +236,7 @@ type search struct {
 // try reports whether key has an entry, and records its position.
 func (s *search) try(key []byte) (found bool) {
 	var other, free [256]byte
-	e := s.of
+	e := s.table
 	if _, s.at, found = e.probe(key, maphash.Bytes(e.seed, key), other[:0]); !found && e.untagged {
 		bare := append(append(free[:0], 0), key...)
 		_, s.at, found = e.probe(bare, maphash.Bytes(e.seed, bare), other[:0])
@@ -250,8 +250,8 @@ func (s *search) try(key []byte) (found bool) {
 // lookUp implements content.
 func (e *entries) lookUp(q Question) (a Answer, ok bool) {
 	var room [256]byte
-	s := search{of: e, explain: q.Explain}
-	key := fold(room[:0], []byte(q.Key))
+	s := search{table: e, explain: q.Explain}
+	key := normalizeKey(room[:0], []byte(q.Key))
 	switch {
 	case q.Whole && e.o.Find != nil:
 		for one := range Stands(q.Key, e.o.Find) {
@@ -260,15 +260,15 @@ func (e *entries) lookUp(q Question) (a Answer, ok bool) {
 			}
 		}
 	case q.Whole:
-		ok = e.climb(key, &s)
+		ok = e.tryFallbacks(key, &s)
 	default:
-		ok = s.try(key) || e.o.Locals && e.local(key, &s)
+		ok = s.try(key) || e.o.Locals && e.tryLocalPart(key, &s)
 	}
 	if !ok {
 		return a, false
 	}
-	_, entry, _, _ := next(e.text, s.at, e.o.Single)
-	_, text, _ := cut(bytes.TrimLeft(entry, " \t"), e.o.Tag)
+	_, entry, _, _ := nextEntry(e.text, s.at, e.o.Single)
+	_, text, _ := splitEntry(bytes.TrimLeft(entry, " \t"), e.o.Tag)
 	a.Text = string(text)
 	if strings.EqualFold(e.o.Tag, "From:") && strings.EqualFold(a.Text, "RELAY") {
 		a.Text = "OK" // senders can be forged, so Sendmail accepts the mail but does not permit relaying
@@ -280,7 +280,7 @@ func (e *entries) lookUp(q Question) (a Answer, ok bool) {
 }
 
 // tryLocalPart looks up only the local-part of an address.
-func (e *entries) local(key []byte, ask *search) bool {
+func (e *entries) tryLocalPart(key []byte, ask *search) bool {
 	at := bytes.LastIndexByte(key, '@')
 	return at > 0 && ask.try(key[:at])
 }
@@ -289,20 +289,20 @@ func (e *entries) local(key []byte, ask *search) bool {
 // with or without a leading @.
 func (e *entries) contains(text string) bool {
 	var room [256]byte
-	s := search{of: e}
-	key := fold(room[:0], []byte(text))
+	s := search{table: e}
+	key := normalizeKey(room[:0], []byte(text))
 	at := bytes.LastIndexByte(key, '@')
-	if s.try(key) || at < 0 && e.has(atDomain) && s.try(append([]byte{'@'}, key...)) || at == 0 && s.try(key[1:]) {
+	if s.try(key) || at < 0 && e.hasKind(atDomain) && s.try(append([]byte{'@'}, key...)) || at == 0 && s.try(key[1:]) {
 		return true
 	}
-	return e.above(key[at+1:], &s)
+	return e.tryParentDomains(key[at+1:], &s)
 }
 
 // lineAt returns the line number of an offset, counting from 1.
 func lineAt(text []byte, at int) int { return bytes.Count(text[:at], []byte("\n")) + 1 }
 
 // abbreviateKey shortens a key for an error message.
-func shown(key []byte) string {
+func abbreviateKey(key []byte) string {
 	const most = 60
 	if len(key) > most {
 		return string(key[:most]) + "…"

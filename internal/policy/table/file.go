@@ -14,13 +14,13 @@ import (
 )
 
 // maxFileBytes limits the file size, because entry offsets have 32 bits.
-const largest = 1 << 30
+const maxFileBytes = 1 << 30
 
 // File is a table that is loaded from a file and reloaded atomically when the file changes.
 type File struct {
-	path string
-	o    Options
-	now  atomic.Pointer[version]
+	path    string
+	o       Options
+	current atomic.Pointer[version]
 
 	// These belong to the goroutine that calls Look. pending is the stamp of a change that must stay stable
 	// for rounds more polls. refused is the stamp of a rejected version.
@@ -54,7 +54,7 @@ func Open(path string, o Options) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.now.Store(v)
+	f.current.Store(v)
 	return f, nil
 }
 
@@ -62,17 +62,17 @@ func Open(path string, o Options) (*File, error) {
 func (f *File) Path() string { return f.path }
 
 // Dead returns warnings about lines that have no effect or are not valid UTF-8.
-func (f *File) Dead() Faults { return f.now.Load().dead }
+func (f *File) Dead() Faults { return f.current.Load().dead }
 
 // Skipped returns the invalid lines, which the table ignores.
-func (f *File) Skipped() Faults { return f.now.Load().skipped }
+func (f *File) Skipped() Faults { return f.current.Load().skipped }
 
 // Size returns the number of entries.
-func (f *File) Size() int { return f.now.Load().size() }
+func (f *File) Size() int { return f.current.Load().size() }
 
 // Lookup implements Table.
 func (f *File) Lookup(q Question) (Answer, bool, error) {
-	a, ok := f.now.Load().lookUp(q)
+	a, ok := f.current.Load().lookUp(q)
 	if ok && q.Explain {
 		a.File = f.path
 	}
@@ -85,13 +85,13 @@ func (f *File) Waits() bool { return false }
 // Fresh implements Table.
 func (f *File) Fresh() bool {
 	s, err := f.stat()
-	return err == nil && s == f.now.Load().stamp
+	return err == nil && s == f.current.Load().stamp
 }
 
 // Look implements Table. A file that is modified in place is reloaded once it has been stable for two more
 // polls, and a file replaced by a rename after one.
 func (f *File) Look() error {
-	now := f.now.Load()
+	now := f.current.Load()
 	s, err := f.stat()
 	if err != nil {
 		s = stamp{size: -1}
@@ -113,7 +113,7 @@ func (f *File) Look() error {
 		return nil
 	}
 	if err == nil {
-		err = f.exchange(now)
+		err = f.reload(now)
 	}
 	if errors.Is(err, errChanging) {
 		f.pending = stamp{}
@@ -127,7 +127,7 @@ func (f *File) Look() error {
 
 // reload loads the file and replaces the current version, unless the new one is empty, mostly invalid or
 // appears truncated.
-func (f *File) exchange(now *version) error {
+func (f *File) reload(now *version) error {
 	v, err := f.read()
 	switch {
 	case err != nil:
@@ -139,7 +139,7 @@ func (f *File) exchange(now *version) error {
 	case now.ended && !v.ended:
 		return Fault{File: f.path, What: "the last line has no newline, so the file may be only partly written"}
 	}
-	f.now.Store(v)
+	f.current.Store(v)
 	f.refused = stamp{}
 	return nil
 }
@@ -155,18 +155,18 @@ func (f *File) read() (*version, error) {
 	}
 	text, err := textfile.Read(f.path)
 	if err != nil {
-		return nil, f.cannot(err)
+		return nil, f.readError(err)
 	}
 	if after, err := f.stat(); err != nil || after != s {
 		return nil, fmt.Errorf("%s: %w", f.path, errChanging)
 	}
-	if no := noTable(text); len(no) > 0 {
-		return nil, (&faults{list: no}).in(f.path)
+	if no := checkIsText(text); len(no) > 0 {
+		return nil, (&faults{list: no}).forFile(f.path)
 	}
 	text = textfile.Blanks(text)
 	c, wrong, dead := parse(text, f.o)
 	if wrong.count() > 0 && c.size() == 0 {
-		return nil, wrong.in(f.path)
+		return nil, wrong.forFile(f.path)
 	}
 	for _, x := range textfile.Foreign(text, "#") { // a legacy encoding, possibly in text that is never used
 		if !slices.ContainsFunc(wrong.list, func(w Fault) bool { return w.Line == x.Line }) {
@@ -175,12 +175,12 @@ func (f *File) read() (*version, error) {
 	}
 	return &version{
 		content: c, stamp: s, ended: len(text) == 0 || text[len(text)-1] == '\n',
-		skipped: wrong.in(f.path), unread: wrong.count(), dead: dead.in(f.path),
+		skipped: wrong.forFile(f.path), unread: wrong.count(), dead: dead.forFile(f.path),
 	}, nil
 }
 
 // checkIsText returns errors if the file as a whole is not a table, but a web page or binary data.
-func noTable(text []byte) (no Faults) {
+func checkIsText(text []byte) (no Faults) {
 	if textfile.Page(text) {
 		return Faults{{Line: 1, What: "the file contains a web page or an HTTP error instead of a table: check the job that downloads it"}}
 	}
@@ -197,11 +197,11 @@ func (f *File) stat() (stamp, error) {
 	info, err := os.Stat(f.path)
 	switch {
 	case err != nil:
-		return stamp{}, f.cannot(err)
+		return stamp{}, f.readError(err)
 	case !info.Mode().IsRegular():
 		return stamp{}, Fault{File: f.path, What: "not a regular file"}
-	case info.Size() > largest:
-		return stamp{}, Fault{File: f.path, What: fmt.Sprintf("the file is larger than %d bytes", largest)}
+	case info.Size() > maxFileBytes:
+		return stamp{}, Fault{File: f.path, What: fmt.Sprintf("the file is larger than %d bytes", maxFileBytes)}
 	}
 	s := stamp{size: info.Size(), at: info.ModTime()}
 	if sys, ok := info.Sys().(*syscall.Stat_t); ok {
@@ -211,7 +211,7 @@ func (f *File) stat() (stamp, error) {
 }
 
 // readError converts an I/O error to a Fault for the file.
-func (f *File) cannot(err error) error {
+func (f *File) readError(err error) error {
 	var path *os.PathError
 	if errors.As(err, &path) {
 		err = path.Err

@@ -21,13 +21,13 @@ type Folder struct {
 }
 
 // maxLineBytes limits how much of a file is read.
-const longestLine = 64 << 10
+const maxLineBytes = 64 << 10
 
 // OpenFolder opens a directory as a table. The error is a Fault.
 func OpenFolder(path string) (*Folder, error) {
 	root, err := os.OpenRoot(path)
 	if err != nil {
-		return nil, (&File{path: path}).cannot(err)
+		return nil, (&File{path: path}).readError(err)
 	}
 	return &Folder{path, root}, nil
 }
@@ -39,16 +39,16 @@ func (f *Folder) Close() error { return f.root.Close() }
 // with a dot, like the internal files of a mounted volume.
 func (f *Folder) Lookup(q Question) (a Answer, found bool, err error) {
 	given := strings.TrimSpace(q.Key)
-	for _, name := range []string{given, string(fold(nil, []byte(given)))} {
-		if !inFolder(name) {
+	for _, name := range []string{given, string(normalizeKey(nil, []byte(given)))} {
+		if !isSafeName(name) {
 			continue
 		}
-		text, err := f.first(name)
-		if absent(err) {
+		text, err := f.firstLine(name)
+		if isAbsent(err) {
 			continue
 		}
 		if err != nil {
-			return a, false, (&File{path: filepath.Join(f.path, name)}).cannot(err)
+			return a, false, (&File{path: filepath.Join(f.path, name)}).readError(err)
 		}
 		a.Text = text
 		if q.Explain {
@@ -60,12 +60,12 @@ func (f *Folder) Lookup(q Question) (a Answer, found bool, err error) {
 }
 
 // isSafeName reports whether name is a relative path without hidden components or NUL bytes.
-func inFolder(name string) bool {
+func isSafeName(name string) bool {
 	return fs.ValidPath(name) && !strings.HasPrefix(name, ".") && !strings.Contains(name, "/.") && strings.IndexByte(name, 0) < 0
 }
 
 // isAbsent reports whether err means that the file does not or cannot exist.
-func absent(err error) bool {
+func isAbsent(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoFile) || errors.Is(err, syscall.ENOTDIR) ||
 		errors.Is(err, syscall.ENAMETOOLONG) || errors.Is(err, syscall.EINVAL)
 }
@@ -73,7 +73,7 @@ func absent(err error) bool {
 var errNoFile = errors.New("not a regular file")
 
 // firstLine returns the first line of a file, or the name of a directory.
-func (f *Folder) first(name string) (string, error) {
+func (f *Folder) firstLine(name string) (string, error) {
 	file, err := f.root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a FIFO would block
 	if err != nil {
 		return "", err
@@ -86,7 +86,7 @@ func (f *Folder) first(name string) (string, error) {
 	if err != nil || !info.Mode().IsRegular() {
 		return "", errors.Join(errNoFile, err)
 	}
-	text, err := bufio.NewReaderSize(io.LimitReader(file, longestLine), 512).ReadBytes('\n')
+	text, err := bufio.NewReaderSize(io.LimitReader(file, maxLineBytes), 512).ReadBytes('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", err
 	}

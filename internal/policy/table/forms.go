@@ -20,16 +20,16 @@ import (
 //	*         *
 func Stands(key string, forms []string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		folded := fold(nil, []byte(key))
+		folded := normalizeKey(nil, []byte(key))
 		at := bytes.LastIndexByte(folded, '@')
-		if at < 0 && isAddress(folded) {
+		if at < 0 && isIPAddress(folded) {
 			if yield(string(folded)) {
-				above(folded, yield)
+				yieldIPPrefixes(folded, yield)
 			}
 			return
 		}
 		for _, form := range forms {
-			for _, one := range standing(folded, at, form) {
+			for _, one := range keysForForm(folded, at, form) {
 				if !yield(one) {
 					return
 				}
@@ -39,7 +39,7 @@ func Stands(key string, forms []string) iter.Seq[string] {
 }
 
 // yieldIPPrefixes yields the prefixes of an IP address, removing one trailing component at a time.
-func above(key []byte, yield func(string) bool) {
+func yieldIPPrefixes(key []byte, yield func(string) bool) {
 	for {
 		cut := bytes.LastIndexAny(key, ".:")
 		if cut < 0 {
@@ -53,14 +53,14 @@ func above(key []byte, yield func(string) bool) {
 
 // keysForForm returns the fallback keys of a normalized key for one form. at is the index of its @, or -1 for
 // a domain.
-func standing(key []byte, at int, form string) (list []string) {
+func keysForForm(key []byte, at int, form string) (list []string) {
 	if form == "*" {
 		return []string{"*"}
 	}
 	domain := string(key[at+1:])
-	if string(key) == null {
+	if string(key) == nullKey {
 		if form == "address" {
-			return []string{null}
+			return []string{nullKey}
 		}
 		return nil
 	}
@@ -72,7 +72,7 @@ func standing(key []byte, at int, form string) (list []string) {
 	case "@domain":
 		return []string{"@" + domain}
 	case ".parents", "parents":
-		return parents(domain, form == ".parents")
+		return parentDomains(domain, form == ".parents")
 	}
 	if at < 0 {
 		return nil
@@ -99,7 +99,7 @@ func standing(key []byte, at int, form string) (list []string) {
 
 // parentDomains returns the parents of a domain, with a leading dot if dotted is true. An address literal has
 // none.
-func parents(domain string, dotted bool) (list []string) {
+func parentDomains(domain string, dotted bool) (list []string) {
 	if len(domain) > 0 && domain[0] == '[' {
 		return nil
 	}

@@ -31,7 +31,7 @@ func (l *Later) Look() error {
 	if f := l.file.Load(); f != nil {
 		return f.Look()
 	}
-	if _, err := os.Stat(l.path); absent(err) {
+	if _, err := os.Stat(l.path); isAbsent(err) {
 		return nil
 	}
 	f, err := Open(l.path, l.o)
@@ -55,7 +55,7 @@ func (l *Later) Fresh() bool {
 		return f.Fresh()
 	}
 	_, err := os.Stat(l.path)
-	return absent(err)
+	return isAbsent(err)
 }
 
 // Waits implements Table.

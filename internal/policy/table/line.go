@@ -10,12 +10,12 @@ import (
 // nextEntry returns the first entry at or after offset at, and the offset after it. Continuation lines are
 // joined unless single is true. ok is false at the end of text. A continuation line with no preceding entry is
 // returned with its leading white space.
-func next(text []byte, at int, single bool) (begin int, entry []byte, after int, ok bool) {
+func nextEntry(text []byte, at int, single bool) (begin int, entry []byte, after int, ok bool) {
 	for begin = at; ; begin = after {
 		if begin >= len(text) {
 			return begin, nil, begin, false
 		}
-		if entry, after = line(text, begin); !blank(entry) {
+		if entry, after = readLine(text, begin); !isBlank(entry) {
 			break
 		}
 	}
@@ -39,8 +39,8 @@ func continuation(text []byte, at int) (more []byte, after int) {
 		if c := text[at]; c != ' ' && c != '\t' && c != '#' && c != '\r' && c != '\n' {
 			return nil, at
 		}
-		more, after = line(text, at)
-		if !blank(more) {
+		more, after = readLine(text, at)
+		if !isBlank(more) {
 			if more[0] != ' ' && more[0] != '\t' {
 				return nil, at
 			}
@@ -52,7 +52,7 @@ func continuation(text []byte, at int) (more []byte, after int) {
 }
 
 // readLine returns the line at the given offset without trailing white space, and the offset of the next line.
-func line(text []byte, at int) (l []byte, after int) {
+func readLine(text []byte, at int) (l []byte, after int) {
 	end := bytes.IndexByte(text[at:], '\n')
 	if end < 0 {
 		l, after = text[at:], len(text)
@@ -63,7 +63,7 @@ func line(text []byte, at int) (l []byte, after int) {
 }
 
 // isBlank reports whether a line is empty or a comment.
-func blank(l []byte) bool {
+func isBlank(l []byte) bool {
 	l = bytes.TrimLeft(l, " \t\r")
 	return len(l) == 0 || l[0] == '#'
 }
@@ -71,7 +71,7 @@ func blank(l []byte) bool {
 var errQuote = errors.New("the closing quote is missing")
 
 // splitEntry splits an entry into its key and value. tag is the table's key prefix, if it has one.
-func cut(entry []byte, tag string) (key, text []byte, err error) {
+func splitEntry(entry []byte, tag string) (key, text []byte, err error) {
 	rest := entry
 	if entry[0] == '"' {
 		inside, after, ok := cutQuoted(entry)
@@ -79,13 +79,13 @@ func cut(entry []byte, tag string) (key, text []byte, err error) {
 			return nil, nil, errQuote
 		}
 		if len(after) == 0 || after[0] != '@' {
-			return inside, behind(after), nil
+			return inside, trimSeparator(after), nil
 		}
 		end := bytes.IndexAny(after, ": \t")
 		if end < 0 {
 			end = len(after)
 		}
-		return entry[:len(entry)-len(after)+end], behind(after[end:]), nil
+		return entry[:len(entry)-len(after)+end], trimSeparator(after[end:]), nil
 	}
 	end := bytes.IndexAny(rest, " \t")
 	if end < 0 {
@@ -93,16 +93,16 @@ func cut(entry []byte, tag string) (key, text []byte, err error) {
 	}
 	word := rest[:end]
 	colon := bytes.IndexByte(word, ':')
-	if colon < 0 || keeps(word, colon, end < len(rest), tag) {
-		return word, behind(rest[end:]), nil
+	if colon < 0 || colonInKey(word, colon, end < len(rest), tag) {
+		return word, trimSeparator(rest[end:]), nil
 	}
-	return word[:colon], behind(rest[colon:]), nil
+	return word[:colon], trimSeparator(rest[colon:]), nil
 }
 
 // trimSeparator returns the value from the text after a key. A colon after white space is part of the value
 // unless white space follows it: ":[mail.example]" and ":" are next hops in transport(5), and ":fail:" is an
 // alias item.
-func behind(rest []byte) []byte {
+func trimSeparator(rest []byte) []byte {
 	if len(rest) > 0 && rest[0] == ':' {
 		return bytes.TrimLeft(rest[1:], " \t")
 	}
@@ -121,16 +121,16 @@ var tags = []string{
 
 // colonInKey reports whether a colon in an entry's first word is part of the key, as in a tag, an IPv6 address
 // or a host:port followed by a value. more reports that text follows the word.
-func keeps(word []byte, colon int, more bool, tag string) bool {
+func colonInKey(word []byte, colon int, more bool, tag string) bool {
 	if colon == len(word)-1 {
 		return false
 	}
-	if tag != "" && hasFold(word, tag) {
+	if tag != "" && hasPrefixFold(word, tag) {
 		return true
 	}
 	if more {
 		for _, t := range tags {
-			if len(t) == colon+1 && hasFold(word, t) {
+			if len(t) == colon+1 && hasPrefixFold(word, t) {
 				return true
 			}
 		}
@@ -139,21 +139,21 @@ func keeps(word []byte, colon int, more bool, tag string) bool {
 		return true
 	}
 	if bytes.Count(word, []byte(":")) > 1 || more && colon == 4 && bytes.IndexByte([]byte("23fF"), word[0]) >= 0 {
-		return isNetwork(string(bytes.ToLower(word)))
+		return isIPv6Prefix(string(bytes.ToLower(word)))
 	}
-	return more && colon > 0 && bytes.IndexByte(word[:colon], '.') > 0 && bytes.IndexByte(word, '@') < 0 && port(word[colon+1:])
+	return more && colon > 0 && bytes.IndexByte(word[:colon], '.') > 0 && bytes.IndexByte(word, '@') < 0 && isPort(word[colon+1:])
 }
 
-func hasFold(word []byte, prefix string) bool {
+func hasPrefixFold(word []byte, prefix string) bool {
 	return len(word) >= len(prefix) && strings.EqualFold(string(word[:len(prefix)]), prefix)
 }
 
-func port(digits []byte) bool {
+func isPort(digits []byte) bool {
 	return len(digits) > 0 && len(digits) <= 5 && len(bytes.Trim(digits, "0123456789")) == 0
 }
 
 // isIPv6Prefix reports whether text is an IP address, a network, or the leading groups of an IPv6 address.
-func isNetwork(text string) bool {
+func isIPv6Prefix(text string) bool {
 	text, _, _ = strings.Cut(text, "/")
 	if _, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
 		return true

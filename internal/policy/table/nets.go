@@ -19,17 +19,17 @@ type nets struct {
 
 // parseNets parses a file of networks. A file with conditions or negations is evaluated line by line.
 func parseNets(text []byte, o Options, wrong, dead *faults) content {
-	if conditional(text) {
+	if hasConditions(text) {
 		return parseRules(text, o.Single, wrong, func(pattern, _ string) (matcher, error) {
-			p, err := network(pattern)
-			return within{p}, err
+			p, err := parseNetwork(pattern)
+			return networkMatcher{p}, err
 		})
 	}
 	n := &nets{}
 	e := parseEntries(text, o, wrong, dead).(*entries)
 	n.entries = *e
 	var seen4, seen6 [129]bool
-	n.each(func(at int, p netip.Prefix) {
+	n.forEachNetwork(func(at int, p netip.Prefix) {
 		if p.Addr().Is4() {
 			seen4[p.Bits()] = true
 		} else {
@@ -44,20 +44,20 @@ func parseNets(text []byte, o Options, wrong, dead *faults) content {
 			n.lengths6 = append(n.lengths6, uint8(bits))
 		}
 	}
-	if n.count <= mostCompared {
-		n.hidden(dead)
+	if n.count <= maxShadowCheck {
+		n.reportShadowed(dead)
 	}
 	return n
 }
 
 // maxShadowCheck is the largest table that is checked for shadowed networks.
-const mostCompared = 100_000
+const maxShadowCheck = 100_000
 
 // forEachNetwork calls f with the offset and the network of each entry, in no particular order.
-func (n *nets) each(f func(at int, p netip.Prefix)) {
+func (n *nets) forEachNetwork(f func(at int, p netip.Prefix)) {
 	for _, s := range n.slots {
 		if s.at != 0 {
-			if p, err := network(n.word(int(s.at) - 1)); err == nil {
+			if p, err := parseNetwork(n.keyAt(int(s.at) - 1)); err == nil {
 				f(int(s.at)-1, p)
 			}
 		}
@@ -65,20 +65,20 @@ func (n *nets) each(f func(at int, p netip.Prefix)) {
 }
 
 // keyAt returns the key, as written, of the entry at the given offset.
-func (n *nets) word(at int) string {
-	_, entry, _, _ := next(n.text, at, true)
-	raw, _, _ := cut(bytes.TrimLeft(entry, " \t"), "")
+func (n *nets) keyAt(at int) string {
+	_, entry, _, _ := nextEntry(n.text, at, true)
+	raw, _, _ := splitEntry(bytes.TrimLeft(entry, " \t"), "")
 	return string(raw)
 }
 
 // reportShadowed adds a warning for each network that is contained in an earlier entry.
-func (n *nets) hidden(dead *faults) {
+func (n *nets) reportShadowed(dead *faults) {
 	if n.o.Single {
 		return // order does not matter in a set
 	}
-	n.each(func(at int, p netip.Prefix) {
+	n.forEachNetwork(func(at int, p netip.Prefix) {
 		if first, ok := n.find(p.Addr(), p.Bits()); ok && first < at {
-			dead.add(lineAt(n.text, at), "%s never matches because it is contained in %s on line %d: move it above that line", n.word(at), n.word(first), lineAt(n.text, first))
+			dead.add(lineAt(n.text, at), "%s never matches because it is contained in %s on line %d: move it above that line", n.keyAt(at), n.keyAt(first), lineAt(n.text, first))
 		}
 	})
 }
@@ -96,7 +96,7 @@ func (n *nets) find(a netip.Addr, most int) (first int, found bool) {
 			break
 		}
 		p, _ := a.Prefix(int(bits))
-		key := binary(room[:0], p)
+		key := appendNetworkKey(room[:0], p)
 		if _, at, ok := n.probe(key, maphash.Bytes(n.seed, key), other[:0]); ok && (!found || at < first) {
 			first, found = at, true
 		}
@@ -114,18 +114,18 @@ func (n *nets) lookUp(q Question) (Answer, bool) {
 	if !ok {
 		return Answer{}, false
 	}
-	_, entry, _, _ := next(n.text, at, n.o.Single)
-	_, text, _ := cut(bytes.TrimLeft(entry, " \t"), "")
-	out := Answer{Text: uncommented(string(text))}
+	_, entry, _, _ := nextEntry(n.text, at, n.o.Single)
+	_, text, _ := splitEntry(bytes.TrimLeft(entry, " \t"), "")
+	out := Answer{Text: stripComment(string(text))}
 	if q.Explain {
-		out.Key, out.Line = n.word(at), lineAt(n.text, at)
+		out.Key, out.Line = n.keyAt(at), lineAt(n.text, at)
 	}
 	return out, true
 }
 
 // stripComment returns "" if the value of a network is a comment, and otherwise the value.
-func uncommented(text string) string {
-	if remark([]byte(text)) {
+func stripComment(text string) string {
+	if isComment([]byte(text)) {
 		return ""
 	}
 	return text
@@ -133,19 +133,19 @@ func uncommented(text string) string {
 
 // isComment reports whether text starts with #, ; or //, which published network lists use for comments. No
 // network or action starts that way.
-func remark(text []byte) bool {
+func isComment(text []byte) bool {
 	return bytes.HasPrefix(text, []byte("#")) || bytes.HasPrefix(text, []byte(";")) || bytes.HasPrefix(text, []byte("//"))
 }
 
 // appendNetworkKey appends the binary hash key of a network to to.
-func binary(to []byte, p netip.Prefix) []byte {
+func appendNetworkKey(to []byte, p netip.Prefix) []byte {
 	b := p.Addr().As16()
 	return append(append(to, b[:]...), uint8(p.Bits()), uint8(p.Addr().BitLen()))
 }
 
 // parseNetwork parses 192.0.2.0/24, 192.0.2.0/255.255.255.0, a single address, or 192.0.2 or 192.0.2.* for
 // 192.0.2.0/24. It ignores further fields after a comma, as in providers' feeds (RFC 8805).
-func network(text string) (netip.Prefix, error) {
+func parseNetwork(text string) (netip.Prefix, error) {
 	bare, _, _ := strings.Cut(strings.NewReplacer("[", "", "]", "").Replace(text), ",")
 	if a, err := netip.ParseAddr(bare); err == nil {
 		a = a.Unmap().WithZone("")
@@ -166,7 +166,7 @@ func network(text string) (netip.Prefix, error) {
 	if a, mask, ok := strings.Cut(bare, "/"); ok {
 		if m, err := netip.ParseAddr(mask); err == nil && m.Is4() {
 			if ones, all := net.IPMask(m.AsSlice()).Size(); all > 0 {
-				return network(a + "/" + strconv.Itoa(ones))
+				return parseNetwork(a + "/" + strconv.Itoa(ones))
 			}
 		}
 	}
@@ -180,12 +180,12 @@ func network(text string) (netip.Prefix, error) {
 }
 
 // networkMatcher matches the addresses in a network.
-type within struct{ net netip.Prefix }
+type networkMatcher struct{ net netip.Prefix }
 
 // match implements matcher.
-func (w within) match(key string) (groups []string, ok bool) {
+func (w networkMatcher) match(key string) (groups []string, ok bool) {
 	a, err := netip.ParseAddr(key)
 	return nil, err == nil && w.net.Contains(a.Unmap().WithZone(""))
 }
 
-func (w within) groups() int { return 0 }
+func (w networkMatcher) groups() int { return 0 }

@@ -60,20 +60,20 @@ func Pairs(text string, o Options) (Table, error) {
 			wrong.add(0, "item %d is not a key=value pair", n)
 			continue
 		}
-		b.WriteString(quoted(word[:cut]) + " " + word[cut+1:] + "\n")
+		b.WriteString(quoteKey(word[:cut]) + " " + word[cut+1:] + "\n")
 	}
 	if len(wrong.list) > 0 {
-		return nil, wrong.in("pairs")
+		return nil, wrong.forFile("pairs")
 	}
 	c, wrong, _ := parse([]byte(b.String()), o)
 	if len(wrong.list) > 0 {
-		return nil, wrong.in("pairs")
+		return nil, wrong.forFile("pairs")
 	}
 	return constant{c}, nil
 }
 
 // quoteKey quotes a key, so that none of its characters is parsed as a separator or a comment.
-func quoted(key string) string {
+func quoteKey(key string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(key) + `"`
 }
 

@@ -10,7 +10,7 @@ import (
 
 // parsePatterns parses a file of regular expressions.
 func parsePatterns(text []byte, wrong *faults) content {
-	return parseRules(text, false, wrong, compile)
+	return parseRules(text, false, wrong, compilePattern)
 }
 
 // pattern is a regular expression.
@@ -29,7 +29,7 @@ func (p pattern) match(key string) (groups []string, ok bool) {
 
 // compilePattern compiles a pattern with the flags of regexp_table(5) and pcre_table(5). Matching ignores case
 // unless the flag i is given.
-func compile(source, flags string) (matcher, error) {
+func compilePattern(source, flags string) (matcher, error) {
 	fold, dot, lines, lazy, begin := true, true, false, false, false
 	for _, f := range flags {
 		switch f {

@@ -38,10 +38,10 @@ type piece struct {
 }
 
 // hasConditions reports whether a file of networks has an if or a negated line.
-func conditional(text []byte) bool {
+func hasConditions(text []byte) bool {
 	for at := 0; at < len(text); {
 		var l []byte
-		if l, at = line(text, at); len(l) > 0 && (l[0] == '!' || len(l) > 3 && strings.EqualFold(string(l[:3]), "if ")) {
+		if l, at = readLine(text, at); len(l) > 0 && (l[0] == '!' || len(l) > 3 && strings.EqualFold(string(l[:3]), "if ")) {
 			return true
 		}
 	}
@@ -55,7 +55,7 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 	var open []int
 	number, counted := 1, 0
 	for at := 0; ; {
-		begin, entry, after, ok := next(text, at, single)
+		begin, entry, after, ok := nextEntry(text, at, single)
 		if !ok {
 			break
 		}
@@ -64,13 +64,13 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 		if single {
 			entry = bytes.TrimLeft(entry, " \t")
 		}
-		if remark(entry) {
+		if isComment(entry) {
 			continue
 		}
 		l := string(entry)
 		if strings.EqualFold(l, "endif") {
 			if len(open) == 0 {
-				wrong.skip(number, entry, errEndif)
+				wrong.addSkipped(number, entry, errEndif)
 				continue
 			}
 			rs[open[len(open)-1]].end = len(rs)
@@ -79,11 +79,11 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 		}
 		r, err := parseRule(l, compile)
 		if err != nil {
-			wrong.skip(number, entry, err)
+			wrong.addSkipped(number, entry, err)
 			if r.end == 0 {
 				continue
 			}
-			r.matcher, r.not = nothing{}, false // the block of an invalid if never applies
+			r.matcher, r.not = neverMatcher{}, false // the block of an invalid if never applies
 		}
 		if r.line = number; r.end > 0 {
 			open = append(open, len(rs))
@@ -92,7 +92,7 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 	}
 	for _, i := range open {
 		rs[i].end = len(rs)
-		wrong.skip(rs[i].line, []byte("if "), errIf)
+		wrong.addSkipped(rs[i].line, []byte("if "), errIf)
 	}
 	return rs
 }
@@ -103,11 +103,11 @@ var (
 )
 
 // neverMatcher matches no key.
-type nothing struct{}
+type neverMatcher struct{}
 
-func (nothing) match(string) (groups []string, ok bool) { return nil, false }
+func (neverMatcher) match(string) (groups []string, ok bool) { return nil, false }
 
-func (nothing) groups() int { return 0 }
+func (neverMatcher) groups() int { return 0 }
 
 // parseRule parses one line. For an if, it sets end to a nonzero placeholder.
 func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (r rule, err error) {
@@ -138,7 +138,7 @@ func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (
 		r.literal = text
 		return r, nil
 	}
-	r.text, err = pieces(text, r.matcher.groups(), r.not)
+	r.text, err = parseReplacement(text, r.matcher.groups(), r.not)
 	return r, err
 }
 
@@ -150,7 +150,7 @@ func cutPattern(l string) (pattern, flags, text string, err error) {
 	c := l[0]
 	if c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == ':' || c == '[' {
 		pattern, text, _ = strings.Cut(strings.ReplaceAll(l, "\t", " "), " ")
-		return pattern, "", uncommented(strings.TrimSpace(text)), nil
+		return pattern, "", stripComment(strings.TrimSpace(text)), nil
 	}
 	for i := 1; i < len(l); i++ {
 		switch l[i] {
@@ -172,7 +172,7 @@ func cutPattern(l string) (pattern, flags, text string, err error) {
 }
 
 // parseReplacement splits a value at its group references $1, ${1} or $(1). $$ is a literal $.
-func pieces(text string, groups int, not bool) (all []piece, err error) {
+func parseReplacement(text string, groups int, not bool) (all []piece, err error) {
 	plain := ""
 	for text != "" {
 		before, rest, found := strings.Cut(text, "$")
@@ -220,7 +220,7 @@ func (rs rules) lookUp(q Question) (Answer, bool) {
 		default:
 			a := Answer{Text: r.literal}
 			if r.text != nil {
-				a.Text = fill(r.text, groups, q.Mark)
+				a.Text = expandReplacement(r.text, groups, q.Mark)
 			}
 			if q.Explain {
 				a.Key, a.Line = r.source, r.line
@@ -251,7 +251,7 @@ func (rs rules) contains(key string) bool {
 
 // expandReplacement builds a value from its pieces and the submatches, applying mark to each submatch if it is
 // not nil.
-func fill(text []piece, groups []string, mark func(string) string) string {
+func expandReplacement(text []piece, groups []string, mark func(string) string) string {
 	var b strings.Builder
 	for _, p := range text {
 		switch {

@@ -7,7 +7,7 @@ type Set struct{ *File }
 
 // Contains reports whether an address is in one of the networks.
 func (s Set) Contains(a netip.Addr) bool {
-	switch c := s.now.Load().content.(type) {
+	switch c := s.current.Load().content.(type) {
 	case *nets:
 		_, found := c.find(a, 128)
 		return found
@@ -22,6 +22,6 @@ type Names struct{ *File }
 
 // Contains reports whether text is in the set.
 func (s Names) Contains(text string) bool {
-	e, ok := s.now.Load().content.(*entries)
+	e, ok := s.current.Load().content.(*entries)
 	return ok && e.contains(text)
 }

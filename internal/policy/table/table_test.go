@@ -217,7 +217,7 @@ func TestMistakes(t *testing.T) {
 		}
 	}
 	many := open(t, strings.Repeat("a x\n", 100), Options{}).Dead()
-	if len(many) != mostFaults+1 || !strings.Contains(many[mostFaults].What, "79 more lines") {
+	if len(many) != maxFaults+1 || !strings.Contains(many[maxFaults].What, "79 more lines") {
 		t.Error(many)
 	}
 }

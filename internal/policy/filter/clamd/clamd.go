@@ -15,7 +15,7 @@ import (
 )
 
 // maxResponseBytes limits the size of a response.
-const mostAnswer = 4 << 10
+const maxResponseBytes = 4 << 10
 
 // Filter scans messages with clamd. Its finding is the name of a virus.
 type Filter struct{ servers *filter.Servers }
@@ -31,7 +31,7 @@ func ping(c *filter.Conn) error {
 	if _, err := io.WriteString(c, "zPING\x00"); err != nil {
 		return err
 	}
-	answer, err := read(c)
+	answer, err := readResponse(c)
 	if err == nil && answer != "PONG" {
 		err = c.Nonsense(answer)
 	}
@@ -39,8 +39,8 @@ func ping(c *filter.Conn) error {
 }
 
 // readResponse reads a NUL-terminated response (clamd(8), "zCOMMAND").
-func read(c *filter.Conn) (string, error) {
-	answer, err := bufio.NewReader(io.LimitReader(c, mostAnswer)).ReadString(0)
+func readResponse(c *filter.Conn) (string, error) {
+	answer, err := bufio.NewReader(io.LimitReader(c, maxResponseBytes)).ReadString(0)
 	if err == io.EOF {
 		return "", c.Nonsense(answer)
 	}
@@ -49,7 +49,7 @@ func read(c *filter.Conn) (string, error) {
 
 // scan streams a message to clamd as chunks, each preceded by a four-byte length. A length of 0 ends the
 // stream (clamd(8), INSTREAM).
-type look struct {
+type scan struct {
 	conn *filter.Conn
 	out  *bufio.Writer
 }
@@ -63,13 +63,13 @@ func (f *Filter) Begin(ctx context.Context, _ *filter.Mail) (filter.Look, error)
 	if err != nil {
 		return nil, err
 	}
-	l := &look{c, bufio.NewWriter(c)}
+	l := &scan{c, bufio.NewWriter(c)}
 	_, _ = l.out.WriteString("zINSTREAM\x00") // Write or Finish reports any error
 	return l, nil
 }
 
 // Write implements filter.Scan.
-func (l *look) Write(p []byte) (int, error) {
+func (l *scan) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil // an empty chunk would end the stream
 	}
@@ -78,31 +78,31 @@ func (l *look) Write(p []byte) (int, error) {
 		_, err = l.out.Write(p)
 	}
 	if err != nil {
-		return 0, l.cut(err)
+		return 0, l.explainWriteError(err)
 	}
 	return len(p), nil
 }
 
 // Finish implements filter.Scan.
-func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
+func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
 	l.conn.Until(ctx)
 	_, err := l.out.Write(make([]byte, 4))
 	if err == nil {
 		err = l.out.Flush()
 	}
 	if err != nil {
-		return filter.Finding{}, l.cut(err)
+		return filter.Finding{}, l.explainWriteError(err)
 	}
-	answer, err := read(l.conn)
+	answer, err := readResponse(l.conn)
 	if err != nil {
 		return filter.Finding{}, l.conn.Bad(err)
 	}
-	return l.found(answer)
+	return l.parseResult(answer)
 }
 
 // parseResult parses "stream: OK", "stream: NAME FOUND" or "… ERROR", and records the outcome on the
 // connection.
-func (l *look) found(answer string) (f filter.Finding, err error) {
+func (l *scan) parseResult(answer string) (f filter.Finding, err error) {
 	_, what, _ := strings.Cut(answer, ": ")
 	name, virus := strings.CutSuffix(what, " FOUND")
 	switch {
@@ -120,9 +120,9 @@ func (l *look) found(answer string) (f filter.Finding, err error) {
 
 // explainWriteError returns clamd's reason for closing the connection if it sent one, and otherwise fails with
 // err.
-func (l *look) cut(err error) error {
-	if answer, _ := read(l.conn); answer != "" {
-		if _, why := l.found(answer); why != nil {
+func (l *scan) explainWriteError(err error) error {
+	if answer, _ := readResponse(l.conn); answer != "" {
+		if _, why := l.parseResult(answer); why != nil {
 			return why
 		}
 	}
@@ -130,4 +130,4 @@ func (l *look) cut(err error) error {
 }
 
 // Close implements filter.Scan.
-func (l *look) Close() error { return l.conn.Close() }
+func (l *scan) Close() error { return l.conn.Close() }

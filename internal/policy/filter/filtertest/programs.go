@@ -21,7 +21,7 @@ func Run(t testing.TB, program string, args ...string) {
 	t.Helper()
 	var said output
 	cmd := exec.Command(program, args...)
-	cmd.Env = append(os.Environ(), "LC_ALL=C", "TMPDIR="+shared(t))
+	cmd.Env = append(os.Environ(), "LC_ALL=C", "TMPDIR="+sharedTempDir(t))
 	cmd.Stdout, cmd.Stderr = &said, &said
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second
@@ -38,7 +38,7 @@ func Run(t testing.TB, program string, args ...string) {
 }
 
 // sharedTempDir returns a temporary directory that any user may write to.
-func shared(t testing.TB) string {
+func sharedTempDir(t testing.TB) string {
 	t.Helper()
 	dir := t.TempDir()
 	testenv.Reach(t, dir)
@@ -68,13 +68,13 @@ func (o *output) String() string {
 }
 
 // startupTimeout is how long a program may take to start. Some load large databases first.
-const patience = 5 * time.Minute
+const startupTimeout = 5 * time.Minute
 
 // WaitUntilReady waits until the filter's server completes a scan.
 func Answers(t testing.TB, f filter.Filter) {
 	t.Helper()
 	var err error
-	for began := time.Now(); time.Since(began) < patience; time.Sleep(100 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < startupTimeout; time.Sleep(100 * time.Millisecond) {
 		if _, err = Show(t, f, Mail(), strings.NewReader("Subject: is anybody there?\r\n\r\n")); err == nil {
 			return
 		}
@@ -89,7 +89,7 @@ func Rspamd(t testing.TB, worker, rules string) {
 	program := testenv.Program(t, "rspamd", "rspamd")
 	testenv.Root(t, "rspamd changes to another user")
 	user := testenv.User(t, "rspamd", "_rspamd")
-	dir := shared(t)
+	dir := sharedTempDir(t)
 	config := filepath.Join(dir, "rspamd.conf")
 	text := `options { pidfile = "` + dir + `/pid"; temp_dir = "` + dir + `"; control_socket = "` + dir + `/control"; filters = ""; disable_hyperscan = true; url_tld = "` + dir + `/domains"; dns { nameserver = "127.0.0.1"; } }
 logging { type = "console"; level = "notice"; }

@@ -12,16 +12,16 @@ const (
 	// bodyMemory is how much of a replacement body is kept in memory. A longer one spills to disk.
 	bodyMemory = 64 << 10
 	// maxBodyBytes limits the size of a replacement body.
-	mostBody = 256 << 20
+	maxBodyBytes = 256 << 20
 )
 
 // body accumulates a replacement body from chunks.
 type body struct {
-	dir   string
-	some  []byte
-	file  *os.File // nil while the whole body is in memory
-	size  int64
-	ended bool // the last byte was a CR, which an LF may follow
+	dir      string
+	buffered []byte
+	file     *os.File // nil while the whole body is in memory
+	size     int64
+	afterCR  bool // the last byte was a CR, which an LF may follow
 }
 
 var errBody = errors.New("the replacement body is too large")
@@ -32,19 +32,19 @@ func (b *body) add(p []byte) error {
 	lines := make([]byte, 0, len(p)+len(p)/32)
 	for _, c := range p {
 		switch {
-		case c == '\n' && b.ended: // already written with the preceding CR
+		case c == '\n' && b.afterCR: // already written with the preceding CR
 		case c == '\n', c == '\r':
 			lines = append(lines, "\r\n"...)
 		default:
 			lines = append(lines, c)
 		}
-		b.ended = c == '\r'
+		b.afterCR = c == '\r'
 	}
-	if b.size += int64(len(lines)); b.size > mostBody {
+	if b.size += int64(len(lines)); b.size > maxBodyBytes {
 		return errBody
 	}
-	b.some = append(b.some, lines...)
-	if len(b.some) <= bodyMemory {
+	b.buffered = append(b.buffered, lines...)
+	if len(b.buffered) <= bodyMemory {
 		return nil
 	}
 	return b.flush()
@@ -60,20 +60,20 @@ func (b *body) flush() (err error) {
 			return fmt.Errorf("cannot store the replacement body: %w", err)
 		}
 	}
-	if _, err = b.file.Write(b.some); err != nil {
+	if _, err = b.file.Write(b.buffered); err != nil {
 		return fmt.Errorf("cannot store the replacement body: %w", err)
 	}
-	b.some = b.some[:0]
+	b.buffered = b.buffered[:0]
 	return nil
 }
 
 // open returns a reader for the body from its beginning.
 func (b *body) open() (io.ReadCloser, error) {
-	rest := bytes.NewReader(b.some)
+	rest := bytes.NewReader(b.buffered)
 	if b.file == nil {
 		return io.NopCloser(rest), nil
 	}
-	return io.NopCloser(io.MultiReader(io.NewSectionReader(b.file, 0, b.size-int64(len(b.some))), rest)), nil
+	return io.NopCloser(io.MultiReader(io.NewSectionReader(b.file, 0, b.size-int64(len(b.buffered))), rest)), nil
 }
 
 // close releases the temporary file, if there is one.

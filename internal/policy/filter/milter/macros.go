@@ -24,7 +24,7 @@ const (
 
 // defaultMacros lists the macros that Postfix sends unless the milter chooses its own (postconf(5),
 // milter_*_macros). Names longer than one character are sent in braces.
-var usualMacros = map[stage][]string{
+var defaultMacros = map[stage][]string{
 	atConnect: {"j", "daemon_name", "daemon_addr", "v", "_"},
 	atHelo:    {"tls_version", "cipher", "cipher_bits", "cert_subject", "cert_issuer"},
 	atMail:    {"i", "auth_type", "auth_authen", "auth_author", "mail_addr", "mail_host", "mail_mailer"},
@@ -38,7 +38,7 @@ var usualMacros = map[stage][]string{
 const mailer = "smtp"
 
 // macroValues maps macro names, without braces, to their values. to is the current recipient.
-var values = map[string]func(m *filter.Mail, to mail.Address) string{
+var macroValues = map[string]func(m *filter.Mail, to mail.Address) string{
 	"j": func(m *filter.Mail, _ mail.Address) string { return m.Client.Hostname },
 	"v": func(*filter.Mail, mail.Address) string { return "quorumta" },
 	"i": func(m *filter.Mail, _ mail.Address) string { return m.ID },
@@ -52,10 +52,10 @@ var values = map[string]func(m *filter.Mail, to mail.Address) string{
 	"client_name":    func(m *filter.Mail, _ mail.Address) string { return nameOf(&m.Client) },
 	"client_ptr":     func(m *filter.Mail, _ mail.Address) string { return nameOf(&m.Client) },
 	"client_port":    func(m *filter.Mail, _ mail.Address) string { return strconv.Itoa(int(m.Client.Port)) },
-	"client_resolve": func(m *filter.Mail, _ mail.Address) string { return resolved(&m.Client) },
+	"client_resolve": func(m *filter.Mail, _ mail.Address) string { return resolveStatus(&m.Client) },
 	"tls_version":    func(m *filter.Mail, _ mail.Address) string { return m.Client.TLS },
 	"cipher":         func(m *filter.Mail, _ mail.Address) string { return m.Client.Cipher },
-	"cipher_bits":    func(m *filter.Mail, _ mail.Address) string { return bits(m.Client.Cipher) },
+	"cipher_bits":    func(m *filter.Mail, _ mail.Address) string { return cipherBits(m.Client.Cipher) },
 	"cert_subject":   func(m *filter.Mail, _ mail.Address) string { return m.Client.Certificate },
 	"cert_issuer":    func(m *filter.Mail, _ mail.Address) string { return m.Client.Issuer },
 	"auth_author":    func(m *filter.Mail, _ mail.Address) string { return m.Author },
@@ -76,25 +76,25 @@ var values = map[string]func(m *filter.Mail, to mail.Address) string{
 
 // refusedMacros encodes the macros for a recipient that was rejected elsewhere. As in Sendmail and Postfix,
 // the reply replaces the routing information.
-func (t *talk) refused(m *filter.Mail, reply mail.Reply) string {
+func (t *session) refusedMacros(m *filter.Mail, reply mail.Reply) string {
 	said := map[string]string{"rcpt_mailer": "error", "rcpt_host": reply.Enhanced, "rcpt_addr": reply.Text}
 	var b strings.Builder
-	for _, name := range t.names(atRcpt) {
+	for _, name := range t.macroNames(atRcpt) {
 		if value := said[strings.Trim(name, "{}")]; value != "" {
-			b.WriteString(text("{"+strings.Trim(name, "{}")+"}") + text(mail.Printable(value)))
+			b.WriteString(cString("{"+strings.Trim(name, "{}")+"}") + cString(mail.Printable(value)))
 			continue
 		}
-		b.WriteString(macros([]string{name}, m, mail.Address{}))
+		b.WriteString(encodeMacros([]string{name}, m, mail.Address{}))
 	}
 	return b.String()
 }
 
 // encodeMacros encodes the named macros as name and value pairs, omitting unknown and empty ones.
-func macros(names []string, m *filter.Mail, to mail.Address) string {
+func encodeMacros(names []string, m *filter.Mail, to mail.Address) string {
 	var b strings.Builder
 	for _, name := range names {
 		name = strings.TrimSuffix(strings.TrimPrefix(name, "{"), "}")
-		of := values[name]
+		of := macroValues[name]
 		if of == nil {
 			continue
 		}
@@ -105,7 +105,7 @@ func macros(names []string, m *filter.Mail, to mail.Address) string {
 		if len(name) > 1 {
 			name = "{" + name + "}"
 		}
-		b.WriteString(text(name) + text(value))
+		b.WriteString(cString(name) + cString(value))
 	}
 	return b.String()
 }
@@ -154,7 +154,7 @@ func hostOf(c *filter.Client) string {
 }
 
 // resolveStatus returns the value of the client_resolve macro.
-func resolved(c *filter.Client) string {
+func resolveStatus(c *filter.Client) string {
 	if nameOf(c) == "unknown" {
 		return "FAIL"
 	}
@@ -162,7 +162,7 @@ func resolved(c *filter.Client) string {
 }
 
 // cipherBits returns the key length of the named cipher suite, or "" if it is unknown.
-func bits(cipher string) string {
+func cipherBits(cipher string) string {
 	for _, n := range []string{"256", "128"} {
 		if strings.Contains(cipher, "_"+n+"_") || strings.Contains(cipher, "CHACHA20") {
 			return n

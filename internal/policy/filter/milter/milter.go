@@ -17,7 +17,7 @@ import (
 type Filter struct {
 	servers *filter.Servers
 	// ignoresRefused records that the milter did not request recipients that were rejected elsewhere.
-	deaf atomic.Bool
+	ignoresRefused atomic.Bool
 	// dir is the directory for large replacement bodies.
 	dir string
 }
@@ -26,7 +26,7 @@ type Filter struct {
 // system default.
 func New(o filter.ServersOptions, dir string) *Filter {
 	o.Ping = func(c *filter.Conn) error {
-		t := newTalk(c)
+		t := newSession(c)
 		defer t.Close()
 		return t.negotiate()
 	}
@@ -38,14 +38,14 @@ func (f *Filter) Rcpt(ctx context.Context, m *filter.Mail, to mail.Recipient) (p
 	with := *m
 	with.Envelope.Recipients = append(slices.Clip(m.Envelope.Recipients), to)
 	var refused policy.Decision
-	t, err := f.talk(ctx, m.Visit, func(t *talk) (err error) {
+	t, err := f.withSession(ctx, m.Visit, func(t *session) (err error) {
 		refused, err = t.sendEnvelope(&with)
 		return err
 	})
 	if err != nil {
 		return refused, err
 	}
-	t.keep(f, m)
+	t.park(f, m)
 	if t.verdict.Do != "" {
 		return t.verdict, nil
 	}
@@ -55,35 +55,35 @@ func (f *Filter) Rcpt(ctx context.Context, m *filter.Mail, to mail.Recipient) (p
 // Refused implements filter.RcptFilter. It does not connect if the milter declined such notifications in its
 // last negotiation.
 func (f *Filter) Refused(ctx context.Context, m *filter.Mail, to mail.Recipient, reply mail.Reply) error {
-	if f.deaf.Load() {
+	if f.ignoresRefused.Load() {
 		return nil
 	}
-	t, err := f.talk(ctx, m.Visit, func(t *talk) error {
+	t, err := f.withSession(ctx, m.Visit, func(t *session) error {
 		_, err := t.sendEnvelope(m)
 		if err != nil || t.done || t.steps&refusedRcpt == 0 {
 			return err
 		}
-		x, err := t.command(noRcpt, quietRcpt, cmdRcpt, t.refused(m, reply), "<"+text(to.Address.String()+">"))
-		t.done = x.enough
+		x, err := t.command(noRcpt, quietRcpt, cmdRcpt, t.refusedMacros(m, reply), "<"+cString(to.Address.String()+">"))
+		t.done = x.accepted
 		return err
 	})
 	if err == nil {
-		t.keep(f, m)
+		t.park(f, m)
 	}
 	return err
 }
 
 // Unknown implements filter.RcptFilter.
 func (f *Filter) Unknown(ctx context.Context, m *filter.Mail, command string) (policy.Decision, error) {
-	var x said
-	t, err := f.talk(ctx, m.Visit, func(t *talk) (err error) {
-		if err = t.meet(m); err == nil && !t.free && t.always.Do == "" {
-			x, err = t.command(noUnknown, quietUnknown, cmdUnknown, "", text(command))
+	var x response
+	t, err := f.withSession(ctx, m.Visit, func(t *session) (err error) {
+		if err = t.sendClient(m); err == nil && !t.clientAccepted && t.clientVerdict.Do == "" {
+			x, err = t.command(noUnknown, quietUnknown, cmdUnknown, "", cString(command))
 		}
 		return err
 	})
 	if err == nil {
-		t.keep(f, m)
+		t.park(f, m)
 	}
 	return x.Decision, err
 }
@@ -94,30 +94,30 @@ func (f *Filter) Servers() *filter.Servers { return f.servers }
 // Begin implements filter.Filter. If the milter rejects a recipient that it has not seen before, the whole
 // message is rejected, because only one reply remains.
 func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error) {
-	l := &look{of: f, mail: m}
-	t, err := f.talk(ctx, m.Visit, func(t *talk) error {
+	l := &scan{owner: f, mail: m}
+	t, err := f.withSession(ctx, m.Visit, func(t *session) error {
 		refused, err := t.sendEnvelope(m)
 		if err == nil && !t.done && refused.Do != "" {
 			t.verdict, t.done = refused, true
 		}
-		l.talk = t
+		l.session = t
 		if err == nil {
-			err = l.data()
+			err = l.startData()
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	l.talk = t
+	l.session = t
 	return l, nil
 }
 
 // withSession runs exchange on the client's existing milter session. If there is none, or it fails other than
 // by a timeout, exchange runs on a new one.
-func (f *Filter) talk(ctx context.Context, v *filter.Visit, tell func(*talk) error) (*talk, error) {
+func (f *Filter) withSession(ctx context.Context, v *filter.Visit, tell func(*session) error) (*session, error) {
 	if v != nil {
-		if t, ok := v.Take(f).(*talk); ok {
+		if t, ok := v.Take(f).(*session); ok {
 			t.Begin(ctx)
 			err := tell(t)
 			if err == nil {
@@ -133,9 +133,9 @@ func (f *Filter) talk(ctx context.Context, v *filter.Visit, tell func(*talk) err
 	if err != nil {
 		return nil, err
 	}
-	t := newTalk(c)
+	t := newSession(c)
 	if err = t.negotiate(); err == nil {
-		f.deaf.Store(t.steps&refusedRcpt == 0)
+		f.ignoresRefused.Store(t.steps&refusedRcpt == 0)
 		err = tell(t)
 	}
 	if err != nil {
@@ -144,6 +144,6 @@ func (f *Filter) talk(ctx context.Context, v *filter.Visit, tell func(*talk) err
 	return t, nil
 }
 
-func newTalk(c *filter.Conn) *talk {
-	return &talk{wire: wire{c, bufio.NewReader(c), bufio.NewWriter(c)}}
+func newSession(c *filter.Conn) *session {
+	return &session{wire: wire{c, bufio.NewReader(c), bufio.NewWriter(c)}}
 }

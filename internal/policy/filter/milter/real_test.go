@@ -29,7 +29,7 @@ import (
 func changed(t *testing.T, f filter.Finding, content string) string {
 	t.Helper()
 	r := bufio.NewReader(strings.NewReader(content))
-	h, err := header.Read(r, mostHeader)
+	h, err := header.Read(r, maxHeaderBytes)
 	if err != nil {
 		t.Fatal(err)
 	}

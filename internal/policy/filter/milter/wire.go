@@ -30,25 +30,25 @@ const (
 
 // Responses from a milter (SMFIR).
 const (
-	sayAddRcpt     = '+'
-	sayAddRcptArgs = '2'
-	sayDelRcpt     = '-'
-	sayShutdown    = '4'
-	sayAccept      = 'a'
-	sayBody        = 'b'
-	sayContinue    = 'c'
-	sayDiscard     = 'd'
-	saySender      = 'e'
-	sayFail        = 'f'
-	sayAddHeader   = 'h'
-	sayInsHeader   = 'i'
-	sayChgHeader   = 'm'
-	sayProgress    = 'p'
-	sayQuarantine  = 'q'
-	sayReject      = 'r'
-	saySkip        = 's'
-	sayTempfail    = 't'
-	sayReply       = 'y'
+	respAddRcpt     = '+'
+	respAddRcptArgs = '2'
+	respDelRcpt     = '-'
+	respShutdown    = '4'
+	respAccept      = 'a'
+	respBody        = 'b'
+	respContinue    = 'c'
+	respDiscard     = 'd'
+	respSender      = 'e'
+	respFail        = 'f'
+	respAddHeader   = 'h'
+	respInsHeader   = 'i'
+	respChgHeader   = 'm'
+	respProgress    = 'p'
+	respQuarantine  = 'q'
+	respReject      = 'r'
+	respSkip        = 's'
+	respTempfail    = 't'
+	respReply       = 'y'
 )
 
 // Protocol flags (SMFIP). A no flag omits a command, and a quiet flag omits its response.
@@ -87,11 +87,11 @@ const (
 )
 
 // maxPacketBytes limits the size of a received packet.
-const mostPacket = 1 << 20
+const maxPacketBytes = 1 << 20
 
 // maxDataBytes returns the largest payload for a milter with the given protocol flags. libmilter closes the
 // connection on a larger one.
-func mostData(steps uint32) int {
+func maxDataBytes(steps uint32) int {
 	switch {
 	case steps&takes1M != 0:
 		return 1<<20 - 1
@@ -122,7 +122,7 @@ func (w *wire) send(command byte, data ...string) {
 
 // cString returns s terminated by NUL. Embedded NULs are removed, so that untrusted input cannot become two
 // strings.
-func text(s string) string { return strings.ReplaceAll(s, "\x00", "") + "\x00" }
+func cString(s string) string { return strings.ReplaceAll(s, "\x00", "") + "\x00" }
 
 // receive flushes the output and reads the next response. Progress notifications are skipped and restart the
 // timeout.
@@ -130,20 +130,20 @@ func (w *wire) receive() (answer byte, data []byte, err error) {
 	if err := w.out.Flush(); err != nil {
 		return 0, nil, err
 	}
-	for answer == 0 || answer == sayProgress {
+	for answer == 0 || answer == respProgress {
 		var head [5]byte
 		if _, err := io.ReadFull(w.in, head[:]); err != nil {
-			return 0, nil, cutOff(err)
+			return 0, nil, explainEOF(err)
 		}
 		n := binary.BigEndian.Uint32(head[:])
-		if n == 0 || n > mostPacket {
+		if n == 0 || n > maxPacketBytes {
 			return 0, nil, w.Nonsense(fmt.Sprintf("invalid packet length %d", n))
 		}
 		answer, data = head[4], make([]byte, n-1)
 		if _, err := io.ReadFull(w.in, data); err != nil {
-			return 0, nil, cutOff(err)
+			return 0, nil, explainEOF(err)
 		}
-		if answer == sayProgress {
+		if answer == respProgress {
 			w.Busy()
 		}
 	}
@@ -151,7 +151,7 @@ func (w *wire) receive() (answer byte, data []byte, err error) {
 }
 
 // explainEOF converts an EOF while a response is expected into a descriptive error.
-func cutOff(err error) error {
+func explainEOF(err error) error {
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
 		return fmt.Errorf("the milter closed the connection: %w", io.ErrUnexpectedEOF)
 	}
@@ -159,6 +159,6 @@ func cutOff(err error) error {
 }
 
 // splitCStrings splits packet data into its NUL-terminated strings.
-func texts(data []byte) []string {
+func splitCStrings(data []byte) []string {
 	return strings.Split(strings.TrimSuffix(string(data), "\x00"), "\x00")
 }

@@ -23,11 +23,11 @@ import (
 
 const (
 	// maxResponseBytes limits the size of a response.
-	mostAnswer = 1 << 20
+	maxResponseBytes = 1 << 20
 	// maxRecipientBytes limits the Rcpt headers of a request, because rspamd reads only 80 KiB of headers.
-	mostRecipients = 32 << 10
+	maxRecipientBytes = 32 << 10
 	// maxSummaryBytes limits the text with the action and the symbols.
-	mostFound = 2000
+	maxSummaryBytes = 2000
 )
 
 // Filter scans messages with rspamd. Its finding is a score, and a text with the proposed action and the
@@ -45,7 +45,7 @@ func ping(c *filter.Conn) error {
 	if _, err := io.WriteString(c, "GET /ping HTTP/1.1\r\nHost: rspamd\r\nConnection: close\r\n\r\n"); err != nil {
 		return err
 	}
-	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(c, mostAnswer)), nil)
+	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(c, maxResponseBytes)), nil)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func ping(c *filter.Conn) error {
 }
 
 // scan is a request in progress. If the message size is not known yet, the body uses chunked encoding.
-type look struct {
+type scan struct {
 	conn   *filter.Conn
 	out    *bufio.Writer
 	chunks io.WriteCloser // nil if Content-Length was sent
@@ -71,8 +71,8 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error)
 	if err != nil {
 		return nil, err
 	}
-	l := &look{conn: c, out: bufio.NewWriter(c)}
-	header := about(m)
+	l := &scan{conn: c, out: bufio.NewWriter(c)}
+	header := requestHeader(m)
 	if m.Size > 0 {
 		header.Set("Content-Length", strconv.FormatInt(m.Size, 10))
 	} else {
@@ -87,7 +87,7 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error)
 
 // requestHeader returns the HTTP headers that describe the client and the envelope (rspamd's manual, "HTTP
 // headers"). Each value is kept on one line, because some are untrusted.
-func about(m *filter.Mail) http.Header {
+func requestHeader(m *filter.Mail) http.Header {
 	c, h := &m.Client, http.Header{"Host": {"rspamd"}, "Connection": {"close"}}
 	set := func(name, value string) {
 		if value != "" {
@@ -108,7 +108,7 @@ func about(m *filter.Mail) http.Header {
 	said := 0
 	for _, r := range m.Envelope.Recipients {
 		to := r.Address.String()
-		if said += len(to) + len("Rcpt: <>\r\n"); said > mostRecipients {
+		if said += len(to) + len("Rcpt: <>\r\n"); said > maxRecipientBytes {
 			break
 		}
 		set("Rcpt", "<"+to+">")
@@ -117,34 +117,34 @@ func about(m *filter.Mail) http.Header {
 }
 
 // Write implements filter.Scan.
-func (l *look) Write(p []byte) (int, error) {
+func (l *scan) Write(p []byte) (int, error) {
 	var to io.Writer = l.out
 	if l.chunks != nil {
 		to = l.chunks
 	}
 	n, err := to.Write(p)
 	if err != nil {
-		return n, l.cut(err)
+		return n, l.explainWriteError(err)
 	}
 	return n, nil
 }
 
 // Finish implements filter.Scan.
-func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
+func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
 	l.conn.Until(ctx)
 	if l.chunks != nil {
 		_ = l.chunks.Close() // Flush reports any error
 		_, _ = l.out.WriteString("\r\n")
 	}
 	if err := l.out.Flush(); err != nil {
-		return filter.Finding{}, l.cut(err)
+		return filter.Finding{}, l.explainWriteError(err)
 	}
 	return l.readReply()
 }
 
 // explainWriteError returns rspamd's refusal if it sent one before closing the connection, and otherwise fails
 // with err.
-func (l *look) cut(err error) error {
+func (l *scan) explainWriteError(err error) error {
 	if _, why := l.readReply(); errors.Is(why, filter.ErrRefused) {
 		return why
 	}
@@ -161,9 +161,9 @@ type verdict struct {
 }
 
 // readReply reads and parses the response, and records the outcome on the connection.
-func (l *look) readReply() (filter.Finding, error) {
+func (l *scan) readReply() (filter.Finding, error) {
 	var f filter.Finding
-	all := &io.LimitedReader{R: l.conn, N: mostAnswer}
+	all := &io.LimitedReader{R: l.conn, N: maxResponseBytes}
 	answer, err := http.ReadResponse(bufio.NewReader(all), nil)
 	if err != nil {
 		return f, l.conn.Bad(err)
@@ -181,12 +181,12 @@ func (l *look) readReply() (filter.Finding, error) {
 		return f, l.conn.Bad(errors.Join(l.conn.Nonsense("no verdict"), err))
 	}
 	l.conn.Good()
-	return filter.Finding{Score: v.Score, Found: v.found()}, nil
+	return filter.Finding{Score: v.Score, Found: v.summary()}, nil
 }
 
 // summary returns the action and the symbols, such as "reject: GTUBE MISSING_DATE". It is "" for "no action"
 // without symbols.
-func (v *verdict) found() string {
+func (v *verdict) summary() string {
 	names := slices.SortedFunc(maps.Keys(v.Symbols), func(a, b string) int {
 		return cmp.Or(cmp.Compare(v.Symbols[b].Score, v.Symbols[a].Score), cmp.Compare(a, b))
 	})
@@ -197,11 +197,11 @@ func (v *verdict) found() string {
 			return ""
 		}
 	}
-	if len(text) > mostFound {
-		text = strings.ToValidUTF8(text[:mostFound], "") + "…"
+	if len(text) > maxSummaryBytes {
+		text = strings.ToValidUTF8(text[:maxSummaryBytes], "") + "…"
 	}
 	return text
 }
 
 // Close implements filter.Scan.
-func (l *look) Close() error { return l.conn.Close() }
+func (l *scan) Close() error { return l.conn.Close() }

@@ -89,7 +89,7 @@ func TestWhatIsTold(t *testing.T) {
 				t.Errorf("%s: %s is %q, want %q", name, field, got, want)
 			}
 		}
-		if to := r.Header["Rcpt"]; to[0] != "<bob@corp.example>" || len(to) < 100 || len(strings.Join(to, "")) > mostRecipients {
+		if to := r.Header["Rcpt"]; to[0] != "<bob@corp.example>" || len(to) < 100 || len(strings.Join(to, "")) > maxRecipientBytes {
 			t.Errorf("%s: it was told of %d recipients", name, len(to))
 		}
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // maxResponseBytes limits the size of a response.
-const mostAnswer = 64 << 10
+const maxResponseBytes = 64 << 10
 
 // Filter scans messages with spamd. Its finding is a score and the names of the matching tests.
 type Filter struct {
@@ -41,7 +41,7 @@ func ping(c *filter.Conn) error {
 	if err != nil {
 		return err
 	}
-	line, err := bufio.NewReader(io.LimitReader(c, mostAnswer)).ReadString('\n')
+	line, err := bufio.NewReader(io.LimitReader(c, maxResponseBytes)).ReadString('\n')
 	if err != nil || !strings.HasPrefix(line, "SPAMD/") {
 		return errors.Join(err, c.Nonsense(line))
 	}
@@ -49,7 +49,7 @@ func ping(c *filter.Conn) error {
 }
 
 // scan is a request in progress. If the message size is not known yet, closing the sending side marks its end.
-type look struct {
+type scan struct {
 	conn *filter.Conn
 	out  *bufio.Writer
 }
@@ -63,8 +63,8 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error)
 	if err != nil {
 		return nil, err
 	}
-	l := &look{c, bufio.NewWriter(c)}
-	before, length := trace(m, f.now()), ""
+	l := &scan{c, bufio.NewWriter(c)}
+	before, length := traceFields(m, f.now()), ""
 	if m.Size > 0 {
 		length = fmt.Sprintf("Content-length: %d\r\n", int64(len(before))+m.Size)
 	}
@@ -74,7 +74,7 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error)
 
 // traceFields returns the Return-Path and Received fields from which SpamAssassin learns the message's origin.
 // The client's content does not include them.
-func trace(m *filter.Mail, now time.Time) string {
+func traceFields(m *filter.Mail, now time.Time) string {
 	c := &m.Client
 	with := "ESMTP"
 	if c.TLS != "" {
@@ -89,15 +89,15 @@ func trace(m *filter.Mail, now time.Time) string {
 		if c.IP.Unmap().Is6() {
 			address = "IPv6:" + address
 		}
-		from = "from " + word(c.Helo) + " (" + word(c.Name) + " [" + address + "])\r\n\t"
+		from = "from " + sanitizeName(c.Helo) + " (" + sanitizeName(c.Name) + " [" + address + "])\r\n\t"
 	}
 	return "Return-Path: <" + mail.Printable(m.Envelope.From.String()) + ">\r\n" +
-		"Received: " + from + "by " + word(c.Hostname) + " with " + with + " id " + word(m.ID) + ";\r\n\t" + now.Format(time.RFC1123Z) + "\r\n"
+		"Received: " + from + "by " + sanitizeName(c.Hostname) + " with " + with + " id " + sanitizeName(m.ID) + ";\r\n\t" + now.Format(time.RFC1123Z) + "\r\n"
 }
 
 // sanitizeName replaces characters that could break the syntax of a trace field with "?". An empty name
 // becomes "unknown".
-func word(s string) string {
+func sanitizeName(s string) string {
 	if s == "" {
 		return "unknown"
 	}
@@ -111,7 +111,7 @@ func word(s string) string {
 }
 
 // Write implements filter.Scan.
-func (l *look) Write(p []byte) (int, error) {
+func (l *scan) Write(p []byte) (int, error) {
 	n, err := l.out.Write(p)
 	if err != nil {
 		return n, l.conn.Bad(err)
@@ -120,7 +120,7 @@ func (l *look) Write(p []byte) (int, error) {
 }
 
 // Finish implements filter.Scan.
-func (l *look) Finish(ctx context.Context) (f filter.Finding, err error) {
+func (l *scan) Finish(ctx context.Context) (f filter.Finding, err error) {
 	l.conn.Until(ctx)
 	if err = l.out.Flush(); err == nil {
 		err = l.conn.CloseWrite()
@@ -141,15 +141,15 @@ func (l *look) Finish(ctx context.Context) (f filter.Finding, err error) {
 //	Spam: True ; 1000.0 / 5.0
 //
 //	GTUBE,NO_RECEIVED
-func (l *look) readReply() (f filter.Finding, err error) {
-	all, err := io.ReadAll(io.LimitReader(l.conn, mostAnswer))
+func (l *scan) readReply() (f filter.Finding, err error) {
+	all, err := io.ReadAll(io.LimitReader(l.conn, maxResponseBytes))
 	if err != nil {
 		return f, err
 	}
 	head, names, _ := strings.Cut(string(all), "\r\n\r\n")
 	lines := strings.Split(head, "\r\n")
 	status := strings.Fields(lines[0])
-	if len(status) < 3 || !strings.HasPrefix(status[0], "SPAMD/") || len(all) == mostAnswer {
+	if len(status) < 3 || !strings.HasPrefix(status[0], "SPAMD/") || len(all) == maxResponseBytes {
 		return f, l.conn.Nonsense(lines[0])
 	}
 	if strings.Contains(status[2], "TOOBIG") {
@@ -175,4 +175,4 @@ func (l *look) readReply() (f filter.Finding, err error) {
 }
 
 // Close implements filter.Scan.
-func (l *look) Close() error { return l.conn.Close() }
+func (l *scan) Close() error { return l.conn.Close() }

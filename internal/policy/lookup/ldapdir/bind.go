@@ -18,10 +18,10 @@ const EntryName = "dn"
 // ok is false if the key lacks a required part.
 func Name(template, key string) (dn string, ok bool, err error) {
 	if dn, ok, err = expand(template, key, ldap.EscapeDN); err != nil || !ok {
-		return "", false, wrap("dn "+template, err)
+		return "", false, wrapError("dn "+template, err)
 	}
 	if _, err = ldap.ParseDN(dn); err != nil {
-		return "", false, wrap("dn "+template, err)
+		return "", false, wrapError("dn "+template, err)
 	}
 	return dn, true, nil
 }
@@ -32,8 +32,8 @@ func (s *Source) Fits(ctx context.Context, dn, password string) (bool, error) {
 	if dn == "" || password == "" {
 		return false, nil
 	}
-	fits, err := s.inTurn(ctx, func(ctx context.Context, t turn) ([]string, error) {
-		leave, err := t.place(ctx)
+	fits, err := s.runWithFailover(ctx, func(ctx context.Context, t attempt) ([]string, error) {
+		leave, err := t.acquireSlot(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -44,12 +44,12 @@ func (s *Source) Fits(ctx context.Context, dn, password string) (bool, error) {
 		}
 		defer c.close()
 		defer context.AfterFunc(ctx, func() { _ = c.raw.Close() })()
-		c.SetTimeout(left(ctx))
+		c.SetTimeout(timeLeft(ctx))
 		answer, err := c.SimpleBind(ldap.NewSimpleBindRequest(dn, password, []ldap.Control{ldap.NewControlBeheraPasswordPolicy()}))
 		if err != nil {
-			return nil, refusal(ctx, t.url, err)
+			return nil, classifyBindError(ctx, t.url, err)
 		}
-		if barred(answer.Controls) {
+		if isAccountBlocked(answer.Controls) {
 			return nil, nil
 		}
 		return []string{dn}, nil
@@ -59,7 +59,7 @@ func (s *Source) Fits(ctx context.Context, dn, password string) (bool, error) {
 
 // isAccountBlocked reports whether the controls of a successful bind indicate an expired password, a required
 // password change or a locked account (draft-behera-ldap-password-policy-10).
-func barred(controls []ldap.Control) bool {
+func isAccountBlocked(controls []ldap.Control) bool {
 	if ldap.FindControl(controls, ldap.ControlTypeVChuPasswordMustChange) != nil {
 		return true
 	}
@@ -73,7 +73,7 @@ var inactive = regexp.MustCompile(`(?i)inactiv|lock|disabl|expired|retry limit`)
 
 // classifyBindError returns nil if err means a wrong password or a disabled account, and otherwise an error
 // that names the server.
-func refusal(ctx context.Context, server string, err error) error {
+func classifyBindError(ctx context.Context, server string, err error) error {
 	var said *ldap.Error
 	if errors.As(err, &said) {
 		switch said.ResultCode {
@@ -85,7 +85,7 @@ func refusal(ctx context.Context, server string, err error) error {
 			}
 		}
 	}
-	if err = judge(ctx, err); lookup.IsRefused(err) {
+	if err = classifyError(ctx, err); lookup.IsRefused(err) {
 		return lookup.Refused(fmt.Errorf("%s does not permit this type of bind: %w", server, err))
 	}
 	return fmt.Errorf("%s: %w", server, err)

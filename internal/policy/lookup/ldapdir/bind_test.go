@@ -93,17 +93,17 @@ func TestBarred(t *testing.T) {
 		{ldap.LDAPResultUnwillingToPerform, "unauthenticated bind is not allowed", true},
 		{ldap.LDAPResultBusy, "", true}, {ldap.LDAPResultUnavailable, "", true}, {ldap.LDAPResultReferral, "", true}, {ldap.LDAPResultOther, "internal error", true},
 	} {
-		err := refusal(t.Context(), "ldap://x", ldap.NewError(x.code, errors.New(x.text)))
+		err := classifyBindError(t.Context(), "ldap://x", ldap.NewError(x.code, errors.New(x.text)))
 		if (err != nil) != x.fails {
 			t.Errorf("%d %s: %v", x.code, x.text, err)
 		}
 	}
 	policy := ldap.NewControlBeheraPasswordPolicy()
-	if barred(nil) || barred([]ldap.Control{policy}) {
+	if isAccountBlocked(nil) || isAccountBlocked([]ldap.Control{policy}) {
 		t.Error("an account that nothing is said of is barred")
 	}
 	policy.Error = 2
-	if !barred([]ldap.Control{policy}) || !barred([]ldap.Control{&ldap.ControlVChuPasswordMustChange{MustChange: true}}) {
+	if !isAccountBlocked([]ldap.Control{policy}) || !isAccountBlocked([]ldap.Control{&ldap.ControlVChuPasswordMustChange{MustChange: true}}) {
 		t.Error("a password that has to be changed first counts")
 	}
 }

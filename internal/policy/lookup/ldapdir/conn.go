@@ -22,7 +22,7 @@ const (
 	// pageSize is the number of entries per page (RFC 2696). Active Directory allows 1,000 and OpenLDAP 500.
 	pageSize = 500
 	// maxValues limits the size of a result.
-	mostValues = 100_000
+	maxValues = 100_000
 )
 
 // conn is a connection to a server. The library waits forever for some responses, so the raw connection is
@@ -38,7 +38,7 @@ func (c *conn) close() {
 }
 
 // parseServerURL returns the scheme of an LDAP URL, and the network and address to dial.
-func address(server string) (scheme, network, at string, err error) {
+func parseServerURL(server string) (scheme, network, at string, err error) {
 	if rest, ok := strings.CutPrefix(server, "ldapi://"); ok {
 		// The escaped socket path takes the place of the host. An unescaped path is accepted too.
 		path := rest
@@ -66,7 +66,7 @@ func address(server string) (scheme, network, at string, err error) {
 
 // dial connects to a server and binds as name with the configured password. If name is "", it stays anonymous.
 func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
-	scheme, network, at, err := address(server)
+	scheme, network, at, err := parseServerURL(server)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
-	config, err := s.config(at)
+	config, err := s.tlsConfig(at)
 	if err != nil {
 		_ = raw.Close()
 		return nil, err
@@ -92,16 +92,16 @@ func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
 		c.Conn = ldap.NewConn(raw, false)
 	}
 	c.Start()
-	if err := s.begin(ctx, c, config, name); err != nil {
+	if err := s.startSession(ctx, c, config, name); err != nil {
 		c.close()
-		return nil, ended(ctx, err)
+		return nil, explainTimeout(ctx, err)
 	}
 	return c, nil
 }
 
 // tlsConfig returns the TLS configuration for the server at the given address, with the current CA
 // certificates.
-func (s *Source) config(at string) (*tls.Config, error) {
+func (s *Source) tlsConfig(at string) (*tls.Config, error) {
 	config := s.o.TLS.Clone()
 	if config == nil {
 		config = &tls.Config{}
@@ -117,8 +117,8 @@ func (s *Source) config(at string) (*tls.Config, error) {
 }
 
 // startSession runs STARTTLS if it is configured, and binds as name unless that is "".
-func (s *Source) begin(ctx context.Context, c *conn, config *tls.Config, name string) error {
-	c.SetTimeout(left(ctx))
+func (s *Source) startSession(ctx context.Context, c *conn, config *tls.Config, name string) error {
+	c.SetTimeout(timeLeft(ctx))
 	if s.o.StartTLS {
 		if err := c.StartTLS(config); err != nil {
 			return fmt.Errorf("STARTTLS: %w", err)
@@ -133,13 +133,13 @@ func (s *Source) begin(ctx context.Context, c *conn, config *tls.Config, name st
 }
 
 // timeLeft returns the time until ctx's deadline, at least a millisecond.
-func left(ctx context.Context) time.Duration {
+func timeLeft(ctx context.Context) time.Duration {
 	deadline, _ := ctx.Deadline()
 	return max(time.Until(deadline), time.Millisecond)
 }
 
 // explainTimeout returns a timeout error if ctx has ended, which closes the connection, and otherwise err.
-func ended(ctx context.Context, err error) error {
+func explainTimeout(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("timed out waiting for a response: %w", ctx.Err())
 	}
@@ -153,9 +153,9 @@ var scopes = map[string]int{
 // find runs a search and returns the values of the configured attributes.
 func (c *conn) find(ctx context.Context, o *Options, filter string) ([]string, error) {
 	defer context.AfterFunc(ctx, func() { _ = c.raw.Close() })()
-	entries, err := c.entries(ctx, o, filter)
+	entries, err := c.searchEntries(ctx, o, filter)
 	if err != nil {
-		return nil, judge(ctx, err)
+		return nil, classifyError(ctx, err)
 	}
 	var values []string
 	for _, entry := range entries {
@@ -164,12 +164,12 @@ func (c *conn) find(ctx context.Context, o *Options, filter string) ([]string, e
 				values = append(values, entry.DN)
 				continue
 			}
-			more, err := c.values(ctx, entry, name)
+			more, err := c.attributeValues(ctx, entry, name)
 			if err != nil {
-				return nil, judge(ctx, err)
+				return nil, classifyError(ctx, err)
 			}
-			if values = append(values, more...); len(values) > mostValues {
-				return nil, lookup.Refused(fmt.Errorf("the LDAP search returned more than %d values", mostValues))
+			if values = append(values, more...); len(values) > maxValues {
+				return nil, lookup.Refused(fmt.Errorf("the LDAP search returned more than %d values", maxValues))
 			}
 		}
 	}
@@ -179,10 +179,10 @@ func (c *conn) find(ctx context.Context, o *Options, filter string) ([]string, e
 // classifyError wraps error responses from a working directory with lookup.Refused. No result code means "not
 // found", because an empty search succeeds. A missing base (the server is still loading, or holds other
 // subtrees), a busy server and a referral count as failures, so that the next server is tried.
-func judge(ctx context.Context, err error) error {
+func classifyError(ctx context.Context, err error) error {
 	var said *ldap.Error
 	if !errors.As(err, &said) || said.ResultCode >= ldap.ErrorNetwork {
-		return ended(ctx, err)
+		return explainTimeout(ctx, err)
 	}
 	switch said.ResultCode {
 	case ldap.LDAPResultNoSuchObject:
@@ -196,12 +196,12 @@ func judge(ctx context.Context, err error) error {
 }
 
 // searchEntries returns all entries that match filter, fetching them page by page.
-func (c *conn) entries(ctx context.Context, o *Options, filter string) ([]*ldap.Entry, error) {
+func (c *conn) searchEntries(ctx context.Context, o *Options, filter string) ([]*ldap.Entry, error) {
 	page := ldap.NewControlPaging(pageSize)
 	var all []*ldap.Entry
 	elsewhere := ""
 	for {
-		timeout := left(ctx)
+		timeout := timeLeft(ctx)
 		c.SetTimeout(timeout)
 		found, err := c.Search(ldap.NewSearchRequest(
 			o.Base, scopes[o.Scope], ldap.NeverDerefAliases, 0, int(timeout/time.Second)+1, false, filter, o.Attributes, []ldap.Control{page},
@@ -209,10 +209,10 @@ func (c *conn) entries(ctx context.Context, o *Options, filter string) ([]*ldap.
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, found.Entries...); len(all) > mostValues {
-			return nil, lookup.Refused(fmt.Errorf("the LDAP search returned more than %d entries", mostValues))
+		if all = append(all, found.Entries...); len(all) > maxValues {
+			return nil, lookup.Refused(fmt.Errorf("the LDAP search returned more than %d entries", maxValues))
 		}
-		elsewhere = cmp.Or(elsewhere, branchOf(found.Referrals))
+		elsewhere = cmp.Or(elsewhere, firstUserReferral(found.Referrals))
 		next, ok := ldap.FindControl(found.Controls, ldap.ControlTypePaging).(*ldap.ControlPaging)
 		if !ok || len(next.Cookie) == 0 {
 			if len(all) == 0 && elsewhere != "" && o.Whole {
@@ -226,7 +226,7 @@ func (c *conn) entries(ctx context.Context, o *Options, filter string) ([]*ldap.
 
 // firstUserReferral returns the first referral to a subtree that may contain users, or "". It skips Active
 // Directory's configuration, schema and DNS partitions.
-func branchOf(referrals []string) string {
+func firstUserReferral(referrals []string) string {
 	for _, r := range referrals {
 		u, err := url.Parse(r)
 		if err != nil {
@@ -242,12 +242,12 @@ func branchOf(referrals []string) string {
 
 // attributeValues returns the non-empty values of an attribute. Active Directory returns 1,500 at a time, as
 // "name;range=0-1499", so further ranges are fetched as needed.
-func (c *conn) values(ctx context.Context, entry *ldap.Entry, name string) ([]string, error) {
+func (c *conn) attributeValues(ctx context.Context, entry *ldap.Entry, name string) ([]string, error) {
 	var values []string
 	for from := 0; ; {
 		next := 0
 		for _, a := range entry.Attributes {
-			begins, follows, ok := described(a.Name, name)
+			begins, follows, ok := matchAttribute(a.Name, name)
 			if !ok || begins != from {
 				continue
 			}
@@ -258,11 +258,11 @@ func (c *conn) values(ctx context.Context, entry *ldap.Entry, name string) ([]st
 			}
 			next = max(next, follows)
 		}
-		if next <= from || len(values) > mostValues {
+		if next <= from || len(values) > maxValues {
 			return values, nil
 		}
 		from = next
-		c.SetTimeout(left(ctx))
+		c.SetTimeout(timeLeft(ctx))
 		found, err := c.Search(ldap.NewSearchRequest(entry.DN, ldap.ScopeBaseObject, ldap.NeverDerefAliases, 0, 0, false,
 			"(objectClass=*)", []string{name + ";range=" + strconv.Itoa(from) + "-*"}, nil))
 		if err != nil {
@@ -278,7 +278,7 @@ func (c *conn) values(ctx context.Context, entry *ldap.Entry, name string) ([]st
 // matchAttribute reports whether name is the wanted attribute, possibly with additional options (RFC 4512,
 // section 2.5). With a range option, begins is the index of its first value, and follows the start of the next
 // range, or 0 if there is none.
-func described(name, wanted string) (begins, follows int, ok bool) {
+func matchAttribute(name, wanted string) (begins, follows int, ok bool) {
 	base, options, _ := strings.Cut(strings.ToLower(name), ";")
 	want, needed, _ := strings.Cut(strings.ToLower(wanted), ";")
 	if base != want {

@@ -71,7 +71,7 @@ func TestSilentServer(t *testing.T) {
 				t.Errorf("six questions of 50 ms took %v", took)
 			}
 			for _, server := range s.servers {
-				wait(t, "connections to be given back", func() bool { return len(server.places) == 0 })
+				wait(t, "connections to be given back", func() bool { return len(server.slots) == 0 })
 			}
 		})
 	}
@@ -107,7 +107,7 @@ func TestNextServer(t *testing.T) {
 			if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
 				t.Errorf("%s: %q, %v", name, got, err)
 			}
-			if first := s.turns(time.Now())[0].url; first != d.clear {
+			if first := s.planAttempts(time.Now())[0].url; first != d.clear {
 				t.Errorf("%s: %s is asked first from now on", name, first)
 			}
 		}
@@ -321,7 +321,7 @@ func TestDescribed(t *testing.T) {
 		{"Mail;x-a;lang-de", "mail;lang-de", "0 0 true"}, {"mailbox", "mail", "0 0 false"},
 		{"member;range=0-1499", "member", "0 1500 true"}, {"member;range=1500-*", "member", "1500 0 true"}, {"member;binary;Range=5-9", "member", "5 10 true"},
 	} {
-		begins, follows, ok := described(test.name, test.wanted)
+		begins, follows, ok := matchAttribute(test.name, test.wanted)
 		if got := fmt.Sprint(begins, follows, ok); got != test.want {
 			t.Errorf("%s for %s: %s", test.name, test.wanted, got)
 		}
@@ -370,7 +370,7 @@ func TestAddress(t *testing.T) {
 		"ldapi://%2Frun%2Fldapi": "ldapi unix /run/ldapi", "ldapi://%2Frun%2Fldapi/": "ldapi unix /run/ldapi", "ldapi:///run/ldapi": "ldapi unix /run/ldapi",
 		"ldapi://": "ldapi unix /var/run/slapd/ldapi", "ldapi:///": "ldapi unix /var/run/slapd/ldapi", "http://x": "error", "ldapi://%zz": "error",
 	} {
-		scheme, network, at, err := address(url)
+		scheme, network, at, err := parseServerURL(url)
 		got := scheme + " " + network + " " + at
 		if err != nil {
 			got = "error"

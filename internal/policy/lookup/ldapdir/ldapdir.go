@@ -47,9 +47,9 @@ type Source struct {
 
 const (
 	// defaultTimeout applies to a query without a deadline.
-	allTime = 5 * time.Second
+	defaultTimeout = 5 * time.Second
 	// hedgeDelay is the longest wait for a server before the next one is queried as well.
-	patience = time.Second
+	hedgeDelay = time.Second
 )
 
 // Open validates the options and returns a Source, which connects on first use.
@@ -61,7 +61,7 @@ func Open(o Options) (*Source, error) {
 	for _, url := range o.Servers {
 		s.servers = append(s.servers, newServer(url, o.Connections))
 	}
-	if _, _, err := s.filter("x@x"); err != nil {
+	if _, _, err := s.expandFilter("x@x"); err != nil {
 		return nil, err
 	}
 	_, err := s.roots.current()
@@ -71,25 +71,25 @@ func Open(o Options) (*Source, error) {
 // Close implements lookup.Source.
 func (s *Source) Close() error {
 	for _, server := range s.servers {
-		server.drop()
+		server.closeIdle()
 	}
 	return nil
 }
 
 // expandFilter returns the search filter for key. ok is false if the key lacks a required part.
-func (s *Source) filter(key string) (text string, ok bool, err error) {
+func (s *Source) expandFilter(key string) (text string, ok bool, err error) {
 	text, ok, err = expand(s.o.Filter, key, ldap.EscapeFilter)
 	if err != nil || !ok {
-		return "", false, wrap("filter "+s.o.Filter, err)
+		return "", false, wrapError("filter "+s.o.Filter, err)
 	}
 	if _, err := ldap.CompileFilter(text); err != nil {
-		return "", false, wrap("filter "+s.o.Filter, err)
+		return "", false, wrapError("filter "+s.o.Filter, err)
 	}
 	return text, true, nil
 }
 
 // wrapError prefixes err with what. It returns nil for nil.
-func wrap(what string, err error) error {
+func wrapError(what string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -124,42 +124,42 @@ func expand(text, key string, escape func(string) string) (out string, ok bool, 
 }
 
 // searchResult is the outcome of one attempt.
-type said struct {
+type searchResult struct {
 	values []string
 	err    error
 }
 
 // Lookup implements lookup.Source.
 func (s *Source) Lookup(ctx context.Context, key string) ([]string, error) {
-	filter, ok, err := s.filter(key)
+	filter, ok, err := s.expandFilter(key)
 	if err != nil || !ok {
 		return nil, err
 	}
-	return s.inTurn(ctx, func(ctx context.Context, t turn) ([]string, error) { return t.question(ctx, s, filter) })
+	return s.runWithFailover(ctx, func(ctx context.Context, t attempt) ([]string, error) { return t.runSearch(ctx, s, filter) })
 }
 
 // operation is an LDAP request that can be attempted on any server.
-type question func(ctx context.Context, t turn) ([]string, error)
+type operation func(ctx context.Context, t attempt) ([]string, error)
 
 // runWithFailover runs q on the servers until one responds. The next attempt starts at once after a failure,
 // or after a delay if the server is silent, in which case that server may still respond first.
-func (s *Source) inTurn(ctx context.Context, q question) ([]string, error) {
+func (s *Source) runWithFailover(ctx context.Context, q operation) ([]string, error) {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, allTime)
+		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
 		defer cancel()
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // abort the remaining attempts
-	turns := s.turns(time.Now())
-	answers := make(chan said, len(turns))
+	turns := s.planAttempts(time.Now())
+	answers := make(chan searchResult, len(turns))
 	var errs []error
 	for next, running := 0, 0; ; {
 		if next < len(turns) {
-			go turns[next].search(ctx, q, answers)
+			go turns[next].run(ctx, q, answers)
 			next, running = next+1, running+1
 		}
-		late := time.NewTimer(share(ctx, len(turns)-next))
+		late := time.NewTimer(attemptDelay(ctx, len(turns)-next))
 		select {
 		case a := <-answers:
 			late.Stop()
@@ -171,7 +171,7 @@ func (s *Source) inTurn(ctx context.Context, q question) ([]string, error) {
 				return nil, errors.Join(errs...)
 			}
 		case <-late.C:
-			turns[next-1].late()
+			turns[next-1].markSlow()
 		case <-ctx.Done():
 			late.Stop()
 			return nil, errors.Join(append(errs, fmt.Errorf("timed out waiting for a response: %w", ctx.Err()))...)
@@ -180,11 +180,11 @@ func (s *Source) inTurn(ctx context.Context, q question) ([]string, error) {
 }
 
 // attemptDelay returns how long to wait before the next attempt, given the number of attempts that remain.
-func share(ctx context.Context, more int) time.Duration {
+func attemptDelay(ctx context.Context, more int) time.Duration {
 	deadline, _ := ctx.Deadline()
 	left := time.Until(deadline)
 	if more == 0 {
 		return max(left, 0) + time.Second // ctx ends first
 	}
-	return min(patience, left/time.Duration(more+1))
+	return min(hedgeDelay, left/time.Duration(more+1))
 }

@@ -279,7 +279,7 @@ func TestFilters(t *testing.T) {
 		}
 	}
 	s := &Source{o: Options{Filter: "(&(a=%s)(b=100%%)(c=%u)(d=%d))"}}
-	if got, ok, err := s.filter("x*@y"); got != `(&(a=x\2a@y)(b=100%)(c=x\2a)(d=y))` || !ok || err != nil {
+	if got, ok, err := s.expandFilter("x*@y"); got != `(&(a=x\2a@y)(b=100%)(c=x\2a)(d=y))` || !ok || err != nil {
 		t.Errorf("%s, %v, %v", got, ok, err)
 	}
 }

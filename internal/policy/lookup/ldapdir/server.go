@@ -13,8 +13,8 @@ import (
 type server struct {
 	url string
 	// slots is a semaphore that limits the connections in use, and idle holds the unused ones.
-	places chan struct{}
-	idle   chan *conn
+	slots chan struct{}
+	idle  chan *conn
 
 	mu sync.Mutex
 	// failed is the time of the last failure, or zero if the server has responded since.
@@ -22,28 +22,28 @@ type server struct {
 }
 
 // avoidPeriod is how long a server is tried last after a failure.
-const avoided = 30 * time.Second
+const avoidPeriod = 30 * time.Second
 
 func newServer(url string, connections int) *server {
-	return &server{url: url, places: make(chan struct{}, connections), idle: make(chan *conn, connections)}
+	return &server{url: url, slots: make(chan struct{}, connections), idle: make(chan *conn, connections)}
 }
 
 // setFailed records the time of a failure. The zero time clears it.
-func (s *server) note(failed time.Time) {
+func (s *server) setFailed(failed time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failed = failed
 }
 
 // failedRecently reports whether the server failed within avoidPeriod.
-func (s *server) avoid(now time.Time) bool {
+func (s *server) failedRecently(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.failed.IsZero() && now.Sub(s.failed) < avoided
+	return !s.failed.IsZero() && now.Sub(s.failed) < avoidPeriod
 }
 
 // putIdle adds a connection to the pool, or closes it if the pool is full.
-func (s *server) keep(c *conn) {
+func (s *server) putIdle(c *conn) {
 	select {
 	case s.idle <- c:
 	default:
@@ -52,7 +52,7 @@ func (s *server) keep(c *conn) {
 }
 
 // closeIdle closes all idle connections.
-func (s *server) drop() {
+func (s *server) closeIdle() {
 	for {
 		select {
 		case c := <-s.idle:
@@ -64,7 +64,7 @@ func (s *server) drop() {
 }
 
 // attempt is one try of an operation on a server.
-type turn struct {
+type attempt struct {
 	*server
 	// open allows an idle connection to be reused. It may be dead, because firewalls drop connections
 	// silently.
@@ -73,17 +73,17 @@ type turn struct {
 
 // planAttempts returns the attempts in order: first the healthy servers, then again with new connections those
 // that had idle ones, and last the servers that failed recently.
-func (s *Source) turns(now time.Time) []turn {
-	var first, again, last []turn
+func (s *Source) planAttempts(now time.Time) []attempt {
+	var first, again, last []attempt
 	for _, server := range s.servers {
 		switch open := len(server.idle) > 0; {
-		case server.avoid(now):
-			last = append(last, turn{server, false})
+		case server.failedRecently(now):
+			last = append(last, attempt{server, false})
 		case open:
-			again = append(again, turn{server, false})
+			again = append(again, attempt{server, false})
 			fallthrough
 		default:
-			first = append(first, turn{server, open})
+			first = append(first, attempt{server, open})
 		}
 	}
 	return append(append(first, again...), last...)
@@ -91,38 +91,38 @@ func (s *Source) turns(now time.Time) []turn {
 
 // markSlow handles a late response: it closes the idle connections, and records a failure if the attempt
 // required a new connection.
-func (t turn) late() {
-	t.drop()
+func (t attempt) markSlow() {
+	t.closeIdle()
 	if !t.open {
-		t.note(time.Now())
+		t.setFailed(time.Now())
 	}
 }
 
 // run runs q, updates the server's health state and sends the result to answers.
-func (t turn) search(ctx context.Context, q question, answers chan<- said) {
+func (t attempt) run(ctx context.Context, q operation, answers chan<- searchResult) {
 	values, err := q(ctx, t)
 	switch {
 	case err == nil, lookup.IsRefused(err):
-		t.note(time.Time{})
+		t.setFailed(time.Time{})
 	case ctx.Err() == nil:
-		t.note(time.Now())
+		t.setFailed(time.Now())
 	}
-	answers <- said{values, err}
+	answers <- searchResult{values, err}
 }
 
 // acquireSlot waits until the server is below its connection limit. Calling leave releases the slot.
-func (s *server) place(ctx context.Context) (leave func(), err error) {
+func (s *server) acquireSlot(ctx context.Context) (leave func(), err error) {
 	select {
-	case s.places <- struct{}{}:
-		return func() { <-s.places }, nil
+	case s.slots <- struct{}{}:
+		return func() { <-s.slots }, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%s: all connections are in use: %w", s.url, ctx.Err())
 	}
 }
 
 // runSearch runs a search on the server. If a reused connection fails, it retries once on a new one.
-func (t turn) question(ctx context.Context, s *Source, filter string) ([]string, error) {
-	leave, err := t.place(ctx)
+func (t attempt) runSearch(ctx context.Context, s *Source, filter string) ([]string, error) {
+	leave, err := t.acquireSlot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (t turn) question(ctx context.Context, s *Source, filter string) ([]string,
 		}
 		values, err := c.find(ctx, &s.o, filter)
 		if err == nil || lookup.IsRefused(err) {
-			t.keep(c)
+			t.putIdle(c)
 			return values, err
 		}
 		c.close()
@@ -145,7 +145,7 @@ func (t turn) question(ctx context.Context, s *Source, filter string) ([]string,
 }
 
 // connection returns an idle connection if open is true and there is one, and otherwise a new one.
-func (t turn) connection(ctx context.Context, s *Source, open bool) (c *conn, reused bool, err error) {
+func (t attempt) connection(ctx context.Context, s *Source, open bool) (c *conn, reused bool, err error) {
 	for open {
 		select {
 		case c := <-t.idle:

@@ -15,22 +15,22 @@ import (
 )
 
 // newConnector returns the connector for the named driver.
-func connector(name, dsn string) (driver.Connector, error) {
+func newConnector(name, dsn string) (driver.Connector, error) {
 	switch name {
 	case "postgres":
 		if _, err := pgx.ParseConfig(dsn); err != nil {
-			return nil, withoutDSN(dsn, err)
+			return nil, redactDSN(dsn, err)
 		}
 		return &postgres{dsn: dsn}, nil
 	case "mysql":
 		settings, err := mysql.ParseDSN(dsn)
 		if err != nil {
-			return nil, withoutDSN(dsn, err)
+			return nil, redactDSN(dsn, err)
 		}
 		settings.Logger = &mysql.NopLogger{} // the errors contain the same information
 		return mysql.NewConnector(settings)
 	case "sqlite":
-		return &file{dsn: dsn, path: path(dsn)}, nil
+		return &sqliteConnector{dsn: dsn, path: sqlitePath(dsn)}, nil
 	}
 	return nil, fmt.Errorf("unknown driver %q", name)
 }
@@ -47,7 +47,7 @@ func (p *postgres) Driver() driver.Driver { return stdlib.GetDefaultDriver() }
 func (p *postgres) Connect(ctx context.Context) (driver.Conn, error) {
 	config, err := pgx.ParseConfig(p.dsn)
 	if err != nil {
-		return nil, withoutDSN(p.dsn, err)
+		return nil, redactDSN(p.dsn, err)
 	}
 	hosts := map[string]bool{fmt.Sprint(config.Host, " ", config.Port): true}
 	for _, f := range config.Fallbacks {
@@ -61,10 +61,10 @@ func (p *postgres) Connect(ctx context.Context) (driver.Conn, error) {
 }
 
 // sqliteConnector opens an SQLite file.
-type file struct{ dsn, path string }
+type sqliteConnector struct{ dsn, path string }
 
 // sqlitePath returns the file path in a DSN, or "" for an in-memory database.
-func path(dsn string) string {
+func sqlitePath(dsn string) string {
 	name, query, _ := strings.Cut(strings.TrimPrefix(dsn, "file:"), "?")
 	if name == "" || strings.HasPrefix(name, ":memory:") || strings.Contains(query, "mode=memory") {
 		return ""
@@ -77,14 +77,14 @@ func path(dsn string) string {
 }
 
 // Driver implements driver.Connector.
-func (f *file) Driver() driver.Driver { return &sqlite.Driver{} }
+func (f *sqliteConnector) Driver() driver.Driver { return &sqlite.Driver{} }
 
 // busyTimeout is how long a query waits for a writer. The query's own deadline comes first.
-const lockTime = "60000" // ms
+const busyTimeout = "60000" // ms
 
 // Connect implements driver.Connector. A missing file is an error, because the library would create an empty
 // database.
-func (f *file) Connect(ctx context.Context) (driver.Conn, error) {
+func (f *sqliteConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	var info os.FileInfo
 	if f.path != "" {
 		var err error
@@ -96,28 +96,28 @@ func (f *file) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	asked, ok := c.(asked)
-	pooled, too := c.(pooled)
+	asked, ok := c.(queryConn)
+	pooled, too := c.(pooledConn)
 	if !ok || !too {
 		return nil, fmt.Errorf("unexpected driver connection type %T", c)
 	}
 	if !strings.Contains(f.dsn, "busy_timeout") {
-		if _, err := asked.ExecContext(ctx, "PRAGMA busy_timeout = "+lockTime, nil); err != nil {
+		if _, err := asked.ExecContext(ctx, "PRAGMA busy_timeout = "+busyTimeout, nil); err != nil {
 			_ = c.Close()
 			return nil, err
 		}
 	}
-	return &opened{asked, pooled, f.path, info}, nil
+	return &sqliteConn{asked, pooled, f.path, info}, nil
 }
 
 // The methods of the library's connections: queryConn for queries, and pooledConn for the pool of package sql.
 type (
-	asked interface {
+	queryConn interface {
 		driver.Conn
 		driver.ExecerContext
 		driver.QueryerContext
 	}
-	pooled interface {
+	pooledConn interface {
 		driver.ConnPrepareContext
 		driver.SessionResetter
 		driver.Validator
@@ -126,20 +126,20 @@ type (
 
 // sqliteConn is a connection to an SQLite file. It becomes invalid when the file is replaced, as happens when
 // a program rebuilds the database.
-type opened struct {
-	asked
-	pooled
+type sqliteConn struct {
+	queryConn
+	pooledConn
 	path string
 	info os.FileInfo
 }
 
 // ResetSession implements driver.SessionResetter. It runs before a connection is reused, and rejects it if the
 // file was replaced.
-func (o *opened) ResetSession(ctx context.Context) error {
+func (o *sqliteConn) ResetSession(ctx context.Context) error {
 	if o.path != "" {
 		if info, err := os.Stat(o.path); err != nil || !os.SameFile(info, o.info) {
 			return driver.ErrBadConn
 		}
 	}
-	return o.pooled.ResetSession(ctx)
+	return o.pooledConn.ResetSession(ctx)
 }

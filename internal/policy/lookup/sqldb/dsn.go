@@ -20,11 +20,11 @@ func CheckDSN(driver, dsn string) error {
 	switch driver {
 	case "postgres":
 		if _, err := pgconn.ParseConfig(dsn); err != nil {
-			return fmt.Errorf("invalid dsn (expected postgres://user:password@host/database): %w", withoutDSN(dsn, err))
+			return fmt.Errorf("invalid dsn (expected postgres://user:password@host/database): %w", redactDSN(dsn, err))
 		}
 	case "mysql":
 		if _, err := mysql.ParseDSN(dsn); err != nil {
-			return fmt.Errorf("invalid dsn (expected user:password@tcp(host:3306)/database): %w", withoutDSN(dsn, err))
+			return fmt.Errorf("invalid dsn (expected user:password@tcp(host:3306)/database): %w", redactDSN(dsn, err))
 		}
 	case "sqlite":
 		path, options, _ := strings.Cut(strings.TrimPrefix(dsn, "file:"), "?")
@@ -39,11 +39,11 @@ func CheckDSN(driver, dsn string) error {
 }
 
 // dsnKeys matches the parameter names and the URL scheme in a DSN.
-var keys = regexp.MustCompile(`[A-Za-z_]+(=|://)`)
+var dsnKeys = regexp.MustCompile(`[A-Za-z_]+(=|://)`)
 
 // redactDSN returns a driver's parse error without any part of the DSN. Drivers quote their input, which could
 // be a private key or any other file if dsn_file is wrong.
-func withoutDSN(dsn string, err error) error {
+func redactDSN(dsn string, err error) error {
 	if file := (*fs.PathError)(nil); errors.As(err, &file) {
 		return file
 	}
@@ -51,7 +51,7 @@ func withoutDSN(dsn string, err error) error {
 	if i := strings.LastIndex(why, "`: "); i >= 0 { // pgconn starts with the whole DSN
 		why = why[i+len("`: "):]
 	}
-	given := strings.FieldsFunc(keys.ReplaceAllString(dsn, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	given := strings.FieldsFunc(dsnKeys.ReplaceAllString(dsn, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	if slices.ContainsFunc(given, func(word string) bool { return len(word) > 2 && strings.Contains(why, word) }) {
 		return errors.New("the database driver cannot parse the connection string")
 	}

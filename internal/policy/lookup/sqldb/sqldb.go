@@ -22,7 +22,7 @@ var Drivers = map[string]string{"postgres": "pgx", "mysql": "mysql", "sqlite": "
 
 const (
 	// maxRows limits the size of a result.
-	mostRows = 100_000
+	maxRows = 100_000
 	// connIdle and connAge limit a connection's idle time and lifetime, so that one to a server that has lost
 	// its role is not kept forever.
 	connIdle = time.Minute
@@ -52,7 +52,7 @@ type Source struct {
 
 // Open returns a Source, which connects on first use. It fails if the driver or the DSN is invalid.
 func Open(o Options) (*Source, error) {
-	connector, err := connector(o.Driver, o.DSN)
+	connector, err := newConnector(o.Driver, o.DSN)
 	if err != nil {
 		return nil, fmt.Errorf("cannot open the database: %w", err)
 	}
@@ -84,7 +84,7 @@ func (s *Source) Lookup(ctx context.Context, key string) ([]string, error) {
 		}
 		args[i] = part
 	}
-	a := s.soon(ctx, args)
+	a := s.hedgedQuery(ctx, args)
 	if isReply(a.err) {
 		a.err = lookup.Refused(a.err)
 	}
@@ -92,25 +92,25 @@ func (s *Source) Lookup(ctx context.Context, key string) ([]string, error) {
 }
 
 // queryResult is the outcome of one attempt.
-type said struct {
+type queryResult struct {
 	values []string
 	err    error
 }
 
 // hedgedQuery runs the query, and runs it again on a new connection if half the time passes without a
 // response. An old connection may have died silently, through a firewall or a power failure.
-func (s *Source) soon(ctx context.Context, args []any) said {
+func (s *Source) hedgedQuery(ctx context.Context, args []any) queryResult {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		values, err := s.runQuery(ctx, args)
-		return said{values, err}
+		return queryResult{values, err}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // abort the slower attempt
-	answers := make(chan said, 2)
+	answers := make(chan queryResult, 2)
 	ask := func() {
 		values, err := s.runQuery(ctx, args)
-		answers <- said{values, err}
+		answers <- queryResult{values, err}
 	}
 	go ask()
 	late := time.NewTimer(time.Until(deadline) / 2)
@@ -152,8 +152,8 @@ func (s *Source) runQuery(ctx context.Context, args []any) ([]string, error) {
 		if err := rows.Scan(into...); err != nil {
 			return nil, err
 		}
-		if len(values) == mostRows {
-			return nil, lookup.Refused(fmt.Errorf("the SQL query returned more than %d rows", mostRows))
+		if len(values) == maxRows {
+			return nil, lookup.Refused(fmt.Errorf("the SQL query returned more than %d rows", maxRows))
 		}
 		if value.Valid && value.String != "" {
 			values = append(values, value.String)

@@ -15,13 +15,13 @@ import (
 
 // maxBuffered is how much content is buffered before filters are contacted. Most messages fit entirely, so a
 // slow client does not occupy a filter.
-const mostHeld = 64 << 10
+const maxBuffered = 64 << 10
 
 // Scans runs the filters of a chain on one message. It belongs to one goroutine.
 type Looks struct {
 	ctx  context.Context
 	mail *Mail
-	all  []*look
+	all  []*activeFilter
 	// held buffers the content until the scans begin.
 	held  []byte
 	begun bool
@@ -29,17 +29,17 @@ type Looks struct {
 }
 
 // activeFilter is the state of one filter during a message.
-type look struct {
+type activeFilter struct {
 	*Named
 	// scan is nil before the scan begins and after it is closed.
-	at  Look
-	err error
+	scan Look
+	err  error
 	// tooLarge reports that the message exceeds the filter's size limit.
-	long bool
+	tooLarge bool
 	// excluded lists the recipients to which the filter does not apply.
-	others []mail.Address
+	excluded []mail.Address
 	// recipients lists those that the filter was given.
-	told []mail.Recipient
+	recipients []mail.Recipient
 }
 
 // Findings holds the results of a chain for one message.
@@ -60,18 +60,18 @@ func (l *Looks) Write(p []byte) (int, error) {
 	switch {
 	case len(l.all) == 0:
 		return len(p), nil
-	case !l.begun && len(l.held)+len(p) <= mostHeld:
+	case !l.begun && len(l.held)+len(p) <= maxBuffered:
 		l.held = append(l.held, p...)
 		return len(p), nil
 	case !l.begun:
 		l.begun = true
-		for _, x := range l.streamed() {
+		for _, x := range l.streamingFilters() {
 			x.begin(l.ctx, l.mail)
 			x.write(l.size, l.held)
 		}
 		l.held = nil
 	}
-	for _, x := range l.streamed() {
+	for _, x := range l.streamingFilters() {
 		x.write(l.size, p)
 	}
 	return len(p), nil
@@ -79,8 +79,8 @@ func (l *Looks) Write(p []byte) (int, error) {
 
 // streamingFilters returns the filters that see the content as it arrives: all scanners, and the first filter
 // that may modify it.
-func (l *Looks) streamed() []*look {
-	some, changed := make([]*look, 0, len(l.all)), false
+func (l *Looks) streamingFilters() []*activeFilter {
+	some, changed := make([]*activeFilter, 0, len(l.all)), false
 	for _, x := range l.all {
 		if !x.Changes || !changed {
 			some = append(some, x)
@@ -114,14 +114,14 @@ func (l *Looks) Finish(ctx context.Context, content func() (io.Reader, error)) (
 		}
 	}
 	out := &Findings{By: map[string]Finding{}, Passed: map[string]error{}}
-	decided := l.change(ctx, again, found, out)
+	decided := l.runModifiers(ctx, again, found, out)
 	if decided {
 		cancel() // the scanners' results are not needed
 	}
 	scanners.Wait()
 	for i, x := range l.all {
 		switch {
-		case x.err == nil && x.at != nil:
+		case x.err == nil && x.scan != nil:
 			out.By[x.Name] = found[i]
 		case decided && errors.Is(x.err, context.Canceled):
 		case x.err != nil && x.Skip:
@@ -135,7 +135,7 @@ func (l *Looks) Finish(ctx context.Context, content func() (io.Reader, error)) (
 
 // runModifiers runs the filters that may modify the message in sequence, and reports whether one rejected,
 // deferred or discarded it.
-func (l *Looks) change(ctx context.Context, content func() (io.Reader, error), found []Finding, out *Findings) bool {
+func (l *Looks) runModifiers(ctx context.Context, content func() (io.Reader, error), found []Finding, out *Findings) bool {
 	first := true
 	for i, x := range l.all {
 		if !x.Changes {
@@ -145,15 +145,15 @@ func (l *Looks) change(ctx context.Context, content func() (io.Reader, error), f
 		if first {
 			found[i] = x.finish(ctx, l, content)
 		} else {
-			found[i] = x.whole(ctx, l, out.All.mail(l.mail), out.All.changed(content))
+			found[i] = x.scanWhole(ctx, l, out.All.applyToMail(l.mail), out.All.applyToContent(content))
 		}
 		first = false
 		x.countResult(began, &found[i])
 		if x.err != nil && !x.Skip {
 			return false
 		}
-		x.spare(&found[i])
-		out.All.add(x.Name, found[i])
+		x.limitDiscard(&found[i])
+		out.All.merge(x.Name, found[i])
 		switch out.All.Decision.Do {
 		case policy.Reject, policy.Defer, policy.Discard:
 			return true
@@ -171,111 +171,111 @@ func (l *Looks) Close() error {
 }
 
 // begin starts a new scan of m, closing any previous one.
-func (x *look) begin(ctx context.Context, m *Mail) {
+func (x *activeFilter) begin(ctx context.Context, m *Mail) {
 	x.close()
-	m = m.without(x.others)
-	x.told = m.Envelope.Recipients
-	x.at, x.err = x.Begin(ctx, m)
+	m = m.withoutRecipients(x.excluded)
+	x.recipients = m.Envelope.Recipients
+	x.scan, x.err = x.Begin(ctx, m)
 }
 
 // limitDiscard turns a discard into the removal of the filter's own recipients, if the message also has
 // others.
-func (x *look) spare(f *Finding) {
-	if f.Decision.Do != policy.Discard || len(x.others) == 0 {
+func (x *activeFilter) limitDiscard(f *Finding) {
+	if f.Decision.Do != policy.Discard || len(x.excluded) == 0 {
 		return
 	}
 	f.Decision = policy.Decision{}
-	for _, r := range x.told {
+	for _, r := range x.recipients {
 		f.RemoveRecipient(r.Address)
 	}
 }
 
 // write passes p to the scan. size is the content size including p. If that exceeds the filter's limit, the
 // scan is closed.
-func (x *look) write(size int64, p []byte) {
-	if x.err != nil || x.long {
+func (x *activeFilter) write(size int64, p []byte) {
+	if x.err != nil || x.tooLarge {
 		return
 	}
-	if x.long = x.Most > 0 && size > x.Most; x.long {
+	if x.tooLarge = x.Most > 0 && size > x.Most; x.tooLarge {
 		x.close()
 		return
 	}
-	_, x.err = x.at.Write(p)
+	_, x.err = x.scan.Write(p)
 }
 
 // finish completes the scan, first starting it if the content was only buffered. After a retryable failure it
 // scans the message once more, possibly on another server.
-func (x *look) finish(ctx context.Context, l *Looks, content func() (io.Reader, error)) (f Finding) {
-	if x.long = x.long || x.Most > 0 && l.size > x.Most; x.long {
+func (x *activeFilter) finish(ctx context.Context, l *Looks, content func() (io.Reader, error)) (f Finding) {
+	if x.tooLarge = x.tooLarge || x.Most > 0 && l.size > x.Most; x.tooLarge {
 		return f
 	}
 	if !l.begun {
-		x.begin(l.ctx, l.sized())
+		x.begin(l.ctx, l.mailWithSize())
 		x.write(l.size, l.held)
 	}
 	if x.err == nil {
-		f, x.err = x.at.Finish(ctx)
+		f, x.err = x.scan.Finish(ctx)
 	}
-	if x.err == nil || final(x.err) || ctx.Err() != nil {
+	if x.err == nil || isFinal(x.err) || ctx.Err() != nil {
 		return f
 	}
-	return x.whole(ctx, l, l.sized(), content)
+	return x.scanWhole(ctx, l, l.mailWithSize(), content)
 }
 
 // mailWithSize returns the Mail with Size set, for a scan that begins after the content is complete.
-func (l *Looks) sized() *Mail {
+func (l *Looks) mailWithSize() *Mail {
 	m := *l.mail
 	m.Size = l.size
 	return &m
 }
 
 // scanWhole runs a complete new scan, reading the message from content.
-func (x *look) whole(ctx context.Context, l *Looks, m *Mail, content func() (io.Reader, error)) (f Finding) {
+func (x *activeFilter) scanWhole(ctx context.Context, l *Looks, m *Mail, content func() (io.Reader, error)) (f Finding) {
 	r, err := content()
 	if err != nil {
 		x.err = err
 		return f
 	}
-	x.long = false
+	x.tooLarge = false
 	x.begin(l.ctx, m)
-	if _, err = io.Copy(&counted{x, 0}, r); err != nil && x.err == nil && !x.long {
+	if _, err = io.Copy(&scanWriter{x, 0}, r); err != nil && x.err == nil && !x.tooLarge {
 		x.err = err
 	}
-	if x.err == nil && !x.long {
-		f, x.err = x.at.Finish(ctx)
+	if x.err == nil && !x.tooLarge {
+		f, x.err = x.scan.Finish(ctx)
 	}
 	return f
 }
 
 // close closes the current scan, if there is one.
-func (x *look) close() {
-	if x.at != nil {
-		_ = x.at.Close() // its result is not needed
-		x.at = nil
+func (x *activeFilter) close() {
+	if x.scan != nil {
+		_ = x.scan.Close() // its result is not needed
+		x.scan = nil
 	}
 }
 
 // errScanEnded stops the copy when the scan has failed or the message is too large.
-var errEnough = errors.New("the filter has finished and needs no more of the message content")
+var errScanEnded = errors.New("the filter has finished and needs no more of the message content")
 
 // scanWriter writes to an activeFilter until it fails or its size limit is exceeded.
-type counted struct {
-	to   *look
+type scanWriter struct {
+	to   *activeFilter
 	size int64
 }
 
 // Write implements io.Writer.
-func (c *counted) Write(p []byte) (int, error) {
+func (c *scanWriter) Write(p []byte) (int, error) {
 	c.size += int64(len(p))
-	if c.to.write(c.size, p); c.to.err != nil || c.to.long {
-		return 0, errEnough
+	if c.to.write(c.size, p); c.to.err != nil || c.to.tooLarge {
+		return 0, errScanEnded
 	}
 	return len(p), nil
 }
 
 // isFinal reports whether a retry would be pointless: the filter timed out, has no available server, or
 // refuses such messages.
-func final(err error) bool {
+func isFinal(err error) bool {
 	for _, why := range []error{ErrAway, ErrRefused, os.ErrDeadlineExceeded, context.DeadlineExceeded} {
 		if errors.Is(err, why) {
 			return true

@@ -12,31 +12,31 @@ import (
 )
 
 // nullKey is the key of the null reverse-path, as in access(5).
-const null = "<>"
+const nullKey = "<>"
 
 // normalizeKey appends the canonical form of key to to: lowercase, without quotes around the local-part, and
 // with the domain in ASCII without trailing dots. "*.example.com" becomes ".example.com", "*@example.com"
 // becomes "@example.com", and "." becomes "*", as in a mailertable.
-func fold(to, key []byte) []byte {
+func normalizeKey(to, key []byte) []byte {
 	key = bytes.TrimSpace(key)
 	if n := len(key); n > 2 && key[0] == '<' && key[n-1] == '>' {
 		key = key[1 : n-1]
 	}
 	switch {
 	case len(key) == 0:
-		return append(to, null...)
+		return append(to, nullKey...)
 	case len(key) == 1 && key[0] == '.':
 		return append(to, '*')
 	case len(key) > 1 && key[0] == '*' && (key[1] == '.' || key[1] == '@'):
 		key = key[1:]
 	case key[0] == '"':
-		key = unquoted(key)
+		key = unquoteLocalPart(key)
 	}
 	begin, colons := len(to), 0
 	for _, c := range key {
 		switch {
 		case c >= utf8.RuneSelf:
-			return foldForeign(to[:begin], key)
+			return normalizeUnicodeKey(to[:begin], key)
 		case c >= 'A' && c <= 'Z':
 			c += 'a' - 'A'
 		case c == ':':
@@ -45,7 +45,7 @@ func fold(to, key []byte) []byte {
 		to = append(to, c)
 	}
 	if colons >= 2 {
-		if a, ok := ipv6(to[begin:]); ok {
+		if a, ok := parseIPv6(to[begin:]); ok {
 			return a.AppendTo(to[:begin])
 		}
 	}
@@ -56,7 +56,7 @@ func fold(to, key []byte) []byte {
 }
 
 // normalizeUnicodeKey is normalizeKey for keys with non-ASCII characters.
-func foldForeign(to, key []byte) []byte {
+func normalizeUnicodeKey(to, key []byte) []byte {
 	at := bytes.LastIndexByte(key, '@')
 	local, domain := key[:at+1], key[at+1:]
 	to = append(to, strings.ToLower(norm.NFC.String(string(local)))...)
@@ -68,7 +68,7 @@ func foldForeign(to, key []byte) []byte {
 }
 
 // unquoteLocalPart removes the quotes around an address's local-part. Other keys are unchanged.
-func unquoted(key []byte) []byte {
+func unquoteLocalPart(key []byte) []byte {
 	inside, rest, ok := cutQuoted(key)
 	if !ok || len(rest) > 0 && rest[0] != '@' {
 		return key
@@ -94,7 +94,7 @@ func cutQuoted(text []byte) (inside, rest []byte, ok bool) {
 }
 
 // parseIPv6 parses a lowercase IP address, with an optional "ipv6:" prefix as in Sendmail's tables.
-func ipv6(text []byte) (netip.Addr, bool) {
+func parseIPv6(text []byte) (netip.Addr, bool) {
 	text = bytes.TrimPrefix(text, []byte("ipv6:"))
 	for _, c := range text {
 		if (c < '0' || c > '9') && (c < 'a' || c > 'f') && c != ':' && c != '.' {

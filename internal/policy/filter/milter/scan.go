@@ -18,17 +18,17 @@ import (
 const (
 	// maxHeaderBytes limits the header that is sent to a milter, and maxChangeBytes the modifications that it
 	// returns, apart from a replacement body.
-	mostHeader  = 1 << 20
-	mostChanges = 1 << 20
+	maxHeaderBytes = 1 << 20
+	maxChangeBytes = 1 << 20
 	// maxChunkBytes is the largest body chunk that all milters accept.
-	mostPiece = 1<<16 - 1
+	maxChunkBytes = 1<<16 - 1
 )
 
 // scan passes one message to a milter.
-type look struct {
-	*talk // nil after Finish has succeeded
-	of    *Filter
-	mail  *filter.Mail
+type scan struct {
+	*session // nil after Finish has succeeded
+	owner    *Filter
+	mail     *filter.Mail
 	// head buffers the header. It is nil once the header has been sent.
 	head []byte
 	// skip is the command (header or body) that the milter wants no more of.
@@ -36,18 +36,18 @@ type look struct {
 	// body is the replacement body, or nil.
 	body *body
 	// byKey indexes the recipients by normalized address. It is built on demand.
-	spelt map[string][]mail.Address
+	byKey map[string][]mail.Address
 }
 
 // startData sends the DATA command and starts buffering the header.
-func (l *look) data() error {
+func (l *scan) startData() error {
 	l.head = make([]byte, 0, 4<<10)
 	return l.step(noData, quietData, cmdData, l.macros(atData, l.mail, mail.Address{}))
 }
 
 // step sends a command about the message and records the response, unless the milter is done with the message
 // or skips that command.
-func (l *look) step(without, quiet uint32, command byte, macros string, data ...string) error {
+func (l *scan) step(without, quiet uint32, command byte, macros string, data ...string) error {
 	if l.done || l.skip == command {
 		return nil
 	}
@@ -58,32 +58,32 @@ func (l *look) step(without, quiet uint32, command byte, macros string, data ...
 	if x.skip {
 		l.skip = command
 	}
-	l.verdict, l.done = x.Decision, x.enough || x.Do != ""
+	l.verdict, l.done = x.Decision, x.accepted || x.Do != ""
 	return nil
 }
 
 // Write implements filter.Scan.
-func (l *look) Write(p []byte) (int, error) {
+func (l *scan) Write(p []byte) (int, error) {
 	n := len(p)
 	if l.head != nil && !l.done {
 		from := max(0, len(l.head)-len("\n\r"))
 		l.head = append(l.head, p...)
 		end := headEnd(l.head, from)
 		switch {
-		case end < 0 && len(l.head) > mostHeader:
+		case end < 0 && len(l.head) > maxHeaderBytes:
 			return 0, fmt.Errorf("%w: %w", filter.ErrRefused, header.ErrTooLong)
 		case end < 0:
 			return n, nil
 		}
 		p = l.head[end:]
-		if err := l.fields(l.head[:end]); err != nil {
+		if err := l.sendHeader(l.head[:end]); err != nil {
 			return 0, l.Bad(err)
 		}
 	}
 	for len(p) > 0 && l.skip != cmdBody && !l.done {
-		piece := p[:min(len(p), mostPiece)]
+		piece := p[:min(len(p), maxChunkBytes)]
 		p = p[len(piece):]
-		if err := l.piece(piece); err != nil {
+		if err := l.sendBodyChunk(piece); err != nil {
 			return 0, l.Bad(err)
 		}
 	}
@@ -119,21 +119,21 @@ func headEnd(b []byte, from int) int {
 // sendHeader sends the header fields and the end of the header. It omits malformed lines, and fields too long
 // for the milter, since a signing milter would sign a truncated field. As in Sendmail and Postfix, values have
 // no final CRLF and are folded with LF.
-func (l *look) fields(head []byte) error {
+func (l *scan) sendHeader(head []byte) error {
 	l.head = nil
 	h, err := header.Read(bufio.NewReader(bytes.NewReader(head)), len(head))
 	if err != nil {
 		return err
 	}
 	for _, f := range h {
-		if !filter.Shown(f, mostData(l.steps)) {
+		if !filter.Shown(f, maxDataBytes(l.steps)) {
 			continue
 		}
 		value := strings.ReplaceAll(f.Value(), "\r\n", "\n")
 		if l.steps&leadingBlank == 0 {
 			value = strings.TrimPrefix(value, " ")
 		}
-		if err := l.step(noHeaders, quietHeaders, cmdHeader, "", text(f.Name()), text(value)); err != nil {
+		if err := l.step(noHeaders, quietHeaders, cmdHeader, "", cString(f.Name()), cString(value)); err != nil {
 			return err
 		}
 	}
@@ -141,7 +141,7 @@ func (l *look) fields(head []byte) error {
 }
 
 // sendBodyChunk sends a chunk of the body and records the response.
-func (l *look) piece(p []byte) error {
+func (l *scan) sendBodyChunk(p []byte) error {
 	if l.steps&noBody != 0 {
 		l.skip = cmdBody
 		return nil
@@ -157,40 +157,40 @@ func (l *look) piece(p []byte) error {
 	if err != nil {
 		return err
 	}
-	x, err := l.read(answer, text)
+	x, err := l.parseResponse(answer, text)
 	if err != nil {
 		return err
 	}
 	if x.skip {
 		l.skip = cmdBody
 	}
-	l.verdict, l.done = x.Decision, x.enough || x.Do != ""
+	l.verdict, l.done = x.Decision, x.accepted || x.Do != ""
 	return nil
 }
 
 // Finish implements filter.Scan.
-func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
+func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
 	l.Until(ctx)
 	if l.head != nil {
-		if err := l.fields(l.head); err != nil {
+		if err := l.sendHeader(l.head); err != nil {
 			return filter.Finding{}, l.Bad(err)
 		}
 	}
 	f := filter.Finding{Decision: l.verdict}
 	if !l.done {
 		var err error
-		if f, err = l.end(); err != nil {
+		if f, err = l.endMessage(); err != nil {
 			return filter.Finding{}, l.Bad(err)
 		}
-		l.telling = false
+		l.inMessage = false
 	}
-	l.keep(l.of, l.mail)
-	l.talk = nil
+	l.park(l.owner, l.mail)
+	l.session = nil
 	return f, nil
 }
 
 // endMessage sends the end of the message, and reads modifications up to the final verdict.
-func (l *look) end() (f filter.Finding, err error) {
+func (l *scan) endMessage() (f filter.Finding, err error) {
 	if names := l.macros(atEnd, l.mail, mail.Address{}); names != "" {
 		l.send(cmdMacro, string(rune(cmdEnd)), names)
 	}
@@ -200,9 +200,9 @@ func (l *look) end() (f filter.Finding, err error) {
 		if err != nil {
 			return f, err
 		}
-		if answer == sayBody {
+		if answer == respBody {
 			if l.body == nil {
-				l.body = &body{dir: l.of.dir}
+				l.body = &body{dir: l.owner.dir}
 				f.Body = l.body.open
 			}
 			if err := l.body.add(data); err != nil {
@@ -210,17 +210,17 @@ func (l *look) end() (f filter.Finding, err error) {
 			}
 			continue
 		}
-		if said += len(data) + 1; said > mostChanges {
-			return f, l.Nonsense(fmt.Sprintf("more than %d bytes of modifications", mostChanges))
+		if said += len(data) + 1; said > maxChangeBytes {
+			return f, l.Nonsense(fmt.Sprintf("more than %d bytes of modifications", maxChangeBytes))
 		}
-		known, err := l.change(&f, answer, data)
+		known, err := l.recordModification(&f, answer, data)
 		switch {
 		case err != nil:
 			return f, err
 		case known:
 			continue
 		}
-		x, err := l.read(answer, data)
+		x, err := l.parseResponse(answer, data)
 		if x.Do != "" {
 			f.Decision = x.Decision
 		}
@@ -232,55 +232,55 @@ func (l *look) end() (f filter.Finding, err error) {
 var errChange = errors.New("incomplete modification request")
 
 // recordModification adds a modification request to f. It returns false if the response is of another kind.
-func (l *look) change(f *filter.Finding, answer byte, data []byte) (bool, error) {
+func (l *scan) recordModification(f *filter.Finding, answer byte, data []byte) (bool, error) {
 	at := 0
-	if answer == sayInsHeader || answer == sayChgHeader {
+	if answer == respInsHeader || answer == respChgHeader {
 		if len(data) < 4 {
 			return false, l.Nonsense(errChange.Error())
 		}
-		at, data = int(min(binary.BigEndian.Uint32(data), mostChanges)), data[4:]
+		at, data = int(min(binary.BigEndian.Uint32(data), maxChangeBytes)), data[4:]
 	}
-	words := texts(data)
+	words := splitCStrings(data)
 	switch answer {
-	case sayAddHeader, sayInsHeader, sayChgHeader:
+	case respAddHeader, respInsHeader, respChgHeader:
 		if len(words) < 2 || !header.IsName(words[0]) {
 			return false, l.Nonsense(errChange.Error())
 		}
-		e := filter.Edit{Do: filter.Add, At: at, Name: words[0], Value: words[1], Most: mostData(l.steps)}
+		e := filter.Edit{Do: filter.Add, At: at, Name: words[0], Value: words[1], Most: maxDataBytes(l.steps)}
 		if l.steps&leadingBlank == 0 && e.Value != "" {
 			e.Value = " " + e.Value
 		}
 		switch answer {
-		case sayInsHeader:
+		case respInsHeader:
 			e.Do = filter.Insert
-		case sayChgHeader:
+		case respChgHeader:
 			e.Do = filter.Replace
 		}
 		f.Edits = append(f.Edits, e)
 		return true, nil
-	case sayQuarantine:
+	case respQuarantine:
 		f.Found, f.Decision = mail.Printable(words[0]), policy.Decision{Do: policy.Hold}
 		return true, nil
-	case saySender, sayAddRcpt, sayAddRcptArgs, sayDelRcpt:
+	case respSender, respAddRcpt, respAddRcptArgs, respDelRcpt:
 	default:
 		return false, nil
 	}
-	a, err := l.address(words[0])
+	a, err := l.parseAddress(words[0])
 	switch {
-	case err != nil || a.IsNull() && answer != saySender:
+	case err != nil || a.IsNull() && answer != respSender:
 		return false, l.Nonsense("invalid address " + words[0])
-	case answer == saySender:
+	case answer == respSender:
 		f.Sender, f.Parameters.Mail = &a, ""
 		if len(words) > 1 {
 			f.Parameters.Mail = words[1]
 		}
-	case answer == sayDelRcpt:
+	case answer == respDelRcpt:
 		f.RemoveRecipient(a)
-		for _, same := range l.alike(a) {
+		for _, same := range l.matchingRecipients(a) {
 			f.RemoveRecipient(same)
 		}
 	default:
-		if f.AddRecipient(a); answer == sayAddRcptArgs && len(words) > 1 {
+		if f.AddRecipient(a); answer == respAddRcptArgs && len(words) > 1 {
 			f.With(a, words[1])
 		}
 	}
@@ -289,19 +289,19 @@ func (l *look) change(f *filter.Finding, answer byte, data []byte) (bool, error)
 
 // matchingRecipients returns the recipients that are equivalent to a. Milters may return an address in
 // lowercase or without quotes.
-func (l *look) alike(a mail.Address) []mail.Address {
-	if l.spelt == nil {
-		l.spelt = map[string][]mail.Address{}
+func (l *scan) matchingRecipients(a mail.Address) []mail.Address {
+	if l.byKey == nil {
+		l.byKey = map[string][]mail.Address{}
 		for _, r := range l.mail.Envelope.Recipients {
-			l.spelt[r.Address.Key()] = append(l.spelt[r.Address.Key()], r.Address)
+			l.byKey[r.Address.Key()] = append(l.byKey[r.Address.Key()], r.Address)
 		}
 	}
-	return l.spelt[a.Key()]
+	return l.byKey[a.Key()]
 }
 
 // parseAddress parses an address from a milter. Angle brackets are optional, and the domain defaults to our
 // host name.
-func (l *look) address(s string) (mail.Address, error) {
+func (l *scan) parseAddress(s string) (mail.Address, error) {
 	s = strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(s), "<"), ">")
 	if s != "" && !strings.Contains(s, "@") {
 		s += "@" + l.mail.Client.Hostname
@@ -310,12 +310,12 @@ func (l *look) address(s string) (mail.Address, error) {
 }
 
 // Close implements filter.Scan.
-func (l *look) Close() error {
+func (l *scan) Close() error {
 	if l.body != nil {
 		l.body.close()
 	}
-	if l.talk == nil {
+	if l.session == nil {
 		return nil
 	}
-	return l.talk.Close()
+	return l.session.Close()
 }

@@ -13,32 +13,32 @@ import (
 )
 
 // session is a connection to a milter and its protocol state.
-type talk struct {
+type session struct {
 	wire
 	// steps holds the negotiated protocol flags, and chosen the macros that the milter requested.
 	steps  uint32
 	chosen map[stage][]string
 
 	// client is the client that the milter has been told about, if clientSent is true.
-	client filter.Client
-	met    bool
+	client     filter.Client
+	clientSent bool
 	// clientVerdict is the milter's verdict on all mail from the client. clientAccepted reports that it wants
 	// to see nothing more from the client.
-	always policy.Decision
-	free   bool
+	clientVerdict  policy.Decision
+	clientAccepted bool
 
 	// inMessage reports that a message with this ID, sender and recipients is in progress.
-	telling bool
-	id      string
-	from    mail.Address
-	to      []mail.Address
+	inMessage bool
+	id        string
+	from      mail.Address
+	to        []mail.Address
 	// verdict is the milter's verdict on the message. done reports that it wants no more of the message.
 	verdict policy.Decision
 	done    bool
 }
 
 // negotiate performs the option negotiation.
-func (t *talk) negotiate() error {
+func (t *session) negotiate() error {
 	offer := binary.BigEndian.AppendUint32(nil, version)
 	offer = binary.BigEndian.AppendUint32(offer, offeredActions)
 	offer = binary.BigEndian.AppendUint32(offer, offeredSteps)
@@ -61,12 +61,12 @@ func (t *talk) negotiate() error {
 	if v < 3 {
 		t.steps |= noUnknown
 	}
-	return t.choose(data[12:])
+	return t.parseMacroRequests(data[12:])
 }
 
 // parseMacroRequests parses the milter's macro lists, each a four-byte stage followed by names separated by
 // spaces or commas.
-func (t *talk) choose(data []byte) error {
+func (t *session) parseMacroRequests(data []byte) error {
 	t.chosen = map[stage][]string{}
 	for len(data) > 4 {
 		at := stage(binary.BigEndian.Uint32(data))
@@ -81,60 +81,60 @@ func (t *talk) choose(data []byte) error {
 }
 
 // response is a milter's response to a command.
-type said struct {
+type response struct {
 	policy.Decision
 	// accepted reports that the milter accepts the client or message and wants no more of it.
-	enough bool
+	accepted bool
 	// skip reports that the milter wants no more commands of this kind.
 	skip bool
 }
 
 // command sends a command with its macros and reads the response. If the flag without was negotiated, only the
 // macros are sent. If the flag quiet was, no response is read.
-func (t *talk) command(without, quiet uint32, command byte, macros string, data ...string) (said, error) {
+func (t *session) command(without, quiet uint32, command byte, macros string, data ...string) (response, error) {
 	if macros != "" {
 		t.send(cmdMacro, string(rune(command)), macros)
 	}
 	if t.steps&without != 0 {
-		return said{}, nil
+		return response{}, nil
 	}
 	t.send(command, data...)
 	if t.steps&quiet != 0 {
-		return said{}, nil
+		return response{}, nil
 	}
 	answer, text, err := t.receive()
 	if err != nil {
-		return said{}, err
+		return response{}, err
 	}
-	return t.read(answer, text)
+	return t.parseResponse(answer, text)
 }
 
 // parseResponse parses a response that is not a modification request.
-func (t *talk) read(answer byte, text []byte) (said, error) {
+func (t *session) parseResponse(answer byte, text []byte) (response, error) {
 	switch answer {
-	case sayContinue:
-		return said{}, nil
-	case sayAccept:
-		return said{enough: true}, nil
-	case saySkip:
-		return said{skip: true}, nil
-	case sayDiscard:
-		return said{Decision: policy.Decision{Do: policy.Discard}}, nil
-	case sayReject:
-		return said{Decision: policy.Decision{Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Command rejected"}}}, nil
-	case sayTempfail, sayFail, sayShutdown:
-		return said{Decision: policy.Decision{Do: policy.Defer, Reply: mail.Reply{Code: 451, Enhanced: "4.7.1", Text: "Service unavailable, try again later"}}}, nil
-	case sayReply:
-		if d, ok := reply(texts(text)[0]); ok {
-			return said{Decision: d}, nil
+	case respContinue:
+		return response{}, nil
+	case respAccept:
+		return response{accepted: true}, nil
+	case respSkip:
+		return response{skip: true}, nil
+	case respDiscard:
+		return response{Decision: policy.Decision{Do: policy.Discard}}, nil
+	case respReject:
+		return response{Decision: policy.Decision{Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Command rejected"}}}, nil
+	case respTempfail, respFail, respShutdown:
+		return response{Decision: policy.Decision{Do: policy.Defer, Reply: mail.Reply{Code: 451, Enhanced: "4.7.1", Text: "Service unavailable, try again later"}}}, nil
+	case respReply:
+		if d, ok := parseReply(splitCStrings(text)[0]); ok {
+			return response{Decision: d}, nil
 		}
 	}
-	return said{}, t.Nonsense(string(answer) + string(text))
+	return response{}, t.Nonsense(string(answer) + string(text))
 }
 
 // parseReply parses a 4xx or 5xx reply such as "550 5.7.1 text", joining multiple lines. Percent signs arrive
 // doubled.
-func reply(lines string) (policy.Decision, bool) {
+func parseReply(lines string) (policy.Decision, bool) {
 	lines = strings.ReplaceAll(lines, "%%", "%")
 	var d policy.Decision
 	for line := range strings.FieldsFuncSeq(lines, func(r rune) bool { return r == '\r' || r == '\n' }) {
@@ -158,68 +158,68 @@ func reply(lines string) (policy.Decision, bool) {
 }
 
 // macros encodes the macros for a stage.
-func (t *talk) macros(at stage, m *filter.Mail, to mail.Address) string {
-	names := t.names(at)
+func (t *session) macros(at stage, m *filter.Mail, to mail.Address) string {
+	names := t.macroNames(at)
 	if at == atConnect || at == atHelo { // for the milter, there is no message yet
 		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 			return name == "i" || strings.Contains(name, "mail_") || strings.Contains(name, "auth_")
 		})
 	}
-	return macros(names, m, to)
+	return encodeMacros(names, m, to)
 }
 
 // macroNames returns the macros that the milter receives at a stage.
-func (t *talk) names(at stage) []string {
+func (t *session) macroNames(at stage) []string {
 	if names, ok := t.chosen[at]; ok {
 		return names
 	}
-	return usualMacros[at]
+	return defaultMacros[at]
 }
 
 // sendClient sends the connect and HELO commands, unless the milter already has this information.
-func (t *talk) meet(m *filter.Mail) error {
+func (t *session) sendClient(m *filter.Mail) error {
 	c := m.Client
 	c.Login, c.Mechanism = "", "" // these are sent with the message
-	if t.met && t.client == c {
+	if t.clientSent && t.client == c {
 		return nil
 	}
-	if !t.met {
+	if !t.clientSent {
 		a, family := addressOf(&c), "4"
 		if a.Is6() {
 			family = "6"
 		}
 		port := string(binary.BigEndian.AppendUint16(nil, c.Port))
-		x, err := t.command(noConnect, quietConnect, cmdConnect, t.macros(atConnect, m, mail.Address{}), text(hostOf(&c)), family, port, text(a.String()))
+		x, err := t.command(noConnect, quietConnect, cmdConnect, t.macros(atConnect, m, mail.Address{}), cString(hostOf(&c)), family, port, cString(a.String()))
 		if err != nil {
 			return err
 		}
-		t.settle(x)
+		t.recordClientVerdict(x)
 	}
-	t.met, t.client = true, c
-	if t.always.Do != "" || t.free || c.Helo == "" {
+	t.clientSent, t.client = true, c
+	if t.clientVerdict.Do != "" || t.clientAccepted || c.Helo == "" {
 		return nil
 	}
-	x, err := t.command(noHelo, quietHelo, cmdHelo, t.macros(atHelo, m, mail.Address{}), text(c.Helo))
-	t.settle(x)
+	x, err := t.command(noHelo, quietHelo, cmdHelo, t.macros(atHelo, m, mail.Address{}), cString(c.Helo))
+	t.recordClientVerdict(x)
 	return err
 }
 
 // recordClientVerdict records the response to connect or HELO. Discard is ignored at these stages, as in
 // Sendmail and Postfix.
-func (t *talk) settle(x said) {
+func (t *session) recordClientVerdict(x response) {
 	if x.Do != policy.Discard {
-		t.always, t.free = x.Decision, x.enough
+		t.clientVerdict, t.clientAccepted = x.Decision, x.accepted
 	}
 }
 
 // sendEnvelope sends the client, sender and recipients that the milter has not seen yet. It returns the first
 // rejection or deferral of a recipient.
-func (t *talk) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error) {
-	if err = t.meet(m); err != nil {
+func (t *session) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error) {
+	if err = t.sendClient(m); err != nil {
 		return refused, err
 	}
-	if !t.knows(m) {
-		if err = t.begin(m); err != nil {
+	if !t.continuesMessage(m) {
+		if err = t.beginMessage(m); err != nil {
 			return refused, err
 		}
 	}
@@ -227,7 +227,7 @@ func (t *talk) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error)
 		if t.done {
 			return refused, nil
 		}
-		x, err := t.command(noRcpt, quietRcpt, cmdRcpt, t.macros(atRcpt, m, r.Address), "<"+text(r.Address.String()+">"))
+		x, err := t.command(noRcpt, quietRcpt, cmdRcpt, t.macros(atRcpt, m, r.Address), "<"+cString(r.Address.String()+">"))
 		if err != nil {
 			return refused, err
 		}
@@ -239,16 +239,16 @@ func (t *talk) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error)
 			continue
 		}
 		t.to = append(t.to, r.Address)
-		t.verdict, t.done = x.Decision, x.enough || x.Do != ""
+		t.verdict, t.done = x.Decision, x.accepted || x.Do != ""
 	}
 	return refused, nil
 }
 
 // continuesMessage reports whether m is the message in progress, and starts with the recipients that the
 // milter has accepted.
-func (t *talk) knows(m *filter.Mail) bool {
+func (t *session) continuesMessage(m *filter.Mail) bool {
 	e := &m.Envelope
-	if !t.telling || t.id != m.ID || t.from != e.From || len(t.to) > len(e.Recipients) {
+	if !t.inMessage || t.id != m.ID || t.from != e.From || len(t.to) > len(e.Recipients) {
 		return false
 	}
 	for i, a := range t.to {
@@ -260,30 +260,30 @@ func (t *talk) knows(m *filter.Mail) bool {
 }
 
 // beginMessage aborts any message in progress and sends the MAIL command.
-func (t *talk) begin(m *filter.Mail) error {
-	if t.telling {
+func (t *session) beginMessage(m *filter.Mail) error {
+	if t.inMessage {
 		t.send(cmdAbort)
 	}
-	t.telling, t.id, t.from, t.to = true, m.ID, m.Envelope.From, nil
-	t.verdict, t.done = t.always, t.free || t.always.Do != ""
+	t.inMessage, t.id, t.from, t.to = true, m.ID, m.Envelope.From, nil
+	t.verdict, t.done = t.clientVerdict, t.clientAccepted || t.clientVerdict.Do != ""
 	if t.done {
 		return nil
 	}
-	data := []string{"<" + text(t.from.String()+">")}
+	data := []string{"<" + cString(t.from.String()+">")}
 	if m.Envelope.EightBit {
-		data = append(data, text("BODY=8BITMIME"))
+		data = append(data, cString("BODY=8BITMIME"))
 	}
 	if m.Envelope.UTF8 {
-		data = append(data, text("SMTPUTF8"))
+		data = append(data, cString("SMTPUTF8"))
 	}
 	x, err := t.command(noMail, quietMail, cmdMail, t.macros(atMail, m, mail.Address{}), data...)
-	t.verdict, t.done = x.Decision, x.enough || x.Do != ""
+	t.verdict, t.done = x.Decision, x.accepted || x.Do != ""
 	return err
 }
 
 // park records a success and stores the session in the Visit for the client's next command. Without a Visit it
 // closes the session.
-func (t *talk) keep(f *Filter, m *filter.Mail) {
+func (t *session) park(f *Filter, m *filter.Mail) {
 	t.Good()
 	if m.Visit == nil || t.in.Buffered() > 0 { // an extra response would be mistaken for the next one
 		_ = t.Close()
@@ -294,8 +294,8 @@ func (t *talk) keep(f *Filter, m *filter.Mail) {
 }
 
 // Close aborts any message in progress, sends the quit command and closes the connection.
-func (t *talk) Close() error {
-	if t.telling {
+func (t *session) Close() error {
+	if t.inMessage {
 		t.send(cmdAbort)
 	}
 	t.send(cmdQuit)

@@ -9,29 +9,29 @@ import (
 // address, these are the address without +detail, @domain, the domain, its parents and local-part@. For a
 // domain they are its parents, and for an IP address its prefixes. The last is always *. With Subdomains, a
 // domain also matches its subdomains.
-func (e *entries) climb(key []byte, ask *search) bool {
+func (e *entries) tryFallbacks(key []byte, ask *search) bool {
 	if ask.try(key) {
 		return true
 	}
 	at := bytes.LastIndexByte(key, '@')
 	switch {
-	case string(key) == null:
-	case at < 0 && isAddress(key):
-		if networks(key, ask) {
+	case string(key) == nullKey:
+	case at < 0 && isIPAddress(key):
+		if tryIPPrefixes(key, ask) {
 			return true
 		}
 	case at < 0:
-		if e.above(key, ask) {
+		if e.tryParentDomains(key, ask) {
 			return true
 		}
-	case e.climbAddress(key, at, ask):
+	case e.tryAddressFallbacks(key, at, ask):
 		return true
 	}
-	return e.has(star) && ask.try([]byte("*"))
+	return e.hasKind(star) && ask.try([]byte("*"))
 }
 
 // tryAddressFallbacks tries the fallback keys of a mail address. at is the index of its @.
-func (e *entries) climbAddress(key []byte, at int, ask *search) bool {
+func (e *entries) tryAddressFallbacks(key []byte, at int, ask *search) bool {
 	local, domain := key[:at], key[at+1:]
 	plain := local // without +detail
 	if plus := bytes.IndexByte(local, '+'); plus > 0 {
@@ -39,24 +39,24 @@ func (e *entries) climbAddress(key []byte, at int, ask *search) bool {
 	}
 	var room [128]byte
 	detailed := len(plain) < len(local)
-	if detailed && e.has(address) && ask.try(append(append(room[:0], plain...), key[at:]...)) {
+	if detailed && e.hasKind(address) && ask.try(append(append(room[:0], plain...), key[at:]...)) {
 		return true
 	}
 	if e.o.Locals && (ask.try(local) || detailed && ask.try(plain)) {
 		return true
 	}
-	if e.has(atDomain) && ask.try(key[at:]) || e.has(domains) && ask.try(domain) || e.above(domain, ask) {
+	if e.hasKind(atDomain) && ask.try(key[at:]) || e.hasKind(domains) && ask.try(domain) || e.tryParentDomains(domain, ask) {
 		return true
 	}
-	if !e.has(localAt) {
+	if !e.hasKind(localAt) {
 		return false
 	}
 	return ask.try(key[:at+1]) || detailed && ask.try(append(append(room[:0], plain...), '@'))
 }
 
 // tryParentDomains tries the parents of a domain, nearest first.
-func (e *entries) above(domain []byte, ask *search) bool {
-	if !e.has(below) && !e.o.Subdomains || len(domain) > 0 && domain[0] == '[' {
+func (e *entries) tryParentDomains(domain []byte, ask *search) bool {
+	if !e.hasKind(below) && !e.o.Subdomains || len(domain) > 0 && domain[0] == '[' {
 		return false
 	}
 	for {
@@ -64,14 +64,14 @@ func (e *entries) above(domain []byte, ask *search) bool {
 		if dot < 0 {
 			return false
 		}
-		if e.has(below) && ask.try(domain[dot:]) || e.o.Subdomains && ask.try(domain[dot+1:]) {
+		if e.hasKind(below) && ask.try(domain[dot:]) || e.o.Subdomains && ask.try(domain[dot+1:]) {
 			return true
 		}
 		domain = domain[dot+1:]
 	}
 }
 
-func isAddress(key []byte) bool {
+func isIPAddress(key []byte) bool {
 	if len(key) == 0 || (key[0] < '0' || key[0] > '9') && bytes.IndexByte(key, ':') < 0 {
 		return false
 	}
@@ -80,7 +80,7 @@ func isAddress(key []byte) bool {
 }
 
 // tryIPPrefixes tries the prefixes of an IP address, removing one trailing component at a time.
-func networks(key []byte, ask *search) bool {
+func tryIPPrefixes(key []byte, ask *search) bool {
 	for {
 		cut := bytes.LastIndexAny(key, ".:")
 		if cut < 0 {
