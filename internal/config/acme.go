@@ -6,11 +6,11 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// ACME has a CA on the internet sign certificates of the listeners.
+// ACME configures the listener certificates that are obtained from an ACME CA.
 type ACME = value.ACME
 
-// acme checks what a CA is asked for. names are those of other certificates, to which it adds
-// its own.
+// checkACME validates the ACME settings. names holds the certificate names already in use, and the ACME
+// certificates are added to it.
 func (c *checker) acme(names map[string]bool) {
 	a := c.file.ACME
 	c.address("tls.acme.http", c.file.TLS.ACME.HTTP, false)

@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// everywhere has "*:25" mean all addresses, as ":25" does and as in other programs'
-// files.
+// normalizeWildcardAddresses rewrites listen addresses of the form "*:25", which other programs use, to ":25".
 func (f *File) everywhere() {
 	all := []*string{&f.Cluster.Listen, &f.Admin.Listen, &f.Admin.Metrics, &f.TLS.ACME.HTTP, &f.TLS.ACME.TLS}
 	for i := range f.Listeners {
@@ -23,8 +22,8 @@ func (f *File) everywhere() {
 	}
 }
 
-// unbracket has "[mail.example]:587" mean "mail.example:587", as Postfix writes a host
-// whose MX records do not count: those of hosts never do.
+// stripHostBrackets rewrites router hosts of the form "[mail.example]:587" to "mail.example:587". In Postfix
+// the brackets disable the MX lookup, which is already the default here.
 func (f *File) unbracket() {
 	for i := range f.Routers {
 		r := &f.Routers[i]
@@ -43,10 +42,10 @@ func (f *File) unbracket() {
 	}
 }
 
-// longestSocket is the longest path of a Unix socket, in bytes (unix(7)).
+// maxSocketPath is the maximum length of a Unix socket path in bytes (unix(7)).
 const longestSocket = 107
 
-// sockets checks that the paths of sockets are not longer than the system takes.
+// checkSocketPathLengths reports admin and LMTP socket paths that exceed maxSocketPath.
 func (c *checker) sockets() {
 	paths := map[string]string{"admin.socket": c.file.Admin.Socket, "admin.queue": c.file.Admin.Queue}
 	for i, t := range c.file.Transports {
@@ -61,7 +60,7 @@ func (c *checker) sockets() {
 	}
 }
 
-// apart checks that no two of the node's own ports are one.
+// checkPortConflicts reports listen addresses that conflict with each other.
 func (c *checker) apart() {
 	type port struct{ path, address string }
 	f := c.file
@@ -76,7 +75,7 @@ func (c *checker) apart() {
 	}
 }
 
-// same reports whether only one of two listeners can have its address.
+// addressesConflict reports whether two listen addresses cannot both be bound.
 func same(a, b string) bool {
 	host, port, err := net.SplitHostPort(a)
 	other, second, wrong := net.SplitHostPort(b)

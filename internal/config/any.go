@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// LoadAny reads a file as Load does, for who asks about no node in particular: of
-// one file for all nodes, which names none, the first member by name is taken.
+// LoadAny is like Load, for callers that do not need a specific node. If neither the caller nor the file names
+// a node, it uses the member whose name sorts first.
 func LoadAny(path, node string) (*File, error) {
 	if node == "" {
 		if f, _, _ := parse(path); f != nil && f.Node == "" && len(f.Cluster.Members) > 0 {

@@ -1,6 +1,6 @@
 package config
 
-// api checks the port for applications.
+// checkAPI validates the HTTP API section.
 func (c *checker) api() {
 	a := &c.file.API
 	a.Check(within{c, "api"}, c.file.shows(a.Certificate))

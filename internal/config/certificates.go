@@ -10,16 +10,15 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Certificate is a further certificate of the listeners: it is shown to who
-// asks for a name that it has (SNI, RFC 6066, section 3).
+// Certificate is an additional listener certificate. It is presented to clients that request one of its names
+// (SNI, RFC 6066, section 3).
 type Certificate struct {
 	Name string `yaml:"name"`
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
 }
 
-// certificates checks those of the listeners, and that the listeners name them
-// rightly.
+// checkCertificates validates the additional certificates and the listeners' references to them.
 func (c *checker) certificates() {
 	names := map[string]bool{}
 	for i, x := range c.file.Certificates {
@@ -40,7 +39,8 @@ func (c *checker) certificates() {
 	}
 }
 
-// readable checks that a file is there, and that a key is its owner's alone.
+// checkFile reports a file that does not exist. If the configuration path ends in "key", it also reports a
+// file that other users can access.
 func (c *checker) readable(path, name string) {
 	if info, err := os.Stat(name); err != nil {
 		c.faultAt(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
@@ -49,7 +49,8 @@ func (c *checker) readable(path, name string) {
 	}
 }
 
-// shows reports whether there is the certificate that a port names; "" is that of tls.
+// hasCertificate reports whether a certificate with the given name is configured. The empty name refers to the
+// tls section.
 func (f *File) shows(name string) bool {
 	return name == "" && f.TLS.Cert != "" || f.ACME.Signs(name) || slices.ContainsFunc(f.Certificates, func(x Certificate) bool { return x.Name == name })
 }

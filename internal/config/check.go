@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/telemetry/outlet"
 )
 
-// checker finds what the shape of a file does not tell.
+// checker performs the validation that goes beyond the file's structure and types.
 type checker struct {
 	*strict.Decoder
 	file *File
@@ -23,13 +23,14 @@ type checker struct {
 
 var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
-// faultAt notes what is wrong at a path, unless that follows from what is told already.
+// faultAt records an error at a key path, unless the value there already failed to decode.
 func (c *checker) faultAt(path, what, hint string) {
 	if !c.Follows(path) {
 		c.FaultAt(path, what, hint)
 	}
 }
 
+// checkAll validates every section of the file.
 func (c *checker) check() {
 	f := c.file
 	c.identity()
@@ -79,8 +80,7 @@ func (c *checker) check() {
 	c.dns()
 }
 
-// identity checks who the node is, and that a majority can be lost by no
-// single node.
+// checkIdentity validates the node name, hostname, postmaster address and member list.
 func (c *checker) identity() {
 	f := c.file
 	if f.Node == "" {
@@ -109,11 +109,11 @@ func (c *checker) identity() {
 	}
 }
 
-// leastLog is the least that a shard keeps of its log: less, and a short restart
-// costs a copy of the whole state.
+// minLogKeep is the minimum for cluster.log_keep. With less, a short restart would force a full snapshot
+// transfer.
 const leastLog = 16_000_000
 
-// groups checks what is said of Raft groups.
+// checkRaftSettings validates the zone, shard count, replica count and log retention.
 func (c *checker) groups() {
 	f := c.file.Cluster
 	f.CheckZone(within{c, "cluster"})
@@ -129,11 +129,11 @@ func (c *checker) groups() {
 	}
 }
 
-// Even reports whether the members are an even number, of which half cannot be
-// lost as it cannot of one fewer.
+// HasEvenMembers reports whether the number of members is even. Such a cluster tolerates no more failures than
+// one with a member fewer.
 func (f *File) Even() bool { return len(f.Cluster.Members)%2 == 0 }
 
-// files checks that certificates are there and keys are their owner's alone.
+// checkTLSFiles verifies that the cluster and listener certificates exist and that their keys are private.
 func (c *checker) files() {
 	f := c.file
 	t := f.Cluster.TLS
@@ -154,6 +154,7 @@ func (c *checker) files() {
 	}
 }
 
+// checkListeners validates the listeners section.
 func (c *checker) listeners() {
 	names := map[string]bool{}
 	for i, l := range c.file.Listeners {
@@ -168,6 +169,7 @@ func (c *checker) listeners() {
 	}
 }
 
+// checkLimits validates the top-level limits section.
 func (c *checker) limits() {
 	l := c.file.Limits
 	for path, v := range map[string]int{
@@ -183,8 +185,8 @@ func (c *checker) limits() {
 	}
 }
 
-// Fault makes an error about a value of the loaded file, named by its path,
-// for what only the rooms that use it can check.
+// Fault returns an error that points to the value at a key path in the loaded file. Components use it for
+// problems that only they can detect.
 func (f *File) Fault(path, what string) error {
 	_, d, err := parse(f.path)
 	if err != nil {
@@ -195,8 +197,8 @@ func (f *File) Fault(path, what string) error {
 	return d.Faults
 }
 
-// name checks that a row has a name of its own: it stands in events and
-// traces.
+// checkUniqueName verifies that a list entry has a name that is not in seen, and adds it. Names identify
+// entries in events and traces.
 func (c *checker) name(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
@@ -207,7 +209,8 @@ func (c *checker) name(path, name string, seen map[string]bool) {
 	seen[name] = true
 }
 
-// condition compiles a condition; groups narrow what it may look at.
+// checkCondition compiles a condition and records any errors. groups restricts the policy variables that it
+// may use.
 func (c *checker) condition(path, expr string, groups ...string) {
 	if expr == "" || c.file.env == nil {
 		return
@@ -216,7 +219,7 @@ func (c *checker) condition(path, expr string, groups ...string) {
 	c.compiled(path, err)
 }
 
-// compiled notes why an expression does not compile; a nil error is none.
+// reportCompileError records the errors from compiling the expression at path. It does nothing if err is nil.
 func (c *checker) compiled(path string, err error) {
 	var faults policy.Faults
 	if errors.As(err, &faults) {
@@ -226,7 +229,7 @@ func (c *checker) compiled(path string, err error) {
 				continue
 			}
 			what, hint := unset(f.What)
-			// Columns of a text folded over several lines are approximate.
+			// Columns are approximate if the value is folded over several lines.
 			c.Decoder.Fault(strict.Position{File: p.File, Line: p.Line + f.Line - 1, Column: p.Column + f.Column - 1}, what, hint)
 		}
 	} else if err != nil {
@@ -234,13 +237,15 @@ func (c *checker) compiled(path string, err error) {
 	}
 }
 
-// unnamed reports whether a name is unknown because those beside it could not be read.
+// isFollowOnError reports whether an "unknown name" error is caused by a nets, lists or lookups section that
+// failed to decode.
 func (c *checker) unnamed(what string) bool {
 	name, ok := strings.CutPrefix(what, "unknown name ")
 	group, _, _ := strings.Cut(name, ".")
 	return ok && slices.Contains([]string{"nets", "lists", "lookups"}, group) && c.Follows(group)
 }
 
+// checkChoice records an error, with a suggestion, if value is not one of allowed.
 func (c *checker) choice(path, value string, allowed ...string) {
 	if slices.Contains(allowed, value) {
 		return
@@ -249,7 +254,7 @@ func (c *checker) choice(path, value string, allowed ...string) {
 	c.faultAt(path, strconv.Quote(value)+" is not a valid value for "+strconv.Quote(key), suggest(value, slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return s == "" })))
 }
 
-// address checks host:port.
+// checkHostPort validates a host:port address. An empty value is an error only if the address is required.
 func (c *checker) address(path, value string, needed bool) {
 	if value == "" {
 		if needed {
@@ -273,5 +278,5 @@ func (c *checker) address(path, value string, needed bool) {
 	}
 }
 
-// IsNodeName reports whether a node can have the name.
+// IsNodeName reports whether name is a valid node name.
 func IsNodeName(name string) bool { return nodeName.MatchString(name) }

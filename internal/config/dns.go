@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/config/strict"
 )
 
-// DNS are the resolvers; none means those of resolv.conf.
+// DNS configures name resolution. Without servers, those in resolv.conf are used.
 type DNS struct {
 	Servers []string `yaml:"servers"`
 	// TrustAD says whether the servers' word is taken for it that an answer was
@@ -22,12 +22,13 @@ type DNS struct {
 	Zones map[string]DNSZone `yaml:"zones"`
 }
 
-// DNSZone is a master file; Secure has its answers count as validated.
+// DNSZone is a zone that is served from a master file. Secure treats its answers as validated by DNSSEC.
 type DNSZone struct {
 	File   string `yaml:"file"`
 	Secure bool   `yaml:"secure"`
 }
 
+// checkDNS validates the resolver addresses and zone files.
 func (c *checker) dns() {
 	for i, s := range c.file.DNS.Servers {
 		if _, err := ParseServer(s); err != nil {
@@ -44,10 +45,10 @@ func (c *checker) dns() {
 	}
 }
 
-// dnsWarnings are about names that nobody can have, and about resolvers.
+// dnsWarnings returns warnings about malformed names in lists and about unused resolvers.
 func (f *File) dnsWarnings() []string { return append(f.listWarnings(), f.resolverWarnings()...) }
 
-// resolverWarnings names servers that are never asked.
+// resolverWarnings warns about configured DNS servers that will never be queried.
 func (f *File) resolverWarnings() []string {
 	var near, far []string
 	for _, s := range f.DNS.Servers {
@@ -67,7 +68,7 @@ func (f *File) resolverWarnings() []string {
 		f.path, strings.Join(far, ", "), near[0])}
 }
 
-// resolve makes paths absolute.
+// resolvePaths makes the zone file paths absolute, relative to dir.
 func (d *DNS) resolve(dir string) {
 	for name, z := range d.Zones {
 		if z.File != "" && !filepath.IsAbs(z.File) {
@@ -77,7 +78,7 @@ func (d *DNS) resolve(dir string) {
 	}
 }
 
-// ParseServer reads a resolver's address, with or without its port.
+// ParseServer parses a resolver's IP address with an optional port (default 53).
 func ParseServer(s string) (netip.AddrPort, error) {
 	if addr, err := netip.ParseAddr(s); err == nil {
 		return netip.AddrPortFrom(addr, 53), nil

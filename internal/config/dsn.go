@@ -5,9 +5,10 @@ import (
 	"strconv"
 )
 
-// shippedLanguages are those that need no templates of one's own.
+// shippedLanguages are the DSN languages that have built-in templates.
 var shippedLanguages = []string{"en", "de"}
 
+// checkDSN validates the dsn section.
 func (c *checker) dsn() {
 	d := c.file.DSN
 	c.ascending("dsn.warn_after", d.WarnAfter)
@@ -42,7 +43,7 @@ func (c *checker) dsn() {
 	}
 }
 
-// report compiles an expression about reports.
+// checkDSNCondition compiles a condition that is evaluated for a DSN and records any errors.
 func (c *checker) report(path, expr string) {
 	if c.file.env != nil {
 		_, err := c.file.env.ReportCondition(expr)

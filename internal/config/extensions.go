@@ -8,12 +8,11 @@ import (
 	"time"
 )
 
-// withholdable are the extensions that listeners may offer to some clients alone.
+// restrictableExtensions are the SMTP extensions that a listener can limit to certain clients.
 var withholdable = []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"}
 
-// extensions checks which clients of a listener are offered more than others. Times
-// are whole seconds, which RFC 4865, section 4, and RFC 2852, section 4, give nine
-// digits.
+// checkExtensions validates the settings that offer SMTP extensions to certain clients only. Times are limited
+// to nine digits of seconds (RFC 4865, section 4, and RFC 2852, section 4).
 func (c *checker) extensions(path string, l Listener) {
 	for _, keyword := range slices.Sorted(maps.Keys(l.Extensions)) {
 		at := path + ".extensions." + keyword
@@ -42,17 +41,17 @@ func (c *checker) extensions(path string, l Listener) {
 	}
 }
 
+// checkNetName records an error if no network with that name is defined under nets.
 func (c *checker) net(path, name, hint string) {
 	if c.file.Nets[name] == nil {
 		c.faultAt(path, "unknown network "+name, hint)
 	}
 }
 
-// PriorityConditions are the groups of facts that rules for priorities may look
-// at.
+// PriorityConditions returns the groups of policy variables available to priority rules.
 func PriorityConditions() []string { return []string{"client", "sender", "message", "header"} }
 
-// priorities checks the rules that say how urgent messages are.
+// checkPriorities validates the rules that assign message priorities.
 func (c *checker) priorities() {
 	names := map[string]bool{}
 	for i, r := range c.file.Priorities {

@@ -7,15 +7,14 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Fault is one thing that is wrong in a file, and where; Faults are all of them,
-// in the file's order.
+// Fault is a configuration error with its location, and Faults is a list of them in file order.
 type (
 	Fault  = diagnostic.Fault
 	Faults = diagnostic.Faults
 )
 
-// suggest names the known word that is nearest to the given one, if one is
-// near, and all of them otherwise.
+// suggest returns a hint for an unknown word: the closest known word if there is a close one, and otherwise
+// all known words.
 func suggest(word string, known []string) string {
 	best, least := "", 3
 	for _, k := range known {

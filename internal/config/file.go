@@ -85,13 +85,13 @@ type File struct {
 	env *policy.Env
 }
 
-// Path is the file that was read; others may stand in it.
+// Path returns the path of the main configuration file, which may include others.
 func (f *File) Path() string { return f.path }
 
-// Env are the nets and lists, for compiling conditions.
+// Env returns the environment in which the file's expressions are compiled.
 func (f *File) Env() *policy.Env { return f.env }
 
-// Small sections.
+// Sections whose types are defined in package value.
 type (
 	Cluster       = value.Cluster
 	Triple        = value.Triple
@@ -104,7 +104,7 @@ type (
 	Limits        = value.Limits
 )
 
-// The values that are written as one text.
+// Scalar value types.
 type (
 	// Duration is written as 90s, 15m, 4h or 7d.
 	Duration = value.Duration
@@ -114,20 +114,20 @@ type (
 	Prefix = value.Prefix
 )
 
-// Hosts are groups of hosts in the order they are tried: a text in the list is
-// a group of one, a list in the list is a group of equal preference.
+// Hosts lists groups of hosts in the order in which they are tried. In YAML, a string is a group of one, and a
+// nested list is a group with equal preference.
 type Hosts [][]string
 
-// SetGroups is how they are read.
+// SetGroups stores the decoded host groups. Package strict calls it.
 func (h *Hosts) SetGroups(groups [][]string) { *h = groups }
 
-// What stands in nodes' own part of a file and need not be said.
+// Defaults for the cluster section.
 const (
 	DefaultReplicas = 3
 	DefaultLogKeep  = Size(1_000_000_000)
 )
 
-// defaults are what a file need not say.
+// defaults returns a File that contains the default values.
 func defaults() *File {
 	return &File{
 		Data:        "/var/lib/quorumta",

@@ -7,16 +7,16 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Filter is a program that looks at messages.
+// Filter configures an external content filter.
 type Filter = value.Filter
 
-// FilterFacts are the groups of names that conditions of filters see.
+// FilterFacts returns the groups of policy variables available to filter conditions.
 func FilterFacts() []string { return append(ClientFacts(), "rcpt") }
 
-// ClientFacts are those of them that are the same for all recipients.
+// ClientFacts returns the subset of FilterFacts that is the same for all recipients.
 func ClientFacts() []string { return []string{"client", "sender"} }
 
-// filters checks the programs that look at messages.
+// checkFilters validates the filters section.
 func (c *checker) filters() {
 	names := map[string]bool{}
 	for i := range c.file.Filters {

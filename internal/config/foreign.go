@@ -6,12 +6,12 @@ import (
 	"strconv"
 )
 
-// foreignVariable is one as other relays have it: $client_address, $sender_host_address,
+// foreignVariable matches variables in the syntax of other MTAs: $client_address, $sender_host_address,
 // $&{client_addr}.
 var foreignVariable = regexp.MustCompile(`\$(?:[a-z]+_[a-z_]+|&\{?[a-z_]+\}?)`)
 
-// replyWarnings tell of variables of other relays in texts of rules, which clients would
-// read as they stand.
+// replyWarnings warns about other MTAs' variables in the replies and added headers of policy rules, where they
+// would appear unexpanded.
 func (f *File) replyWarnings() []string {
 	var out []string
 	tell := func(path, text string) {

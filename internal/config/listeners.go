@@ -12,13 +12,13 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// BySystemd begins the address of a listener whose socket systemd opens; its name follows.
+// BySystemd is the address prefix of a listener whose socket systemd opens. The socket's name follows it.
 const BySystemd = "systemd:"
 
-// socketMode is how the mode of a socket is written.
+// socketMode matches the octal permission bits of a Unix socket.
 var socketMode = regexp.MustCompile(`^0?[0-7]{3}$`)
 
-// port checks where a listener listens, and how it speaks with its clients.
+// checkListener validates a listener's address, TLS, authentication, banner and limits.
 func (c *checker) port(path string, l *Listener) {
 	if name, ok := strings.CutPrefix(l.Address, BySystemd); ok {
 		if name == "" {
@@ -59,10 +59,10 @@ func (c *checker) port(path string, l *Listener) {
 	}
 }
 
-// longestBanner leaves room for the code in a line of 512 octets.
+// maxBannerLength leaves room for the reply code in a line of 512 octets.
 const longestBanner = 500
 
-// local checks a listener at a Unix socket.
+// checkUnixListener validates a listener on a Unix socket.
 func (c *checker) local(path string, l *Listener) {
 	if len(l.Address) > longestSocket {
 		c.faultAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), longestSocket), "use a shorter directory, such as /run/quorumta")
@@ -74,7 +74,7 @@ func (c *checker) local(path string, l *Listener) {
 	}
 }
 
-// listenerTLS checks what a listener says of TLS.
+// checkListenerTLS validates a listener's TLS settings.
 func (c *checker) listenerTLS(path string, l *Listener) {
 	mode := l.Security()
 	c.choice(path+".tls.mode", mode, "off", "offer", "require", "implicit")
@@ -89,7 +89,7 @@ func (c *checker) listenerTLS(path string, l *Listener) {
 	}
 }
 
-// FloorOf is the least of TLS that a listener takes.
+// ListenerTLSMinimum returns the minimum TLS version and the cipher suites that a listener accepts.
 func FloorOf(l *Listener) *egress.TLS {
 	if l.TLS == nil {
 		return &egress.TLS{}
@@ -97,7 +97,7 @@ func FloorOf(l *Listener) *egress.TLS {
 	return &egress.TLS{Min: l.TLS.Min, Ciphers: l.TLS.Ciphers}
 }
 
-// authorities checks the file of those who sign certificates of clients.
+// checkClientCAs validates tls.clients, the file of CAs that sign client certificates.
 func (c *checker) authorities() {
 	path := c.file.TLS.Clients
 	if path == "" {

@@ -17,8 +17,8 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Load reads and checks a file, with all that it includes. node, if not empty, is which node of the file
-// this one is. What is wrong comes back as Faults, all of it.
+// Load reads and validates a configuration file and its includes. A non-empty node overrides the node name in
+// the file. All validation errors are returned together as Faults.
 func Load(path, node string) (*File, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -27,7 +27,7 @@ func Load(path, node string) (*File, error) {
 	return LoadText(text, path, node)
 }
 
-// LoadText is Load of what a file would say.
+// LoadText is like Load, but takes the content of the file at path from text.
 func LoadText(text []byte, path, node string) (*File, error) {
 	absolute, err := filepath.Abs(path)
 	if err != nil {
@@ -39,7 +39,7 @@ func LoadText(text []byte, path, node string) (*File, error) {
 		if node != "" {
 			f.Node = node
 		}
-		if f.Cluster.Listen == "" { // one file for all nodes cannot name one
+		if f.Cluster.Listen == "" { // a file shared by all nodes cannot specify this address
 			f.Cluster.Listen = f.Cluster.Members[f.Node]
 		}
 		f.path = absolute
@@ -55,7 +55,8 @@ func LoadText(text []byte, path, node string) (*File, error) {
 	return f, nil
 }
 
-// parse decodes a file; the File is nil where that, or one that it includes, is broken.
+// parse decodes a file without validating it. The File is nil if the file or one of its includes has a syntax
+// or include error.
 func parse(path string) (*File, *strict.Decoder, error) {
 	tree, d, err := read(path)
 	if err != nil {
@@ -64,7 +65,7 @@ func parse(path string) (*File, *strict.Decoder, error) {
 	return decode(tree, d), d, nil
 }
 
-// read reads a file and all that it includes.
+// readTree reads a file and its includes into one YAML tree.
 func read(path string) (*source.Tree, *strict.Decoder, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -74,6 +75,7 @@ func read(path string) (*source.Tree, *strict.Decoder, error) {
 	return source.Read(d, text), d, nil
 }
 
+// newDecoder returns a strict decoder for the configuration file at path.
 func decoder(path string) *strict.Decoder {
 	return &strict.Decoder{
 		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Suggest: suggest,
@@ -81,7 +83,8 @@ func decoder(path string) *strict.Decoder {
 	}
 }
 
-// decode reads the values; of a tree that is not whole they would tell little.
+// decode converts a YAML tree to a File with defaults. It returns nil if reading the tree produced errors,
+// because an incomplete tree would cause misleading ones.
 func decode(tree *source.Tree, d *strict.Decoder) *File {
 	if len(d.Faults) > 0 {
 		return nil
@@ -95,7 +98,7 @@ func decode(tree *source.Tree, d *strict.Decoder) *File {
 	return f
 }
 
-// resolve makes paths absolute: they are relative to the file.
+// resolvePaths makes the file's paths absolute, relative to dir.
 func (f *File) resolve(dir string) {
 	for _, p := range []*string{
 		&f.Data, &f.DSN.Templates, &f.Admin.Socket, &f.Admin.Queue, &f.TLS.Cert, &f.TLS.Key, &f.TLS.Clients, &f.API.Keys, &f.API.Webhooks.CA,
@@ -129,7 +132,7 @@ func (f *File) resolve(dir string) {
 			t.LMTP.Socket = absolute(dir, t.LMTP.Socket)
 		}
 	}
-	if strings.ContainsAny(f.Log.To, "/.") && !strings.Contains(f.Log.To, "://") { // the others are words
+	if strings.ContainsAny(f.Log.To, "/.") && !strings.Contains(f.Log.To, "://") { // other values are keywords or URLs
 		f.Log.To = absolute(dir, f.Log.To)
 	}
 	f.DNS.resolve(dir)
@@ -151,13 +154,13 @@ func (f *File) resolve(dir string) {
 	}
 }
 
-// isHostPort reports whether a text is no path, but a host with its port.
+// isHostPort reports whether s has the form host:port and is not a path.
 func isHostPort(s string) bool {
 	_, port, err := net.SplitHostPort(s)
 	return err == nil && !strings.Contains(s, "/") && port != "" && strings.Trim(port, "0123456789") == ""
 }
 
-// absolute is a path of the file, whose directory is dir; "" stays.
+// absolute resolves path relative to dir. An empty path stays empty.
 func absolute(dir, path string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path

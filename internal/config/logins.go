@@ -12,13 +12,13 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Login is a way to check the passwords of clients, LoginLDAP a directory that does.
+// Login is an authentication backend, and LoginLDAP holds the settings of an LDAP backend.
 type (
 	Login     = value.Login
 	LoginLDAP = value.LoginLDAP
 )
 
-// loginsOf checks that the logins of a listener are there.
+// checkListenerLogins verifies that the authentication backends named by a listener are defined.
 func (c *checker) loginsOf(path string, l *Listener) {
 	var known []string
 	for _, login := range c.file.Logins {
@@ -35,10 +35,10 @@ func (c *checker) loginsOf(path string, l *Listener) {
 	}
 }
 
-// LoginDirectory is the search for the name of a login's entry.
+// LoginDirectory returns the LDAP lookup that finds a user's DN.
 func LoginDirectory(d LoginLDAP) lookups.Lookup {
 	if d.DN != "" {
-		d.Filter = "(objectClass=%s)" // nobody searches
+		d.Filter = "(objectClass=%s)" // never used, because the DN comes from a template
 	}
 	return lookups.Lookup{Connections: mostBinds, LDAP: &lookups.LDAP{
 		Servers: d.Servers, StartTLS: d.StartTLS, CA: d.CA, BindDN: d.BindDN, PasswordFile: d.PasswordFile,
@@ -46,10 +46,10 @@ func LoginDirectory(d LoginLDAP) lookups.Lookup {
 	}}
 }
 
-// mostBinds is how many clients log in at a directory at once.
+// maxLDAPBinds is the maximum number of concurrent authentications against one LDAP directory.
 const mostBinds = 16
 
-// resolveLogins makes the paths of logins absolute.
+// resolveLoginPaths makes the paths of authentication backends absolute, relative to dir.
 func (f *File) resolveLogins(dir string) {
 	for i := range f.Logins {
 		l := &f.Logins[i]
@@ -65,7 +65,7 @@ func (f *File) resolveLogins(dir string) {
 	}
 }
 
-// logins checks who may log in.
+// checkLogins validates the authentication backends.
 func (c *checker) logins() {
 	names := map[string]bool{}
 	for i, l := range c.file.Logins {
@@ -82,7 +82,7 @@ func (c *checker) logins() {
 	}
 }
 
-// backEnd checks that there is one, and its keys.
+// checkLoginBackend verifies that a login has exactly one kind of backend, and validates its settings.
 func (c *checker) backEnd(path string, l Login) {
 	set := 0
 	for _, is := range []bool{l.Password != "", l.Dovecot != nil, l.LDAP != nil, l.Saslauthd != "", l.Command != nil, l.Certificate} {
@@ -117,7 +117,7 @@ func (c *checker) backEnd(path string, l Login) {
 	}
 }
 
-// authSockets checks where a service is asked.
+// checkServiceSockets validates a non-empty list of Unix socket paths and host:port addresses.
 func (c *checker) authSockets(path string, sockets []string) {
 	if len(sockets) == 0 {
 		c.faultAt(path, "the server address is missing", "set it to a socket path or host:port")
@@ -132,7 +132,7 @@ func (c *checker) authSockets(path string, sockets []string) {
 	}
 }
 
-// entryName checks the template of an entry's name.
+// checkDNTemplate validates the template from which a user's LDAP DN is built.
 func (c *checker) entryName(path string, d LoginLDAP) {
 	switch {
 	case d.DN == "":

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/policy"
 )
 
-// lookups checks the tables.
+// checkLookups validates the lookup tables.
 func (c *checker) lookups() {
 	names := map[string]bool{}
 	for i := range c.file.Lookups {
@@ -24,7 +24,7 @@ func (f *File) hasLookup(name string) bool {
 	return slices.ContainsFunc(f.Lookups, func(l lookups.Lookup) bool { return l.Name == name })
 }
 
-// resolveTables makes the paths of tables absolute.
+// resolveTablePaths makes the paths of nets, lists and lookups absolute, relative to dir.
 func (f *File) resolveTables(dir string) {
 	for _, n := range f.Nets {
 		n.File = absolute(dir, n.File)
@@ -37,12 +37,12 @@ func (f *File) resolveTables(dir string) {
 	}
 }
 
-// environment makes what expressions may name. Sets in files and tables are bound later,
-// by who reads them.
+// buildPolicyEnv creates the environment that declares the names available to expressions. File-based sets and
+// tables are bound later, by the code that loads them.
 func (c *checker) environment() {
 	names := policy.Names{
 		Nets: map[string][]netip.Prefix{}, Lists: map[string][]string{},
-		Hostname: c.file.Hostname, Zone: c.file.Cluster.Zone, Environment: c.Environment.Named(), // of variables those that the file uses
+		Hostname: c.file.Hostname, Zone: c.file.Cluster.Zone, Environment: c.Environment.Named(), // only the variables that the file uses
 	}
 	for name, n := range c.file.Nets {
 		if !c.set("nets."+name, name, n.File, n.List != nil) {
@@ -65,7 +65,7 @@ func (c *checker) environment() {
 		}
 	}
 	for _, l := range c.file.Lookups {
-		if policy.CheckName(l.Name) == nil && !slices.Contains(names.Lookups, l.Name) { // others are for redirects alone
+		if policy.CheckName(l.Name) == nil && !slices.Contains(names.Lookups, l.Name) { // other lookups can be used only by redirects
 			names.Lookups = append(names.Lookups, l.Name)
 		}
 	}
@@ -75,7 +75,7 @@ func (c *checker) environment() {
 		}
 	}
 	for _, r := range c.file.Rates {
-		if policy.CheckName(r.Name) == nil && !slices.Contains(names.Rates, r.Name) { // others have no fact
+		if policy.CheckName(r.Name) == nil && !slices.Contains(names.Rates, r.Name) { // other rate limits have no policy variable
 			names.Rates = append(names.Rates, r.Name)
 		}
 	}
@@ -87,7 +87,7 @@ func (c *checker) environment() {
 	c.file.env = env
 }
 
-// set checks one of nets and lists, and reports whether expressions can name it.
+// checkSet validates an entry of nets or lists, and reports whether expressions can refer to its name.
 func (c *checker) set(path, name, file string, listed bool) bool {
 	if err := policy.CheckName(name); err != nil {
 		c.faultAt(path, err.Error(), "")

@@ -8,8 +8,8 @@ import (
 	"quorumta/mail"
 )
 
-// listWarnings tell of entries of lists that nothing can be equal to, however it is
-// spelt: a rule that asks for them never holds, and nothing else would say why.
+// listWarnings warns about malformed list entries that can never match. Without the warning, a rule that
+// depends on them would silently never apply.
 func (f *File) listWarnings() []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {

@@ -8,9 +8,9 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// What is done to messages on their way out.
+// Settings for signing and rewriting outbound mail.
 type (
-	// DKIM is a signature, ARC a seal.
+	// DKIM configures a signature, and ARC a seal.
 	DKIM = value.DKIM
 	ARC  = value.ARC
 	// SRS and BATV rewrite and tag reverse-paths.
@@ -18,11 +18,11 @@ type (
 	BATV = value.BATV
 )
 
-// unsignable are fields that change on the way (RFC 6376, section 5.4.1), and
-// the signature itself.
+// unsignableHeaders are the headers that change in transit (RFC 6376, section 5.4.1) and the signatures
+// themselves.
 var unsignable = []string{"return-path", "received", "dkim-signature", "arc-seal", "arc-message-signature", "arc-authentication-results"}
 
-// outgoing checks what is done to messages on their way out.
+// checkOutbound validates the DKIM, ARC, SRS and BATV sections.
 func (c *checker) outgoing() {
 	names := map[string]bool{}
 	for i := range c.file.DKIM {
@@ -52,6 +52,7 @@ func (c *checker) outgoing() {
 	}
 }
 
+// checkARC validates the arc section.
 func (c *checker) arc() {
 	names := map[string]bool{}
 	for i := range c.file.ARC {
@@ -71,9 +72,10 @@ func (c *checker) arc() {
 	}
 }
 
-// day is what ages of return paths are counted in.
+// day is the unit in which the age of SRS and BATV addresses is measured.
 const day = Duration(24 * time.Hour)
 
+// checkSRS validates the srs section.
 func (c *checker) srs(s *SRS) {
 	c.condition("srs.if", s.If, "client", "sender", "message")
 	if !value.IsHostName(s.Domain) {
@@ -92,6 +94,7 @@ func (c *checker) srs(s *SRS) {
 	}
 }
 
+// checkBATV validates the batv section.
 func (c *checker) batv(b *BATV) {
 	c.condition("batv.if", b.If, "client", "sender", "message")
 	c.condition("batv.check", b.Check, "client", "sender", "rcpt", "message")
@@ -108,10 +111,10 @@ func (c *checker) batv(b *BATV) {
 	}
 }
 
-// contentGroups are what expressions about a whole message may look at.
+// contentGroups returns the groups of policy variables available to DKIM and ARC expressions.
 func contentGroups() []string { return []string{"client", "sender", "message", "from"} }
 
-// neededText checks an expression that must be there.
+// checkRequiredExpression compiles the mandatory string expression under key and records any errors.
 func (c *checker) neededText(path, key, expr string) {
 	if expr == "" {
 		c.faultAt(path, key+" is missing", `the value is an expression, so write a constant with inner quotes, as in '"text"'`)
@@ -120,7 +123,7 @@ func (c *checker) neededText(path, key, expr string) {
 	c.computed(path+"."+key, expr, contentGroups()...)
 }
 
-// computed compiles an expression for a text.
+// checkStringExpression compiles an optional expression that yields a string and records any errors.
 func (c *checker) computed(path, expr string, groups ...string) {
 	if expr == "" || c.file.env == nil {
 		return
@@ -129,7 +132,7 @@ func (c *checker) computed(path, expr string, groups ...string) {
 	c.compiled(path, err)
 }
 
-// fields checks names of header fields that are to be signed.
+// checkSignedHeaders validates the names of the headers to sign.
 func (c *checker) fields(path string, names []string) {
 	for i, name := range names {
 		at := path + "[" + strconv.Itoa(i) + "]"
@@ -144,6 +147,7 @@ func (c *checker) fields(path string, names []string) {
 	}
 }
 
+// containsFold reports whether list contains name, ignoring case.
 func contains(list []string, name string) bool {
 	for _, have := range list {
 		if strings.EqualFold(have, name) {

@@ -24,22 +24,22 @@ type Policy struct {
 	Results string `yaml:"authentication_results"`
 }
 
-// Rule is one row of a stage.
+// Rule is one rule of a policy stage.
 type Rule = value.Rule
 
-// verdicts are what a rule can do.
+// verdicts are the valid values of a rule's "do" key.
 var verdicts = []string{"accept", "reject", "defer", "discard", "hold"}
 
-// mostPause is the longest time that a rule has a client wait.
+// maxRuleDelay is the longest time for which a rule may delay a client.
 const mostPause = time.Minute
 
-// ConnectFacts are the groups of names that rules about connections see.
+// ConnectFacts returns the groups of policy variables available to policy.connect rules.
 func ConnectFacts() []string { return []string{"client", "asked"} }
 
-// ResultFacts are what is known of a message to whose header results are to be added.
+// ResultFacts returns the groups of policy variables available to policy.authentication_results.
 func ResultFacts() []string { return []string{"client", "sender", "message"} }
 
-// rules checks the rules of all stages.
+// checkPolicy validates the rules of all policy stages.
 func (c *checker) rules() {
 	p := &c.file.Policy
 	c.stage("policy.connect", p.Connect, ConnectFacts()...)
@@ -49,6 +49,7 @@ func (c *checker) rules() {
 	c.greylists()
 }
 
+// checkStage validates the rules of one policy stage, which may use the given groups of policy variables.
 func (c *checker) stage(stage string, rules []Rule, groups ...string) {
 	names := map[string]bool{}
 	for i := range rules {
@@ -68,7 +69,7 @@ func (c *checker) stage(stage string, rules []Rule, groups ...string) {
 	}
 }
 
-// decides checks the verdict of a rule, and its reply.
+// checkRuleVerdict validates a rule's action and reply.
 func (c *checker) decides(path string, r *Rule) {
 	switch {
 	case r.Do != "" && r.Verdict != "":
@@ -88,9 +89,10 @@ func (c *checker) decides(path string, r *Rule) {
 	}
 }
 
-// varName is what can stand behind "vars.".
+// varName matches the names that may follow "vars.".
 var varName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
+// checkRuleEffects validates a rule's set, headers_add, headers_remove and delay keys.
 func (c *checker) effects(path string, r *Rule, groups ...string) {
 	for name, text := range r.Set {
 		if !varName.MatchString(name) {
@@ -132,7 +134,8 @@ func (c *checker) effects(path string, r *Rule, groups ...string) {
 	}
 }
 
-// others checks who else gets a message, or gets it instead.
+// checkContentStageKeys validates the keys that depend on the stage: redirect and copy require policy.content,
+// and greylist is not allowed there.
 func (c *checker) others(path string, r *Rule, content bool) {
 	if content && r.Greylist != 0 {
 		c.faultAt(path+".greylist", "greylist cannot be used in policy.content", "move the rule to policy.rcpt")
@@ -150,7 +153,7 @@ func (c *checker) others(path string, r *Rule, content bool) {
 	}
 }
 
-// journal checks the archives that a rule or a router names.
+// checkJournal validates the journal addresses of a rule or router.
 func (c *checker) journal(path, text string, groups ...string) {
 	if strings.Contains(text, "${") {
 		c.template(path, text, groups...)
@@ -159,7 +162,7 @@ func (c *checker) journal(path, text string, groups ...string) {
 	}
 }
 
-// addresses checks addresses with commas between them.
+// checkAddressList validates a comma-separated list of email addresses.
 func (c *checker) addresses(path, text string) {
 	for one := range strings.SplitSeq(text, ",") {
 		if a, err := mail.ParseAddress(strings.TrimSpace(one)); err != nil || a.Domain == "" {
@@ -168,14 +171,14 @@ func (c *checker) addresses(path, text string) {
 	}
 }
 
-// written is a field of a header that is written out, and no expression.
+// literalHeader matches the start of a header that is written literally, as opposed to an expression.
 var written = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]*:`)
 
-// unwritten is a field whose colon is missing: no expression has two words.
+// headerWithoutColon matches a header whose colon is missing. Two bare words are never a valid expression.
 var unwritten = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9-]* +[A-Za-z0-9]+$`)
 
-// IsField reports whether a row of headers_add is a field itself, "X-Spam: yes", and no
-// expression that makes one.
+// IsField reports whether a headers_add entry is a literal header, such as "X-Spam: yes", and not an
+// expression that yields one.
 func IsField(env *policy.Env, text string, groups ...string) bool {
 	if !written.MatchString(text) || env == nil {
 		return false
@@ -184,7 +187,7 @@ func IsField(env *policy.Env, text string, groups ...string) bool {
 	return err != nil
 }
 
-// template checks a text with ${expression}s.
+// checkTemplate compiles a string that may contain ${expression} and records any errors.
 func (c *checker) template(path, text string, groups ...string) {
 	if text == "" || c.file.env == nil {
 		return

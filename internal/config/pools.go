@@ -2,12 +2,13 @@ package config
 
 import "strconv"
 
-// within checks the keys below a path.
+// sectionChecker validates keys whose paths are relative to one section.
 type within struct {
 	*checker
 	path string
 }
 
+// fullPath returns the full key path for a path relative to the section.
 func (w within) at(path string) string {
 	if path == "" {
 		return w.path
@@ -15,25 +16,25 @@ func (w within) at(path string) string {
 	return w.path + "." + path
 }
 
-// Fault implements egress.Checker.
+// Fault records an error at a path relative to the section.
 func (w within) Fault(path, what, hint string) { w.faultAt(w.at(path), what, hint) }
 
-// Condition implements egress.Checker.
+// Condition compiles a transport's condition and records any errors.
 func (w within) Condition(path, expr string) {
 	w.condition(w.at(path), expr, append(RouterFacts(), "site")...)
 }
 
-// Text implements egress.Checker.
+// Text compiles a transport's string expression and records any errors.
 func (w within) Text(path, expr string) {
 	w.computed(w.at(path), expr, append(RouterFacts(), "site")...)
 }
 
-// Choice implements egress.Checker.
+// Choice records an error if value is not one of allowed.
 func (w within) Choice(path, value string, allowed ...string) {
 	w.choice(w.at(path), value, allowed...)
 }
 
-// pools checks the pools of addresses.
+// checkPools validates the source address pools.
 func (c *checker) pools() {
 	names := map[string]bool{}
 	for i := range c.file.Pools {

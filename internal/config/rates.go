@@ -13,7 +13,7 @@ import (
 // Reply is an SMTP reply written as "550 5.7.1 text".
 type Reply = value.Reply
 
-// RateFacts are the groups of names that a rate's expressions see.
+// RateFacts returns the groups of policy variables available to a rate limit's expressions.
 func RateFacts(r *value.Rate) []string {
 	switch {
 	case r.Connections != "" || r.FailedLogins != "":
@@ -26,7 +26,8 @@ func RateFacts(r *value.Rate) []string {
 	return []string{"client", "sender", "rcpt", "message", "asked"}
 }
 
-// RateKey compiles what a rate counts by; nil where that is "". The error is a policy.Faults.
+// RateKey compiles the "per" expression, by which a rate limit groups its counts. It returns nil if there is
+// none. The error is a policy.Faults.
 func RateKey(env *policy.Env, r *value.Rate) (*policy.Template, error) {
 	if r.Per == "" {
 		return nil, nil
@@ -43,7 +44,7 @@ func RateKey(env *policy.Env, r *value.Rate) (*policy.Template, error) {
 	return t, err
 }
 
-// rates checks the limits for what comes in.
+// checkRates validates the inbound rate limits.
 func (c *checker) rates() {
 	names := map[string]bool{}
 	for i := range c.file.Rates {
@@ -69,7 +70,7 @@ func (c *checker) rates() {
 	}
 }
 
-// above checks what becomes of what is above a rate.
+// checkRateAction validates the action that a rate limit takes when it is exceeded.
 func (c *checker) above(path string, r *value.Rate) {
 	verdicts := []string{"", "defer", "reject", "hold", "discard"}
 	if r.Connections != "" || r.FailedLogins != "" {
@@ -85,11 +86,10 @@ func (c *checker) above(path string, r *value.Rate) {
 	}
 }
 
-// mostGreylisted is the longest time that mail can be greylisted: senders try again a few times
-// in the first hours.
+// maxGreylistDelay is the longest allowed greylisting delay. Senders retry several times in the first hours.
 const mostGreylisted = 12 * time.Hour
 
-// greylists checks the rules that defer what is new.
+// checkGreylists validates the greylisting rules.
 func (c *checker) greylists() {
 	for i, r := range c.file.Policy.Connect {
 		if r.Greylist != 0 {

@@ -2,7 +2,7 @@ package config
 
 import "quorumta/internal/config/value"
 
-// DSN are the settings of delivery reports.
+// DSN configures delivery status notifications.
 type DSN struct {
 	// WarnAfter are the ages at which a sender is told of a delay; nil: never.
 	WarnAfter []Duration `yaml:"warn_after"`
@@ -25,7 +25,7 @@ type DSN struct {
 	Suppress []Suppress `yaml:"suppress"`
 }
 
-// What is said of failures and of what the relay holds itself.
+// Settings for frozen messages, DSNs and retries.
 type (
 	Freeze      = value.Freeze
 	Language    = value.Language

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// defaultRetry is the schedule of a file that has none: it bridges a long
-// weekend, and is the one that administrators know from Exim.
+// defaultRetry returns the default retry schedule. It is Exim's default, and outlasts a long weekend.
 func defaultRetry() []Retry {
 	return []Retry{{Name: "default", Steps: []string{"F 2h 15m", "G 16h 1h 1.5", "F 4d 6h"}}}
 }
@@ -17,6 +16,7 @@ func defaultRetryLimits() RetryLimits {
 	return RetryLimits{Interval: day, Remember: 7 * day, PerSender: true, DelayAfterCutoff: true}
 }
 
+// checkRetries validates the retry rules and retry limits.
 func (c *checker) retries() {
 	names := map[string]bool{}
 	for i, r := range c.file.Retry {
@@ -36,7 +36,7 @@ func (c *checker) retries() {
 	}
 }
 
-// ascending checks ages at which a sender is told of a delay.
+// checkWarnAfter verifies that the ages for delay warnings are positive and strictly ascending.
 func (c *checker) ascending(path string, ages []Duration) {
 	if !slices.IsSorted(ages) || len(slices.Compact(slices.Clone(ages))) < len(ages) || len(ages) > 0 && ages[0] <= 0 {
 		c.faultAt(path, "warn_after must list positive durations in ascending order", "for example: [4h, 8h, 1d]")

@@ -6,9 +6,10 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Rewrite is a rule for addresses.
+// Rewrite is an address rewriting rule.
 type Rewrite = value.Rewrite
 
+// checkRewrites validates the address rewriting rules.
 func (c *checker) rewrites() {
 	names := map[string]bool{}
 	for i, r := range c.file.Rewrites {
@@ -32,7 +33,7 @@ func (c *checker) rewrites() {
 	}
 }
 
-// leaving checks a rule that is only for what leaves by some transports.
+// checkTransportRewrite validates a rewrite rule that applies only to mail sent through certain transports.
 func (c *checker) leaving(path string, r *Rewrite) {
 	for i, name := range r.Transports {
 		if _, ok := c.file.transport(name); !ok && name != "smtp" {

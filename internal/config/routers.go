@@ -8,7 +8,7 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Router says where mail goes: Hosts, WaysOut, MX, Accept, Redirect or Copy.
+// Router decides where mail goes, through one of Hosts, WaysOut, MX, Accept, Redirect and Copy.
 type Router struct {
 	Name  string `yaml:"name"`
 	If    string `yaml:"if"`
@@ -63,12 +63,13 @@ type Router struct {
 	PassOnTimeout  bool   `yaml:"pass_on_timeout"`
 }
 
-// MX and Redirect are what two kinds of routers say.
+// MX and Redirect hold the settings of two kinds of router.
 type (
 	MX       = value.MX
 	Redirect = value.Redirect
 )
 
+// resolvePaths makes the paths of the router's alias files absolute, relative to dir.
 func (r *Router) resolve(dir string) {
 	if r.Redirect == nil {
 		return
@@ -82,7 +83,7 @@ func (r *Router) resolve(dir string) {
 // recipient.
 func HasExpression(host string) bool { return strings.Contains(host, "${") }
 
-// kinds counts what says where mail goes.
+// countKinds returns how many of the mutually exclusive routing keys are set.
 func (r *Router) kinds() int {
 	n := 0
 	for _, is := range []bool{len(r.Hosts) > 0, len(r.WaysOut) > 0, r.MX != nil, r.Accept != "", r.Redirect != nil, r.Copy != ""} {
@@ -93,6 +94,7 @@ func (r *Router) kinds() int {
 	return n
 }
 
+// checkRouters validates the routers section.
 func (c *checker) routers() {
 	names := map[string]bool{}
 	if len(c.file.Routers) == 0 {
@@ -116,7 +118,7 @@ func (c *checker) routers() {
 	}
 }
 
-// hosts checks what a router says of finding hosts.
+// checkRouterHosts validates a router's hosts and its host lookup settings.
 func (c *checker) hosts(path string, r *Router) {
 	if len(r.Fallback) > 0 && len(r.Hosts) == 0 && r.MX == nil {
 		c.faultAt(path+".fallback", "fallback applies only to routers with hosts or mx", "")
@@ -158,7 +160,7 @@ func (c *checker) hosts(path string, r *Router) {
 	}
 }
 
-// listed checks names of nets or lists.
+// checkReferences records an error for each name of a net, list or lookup that is not defined.
 func (c *checker) listed(path, what string, names []string, known func(string) bool) {
 	for j, name := range names {
 		if !known(name) {
@@ -167,7 +169,7 @@ func (c *checker) listed(path, what string, names []string, known func(string) b
 	}
 }
 
-// redirect checks who comes in a recipient's place.
+// checkRedirect validates a router's redirect and copy keys.
 func (c *checker) redirect(path string, r *Router) {
 	if r.Copy != "" {
 		c.text(path+".copy", r.Copy)
@@ -216,7 +218,8 @@ func (c *checker) redirect(path string, r *Router) {
 	}
 }
 
-// checkHandling checks what a router says of a recipient.
+// checkHandling validates a router's per-recipient settings: unseen, errors_to, headers, address_data,
+// prefixes and suffixes.
 func (c *checker) checkHandling(path string, r *Router) {
 	if r.Unseen && (r.Redirect != nil || r.Copy != "") {
 		c.faultAt(path+".unseen", "unseen cannot be combined with redirect or copy", "to send a copy to other addresses and continue routing, use copy without unseen")
@@ -249,7 +252,8 @@ func (c *checker) checkHandling(path string, r *Router) {
 	}
 }
 
-// flow checks the routers that a router names.
+// checkRouterReferences verifies that pass_router names a later router and that redirect_router names any
+// router.
 func (c *checker) flow(path string, i int, r *Router) {
 	after := func(from int, name string) bool {
 		for _, other := range c.file.Routers[from:] {

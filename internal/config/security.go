@@ -1,6 +1,6 @@
 package config
 
-// TLSReports has the owners of domains told how TLS with their hosts went.
+// TLSReports configures the SMTP TLS reports that are sent to the owners of recipient domains.
 type TLSReports struct {
 	// From sends the reports; the zero Address means that there are none.
 	From Address `yaml:"from"`
@@ -8,7 +8,7 @@ type TLSReports struct {
 	Contact string `yaml:"contact"`
 }
 
-// security checks what a router says of TLS.
+// checkRouterTLS validates a router's TLS, DANE and MTA-STS settings.
 func (c *checker) security(path string, r *Router) {
 	c.choice(path+".tls", r.TLS, "", "off", "try", "require", "verify")
 	c.choice(path+".dane", r.DANE, "", "off", "on", "require")
@@ -24,7 +24,7 @@ func (c *checker) security(path string, r *Router) {
 	}
 }
 
-// UsesDANE is what the router makes of TLSA records: off, on or require.
+// UsesDANE returns the router's effective DANE mode: off, on or require.
 func (r *Router) UsesDANE() string {
 	switch {
 	case r.TLS == "off":
@@ -35,10 +35,10 @@ func (r *Router) UsesDANE() string {
 	return r.DANE
 }
 
-// UsesMTASTS reports whether policies of domains hold.
+// UsesMTASTS reports whether the router applies MTA-STS policies.
 func (r *Router) UsesMTASTS() bool { return r.MX != nil && r.TLS != "off" && r.MTASTS != "off" }
 
-// tlsReports checks that there is somebody to ask.
+// checkTLSReports verifies that tls_reports has a sender if it has a contact.
 func (c *checker) tlsReports() {
 	if t := c.file.TLSReports; t.Contact != "" && t.From == (Address{}) {
 		c.faultAt("tls_reports", "tls_reports.from is missing", "set it to an address in one of your domains, such as tls-reports@corp.example")

@@ -2,12 +2,13 @@ package config
 
 import "quorumta/internal/config/scope"
 
-// Shared is the part of the file that another node's file can have word for word, as
-// YAML. What it includes stands in it, and variables by their names.
+// Shared returns the cluster-wide part of the configuration as YAML that any node can use unchanged. Includes
+// are expanded, but environment variables are not.
 func (f *File) Shared() ([]byte, error) {
 	_, shared, err := scope.Read(f.path)
 	return shared.Text, err
 }
 
-// Digest is the same for files whose shared parts say the same, as this one was read.
+// Digest returns a hash of the cluster-wide part of the configuration as it was loaded. Formatting and key
+// order do not affect it.
 func (f *File) Digest() string { return f.digest }

@@ -10,18 +10,20 @@ import (
 	"quorumta/internal/policy/providers"
 )
 
-// Site is a rule about sites, SiteReply a pattern of their answers.
+// Site is a rule that sets limits for destinations, and SiteReply a reaction to their SMTP replies.
 type (
 	Site      = value.Site
 	SiteReply = value.SiteReply
 )
 
-// Known is the table of known sites, with the changes of a file that was checked.
+// ProviderProfiles returns the table of provider profiles with the file's known_sites overrides applied. The
+// file must have been validated.
 func (f *File) Known() *providers.Table {
 	table, _ := providers.New(f.KnownSites)
 	return table
 }
 
+// checkKnownSites validates the overrides of provider profiles.
 func (c *checker) knownSites() {
 	if s := c.file.KnownSites; s.Use != "" || len(s.Providers)+len(s.Replies) > 0 {
 		_, faults := providers.New(s)
@@ -31,6 +33,7 @@ func (c *checker) knownSites() {
 	}
 }
 
+// checkSites validates the per-destination limits.
 func (c *checker) sites() {
 	names := map[string]bool{}
 	for i := range c.file.Sites {
@@ -61,6 +64,7 @@ func (c *checker) sites() {
 	}
 }
 
+// checkSiteReplies validates the reply patterns of a sites rule and their actions.
 func (c *checker) replies(path string, list []SiteReply) {
 	for i := range list {
 		r := &list[i]

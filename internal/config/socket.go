@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// socket checks that the admin socket takes the place of nothing else.
+// checkAdminSocket verifies that the admin socket would not replace a file of another type.
 func (c *checker) socket() {
 	path := c.file.Admin.Socket
 	if path == "" {

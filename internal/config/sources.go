@@ -9,18 +9,18 @@ import (
 	"quorumta/internal/config/strict"
 )
 
-// sources are what a configuration was read from.
+// sources records where a configuration was read from.
 type sources struct {
 	files []string
-	// idle tell of includes that are probably misspelt.
+	// idle holds warnings about include patterns that are probably misspelled.
 	idle []string
-	// digest is the same for files whose shared parts say the same.
+	// digest is the hash of the cluster-wide part.
 	digest      string
 	environment *strict.Environment
 }
 
-// Files are all files that were read, the one at Path first. A path in any of them is
-// relative to that one: a row means the same wherever it stands.
+// Files returns the absolute paths of all files that were read, starting with the main file. Paths in the
+// values of any of them are relative to the main file, so an entry means the same in every file.
 func (f *File) Files() []string {
 	files := slices.Clone(f.files)
 	for i, name := range files {
@@ -31,8 +31,8 @@ func (f *File) Files() []string {
 	return files
 }
 
-// Holder is the file in which the value at a path stands; "" where it is in none, since it
-// came from the environment.
+// FileContaining returns the file that contains the value at a key path, or "" if the value came from an
+// environment variable.
 func (f *File) Holder(path string) string {
 	_, d, err := parse(f.path)
 	if err != nil {
@@ -48,9 +48,9 @@ func (f *File) Holder(path string) string {
 	return p.File
 }
 
-// forms are the texts that are expressions or have them, by their keys without the
-// numbers of rows. What is called "if" is one anyway. A variable of the environment has
-// its name there, and never becomes a part of them.
+// forms lists the keys whose values are expressions or templates, by path without list indexes. Keys named
+// "if" are always expressions. In these values an environment variable is referenced by name and is never
+// substituted into the source.
 var forms = map[string]strict.Form{
 	"policy.connect.verdict":           strict.Expression,
 	"policy.connect.reply":             strict.Template,
@@ -117,10 +117,10 @@ var forms = map[string]strict.Form{
 	"batv.check":                       strict.Expression,
 }
 
-// row is one in a path.
+// listIndex matches a list index in a key path.
 var row = regexp.MustCompile(`\[\d*\]`)
 
-// formOf says what the text at a path is.
+// formOf returns whether the value at a key path is plain text, a template or an expression.
 func formOf(path string) strict.Form {
 	path = row.ReplaceAllString(path, "")
 	if strings.HasSuffix(path, ".if") {
@@ -132,11 +132,12 @@ func formOf(path string) strict.Form {
 	return forms[path[:strings.LastIndexByte(path, '.')+1]+"NAME"]
 }
 
-// unknownVariable is what the language says of a variable that is not set: it is told of
-// the others alone.
+// unknownVariable matches the compiler's error for an unset environment variable. Only variables that are set
+// are declared to it.
 var unknownVariable = regexp.MustCompile(`^unknown name env\.(\w+)`)
 
-// unset tells of such a variable in words that help; other faults stay as they are.
+// explainUnsetVariable rewords the compiler's error for an unset environment variable and adds a hint. Other
+// errors are returned unchanged.
 func unset(what string) (told, hint string) {
 	m := unknownVariable.FindStringSubmatch(what)
 	if m == nil {

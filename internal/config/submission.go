@@ -7,10 +7,10 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Submission is what a listener completes.
+// Submission configures how a listener completes submitted messages.
 type Submission = value.Submission
 
-// submission checks what a listener completes.
+// checkSubmission validates a listener's submission settings.
 func (c *checker) submission(path string, s *Submission) {
 	if s == nil {
 		return
@@ -24,14 +24,14 @@ func (c *checker) submission(path string, s *Submission) {
 	c.removed(path+".headers_remove", s.HeadersRemove)
 }
 
-// removed checks names of fields that are taken out.
+// checkRemovedHeaders validates the names in a headers_remove list.
 func (c *checker) removed(path string, names []string) {
 	for i, name := range names {
 		c.removedField(path+"["+strconv.Itoa(i)+"]", name)
 	}
 }
 
-// removedField checks the name of a field that is taken out.
+// checkRemovedHeader validates one header name or prefix in a headers_remove list.
 func (c *checker) removedField(path, name string) {
 	if name == "" || strings.ContainsAny(strings.TrimSuffix(name, "*"), ": \t*/^\\$()[]") {
 		c.faultAt(path, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")

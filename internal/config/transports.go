@@ -11,8 +11,7 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Transport is a way in which mail goes that a router leads to: exactly one of
-// the kinds is set.
+// Transport is a delivery method that routers refer to. Exactly one of the kinds is set.
 type Transport struct {
 	Name    string       `yaml:"name"`
 	SMTP    *egress.SMTP `yaml:"smtp"`
@@ -24,7 +23,7 @@ type Transport struct {
 	Discard *Discard     `yaml:"discard"`
 }
 
-// The settings of the kinds of transports, except SMTP.
+// The settings of each kind of transport except SMTP.
 type (
 	LMTP    = value.LMTP
 	Maildir = value.Maildir
@@ -34,10 +33,10 @@ type (
 	Discard = value.Discard
 )
 
-// Hosts reports whether mail goes by the transport to the hosts of a router.
+// NeedsHosts reports whether the transport delivers to next-hop hosts that a router supplies.
 func (t *Transport) Hosts() bool { return t.SMTP != nil || t.LMTP != nil && t.LMTP.Socket == "" }
 
-// Recipients is the most that a delivery by the transport has; 0: no bound.
+// MaxRecipients returns the maximum number of recipients per delivery, or 0 for no limit.
 func (t *Transport) Recipients() int {
 	if t.Pipe != nil || t.HTTP != nil || t.Mbox != nil {
 		return 1
@@ -45,7 +44,7 @@ func (t *Transport) Recipients() int {
 	return 0
 }
 
-// transport finds one by its name.
+// findTransport returns the transport with the given name.
 func (f *File) transport(name string) (*Transport, bool) {
 	i := slices.IndexFunc(f.Transports, func(t Transport) bool { return t.Name == name })
 	if i < 0 {
@@ -54,7 +53,7 @@ func (f *File) transport(name string) (*Transport, bool) {
 	return &f.Transports[i], true
 }
 
-// kinds are the keys that say what a transport is, those that are set.
+// kinds returns the sorted names of the delivery methods that are set.
 func (t *Transport) kinds() []string {
 	var set []string
 	for name, is := range map[string]bool{
@@ -68,9 +67,10 @@ func (t *Transport) kinds() []string {
 	return set
 }
 
-// kindsOfTransports are all those that there are.
+// transportExamples shows every kind of transport, for use in a hint.
 const kindsOfTransports = "smtp: {…}, lmtp: {socket: /run/dovecot/lmtp}, maildir: {path: …}, mbox: {path: …}, pipe: {command: […]}, http: {url: …} or discard: {}"
 
+// checkTransports validates the transports section.
 func (c *checker) transports() {
 	names := map[string]bool{}
 	for i := range c.file.Transports {
@@ -89,14 +89,13 @@ func (c *checker) transports() {
 	}
 }
 
-// RouterFacts are the groups of facts that the expressions of routers and
-// transports may look at.
+// RouterFacts returns the groups of policy variables available to the expressions of routers and transports.
 func RouterFacts() []string { return []string{"client", "sender", "rcpt", "message"} }
 
-// RouterConditions are those of the conditions of routers.
+// RouterConditions returns the groups of policy variables available to router conditions.
 func RouterConditions() []string { return append(RouterFacts(), "header") }
 
-// settings checks those of a transport's kind.
+// checkTransportSettings validates the settings of a transport's delivery method.
 func (c *checker) settings(path string, t *Transport) {
 	if t.SMTP != nil {
 		t.SMTP.Check(within{c, path + ".smtp"})
@@ -128,16 +127,17 @@ func (c *checker) settings(path string, t *Transport) {
 	}
 }
 
-// ownFields are those that the transport itself sets.
+// reservedHTTPHeaders matches the headers that the HTTP transport sets itself.
 var ownFields = regexp.MustCompile(`(?i)^(content-|transfer-encoding$|host$|connection$|idempotency-key$|quorumta-)`)
 
-// field is the name of a field of HTTP (RFC 9110, section 5.6.2).
+// httpHeaderName matches a valid HTTP field name (RFC 9110, section 5.6.2).
 var field = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 
+// checkHTTPTransport validates the URL and headers of an HTTP transport.
 func (c *checker) http(path string, h *HTTP) {
 	if !strings.HasPrefix(h.URL, "https://") && !strings.HasPrefix(h.URL, "http://") {
 		said := strconv.Quote(h.URL)
-		if strings.ContainsAny(h.URL, "@?") { // a password may be in it
+		if strings.ContainsAny(h.URL, "@?") { // the URL may contain a password
 			said = "the value"
 		}
 		c.faultAt(path+".url", said+" is not an http:// or https:// URL", "for example: https://hooks.example/mail/${rcpt.local}")
@@ -152,9 +152,10 @@ func (c *checker) http(path string, h *HTTP) {
 	}
 }
 
-// mostOutput is how much of a command's output an event may hold.
+// maxPipeOutput is the maximum number of bytes of a command's output that an event may store.
 const mostOutput = 20_000
 
+// checkPipeTransport validates the settings of a pipe transport.
 func (c *checker) pipe(path string, p *Pipe) {
 	if len(p.Command) > 0 && !strings.HasPrefix(p.Command[0], "/") {
 		c.faultAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not an absolute path", "no shell is used, so give the program's full path and each argument as a separate list item")
@@ -183,10 +184,11 @@ func (c *checker) pipe(path string, p *Pipe) {
 	}
 }
 
-// variable is a name in the environment.
+// envVariableName matches a valid environment variable name.
 var variable = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
-// text compiles an expression for a text, which must be there.
+// checkRouterExpression compiles a mandatory string expression of a router or transport and records any
+// errors.
 func (c *checker) text(path, expr string) {
 	if c.file.env == nil {
 		return
@@ -195,7 +197,7 @@ func (c *checker) text(path, expr string) {
 	c.compiled(path, err)
 }
 
-// carried checks what a router says of transports.
+// checkRouterTransport verifies that a router's transport exists and suits the router.
 func (c *checker) carried(path string, r *Router) {
 	switch {
 	case r.Accept != "":
@@ -215,7 +217,7 @@ func (c *checker) carried(path string, r *Router) {
 	}
 }
 
-// accepted checks a router that leads to a transport without hosts.
+// checkAcceptRouter validates a router whose "accept" key names a transport that needs no hosts.
 func (c *checker) accepted(path string, r *Router) {
 	t, ok := c.file.transport(r.Accept)
 	switch {
@@ -232,6 +234,7 @@ func (c *checker) accepted(path string, r *Router) {
 	}
 }
 
+// reportUnknownTransport records an error, with a suggestion, for a transport that is not defined.
 func (c *checker) noTransport(path, name string) {
 	known := []string{"smtp"}
 	for i := range c.file.Transports {
@@ -240,7 +243,7 @@ func (c *checker) noTransport(path, name string) {
 	c.faultAt(path, "unknown transport "+name, suggest(name, known))
 }
 
-// notPort25: LMTP must not be spoken there (RFC 2033, section 5).
+// checkLMTPPort reports LMTP hosts on port 25, which RFC 2033, section 5, forbids.
 func (c *checker) notPort25(path string, r *Router) {
 	for j, group := range r.Hosts {
 		for _, h := range group {

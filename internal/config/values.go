@@ -9,7 +9,7 @@ import (
 // Address is a mail address.
 type Address mail.Address
 
-// Parse reads an address with a domain.
+// Parse sets a from an email address, which must have a domain.
 func (a *Address) Parse(s string) error {
 	v, err := mail.ParseAddress(s)
 	if err != nil || v.Domain == "" {

@@ -2,10 +2,10 @@ package config
 
 import "quorumta/internal/config/value"
 
-// View is where people look at the cluster with a browser.
+// View configures the web UI.
 type View = value.View
 
-// view checks who may look, and how.
+// checkWebUI validates the web section.
 func (c *checker) view() {
 	v := &c.file.View
 	c.address("web.listen", v.Listen, false)

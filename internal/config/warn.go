@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Warnings are what loads but is probably not meant, as file:line:column:
-// what, hint.
+// Warnings returns messages about settings that are valid but probably unintended. Each starts with a file
+// name or position.
 func (f *File) Warnings() []string {
 	var out []string
 	for i, l := range f.Listeners {
@@ -37,7 +37,7 @@ func (f *File) Warnings() []string {
 	return append(out, f.idle...)
 }
 
-// oldTLS warns of listeners that accept what only old devices need.
+// weakTLSWarnings warns about listeners that accept obsolete TLS versions or cipher suites.
 func (f *File) oldTLS() (out []string) {
 	for i := range f.Listeners {
 		l := &f.Listeners[i]
@@ -48,15 +48,15 @@ func (f *File) oldTLS() (out []string) {
 	return out
 }
 
-// onlyIgnored reports whether a net says where mail does not go, and nothing of
-// clients.
+// isOnlyIgnoredTarget reports whether a network is used in a router's ignore_target_hosts and in no
+// policy.rcpt condition.
 func (f *File) onlyIgnored(net string) bool {
 	return slices.ContainsFunc(f.Routers, func(r Router) bool { return slices.Contains(r.IgnoreTargetHosts, net) }) &&
 		!slices.ContainsFunc(f.Policy.RCPT, func(r Rule) bool { return strings.Contains(r.If, "nets."+net) })
 }
 
-// balancers are the nets that some listener takes PROXY headers from, and one
-// of that very name.
+// loadBalancerNets returns the names of the networks from which a listener accepts PROXY headers, plus
+// "balancers" if that network is defined.
 func (f *File) balancers() []string {
 	names := map[string]bool{}
 	if f.Nets["balancers"] != nil {
@@ -70,6 +70,7 @@ func (f *File) balancers() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
+// prefixesOverlap reports whether any prefix in a overlaps one in b.
 func overlap(a, b []Prefix) bool {
 	for _, p := range a {
 		for _, q := range b {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// WayOut is hosts of a router that have a transport of their own.
+// Upstream is a set of a router's hosts with its own transport.
 type WayOut struct {
 	Hosts Hosts `yaml:"hosts"`
 	// Transport and TLS are the router's where they are "".
@@ -16,16 +16,16 @@ type WayOut struct {
 	Weight int `yaml:"weight"`
 }
 
-// mostWeight keeps the sum of weights far from the end of numbers.
+// maxWeight keeps the sum of upstream weights from overflowing.
 const mostWeight = 1_000_000
 
-// WayOut is a router that has nothing but the way out at a place in this one's list.
+// UpstreamRouter returns a router that consists only of upstream i and the settings that it inherits from r.
 func (r *Router) WayOut(i int) *Router {
 	way := &r.WaysOut[i]
 	return &Router{Hosts: way.Hosts, Transport: cmp.Or(way.Transport, r.Transport), TLS: cmp.Or(way.TLS, r.TLS), DANE: r.DANE}
 }
 
-// waysOut checks each way out of a router as a router with hosts.
+// checkUpstreams validates each upstream as if it were a router with hosts.
 func (c *checker) waysOut(path string, r *Router) {
 	for i, way := range r.WaysOut {
 		at, one := path+".upstreams["+strconv.Itoa(i)+"]", r.WayOut(i)

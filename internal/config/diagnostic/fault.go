@@ -1,4 +1,4 @@
-// Package diagnostic says what is wrong in a configuration, and where.
+// Package diagnostic describes configuration errors and their locations.
 package diagnostic
 
 import (
@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// Fault is one thing that is wrong in a file, and where.
+// Fault is a configuration error with its location.
 type Fault struct {
 	File         string
 	Line, Column int
 	What         string
-	// Hint says what to do; "" where that is plain.
+	// Hint suggests a fix. It is empty if the fix is obvious.
 	Hint string
 }
 
-// String is file:line:column: what; hint.
+// String formats the error as "file:line:column: what; hint".
 func (f Fault) String() string {
 	s := fmt.Sprintf("%s:%d:%d: %s", f.File, f.Line, f.Column, f.What)
 	if f.Hint != "" {
@@ -26,10 +26,10 @@ func (f Fault) String() string {
 	return s
 }
 
-// Faults are all that is wrong in a file, in its order.
+// Faults is a list of configuration errors.
 type Faults []Fault
 
-// Error implements error: a line for each fault.
+// Error returns one line per fault.
 func (fs Faults) Error() string {
 	lines := make([]string, len(fs))
 	for i, f := range fs {
@@ -38,7 +38,7 @@ func (fs Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Sorted is the faults in the order of their files and lines.
+// Sorted sorts the faults in place by file, line and column, and returns them.
 func (fs Faults) Sorted() Faults {
 	slices.SortStableFunc(fs, func(a, b Fault) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line, a.Column-b.Column)

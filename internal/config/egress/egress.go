@@ -1,5 +1,5 @@
-// Package egress holds the keys of the configuration that say how mail leaves by
-// SMTP: those inside a transport's smtp, and the pools of addresses.
+// Package egress defines and validates the configuration of outbound SMTP: a transport's smtp section and the
+// source address pools.
 package egress
 
 import (
@@ -16,8 +16,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// SMTP are the settings of a transport to the hosts of routers. Helo, Source and
-// Pool are expressions.
+// SMTP holds the settings of an SMTP transport. Helo, Source and Pool are expressions.
 type SMTP struct {
 	Auth   Logins `yaml:"auth"`
 	Helo   string `yaml:"helo"`
@@ -44,14 +43,14 @@ type SMTP struct {
 	Keepalive *bool `yaml:"keepalive"`
 }
 
-// Logins are tried in order: the first whose condition holds is used. A single
-// one may stand without the list.
+// Logins lists relay credentials. The first entry whose condition matches is used. A single entry may be
+// written without the list.
 type Logins []Login
 
-// Alone marks lists of which a single row may stand without the list.
+// Alone tells package strict that a single entry may be written without the list.
 func (Logins) Alone() {}
 
-// Login is who logs in at servers. User and Password are templates.
+// Login holds the credentials for SMTP AUTH at a next hop. User and Password are templates.
 type Login struct {
 	If       string `yaml:"if"`
 	User     string `yaml:"user"`
@@ -71,7 +70,7 @@ type Login struct {
 	PerHost bool `yaml:"per_host"`
 }
 
-// TLS is what is shown and accepted.
+// TLS holds the client certificate, trusted CAs, minimum version and cipher suites.
 type TLS struct {
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
@@ -90,7 +89,7 @@ type Socks struct {
 	PasswordFile string `yaml:"password_file"`
 }
 
-// Proxy is the PROXY protocol on the way out.
+// Proxy configures the PROXY protocol on outbound connections.
 type Proxy struct {
 	// Version is 1 or 2; 0 means none.
 	Version int `yaml:"version"`
@@ -98,8 +97,7 @@ type Proxy struct {
 	Server string `yaml:"server"`
 }
 
-// Timeouts bound the phases of a session; 0 means the value of RFC 5321, section
-// 4.5.3.2.
+// Timeouts limits the phases of a session. Zero selects the default (RFC 5321, section 4.5.3.2).
 type Timeouts struct {
 	Connect  value.Duration `yaml:"connect"`
 	Greeting value.Duration `yaml:"greeting"`
@@ -112,13 +110,13 @@ type Timeouts struct {
 	Dot      value.Duration `yaml:"dot"`
 }
 
-// Pool is a set of addresses that share the mail.
+// Pool is a set of source addresses across which outbound mail is spread.
 type Pool struct {
 	Name      string    `yaml:"name"`
 	Addresses []Address `yaml:"addresses"`
 }
 
-// Address is what servers see as one sender.
+// Address is one sending identity in a pool: source IP addresses and a HELO name.
 type Address struct {
 	Name string `yaml:"name"`
 	// Source is one address, or one of each family.
@@ -130,18 +128,18 @@ type Address struct {
 	WarmUp *WarmUp `yaml:"warm_up"`
 }
 
-// Checker is where a file's keys are checked; it is used by one goroutine.
+// Checker collects validation errors. Only one goroutine uses it.
 type Checker interface {
-	// Fault notes what is wrong at a path.
+	// Fault records an error at a key path.
 	Fault(path, what, hint string)
-	// Condition checks an expression for a condition, Text one for a text.
+	// Condition validates a boolean expression, and Text a string expression.
 	Condition(path, expr string)
 	Text(path, expr string)
 	// Choice checks that a value is one of those that are allowed.
 	Choice(path, value string, allowed ...string)
 }
 
-// Resolve makes paths absolute: they are relative to the file.
+// Resolve makes the file paths absolute, relative to dir.
 func (s *SMTP) Resolve(dir string) {
 	paths := []*string{&s.TLS.Cert, &s.TLS.Key, &s.TLS.CA}
 	for i := range s.Auth {
@@ -158,7 +156,7 @@ func (s *SMTP) Resolve(dir string) {
 	}
 }
 
-// Check finds what the shape of the keys does not tell.
+// Check validates the SMTP transport settings and reports errors to c.
 func (s *SMTP) Check(c Checker) {
 	for i := range s.Auth {
 		s.Auth[i].check(c, "auth["+strconv.Itoa(i)+"]", s.TLS.Cert != "")
@@ -189,11 +187,12 @@ func (s *SMTP) Check(c Checker) {
 	}
 }
 
-// mechanisms are those of SASL that can be named.
+// mechanisms are the supported SASL mechanisms.
 var mechanisms = []string{
 	"SCRAM-SHA-256-PLUS", "SCRAM-SHA-256", "SCRAM-SHA-1-PLUS", "SCRAM-SHA-1", "OAUTHBEARER", "XOAUTH2", "PLAIN", "LOGIN", "EXTERNAL",
 }
 
+// check validates an auth entry. certificate is true if the transport has a client certificate.
 func (l *Login) check(c Checker, path string, certificate bool) {
 	if l.If != "" {
 		c.Condition(path+".if", l.If)
@@ -225,8 +224,7 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 	}
 }
 
-// secret checks that a file is there and its owner's alone. What is in it is
-// read when it is needed, and never told.
+// checkSecretFile verifies that a file, if one is named, exists and is private. It does not read the file.
 func secret(c Checker, path, name string) {
 	if name == "" {
 		return
@@ -240,6 +238,7 @@ func secret(c Checker, path, name string) {
 	}
 }
 
+// check validates the TLS settings of an SMTP transport.
 func (t *TLS) check(c Checker) {
 	if (t.Cert == "") != (t.Key == "") {
 		c.Fault("tls", "a client certificate requires both cert and key", "")
@@ -256,13 +255,15 @@ func (t *TLS) check(c Checker) {
 	t.CheckFloor(c)
 }
 
-// CheckFloor checks the least that is accepted.
+// CheckClientMinimum validates the minimum TLS version and the cipher suites for outbound connections.
 func (t *TLS) CheckFloor(c Checker) { t.checkFloor(c, nil, "1.2", "1.3") }
 
-// CheckServer checks the least that a listener accepts: old devices can do no better, and have it
-// where the file names what they need.
+// CheckServer validates the minimum TLS version and the cipher suites of a listener. Obsolete ones are allowed
+// if named explicitly, because legacy devices need them.
 func (t *TLS) CheckServer(c Checker) { t.checkFloor(c, old(), "1.0", "1.1", "1.2", "1.3") }
 
+// checkVersionAndCiphers verifies that Min is one of versions and that each cipher suite is either secure or
+// listed in more.
 func (t *TLS) checkFloor(c Checker, more []*tls.CipherSuite, versions ...string) {
 	c.Choice("tls.min", t.Min, append([]string{""}, versions...)...)
 	known := slices.Collect(names)
@@ -277,13 +278,14 @@ func (t *TLS) checkFloor(c Checker, more []*tls.CipherSuite, versions ...string)
 	}
 }
 
-// old are the suites of old devices, most without forward secrecy. Those with RC4 are none: RFC 7465
-// forbids them.
+// legacyCipherSuites returns the insecure suites that legacy devices need, most of which lack forward secrecy.
+// RC4 is excluded because RFC 7465 forbids it.
 func old() []*tls.CipherSuite {
 	return slices.DeleteFunc(tls.InsecureCipherSuites(), func(s *tls.CipherSuite) bool { return strings.Contains(s.Name, "RC4") })
 }
 
-// Weak says what a listener accepts that only old devices need; "" for nothing.
+// Weak returns the obsolete TLS version and cipher suites that t enables, separated by commas, or "" if there
+// are none.
 func (t *TLS) Weak() string {
 	var weak []string
 	if t.Min == "1.0" || t.Min == "1.1" {
@@ -297,7 +299,7 @@ func (t *TLS) Weak() string {
 	return strings.Join(weak, ", ")
 }
 
-// names are the suites of TLS 1.2 that can be chosen.
+// cipherSuiteNames yields the names of the secure TLS 1.2 cipher suites.
 func names(yield func(string) bool) {
 	for _, s := range tls.CipherSuites() {
 		if s.SupportedVersions[0] == tls.VersionTLS12 || len(s.SupportedVersions) > 1 {
@@ -308,7 +310,7 @@ func names(yield func(string) bool) {
 	}
 }
 
-// Suites are the numbers of the ciphers; nil for all.
+// Suites returns the IDs of the configured cipher suites, or nil for the default set.
 func (t *TLS) Suites() []uint16 {
 	var ids []uint16
 	for _, s := range slices.Concat(tls.CipherSuites(), old()) {
@@ -319,11 +321,12 @@ func (t *TLS) Suites() []uint16 {
 	return ids
 }
 
-// Version is the number of the lowest version; 0 for the usual one.
+// Version returns the crypto/tls constant for the minimum version, or 0 if none is set.
 func (t *TLS) Version() uint16 {
 	return map[string]uint16{"1.0": tls.VersionTLS10, "1.1": tls.VersionTLS11, "1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}[t.Min]
 }
 
+// check validates the settings of a SOCKS5 server.
 func (s *Socks) check(c Checker, path string) {
 	if _, err := netip.ParseAddrPort(s.Address); err != nil {
 		c.Fault(path+".address", strconv.Quote(s.Address)+" is not a valid IP address and port", "use the form 10.0.0.1:1080 (host names are not supported)")
@@ -337,6 +340,7 @@ func (s *Socks) check(c Checker, path string) {
 	secret(c, path+".password_file", s.PasswordFile)
 }
 
+// check validates the outbound PROXY protocol settings.
 func (p *Proxy) check(c Checker) {
 	if p.Version < 0 || p.Version > 2 {
 		c.Fault("proxy.version", "the PROXY protocol version must be 1 or 2", "")
@@ -352,7 +356,7 @@ func (p *Proxy) check(c Checker) {
 	}
 }
 
-// Check finds what the shape of a pool does not tell.
+// Check validates the pool and its addresses and reports errors to c.
 func (p *Pool) Check(c Checker) {
 	if len(p.Addresses) == 0 {
 		c.Fault("", "the pool has no addresses", "for example: addresses: [{name: a, source: [192.0.2.10], helo: a.example}]")
@@ -373,6 +377,7 @@ func (p *Pool) Check(c Checker) {
 	p.checkWarmUp(c)
 }
 
+// check validates the source addresses, weight and HELO name of a pool entry.
 func (a *Address) check(c Checker, path string) {
 	families := map[bool]bool{}
 	for i, text := range a.Source {

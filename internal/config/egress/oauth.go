@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// OAuth says how the relay gets the tokens of a login.
+// OAuth configures how the relay obtains access tokens for SMTP AUTH.
 type OAuth struct {
 	// Provider is microsoft, google, or "" for the server at URL.
 	Provider string `yaml:"provider"`
@@ -25,7 +25,8 @@ type OAuth struct {
 	CA       string `yaml:"ca"`
 }
 
-// UsesGrant is Grant, or what follows from the other keys.
+// UsesGrant returns the OAuth grant type: Grant if it is set, and otherwise the type that the other keys
+// imply.
 func (o *OAuth) UsesGrant() string {
 	switch {
 	case o.Grant != "":
@@ -38,7 +39,7 @@ func (o *OAuth) UsesGrant() string {
 	return "client_credentials"
 }
 
-// paths are the names of its files; none for nil.
+// paths returns pointers to the file path fields, or nil if o is nil.
 func (o *OAuth) paths() []*string {
 	if o == nil {
 		return nil
@@ -46,6 +47,7 @@ func (o *OAuth) paths() []*string {
 	return []*string{&o.ClientSecretFile, &o.RefreshTokenFile, &o.KeyFile, &o.CertFile, &o.CA}
 }
 
+// check validates the OAuth settings of the auth entry l.
 func (o *OAuth) check(c Checker, path string, l *Login) {
 	c.Choice(path+".provider", o.Provider, "", "microsoft", "google")
 	c.Choice(path+".grant", o.Grant, "", "client_credentials", "refresh_token", "jwt_bearer")

@@ -5,21 +5,24 @@ import (
 	"strconv"
 )
 
-// WarmUp is how a new address gets more mail, in recipients a day at each provider. Zero means the default.
+// WarmUp configures how the volume of a new IP address grows, in recipients per day and provider. Zero selects
+// the default.
 type WarmUp struct {
 	FirstDay int     `yaml:"first_day"`
 	Growth   float64 `yaml:"growth"`
 	Until    int     `yaml:"until"`
 }
 
-// mostUntil bounds Until: a node remembers the recipients of a day.
+// maxWarmUpUntil limits Until, because a node keeps track of each day's recipients.
 const mostUntil = 1_000_000
 
-// Filled has the defaults in the place of zeros.
+// WithDefaults returns w with zero fields replaced by their defaults.
 func (w WarmUp) Filled() WarmUp {
 	return WarmUp{FirstDay: cmp.Or(w.FirstDay, 50), Growth: cmp.Or(w.Growth, 1.5), Until: cmp.Or(w.Until, 100_000)}
 }
 
+// checkWarmUp validates the warm-up settings of the pool's addresses. At least one address must not be warming
+// up.
 func (p *Pool) checkWarmUp(c Checker) {
 	fresh := 0
 	for i, a := range p.Addresses {

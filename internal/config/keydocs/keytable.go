@@ -1,5 +1,5 @@
-// Package keydocs says what each key of the configuration is. The reference, the manual page and the
-// tests of package config read it.
+// Package keydocs documents every configuration key. The reference, the manual page and the tests of package
+// config read it.
 package keydocs
 
 import (
@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// text has a line for each key: its path, its type, its default, and what it is, with links as the
+// text has one line per key: its path, type, default and description, with
 // pages in docs have them.
 //
 //go:embed keys.txt
 var text string
 
-// Variables and Functions are the tables of the words that conditions and expressions know, as the
-// pages have them. Tests of package policy compare them with the language.
+// Variables and Functions are the Markdown tables that document the expression language. The tests of package
+// policy compare them with the implementation.
 var (
 	//go:embed variables.md
 	Variables string
@@ -22,11 +22,11 @@ var (
 	Functions string
 )
 
-// Key is a key of the configuration. In Path, [] is a list's row and NAME a name of the
-// administrator's choice.
+// Key documents a configuration key. In Path, [] stands for a list entry and NAME for a name that the
+// administrator chooses.
 type Key struct{ Path, Type, Default, What string }
 
-// Keys are all of them, in the order of the file.
+// Keys returns all configuration keys in the order of keys.txt.
 func Keys() (all []Key) {
 	for line := range strings.Lines(text) {
 		part := strings.SplitN(strings.TrimSuffix(line, "\n"), " | ", 4)

@@ -1,4 +1,4 @@
-// Package lookups holds the section lookups of the configuration.
+// Package lookups defines and validates the lookups, nets and lists sections of the configuration.
 package lookups
 
 import (
@@ -14,7 +14,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Lookup is a table: one of SQL, LDAP, File, Folder and Pairs is set.
+// Lookup configures a lookup table. Exactly one of SQL, LDAP, File, Folder and Pairs is set.
 type Lookup struct {
 	Name string `yaml:"name"`
 	SQL  *SQL   `yaml:"sql"`
@@ -46,10 +46,10 @@ type Lookup struct {
 	Connections int `yaml:"connections"`
 }
 
-// Forms are the choices of Lookup.Find, which package table knows.
+// Forms are the valid values of Lookup.Find. Package table implements them.
 var Forms = []string{"address", "plain", "local", "@domain", "domain", ".domain", ".parents", "parents", "local@", "*"}
 
-// SQL is a query.
+// SQL configures a lookup that runs an SQL query.
 type SQL struct {
 	// Driver is postgres, mysql or sqlite.
 	Driver string `yaml:"driver"`
@@ -61,7 +61,7 @@ type SQL struct {
 	Args []string `yaml:"args"`
 }
 
-// LDAP is a search.
+// LDAP configures a lookup that runs an LDAP search.
 type LDAP struct {
 	Servers  []string `yaml:"servers"`
 	StartTLS bool     `yaml:"starttls"`
@@ -77,15 +77,15 @@ type LDAP struct {
 	IgnoreReferrals bool `yaml:"ignore_referrals"`
 }
 
-// Checker is where a file's keys are checked; it is used by one goroutine.
+// Checker collects validation errors. Only one goroutine uses it.
 type Checker interface {
-	// Fault notes what is wrong at a path.
+	// Fault records an error at a key path.
 	Fault(path, what, hint string)
 	// Choice checks that a value is one of those that are allowed.
 	Choice(path, value string, allowed ...string)
 }
 
-// Resolve makes paths absolute: they are relative to the file.
+// Resolve makes the file paths absolute, relative to dir.
 func (l *Lookup) Resolve(dir string) {
 	paths := []*string{&l.File, &l.Folder}
 	if l.SQL != nil {
@@ -104,7 +104,7 @@ func (l *Lookup) Resolve(dir string) {
 	}
 }
 
-// Check looks at all keys.
+// Check validates the lookup and reports errors to c.
 func (l *Lookup) Check(c Checker) {
 	kinds := 0
 	for _, is := range []bool{l.SQL != nil, l.LDAP != nil, l.File != "", l.Folder != "", l.Pairs != nil} {
@@ -138,6 +138,7 @@ func (l *Lookup) Check(c Checker) {
 	}
 }
 
+// check validates the settings of an SQL lookup.
 func (s *SQL) check(c Checker) {
 	c.Choice("sql.driver", s.Driver, "postgres", "mysql", "sqlite")
 	if (s.DSN == "") == (s.DSNFile == "") {
@@ -155,6 +156,7 @@ func (s *SQL) check(c Checker) {
 	}
 }
 
+// check validates the settings of an LDAP lookup.
 func (l *LDAP) check(c Checker) {
 	if len(l.Servers) == 0 {
 		c.Fault("ldap.servers", "servers is missing", "for example: servers: [ldaps://ldap.corp.example]")
@@ -187,8 +189,8 @@ func (l *LDAP) check(c Checker) {
 	}
 }
 
-// schemeOf is how a server is reached; false for what is no URL of one. The host of
-// an ldapi URL is a path with its slashes escaped, which others may not have.
+// ldapScheme returns the scheme of an LDAP URL and whether the URL is valid. An ldapi URL is parsed
+// separately, because its host is a path with escaped slashes.
 func schemeOf(server string) (scheme string, ok bool) {
 	if path, found := strings.CutPrefix(server, "ldapi://"); found {
 		_, err := url.PathUnescape(path)
@@ -201,7 +203,7 @@ func schemeOf(server string) (scheme string, ok bool) {
 	return u.Scheme, (u.Scheme == "ldap" || u.Scheme == "ldaps") && u.Hostname() != ""
 }
 
-// secret checks that a file is there and its owner's alone.
+// checkSecretFile verifies that a file, if one is named, exists and is private.
 func secret(c Checker, path, name string) {
 	if name == "" {
 		return

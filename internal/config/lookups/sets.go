@@ -10,26 +10,26 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Nets is a named set of networks: a list, or a file that has them.
+// Nets is a named set of networks, given as a list or in a file.
 type Nets struct {
 	List []value.Prefix
 	// File has a network in the first word of each line.
 	File string `yaml:"file"`
 }
 
-// Written is the list, which may stand in the place of the keys.
+// Written returns the list field, which package strict fills if the YAML has a list instead of a mapping.
 func (n *Nets) Written() any { return &n.List }
 
-// Names is a named set of addresses, domains and other texts, as Nets is.
+// Names is a named set of addresses, domains or other strings, given as a list or in a file.
 type Names struct {
 	List []string
 	File string `yaml:"file"`
 }
 
-// Written is the list, which may stand in the place of the keys.
+// Written returns the list field, which package strict fills if the YAML has a list instead of a mapping.
 func (n *Names) Written() any { return &n.List }
 
-// CheckSet checks where a set is: in a list, or in a file.
+// CheckSet verifies that a set is either listed inline or names a usable file.
 func CheckSet(c Checker, file string, listed bool) {
 	if listed {
 		return
@@ -42,15 +42,15 @@ func CheckSet(c Checker, file string, listed bool) {
 }
 
 var (
-	// typed is a table as Postfix has it in main.cf.
+	// typePrefix matches a path with a Postfix or Exim table type, such as hash:/etc/aliases.
 	typed = regexp.MustCompile(`(?:^|/)(hash|btree|lmdb|cdb|dbm|texthash|regexp|pcre|cidr|lsearch|dbmnz|wildlsearch|nwildlsearch|iplsearch)[:;](/?[^/].*)$`)
-	// forms are how such tables are written where they have no keys.
+	// forms maps the table types that are not key-value tables to the equivalent "form" value.
 	forms = map[string]string{"regexp": "patterns", "pcre": "patterns", "cidr": "nets", "iplsearch": "nets"}
-	// built is the name of a file that is made of another.
+	// compiledSuffix matches the extensions of compiled database files.
 	built = regexp.MustCompile(`\.(db|lmdb|cdb|dbm|pag|dir|dat)$`)
 )
 
-// binary reports whether a file has zero bytes near its beginning, as no text has.
+// isBinaryFile reports whether a file has a NUL byte in its first 512 bytes and no UTF-16 byte-order mark.
 func binary(name string) bool {
 	f, err := os.Open(name)
 	if err != nil {
@@ -62,7 +62,8 @@ func binary(name string) bool {
 	return bytes.IndexByte(begin[:n], 0) >= 0 && !bytes.HasPrefix(begin, []byte{0xff, 0xfe}) && !bytes.HasPrefix(begin, []byte{0xfe, 0xff})
 }
 
-// readable checks that a file is there. What is in it is read by who makes a table of it.
+// checkTableFile verifies that a table file exists, is a regular file and is not a compiled database. Its
+// entries are parsed later, when the table is loaded.
 func readable(c Checker, path, name string) {
 	info, err := os.Stat(name)
 	kind := typed.FindStringSubmatch(name)

@@ -6,17 +6,16 @@ import (
 	"strings"
 )
 
-// domain stands in the path of a file for the domain of the key.
+// domainPlaceholder in a file path is replaced by the domain of the lookup key.
 const domain = "${domain}"
 
-// Local reports whether the answers are in files here, or in the configuration itself,
-// and not in a directory outside.
+// Local reports whether the table's data is in local files or the configuration, as opposed to SQL or LDAP.
 func (l *Lookup) Local() bool { return l.SQL == nil && l.LDAP == nil }
 
-// PerDomain reports whether there is a file for each domain.
+// PerDomain reports whether the table has a separate file for each domain.
 func (l *Lookup) PerDomain() bool { return strings.Contains(l.File, domain) }
 
-// checkTable looks at the keys of a table in a file, a folder or pairs.
+// checkTable validates a lookup that uses file, folder or pairs.
 func (l *Lookup) checkTable(c Checker) {
 	for key, set := range map[string]bool{"timeout": l.Timeout != 0, "cache_ttl": l.Keep != 0, "negative_ttl": l.KeepMissing != 0, "connections": l.Connections != 0} {
 		if set {

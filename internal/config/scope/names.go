@@ -17,7 +17,7 @@ const renamedComment = "# Written with their legacy names, for older versions: "
 
 var renamedLine = regexp.MustCompile(`(?m)^` + renamedComment + `(.*)$`)
 
-// portable encodes a configuration in the form that all versions can read.
+// marshalPortable encodes a configuration in the form that all versions can read.
 func portable(root *yaml.Node) ([]byte, error) {
 	legacy, paths := alias.ToLegacy(root)
 	text, err := marshal(legacy)

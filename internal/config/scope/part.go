@@ -1,4 +1,4 @@
-// Package scope divides a configuration into what a node has of its own and what all nodes share.
+// Package scope splits a configuration into its node-specific part and the part that all nodes share.
 package scope
 
 import (
@@ -21,25 +21,25 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// own are the keys whose values differ from node to node. All others say how
-// the cluster treats mail, and are the same everywhere.
+// nodeKeys are the top-level keys whose values differ between nodes. All others define how the cluster handles
+// mail and are the same everywhere.
 var own = []string{"node", "hostname", "data", "cluster", "admin", "api", "tls", "certificates", "listeners", "web"}
 
-// Part is some of a configuration's keys, as text that another file can have word for word.
-// What was included stands in it, and variables by their names.
+// Part is a subset of a configuration's top-level keys, as YAML that another file can contain unchanged.
+// Includes are expanded, but environment variables are not.
 type Part struct {
 	// Text uses legacy key names, so that older versions can read it.
 	Text []byte
 	// written is the same text with the key names that the administrator used.
 	written []byte
-	// Digest is the same for parts that say the same, however they are written.
+	// Digest is a hash that does not depend on formatting or key order.
 	Digest string
-	// origins are where the values of written stood, by where they stand in it.
+	// origins maps a line and column in written to the position in the source file.
 	origins map[[2]int]string
 }
 
-// Read reads what a node has of its own in a file, and what it shares with all others. Of the
-// values it looks at none.
+// Read reads a configuration file and returns its node-specific and shared parts. It does not validate the
+// values.
 func Read(path string) (node, shared Part, err error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -48,15 +48,16 @@ func Read(path string) (node, shared Part, err error) {
 	return parts(path, text)
 }
 
-// Parse reads a shared part that another node has sent. Keys that are a node's own are left out.
+// Parse parses a shared part received from another node. Node-specific keys are dropped.
 func Parse(text []byte) (Part, error) {
 	_, shared, err := parts("the shared configuration", text)
 	return shared, err
 }
 
+// splitParts parses text, the content of the file at path, into its node-specific and shared parts.
 func parts(path string, text []byte) (node, shared Part, err error) {
 	plain := func(string) strict.Form { return strict.Plain }
-	d := &strict.Decoder{ // variables may name files that are included
+	d := &strict.Decoder{ // include paths may contain variables
 		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Environment: strict.NewEnvironment(os.LookupEnv, plain),
 	}
 	tree := source.Read(d, renamedLine.ReplaceAll(text, nil))
@@ -73,7 +74,7 @@ func parts(path string, text []byte) (node, shared Part, err error) {
 	return node, shared, err
 }
 
-// pick takes a node's own keys from a file, or all others.
+// selectKeys returns a mapping with either the node-specific keys of root or all the others.
 func pick(root *yaml.Node, mine bool) *yaml.Node {
 	some := &yaml.Node{Kind: yaml.MappingNode}
 	for i := 0; i+1 < len(root.Content); i += 2 {
@@ -84,7 +85,7 @@ func pick(root *yaml.Node, mine bool) *yaml.Node {
 	return some
 }
 
-// followed begins the comment that Merge writes.
+// mergeCommentPrefix starts the comment that Merge writes.
 const followed = "# From here on "
 
 // encode converts a mapping to a Part and restores the standard names of the renamed keys.
@@ -113,6 +114,7 @@ func encode(d *strict.Decoder, n *yaml.Node, renamed []string) (p Part, err erro
 	return p, nil
 }
 
+// marshal encodes a YAML node with two-space indentation.
 func marshal(n *yaml.Node) ([]byte, error) {
 	var out bytes.Buffer
 	e := yaml.NewEncoder(&out)
@@ -123,7 +125,7 @@ func marshal(n *yaml.Node) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// trace notes where the values stood, of a tree and the same one read again.
+// recordOrigins fills p.origins by walking the source tree and its re-parsed copy in parallel.
 func (p *Part) trace(d *strict.Decoder, from, to *yaml.Node) {
 	at, then := d.At(from), new(strict.Decoder).At(to)
 	file := at.File
@@ -141,8 +143,8 @@ func (p *Part) trace(d *strict.Decoder, from, to *yaml.Node) {
 	}
 }
 
-// Origin is where a place of the text stood: file:line:column, or file:line if the column is 0
-// or nothing begins there.
+// Origin returns the source position of a line and column in the part: file:line:column, or file:line if the
+// column is 0 or no value starts there.
 func (p Part) Origin(line, column int) (place string, ok bool) {
 	if place, ok = p.origins[[2]int{line, column}]; !ok {
 		place, ok = p.origins[[2]int{line, 0}]
@@ -150,18 +152,18 @@ func (p Part) Origin(line, column int) (place string, ok bool) {
 	return place, ok
 }
 
-// Merge is a node's file with its own part and the shared one, which begins at that line. who
-// says where that is from.
+// Merge joins a node's own part and the shared part into one file, and returns the line at which the shared
+// part starts. who is written in a comment that names its source.
 func Merge(node, shared Part, who string) (text []byte, line int) {
 	text = slices.Concat(node.written, []byte(followed+who+"\n"))
 	return append(text, shared.written...), bytes.Count(text, []byte("\n")) + 1
 }
 
-// Digest is that of what a file shares, by the file's mapping.
+// Digest returns the hash of the shared part of a configuration's root mapping.
 func Digest(root *yaml.Node) string { return digestOf(pick(root, false)) }
 
-// digestOf is the same for trees that say the same. It hashes legacy key names, so that
-// older versions compute the same digest.
+// hashConfig returns a hash of a tree that ignores formatting and key order. It hashes legacy key names, so
+// that older versions compute the same digest.
 func digestOf(n *yaml.Node) string {
 	h := sha256.New()
 	legacy, _ := alias.ToLegacy(n)
@@ -169,6 +171,7 @@ func digestOf(n *yaml.Node) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
+// writeCanonical writes a YAML tree to h in canonical form, with mapping keys sorted.
 func digest(h hash.Hash, n *yaml.Node) {
 	switch n.Kind {
 	case yaml.MappingNode:

@@ -1,5 +1,4 @@
-// Package source reads the files of a configuration into one tree: what others hold
-// stands where they are included.
+// Package source reads a configuration file and its includes into one YAML tree.
 package source
 
 import (
@@ -20,26 +19,25 @@ import (
 )
 
 const (
-	// mostDeep is how many files may stand in each other.
+	// maxDepth is the maximum nesting depth of includes.
 	mostDeep = 8
-	// mostFiles is how many a configuration may have.
+	// maxFiles is the maximum number of files in a configuration.
 	mostFiles = 10_000
-	// key includes files: alone in the row of a list, or beside the sections of a file.
+	// includeKey includes other files, either as the only key of a list entry or at the top level of a file.
 	key = "include"
 )
 
-// Tree is a configuration as its files have it.
+// Tree is a configuration with its includes expanded.
 type Tree struct {
-	// Root is its mapping; nil where there is nothing in it.
+	// Root is the top-level mapping, or nil if the file is empty.
 	Root *yaml.Node
-	// Files are those that were read, as they are named; the first is the one that
-	// includes the others.
+	// Files lists the files that were read, starting with the main file.
 	Files []string
-	// Idle tells of patterns for whose files there is not even a folder.
+	// Idle holds warnings about include patterns whose directory does not exist.
 	Idle []string
 }
 
-// file is one that is being read, and the one that includes it.
+// file is a file that is being read, linked to the file that includes it.
 type file struct {
 	path, real string
 	above      *file
@@ -51,15 +49,15 @@ type reader struct {
 	tree Tree
 }
 
-// Read reads the text of d.File, and all files that it includes. What is wrong with them
-// is noted in d, and so is which file a node is of.
+// Read parses text, the content of d.File, and all files that it includes. It records errors and the source
+// file of each YAML node in d.
 func Read(d *strict.Decoder, text []byte) *Tree {
 	r := reader{Decoder: d}
 	r.tree.Root = r.document(enter(d.File, nil), text)
 	return &r.tree
 }
 
-// enter is a file that another includes.
+// newFile returns a file with its symbolic links resolved, for detecting include cycles.
 func enter(path string, above *file) *file {
 	real, err := filepath.EvalSymlinks(path)
 	if err == nil {
@@ -71,8 +69,8 @@ func enter(path string, above *file) *file {
 	return &file{path: path, real: real, above: above}
 }
 
-// document reads a file's text, with all that it includes; nil if there is nothing in it,
-// or something is wrong.
+// parseDocument parses a file's text and expands its includes. It returns nil if the file is empty or cannot
+// be parsed.
 func (r *reader) document(f *file, text []byte) *yaml.Node {
 	r.tree.Files = append(r.tree.Files, f.path)
 	top := ""
@@ -108,7 +106,7 @@ func (r *reader) document(f *file, text []byte) *yaml.Node {
 	return root
 }
 
-// of notes whose a node is, with all below it.
+// recordSourceFile records path as the source of n and all its descendants.
 func (r *reader) of(n *yaml.Node, path string) {
 	if path == "" {
 		return
@@ -119,7 +117,7 @@ func (r *reader) of(n *yaml.Node, path string) {
 	}
 }
 
-// lists puts the rows of other files in the place of those that include them.
+// expandListIncludes replaces each include entry in a list with the entries of the included files.
 func (r *reader) lists(n *yaml.Node, f *file) {
 	if n.Kind != yaml.SequenceNode {
 		for _, child := range n.Content {
@@ -156,7 +154,7 @@ func (r *reader) lists(n *yaml.Node, f *file) {
 	}
 }
 
-// sections adds those of other files to a file's own.
+// expandSectionIncludes adds the top-level sections of the included files to root.
 func (r *reader) sections(root *yaml.Node, f *file) {
 	if root.Kind != yaml.MappingNode {
 		return
@@ -185,7 +183,7 @@ func (r *reader) sections(root *yaml.Node, f *file) {
 	}
 }
 
-// find is where a mapping has a key; -1 if it has none.
+// keyIndex returns the index of a key in a mapping's Content, or -1.
 func find(n *yaml.Node, name string) int {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == name {
@@ -195,7 +193,7 @@ func find(n *yaml.Node, name string) int {
 	return -1
 }
 
-// place is where a node stands, file:line.
+// location returns the position of a node as file:line.
 func (r *reader) place(n *yaml.Node) string {
 	p := r.At(n)
 	if p.File == "" {
@@ -204,7 +202,7 @@ func (r *reader) place(n *yaml.Node) string {
 	return p.File + ":" + strconv.Itoa(p.Line)
 }
 
-// included are the contents of the files that a pattern, or a list of them, names.
+// readIncludes parses the files that match a pattern or a list of patterns, and returns their root nodes.
 func (r *reader) included(n *yaml.Node, f *file) (roots []*yaml.Node) {
 	patterns := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
@@ -220,7 +218,8 @@ func (r *reader) included(n *yaml.Node, f *file) (roots []*yaml.Node) {
 	return roots
 }
 
-// other reads a file that a pattern names.
+// readIncludedFile parses one included file. It reports cycles, exceeded limits and read errors at the node
+// by.
 func (r *reader) other(by *yaml.Node, f *file) *yaml.Node {
 	deep := 0
 	for x := f.above; x != nil; x = x.above {
@@ -249,7 +248,7 @@ func (r *reader) other(by *yaml.Node, f *file) *yaml.Node {
 	return r.document(f, text)
 }
 
-// chain are the files that include each other, from the first.
+// includeChain returns the comma-separated paths that lead from the main file to f.
 func chain(f *file) string {
 	if f.above == nil {
 		return f.path
@@ -257,7 +256,7 @@ func chain(f *file) string {
 	return chain(f.above) + ", " + f.path
 }
 
-// reason is an error without the name of the file that it is about.
+// errorWithoutPath returns an error's message without the file name.
 func reason(err error) string {
 	var path *os.PathError
 	if errors.As(err, &path) {
@@ -266,8 +265,8 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// named are the files that a pattern stands for, in the order of their names. Without a
-// wildcard it is the name of one.
+// matchingFiles returns the sorted paths that match an include pattern. A pattern without wildcards is
+// returned as a single path.
 func (r *reader) named(n *yaml.Node, f *file) []string {
 	r.Where[key] = r.At(n)
 	pattern, ok := r.Text(n, key)
@@ -305,8 +304,8 @@ func (r *reader) named(n *yaml.Node, f *file) []string {
 	return found
 }
 
-// none looks why a pattern stands for no file: a folder that cannot be read is no empty
-// one.
+// explainNoMatch is called when a pattern matches no files. It warns if the directory is missing, and records
+// an error if it is unreadable.
 func (r *reader) none(n *yaml.Node, folder string) {
 	folder = strings.NewReplacer(`\\`, `\`, `\`, "").Replace(folder)
 	_, err := os.ReadDir(folder)
@@ -319,7 +318,7 @@ func (r *reader) none(n *yaml.Node, folder string) {
 	}
 }
 
-// quote has a name stand for itself in a pattern.
+// escapeGlob escapes the glob metacharacters in name.
 func quote(name string) string {
 	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(name)
 }

@@ -2,25 +2,25 @@ package strict
 
 import "strings"
 
-// bracket is one that is open.
+// bracket is an opening bracket that has not been closed yet.
 type bracket struct {
 	sign        byte
 	line, index int
-	// colon: the entry that is being read has a key.
+	// colon is true if the current entry already has a key.
 	colon bool
 }
 
-// flow reads what is written between brackets.
+// flowScanner scans YAML flow collections, the text between brackets.
 type flow struct {
 	*source
 	open []bracket
-	// last is the sign before the one that is read, white space aside: 0 at the
-	// beginning, ')' for what was in quotes or brackets, x for other texts.
+	// last is the previous character other than white space: 0 at the start, ')' after a quoted or bracketed
+	// value, and 'x' after other text.
 	last byte
 	line int
 }
 
-// brackets finds what is wrong between [ and ], { and }.
+// findBracketMistake looks for a syntax error inside [...] or {...}.
 func (s *source) brackets(what string) (Mistake, bool) {
 	if !strings.Contains(what, "did not find expected") && !strings.Contains(what, "unexpected end of stream") {
 		return Mistake{}, false
@@ -51,8 +51,8 @@ func (s *source) brackets(what string) (Mistake, bool) {
 	return f.unclosed()
 }
 
-// read reads the sign at an index of a line, and the quoted text that it begins:
-// next is where that ends.
+// scanChar processes the character at text[i], or the whole quoted string that starts there. It returns any
+// mistake found and the index of the last byte consumed.
 func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
 	c := text[i]
 	inside := len(f.open) > 0
@@ -100,7 +100,7 @@ func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
 		}
 		f.top().colon = true
 	case c == ':' && i+1 < len(text) && text[i+1] != ' ':
-		c = 'x' // of a text, as in 127.0.0.1:25
+		c = 'x' // part of a value, as in 127.0.0.1:25
 	}
 	if strings.IndexByte("[{,:-)", c) < 0 || c == ')' && text[i] == ')' {
 		c = 'x'
@@ -109,12 +109,13 @@ func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
 	return m, false, i
 }
 
-// pairs are brackets with what is between them.
+// pairs maps an opening bracket to the form shown in messages.
 var pairs = map[byte]string{'[': "[…]", '{': "{…}"}
 
+// top returns the innermost open bracket.
 func (f *flow) top() *bracket { return &f.open[len(f.open)-1] }
 
-// unclosed tells of the innermost bracket that is open.
+// unclosedMistake returns a Mistake for the innermost open bracket, if there is one.
 func (f *flow) unclosed() (Mistake, bool) {
 	if len(f.open) == 0 {
 		return Mistake{}, false

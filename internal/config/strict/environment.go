@@ -13,79 +13,78 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Form is what a text is to those who read it.
+// Form specifies how a string value is interpreted.
 type Form uint8
 
 const (
-	// Plain texts mean what they say.
+	// Plain values are literal text.
 	Plain Form = iota
-	// Template texts have expressions in them, each as ${…}.
+	// Template values contain expressions, each written as ${…}.
 	Template
-	// Expression texts are one.
+	// Expression values consist of one expression.
 	Expression
 )
 
-// Environment is what ${env.NAME} stands for in the values of a file. What a variable
-// holds is a text for good: it is put in behind YAML, and expressions and templates are
-// given the variable by its name, as env.NAME.
+// Environment expands ${env.NAME} in configuration values. A variable's value is never parsed as YAML or as an
+// expression: it is substituted after YAML parsing, and expressions and templates refer to it by name, as
+// env.NAME.
 //
-// It is filled while a Decoder reads, and belongs to the same goroutine.
+// An Environment is filled during decoding and belongs to the Decoder's goroutine.
 type Environment struct {
 	find func(name string) (value string, ok bool)
 	form func(path string) Form
-	// named are the variables that expressions use, filled the texts that came from
-	// variables, and missing the places of those that could not.
+	// named holds the variables that expressions use, filled the substitutions made, and missing the positions
+	// where substitution failed.
 	named   map[string]string
 	filled  []filling
 	missing map[Position]bool
 }
 
-// NewEnvironment makes one: find gives a variable, and whether it is set; form says what
-// the text at a path is.
+// NewEnvironment returns an Environment that looks up variables with find. form returns the Form of the value
+// at a key path.
 func NewEnvironment(find func(string) (string, bool), form func(string) Form) *Environment {
 	return &Environment{find: find, form: form, named: map[string]string{}, missing: map[Position]bool{}}
 }
 
-// filling is a text that came from variables, and how the file has it.
+// substitution records a value that came from variables, and how it is written in the file.
 type filling struct {
 	at             Position
 	value, written string
 }
 
 var (
-	// reference is a variable in a text, with what stands for it where it is not set or
-	// is empty, as in shells.
+	// reference matches ${env.NAME} with an optional shell-style default for an unset or empty variable.
 	reference = regexp.MustCompile(`\$\{env\.([A-Za-z_][A-Za-z0-9_]*)(:-([^}]*))?\}`)
-	// variable is one in an expression.
+	// variable matches env.NAME in an expression.
 	variable = regexp.MustCompile(`\benv\.([A-Za-z_][A-Za-z0-9_]*)`)
-	// shellVariable is what people write who know shells.
+	// shellVariable matches $NAME and ${NAME}, a common mistake.
 	shellVariable = regexp.MustCompile(`\$\{?([A-Z_][A-Z0-9_]*)\b`)
 )
 
-// given marks nodes whose text has come from variables, so that nothing in it is taken
-// for another one.
+// expandedTag marks nodes whose text came from variables, so that it is not expanded again.
 const given = "!!given"
 
-// Named are the variables that expressions and templates of the file name, those that
-// are set.
+// Named returns the variables that the file's expressions and templates refer to and that are set.
 func (e *Environment) Named() map[string]string { return maps.Clone(e.named) }
 
-// Conceal writes the names of variables in the place of what they hold.
+// Conceal replaces the values of variables in text with their references. Values shorter than minConcealLength
+// are left alone.
 func (e *Environment) Conceal(text string) string { return e.conceal(Position{}, text) }
 
-// Filled reports whether the text at a place came from variables.
+// Filled reports whether the value at p came from environment variables.
 func (e *Environment) Filled(p Position) bool {
 	return slices.ContainsFunc(e.filled, func(f filling) bool { return f.at == p })
 }
 
-// value is a variable's, without line ends behind it: files and commands from which
-// variables are made have one.
+// lookup returns a variable's value without trailing newlines, which values taken from files and commands
+// often have.
 func (e *Environment) value(name string) (string, bool) {
 	v, ok := e.find(name)
 	return strings.TrimRight(v, "\r\n"), ok
 }
 
-// filled is a text with what its variables stand for.
+// expandVariables returns a scalar's text with its variable references expanded. It records an error and
+// returns false if one cannot be expanded.
 func (d *Decoder) filled(n *yaml.Node, path string) (string, bool) {
 	e := d.Environment
 	if e == nil || n.Tag == given || !strings.Contains(n.Value, "env.") {
@@ -121,8 +120,8 @@ func (d *Decoder) filled(n *yaml.Node, path string) (string, bool) {
 	return text.String(), true
 }
 
-// standsFor is what comes into a text in the place of a reference, of which the
-// submatches are given; or why nothing can, and what to do.
+// expandReference returns the replacement for one variable reference, given its submatches, or else an error
+// message and a hint.
 func (e *Environment) standsFor(form Form, m []string) (text, why, hint string) {
 	name, otherwise := m[1], m[2] != ""
 	value, set := e.value(name)
@@ -143,7 +142,7 @@ func (e *Environment) standsFor(form Form, m []string) (text, why, hint string) 
 	return value, "", ""
 }
 
-// name notes the variables that an expression is to know.
+// recordNamedVariables adds the variables that text refers to, if they are set, to e.named.
 func (e *Environment) name(text string) {
 	for _, m := range variable.FindAllStringSubmatch(text, -1) {
 		if value, ok := e.value(m[1]); ok {
@@ -152,12 +151,11 @@ func (e *Environment) name(text string) {
 	}
 }
 
-// missedAt reports whether a value is not known for want of a variable.
+// failedAt reports whether variable expansion failed for the value at p.
 func (e *Environment) missedAt(p Position) bool { return e != nil && e.missing[p] }
 
-// spread makes a list of a text with variables where a list of texts is expected, and
-// names with values where those are: what stands between them is white space or a comma.
-// Other nodes are returned as they are.
+// expandToCollection converts a scalar with variable references to a list, or to a mapping of NAME=VALUE
+// pairs, if v expects one. Items are separated by white space or commas. Other nodes are returned unchanged.
 func (d *Decoder) spread(n *yaml.Node, v reflect.Value, path string) *yaml.Node {
 	if d.Environment == nil || n.Kind != yaml.ScalarNode || !reference.MatchString(n.Value) || !listed(v) || d.Environment.form(path) != Plain {
 		return n
@@ -193,7 +191,7 @@ func (d *Decoder) spread(n *yaml.Node, v reflect.Value, path string) *yaml.Node 
 	return list
 }
 
-// listed reports whether a value is a list of texts, or of texts by their names.
+// isScalarCollection reports whether v is a list or map of scalars.
 func listed(v reflect.Value) bool {
 	if _, ok := v.Addr().Interface().(scalar); ok {
 		return false
@@ -209,7 +207,8 @@ func listed(v reflect.Value) bool {
 	return ok || item.Elem().Kind() == reflect.String || item.Elem().Kind() == reflect.Int
 }
 
-// empty says so of a fault's text where the value is empty that a variable has given.
+// explainEmptyVariable rewrites an error message to name the variable if the value at p came from an empty
+// one.
 func (e *Environment) empty(p Position, what string) string {
 	if e == nil {
 		return what
@@ -224,11 +223,10 @@ func (e *Environment) empty(p Position, what string) string {
 	return e.filled[i].written + " is empty: " + what
 }
 
-// tellable is the length below which a value is as likely a word of ours.
+// minConcealLength is the length below which a value could as well be an ordinary word of the message.
 const tellable = 6
 
-// conceal is Conceal for a text about a place: what came from there is hidden whatever
-// its length.
+// conceal is like Conceal, but also hides the values substituted at p, whatever their length.
 func (e *Environment) conceal(p Position, text string) string {
 	if e == nil {
 		return text
@@ -248,7 +246,7 @@ func (e *Environment) conceal(p Position, text string) string {
 	return text
 }
 
-// replaceWord replaces a text in another where it is not a part of a word.
+// replaceWord replaces each occurrence of old that is not part of a longer word.
 func replaceWord(in, old, new string) string {
 	var out strings.Builder
 	for {
@@ -271,4 +269,5 @@ func replaceWord(in, old, new string) string {
 	}
 }
 
+// isAlphanumeric reports whether r is a letter or digit.
 func letter(r rune) bool { return r != utf8.RuneError && (unicode.IsLetter(r) || unicode.IsDigit(r)) }

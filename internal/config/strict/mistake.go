@@ -13,16 +13,14 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Mistake is why a text is not YAML: where, what, and what to do.
+// Mistake is a YAML syntax error with its position and a hint.
 type Mistake struct {
 	Position
 	What, Hint string
 }
 
-// FindMistake looks for the cause of the library's error about a text. The library
-// names the line in which it gave up, or one in which something around it began,
-// and what it would have liked to read; people look for the line that they have
-// got wrong.
+// FindMistake diagnoses the YAML library's error for text. The library reports the line where it gave up or
+// where the enclosing construct began, but users need the line that contains the mistake.
 func FindMistake(text []byte, err error) Mistake {
 	if m := yamlAnchor.FindStringSubmatch(err.Error()); m != nil {
 		before, _, _ := bytes.Cut(text, []byte("*"+m[1]))
@@ -45,25 +43,24 @@ func FindMistake(text []byte, err error) Mistake {
 	return Mistake{Position{Line: s.at + 1, Column: 1}, what, quoteIt}
 }
 
-// quoteIt is what helps most.
+// quoteHint is the default hint, because missing quotes are the most common cause.
 const quoteIt = `quote any value that contains ": " or starts with one of * & ! % @ [ {`
 
-// The texts of the library's errors: with a line, and those about a reference.
+// Patterns for the library's errors: those with a line number, and those about an unknown anchor.
 var (
 	yamlLine   = regexp.MustCompile(`^yaml: line (\d+): `)
 	yamlAnchor = regexp.MustCompile(`^yaml: unknown anchor '(.*)' referenced`)
 )
 
-// source is a text that is not YAML. Lines count from 0 here: at is the first with
-// which it is not, from is where what is around that began at the latest.
+// source is a text with a YAML syntax error. at is the first line that triggers the error, and from is the
+// line at which the search for the enclosing construct starts. Both are zero-based.
 type source struct {
 	lines    []string
 	from, at int
 }
 
-// firstBad is the first line with which the library has the same to say as of the
-// whole text: it reads from the beginning, and what is behind the mistake it has
-// not seen.
+// firstBadLine returns the first line at which the text so far produces the same error as the whole text. This
+// works because the library stops reading at the mistake.
 func (s *source) firstBad(whole error) int {
 	n := sort.Search(len(s.lines), func(n int) bool {
 		var doc yaml.Node
@@ -73,12 +70,12 @@ func (s *source) firstBad(whole error) int {
 	return min(n, len(s.lines)-1)
 }
 
-// found is a mistake in a line, at an index in it.
+// mistakeAt returns a Mistake at a zero-based line and byte index, and true.
 func found(line, index int, what, hint string) (Mistake, bool) {
 	return Mistake{Position{Line: line + 1, Column: index + 1}, what, hint}, true
 }
 
-// tab finds one before the text of a line.
+// findTabIndent detects a line that is indented with a tab.
 func (s *source) tab(string) (Mistake, bool) {
 	line := s.lines[s.at]
 	if i := strings.IndexByte(line, '\t'); i >= 0 && strings.TrimSpace(line[:i]) == "" {
@@ -87,10 +84,10 @@ func (s *source) tab(string) (Mistake, bool) {
 	return Mistake{}, false
 }
 
-// sign is one with which no text may begin.
+// reservedStart matches an unquoted value that starts with a character reserved by YAML.
 var sign = regexp.MustCompile("(?:^\\s*|[:\\-,\\[{]\\s+|[\\[{,])([@`%*&])")
 
-// character finds a text that begins with a sign of YAML's own.
+// findReservedCharacter detects an unquoted value that starts with a character reserved by YAML.
 func (s *source) character(what string) (Mistake, bool) {
 	if !strings.Contains(what, "cannot start any token") && !strings.Contains(what, "alphabetic or numeric") {
 		return Mistake{}, false
@@ -102,7 +99,7 @@ func (s *source) character(what string) (Mistake, bool) {
 	return found(s.at, m[2], "a value that starts with "+s.lines[s.at][m[2]:m[3]]+" must be quoted", "write '"+s.lines[s.at][m[2]:m[3]]+"…'")
 }
 
-// escape finds a backslash that means nothing between double quotes.
+// findBadEscape detects an invalid escape sequence in double quotes.
 func (s *source) escape(what string) (Mistake, bool) {
 	if !strings.Contains(what, "escape") && !strings.Contains(what, "hexdecimal") {
 		return Mistake{}, false
@@ -118,7 +115,7 @@ func (s *source) escape(what string) (Mistake, bool) {
 	return Mistake{}, false
 }
 
-// quotes finds a text that goes on behind its quotes, or whose quotes do not end.
+// findQuoteMistake detects a missing closing quote, or text after the closing quote.
 func (s *source) quotes(string) (Mistake, bool) {
 	for n := s.from; n <= s.at; n++ {
 		begin := quoted.FindStringIndex(s.lines[n])
@@ -143,10 +140,11 @@ func (s *source) quotes(string) (Mistake, bool) {
 	return Mistake{}, false
 }
 
-// quoted is the beginning of a line whose value is in quotes.
+// quoted matches the start of a line whose value is quoted.
 var quoted = regexp.MustCompile(`^\s*(?:- +)*(?:[\w.-]+: +)?["']`)
 
-// closing is where a quote ends that begins at an index of a line; -1 for nowhere.
+// findClosingQuote returns the position of the quote that closes the one at index open of line n. The line is
+// -1 if there is none.
 func (s *source) closing(n, open int) (line, index int) {
 	quote := s.lines[n][open]
 	for i := open + 1; n < len(s.lines); n, i = n+1, 0 {
@@ -162,10 +160,11 @@ func (s *source) closing(n, open int) (line, index int) {
 	return -1, 0
 }
 
-// value is a line with a key, and the text behind it.
+// keyValueLine matches a line with a key and captures its value.
 var value = regexp.MustCompile(`^(\s*(?:- +)*)([^\s"'#\[{][^"'#\[{]*?):(?:\s+(.*))?$`)
 
-// colon finds one that is missing, or that is in a text without quotes.
+// findColonMistake detects a missing or malformed colon after a key, an over-indented key, or ": " in an
+// unquoted value.
 func (s *source) colon(what string) (Mistake, bool) {
 	if !strings.Contains(what, "mapping values are not allowed") && !strings.Contains(what, "expected ':'") {
 		return Mistake{}, false
@@ -197,7 +196,7 @@ func (s *source) colon(what string) (Mistake, bool) {
 	return Mistake{}, false
 }
 
-// before is the last line before another that has text; -1 for none.
+// previousLine returns the last line before n that is neither blank nor a comment, or -1.
 func (s *source) before(n int) int {
 	for n--; n >= 0; n-- {
 		if text := strings.TrimSpace(s.lines[n]); text != "" && text[0] != '#' {
@@ -207,12 +206,12 @@ func (s *source) before(n int) int {
 	return n
 }
 
-// column is where the text of a line begins, behind its dashes, from 1.
+// textColumn returns the one-based column at which the text of line n starts, after any list dashes.
 func (s *source) column(n int) int {
 	return len(s.lines[n]) - len(strings.TrimLeft(s.lines[n], " -")) + 1
 }
 
-// dash is where a line has the dash of a list, from 1; 0 for none.
+// dashColumn returns the one-based column of the list dash on line n, or 0 if there is none.
 func (s *source) dash(n int) int {
 	text := strings.TrimLeft(s.lines[n], " ")
 	if strings.HasPrefix(text, "- ") || text == "-" {
@@ -221,8 +220,7 @@ func (s *source) dash(n int) int {
 	return 0
 }
 
-// indentation finds a line that begins in another column than those that it would
-// belong to.
+// findIndentMistake detects a line whose indentation matches no enclosing section.
 func (s *source) indentation(what string) (Mistake, bool) {
 	if !strings.Contains(what, "expected key") && !strings.Contains(what, "'-' indicator") {
 		return Mistake{}, false

@@ -1,10 +1,10 @@
-// Package strict decodes YAML by the types that it is read into: an unknown key,
-// a value of another kind or a key that stands twice is a fault, and where each
-// value stood is remembered for those who check it further.
+// Package strict decodes YAML into Go types and rejects unknown keys, duplicate keys and values of the wrong
+// kind. It records each value's position for later validation.
 //
-// It reads the nodes of yaml/v3, which knows where each stood, and takes scalars as
-// they are written: "no" stays a word. goccy/go-yaml v1.19.2 reads a port in
-// {hosts: [mail1.example:25]} as a mapping.
+// It works on yaml/v3 nodes, which carry positions, and takes scalars literally: "no" remains a string.
+// goccy/go-yaml v1.19.2 is unsuitable because it parses the port in {hosts: [mail1.example:25]} as a mapping.
+//
+// A Decoder is not safe for concurrent use.
 package strict
 
 import (
@@ -20,56 +20,56 @@ import (
 	"quorumta/internal/config/diagnostic"
 )
 
-// scalar is a value that is written as one text.
+// scalar is implemented by types that are parsed from a single string.
 type scalar interface {
 	Parse(s string) error
 }
 
-// grouped is a list of texts and of lists of texts.
+// grouped is implemented by lists whose entries are strings or lists of strings.
 type grouped interface {
 	SetGroups(groups [][]string)
 }
 
-// loneRow is a list of which a single row may stand without the list.
+// singleEntryList is implemented by lists whose only entry may be written without the list.
 type loneRow interface {
 	Alone()
 }
 
-// written is a section in whose place a list may stand: Written points to it.
+// shorthand is implemented by sections that may be abbreviated to one of their fields. Written returns a
+// pointer to that field.
 type written interface {
 	Written() any
 }
 
-// Decoder turns a YAML tree into a value. It goes on after an error, so that
-// all of them are told at once, and remembers where each value stood.
+// Decoder converts a YAML tree to a Go value. It continues after an error, so that all errors are reported
+// together, and records each value's position.
 type Decoder struct {
-	// File is its name, as faults have it.
+	// File is the name of the main file, as shown in errors.
 	File string
-	// Where has the place of each value by its path: "routers[0].hosts".
+	// Where maps a key path, such as "routers[0].hosts", to its position.
 	Where map[string]Position
-	// Faults are those found so far.
+	// Faults holds the errors found so far.
 	Faults diagnostic.Faults
-	// Suggest gives a hint for an unknown word among those that are known.
+	// Suggest returns a hint for an unknown word, given the known ones.
 	Suggest func(word string, known []string) string
-	// Files has the file of each node that does not stand in File.
+	// Files maps each node from an included file to that file's name.
 	Files map[*yaml.Node]string
-	// broken are the paths of values that could not be read, whose defaults tell nothing, and of
-	// all that have such a value in them.
+	// broken holds the paths of the values that failed to decode, and of their ancestors.
 	broken map[string]bool
-	// Environment is what ${env.NAME} stands for; nil: for itself.
+	// Environment expands ${env.NAME}. If it is nil, nothing is expanded.
 	Environment *Environment
 	// StandardName maps an alias of a key in the section at a path to the name in the key's
 	// struct tag. Paths always use that name. If it is nil, keys have no aliases.
 	StandardName func(path, key string) string
 }
 
-// Position is a place in a file, from 1. File is "" for the decoder's own.
+// Position is a one-based line and column. File is "" for the decoder's main file.
 type Position struct {
 	File         string
 	Line, Column int
 }
 
-// At is where a value's text begins, behind its quote if it has one.
+// At returns the position at which a node's text starts, after any opening quote.
 func (d *Decoder) At(n *yaml.Node) Position {
 	p := Position{d.Files[n], n.Line, n.Column}
 	if n.Style&(yaml.DoubleQuotedStyle|yaml.SingleQuotedStyle) != 0 {
@@ -78,11 +78,11 @@ func (d *Decoder) At(n *yaml.Node) Position {
 	return p
 }
 
-// Fault notes an error at a position. What a variable has given is not told, but its
-// name.
+// Fault records an error at a position. Values of environment variables in the message are replaced by their
+// references.
 func (d *Decoder) Fault(p Position, what, hint string) {
 	if d.Environment.missedAt(p) {
-		return // all else follows from that
+		return // the expansion error has already been reported
 	}
 	what, hint = d.Environment.empty(p, d.Environment.conceal(p, what)), d.Environment.conceal(p, hint)
 	if m := shellVariable.FindStringSubmatch(what); m != nil {
@@ -95,7 +95,7 @@ func (d *Decoder) Fault(p Position, what, hint string) {
 	d.Faults = append(d.Faults, f)
 }
 
-// unread notes an error at a value that cannot be read.
+// failDecode records an error for a value that cannot be decoded, and marks it and its ancestors as broken.
 func (d *Decoder) unread(path, what, hint string) {
 	if d.broken == nil {
 		d.broken = map[string]bool{}
@@ -106,12 +106,11 @@ func (d *Decoder) unread(path, what, hint string) {
 	d.FaultAt(path, what, hint)
 }
 
-// Follows reports whether what is said of a value may follow from one in it that could
-// not be read.
+// FailedToDecode reports whether the value at path, or one inside it, could not be decoded. Further errors
+// about it would be misleading.
 func (d *Decoder) Follows(path string) bool { return d.broken[path] }
 
-// FaultAt notes an error at the value with the path, or at the nearest one
-// around it.
+// FaultAt records an error at the value with the given path, or at its nearest ancestor that is in the file.
 func (d *Decoder) FaultAt(path, what, hint string) {
 	for {
 		if p, ok := d.Where[path]; ok {
@@ -127,7 +126,7 @@ func (d *Decoder) FaultAt(path, what, hint string) {
 	}
 }
 
-// Decode reads a node into v, which is settable.
+// Decode decodes n into v, which must be addressable. path is the key path of n.
 func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 	d.Where[path] = d.At(n)
 	n = d.spread(n, v, path)
@@ -181,12 +180,12 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 		if s, ok := d.Text(n, path); ok {
 			v.SetString(s)
 		}
-	default: // a key that is read as nothing would hold without a word
+	default: // ignoring the key would silently discard a setting
 		panic("strict: " + path + " is of a type that cannot be read: " + v.Type().String())
 	}
 }
 
-// field reads the value of a struct's key.
+// decodeField decodes value into the field of struct v that key names, or reports an unknown key.
 func (d *Decoder) field(v reflect.Value, key, value *yaml.Node, path string) {
 	name := d.keyName(path, key)
 	for f, fv := range v.Fields() {
@@ -217,7 +216,7 @@ func (d *Decoder) reportDuplicate(first, second *yaml.Node, standard string) {
 	d.Fault(d.At(second), fmt.Sprintf("%q and %q (at %s) are two names for the same key", second.Value, first.Value, place), "keep only "+strconv.Quote(standard))
 }
 
-// keys are those of a struct.
+// yamlKeys returns the YAML keys of struct v.
 func keys(v reflect.Value) (known []string) {
 	for f := range v.Fields() {
 		if tag := f.Tag.Get("yaml"); tag != "" {
@@ -227,7 +226,8 @@ func keys(v reflect.Value) (known []string) {
 	return known
 }
 
-// mapping calls f for each pair of a mapping; a null is an empty one.
+// forEachPair calls f for each key and value of a mapping, and reports duplicate keys. Null is treated as an
+// empty mapping.
 func (d *Decoder) mapping(n *yaml.Node, path string, f func(key, value *yaml.Node)) {
 	if null(n) {
 		return
@@ -253,7 +253,7 @@ func (d *Decoder) mapping(n *yaml.Node, path string, f func(key, value *yaml.Nod
 	}
 }
 
-// sequence reads a list; a null is an empty one.
+// decodeSequence decodes a list into slice v. Null is treated as an empty list.
 func (d *Decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
 	v.Set(reflect.MakeSlice(v.Type(), 0, 0))
 	if null(n) {
@@ -274,7 +274,7 @@ func (d *Decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
 	}
 }
 
-// groups reads texts and lists of texts.
+// decodeGroups decodes a list whose entries are hosts or lists of hosts.
 func (d *Decoder) groups(n *yaml.Node, path string) [][]string {
 	if n.Kind != yaml.SequenceNode {
 		d.unread(path, "expected a list of hosts", "for example: hosts: [mail1.example:25, mail2.example:25]")
@@ -296,6 +296,7 @@ func (d *Decoder) groups(n *yaml.Node, path string) [][]string {
 	return out
 }
 
+// decodeScalar passes a node's text to s.Parse and records any error.
 func (d *Decoder) scalar(n *yaml.Node, s scalar, path string) {
 	text, ok := d.Text(n, path)
 	if !ok {
@@ -306,6 +307,7 @@ func (d *Decoder) scalar(n *yaml.Node, s scalar, path string) {
 	}
 }
 
+// decodeInt decodes a decimal integer into v.
 func (d *Decoder) integer(n *yaml.Node, v reflect.Value, path string) {
 	text, ok := d.Text(n, path)
 	if !ok {
@@ -319,6 +321,7 @@ func (d *Decoder) integer(n *yaml.Node, v reflect.Value, path string) {
 	v.SetInt(int64(i))
 }
 
+// decodeFloat decodes a finite number into v.
 func (d *Decoder) fraction(n *yaml.Node, v reflect.Value, path string) {
 	text, ok := d.Text(n, path)
 	if !ok {
@@ -332,6 +335,7 @@ func (d *Decoder) fraction(n *yaml.Node, v reflect.Value, path string) {
 	v.SetFloat(f)
 }
 
+// decodeBool decodes "true" or "false" into v and rejects all other spellings.
 func (d *Decoder) boolean(n *yaml.Node, v reflect.Value, path string) {
 	text, ok := d.Text(n, path)
 	if !ok {
@@ -348,11 +352,11 @@ func (d *Decoder) boolean(n *yaml.Node, v reflect.Value, path string) {
 	v.SetBool(text == "true")
 }
 
-// words are what people write for true and false.
+// booleanSpellings maps common ways of writing a boolean to the accepted one, for hints.
 var words = map[string]string{"yes": "true", "on": "true", "1": "true", "no": "false", "off": "false", "0": "false", "true": "true", "false": "false"}
 
-// Text is a value as it is written, with what its variables stand for: YAML would make numbers and booleans of
-// some of what our keys take as text.
+// Text returns a scalar's literal text with environment variables expanded, or records an error and returns
+// false. It bypasses YAML's conversion to numbers and booleans.
 func (d *Decoder) Text(n *yaml.Node, path string) (string, bool) {
 	switch {
 	case null(n):
@@ -371,9 +375,10 @@ func (d *Decoder) Text(n *yaml.Node, path string) (string, bool) {
 	return "", false
 }
 
+// isNull reports whether n is a YAML null.
 func null(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
 
-// Join is the path of a value in another.
+// Join appends a key name to a key path.
 func Join(path, name string) string {
 	if path == "" {
 		return name

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// ACME has a CA on the internet sign certificates of the listeners (RFC 8555).
+// ACME configures the listener certificates that are obtained from an ACME CA (RFC 8555).
 type ACME struct {
 	// Directory is where the CA is asked.
 	Directory string `yaml:"directory"`
@@ -21,27 +21,28 @@ type ACME struct {
 	Certificates []Issued `yaml:"certificates"`
 }
 
-// Account is an account at a CA to which that of ACME is bound.
+// Account holds the credentials for external account binding.
 type Account struct {
 	ID string `yaml:"id"`
 	// KeyFile holds the key that the CA gave, in base64url.
 	KeyFile string `yaml:"key_file"`
 }
 
-// Issued is a certificate that the CA signs.
+// Issued is a certificate to request from the CA.
 type Issued struct {
 	Name  string   `yaml:"name"`
 	Names []string `yaml:"names"`
 }
 
-// Challenges are the ports at which a node proves to the CA that names lead to it; "" for none.
+// Challenges holds the addresses on which a node answers ACME challenges. An empty address disables that
+// challenge type.
 type Challenges struct {
 	// HTTP answers http-01, TLS answers tls-alpn-01.
 	HTTP string `yaml:"http"`
 	TLS  string `yaml:"tls"`
 }
 
-// Files are the paths that are set, by their keys.
+// Files returns pointers to the file paths that are set, by configuration key.
 func (a *ACME) Files() map[string]*string {
 	all := map[string]*string{}
 	if a.CA != "" {
@@ -53,10 +54,10 @@ func (a *ACME) Files() map[string]*string {
 	return all
 }
 
-// whole is a host name with a domain, as CAs take it.
+// qualifiedHostName matches a lowercase, fully qualified host name.
 var whole = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// Check tells fault what is wrong.
+// Check validates the acme section and calls fault for each error.
 func (a *ACME) Check(fault func(key, what, hint string)) {
 	if u, err := url.Parse(a.Directory); err != nil || u.Scheme != "https" || u.Host == "" {
 		fault("directory", "acme.directory must be the HTTPS URL of an ACME directory", "for Let's Encrypt, use https://acme-v02.api.letsencrypt.org/directory")
@@ -83,7 +84,7 @@ func (a *ACME) Check(fault func(key, what, hint string)) {
 	}
 }
 
-// Signs reports whether there is a certificate of that name.
+// HasCertificate reports whether the section defines a certificate with that name. a may be nil.
 func (a *ACME) Signs(name string) bool {
 	for i := range a.certificates() {
 		if name != "" && a.Certificates[i].Name == name {
@@ -93,7 +94,7 @@ func (a *ACME) Signs(name string) bool {
 	return false
 }
 
-// certificates may be asked for of a section that is not there.
+// certificates returns the configured certificates, or nil if a is nil.
 func (a *ACME) certificates() []Issued {
 	if a == nil {
 		return nil
@@ -101,7 +102,8 @@ func (a *ACME) certificates() []Issued {
 	return a.Certificates
 }
 
-// Unanswered warns of a node that does not answer the CA; "" where it does.
+// ChallengeWarning returns a warning if ACME is configured but the node has no challenge listener, and ""
+// otherwise.
 func (a *ACME) Unanswered(at Challenges) string {
 	if a == nil || at != (Challenges{}) {
 		return ""

@@ -8,7 +8,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// API is where applications send mail by HTTP, and ask what becomes of it.
+// API configures the HTTP API through which applications send mail and track it.
 type API struct {
 	// Listen is host:port, or systemd:NAME; "": there is no such port.
 	Listen string `yaml:"listen"`
@@ -26,7 +26,7 @@ type API struct {
 	Webhooks Webhooks `yaml:"webhooks"`
 }
 
-// Webhooks says where applications may have events posted to.
+// Webhooks configures the endpoints to which events may be posted.
 type Webhooks struct {
 	// Allow names a net whose addresses may be posted to beside public ones.
 	Allow string `yaml:"allow"`
@@ -34,7 +34,8 @@ type Webhooks struct {
 	CA string `yaml:"ca"`
 }
 
-// Listener is the port as one for mail would be: what both have is checked and made alike.
+// Listener returns the API's address and TLS settings as a Listener, so that they can share the code for SMTP
+// listeners.
 func (a *API) Listener() *Listener {
 	l := &Listener{Name: "api", Address: a.Listen, Certificate: a.Certificate, TLS: a.TLS}
 	if a.TLS == nil || a.TLS.Mode == "" {
@@ -46,16 +47,16 @@ func (a *API) Listener() *Listener {
 	return l
 }
 
-// Checker is where a file's keys are checked.
+// Checker collects validation errors.
 type Checker interface {
-	// Fault notes what is wrong at a path below the section.
+	// Fault records an error at a path relative to the section.
 	Fault(path, what, hint string)
 	// Choice checks that a value is one of those that are allowed.
 	Choice(path, value string, allowed ...string)
 }
 
-// Check checks what can be told without the rest of the file. certified: there is a certificate to
-// show.
+// Check validates the settings that do not depend on other sections. certified is true if a TLS certificate is
+// available.
 func (a *API) Check(c Checker, certified bool) {
 	if a.Listen == "" {
 		if *a != (API{}) {

@@ -1,6 +1,6 @@
 package value
 
-// Cluster is the node's place among the others.
+// Cluster configures the node's membership in the cluster.
 type Cluster struct {
 	Listen string `yaml:"listen"`
 	// Zone is where the node is: a building, a city. What is in one zone can be lost
@@ -26,10 +26,10 @@ type Cluster struct {
 	Heartbeat Duration `yaml:"heartbeat"`
 }
 
-// AcrossZones reports whether new mail counts only when two zones have it.
+// AcrossZones reports whether a message is acknowledged only after two zones have stored it.
 func (c *Cluster) AcrossZones() bool { return c.Acknowledge == "zones" }
 
-// Triple is a certificate with its key and the CA of its peers.
+// Triple names a certificate, its key and the CA that signs the peers' certificates.
 type Triple struct {
 	CA   string `yaml:"ca"`
 	Cert string `yaml:"cert"`

@@ -1,4 +1,3 @@
-// Package value holds the types of single values in the configuration: each is
-// written as one text, and says itself how. The others are small sections of such
-// values, which internal/config checks.
+// Package value defines the configuration's scalar types, such as durations and sizes, and the structs of its
+// smaller sections. Package config drives their validation.
 package value

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// Filter is a program that looks at messages: Rspamd, Spamd, Clamd or Milter is set, with
-// where it answers.
+// Filter configures an external content filter. Exactly one of Rspamd, Spamd, Clamd and Milter is set.
 type Filter struct {
 	Name string `yaml:"name"`
 	// Rspamd are URLs without a path, the others sockets.
@@ -28,11 +27,11 @@ type Filter struct {
 	Size Size `yaml:"size"`
 }
 
-// mostFilterTime is the longest that a client waits for a filter: it gives up after ten
-// minutes, and there may be several (RFC 5321, section 4.5.3.2.6).
+// maxFilterTimeout limits a filter's timeout. Clients give up after ten minutes (RFC 5321, section 4.5.3.2.6),
+// and there may be several filters.
 const mostFilterTime = 5 * time.Minute
 
-// Resolve makes the paths of sockets absolute: they are relative to the file.
+// Resolve makes the socket paths absolute, relative to dir.
 func (f *Filter) Resolve(dir string) {
 	for i, s := range f.Servers() {
 		if strings.Contains(s, "/") && !strings.Contains(s, ":") && !filepath.IsAbs(s) {
@@ -41,7 +40,7 @@ func (f *Filter) Resolve(dir string) {
 	}
 }
 
-// Kind is the key that says what it is; "" where none or several are set.
+// Kind returns "rspamd", "spamd", "clamd" or "milter", or "" unless exactly one is set.
 func (f *Filter) Kind() string {
 	kind := ""
 	for name, s := range map[string]Sockets{"rspamd": f.Rspamd, "spamd": f.Spamd, "clamd": f.Clamd, "milter": f.Milter} {
@@ -55,7 +54,7 @@ func (f *Filter) Kind() string {
 	return kind
 }
 
-// Servers are where it answers, whatever it is.
+// Servers returns the filter's server addresses, whatever its kind.
 func (f *Filter) Servers() Sockets {
 	for _, s := range []Sockets{f.Rspamd, f.Spamd, f.Clamd} {
 		if s != nil {
@@ -65,11 +64,11 @@ func (f *Filter) Servers() Sockets {
 	return f.Milter
 }
 
-// rspamdURL is one without anything behind the port.
+// rspamdURL matches an HTTP or HTTPS URL without a path.
 var rspamdURL = regexp.MustCompile(`^https?://[^/?#@]+/?$`)
 
-// Fault finds what is wrong in how it is said which program looks, and where that answers:
-// behind which key, what, and what to write. "" is nothing. Sockets may still be none.
+// Fault returns the first error in the filter's kind, addresses or timeout as a key suffix, message and hint.
+// The message is "" if there is none. The caller must check for an empty socket list.
 func (f *Filter) Fault() (key, what, hint string) {
 	kind := f.Kind()
 	if kind == "" {

@@ -11,10 +11,10 @@ import (
 
 var domainName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// IsHostName reports whether a text is the name of a host or a domain.
+// IsHostName reports whether s is a valid host or domain name.
 func IsHostName(s string) bool { return len(s) <= 253 && domainName.MatchString(strings.ToLower(s)) }
 
-// CheckHost checks name, name:port, address or [address]:port.
+// CheckHost returns an error unless s is a host name or IP address with an optional port.
 func CheckHost(s string) error {
 	host := s
 	if _, err := netip.ParseAddr(s); err == nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Listener is a port for mail.
+// Listener configures an SMTP listener.
 type Listener struct {
 	Name string `yaml:"name"`
 	// Address is host:port, the path of a Unix socket, or systemd:NAME.
@@ -46,7 +46,7 @@ type Listener struct {
 	Submission *Submission `yaml:"submission"`
 }
 
-// ListenerTLS is what a listener does about TLS. The mode may stand alone in its place.
+// ListenerTLS holds a listener's TLS settings. The section may be abbreviated to its mode.
 type ListenerTLS struct {
 	// Mode is off, offer, require or implicit.
 	Mode string `yaml:"mode"`
@@ -56,17 +56,17 @@ type ListenerTLS struct {
 	Ciphers []string `yaml:"ciphers"`
 }
 
-// Written is what may stand in its place.
+// Written returns the field that package strict fills if the section is abbreviated to its mode.
 func (t *ListenerTLS) Written() any { return &t.Mode }
 
-// ListenerLimits are a listener's own; 0 means that of all listeners.
+// ListenerLimits overrides the top-level limits for one listener. Zero keeps the top-level value.
 type ListenerLimits struct {
 	Message    Size `yaml:"message"`
 	Recipients int  `yaml:"recipients"`
 	PerClient  int  `yaml:"per_client"`
 }
 
-// Security is the mode of TLS.
+// TLSMode returns the listener's TLS mode, which defaults to "off".
 func (l *Listener) Security() string {
 	if l.TLS == nil || l.TLS.Mode == "" {
 		return "off"
@@ -74,23 +74,23 @@ func (l *Listener) Security() string {
 	return l.TLS.Mode
 }
 
-// Local reports whether it is a Unix socket.
+// Local reports whether the listener is a Unix socket.
 func (l *Listener) Local() bool { return strings.HasPrefix(l.Address, "/") }
 
-// SocketMode is who may use a Unix socket.
+// SocketMode returns the permission bits of the listener's Unix socket (default 0666).
 func (l *Listener) SocketMode() fs.FileMode {
 	mode, err := strconv.ParseUint(l.Mode, 8, 9)
 	if err != nil {
-		mode = 0o666 // as the account of each client is known
+		mode = 0o666 // safe because each client is identified by its system account
 	}
 	return fs.FileMode(mode)
 }
 
-// hostName is a name with a dot in it.
+// hostName matches a name that contains a dot.
 var hostName = regexp.MustCompile(`^[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+$`)
 
-// Greeting is what clients hear first; "" for the usual. It begins with a host name (RFC
-// 5321, section 4.2), and some clients say EHLO only to who says ESMTP.
+// Greeting returns the text of the 220 greeting, or "" for the default. It ensures that the text starts with a
+// host name (RFC 5321, section 4.2) and contains ESMTP, without which some clients do not send EHLO.
 func (l *Listener) Greeting(hostname string) string {
 	if l.Banner == "" {
 		return ""
@@ -105,7 +105,7 @@ func (l *Listener) Greeting(hostname string) string {
 	return strings.TrimSpace(first + " " + rest)
 }
 
-// DeliverBy is RFC 2852 at a listener.
+// DeliverBy configures the DELIVERBY extension (RFC 2852) on a listener.
 type DeliverBy struct {
 	// From names the net of those who are offered it.
 	From string `yaml:"from"`
@@ -113,14 +113,14 @@ type DeliverBy struct {
 	Min Duration `yaml:"min"`
 }
 
-// FutureRelease is RFC 4865 at a listener.
+// FutureRelease configures the FUTURERELEASE extension (RFC 4865) on a listener.
 type FutureRelease struct {
 	// From names the net of those who are offered it.
 	From string   `yaml:"from"`
 	Max  Duration `yaml:"max"`
 }
 
-// Limits bound what clients may do.
+// Limits holds the limits for SMTP clients.
 type Limits struct {
 	Message     Size `yaml:"message"`
 	Recipients  int  `yaml:"recipients"`

@@ -4,7 +4,7 @@ import (
 	"strings"
 )
 
-// Login is a way to find out who clients are: Password, Dovecot, LDAP, Saslauthd, Command or
+// Login configures an authentication backend. Exactly one of Password, Dovecot, LDAP, Saslauthd, Command and
 // Certificate is set.
 type Login struct {
 	Name string `yaml:"name"`
@@ -27,7 +27,7 @@ type Login struct {
 	Timeout Duration `yaml:"timeout"`
 }
 
-// LoginLDAP is a directory that lets the login's entry in.
+// LoginLDAP configures authentication by binding to an LDAP directory as the user.
 type LoginLDAP struct {
 	Servers  []string `yaml:"servers"`
 	StartTLS bool     `yaml:"starttls"`
@@ -43,10 +43,10 @@ type LoginLDAP struct {
 	Filter       string `yaml:"filter"`
 }
 
-// Sockets are paths of sockets or host:port, written with blanks between them.
+// Sockets is a list of socket paths or host:port addresses, written with spaces between them.
 type Sockets []string
 
-// Parse reads them.
+// Parse sets s from a space-separated list of addresses.
 func (s *Sockets) Parse(text string) error {
 	*s = strings.Fields(text)
 	return nil

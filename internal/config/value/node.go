@@ -1,6 +1,6 @@
 package value
 
-// Pair is a certificate with its key, for listeners.
+// Pair is the top-level tls section: the listeners' default certificate and related settings.
 type Pair struct {
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
@@ -11,7 +11,7 @@ type Pair struct {
 	ACME Challenges `yaml:"acme"`
 }
 
-// Admin is where commands and monitoring ask.
+// Admin configures the endpoints for commands and monitoring.
 type Admin struct {
 	Socket string `yaml:"socket"`
 	Listen string `yaml:"listen"`
@@ -21,7 +21,7 @@ type Admin struct {
 	Queue string `yaml:"queue"`
 }
 
-// Keep says what is remembered and what is kept free.
+// Keep configures retention times and the reserve of free disk space.
 type Keep struct {
 	History Duration `yaml:"history"`
 	// Content is for how long ended messages can be sent again, Refused for how long refusals are found.
@@ -30,7 +30,7 @@ type Keep struct {
 	FreeDisk Size     `yaml:"free_disk"`
 }
 
-// Log is how the node logs, and where to.
+// Log configures the log format, destination and level.
 type Log struct {
 	// Format is json, text, exim or postfix.
 	Format string `yaml:"format"`

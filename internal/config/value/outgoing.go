@@ -1,7 +1,6 @@
 package value
 
-// DKIM is a signature that messages get on their way out. Domain, Selector,
-// Identity and Key are expressions.
+// DKIM configures a signature for outbound messages. Domain, Selector, Identity and Key are expressions.
 type DKIM struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
@@ -22,8 +21,7 @@ type DKIM struct {
 	Expire Duration `yaml:"expire"`
 }
 
-// ARC is a seal that messages get on their way out. Domain, Selector and Key
-// are expressions.
+// ARC configures a seal for outbound messages. Domain, Selector and Key are expressions.
 type ARC struct {
 	Name     string `yaml:"name"`
 	If       string `yaml:"if"`
@@ -39,7 +37,7 @@ type ARC struct {
 	Headers []string `yaml:"headers"`
 }
 
-// SRS rewrites reverse-paths of mail that is forwarded.
+// SRS configures the rewriting of the envelope sender of forwarded mail.
 type SRS struct {
 	If string `yaml:"if"`
 	// Domain is where rewritten addresses are.
@@ -55,7 +53,7 @@ type SRS struct {
 	Separator string   `yaml:"separator"`
 }
 
-// BATV tags reverse-paths of other mail.
+// BATV configures the tagging of envelope senders, by which forged bounces are recognized.
 type BATV struct {
 	If string `yaml:"if"`
 	// Keys are files by their number, 0 to 9; Key is the one that tags.

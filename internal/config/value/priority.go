@@ -1,6 +1,6 @@
 package value
 
-// Priority is a rule that says how urgent some messages are.
+// Priority is a rule that assigns a priority to matching messages.
 type Priority struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`

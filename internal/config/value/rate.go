@@ -15,7 +15,7 @@ type Reply mail.Reply
 
 var errReply = errors.New("use a 4xx or 5xx code, an enhanced status code and a text, as in 550 5.7.1 Access denied")
 
-// Parse reads code, enhanced code and text of a refusal.
+// Parse sets r from a 4xx or 5xx code, an enhanced status code and a text.
 func (r *Reply) Parse(s string) error {
 	fields := strings.SplitN(s, " ", 3)
 	code, err := strconv.Atoi(fields[0])
@@ -29,7 +29,7 @@ func (r *Reply) Parse(s string) error {
 	return nil
 }
 
-// Rate bounds how much comes in: each text that Per comes to has limits of its own.
+// Rate is an inbound rate limit. Each distinct value of Per is counted separately.
 type Rate struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
@@ -50,10 +50,10 @@ type Rate struct {
 	OnError string `yaml:"on_error"`
 }
 
-// Limit is one of a rate's, by its key.
+// Limit is one limit of a Rate: its configuration key and its unparsed value.
 type Limit struct{ Key, Text string }
 
-// Limits are those that the rate has.
+// Limits returns the limits that are set.
 func (r *Rate) Limits() []Limit {
 	var list []Limit
 	for _, l := range []Limit{
@@ -67,18 +67,19 @@ func (r *Rate) Limits() []Limit {
 	return list
 }
 
-// longestRate is the longest time in which is counted: counts are kept in memory.
+// maxRatePeriod is the longest counting period. Counts are kept in memory.
 const longestRate = 31 * 24 * time.Hour
 
-// Bound is what a limit says: how much may come within a time, any where it is negative. Of
-// failures it is how many in a hundred, once there are Least.
+// Bound is a parsed limit: at most Most per period Per, or unlimited if Most is negative. For failures, Most
+// is a percentage that applies once there are Least recipients.
 type Bound struct {
 	Most  int64
 	Per   time.Duration
 	Least int64
 }
 
-// Parse reads the limit. Connections may be bounded at once, as "5": the time is 0 then.
+// Parse parses text as a value for this kind of limit. A connection limit without a period, such as "5",
+// limits concurrent connections and has Per 0.
 func (l Limit) Parse(text string) (b Bound, err error) {
 	if l.Key == "failures" {
 		return parseShare(text)
@@ -98,7 +99,8 @@ func (l Limit) Parse(text string) (b Bound, err error) {
 	return b, nil
 }
 
-// parseShare reads "30% of 50/1h": three of ten may fail within an hour, once there are 50.
+// parseFailureLimit parses "30% of 50/1h": 30% of recipients may fail within an hour, once there are at least
+// 50.
 func parseShare(text string) (b Bound, err error) {
 	share, least, ok := strings.Cut(text, "of")
 	if !ok { // unlimited/1h
@@ -117,12 +119,12 @@ func parseShare(text string) (b Bound, err error) {
 	return b, nil
 }
 
+// failureLimitError returns the error for a malformed failure limit.
 func errShare(text string) error {
 	return fmt.Errorf("invalid failure limit %q: use the form 30%% of 50/1h (allowed share of failures, minimum number of recipients, period)", text)
 }
 
-// ParseRate reads "100/1h", how much may come within a time; of bytes it may be "50MB/1d". Of
-// "unlimited/1h" the number is -1.
+// ParseRate parses a count and period such as "100/1h" or "50MB/1d". For "unlimited/1h" the count is -1.
 func ParseRate(text string) (most int64, per time.Duration, err error) {
 	number, window, ok := strings.Cut(text, "/")
 	number, window = strings.TrimSpace(number), strings.TrimSpace(window)

@@ -1,7 +1,7 @@
 package value
 
-// Freeze are the settings of messages that the relay holds itself, by Exim's
-// names. What a person holds stays held.
+// Freeze configures messages that the relay freezes automatically, using Exim's option names. It does not
+// affect messages held by an operator.
 type Freeze struct {
 	// AutoThaw is after what time one with a sender is tried again; 0: never.
 	AutoThaw Duration `yaml:"auto_thaw"`
@@ -12,7 +12,7 @@ type Freeze struct {
 	IgnoreBounceErrorsAfter Duration `yaml:"ignore_bounce_errors_after"`
 }
 
-// Language chooses the words of a report.
+// Language is a rule that selects the language of a DSN.
 type Language struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
@@ -20,13 +20,13 @@ type Language struct {
 	Use string `yaml:"use"`
 }
 
-// Suppress is a reason not to make a report.
+// Suppress is a rule that suppresses matching DSNs.
 type Suppress struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
 }
 
-// Retry is a schedule for some recipients and errors.
+// Retry is a retry schedule for matching recipients and errors.
 type Retry struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
@@ -38,7 +38,7 @@ type Retry struct {
 	WarnAfter []Duration `yaml:"warn_after"`
 }
 
-// RetryLimits bound what the retry rules say.
+// RetryLimits holds the limits that apply to all retry rules.
 type RetryLimits struct {
 	// Interval is the longest between two attempts.
 	Interval Duration `yaml:"interval"`

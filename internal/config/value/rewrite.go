@@ -1,6 +1,6 @@
 package value
 
-// Rewrite is a rule for addresses.
+// Rewrite is an address rewriting rule.
 type Rewrite struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
@@ -20,7 +20,7 @@ type Rewrite struct {
 	Transports []string `yaml:"transports"`
 }
 
-// Places are the names that may stand in Rewrite.In.
+// Places returns the valid values of Rewrite.In.
 func (Rewrite) Places() []string {
 	return []string{
 		"from", "sender", "reply_to", "to", "cc", "bcc", "headers", "envelope_from", "envelope_to", "envelope", "smtp",

@@ -1,6 +1,6 @@
 package value
 
-// MX are the settings of MX routing: the domains are names of lists.
+// MX holds the settings of an MX router. The domain fields contain names of lists.
 type MX struct {
 	MXDomains        []string `yaml:"mx_domains"`
 	MXFailDomains    []string `yaml:"mx_fail_domains"`
@@ -10,7 +10,7 @@ type MX struct {
 	CheckSecondaryMX bool   `yaml:"check_secondary_mx"`
 }
 
-// Redirect is files, lookups, or a text, with those who come in a recipient's place.
+// Redirect configures alias expansion from files, lookups or an expression.
 type Redirect struct {
 	Files []string `yaml:"files"`
 	// Lookups are names of the section lookups.

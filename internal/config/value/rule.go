@@ -2,8 +2,8 @@ package value
 
 import "slices"
 
-// Rule is one row of a stage: the first whose condition holds, and that has a verdict,
-// decides. Without one it has its effects, and the next is asked.
+// Rule is one rule of a policy stage. The first matching rule with a verdict decides. A matching rule without
+// one applies its effects, and evaluation continues.
 type Rule struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
@@ -38,7 +38,7 @@ type Rule struct {
 	OnError string `yaml:"on_error"`
 }
 
-// Names are those of the variables that a rule sets, in order.
+// Names returns the sorted names of the variables that the rule sets.
 func (r *Rule) Names() []string {
 	var names []string
 	for name := range r.Set {

@@ -1,7 +1,6 @@
 package value
 
-// Site is a rule about sites: the first whose condition holds says what a site
-// is given. Zero: no limit.
+// Site is a rule that sets limits for destinations. The first matching rule applies, and zero means no limit.
 type Site struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
@@ -22,8 +21,7 @@ type Site struct {
 	Replies []SiteReply `yaml:"replies"`
 }
 
-// SiteReply is a pattern of negative replies, and what follows for a time: the
-// first that matches counts.
+// SiteReply is a temporary action that is triggered by matching negative replies. The first match applies.
 type SiteReply struct {
 	// Match is a regular expression, tried on "421 4.7.0 Too many connections".
 	Match string `yaml:"match"`

@@ -1,6 +1,6 @@
 package value
 
-// Submission is what a listener completes of mail that is written by its clients.
+// Submission configures how a listener completes the messages that its clients submit.
 type Submission struct {
 	// From names the net of those clients; "" means all.
 	From string `yaml:"from"`
@@ -14,10 +14,10 @@ type Submission struct {
 	Drop string `yaml:"drop"`
 }
 
-// DropFolder is the one of the sendmail command, where nothing else is said.
+// DropFolder is the default drop directory of the sendmail command.
 const DropFolder = "/var/spool/quorumta"
 
-// DropFolder is the folder from which the listener takes mail; "" for none.
+// DropFolder returns the drop directory from which the listener picks up mail, or "" if it has none.
 func (l *Listener) DropFolder() string {
 	switch {
 	case l.Submission == nil:

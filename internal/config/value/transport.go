@@ -1,6 +1,6 @@
 package value
 
-// LMTP are the settings of a transport to a server that delivers.
+// LMTP holds the settings of an LMTP transport.
 type LMTP struct {
 	// Socket is the server's Unix socket; "" for the hosts of routers.
 	Socket string `yaml:"socket"`
@@ -8,7 +8,7 @@ type LMTP struct {
 	Verify bool `yaml:"verify"`
 }
 
-// Maildir are the settings of a transport into Maildirs.
+// Maildir holds the settings of a Maildir transport.
 type Maildir struct {
 	// Path is an expression for a recipient's Maildir; "" for the file that an
 	// alias names.
@@ -20,7 +20,7 @@ type Maildir struct {
 	QuotaMessages int  `yaml:"quota_messages"`
 }
 
-// Mbox are the settings of a transport into mailboxes of one file.
+// Mbox holds the settings of an mbox transport.
 type Mbox struct {
 	// Path is an expression for a recipient's mailbox; "" for the file that an alias names.
 	Path string `yaml:"path"`
@@ -29,7 +29,7 @@ type Mbox struct {
 	User string `yaml:"user"`
 }
 
-// Pipe are the settings of a transport to a command.
+// Pipe holds the settings of a transport that pipes messages to a command.
 type Pipe struct {
 	// Command is a program's path and its arguments, in which ${expression} stands
 	// for a text; without it the command is the one that an alias names.
@@ -57,7 +57,7 @@ type Pipe struct {
 	AllowSetUID bool `yaml:"allow_setuid"`
 }
 
-// HTTP are the settings of a transport to a web server.
+// HTTP holds the settings of a transport that posts messages to a URL.
 type HTTP struct {
 	// URL is where messages are posted; ${expression} in it stands for a text.
 	URL string `yaml:"url"`
@@ -69,5 +69,5 @@ type HTTP struct {
 	CA string `yaml:"ca"`
 }
 
-// Discard are the settings of a transport to nowhere.
+// Discard selects the transport that discards messages.
 type Discard struct{}

@@ -26,7 +26,7 @@ var (
 	errPrefix   = errors.New(`expected an IP address or a network such as 10.20.0.0/16 or "2001:db8::/32"`)
 )
 
-// Parse reads a number and a unit; units may follow each other (1h30m).
+// Parse sets d from a duration such as 90s, 7d or 1h30m.
 func (d *Duration) Parse(s string) error {
 	v, err := ParseDuration(s)
 	if err == nil {
@@ -35,7 +35,7 @@ func (d *Duration) Parse(s string) error {
 	return err
 }
 
-// ParseDuration reads 90s, 15m, 4h, 7d or a sequence of such.
+// ParseDuration parses a non-negative duration such as 90s, 15m, 4h, 7d or 1d12h.
 func ParseDuration(s string) (time.Duration, error) {
 	if days, rest, ok := strings.Cut(s, "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 16)
@@ -57,8 +57,8 @@ func ParseDuration(s string) (time.Duration, error) {
 	return v, nil
 }
 
-// Parse reads what ParseSize does. What does not fit leaves the size as it was:
-// a default has no other fault.
+// Parse sets b from a size such as 50MB. On error b keeps its value, so that the default causes no further
+// errors.
 func (b *Size) Parse(s string) error {
 	v, err := ParseSize(s)
 	if err == nil {
@@ -67,7 +67,7 @@ func (b *Size) Parse(s string) error {
 	return err
 }
 
-// String is the shortest form that parses to the size.
+// String formats the size with the largest unit that divides it exactly.
 func (b Size) String() string {
 	for _, unit := range []struct {
 		size Size
@@ -80,7 +80,7 @@ func (b Size) String() string {
 	return strconv.FormatInt(int64(b), 10)
 }
 
-// ParseSize reads 512, 50KB, 50MB or 5GB.
+// ParseSize parses a size such as 512, 50KB, 50MB or 5GB, in powers of 1000.
 func ParseSize(s string) (Size, error) {
 	digits := strings.TrimRight(s, "kKMGTB")
 	factor, ok := map[string]float64{"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12}[s[len(digits):]]
@@ -91,7 +91,7 @@ func ParseSize(s string) (Size, error) {
 	return Size(n * factor), nil
 }
 
-// Parse reads a network or a single address.
+// Parse sets p from a CIDR network or a single IP address.
 func (p *Prefix) Parse(s string) error {
 	if a, err := netip.ParseAddr(s); err == nil {
 		*p = Prefix(netip.PrefixFrom(a, a.BitLen()))

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// View is where people look at the cluster with a browser.
+// View configures the web UI.
 type View struct {
 	// Listen is host:port; "" is off.
 	Listen string `yaml:"listen"`
@@ -26,7 +26,7 @@ type View struct {
 	Roles  ViewRoles   `yaml:"roles"`
 }
 
-// ViewOpenID is an OpenID provider by whose accounts people log in.
+// ViewOpenID configures web UI login through an OpenID Connect provider.
 type ViewOpenID struct {
 	Issuer     string `yaml:"issuer"`
 	ClientID   string `yaml:"client_id"`
@@ -38,14 +38,14 @@ type ViewOpenID struct {
 	CA string `yaml:"ca"`
 }
 
-// ViewRoles say who may do what: names, or groups of the provider; "*" is everybody.
+// ViewRoles assigns web UI roles to user names or provider groups. "*" matches every user.
 type ViewRoles struct {
 	Look       []string `yaml:"viewer"`
 	Operate    []string `yaml:"operator"`
 	Administer []string `yaml:"admin"`
 }
 
-// Files are the paths that are set, by their keys.
+// Files returns pointers to the file paths that are set, by configuration key.
 func (v *View) Files() map[string]*string {
 	all := map[string]*string{"passwords": &v.Passwords}
 	if o := v.OpenID; o != nil {
@@ -59,7 +59,8 @@ func (v *View) Files() map[string]*string {
 	return all
 }
 
-// Check tells fault what is wrong; certified: there is a certificate to show.
+// Check validates the web section and calls fault for each error. certified is true if a TLS certificate is
+// available.
 func (v *View) Check(fault func(key, what, hint string), certified bool) {
 	if v.TLS != "" && v.TLS != "on" && v.TLS != "off" {
 		fault("tls", strconv.Quote(v.TLS)+" is not a valid value", "use on or off")
@@ -91,12 +92,13 @@ func (v *View) Check(fault func(key, what, hint string), certified bool) {
 	}
 }
 
+// isHTTPURL reports whether text is an http or https URL with a host.
 func isPage(text string) bool {
 	u, err := url.Parse(text)
 	return err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != ""
 }
 
-// local reports whether only this machine reaches an address.
+// isLoopback reports whether a host:port address refers to localhost or a loopback IP address.
 func local(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {

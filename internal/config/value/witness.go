@@ -1,7 +1,7 @@
 package value
 
-// Unfit are the paths of keys that do not go with a witness, and what to do about each: it has
-// no listeners, no view and no port for applications.
+// WitnessConflicts returns a hint, by key path, for each configured section that a witness must not have. It
+// is empty unless the node is a witness.
 func (c Cluster) Unfit(listeners, view, api bool) map[string]string {
 	paths := map[string]string{}
 	for path, has := range map[string]bool{"listeners": listeners, "web.listen": view, "api.listen": api} {

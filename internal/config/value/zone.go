@@ -5,16 +5,16 @@ import (
 	"strconv"
 )
 
-// zone is short: it stands in every line about a node.
+// zone matches a zone name. Names are short because they appear in every line of output about a node.
 var zone = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,31}$`)
 
-// ZoneForm says how the name of a zone is written.
+// ZoneForm is the hint that describes valid zone names.
 const ZoneForm = "use up to 32 letters, digits, - and _, as in fra or dc-2"
 
-// IsZone reports whether a text can be the name of a zone.
+// IsZone reports whether s is a valid zone name.
 func IsZone(s string) bool { return zone.MatchString(s) }
 
-// CheckZone checks what is said of zones.
+// CheckZone validates cluster.zone and cluster.acknowledge.
 func (c *Cluster) CheckZone(k Checker) {
 	if c.Zone != "" && !IsZone(c.Zone) {
 		k.Fault("zone", strconv.Quote(c.Zone)+" is not a valid zone name", ZoneForm)

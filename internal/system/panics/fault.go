@@ -1,6 +1,5 @@
-// Package panics keeps a fault of the program to the work at hand: one message that
-// it cannot bear must not end a node, and then the next one that takes it over. Nor
-// must a request.
+// Package panics confines a panic to the message or request that caused it. Otherwise one bad message could
+// crash a node, and then each node that takes over its work.
 package panics
 
 import (
@@ -9,15 +8,14 @@ import (
 	"runtime/debug"
 )
 
-// Error is a panic that ended a piece of work.
+// Error is a recovered panic.
 type Error struct{ Panic any }
 
-// Error says what went wrong, without the stack.
+// Error returns the panic value without the stack trace.
 func (e *Error) Error() string { return fmt.Sprintf("internal error: %v", e.Panic) }
 
-// Caught puts a panic on record, with its stack, and returns it as an error; nil where
-// there was none. A deferred function calls it with what recover says. at names the
-// work.
+// Caught logs a recovered panic with its stack trace and returns it as an error, or returns nil if panicked is
+// nil. Call it from a deferred function with the result of recover. at names the operation.
 func Caught(log *slog.Logger, at string, panicked any) error {
 	if panicked == nil {
 		return nil
@@ -27,13 +25,13 @@ func Caught(log *slog.Logger, at string, panicked any) error {
 	return &Error{p.value}
 }
 
-// carried is a panic of another goroutine, with the stack that it had there.
+// stackedPanic is a panic value with the stack trace of the goroutine that raised it.
 type carried struct {
 	value any
 	stack []byte
 }
 
-// elsewhere is a recovered value with the stack of this goroutine, unless it was carried here.
+// withStack attaches the current stack trace to a recovered value, unless it already has one.
 func elsewhere(panicked any) *carried {
 	if c, ok := panicked.(*carried); ok {
 		return c

@@ -6,8 +6,9 @@ import (
 	"sync"
 )
 
-// Group runs parts of a request beside each other. A server catches what panics in the goroutine
-// of a request alone; in any other it ends the process. The zero value is ready.
+// Group runs parts of a request concurrently and forwards their first panic to Wait. A server recovers panics
+// only in the request's own goroutine; anywhere else they would crash the process. The zero value is ready to
+// use.
 type Group struct {
 	running sync.WaitGroup
 
@@ -15,7 +16,7 @@ type Group struct {
 	first *carried
 }
 
-// Go runs f in a goroutine of its own.
+// Go runs f in a new goroutine and saves its panic, if any, for Wait.
 func (g *Group) Go(f func()) {
 	g.running.Go(func() {
 		defer func() {
@@ -31,7 +32,8 @@ func (g *Group) Go(f func()) {
 	})
 }
 
-// Wait returns when all have returned. It panics if one of them has, in the goroutine of who waits.
+// Wait blocks until all goroutines have returned. If one of them panicked, Wait panics in the caller's
+// goroutine.
 func (g *Group) Wait() {
 	g.running.Wait()
 	g.mu.Lock()
@@ -41,15 +43,15 @@ func (g *Group) Wait() {
 	}
 }
 
-// Try calls f. A panic of it is put on record, and returned as an error; at names the work.
+// Try calls f. If f panics, Try logs the panic and returns it as an error. at names the operation.
 func Try(log *slog.Logger, at string, f func()) (err error) {
 	defer func() { err = Caught(log, at, recover()) }()
 	f()
 	return nil
 }
 
-// Handler puts a panic of next on record, and breaks off the answer: a client must not take half of
-// one for the whole.
+// Handler wraps next so that a panic is logged and the response is aborted. A client must not mistake a
+// partial response for a complete one.
 func Handler(log func() *slog.Logger, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {

@@ -13,15 +13,15 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// keptShare is the part of all files that clients leave to others: to the storage, to deliveries, and
-// to what is opened for clients that are served already. mostKept bounds it.
+// One in reservedDivisor file descriptors, up to maxReserved, is reserved for storage, deliveries and clients
+// that are already connected.
 const (
 	keptShare = 4
 	mostKept  = 8192
 )
 
-// MostFiles is how many files and sockets this process may have open at once. Go raises that at each
-// start to the most that the system allows (the hard RLIMIT_NOFILE).
+// FileLimit returns the process's limit on open file descriptors. Go raises it to the hard RLIMIT_NOFILE at
+// startup.
 func MostFiles() int64 {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
@@ -30,11 +30,11 @@ func MostFiles() int64 {
 	return int64(min(l.Cur, 1<<31))
 }
 
-// ForClients is how many files there may be when a client is let in, of so many.
+// ClientThreshold returns the number of open file descriptors at which new clients are rejected, given the
+// process limit.
 func ForClients(most int64) int64 { return most - min(most/keptShare, mostKept) }
 
-// FilesFor is how many a process must be allowed to open, so that there may be so many when a client is
-// let in.
+// RequiredFileLimit returns a process limit whose ClientThreshold is at least open.
 func FilesFor(open int64) int64 {
 	most := open * keptShare / (keptShare - 1)
 	if most/keptShare > mostKept {
@@ -46,19 +46,18 @@ func FilesFor(open int64) int64 {
 	return most
 }
 
-// Files tells how near this process is to the number of files and sockets that it may have open. Its
-// methods are safe for concurrent use.
+// Files tracks how close the process is to its file descriptor limit. It is safe for concurrent use.
 type Files struct {
 	most  int64
 	log   *slog.Logger
 	began time.Time
-	read  atomic.Int64 // when they were counted, as time since began
+	read  atomic.Int64 // time of the last count, relative to began
 	open  atomic.Int64
 	short atomic.Bool
 	count func() (int64, error)
 }
 
-// NewFiles makes one.
+// NewFiles returns a file descriptor monitor and registers its metrics with m.
 func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
 	f := &Files{most: MostFiles(), log: log, began: time.Now(), count: countFiles}
 	f.read.Store(-int64(freshness))
@@ -78,14 +77,14 @@ func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
 	return f, errors.Join(err, errMost)
 }
 
-// Short reports whether clients have to leave the rest of the files to others.
+// Short reports whether file descriptors are so scarce that new clients must be rejected.
 func (f *Files) Short() bool {
 	f.refresh()
 	return f.short.Load()
 }
 
-// Crowded reports the same right after a connection has come. The system gives each the lowest number
-// that is free, so that at least so many are in use.
+// Crowded is like Short, but also checks the descriptor of a newly accepted connection. The kernel assigns the
+// lowest free number, so at least that many are in use.
 func (f *Files) Crowded(conn net.Conn) bool {
 	number := int64(-1)
 	if c, ok := conn.(syscall.Conn); ok {
@@ -100,17 +99,18 @@ func (f *Files) Crowded(conn net.Conn) bool {
 	return f.Short()
 }
 
+// refresh recounts the open file descriptors if the last count is stale.
 func (f *Files) refresh() {
 	now, last := int64(time.Since(f.began)), f.read.Load()
 	if now-last < int64(freshness) || !f.read.CompareAndSwap(last, now) {
-		return // fresh, or being made so
+		return // still fresh, or another goroutine is refreshing
 	}
 	if n, err := f.count(); err == nil {
 		f.note(n)
 	}
 }
 
-// countFiles counts them. Linux tells how many there are as the folder's size since version 6.2.
+// countFiles returns the number of open file descriptors. Since Linux 6.2 it is the size of /proc/self/fd.
 func countFiles() (int64, error) {
 	const folder = "/proc/self/fd"
 	info, err := os.Stat(folder)
@@ -132,7 +132,7 @@ func countFiles() (int64, error) {
 	return int64(len(names)) - 1, err
 }
 
-// note notes how many are open, and says once when that begins to be too much, and when it ends.
+// recordCount stores the number of open file descriptors, and logs when a shortage begins or ends.
 func (f *Files) note(open int64) {
 	f.open.Store(open)
 	most := ForClients(f.most)

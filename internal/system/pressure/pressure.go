@@ -1,11 +1,9 @@
-// Package pressure tells how near this process is to the memory that it may
-// use, so that less is taken in before the garbage collector does nothing else.
+// Package pressure tracks how close the process is to its memory and file descriptor limits, so that it can
+// reject new work before it runs out.
 //
-// What counts is what lasts: the heap that the last collection found in use,
-// and what the runtime has beside the heap (stacks, its own tables). Garbage
-// does not: the collector lets it grow up to the limit however small the rest
-// is. Memory that is not Go's, such as the store's caches, is bounded by those
-// who have it, and is not in the limit.
+// Memory usage is the live heap at the last garbage collection plus the runtime's other memory, such as
+// stacks. Garbage is excluded, because the collector lets it grow up to the limit however small the live heap
+// is. Memory outside the Go runtime, such as the store's caches, is limited by its owners and is not counted.
 package pressure
 
 import (
@@ -24,56 +22,51 @@ import (
 )
 
 const (
-	// high is the share of the limit above which memory is short, and low the
-	// one below which it is not any more: what stands between keeps rooms from
-	// changing their mind with every message.
+	// Memory becomes short at highWatermark, a fraction of the limit, and stays short until usage falls below
+	// lowWatermark. The gap prevents flapping.
 	high = 0.90
 	low  = 0.85
-	// freshness is how old a reading may be.
+	// freshness is the maximum age of a cached reading.
 	freshness = 100 * time.Millisecond
-	// collectEvery is how often garbage is collected while memory is short: what
-	// was let go counts until then, and a node that takes nothing makes no
-	// garbage that would have it collected.
+	// collectEvery is the interval of forced collections while memory is short. Released memory counts until
+	// it is collected, and a node that accepts nothing allocates too little to trigger a collection.
 	collectEvery = 2 * time.Second
 )
 
-// Options say what is read. Zero means the default.
+// Options configures a Gauge. Zero values select the defaults.
 type Options struct {
-	// Limit is the memory that the process may use, bytes; 0 means the
-	// collector's limit, and without one memory is never short.
+	// Limit is the memory limit in bytes. The default is the Go memory limit; without one, memory is never
+	// short.
 	Limit int64
-	// Used is how much of it lasts, bytes; nil means the runtime's word.
+	// Used returns the memory in use, in bytes. The default reads the runtime's metrics.
 	Used func() int64
 	// Collect collects garbage; nil means runtime.GC.
 	Collect func()
-	// Log is told when memory gets short and when it no longer is; nil means
-	// slog.Default.
+	// Log receives a record when a shortage begins or ends. The default is slog.Default.
 	Log *slog.Logger
-	// Meter; nil means none.
+	// Meter receives the metrics. It may be nil.
 	Meter metric.Meter
 }
 
-// Gauge reads the pressure; safe for concurrent use.
+// Gauge tracks memory pressure. It is safe for concurrent use.
 type Gauge struct {
 	limit int64
 	used  func() int64
 	gc    func()
 	log   *slog.Logger
 	began time.Time
-	// read is when the last reading was made, and collected when garbage was, as
-	// time since began.
+	// The times of the last reading and the last forced collection, relative to began.
 	read, collected atomic.Int64
-	// share is what it said, as the bits of a float64; short is whether memory
-	// is short.
+	// share is the last reading, as float64 bits. short is true during a shortage.
 	share atomic.Uint64
 	short atomic.Bool
 }
 
-// New makes a gauge.
+// New returns a memory gauge and registers its metrics.
 func New(o Options) (*Gauge, error) {
 	g := &Gauge{limit: o.Limit, used: o.Used, gc: o.Collect, log: o.Log, began: time.Now()}
 	if g.limit <= 0 {
-		g.limit = debug.SetMemoryLimit(-1) // reads it
+		g.limit = debug.SetMemoryLimit(-1) // a negative value only reads the limit
 	}
 	if g.used == nil {
 		g.used = lasting
@@ -91,6 +84,7 @@ func New(o Options) (*Gauge, error) {
 	return g, g.observe(o.Meter)
 }
 
+// registerMetrics registers the memory pressure and memory limit gauges with m.
 func (g *Gauge) observe(m metric.Meter) error {
 	_, err := m.Float64ObservableGauge("quorumta_memory_pressure", metric.WithUnit("1"),
 		metric.WithDescription("Live memory as a fraction of the limit; new clients are rejected above 0.9"),
@@ -107,23 +101,24 @@ func (g *Gauge) observe(m metric.Meter) error {
 	return errors.Join(err, errLimit)
 }
 
-// Short reports whether memory is short. It takes no time to speak of: asked
-// often, it reads the runtime's numbers ten times a second.
+// Short reports whether memory is running out. It is cheap to call, because it reads the runtime's metrics at
+// most ten times per second.
 func (g *Gauge) Short() bool {
 	g.refresh()
 	return g.short.Load()
 }
 
-// Share is how much of the limit is used by what lasts; 0 without a limit.
+// Share returns live memory as a fraction of the limit, or 0 if there is no limit.
 func (g *Gauge) Share() float64 {
 	g.refresh()
 	return math.Float64frombits(g.share.Load())
 }
 
+// refresh takes a new reading if the last one is stale, and logs when a shortage begins or ends.
 func (g *Gauge) refresh() {
 	now, last := int64(time.Since(g.began)), g.read.Load()
 	if now-last < int64(freshness) || !g.read.CompareAndSwap(last, now) {
-		return // fresh, or being made so
+		return // still fresh, or another goroutine is refreshing
 	}
 	if g.limit == math.MaxInt64 {
 		return
@@ -147,8 +142,8 @@ func (g *Gauge) refresh() {
 	}
 }
 
-// The runtime's numbers that make up what lasts: what is live, and all that is
-// mapped but for the heap's objects, room and returned pages.
+// Runtime metrics for liveMemory: the live heap plus all mapped memory that is not heap objects, unused or
+// free heap, or released pages.
 const (
 	live     = "/gc/heap/live:bytes"
 	total    = "/memory/classes/total:bytes"
@@ -158,7 +153,7 @@ const (
 	released = "/memory/classes/heap/released:bytes"
 )
 
-// lasting is the memory that a collection would not give back.
+// liveMemory returns the number of bytes that a garbage collection would not free.
 func lasting() int64 {
 	samples := []metrics.Sample{{Name: live}, {Name: total}, {Name: objects}, {Name: unused}, {Name: free}, {Name: released}}
 	metrics.Read(samples)

@@ -7,11 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// hiddenFormula is one behind a semicolon: where that divides columns, as in much of Europe, each is
-// at the beginning of a cell.
+// hiddenFormula matches a formula after a semicolon. Where semicolons separate columns, as in much of Europe,
+// it would start a new cell.
 var hiddenFormula = regexp.MustCompile(`;([ "']*(?:[=+@|%＝＋－＠]|-[^)]))`)
 
-// Cell is a text on one line that a spreadsheet does not take for a formula.
+// EscapeCell returns text on a single line, escaped so that a spreadsheet does not treat it as a formula.
 func Cell(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

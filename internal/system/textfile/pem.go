@@ -10,8 +10,7 @@ import (
 	"strings"
 )
 
-// ReadPEM reads a file of PEM blocks. Blocks of files that were joined without a
-// line end between them are told apart.
+// ReadPEM reads a PEM file and separates blocks that were concatenated without a newline.
 func ReadPEM(path string) ([]byte, error) {
 	text, err := Read(path)
 	if err != nil {
@@ -20,13 +19,12 @@ func ReadPEM(path string) ([]byte, error) {
 	return DecodePEM(text), nil
 }
 
-// DecodePEM is what ReadPEM makes of a file's bytes.
+// DecodePEM is like ReadPEM for content that has already been read.
 func DecodePEM(raw []byte) []byte {
 	return bytes.ReplaceAll(Decode(raw), []byte("----------BEGIN "), []byte("-----\n-----BEGIN "))
 }
 
-// KeyPair reads a certificate, with those behind it that lead to a root, and its
-// key. The error names the file that is at fault, and what to do.
+// KeyPair loads a certificate chain and its private key. The error names the faulty file and suggests a fix.
 func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	cert, err := ReadPEM(certFile)
 	if err != nil {
@@ -52,7 +50,7 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return pair, fmt.Errorf("cannot use the certificate %s with the key %s: %w", certFile, keyFile, err)
 }
 
-// Roots reads certificates that others are verified with.
+// Roots loads a PEM file of trusted CA certificates.
 func Roots(path string) (*x509.CertPool, error) {
 	text, err := ReadPEM(path)
 	if err != nil {
@@ -68,7 +66,7 @@ func Roots(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// blocks are the PEM blocks of a text.
+// pemBlocks returns all PEM blocks in text.
 func blocks(text []byte) []*pem.Block {
 	var list []*pem.Block
 	for {
@@ -80,7 +78,7 @@ func blocks(text []byte) []*pem.Block {
 	}
 }
 
-// place is which certificate of a text is that of the key, from 1; 0 for none.
+// matchingCertPosition returns the one-based position of the certificate that matches key, or 0 if none does.
 func place(cert, key []byte) int {
 	number := 0
 	for _, b := range blocks(cert) {
@@ -95,7 +93,8 @@ func place(cert, key []byte) int {
 	return 0
 }
 
-// noCertificate tells why a text has no certificate; nil if it has one.
+// checkHasCertificate returns nil if text contains a PEM certificate, and otherwise an error that explains
+// what it contains instead.
 func noCertificate(text []byte) error {
 	why := "the file contains no PEM certificate"
 	for _, b := range blocks(text) {
@@ -116,7 +115,8 @@ func noCertificate(text []byte) error {
 	return missing(text, why)
 }
 
-// noKey tells why a text has no private key that can be used; nil if it has one.
+// checkHasPrivateKey returns nil if text contains an unencrypted PEM private key, and otherwise an error that
+// explains the problem.
 func noKey(text []byte) error {
 	why := "the file contains no PEM private key"
 	for _, b := range blocks(text) {
@@ -132,7 +132,7 @@ func noKey(text []byte) error {
 	return missing(text, why)
 }
 
-// missing adds how to get PEM out of a file that is damaged, or no text.
+// errorWithPEMHint returns why as an error. If it has no hint yet, one is added for damaged or binary files.
 func missing(text []byte, why string) error {
 	switch {
 	case strings.Contains(why, ":"):

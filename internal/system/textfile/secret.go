@@ -5,9 +5,8 @@ import (
 	"syscall"
 )
 
-// Shared reports whether a file with a secret can be read by others than it should. Its owner alone
-// may read it. Of root's files the group may, too: so the node's user gets them from Kubernetes, and
-// from Debian's group ssl-cert.
+// IsExposed reports whether the permissions of a secret file grant access to anyone but its owner. A file
+// owned by root may be group-readable, which is how Kubernetes and Debian's ssl-cert group provide secrets.
 func Shared(info fs.FileInfo) bool {
 	open := info.Mode().Perm() & 0o077
 	if s, ok := info.Sys().(*syscall.Stat_t); ok && s.Uid == 0 {

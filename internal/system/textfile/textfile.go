@@ -13,7 +13,7 @@ import (
 	utf16 "golang.org/x/text/encoding/unicode"
 )
 
-// mark is the byte-order mark in UTF-8.
+// byteOrderMark is U+FEFF encoded in UTF-8.
 const mark = "\uFEFF"
 
 // Read reads a file, and decodes it as Decode does.
@@ -25,7 +25,7 @@ func Read(path string) ([]byte, error) {
 	return Decode(raw), nil
 }
 
-// ReadFS is Read in a file system.
+// ReadFS is like Read for a file in an fs.FS.
 func ReadFS(files fs.FS, name string) ([]byte, error) {
 	raw, err := fs.ReadFile(files, name)
 	if err != nil {
@@ -34,9 +34,8 @@ func ReadFS(files fs.FS, name string) ([]byte, error) {
 	return Decode(raw), nil
 }
 
-// Decode returns a file's text in UTF-8, without byte-order marks, and with line ends
-// where a file has carriage returns alone. Bytes that are neither UTF-8 nor UTF-16 come
-// back as they are.
+// Decode converts a file's content to UTF-8 and removes byte-order marks. If the only line endings are
+// carriage returns, they become newlines. Bytes that are neither UTF-8 nor UTF-16 are left unchanged.
 func Decode(raw []byte) []byte {
 	if order, ok := utf16Order(raw); ok {
 		text, err := utf16.UTF16(order, utf16.UseBOM).NewDecoder().Bytes(raw)
@@ -54,14 +53,14 @@ func Decode(raw []byte) []byte {
 	return bytes.ReplaceAll(raw, []byte(mark), nil)
 }
 
-// utf16Order tells UTF-16 by its byte-order mark, or by the zero that every second byte of
-// most of its characters has in our languages.
+// utf16Order reports whether raw looks like UTF-16, and its byte order. It checks for a byte-order mark, or
+// for the alternating zero bytes of Latin text.
 func utf16Order(raw []byte) (order utf16.Endianness, ok bool) {
 	switch {
 	case len(raw) < 2 || len(raw)%2 != 0:
 		return order, false
 	case bytes.HasPrefix(raw, []byte{0xff, 0xfe}) || bytes.HasPrefix(raw, []byte{0xfe, 0xff}):
-		return utf16.LittleEndian, true // the mark says more
+		return utf16.LittleEndian, true // the decoder takes the actual order from the mark
 	case len(raw) < 4 || bytes.IndexByte(raw, 0) < 0:
 		return order, false
 	}
@@ -77,11 +76,11 @@ func utf16Order(raw []byte) (order utf16.Endianness, ok bool) {
 	return utf16.LittleEndian, zeros[1] > len(raw)/4
 }
 
-// blanks begin the white space and the invisible characters of Unicode that Blanks looks for.
+// blanks holds the UTF-8 prefixes of the characters that NormalizeSpaces changes.
 var blanks = [][]byte{{0xc2, 0x85}, {0xc2, 0xa0}, {0xc2, 0xad}, {0xe1, 0x9a, 0x80}, {0xe2, 0x80}, {0xe2, 0x81}, {0xe3, 0x80, 0x80}}
 
-// Blanks returns a text in which all white space is that of ASCII: what is pasted from a page or
-// a document has no-break spaces, which look the same. Invisible characters are taken out.
+// NormalizeSpaces replaces Unicode white space with ASCII spaces and removes invisible characters. Text pasted
+// from web pages often contains no-break spaces.
 func Blanks(text []byte) []byte {
 	if !slices.ContainsFunc(blanks, func(b []byte) bool { return bytes.Contains(text, b) }) {
 		return text
@@ -101,8 +100,8 @@ func Blanks(text []byte) []byte {
 	return out
 }
 
-// Unquoted returns a text in which Blanks was done to all but what stands between quotes in one
-// line: there a no-break space may be meant. An apostrophe behind a letter is no quote.
+// NormalizeUnquotedSpaces applies NormalizeSpaces outside quoted strings, where a no-break space may be
+// intended. Quotes do not span lines, and an apostrophe after a letter or digit is not a quote.
 func Unquoted(text []byte) []byte {
 	if !slices.ContainsFunc(blanks, func(b []byte) bool { return bytes.Contains(text, b) }) {
 		return text
@@ -128,35 +127,34 @@ func Unquoted(text []byte) []byte {
 	return out
 }
 
-// page begins a page.
+// errorPage matches the start of an HTML or XML document, or a bare HTTP error status.
 var page = regexp.MustCompile(`(?i)^\s*(?:<(?:!doctype|html|head|body|\?xml)\b|[45]\d\d:? [a-z ]+\s*$)`)
 
-// Page reports whether a text is what a web server says in the place of a file that it
-// does not give.
+// IsErrorPage reports whether text looks like a web server's error page that was downloaded instead of the
+// intended file.
 func Page(text []byte) bool { return page.Match(text[:min(len(text), 1000)]) }
 
-// Fault is a line that is not what a text file should have.
+// Fault is an encoding error on one line.
 type Fault struct {
 	// Line counts from 1.
 	Line int
 	What string
 }
 
-// String is "line: what".
+// String formats the fault as "line: what".
 func (f Fault) String() string { return fmt.Sprintf("%d: %s", f.Line, f.What) }
 
-// What is said of foreign bytes. It quotes none of them, for they may be secret.
+// Messages for encoding errors. They never quote the bytes, which may be secret.
 const (
 	notUTF8 = "the line is not valid UTF-8: save the file as UTF-8"
 	zeros   = "the line contains NUL bytes, which suggests UTF-16 without a byte-order mark: save the file as UTF-8"
 )
 
-// mostFaults is how many lines are told one by one.
+// maxFaults is the maximum number of lines that are reported individually.
 const mostFaults = 20
 
-// Foreign finds the lines of a decoded text that are not UTF-8, or have zero
-// bytes. Of many the first are told, and how many there are. A line that begins with
-// comment, if that is not "", is nobody's loss.
+// EncodingFaults returns the lines of a decoded text that contain invalid UTF-8 or NUL bytes. Lines beyond
+// maxFaults are summarized in one fault. If comment is not empty, lines that start with it are ignored.
 func Foreign(text []byte, comment string) []Fault {
 	if utf8.Valid(text) && bytes.IndexByte(text, 0) < 0 {
 		return nil
