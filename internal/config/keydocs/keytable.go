@@ -8,7 +8,7 @@ import (
 )
 
 // text has one line per key: its path, type, default and description, with
-// pages in docs have them.
+// links written as in the manual.
 //
 //go:embed keys.txt
 var text string
