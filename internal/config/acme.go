@@ -11,18 +11,18 @@ type ACME = value.ACME
 
 // checkACME validates the ACME settings. names holds the certificate names already in use, and the ACME
 // certificates are added to it.
-func (c *checker) acme(names map[string]bool) {
+func (c *checker) checkACME(names map[string]bool) {
 	a := c.file.ACME
-	c.address("tls.acme.http", c.file.TLS.ACME.HTTP, false)
-	c.address("tls.acme.tls", c.file.TLS.ACME.TLS, false)
+	c.checkHostPort("tls.acme.http", c.file.TLS.ACME.HTTP, false)
+	c.checkHostPort("tls.acme.tls", c.file.TLS.ACME.TLS, false)
 	if a == nil {
 		return
 	}
-	a.Check(within{c, "acme"}.Fault)
+	a.Check(sectionChecker{c, "acme"}.Fault)
 	for path, name := range a.Files() {
-		c.readable("acme."+path, *name)
+		c.checkFile("acme."+path, *name)
 	}
 	for i, x := range a.Certificates {
-		c.name("acme.certificates["+strconv.Itoa(i)+"]", x.Name, names)
+		c.checkUniqueName("acme.certificates["+strconv.Itoa(i)+"]", x.Name, names)
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // normalizeWildcardAddresses rewrites listen addresses of the form "*:25", which other programs use, to ":25".
-func (f *File) everywhere() {
+func (f *File) normalizeWildcardAddresses() {
 	all := []*string{&f.Cluster.Listen, &f.Admin.Listen, &f.Admin.Metrics, &f.TLS.ACME.HTTP, &f.TLS.ACME.TLS}
 	for i := range f.Listeners {
 		all = append(all, &f.Listeners[i].Address)
@@ -24,7 +24,7 @@ func (f *File) everywhere() {
 
 // stripHostBrackets rewrites router hosts of the form "[mail.example]:587" to "mail.example:587". In Postfix
 // the brackets disable the MX lookup, which is already the default here.
-func (f *File) unbracket() {
+func (f *File) stripHostBrackets() {
 	for i := range f.Routers {
 		r := &f.Routers[i]
 		groups := append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback)
@@ -43,10 +43,10 @@ func (f *File) unbracket() {
 }
 
 // maxSocketPath is the maximum length of a Unix socket path in bytes (unix(7)).
-const longestSocket = 107
+const maxSocketPath = 107
 
 // checkSocketPathLengths reports admin and LMTP socket paths that exceed maxSocketPath.
-func (c *checker) sockets() {
+func (c *checker) checkSocketPathLengths() {
 	paths := map[string]string{"admin.socket": c.file.Admin.Socket, "admin.queue": c.file.Admin.Queue}
 	for i, t := range c.file.Transports {
 		if t.LMTP != nil {
@@ -54,14 +54,14 @@ func (c *checker) sockets() {
 		}
 	}
 	for path, name := range paths {
-		if len(name) > longestSocket {
-			c.faultAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", name, len(name), longestSocket), "use a shorter directory, such as /run/quorumta")
+		if len(name) > maxSocketPath {
+			c.faultAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", name, len(name), maxSocketPath), "use a shorter directory, such as /run/quorumta")
 		}
 	}
 }
 
 // checkPortConflicts reports listen addresses that conflict with each other.
-func (c *checker) apart() {
+func (c *checker) checkPortConflicts() {
 	type port struct{ path, address string }
 	f := c.file
 	ports := []port{{"cluster.listen", f.Cluster.Listen}, {"admin.listen", f.Admin.Listen}, {"admin.metrics", f.Admin.Metrics}, {"tls.acme.http", f.TLS.ACME.HTTP}, {"tls.acme.tls", f.TLS.ACME.TLS}}
@@ -69,14 +69,14 @@ func (c *checker) apart() {
 		ports = append(ports, port{"listeners[" + strconv.Itoa(i) + "].address", l.Address})
 	}
 	for i, p := range ports {
-		if j := slices.IndexFunc(ports[:i], func(q port) bool { return same(p.address, q.address) }); j >= 0 {
+		if j := slices.IndexFunc(ports[:i], func(q port) bool { return addressesConflict(p.address, q.address) }); j >= 0 {
 			c.faultAt(p.path, p.address+" is already used by "+ports[j].path+" ("+ports[j].address+")", "choose another port")
 		}
 	}
 }
 
 // addressesConflict reports whether two listen addresses cannot both be bound.
-func same(a, b string) bool {
+func addressesConflict(a, b string) bool {
 	host, port, err := net.SplitHostPort(a)
 	other, second, wrong := net.SplitHostPort(b)
 	if strings.HasPrefix(a, "/") {

@@ -1,14 +1,14 @@
 package config
 
 // checkAPI validates the HTTP API section.
-func (c *checker) api() {
+func (c *checker) checkAPI() {
 	a := &c.file.API
-	a.Check(within{c, "api"}, c.file.shows(a.Certificate))
+	a.Check(sectionChecker{c, "api"}, c.file.hasCertificate(a.Certificate))
 	if a.Senders != "" && c.file.env != nil {
 		_, err := c.file.env.AddressText(a.Senders)
-		c.compiled("api.senders", err)
+		c.reportCompileError("api.senders", err)
 	}
 	if a.Webhooks.Allow != "" {
-		c.net("api.webhooks.allow", a.Webhooks.Allow, "set allow to the name of a network defined under nets")
+		c.checkNetName("api.webhooks.allow", a.Webhooks.Allow, "set allow to the name of a network defined under nets")
 	}
 }

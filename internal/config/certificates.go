@@ -19,19 +19,19 @@ type Certificate struct {
 }
 
 // checkCertificates validates the additional certificates and the listeners' references to them.
-func (c *checker) certificates() {
+func (c *checker) checkCertificates() {
 	names := map[string]bool{}
 	for i, x := range c.file.Certificates {
 		path := "certificates[" + strconv.Itoa(i) + "]"
-		c.name(path, x.Name, names)
+		c.checkUniqueName(path, x.Name, names)
 		if x.Cert == "" || x.Key == "" {
 			c.faultAt(path, "a certificate requires both cert and key", "for example: {name: partners, cert: partners.pem, key: partners.key}")
 			continue
 		}
-		c.readable(path+".cert", x.Cert)
-		c.readable(path+".key", x.Key)
+		c.checkFile(path+".cert", x.Cert)
+		c.checkFile(path+".key", x.Key)
 	}
-	c.acme(names)
+	c.checkACME(names)
 	for i, l := range c.file.Listeners {
 		if l.Certificate != "" && !names[l.Certificate] {
 			c.faultAt("listeners["+strconv.Itoa(i)+"].certificate", "unknown certificate "+l.Certificate, "use a name defined under certificates or acme.certificates")
@@ -41,7 +41,7 @@ func (c *checker) certificates() {
 
 // checkFile reports a file that does not exist. If the configuration path ends in "key", it also reports a
 // file that other users can access.
-func (c *checker) readable(path, name string) {
+func (c *checker) checkFile(path, name string) {
 	if info, err := os.Stat(name); err != nil {
 		c.faultAt(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
 	} else if strings.HasSuffix(path, "key") && textfile.Shared(info) {
@@ -51,6 +51,6 @@ func (c *checker) readable(path, name string) {
 
 // hasCertificate reports whether a certificate with the given name is configured. The empty name refers to the
 // tls section.
-func (f *File) shows(name string) bool {
+func (f *File) hasCertificate(name string) bool {
 	return name == "" && f.TLS.Cert != "" || f.ACME.Signs(name) || slices.ContainsFunc(f.Certificates, func(x Certificate) bool { return x.Name == name })
 }

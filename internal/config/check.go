@@ -31,57 +31,57 @@ func (c *checker) faultAt(path, what, hint string) {
 }
 
 // checkAll validates every section of the file.
-func (c *checker) check() {
+func (c *checker) checkAll() {
 	f := c.file
-	c.identity()
-	c.groups()
-	c.address("cluster.listen", f.Cluster.Listen, true)
-	c.address("admin.listen", f.Admin.Listen, false)
-	c.address("admin.metrics", f.Admin.Metrics, false)
+	c.checkIdentity()
+	c.checkRaftSettings()
+	c.checkHostPort("cluster.listen", f.Cluster.Listen, true)
+	c.checkHostPort("admin.listen", f.Admin.Listen, false)
+	c.checkHostPort("admin.metrics", f.Admin.Metrics, false)
 	for path, hint := range f.Cluster.Unfit(len(f.Listeners) > 0, f.View.Listen != "", f.API.Listen != "") {
 		c.faultAt(path, "a witness (cluster.witness) cannot have SMTP listeners, a web UI or an HTTP API", hint)
 	}
-	c.files()
-	c.view()
-	c.socket()
-	c.sockets()
-	c.apart()
-	c.environment()
-	c.listeners()
-	c.certificates()
-	c.api()
-	c.authorities()
-	c.limits()
-	c.filters()
-	c.rules()
-	c.rates()
-	c.priorities()
-	c.lookups()
-	c.logins()
-	c.pools()
-	c.transports()
-	c.routers()
-	c.sites()
-	c.knownSites()
-	c.tlsReports()
-	c.retries()
-	c.dsn()
-	c.rewrites()
-	c.outgoing()
+	c.checkTLSFiles()
+	c.checkWebUI()
+	c.checkAdminSocket()
+	c.checkSocketPathLengths()
+	c.checkPortConflicts()
+	c.buildPolicyEnv()
+	c.checkListeners()
+	c.checkCertificates()
+	c.checkAPI()
+	c.checkClientCAs()
+	c.checkLimits()
+	c.checkFilters()
+	c.checkPolicy()
+	c.checkRates()
+	c.checkPriorities()
+	c.checkLookups()
+	c.checkLogins()
+	c.checkPools()
+	c.checkTransports()
+	c.checkRouters()
+	c.checkSites()
+	c.checkKnownSites()
+	c.checkTLSReports()
+	c.checkRetries()
+	c.checkDSN()
+	c.checkRewrites()
+	c.checkOutbound()
 	if f.Keep.Content > f.Keep.History {
 		c.faultAt("keep.content", "keep.content cannot be longer than keep.history", "increase keep.history or reduce keep.content")
 	}
-	c.choice("in_doubt", f.InDoubt, "retry", "hold")
-	c.choice("log.format", f.Log.Format, "json", "text", "exim", "postfix")
+	c.checkChoice("in_doubt", f.InDoubt, "retry", "hold")
+	c.checkChoice("log.format", f.Log.Format, "json", "text", "exim", "postfix")
 	if wrong := outlet.Check(f.Log.To); wrong != "" {
 		c.faultAt("log.to", "invalid log destination "+strconv.Quote(f.Log.To), wrong)
 	}
-	c.choice("log.level", f.Log.Level, "debug", "info", "warn", "error")
-	c.dns()
+	c.checkChoice("log.level", f.Log.Level, "debug", "info", "warn", "error")
+	c.checkDNS()
 }
 
 // checkIdentity validates the node name, hostname, postmaster address and member list.
-func (c *checker) identity() {
+func (c *checker) checkIdentity() {
 	f := c.file
 	if f.Node == "" {
 		c.faultAt("node", "node is missing", "set it in the file, as in node: n1, or pass --node n1")
@@ -105,18 +105,18 @@ func (c *checker) identity() {
 		if !nodeName.MatchString(name) {
 			c.faultAt("cluster.members."+name, strconv.Quote(name)+" is not a valid node name", "use only letters, digits, - and _")
 		}
-		c.address("cluster.members."+name, address, true)
+		c.checkHostPort("cluster.members."+name, address, true)
 	}
 }
 
 // minLogKeep is the minimum for cluster.log_keep. With less, a short restart would force a full snapshot
 // transfer.
-const leastLog = 16_000_000
+const minLogKeep = 16_000_000
 
 // checkRaftSettings validates the zone, shard count, replica count and log retention.
-func (c *checker) groups() {
+func (c *checker) checkRaftSettings() {
 	f := c.file.Cluster
-	f.CheckZone(within{c, "cluster"})
+	f.CheckZone(sectionChecker{c, "cluster"})
 	if f.Shards < 0 || f.Shards > 4095 {
 		c.faultAt("cluster.shards", "cluster.shards must be between 1 and 4095", "")
 	}
@@ -124,7 +124,7 @@ func (c *checker) groups() {
 		c.faultAt("cluster.replicas", fmt.Sprintf("cluster.replicas cannot be %d", r),
 			"use 1, 3 or 5 (an even number does not improve fault tolerance)")
 	}
-	if f.LogKeep < leastLog {
+	if f.LogKeep < minLogKeep {
 		c.faultAt("cluster.log_keep", "cluster.log_keep must be at least 16MB", "with less, even a short restart forces a full snapshot transfer")
 	}
 }
@@ -134,7 +134,7 @@ func (c *checker) groups() {
 func (f *File) Even() bool { return len(f.Cluster.Members)%2 == 0 }
 
 // checkTLSFiles verifies that the cluster and listener certificates exist and that their keys are private.
-func (c *checker) files() {
+func (c *checker) checkTLSFiles() {
 	f := c.file
 	t := f.Cluster.TLS
 	if t.CA == "" || t.Cert == "" || t.Key == "" {
@@ -150,27 +150,27 @@ func (c *checker) files() {
 		if name == "" {
 			continue
 		}
-		c.readable(path, name)
+		c.checkFile(path, name)
 	}
 }
 
 // checkListeners validates the listeners section.
-func (c *checker) listeners() {
+func (c *checker) checkListeners() {
 	names := map[string]bool{}
 	for i, l := range c.file.Listeners {
 		path := "listeners[" + strconv.Itoa(i) + "]"
-		c.name(path, l.Name, names)
-		c.port(path, &l)
+		c.checkUniqueName(path, l.Name, names)
+		c.checkListener(path, &l)
 		if l.Proxy != "" {
-			c.net(path+".proxy", l.Proxy, "set proxy to the name of a network defined under nets")
+			c.checkNetName(path+".proxy", l.Proxy, "set proxy to the name of a network defined under nets")
 		}
-		c.extensions(path, l)
-		c.submission(path+".submission", l.Submission)
+		c.checkExtensions(path, l)
+		c.checkSubmission(path+".submission", l.Submission)
 	}
 }
 
 // checkLimits validates the top-level limits section.
-func (c *checker) limits() {
+func (c *checker) checkLimits() {
 	l := c.file.Limits
 	for path, v := range map[string]int{
 		"limits.message": int(l.Message), "limits.recipients": l.Recipients,
@@ -199,7 +199,7 @@ func (f *File) Fault(path, what string) error {
 
 // checkUniqueName verifies that a list entry has a name that is not in seen, and adds it. Names identify
 // entries in events and traces.
-func (c *checker) name(path, name string, seen map[string]bool) {
+func (c *checker) checkUniqueName(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
 		c.faultAt(path, "name is missing", "give each entry in this list a unique name")
@@ -211,24 +211,24 @@ func (c *checker) name(path, name string, seen map[string]bool) {
 
 // checkCondition compiles a condition and records any errors. groups restricts the policy variables that it
 // may use.
-func (c *checker) condition(path, expr string, groups ...string) {
+func (c *checker) checkCondition(path, expr string, groups ...string) {
 	if expr == "" || c.file.env == nil {
 		return
 	}
 	_, err := c.file.env.Condition(expr, groups...)
-	c.compiled(path, err)
+	c.reportCompileError(path, err)
 }
 
 // reportCompileError records the errors from compiling the expression at path. It does nothing if err is nil.
-func (c *checker) compiled(path string, err error) {
+func (c *checker) reportCompileError(path string, err error) {
 	var faults policy.Faults
 	if errors.As(err, &faults) {
 		p := c.Where[path]
 		for _, f := range faults {
-			if c.unnamed(f.What) {
+			if c.isFollowOnError(f.What) {
 				continue
 			}
-			what, hint := unset(f.What)
+			what, hint := explainUnsetVariable(f.What)
 			// Columns are approximate if the value is folded over several lines.
 			c.Decoder.Fault(strict.Position{File: p.File, Line: p.Line + f.Line - 1, Column: p.Column + f.Column - 1}, what, hint)
 		}
@@ -239,23 +239,23 @@ func (c *checker) compiled(path string, err error) {
 
 // isFollowOnError reports whether an "unknown name" error is caused by a nets, lists or lookups section that
 // failed to decode.
-func (c *checker) unnamed(what string) bool {
+func (c *checker) isFollowOnError(what string) bool {
 	name, ok := strings.CutPrefix(what, "unknown name ")
 	group, _, _ := strings.Cut(name, ".")
 	return ok && slices.Contains([]string{"nets", "lists", "lookups"}, group) && c.Follows(group)
 }
 
 // checkChoice records an error, with a suggestion, if value is not one of allowed.
-func (c *checker) choice(path, value string, allowed ...string) {
+func (c *checker) checkChoice(path, value string, allowed ...string) {
 	if slices.Contains(allowed, value) {
 		return
 	}
-	key := row.ReplaceAllString(path[strings.LastIndexByte(path, '.')+1:], "")
+	key := listIndex.ReplaceAllString(path[strings.LastIndexByte(path, '.')+1:], "")
 	c.faultAt(path, strconv.Quote(value)+" is not a valid value for "+strconv.Quote(key), suggest(value, slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return s == "" })))
 }
 
 // checkHostPort validates a host:port address. An empty value is an error only if the address is required.
-func (c *checker) address(path, value string, needed bool) {
+func (c *checker) checkHostPort(path, value string, needed bool) {
 	if value == "" {
 		if needed {
 			c.faultAt(path, path+" is missing", "set it to host:port")

@@ -221,7 +221,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(example)
 	f.Add("policy: {rcpt: [{if: &x *x}]}")
 	f.Fuzz(func(t *testing.T, text string) {
-		d := decoder("f")
+		d := newDecoder("f")
 		if decode(source.Read(d, []byte(text)), d) == nil && len(d.Faults) == 0 {
 			t.Error("neither a file nor a fault")
 		}

@@ -29,7 +29,7 @@ type DNSZone struct {
 }
 
 // checkDNS validates the resolver addresses and zone files.
-func (c *checker) dns() {
+func (c *checker) checkDNS() {
 	for i, s := range c.file.DNS.Servers {
 		if _, err := ParseServer(s); err != nil {
 			c.faultAt("dns.servers["+strconv.Itoa(i)+"]", err.Error(), "use an address such as 127.0.0.1 or 127.0.0.1:53")
@@ -69,7 +69,7 @@ func (f *File) resolverWarnings() []string {
 }
 
 // resolvePaths makes the zone file paths absolute, relative to dir.
-func (d *DNS) resolve(dir string) {
+func (d *DNS) resolvePaths(dir string) {
 	for name, z := range d.Zones {
 		if z.File != "" && !filepath.IsAbs(z.File) {
 			z.File = filepath.Join(dir, z.File)

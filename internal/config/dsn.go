@@ -9,12 +9,12 @@ import (
 var shippedLanguages = []string{"en", "de"}
 
 // checkDSN validates the dsn section.
-func (c *checker) dsn() {
+func (c *checker) checkDSN() {
 	d := c.file.DSN
-	c.ascending("dsn.warn_after", d.WarnAfter)
-	c.report("dsn.warn_if", d.WarnIf)
-	c.choice("dsn.return", d.Return, "headers", "full")
-	c.choice("dsn.double_bounce", d.DoubleBounce, "postmaster", "discard", "freeze")
+	c.checkWarnAfter("dsn.warn_after", d.WarnAfter)
+	c.checkDSNCondition("dsn.warn_if", d.WarnIf)
+	c.checkChoice("dsn.return", d.Return, "headers", "full")
+	c.checkChoice("dsn.double_bounce", d.DoubleBounce, "postmaster", "discard", "freeze")
 	languages := shippedLanguages
 	if d.Templates != "" {
 		entries, err := os.ReadDir(d.Templates)
@@ -28,15 +28,15 @@ func (c *checker) dsn() {
 	names := map[string]bool{}
 	for i, l := range d.Language {
 		path := "dsn.language[" + strconv.Itoa(i) + "]"
-		c.name(path, l.Name, names)
-		c.report(path+".if", l.If)
-		c.choice(path+".use", l.Use, languages...)
+		c.checkUniqueName(path, l.Name, names)
+		c.checkDSNCondition(path+".if", l.If)
+		c.checkChoice(path+".use", l.Use, languages...)
 	}
 	names = map[string]bool{}
 	for i, s := range d.Suppress {
 		path := "dsn.suppress[" + strconv.Itoa(i) + "]"
-		c.name(path, s.Name, names)
-		c.report(path+".if", s.If)
+		c.checkUniqueName(path, s.Name, names)
+		c.checkDSNCondition(path+".if", s.If)
 		if s.If == "" {
 			c.faultAt(path, "this rule has no condition and would suppress every bounce", "add an if condition that selects the DSNs to suppress")
 		}
@@ -44,9 +44,9 @@ func (c *checker) dsn() {
 }
 
 // checkDSNCondition compiles a condition that is evaluated for a DSN and records any errors.
-func (c *checker) report(path, expr string) {
+func (c *checker) checkDSNCondition(path, expr string) {
 	if c.file.env != nil {
 		_, err := c.file.env.ReportCondition(expr)
-		c.compiled(path, err)
+		c.reportCompileError(path, err)
 	}
 }

@@ -9,32 +9,32 @@ import (
 )
 
 // restrictableExtensions are the SMTP extensions that a listener can limit to certain clients.
-var withholdable = []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"}
+var restrictableExtensions = []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"}
 
 // checkExtensions validates the settings that offer SMTP extensions to certain clients only. Times are limited
 // to nine digits of seconds (RFC 4865, section 4, and RFC 2852, section 4).
-func (c *checker) extensions(path string, l Listener) {
+func (c *checker) checkExtensions(path string, l Listener) {
 	for _, keyword := range slices.Sorted(maps.Keys(l.Extensions)) {
 		at := path + ".extensions." + keyword
-		if !slices.Contains(withholdable, keyword) {
-			c.faultAt(at, "the extension "+keyword+" is unknown or cannot be restricted", "use one of "+strings.Join(withholdable, ", "))
+		if !slices.Contains(restrictableExtensions, keyword) {
+			c.faultAt(at, "the extension "+keyword+" is unknown or cannot be restricted", "use one of "+strings.Join(restrictableExtensions, ", "))
 			continue
 		}
 		if l.Extensions[keyword] != "off" {
-			c.net(at, l.Extensions[keyword], keyword+" must be off or the name of a network defined under nets")
+			c.checkNetName(at, l.Extensions[keyword], keyword+" must be off or the name of a network defined under nets")
 		}
 	}
 	if l.Priority != "" {
-		c.net(path+".priority", l.Priority, "set priority to the name of a network defined under nets")
+		c.checkNetName(path+".priority", l.Priority, "set priority to the name of a network defined under nets")
 	}
 	if r := l.FutureRelease; r != nil {
-		c.net(path+".future_release.from", r.From, "set from to the name of a network defined under nets")
+		c.checkNetName(path+".future_release.from", r.From, "set from to the name of a network defined under nets")
 		if most := time.Duration(r.Max); most < time.Second || most >= 1e9*time.Second {
 			c.faultAt(path+".future_release.max", "future_release.max must be at least 1s and less than 31 years", "for example: max: 30d")
 		}
 	}
 	if r := l.DeliverBy; r != nil {
-		c.net(path+".deliver_by.from", r.From, "set from to the name of a network defined under nets")
+		c.checkNetName(path+".deliver_by.from", r.From, "set from to the name of a network defined under nets")
 		if least := time.Duration(r.Min); least >= 1e9*time.Second || least%time.Second != 0 {
 			c.faultAt(path+".deliver_by.min", "deliver_by.min must be a whole number of seconds and less than 31 years", "for example: min: 1m")
 		}
@@ -42,7 +42,7 @@ func (c *checker) extensions(path string, l Listener) {
 }
 
 // checkNetName records an error if no network with that name is defined under nets.
-func (c *checker) net(path, name, hint string) {
+func (c *checker) checkNetName(path, name, hint string) {
 	if c.file.Nets[name] == nil {
 		c.faultAt(path, "unknown network "+name, hint)
 	}
@@ -52,12 +52,12 @@ func (c *checker) net(path, name, hint string) {
 func PriorityConditions() []string { return []string{"client", "sender", "message", "header"} }
 
 // checkPriorities validates the rules that assign message priorities.
-func (c *checker) priorities() {
+func (c *checker) checkPriorities() {
 	names := map[string]bool{}
 	for i, r := range c.file.Priorities {
 		path := "priorities[" + strconv.Itoa(i) + "]"
-		c.name(path, r.Name, names)
-		c.condition(path+".if", r.If, PriorityConditions()...)
+		c.checkUniqueName(path, r.Name, names)
+		c.checkCondition(path+".if", r.If, PriorityConditions()...)
 		if r.Priority < -9 || r.Priority > 9 {
 			c.faultAt(path+".priority", "priority must be between -9 and 9", "the default is 0")
 		}

@@ -17,21 +17,21 @@ func FilterFacts() []string { return append(ClientFacts(), "rcpt") }
 func ClientFacts() []string { return []string{"client", "sender"} }
 
 // checkFilters validates the filters section.
-func (c *checker) filters() {
+func (c *checker) checkFilters() {
 	names := map[string]bool{}
 	for i := range c.file.Filters {
 		f := &c.file.Filters[i]
 		path := "filters[" + strconv.Itoa(i) + "]"
-		c.name(path, f.Name, names)
+		c.checkUniqueName(path, f.Name, names)
 		if err := policy.CheckName(f.Name); f.Name != "" && err != nil {
 			c.faultAt(path+".name", err.Error(), "policy rules refer to a filter by name, as in filters.NAME.score")
 		}
-		c.condition(path+".if", f.If, FilterFacts()...)
-		c.choice(path+".on_error", f.OnError, "", "defer", "skip")
+		c.checkCondition(path+".if", f.If, FilterFacts()...)
+		c.checkChoice(path+".on_error", f.OnError, "", "defer", "skip")
 		if key, what, hint := f.Fault(); what != "" {
 			c.faultAt(path+key, what, hint)
 		} else if f.Rspamd == nil {
-			c.authSockets(path+"."+f.Kind(), f.Servers())
+			c.checkServiceSockets(path+"."+f.Kind(), f.Servers())
 		}
 	}
 }

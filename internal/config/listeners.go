@@ -19,26 +19,26 @@ const BySystemd = "systemd:"
 var socketMode = regexp.MustCompile(`^0?[0-7]{3}$`)
 
 // checkListener validates a listener's address, TLS, authentication, banner and limits.
-func (c *checker) port(path string, l *Listener) {
+func (c *checker) checkListener(path string, l *Listener) {
 	if name, ok := strings.CutPrefix(l.Address, BySystemd); ok {
 		if name == "" {
 			c.faultAt(path+".address", "the name of the systemd socket is missing", "use systemd:NAME, and set FileDescriptorName=NAME in the socket unit")
 		}
 	} else if l.Local() {
-		c.local(path, l)
+		c.checkUnixListener(path, l)
 	} else {
-		c.address(path+".address", l.Address, true)
+		c.checkHostPort(path+".address", l.Address, true)
 	}
 	if l.Mode != "" && (!l.Local() || !socketMode.MatchString(l.Mode)) {
 		c.faultAt(path+".mode", "mode must be three octal digits and applies only to Unix sockets", "for example: address: /run/quorumta/smtp, mode: 0660")
 	}
-	c.listenerTLS(path, l)
-	c.loginsOf(path, l)
+	c.checkListenerTLS(path, l)
+	c.checkListenerLogins(path, l)
 	if l.BareLF != "" {
-		c.net(path+".bare_lf", l.BareLF, "set bare_lf to the name of a network defined under nets")
+		c.checkNetName(path+".bare_lf", l.BareLF, "set bare_lf to the name of a network defined under nets")
 	}
 	if l.Once != "" && l.Once != "off" {
-		c.net(path+".deduplicate", l.Once, "use off or the name of a network defined under nets")
+		c.checkNetName(path+".deduplicate", l.Once, "use off or the name of a network defined under nets")
 	}
 	if strings.Contains(strings.ReplaceAll(l.Banner, "${hostname}", ""), "${") {
 		c.faultAt(path+".banner", "the only variable allowed in a banner is ${hostname}", `for example: banner: "${hostname} ESMTP ready"`)
@@ -46,8 +46,8 @@ func (c *checker) port(path string, l *Listener) {
 	if len(l.Banner) > 3 && strings.HasPrefix(l.Banner, "220") && (l.Banner[3] == ' ' || l.Banner[3] == '-') {
 		c.faultAt(path+".banner", "the banner must not start with 220, which is added automatically", "write banner: \""+strings.TrimSpace(l.Banner[4:])+"\"")
 	}
-	if greeting := l.Greeting(c.file.Hostname); len(greeting) > longestBanner || strings.ContainsFunc(greeting, func(r rune) bool { return r < ' ' || r > '~' }) {
-		c.faultAt(path+".banner", "the banner must be a single line of printable ASCII with at most "+strconv.Itoa(longestBanner)+" characters", "")
+	if greeting := l.Greeting(c.file.Hostname); len(greeting) > maxBannerLength || strings.ContainsFunc(greeting, func(r rune) bool { return r < ' ' || r > '~' }) {
+		c.faultAt(path+".banner", "the banner must be a single line of printable ASCII with at most "+strconv.Itoa(maxBannerLength)+" characters", "")
 	}
 	for key, n := range map[string]int{"message": int(l.Limits.Message), "recipients": l.Limits.Recipients, "per_client": l.Limits.PerClient} {
 		if n < 0 {
@@ -60,12 +60,12 @@ func (c *checker) port(path string, l *Listener) {
 }
 
 // maxBannerLength leaves room for the reply code in a line of 512 octets.
-const longestBanner = 500
+const maxBannerLength = 500
 
 // checkUnixListener validates a listener on a Unix socket.
-func (c *checker) local(path string, l *Listener) {
-	if len(l.Address) > longestSocket {
-		c.faultAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), longestSocket), "use a shorter directory, such as /run/quorumta")
+func (c *checker) checkUnixListener(path string, l *Listener) {
+	if len(l.Address) > maxSocketPath {
+		c.faultAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), maxSocketPath), "use a shorter directory, such as /run/quorumta")
 	}
 	for key, set := range map[string]bool{"tls": l.Security() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0} {
 		if set {
@@ -75,14 +75,14 @@ func (c *checker) local(path string, l *Listener) {
 }
 
 // checkListenerTLS validates a listener's TLS settings.
-func (c *checker) listenerTLS(path string, l *Listener) {
+func (c *checker) checkListenerTLS(path string, l *Listener) {
 	mode := l.Security()
-	c.choice(path+".tls.mode", mode, "off", "offer", "require", "implicit")
-	if mode != "off" && c.file.TLS.Cert == "" && !c.file.shows(l.Certificate) {
+	c.checkChoice(path+".tls.mode", mode, "off", "offer", "require", "implicit")
+	if mode != "off" && c.file.TLS.Cert == "" && !c.file.hasCertificate(l.Certificate) {
 		c.faultAt(path+".tls", "tls: "+mode+" requires a certificate", "add a top-level section tls: {cert: …, key: …}")
 	}
 	if l.TLS != nil {
-		FloorOf(l).CheckServer(within{c, path})
+		FloorOf(l).CheckServer(sectionChecker{c, path})
 	}
 	if len(l.Logins) > 0 && mode == "off" {
 		c.faultAt(path+".logins", "logins requires TLS, because passwords are never accepted over an unencrypted connection", "set tls: require on this listener")
@@ -98,13 +98,13 @@ func FloorOf(l *Listener) *egress.TLS {
 }
 
 // checkClientCAs validates tls.clients, the file of CAs that sign client certificates.
-func (c *checker) authorities() {
+func (c *checker) checkClientCAs() {
 	path := c.file.TLS.Clients
 	if path == "" {
 		return
 	}
 	if _, err := textfile.Roots(path); errors.Is(err, fs.ErrNotExist) {
-		c.readable("tls.clients", path)
+		c.checkFile("tls.clients", path)
 	} else if err != nil {
 		c.faultAt("tls.clients", err.Error(), "tls.clients must be a PEM file with the CA certificates that sign your client certificates")
 	}

@@ -33,7 +33,7 @@ func LoadText(text []byte, path, node string) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot resolve configuration path: %w", err)
 	}
-	faults := decoder(path)
+	faults := newDecoder(path)
 	f := decode(source.Read(faults, text), faults)
 	if f != nil {
 		if node != "" {
@@ -43,11 +43,11 @@ func LoadText(text []byte, path, node string) (*File, error) {
 			f.Cluster.Listen = f.Cluster.Members[f.Node]
 		}
 		f.path = absolute
-		f.everywhere()
-		f.unbracket()
-		f.resolve(filepath.Dir(absolute))
+		f.normalizeWildcardAddresses()
+		f.stripHostBrackets()
+		f.resolvePaths(filepath.Dir(absolute))
 		c := checker{Decoder: faults, file: f}
-		c.check()
+		c.checkAll()
 	}
 	if len(faults.Faults) > 0 {
 		return nil, faults.Faults.Sorted()
@@ -58,7 +58,7 @@ func LoadText(text []byte, path, node string) (*File, error) {
 // parse decodes a file without validating it. The File is nil if the file or one of its includes has a syntax
 // or include error.
 func parse(path string) (*File, *strict.Decoder, error) {
-	tree, d, err := read(path)
+	tree, d, err := readTree(path)
 	if err != nil {
 		return nil, d, err
 	}
@@ -66,17 +66,17 @@ func parse(path string) (*File, *strict.Decoder, error) {
 }
 
 // readTree reads a file and its includes into one YAML tree.
-func read(path string) (*source.Tree, *strict.Decoder, error) {
+func readTree(path string) (*source.Tree, *strict.Decoder, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read configuration: %w", err)
 	}
-	d := decoder(path)
+	d := newDecoder(path)
 	return source.Read(d, text), d, nil
 }
 
 // newDecoder returns a strict decoder for the configuration file at path.
-func decoder(path string) *strict.Decoder {
+func newDecoder(path string) *strict.Decoder {
 	return &strict.Decoder{
 		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Suggest: suggest,
 		Environment: strict.NewEnvironment(os.LookupEnv, formOf), StandardName: alias.Standard,
@@ -90,7 +90,7 @@ func decode(tree *source.Tree, d *strict.Decoder) *File {
 		return nil
 	}
 	f := defaults()
-	f.sources = sources{files: tree.Files, idle: tree.Idle, environment: d.Environment}
+	f.sources = sources{files: tree.Files, includeWarnings: tree.Idle, environment: d.Environment}
 	if tree.Root != nil {
 		f.digest = scope.Digest(tree.Root)
 		d.Decode(tree.Root, reflect.ValueOf(f).Elem(), "")
@@ -99,7 +99,7 @@ func decode(tree *source.Tree, d *strict.Decoder) *File {
 }
 
 // resolvePaths makes the file's paths absolute, relative to dir.
-func (f *File) resolve(dir string) {
+func (f *File) resolvePaths(dir string) {
 	for _, p := range []*string{
 		&f.Data, &f.DSN.Templates, &f.Admin.Socket, &f.Admin.Queue, &f.TLS.Cert, &f.TLS.Key, &f.TLS.Clients, &f.API.Keys, &f.API.Webhooks.CA,
 		&f.Cluster.TLS.CA, &f.Cluster.TLS.Cert, &f.Cluster.TLS.Key, &f.Cluster.TLS.CAKey,
@@ -135,9 +135,9 @@ func (f *File) resolve(dir string) {
 	if strings.ContainsAny(f.Log.To, "/.") && !strings.Contains(f.Log.To, "://") { // other values are keywords or URLs
 		f.Log.To = absolute(dir, f.Log.To)
 	}
-	f.DNS.resolve(dir)
-	f.resolveTables(dir)
-	f.resolveLogins(dir)
+	f.DNS.resolvePaths(dir)
+	f.resolveTablePaths(dir)
+	f.resolveLoginPaths(dir)
 	for _, p := range f.View.Files() {
 		*p = absolute(dir, *p)
 	}
@@ -145,7 +145,7 @@ func (f *File) resolve(dir string) {
 		f.Filters[i].Resolve(dir)
 	}
 	for i := range f.Routers {
-		f.Routers[i].resolve(dir)
+		f.Routers[i].resolvePaths(dir)
 	}
 	for i := range f.Transports {
 		if s := f.Transports[i].SMTP; s != nil {

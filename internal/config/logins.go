@@ -19,7 +19,7 @@ type (
 )
 
 // checkListenerLogins verifies that the authentication backends named by a listener are defined.
-func (c *checker) loginsOf(path string, l *Listener) {
+func (c *checker) checkListenerLogins(path string, l *Listener) {
 	var known []string
 	for _, login := range c.file.Logins {
 		known = append(known, login.Name)
@@ -40,17 +40,17 @@ func LoginDirectory(d LoginLDAP) lookups.Lookup {
 	if d.DN != "" {
 		d.Filter = "(objectClass=%s)" // never used, because the DN comes from a template
 	}
-	return lookups.Lookup{Connections: mostBinds, LDAP: &lookups.LDAP{
+	return lookups.Lookup{Connections: maxLDAPBinds, LDAP: &lookups.LDAP{
 		Servers: d.Servers, StartTLS: d.StartTLS, CA: d.CA, BindDN: d.BindDN, PasswordFile: d.PasswordFile,
 		Base: d.Base, Scope: d.Scope, Filter: d.Filter, Attributes: []string{"dn"},
 	}}
 }
 
 // maxLDAPBinds is the maximum number of concurrent authentications against one LDAP directory.
-const mostBinds = 16
+const maxLDAPBinds = 16
 
 // resolveLoginPaths makes the paths of authentication backends absolute, relative to dir.
-func (f *File) resolveLogins(dir string) {
+func (f *File) resolveLoginPaths(dir string) {
 	for i := range f.Logins {
 		l := &f.Logins[i]
 		if l.LDAP != nil {
@@ -66,15 +66,15 @@ func (f *File) resolveLogins(dir string) {
 }
 
 // checkLogins validates the authentication backends.
-func (c *checker) logins() {
+func (c *checker) checkLogins() {
 	names := map[string]bool{}
 	for i, l := range c.file.Logins {
 		path := "logins[" + strconv.Itoa(i) + "]"
-		c.name(path, l.Name, names)
-		c.backEnd(path, l)
+		c.checkUniqueName(path, l.Name, names)
+		c.checkLoginBackend(path, l)
 		if l.Senders != "" && c.file.env != nil {
 			_, err := c.file.env.AddressText(l.Senders)
-			c.compiled(path+".senders", err)
+			c.reportCompileError(path+".senders", err)
 		}
 		if time.Duration(l.Timeout) > time.Minute {
 			c.faultAt(path+".timeout", "timeout must be at most 1m", "use a shorter timeout, because SMTP clients may not wait longer")
@@ -83,7 +83,7 @@ func (c *checker) logins() {
 }
 
 // checkLoginBackend verifies that a login has exactly one kind of backend, and validates its settings.
-func (c *checker) backEnd(path string, l Login) {
+func (c *checker) checkLoginBackend(path string, l Login) {
 	set := 0
 	for _, is := range []bool{l.Password != "", l.Dovecot != nil, l.LDAP != nil, l.Saslauthd != "", l.Command != nil, l.Certificate} {
 		if is {
@@ -101,15 +101,15 @@ func (c *checker) backEnd(path string, l Login) {
 	switch {
 	case l.Password != "" && c.file.env != nil:
 		_, err := c.file.env.LoginText(l.Password)
-		c.compiled(path+".password", err)
+		c.reportCompileError(path+".password", err)
 	case l.Dovecot != nil:
-		c.authSockets(path+".dovecot", l.Dovecot)
+		c.checkServiceSockets(path+".dovecot", l.Dovecot)
 	case l.LDAP != nil:
 		directory := LoginDirectory(*l.LDAP)
-		directory.Check(within{c, path})
-		c.entryName(path+".ldap.dn", *l.LDAP)
+		directory.Check(sectionChecker{c, path})
+		c.checkDNTemplate(path+".ldap.dn", *l.LDAP)
 	case l.Saslauthd != "":
-		c.authSockets(path+".saslauthd", []string{l.Saslauthd})
+		c.checkServiceSockets(path+".saslauthd", []string{l.Saslauthd})
 	case l.Certificate && c.file.TLS.Clients == "":
 		c.faultAt(path+".certificate", "certificate authentication requires tls.clients", "set tls: {clients: ca.pem} to the CA that signs your client certificates")
 	case l.Command != nil && (len(l.Command) == 0 || !filepath.IsAbs(l.Command[0])):
@@ -118,22 +118,22 @@ func (c *checker) backEnd(path string, l Login) {
 }
 
 // checkServiceSockets validates a non-empty list of Unix socket paths and host:port addresses.
-func (c *checker) authSockets(path string, sockets []string) {
+func (c *checker) checkServiceSockets(path string, sockets []string) {
 	if len(sockets) == 0 {
 		c.faultAt(path, "the server address is missing", "set it to a socket path or host:port")
 	}
 	for _, s := range sockets {
 		switch {
 		case !strings.HasPrefix(s, "/"):
-			c.address(path, s, true)
-		case len(s) > longestSocket:
-			c.faultAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", s, len(s), longestSocket), "")
+			c.checkHostPort(path, s, true)
+		case len(s) > maxSocketPath:
+			c.faultAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", s, len(s), maxSocketPath), "")
 		}
 	}
 }
 
 // checkDNTemplate validates the template from which a user's LDAP DN is built.
-func (c *checker) entryName(path string, d LoginLDAP) {
+func (c *checker) checkDNTemplate(path string, d LoginLDAP) {
 	switch {
 	case d.DN == "":
 		return

@@ -10,12 +10,12 @@ import (
 )
 
 // checkLookups validates the lookup tables.
-func (c *checker) lookups() {
+func (c *checker) checkLookups() {
 	names := map[string]bool{}
 	for i := range c.file.Lookups {
 		path := "lookups[" + strconv.Itoa(i) + "]"
-		c.name(path, c.file.Lookups[i].Name, names)
-		c.file.Lookups[i].Check(within{c, path})
+		c.checkUniqueName(path, c.file.Lookups[i].Name, names)
+		c.file.Lookups[i].Check(sectionChecker{c, path})
 	}
 }
 
@@ -25,7 +25,7 @@ func (f *File) hasLookup(name string) bool {
 }
 
 // resolveTablePaths makes the paths of nets, lists and lookups absolute, relative to dir.
-func (f *File) resolveTables(dir string) {
+func (f *File) resolveTablePaths(dir string) {
 	for _, n := range f.Nets {
 		n.File = absolute(dir, n.File)
 	}
@@ -39,13 +39,13 @@ func (f *File) resolveTables(dir string) {
 
 // buildPolicyEnv creates the environment that declares the names available to expressions. File-based sets and
 // tables are bound later, by the code that loads them.
-func (c *checker) environment() {
+func (c *checker) buildPolicyEnv() {
 	names := policy.Names{
 		Nets: map[string][]netip.Prefix{}, Lists: map[string][]string{},
 		Hostname: c.file.Hostname, Zone: c.file.Cluster.Zone, Environment: c.Environment.Named(), // only the variables that the file uses
 	}
 	for name, n := range c.file.Nets {
-		if !c.set("nets."+name, name, n.File, n.List != nil) {
+		if !c.checkSet("nets."+name, name, n.File, n.List != nil) {
 			continue
 		}
 		var known []netip.Prefix
@@ -60,7 +60,7 @@ func (c *checker) environment() {
 		names.Nets[name] = known
 	}
 	for name, n := range c.file.Lists {
-		if c.set("lists."+name, name, n.File, n.List != nil) {
+		if c.checkSet("lists."+name, name, n.File, n.List != nil) {
 			names.Lists[name] = n.List
 		}
 	}
@@ -88,11 +88,11 @@ func (c *checker) environment() {
 }
 
 // checkSet validates an entry of nets or lists, and reports whether expressions can refer to its name.
-func (c *checker) set(path, name, file string, listed bool) bool {
+func (c *checker) checkSet(path, name, file string, listed bool) bool {
 	if err := policy.CheckName(name); err != nil {
 		c.faultAt(path, err.Error(), "")
 		return false
 	}
-	lookups.CheckSet(within{c, path}, file, listed)
+	lookups.CheckSet(sectionChecker{c, path}, file, listed)
 	return true
 }

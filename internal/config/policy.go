@@ -31,7 +31,7 @@ type Rule = value.Rule
 var verdicts = []string{"accept", "reject", "defer", "discard", "hold"}
 
 // maxRuleDelay is the longest time for which a rule may delay a client.
-const mostPause = time.Minute
+const maxRuleDelay = time.Minute
 
 // ConnectFacts returns the groups of policy variables available to policy.connect rules.
 func ConnectFacts() []string { return []string{"client", "asked"} }
@@ -40,43 +40,43 @@ func ConnectFacts() []string { return []string{"client", "asked"} }
 func ResultFacts() []string { return []string{"client", "sender", "message"} }
 
 // checkPolicy validates the rules of all policy stages.
-func (c *checker) rules() {
+func (c *checker) checkPolicy() {
 	p := &c.file.Policy
-	c.stage("policy.connect", p.Connect, ConnectFacts()...)
-	c.stage("policy.rcpt", p.RCPT)
-	c.condition("policy.authentication_results", p.Results, ResultFacts()...)
-	c.stage("policy.content", p.Content, policy.ContentFacts()...)
-	c.greylists()
+	c.checkStage("policy.connect", p.Connect, ConnectFacts()...)
+	c.checkStage("policy.rcpt", p.RCPT)
+	c.checkCondition("policy.authentication_results", p.Results, ResultFacts()...)
+	c.checkStage("policy.content", p.Content, policy.ContentFacts()...)
+	c.checkGreylists()
 }
 
 // checkStage validates the rules of one policy stage, which may use the given groups of policy variables.
-func (c *checker) stage(stage string, rules []Rule, groups ...string) {
+func (c *checker) checkStage(stage string, rules []Rule, groups ...string) {
 	names := map[string]bool{}
 	for i := range rules {
 		r := &rules[i]
 		path := stage + "[" + strconv.Itoa(i) + "]"
-		c.name(path, r.Name, names)
-		c.condition(path+".if", r.If, groups...)
-		c.decides(path, r)
+		c.checkUniqueName(path, r.Name, names)
+		c.checkCondition(path+".if", r.If, groups...)
+		c.checkRuleVerdict(path, r)
 		if r.Verdict != "" {
-			c.computed(path+".verdict", r.Verdict, groups...)
+			c.checkStringExpression(path+".verdict", r.Verdict, groups...)
 		}
-		c.template(path+".reply", r.Reply.Text, groups...)
-		c.effects(path, r, groups...)
-		c.journal(path+".journal", r.Journal, groups...)
-		c.others(path, r, stage == "policy.content")
-		c.choice(path+".on_error", r.OnError, "", "defer", "skip")
+		c.checkTemplate(path+".reply", r.Reply.Text, groups...)
+		c.checkRuleEffects(path, r, groups...)
+		c.checkJournal(path+".journal", r.Journal, groups...)
+		c.checkContentStageKeys(path, r, stage == "policy.content")
+		c.checkChoice(path+".on_error", r.OnError, "", "defer", "skip")
 	}
 }
 
 // checkRuleVerdict validates a rule's action and reply.
-func (c *checker) decides(path string, r *Rule) {
+func (c *checker) checkRuleVerdict(path string, r *Rule) {
 	switch {
 	case r.Do != "" && r.Verdict != "":
 		c.faultAt(path+".verdict", "do and verdict cannot both be set", "use do for a fixed action, or verdict to take the action from a table")
 	case r.Greylist != 0:
 	case r.Do != "":
-		c.choice(path+".do", r.Do, verdicts...)
+		c.checkChoice(path+".do", r.Do, verdicts...)
 	case r.Verdict == "" && len(r.Set) == 0 && len(r.HeadersAdd) == 0 && len(r.HeadersRemove) == 0 && r.Delay+r.Redirect+r.Copy+r.Journal == "":
 		c.faultAt(path, "the rule has no action", "set do to one of "+strings.Join(verdicts, ", ")+", or add an effect such as set, headers_add or delay")
 	}
@@ -93,22 +93,22 @@ func (c *checker) decides(path string, r *Rule) {
 var varName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
 // checkRuleEffects validates a rule's set, headers_add, headers_remove and delay keys.
-func (c *checker) effects(path string, r *Rule, groups ...string) {
+func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
 	for name, text := range r.Set {
 		if !varName.MatchString(name) {
 			c.faultAt(path+".set."+name, strconv.Quote(name)+" is not a valid variable name", "use up to 64 letters, digits and underscores, starting with a letter or underscore")
 		}
-		c.template(path+".set."+name, text, groups...)
+		c.checkTemplate(path+".set."+name, text, groups...)
 	}
 	for i, field := range r.HeadersAdd {
 		at := path + ".headers_add[" + strconv.Itoa(i) + "]"
 		switch {
 		case IsField(c.file.env, field, groups...):
-			c.template(at, field, groups...)
-		case unwritten.MatchString(field):
+			c.checkTemplate(at, field, groups...)
+		case headerWithoutColon.MatchString(field):
 			c.faultAt(at, strconv.Quote(field)+" has no colon after the header name", `write "Name: value"`)
 		default:
-			c.computed(at, field, groups...)
+			c.checkStringExpression(at, field, groups...)
 		}
 	}
 	for i, name := range r.HeadersRemove {
@@ -116,27 +116,27 @@ func (c *checker) effects(path string, r *Rule, groups ...string) {
 		if _, pattern, err := header.Pattern(name); err != nil {
 			c.faultAt(at, err.Error(), "the pattern between the slashes must be a Go (RE2) regular expression")
 		} else if !pattern {
-			c.removedField(at, name)
+			c.checkRemovedHeader(at, name)
 		}
 	}
 	if r.Delay == "" {
 		return
 	}
-	c.template(path+".delay", r.Delay, groups...)
+	c.checkTemplate(path+".delay", r.Delay, groups...)
 	if strings.Contains(r.Delay, "${") {
 		return
 	}
 	switch d, err := value.ParseDuration(r.Delay); {
 	case err != nil:
 		c.faultAt(path+".delay", strconv.Quote(r.Delay)+": "+err.Error(), "")
-	case d > mostPause:
+	case d > maxRuleDelay:
 		c.faultAt(path+".delay", "delay must be at most 1m", "longer delays tie up connections and can make clients time out")
 	}
 }
 
 // checkContentStageKeys validates the keys that depend on the stage: redirect and copy require policy.content,
 // and greylist is not allowed there.
-func (c *checker) others(path string, r *Rule, content bool) {
+func (c *checker) checkContentStageKeys(path string, r *Rule, content bool) {
 	if content && r.Greylist != 0 {
 		c.faultAt(path+".greylist", "greylist cannot be used in policy.content", "move the rule to policy.rcpt")
 	}
@@ -146,24 +146,24 @@ func (c *checker) others(path string, r *Rule, content bool) {
 		case !content:
 			c.faultAt(at, key+" is allowed only in policy.content", "move the rule there, or use rewrites to change recipients")
 		case strings.Contains(text, "${"):
-			c.template(at, text, policy.ContentFacts()...)
+			c.checkTemplate(at, text, policy.ContentFacts()...)
 		default:
-			c.addresses(at, text)
+			c.checkAddressList(at, text)
 		}
 	}
 }
 
 // checkJournal validates the journal addresses of a rule or router.
-func (c *checker) journal(path, text string, groups ...string) {
+func (c *checker) checkJournal(path, text string, groups ...string) {
 	if strings.Contains(text, "${") {
-		c.template(path, text, groups...)
+		c.checkTemplate(path, text, groups...)
 	} else if text != "" {
-		c.addresses(path, text)
+		c.checkAddressList(path, text)
 	}
 }
 
 // checkAddressList validates a comma-separated list of email addresses.
-func (c *checker) addresses(path, text string) {
+func (c *checker) checkAddressList(path, text string) {
 	for one := range strings.SplitSeq(text, ",") {
 		if a, err := mail.ParseAddress(strings.TrimSpace(one)); err != nil || a.Domain == "" {
 			c.faultAt(path, strconv.Quote(strings.TrimSpace(one))+" is not a valid email address", "use a full address such as ann@corp.example, or an expression in ${…}")
@@ -172,15 +172,15 @@ func (c *checker) addresses(path, text string) {
 }
 
 // literalHeader matches the start of a header that is written literally, as opposed to an expression.
-var written = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]*:`)
+var literalHeader = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]*:`)
 
 // headerWithoutColon matches a header whose colon is missing. Two bare words are never a valid expression.
-var unwritten = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9-]* +[A-Za-z0-9]+$`)
+var headerWithoutColon = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9-]* +[A-Za-z0-9]+$`)
 
 // IsField reports whether a headers_add entry is a literal header, such as "X-Spam: yes", and not an
 // expression that yields one.
 func IsField(env *policy.Env, text string, groups ...string) bool {
-	if !written.MatchString(text) || env == nil {
+	if !literalHeader.MatchString(text) || env == nil {
 		return false
 	}
 	_, err := env.Text(text, groups...)
@@ -188,10 +188,10 @@ func IsField(env *policy.Env, text string, groups ...string) bool {
 }
 
 // checkTemplate compiles a string that may contain ${expression} and records any errors.
-func (c *checker) template(path, text string, groups ...string) {
+func (c *checker) checkTemplate(path, text string, groups ...string) {
 	if text == "" || c.file.env == nil {
 		return
 	}
 	_, err := c.file.env.Template(text, groups...)
-	c.compiled(path, err)
+	c.reportCompileError(path, err)
 }

@@ -45,39 +45,39 @@ func RateKey(env *policy.Env, r *value.Rate) (*policy.Template, error) {
 }
 
 // checkRates validates the inbound rate limits.
-func (c *checker) rates() {
+func (c *checker) checkRates() {
 	names := map[string]bool{}
 	for i := range c.file.Rates {
 		r := &c.file.Rates[i]
 		path, groups := "rates["+strconv.Itoa(i)+"]", RateFacts(r)
-		c.name(path, r.Name, names)
+		c.checkUniqueName(path, r.Name, names)
 		if len(r.Limits()) == 0 {
 			c.faultAt(path, "the rate limit does not limit anything", "set messages, recipients, bytes, connections, failed_logins or failures, as in messages: 100/1h")
 		}
-		c.condition(path+".if", r.If, groups...)
+		c.checkCondition(path+".if", r.If, groups...)
 		if c.file.env != nil {
 			_, err := RateKey(c.file.env, r)
-			c.compiled(path+".per", err)
+			c.reportCompileError(path+".per", err)
 		}
 		for _, l := range r.Limits() {
-			c.template(path+"."+l.Key, l.Text, groups...)
+			c.checkTemplate(path+"."+l.Key, l.Text, groups...)
 			if _, err := l.Parse(l.Text); err != nil && !strings.Contains(l.Text, "${") {
 				c.faultAt(path+"."+l.Key, err.Error(), "")
 			}
 		}
-		c.template(path+".reply", r.Reply.Text, groups...)
-		c.above(path, r)
+		c.checkTemplate(path+".reply", r.Reply.Text, groups...)
+		c.checkRateAction(path, r)
 	}
 }
 
 // checkRateAction validates the action that a rate limit takes when it is exceeded.
-func (c *checker) above(path string, r *value.Rate) {
+func (c *checker) checkRateAction(path string, r *value.Rate) {
 	verdicts := []string{"", "defer", "reject", "hold", "discard"}
 	if r.Connections != "" || r.FailedLogins != "" {
 		verdicts = verdicts[:3]
 	}
-	c.choice(path+".do", r.Do, verdicts...)
-	c.choice(path+".on_error", r.OnError, "", "defer", "skip")
+	c.checkChoice(path+".do", r.Do, verdicts...)
+	c.checkChoice(path+".on_error", r.OnError, "", "defer", "skip")
 	if r.Reply != (Reply{}) && (r.Do == "hold" || r.Do == "discard") {
 		c.faultAt(path+".reply", "reply applies only to rate limits that reject or defer", "")
 	}
@@ -87,10 +87,10 @@ func (c *checker) above(path string, r *value.Rate) {
 }
 
 // maxGreylistDelay is the longest allowed greylisting delay. Senders retry several times in the first hours.
-const mostGreylisted = 12 * time.Hour
+const maxGreylistDelay = 12 * time.Hour
 
 // checkGreylists validates the greylisting rules.
-func (c *checker) greylists() {
+func (c *checker) checkGreylists() {
 	for i, r := range c.file.Policy.Connect {
 		if r.Greylist != 0 {
 			c.faultAt("policy.connect["+strconv.Itoa(i)+"].greylist", "greylist cannot be used in policy.connect, where sender and recipient are not known yet", "move the rule to policy.rcpt")
@@ -101,7 +101,7 @@ func (c *checker) greylists() {
 		switch {
 		case r.Greylist != 0 && (r.Do != "" || r.Verdict != ""):
 			c.faultAt(path, "greylist cannot be combined with do or verdict", "put the action in a separate rule after the greylist rule")
-		case r.Greylist > Duration(mostGreylisted):
+		case r.Greylist > Duration(maxGreylistDelay):
 			c.faultAt(path, "greylist must be at most 12h", "5m is a typical value")
 		}
 	}

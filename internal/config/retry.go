@@ -17,16 +17,16 @@ func defaultRetryLimits() RetryLimits {
 }
 
 // checkRetries validates the retry rules and retry limits.
-func (c *checker) retries() {
+func (c *checker) checkRetries() {
 	names := map[string]bool{}
 	for i, r := range c.file.Retry {
 		path := "retry[" + strconv.Itoa(i) + "]"
-		c.name(path, r.Name, names)
-		c.condition(path+".if", r.If, "sender", "rcpt")
+		c.checkUniqueName(path, r.Name, names)
+		c.checkCondition(path+".if", r.If, "sender", "rcpt")
 		if r.Steps == nil {
 			c.faultAt(path, "the retry rule has no steps", "add a schedule such as steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h], or steps: [] to bounce after the first failure")
 		}
-		c.ascending(path+".warn_after", r.WarnAfter)
+		c.checkWarnAfter(path+".warn_after", r.WarnAfter)
 	}
 	if l := time.Duration(c.file.RetryLimits.Interval); l < time.Minute || l > 24*time.Hour {
 		c.faultAt("retry_limits.interval", "retry_limits.interval must be between 1m and 24h", "it caps the intervals of all retry steps")
@@ -37,7 +37,7 @@ func (c *checker) retries() {
 }
 
 // checkWarnAfter verifies that the ages for delay warnings are positive and strictly ascending.
-func (c *checker) ascending(path string, ages []Duration) {
+func (c *checker) checkWarnAfter(path string, ages []Duration) {
 	if !slices.IsSorted(ages) || len(slices.Compact(slices.Clone(ages))) < len(ages) || len(ages) > 0 && ages[0] <= 0 {
 		c.faultAt(path, "warn_after must list positive durations in ascending order", "for example: [4h, 8h, 1d]")
 	}

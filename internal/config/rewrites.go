@@ -10,34 +10,34 @@ import (
 type Rewrite = value.Rewrite
 
 // checkRewrites validates the address rewriting rules.
-func (c *checker) rewrites() {
+func (c *checker) checkRewrites() {
 	names := map[string]bool{}
 	for i, r := range c.file.Rewrites {
 		path := "rewrites[" + strconv.Itoa(i) + "]"
-		c.name(path, r.Name, names)
+		c.checkUniqueName(path, r.Name, names)
 		for j, place := range r.In {
-			c.choice(path+".in["+strconv.Itoa(j)+"]", place, r.Places()...)
+			c.checkChoice(path+".in["+strconv.Itoa(j)+"]", place, r.Places()...)
 		}
-		c.leaving(path, &r)
+		c.checkTransportRewrite(path, &r)
 		if r.To == "" && !r.Stop {
 			c.faultAt(path, "to is missing", `set it to an expression such as 'address.local + "@new.example"', or set stop: true to leave matching addresses unchanged`)
 		}
 		if env := c.file.env; env != nil {
 			_, err := env.AddressCondition(r.If)
-			c.compiled(path+".if", err)
+			c.reportCompileError(path+".if", err)
 			if r.To != "" {
 				_, err = env.AddressText(r.To)
-				c.compiled(path+".to", err)
+				c.reportCompileError(path+".to", err)
 			}
 		}
 	}
 }
 
 // checkTransportRewrite validates a rewrite rule that applies only to mail sent through certain transports.
-func (c *checker) leaving(path string, r *Rewrite) {
+func (c *checker) checkTransportRewrite(path string, r *Rewrite) {
 	for i, name := range r.Transports {
-		if _, ok := c.file.transport(name); !ok && name != "smtp" {
-			c.noTransport(path+".transports["+strconv.Itoa(i)+"]", name)
+		if _, ok := c.file.findTransport(name); !ok && name != "smtp" {
+			c.reportUnknownTransport(path+".transports["+strconv.Itoa(i)+"]", name)
 		}
 	}
 	for i, place := range r.In {

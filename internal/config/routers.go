@@ -70,7 +70,7 @@ type (
 )
 
 // resolvePaths makes the paths of the router's alias files absolute, relative to dir.
-func (r *Router) resolve(dir string) {
+func (r *Router) resolvePaths(dir string) {
 	if r.Redirect == nil {
 		return
 	}
@@ -84,7 +84,7 @@ func (r *Router) resolve(dir string) {
 func HasExpression(host string) bool { return strings.Contains(host, "${") }
 
 // countKinds returns how many of the mutually exclusive routing keys are set.
-func (r *Router) kinds() int {
+func (r *Router) countKinds() int {
 	n := 0
 	for _, is := range []bool{len(r.Hosts) > 0, len(r.WaysOut) > 0, r.MX != nil, r.Accept != "", r.Redirect != nil, r.Copy != ""} {
 		if is {
@@ -95,31 +95,31 @@ func (r *Router) kinds() int {
 }
 
 // checkRouters validates the routers section.
-func (c *checker) routers() {
+func (c *checker) checkRouters() {
 	names := map[string]bool{}
 	if len(c.file.Routers) == 0 {
 		c.faultAt("routers", "no routers are defined, so no mail can be delivered", "add {name: internet, mx: {}} or {name: smarthost, hosts: [smtp.isp.example:587]}")
 	}
 	for i := range c.file.Routers {
 		r, path := &c.file.Routers[i], "routers["+strconv.Itoa(i)+"]"
-		c.name(path, r.Name, names)
-		c.condition(path+".if", r.If, RouterConditions()...)
-		c.security(path, r)
-		c.journal(path+".journal", r.Journal, RouterFacts()...)
-		if n := r.kinds(); n > 1 || n == 0 && r.Journal == "" {
+		c.checkUniqueName(path, r.Name, names)
+		c.checkCondition(path+".if", r.If, RouterConditions()...)
+		c.checkRouterTLS(path, r)
+		c.checkJournal(path+".journal", r.Journal, RouterFacts()...)
+		if n := r.countKinds(); n > 1 || n == 0 && r.Journal == "" {
 			c.faultAt(path, "a router requires exactly one of hosts, mx, upstreams, accept, redirect and copy", "for example: hosts: [mail1.example:25], or mx: {}")
 		}
-		c.carried(path, r)
-		c.hosts(path, r)
-		c.waysOut(path, r)
-		c.redirect(path, r)
+		c.checkRouterTransport(path, r)
+		c.checkRouterHosts(path, r)
+		c.checkUpstreams(path, r)
+		c.checkRedirect(path, r)
 		c.checkHandling(path, r)
-		c.flow(path, i, r)
+		c.checkRouterReferences(path, i, r)
 	}
 }
 
 // checkRouterHosts validates a router's hosts and its host lookup settings.
-func (c *checker) hosts(path string, r *Router) {
+func (c *checker) checkRouterHosts(path string, r *Router) {
 	if len(r.Fallback) > 0 && len(r.Hosts) == 0 && r.MX == nil {
 		c.faultAt(path+".fallback", "fallback applies only to routers with hosts or mx", "")
 	}
@@ -130,7 +130,7 @@ func (c *checker) hosts(path string, r *Router) {
 		}
 		for _, h := range group {
 			if HasExpression(h) {
-				c.template(at, h, RouterFacts()...)
+				c.checkTemplate(at, h, RouterFacts()...)
 				continue
 			}
 			name := h
@@ -142,26 +142,26 @@ func (c *checker) hosts(path string, r *Router) {
 			}
 		}
 	}
-	c.choice(path+".host_find_failed", r.HostFindFailed, "", "fail", "defer", "pass", "decline")
-	c.choice(path+".self", r.Self, "", "fail", "defer", "pass", "decline")
+	c.checkChoice(path+".host_find_failed", r.HostFindFailed, "", "fail", "defer", "pass", "decline")
+	c.checkChoice(path+".self", r.Self, "", "fail", "defer", "pass", "decline")
 	if found := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; found && r.MX == nil && len(r.Hosts)+len(r.WaysOut) == 0 {
 		c.faultAt(path, "this router does not look up hosts", "remove ignore_target_hosts, host_find_failed, self and pass_on_timeout")
 	}
-	c.listed(path+".ignore_target_hosts", "net", r.IgnoreTargetHosts, func(n string) bool { return c.file.Nets[n] != nil })
+	c.checkReferences(path+".ignore_target_hosts", "net", r.IgnoreTargetHosts, func(n string) bool { return c.file.Nets[n] != nil })
 	if r.MX == nil {
 		return
 	}
 	list := func(n string) bool { return c.file.Lists[n] != nil }
-	c.listed(path+".mx.mx_domains", "list", r.MX.MXDomains, list)
-	c.listed(path+".mx.mx_fail_domains", "list", r.MX.MXFailDomains, list)
-	c.listed(path+".mx.fail_defer_domains", "list", r.MX.FailDeferDomains, list)
+	c.checkReferences(path+".mx.mx_domains", "list", r.MX.MXDomains, list)
+	c.checkReferences(path+".mx.mx_fail_domains", "list", r.MX.MXFailDomains, list)
+	c.checkReferences(path+".mx.fail_defer_domains", "list", r.MX.FailDeferDomains, list)
 	if s := r.MX.CheckSRV; s != "" && !value.IsHostName(s) {
 		c.faultAt(path+".mx.check_srv", strconv.Quote(s)+" is not a valid SRV service name", "for example: check_srv: smtp")
 	}
 }
 
 // checkReferences records an error for each name of a net, list or lookup that is not defined.
-func (c *checker) listed(path, what string, names []string, known func(string) bool) {
+func (c *checker) checkReferences(path, what string, names []string, known func(string) bool) {
 	for j, name := range names {
 		if !known(name) {
 			c.faultAt(path+"["+strconv.Itoa(j)+"]", "unknown "+what+" "+name, "use a name defined under "+what+"s")
@@ -170,9 +170,9 @@ func (c *checker) listed(path, what string, names []string, known func(string) b
 }
 
 // checkRedirect validates a router's redirect and copy keys.
-func (c *checker) redirect(path string, r *Router) {
+func (c *checker) checkRedirect(path string, r *Router) {
 	if r.Copy != "" {
-		c.text(path+".copy", r.Copy)
+		c.checkRouterExpression(path+".copy", r.Copy)
 	}
 	x := r.Redirect
 	if x == nil {
@@ -188,17 +188,17 @@ func (c *checker) redirect(path string, r *Router) {
 	if kinds != 1 {
 		c.faultAt(path, "redirect requires exactly one of files, lookups and data", "for example: files: [/etc/aliases]")
 	}
-	c.listed(path+".lookups", "lookup", x.Lookups, c.file.hasLookup)
+	c.checkReferences(path+".lookups", "lookup", x.Lookups, c.file.hasLookup)
 	for j, file := range x.Files {
 		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 			c.faultAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	if x.Data != "" {
-		c.text(path+".data", x.Data)
+		c.checkRouterExpression(path+".data", x.Data)
 	}
 	if x.Key != "" {
-		c.text(path+".key", x.Key)
+		c.checkRouterExpression(path+".key", x.Key)
 		if x.Data != "" {
 			c.faultAt(path+".key", "key cannot be combined with data", "key applies only to files and lookups")
 		}
@@ -210,8 +210,8 @@ func (c *checker) redirect(path string, r *Router) {
 		if name == "" {
 			continue
 		}
-		if t, ok := c.file.transport(name); !ok {
-			c.noTransport(path+"."+key, name)
+		if t, ok := c.file.findTransport(name); !ok {
+			c.reportUnknownTransport(path+"."+key, name)
 		} else if t.Hosts() {
 			c.faultAt(path+"."+key, "transport "+name+" requires next-hop hosts and cannot be used here", "")
 		}
@@ -225,14 +225,14 @@ func (c *checker) checkHandling(path string, r *Router) {
 		c.faultAt(path+".unseen", "unseen cannot be combined with redirect or copy", "to send a copy to other addresses and continue routing, use copy without unseen")
 	}
 	if r.ErrorsTo != nil {
-		c.text(path+".errors_to", *r.ErrorsTo)
+		c.checkRouterExpression(path+".errors_to", *r.ErrorsTo)
 	}
 	for j, field := range r.HeadersAdd {
-		c.text(path+".headers_add["+strconv.Itoa(j)+"]", field)
+		c.checkRouterExpression(path+".headers_add["+strconv.Itoa(j)+"]", field)
 	}
-	c.removed(path+".headers_remove", r.HeadersRemove)
+	c.checkRemovedHeaders(path+".headers_remove", r.HeadersRemove)
 	if r.AddressData != "" {
-		c.text(path+".address_data", r.AddressData)
+		c.checkRouterExpression(path+".address_data", r.AddressData)
 	}
 	for key, affixes := range map[string][]string{"prefix": r.Prefix, "suffix": r.Suffix} {
 		for j, a := range affixes {
@@ -254,7 +254,7 @@ func (c *checker) checkHandling(path string, r *Router) {
 
 // checkRouterReferences verifies that pass_router names a later router and that redirect_router names any
 // router.
-func (c *checker) flow(path string, i int, r *Router) {
+func (c *checker) checkRouterReferences(path string, i int, r *Router) {
 	after := func(from int, name string) bool {
 		for _, other := range c.file.Routers[from:] {
 			if other.Name == name {

@@ -9,10 +9,10 @@ type TLSReports struct {
 }
 
 // checkRouterTLS validates a router's TLS, DANE and MTA-STS settings.
-func (c *checker) security(path string, r *Router) {
-	c.choice(path+".tls", r.TLS, "", "off", "try", "require", "verify")
-	c.choice(path+".dane", r.DANE, "", "off", "on", "require")
-	c.choice(path+".mta_sts", r.MTASTS, "", "off", "on")
+func (c *checker) checkRouterTLS(path string, r *Router) {
+	c.checkChoice(path+".tls", r.TLS, "", "off", "try", "require", "verify")
+	c.checkChoice(path+".dane", r.DANE, "", "off", "on", "require")
+	c.checkChoice(path+".mta_sts", r.MTASTS, "", "off", "on")
 	if r.TLS == "off" && (r.DANE == "on" || r.DANE == "require") {
 		c.faultAt(path+".dane", "dane: "+r.DANE+" cannot be combined with tls: off", "DANE requires TLS to be enabled, so set tls: try (TLS then becomes mandatory for hosts that publish TLSA records)")
 	}
@@ -39,7 +39,7 @@ func (r *Router) UsesDANE() string {
 func (r *Router) UsesMTASTS() bool { return r.MX != nil && r.TLS != "off" && r.MTASTS != "off" }
 
 // checkTLSReports verifies that tls_reports has a sender if it has a contact.
-func (c *checker) tlsReports() {
+func (c *checker) checkTLSReports() {
 	if t := c.file.TLSReports; t.Contact != "" && t.From == (Address{}) {
 		c.faultAt("tls_reports", "tls_reports.from is missing", "set it to an address in one of your domains, such as tls-reports@corp.example")
 	}

@@ -24,7 +24,7 @@ func (f *File) Known() *providers.Table {
 }
 
 // checkKnownSites validates the overrides of provider profiles.
-func (c *checker) knownSites() {
+func (c *checker) checkKnownSites() {
 	if s := c.file.KnownSites; s.Use != "" || len(s.Providers)+len(s.Replies) > 0 {
 		_, faults := providers.New(s)
 		for _, f := range faults {
@@ -34,18 +34,18 @@ func (c *checker) knownSites() {
 }
 
 // checkSites validates the per-destination limits.
-func (c *checker) sites() {
+func (c *checker) checkSites() {
 	names := map[string]bool{}
 	for i := range c.file.Sites {
 		s := &c.file.Sites[i]
 		path := "sites[" + strconv.Itoa(i) + "]"
-		c.name(path, s.Name, names)
+		c.checkUniqueName(path, s.Name, names)
 		if s.Per != "" {
-			c.choice(path+".per", s.Per, "site", "address")
+			c.checkChoice(path+".per", s.Per, "site", "address")
 		}
 		if c.file.env != nil {
 			_, err := c.file.env.SiteCondition(s.If)
-			c.compiled(path+".if", err)
+			c.reportCompileError(path+".if", err)
 		}
 		for key, n := range map[string]int{
 			"connections": s.Connections, "per_node": s.PerNode,
@@ -57,7 +57,7 @@ func (c *checker) sites() {
 				c.faultAt(path+"."+key, "this limit must be at least 1", "remove it for no limit")
 			}
 		}
-		c.replies(path, s.Replies)
+		c.checkSiteReplies(path, s.Replies)
 		if s.PerNode > 0 && s.Connections > 0 && s.PerNode > s.Connections {
 			c.faultAt(path+".per_node", "per_node cannot exceed connections, which is the limit for the whole cluster", "set per_node to at most "+strconv.Itoa(s.Connections))
 		}
@@ -65,14 +65,14 @@ func (c *checker) sites() {
 }
 
 // checkSiteReplies validates the reply patterns of a sites rule and their actions.
-func (c *checker) replies(path string, list []SiteReply) {
+func (c *checker) checkSiteReplies(path string, list []SiteReply) {
 	for i := range list {
 		r := &list[i]
 		at := path + ".replies[" + strconv.Itoa(i) + "]"
 		if _, err := regexp.Compile(r.Match); err != nil || r.Match == "" {
 			c.faultAt(at+".match", strconv.Quote(r.Match)+" is not a valid regular expression", `for example: match: "^421 .*too many"`)
 		}
-		c.choice(at+".do", r.Do, "suspend", "connections", "slow", "pool")
+		c.checkChoice(at+".do", r.Do, "suspend", "connections", "slow", "pool")
 		if r.For <= 0 {
 			c.faultAt(at+".for", `the key "for" is missing`, "set it to how long the action lasts, as in for: 30m")
 		}

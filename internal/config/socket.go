@@ -6,7 +6,7 @@ import (
 )
 
 // checkAdminSocket verifies that the admin socket would not replace a file of another type.
-func (c *checker) socket() {
+func (c *checker) checkAdminSocket() {
 	path := c.file.Admin.Socket
 	if path == "" {
 		return

@@ -12,8 +12,8 @@ import (
 // sources records where a configuration was read from.
 type sources struct {
 	files []string
-	// idle holds warnings about include patterns that are probably misspelled.
-	idle []string
+	// includeWarnings holds warnings about include patterns that are probably misspelled.
+	includeWarnings []string
 	// digest is the hash of the cluster-wide part.
 	digest      string
 	environment *strict.Environment
@@ -118,11 +118,11 @@ var forms = map[string]strict.Form{
 }
 
 // listIndex matches a list index in a key path.
-var row = regexp.MustCompile(`\[\d*\]`)
+var listIndex = regexp.MustCompile(`\[\d*\]`)
 
 // formOf returns whether the value at a key path is plain text, a template or an expression.
 func formOf(path string) strict.Form {
-	path = row.ReplaceAllString(path, "")
+	path = listIndex.ReplaceAllString(path, "")
 	if strings.HasSuffix(path, ".if") {
 		return strict.Expression
 	}
@@ -138,7 +138,7 @@ var unknownVariable = regexp.MustCompile(`^unknown name env\.(\w+)`)
 
 // explainUnsetVariable rewords the compiler's error for an unset environment variable and adds a hint. Other
 // errors are returned unchanged.
-func unset(what string) (told, hint string) {
+func explainUnsetVariable(what string) (told, hint string) {
 	m := unknownVariable.FindStringSubmatch(what)
 	if m == nil {
 		return what, ""

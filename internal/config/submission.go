@@ -11,28 +11,28 @@ import (
 type Submission = value.Submission
 
 // checkSubmission validates a listener's submission settings.
-func (c *checker) submission(path string, s *Submission) {
+func (c *checker) checkSubmission(path string, s *Submission) {
 	if s == nil {
 		return
 	}
 	if s.From != "" {
-		c.net(path+".from", s.From, "set from to the name of a network defined under nets")
+		c.checkNetName(path+".from", s.From, "set from to the name of a network defined under nets")
 	}
 	if s.Domain != "" && !value.IsHostName(s.Domain) {
 		c.faultAt(path+".domain", strconv.Quote(s.Domain)+" is not a valid domain", "set it to the domain to append to unqualified addresses")
 	}
-	c.removed(path+".headers_remove", s.HeadersRemove)
+	c.checkRemovedHeaders(path+".headers_remove", s.HeadersRemove)
 }
 
 // checkRemovedHeaders validates the names in a headers_remove list.
-func (c *checker) removed(path string, names []string) {
+func (c *checker) checkRemovedHeaders(path string, names []string) {
 	for i, name := range names {
-		c.removedField(path+"["+strconv.Itoa(i)+"]", name)
+		c.checkRemovedHeader(path+"["+strconv.Itoa(i)+"]", name)
 	}
 }
 
 // checkRemovedHeader validates one header name or prefix in a headers_remove list.
-func (c *checker) removedField(path, name string) {
+func (c *checker) checkRemovedHeader(path, name string) {
 	if name == "" || strings.ContainsAny(strings.TrimSuffix(name, "*"), ": \t*/^\\$()[]") {
 		c.faultAt(path, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
 	}

@@ -45,7 +45,7 @@ func (t *Transport) Recipients() int {
 }
 
 // findTransport returns the transport with the given name.
-func (f *File) transport(name string) (*Transport, bool) {
+func (f *File) findTransport(name string) (*Transport, bool) {
 	i := slices.IndexFunc(f.Transports, func(t Transport) bool { return t.Name == name })
 	if i < 0 {
 		return nil, false
@@ -68,24 +68,24 @@ func (t *Transport) kinds() []string {
 }
 
 // transportExamples shows every kind of transport, for use in a hint.
-const kindsOfTransports = "smtp: {…}, lmtp: {socket: /run/dovecot/lmtp}, maildir: {path: …}, mbox: {path: …}, pipe: {command: […]}, http: {url: …} or discard: {}"
+const transportExamples = "smtp: {…}, lmtp: {socket: /run/dovecot/lmtp}, maildir: {path: …}, mbox: {path: …}, pipe: {command: […]}, http: {url: …} or discard: {}"
 
 // checkTransports validates the transports section.
-func (c *checker) transports() {
+func (c *checker) checkTransports() {
 	names := map[string]bool{}
 	for i := range c.file.Transports {
 		t := &c.file.Transports[i]
 		path := "transports[" + strconv.Itoa(i) + "]"
-		c.name(path, t.Name, names)
+		c.checkUniqueName(path, t.Name, names)
 		switch kinds := t.kinds(); {
 		case t.Name == "smtp" && t.SMTP == nil:
 			c.faultAt(path+".name", "the name smtp is reserved for the default SMTP transport", "choose another name, or use smtp: {…} to configure the default transport")
 		case len(kinds) == 0:
-			c.faultAt(path, "the transport has no delivery method", "add one of "+kindsOfTransports)
+			c.faultAt(path, "the transport has no delivery method", "add one of "+transportExamples)
 		case len(kinds) > 1:
 			c.faultAt(path, "a transport can have only one delivery method, but this one has "+strings.Join(kinds, ", "), "define a separate transport for each")
 		}
-		c.settings(path, t)
+		c.checkTransportSettings(path, t)
 	}
 }
 
@@ -96,30 +96,30 @@ func RouterFacts() []string { return []string{"client", "sender", "rcpt", "messa
 func RouterConditions() []string { return append(RouterFacts(), "header") }
 
 // checkTransportSettings validates the settings of a transport's delivery method.
-func (c *checker) settings(path string, t *Transport) {
+func (c *checker) checkTransportSettings(path string, t *Transport) {
 	if t.SMTP != nil {
-		t.SMTP.Check(within{c, path + ".smtp"})
+		t.SMTP.Check(sectionChecker{c, path + ".smtp"})
 		for i, l := range t.SMTP.Auth {
 			at := path + ".smtp.auth[" + strconv.Itoa(i) + "]"
-			c.template(at+".user", l.User)
-			c.template(at+".password", l.Password)
+			c.checkTemplate(at+".user", l.User)
+			c.checkTemplate(at+".password", l.Password)
 		}
 	}
 	if t.LMTP != nil && t.LMTP.Socket != "" && !strings.HasPrefix(t.LMTP.Socket, "/") {
 		c.faultAt(path+".lmtp.socket", strconv.Quote(t.LMTP.Socket)+" is not a Unix socket path", "for LMTP over TCP, remove socket and give the router hosts: [dovecot.example:24], transport: "+t.Name)
 	}
 	if t.Pipe != nil {
-		c.pipe(path+".pipe", t.Pipe)
+		c.checkPipeTransport(path+".pipe", t.Pipe)
 	}
 	if t.HTTP != nil {
-		c.http(path+".http", t.HTTP)
+		c.checkHTTPTransport(path+".http", t.HTTP)
 	}
 	if t.Mbox != nil && t.Mbox.Path != "" {
-		c.text(path+".mbox.path", t.Mbox.Path)
+		c.checkRouterExpression(path+".mbox.path", t.Mbox.Path)
 	}
 	if m := t.Maildir; m != nil {
 		if m.Path != "" {
-			c.text(path+".maildir.path", m.Path)
+			c.checkRouterExpression(path+".maildir.path", m.Path)
 		}
 		if m.QuotaMessages < 0 {
 			c.faultAt(path+".maildir.quota_messages", "quota_messages cannot be negative", "remove it for no limit")
@@ -128,13 +128,13 @@ func (c *checker) settings(path string, t *Transport) {
 }
 
 // reservedHTTPHeaders matches the headers that the HTTP transport sets itself.
-var ownFields = regexp.MustCompile(`(?i)^(content-|transfer-encoding$|host$|connection$|idempotency-key$|quorumta-)`)
+var reservedHTTPHeaders = regexp.MustCompile(`(?i)^(content-|transfer-encoding$|host$|connection$|idempotency-key$|quorumta-)`)
 
 // httpHeaderName matches a valid HTTP field name (RFC 9110, section 5.6.2).
-var field = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
+var httpHeaderName = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 
 // checkHTTPTransport validates the URL and headers of an HTTP transport.
-func (c *checker) http(path string, h *HTTP) {
+func (c *checker) checkHTTPTransport(path string, h *HTTP) {
 	if !strings.HasPrefix(h.URL, "https://") && !strings.HasPrefix(h.URL, "http://") {
 		said := strconv.Quote(h.URL)
 		if strings.ContainsAny(h.URL, "@?") { // the URL may contain a password
@@ -144,29 +144,29 @@ func (c *checker) http(path string, h *HTTP) {
 	}
 	for name := range h.Headers {
 		switch at := path + ".headers." + name; {
-		case !field.MatchString(name):
+		case !httpHeaderName.MatchString(name):
 			c.faultAt(at, strconv.Quote(name)+" is not a valid header name", "")
-		case ownFields.MatchString(name):
+		case reservedHTTPHeaders.MatchString(name):
 			c.faultAt(at, "the HTTP header "+name+" is reserved for the transport", "remove it or choose another name")
 		}
 	}
 }
 
 // maxPipeOutput is the maximum number of bytes of a command's output that an event may store.
-const mostOutput = 20_000
+const maxPipeOutput = 20_000
 
 // checkPipeTransport validates the settings of a pipe transport.
-func (c *checker) pipe(path string, p *Pipe) {
+func (c *checker) checkPipeTransport(path string, p *Pipe) {
 	if len(p.Command) > 0 && !strings.HasPrefix(p.Command[0], "/") {
 		c.faultAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not an absolute path", "no shell is used, so give the program's full path and each argument as a separate list item")
 	}
 	if p.Account != "" {
-		c.text(path+".account", p.Account)
+		c.checkRouterExpression(path+".account", p.Account)
 		if p.User != "" {
 			c.faultAt(path+".account", "account and user cannot both be set", "use user for a fixed system account, or account to select one per recipient")
 		}
 	}
-	if p.Output > mostOutput {
+	if p.Output > maxPipeOutput {
 		c.faultAt(path+".output", "output must be at most 20KB", "the command's output is stored on every replica")
 	}
 	for i, status := range p.Temporary {
@@ -178,51 +178,51 @@ func (c *checker) pipe(path string, p *Pipe) {
 		c.faultAt(path+".processes", "processes cannot be negative", "")
 	}
 	for name := range p.Environment {
-		if !variable.MatchString(name) {
+		if !envVariableName.MatchString(name) {
 			c.faultAt(path+".environment."+name, strconv.Quote(name)+" is not a valid environment variable name", "use only letters, digits and underscores")
 		}
 	}
 }
 
 // envVariableName matches a valid environment variable name.
-var variable = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+var envVariableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 // checkRouterExpression compiles a mandatory string expression of a router or transport and records any
 // errors.
-func (c *checker) text(path, expr string) {
+func (c *checker) checkRouterExpression(path, expr string) {
 	if c.file.env == nil {
 		return
 	}
 	_, err := c.file.env.Text(expr, RouterFacts()...)
-	c.compiled(path, err)
+	c.reportCompileError(path, err)
 }
 
 // checkRouterTransport verifies that a router's transport exists and suits the router.
-func (c *checker) carried(path string, r *Router) {
+func (c *checker) checkRouterTransport(path string, r *Router) {
 	switch {
 	case r.Accept != "":
-		c.accepted(path, r)
+		c.checkAcceptRouter(path, r)
 	case r.Transport != "" && r.Transport != "smtp":
-		t, ok := c.file.transport(r.Transport)
+		t, ok := c.file.findTransport(r.Transport)
 		switch {
 		case !ok:
-			c.noTransport(path+".transport", r.Transport)
+			c.reportUnknownTransport(path+".transport", r.Transport)
 		case !t.Hosts():
 			c.faultAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts", "write accept: "+r.Transport+" instead of hosts or mx")
 		case t.LMTP != nil && r.MX != nil:
 			c.faultAt(path+".mx", "mx cannot be used with an LMTP transport", "name the LMTP server explicitly, as in hosts: [dovecot.example:24]")
 		case t.LMTP != nil:
-			c.notPort25(path, r)
+			c.checkLMTPPort(path, r)
 		}
 	}
 }
 
 // checkAcceptRouter validates a router whose "accept" key names a transport that needs no hosts.
-func (c *checker) accepted(path string, r *Router) {
-	t, ok := c.file.transport(r.Accept)
+func (c *checker) checkAcceptRouter(path string, r *Router) {
+	t, ok := c.file.findTransport(r.Accept)
 	switch {
 	case !ok:
-		c.noTransport(path+".accept", r.Accept)
+		c.reportUnknownTransport(path+".accept", r.Accept)
 	case t.Hosts():
 		c.faultAt(path+".accept", "transport "+r.Accept+" requires next-hop hosts and cannot be used with accept", "write hosts: […], transport: "+r.Accept)
 	}
@@ -235,7 +235,7 @@ func (c *checker) accepted(path string, r *Router) {
 }
 
 // reportUnknownTransport records an error, with a suggestion, for a transport that is not defined.
-func (c *checker) noTransport(path, name string) {
+func (c *checker) reportUnknownTransport(path, name string) {
 	known := []string{"smtp"}
 	for i := range c.file.Transports {
 		known = append(known, c.file.Transports[i].Name)
@@ -244,7 +244,7 @@ func (c *checker) noTransport(path, name string) {
 }
 
 // checkLMTPPort reports LMTP hosts on port 25, which RFC 2033, section 5, forbids.
-func (c *checker) notPort25(path string, r *Router) {
+func (c *checker) checkLMTPPort(path string, r *Router) {
 	for j, group := range r.Hosts {
 		for _, h := range group {
 			if _, port, err := net.SplitHostPort(h); err == nil && port == "25" {

@@ -6,12 +6,12 @@ import "quorumta/internal/config/value"
 type View = value.View
 
 // checkWebUI validates the web section.
-func (c *checker) view() {
+func (c *checker) checkWebUI() {
 	v := &c.file.View
-	c.address("web.listen", v.Listen, false)
-	v.Check(within{c, "web"}.Fault, c.file.shows(v.Certificate))
+	c.checkHostPort("web.listen", v.Listen, false)
+	v.Check(sectionChecker{c, "web"}.Fault, c.file.hasCertificate(v.Certificate))
 	for path, name := range v.Files() {
-		c.readable("web."+path, *name)
+		c.checkFile("web."+path, *name)
 	}
-	c.loginsOf("web", &Listener{Logins: v.Logins})
+	c.checkListenerLogins("web", &Listener{Logins: v.Logins})
 }

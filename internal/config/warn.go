@@ -16,9 +16,9 @@ func (f *File) Warnings() []string {
 		if l.Proxy != "" || l.Local() {
 			continue
 		}
-		for _, balancers := range f.balancers() {
+		for _, balancers := range f.loadBalancerNets() {
 			for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
-				if name != balancers && !f.onlyIgnored(name) && overlap(f.Nets[name].List, f.Nets[balancers].List) {
+				if name != balancers && !f.isOnlyIgnoredTarget(name) && prefixesOverlap(f.Nets[name].List, f.Nets[balancers].List) {
 					out = append(out, fmt.Sprintf("%s: listener %d (%s) does not use the PROXY protocol, and nets.%s overlaps nets.%s, so every client that connects through a load balancer would appear trusted; set proxy: %s",
 						f.path, i+1, l.Name, name, balancers, balancers))
 				}
@@ -30,15 +30,15 @@ func (f *File) Warnings() []string {
 		out = append(out, f.path+": "+w)
 	}
 	out = append(out, f.replyWarnings()...)
-	out = append(out, f.oldTLS()...)
+	out = append(out, f.weakTLSWarnings()...)
 	for i := range out {
 		out[i] = f.environment.Conceal(out[i])
 	}
-	return append(out, f.idle...)
+	return append(out, f.includeWarnings...)
 }
 
 // weakTLSWarnings warns about listeners that accept obsolete TLS versions or cipher suites.
-func (f *File) oldTLS() (out []string) {
+func (f *File) weakTLSWarnings() (out []string) {
 	for i := range f.Listeners {
 		l := &f.Listeners[i]
 		if weak := FloorOf(l).Weak(); weak != "" {
@@ -50,14 +50,14 @@ func (f *File) oldTLS() (out []string) {
 
 // isOnlyIgnoredTarget reports whether a network is used in a router's ignore_target_hosts and in no
 // policy.rcpt condition.
-func (f *File) onlyIgnored(net string) bool {
+func (f *File) isOnlyIgnoredTarget(net string) bool {
 	return slices.ContainsFunc(f.Routers, func(r Router) bool { return slices.Contains(r.IgnoreTargetHosts, net) }) &&
 		!slices.ContainsFunc(f.Policy.RCPT, func(r Rule) bool { return strings.Contains(r.If, "nets."+net) })
 }
 
 // loadBalancerNets returns the names of the networks from which a listener accepts PROXY headers, plus
 // "balancers" if that network is defined.
-func (f *File) balancers() []string {
+func (f *File) loadBalancerNets() []string {
 	names := map[string]bool{}
 	if f.Nets["balancers"] != nil {
 		names["balancers"] = true
@@ -71,7 +71,7 @@ func (f *File) balancers() []string {
 }
 
 // prefixesOverlap reports whether any prefix in a overlaps one in b.
-func overlap(a, b []Prefix) bool {
+func prefixesOverlap(a, b []Prefix) bool {
 	for _, p := range a {
 		for _, q := range b {
 			if netip.Prefix(p).Overlaps(netip.Prefix(q)) {

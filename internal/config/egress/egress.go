@@ -217,15 +217,15 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 	case l.User == "" && !external:
 		c.Fault(path, "user is missing", "set it to the user name for SMTP AUTH")
 	}
-	secret(c, path+".password_file", l.PasswordFile)
-	secret(c, path+".token_file", l.TokenFile)
+	checkSecretFile(c, path+".password_file", l.PasswordFile)
+	checkSecretFile(c, path+".token_file", l.TokenFile)
 	if l.OAuth != nil {
 		l.OAuth.check(c, path+".oauth", l)
 	}
 }
 
 // checkSecretFile verifies that a file, if one is named, exists and is private. It does not read the file.
-func secret(c Checker, path, name string) {
+func checkSecretFile(c Checker, path, name string) {
 	if name == "" {
 		return
 	}
@@ -243,7 +243,7 @@ func (t *TLS) check(c Checker) {
 	if (t.Cert == "") != (t.Key == "") {
 		c.Fault("tls", "a client certificate requires both cert and key", "")
 	}
-	secret(c, "tls.key", t.Key)
+	checkSecretFile(c, "tls.key", t.Key)
 	for path, name := range map[string]string{"tls.cert": t.Cert, "tls.ca": t.CA} {
 		if name == "" {
 			continue
@@ -256,17 +256,19 @@ func (t *TLS) check(c Checker) {
 }
 
 // CheckClientMinimum validates the minimum TLS version and the cipher suites for outbound connections.
-func (t *TLS) CheckFloor(c Checker) { t.checkFloor(c, nil, "1.2", "1.3") }
+func (t *TLS) CheckFloor(c Checker) { t.checkVersionAndCiphers(c, nil, "1.2", "1.3") }
 
 // CheckServer validates the minimum TLS version and the cipher suites of a listener. Obsolete ones are allowed
 // if named explicitly, because legacy devices need them.
-func (t *TLS) CheckServer(c Checker) { t.checkFloor(c, old(), "1.0", "1.1", "1.2", "1.3") }
+func (t *TLS) CheckServer(c Checker) {
+	t.checkVersionAndCiphers(c, legacyCipherSuites(), "1.0", "1.1", "1.2", "1.3")
+}
 
 // checkVersionAndCiphers verifies that Min is one of versions and that each cipher suite is either secure or
 // listed in more.
-func (t *TLS) checkFloor(c Checker, more []*tls.CipherSuite, versions ...string) {
+func (t *TLS) checkVersionAndCiphers(c Checker, more []*tls.CipherSuite, versions ...string) {
 	c.Choice("tls.min", t.Min, append([]string{""}, versions...)...)
-	known := slices.Collect(names)
+	known := slices.Collect(cipherSuiteNames)
 	for _, s := range more {
 		known = append(known, s.Name)
 	}
@@ -280,7 +282,7 @@ func (t *TLS) checkFloor(c Checker, more []*tls.CipherSuite, versions ...string)
 
 // legacyCipherSuites returns the insecure suites that legacy devices need, most of which lack forward secrecy.
 // RC4 is excluded because RFC 7465 forbids it.
-func old() []*tls.CipherSuite {
+func legacyCipherSuites() []*tls.CipherSuite {
 	return slices.DeleteFunc(tls.InsecureCipherSuites(), func(s *tls.CipherSuite) bool { return strings.Contains(s.Name, "RC4") })
 }
 
@@ -291,7 +293,7 @@ func (t *TLS) Weak() string {
 	if t.Min == "1.0" || t.Min == "1.1" {
 		weak = append(weak, "TLS "+t.Min)
 	}
-	for _, s := range old() {
+	for _, s := range legacyCipherSuites() {
 		if slices.Contains(t.Ciphers, s.Name) {
 			weak = append(weak, s.Name)
 		}
@@ -300,7 +302,7 @@ func (t *TLS) Weak() string {
 }
 
 // cipherSuiteNames yields the names of the secure TLS 1.2 cipher suites.
-func names(yield func(string) bool) {
+func cipherSuiteNames(yield func(string) bool) {
 	for _, s := range tls.CipherSuites() {
 		if s.SupportedVersions[0] == tls.VersionTLS12 || len(s.SupportedVersions) > 1 {
 			if !yield(s.Name) {
@@ -313,7 +315,7 @@ func names(yield func(string) bool) {
 // Suites returns the IDs of the configured cipher suites, or nil for the default set.
 func (t *TLS) Suites() []uint16 {
 	var ids []uint16
-	for _, s := range slices.Concat(tls.CipherSuites(), old()) {
+	for _, s := range slices.Concat(tls.CipherSuites(), legacyCipherSuites()) {
 		if slices.Contains(t.Ciphers, s.Name) {
 			ids = append(ids, s.ID)
 		}
@@ -337,7 +339,7 @@ func (s *Socks) check(c Checker, path string) {
 	if s.Weight < 0 {
 		c.Fault(path+".weight", "weight must be at least 1", "")
 	}
-	secret(c, path+".password_file", s.PasswordFile)
+	checkSecretFile(c, path+".password_file", s.PasswordFile)
 }
 
 // check validates the outbound PROXY protocol settings.

@@ -82,9 +82,9 @@ func (o *OAuth) check(c Checker, path string, l *Login) {
 			c.Fault(path, name+" cannot be used with OAuth tokens", "remove mechanisms, or list only OAUTHBEARER and XOAUTH2")
 		}
 	}
-	secret(c, path+".client_secret_file", o.ClientSecretFile)
-	secret(c, path+".refresh_token_file", o.RefreshTokenFile)
-	secret(c, path+".key_file", o.KeyFile)
+	checkSecretFile(c, path+".client_secret_file", o.ClientSecretFile)
+	checkSecretFile(c, path+".refresh_token_file", o.RefreshTokenFile)
+	checkSecretFile(c, path+".key_file", o.KeyFile)
 	for key, name := range map[string]string{".cert_file": o.CertFile, ".ca": o.CA} {
 		if _, err := os.Stat(name); name != "" && err != nil {
 			c.Fault(path+key, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")

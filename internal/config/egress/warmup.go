@@ -14,7 +14,7 @@ type WarmUp struct {
 }
 
 // maxWarmUpUntil limits Until, because a node keeps track of each day's recipients.
-const mostUntil = 1_000_000
+const maxWarmUpUntil = 1_000_000
 
 // WithDefaults returns w with zero fields replaced by their defaults.
 func (w WarmUp) Filled() WarmUp {
@@ -33,8 +33,8 @@ func (p *Pool) checkWarmUp(c Checker) {
 		switch fresh++; {
 		case w.FirstDay < 1 || w.FirstDay >= w.Until:
 			c.Fault(path+".first_day", "first_day must be at least 1 and less than until", "for example: first_day: 50, until: 100000")
-		case w.Until > mostUntil:
-			c.Fault(path+".until", "until must be at most "+strconv.Itoa(mostUntil), "")
+		case w.Until > maxWarmUpUntil:
+			c.Fault(path+".until", "until must be at most "+strconv.Itoa(maxWarmUpUntil), "")
 		case !(w.Growth > 1 && w.Growth <= 10):
 			c.Fault(path+".growth", "growth must be greater than 1 and at most 10", "for example: growth: 1.5")
 		case fresh == len(p.Addresses):

@@ -144,7 +144,7 @@ func (s *SQL) check(c Checker) {
 	if (s.DSN == "") == (s.DSNFile == "") {
 		c.Fault("sql", "sql requires exactly one of dsn and dsn_file", "use dsn_file if the connection string contains a password")
 	}
-	secret(c, "sql.dsn_file", s.DSNFile)
+	checkSecretFile(c, "sql.dsn_file", s.DSNFile)
 	if s.Query == "" {
 		c.Fault("sql.query", "query is missing", "for example: select goto from alias where address = $1 (use ? instead of $1 for mysql and sqlite)")
 	}
@@ -162,7 +162,7 @@ func (l *LDAP) check(c Checker) {
 		c.Fault("ldap.servers", "servers is missing", "for example: servers: [ldaps://ldap.corp.example]")
 	}
 	for i, s := range l.Servers {
-		scheme, ok := schemeOf(s)
+		scheme, ok := ldapScheme(s)
 		if !ok {
 			c.Fault("ldap.servers["+strconv.Itoa(i)+"]", strconv.Quote(s)+" is not a valid LDAP URL", "use ldap://HOST, ldaps://HOST:636 or, for a Unix socket, ldapi://%2Frun%2Fslapd%2Fldapi")
 			continue
@@ -174,7 +174,7 @@ func (l *LDAP) check(c Checker) {
 	if (l.BindDN == "") != (l.PasswordFile == "") {
 		c.Fault("ldap", "bind_dn and password_file must be set together", "")
 	}
-	secret(c, "ldap.password_file", l.PasswordFile)
+	checkSecretFile(c, "ldap.password_file", l.PasswordFile)
 	if l.CA != "" {
 		if _, err := os.Stat(l.CA); err != nil {
 			c.Fault("ldap.ca", "cannot read "+l.CA, "check that it exists (relative paths start at the main configuration file's directory)")
@@ -191,7 +191,7 @@ func (l *LDAP) check(c Checker) {
 
 // ldapScheme returns the scheme of an LDAP URL and whether the URL is valid. An ldapi URL is parsed
 // separately, because its host is a path with escaped slashes.
-func schemeOf(server string) (scheme string, ok bool) {
+func ldapScheme(server string) (scheme string, ok bool) {
 	if path, found := strings.CutPrefix(server, "ldapi://"); found {
 		_, err := url.PathUnescape(path)
 		return "ldapi", err == nil
@@ -204,7 +204,7 @@ func schemeOf(server string) (scheme string, ok bool) {
 }
 
 // checkSecretFile verifies that a file, if one is named, exists and is private.
-func secret(c Checker, path, name string) {
+func checkSecretFile(c Checker, path, name string) {
 	if name == "" {
 		return
 	}

@@ -38,20 +38,20 @@ func CheckSet(c Checker, file string, listed bool) {
 		c.Fault("", "expected a list or a file", "write [a, b], or {file: PATH} to read the first word of each line of a file")
 		return
 	}
-	readable(c, "file", file)
+	checkTableFile(c, "file", file)
 }
 
 var (
 	// typePrefix matches a path with a Postfix or Exim table type, such as hash:/etc/aliases.
-	typed = regexp.MustCompile(`(?:^|/)(hash|btree|lmdb|cdb|dbm|texthash|regexp|pcre|cidr|lsearch|dbmnz|wildlsearch|nwildlsearch|iplsearch)[:;](/?[^/].*)$`)
+	typePrefix = regexp.MustCompile(`(?:^|/)(hash|btree|lmdb|cdb|dbm|texthash|regexp|pcre|cidr|lsearch|dbmnz|wildlsearch|nwildlsearch|iplsearch)[:;](/?[^/].*)$`)
 	// forms maps the table types that are not key-value tables to the equivalent "form" value.
 	forms = map[string]string{"regexp": "patterns", "pcre": "patterns", "cidr": "nets", "iplsearch": "nets"}
 	// compiledSuffix matches the extensions of compiled database files.
-	built = regexp.MustCompile(`\.(db|lmdb|cdb|dbm|pag|dir|dat)$`)
+	compiledSuffix = regexp.MustCompile(`\.(db|lmdb|cdb|dbm|pag|dir|dat)$`)
 )
 
 // isBinaryFile reports whether a file has a NUL byte in its first 512 bytes and no UTF-16 byte-order mark.
-func binary(name string) bool {
+func isBinaryFile(name string) bool {
 	f, err := os.Open(name)
 	if err != nil {
 		return false
@@ -64,9 +64,9 @@ func binary(name string) bool {
 
 // checkTableFile verifies that a table file exists, is a regular file and is not a compiled database. Its
 // entries are parsed later, when the table is loaded.
-func readable(c Checker, path, name string) {
+func checkTableFile(c Checker, path, name string) {
 	info, err := os.Stat(name)
-	kind := typed.FindStringSubmatch(name)
+	kind := typePrefix.FindStringSubmatch(name)
 	switch {
 	case err != nil && kind != nil && forms[kind[1]] != "":
 		c.Fault(path, "the table type prefix "+kind[1]+": is not supported", "write file: "+kind[2]+", form: "+forms[kind[1]])
@@ -78,7 +78,7 @@ func readable(c Checker, path, name string) {
 		c.Fault(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
 	case !info.Mode().IsRegular():
 		c.Fault(path, name+" is not a regular file", "")
-	case built.MatchString(name) && binary(name):
+	case compiledSuffix.MatchString(name) && isBinaryFile(name):
 		c.Fault(path, name+" is a compiled database from postmap, makemap or newaliases", "use the source text file instead, which is read directly and reloaded when it changes")
 	}
 }

@@ -7,13 +7,13 @@ import (
 )
 
 // domainPlaceholder in a file path is replaced by the domain of the lookup key.
-const domain = "${domain}"
+const domainPlaceholder = "${domain}"
 
 // Local reports whether the table's data is in local files or the configuration, as opposed to SQL or LDAP.
 func (l *Lookup) Local() bool { return l.SQL == nil && l.LDAP == nil }
 
 // PerDomain reports whether the table has a separate file for each domain.
-func (l *Lookup) PerDomain() bool { return strings.Contains(l.File, domain) }
+func (l *Lookup) PerDomain() bool { return strings.Contains(l.File, domainPlaceholder) }
 
 // checkTable validates a lookup that uses file, folder or pairs.
 func (l *Lookup) checkTable(c Checker) {
@@ -41,11 +41,11 @@ func (l *Lookup) checkTable(c Checker) {
 			c.Fault("folder", "cannot read "+l.Folder+": it is missing or not a directory", "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 	case l.PerDomain():
-		dir := filepath.Dir(l.File[:strings.Index(l.File, domain)] + "x")
+		dir := filepath.Dir(l.File[:strings.Index(l.File, domainPlaceholder)] + "x")
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 			c.Fault("file", "cannot read "+dir+": it is missing or not a directory", "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 	case l.File != "" && !l.Optional:
-		readable(c, "file", l.File)
+		checkTableFile(c, "file", l.File)
 	}
 }

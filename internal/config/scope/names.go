@@ -18,7 +18,7 @@ const renamedComment = "# Written with their legacy names, for older versions: "
 var renamedLine = regexp.MustCompile(`(?m)^` + renamedComment + `(.*)$`)
 
 // marshalPortable encodes a configuration in the form that all versions can read.
-func portable(root *yaml.Node) ([]byte, error) {
+func marshalPortable(root *yaml.Node) ([]byte, error) {
 	legacy, paths := alias.ToLegacy(root)
 	text, err := marshal(legacy)
 	if err != nil || len(paths) == 0 {

@@ -23,7 +23,7 @@ import (
 
 // nodeKeys are the top-level keys whose values differ between nodes. All others define how the cluster handles
 // mail and are the same everywhere.
-var own = []string{"node", "hostname", "data", "cluster", "admin", "api", "tls", "certificates", "listeners", "web"}
+var nodeKeys = []string{"node", "hostname", "data", "cluster", "admin", "api", "tls", "certificates", "listeners", "web"}
 
 // Part is a subset of a configuration's top-level keys, as YAML that another file can contain unchanged.
 // Includes are expanded, but environment variables are not.
@@ -45,17 +45,17 @@ func Read(path string) (node, shared Part, err error) {
 	if err != nil {
 		return node, shared, fmt.Errorf("read configuration: %w", err)
 	}
-	return parts(path, text)
+	return splitParts(path, text)
 }
 
 // Parse parses a shared part received from another node. Node-specific keys are dropped.
 func Parse(text []byte) (Part, error) {
-	_, shared, err := parts("the shared configuration", text)
+	_, shared, err := splitParts("the shared configuration", text)
 	return shared, err
 }
 
 // splitParts parses text, the content of the file at path, into its node-specific and shared parts.
-func parts(path string, text []byte) (node, shared Part, err error) {
+func splitParts(path string, text []byte) (node, shared Part, err error) {
 	plain := func(string) strict.Form { return strict.Plain }
 	d := &strict.Decoder{ // include paths may contain variables
 		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Environment: strict.NewEnvironment(os.LookupEnv, plain),
@@ -67,18 +67,18 @@ func parts(path string, text []byte) (node, shared Part, err error) {
 	if tree.Root == nil || tree.Root.Kind != yaml.MappingNode {
 		return node, shared, errors.New("read configuration: the file contains no settings")
 	}
-	if node, err = encode(d, pick(tree.Root, true), nil); err != nil {
+	if node, err = encode(d, selectKeys(tree.Root, true), nil); err != nil {
 		return node, shared, err
 	}
-	shared, err = encode(d, pick(tree.Root, false), RenamedKeys(text))
+	shared, err = encode(d, selectKeys(tree.Root, false), RenamedKeys(text))
 	return node, shared, err
 }
 
 // selectKeys returns a mapping with either the node-specific keys of root or all the others.
-func pick(root *yaml.Node, mine bool) *yaml.Node {
+func selectKeys(root *yaml.Node, mine bool) *yaml.Node {
 	some := &yaml.Node{Kind: yaml.MappingNode}
 	for i := 0; i+1 < len(root.Content); i += 2 {
-		if slices.Contains(own, alias.Standard("", root.Content[i].Value)) == mine {
+		if slices.Contains(nodeKeys, alias.Standard("", root.Content[i].Value)) == mine {
 			some.Content = append(some.Content, root.Content[i], root.Content[i+1])
 		}
 	}
@@ -86,31 +86,31 @@ func pick(root *yaml.Node, mine bool) *yaml.Node {
 }
 
 // mergeCommentPrefix starts the comment that Merge writes.
-const followed = "# From here on "
+const mergeCommentPrefix = "# From here on "
 
 // encode converts a mapping to a Part and restores the standard names of the renamed keys.
 func encode(d *strict.Decoder, n *yaml.Node, renamed []string) (p Part, err error) {
-	p = Part{Digest: digestOf(n), origins: map[[2]int]string{}}
+	p = Part{Digest: hashConfig(n), origins: map[[2]int]string{}}
 	if len(n.Content) == 0 {
 		return p, nil
 	}
 	for i := 0; i < len(n.Content); i += 2 {
 		lines := strings.SplitAfter(n.Content[i].HeadComment, "\n")
-		lines = slices.DeleteFunc(lines, func(l string) bool { return strings.HasPrefix(l, followed) })
+		lines = slices.DeleteFunc(lines, func(l string) bool { return strings.HasPrefix(l, mergeCommentPrefix) })
 		n.Content[i].HeadComment = strings.TrimSpace(strings.Join(lines, ""))
 	}
 	restored := alias.ToStandard(n, renamed)
 	if p.written, err = marshal(restored); err != nil {
 		return p, err
 	}
-	if p.Text, err = portable(restored); err != nil {
+	if p.Text, err = marshalPortable(restored); err != nil {
 		return p, err
 	}
 	var again yaml.Node
 	if err := yaml.Unmarshal(p.written, &again); err != nil || len(again.Content) == 0 {
 		return p, fmt.Errorf("encode shared configuration: the result is not valid YAML: %w", err)
 	}
-	p.trace(d, n, again.Content[0])
+	p.recordOrigins(d, n, again.Content[0])
 	return p, nil
 }
 
@@ -126,7 +126,7 @@ func marshal(n *yaml.Node) ([]byte, error) {
 }
 
 // recordOrigins fills p.origins by walking the source tree and its re-parsed copy in parallel.
-func (p *Part) trace(d *strict.Decoder, from, to *yaml.Node) {
+func (p *Part) recordOrigins(d *strict.Decoder, from, to *yaml.Node) {
 	at, then := d.At(from), new(strict.Decoder).At(to)
 	file := at.File
 	if file == "" {
@@ -139,7 +139,7 @@ func (p *Part) trace(d *strict.Decoder, from, to *yaml.Node) {
 		}
 	}
 	for i := range min(len(from.Content), len(to.Content)) {
-		p.trace(d, from.Content[i], to.Content[i])
+		p.recordOrigins(d, from.Content[i], to.Content[i])
 	}
 }
 
@@ -155,24 +155,24 @@ func (p Part) Origin(line, column int) (place string, ok bool) {
 // Merge joins a node's own part and the shared part into one file, and returns the line at which the shared
 // part starts. who is written in a comment that names its source.
 func Merge(node, shared Part, who string) (text []byte, line int) {
-	text = slices.Concat(node.written, []byte(followed+who+"\n"))
+	text = slices.Concat(node.written, []byte(mergeCommentPrefix+who+"\n"))
 	return append(text, shared.written...), bytes.Count(text, []byte("\n")) + 1
 }
 
 // Digest returns the hash of the shared part of a configuration's root mapping.
-func Digest(root *yaml.Node) string { return digestOf(pick(root, false)) }
+func Digest(root *yaml.Node) string { return hashConfig(selectKeys(root, false)) }
 
 // hashConfig returns a hash of a tree that ignores formatting and key order. It hashes legacy key names, so
 // that older versions compute the same digest.
-func digestOf(n *yaml.Node) string {
+func hashConfig(n *yaml.Node) string {
 	h := sha256.New()
 	legacy, _ := alias.ToLegacy(n)
-	digest(h, legacy)
+	writeCanonical(h, legacy)
 	return hex.EncodeToString(h.Sum(nil))
 }
 
 // writeCanonical writes a YAML tree to h in canonical form, with mapping keys sorted.
-func digest(h hash.Hash, n *yaml.Node) {
+func writeCanonical(h hash.Hash, n *yaml.Node) {
 	switch n.Kind {
 	case yaml.MappingNode:
 		order := make([]int, len(n.Content)/2)
@@ -182,14 +182,14 @@ func digest(h hash.Hash, n *yaml.Node) {
 		slices.SortStableFunc(order, func(a, b int) int { return strings.Compare(n.Content[a].Value, n.Content[b].Value) })
 		_, _ = h.Write([]byte("{"))
 		for _, i := range order {
-			digest(h, n.Content[i])
-			digest(h, n.Content[i+1])
+			writeCanonical(h, n.Content[i])
+			writeCanonical(h, n.Content[i+1])
 		}
 		_, _ = h.Write([]byte("}"))
 	case yaml.SequenceNode:
 		_, _ = h.Write([]byte("["))
 		for _, x := range n.Content {
-			digest(h, x)
+			writeCanonical(h, x)
 		}
 		_, _ = h.Write([]byte("]"))
 	default:

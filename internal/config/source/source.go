@@ -20,11 +20,11 @@ import (
 
 const (
 	// maxDepth is the maximum nesting depth of includes.
-	mostDeep = 8
+	maxDepth = 8
 	// maxFiles is the maximum number of files in a configuration.
-	mostFiles = 10_000
+	maxFiles = 10_000
 	// includeKey includes other files, either as the only key of a list entry or at the top level of a file.
-	key = "include"
+	includeKey = "include"
 )
 
 // Tree is a configuration with its includes expanded.
@@ -40,7 +40,7 @@ type Tree struct {
 // file is a file that is being read, linked to the file that includes it.
 type file struct {
 	path, real string
-	above      *file
+	parent     *file
 }
 
 // reader reads the files of one configuration.
@@ -53,12 +53,12 @@ type reader struct {
 // file of each YAML node in d.
 func Read(d *strict.Decoder, text []byte) *Tree {
 	r := reader{Decoder: d}
-	r.tree.Root = r.document(enter(d.File, nil), text)
+	r.tree.Root = r.parseDocument(newFile(d.File, nil), text)
 	return &r.tree
 }
 
 // newFile returns a file with its symbolic links resolved, for detecting include cycles.
-func enter(path string, above *file) *file {
+func newFile(path string, above *file) *file {
 	real, err := filepath.EvalSymlinks(path)
 	if err == nil {
 		real, err = filepath.Abs(real)
@@ -66,15 +66,15 @@ func enter(path string, above *file) *file {
 	if err != nil {
 		real = path
 	}
-	return &file{path: path, real: real, above: above}
+	return &file{path: path, real: real, parent: above}
 }
 
 // parseDocument parses a file's text and expands its includes. It returns nil if the file is empty or cannot
 // be parsed.
-func (r *reader) document(f *file, text []byte) *yaml.Node {
+func (r *reader) parseDocument(f *file, text []byte) *yaml.Node {
 	r.tree.Files = append(r.tree.Files, f.path)
 	top := ""
-	if f.above != nil {
+	if f.parent != nil {
 		top = f.path
 	}
 	if foreign := textfile.Foreign(text, ""); len(foreign) > 0 {
@@ -97,31 +97,31 @@ func (r *reader) document(f *file, text []byte) *yaml.Node {
 	}
 	root := doc.Content[0]
 	if err := decoder.Decode(&second); err == nil {
-		r.of(&second, top)
+		r.recordSourceFile(&second, top)
 		r.Fault(r.At(&second), "the file contains more than one YAML document", "remove the --- separator")
 	}
-	r.of(root, top)
-	r.lists(root, f)
-	r.sections(root, f)
+	r.recordSourceFile(root, top)
+	r.expandListIncludes(root, f)
+	r.expandSectionIncludes(root, f)
 	return root
 }
 
 // recordSourceFile records path as the source of n and all its descendants.
-func (r *reader) of(n *yaml.Node, path string) {
+func (r *reader) recordSourceFile(n *yaml.Node, path string) {
 	if path == "" {
 		return
 	}
 	r.Files[n] = path
 	for _, child := range n.Content {
-		r.of(child, path)
+		r.recordSourceFile(child, path)
 	}
 }
 
 // expandListIncludes replaces each include entry in a list with the entries of the included files.
-func (r *reader) lists(n *yaml.Node, f *file) {
+func (r *reader) expandListIncludes(n *yaml.Node, f *file) {
 	if n.Kind != yaml.SequenceNode {
 		for _, child := range n.Content {
-			r.lists(child, f)
+			r.expandListIncludes(child, f)
 		}
 		return
 	}
@@ -129,11 +129,11 @@ func (r *reader) lists(n *yaml.Node, f *file) {
 		row := n.Content[i]
 		at := -1
 		if row.Kind == yaml.MappingNode {
-			at = find(row, key)
+			at = keyIndex(row, includeKey)
 		}
 		switch {
 		case at < 0:
-			r.lists(row, f)
+			r.expandListIncludes(row, f)
 			continue
 		case len(row.Content) > 2:
 			r.Fault(r.At(row.Content[at]), "include must be the only key in its list entry", "the entries of the included files replace this entry")
@@ -141,12 +141,12 @@ func (r *reader) lists(n *yaml.Node, f *file) {
 			continue
 		}
 		var rows []*yaml.Node
-		for _, other := range r.included(row.Content[at+1], f) {
+		for _, other := range r.readIncludes(row.Content[at+1], f) {
 			switch {
 			case other.Kind == yaml.SequenceNode:
 				rows = append(rows, other.Content...)
 			case other.Tag != "!!null":
-				r.Fault(r.At(other), "this included file must contain a list", "it is included in the list at "+r.place(row)+`, so start each entry with "- "`)
+				r.Fault(r.At(other), "this included file must contain a list", "it is included in the list at "+r.location(row)+`, so start each entry with "- "`)
 			}
 		}
 		n.Content = slices.Replace(n.Content, i, i+1, rows...)
@@ -155,27 +155,27 @@ func (r *reader) lists(n *yaml.Node, f *file) {
 }
 
 // expandSectionIncludes adds the top-level sections of the included files to root.
-func (r *reader) sections(root *yaml.Node, f *file) {
+func (r *reader) expandSectionIncludes(root *yaml.Node, f *file) {
 	if root.Kind != yaml.MappingNode {
 		return
 	}
-	at := find(root, key)
+	at := keyIndex(root, includeKey)
 	if at < 0 {
 		return
 	}
 	patterns := root.Content[at+1]
 	root.Content = slices.Delete(root.Content, at, at+2)
-	for _, other := range r.included(patterns, f) {
+	for _, other := range r.readIncludes(patterns, f) {
 		if other.Kind != yaml.MappingNode {
 			if other.Tag != "!!null" {
-				r.Fault(r.At(other), "this included file must contain top-level sections", "it is included at the top level at "+r.place(patterns)+` (to include list entries, put "- include: …" in that list)`)
+				r.Fault(r.At(other), "this included file must contain top-level sections", "it is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
 			}
 			continue
 		}
 		for i := 0; i+1 < len(other.Content); i += 2 {
 			name := other.Content[i]
-			if have := find(root, name.Value); have >= 0 && r.Files[root.Content[have]] != r.Files[name] {
-				r.Fault(r.At(name), name.Value+" is already defined at "+r.place(root.Content[have]), `define each section in one file, and use "- include: …" to add list entries from other files`)
+			if have := keyIndex(root, name.Value); have >= 0 && r.Files[root.Content[have]] != r.Files[name] {
+				r.Fault(r.At(name), name.Value+" is already defined at "+r.location(root.Content[have]), `define each section in one file, and use "- include: …" to add list entries from other files`)
 				continue
 			}
 			root.Content = append(root.Content, name, other.Content[i+1])
@@ -184,7 +184,7 @@ func (r *reader) sections(root *yaml.Node, f *file) {
 }
 
 // keyIndex returns the index of a key in a mapping's Content, or -1.
-func find(n *yaml.Node, name string) int {
+func keyIndex(n *yaml.Node, name string) int {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == name {
 			return i
@@ -194,7 +194,7 @@ func find(n *yaml.Node, name string) int {
 }
 
 // location returns the position of a node as file:line.
-func (r *reader) place(n *yaml.Node) string {
+func (r *reader) location(n *yaml.Node) string {
 	p := r.At(n)
 	if p.File == "" {
 		p.File = r.File
@@ -203,14 +203,14 @@ func (r *reader) place(n *yaml.Node) string {
 }
 
 // readIncludes parses the files that match a pattern or a list of patterns, and returns their root nodes.
-func (r *reader) included(n *yaml.Node, f *file) (roots []*yaml.Node) {
+func (r *reader) readIncludes(n *yaml.Node, f *file) (roots []*yaml.Node) {
 	patterns := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
 		patterns = n.Content
 	}
 	for _, pattern := range patterns {
-		for _, path := range r.named(pattern, f) {
-			if root := r.other(pattern, enter(path, f)); root != nil {
+		for _, path := range r.matchingFiles(pattern, f) {
+			if root := r.readIncludedFile(pattern, newFile(path, f)); root != nil {
 				roots = append(roots, root)
 			}
 		}
@@ -220,17 +220,17 @@ func (r *reader) included(n *yaml.Node, f *file) (roots []*yaml.Node) {
 
 // readIncludedFile parses one included file. It reports cycles, exceeded limits and read errors at the node
 // by.
-func (r *reader) other(by *yaml.Node, f *file) *yaml.Node {
+func (r *reader) readIncludedFile(by *yaml.Node, f *file) *yaml.Node {
 	deep := 0
-	for x := f.above; x != nil; x = x.above {
+	for x := f.parent; x != nil; x = x.parent {
 		if x.real == f.real {
-			r.Fault(r.At(by), f.path+" includes itself", "the include chain is "+chain(f))
+			r.Fault(r.At(by), f.path+" includes itself", "the include chain is "+includeChain(f))
 			return nil
 		}
 		deep++
 	}
-	if deep > mostDeep || len(r.tree.Files) >= mostFiles {
-		r.Fault(r.At(by), fmt.Sprintf("too many includes: the limits are %d levels of nesting and %d files", mostDeep, mostFiles), "")
+	if deep > maxDepth || len(r.tree.Files) >= maxFiles {
+		r.Fault(r.At(by), fmt.Sprintf("too many includes: the limits are %d levels of nesting and %d files", maxDepth, maxFiles), "")
 		return nil
 	}
 	info, err := os.Stat(f.path)
@@ -242,22 +242,22 @@ func (r *reader) other(by *yaml.Node, f *file) *yaml.Node {
 		text, err = textfile.Read(f.path)
 	}
 	if err != nil {
-		r.Fault(r.At(by), "cannot read "+f.path, reason(err)+" (relative paths start at the including file's directory)")
+		r.Fault(r.At(by), "cannot read "+f.path, errorWithoutPath(err)+" (relative paths start at the including file's directory)")
 		return nil
 	}
-	return r.document(f, text)
+	return r.parseDocument(f, text)
 }
 
 // includeChain returns the comma-separated paths that lead from the main file to f.
-func chain(f *file) string {
-	if f.above == nil {
+func includeChain(f *file) string {
+	if f.parent == nil {
 		return f.path
 	}
-	return chain(f.above) + ", " + f.path
+	return includeChain(f.parent) + ", " + f.path
 }
 
 // errorWithoutPath returns an error's message without the file name.
-func reason(err error) string {
+func errorWithoutPath(err error) string {
 	var path *os.PathError
 	if errors.As(err, &path) {
 		return path.Err.Error()
@@ -267,9 +267,9 @@ func reason(err error) string {
 
 // matchingFiles returns the sorted paths that match an include pattern. A pattern without wildcards is
 // returned as a single path.
-func (r *reader) named(n *yaml.Node, f *file) []string {
-	r.Where[key] = r.At(n)
-	pattern, ok := r.Text(n, key)
+func (r *reader) matchingFiles(n *yaml.Node, f *file) []string {
+	r.Where[includeKey] = r.At(n)
+	pattern, ok := r.Text(n, includeKey)
 	if !ok {
 		return nil
 	}
@@ -285,7 +285,7 @@ func (r *reader) named(n *yaml.Node, f *file) []string {
 		return []string{pattern}
 	}
 	if !filepath.IsAbs(pattern) {
-		pattern = filepath.Join(quote(dir), pattern)
+		pattern = filepath.Join(escapeGlob(dir), pattern)
 	}
 	found, err := filepath.Glob(pattern)
 	if err != nil {
@@ -298,7 +298,7 @@ func (r *reader) named(n *yaml.Node, f *file) []string {
 		return !hidden && strings.HasPrefix(filepath.Base(path), ".") || err == nil && info.IsDir()
 	})
 	if len(found) == 0 {
-		r.none(n, filepath.Dir(pattern))
+		r.explainNoMatch(n, filepath.Dir(pattern))
 	}
 	slices.Sort(found)
 	return found
@@ -306,19 +306,19 @@ func (r *reader) named(n *yaml.Node, f *file) []string {
 
 // explainNoMatch is called when a pattern matches no files. It warns if the directory is missing, and records
 // an error if it is unreadable.
-func (r *reader) none(n *yaml.Node, folder string) {
+func (r *reader) explainNoMatch(n *yaml.Node, folder string) {
 	folder = strings.NewReplacer(`\\`, `\`, `\`, "").Replace(folder)
 	_, err := os.ReadDir(folder)
 	switch {
 	case err == nil || strings.ContainsAny(folder, "*?["):
 	case errors.Is(err, os.ErrNotExist):
-		r.tree.Idle = append(r.tree.Idle, fmt.Sprintf("%s: the include pattern %s matches no files because the directory %s does not exist", r.place(n), n.Value, folder))
+		r.tree.Idle = append(r.tree.Idle, fmt.Sprintf("%s: the include pattern %s matches no files because the directory %s does not exist", r.location(n), n.Value, folder))
 	default:
-		r.Fault(r.At(n), "cannot read the directory "+folder, reason(err))
+		r.Fault(r.At(n), "cannot read the directory "+folder, errorWithoutPath(err))
 	}
 }
 
 // escapeGlob escapes the glob metacharacters in name.
-func quote(name string) string {
+func escapeGlob(name string) string {
 	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(name)
 }

@@ -11,7 +11,7 @@ type bracket struct {
 }
 
 // flowScanner scans YAML flow collections, the text between brackets.
-type flow struct {
+type flowScanner struct {
 	*source
 	open []bracket
 	// last is the previous character other than white space: 0 at the start, ')' after a quoted or bracketed
@@ -21,11 +21,11 @@ type flow struct {
 }
 
 // findBracketMistake looks for a syntax error inside [...] or {...}.
-func (s *source) brackets(what string) (Mistake, bool) {
+func (s *source) findBracketMistake(what string) (Mistake, bool) {
 	if !strings.Contains(what, "did not find expected") && !strings.Contains(what, "unexpected end of stream") {
 		return Mistake{}, false
 	}
-	f := flow{source: s}
+	f := flowScanner{source: s}
 	for f.line = s.from; f.line < len(s.lines); f.line++ {
 		text := s.lines[f.line]
 		for i := 0; i < len(text); i++ {
@@ -35,7 +35,7 @@ func (s *source) brackets(what string) (Mistake, bool) {
 			if text[i] == ' ' || text[i] == '\t' {
 				continue
 			}
-			m, ok, next := f.read(text, i)
+			m, ok, next := f.scanChar(text, i)
 			if ok {
 				return m, true
 			}
@@ -48,27 +48,27 @@ func (s *source) brackets(what string) (Mistake, bool) {
 			f.last = 0
 		}
 	}
-	return f.unclosed()
+	return f.unclosedMistake()
 }
 
 // scanChar processes the character at text[i], or the whole quoted string that starts there. It returns any
 // mistake found and the index of the last byte consumed.
-func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
+func (f *flowScanner) scanChar(text string, i int) (m Mistake, wrong bool, next int) {
 	c := text[i]
 	inside := len(f.open) > 0
 	begins := f.last == 0 || f.last == ':' || inside && strings.IndexByte("[{,", f.last) >= 0 || !inside && f.last == '-'
 	switch {
 	case inside && f.last == ')' && strings.IndexByte(",:]}", c) < 0:
 		if strings.TrimSpace(text[:i]) == "" { // a new line
-			m, wrong = f.unclosed()
+			m, wrong = f.unclosedMistake()
 			return m, wrong, i
 		}
-		m, wrong = found(f.line, i, "unexpected text after a closing quote or bracket", "enclose the whole value in single quotes")
+		m, wrong = mistakeAt(f.line, i, "unexpected text after a closing quote or bracket", "enclose the whole value in single quotes")
 		return m, wrong, i
 	case (c == '"' || c == '\'') && begins:
-		line, end := f.closing(f.line, i)
+		line, end := f.findClosingQuote(f.line, i)
 		if line != f.line {
-			m, wrong = found(f.line, i, "the closing quote is missing on this line", "")
+			m, wrong = mistakeAt(f.line, i, "the closing quote is missing on this line", "")
 			return m, wrong, i
 		}
 		f.last = ')'
@@ -76,11 +76,11 @@ func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
 	case (c == '[' || c == '{') && begins:
 		f.open = append(f.open, bracket{sign: c, line: f.line, index: i})
 	case (c == '[' || c == '{') && inside:
-		m, wrong = found(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
+		m, wrong = mistakeAt(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
 		return m, wrong, i
 	case (c == ']' || c == '}') && inside:
 		if !strings.HasSuffix(pairs[f.top().sign], string(c)) {
-			m, wrong = f.unclosed()
+			m, wrong = f.unclosedMistake()
 			return m, wrong, i
 		}
 		f.open = f.open[:len(f.open)-1]
@@ -88,14 +88,14 @@ func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
 	case c == ',' && inside:
 		f.top().colon = false
 	case c == '!' && begins && inside && !strings.HasPrefix(text[i:], "!!"):
-		m, wrong = found(f.line, i, "a value that starts with ! must be quoted", "enclose the whole value in single quotes")
+		m, wrong = mistakeAt(f.line, i, "a value that starts with ! must be quoted", "enclose the whole value in single quotes")
 		return m, wrong, i
 	case c == ':' && inside && f.last == 'x' && i+1 < len(text) && strings.IndexByte(",]}", text[i+1]) >= 0:
-		m, wrong = found(f.line, i, "a value that ends with a colon must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
+		m, wrong = mistakeAt(f.line, i, "a value that ends with a colon must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
 		return m, wrong, i
 	case c == ':' && inside && (i+1 == len(text) || text[i+1] == ' '):
 		if f.top().colon {
-			m, wrong = found(f.line, i, `this entry contains a second ": "`, "add the missing comma, or enclose the value in single quotes")
+			m, wrong = mistakeAt(f.line, i, `this entry contains a second ": "`, "add the missing comma, or enclose the value in single quotes")
 			return m, wrong, i
 		}
 		f.top().colon = true
@@ -113,13 +113,13 @@ func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
 var pairs = map[byte]string{'[': "[…]", '{': "{…}"}
 
 // top returns the innermost open bracket.
-func (f *flow) top() *bracket { return &f.open[len(f.open)-1] }
+func (f *flowScanner) top() *bracket { return &f.open[len(f.open)-1] }
 
 // unclosedMistake returns a Mistake for the innermost open bracket, if there is one.
-func (f *flow) unclosed() (Mistake, bool) {
+func (f *flowScanner) unclosedMistake() (Mistake, bool) {
 	if len(f.open) == 0 {
 		return Mistake{}, false
 	}
 	b := f.top()
-	return found(b.line, b.index, "the "+string(b.sign)+" is not closed", "write "+pairs[b.sign])
+	return mistakeAt(b.line, b.index, "the "+string(b.sign)+" is not closed", "write "+pairs[b.sign])
 }

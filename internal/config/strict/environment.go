@@ -36,7 +36,7 @@ type Environment struct {
 	// named holds the variables that expressions use, filled the substitutions made, and missing the positions
 	// where substitution failed.
 	named   map[string]string
-	filled  []filling
+	filled  []substitution
 	missing map[Position]bool
 }
 
@@ -47,7 +47,7 @@ func NewEnvironment(find func(string) (string, bool), form func(string) Form) *E
 }
 
 // substitution records a value that came from variables, and how it is written in the file.
-type filling struct {
+type substitution struct {
 	at             Position
 	value, written string
 }
@@ -62,7 +62,7 @@ var (
 )
 
 // expandedTag marks nodes whose text came from variables, so that it is not expanded again.
-const given = "!!given"
+const expandedTag = "!!given"
 
 // Named returns the variables that the file's expressions and templates refer to and that are set.
 func (e *Environment) Named() map[string]string { return maps.Clone(e.named) }
@@ -73,21 +73,21 @@ func (e *Environment) Conceal(text string) string { return e.conceal(Position{},
 
 // Filled reports whether the value at p came from environment variables.
 func (e *Environment) Filled(p Position) bool {
-	return slices.ContainsFunc(e.filled, func(f filling) bool { return f.at == p })
+	return slices.ContainsFunc(e.filled, func(f substitution) bool { return f.at == p })
 }
 
 // lookup returns a variable's value without trailing newlines, which values taken from files and commands
 // often have.
-func (e *Environment) value(name string) (string, bool) {
+func (e *Environment) lookup(name string) (string, bool) {
 	v, ok := e.find(name)
 	return strings.TrimRight(v, "\r\n"), ok
 }
 
 // expandVariables returns a scalar's text with its variable references expanded. It records an error and
 // returns false if one cannot be expanded.
-func (d *Decoder) filled(n *yaml.Node, path string) (string, bool) {
+func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 	e := d.Environment
-	if e == nil || n.Tag == given || !strings.Contains(n.Value, "env.") {
+	if e == nil || n.Tag == expandedTag || !strings.Contains(n.Value, "env.") {
 		return n.Value, true
 	}
 	at, form := d.At(n), e.form(path)
@@ -96,12 +96,12 @@ func (d *Decoder) filled(n *yaml.Node, path string) (string, bool) {
 	for _, m := range reference.FindAllStringSubmatchIndex(n.Value, -1) {
 		here := at
 		here.Column += m[0]
-		value, why, hint := e.standsFor(form, reference.FindStringSubmatch(n.Value[m[0]:m[1]]))
+		value, why, hint := e.expandReference(form, reference.FindStringSubmatch(n.Value[m[0]:m[1]]))
 		if why != "" {
 			d.Fault(here, why, hint)
 			ok = false
 		} else if form == Plain {
-			e.filled = append(e.filled, filling{at, value, n.Value[m[0]:m[1]]})
+			e.filled = append(e.filled, substitution{at, value, n.Value[m[0]:m[1]]})
 		}
 		text.WriteString(n.Value[rest:m[0]] + value)
 		rest = m[1]
@@ -112,19 +112,19 @@ func (d *Decoder) filled(n *yaml.Node, path string) (string, bool) {
 		return "", false
 	}
 	if form == Plain {
-		e.name(reference.ReplaceAllString(n.Value, ""))
-		e.filled = append(e.filled, filling{at, text.String(), n.Value})
+		e.recordNamedVariables(reference.ReplaceAllString(n.Value, ""))
+		e.filled = append(e.filled, substitution{at, text.String(), n.Value})
 	} else {
-		e.name(n.Value)
+		e.recordNamedVariables(n.Value)
 	}
 	return text.String(), true
 }
 
 // expandReference returns the replacement for one variable reference, given its submatches, or else an error
 // message and a hint.
-func (e *Environment) standsFor(form Form, m []string) (text, why, hint string) {
+func (e *Environment) expandReference(form Form, m []string) (text, why, hint string) {
 	name, otherwise := m[1], m[2] != ""
-	value, set := e.value(name)
+	value, set := e.lookup(name)
 	switch {
 	case form == Expression:
 		return "", "environment variables are written without ${…} inside an expression", "write env." + name + " without quotes"
@@ -143,32 +143,32 @@ func (e *Environment) standsFor(form Form, m []string) (text, why, hint string) 
 }
 
 // recordNamedVariables adds the variables that text refers to, if they are set, to e.named.
-func (e *Environment) name(text string) {
+func (e *Environment) recordNamedVariables(text string) {
 	for _, m := range variable.FindAllStringSubmatch(text, -1) {
-		if value, ok := e.value(m[1]); ok {
+		if value, ok := e.lookup(m[1]); ok {
 			e.named[m[1]] = value
 		}
 	}
 }
 
 // failedAt reports whether variable expansion failed for the value at p.
-func (e *Environment) missedAt(p Position) bool { return e != nil && e.missing[p] }
+func (e *Environment) failedAt(p Position) bool { return e != nil && e.missing[p] }
 
 // expandToCollection converts a scalar with variable references to a list, or to a mapping of NAME=VALUE
 // pairs, if v expects one. Items are separated by white space or commas. Other nodes are returned unchanged.
-func (d *Decoder) spread(n *yaml.Node, v reflect.Value, path string) *yaml.Node {
-	if d.Environment == nil || n.Kind != yaml.ScalarNode || !reference.MatchString(n.Value) || !listed(v) || d.Environment.form(path) != Plain {
+func (d *Decoder) expandToCollection(n *yaml.Node, v reflect.Value, path string) *yaml.Node {
+	if d.Environment == nil || n.Kind != yaml.ScalarNode || !reference.MatchString(n.Value) || !isScalarCollection(v) || d.Environment.form(path) != Plain {
 		return n
 	}
 	list := &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Column: n.Column}
 	if v.Kind() == reflect.Map {
 		list.Kind = yaml.MappingNode
 	}
-	text, _ := d.filled(n, path)
+	text, _ := d.expandVariables(n, path)
 	items := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == ',' })
 	for i, item := range items {
 		if len(items) > 1 {
-			d.Environment.filled = append(d.Environment.filled, filling{d.At(n), item, "item " + strconv.Itoa(i+1) + " of " + n.Value})
+			d.Environment.filled = append(d.Environment.filled, substitution{d.At(n), item, "item " + strconv.Itoa(i+1) + " of " + n.Value})
 		}
 		parts := []string{item}
 		if list.Kind == yaml.MappingNode {
@@ -181,7 +181,7 @@ func (d *Decoder) spread(n *yaml.Node, v reflect.Value, path string) *yaml.Node 
 			parts = []string{name, value}
 		}
 		for _, part := range parts {
-			node := &yaml.Node{Kind: yaml.ScalarNode, Tag: given, Value: part, Line: n.Line, Column: n.Column, Style: n.Style}
+			node := &yaml.Node{Kind: yaml.ScalarNode, Tag: expandedTag, Value: part, Line: n.Line, Column: n.Column, Style: n.Style}
 			if file := d.Files[n]; file != "" {
 				d.Files[node] = file
 			}
@@ -192,7 +192,7 @@ func (d *Decoder) spread(n *yaml.Node, v reflect.Value, path string) *yaml.Node 
 }
 
 // isScalarCollection reports whether v is a list or map of scalars.
-func listed(v reflect.Value) bool {
+func isScalarCollection(v reflect.Value) bool {
 	if _, ok := v.Addr().Interface().(scalar); ok {
 		return false
 	}
@@ -209,11 +209,11 @@ func listed(v reflect.Value) bool {
 
 // explainEmptyVariable rewrites an error message to name the variable if the value at p came from an empty
 // one.
-func (e *Environment) empty(p Position, what string) string {
+func (e *Environment) explainEmptyVariable(p Position, what string) string {
 	if e == nil {
 		return what
 	}
-	i := slices.IndexFunc(e.filled, func(f filling) bool { return f.at == p && f.value == "" && f.written != "" })
+	i := slices.IndexFunc(e.filled, func(f substitution) bool { return f.at == p && f.value == "" && f.written != "" })
 	switch {
 	case i < 0:
 		return what
@@ -224,7 +224,7 @@ func (e *Environment) empty(p Position, what string) string {
 }
 
 // minConcealLength is the length below which a value could as well be an ordinary word of the message.
-const tellable = 6
+const minConcealLength = 6
 
 // conceal is like Conceal, but also hides the values substituted at p, whatever their length.
 func (e *Environment) conceal(p Position, text string) string {
@@ -232,11 +232,11 @@ func (e *Environment) conceal(p Position, text string) string {
 		return text
 	}
 	known := slices.Clone(e.filled)
-	slices.SortStableFunc(known, func(a, b filling) int { return len(b.value) - len(a.value) })
+	slices.SortStableFunc(known, func(a, b substitution) int { return len(b.value) - len(a.value) })
 	for _, f := range known {
 		switch {
 		case f.value == f.written:
-		case f.value != "" && (f.at == p || len(f.value) >= tellable):
+		case f.value != "" && (f.at == p || len(f.value) >= minConcealLength):
 			text = replaceWord(text, f.value, f.written)
 			if escaped := strconv.Quote(f.value); escaped[1:len(escaped)-1] != f.value {
 				text = replaceWord(text, escaped[1:len(escaped)-1], f.written)
@@ -258,7 +258,7 @@ func replaceWord(in, old, new string) string {
 		after, _ := utf8.DecodeRuneInString(in[i+len(old):])
 		first, _ := utf8.DecodeRuneInString(old)
 		last, _ := utf8.DecodeLastRuneInString(old)
-		if letter(before) && letter(first) || letter(last) && letter(after) {
+		if isAlphanumeric(before) && isAlphanumeric(first) || isAlphanumeric(last) && isAlphanumeric(after) {
 			_, size := utf8.DecodeRuneInString(in[i:])
 			out.WriteString(in[:i+size])
 			in = in[i+size:]
@@ -270,4 +270,6 @@ func replaceWord(in, old, new string) string {
 }
 
 // isAlphanumeric reports whether r is a letter or digit.
-func letter(r rune) bool { return r != utf8.RuneError && (unicode.IsLetter(r) || unicode.IsDigit(r)) }
+func isAlphanumeric(r rune) bool {
+	return r != utf8.RuneError && (unicode.IsLetter(r) || unicode.IsDigit(r))
+}

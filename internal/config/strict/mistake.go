@@ -25,7 +25,7 @@ func FindMistake(text []byte, err error) Mistake {
 	if m := yamlAnchor.FindStringSubmatch(err.Error()); m != nil {
 		before, _, _ := bytes.Cut(text, []byte("*"+m[1]))
 		line := bytes.Count(before, []byte("\n")) + 1
-		return Mistake{Position{Line: line, Column: len(before) - bytes.LastIndexByte(before, '\n')}, "*" + m[1] + " is read as a reference to an undefined YAML anchor", quoteIt}
+		return Mistake{Position{Line: line, Column: len(before) - bytes.LastIndexByte(before, '\n')}, "*" + m[1] + " is read as a reference to an undefined YAML anchor", quoteHint}
 	}
 	s := source{lines: strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n")}
 	what := strings.TrimPrefix(err.Error(), "yaml: ")
@@ -33,18 +33,18 @@ func FindMistake(text []byte, err error) Mistake {
 		named, _ := strconv.Atoi(m[1])
 		s.from, what = max(named-2, 0), what[len(m[0])-len("yaml: "):]
 	}
-	s.at = s.firstBad(err)
+	s.at = s.firstBadLine(err)
 	s.from = min(s.from, s.at)
-	for _, find := range []func(string) (Mistake, bool){s.tab, s.character, s.escape, s.brackets, s.quotes, s.colon, s.indentation} {
+	for _, find := range []func(string) (Mistake, bool){s.findTabIndent, s.findReservedCharacter, s.findBadEscape, s.findBracketMistake, s.findQuoteMistake, s.findColonMistake, s.findIndentMistake} {
 		if m, ok := find(what); ok {
 			return m
 		}
 	}
-	return Mistake{Position{Line: s.at + 1, Column: 1}, what, quoteIt}
+	return Mistake{Position{Line: s.at + 1, Column: 1}, what, quoteHint}
 }
 
 // quoteHint is the default hint, because missing quotes are the most common cause.
-const quoteIt = `quote any value that contains ": " or starts with one of * & ! % @ [ {`
+const quoteHint = `quote any value that contains ": " or starts with one of * & ! % @ [ {`
 
 // Patterns for the library's errors: those with a line number, and those about an unknown anchor.
 var (
@@ -61,7 +61,7 @@ type source struct {
 
 // firstBadLine returns the first line at which the text so far produces the same error as the whole text. This
 // works because the library stops reading at the mistake.
-func (s *source) firstBad(whole error) int {
+func (s *source) firstBadLine(whole error) int {
 	n := sort.Search(len(s.lines), func(n int) bool {
 		var doc yaml.Node
 		err := yaml.NewDecoder(strings.NewReader(strings.Join(s.lines[:n+1], "\n") + "\n")).Decode(&doc)
@@ -71,36 +71,36 @@ func (s *source) firstBad(whole error) int {
 }
 
 // mistakeAt returns a Mistake at a zero-based line and byte index, and true.
-func found(line, index int, what, hint string) (Mistake, bool) {
+func mistakeAt(line, index int, what, hint string) (Mistake, bool) {
 	return Mistake{Position{Line: line + 1, Column: index + 1}, what, hint}, true
 }
 
 // findTabIndent detects a line that is indented with a tab.
-func (s *source) tab(string) (Mistake, bool) {
+func (s *source) findTabIndent(string) (Mistake, bool) {
 	line := s.lines[s.at]
 	if i := strings.IndexByte(line, '\t'); i >= 0 && strings.TrimSpace(line[:i]) == "" {
-		return found(s.at, i, "the line is indented with a tab", "use spaces instead")
+		return mistakeAt(s.at, i, "the line is indented with a tab", "use spaces instead")
 	}
 	return Mistake{}, false
 }
 
 // reservedStart matches an unquoted value that starts with a character reserved by YAML.
-var sign = regexp.MustCompile("(?:^\\s*|[:\\-,\\[{]\\s+|[\\[{,])([@`%*&])")
+var reservedStart = regexp.MustCompile("(?:^\\s*|[:\\-,\\[{]\\s+|[\\[{,])([@`%*&])")
 
 // findReservedCharacter detects an unquoted value that starts with a character reserved by YAML.
-func (s *source) character(what string) (Mistake, bool) {
+func (s *source) findReservedCharacter(what string) (Mistake, bool) {
 	if !strings.Contains(what, "cannot start any token") && !strings.Contains(what, "alphabetic or numeric") {
 		return Mistake{}, false
 	}
-	m := sign.FindStringSubmatchIndex(s.lines[s.at])
+	m := reservedStart.FindStringSubmatchIndex(s.lines[s.at])
 	if m == nil {
 		return Mistake{}, false
 	}
-	return found(s.at, m[2], "a value that starts with "+s.lines[s.at][m[2]:m[3]]+" must be quoted", "write '"+s.lines[s.at][m[2]:m[3]]+"…'")
+	return mistakeAt(s.at, m[2], "a value that starts with "+s.lines[s.at][m[2]:m[3]]+" must be quoted", "write '"+s.lines[s.at][m[2]:m[3]]+"…'")
 }
 
 // findBadEscape detects an invalid escape sequence in double quotes.
-func (s *source) escape(what string) (Mistake, bool) {
+func (s *source) findBadEscape(what string) (Mistake, bool) {
 	if !strings.Contains(what, "escape") && !strings.Contains(what, "hexdecimal") {
 		return Mistake{}, false
 	}
@@ -109,32 +109,32 @@ func (s *source) escape(what string) (Mistake, bool) {
 			continue
 		}
 		if i++; !strings.ContainsRune("0abt\tnvfre \"'/\\N_LP", rune(line[i])) {
-			return found(s.at, i-1, `\`+line[i:i+1]+" is not a valid escape sequence in double quotes", `use single quotes, or write \\ for a backslash`)
+			return mistakeAt(s.at, i-1, `\`+line[i:i+1]+" is not a valid escape sequence in double quotes", `use single quotes, or write \\ for a backslash`)
 		}
 	}
 	return Mistake{}, false
 }
 
 // findQuoteMistake detects a missing closing quote, or text after the closing quote.
-func (s *source) quotes(string) (Mistake, bool) {
+func (s *source) findQuoteMistake(string) (Mistake, bool) {
 	for n := s.from; n <= s.at; n++ {
 		begin := quoted.FindStringIndex(s.lines[n])
 		if begin == nil {
 			continue
 		}
 		open := begin[1] - 1
-		end, index := s.closing(n, open)
+		end, index := s.findClosingQuote(n, open)
 		if end < 0 {
-			return found(n, open, "the closing quote is missing", "")
+			return mistakeAt(n, open, "the closing quote is missing", "")
 		}
 		rest := strings.TrimSpace(s.lines[end][index+1:])
 		switch {
 		case rest == "" || strings.HasPrefix(rest, "#") || strings.HasPrefix(rest, ":"):
 			n = end
 		case end > n:
-			return found(n, open, "the closing quote is missing on this line", "")
+			return mistakeAt(n, open, "the closing quote is missing on this line", "")
 		default:
-			return found(n, index+1, "unexpected text after the closing quote", `enclose the whole value in a kind of quote that it does not contain: '…' or "…"`)
+			return mistakeAt(n, index+1, "unexpected text after the closing quote", `enclose the whole value in a kind of quote that it does not contain: '…' or "…"`)
 		}
 	}
 	return Mistake{}, false
@@ -145,7 +145,7 @@ var quoted = regexp.MustCompile(`^\s*(?:- +)*(?:[\w.-]+: +)?["']`)
 
 // findClosingQuote returns the position of the quote that closes the one at index open of line n. The line is
 // -1 if there is none.
-func (s *source) closing(n, open int) (line, index int) {
+func (s *source) findClosingQuote(n, open int) (line, index int) {
 	quote := s.lines[n][open]
 	for i := open + 1; n < len(s.lines); n, i = n+1, 0 {
 		for text := s.lines[n]; i < len(text); i++ {
@@ -161,21 +161,21 @@ func (s *source) closing(n, open int) (line, index int) {
 }
 
 // keyValueLine matches a line with a key and captures its value.
-var value = regexp.MustCompile(`^(\s*(?:- +)*)([^\s"'#\[{][^"'#\[{]*?):(?:\s+(.*))?$`)
+var keyValueLine = regexp.MustCompile(`^(\s*(?:- +)*)([^\s"'#\[{][^"'#\[{]*?):(?:\s+(.*))?$`)
 
 // findColonMistake detects a missing or malformed colon after a key, an over-indented key, or ": " in an
 // unquoted value.
-func (s *source) colon(what string) (Mistake, bool) {
+func (s *source) findColonMistake(what string) (Mistake, bool) {
 	if !strings.Contains(what, "mapping values are not allowed") && !strings.Contains(what, "expected ':'") {
 		return Mistake{}, false
 	}
-	here := value.FindStringSubmatch(s.lines[s.at])
+	here := keyValueLine.FindStringSubmatch(s.lines[s.at])
 	if here != nil && here[3] != "" && here[3][0] != '"' && here[3][0] != '\'' {
 		if i := strings.Index(here[3], ": "); i >= 0 {
-			return found(s.at, strings.LastIndex(s.lines[s.at], here[3]), `the unquoted value contains ": ", which YAML reads as another key`, "enclose the value in single quotes")
+			return mistakeAt(s.at, strings.LastIndex(s.lines[s.at], here[3]), `the unquoted value contains ": ", which YAML reads as another key`, "enclose the value in single quotes")
 		}
 	}
-	before := s.before(s.at)
+	before := s.previousLine(s.at)
 	if here == nil && strings.Contains(what, "expected ':'") {
 		before = s.at
 	}
@@ -183,21 +183,21 @@ func (s *source) colon(what string) (Mistake, bool) {
 		return Mistake{}, false
 	}
 	text := strings.TrimLeft(s.lines[before], " -")
-	switch has := value.MatchString(s.lines[before]); {
-	case has && s.column(s.at) > s.column(before):
-		return found(s.at, s.column(s.at)-1, "the line is indented more than the previous key, which already has a value", "align it with the other keys of its section, at column "+strconv.Itoa(s.column(before)))
+	switch has := keyValueLine.MatchString(s.lines[before]); {
+	case has && s.textColumn(s.at) > s.textColumn(before):
+		return mistakeAt(s.at, s.textColumn(s.at)-1, "the line is indented more than the previous key, which already has a value", "align it with the other keys of its section, at column "+strconv.Itoa(s.textColumn(before)))
 	case !has && strings.Contains(text, ":\u00A0"):
-		return found(before, strings.Index(s.lines[before], ":")+1, "the colon is followed by a non-breaking space", "replace it with a normal space (this often happens with text pasted from a web page)")
+		return mistakeAt(before, strings.Index(s.lines[before], ":")+1, "the colon is followed by a non-breaking space", "replace it with a normal space (this often happens with text pasted from a web page)")
 	case !has && strings.Contains(text, ":"):
-		return found(before, strings.Index(s.lines[before], ":"), "a space is missing after the colon", "write key: value")
+		return mistakeAt(before, strings.Index(s.lines[before], ":"), "a space is missing after the colon", "write key: value")
 	case !has:
-		return found(before, len(s.lines[before])-len(text), "a colon is missing", "write key: value")
+		return mistakeAt(before, len(s.lines[before])-len(text), "a colon is missing", "write key: value")
 	}
 	return Mistake{}, false
 }
 
 // previousLine returns the last line before n that is neither blank nor a comment, or -1.
-func (s *source) before(n int) int {
+func (s *source) previousLine(n int) int {
 	for n--; n >= 0; n-- {
 		if text := strings.TrimSpace(s.lines[n]); text != "" && text[0] != '#' {
 			break
@@ -207,12 +207,12 @@ func (s *source) before(n int) int {
 }
 
 // textColumn returns the one-based column at which the text of line n starts, after any list dashes.
-func (s *source) column(n int) int {
+func (s *source) textColumn(n int) int {
 	return len(s.lines[n]) - len(strings.TrimLeft(s.lines[n], " -")) + 1
 }
 
 // dashColumn returns the one-based column of the list dash on line n, or 0 if there is none.
-func (s *source) dash(n int) int {
+func (s *source) dashColumn(n int) int {
 	text := strings.TrimLeft(s.lines[n], " ")
 	if strings.HasPrefix(text, "- ") || text == "-" {
 		return len(s.lines[n]) - len(text) + 1
@@ -221,21 +221,21 @@ func (s *source) dash(n int) int {
 }
 
 // findIndentMistake detects a line whose indentation matches no enclosing section.
-func (s *source) indentation(what string) (Mistake, bool) {
+func (s *source) findIndentMistake(what string) (Mistake, bool) {
 	if !strings.Contains(what, "expected key") && !strings.Contains(what, "'-' indicator") {
 		return Mistake{}, false
 	}
 	var columns []string
-	here, inList := s.column(s.at), false
-	if d := s.dash(s.at); d > 0 {
+	here, inList := s.textColumn(s.at), false
+	if d := s.dashColumn(s.at); d > 0 {
 		here = d
 	}
-	for n, least := s.before(s.at), 1<<30; n >= 0 && least > 1; n = s.before(n) {
-		if c := s.column(n); c < least {
+	for n, least := s.previousLine(s.at), 1<<30; n >= 0 && least > 1; n = s.previousLine(n) {
+		if c := s.textColumn(n); c < least {
 			least = c
 			columns = append(columns, strconv.Itoa(c))
 		}
-		if d := s.dash(n); d > 0 && d < least {
+		if d := s.dashColumn(n); d > 0 && d < least {
 			least = d
 			inList = inList || d == here
 		}
@@ -243,9 +243,9 @@ func (s *source) indentation(what string) (Mistake, bool) {
 	switch {
 	case len(columns) == 0:
 		return Mistake{}, false
-	case inList && s.dash(s.at) == 0:
-		return found(s.at, here-1, `the key is aligned with the "- " of the list above it`, "align it with the other keys of its section, at column "+columns[0])
+	case inList && s.dashColumn(s.at) == 0:
+		return mistakeAt(s.at, here-1, `the key is aligned with the "- " of the list above it`, "align it with the other keys of its section, at column "+columns[0])
 	}
-	return found(s.at, here-1, fmt.Sprintf("the line starts in column %d, which does not match the indentation of any enclosing section", here),
+	return mistakeAt(s.at, here-1, fmt.Sprintf("the line starts in column %d, which does not match the indentation of any enclosing section", here),
 		"align it with the other keys of its section, at column "+strings.Join(columns, " or "))
 }

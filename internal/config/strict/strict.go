@@ -31,13 +31,13 @@ type grouped interface {
 }
 
 // singleEntryList is implemented by lists whose only entry may be written without the list.
-type loneRow interface {
+type singleEntryList interface {
 	Alone()
 }
 
 // shorthand is implemented by sections that may be abbreviated to one of their fields. Written returns a
 // pointer to that field.
-type written interface {
+type shorthand interface {
 	Written() any
 }
 
@@ -81,10 +81,10 @@ func (d *Decoder) At(n *yaml.Node) Position {
 // Fault records an error at a position. Values of environment variables in the message are replaced by their
 // references.
 func (d *Decoder) Fault(p Position, what, hint string) {
-	if d.Environment.missedAt(p) {
+	if d.Environment.failedAt(p) {
 		return // the expansion error has already been reported
 	}
-	what, hint = d.Environment.empty(p, d.Environment.conceal(p, what)), d.Environment.conceal(p, hint)
+	what, hint = d.Environment.explainEmptyVariable(p, d.Environment.conceal(p, what)), d.Environment.conceal(p, hint)
 	if m := shellVariable.FindStringSubmatch(what); m != nil {
 		hint = "environment variables are written as ${env." + m[1] + "}"
 	}
@@ -96,7 +96,7 @@ func (d *Decoder) Fault(p Position, what, hint string) {
 }
 
 // failDecode records an error for a value that cannot be decoded, and marks it and its ancestors as broken.
-func (d *Decoder) unread(path, what, hint string) {
+func (d *Decoder) failDecode(path, what, hint string) {
 	if d.broken == nil {
 		d.broken = map[string]bool{}
 	}
@@ -129,21 +129,21 @@ func (d *Decoder) FaultAt(path, what, hint string) {
 // Decode decodes n into v, which must be addressable. path is the key path of n.
 func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 	d.Where[path] = d.At(n)
-	n = d.spread(n, v, path)
+	n = d.expandToCollection(n, v, path)
 	if groups, ok := v.Addr().Interface().(grouped); ok {
-		groups.SetGroups(d.groups(n, path))
+		groups.SetGroups(d.decodeGroups(n, path))
 		return
 	}
 	if s, ok := v.Addr().Interface().(scalar); ok {
-		d.scalar(n, s, path)
+		d.decodeScalar(n, s, path)
 		return
 	}
-	if _, ok := v.Addr().Interface().(loneRow); ok && n.Kind == yaml.MappingNode {
+	if _, ok := v.Addr().Interface().(singleEntryList); ok && n.Kind == yaml.MappingNode {
 		n = &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Column: n.Column, Content: []*yaml.Node{n}}
 	}
-	if w, ok := v.Addr().Interface().(written); ok && n.Kind != yaml.MappingNode {
-		if list := reflect.ValueOf(w.Written()).Elem(); list.Kind() == reflect.Slice && n.Kind == yaml.ScalarNode && !null(n) && !reference.MatchString(n.Value) {
-			d.unread(path, "expected a list", "write ["+n.Value+"], or {"+keys(v)[0]+": "+n.Value+"}")
+	if w, ok := v.Addr().Interface().(shorthand); ok && n.Kind != yaml.MappingNode {
+		if list := reflect.ValueOf(w.Written()).Elem(); list.Kind() == reflect.Slice && n.Kind == yaml.ScalarNode && !isNull(n) && !reference.MatchString(n.Value) {
+			d.failDecode(path, "expected a list", "write ["+n.Value+"], or {"+yamlKeys(v)[0]+": "+n.Value+"}")
 			return
 		}
 		d.Decode(n, reflect.ValueOf(w.Written()).Elem(), path)
@@ -155,27 +155,27 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 		d.Decode(n, v.Elem(), path)
 	case reflect.Struct:
 		if n.Kind == yaml.SequenceNode {
-			d.unread(path, "expected a mapping (key: value), not a list", "expected one of: "+strings.Join(keys(v), ", "))
+			d.failDecode(path, "expected a mapping (key: value), not a list", "expected one of: "+strings.Join(yamlKeys(v), ", "))
 			return
 		}
-		d.mapping(n, path, func(key, value *yaml.Node) {
-			d.field(v, key, value, path)
+		d.forEachPair(n, path, func(key, value *yaml.Node) {
+			d.decodeField(v, key, value, path)
 		})
 	case reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
-		d.mapping(n, path, func(key, value *yaml.Node) {
+		d.forEachPair(n, path, func(key, value *yaml.Node) {
 			item := reflect.New(v.Type().Elem()).Elem()
 			d.Decode(value, item, Join(path, key.Value))
 			v.SetMapIndex(reflect.ValueOf(key.Value), item)
 		})
 	case reflect.Slice:
-		d.sequence(n, v, path)
+		d.decodeSequence(n, v, path)
 	case reflect.Int:
-		d.integer(n, v, path)
+		d.decodeInt(n, v, path)
 	case reflect.Float64:
-		d.fraction(n, v, path)
+		d.decodeFloat(n, v, path)
 	case reflect.Bool:
-		d.boolean(n, v, path)
+		d.decodeBool(n, v, path)
 	case reflect.String:
 		if s, ok := d.Text(n, path); ok {
 			v.SetString(s)
@@ -186,7 +186,7 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 }
 
 // decodeField decodes value into the field of struct v that key names, or reports an unknown key.
-func (d *Decoder) field(v reflect.Value, key, value *yaml.Node, path string) {
+func (d *Decoder) decodeField(v reflect.Value, key, value *yaml.Node, path string) {
 	name := d.keyName(path, key)
 	for f, fv := range v.Fields() {
 		if tag := f.Tag.Get("yaml"); tag != "" && tag == name {
@@ -194,7 +194,7 @@ func (d *Decoder) field(v reflect.Value, key, value *yaml.Node, path string) {
 			return
 		}
 	}
-	d.Fault(d.At(key), "unknown key "+strconv.Quote(key.Value), d.Suggest(key.Value, keys(v)))
+	d.Fault(d.At(key), "unknown key "+strconv.Quote(key.Value), d.Suggest(key.Value, yamlKeys(v)))
 }
 
 // keyName returns the standard name of a key in the section at path.
@@ -217,7 +217,7 @@ func (d *Decoder) reportDuplicate(first, second *yaml.Node, standard string) {
 }
 
 // yamlKeys returns the YAML keys of struct v.
-func keys(v reflect.Value) (known []string) {
+func yamlKeys(v reflect.Value) (known []string) {
 	for f := range v.Fields() {
 		if tag := f.Tag.Get("yaml"); tag != "" {
 			known = append(known, tag)
@@ -228,8 +228,8 @@ func keys(v reflect.Value) (known []string) {
 
 // forEachPair calls f for each key and value of a mapping, and reports duplicate keys. Null is treated as an
 // empty mapping.
-func (d *Decoder) mapping(n *yaml.Node, path string, f func(key, value *yaml.Node)) {
-	if null(n) {
+func (d *Decoder) forEachPair(n *yaml.Node, path string, f func(key, value *yaml.Node)) {
+	if isNull(n) {
 		return
 	}
 	if n.Kind != yaml.MappingNode {
@@ -237,7 +237,7 @@ func (d *Decoder) mapping(n *yaml.Node, path string, f func(key, value *yaml.Nod
 		if key := path[strings.LastIndexByte(path, '.')+1:]; n.Value == "true" || n.Value == "yes" || n.Value == "on" {
 			hint = "write " + key + ": {} to enable it with default settings"
 		}
-		d.unread(path, "expected a mapping (key: value)", hint)
+		d.failDecode(path, "expected a mapping (key: value)", hint)
 		return
 	}
 	seen := map[string]*yaml.Node{}
@@ -254,9 +254,9 @@ func (d *Decoder) mapping(n *yaml.Node, path string, f func(key, value *yaml.Nod
 }
 
 // decodeSequence decodes a list into slice v. Null is treated as an empty list.
-func (d *Decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
+func (d *Decoder) decodeSequence(n *yaml.Node, v reflect.Value, path string) {
 	v.Set(reflect.MakeSlice(v.Type(), 0, 0))
-	if null(n) {
+	if isNull(n) {
 		return
 	}
 	if n.Kind != yaml.SequenceNode {
@@ -264,7 +264,7 @@ func (d *Decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
 		if n.Kind == yaml.ScalarNode && !strings.ContainsAny(n.Value, " ,:{}[]$") {
 			hint = "write [" + n.Value + "]"
 		}
-		d.unread(path, "expected a list", hint)
+		d.failDecode(path, "expected a list", hint)
 		return
 	}
 	for i, value := range n.Content {
@@ -275,9 +275,9 @@ func (d *Decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
 }
 
 // decodeGroups decodes a list whose entries are hosts or lists of hosts.
-func (d *Decoder) groups(n *yaml.Node, path string) [][]string {
+func (d *Decoder) decodeGroups(n *yaml.Node, path string) [][]string {
 	if n.Kind != yaml.SequenceNode {
-		d.unread(path, "expected a list of hosts", "for example: hosts: [mail1.example:25, mail2.example:25]")
+		d.failDecode(path, "expected a list of hosts", "for example: hosts: [mail1.example:25, mail2.example:25]")
 		return nil
 	}
 	var out [][]string
@@ -297,86 +297,86 @@ func (d *Decoder) groups(n *yaml.Node, path string) [][]string {
 }
 
 // decodeScalar passes a node's text to s.Parse and records any error.
-func (d *Decoder) scalar(n *yaml.Node, s scalar, path string) {
+func (d *Decoder) decodeScalar(n *yaml.Node, s scalar, path string) {
 	text, ok := d.Text(n, path)
 	if !ok {
 		return
 	}
 	if err := s.Parse(text); err != nil {
-		d.unread(path, strconv.Quote(text)+" is not a valid value", err.Error())
+		d.failDecode(path, strconv.Quote(text)+" is not a valid value", err.Error())
 	}
 }
 
 // decodeInt decodes a decimal integer into v.
-func (d *Decoder) integer(n *yaml.Node, v reflect.Value, path string) {
+func (d *Decoder) decodeInt(n *yaml.Node, v reflect.Value, path string) {
 	text, ok := d.Text(n, path)
 	if !ok {
 		return
 	}
 	i, err := strconv.Atoi(text)
 	if err != nil {
-		d.unread(path, strconv.Quote(text)+" is not a valid number", "")
+		d.failDecode(path, strconv.Quote(text)+" is not a valid number", "")
 		return
 	}
 	v.SetInt(int64(i))
 }
 
 // decodeFloat decodes a finite number into v.
-func (d *Decoder) fraction(n *yaml.Node, v reflect.Value, path string) {
+func (d *Decoder) decodeFloat(n *yaml.Node, v reflect.Value, path string) {
 	text, ok := d.Text(n, path)
 	if !ok {
 		return
 	}
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
-		d.unread(path, strconv.Quote(text)+" is not a valid number", "")
+		d.failDecode(path, strconv.Quote(text)+" is not a valid number", "")
 		return
 	}
 	v.SetFloat(f)
 }
 
 // decodeBool decodes "true" or "false" into v and rejects all other spellings.
-func (d *Decoder) boolean(n *yaml.Node, v reflect.Value, path string) {
+func (d *Decoder) decodeBool(n *yaml.Node, v reflect.Value, path string) {
 	text, ok := d.Text(n, path)
 	if !ok {
 		return
 	}
 	if text != "true" && text != "false" {
 		hint := "write true or false"
-		if meant, ok := words[strings.ToLower(text)]; ok {
+		if meant, ok := booleanSpellings[strings.ToLower(text)]; ok {
 			hint = "write " + meant
 		}
-		d.unread(path, strconv.Quote(text)+" is not a valid boolean", hint)
+		d.failDecode(path, strconv.Quote(text)+" is not a valid boolean", hint)
 		return
 	}
 	v.SetBool(text == "true")
 }
 
 // booleanSpellings maps common ways of writing a boolean to the accepted one, for hints.
-var words = map[string]string{"yes": "true", "on": "true", "1": "true", "no": "false", "off": "false", "0": "false", "true": "true", "false": "false"}
+var booleanSpellings = map[string]string{"yes": "true", "on": "true", "1": "true", "no": "false", "off": "false", "0": "false", "true": "true", "false": "false"}
 
 // Text returns a scalar's literal text with environment variables expanded, or records an error and returns
 // false. It bypasses YAML's conversion to numbers and booleans.
 func (d *Decoder) Text(n *yaml.Node, path string) (string, bool) {
 	switch {
-	case null(n):
-		d.unread(path, "the value is missing", "")
+	case isNull(n):
+		d.failDecode(path, "the value is missing", "")
 	case n.Kind == yaml.ScalarNode && strings.HasPrefix(n.Tag, "!") && !strings.HasPrefix(n.Tag, "!!"):
-		d.unread(path, "a value that starts with ! must be quoted", "write '"+n.Tag+"…', because YAML reads an unquoted ! as a tag")
+		d.failDecode(path, "a value that starts with ! must be quoted", "write '"+n.Tag+"…', because YAML reads an unquoted ! as a tag")
 	case n.Kind == yaml.ScalarNode && n.Anchor == "":
-		return d.filled(n, path)
+		return d.expandVariables(n, path)
 	case n.Kind == yaml.MappingNode:
-		d.unread(path, "expected a single value, not a mapping", `quote the value if it contains ": " or starts with {`)
+		d.failDecode(path, "expected a single value, not a mapping", `quote the value if it contains ": " or starts with {`)
 	case n.Kind == yaml.SequenceNode:
-		d.unread(path, "expected a single value, not a list", "quote the value if it starts with [")
+		d.failDecode(path, "expected a single value, not a list", "quote the value if it starts with [")
 	default:
-		d.unread(path, "YAML anchors and aliases are not supported", "quote the value if it starts with * or &")
+		d.failDecode(path, "YAML anchors and aliases are not supported", "quote the value if it starts with * or &")
 	}
 	return "", false
 }
 
 // isNull reports whether n is a YAML null.
-func null(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
+func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
 
 // Join appends a key name to a key path.
 func Join(path, name string) string {

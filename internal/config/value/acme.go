@@ -55,7 +55,7 @@ func (a *ACME) Files() map[string]*string {
 }
 
 // qualifiedHostName matches a lowercase, fully qualified host name.
-var whole = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+var qualifiedHostName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // Check validates the acme section and calls fault for each error.
 func (a *ACME) Check(fault func(key, what, hint string)) {
@@ -77,7 +77,7 @@ func (a *ACME) Check(fault func(key, what, hint string)) {
 			fault(path, "the certificate has no host names", "for example: names: [mx1.corp.example]")
 		}
 		for j, name := range x.Names {
-			if !whole.MatchString(name) || len(name) > 253 {
+			if !qualifiedHostName.MatchString(name) || len(name) > 253 {
 				fault(path+".names["+strconv.Itoa(j)+"]", strconv.Quote(name)+" is not a valid name for an ACME certificate", "use a fully qualified host name in lowercase (wildcards are not supported)")
 			}
 		}

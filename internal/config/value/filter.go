@@ -29,7 +29,7 @@ type Filter struct {
 
 // maxFilterTimeout limits a filter's timeout. Clients give up after ten minutes (RFC 5321, section 4.5.3.2.6),
 // and there may be several filters.
-const mostFilterTime = 5 * time.Minute
+const maxFilterTimeout = 5 * time.Minute
 
 // Resolve makes the socket paths absolute, relative to dir.
 func (f *Filter) Resolve(dir string) {
@@ -92,7 +92,7 @@ func (f *Filter) Fault() (key, what, hint string) {
 	if len(f.Servers()) == 0 && kind == "rspamd" {
 		return ".rspamd", "the rspamd URL is missing", `for example: "http://127.0.0.1:11333"`
 	}
-	if time.Duration(f.Timeout) > mostFilterTime {
+	if time.Duration(f.Timeout) > maxFilterTimeout {
 		return ".timeout", "a filter's timeout must be at most 5m", "SMTP clients give up after waiting 10 minutes"
 	}
 	return "", "", ""

@@ -68,7 +68,7 @@ func (r *Rate) Limits() []Limit {
 }
 
 // maxRatePeriod is the longest counting period. Counts are kept in memory.
-const longestRate = 31 * 24 * time.Hour
+const maxRatePeriod = 31 * 24 * time.Hour
 
 // Bound is a parsed limit: at most Most per period Per, or unlimited if Most is negative. For failures, Most
 // is a percentage that applies once there are Least recipients.
@@ -82,7 +82,7 @@ type Bound struct {
 // limits concurrent connections and has Per 0.
 func (l Limit) Parse(text string) (b Bound, err error) {
 	if l.Key == "failures" {
-		return parseShare(text)
+		return parseFailureLimit(text)
 	}
 	if l.Key != "connections" || strings.Contains(text, "/") {
 		b.Most, b.Per, err = ParseRate(text)
@@ -101,31 +101,31 @@ func (l Limit) Parse(text string) (b Bound, err error) {
 
 // parseFailureLimit parses "30% of 50/1h": 30% of recipients may fail within an hour, once there are at least
 // 50.
-func parseShare(text string) (b Bound, err error) {
+func parseFailureLimit(text string) (b Bound, err error) {
 	share, least, ok := strings.Cut(text, "of")
 	if !ok { // unlimited/1h
 		if b.Most, b.Per, err = ParseRate(text); err == nil && b.Most == -1 {
 			return b, nil
 		}
-		return Bound{}, errShare(text)
+		return Bound{}, failureLimitError(text)
 	}
 	number, percent := strings.CutSuffix(strings.TrimSpace(share), "%")
 	if b.Most, err = strconv.ParseInt(strings.TrimSpace(number), 10, 32); err != nil || !percent || b.Most < 0 || b.Most > 100 {
-		return Bound{}, errShare(text)
+		return Bound{}, failureLimitError(text)
 	}
 	if b.Least, b.Per, err = ParseRate(least); err != nil || b.Least < 1 {
-		return Bound{}, errShare(text)
+		return Bound{}, failureLimitError(text)
 	}
 	return b, nil
 }
 
 // failureLimitError returns the error for a malformed failure limit.
-func errShare(text string) error {
+func failureLimitError(text string) error {
 	return fmt.Errorf("invalid failure limit %q: use the form 30%% of 50/1h (allowed share of failures, minimum number of recipients, period)", text)
 }
 
 // ParseRate parses a count and period such as "100/1h" or "50MB/1d". For "unlimited/1h" the count is -1.
-func ParseRate(text string) (most int64, per time.Duration, err error) {
+func ParseRate(text string) (count int64, per time.Duration, err error) {
 	number, window, ok := strings.Cut(text, "/")
 	number, window = strings.TrimSpace(number), strings.TrimSpace(window)
 	if !ok {
@@ -134,7 +134,7 @@ func ParseRate(text string) (most int64, per time.Duration, err error) {
 	if window != "" && window[0] >= 'a' && window[0] <= 'z' { // 100/h
 		window = "1" + window
 	}
-	if per, err = ParseDuration(window); err != nil || per < time.Second || per > longestRate {
+	if per, err = ParseDuration(window); err != nil || per < time.Second || per > maxRatePeriod {
 		return 0, 0, fmt.Errorf("invalid rate limit %q: the period must be between 1s and 31d, as in 100/1h", text)
 	}
 	if number == "unlimited" {

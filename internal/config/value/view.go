@@ -68,16 +68,16 @@ func (v *View) Check(fault func(key, what, hint string), certified bool) {
 	switch {
 	case v.Listen == "":
 		return
-	case v.TLS == "off" && !local(v.Listen):
+	case v.TLS == "off" && !isLoopback(v.Listen):
 		fault("tls", "the web UI allows tls: off only on a loopback address, to protect passwords", "set listen: 127.0.0.1:PORT, or remove tls: off")
 	case v.TLS != "off" && !certified:
 		fault("listen", "the web UI requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, or listen on a loopback address and set tls: off in this section")
 	}
-	if u, err := url.Parse(v.URL); v.URL != "" && (!isPage(v.URL) || err != nil || strings.Trim(u.Path, "/") != "") {
+	if u, err := url.Parse(v.URL); v.URL != "" && (!isHTTPURL(v.URL) || err != nil || strings.Trim(u.Path, "/") != "") {
 		fault("url", strconv.Quote(v.URL)+" is not a valid URL for the web UI", "use a URL without a path, such as https://mail.example:8443 (the web UI needs its own host name or port)")
 	}
 	if o := v.OpenID; o != nil {
-		if !isPage(o.Issuer) {
+		if !isHTTPURL(o.Issuer) {
 			fault("openid.issuer", "issuer must be the URL of the OpenID provider", "for example: issuer: https://accounts.example")
 		}
 		if o.ClientID == "" {
@@ -93,13 +93,13 @@ func (v *View) Check(fault func(key, what, hint string), certified bool) {
 }
 
 // isHTTPURL reports whether text is an http or https URL with a host.
-func isPage(text string) bool {
+func isHTTPURL(text string) bool {
 	u, err := url.Parse(text)
 	return err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != ""
 }
 
 // isLoopback reports whether a host:port address refers to localhost or a loopback IP address.
-func local(address string) bool {
+func isLoopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return false

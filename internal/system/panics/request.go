@@ -13,7 +13,7 @@ type Group struct {
 	running sync.WaitGroup
 
 	mu    sync.Mutex // guards first
-	first *carried
+	first *stackedPanic
 }
 
 // Go runs f in a new goroutine and saves its panic, if any, for Wait.
@@ -24,7 +24,7 @@ func (g *Group) Go(f func()) {
 				g.mu.Lock()
 				defer g.mu.Unlock()
 				if g.first == nil {
-					g.first = elsewhere(panicked)
+					g.first = withStack(panicked)
 				}
 			}
 		}()

@@ -16,8 +16,8 @@ import (
 // One in reservedDivisor file descriptors, up to maxReserved, is reserved for storage, deliveries and clients
 // that are already connected.
 const (
-	keptShare = 4
-	mostKept  = 8192
+	reservedDivisor = 4
+	maxReserved     = 8192
 )
 
 // FileLimit returns the process's limit on open file descriptors. Go raises it to the hard RLIMIT_NOFILE at
@@ -32,13 +32,13 @@ func MostFiles() int64 {
 
 // ClientThreshold returns the number of open file descriptors at which new clients are rejected, given the
 // process limit.
-func ForClients(most int64) int64 { return most - min(most/keptShare, mostKept) }
+func ForClients(limit int64) int64 { return limit - min(limit/reservedDivisor, maxReserved) }
 
 // RequiredFileLimit returns a process limit whose ClientThreshold is at least open.
 func FilesFor(open int64) int64 {
-	most := open * keptShare / (keptShare - 1)
-	if most/keptShare > mostKept {
-		most = open + mostKept
+	most := open * reservedDivisor / (reservedDivisor - 1)
+	if most/reservedDivisor > maxReserved {
+		most = open + maxReserved
 	}
 	for ForClients(most) < open {
 		most++
@@ -48,30 +48,30 @@ func FilesFor(open int64) int64 {
 
 // Files tracks how close the process is to its file descriptor limit. It is safe for concurrent use.
 type Files struct {
-	most  int64
-	log   *slog.Logger
-	began time.Time
-	read  atomic.Int64 // time of the last count, relative to began
-	open  atomic.Int64
-	short atomic.Bool
-	count func() (int64, error)
+	limit     int64
+	log       *slog.Logger
+	began     time.Time
+	lastCount atomic.Int64 // time of the last count, relative to began
+	open      atomic.Int64
+	short     atomic.Bool
+	count     func() (int64, error)
 }
 
 // NewFiles returns a file descriptor monitor and registers its metrics with m.
 func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
-	f := &Files{most: MostFiles(), log: log, began: time.Now(), count: countFiles}
-	f.read.Store(-int64(freshness))
+	f := &Files{limit: MostFiles(), log: log, began: time.Now(), count: countFiles}
+	f.lastCount.Store(-int64(freshness))
 	_, err := m.Float64ObservableGauge("quorumta_open_files_pressure", metric.WithUnit("1"),
 		metric.WithDescription("Open file descriptors as a fraction of the limit; new clients are rejected above 0.75"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			f.refresh()
-			o.Observe(float64(f.open.Load()) / float64(f.most))
+			o.Observe(float64(f.open.Load()) / float64(f.limit))
 			return nil
 		}))
 	_, errMost := m.Int64ObservableGauge("quorumta_open_files_limit",
 		metric.WithDescription("Maximum number of open file descriptors"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(f.most)
+			o.Observe(f.limit)
 			return nil
 		}))
 	return f, errors.Join(err, errMost)
@@ -92,8 +92,8 @@ func (f *Files) Crowded(conn net.Conn) bool {
 			_ = raw.Control(func(fd uintptr) { number = int64(fd) })
 		}
 	}
-	if number >= ForClients(f.most) {
-		f.note(number)
+	if number >= ForClients(f.limit) {
+		f.recordCount(number)
 		return true
 	}
 	return f.Short()
@@ -101,12 +101,12 @@ func (f *Files) Crowded(conn net.Conn) bool {
 
 // refresh recounts the open file descriptors if the last count is stale.
 func (f *Files) refresh() {
-	now, last := int64(time.Since(f.began)), f.read.Load()
-	if now-last < int64(freshness) || !f.read.CompareAndSwap(last, now) {
+	now, last := int64(time.Since(f.began)), f.lastCount.Load()
+	if now-last < int64(freshness) || !f.lastCount.CompareAndSwap(last, now) {
 		return // still fresh, or another goroutine is refreshing
 	}
 	if n, err := f.count(); err == nil {
-		f.note(n)
+		f.recordCount(n)
 	}
 }
 
@@ -133,14 +133,14 @@ func countFiles() (int64, error) {
 }
 
 // recordCount stores the number of open file descriptors, and logs when a shortage begins or ends.
-func (f *Files) note(open int64) {
+func (f *Files) recordCount(open int64) {
 	f.open.Store(open)
-	most := ForClients(f.most)
+	most := ForClients(f.limit)
 	switch {
 	case open >= most && f.short.CompareAndSwap(false, true):
 		f.log.Warn("running out of file descriptors, rejecting new clients; if this persists, raise LimitNOFILE in the systemd unit or ulimit -n",
-			"open", open, "limit", f.most)
+			"open", open, "limit", f.limit)
 	case open < most-most/16 && f.short.CompareAndSwap(true, false):
-		f.log.Info("file descriptor usage is back to normal, accepting new clients", "open", open, "limit", f.most)
+		f.log.Info("file descriptor usage is back to normal, accepting new clients", "open", open, "limit", f.limit)
 	}
 }

@@ -18,7 +18,7 @@ func TestFilesAreShort(t *testing.T) {
 			t.Fatal(err)
 		}
 		var open int64
-		f.most, f.count = 100, func() (int64, error) { return open, nil }
+		f.limit, f.count = 100, func() (int64, error) { return open, nil }
 		for _, step := range []struct {
 			open  int64
 			short bool
@@ -63,7 +63,7 @@ func TestCrowded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.most = 4000 // few are open here
+	f.limit = 4000 // few are open here
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +77,7 @@ func TestCrowded(t *testing.T) {
 	if f.Crowded(conn) {
 		t.Errorf("%d files are too many", f.open.Load())
 	}
-	f.most = 4 // the connection has a higher number
+	f.limit = 4 // the connection has a higher number
 	if !f.Crowded(conn) || !f.Short() {
 		t.Error("nobody has noticed that files are short")
 	}

@@ -24,8 +24,8 @@ import (
 const (
 	// Memory becomes short at highWatermark, a fraction of the limit, and stays short until usage falls below
 	// lowWatermark. The gap prevents flapping.
-	high = 0.90
-	low  = 0.85
+	highWatermark = 0.90
+	lowWatermark  = 0.85
 	// freshness is the maximum age of a cached reading.
 	freshness = 100 * time.Millisecond
 	// collectEvery is the interval of forced collections while memory is short. Released memory counts until
@@ -56,7 +56,7 @@ type Gauge struct {
 	log   *slog.Logger
 	began time.Time
 	// The times of the last reading and the last forced collection, relative to began.
-	read, collected atomic.Int64
+	lastRead, collected atomic.Int64
 	// share is the last reading, as float64 bits. short is true during a shortage.
 	share atomic.Uint64
 	short atomic.Bool
@@ -69,7 +69,7 @@ func New(o Options) (*Gauge, error) {
 		g.limit = debug.SetMemoryLimit(-1) // a negative value only reads the limit
 	}
 	if g.used == nil {
-		g.used = lasting
+		g.used = liveMemory
 	}
 	if g.gc == nil {
 		g.gc = runtime.GC
@@ -80,12 +80,12 @@ func New(o Options) (*Gauge, error) {
 	if o.Meter == nil {
 		o.Meter = noop.NewMeterProvider().Meter("")
 	}
-	g.read.Store(-int64(freshness))
-	return g, g.observe(o.Meter)
+	g.lastRead.Store(-int64(freshness))
+	return g, g.registerMetrics(o.Meter)
 }
 
 // registerMetrics registers the memory pressure and memory limit gauges with m.
-func (g *Gauge) observe(m metric.Meter) error {
+func (g *Gauge) registerMetrics(m metric.Meter) error {
 	_, err := m.Float64ObservableGauge("quorumta_memory_pressure", metric.WithUnit("1"),
 		metric.WithDescription("Live memory as a fraction of the limit; new clients are rejected above 0.9"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
@@ -116,8 +116,8 @@ func (g *Gauge) Share() float64 {
 
 // refresh takes a new reading if the last one is stale, and logs when a shortage begins or ends.
 func (g *Gauge) refresh() {
-	now, last := int64(time.Since(g.began)), g.read.Load()
-	if now-last < int64(freshness) || !g.read.CompareAndSwap(last, now) {
+	now, last := int64(time.Since(g.began)), g.lastRead.Load()
+	if now-last < int64(freshness) || !g.lastRead.CompareAndSwap(last, now) {
 		return // still fresh, or another goroutine is refreshing
 	}
 	if g.limit == math.MaxInt64 {
@@ -131,12 +131,12 @@ func (g *Gauge) refresh() {
 	share := float64(used) / float64(g.limit)
 	g.share.Store(math.Float64bits(share))
 	switch was := g.short.Load(); {
-	case !was && share >= high:
+	case !was && share >= highWatermark:
 		g.short.Store(true)
 		g.collected.Store(now)
 		g.log.Warn("running out of memory, rejecting new clients; if this persists, raise GOMEMLIMIT",
 			"used", used, "limit", g.limit)
-	case was && share < low:
+	case was && share < lowWatermark:
 		g.short.Store(false)
 		g.log.Info("memory usage is back to normal, accepting new clients", "used", used, "limit", g.limit)
 	}
@@ -154,7 +154,7 @@ const (
 )
 
 // liveMemory returns the number of bytes that a garbage collection would not free.
-func lasting() int64 {
+func liveMemory() int64 {
 	samples := []metrics.Sample{{Name: live}, {Name: total}, {Name: objects}, {Name: unused}, {Name: free}, {Name: released}}
 	metrics.Read(samples)
 	sum := samples[0].Value.Uint64() + samples[1].Value.Uint64()

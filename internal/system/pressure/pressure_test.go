@@ -73,16 +73,16 @@ func TestCollects(t *testing.T) {
 func TestGarbageDoesNotCount(t *testing.T) {
 	const much = 64 << 20
 	runtime.GC()
-	before := lasting()
+	before := liveMemory()
 	held := make([]byte, much)
 	runtime.GC()
-	if got := lasting() - before; got < much*9/10 || got > much*2 {
+	if got := liveMemory() - before; got < much*9/10 || got > much*2 {
 		t.Errorf("%d bytes held count as %d", much, got)
 	}
 	runtime.KeepAlive(held)
 	held = nil
 	runtime.GC()
-	if got := lasting() - before; got > much/2 {
+	if got := liveMemory() - before; got > much/2 {
 		t.Errorf("%d bytes of garbage count", got)
 	}
 }

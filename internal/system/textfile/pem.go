@@ -38,13 +38,13 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err == nil {
 		return pair, nil
 	}
-	if why := noCertificate(cert); why != nil {
+	if why := checkHasCertificate(cert); why != nil {
 		return pair, fmt.Errorf("%s: %w", certFile, why)
 	}
-	if why := noKey(key); why != nil {
+	if why := checkHasPrivateKey(key); why != nil {
 		return pair, fmt.Errorf("%s: %w", keyFile, why)
 	}
-	if n := place(cert, key); n > 1 {
+	if n := matchingCertPosition(cert, key); n > 1 {
 		return pair, fmt.Errorf("%s: the certificate for the key %s is at position %d in the file: put it first, followed by the intermediate certificates", certFile, keyFile, n)
 	}
 	return pair, fmt.Errorf("cannot use the certificate %s with the key %s: %w", certFile, keyFile, err)
@@ -56,7 +56,7 @@ func Roots(path string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
-	if why := noCertificate(text); why != nil {
+	if why := checkHasCertificate(text); why != nil {
 		return nil, fmt.Errorf("%s: %w", path, why)
 	}
 	pool := x509.NewCertPool()
@@ -67,7 +67,7 @@ func Roots(path string) (*x509.CertPool, error) {
 }
 
 // pemBlocks returns all PEM blocks in text.
-func blocks(text []byte) []*pem.Block {
+func pemBlocks(text []byte) []*pem.Block {
 	var list []*pem.Block
 	for {
 		var b *pem.Block
@@ -79,9 +79,9 @@ func blocks(text []byte) []*pem.Block {
 }
 
 // matchingCertPosition returns the one-based position of the certificate that matches key, or 0 if none does.
-func place(cert, key []byte) int {
+func matchingCertPosition(cert, key []byte) int {
 	number := 0
-	for _, b := range blocks(cert) {
+	for _, b := range pemBlocks(cert) {
 		if b.Type != "CERTIFICATE" {
 			continue
 		}
@@ -95,9 +95,9 @@ func place(cert, key []byte) int {
 
 // checkHasCertificate returns nil if text contains a PEM certificate, and otherwise an error that explains
 // what it contains instead.
-func noCertificate(text []byte) error {
+func checkHasCertificate(text []byte) error {
 	why := "the file contains no PEM certificate"
-	for _, b := range blocks(text) {
+	for _, b := range pemBlocks(text) {
 		switch {
 		case b.Type == "CERTIFICATE":
 			return nil
@@ -112,14 +112,14 @@ func noCertificate(text []byte) error {
 	if _, err := x509.ParseCertificate(text); err == nil {
 		why = "the file is in DER format: convert it with openssl x509 -inform der -in FILE -out FILE.pem"
 	}
-	return missing(text, why)
+	return errorWithPEMHint(text, why)
 }
 
 // checkHasPrivateKey returns nil if text contains an unencrypted PEM private key, and otherwise an error that
 // explains the problem.
-func noKey(text []byte) error {
+func checkHasPrivateKey(text []byte) error {
 	why := "the file contains no PEM private key"
-	for _, b := range blocks(text) {
+	for _, b := range pemBlocks(text) {
 		switch {
 		case b.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(b.Headers["Proc-Type"], "ENCRYPTED"):
 			return errors.New("the private key is encrypted, which is not supported: remove the passphrase with openssl pkey -in FILE -out FILE.key")
@@ -129,11 +129,11 @@ func noKey(text []byte) error {
 			why = "the file contains a certificate but no private key: check whether cert and key are swapped"
 		}
 	}
-	return missing(text, why)
+	return errorWithPEMHint(text, why)
 }
 
 // errorWithPEMHint returns why as an error. If it has no hint yet, one is added for damaged or binary files.
-func missing(text []byte, why string) error {
+func errorWithPEMHint(text []byte, why string) error {
 	switch {
 	case strings.Contains(why, ":"):
 	case bytes.Contains(text, []byte("-----BEGIN ")):

@@ -14,7 +14,7 @@ import (
 )
 
 // byteOrderMark is U+FEFF encoded in UTF-8.
-const mark = "\uFEFF"
+const byteOrderMark = "\uFEFF"
 
 // Read reads a file, and decodes it as Decode does.
 func Read(path string) ([]byte, error) {
@@ -47,10 +47,10 @@ func Decode(raw []byte) []byte {
 	if bytes.IndexByte(raw, '\r') >= 0 && bytes.IndexByte(raw, '\n') < 0 && utf8.Valid(raw) {
 		raw = bytes.ReplaceAll(raw, []byte("\r"), []byte("\n"))
 	}
-	if !bytes.Contains(raw, []byte(mark)) {
+	if !bytes.Contains(raw, []byte(byteOrderMark)) {
 		return raw
 	}
-	return bytes.ReplaceAll(raw, []byte(mark), nil)
+	return bytes.ReplaceAll(raw, []byte(byteOrderMark), nil)
 }
 
 // utf16Order reports whether raw looks like UTF-16, and its byte order. It checks for a byte-order mark, or
@@ -128,11 +128,11 @@ func Unquoted(text []byte) []byte {
 }
 
 // errorPage matches the start of an HTML or XML document, or a bare HTTP error status.
-var page = regexp.MustCompile(`(?i)^\s*(?:<(?:!doctype|html|head|body|\?xml)\b|[45]\d\d:? [a-z ]+\s*$)`)
+var errorPage = regexp.MustCompile(`(?i)^\s*(?:<(?:!doctype|html|head|body|\?xml)\b|[45]\d\d:? [a-z ]+\s*$)`)
 
 // IsErrorPage reports whether text looks like a web server's error page that was downloaded instead of the
 // intended file.
-func Page(text []byte) bool { return page.Match(text[:min(len(text), 1000)]) }
+func Page(text []byte) bool { return errorPage.Match(text[:min(len(text), 1000)]) }
 
 // Fault is an encoding error on one line.
 type Fault struct {
@@ -151,7 +151,7 @@ const (
 )
 
 // maxFaults is the maximum number of lines that are reported individually.
-const mostFaults = 20
+const maxFaults = 20
 
 // EncodingFaults returns the lines of a decoded text that contain invalid UTF-8 or NUL bytes. Lines beyond
 // maxFaults are summarized in one fault. If comment is not empty, lines that start with it are ignored.
@@ -165,7 +165,7 @@ func Foreign(text []byte, comment string) []Fault {
 		number++
 		switch {
 		case comment != "" && bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte(comment)):
-		case len(faults) == mostFaults:
+		case len(faults) == maxFaults:
 			if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
 				more++
 			}

@@ -98,7 +98,7 @@ func TestForeign(t *testing.T) {
 		t.Errorf("without comments: %v", got)
 	}
 	many := Foreign(bytes.Repeat([]byte("\xfc\n"), 1000), "")
-	if last := many[len(many)-1]; len(many) != mostFaults+1 || last.String() != "1000: 980 more lines up to this one have encoding errors" {
+	if last := many[len(many)-1]; len(many) != maxFaults+1 || last.String() != "1000: 980 more lines up to this one have encoding errors" {
 		t.Errorf("of a thousand lines %d are told, the last as %s", len(many), last)
 	}
 }

@@ -20,21 +20,21 @@ func Caught(log *slog.Logger, at string, panicked any) error {
 	if panicked == nil {
 		return nil
 	}
-	p := elsewhere(panicked)
+	p := withStack(panicked)
 	log.Error("internal error: please report this bug as described in CONTRIBUTING.md", "at", at, "panic", fmt.Sprint(p.value), "stack", string(p.stack))
 	return &Error{p.value}
 }
 
 // stackedPanic is a panic value with the stack trace of the goroutine that raised it.
-type carried struct {
+type stackedPanic struct {
 	value any
 	stack []byte
 }
 
 // withStack attaches the current stack trace to a recovered value, unless it already has one.
-func elsewhere(panicked any) *carried {
-	if c, ok := panicked.(*carried); ok {
+func withStack(panicked any) *stackedPanic {
+	if c, ok := panicked.(*stackedPanic); ok {
 		return c
 	}
-	return &carried{panicked, debug.Stack()}
+	return &stackedPanic{panicked, debug.Stack()}
 }

@@ -17,7 +17,7 @@ type WayOut struct {
 }
 
 // maxWeight keeps the sum of upstream weights from overflowing.
-const mostWeight = 1_000_000
+const maxWeight = 1_000_000
 
 // UpstreamRouter returns a router that consists only of upstream i and the settings that it inherits from r.
 func (r *Router) WayOut(i int) *Router {
@@ -26,7 +26,7 @@ func (r *Router) WayOut(i int) *Router {
 }
 
 // checkUpstreams validates each upstream as if it were a router with hosts.
-func (c *checker) waysOut(path string, r *Router) {
+func (c *checker) checkUpstreams(path string, r *Router) {
 	for i, way := range r.WaysOut {
 		at, one := path+".upstreams["+strconv.Itoa(i)+"]", r.WayOut(i)
 		switch {
@@ -35,16 +35,16 @@ func (c *checker) waysOut(path string, r *Router) {
 		case slices.ContainsFunc(slices.Concat(way.Hosts...), HasExpression):
 			c.faultAt(at+".hosts", "the hosts of an upstream cannot contain expressions", "define a separate router with an if condition for each case")
 		default:
-			c.hosts(at, one)
+			c.checkRouterHosts(at, one)
 		}
 		if way.Transport != "" {
-			c.carried(at, one)
+			c.checkRouterTransport(at, one)
 		}
 		if way.TLS != "" {
-			c.security(at, one)
+			c.checkRouterTLS(at, one)
 		}
-		if way.Weight < 0 || way.Weight > mostWeight {
-			c.faultAt(at+".weight", "weight must be between 1 and "+strconv.Itoa(mostWeight), "remove it to try this upstream in list order")
+		if way.Weight < 0 || way.Weight > maxWeight {
+			c.faultAt(at+".weight", "weight must be between 1 and "+strconv.Itoa(maxWeight), "remove it to try this upstream in list order")
 		}
 	}
 }
