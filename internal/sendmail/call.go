@@ -4,50 +4,51 @@ import (
 	"strings"
 )
 
-// Mode is what a call wants.
+// Mode is the operation that a command line requests.
 type Mode int
 
-// The modes of a call.
+// The operations of the sendmail command.
 const (
 	Deliver Mode = iota
-	Talk         // SMTP on standard input and output
-	Verify       // say whether the addresses are taken
-	List         // the queue
-	Flush        // try what waits
-	Aliases      // make their database, which there is none of
-	Version      // say which program this is
-	Ignore       // as Exim's -N: deliver nothing
-	Operate      // Exim's -M: do something to messages of the queue
+	Talk         // speak SMTP on standard input and output
+	Verify       // report whether the addresses would be accepted
+	List         // list the queue
+	Flush        // retry queued messages
+	Aliases      // rebuild the alias database (a no-op, since there is none)
+	Version      // print the version
+	Ignore       // Exim's -N: deliver nothing
+	Operate      // Exim's -M: act on queued messages
 )
 
-// Call is a command line.
+// Call is a parsed sendmail command line.
 type Call struct {
 	Mode Mode
-	// Detail is what follows the letter of List, Flush and Operate: "c" of -bpc, "Rexample.com"
-	// of -qRexample.com, "rm" of -Mrm.
+	// Detail is the rest of a List, Flush or Operate option: "c" in -bpc, "Rexample.com" in -qRexample.com,
+	// "rm" in -Mrm.
 	Detail string
-	// Arguments are recipients, as they are written.
+	// Arguments are the non-option arguments, usually unparsed recipients.
 	Arguments []string
-	// InHeader: the recipients stand in the header.
+	// InHeader is true if the recipients are read from the header (-t).
 	InHeader bool
-	// Dots: a line with a dot alone is text, and does not end the message.
+	// Dots is true if a line with a single dot does not end the message (-i).
 	Dots bool
-	// Sender is given by -f; nil: who calls is it. Name is for people.
+	// Sender is the value of -f, or nil to use the calling account. Name is the display name (-F).
 	Sender *string
 	Name   string
-	// Queued: the message waits in the queue for a while (-odq).
+	// Queued is true if the message should be queued without immediate delivery (-odq).
 	Queued bool
-	// Notify, Return and EnvelopeID are as submit.Message has them.
+	// Notify, Return and EnvelopeID are the DSN parameters, as in submit.Message.
 	Notify, Return, EnvelopeID string
 	Verbose                    bool
 
 	exim, uucp bool
 }
 
-// Exim reports whether the program was called as exim, and is to print what that does.
+// Exim reports whether the program was invoked as exim and should imitate its output.
 func (c *Call) Exim() bool { return c.exim }
 
-// Parse reads a command line by the name of the program.
+// Parse parses a command line. name is the name under which the program was invoked, such as sendmail or
+// mailq.
 func Parse(name string, args []string) (*Call, error) {
 	c := &Call{}
 	switch name {
@@ -76,15 +77,15 @@ func Parse(name string, args []string) (*Call, error) {
 	return c, nil
 }
 
-// How options take their values: in the same word or the next one, in the same word alone, or
-// not at all.
+// The option letters, by how they take a value: attached or in the next argument, only attached, or not at
+// all.
 const (
 	valued   = "ABbCDeFfhLMNOoprRVX"
 	attached = "dq"
 	alone    = "cEGIiJmnsTtUvx"
 )
 
-// word reads the options that stand in one word, and returns the arguments that are left.
+// parseOptionWord parses the options in one argument and returns the remaining arguments.
 func (c *Call) word(word string, args []string) ([]string, error) {
 	for word != "" {
 		option := word[0]
@@ -98,7 +99,7 @@ func (c *Call) word(word string, args []string) ([]string, error) {
 		case c.exim && option == 'M':
 			c.Mode, c.Detail = Operate, word
 			return args, nil
-		case c.exim && option == 'E': // the id of a message may follow
+		case c.exim && option == 'E': // a message ID may follow
 			return args, nil
 		case strings.IndexByte(alone, option) >= 0:
 			c.flag(option)
@@ -120,6 +121,7 @@ func (c *Call) word(word string, args []string) ([]string, error) {
 	return args, nil
 }
 
+// setFlag applies an option that takes no value. Options without an effect are ignored.
 func (c *Call) flag(option byte) {
 	switch option {
 	case 'i':
@@ -133,11 +135,12 @@ func (c *Call) flag(option byte) {
 	}
 }
 
-// withNext are values of Exim's -o that have one of their own in the next word. That of -oB is a
-// number, and may be missing.
+// eximOptionsWithArgument lists the values of Exim's -o that consume the next argument. -oB is handled
+// separately, because its numeric argument is optional.
 var withNext = map[string]bool{"A": true, "r": true, "s": true, "Ma": true, "Mai": true, "Mas": true, "Mi": true, "Mm": true, "Mr": true, "Ms": true, "Mt": true, "P": true, "X": true}
 
-// after takes a value that stands in the option's word.
+// setAttachedOption applies an option whose value is in the same argument, and returns the remaining
+// arguments.
 func (c *Call) after(option byte, value string, args []string) ([]string, error) {
 	if c.exim && option == 'o' && len(args) > 0 && (withNext[value] || value == "B" && args[0] != "" && strings.Trim(args[0], "0123456789") == "") {
 		args = args[1:]
@@ -145,8 +148,8 @@ func (c *Call) after(option byte, value string, args []string) ([]string, error)
 	return args, c.value(option, value)
 }
 
-// value takes what an option says. Files of configuration and logs, which -C, -X and -O name,
-// are not opened: web applications hand on what strangers wrote.
+// setOption applies an option with its value. The configuration and log files named by -C, -X and -O are never
+// opened, because web applications pass untrusted input as options.
 func (c *Call) value(option byte, value string) error {
 	switch option {
 	case 'b':
@@ -181,6 +184,7 @@ func (c *Call) value(option byte, value string) error {
 	return nil
 }
 
+// setNotify validates and stores the DSN NOTIFY value given with -N.
 func (c *Call) notify(value string) error {
 	c.Notify = strings.ToUpper(strings.ReplaceAll(value, " ", ""))
 	for word := range strings.SplitSeq(c.Notify, ",") {
@@ -198,7 +202,7 @@ func (c *Call) notify(value string) error {
 	return nil
 }
 
-// mode takes the value of -b.
+// setMode selects the operation given with -b.
 func (c *Call) mode(value string) error {
 	switch {
 	case value == "m" || value == "a" || value == "nq" && c.exim:

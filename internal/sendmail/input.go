@@ -12,31 +12,28 @@ import (
 	"quorumta/mail/header"
 )
 
-// input reads a message as programs write it: with all kinds of line ends, or none, and with
-// or without a header.
+// input reads a message from a local program, which may use any line endings and may omit the header.
 type input struct {
 	r *bufio.Reader
-	// dots: a dot alone is text.
+	// dots is true if a line with a single dot is ordinary text.
 	dots bool
 	over bool
-	// from is who has sent it, by the first lines of UUCP and of mailboxes.
+	// from is the sender named in a leading mbox or UUCP "From " line.
 	from string
 }
 
-// longestLine is the longest line of a header, in octets. Memory that is not used costs
-// nothing.
+// maxHeaderLine is the maximum length of a header line in octets. Unused parts of the buffer cost no memory.
 const longestLine = submit.MostHeader
 
-// postmark is the line before a message in a mailbox: "From ann Sat Dec 19 10:00:00 2026",
-// which UUCP ends with "remote from HOST".
+// fromLine matches the mbox separator "From ann Sat Dec 19 10:00:00 2026", to which UUCP appends "remote from
+// HOST".
 var postmark = regexp.MustCompile(`^>?From (\S+) +(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) .*?\d\d:\d\d.*?(?: remote from (\S+))?$`)
 
-// header reads the fields. What ends them is the first line that is none: the text begins with
-// it, unless it is empty. A carriage return within a line is a blank here, so that nobody ends
-// a field by one who could only write into it.
+// readHeader reads header fields up to the first line that is not one. That line starts the body unless it is
+// empty. A carriage return inside a line becomes a space, to prevent header injection.
 func (in *input) header() (header.Header, error) {
 	var h header.Header
-	var last strings.Builder // the field that may go on
+	var last strings.Builder // the current field, which may be continued
 	end := func() header.Header {
 		if last.Len() > 0 {
 			h[len(h)-1] = header.Field(last.String())
@@ -80,7 +77,8 @@ func (in *input) header() (header.Header, error) {
 	return end(), nil
 }
 
-// sentBy is the sender whom a first line names. UUCP writes the way as host!host!name.
+// fromLineSender returns the sender's address from the parts of a "From " line. It converts a UUCP path
+// (host!host!name) to name@host.
 func sentBy(who, host string) string {
 	if i := strings.LastIndexByte(who, '!'); i >= 0 {
 		way := who[:i]
@@ -92,8 +90,8 @@ func sentBy(who, host string) string {
 	return who + "@" + host
 }
 
-// body copies the text to w, with CR LF at the end of each line, and without NULs. A carriage
-// return alone ends a line: so programs draw their progress.
+// copyBody copies the body to w with CRLF line endings and without NUL bytes. A bare carriage return, as in
+// progress output, ends a line.
 func (in *input) body(w *bufio.Writer) error {
 	begins := true
 	for !in.over {
@@ -133,7 +131,7 @@ func (in *input) body(w *bufio.Writer) error {
 	return nil
 }
 
-// lineEnds reports whether nothing stands in the line any more.
+// atLineEnd reports whether the next input is a line ending or the end of input.
 func (in *input) lineEnds() bool {
 	next, _ := in.r.Peek(2)
 	return len(next) == 0 || next[0] == '\n' || string(next) == "\r\n"

@@ -18,13 +18,13 @@ import (
 	"quorumta/mail/header"
 )
 
-// Account is who calls.
+// Account is the system account that invoked the command.
 type Account struct {
-	// Name is that of the account, and FullName what people call its owner.
+	// Name is the login name, and FullName the user's real name.
 	Name, FullName string
 }
 
-// Message reads the message that a call is about.
+// ReadMessage reads a message from r and builds its envelope from the command line and, with -t, the header.
 func (c *Call) Message(r io.Reader, caller Account, now time.Time) (*submit.Message, error) {
 	if len(c.Arguments) == 0 && !c.InHeader {
 		return nil, Fail(Usage, "no recipients: list them after the options, or use -t to read them from the header")
@@ -43,7 +43,7 @@ func (c *Call) Message(r io.Reader, caller Account, now time.Time) (*submit.Mess
 	}
 	m.To = c.Recipients()
 	switch {
-	case c.InHeader && c.exim: // it takes the arguments away from those that the header names
+	case c.InHeader && c.exim: // Exim removes the arguments from the header's recipients
 		m.To = without(recipients(h), m.To)
 	case c.InHeader:
 		m.To = append(m.To, recipients(h)...)
@@ -54,7 +54,7 @@ func (c *Call) Message(r io.Reader, caller Account, now time.Time) (*submit.Mess
 	var s store
 	defer s.discard()
 	w := bufio.NewWriterSize(&s, 32<<10)
-	_, _ = w.Write(h.Bytes()) // an error stays with w
+	_, _ = w.Write(h.Bytes()) // any error is reported by Flush
 	if err := errors.Join(in.body(w), w.Flush()); err != nil {
 		return nil, reading(err)
 	}
@@ -62,14 +62,14 @@ func (c *Call) Message(r io.Reader, caller Account, now time.Time) (*submit.Mess
 	return m, nil
 }
 
-// without leaves out addresses, however they are written.
+// removeAddresses returns all without the addresses in others, comparing them in folded form.
 func without(all, others []string) []string {
 	return slices.DeleteFunc(all, func(a string) bool {
 		return slices.ContainsFunc(others, func(b string) bool { return mail.Fold(a) == mail.Fold(b) })
 	})
 }
 
-// Recipients are those among the arguments.
+// Recipients returns the addresses in the command's arguments.
 func (c *Call) Recipients() []string {
 	var all []string
 	for _, text := range c.Arguments {
@@ -78,6 +78,7 @@ func (c *Call) Recipients() []string {
 	return all
 }
 
+// wrapReadError converts err to a Failure with the I/O error status, unless it already is a Failure.
 func reading(err error) error {
 	if _, ok := errors.AsType[*Failure](err); ok {
 		return err
@@ -85,7 +86,8 @@ func reading(err error) error {
 	return &Failure{InOut, fmt.Errorf("cannot read the message: %w", err)}
 }
 
-// from says who sends: -f, else the first line of UUCP, else who calls.
+// setSender sets the envelope sender from -f, from the UUCP "From " line, or from the calling account, in that
+// order.
 func (c *Call) from(m *submit.Message, first string, caller Account) error {
 	switch {
 	case c.Sender != nil:
@@ -109,8 +111,8 @@ func (c *Call) from(m *submit.Message, first string, caller Account) error {
 	return nil
 }
 
-// addresses are those in a list, as they stand between < and >. Those without a domain are as
-// they were written, whatever that is: nobody is left out unseen.
+// parseAddressList returns the addresses in a list, without angle brackets. Entries without a domain are
+// returned as written, so that no recipient is dropped silently.
 func addresses(list string) []string {
 	var all []string
 	for _, m := range header.Mailboxes(list) {
@@ -122,7 +124,8 @@ func addresses(list string) []string {
 	return all
 }
 
-// recipients are those in a header: of who has sent it on last, if somebody has.
+// headerRecipients returns the addresses in the Resent-To, Resent-Cc and Resent-Bcc headers or, if there are
+// none, in To, Cc and Bcc.
 func recipients(h header.Header) []string {
 	for _, prefix := range []string{"Resent-", ""} {
 		var all []string
@@ -138,7 +141,7 @@ func recipients(h header.Header) []string {
 	return nil
 }
 
-// once are the addresses without those that come again.
+// uniqueAddresses returns the addresses in order, without duplicates.
 func once(all []string) []string {
 	seen := map[string]bool{}
 	var list []string
@@ -155,10 +158,10 @@ func once(all []string) []string {
 	return list
 }
 
-// inMemory is how much of a message is kept there; the rest goes into a file that has no name.
+// maxInMemory is the size above which a message is moved to an unlinked temporary file.
 const inMemory = 4 << 20
 
-// store keeps what is written to it.
+// spillBuffer buffers a message in memory, or in a temporary file if it is large.
 type store struct {
 	memory bytes.Buffer
 	file   *os.File
@@ -191,7 +194,7 @@ func (s *store) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// content is all that was written. It can be read until the process ends.
+// content returns a reader for everything written. It remains valid until the process exits.
 func (s *store) content() *io.SectionReader {
 	if s.kept = true; s.file != nil {
 		return io.NewSectionReader(s.file, 0, s.size)
@@ -199,7 +202,7 @@ func (s *store) content() *io.SectionReader {
 	return io.NewSectionReader(bytes.NewReader(s.memory.Bytes()), 0, int64(s.memory.Len()))
 }
 
-// discard closes the file of a message that comes to nothing.
+// discard closes the temporary file unless content has been called.
 func (s *store) discard() {
 	if s.file != nil && !s.kept {
 		_ = s.file.Close()

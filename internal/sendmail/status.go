@@ -5,19 +5,19 @@ import "fmt"
 // Status is an exit status (sysexits(3)).
 type Status int
 
-// Those that are used.
+// The exit statuses that the command uses.
 const (
-	Usage       Status = 64 // wrong options, or nobody to send to
-	Data        Status = 65 // the message or an address is none
-	NoUser      Status = 67 // the recipient is refused
-	Unavailable Status = 69 // the relay does not take the message, and never will
-	CannotKeep  Status = 73 // the message cannot be written to the disk
-	InOut       Status = 74 // standard input or output fails
-	Later       Status = 75 // it may work later
+	Usage       Status = 64 // invalid options or no recipients
+	Data        Status = 65 // invalid message or address
+	NoUser      Status = 67 // the recipient was rejected
+	Unavailable Status = 69 // the relay rejected the message permanently
+	CannotKeep  Status = 73 // the message cannot be written to disk
+	InOut       Status = 74 // standard input or output failed
+	Later       Status = 75 // temporary failure
 	Config      Status = 78 // the configuration cannot be read
 )
 
-// Failure is why a call fails, and its exit status.
+// Failure is an error with the exit status that it causes.
 type Failure struct {
 	Status Status
 	Err    error
@@ -29,7 +29,7 @@ func (f *Failure) Error() string { return f.Err.Error() }
 // Unwrap returns the reason.
 func (f *Failure) Unwrap() error { return f.Err }
 
-// Fail is a Failure with a text.
+// Fail returns a *Failure with the given exit status and formatted message.
 func Fail(s Status, format string, args ...any) error {
 	return &Failure{s, fmt.Errorf(format, args...)}
 }

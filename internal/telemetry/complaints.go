@@ -8,8 +8,8 @@ import (
 	"go.opentelemetry.io/otel"
 )
 
-// complain sends OpenTelemetry's own complaints to the log: what cannot be sent, and
-// what of the environment is not understood.
+// logOTelDiagnostics routes OpenTelemetry's own errors and warnings, such as failed exports and invalid
+// environment variables, to log.
 func complain(log *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		log.Warn("OpenTelemetry export or configuration error", "error", err)
@@ -17,10 +17,11 @@ func complain(log *slog.Logger) {
 	otel.SetLogger(logr.FromSlogHandler(complaints{log.Handler()}))
 }
 
-// complaints are what OpenTelemetry's own logger says, at levels that mean to an
-// operator what they mean to it: its warnings are of level -1 (logr's V(1)).
+// otelLogHandler adapts OpenTelemetry's internal logger to our log levels. It logs its warnings at level -1
+// (logr's V(1)).
 type complaints struct{ slog.Handler }
 
+// mapOTelLevel maps OpenTelemetry's warnings and errors to Warn, and everything else to Debug.
 func heard(l slog.Level) slog.Level {
 	if l >= -1 {
 		return slog.LevelWarn

@@ -1,10 +1,9 @@
-// Package telemetry is where traces, metrics and logs leave the program.
+// Package telemetry sets up the export of traces, metrics and logs.
 //
-// Spans and metrics go out by OTLP where the standard environment variables
-// say so, and nowhere otherwise. Metrics also stand on a Prometheus page, next
-// to /healthz and /readyz. Logs go to one stream, in UTC, each line with the
-// ids of the span that it was written in.
+// Spans and metrics are exported over OTLP only if the standard environment variables request it. Metrics are
+// also served in Prometheus format, next to /healthz and /readyz. Logs go to a single stream, in UTC, and each
+// line carries the IDs of its span. Logging never blocks: lines are dropped and counted if the destination is
+// too slow.
 //
-// The other rooms are given a tracer, a meter and a logger and know nothing of
-// exporters.
+// Other components receive a tracer, a meter and a logger, and know nothing about exporters.
 package telemetry

@@ -21,7 +21,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// protocol is how a signal is exported.
+// protocol is the OTLP transport of a signal.
 type protocol string
 
 const (
@@ -30,22 +30,21 @@ const (
 	exportHTTP protocol = "http/protobuf"
 )
 
-// exports is what the environment wants exported.
+// exports holds the export protocol of each signal.
 type exports struct {
 	traces, metrics protocol
 }
 
-// settings reads the environment, and says what of it is not understood.
+// envSettings reads OpenTelemetry's environment variables and warns about invalid values.
 type settings struct {
 	getenv func(string) string
 	warn   func(what string)
 }
 
-// readExports reads the variables of OpenTelemetry's specification ("SDK
-// Environment Variables" and "OTLP Exporter"). It differs in one point: an
-// exporter is made only if an endpoint is set or the exporter is asked for by
-// name, not by default; most relays have no collector on localhost. A value that
-// is not known here counts as none, with a warning, as the specification wants.
+// readExports returns the export protocols selected by the variables of the OpenTelemetry specification ("SDK
+// Environment Variables" and "OTLP Exporter"). Unlike the specification, it exports only if an endpoint is set
+// or the exporter is named, because most relays have no collector on localhost. Unknown values are ignored
+// with a warning, as the specification requires.
 func (s settings) readExports() exports {
 	switch v := s.value("OTEL_SDK_DISABLED"); v {
 	case "true":
@@ -63,9 +62,8 @@ func (s settings) readExports() exports {
 	return exports{s.signal("TRACES"), s.signal("METRICS")}
 }
 
-// most are the highest values of variables that are numbers; the least is 1, but for
-// limits, of which a negative one is none. The providers read them, and some break on
-// others.
+// numericEnvMax holds the maximum of each numeric variable. The minimum is 1, except for limits, where a
+// negative value means unlimited. The SDK reads these variables itself and fails on some other values.
 var most = map[string]int{
 	"OTEL_BSP_SCHEDULE_DELAY": math.MaxInt32, "OTEL_BSP_EXPORT_TIMEOUT": math.MaxInt32,
 	"OTEL_BSP_MAX_QUEUE_SIZE": 1_000_000, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE": 1_000_000,
@@ -77,8 +75,8 @@ var most = map[string]int{
 	"OTEL_EVENT_ATTRIBUTE_COUNT_LIMIT": math.MaxInt32, "OTEL_LINK_ATTRIBUTE_COUNT_LIMIT": math.MaxInt32,
 }
 
-// checkNumbers takes those out of the environment that no provider can honour, so
-// that its own value counts.
+// unsetInvalidNumbers removes invalid or out-of-range numeric variables from the environment, so that the SDK
+// uses its defaults.
 func (s settings) checkNumbers() {
 	for _, name := range slices.Sorted(maps.Keys(most)) {
 		v := strings.TrimSpace(s.getenv(name))
@@ -89,12 +87,12 @@ func (s settings) checkNumbers() {
 	}
 }
 
-// value is that of a variable whose values are words, in which case does not count.
+// keyword returns a variable's value, trimmed and in lowercase.
 func (s settings) value(name string) string {
 	return strings.ToLower(strings.TrimSpace(s.getenv(name)))
 }
 
-// signal is how one is exported.
+// signalProtocol returns the export protocol for a signal ("TRACES" or "METRICS"), or exportNone.
 func (s settings) signal(signal string) protocol {
 	specific := func(key string) (name, value string) {
 		name = "OTEL_EXPORTER_OTLP_" + signal + "_" + key
@@ -112,7 +110,7 @@ func (s settings) signal(signal string) protocol {
 			wanted = true
 		case "none":
 			none = true
-		case "prometheus": // its page is there anyway
+		case "prometheus": // /metrics is always served
 			none = signal == "METRICS"
 			if none {
 				continue
@@ -143,15 +141,14 @@ func (s settings) signal(signal string) protocol {
 	return usual
 }
 
-// speaksHTTP reports whether an endpoint is one for HTTP: gRPC has no path, and collectors have
-// port 4318 for HTTP.
+// isHTTPEndpoint reports whether an endpoint looks like OTLP over HTTP: it has a path or uses port 4318.
 func speaksHTTP(endpoint string) bool {
 	u, err := url.Parse(endpoint)
 	return err == nil && (u.Port() == "4318" || strings.Trim(u.Path, "/") != "")
 }
 
-// checkEndpoints completes addresses without a scheme. The exporters would take the host of
-// collector:4317 for one, and send to nobody.
+// addEndpointSchemes prefixes endpoint variables of the form host:port with http://. The exporters would
+// otherwise read the host as the scheme and send nothing.
 func (s settings) checkEndpoints() {
 	for _, signal := range []string{"", "TRACES_", "METRICS_"} {
 		name := "OTEL_EXPORTER_OTLP_" + signal + "ENDPOINT"
@@ -164,12 +161,11 @@ func (s settings) checkEndpoints() {
 	}
 }
 
-// gathering is how long spans gather before they are sent, where nobody says: what a
-// node has accepted must not be missing in its message's trace because it died soon
-// after.
+// defaultBatchDelay is how long spans are batched by default. It is short, so that a node that crashes soon
+// after accepting a message leaves no gap in its trace.
 const gathering = 250 * time.Millisecond
 
-// batches are what the environment leaves open of how spans are sent.
+// batchOptions returns the option that sets defaultBatchDelay, unless the environment specifies a delay.
 func batches(getenv func(string) string) []sdktrace.BatchSpanProcessorOption {
 	if getenv == nil {
 		getenv = os.Getenv
@@ -180,8 +176,8 @@ func batches(getenv func(string) string) []sdktrace.BatchSpanProcessorOption {
 	return []sdktrace.BatchSpanProcessorOption{sdktrace.WithBatchTimeout(gathering)}
 }
 
-// traceExporter is nil if none is wanted. Endpoint, headers, certificates and
-// time-outs are read from the environment by the exporters.
+// traceExporter returns the OTLP span exporter, or nil if traces are not exported. The exporter reads its
+// endpoint, headers, certificates and timeouts from the environment.
 func (e exports) traceExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 	switch e.traces {
 	case exportGRPC:
@@ -192,7 +188,7 @@ func (e exports) traceExporter(ctx context.Context) (sdktrace.SpanExporter, erro
 	return nil, nil
 }
 
-// metricExporter is nil if none is wanted.
+// metricExporter returns the OTLP metric exporter, or nil if metrics are not exported.
 func (e exports) metricExporter(ctx context.Context) (sdkmetric.Exporter, error) {
 	switch e.metrics {
 	case exportGRPC:
@@ -203,7 +199,8 @@ func (e exports) metricExporter(ctx context.Context) (sdkmetric.Exporter, error)
 	return nil, nil
 }
 
-// exported is the aggregation of what is exported: with the histograms that the environment asks for.
+// exportAggregation returns the aggregation for exported metrics, with exponential histograms if the
+// environment requests them.
 func exported(getenv func(string) string) sdkmetric.AggregationSelector {
 	if !strings.EqualFold(strings.TrimSpace(getenv("OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION")), "base2_exponential_bucket_histogram") {
 		return aggregation

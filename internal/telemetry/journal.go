@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// toJournal reports whether a file leads to systemd's journal, which says so by
+// isJournalStream reports whether f is connected to the systemd journal, as indicated by
 // JOURNAL_STREAM=device:inode (systemd.exec(5)).
 func toJournal(f *os.File, getenv func(string) string) bool {
 	info, err := f.Stat()
@@ -19,13 +19,12 @@ func toJournal(f *os.File, getenv func(string) string) bool {
 	return ok && getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", s.Dev, s.Ino)
 }
 
-// priorities are what syslog calls levels, as a line for the journal begins
-// (sd-daemon(3)).
+// priorities maps level names to syslog priority prefixes (sd-daemon(3)).
 var priorities = []struct{ level, prefix string }{
 	{"ERROR", "<3>"}, {"WARN", "<4>"}, {"INFO", "<6>"}, {"DEBUG", "<7>"},
 }
 
-// rankOf is the priority of a level.
+// levelPriority returns the syslog priority prefix for a level.
 func rankOf(level slog.Level) string {
 	switch {
 	case level >= slog.LevelError:
@@ -38,7 +37,8 @@ func rankOf(level slog.Level) string {
 	return "<7>"
 }
 
-// priority finds the level of a line, which stands behind the time in both formats.
+// linePriority returns the syslog priority prefix for a formatted line. In both formats the level follows the
+// time.
 func priority(line []byte) string {
 	const near = 64
 	line = line[:min(len(line), near)]

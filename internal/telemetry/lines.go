@@ -9,44 +9,42 @@ import (
 )
 
 const (
-	// lineDelay is how long a line of the log may wait for others, and lineRoom
-	// how many bytes are written at once: a busy node writes several lines a message.
+	// lineDelay is how long a line may wait to be batched with others, and batchBytes is the size that
+	// triggers a write at once. A busy node logs several lines per message.
 	lineDelay = 10 * time.Millisecond
 	lineRoom  = 32 << 10
-	// lineMost is how many bytes may wait for a reader that is slow or stands still.
-	// What comes then is dropped.
+	// maxBufferedBytes limits the buffer for a slow or stalled destination. Further lines are dropped.
 	lineMost = 1 << 20
-	// lastWords is how long the end of the process waits for such a reader.
+	// flushTimeout is how long Flush waits for a stalled destination.
 	lastWords = time.Second
 )
 
-// lines writes lines of the log together. Who logs never waits for who reads: lines
-// wait here, bounded, or are dropped and counted. What is not written yet is lost
-// when the process is killed.
+// lineWriter batches log lines and writes them in the background. Callers never block: lines are buffered up
+// to a limit, then dropped and counted. Buffered lines are lost if the process is killed.
 type lines struct {
 	to io.Writer
-	// journal has each line begin with its priority, as sd-daemon(3) has it.
+	// journal prefixes each line with its priority (sd-daemon(3)).
 	journal bool
-	// tell logs that lines were dropped; it is called when there is room again.
+	// onDropped logs the number of dropped lines after the next successful write.
 	tell func(n int64)
-	// complain says elsewhere that lines cannot be written, once until they can; nil: it is
-	// only counted.
+	// onError reports the first of a run of write errors. If it is nil, the lost lines are only counted.
 	complain func(error)
-	mute     bool // that it was said; of who writes
+	mute     bool // the last write failed; owned by the writing goroutine
 
 	mu      sync.Mutex
 	waiting []byte
-	spare   []byte // what was written last, to be filled again
+	spare   []byte // the previous buffer, kept for reuse
 	bell    *time.Timer
-	// idle is closed when nothing is being written any more; nil while nothing is.
+	// idle is closed when the writing goroutine finishes. It is nil while none is running.
 	idle chan struct{}
-	// dropped counts lines, untold those of which the log has not said so.
+	// dropped counts all lost lines, and unreported those not yet passed to onDropped.
 	dropped, untold int64
 }
 
+// newLineWriter returns a lineWriter that writes to the given destination.
 func newLines(to io.Writer) *lines { return &lines{to: to} }
 
-// Write implements io.Writer. It takes one whole line, and never waits or fails.
+// Write buffers one complete line. It never blocks or fails.
 func (l *lines) Write(p []byte) (int, error) {
 	rank := ""
 	if l.journal {
@@ -56,7 +54,7 @@ func (l *lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Put is Write for who knows the line's level.
+// Put is like Write, for callers that know the line's level.
 func (l *lines) Put(level slog.Level, p []byte) {
 	rank := ""
 	if l.journal {
@@ -65,6 +63,7 @@ func (l *lines) Put(level slog.Level, p []byte) {
 	l.put(rank, p)
 }
 
+// enqueue buffers a line with its priority prefix, or drops it if the buffer is full.
 func (l *lines) put(rank string, p []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,7 +81,7 @@ func (l *lines) put(rank string, p []byte) {
 	}
 }
 
-// ringLocked has the lines written when they have waited long enough.
+// scheduleWriteLocked arranges for the buffer to be written after lineDelay.
 func (l *lines) ringLocked() {
 	if l.bell == nil {
 		l.bell = time.AfterFunc(lineDelay, l.Hurry)
@@ -91,14 +90,14 @@ func (l *lines) ringLocked() {
 	l.bell.Reset(lineDelay)
 }
 
-// Hurry has what waits written at once, and does not wait for it.
+// StartFlush starts writing the buffered lines without waiting for the result.
 func (l *lines) Hurry() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.beginLocked()
 }
 
-// beginLocked begins to write, unless that is going on.
+// startWriteLocked starts the writing goroutine if there are lines and it is not running.
 func (l *lines) beginLocked() {
 	if l.idle == nil && len(l.waiting) > 0 {
 		l.idle = make(chan struct{})
@@ -106,7 +105,7 @@ func (l *lines) beginLocked() {
 	}
 }
 
-// write writes until nothing waits.
+// writeLoop writes batches until the buffer is empty.
 func (l *lines) write() {
 	for {
 		l.mu.Lock()
@@ -129,7 +128,7 @@ func (l *lines) write() {
 		l.mu.Lock()
 		l.spare = text[:0]
 		lost := l.untold
-		if err != nil { // nobody reads any more, or not now
+		if err != nil { // the destination is gone or unavailable
 			n := int64(bytes.Count(text, []byte("\n")))
 			l.dropped += n
 			if l.complain != nil {
@@ -146,8 +145,7 @@ func (l *lines) write() {
 	}
 }
 
-// Flush has what waits written, and waits for that, but not for a reader that
-// stands still.
+// Flush writes the buffered lines and waits up to flushTimeout for that to finish.
 func (l *lines) Flush() {
 	late := time.NewTimer(lastWords)
 	defer late.Stop()
@@ -167,7 +165,7 @@ func (l *lines) Flush() {
 	}
 }
 
-// Lose counts lines that could not even come here, and has the log tell of them.
+// CountLost adds n lines that were lost upstream to the dropped count, so that they are reported too.
 func (l *lines) Lose(n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -175,7 +173,7 @@ func (l *lines) Lose(n int64) {
 	l.untold += n
 }
 
-// Dropped is how many lines were lost so far.
+// Dropped returns the number of lines lost so far.
 func (l *lines) Dropped() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

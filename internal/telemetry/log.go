@@ -16,14 +16,13 @@ import (
 // timeFormat is RFC 3339 with milliseconds; times are in UTC.
 const timeFormat = "2006-01-02T15:04:05.000Z07:00"
 
-// newLog makes the log, and what writes its lines: those below a warning wait a
-// little for others.
+// newLog returns the logger and its line writer. Lines below Warn are batched briefly.
 func newLog(o Options) (*slog.Logger, *lines, error) {
 	var out io.Writer = os.Stderr
 	if o.LogTo != nil {
 		out = o.LogTo
 	}
-	to := newLines(mail.Terminal(out)) // lines have what strangers said
+	to := newLines(mail.Terminal(out)) // lines may contain untrusted input
 	to.journal = o.LogRanked || o.LogTo == nil && toJournal(os.Stderr, os.Getenv)
 	if o.LogTo != nil {
 		to.complain = func(err error) {
@@ -52,15 +51,15 @@ func newLog(o Options) (*slog.Logger, *lines, error) {
 	return log, to, nil
 }
 
-// The keys of the span that a line is written in.
+// The log keys for the current trace and span.
 const traceKey, spanKey = "trace_id", "span_id"
 
-// handler adds the span that a line is written in, has no key occur twice, and has
-// warnings and errors written at once: they may be the last words.
+// handler adds the current span's IDs to each record and renames duplicate keys. It writes warnings and errors
+// without delay, because the process may be about to exit.
 type handler struct {
 	slog.Handler
 	hurry func()
-	// taken are the keys that each line has already.
+	// taken lists the keys that every line already has.
 	taken []string
 }
 
@@ -78,8 +77,7 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	return err
 }
 
-// distinct gives keys that a line would have twice other names: of two, most
-// readers of JSON keep one.
+// renameDuplicateKeys returns r with unique keys, because most JSON parsers keep only one of two equal keys.
 func (h handler) distinct(r slog.Record) slog.Record {
 	var own [16]string
 	keys, twice := own[:0], false
@@ -102,7 +100,7 @@ func (h handler) distinct(r slog.Record) slog.Record {
 	return out
 }
 
-// free is the key, or with a number that makes it another than those taken.
+// uniqueKey returns key, with a numeric suffix if it is already in taken.
 func free(key string, taken []string) string {
 	name := key
 	for n := 2; slices.Contains(taken, name); n++ {

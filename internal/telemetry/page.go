@@ -12,16 +12,16 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Gather reads all metrics, as /metrics has them.
+// Gather returns all metrics that /metrics serves.
 func (t *Telemetry) Gather() ([]*dto.MetricFamily, error) { return t.registry.Gather() }
 
-// Handler is the page for machines that watch the node:
+// Handler returns the HTTP handler for the monitoring endpoints:
 //
-//	/metrics  Prometheus's text format
+//	/metrics  Prometheus text format
 //	/healthz  200 while the process runs
-//	/readyz   200 if ready returns nil, else 503 with the reason
+//	/readyz   200 if ready returns nil, otherwise 503 with the reason
 //
-// ready is called for every request, from many goroutines.
+// ready is called for every request to /readyz and must be safe for concurrent use.
 func (t *Telemetry) Handler(ready func() error) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{
@@ -43,6 +43,7 @@ func (t *Telemetry) Handler(ready func() error) http.Handler {
 	return mux
 }
 
+// writePlainText writes an uncacheable plain-text response.
 func plain(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
@@ -50,7 +51,7 @@ func plain(w http.ResponseWriter, status int, text string) {
 	fmt.Fprintln(w, text)
 }
 
-// Serve serves Handler on the listener until ctx ends, and closes it.
+// Serve serves Handler on l until ctx is canceled, and then closes l.
 func (t *Telemetry) Serve(ctx context.Context, l net.Listener, ready func() error) error {
 	s := &http.Server{
 		Handler:           t.Handler(ready),

@@ -9,17 +9,18 @@ import (
 	"sync"
 )
 
-// plainJSON writes the lines that each message causes, to the octet as slog's handler for JSON does
-// with settled, in a third of the time. These have nothing but whole numbers, yes or no, and texts
-// that need no escape. All other lines go to slog's.
+// plainJSON is a fast path for the lines that every message causes, which contain only integers, booleans and
+// strings that need no escaping. Its output is identical to that of slog's JSON handler with normalizeAttr, in
+// a third of the time. Other lines go to that handler.
 type plainJSON struct {
 	slog.Handler
 	to io.Writer
-	// fixed are the keys and values that each line has.
+	// fixed holds the encoded attributes that every line has.
 	fixed   []byte
 	buffers *sync.Pool // of *[1024]byte
 }
 
+// newJSON returns the handler for the JSON log format.
 func newJSON(to io.Writer, level slog.Leveler) slog.Handler {
 	return plainJSON{
 		Handler: slog.NewJSONHandler(to, &slog.HandlerOptions{Level: level, ReplaceAttr: settled}),
@@ -60,7 +61,7 @@ func (h plainJSON) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return h
 }
 
-// appendPlain appends a key and its value, and reports whether they are plain.
+// appendPlain appends an attribute as JSON, and returns false if the fast path cannot encode it.
 func appendPlain(line []byte, a slog.Attr) ([]byte, bool) {
 	if needsEscape(a.Key) {
 		return line, false
@@ -79,6 +80,7 @@ func appendPlain(line []byte, a slog.Attr) ([]byte, bool) {
 	return line, false
 }
 
+// needsEscape reports whether text contains a quote, a backslash or a byte that is not printable ASCII.
 func needsEscape(text string) bool {
 	for i := range len(text) {
 		if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {

@@ -23,10 +23,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Options says who speaks, and how it logs. Where spans and metrics are sent
-// is said by the environment alone (see Start).
+// Options identifies the process and configures logging. The export of spans and metrics is configured only
+// through the environment (see Start).
 type Options struct {
-	// Service and Version name the program; OTEL_SERVICE_NAME goes before.
+	// Service and Version identify the program. OTEL_SERVICE_NAME overrides Service.
 	Service string
 	Version string
 	// Node is the cluster member's name: the resource's service.instance.id,
@@ -36,50 +36,49 @@ type Options struct {
 	LogFormat string
 	// LogLevel is the lowest level that is logged.
 	LogLevel slog.Leveler
-	// LogTo takes the log; nil means standard error.
+	// LogTo receives the log. The default is standard error.
 	LogTo io.Writer
-	// LogRanked: each line begins with its priority, as sd-daemon(3) has it. To systemd's
-	// journal at standard error lines go so anyway.
+	// LogRanked prefixes each line with its priority (sd-daemon(3)). This is automatic if standard error is
+	// the systemd journal.
 	LogRanked bool
-	// LogHandler makes the handler of a format that LogFormat has no name for: it gives its
-	// lines, with their ends, to put, which never waits. nil: LogFormat says it.
+	// LogHandler, if set, overrides LogFormat. The handler that it returns passes complete lines to put, which
+	// never blocks.
 	LogHandler func(put func(slog.Level, []byte), o *slog.HandlerOptions) slog.Handler
-	// Getenv reads the environment; nil means os.Getenv. The exporters' own
-	// settings (headers, certificates, time-outs) are read from the process's
-	// environment in any case.
+	// Getenv reads the environment and defaults to os.Getenv. The exporters always read their own settings
+	// (headers, certificates, timeouts) from the process environment.
 	Getenv func(string) string
 }
 
-// Telemetry is the program's providers.
+// Telemetry holds the process's logger and its trace and metric providers.
 type Telemetry struct {
 	log      *slog.Logger
-	lines    *lines // of the log
+	lines    *lines // writes the log
 	traces   *sdktrace.TracerProvider
 	metrics  meterProvider
 	registry *prometheus.Registry
 	exports  exports
 }
 
-// meterProvider is the SDK's. Its type would have each importer compile the SDK's generic code anew.
+// meterProvider abstracts the SDK's provider. Using the concrete type would make every importer recompile the
+// SDK's generic code.
 type meterProvider interface {
 	metric.MeterProvider
 	ForceFlush(context.Context) error
 	Shutdown(context.Context) error
 }
 
-// secondBounds are the buckets of histograms that name none of their own: they
-// are all in seconds, from a fast fsync to a client's patience.
+// secondBounds are the default histogram buckets, in seconds. They range from a fast fsync to a client
+// timeout.
 var secondBounds = []float64{
 	0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300,
 }
 
-// Start makes the providers. Of the environment it honours OTEL_SDK_DISABLED,
-// OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER and its
-// argument, OTEL_TRACES_EXPORTER and OTEL_METRICS_EXPORTER (otlp or none),
-// OTEL_EXPORTER_OTLP_PROTOCOL (grpc, the default, or http/protobuf) and everything that
-// starts with OTEL_EXPORTER_OTLP_, each also for traces and metrics alone.
-// Without an endpoint nothing is exported. Settings that it cannot honour are
-// warned of and ignored; a collector that does not answer is no failure.
+// Start creates the logger and the trace and metric providers. It honors OTEL_SDK_DISABLED, OTEL_SERVICE_NAME,
+// OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER and its argument, OTEL_TRACES_EXPORTER and
+// OTEL_METRICS_EXPORTER (otlp or none), and all OTEL_EXPORTER_OTLP_ variables with their per-signal forms. The
+// protocol is grpc (the default) or http/protobuf. Nothing is exported unless an endpoint is set or the
+// exporter is named. Unsupported settings are ignored with a warning, and an unreachable collector is not an
+// error.
 func Start(ctx context.Context, o Options) (*Telemetry, error) {
 	log, lines, err := newLog(o)
 	if err != nil {
@@ -89,7 +88,7 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 	if o.Getenv == nil {
 		o.Getenv = os.Getenv
 	}
-	complain(log) // also of what the providers read from the environment
+	complain(log) // also covers the variables that the providers read themselves
 	environment := settings{o.Getenv, func(what string) { log.Warn(what) }}
 	environment.checkNumbers()
 	environment.checkEndpoints()
@@ -104,7 +103,7 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 	return t, nil
 }
 
-// identity is the resource that all signals belong to.
+// newResource returns the OpenTelemetry resource that identifies this node in all signals.
 func identity(ctx context.Context, o Options, log *slog.Logger) *resource.Resource {
 	// The environment comes last, so that it wins.
 	r, err := resource.New(ctx,
@@ -118,22 +117,22 @@ func identity(ctx context.Context, o Options, log *slog.Logger) *resource.Resour
 		),
 		resource.WithFromEnv(),
 	)
-	if err != nil { // the host's name is not known, or the like
+	if err != nil { // a partial resource is still usable
 		log.Warn("ignoring invalid entries in OTEL_RESOURCE_ATTRIBUTES", "error", err)
 	}
 	return r
 }
 
+// startTraces creates the tracer provider and its exporter, if any.
 func (t *Telemetry) startTraces(ctx context.Context, who *resource.Resource, batches []sdktrace.BatchSpanProcessorOption) error {
-	// The sampler and the batches' limits are read from the environment by
-	// the provider itself.
+	// The provider reads the sampler and the batch limits from the environment.
 	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(who)}
 	exporter, err := t.exports.traceExporter(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot create the trace exporter: %w", err)
 	}
 	if exporter == nil {
-		// Spans nobody will see are not recorded; contexts still pass through.
+		// Do not record spans that are not exported. Trace contexts are still propagated.
 		options = append(options, sdktrace.WithSampler(sdktrace.NeverSample()))
 	} else {
 		options = append(options, sdktrace.WithBatcher(exporter, batches...))
@@ -142,6 +141,8 @@ func (t *Telemetry) startTraces(ctx context.Context, who *resource.Resource, bat
 	return nil
 }
 
+// startMetrics creates the meter provider with its Prometheus and optional OTLP readers, and registers the
+// process metrics.
 func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) error {
 	page, err := promexporter.New(
 		promexporter.WithRegisterer(t.registry),
@@ -174,7 +175,7 @@ func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) er
 	return nil
 }
 
-// countLines counts what the log has lost.
+// registerDroppedLinesMetric registers the counter of lost log lines.
 func (t *Telemetry) countLines() error {
 	_, err := t.Meter("log").Int64ObservableCounter("quorumta_log_dropped_lines",
 		metric.WithDescription("Log lines dropped because the log destination was too slow or unavailable"),
@@ -185,7 +186,7 @@ func (t *Telemetry) countLines() error {
 	return err
 }
 
-// aggregation is the SDK's own choice, but for the buckets of histograms.
+// aggregation returns the SDK's default aggregation, except that histograms use secondBounds.
 func aggregation(kind sdkmetric.InstrumentKind) sdkmetric.Aggregation {
 	if kind == sdkmetric.InstrumentKindHistogram {
 		return sdkmetric.AggregationExplicitBucketHistogram{Boundaries: secondBounds}
@@ -193,22 +194,20 @@ func aggregation(kind sdkmetric.InstrumentKind) sdkmetric.Aggregation {
 	return sdkmetric.DefaultAggregationSelector(kind)
 }
 
-// Log is the program's logger.
+// Log returns the process's logger.
 func (t *Telemetry) Log() *slog.Logger { return t.log }
 
-// Lose counts lines of the log that were lost before they came to it.
+// CountLostLines records log lines that were dropped before they reached the logger.
 func (t *Telemetry) Lose(lines int64) { t.lines.Lose(lines) }
 
-// Tracer is a room's tracer.
+// Tracer returns the tracer for a component.
 func (t *Telemetry) Tracer(room string) trace.Tracer { return t.traces.Tracer("quorumta/" + room) }
 
-// Meter is a room's meter. Instruments are named quorumta_<room>_… in base
-// units; the page adds _seconds, _bytes and _total where the name lacks them.
+// Meter returns the meter for a component. Instruments are named quorumta_<component>_… and use base units.
+// The Prometheus exporter appends _seconds, _bytes and _total where they are missing.
 func (t *Telemetry) Meter(room string) metric.Meter { return t.metrics.Meter("quorumta/" + room) }
 
-// Install makes these the process's providers and logger, for code that asks
-// for the global ones.
-// Main calls it, once.
+// Install sets the global logger, providers and propagator. Main calls it once.
 func (t *Telemetry) Install() {
 	slog.SetDefault(t.log)
 	otel.SetTracerProvider(t.traces)
@@ -216,14 +215,13 @@ func (t *Telemetry) Install() {
 	otel.SetTextMapPropagator(propagation.TraceContext{})
 }
 
-// Flush writes the lines of the log that wait, and sends what has gathered, as
-// far as ctx allows.
+// Flush writes the buffered log lines, and exports pending spans and metrics until ctx is done.
 func (t *Telemetry) Flush(ctx context.Context) error {
 	t.lines.Flush()
 	return errors.Join(t.traces.ForceFlush(ctx), t.metrics.ForceFlush(ctx))
 }
 
-// Shutdown sends what has gathered and stops, at the latest when ctx ends.
+// Shutdown exports pending data and stops the providers, giving up when ctx is done. It then flushes the log.
 func (t *Telemetry) Shutdown(ctx context.Context) error {
 	defer t.lines.Flush()
 	return errors.Join(t.traces.Shutdown(ctx), t.metrics.Shutdown(ctx))

@@ -8,20 +8,19 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Traceparent is a span context as it travels and as events keep it (W3C Trace
-// Context, section 3.2). The zero Traceparent is none.
+// Traceparent is a span context as it is transmitted and stored in events (W3C Trace Context, section 3.2).
+// The zero value means no trace.
 type Traceparent struct {
 	TraceID [16]byte
 	SpanID  [8]byte
 	Flags   byte // 1: sampled
 }
 
-// ParseTraceparent reads the header field's value:
+// ParseTraceparent parses the value of a traceparent header:
 //
 //	00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01
 //
-// A later version is read as far as its first four parts go; ok is false for
-// anything the recommendation calls invalid.
+// Of a later version, only the first four fields are read. ok is false if the value is invalid.
 func ParseTraceparent(s string) (p Traceparent, ok bool) {
 	const length = 2 + 1 + 32 + 1 + 16 + 1 + 2
 	if len(s) < length || s[2] != '-' || s[35] != '-' || s[52] != '-' {
@@ -50,7 +49,7 @@ func ParseTraceparent(s string) (p Traceparent, ok bool) {
 	return p, true
 }
 
-// String is the header field's value; "" for none.
+// String returns the header value, or "" if p has no trace ID.
 func (p Traceparent) String() string {
 	if p.TraceID == [16]byte{} {
 		return ""
@@ -59,7 +58,7 @@ func (p Traceparent) String() string {
 		hex.EncodeToString([]byte{p.Flags & 1})
 }
 
-// FromContext is the span context of ctx.
+// FromContext returns the span context of ctx, or the zero value if it has none.
 func FromContext(ctx context.Context) Traceparent {
 	s := trace.SpanContextFromContext(ctx)
 	if !s.IsValid() {
@@ -68,14 +67,15 @@ func FromContext(ctx context.Context) Traceparent {
 	return Traceparent{TraceID: s.TraceID(), SpanID: s.SpanID(), Flags: byte(s.TraceFlags())}
 }
 
-// Context makes p the remote parent of spans started in the context.
+// Context returns a context in which p is the remote parent of new spans.
 func (p Traceparent) Context(ctx context.Context) context.Context {
 	return trace.ContextWithRemoteSpanContext(ctx, p.spanContext())
 }
 
-// Link points from another trace to p.
+// Link returns a span link that points to p.
 func (p Traceparent) Link() trace.Link { return trace.Link{SpanContext: p.spanContext()} }
 
+// spanContext converts p to a remote OpenTelemetry span context.
 func (p Traceparent) spanContext() trace.SpanContext {
 	return trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: p.TraceID, SpanID: p.SpanID, TraceFlags: trace.TraceFlags(p.Flags), Remote: true,

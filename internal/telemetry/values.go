@@ -7,17 +7,16 @@ import (
 	"strings"
 )
 
-// yes or no, and numbers: what values of some keys of the log are.
+// The types of log values other than strings.
 const (
 	number = iota + 1
 	yesNo
 )
 
-// typeOf is the type of a key whose values are no texts, and 0 for all others. A key has
-// values of one type in all lines, for programs that read them give each key the type that
-// it had first, and refuse others.
+// keyType returns number or boolean for keys with values of that type, and 0 for string keys. A key must have
+// the same type in every line, because log indexers fix its type on first use and reject others.
 func typeOf(key string) int {
-	switch key { // each value of each line is asked about, and a map takes longer
+	switch key { // this runs for every attribute, and a map is slower
 	case "added", "age", "attempt", "ballast", "bytes", "chunks", "connections", "delay_ms", "dropped", "entry", "factor",
 		"free", "index", "into", "label", "last-index", "limit", "messages", "next", "offset", "oldest", "part", "recipients",
 		"reports", "result", "shard", "size", "tally", "term", "used":
@@ -28,8 +27,8 @@ func typeOf(key string) int {
 	return 0
 }
 
-// settled gives a value the type of its key. What a key of numbers cannot hold goes
-// by a key of its own, "recipients_text".
+// normalizeAttr converts a value to the type of its key. A value that does not fit a numeric or boolean key is
+// logged as a string under a separate key, such as "recipients_text".
 func settled(_ []string, a slog.Attr) slog.Attr {
 	v := a.Value.Resolve()
 	if v.Kind() == slog.KindGroup {
@@ -53,13 +52,13 @@ func settled(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// numeric is the value as JSON has a number for it, if it is one; a duration is in
-// nanoseconds there.
+// numericValue returns v as a value that JSON encodes as a number, if possible. Durations are encoded in
+// nanoseconds.
 func numeric(v slog.Value) (slog.Value, bool) {
 	switch v.Kind() {
 	case slog.KindInt64, slog.KindUint64, slog.KindFloat64, slog.KindDuration:
 		return v, true
-	case slog.KindAny: // one of our own types
+	case slog.KindAny: // a named integer type
 		if _, fails := v.Any().(error); fails || v.Any() == nil {
 			return v, false
 		}
@@ -73,8 +72,8 @@ func numeric(v slog.Value) (slog.Value, bool) {
 	return v, false
 }
 
-// text is a value as people read it: times in UTC, for lines of machines in
-// different zones are read side by side, and lists without brackets.
+// formatValue formats a log value for people: times in UTC, so that logs from different time zones line up,
+// and lists without brackets.
 func text(v slog.Value) string {
 	if v.Kind() == slog.KindTime {
 		return v.Time().UTC().Format(timeFormat)

@@ -1,12 +1,11 @@
-// Package drop keeps messages in a folder of this host while no node takes them.
+// Package drop stores messages in a local drop directory while no node accepts them, and forwards them later.
 //
-// Everybody may leave a file there, and only the folder's owner sees what is in it: the folder
-// has the mode 3733, or 1733. So a file says nothing about itself that anybody relies on. Who
-// owns it is who has sent it. It is read only where it is an ordinary file without a second
-// name, and its content is a message of a stranger's for all who see it later.
+// The directory has mode 3733 or 1733: anyone can create a file, but only the directory's owner can list it.
+// File contents are therefore untrusted. The sender is the account that owns the file, and only regular files
+// with a single link are read.
 //
-// A file is first written under a name that begins with a dot. It gets its own name when all
-// of it is on the disk, and that is on the disk when Put returns. It goes when a node has the
-// message. A process that ends between these two has the message sent a second time: with the
-// same Message-ID, by which nodes and readers know it again.
+// A file is written under a name that starts with a dot, synced and then renamed. The rename is durable when
+// Put returns. The file is removed after a node has accepted the message. A crash between acceptance and
+// removal sends the message again, with the same Message-ID, so that nodes and readers can detect the
+// duplicate.
 package drop

@@ -21,38 +21,39 @@ import (
 	"quorumta/internal/sendmail/submit"
 )
 
-// Folder is where messages wait.
+// Folder is the path of a drop directory.
 type Folder string
 
-// Waiting is a message in a folder.
+// Waiting is an open message file in a drop directory.
 type Waiting struct {
 	submit.Message
-	// Owner is the account that has sent it.
+	// Owner is the UID of the account that submitted the message.
 	Owner uint32
 	file  *os.File
 }
 
-// ErrNoMessage is returned for a file that is no message, and never becomes one.
+// ErrNoMessage is returned for a file that is not a valid message file. The condition is permanent.
 var ErrNoMessage = errors.New("not a quorumta-client message file")
 
-// first is a file's first line, in JSON. The content follows it.
+// fileHeader is the JSON first line of a message file. The content follows it.
 type first struct {
 	submit.Message
 	Size int64 `json:"size"`
-	// Owner is believed where the file is of who reads it: for what was sent in part, and
-	// for reports.
+	// Owner is trusted only if the reading process owns the file. It is set for partly submitted messages and
+	// for bounces.
 	Owner *uint32 `json:"owner,omitempty"`
 }
 
-// longestFirst is the longest first line, in octets: that of some 100,000 recipients.
+// maxFileHeader is the maximum length of the first line in octets, enough for about 100,000 recipients.
 const longestFirst = 8 << 20
 
-// fileName is that of a message.
+// fileName matches the name of a message file.
 var fileName = regexp.MustCompile(`^[a-z2-7]{26}$`)
 
-// Put keeps a message. When it returns nil, a loss of power does not take it away.
+// Put stores a message. If it returns nil, the message survives a power loss.
 func (f Folder) Put(m *submit.Message) error { return f.put(first{Message: *m}) }
 
+// writeMessage durably stores a message under a new random name.
 func (f Folder) put(line first) error {
 	line.Size = line.Content.Size()
 	name := strings.ToLower(rand.Text())
@@ -68,14 +69,14 @@ func (f Folder) put(line first) error {
 	if err != nil {
 		return fmt.Errorf("cannot save the message: %w", errors.Join(err, file.Close(), os.Remove(hidden)))
 	}
-	// Whoever hears of a failure sends again, so nothing of it may stay.
+	// The caller retries after a failure, so the file must not remain.
 	if err := errors.Join(f.sync(file), file.Close()); err != nil {
 		return fmt.Errorf("cannot save the message: %w", errors.Join(err, f.remove(name)))
 	}
 	return nil
 }
 
-// fill writes a message into its file, which the folder's owner may read.
+// writeContent makes file readable for the directory's owner and writes the first line and the content to it.
 func (f Folder) fill(file *os.File, line *first) error {
 	if err := file.Chmod(f.mode(file)); err != nil {
 		return err
@@ -90,8 +91,8 @@ func (f Folder) fill(file *os.File, line *first) error {
 	return w.Flush()
 }
 
-// mode lets the folder's group read a file that has got it. Else all may who know its name,
-// which nobody can guess or see but the folder's owner.
+// fileMode returns 0640 if the file has the directory's group, and otherwise 0644. A world-readable file is
+// still private, because only the directory's owner can learn its random name.
 func (f Folder) mode(file *os.File) fs.FileMode {
 	dir, err := os.Stat(string(f))
 	if err != nil {
@@ -104,8 +105,8 @@ func (f Folder) mode(file *os.File) fs.FileMode {
 	return 0o640
 }
 
-// sync makes a file's name durable. Who may not read the folder cannot sync it, but the whole
-// file system.
+// syncName makes a file's directory entry durable. An account that cannot read the directory syncs the whole
+// file system instead.
 func (f Folder) sync(file *os.File) error {
 	dir, err := os.Open(string(f))
 	if errors.Is(err, fs.ErrPermission) {
@@ -117,13 +118,13 @@ func (f Folder) sync(file *os.File) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// Names are those of the messages that wait.
+// Names returns the names of the complete message files.
 func (f Folder) Names() ([]string, error) {
 	all, err := f.list()
 	return slices.DeleteFunc(all, func(name string) bool { return name[0] == '.' }), err
 }
 
-// list has the names of messages, and of files that are not whole yet.
+// listFiles returns the names of all message files, including incomplete ones.
 func (f Folder) list() ([]string, error) {
 	dir, err := os.Open(string(f))
 	if err != nil {
@@ -134,11 +135,10 @@ func (f Folder) list() ([]string, error) {
 	return all, errors.Join(err, dir.Close())
 }
 
-// abandoned is the age of a file that nobody is writing any more.
+// abandonedAge is the age at which an incomplete file is assumed to have no writer.
 const abandoned = 24 * time.Hour
 
-// sweep removes files whose writers ended before they were whole: those have heard that their
-// mail was not taken.
+// removeAbandoned removes old incomplete files. Their senders were never told that the mail had been accepted.
 func (f Folder) sweep(now time.Time) error {
 	all, err := f.list()
 	for _, name := range all {
@@ -150,10 +150,9 @@ func (f Folder) sweep(now time.Time) error {
 	return err
 }
 
-// Open reads a message, which has to be closed. The error is ErrNoMessage for what else lies
-// there.
+// Open opens a message file, which the caller must close. It returns ErrNoMessage for any other kind of file.
 func (f Folder) Open(name string) (*Waiting, error) {
-	// A pipe must not hold us up, nor a link lead elsewhere.
+	// Do not block on a FIFO or follow a symbolic link.
 	file, err := os.OpenFile(filepath.Join(string(f), name), os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENXIO) {
 		return nil, ErrNoMessage
@@ -168,6 +167,7 @@ func (f Folder) Open(name string) (*Waiting, error) {
 	return w, nil
 }
 
+// readMessageFile validates an open message file and parses its first line.
 func read(file *os.File) (*Waiting, error) {
 	info, err := file.Stat()
 	if err != nil {
@@ -194,7 +194,8 @@ func read(file *os.File) (*Waiting, error) {
 	return w, nil
 }
 
-// owner is the account that has sent a message. That of a file that is no message is the file's.
+// owner returns the UID of the account that submitted a message. For an invalid file it returns the file's
+// owner.
 func (f Folder) owner(name string) (uint32, error) {
 	info, err := os.Lstat(filepath.Join(string(f), name))
 	if err != nil {
@@ -204,20 +205,20 @@ func (f Folder) owner(name string) (uint32, error) {
 	if int(file) != os.Geteuid() {
 		return file, nil
 	}
-	w, err := f.Open(name) // it may be what is left of somebody's message, or a report
+	w, err := f.Open(name) // may be a bounce, or the remainder of another account's message
 	if err != nil {
 		return file, nil
 	}
 	return w.Owner, w.Close()
 }
 
-// Close closes its file, which stays.
+// Close closes the message file without removing it.
 func (w *Waiting) Close() error { return w.file.Close() }
 
-// remove takes a message away that is sent.
+// remove deletes a message file.
 func (f Folder) remove(name string) error { return os.Remove(filepath.Join(string(f), name)) }
 
-// setAside keeps a file that nothing can be done about, where nobody looks at it again.
+// setAside renames a file that cannot be processed, so that it is kept but ignored from now on.
 func (f Folder) setAside(name string) error {
 	return os.Rename(filepath.Join(string(f), name), filepath.Join(string(f), ".aside-"+name))
 }

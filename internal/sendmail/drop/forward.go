@@ -22,38 +22,38 @@ import (
 )
 
 const (
-	// between is how often a folder is looked at, and longestPause how long an account's mail rests
-	// after nodes have taken none of it.
+	// pollInterval is how often the directory is scanned. maxBackoff is the longest wait before an account's
+	// messages are retried.
 	between      = 2 * time.Second
 	longestPause = time.Minute
-	// atOnce is how many messages are sent at a time, and each how many of one account.
+	// maxConcurrent limits concurrent submissions in total, and maxPerAccount for each account.
 	atOnce = 16
 	each   = 4
 )
 
-// Forwarder sends what waits in a folder as soon as nodes take it. Accounts do not wait for each
-// other: neither for many messages, nor for those that nodes do not take.
+// Forwarder submits the messages in a drop directory as soon as nodes accept them. One account's backlog or
+// deferrals do not block other accounts.
 type Forwarder struct {
 	Folder Folder
-	// Sender offers the mail of an account. It is called from several goroutines.
+	// Sender returns the sender for an account's mail. It is called concurrently.
 	Sender func(owner uint32) *submit.Sender
 	Log    *slog.Logger
 
-	// lock is held while this process forwards; it belongs to Run.
+	// lock is held while this process is the forwarder. Only Run uses it.
 	lock *os.File
-	// owners are the accounts of the files that were there the last time. Run and Once use it,
-	// which are not called at once.
+	// owners caches the submitting account of each file from the last scan. Run and Once use it and must not
+	// run concurrently.
 	owners map[string]uint32
 
-	// done are the recipients who are settled, by the files that still name them.
+	// mu guards done and since. done lists, by file name, the recipients that must not be submitted again.
 	mu   sync.Mutex
 	done map[string][]string
-	// since is when a look left something in the folder, after none did; zero: none does.
+	// since is when the current backlog began, or zero if there is none.
 	since time.Time
 }
 
-// Waiting is how long the folder has not been emptied, though there was mail in it; 0 where all
-// mail goes.
+// BacklogAge returns how long the directory has continuously held mail that could not be forwarded, or 0 if
+// there is none.
 func (f *Forwarder) Waiting(now time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -63,7 +63,7 @@ func (f *Forwarder) Waiting(now time.Time) time.Duration {
 	return now.Sub(f.since)
 }
 
-// watch notes whether a look has left something in the folder.
+// recordBacklog records whether messages remain after a scan, for BacklogAge.
 func (f *Forwarder) watch(left bool, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,17 +74,17 @@ func (f *Forwarder) watch(left bool, now time.Time) {
 	}
 }
 
-// turn is when an account's mail is offered again. While busy is set, next and pause belong to the
-// goroutine that offers it.
+// accountState schedules the retries of one account. While busy is set, next and pause belong to the
+// submitting goroutine.
 type turn struct {
 	busy  atomic.Bool
-	left  atomic.Bool // the last offer has left something
+	left  atomic.Bool // the last attempt left messages behind
 	next  time.Time
 	pause time.Duration
 }
 
-// Run forwards until ctx ends. A folder that is not there is waited for, and so is another process
-// that forwards from it.
+// Run forwards messages until ctx is canceled. It waits if the directory does not exist or another process is
+// forwarding from it.
 func (f *Forwarder) Run(ctx context.Context) {
 	if err := f.Folder.sweep(time.Now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		f.Log.Warn("failed to remove incomplete files from the drop directory", "folder", f.Folder, "error", err)
@@ -125,7 +125,7 @@ func (f *Forwarder) Run(ctx context.Context) {
 	}
 }
 
-// take offers the messages of an account whose turn it is.
+// forwardAccount submits one account's messages and schedules its next attempt, backing off if any remain.
 func (f *Forwarder) take(ctx context.Context, room *semaphore.Weighted, t *turn, names []string) {
 	defer t.busy.Store(false)
 	left, err := f.offer(ctx, room, names)
@@ -138,7 +138,8 @@ func (f *Forwarder) take(ctx context.Context, room *semaphore.Weighted, t *turn,
 	t.next = time.Now().Add(t.pause)
 }
 
-// look finds what waits, unless another process forwards it.
+// scanIfLockHeld tries to take the directory lock and returns the waiting files by account. It returns nothing
+// while another process holds the lock.
 func (f *Forwarder) look() (map[uint32][]string, error) {
 	if f.lock == nil {
 		var err error
@@ -153,7 +154,7 @@ func (f *Forwarder) look() (map[uint32][]string, error) {
 	return f.waiting()
 }
 
-// Once offers each message that waits, and returns how many still do.
+// Once makes one attempt to submit the waiting messages, and returns how many of those it tried still remain.
 func (f *Forwarder) Once(ctx context.Context) (left int, err error) {
 	waiting, err := f.waiting()
 	if err != nil {
@@ -173,7 +174,7 @@ func (f *Forwarder) Once(ctx context.Context) (left int, err error) {
 	return int(all.Load()), err
 }
 
-// waiting are the messages that wait, by the accounts that have sent them.
+// filesByOwner returns the names of the waiting messages, grouped by submitting account.
 func (f *Forwarder) waiting() (map[uint32][]string, error) {
 	all, err := f.Folder.Names()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -188,7 +189,7 @@ func (f *Forwarder) waiting() (map[uint32][]string, error) {
 		owner, known := f.owners[name]
 		if !known {
 			if owner, err = f.Folder.owner(name); err != nil {
-				continue // its owner has taken it back
+				continue // the file's owner has removed it
 			}
 		}
 		owners[name] = owner
@@ -198,8 +199,8 @@ func (f *Forwarder) waiting() (map[uint32][]string, error) {
 	return waiting, nil
 }
 
-// offer offers messages of one account, some at a time, until nodes are silent. It returns how many
-// of those that were offered still wait.
+// forwardBatch submits one account's messages concurrently and stops after an error. It returns how many of
+// the attempted messages remain.
 func (f *Forwarder) offer(ctx context.Context, room *semaphore.Weighted, names []string) (left int, err error) {
 	var g errgroup.Group
 	g.SetLimit(each)
@@ -211,10 +212,10 @@ func (f *Forwarder) offer(ctx context.Context, room *semaphore.Weighted, names [
 		}
 		g.Go(func() error {
 			if room.Acquire(ctx, 1) != nil {
-				return nil // it ends
+				return nil // ctx was canceled
 			}
 			defer room.Release(1)
-			// One that has begun is not cut off: its node may have it already.
+			// Do not interrupt a submission, because the node may already have the message.
 			stays, err := f.forward(context.WithoutCancel(ctx), name)
 			if stays {
 				waiting.Add(1)
@@ -229,12 +230,12 @@ func (f *Forwarder) offer(ctx context.Context, room *semaphore.Weighted, names [
 	return int(waiting.Load()), err
 }
 
-// forward sends one message. It stays where nodes have not taken all of it; an error means
-// that there is no use in offering others now.
+// forwardMessage submits one message and reports whether it remains queued for some recipients. An error means
+// that it is pointless to try other messages now.
 func (f *Forwarder) forward(ctx context.Context, name string) (stays bool, err error) {
 	w, err := f.Folder.Open(name)
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // its owner has taken it back
+	case errors.Is(err, fs.ErrNotExist): // the file's owner has removed it
 		return false, nil
 	case errors.Is(err, ErrNoMessage):
 		f.Log.Warn("a file in the drop directory is not a message", "folder", f.Folder, "file", name)
@@ -272,8 +273,8 @@ func (f *Forwarder) forward(ctx context.Context, name string) (stays bool, err e
 	return len(left) > 0, f.tidy(name, w, left)
 }
 
-// report leaves a report for who has sent a message that is refused for some. Until it is on
-// the disk they stay open.
+// writeBounce stores a DSN for the rejected recipients in the drop directory. They count as done only once it
+// is on disk.
 func (f *Forwarder) report(name string, w *Waiting, refused []submit.Refused) {
 	report := w.Report(refused, strings.ToLower(rand.Text()), f.Sender(w.Owner).Host, time.Now())
 	if err := f.Folder.put(first{Message: *report, Owner: &w.Owner}); err != nil {
@@ -287,7 +288,7 @@ func (f *Forwarder) report(name string, w *Waiting, refused []submit.Refused) {
 	f.note(name, done)
 }
 
-// note remembers who has a message, or never will: they are not asked about it again.
+// markDone records recipients of a file that must not be submitted again.
 func (f *Forwarder) note(name string, done []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -297,15 +298,15 @@ func (f *Forwarder) note(name string, done []string) {
 	f.done[name] = append(f.done[name], done...)
 }
 
-// open are the recipients of a message that are not settled.
+// pendingRecipients returns the recipients in all that are not marked as done for the file.
 func (f *Forwarder) open(name string, all []string) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(all), func(to string) bool { return slices.Contains(f.done[name], to) })
 }
 
-// tidy takes away a message that was sent, and keeps another one for those who are left. Where
-// that fails we remember who has it, until the process ends.
+// removeSubmitted removes a submitted message, after writing a new file for any remaining recipients. If that
+// fails, the finished recipients are remembered until the process exits.
 func (f *Forwarder) tidy(name string, w *Waiting, left []string) error {
 	var err error
 	if len(left) > 0 {

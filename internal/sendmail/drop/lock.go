@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lock makes the caller the one that forwards from the folder, until the file is closed: several
-// nodes may run on one host. It is nil while another process does, and where there is no folder.
+// lock takes an exclusive lock on the directory until the returned file is closed, because several nodes may
+// run on one host. It returns nil if another process holds the lock or the directory does not exist.
 func (f Folder) lock() (*os.File, error) {
 	dir, err := os.Open(string(f))
 	if errors.Is(err, fs.ErrNotExist) {

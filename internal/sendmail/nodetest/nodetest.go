@@ -1,4 +1,4 @@
-// Package nodetest runs nodes for tests that say what they answer.
+// Package nodetest provides a fake SMTP node with predictable replies for tests.
 package nodetest
 
 import (
@@ -11,12 +11,11 @@ import (
 	"testing"
 )
 
-// Node takes mail, but of recipients whose names begin with "no", which it refuses, or with
-// "later", which it defers. Like ours, and unlike go-smtp's server, it takes names without a
+// Node is a fake SMTP server. It rejects recipients that start with "no", defers those that start with
+// "later", and accepts the rest. Like a real node, and unlike go-smtp's server, it accepts addresses without a
 // domain.
 type Node struct {
-	// Most is how many recipients it takes at a time; Reply is its answer to content, ""
-	// for 250.
+	// Most is the recipient limit per transaction. Reply, if set, replaces the 250 reply to the content.
 	Most  int
 	Reply string
 
@@ -24,21 +23,21 @@ type Node struct {
 	mails []Mail
 }
 
-// Mail is what it has taken. From and To are as the commands have them, with parameters.
+// Mail is an accepted message. From and To are the command arguments, including parameters.
 type Mail struct {
 	From, Text string
 	To         []string
 }
 
-// Mails are those that it has taken.
+// Mails returns the messages accepted so far.
 func (n *Node) Mails() []Mail {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.mails)
 }
 
-// Start has it answer at host:port, or at a Unix socket, until the test or the returned
-// function ends it. It returns the address.
+// Start serves SMTP on a TCP or Unix address. It returns the bound address and a function that stops the
+// server, which also runs when the test ends.
 func (n *Node) Start(t testing.TB, network, address string) (string, func()) {
 	t.Helper()
 	l, err := net.Listen(network, address)
@@ -63,7 +62,7 @@ func (n *Node) Start(t testing.TB, network, address string) (string, func()) {
 	return l.Addr().String(), end
 }
 
-// serve answers a client until it leaves.
+// serve runs one SMTP session.
 func (n *Node) serve(c *textproto.Conn) {
 	defer c.Close()
 	var m Mail
@@ -97,6 +96,7 @@ func (n *Node) serve(c *textproto.Conn) {
 	}
 }
 
+// rcptReply returns the reply to RCPT, given the number of recipients already accepted.
 func (n *Node) rcpt(to string, have int) string {
 	switch {
 	case strings.HasPrefix(to, "<no"):
@@ -109,7 +109,7 @@ func (n *Node) rcpt(to string, have int) string {
 	return "250 2.1.5 Ok"
 }
 
-// data takes the content; "" says that it has not come to its end.
+// receiveData reads the message content and returns the final reply, or "" if the connection failed.
 func (n *Node) data(c *textproto.Conn, m *Mail) string {
 	if c.PrintfLine("354 go on") != nil {
 		return ""

@@ -1,7 +1,6 @@
-// Package submit hands messages of a host's programs to nodes by SMTP.
+// Package submit sends messages from local programs to nodes over SMTP.
 //
-// A message is offered to one node after the other until each of its recipients is taken, or
-// refused for good. What is left then is the caller's: it has to be kept, and offered again.
-// A node that fell silent after the final dot may have the message all the same. So its
-// Message-ID is the same wherever and however often it is offered.
+// Nodes are tried in order until every recipient is accepted or permanently rejected. The caller must store
+// and retry whatever remains. A node that stops responding after the final dot may still have accepted the
+// message, so the Message-ID is the same on every attempt.
 package submit

@@ -13,41 +13,40 @@ import (
 	"quorumta/mail/header"
 )
 
-// MostHeader is the longest header that is read, in octets, as it is in a node.
+// MaxHeaderSize is the maximum header size in octets, the same as on a node.
 const MostHeader = 1 << 20
 
-// Message is what a program wants to be sent. It is written into files of hosts that wait for
-// a node, so that its keys stay as they are.
+// Message is a message from a local program. It is stored in drop directories, so its JSON keys must not
+// change.
 type Message struct {
-	// ID is not that of any other message. Message-ID is made of it, where there is none.
+	// ID is unique to the message. A missing Message-ID header is derived from it.
 	ID string    `json:"id"`
 	At time.Time `json:"at"`
-	// From is the sender as it stands between < and >. A name may have no domain; "" is
-	// nobody. Name is for people.
+	// From is the envelope sender without angle brackets. It may lack a domain, and "" is the null sender.
+	// Name is the display name.
 	From string `json:"from"`
 	Name string `json:"name,omitempty"`
 	// To are the recipients, in the same form.
 	To []string `json:"to"`
-	// Notify, Return and EnvelopeID are NOTIFY, RET and ENVID of RFC 3461; "" for what is
-	// usual.
+	// Notify, Return and EnvelopeID are NOTIFY, RET and ENVID of RFC 3461. Empty values are not sent.
 	Notify     string `json:"notify,omitempty"`
 	Return     string `json:"return,omitempty"`
 	EnvelopeID string `json:"envid,omitempty"`
-	// Queued: a node that takes it lets it wait for a while, if it offers FUTURERELEASE.
+	// Queued asks the node to delay delivery, if it offers FUTURERELEASE.
 	Queued bool `json:"queued,omitempty"`
 	// Content is the header and the body, with CR LF at the end of each line.
 	Content *io.SectionReader `json:"-"`
 }
 
-// content is a message's, ready to be sent.
+// content is a message's header and body, ready to send.
 type content struct {
 	head     []byte
 	body     *io.SectionReader
 	eightBit bool
 }
 
-// completed is the content with the fields that it needs. domain is what names without one
-// get; where it is "" they stay, and host alone makes Message-ID.
+// prepareContent returns the content with missing headers added and Bcc removed. domain qualifies bare
+// addresses. If it is "", they are left unchanged and host is used only for the Message-ID.
 func (m *Message) completed(domain, host string) (*content, error) {
 	whole := io.NewSectionReader(m.Content, 0, m.Content.Size())
 	r := bufio.NewReader(whole)
@@ -74,14 +73,15 @@ func (m *Message) completed(domain, host string) (*content, error) {
 	return c, err
 }
 
-// size is how many octets it has.
+// size returns the length of the content in octets.
 func (c *content) size() int64 { return int64(len(c.head)) + c.body.Size() }
 
-// reader reads it from its beginning.
+// reader returns a new reader for the whole content.
 func (c *content) reader() io.Reader {
 	return io.MultiReader(bytes.NewReader(c.head), io.NewSectionReader(c.body, 0, c.body.Size()))
 }
 
+// hasEightBit reports whether r contains a non-ASCII byte.
 func eightBit(r io.Reader) (bool, error) {
 	buf := make([]byte, 32<<10)
 	for {
@@ -101,13 +101,13 @@ func eightBit(r io.Reader) (bool, error) {
 	}
 }
 
-// utf8 reports whether the envelope needs SMTPUTF8 (RFC 6531).
+// needsUTF8 reports whether the envelope requires SMTPUTF8 (RFC 6531).
 func (m *Message) utf8() bool {
 	return strings.ContainsFunc(m.From+strings.Join(m.To, ""), func(r rune) bool { return r >= 0x80 })
 }
 
-// address reads what stands between < and >, where a name may have no domain. Of one the
-// Domain is "".
+// parseAddress parses an address without angle brackets. Unlike mail.ParseAddress it accepts a bare local
+// part, for which Domain is "".
 func address(s string) (mail.Address, error) {
 	a, err := mail.ParseAddress(s)
 	if err == nil || strings.Contains(strings.TrimPrefix(s, `"`), "@") {

@@ -12,8 +12,8 @@ import (
 	"quorumta/mail/header"
 )
 
-// Report tells the sender of a message for whom it was refused (RFC 3464); nil where the
-// message has none. id is the report's.
+// NewBounce returns a DSN (RFC 3464) with the given ID for the rejected recipients, or nil if m has the null
+// sender.
 func (m *Message) Report(refused []Refused, id, host string, now time.Time) *Message {
 	if m.From == "" {
 		return nil

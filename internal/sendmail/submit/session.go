@@ -18,25 +18,24 @@ import (
 )
 
 const (
-	// silence is how long a node may say nothing, and take nothing. It answers by itself
-	// where it has no majority.
+	// ioTimeout limits each read and write. A node that has lost quorum replies sooner than this.
 	silence = 2 * time.Minute
-	// atOnce is how many commands are sent before their replies are read: so many fit into
-	// the buffers of both sides.
+	// maxPipelined is the number of commands sent before their replies are read. That many fit in the buffers
+	// on both sides.
 	atOnce = 100
 )
 
-// session is a conversation with a node.
+// session is an SMTP session with a node.
 type session struct {
 	conn net.Conn
 	text *textproto.Conn
-	// offers are the extensions of SMTP, by their keywords.
+	// offers maps the keywords of the advertised extensions to their parameters.
 	offers map[string]string
-	// domain is what names without one get in the envelope, "" where the node does that.
+	// domain qualifies bare envelope addresses. If it is "", the node does so.
 	domain string
 }
 
-// path is an address as the node is to have it.
+// formatPath returns an address in angle brackets, qualified with the session's domain if it has none.
 func (s *session) path(a mail.Address) string {
 	if !a.IsNull() && a.Domain == "" {
 		a.Domain = s.domain
@@ -44,7 +43,7 @@ func (s *session) path(a mail.Address) string {
 	return "<" + a.String() + ">"
 }
 
-// patient is a connection that ends when the other side is silent for too long.
+// deadlineConn is a connection that applies ioTimeout to every read and write.
 type patient struct{ net.Conn }
 
 func (p patient) Read(b []byte) (int, error) {
@@ -61,7 +60,7 @@ func (p patient) Write(b []byte) (int, error) {
 	return p.Conn.Write(b)
 }
 
-// open connects to a node and is greeted. An error says why it takes no mail now.
+// openSession connects to the node and completes the greeting, EHLO and any STARTTLS.
 func (n *Node) open(ctx context.Context, host string) (*session, error) {
 	conn, err := n.Dial(ctx)
 	if err != nil {
@@ -74,6 +73,7 @@ func (n *Node) open(ctx context.Context, host string) (*session, error) {
 	return s, nil
 }
 
+// handshake reads the greeting, sends EHLO and starts TLS if it is configured and offered.
 func (s *session) greeted(n *Node, host string) error {
 	if err := s.expect(220); err != nil {
 		return err
@@ -104,6 +104,7 @@ func (s *session) greeted(n *Node, host string) error {
 	return s.hello(host)
 }
 
+// hello sends EHLO and records the advertised extensions.
 func (s *session) hello(host string) error {
 	if err := s.write("EHLO " + host); err != nil {
 		return err
@@ -123,11 +124,12 @@ func (s *session) hello(host string) error {
 	return nil
 }
 
-// refusal is a reply as an error.
+// replyError is an unexpected SMTP reply used as an error.
 type refusal struct{ mail.Reply }
 
 func (r refusal) Error() string { return mail.Printable(r.String()) }
 
+// expect reads a reply and returns an error unless it has the given code.
 func (s *session) expect(code int) error {
 	r, err := s.reply()
 	if err == nil && r.Code != code {
@@ -136,10 +138,10 @@ func (s *session) expect(code int) error {
 	return err
 }
 
-// enhanced is the status code at the beginning of a reply's line (RFC 2034).
+// enhanced matches the enhanced status code at the start of a reply line (RFC 2034).
 var enhanced = regexp.MustCompile(`(?m)^([245]\.\d{1,3}\.\d{1,3})(?: |$)`)
 
-// reply reads one.
+// readReply reads one reply and extracts its enhanced status code.
 func (s *session) reply() (mail.Reply, error) {
 	code, text, err := s.text.ReadResponse(0)
 	if err != nil {
@@ -155,6 +157,7 @@ func (s *session) reply() (mail.Reply, error) {
 	return r, nil
 }
 
+// write sends command lines without reading their replies.
 func (s *session) write(commands ...string) error {
 	for _, c := range commands {
 		if _, err := s.text.W.WriteString(c + "\r\n"); err != nil {
@@ -164,8 +167,7 @@ func (s *session) write(commands ...string) error {
 	return s.text.W.Flush()
 }
 
-// command has the replies to some commands, which are sent together where the node allows it (RFC
-// 2920).
+// runCommands sends commands and returns their replies, using pipelining (RFC 2920) if the node offers it.
 func (s *session) command(commands ...string) ([]mail.Reply, error) {
 	together := 1
 	if _, ok := s.offers["PIPELINING"]; ok {
@@ -189,14 +191,14 @@ func (s *session) command(commands ...string) ([]mail.Reply, error) {
 	return replies, nil
 }
 
-// words are what NOTIFY and RET may have: others do not get into a command.
+// keywordList matches the allowed form of NOTIFY and RET values. Other values are never sent.
 var words = regexp.MustCompile(`^[A-Z]+(,[A-Z]+)*$`)
 
-// queued is for how long a message waits that is only to be queued, in seconds: about as long as
-// until the next run of the queue elsewhere.
+// queueOnlyHoldSeconds is how long a queue-only message is held, roughly the interval between queue runs in
+// other MTAs.
 const queued = 1800
 
-// mail is the command that begins a transaction.
+// mailCommand returns the MAIL command with the parameters that the node supports.
 func (s *session) mail(m *Message, from mail.Address, c *content) string {
 	line := "MAIL FROM:" + s.path(from)
 	add := func(keyword, parameter string, wanted bool) {
@@ -207,7 +209,7 @@ func (s *session) mail(m *Message, from mail.Address, c *content) string {
 	add("SIZE", "SIZE="+strconv.FormatInt(c.size(), 10), true)
 	add("8BITMIME", "BODY=8BITMIME", c.eightBit)
 	add("SMTPUTF8", "SMTPUTF8", m.utf8())
-	// What is offered is the longest time, and when that ends.
+	// FUTURERELEASE advertises the maximum hold interval, followed by the latest release time.
 	if most, _, _ := strings.Cut(s.offers["FUTURERELEASE"], " "); m.Queued && most != "" {
 		if n, err := strconv.Atoi(most); err == nil {
 			line += " HOLDFOR=" + strconv.Itoa(min(n, queued))
@@ -219,7 +221,7 @@ func (s *session) mail(m *Message, from mail.Address, c *content) string {
 	return line
 }
 
-// rcpt is the command that names a recipient.
+// rcptCommand returns the RCPT command for one recipient.
 func (s *session) rcpt(m *Message, to mail.Address) string {
 	line := "RCPT TO:" + s.path(to)
 	if _, ok := s.offers["DSN"]; ok && words.MatchString(m.Notify) {
@@ -228,7 +230,7 @@ func (s *session) rcpt(m *Message, to mail.Address) string {
 	return line
 }
 
-// data sends the content and returns what is said of it.
+// sendData sends DATA and the content, and returns the final reply.
 func (s *session) data(c *content) (mail.Reply, error) {
 	replies, err := s.command("DATA")
 	if err != nil {
@@ -247,7 +249,8 @@ func (s *session) data(c *content) (mail.Reply, error) {
 	return s.reply()
 }
 
+// close sends QUIT and closes the connection.
 func (s *session) close() {
-	_ = s.write("QUIT") // it has nothing to say that matters
+	_ = s.write("QUIT") // the reply does not matter
 	_ = s.text.Close()
 }

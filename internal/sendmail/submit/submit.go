@@ -11,54 +11,53 @@ import (
 	"quorumta/mail/header"
 )
 
-// Node is where messages are handed in.
+// Node describes a node that accepts submissions.
 type Node struct {
-	// Name is what messages call it.
+	// Name identifies the node in error messages.
 	Name string
-	// Dial connects to it, and does not wait for long.
+	// Dial connects to the node. It must have a short timeout.
 	Dial func(context.Context) (net.Conn, error)
-	// Domain is what names without one get; "" leaves that to the node.
+	// Domain qualifies bare addresses. If it is "", the node does so.
 	Domain string
-	// TLS is used where the node offers STARTTLS, which RequireTLS demands; nil: it is not.
+	// TLS, if not nil, is used when the node offers STARTTLS. RequireTLS makes STARTTLS mandatory.
 	TLS        *tls.Config
 	RequireTLS bool
 }
 
-// Sender offers messages to nodes.
+// Sender submits messages to a list of nodes.
 type Sender struct {
 	// Host is the name of this host.
 	Host string
-	// Nodes are asked in their order.
+	// Nodes are tried in order.
 	Nodes []Node
 }
 
-// Result is what came of a message.
+// Result is the outcome of submitting a message.
 type Result struct {
-	// Taken are the recipients for whom a node has the message, and Refused those who
-	// will never have it.
+	// Taken lists the accepted recipients, and Refused the permanently rejected ones.
 	Taken   []string
 	Refused []Refused
-	// Left are those for whom no node has taken it yet, and Why says what the last one had
-	// against it.
+	// Left lists the recipients that no node has accepted yet, and Why is the last error.
 	Left []string
 	Why  error
-	// Silent: no node has answered at all, so that there is no use in offering others now.
+	// Silent is true if no session could be opened, so that it is pointless to try other messages now.
 	Silent bool
 }
 
-// Refused is a recipient whom a node has refused for good.
+// Refused is a permanently rejected recipient.
 type Refused struct {
 	To    string
 	Reply mail.Reply
 }
 
-// AtFault reports whether an error of Send is the message's own: no node will ever take it.
+// IsInvalidMessage reports whether an error from Send is caused by the message itself, so that no node will
+// ever accept it.
 func AtFault(err error) bool {
 	return errors.Is(err, mail.ErrBadAddress) || errors.Is(err, header.ErrTooLong)
 }
 
-// Send offers a message to the nodes until all its recipients are taken or refused. An error
-// means that no node could be asked: AtFault tells why.
+// Send submits a message to the nodes in turn until every recipient is accepted or rejected. It returns an
+// error only if the message cannot be prepared; see IsInvalidMessage.
 func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 	from, err := address(m.From)
 	if err != nil {
@@ -94,18 +93,19 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 	return total, nil
 }
 
-// notAddress is what a node would say of a recipient that it need not be asked about.
+// invalidAddressReply returns the reply for a malformed recipient, which is rejected without contacting a
+// node.
 func notAddress() mail.Reply {
 	return mail.Reply{Code: 501, Enhanced: "5.1.3", Text: "Invalid mail address"}
 }
 
-// recipient is one as a program has named it, and as it is.
+// recipient is an address in its original and parsed forms.
 type recipient struct {
 	given   string
 	address mail.Address
 }
 
-// transfer is a message on its way to nodes.
+// transfer is the state of one message's submission.
 type transfer struct {
 	m       *Message
 	from    mail.Address
@@ -113,7 +113,7 @@ type transfer struct {
 	left    []recipient
 }
 
-// offer offers the message to a node. The error says why it has not taken it for all.
+// submitTo submits the message to one node. The error explains why some recipients remain.
 func (t *transfer) offer(ctx context.Context, n *Node, host string, total *Result) error {
 	s, err := n.open(ctx, host)
 	if err != nil {
@@ -122,7 +122,7 @@ func (t *transfer) offer(ctx context.Context, n *Node, host string, total *Resul
 	defer s.close()
 	defer context.AfterFunc(ctx, func() { _ = s.conn.Close() })()
 	total.Silent = false
-	// A node takes so many recipients at a time, and the rest with another copy.
+	// Recipients beyond the node's limit are sent in further transactions.
 	var why error
 	for todo := t.left; len(todo) > 0; {
 		var later []recipient
@@ -134,8 +134,8 @@ func (t *transfer) offer(ctx context.Context, n *Node, host string, total *Resul
 	return why
 }
 
-// transaction offers the message for some recipients, and returns those who were too many. The
-// error says why others are left.
+// runTransaction runs one SMTP transaction and returns the recipients that exceeded the node's limit. The
+// error explains why any others remain.
 func (t *transfer) transaction(s *session, todo []recipient, total *Result) (later []recipient, why error) {
 	commands := []string{s.mail(t.m, t.from, t.content)}
 	for _, r := range todo {
@@ -172,8 +172,8 @@ func (t *transfer) transaction(s *session, todo []recipient, total *Result) (lat
 	return later, errors.Join(why, t.settle(taken, reply, total))
 }
 
-// settle notes what a node has said of recipients. Who is neither taken nor refused for good
-// is left, and the error says why.
+// recordReply moves recipients to total.Taken or total.Refused according to the reply. A temporary failure
+// leaves them pending and is returned as an error.
 func (t *transfer) settle(about []recipient, reply mail.Reply, total *Result) error {
 	if !reply.Positive() && !reply.Permanent() {
 		return refusal{reply}
@@ -197,8 +197,8 @@ func (t *transfer) settle(about []recipient, reply mail.Reply, total *Result) er
 	return nil
 }
 
-// Verify asks the first node that answers whether it would take mail for recipients. There is
-// a reply for each; an error means that nobody can tell now.
+// Verify asks the first available node whether it would accept the recipients, and returns one reply for each.
+// An error means that no node could answer.
 func (s *Sender) Verify(ctx context.Context, from string, to []string) ([]mail.Reply, error) {
 	sender, err := address(from)
 	if err != nil {
@@ -215,6 +215,7 @@ func (s *Sender) Verify(ctx context.Context, from string, to []string) ([]mail.R
 	return nil, why
 }
 
+// verifyAt sends MAIL and RCPT commands to one node and returns the RCPT replies.
 func (s *Sender) verify(ctx context.Context, n *Node, from mail.Address, to []string) ([]mail.Reply, error) {
 	c, err := n.open(ctx, s.Host)
 	if err != nil {

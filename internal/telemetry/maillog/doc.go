@@ -1,8 +1,7 @@
-// Package maillog writes the log as Exim or Postfix write theirs, so that exigrep,
-// eximstats, pflogsumm, fail2ban and panels read it.
+// Package maillog writes the log in Exim's or Postfix's format, for tools such as exigrep, eximstats,
+// pflogsumm and fail2ban.
 //
-// The life of a message comes from the queue, in the order of the log and from the node that
-// leads the message's shard: all its lines stand in one file, and their sums are those of
-// "quorumta events". What clients are refused comes from the program's own log, whose other
-// lines keep their form, with a beginning that these tools pass over.
+// Lines about a message come from queue events, in log order, on the leader of the message's shard. They
+// therefore appear in one file, and their totals match "quorumta events". Rejections come from the node's own
+// log. Its other lines keep their form, with a prefix that those tools ignore.
 package maillog

@@ -11,14 +11,15 @@ import (
 	"quorumta/queue/state"
 )
 
-// eximWords are those of Exim's main log.
+// eximFormat formats lines like Exim's main log.
 type eximWords struct{}
 
+// linePrefix returns the timestamp and tag that start a line in Exim format.
 func (eximWords) head(at time.Time, _, program string, bare bool) string {
 	switch {
 	case program == own && bare:
 		return pid(own)
-	case program == own: // eximstats and exigrep want a blank after the date, and pass this over
+	case program == own: // eximstats and exigrep expect a space after the date, so they skip this line
 		return at.Format("2006-01-02T15:04:05.000Z07:00 ") + own + ": "
 	case bare:
 		return pid(Exim) + at.Format("2006-01-02 15:04:05 ")
@@ -26,8 +27,10 @@ func (eximWords) head(at time.Time, _, program string, bare bool) string {
 	return at.Format("2006-01-02 15:04:05 ")
 }
 
+// completedLine returns Exim's "Completed" line for a message.
 func (eximWords) ended(id mail.MessageID) said { return said{Exim, id.Exim() + " Completed"} }
 
+// eventLines returns the Exim log lines for a queue event.
 func (w eximWords) record(m *letter, r state.Record) []said {
 	var list []said
 	id := r.ID.Exim()
@@ -87,7 +90,7 @@ func (w eximWords) record(m *letter, r state.Record) []said {
 	return list
 }
 
-// arrival says who has sent a message, and how.
+// arrival returns the fields of Exim's "<=" line: the sender, client, protocol and size.
 func (eximWords) arrival(e *event.Accepted) string {
 	var b strings.Builder
 	b.WriteString(cmp.Or(word(e.Envelope.From.String()), "<>"))
@@ -114,7 +117,7 @@ func (eximWords) arrival(e *event.Accepted) string {
 	return b.String()
 }
 
-// caller is a client by its name in the DNS and by what it calls itself.
+// eximClientName formats a client's DNS name and HELO name for the H= field.
 func caller(name, helo string) string {
 	var b strings.Builder
 	if name = strings.TrimSuffix(name, "."); name != "" {
@@ -126,10 +129,10 @@ func caller(name, helo string) string {
 	return b.String()
 }
 
-// cipher is version and cipher suite as one word.
+// eximCipher formats a TLS version and cipher suite for the X= field.
 func cipher(tls string) string { return word(strings.Join(strings.Fields(tls), ":")) }
 
-// address is a recipient, with the one in whose place it comes.
+// eximRecipient formats recipient n, followed by the original address if it results from an alias.
 func address(m *letter, n uint32) string {
 	to, given := m.of(n)
 	if to = word(to); given != "" {
@@ -138,7 +141,7 @@ func address(m *letter, n uint32) string {
 	return to
 }
 
-// handled is by what a recipient was handled.
+// eximRouteFields returns the R= and T= fields of a delivery attempt.
 func handled(a *event.Attempt) string {
 	s := ""
 	if a.Router != "" {
@@ -150,7 +153,7 @@ func handled(a *event.Attempt) string {
 	return s
 }
 
-// next is the host to which an attempt came.
+// eximHostField returns the H= field of a delivery attempt, or "" if it has no host.
 func next(a *event.Attempt) string {
 	if a.Host == "" {
 		return ""
@@ -162,6 +165,7 @@ func next(a *event.Attempt) string {
 	return s
 }
 
+// eximDeliveryFields returns the R=, T=, H= and X= fields of a delivery attempt.
 func way(a *event.Attempt) string {
 	s := handled(a) + next(a)
 	if a.TLS != "" {
@@ -170,14 +174,14 @@ func way(a *event.Attempt) string {
 	return s
 }
 
-// eximErrors are the numbers by which Exim calls kinds of errors.
+// eximErrors maps error kinds to Exim's error numbers.
 var eximErrors = map[event.ErrorKind]int{
 	event.ErrorRecipient: -44, event.ErrorSender: -45, event.ErrorContent: -46,
 	event.ErrorTimeout: 110, event.ErrorConnectTimeout: 110, event.ErrorRefused: 111, event.ErrorConnect: 113, event.ErrorLost: -18,
 	event.ErrorTLSRequired: -38, event.ErrorTLS: -37, event.ErrorAuth: -42, event.ErrorRouting: -1, event.ErrorQuota: -22,
 }
 
-// because is why a recipient did not get the message.
+// eximFailureText returns the reason for a failed attempt in Exim's wording.
 func because(m *letter, n uint32, a *event.Attempt, kind event.ErrorKind) string {
 	if a.Reply.Code == 0 || a.Host == "" {
 		return text(a.Reply.Text)
@@ -195,6 +199,7 @@ func because(m *letter, n uint32, a *event.Attempt, kind event.ErrorKind) string
 	return "SMTP error from remote mail server after " + after + ": " + text(a.Reply.String())
 }
 
+// rejectionLines returns the Exim log line for a rejection, a discard or a failed login.
 func (eximWords) refused(what string, f facts) []said {
 	reply, from := f.reply(), word(f["from"])
 	client := "H=" + caller("", f["helo"]) + "[" + word(f["client"]) + "]"
@@ -214,7 +219,7 @@ func (eximWords) refused(what string, f facts) []said {
 		}, cmp.Or(f["by"], "login"))
 		line = fmt.Sprintf("%s authenticator failed for [%s]: 535 Incorrect authentication data (set_id=%s)", word(by), word(f["client"]), word(f["login"]))
 	case what == "discarded" && f["to"] == "":
-		return []said{{}} // each recipient was told of
+		return []said{{}} // each recipient has already been logged
 	case what == "discarded" && f["size"] != "":
 		line = fmt.Sprintf("%s%s discarded after DATA: %s", client, sender, text(f["rule"]))
 	case what == "discarded":
@@ -231,7 +236,7 @@ func (eximWords) refused(what string, f facts) []said {
 	return []said{{Exim, line}}
 }
 
-// eximReason is a refusal in the words that fail2ban waits for, where Exim has them.
+// eximReason returns a rejection's text, in the Exim wording that fail2ban matches if there is one.
 func eximReason(r mail.Reply) string {
 	switch {
 	case r.Permanent() && r.Text == "Relaying denied":

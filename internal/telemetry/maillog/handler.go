@@ -9,10 +9,10 @@ import (
 	"quorumta/mail"
 )
 
-// facts are what a line of the program's own log says, by key.
+// logAttrs holds the attributes of a log record as strings.
 type facts map[string]string
 
-// reply is the one in a fact; text alone is a reply without a code.
+// reply parses the "reply" attribute. Text without a code is treated as 550 5.7.1.
 func (f facts) reply() mail.Reply {
 	s := f["reply"]
 	code, rest, found := strings.Cut(s, " ")
@@ -26,28 +26,29 @@ func (f facts) reply() mail.Reply {
 	return r
 }
 
-// lives are the lines of the program's own log that the queue tells as well, and better.
+// queueEventMessages are the log messages that are suppressed because queue events provide the same
+// information.
 var lives = map[string]bool{
 	"accepted": true, "delivered": true, "deferred": true, "failed": true, "expired": true, "expanded": true, "returned": true,
 }
 
-// refusals are those of which formats have words.
+// rejectionMessages are the log messages that are translated to the Exim or Postfix format.
 var refusals = map[string]bool{"refused": true, "discarded": true, "login refused": true}
 
-// handler is the program's own log.
+// handler is the slog.Handler that converts the node's own log.
 type handler struct {
 	log *Log
-	// rest has the lines for which a format has no words.
+	// rest handles the records that have no equivalent in the format.
 	rest slog.Handler
 }
 
-// Handler is where the program logs to; lines go to put.
+// Handler returns the handler for the node's own log, and directs all of l's output to put.
 func (l *Log) Handler(put Put, o *slog.HandlerOptions) slog.Handler {
 	l.put = put
 	plain := *o
 	plain.ReplaceAttr = func(groups []string, a slog.Attr) slog.Attr {
 		if len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {
-			return slog.Attr{} // the line begins with it
+			return slog.Attr{} // the line prefix already has the time
 		}
 		if o.ReplaceAttr != nil {
 			return o.ReplaceAttr(groups, a)
@@ -91,7 +92,7 @@ func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 // WithGroup implements slog.Handler.
 func (h handler) WithGroup(name string) slog.Handler { return handler{h.log, h.rest.WithGroup(name)} }
 
-// remainder takes lines as slog's TextHandler writes them.
+// passthroughWriter adds the format's prefix to the lines of slog's TextHandler.
 type remainder struct{ *Log }
 
 // Write implements io.Writer.

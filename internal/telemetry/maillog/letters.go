@@ -8,29 +8,29 @@ import (
 	"quorumta/queue/state"
 )
 
-// known is how many recipients are remembered, of all messages together; what is asked of
-// others stands in the queue.
+// maxCached limits the number of cached recipients across all messages. Evicted messages are reloaded from the
+// history.
 const known = 100_000
 
-// letter is what later lines of a message say again.
+// messageState holds the details of a message that later log lines repeat.
 type letter struct {
 	from mail.Address
 	at   time.Time
 	to   []recipient
-	// term is that of the leader that has told of it last. What another one did in between is in
-	// the history alone.
+	// term is the Raft term in which the entry was built. Events from other leaders are only in the history.
 	term uint64
 }
 
-// recipient is one of a message's, in the order of the queue.
+// recipient is one recipient of a message, at the same index as in the queue.
 type recipient struct {
 	address string
-	// instead is one more than the index of the one in whose place it comes; 0: nobody's.
+	// instead is the index, plus one, of the recipient that this one replaces, or 0 for an original recipient.
 	instead int
 	open    bool
 }
 
-// of is a recipient by its index; an index that nobody has is said as such.
+// recipientAt returns the address of recipient n and, if it results from an alias, the original address. An
+// invalid index yields "unknown".
 func (m *letter) of(n uint32) (address, given string) {
 	if int(n) >= len(m.to) {
 		return "unknown", ""
@@ -42,7 +42,7 @@ func (m *letter) of(n uint32) (address, given string) {
 	return r.address, given
 }
 
-// open are those about whom nothing final is known.
+// pendingRecipients returns the indexes of the recipients that have no final outcome.
 func (m *letter) open() []uint32 {
 	var list []uint32
 	for n := range m.to {
@@ -53,7 +53,7 @@ func (m *letter) open() []uint32 {
 	return list
 }
 
-// learn takes over what an event changes.
+// apply updates the sender and recipients from a queue event.
 func (m *letter) learn(r state.Record) {
 	switch e := r.Event.(type) {
 	case *event.Accepted:
@@ -91,7 +91,7 @@ func (m *letter) learn(r state.Record) {
 	}
 }
 
-// index is that of a recipient; -1 where there is none.
+// index returns n as an int, or -1 if it is out of range.
 func (m *letter) index(n uint32) int {
 	if int(n) < len(m.to) {
 		return int(n)
@@ -99,6 +99,7 @@ func (m *letter) index(n uint32) int {
 	return -1
 }
 
+// markDone marks the given recipients as having a final outcome.
 func (m *letter) close(list []uint32) {
 	for _, n := range list {
 		if int(n) < len(m.to) {
@@ -107,16 +108,17 @@ func (m *letter) close(list []uint32) {
 	}
 }
 
-// letters remember the open messages, as many as fit; the oldest go first. They belong to one
-// goroutine.
+// messageCache caches the state of queued messages and evicts the oldest first. It is not safe for concurrent
+// use.
 type letters struct {
 	past  func(mail.MessageID) []state.Record
 	all   map[mail.MessageID]*letter
-	order []mail.MessageID // as they came; ended ones are among them
-	size  int              // recipients
+	order []mail.MessageID // in insertion order, including completed messages
+	size  int              // total number of recipients
 }
 
-// of is the message that a record is about, as it is with the record.
+// stateAfter applies r to its message's state and returns that state, loading it from the history if
+// necessary.
 func (b *letters) of(r state.Record) *letter {
 	if m := b.all[r.ID]; m != nil && m.term == r.Term {
 		before := len(m.to)
@@ -134,8 +136,8 @@ func (b *letters) of(r state.Record) *letter {
 	return m
 }
 
-// recall reads what was before a record, of a message that another node has led so far, or that
-// was forgotten.
+// replayHistory applies the events that precede r to m, for a message that was evicted or handled by another
+// leader.
 func (b *letters) recall(m *letter, r state.Record) {
 	for _, old := range b.past(r.ID) {
 		if !old.At.Before(r.At) && old.Event.Kind() == r.Event.Kind() {
@@ -145,6 +147,7 @@ func (b *letters) recall(m *letter, r state.Record) {
 	}
 }
 
+// insert adds a message to the cache and evicts the oldest entries beyond maxCached.
 func (b *letters) keep(id mail.MessageID, m *letter) {
 	if b.all == nil {
 		b.all = map[mail.MessageID]*letter{}
@@ -156,7 +159,7 @@ func (b *letters) keep(id mail.MessageID, m *letter) {
 		b.forget(b.order[0])
 		b.order = b.order[1:]
 	}
-	if len(b.order) > 2*len(b.all)+known/10 { // most have ended
+	if len(b.order) > 2*len(b.all)+known/10 { // most entries in order are stale
 		left := b.order[:0]
 		for _, id := range b.order {
 			if b.all[id] != nil {
@@ -167,6 +170,7 @@ func (b *letters) keep(id mail.MessageID, m *letter) {
 	}
 }
 
+// evict removes a message from the cache.
 func (b *letters) forget(id mail.MessageID) {
 	if m := b.all[id]; m != nil {
 		b.size -= len(m.to)

@@ -14,40 +14,40 @@ import (
 	"quorumta/queue/state"
 )
 
-// The formats.
+// The supported log formats.
 const (
 	Exim    = "exim"
 	Postfix = "postfix"
 )
 
-// most is how many records may wait to be written. What comes then is dropped and counted.
+// maxQueuedRecords limits the records waiting to be written. Further records are dropped and counted.
 const most = 32768
 
-// Options says what is written. All fields are needed.
+// Options configures a Log. All fields are required.
 type Options struct {
 	// Format is Exim or Postfix.
 	Format string
-	// Host is the node's name, as lines of Postfix have it.
+	// Host is the host name in Postfix lines.
 	Host string
-	// Bare: the lines go to syslog, which puts time and host before them.
+	// Bare is true if lines go to syslog, which adds the time and host itself.
 	Bare bool
-	// Level is the lowest that is written; what happens to mail is of level Info.
+	// Level is the minimum level to log. Queue events have level Info.
 	Level slog.Leveler
-	// Past is the history of a message.
+	// Past returns the history of a message.
 	Past func(mail.MessageID) []state.Record
-	// Lost hears how many events will not be written, since more came than could be.
+	// Lost is called with the number of events dropped because the buffer was full.
 	Lost func(int64)
 }
 
-// Put takes one line, which ends with its line end. It never waits.
+// Put receives one line, including its newline. It must not block.
 type Put func(level slog.Level, line []byte)
 
-// Log writes lines. Tell and its Handler may be used from many goroutines.
+// Log writes a mail log. Add and the handler are safe for concurrent use.
 type Log struct {
 	o     Options
 	words words
 	put   Put
-	// letters belong to Run.
+	// cache belongs to Run.
 	letters letters
 
 	mu      sync.Mutex
@@ -56,29 +56,29 @@ type Log struct {
 	bell    chan struct{}
 }
 
-// happened is what the queue tells at once. One without records stands for some that were not
-// taken: what is remembered of messages is not all that has happened to them from there on.
+// eventBatch holds the arguments of one Add call. A batch without records marks a gap, after which the cached
+// message state is unreliable.
 type happened struct {
 	records []state.Record
 	ended   []mail.MessageID
 }
 
-// said is a line without its beginning: which program of the format says what.
+// logLine is the text of a line without its prefix, and the program that it is attributed to.
 type said struct{ program, text string }
 
-// words are those of a format.
+// logFormat produces the lines of one log format.
 type words interface {
-	// record says what has happened to a message; after is what the message is with that.
+	// eventLines returns the lines for a queue event. after is the message's state with the event applied.
 	record(after *letter, r state.Record) []said
-	// ended says that all is over.
+	// completedLine returns the line for a message that has left the queue.
 	ended(id mail.MessageID) said
-	// refused says what a client was refused, or nothing where the format has no words for it.
+	// rejectionLines returns the lines for a rejection, or none if the format has no equivalent.
 	refused(what string, f facts) []said
-	// head begins a line.
+	// linePrefix returns the start of a line.
 	head(at time.Time, host, program string, bare bool) string
 }
 
-// New makes a log. It writes nothing before Handler was called.
+// New returns a Log. Handler must be called before the Log can write.
 func New(o Options) *Log {
 	l := &Log{o: o, words: eximWords{}, bell: make(chan struct{}, 1), letters: letters{past: o.Past}}
 	if o.Format == Postfix {
@@ -87,7 +87,7 @@ func New(o Options) *Log {
 	return l
 }
 
-// Add takes what has happened to messages, in order, with those that have ended. It never waits.
+// Add queues events, in order, and the IDs of the messages that they complete. It never blocks.
 func (l *Log) Add(records []state.Record, ended []mail.MessageID) {
 	if l.o.Level.Level() > slog.LevelInfo {
 		l.miss()
@@ -103,7 +103,7 @@ func (l *Log) Add(records []state.Record, ended []mail.MessageID) {
 	}
 }
 
-// take reports whether there is room.
+// enqueue buffers a batch. If the buffer is full, it marks a gap and returns false.
 func (l *Log) take(h happened) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,20 +116,21 @@ func (l *Log) take(h happened) bool {
 	return true
 }
 
-// miss notes that records were not taken.
+// markGap records that events were skipped, which invalidates the message cache.
 func (l *Log) miss() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.missLocked()
 }
 
+// markGapLocked is markGap for callers that hold l.mu.
 func (l *Log) missLocked() {
 	if n := len(l.waiting); n == 0 || len(l.waiting[n-1].records) > 0 {
 		l.waiting = append(l.waiting, happened{})
 	}
 }
 
-// Run writes what is told until the context ends, and then what still waits.
+// Run writes queued events until ctx is canceled, and then writes those that remain.
 func (l *Log) Run(ctx context.Context) error {
 	for {
 		select {
@@ -142,6 +143,7 @@ func (l *Log) Run(ctx context.Context) error {
 	}
 }
 
+// writeQueued formats and writes all buffered events.
 func (l *Log) write() {
 	l.mu.Lock()
 	all := l.waiting
@@ -164,7 +166,7 @@ func (l *Log) write() {
 	}
 }
 
-// writeLines writes lines. Nothing in them ends a line but their end.
+// writeLines writes each non-empty line with its prefix. The texts must not contain newlines.
 func (l *Log) writeLines(at time.Time, level slog.Level, lines []said) {
 	for _, s := range lines {
 		if s.text != "" {
@@ -173,16 +175,16 @@ func (l *Log) writeLines(at time.Time, level slog.Level, lines []said) {
 	}
 }
 
-// own is the program that says what a format has no words for.
+// ownProgram is the program name on lines that have no equivalent in the format.
 const own = "quorumta"
 
-// pid is who speaks, as syslog has it: "postfix/smtp[4711]: ".
+// syslogTag returns a tag with this process's ID, such as "postfix/smtp[4711]: ".
 func pid(program string) string { return fmt.Sprintf("%s[%d]: ", program, os.Getpid()) }
 
-// separators are what a word must not have: they would begin another one, or end a bracket.
+// separators are the characters that would end a field or a bracketed value.
 const separators = " <>(),;\"\\"
 
-// word is a word that strangers have chosen.
+// escapeWord escapes untrusted input so that it forms a single field.
 func word(s string) string {
 	plain := true
 	for i := 0; i < len(s) && plain; i++ {
@@ -202,16 +204,16 @@ func word(s string) string {
 	return b.String()
 }
 
-// host is the name of one, which its owner has chosen. Brackets are for its address.
+// escapeHost is like escapeWord for a host name. It also escapes square brackets, which enclose IP addresses.
 func host(name string) string { return brackets.Replace(word(name)) }
 
 var brackets = strings.NewReplacer("[", `\x5b`, "]", `\x5d`)
 
-// longest is how much of a reply a line has, in bytes.
+// maxTextLength is the number of bytes at which free text, such as a reply, is truncated.
 const longest = 500
 
-// text is what strangers have written, on one line. What a tool takes for an event wherever it
-// stands is written in another way.
+// escapeText makes untrusted text printable on one line, truncates it, and alters phrases that log analyzers
+// would mistake for events.
 func text(s string) string {
 	s = mail.Printable(s)
 	if len(s) > longest {
@@ -220,5 +222,5 @@ func text(s string) string {
 	return misleading.Replace(s)
 }
 
-// misleading are the words by which exigrep and pflogsumm know events.
+// misleading alters the phrases by which exigrep and pflogsumm recognize events.
 var misleading = strings.NewReplacer("Completed", "completed", "SMTP data timeout", "SMTP data time-out", "forwarded as ", "Forwarded as ")

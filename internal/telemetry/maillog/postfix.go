@@ -13,13 +13,13 @@ import (
 	"quorumta/queue/state"
 )
 
-// postfixWords are those of Postfix's daemons.
+// postfixFormat formats lines like Postfix's daemons.
 type postfixWords struct {
-	// uids are the numbers of accounts by name; they belong to who writes records.
+	// uids caches UIDs by account name. Only the goroutine that writes events uses it.
 	uids map[string]string
 }
 
-// uid is the number of an account; that of nobody where this machine does not know it.
+// uid returns the UID of an account, or that of "nobody" if the account does not exist on this host.
 func (w postfixWords) uid(login string) string {
 	if n, known := w.uids[login]; known {
 		return n
@@ -34,6 +34,7 @@ func (w postfixWords) uid(login string) string {
 	return n
 }
 
+// linePrefix returns the syslog-style timestamp, host and tag that start a line.
 func (postfixWords) head(at time.Time, host, program string, bare bool) string {
 	if bare {
 		return pid(program)
@@ -41,10 +42,12 @@ func (postfixWords) head(at time.Time, host, program string, bare bool) string {
 	return at.Format(time.Stamp) + " " + host + " " + pid(program)
 }
 
+// completedLine returns qmgr's "removed" line for a message.
 func (postfixWords) ended(id mail.MessageID) said {
 	return said{"postfix/qmgr", id.Hex() + ": removed"}
 }
 
+// eventLines returns the Postfix log lines for a queue event.
 func (w postfixWords) record(m *letter, r state.Record) []said {
 	var list []said
 	say := func(program, format string, args ...any) {
@@ -87,7 +90,7 @@ func (w postfixWords) record(m *letter, r state.Record) []said {
 	return list
 }
 
-// arrival is what three daemons say of a new message.
+// arrival returns the lines that Postfix's daemons log for a new message.
 func (w postfixWords) arrival(e *event.Accepted) []said {
 	id, c := e.ID.Hex(), &e.Client
 	var list []said
@@ -110,7 +113,7 @@ func (w postfixWords) arrival(e *event.Accepted) []said {
 		id, word(e.Envelope.From.String()), e.Size, len(e.Envelope.Recipients))})
 }
 
-// recipientOf is a recipient, with the one in whose place it comes.
+// postfixRecipient formats recipient n for the to= field, adding orig_to= if it results from an alias.
 func recipientOf(m *letter, n uint32) string {
 	to, given := m.of(n)
 	if to = word(to); given != "" {
@@ -119,7 +122,7 @@ func recipientOf(m *letter, n uint32) string {
 	return to
 }
 
-// agent is the daemon that speaks of an attempt.
+// deliveryAgent returns the Postfix daemon to which a delivery attempt is attributed.
 func agent(a *event.Attempt) string {
 	switch {
 	case a.IP != "" || a.Host != "":
@@ -130,7 +133,7 @@ func agent(a *event.Attempt) string {
 	return "error"
 }
 
-// outcome is the rest of a line about a recipient.
+// outcome returns the relay, delay, dsn and status fields of a delivery line.
 func (postfixWords) outcome(m *letter, a *event.Attempt, at time.Time, status string) string {
 	relay := cmp.Or(host(a.Host), word(a.Transport), "none")
 	if a.IP != "" {
@@ -153,7 +156,8 @@ func (postfixWords) outcome(m *letter, a *event.Attempt, at time.Time, status st
 		relay, seconds(delay), seconds(delay-took), seconds(took), word(enhanced), status, text(why))
 }
 
-// seconds has two digits that count, as Postfix has it.
+// formatSeconds formats a delay like Postfix: two significant digits below 10 seconds, and whole seconds
+// above.
 func seconds(d time.Duration) string {
 	s := d.Seconds()
 	switch {
@@ -166,6 +170,7 @@ func seconds(d time.Duration) string {
 	return strconv.FormatFloat(s, 'f', 0, 64)
 }
 
+// rejectionLines returns the Postfix log line for a rejection, a discard or a failed login.
 func (postfixWords) refused(what string, f facts) []said {
 	reply := f.reply()
 	client := "unknown[" + word(f["client"]) + "]"
@@ -181,7 +186,7 @@ func (postfixWords) refused(what string, f facts) []said {
 	case what == "login refused":
 		line = fmt.Sprintf("warning: %s: SASL LOGIN authentication failed: %s, sasl_username=%s", client, text(f["reason"]), word(f["login"]))
 	case what == "discarded" && f["to"] == "":
-		return []said{{}} // each recipient was told of
+		return []said{{}} // each recipient has already been logged
 	case what == "discarded" && f["size"] != "":
 		return []said{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: discard: END-OF-MESSAGE from %s: %s%s", client, text(f["rule"]), about)}}
 	case what == "discarded":
@@ -198,7 +203,7 @@ func (postfixWords) refused(what string, f facts) []said {
 	return []said{{"postfix/smtpd", line}}
 }
 
-// postfixReason is a refusal in the words that fail2ban waits for, where Postfix has them.
+// postfixReason returns a rejection's text, in the Postfix wording that fail2ban matches if there is one.
 func postfixReason(r mail.Reply, why string) string {
 	switch {
 	case r.Permanent() && r.Text == "Relaying denied":

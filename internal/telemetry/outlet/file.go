@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// lookAgain is how often it is looked whether the file was moved away.
+// rotationCheckInterval is how often the file is checked for rotation.
 const lookAgain = time.Second
 
-// file is a file that others rename, as logrotate does: the next line goes to a new one.
+// file is a log file that is reopened after an external tool, such as logrotate, renames it.
 type file struct {
 	path   string
 	again  atomic.Bool
@@ -20,6 +20,7 @@ type file struct {
 	looked time.Time
 }
 
+// openFile returns an outlet that appends to the file at path.
 func openFile(path string) (*file, error) {
 	f, err := open(path)
 	if err != nil {
@@ -28,16 +29,16 @@ func openFile(path string) (*file, error) {
 	return &file{path: path, f: f, looked: time.Now()}, nil
 }
 
-// mode is that of new files: their group may read them, whatever else the node's umask keeps to
-// itself. Files that others have made keep theirs.
+// newFileMode makes new log files group-readable regardless of the umask. Existing files keep their mode.
 const mode = 0o640
 
+// openForAppend opens a file for appending, and creates it with newFileMode if necessary.
 func open(path string) (*os.File, error) {
 	const how = os.O_WRONLY | os.O_CREATE | os.O_APPEND
 	f, err := os.OpenFile(path, how|os.O_EXCL, mode)
 	switch {
 	case err == nil:
-		_ = f.Chmod(mode) // some file systems have no modes
+		_ = f.Chmod(mode) // some file systems do not support modes
 	case errors.Is(err, fs.ErrExist):
 		f, err = os.OpenFile(path, how, mode)
 	}
@@ -59,8 +60,8 @@ func (l *file) Write(p []byte) (int, error) {
 	return l.f.Write(p)
 }
 
-// follow opens the file anew if the path is another one by now. Where that fails the old one is
-// written on: nothing is lost.
+// reopenIfRotated reopens the path if it no longer refers to the open file. If that fails, the old file stays
+// in use, so that no lines are lost.
 func (l *file) follow() {
 	have, err := l.f.Stat()
 	if err != nil {

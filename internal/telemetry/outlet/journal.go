@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// journalSocket is where systemd's journal takes entries with fields.
+// journalSocket is the systemd journal's socket for structured entries.
 const journalSocket = "/run/systemd/journal/socket"
 
-// journal gives each line to systemd's journal as an entry (systemd.journal-fields(7)). Of a line
-// in JSON each key is a field: QUORUMTA_ID, QUORUMTA_FROM.
+// journal sends each line to the systemd journal as one entry (systemd.journal-fields(7)). The keys of a JSON
+// line become fields, such as QUORUMTA_ID and QUORUMTA_FROM.
 type journal struct {
 	Options
 	socket string
@@ -46,6 +46,7 @@ func (j *journal) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// send writes one entry, connecting first if necessary. After an error the next call reconnects.
 func (j *journal) send(entry []byte) (err error) {
 	if j.conn == nil {
 		if j.conn, err = net.DialTimeout("unixgram", j.socket, dialTime); err != nil {
@@ -61,7 +62,8 @@ func (j *journal) send(entry []byte) (err error) {
 	return err
 }
 
-// compose is the entry of a line. One that is too long for fields is cut, and a message alone.
+// encodeJournalEntry converts a line to a journal entry. A line that is too long is truncated and sent without
+// structured fields.
 func compose(l line) []byte {
 	var b bytes.Buffer
 	field(&b, "PRIORITY", fmt.Sprint(l.severity))
@@ -80,7 +82,7 @@ func compose(l line) []byte {
 		switch key {
 		case "msg":
 			field(&b, "MESSAGE", fmt.Sprint(value))
-		case "time", "level": // the journal has them
+		case "time", "level": // the journal records these itself
 		default:
 			field(&b, "QUORUMTA_"+name(key), fmt.Sprint(value))
 		}
@@ -88,7 +90,7 @@ func compose(l line) []byte {
 	return b.Bytes()
 }
 
-// name is a key in the letters that fields may have.
+// journalFieldName converts a log key to uppercase letters, digits and underscores.
 func name(key string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -101,7 +103,7 @@ func name(key string) string {
 	}, key)
 }
 
-// field writes one field. A value of more lines has its length before it.
+// writeJournalField appends one field to b. A multi-line value is prefixed with its length.
 func field(b *bytes.Buffer, name, value string) {
 	b.WriteString(name)
 	if !strings.Contains(value, "\n") {

@@ -1,9 +1,9 @@
-// Package outlet has the places where a log goes but standard error: a file that others
-// rotate, syslog, and systemd's journal.
+// Package outlet implements the log destinations other than standard error: files with external rotation,
+// syslog and the systemd journal.
 //
-// An outlet is written to by one goroutine, whole lines at a time. It may wait, as for a
-// syslog that is started again: who logs does not (package telemetry). Lines for syslog and
-// journal begin with their priority, as "<6>" (sd-daemon(3)).
+// A single goroutine writes whole lines to an outlet. A write may block, for example while syslog restarts;
+// package telemetry shields callers from that. Lines for syslog and the journal start with their priority,
+// such as "<6>" (sd-daemon(3)).
 package outlet
 
 import (
@@ -14,30 +14,30 @@ import (
 	"strings"
 )
 
-// Options says how lines look. All fields are needed.
+// Options describes the lines that an outlet receives. All fields are required.
 type Options struct {
-	// Host is the node's name, for syslog on other machines.
+	// Host is the host name sent to remote syslog servers.
 	Host string
-	// Tagged: lines begin with who says them, as "postfix/smtp[4711]: ". Others are this
-	// program's.
+	// Tagged is true if lines start with a tag such as "postfix/smtp[4711]: ". Untagged lines are attributed
+	// to this program.
 	Tagged bool
 }
 
-// Outlet takes lines.
+// Outlet is a log destination.
 type Outlet interface {
 	io.Writer
-	// Reopen has the next line go to what the name stands for by then.
+	// Reopen makes a file outlet check for rotation before its next write.
 	Reopen()
 }
 
-// The names of outlets that are no addresses.
+// The destinations that are named by a keyword.
 const (
 	Stderr  = "stderr"
 	Journal = "journal"
 	Syslog  = "syslog"
 )
 
-// Check says what is wrong with the name of an outlet; "" for a good one.
+// Check returns "" if to is a valid log destination, and otherwise a hint that lists the valid forms.
 func Check(to string) string {
 	scheme, rest, found := strings.Cut(to, "://")
 	switch {
@@ -51,12 +51,12 @@ func Check(to string) string {
 	return "use stderr, journal, syslog, udp://host:514, tcp://host:514, unix:///path/to/socket or a file path"
 }
 
-// Ranked reports whether lines for an outlet begin with their priority.
+// NeedsPriority reports whether lines for the destination must start with their syslog priority.
 func Ranked(to string) bool {
 	return to == Journal || to == Syslog || strings.Contains(to, "://")
 }
 
-// Open opens an outlet by its name; nil for standard error.
+// Open opens a log destination. It returns nil for standard error.
 func Open(to string, o Options) (Outlet, error) {
 	if wrong := Check(to); wrong != "" {
 		return nil, fmt.Errorf("invalid log destination %q: %s", to, wrong)
@@ -75,21 +75,21 @@ func Open(to string, o Options) (Outlet, error) {
 	return openFile(to)
 }
 
-// own is what lines without a tag are told by.
+// defaultProgram is the program name for lines without a tag.
 const own = "quorumta"
 
-// line is one of the log.
+// line is a parsed log line.
 type line struct {
-	// severity is syslog's: 3 is an error, 7 is for who looks for one.
+	// severity is the syslog severity, from 3 (error) to 7 (debug).
 	severity     int
 	program, pid string
 	text         []byte
 }
 
-// mailFacility is syslog's for mail.
+// mailFacility is the syslog facility LOG_MAIL.
 const mailFacility = 2
 
-// lines calls f for each line of a text, until that fails.
+// forEachLine parses the priority and tag of each line in text and calls f, stopping at the first error.
 func (o Options) lines(text []byte, f func(line) error) error {
 	for one := range bytes.Lines(text) {
 		l := line{severity: 6, program: own, pid: fmt.Sprint(os.Getpid()), text: bytes.TrimSuffix(one, []byte("\n"))}

@@ -8,24 +8,25 @@ import (
 )
 
 const (
-	// dialTime is how long a connection may take, and sendTime a line.
+	// dialTimeout limits connecting, and sendTimeout the sending of one line.
 	dialTime = 5 * time.Second
 	sendTime = 10 * time.Second
-	// patience is how long lines wait for a syslog that is away, and pause is between tries.
+	// retryTimeout is how long a write is retried while the destination is down, and retryInterval is the wait
+	// between attempts.
 	patience = 30 * time.Second
 	pause    = 250 * time.Millisecond
-	// longest is how long a line may be, in bytes: a datagram has no room for more.
+	// maxLineLength is the line length in bytes that still fits in a datagram.
 	longest = 60_000
 )
 
-// syslog speaks to a syslog server: at a socket of this machine as syslog(3) does, at others by
-// RFC 5424, and over TCP with the length before each line (RFC 6587, section 3.4.1).
+// syslog writes to a syslog server. It uses the syslog(3) format on local sockets and RFC 5424 over the
+// network, with octet counting on TCP (RFC 6587, section 3.4.1).
 type syslog struct {
 	Options
 	// network is unix, udp or tcp.
 	network, address string
 	conn             net.Conn
-	// stream: the socket takes a stream, and lines need an end.
+	// stream is true for a Unix stream socket, on which lines need a terminator.
 	stream bool
 	buf    []byte
 }
@@ -57,7 +58,7 @@ func (s *syslog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// compose writes a line as the server wants it.
+// formatLine formats a line as a syslog message in s.buf.
 func (s *syslog) compose(l line, now time.Time) {
 	if len(l.text) > longest {
 		l.text = l.text[:longest]
@@ -77,7 +78,7 @@ func (s *syslog) compose(l line, now time.Time) {
 	s.buf = b
 }
 
-// send sends what was composed. After an error the next one begins a new connection.
+// send writes s.buf, connecting first if necessary. After an error the next call reconnects.
 func (s *syslog) send() error {
 	if s.conn == nil {
 		if err := s.dial(); err != nil {
@@ -101,6 +102,7 @@ func (s *syslog) send() error {
 	return nil
 }
 
+// dial connects to the syslog server.
 func (s *syslog) dial() error {
 	s.stream = false
 	if s.network != "unix" {
@@ -109,7 +111,7 @@ func (s *syslog) dial() error {
 		return err
 	}
 	conn, err := net.DialTimeout("unixgram", s.address, dialTime)
-	if err != nil { // some take a stream alone
+	if err != nil { // some servers accept only stream sockets
 		conn, err = net.DialTimeout("unix", s.address, dialTime)
 		s.stream = err == nil
 	}
