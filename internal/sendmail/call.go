@@ -69,7 +69,7 @@ func Parse(name string, args []string) (*Call, error) {
 			break
 		}
 		var err error
-		if args, err = c.word(word[1:], args); err != nil {
+		if args, err = c.parseOptionWord(word[1:], args); err != nil {
 			return nil, err
 		}
 	}
@@ -80,13 +80,13 @@ func Parse(name string, args []string) (*Call, error) {
 // The option letters, by how they take a value: attached or in the next argument, only attached, or not at
 // all.
 const (
-	valued   = "ABbCDeFfhLMNOoprRVX"
-	attached = "dq"
-	alone    = "cEGIiJmnsTtUvx"
+	optionsWithValue         = "ABbCDeFfhLMNOoprRVX"
+	optionsWithAttachedValue = "dq"
+	optionsWithoutValue      = "cEGIiJmnsTtUvx"
 )
 
 // parseOptionWord parses the options in one argument and returns the remaining arguments.
-func (c *Call) word(word string, args []string) ([]string, error) {
+func (c *Call) parseOptionWord(word string, args []string) ([]string, error) {
 	for word != "" {
 		option := word[0]
 		word = word[1:]
@@ -101,28 +101,28 @@ func (c *Call) word(word string, args []string) ([]string, error) {
 			return args, nil
 		case c.exim && option == 'E': // a message ID may follow
 			return args, nil
-		case strings.IndexByte(alone, option) >= 0:
-			c.flag(option)
-		case strings.IndexByte(attached, option) >= 0:
+		case strings.IndexByte(optionsWithoutValue, option) >= 0:
+			c.setFlag(option)
+		case strings.IndexByte(optionsWithAttachedValue, option) >= 0:
 			if option == 'q' && c.Mode == Deliver {
 				c.Mode, c.Detail = Flush, word
 			}
 			return args, nil
-		case strings.IndexByte(valued, option) < 0:
+		case strings.IndexByte(optionsWithValue, option) < 0:
 			return nil, Fail(Usage, "unknown option -%c", option)
 		case word != "":
-			return c.after(option, word, args)
+			return c.setAttachedOption(option, word, args)
 		case len(args) == 0:
 			return nil, Fail(Usage, "option -%c requires a value", option)
 		default:
-			return args[1:], c.value(option, args[0])
+			return args[1:], c.setOption(option, args[0])
 		}
 	}
 	return args, nil
 }
 
 // setFlag applies an option that takes no value. Options without an effect are ignored.
-func (c *Call) flag(option byte) {
+func (c *Call) setFlag(option byte) {
 	switch option {
 	case 'i':
 		c.Dots = true
@@ -137,23 +137,23 @@ func (c *Call) flag(option byte) {
 
 // eximOptionsWithArgument lists the values of Exim's -o that consume the next argument. -oB is handled
 // separately, because its numeric argument is optional.
-var withNext = map[string]bool{"A": true, "r": true, "s": true, "Ma": true, "Mai": true, "Mas": true, "Mi": true, "Mm": true, "Mr": true, "Ms": true, "Mt": true, "P": true, "X": true}
+var eximOptionsWithArgument = map[string]bool{"A": true, "r": true, "s": true, "Ma": true, "Mai": true, "Mas": true, "Mi": true, "Mm": true, "Mr": true, "Ms": true, "Mt": true, "P": true, "X": true}
 
 // setAttachedOption applies an option whose value is in the same argument, and returns the remaining
 // arguments.
-func (c *Call) after(option byte, value string, args []string) ([]string, error) {
-	if c.exim && option == 'o' && len(args) > 0 && (withNext[value] || value == "B" && args[0] != "" && strings.Trim(args[0], "0123456789") == "") {
+func (c *Call) setAttachedOption(option byte, value string, args []string) ([]string, error) {
+	if c.exim && option == 'o' && len(args) > 0 && (eximOptionsWithArgument[value] || value == "B" && args[0] != "" && strings.Trim(args[0], "0123456789") == "") {
 		args = args[1:]
 	}
-	return args, c.value(option, value)
+	return args, c.setOption(option, value)
 }
 
 // setOption applies an option with its value. The configuration and log files named by -C, -X and -O are never
 // opened, because web applications pass untrusted input as options.
-func (c *Call) value(option byte, value string) error {
+func (c *Call) setOption(option byte, value string) error {
 	switch option {
 	case 'b':
-		return c.mode(value)
+		return c.setMode(value)
 	case 'F':
 		c.Name = strings.Trim(value, `"`)
 	case 'f', 'r':
@@ -171,7 +171,7 @@ func (c *Call) value(option byte, value string) error {
 			c.Dots = on == "" || strings.ContainsAny(on[:1], "TtYy1")
 		}
 	case 'N':
-		return c.notify(value)
+		return c.setNotify(value)
 	case 'R':
 		switch c.Return = strings.ToUpper(value); c.Return {
 		case "FULL", "HDRS":
@@ -185,7 +185,7 @@ func (c *Call) value(option byte, value string) error {
 }
 
 // setNotify validates and stores the DSN NOTIFY value given with -N.
-func (c *Call) notify(value string) error {
+func (c *Call) setNotify(value string) error {
 	c.Notify = strings.ToUpper(strings.ReplaceAll(value, " ", ""))
 	for word := range strings.SplitSeq(c.Notify, ",") {
 		switch word {
@@ -203,7 +203,7 @@ func (c *Call) notify(value string) error {
 }
 
 // setMode selects the operation given with -b.
-func (c *Call) mode(value string) error {
+func (c *Call) setMode(value string) error {
 	switch {
 	case value == "m" || value == "a" || value == "nq" && c.exim:
 		c.Mode = Deliver

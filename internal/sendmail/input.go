@@ -17,21 +17,21 @@ type input struct {
 	r *bufio.Reader
 	// dots is true if a line with a single dot is ordinary text.
 	dots bool
-	over bool
+	done bool
 	// from is the sender named in a leading mbox or UUCP "From " line.
 	from string
 }
 
 // maxHeaderLine is the maximum length of a header line in octets. Unused parts of the buffer cost no memory.
-const longestLine = submit.MostHeader
+const maxHeaderLine = submit.MostHeader
 
 // fromLine matches the mbox separator "From ann Sat Dec 19 10:00:00 2026", to which UUCP appends "remote from
 // HOST".
-var postmark = regexp.MustCompile(`^>?From (\S+) +(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) .*?\d\d:\d\d.*?(?: remote from (\S+))?$`)
+var fromLine = regexp.MustCompile(`^>?From (\S+) +(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) .*?\d\d:\d\d.*?(?: remote from (\S+))?$`)
 
 // readHeader reads header fields up to the first line that is not one. That line starts the body unless it is
 // empty. A carriage return inside a line becomes a space, to prevent header injection.
-func (in *input) header() (header.Header, error) {
+func (in *input) readHeader() (header.Header, error) {
 	var h header.Header
 	var last strings.Builder // the current field, which may be continued
 	end := func() header.Header {
@@ -42,15 +42,15 @@ func (in *input) header() (header.Header, error) {
 		return h
 	}
 	size := 0
-	for first := true; !in.over; first = false {
+	for first := true; !in.done; first = false {
 		raw, err := in.r.ReadSlice('\n')
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull) {
 			return nil, err
 		}
 		line := strings.TrimRight(string(raw), "\r\n")
 		line = strings.ReplaceAll(strings.ReplaceAll(line, "\x00", ""), "\r", " ")
-		if m := postmark.FindStringSubmatch(line); m != nil && (first || in.from != "") && len(h) == 0 {
-			in.from = sentBy(m[1], m[2])
+		if m := fromLine.FindStringSubmatch(line); m != nil && (first || in.from != "") && len(h) == 0 {
+			in.from = fromLineSender(m[1], m[2])
 			continue
 		}
 		folded := line != "" && (line[0] == ' ' || line[0] == '\t') && len(h) > 0
@@ -59,7 +59,7 @@ func (in *input) header() (header.Header, error) {
 		case len(raw) == 0, line == "" && err == nil:
 			return end(), nil
 		case line == "." && !in.dots:
-			in.over = true
+			in.done = true
 		case folded && strings.TrimSpace(line) == "":
 		case folded:
 			last.WriteString(line + "\r\n")
@@ -79,7 +79,7 @@ func (in *input) header() (header.Header, error) {
 
 // fromLineSender returns the sender's address from the parts of a "From " line. It converts a UUCP path
 // (host!host!name) to name@host.
-func sentBy(who, host string) string {
+func fromLineSender(who, host string) string {
 	if i := strings.LastIndexByte(who, '!'); i >= 0 {
 		way := who[:i]
 		who, host = who[i+1:], way[strings.LastIndexByte(way, '!')+1:]
@@ -92,9 +92,9 @@ func sentBy(who, host string) string {
 
 // copyBody copies the body to w with CRLF line endings and without NUL bytes. A bare carriage return, as in
 // progress output, ends a line.
-func (in *input) body(w *bufio.Writer) error {
+func (in *input) copyBody(w *bufio.Writer) error {
 	begins := true
-	for !in.over {
+	for !in.done {
 		c, err := in.r.ReadByte()
 		if errors.Is(err, io.EOF) {
 			break
@@ -103,8 +103,8 @@ func (in *input) body(w *bufio.Writer) error {
 			return err
 		}
 		switch {
-		case begins && c == '.' && !in.dots && in.lineEnds():
-			in.over = true
+		case begins && c == '.' && !in.dots && in.atLineEnd():
+			in.done = true
 		case c == '\r' || c == '\n':
 			for c == '\r' {
 				if c, err = in.r.ReadByte(); err == nil && c != '\r' && c != '\n' {
@@ -132,7 +132,7 @@ func (in *input) body(w *bufio.Writer) error {
 }
 
 // atLineEnd reports whether the next input is a line ending or the end of input.
-func (in *input) lineEnds() bool {
+func (in *input) atLineEnd() bool {
 	next, _ := in.r.Peek(2)
 	return len(next) == 0 || next[0] == '\n' || string(next) == "\r\n"
 }

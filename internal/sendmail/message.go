@@ -33,37 +33,37 @@ func (c *Call) Message(r io.Reader, caller Account, now time.Time) (*submit.Mess
 		ID: strings.ToLower(rand.Text()), At: now, Name: c.Name,
 		Notify: c.Notify, Return: c.Return, EnvelopeID: c.EnvelopeID, Queued: c.Queued,
 	}
-	in := &input{r: bufio.NewReaderSize(r, longestLine), dots: c.Dots}
-	h, err := in.header()
+	in := &input{r: bufio.NewReaderSize(r, maxHeaderLine), dots: c.Dots}
+	h, err := in.readHeader()
 	if err != nil {
-		return nil, reading(err)
+		return nil, wrapReadError(err)
 	}
-	if err := c.from(m, in.from, caller); err != nil {
+	if err := c.setSender(m, in.from, caller); err != nil {
 		return nil, err
 	}
 	m.To = c.Recipients()
 	switch {
 	case c.InHeader && c.exim: // Exim removes the arguments from the header's recipients
-		m.To = without(recipients(h), m.To)
+		m.To = removeAddresses(headerRecipients(h), m.To)
 	case c.InHeader:
-		m.To = append(m.To, recipients(h)...)
+		m.To = append(m.To, headerRecipients(h)...)
 	}
-	if m.To = once(m.To); len(m.To) == 0 {
+	if m.To = uniqueAddresses(m.To); len(m.To) == 0 {
 		return nil, Fail(Data, "no recipients found in the message header")
 	}
-	var s store
+	var s spillBuffer
 	defer s.discard()
 	w := bufio.NewWriterSize(&s, 32<<10)
 	_, _ = w.Write(h.Bytes()) // any error is reported by Flush
-	if err := errors.Join(in.body(w), w.Flush()); err != nil {
-		return nil, reading(err)
+	if err := errors.Join(in.copyBody(w), w.Flush()); err != nil {
+		return nil, wrapReadError(err)
 	}
 	m.Content = s.content()
 	return m, nil
 }
 
 // removeAddresses returns all without the addresses in others, comparing them in folded form.
-func without(all, others []string) []string {
+func removeAddresses(all, others []string) []string {
 	return slices.DeleteFunc(all, func(a string) bool {
 		return slices.ContainsFunc(others, func(b string) bool { return mail.Fold(a) == mail.Fold(b) })
 	})
@@ -73,13 +73,13 @@ func without(all, others []string) []string {
 func (c *Call) Recipients() []string {
 	var all []string
 	for _, text := range c.Arguments {
-		all = append(all, addresses(text)...)
+		all = append(all, parseAddressList(text)...)
 	}
 	return all
 }
 
 // wrapReadError converts err to a Failure with the I/O error status, unless it already is a Failure.
-func reading(err error) error {
+func wrapReadError(err error) error {
 	if _, ok := errors.AsType[*Failure](err); ok {
 		return err
 	}
@@ -88,14 +88,14 @@ func reading(err error) error {
 
 // setSender sets the envelope sender from -f, from the UUCP "From " line, or from the calling account, in that
 // order.
-func (c *Call) from(m *submit.Message, first string, caller Account) error {
+func (c *Call) setSender(m *submit.Message, first string, caller Account) error {
 	switch {
 	case c.Sender != nil:
 		given := strings.TrimSpace(*c.Sender)
 		if given == "" || given == "<>" {
 			return nil
 		}
-		list := addresses(given)
+		list := parseAddressList(given)
 		if len(list) != 1 {
 			return Fail(Data, "-f %q is not a valid address", given)
 		}
@@ -113,7 +113,7 @@ func (c *Call) from(m *submit.Message, first string, caller Account) error {
 
 // parseAddressList returns the addresses in a list, without angle brackets. Entries without a domain are
 // returned as written, so that no recipient is dropped silently.
-func addresses(list string) []string {
+func parseAddressList(list string) []string {
 	var all []string
 	for _, m := range header.Mailboxes(list) {
 		all = append(all, m.Address(list))
@@ -126,12 +126,12 @@ func addresses(list string) []string {
 
 // headerRecipients returns the addresses in the Resent-To, Resent-Cc and Resent-Bcc headers or, if there are
 // none, in To, Cc and Bcc.
-func recipients(h header.Header) []string {
+func headerRecipients(h header.Header) []string {
 	for _, prefix := range []string{"Resent-", ""} {
 		var all []string
 		for _, f := range h {
 			if f.Is(prefix+"To") || f.Is(prefix+"Cc") || f.Is(prefix+"Bcc") {
-				all = append(all, addresses(f.Value())...)
+				all = append(all, parseAddressList(f.Value())...)
 			}
 		}
 		if len(all) > 0 {
@@ -142,7 +142,7 @@ func recipients(h header.Header) []string {
 }
 
 // uniqueAddresses returns the addresses in order, without duplicates.
-func once(all []string) []string {
+func uniqueAddresses(all []string) []string {
 	seen := map[string]bool{}
 	var list []string
 	for _, s := range all {
@@ -159,10 +159,10 @@ func once(all []string) []string {
 }
 
 // maxInMemory is the size above which a message is moved to an unlinked temporary file.
-const inMemory = 4 << 20
+const maxInMemory = 4 << 20
 
 // spillBuffer buffers a message in memory, or in a temporary file if it is large.
-type store struct {
+type spillBuffer struct {
 	memory bytes.Buffer
 	file   *os.File
 	size   int64
@@ -170,8 +170,8 @@ type store struct {
 }
 
 // Write implements io.Writer.
-func (s *store) Write(p []byte) (int, error) {
-	if s.file == nil && s.memory.Len()+len(p) <= inMemory {
+func (s *spillBuffer) Write(p []byte) (int, error) {
+	if s.file == nil && s.memory.Len()+len(p) <= maxInMemory {
 		return s.memory.Write(p)
 	}
 	if s.file == nil {
@@ -195,7 +195,7 @@ func (s *store) Write(p []byte) (int, error) {
 }
 
 // content returns a reader for everything written. It remains valid until the process exits.
-func (s *store) content() *io.SectionReader {
+func (s *spillBuffer) content() *io.SectionReader {
 	if s.kept = true; s.file != nil {
 		return io.NewSectionReader(s.file, 0, s.size)
 	}
@@ -203,7 +203,7 @@ func (s *store) content() *io.SectionReader {
 }
 
 // discard closes the temporary file unless content has been called.
-func (s *store) discard() {
+func (s *spillBuffer) discard() {
 	if s.file != nil && !s.kept {
 		_ = s.file.Close()
 	}

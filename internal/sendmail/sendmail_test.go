@@ -57,7 +57,7 @@ func TestOptions(t *testing.T) {
 		c := parsed(t, line)
 		c.Name = strings.TrimSpace(c.Name)
 		m := &submit.Message{Name: c.Name}
-		if err := c.from(m, "", ann); err != nil || c.Mode != Deliver {
+		if err := c.setSender(m, "", ann); err != nil || c.Mode != Deliver {
 			t.Errorf("%s: mode %v, %v", line, c.Mode, err)
 		}
 		var got []string

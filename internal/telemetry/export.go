@@ -36,7 +36,7 @@ type exports struct {
 }
 
 // envSettings reads OpenTelemetry's environment variables and warns about invalid values.
-type settings struct {
+type envSettings struct {
 	getenv func(string) string
 	warn   func(what string)
 }
@@ -45,8 +45,8 @@ type settings struct {
 // Environment Variables" and "OTLP Exporter"). Unlike the specification, it exports only if an endpoint is set
 // or the exporter is named, because most relays have no collector on localhost. Unknown values are ignored
 // with a warning, as the specification requires.
-func (s settings) readExports() exports {
-	switch v := s.value("OTEL_SDK_DISABLED"); v {
+func (s envSettings) readExports() exports {
+	switch v := s.keyword("OTEL_SDK_DISABLED"); v {
 	case "true":
 		return exports{}
 	case "", "false":
@@ -55,16 +55,16 @@ func (s settings) readExports() exports {
 	}
 	for _, signal := range []string{"", "TRACES_", "METRICS_"} {
 		name := "OTEL_EXPORTER_OTLP_" + signal + "COMPRESSION"
-		if v := s.value(name); v != "" && v != "gzip" && v != "none" {
+		if v := s.keyword(name); v != "" && v != "gzip" && v != "none" {
 			s.warn(name + "=" + v + ": expected gzip or none; ignoring it")
 		}
 	}
-	return exports{s.signal("TRACES"), s.signal("METRICS")}
+	return exports{s.signalProtocol("TRACES"), s.signalProtocol("METRICS")}
 }
 
 // numericEnvMax holds the maximum of each numeric variable. The minimum is 1, except for limits, where a
 // negative value means unlimited. The SDK reads these variables itself and fails on some other values.
-var most = map[string]int{
+var numericEnvMax = map[string]int{
 	"OTEL_BSP_SCHEDULE_DELAY": math.MaxInt32, "OTEL_BSP_EXPORT_TIMEOUT": math.MaxInt32,
 	"OTEL_BSP_MAX_QUEUE_SIZE": 1_000_000, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE": 1_000_000,
 	"OTEL_METRIC_EXPORT_INTERVAL": math.MaxInt32, "OTEL_METRIC_EXPORT_TIMEOUT": math.MaxInt32,
@@ -77,33 +77,33 @@ var most = map[string]int{
 
 // unsetInvalidNumbers removes invalid or out-of-range numeric variables from the environment, so that the SDK
 // uses its defaults.
-func (s settings) checkNumbers() {
-	for _, name := range slices.Sorted(maps.Keys(most)) {
+func (s envSettings) unsetInvalidNumbers() {
+	for _, name := range slices.Sorted(maps.Keys(numericEnvMax)) {
 		v := strings.TrimSpace(s.getenv(name))
-		if n, err := strconv.Atoi(v); v != "" && (err != nil || n < 1 && !strings.HasSuffix(name, "_LIMIT") || n > most[name]) {
-			s.warn(fmt.Sprintf("%s=%s: expected a number between 1 and %d; ignoring it", name, v, most[name]))
+		if n, err := strconv.Atoi(v); v != "" && (err != nil || n < 1 && !strings.HasSuffix(name, "_LIMIT") || n > numericEnvMax[name]) {
+			s.warn(fmt.Sprintf("%s=%s: expected a number between 1 and %d; ignoring it", name, v, numericEnvMax[name]))
 			_ = os.Unsetenv(name)
 		}
 	}
 }
 
 // keyword returns a variable's value, trimmed and in lowercase.
-func (s settings) value(name string) string {
+func (s envSettings) keyword(name string) string {
 	return strings.ToLower(strings.TrimSpace(s.getenv(name)))
 }
 
 // signalProtocol returns the export protocol for a signal ("TRACES" or "METRICS"), or exportNone.
-func (s settings) signal(signal string) protocol {
+func (s envSettings) signalProtocol(signal string) protocol {
 	specific := func(key string) (name, value string) {
 		name = "OTEL_EXPORTER_OTLP_" + signal + "_" + key
-		if v := s.value(name); v != "" {
+		if v := s.keyword(name); v != "" {
 			return name, v
 		}
 		name = "OTEL_EXPORTER_OTLP_" + key
-		return name, s.value(name)
+		return name, s.keyword(name)
 	}
 	wanted, none := false, false
-	for word := range strings.SplitSeq(s.value("OTEL_"+signal+"_EXPORTER"), ",") {
+	for word := range strings.SplitSeq(s.keyword("OTEL_"+signal+"_EXPORTER"), ",") {
 		switch word = strings.TrimSpace(word); word {
 		case "":
 		case "otlp":
@@ -125,7 +125,7 @@ func (s settings) signal(signal string) protocol {
 		return exportNone
 	}
 	usual := exportGRPC
-	if speaksHTTP(endpoint) {
+	if isHTTPEndpoint(endpoint) {
 		usual = exportHTTP
 	}
 	switch name, p := specific("PROTOCOL"); protocol(p) {
@@ -142,14 +142,14 @@ func (s settings) signal(signal string) protocol {
 }
 
 // isHTTPEndpoint reports whether an endpoint looks like OTLP over HTTP: it has a path or uses port 4318.
-func speaksHTTP(endpoint string) bool {
+func isHTTPEndpoint(endpoint string) bool {
 	u, err := url.Parse(endpoint)
 	return err == nil && (u.Port() == "4318" || strings.Trim(u.Path, "/") != "")
 }
 
 // addEndpointSchemes prefixes endpoint variables of the form host:port with http://. The exporters would
 // otherwise read the host as the scheme and send nothing.
-func (s settings) checkEndpoints() {
+func (s envSettings) addEndpointSchemes() {
 	for _, signal := range []string{"", "TRACES_", "METRICS_"} {
 		name := "OTEL_EXPORTER_OTLP_" + signal + "ENDPOINT"
 		v := strings.TrimSpace(s.getenv(name))
@@ -163,17 +163,17 @@ func (s settings) checkEndpoints() {
 
 // defaultBatchDelay is how long spans are batched by default. It is short, so that a node that crashes soon
 // after accepting a message leaves no gap in its trace.
-const gathering = 250 * time.Millisecond
+const defaultBatchDelay = 250 * time.Millisecond
 
 // batchOptions returns the option that sets defaultBatchDelay, unless the environment specifies a delay.
-func batches(getenv func(string) string) []sdktrace.BatchSpanProcessorOption {
+func batchOptions(getenv func(string) string) []sdktrace.BatchSpanProcessorOption {
 	if getenv == nil {
 		getenv = os.Getenv
 	}
 	if getenv("OTEL_BSP_SCHEDULE_DELAY") != "" {
 		return nil
 	}
-	return []sdktrace.BatchSpanProcessorOption{sdktrace.WithBatchTimeout(gathering)}
+	return []sdktrace.BatchSpanProcessorOption{sdktrace.WithBatchTimeout(defaultBatchDelay)}
 }
 
 // traceExporter returns the OTLP span exporter, or nil if traces are not exported. The exporter reads its
@@ -192,16 +192,16 @@ func (e exports) traceExporter(ctx context.Context) (sdktrace.SpanExporter, erro
 func (e exports) metricExporter(ctx context.Context) (sdkmetric.Exporter, error) {
 	switch e.metrics {
 	case exportGRPC:
-		return otlpmetricgrpc.New(ctx, otlpmetricgrpc.WithAggregationSelector(exported(os.Getenv)))
+		return otlpmetricgrpc.New(ctx, otlpmetricgrpc.WithAggregationSelector(exportAggregation(os.Getenv)))
 	case exportHTTP:
-		return otlpmetrichttp.New(ctx, otlpmetrichttp.WithAggregationSelector(exported(os.Getenv)))
+		return otlpmetrichttp.New(ctx, otlpmetrichttp.WithAggregationSelector(exportAggregation(os.Getenv)))
 	}
 	return nil, nil
 }
 
 // exportAggregation returns the aggregation for exported metrics, with exponential histograms if the
 // environment requests them.
-func exported(getenv func(string) string) sdkmetric.AggregationSelector {
+func exportAggregation(getenv func(string) string) sdkmetric.AggregationSelector {
 	if !strings.EqualFold(strings.TrimSpace(getenv("OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION")), "base2_exponential_bucket_histogram") {
 		return aggregation
 	}

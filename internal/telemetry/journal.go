@@ -10,7 +10,7 @@ import (
 
 // isJournalStream reports whether f is connected to the systemd journal, as indicated by
 // JOURNAL_STREAM=device:inode (systemd.exec(5)).
-func toJournal(f *os.File, getenv func(string) string) bool {
+func isJournalStream(f *os.File, getenv func(string) string) bool {
 	info, err := f.Stat()
 	if err != nil {
 		return false
@@ -25,7 +25,7 @@ var priorities = []struct{ level, prefix string }{
 }
 
 // levelPriority returns the syslog priority prefix for a level.
-func rankOf(level slog.Level) string {
+func levelPriority(level slog.Level) string {
 	switch {
 	case level >= slog.LevelError:
 		return "<3>"
@@ -39,7 +39,7 @@ func rankOf(level slog.Level) string {
 
 // linePriority returns the syslog priority prefix for a formatted line. In both formats the level follows the
 // time.
-func priority(line []byte) string {
+func linePriority(line []byte) string {
 	const near = 64
 	line = line[:min(len(line), near)]
 	for _, key := range []string{`"level":"`, "level="} {

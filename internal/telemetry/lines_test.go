@@ -77,7 +77,7 @@ func TestLinesThatWaitAreBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		long := strings.Repeat("x", lineRoom/4)
+		long := strings.Repeat("x", batchBytes/4)
 		for range 4 {
 			log.LogAttrs(context.Background(), slog.LevelInfo, long)
 		}
@@ -112,17 +112,17 @@ func TestReaderThatStandsStill(t *testing.T) {
 		began := time.Now()
 		const n = 30
 		for range n {
-			log.Warn(strings.Repeat("x", lineMost/10))
+			log.Warn(strings.Repeat("x", maxBufferedBytes/10))
 			synctest.Wait() // the reader stands still with the first line, and not with as many as may wait
 		}
 		lines.mu.Lock()
 		size := cap(lines.waiting) + cap(lines.spare)
 		lines.mu.Unlock()
-		if took := time.Since(began); took != 0 || size > 3*lineMost {
+		if took := time.Since(began); took != 0 || size > 3*maxBufferedBytes {
 			t.Errorf("it took %v and %d octets", took, size)
 		}
 		lines.Flush()
-		if took := time.Since(began); took != lastWords {
+		if took := time.Since(began); took != flushTimeout {
 			t.Errorf("the end waits %v", took)
 		}
 		lost := lines.Dropped()

@@ -17,19 +17,19 @@ import (
 const timeFormat = "2006-01-02T15:04:05.000Z07:00"
 
 // newLog returns the logger and its line writer. Lines below Warn are batched briefly.
-func newLog(o Options) (*slog.Logger, *lines, error) {
+func newLog(o Options) (*slog.Logger, *lineWriter, error) {
 	var out io.Writer = os.Stderr
 	if o.LogTo != nil {
 		out = o.LogTo
 	}
-	to := newLines(mail.Terminal(out)) // lines may contain untrusted input
-	to.journal = o.LogRanked || o.LogTo == nil && toJournal(os.Stderr, os.Getenv)
+	to := newLineWriter(mail.Terminal(out)) // lines may contain untrusted input
+	to.journal = o.LogRanked || o.LogTo == nil && isJournalStream(os.Stderr, os.Getenv)
 	if o.LogTo != nil {
-		to.complain = func(err error) {
+		to.onError = func(err error) {
 			fmt.Fprintln(os.Stderr, "quorumta: cannot write the log, so log lines are being lost:", err)
 		}
 	}
-	options := &slog.HandlerOptions{Level: o.LogLevel, ReplaceAttr: settled}
+	options := &slog.HandlerOptions{Level: o.LogLevel, ReplaceAttr: normalizeAttr}
 	var h slog.Handler
 	switch {
 	case o.LogHandler != nil:
@@ -41,11 +41,11 @@ func newLog(o Options) (*slog.Logger, *lines, error) {
 	default:
 		return nil, nil, fmt.Errorf("unknown log format %q: use json or text", o.LogFormat)
 	}
-	log := slog.New(handler{Handler: h, hurry: to.Hurry, taken: []string{slog.TimeKey, slog.LevelKey, slog.MessageKey, traceKey, spanKey}})
+	log := slog.New(handler{Handler: h, startFlush: to.Hurry, taken: []string{slog.TimeKey, slog.LevelKey, slog.MessageKey, traceKey, spanKey}})
 	if o.Node != "" {
 		log = log.With("node", o.Node)
 	}
-	to.tell = func(n int64) {
+	to.onDropped = func(n int64) {
 		log.Warn("log lines were dropped because the log destination was too slow or unavailable", "dropped", n)
 	}
 	return log, to, nil
@@ -58,27 +58,27 @@ const traceKey, spanKey = "trace_id", "span_id"
 // without delay, because the process may be about to exit.
 type handler struct {
 	slog.Handler
-	hurry func()
+	startFlush func()
 	// taken lists the keys that every line already has.
 	taken []string
 }
 
 // Handle implements slog.Handler.
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
-	r = h.distinct(r)
+	r = h.renameDuplicateKeys(r)
 	if s := trace.SpanContextFromContext(ctx); s.IsValid() {
 		r = r.Clone()
 		r.AddAttrs(slog.String(traceKey, s.TraceID().String()), slog.String(spanKey, s.SpanID().String()))
 	}
 	err := h.Handler.Handle(ctx, r)
 	if r.Level >= slog.LevelWarn {
-		h.hurry()
+		h.startFlush()
 	}
 	return err
 }
 
 // renameDuplicateKeys returns r with unique keys, because most JSON parsers keep only one of two equal keys.
-func (h handler) distinct(r slog.Record) slog.Record {
+func (h handler) renameDuplicateKeys(r slog.Record) slog.Record {
 	var own [16]string
 	keys, twice := own[:0], false
 	r.Attrs(func(a slog.Attr) bool {
@@ -92,7 +92,7 @@ func (h handler) distinct(r slog.Record) slog.Record {
 	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	taken := slices.Clone(h.taken)
 	r.Attrs(func(a slog.Attr) bool {
-		a.Key = free(a.Key, taken)
+		a.Key = uniqueKey(a.Key, taken)
 		taken = append(taken, a.Key)
 		out.AddAttrs(a)
 		return true
@@ -101,7 +101,7 @@ func (h handler) distinct(r slog.Record) slog.Record {
 }
 
 // uniqueKey returns key, with a numeric suffix if it is already in taken.
-func free(key string, taken []string) string {
+func uniqueKey(key string, taken []string) string {
 	name := key
 	for n := 2; slices.Contains(taken, name); n++ {
 		name = fmt.Sprintf("%s_%d", key, n)
@@ -113,13 +113,13 @@ func free(key string, taken []string) string {
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	attrs, taken := slices.Clone(attrs), slices.Clone(h.taken)
 	for i := range attrs {
-		attrs[i].Key = free(attrs[i].Key, taken)
+		attrs[i].Key = uniqueKey(attrs[i].Key, taken)
 		taken = append(taken, attrs[i].Key)
 	}
-	return handler{h.Handler.WithAttrs(attrs), h.hurry, taken}
+	return handler{h.Handler.WithAttrs(attrs), h.startFlush, taken}
 }
 
 // WithGroup implements slog.Handler.
 func (h handler) WithGroup(name string) slog.Handler {
-	return handler{h.Handler.WithGroup(name), h.hurry, nil}
+	return handler{h.Handler.WithGroup(name), h.startFlush, nil}
 }

@@ -101,7 +101,7 @@ func TestJournal(t *testing.T) {
 	}
 	s := info.Sys().(*syscall.Stat_t)
 	for stream, want := range map[string]bool{fmt.Sprintf("%d:%d", s.Dev, s.Ino): true, fmt.Sprintf("%d:%d", s.Dev, s.Ino+1): false, "": false} {
-		if toJournal(f, func(string) string { return stream }) != want {
+		if isJournalStream(f, func(string) string { return stream }) != want {
 			t.Errorf("%q: not %t", stream, want)
 		}
 	}

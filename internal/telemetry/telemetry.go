@@ -52,7 +52,7 @@ type Options struct {
 // Telemetry holds the process's logger and its trace and metric providers.
 type Telemetry struct {
 	log      *slog.Logger
-	lines    *lines // writes the log
+	lines    *lineWriter // writes the log
 	traces   *sdktrace.TracerProvider
 	metrics  meterProvider
 	registry *prometheus.Registry
@@ -88,13 +88,13 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 	if o.Getenv == nil {
 		o.Getenv = os.Getenv
 	}
-	complain(log) // also covers the variables that the providers read themselves
-	environment := settings{o.Getenv, func(what string) { log.Warn(what) }}
-	environment.checkNumbers()
-	environment.checkEndpoints()
+	logOTelDiagnostics(log) // also covers the variables that the providers read themselves
+	environment := envSettings{o.Getenv, func(what string) { log.Warn(what) }}
+	environment.unsetInvalidNumbers()
+	environment.addEndpointSchemes()
 	t.exports = environment.readExports()
-	who := identity(ctx, o, log)
-	if err := t.startTraces(ctx, who, batches(o.Getenv)); err != nil {
+	who := newResource(ctx, o, log)
+	if err := t.startTraces(ctx, who, batchOptions(o.Getenv)); err != nil {
 		return nil, err
 	}
 	if err := t.startMetrics(ctx, who); err != nil {
@@ -104,7 +104,7 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 }
 
 // newResource returns the OpenTelemetry resource that identifies this node in all signals.
-func identity(ctx context.Context, o Options, log *slog.Logger) *resource.Resource {
+func newResource(ctx context.Context, o Options, log *slog.Logger) *resource.Resource {
 	// The environment comes last, so that it wins.
 	r, err := resource.New(ctx,
 		resource.WithTelemetrySDK(),
@@ -165,7 +165,7 @@ func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) er
 	}
 	t.metrics = sdkmetric.NewMeterProvider(options...)
 	err = errors.Join(
-		t.countLines(),
+		t.registerDroppedLinesMetric(),
 		runtime.Start(runtime.WithMeterProvider(t.metrics)),
 		t.registry.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})),
 	)
@@ -176,7 +176,7 @@ func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) er
 }
 
 // registerDroppedLinesMetric registers the counter of lost log lines.
-func (t *Telemetry) countLines() error {
+func (t *Telemetry) registerDroppedLinesMetric() error {
 	_, err := t.Meter("log").Int64ObservableCounter("quorumta_log_dropped_lines",
 		metric.WithDescription("Log lines dropped because the log destination was too slow or unavailable"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {

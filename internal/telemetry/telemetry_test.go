@@ -149,7 +149,7 @@ func TestExportsFollowTheEnvironment(t *testing.T) {
 			env[k] = v
 		}
 		var warned []string
-		got := settings{func(k string) string { return env[k] }, func(what string) { warned = append(warned, what) }}.readExports()
+		got := envSettings{func(k string) string { return env[k] }, func(what string) { warned = append(warned, what) }}.readExports()
 		if got != c.want || len(warned) > 1 || !strings.Contains(strings.Join(warned, ""), c.warn) || c.warn == "" && len(warned) > 0 {
 			t.Errorf("%s: %v, %q", c.env, got, warned)
 		}
@@ -162,7 +162,7 @@ func TestEndpointWithoutScheme(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4317")
 	t.Setenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "https://collector:4317")
 	warned := 0
-	settings{os.Getenv, func(string) { warned++ }}.checkEndpoints()
+	envSettings{os.Getenv, func(string) { warned++ }}.addEndpointSchemes()
 	if got := os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") + " " + os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"); got != "http://collector:4317 https://collector:4317" || warned != 1 {
 		t.Errorf("%s, with %d warnings", got, warned)
 	}
@@ -171,7 +171,7 @@ func TestEndpointWithoutScheme(t *testing.T) {
 // What is exported has the histograms that the environment asks for.
 func TestHistogramsOfTheEnvironment(t *testing.T) {
 	for want, exponential := range map[string]bool{"": false, "explicit_bucket_histogram": false, "base2_exponential_bucket_histogram": true} {
-		_, is := exported(func(string) string { return want })(sdkmetric.InstrumentKindHistogram).(sdkmetric.AggregationBase2ExponentialHistogram)
+		_, is := exportAggregation(func(string) string { return want })(sdkmetric.InstrumentKindHistogram).(sdkmetric.AggregationBase2ExponentialHistogram)
 		if is != exponential {
 			t.Errorf("%q: exponential %t", want, is)
 		}

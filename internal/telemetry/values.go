@@ -10,35 +10,35 @@ import (
 // The types of log values other than strings.
 const (
 	number = iota + 1
-	yesNo
+	boolean
 )
 
 // keyType returns number or boolean for keys with values of that type, and 0 for string keys. A key must have
 // the same type in every line, because log indexers fix its type on first use and reject others.
-func typeOf(key string) int {
+func keyType(key string) int {
 	switch key { // this runs for every attribute, and a map is slower
 	case "added", "age", "attempt", "ballast", "bytes", "chunks", "connections", "delay_ms", "dropped", "entry", "factor",
 		"free", "index", "into", "label", "last-index", "limit", "messages", "next", "offset", "oldest", "part", "recipients",
 		"reports", "result", "shard", "size", "tally", "term", "used":
 		return number
 	case "best", "doubt", "held", "in_doubt", "slow", "suspend":
-		return yesNo
+		return boolean
 	}
 	return 0
 }
 
 // normalizeAttr converts a value to the type of its key. A value that does not fit a numeric or boolean key is
 // logged as a string under a separate key, such as "recipients_text".
-func settled(_ []string, a slog.Attr) slog.Attr {
+func normalizeAttr(_ []string, a slog.Attr) slog.Attr {
 	v := a.Value.Resolve()
 	if v.Kind() == slog.KindGroup {
 		return a
 	}
-	switch t := typeOf(a.Key); {
-	case t == yesNo && v.Kind() == slog.KindBool:
+	switch t := keyType(a.Key); {
+	case t == boolean && v.Kind() == slog.KindBool:
 		return a
 	case t == number:
-		if n, ok := numeric(v); ok {
+		if n, ok := numericValue(v); ok {
 			a.Value = n
 			return a
 		}
@@ -47,14 +47,14 @@ func settled(_ []string, a slog.Attr) slog.Attr {
 		a.Key += "_text"
 	}
 	if v.Kind() != slog.KindString {
-		a.Value = slog.StringValue(text(v))
+		a.Value = slog.StringValue(formatValue(v))
 	}
 	return a
 }
 
 // numericValue returns v as a value that JSON encodes as a number, if possible. Durations are encoded in
 // nanoseconds.
-func numeric(v slog.Value) (slog.Value, bool) {
+func numericValue(v slog.Value) (slog.Value, bool) {
 	switch v.Kind() {
 	case slog.KindInt64, slog.KindUint64, slog.KindFloat64, slog.KindDuration:
 		return v, true
@@ -74,7 +74,7 @@ func numeric(v slog.Value) (slog.Value, bool) {
 
 // formatValue formats a log value for people: times in UTC, so that logs from different time zones line up,
 // and lists without brackets.
-func text(v slog.Value) string {
+func formatValue(v slog.Value) string {
 	if v.Kind() == slog.KindTime {
 		return v.Time().UTC().Format(timeFormat)
 	}

@@ -151,7 +151,7 @@ func TestAccountsDoNotWaitForEachOther(t *testing.T) {
 	f := Folder(t.TempDir())
 	leave := func(owner uint32, count int) {
 		for range count {
-			if err := f.put(first{Message: *letter("bob"), Owner: &owner}); err != nil {
+			if err := f.writeMessage(fileHeader{Message: *letter("bob"), Owner: &owner}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -228,30 +228,30 @@ func TestOneForwarder(t *testing.T) {
 	f := Folder(t.TempDir())
 	put(t, f, letter("bob"))
 	down := forwarder(t, f, nil)
-	if waiting, err := down.look(); len(waiting) != 1 || err != nil {
+	if waiting, err := down.scanIfLockHeld(); len(waiting) != 1 || err != nil {
 		t.Errorf("%v waits, %v", waiting, err)
 	}
 	now := time.Now()
-	down.watch(true, now)
-	down.watch(true, now.Add(time.Minute))
+	down.recordBacklog(true, now)
+	down.recordBacklog(true, now.Add(time.Minute))
 	if waits := down.Waiting(now.Add(time.Hour)); waits != time.Hour {
 		t.Errorf("mail waits for %v", waits)
 	}
 	node := &nodetest.Node{Most: 9}
 	second := forwarder(t, f, node)
-	if waiting, err := second.look(); len(waiting) != 0 || err != nil {
+	if waiting, err := second.scanIfLockHeld(); len(waiting) != 0 || err != nil {
 		t.Errorf("the second process sends %v, %v", waiting, err)
 	}
 	if err := down.lock.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if waiting, err := second.look(); len(waiting) != 1 || err != nil {
+	if waiting, err := second.scanIfLockHeld(); len(waiting) != 1 || err != nil {
 		t.Errorf("after the first process the second one sends %v, %v", waiting, err)
 	}
 	if left, err := second.Once(t.Context()); left != 0 || err != nil || len(node.Mails()) != 1 {
 		t.Errorf("%d are left, and %d were sent: %v", left, len(node.Mails()), err)
 	}
-	second.watch(false, now)
+	second.recordBacklog(false, now)
 	if waits := second.Waiting(now); waits != 0 {
 		t.Errorf("an empty folder waits for %v", waits)
 	}
@@ -263,7 +263,7 @@ func TestFilesThatStay(t *testing.T) {
 	name := put(t, f, letter("bob"))
 	node := &nodetest.Node{Most: 9}
 	fw := forwarder(t, f, node)
-	fw.note(name, []string{"bob"})
+	fw.markDone(name, []string{"bob"})
 	if left, err := fw.Once(t.Context()); left != 0 || err != nil || len(node.Mails()) != 0 || len(names(t, f)) != 0 {
 		t.Errorf("%d left, %v, %d sent", left, err, len(node.Mails()))
 	}
@@ -274,7 +274,7 @@ func TestFilesThatStay(t *testing.T) {
 func TestEverybodysFolder(t *testing.T) {
 	if folder := os.Getenv("DROP_FOLDER"); folder != "" {
 		owner := uint32(0)
-		if err := Folder(folder).put(first{Message: *letter("bob"), Owner: &owner}); err != nil {
+		if err := Folder(folder).writeMessage(fileHeader{Message: *letter("bob"), Owner: &owner}); err != nil {
 			t.Fatal(err)
 		}
 		if list, err := Folder(folder).Names(); err == nil {

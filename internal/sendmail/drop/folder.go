@@ -36,7 +36,7 @@ type Waiting struct {
 var ErrNoMessage = errors.New("not a quorumta-client message file")
 
 // fileHeader is the JSON first line of a message file. The content follows it.
-type first struct {
+type fileHeader struct {
 	submit.Message
 	Size int64 `json:"size"`
 	// Owner is trusted only if the reading process owns the file. It is set for partly submitted messages and
@@ -45,16 +45,16 @@ type first struct {
 }
 
 // maxFileHeader is the maximum length of the first line in octets, enough for about 100,000 recipients.
-const longestFirst = 8 << 20
+const maxFileHeader = 8 << 20
 
 // fileName matches the name of a message file.
 var fileName = regexp.MustCompile(`^[a-z2-7]{26}$`)
 
 // Put stores a message. If it returns nil, the message survives a power loss.
-func (f Folder) Put(m *submit.Message) error { return f.put(first{Message: *m}) }
+func (f Folder) Put(m *submit.Message) error { return f.writeMessage(fileHeader{Message: *m}) }
 
 // writeMessage durably stores a message under a new random name.
-func (f Folder) put(line first) error {
+func (f Folder) writeMessage(line fileHeader) error {
 	line.Size = line.Content.Size()
 	name := strings.ToLower(rand.Text())
 	hidden := filepath.Join(string(f), "."+name)
@@ -62,7 +62,7 @@ func (f Folder) put(line first) error {
 	if err != nil {
 		return fmt.Errorf("cannot save the message: %w", err)
 	}
-	err = errors.Join(f.fill(file, &line), file.Sync())
+	err = errors.Join(f.writeContent(file, &line), file.Sync())
 	if err == nil {
 		err = os.Rename(hidden, filepath.Join(string(f), name))
 	}
@@ -70,15 +70,15 @@ func (f Folder) put(line first) error {
 		return fmt.Errorf("cannot save the message: %w", errors.Join(err, file.Close(), os.Remove(hidden)))
 	}
 	// The caller retries after a failure, so the file must not remain.
-	if err := errors.Join(f.sync(file), file.Close()); err != nil {
+	if err := errors.Join(f.syncName(file), file.Close()); err != nil {
 		return fmt.Errorf("cannot save the message: %w", errors.Join(err, f.remove(name)))
 	}
 	return nil
 }
 
 // writeContent makes file readable for the directory's owner and writes the first line and the content to it.
-func (f Folder) fill(file *os.File, line *first) error {
-	if err := file.Chmod(f.mode(file)); err != nil {
+func (f Folder) writeContent(file *os.File, line *fileHeader) error {
+	if err := file.Chmod(f.fileMode(file)); err != nil {
 		return err
 	}
 	w := bufio.NewWriter(file)
@@ -93,7 +93,7 @@ func (f Folder) fill(file *os.File, line *first) error {
 
 // fileMode returns 0640 if the file has the directory's group, and otherwise 0644. A world-readable file is
 // still private, because only the directory's owner can learn its random name.
-func (f Folder) mode(file *os.File) fs.FileMode {
+func (f Folder) fileMode(file *os.File) fs.FileMode {
 	dir, err := os.Stat(string(f))
 	if err != nil {
 		return 0o644
@@ -107,7 +107,7 @@ func (f Folder) mode(file *os.File) fs.FileMode {
 
 // syncName makes a file's directory entry durable. An account that cannot read the directory syncs the whole
 // file system instead.
-func (f Folder) sync(file *os.File) error {
+func (f Folder) syncName(file *os.File) error {
 	dir, err := os.Open(string(f))
 	if errors.Is(err, fs.ErrPermission) {
 		return os.NewSyscallError("syncfs", unix.Syncfs(int(file.Fd())))
@@ -120,12 +120,12 @@ func (f Folder) sync(file *os.File) error {
 
 // Names returns the names of the complete message files.
 func (f Folder) Names() ([]string, error) {
-	all, err := f.list()
+	all, err := f.listFiles()
 	return slices.DeleteFunc(all, func(name string) bool { return name[0] == '.' }), err
 }
 
 // listFiles returns the names of all message files, including incomplete ones.
-func (f Folder) list() ([]string, error) {
+func (f Folder) listFiles() ([]string, error) {
 	dir, err := os.Open(string(f))
 	if err != nil {
 		return nil, err
@@ -136,14 +136,14 @@ func (f Folder) list() ([]string, error) {
 }
 
 // abandonedAge is the age at which an incomplete file is assumed to have no writer.
-const abandoned = 24 * time.Hour
+const abandonedAge = 24 * time.Hour
 
 // removeAbandoned removes old incomplete files. Their senders were never told that the mail had been accepted.
-func (f Folder) sweep(now time.Time) error {
-	all, err := f.list()
+func (f Folder) removeAbandoned(now time.Time) error {
+	all, err := f.listFiles()
 	for _, name := range all {
 		info, gone := os.Lstat(filepath.Join(string(f), name))
-		if name[0] == '.' && gone == nil && now.Sub(info.ModTime()) > abandoned {
+		if name[0] == '.' && gone == nil && now.Sub(info.ModTime()) > abandonedAge {
 			err = errors.Join(err, f.remove(name))
 		}
 	}
@@ -160,7 +160,7 @@ func (f Folder) Open(name string) (*Waiting, error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := read(file)
+	w, err := readMessageFile(file)
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
@@ -168,7 +168,7 @@ func (f Folder) Open(name string) (*Waiting, error) {
 }
 
 // readMessageFile validates an open message file and parses its first line.
-func read(file *os.File) (*Waiting, error) {
+func readMessageFile(file *os.File) (*Waiting, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
@@ -177,12 +177,12 @@ func read(file *os.File) (*Waiting, error) {
 	if !ok || !info.Mode().IsRegular() || stat.Nlink != 1 {
 		return nil, ErrNoMessage
 	}
-	r := bufio.NewReader(io.LimitReader(file, longestFirst))
+	r := bufio.NewReader(io.LimitReader(file, maxFileHeader))
 	text, err := r.ReadBytes('\n')
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
-	var line first
+	var line fileHeader
 	if json.Unmarshal(text, &line) != nil || int64(len(text))+line.Size != info.Size() || line.Size < 0 || len(line.To) == 0 {
 		return nil, ErrNoMessage
 	}

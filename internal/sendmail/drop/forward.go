@@ -24,11 +24,11 @@ import (
 const (
 	// pollInterval is how often the directory is scanned. maxBackoff is the longest wait before an account's
 	// messages are retried.
-	between      = 2 * time.Second
-	longestPause = time.Minute
+	pollInterval = 2 * time.Second
+	maxBackoff   = time.Minute
 	// maxConcurrent limits concurrent submissions in total, and maxPerAccount for each account.
-	atOnce = 16
-	each   = 4
+	maxConcurrent = 16
+	maxPerAccount = 4
 )
 
 // Forwarder submits the messages in a drop directory as soon as nodes accept them. One account's backlog or
@@ -64,7 +64,7 @@ func (f *Forwarder) Waiting(now time.Time) time.Duration {
 }
 
 // recordBacklog records whether messages remain after a scan, for BacklogAge.
-func (f *Forwarder) watch(left bool, now time.Time) {
+func (f *Forwarder) recordBacklog(left bool, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !left {
@@ -76,7 +76,7 @@ func (f *Forwarder) watch(left bool, now time.Time) {
 
 // accountState schedules the retries of one account. While busy is set, next and pause belong to the
 // submitting goroutine.
-type turn struct {
+type accountState struct {
 	busy  atomic.Bool
 	left  atomic.Bool // the last attempt left messages behind
 	next  time.Time
@@ -86,7 +86,7 @@ type turn struct {
 // Run forwards messages until ctx is canceled. It waits if the directory does not exist or another process is
 // forwarding from it.
 func (f *Forwarder) Run(ctx context.Context) {
-	if err := f.Folder.sweep(time.Now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := f.Folder.removeAbandoned(time.Now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		f.Log.Warn("failed to remove incomplete files from the drop directory", "folder", f.Folder, "error", err)
 	}
 	defer func() {
@@ -94,29 +94,29 @@ func (f *Forwarder) Run(ctx context.Context) {
 			_ = f.lock.Close()
 		}
 	}()
-	room := semaphore.NewWeighted(atOnce)
-	turns := map[uint32]*turn{}
+	room := semaphore.NewWeighted(maxConcurrent)
+	turns := map[uint32]*accountState{}
 	var offering sync.WaitGroup
 	defer offering.Wait()
-	tick := time.NewTicker(between)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		waiting, err := f.look()
+		waiting, err := f.scanIfLockHeld()
 		left := err != nil
 		for owner, names := range waiting {
 			t := turns[owner]
 			if t == nil {
-				t = &turn{pause: between}
+				t = &accountState{pause: pollInterval}
 				turns[owner] = t
 			}
 			left = left || t.left.Load()
 			if !t.busy.Load() && !time.Now().Before(t.next) {
 				t.busy.Store(true)
-				offering.Go(func() { f.take(ctx, room, t, names) })
+				offering.Go(func() { f.forwardAccount(ctx, room, t, names) })
 			}
 		}
-		f.watch(left, time.Now())
-		maps.DeleteFunc(turns, func(owner uint32, t *turn) bool { return waiting[owner] == nil && !t.busy.Load() })
+		f.recordBacklog(left, time.Now())
+		maps.DeleteFunc(turns, func(owner uint32, t *accountState) bool { return waiting[owner] == nil && !t.busy.Load() })
 		select {
 		case <-ctx.Done():
 			return
@@ -126,21 +126,21 @@ func (f *Forwarder) Run(ctx context.Context) {
 }
 
 // forwardAccount submits one account's messages and schedules its next attempt, backing off if any remain.
-func (f *Forwarder) take(ctx context.Context, room *semaphore.Weighted, t *turn, names []string) {
+func (f *Forwarder) forwardAccount(ctx context.Context, room *semaphore.Weighted, t *accountState, names []string) {
 	defer t.busy.Store(false)
-	left, err := f.offer(ctx, room, names)
+	left, err := f.forwardBatch(ctx, room, names)
 	t.left.Store(left > 0 || err != nil)
 	if t.left.Load() {
-		t.pause = min(2*t.pause, longestPause)
+		t.pause = min(2*t.pause, maxBackoff)
 	} else {
-		t.pause = between
+		t.pause = pollInterval
 	}
 	t.next = time.Now().Add(t.pause)
 }
 
 // scanIfLockHeld tries to take the directory lock and returns the waiting files by account. It returns nothing
 // while another process holds the lock.
-func (f *Forwarder) look() (map[uint32][]string, error) {
+func (f *Forwarder) scanIfLockHeld() (map[uint32][]string, error) {
 	if f.lock == nil {
 		var err error
 		if f.lock, err = f.Folder.lock(); err != nil {
@@ -151,21 +151,21 @@ func (f *Forwarder) look() (map[uint32][]string, error) {
 	if f.lock == nil {
 		return nil, nil
 	}
-	return f.waiting()
+	return f.filesByOwner()
 }
 
 // Once makes one attempt to submit the waiting messages, and returns how many of those it tried still remain.
 func (f *Forwarder) Once(ctx context.Context) (left int, err error) {
-	waiting, err := f.waiting()
+	waiting, err := f.filesByOwner()
 	if err != nil {
 		return 0, err
 	}
-	room := semaphore.NewWeighted(atOnce)
+	room := semaphore.NewWeighted(maxConcurrent)
 	var g errgroup.Group
 	var all atomic.Int32
 	for _, names := range waiting {
 		g.Go(func() error {
-			left, err := f.offer(ctx, room, names)
+			left, err := f.forwardBatch(ctx, room, names)
 			all.Add(int32(left))
 			return err
 		})
@@ -175,7 +175,7 @@ func (f *Forwarder) Once(ctx context.Context) (left int, err error) {
 }
 
 // filesByOwner returns the names of the waiting messages, grouped by submitting account.
-func (f *Forwarder) waiting() (map[uint32][]string, error) {
+func (f *Forwarder) filesByOwner() (map[uint32][]string, error) {
 	all, err := f.Folder.Names()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -201,9 +201,9 @@ func (f *Forwarder) waiting() (map[uint32][]string, error) {
 
 // forwardBatch submits one account's messages concurrently and stops after an error. It returns how many of
 // the attempted messages remain.
-func (f *Forwarder) offer(ctx context.Context, room *semaphore.Weighted, names []string) (left int, err error) {
+func (f *Forwarder) forwardBatch(ctx context.Context, room *semaphore.Weighted, names []string) (left int, err error) {
 	var g errgroup.Group
-	g.SetLimit(each)
+	g.SetLimit(maxPerAccount)
 	var waiting atomic.Int32
 	var silent atomic.Bool
 	for _, name := range names {
@@ -216,7 +216,7 @@ func (f *Forwarder) offer(ctx context.Context, room *semaphore.Weighted, names [
 			}
 			defer room.Release(1)
 			// Do not interrupt a submission, because the node may already have the message.
-			stays, err := f.forward(context.WithoutCancel(ctx), name)
+			stays, err := f.forwardMessage(context.WithoutCancel(ctx), name)
 			if stays {
 				waiting.Add(1)
 			}
@@ -232,7 +232,7 @@ func (f *Forwarder) offer(ctx context.Context, room *semaphore.Weighted, names [
 
 // forwardMessage submits one message and reports whether it remains queued for some recipients. An error means
 // that it is pointless to try other messages now.
-func (f *Forwarder) forward(ctx context.Context, name string) (stays bool, err error) {
+func (f *Forwarder) forwardMessage(ctx context.Context, name string) (stays bool, err error) {
 	w, err := f.Folder.Open(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist): // the file's owner has removed it
@@ -246,7 +246,7 @@ func (f *Forwarder) forward(ctx context.Context, name string) (stays bool, err e
 	}
 	defer w.Close()
 	all := len(w.To)
-	if w.To = f.open(name, w.To); len(w.To) > 0 {
+	if w.To = f.pendingRecipients(name, w.To); len(w.To) > 0 {
 		r, err := f.Sender(w.Owner).Send(ctx, &w.Message)
 		log := f.Log.With("file", name, "account", w.Owner, "from", w.From)
 		if err != nil && !submit.AtFault(err) {
@@ -257,27 +257,27 @@ func (f *Forwarder) forward(ctx context.Context, name string) (stays bool, err e
 		if r.Silent && len(r.Left) > 0 {
 			return true, r.Why
 		}
-		f.note(name, r.Taken)
+		f.markDone(name, r.Taken)
 		if err != nil || len(r.Refused) > 0 && w.From == "" && len(r.Left) == 0 {
 			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(r.Refused), "error", err)
 			return false, f.Folder.setAside(name)
 		}
 		if len(r.Refused) > 0 && w.From != "" {
-			f.report(name, w, r.Refused)
+			f.writeBounce(name, w, r.Refused)
 		}
 	}
-	left := f.open(name, w.To)
+	left := f.pendingRecipients(name, w.To)
 	if len(left) > 0 && len(left) == all {
 		return true, nil
 	}
-	return len(left) > 0, f.tidy(name, w, left)
+	return len(left) > 0, f.removeSubmitted(name, w, left)
 }
 
 // writeBounce stores a DSN for the rejected recipients in the drop directory. They count as done only once it
 // is on disk.
-func (f *Forwarder) report(name string, w *Waiting, refused []submit.Refused) {
+func (f *Forwarder) writeBounce(name string, w *Waiting, refused []submit.Refused) {
 	report := w.Report(refused, strings.ToLower(rand.Text()), f.Sender(w.Owner).Host, time.Now())
-	if err := f.Folder.put(first{Message: *report, Owner: &w.Owner}); err != nil {
+	if err := f.Folder.writeMessage(fileHeader{Message: *report, Owner: &w.Owner}); err != nil {
 		f.Log.Error("failed to write a bounce for a rejected message", "file", name, "error", err)
 		return
 	}
@@ -285,11 +285,11 @@ func (f *Forwarder) report(name string, w *Waiting, refused []submit.Refused) {
 	for _, r := range refused {
 		done = append(done, r.To)
 	}
-	f.note(name, done)
+	f.markDone(name, done)
 }
 
 // markDone records recipients of a file that must not be submitted again.
-func (f *Forwarder) note(name string, done []string) {
+func (f *Forwarder) markDone(name string, done []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.done == nil {
@@ -299,7 +299,7 @@ func (f *Forwarder) note(name string, done []string) {
 }
 
 // pendingRecipients returns the recipients in all that are not marked as done for the file.
-func (f *Forwarder) open(name string, all []string) []string {
+func (f *Forwarder) pendingRecipients(name string, all []string) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(all), func(to string) bool { return slices.Contains(f.done[name], to) })
@@ -307,13 +307,13 @@ func (f *Forwarder) open(name string, all []string) []string {
 
 // removeSubmitted removes a submitted message, after writing a new file for any remaining recipients. If that
 // fails, the finished recipients are remembered until the process exits.
-func (f *Forwarder) tidy(name string, w *Waiting, left []string) error {
+func (f *Forwarder) removeSubmitted(name string, w *Waiting, left []string) error {
 	var err error
 	if len(left) > 0 {
 		rest := w.Message
 		rest.To = left
-		if err = f.Folder.put(first{Message: rest, Owner: &w.Owner}); err == nil {
-			f.note(name, left)
+		if err = f.Folder.writeMessage(fileHeader{Message: rest, Owner: &w.Owner}); err == nil {
+			f.markDone(name, left)
 		}
 	}
 	if err == nil {

@@ -81,11 +81,11 @@ func (n *Node) serve(c *textproto.Conn) {
 		case "MAIL":
 			m, reply = Mail{From: strings.TrimPrefix(rest, "FROM:")}, "250 2.1.0 Ok"
 		case "RCPT":
-			if reply = n.rcpt(strings.TrimPrefix(rest, "TO:"), len(m.To)); reply[0] == '2' {
+			if reply = n.rcptReply(strings.TrimPrefix(rest, "TO:"), len(m.To)); reply[0] == '2' {
 				m.To = append(m.To, strings.TrimPrefix(rest, "TO:"))
 			}
 		case "DATA":
-			if reply = n.data(c, &m); reply == "" {
+			if reply = n.receiveData(c, &m); reply == "" {
 				return
 			}
 		case "QUIT":
@@ -97,7 +97,7 @@ func (n *Node) serve(c *textproto.Conn) {
 }
 
 // rcptReply returns the reply to RCPT, given the number of recipients already accepted.
-func (n *Node) rcpt(to string, have int) string {
+func (n *Node) rcptReply(to string, have int) string {
 	switch {
 	case strings.HasPrefix(to, "<no"):
 		return "550-5.1.1 nobody has\r\n550 5.1.1 that name"
@@ -110,7 +110,7 @@ func (n *Node) rcpt(to string, have int) string {
 }
 
 // receiveData reads the message content and returns the final reply, or "" if the connection failed.
-func (n *Node) data(c *textproto.Conn, m *Mail) string {
+func (n *Node) receiveData(c *textproto.Conn, m *Mail) string {
 	if c.PrintfLine("354 go on") != nil {
 		return ""
 	}

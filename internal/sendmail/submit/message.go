@@ -47,7 +47,7 @@ type content struct {
 
 // prepareContent returns the content with missing headers added and Bcc removed. domain qualifies bare
 // addresses. If it is "", they are left unchanged and host is used only for the Message-ID.
-func (m *Message) completed(domain, host string) (*content, error) {
+func (m *Message) prepareContent(domain, host string) (*content, error) {
 	whole := io.NewSectionReader(m.Content, 0, m.Content.Size())
 	r := bufio.NewReader(whole)
 	h, err := header.Read(r, MostHeader)
@@ -59,7 +59,7 @@ func (m *Message) completed(domain, host string) (*content, error) {
 		return nil, err
 	}
 	at -= int64(r.Buffered())
-	from, err := address(m.From)
+	from, err := parseAddress(m.From)
 	if err != nil {
 		return nil, err
 	}
@@ -68,8 +68,8 @@ func (m *Message) completed(domain, host string) (*content, error) {
 		rules.Domain = host
 	}
 	c := &content{body: io.NewSectionReader(m.Content, at, m.Content.Size()-at)}
-	c.head = rules.Header(h, submission.Origin{From: from, Name: m.Name, ID: m.ID, At: m.At, UTF8: m.utf8()}).Bytes()
-	c.eightBit, err = eightBit(io.MultiReader(bytes.NewReader(c.head), c.body))
+	c.head = rules.Header(h, submission.Origin{From: from, Name: m.Name, ID: m.ID, At: m.At, UTF8: m.needsUTF8()}).Bytes()
+	c.eightBit, err = hasEightBit(io.MultiReader(bytes.NewReader(c.head), c.body))
 	return c, err
 }
 
@@ -82,7 +82,7 @@ func (c *content) reader() io.Reader {
 }
 
 // hasEightBit reports whether r contains a non-ASCII byte.
-func eightBit(r io.Reader) (bool, error) {
+func hasEightBit(r io.Reader) (bool, error) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := r.Read(buf)
@@ -102,13 +102,13 @@ func eightBit(r io.Reader) (bool, error) {
 }
 
 // needsUTF8 reports whether the envelope requires SMTPUTF8 (RFC 6531).
-func (m *Message) utf8() bool {
+func (m *Message) needsUTF8() bool {
 	return strings.ContainsFunc(m.From+strings.Join(m.To, ""), func(r rune) bool { return r >= 0x80 })
 }
 
 // parseAddress parses an address without angle brackets. Unlike mail.ParseAddress it accepts a bare local
 // part, for which Domain is "".
-func address(s string) (mail.Address, error) {
+func parseAddress(s string) (mail.Address, error) {
 	a, err := mail.ParseAddress(s)
 	if err == nil || strings.Contains(strings.TrimPrefix(s, `"`), "@") {
 		return a, err

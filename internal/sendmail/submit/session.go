@@ -19,10 +19,10 @@ import (
 
 const (
 	// ioTimeout limits each read and write. A node that has lost quorum replies sooner than this.
-	silence = 2 * time.Minute
+	ioTimeout = 2 * time.Minute
 	// maxPipelined is the number of commands sent before their replies are read. That many fit in the buffers
 	// on both sides.
-	atOnce = 100
+	maxPipelined = 100
 )
 
 // session is an SMTP session with a node.
@@ -36,7 +36,7 @@ type session struct {
 }
 
 // formatPath returns an address in angle brackets, qualified with the session's domain if it has none.
-func (s *session) path(a mail.Address) string {
+func (s *session) formatPath(a mail.Address) string {
 	if !a.IsNull() && a.Domain == "" {
 		a.Domain = s.domain
 	}
@@ -44,37 +44,37 @@ func (s *session) path(a mail.Address) string {
 }
 
 // deadlineConn is a connection that applies ioTimeout to every read and write.
-type patient struct{ net.Conn }
+type deadlineConn struct{ net.Conn }
 
-func (p patient) Read(b []byte) (int, error) {
-	if err := p.SetReadDeadline(time.Now().Add(silence)); err != nil {
+func (p deadlineConn) Read(b []byte) (int, error) {
+	if err := p.SetReadDeadline(time.Now().Add(ioTimeout)); err != nil {
 		return 0, err
 	}
 	return p.Conn.Read(b)
 }
 
-func (p patient) Write(b []byte) (int, error) {
-	if err := p.SetWriteDeadline(time.Now().Add(silence)); err != nil {
+func (p deadlineConn) Write(b []byte) (int, error) {
+	if err := p.SetWriteDeadline(time.Now().Add(ioTimeout)); err != nil {
 		return 0, err
 	}
 	return p.Conn.Write(b)
 }
 
 // openSession connects to the node and completes the greeting, EHLO and any STARTTLS.
-func (n *Node) open(ctx context.Context, host string) (*session, error) {
+func (n *Node) openSession(ctx context.Context, host string) (*session, error) {
 	conn, err := n.Dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s := &session{conn: conn, text: textproto.NewConn(patient{conn}), domain: n.Domain}
-	if err := s.greeted(n, host); err != nil {
+	s := &session{conn: conn, text: textproto.NewConn(deadlineConn{conn}), domain: n.Domain}
+	if err := s.handshake(n, host); err != nil {
 		return nil, errors.Join(err, s.text.Close())
 	}
 	return s, nil
 }
 
 // handshake reads the greeting, sends EHLO and starts TLS if it is configured and offered.
-func (s *session) greeted(n *Node, host string) error {
+func (s *session) handshake(n *Node, host string) error {
 	if err := s.expect(220); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (s *session) greeted(n *Node, host string) error {
 	if s.text.R.Buffered() > 0 {
 		return errors.New("the node sent unexpected data between STARTTLS and the handshake")
 	}
-	secured := tls.Client(patient{s.conn}, n.TLS)
+	secured := tls.Client(deadlineConn{s.conn}, n.TLS)
 	if err := secured.Handshake(); err != nil {
 		return fmt.Errorf("STARTTLS: %w", err)
 	}
@@ -109,12 +109,12 @@ func (s *session) hello(host string) error {
 	if err := s.write("EHLO " + host); err != nil {
 		return err
 	}
-	r, err := s.reply()
+	r, err := s.readReply()
 	if err != nil {
 		return err
 	}
 	if !r.Positive() {
-		return refusal{r}
+		return replyError{r}
 	}
 	s.offers = map[string]string{}
 	for line := range strings.Lines(r.Text) {
@@ -125,15 +125,15 @@ func (s *session) hello(host string) error {
 }
 
 // replyError is an unexpected SMTP reply used as an error.
-type refusal struct{ mail.Reply }
+type replyError struct{ mail.Reply }
 
-func (r refusal) Error() string { return mail.Printable(r.String()) }
+func (r replyError) Error() string { return mail.Printable(r.String()) }
 
 // expect reads a reply and returns an error unless it has the given code.
 func (s *session) expect(code int) error {
-	r, err := s.reply()
+	r, err := s.readReply()
 	if err == nil && r.Code != code {
-		err = refusal{r}
+		err = replyError{r}
 	}
 	return err
 }
@@ -142,7 +142,7 @@ func (s *session) expect(code int) error {
 var enhanced = regexp.MustCompile(`(?m)^([245]\.\d{1,3}\.\d{1,3})(?: |$)`)
 
 // readReply reads one reply and extracts its enhanced status code.
-func (s *session) reply() (mail.Reply, error) {
+func (s *session) readReply() (mail.Reply, error) {
 	code, text, err := s.text.ReadResponse(0)
 	if err != nil {
 		if errors.Is(err, io.EOF) {
@@ -168,10 +168,10 @@ func (s *session) write(commands ...string) error {
 }
 
 // runCommands sends commands and returns their replies, using pipelining (RFC 2920) if the node offers it.
-func (s *session) command(commands ...string) ([]mail.Reply, error) {
+func (s *session) runCommands(commands ...string) ([]mail.Reply, error) {
 	together := 1
 	if _, ok := s.offers["PIPELINING"]; ok {
-		together = atOnce
+		together = maxPipelined
 	}
 	replies := make([]mail.Reply, 0, len(commands))
 	for len(commands) > 0 {
@@ -180,7 +180,7 @@ func (s *session) command(commands ...string) ([]mail.Reply, error) {
 			return nil, err
 		}
 		for range n {
-			r, err := s.reply()
+			r, err := s.readReply()
 			if err != nil {
 				return nil, err
 			}
@@ -192,15 +192,15 @@ func (s *session) command(commands ...string) ([]mail.Reply, error) {
 }
 
 // keywordList matches the allowed form of NOTIFY and RET values. Other values are never sent.
-var words = regexp.MustCompile(`^[A-Z]+(,[A-Z]+)*$`)
+var keywordList = regexp.MustCompile(`^[A-Z]+(,[A-Z]+)*$`)
 
 // queueOnlyHoldSeconds is how long a queue-only message is held, roughly the interval between queue runs in
 // other MTAs.
-const queued = 1800
+const queueOnlyHoldSeconds = 1800
 
 // mailCommand returns the MAIL command with the parameters that the node supports.
-func (s *session) mail(m *Message, from mail.Address, c *content) string {
-	line := "MAIL FROM:" + s.path(from)
+func (s *session) mailCommand(m *Message, from mail.Address, c *content) string {
+	line := "MAIL FROM:" + s.formatPath(from)
 	add := func(keyword, parameter string, wanted bool) {
 		if _, ok := s.offers[keyword]; ok && wanted {
 			line += " " + parameter
@@ -208,31 +208,31 @@ func (s *session) mail(m *Message, from mail.Address, c *content) string {
 	}
 	add("SIZE", "SIZE="+strconv.FormatInt(c.size(), 10), true)
 	add("8BITMIME", "BODY=8BITMIME", c.eightBit)
-	add("SMTPUTF8", "SMTPUTF8", m.utf8())
+	add("SMTPUTF8", "SMTPUTF8", m.needsUTF8())
 	// FUTURERELEASE advertises the maximum hold interval, followed by the latest release time.
 	if most, _, _ := strings.Cut(s.offers["FUTURERELEASE"], " "); m.Queued && most != "" {
 		if n, err := strconv.Atoi(most); err == nil {
-			line += " HOLDFOR=" + strconv.Itoa(min(n, queued))
+			line += " HOLDFOR=" + strconv.Itoa(min(n, queueOnlyHoldSeconds))
 			add("XQUEUEONLY", "XQUEUEONLY", true) // so that "sendmail -q" can deliver it earlier
 		}
 	}
-	add("DSN", "RET="+m.Return, words.MatchString(m.Return))
+	add("DSN", "RET="+m.Return, keywordList.MatchString(m.Return))
 	add("DSN", "ENVID="+mail.XText(m.EnvelopeID), m.EnvelopeID != "")
 	return line
 }
 
 // rcptCommand returns the RCPT command for one recipient.
-func (s *session) rcpt(m *Message, to mail.Address) string {
-	line := "RCPT TO:" + s.path(to)
-	if _, ok := s.offers["DSN"]; ok && words.MatchString(m.Notify) {
+func (s *session) rcptCommand(m *Message, to mail.Address) string {
+	line := "RCPT TO:" + s.formatPath(to)
+	if _, ok := s.offers["DSN"]; ok && keywordList.MatchString(m.Notify) {
 		line += " NOTIFY=" + m.Notify
 	}
 	return line
 }
 
 // sendData sends DATA and the content, and returns the final reply.
-func (s *session) data(c *content) (mail.Reply, error) {
-	replies, err := s.command("DATA")
+func (s *session) sendData(c *content) (mail.Reply, error) {
+	replies, err := s.runCommands("DATA")
 	if err != nil {
 		return mail.Reply{}, err
 	}
@@ -246,7 +246,7 @@ func (s *session) data(c *content) (mail.Reply, error) {
 	if err := w.Close(); err != nil {
 		return mail.Reply{}, err
 	}
-	return s.reply()
+	return s.readReply()
 }
 
 // close sends QUIT and closes the connection.

@@ -59,16 +59,16 @@ func AtFault(err error) bool {
 // Send submits a message to the nodes in turn until every recipient is accepted or rejected. It returns an
 // error only if the message cannot be prepared; see IsInvalidMessage.
 func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
-	from, err := address(m.From)
+	from, err := parseAddress(m.From)
 	if err != nil {
 		return Result{}, fmt.Errorf("invalid sender %s: %w", mail.Printable(m.From), err)
 	}
 	total := Result{Why: errors.New("no nodes are configured"), Silent: true}
 	t := transfer{m: m, from: from}
 	for _, to := range m.To {
-		a, err := address(to)
+		a, err := parseAddress(to)
 		if err != nil || a.IsNull() {
-			total.Refused = append(total.Refused, Refused{to, notAddress()})
+			total.Refused = append(total.Refused, Refused{to, invalidAddressReply()})
 			continue
 		}
 		t.left = append(t.left, recipient{to, a})
@@ -77,10 +77,10 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 		if len(t.left) == 0 {
 			break
 		}
-		if t.content, err = m.completed(n.Domain, s.Host); err != nil {
+		if t.content, err = m.prepareContent(n.Domain, s.Host); err != nil {
 			return total, err
 		}
-		if err := t.offer(ctx, &n, s.Host, &total); err != nil {
+		if err := t.submitTo(ctx, &n, s.Host, &total); err != nil {
 			total.Why = fmt.Errorf("%s: %w", n.Name, err)
 		}
 	}
@@ -95,7 +95,7 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 
 // invalidAddressReply returns the reply for a malformed recipient, which is rejected without contacting a
 // node.
-func notAddress() mail.Reply {
+func invalidAddressReply() mail.Reply {
 	return mail.Reply{Code: 501, Enhanced: "5.1.3", Text: "Invalid mail address"}
 }
 
@@ -114,8 +114,8 @@ type transfer struct {
 }
 
 // submitTo submits the message to one node. The error explains why some recipients remain.
-func (t *transfer) offer(ctx context.Context, n *Node, host string, total *Result) error {
-	s, err := n.open(ctx, host)
+func (t *transfer) submitTo(ctx context.Context, n *Node, host string, total *Result) error {
+	s, err := n.openSession(ctx, host)
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func (t *transfer) offer(ctx context.Context, n *Node, host string, total *Resul
 	var why error
 	for todo := t.left; len(todo) > 0; {
 		var later []recipient
-		if later, err = t.transaction(s, todo, total); err != nil {
+		if later, err = t.runTransaction(s, todo, total); err != nil {
 			why = err
 		}
 		todo = later
@@ -136,17 +136,17 @@ func (t *transfer) offer(ctx context.Context, n *Node, host string, total *Resul
 
 // runTransaction runs one SMTP transaction and returns the recipients that exceeded the node's limit. The
 // error explains why any others remain.
-func (t *transfer) transaction(s *session, todo []recipient, total *Result) (later []recipient, why error) {
-	commands := []string{s.mail(t.m, t.from, t.content)}
+func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (later []recipient, why error) {
+	commands := []string{s.mailCommand(t.m, t.from, t.content)}
 	for _, r := range todo {
-		commands = append(commands, s.rcpt(t.m, r.address))
+		commands = append(commands, s.rcptCommand(t.m, r.address))
 	}
-	replies, err := s.command(commands...)
+	replies, err := s.runCommands(commands...)
 	if err != nil {
 		return nil, err
 	}
 	if first := replies[0]; !first.Positive() {
-		return nil, t.settle(todo, first, total)
+		return nil, t.recordReply(todo, first, total)
 	}
 	var taken []recipient
 	for i, reply := range replies[1:] {
@@ -156,27 +156,27 @@ func (t *transfer) transaction(s *session, todo []recipient, total *Result) (lat
 		case reply.Enhanced == "4.5.3" && len(taken) > 0:
 			later = append(later, todo[i])
 		default:
-			if err := t.settle(todo[i:i+1], reply, total); err != nil {
+			if err := t.recordReply(todo[i:i+1], reply, total); err != nil {
 				why = err
 			}
 		}
 	}
 	if len(taken) == 0 {
-		_, err := s.command("RSET")
+		_, err := s.runCommands("RSET")
 		return nil, errors.Join(why, err)
 	}
-	reply, err := s.data(t.content)
+	reply, err := s.sendData(t.content)
 	if err != nil {
 		return nil, err
 	}
-	return later, errors.Join(why, t.settle(taken, reply, total))
+	return later, errors.Join(why, t.recordReply(taken, reply, total))
 }
 
 // recordReply moves recipients to total.Taken or total.Refused according to the reply. A temporary failure
 // leaves them pending and is returned as an error.
-func (t *transfer) settle(about []recipient, reply mail.Reply, total *Result) error {
+func (t *transfer) recordReply(about []recipient, reply mail.Reply, total *Result) error {
 	if !reply.Positive() && !reply.Permanent() {
-		return refusal{reply}
+		return replyError{reply}
 	}
 	gone := map[string]bool{}
 	for _, r := range about {
@@ -200,13 +200,13 @@ func (t *transfer) settle(about []recipient, reply mail.Reply, total *Result) er
 // Verify asks the first available node whether it would accept the recipients, and returns one reply for each.
 // An error means that no node could answer.
 func (s *Sender) Verify(ctx context.Context, from string, to []string) ([]mail.Reply, error) {
-	sender, err := address(from)
+	sender, err := parseAddress(from)
 	if err != nil {
 		return nil, err
 	}
 	why := errors.New("no nodes are configured")
 	for _, n := range s.Nodes {
-		replies, err := s.verify(ctx, &n, sender, to)
+		replies, err := s.verifyAt(ctx, &n, sender, to)
 		if err == nil {
 			return replies, nil
 		}
@@ -216,27 +216,27 @@ func (s *Sender) Verify(ctx context.Context, from string, to []string) ([]mail.R
 }
 
 // verifyAt sends MAIL and RCPT commands to one node and returns the RCPT replies.
-func (s *Sender) verify(ctx context.Context, n *Node, from mail.Address, to []string) ([]mail.Reply, error) {
-	c, err := n.open(ctx, s.Host)
+func (s *Sender) verifyAt(ctx context.Context, n *Node, from mail.Address, to []string) ([]mail.Reply, error) {
+	c, err := n.openSession(ctx, s.Host)
 	if err != nil {
 		return nil, err
 	}
 	defer c.close()
-	first, err := c.command("MAIL FROM:" + c.path(from))
+	first, err := c.runCommands("MAIL FROM:" + c.formatPath(from))
 	if err != nil {
 		return nil, err
 	}
 	if !first[0].Positive() {
-		return nil, refusal{first[0]}
+		return nil, replyError{first[0]}
 	}
 	replies := make([]mail.Reply, len(to))
 	for i, text := range to {
-		a, err := address(text)
+		a, err := parseAddress(text)
 		if err != nil || a.IsNull() {
-			replies[i] = notAddress()
+			replies[i] = invalidAddressReply()
 			continue
 		}
-		reply, err := c.command("RCPT TO:" + c.path(a))
+		reply, err := c.runCommands("RCPT TO:" + c.formatPath(a))
 		if err != nil {
 			return nil, err
 		}

@@ -10,10 +10,10 @@ import (
 )
 
 // logAttrs holds the attributes of a log record as strings.
-type facts map[string]string
+type logAttrs map[string]string
 
 // reply parses the "reply" attribute. Text without a code is treated as 550 5.7.1.
-func (f facts) reply() mail.Reply {
+func (f logAttrs) reply() mail.Reply {
 	s := f["reply"]
 	code, rest, found := strings.Cut(s, " ")
 	if !found || len(code) != 3 || strings.Trim(code, "0123456789") != "" {
@@ -28,12 +28,12 @@ func (f facts) reply() mail.Reply {
 
 // queueEventMessages are the log messages that are suppressed because queue events provide the same
 // information.
-var lives = map[string]bool{
+var queueEventMessages = map[string]bool{
 	"accepted": true, "delivered": true, "deferred": true, "failed": true, "expired": true, "expanded": true, "returned": true,
 }
 
 // rejectionMessages are the log messages that are translated to the Exim or Postfix format.
-var refusals = map[string]bool{"refused": true, "discarded": true, "login refused": true}
+var rejectionMessages = map[string]bool{"refused": true, "discarded": true, "login refused": true}
 
 // handler is the slog.Handler that converts the node's own log.
 type handler struct {
@@ -55,7 +55,7 @@ func (l *Log) Handler(put Put, o *slog.HandlerOptions) slog.Handler {
 		}
 		return a
 	}
-	return handler{log: l, rest: slog.NewTextHandler(remainder{l}, &plain)}
+	return handler{log: l, rest: slog.NewTextHandler(passthroughWriter{l}, &plain)}
 }
 
 // Enabled implements slog.Handler.
@@ -65,18 +65,18 @@ func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
 
 // Handle implements slog.Handler.
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
-	if !lives[r.Message] && !refusals[r.Message] {
+	if !queueEventMessages[r.Message] && !rejectionMessages[r.Message] {
 		return h.rest.Handle(ctx, r)
 	}
-	f := facts{}
+	f := logAttrs{}
 	r.Attrs(func(a slog.Attr) bool {
 		f[a.Key] = a.Value.Resolve().String()
 		return true
 	})
-	if lives[r.Message] && f["id"] != "" {
+	if queueEventMessages[r.Message] && f["id"] != "" {
 		return nil
 	}
-	lines := h.log.words.refused(r.Message, f)
+	lines := h.log.format.rejectionLines(r.Message, f)
 	if len(lines) == 0 {
 		return h.rest.Handle(ctx, r)
 	}
@@ -93,15 +93,15 @@ func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 func (h handler) WithGroup(name string) slog.Handler { return handler{h.log, h.rest.WithGroup(name)} }
 
 // passthroughWriter adds the format's prefix to the lines of slog's TextHandler.
-type remainder struct{ *Log }
+type passthroughWriter struct{ *Log }
 
 // Write implements io.Writer.
-func (r remainder) Write(p []byte) (int, error) {
+func (r passthroughWriter) Write(p []byte) (int, error) {
 	level := slog.LevelInfo
 	if rest, found := strings.CutPrefix(string(p[:min(len(p), 16)]), "level="); found {
 		name, _, _ := strings.Cut(rest, " ")
 		_ = level.UnmarshalText([]byte(name))
 	}
-	r.writeLines(time.Now(), level, []said{{own, mail.Printable(strings.TrimSuffix(string(p), "\n"))}})
+	r.writeLines(time.Now(), level, []logLine{{ownProgram, mail.Printable(strings.TrimSuffix(string(p), "\n"))}})
 	return len(p), nil
 }

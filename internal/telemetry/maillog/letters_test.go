@@ -38,7 +38,7 @@ func TestRecipientsOfWhichWasNotTold(t *testing.T) {
 		unsaid func(*Log)
 	}{
 		"another node led": {3, func(*Log) {}},
-		"too much came":    {1, func(l *Log) { l.Add(make([]state.Record, most+1), nil) }},
+		"too much came":    {1, func(l *Log) { l.Add(make([]state.Record, maxQueuedRecords+1), nil) }},
 		"the log was less": {1, func(l *Log) {
 			level.Set(slog.LevelWarn)
 			l.Add([]state.Record{record(1, 1, expanded)}, nil)
@@ -52,7 +52,7 @@ func TestRecipientsOfWhichWasNotTold(t *testing.T) {
 		l.Add(history[:1], nil)
 		c.unsaid(l)
 		l.Add(history[2:], nil)
-		l.write()
+		l.writeQueued()
 		if !strings.Contains(b.String(), " => bob@corp.example <staff@corp.example>") {
 			t.Errorf("%s:\n%s", name, b.String())
 		}
@@ -68,7 +68,7 @@ func TestNamesOfHostsAreNoAddresses(t *testing.T) {
 		var b strings.Builder
 		l.Handler(func(_ slog.Level, line []byte) { b.Write(line) }, &slog.HandlerOptions{})
 		l.Add([]state.Record{{ID: accepted.ID, At: at, Event: accepted}}, nil)
-		l.write()
+		l.writeQueued()
 		if strings.Contains(b.String(), "[192.0.2.1]") || !strings.Contains(b.String(), "[203.0.113.9]") {
 			t.Errorf("%s:\n%s", format, b.String())
 		}

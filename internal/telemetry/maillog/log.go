@@ -21,7 +21,7 @@ const (
 )
 
 // maxQueuedRecords limits the records waiting to be written. Further records are dropped and counted.
-const most = 32768
+const maxQueuedRecords = 32768
 
 // Options configures a Log. All fields are required.
 type Options struct {
@@ -44,45 +44,45 @@ type Put func(level slog.Level, line []byte)
 
 // Log writes a mail log. Add and the handler are safe for concurrent use.
 type Log struct {
-	o     Options
-	words words
-	put   Put
+	o      Options
+	format logFormat
+	put    Put
 	// cache belongs to Run.
-	letters letters
+	cache messageCache
 
 	mu      sync.Mutex
-	waiting []happened
+	waiting []eventBatch
 	records int
-	bell    chan struct{}
+	wake    chan struct{}
 }
 
 // eventBatch holds the arguments of one Add call. A batch without records marks a gap, after which the cached
 // message state is unreliable.
-type happened struct {
+type eventBatch struct {
 	records []state.Record
 	ended   []mail.MessageID
 }
 
 // logLine is the text of a line without its prefix, and the program that it is attributed to.
-type said struct{ program, text string }
+type logLine struct{ program, text string }
 
 // logFormat produces the lines of one log format.
-type words interface {
+type logFormat interface {
 	// eventLines returns the lines for a queue event. after is the message's state with the event applied.
-	record(after *letter, r state.Record) []said
+	eventLines(after *messageState, r state.Record) []logLine
 	// completedLine returns the line for a message that has left the queue.
-	ended(id mail.MessageID) said
+	completedLine(id mail.MessageID) logLine
 	// rejectionLines returns the lines for a rejection, or none if the format has no equivalent.
-	refused(what string, f facts) []said
+	rejectionLines(what string, f logAttrs) []logLine
 	// linePrefix returns the start of a line.
-	head(at time.Time, host, program string, bare bool) string
+	linePrefix(at time.Time, host, program string, bare bool) string
 }
 
 // New returns a Log. Handler must be called before the Log can write.
 func New(o Options) *Log {
-	l := &Log{o: o, words: eximWords{}, bell: make(chan struct{}, 1), letters: letters{past: o.Past}}
+	l := &Log{o: o, format: eximFormat{}, wake: make(chan struct{}, 1), cache: messageCache{past: o.Past}}
 	if o.Format == Postfix {
-		l.words = postfixWords{uids: map[string]string{}}
+		l.format = postfixFormat{uids: map[string]string{}}
 	}
 	return l
 }
@@ -90,25 +90,25 @@ func New(o Options) *Log {
 // Add queues events, in order, and the IDs of the messages that they complete. It never blocks.
 func (l *Log) Add(records []state.Record, ended []mail.MessageID) {
 	if l.o.Level.Level() > slog.LevelInfo {
-		l.miss()
+		l.markGap()
 		return
 	}
-	if !l.take(happened{records, slices.Clone(ended)}) {
+	if !l.enqueue(eventBatch{records, slices.Clone(ended)}) {
 		l.o.Lost(int64(len(records)))
 		return
 	}
 	select {
-	case l.bell <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
 // enqueue buffers a batch. If the buffer is full, it marks a gap and returns false.
-func (l *Log) take(h happened) bool {
+func (l *Log) enqueue(h eventBatch) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.records+len(h.records) > most {
-		l.missLocked()
+	if l.records+len(h.records) > maxQueuedRecords {
+		l.markGapLocked()
 		return false
 	}
 	l.records += len(h.records)
@@ -117,16 +117,16 @@ func (l *Log) take(h happened) bool {
 }
 
 // markGap records that events were skipped, which invalidates the message cache.
-func (l *Log) miss() {
+func (l *Log) markGap() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.missLocked()
+	l.markGapLocked()
 }
 
 // markGapLocked is markGap for callers that hold l.mu.
-func (l *Log) missLocked() {
+func (l *Log) markGapLocked() {
 	if n := len(l.waiting); n == 0 || len(l.waiting[n-1].records) > 0 {
-		l.waiting = append(l.waiting, happened{})
+		l.waiting = append(l.waiting, eventBatch{})
 	}
 }
 
@@ -134,58 +134,58 @@ func (l *Log) missLocked() {
 func (l *Log) Run(ctx context.Context) error {
 	for {
 		select {
-		case <-l.bell:
-			l.write()
+		case <-l.wake:
+			l.writeQueued()
 		case <-ctx.Done():
-			l.write()
+			l.writeQueued()
 			return nil
 		}
 	}
 }
 
 // writeQueued formats and writes all buffered events.
-func (l *Log) write() {
+func (l *Log) writeQueued() {
 	l.mu.Lock()
 	all := l.waiting
 	l.waiting, l.records = nil, 0
 	l.mu.Unlock()
 	for _, h := range all {
 		if len(h.records) == 0 {
-			l.letters = letters{past: l.o.Past}
+			l.cache = messageCache{past: l.o.Past}
 		}
 		for _, r := range h.records {
 			if r.ID == "" {
 				continue
 			}
-			l.writeLines(r.At, slog.LevelInfo, l.words.record(l.letters.of(r), r))
+			l.writeLines(r.At, slog.LevelInfo, l.format.eventLines(l.cache.stateAfter(r), r))
 		}
 		for _, id := range h.ended {
-			l.writeLines(h.records[len(h.records)-1].At, slog.LevelInfo, []said{l.words.ended(id)})
-			l.letters.forget(id)
+			l.writeLines(h.records[len(h.records)-1].At, slog.LevelInfo, []logLine{l.format.completedLine(id)})
+			l.cache.evict(id)
 		}
 	}
 }
 
 // writeLines writes each non-empty line with its prefix. The texts must not contain newlines.
-func (l *Log) writeLines(at time.Time, level slog.Level, lines []said) {
+func (l *Log) writeLines(at time.Time, level slog.Level, lines []logLine) {
 	for _, s := range lines {
 		if s.text != "" {
-			l.put(level, []byte(l.words.head(at.Local(), l.o.Host, s.program, l.o.Bare)+s.text+"\n"))
+			l.put(level, []byte(l.format.linePrefix(at.Local(), l.o.Host, s.program, l.o.Bare)+s.text+"\n"))
 		}
 	}
 }
 
 // ownProgram is the program name on lines that have no equivalent in the format.
-const own = "quorumta"
+const ownProgram = "quorumta"
 
 // syslogTag returns a tag with this process's ID, such as "postfix/smtp[4711]: ".
-func pid(program string) string { return fmt.Sprintf("%s[%d]: ", program, os.Getpid()) }
+func syslogTag(program string) string { return fmt.Sprintf("%s[%d]: ", program, os.Getpid()) }
 
 // separators are the characters that would end a field or a bracketed value.
 const separators = " <>(),;\"\\"
 
 // escapeWord escapes untrusted input so that it forms a single field.
-func word(s string) string {
+func escapeWord(s string) string {
 	plain := true
 	for i := 0; i < len(s) && plain; i++ {
 		plain = s[i] > ' ' && s[i] < 0x7f && strings.IndexByte(separators, s[i]) < 0
@@ -205,19 +205,19 @@ func word(s string) string {
 }
 
 // escapeHost is like escapeWord for a host name. It also escapes square brackets, which enclose IP addresses.
-func host(name string) string { return brackets.Replace(word(name)) }
+func escapeHost(name string) string { return brackets.Replace(escapeWord(name)) }
 
 var brackets = strings.NewReplacer("[", `\x5b`, "]", `\x5d`)
 
 // maxTextLength is the number of bytes at which free text, such as a reply, is truncated.
-const longest = 500
+const maxTextLength = 500
 
 // escapeText makes untrusted text printable on one line, truncates it, and alters phrases that log analyzers
 // would mistake for events.
-func text(s string) string {
+func escapeText(s string) string {
 	s = mail.Printable(s)
-	if len(s) > longest {
-		s = strings.ToValidUTF8(s[:longest], "") + "…"
+	if len(s) > maxTextLength {
+		s = strings.ToValidUTF8(s[:maxTextLength], "") + "…"
 	}
 	return misleading.Replace(s)
 }

@@ -14,13 +14,13 @@ import (
 )
 
 // postfixFormat formats lines like Postfix's daemons.
-type postfixWords struct {
+type postfixFormat struct {
 	// uids caches UIDs by account name. Only the goroutine that writes events uses it.
 	uids map[string]string
 }
 
 // uid returns the UID of an account, or that of "nobody" if the account does not exist on this host.
-func (w postfixWords) uid(login string) string {
+func (w postfixFormat) uid(login string) string {
 	if n, known := w.uids[login]; known {
 		return n
 	}
@@ -28,34 +28,34 @@ func (w postfixWords) uid(login string) string {
 	if u, err := user.Lookup(login); err == nil {
 		n = u.Uid
 	}
-	if len(w.uids) < known {
+	if len(w.uids) < maxCached {
 		w.uids[login] = n
 	}
 	return n
 }
 
 // linePrefix returns the syslog-style timestamp, host and tag that start a line.
-func (postfixWords) head(at time.Time, host, program string, bare bool) string {
+func (postfixFormat) linePrefix(at time.Time, host, program string, bare bool) string {
 	if bare {
-		return pid(program)
+		return syslogTag(program)
 	}
-	return at.Format(time.Stamp) + " " + host + " " + pid(program)
+	return at.Format(time.Stamp) + " " + host + " " + syslogTag(program)
 }
 
 // completedLine returns qmgr's "removed" line for a message.
-func (postfixWords) ended(id mail.MessageID) said {
-	return said{"postfix/qmgr", id.Hex() + ": removed"}
+func (postfixFormat) completedLine(id mail.MessageID) logLine {
+	return logLine{"postfix/qmgr", id.Hex() + ": removed"}
 }
 
 // eventLines returns the Postfix log lines for a queue event.
-func (w postfixWords) record(m *letter, r state.Record) []said {
-	var list []said
+func (w postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
+	var list []logLine
 	say := func(program, format string, args ...any) {
-		list = append(list, said{"postfix/" + program, r.ID.Hex() + ": " + fmt.Sprintf(format, args...)})
+		list = append(list, logLine{"postfix/" + program, r.ID.Hex() + ": " + fmt.Sprintf(format, args...)})
 	}
 	outcomes := func(to []uint32, a *event.Attempt, status string) {
 		for _, n := range to {
-			say(agent(a), "to=<%s>%s", recipientOf(m, n), w.outcome(m, a, r.At, status))
+			say(deliveryAgent(a), "to=<%s>%s", postfixRecipient(m, n), w.outcome(m, a, r.At, status))
 		}
 	}
 	switch e := r.Event.(type) {
@@ -71,59 +71,59 @@ func (w postfixWords) record(m *letter, r state.Record) []said {
 		if e.Attempt.Number > 0 {
 			outcomes(e.Recipients, &e.Attempt, "deferred")
 		}
-		say("qmgr", "from=<%s>, status=expired, returned to sender", word(m.from.String()))
+		say("qmgr", "from=<%s>, status=expired, returned to sender", escapeWord(m.from.String()))
 	case *event.Expanded:
 		if e.Nobody {
 			outcomes([]uint32{e.Recipient}, &event.Attempt{Reply: mail.Reply{Text: "discarded"}}, "sent")
 		}
 	case *event.Bounced:
-		outcomes(m.open(), &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Why}}, "bounced")
+		outcomes(m.pendingRecipients(), &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Why}}, "bounced")
 	case *event.Held:
 		say("postsuper", "placed on hold")
 	case *event.Released:
 		say("postsuper", "released from hold")
 	case *event.Doubted:
 		for _, n := range e.Recipients {
-			say("qmgr", "to=<%s>, in doubt: %s may have delivered it", recipientOf(m, n), word(cmp.Or(e.By.Node, own)))
+			say("qmgr", "to=<%s>, in doubt: %s may have delivered it", postfixRecipient(m, n), escapeWord(cmp.Or(e.By.Node, ownProgram)))
 		}
 	}
 	return list
 }
 
 // arrival returns the lines that Postfix's daemons log for a new message.
-func (w postfixWords) arrival(e *event.Accepted) []said {
+func (w postfixFormat) arrival(e *event.Accepted) []logLine {
 	id, c := e.ID.Hex(), &e.Client
-	var list []said
+	var list []logLine
 	switch {
 	case e.Cause != "":
 	case c.IP == "":
-		list = append(list, said{"postfix/pickup", fmt.Sprintf("%s: uid=%s from=<%s>", id, w.uid(c.Login), word(cmp.Or(c.Login, own)))})
+		list = append(list, logLine{"postfix/pickup", fmt.Sprintf("%s: uid=%s from=<%s>", id, w.uid(c.Login), escapeWord(cmp.Or(c.Login, ownProgram)))})
 	default:
 		login := ""
 		if c.Login != "" {
-			login = ", sasl_method=LOGIN, sasl_username=" + word(c.Login)
+			login = ", sasl_method=LOGIN, sasl_username=" + escapeWord(c.Login)
 		}
-		list = append(list, said{"postfix/smtpd", fmt.Sprintf("%s: client=%s[%s]%s", id, cmp.Or(host(strings.TrimSuffix(c.Name, ".")), "unknown"), word(c.IP), login)})
+		list = append(list, logLine{"postfix/smtpd", fmt.Sprintf("%s: client=%s[%s]%s", id, cmp.Or(escapeHost(strings.TrimSuffix(c.Name, ".")), "unknown"), escapeWord(c.IP), login)})
 	}
-	list = append(list, said{"postfix/cleanup", fmt.Sprintf("%s: message-id=<%s>", id, word(strings.Trim(e.HeaderID, "<> ")))})
+	list = append(list, logLine{"postfix/cleanup", fmt.Sprintf("%s: message-id=<%s>", id, escapeWord(strings.Trim(e.HeaderID, "<> ")))})
 	if e.Cause != "" && !e.Journal {
-		list = append(list, said{"postfix/bounce", fmt.Sprintf("%s: sender notification: %s", e.Cause.Hex(), id)})
+		list = append(list, logLine{"postfix/bounce", fmt.Sprintf("%s: sender notification: %s", e.Cause.Hex(), id)})
 	}
-	return append(list, said{"postfix/qmgr", fmt.Sprintf("%s: from=<%s>, size=%d, nrcpt=%d (queue active)",
-		id, word(e.Envelope.From.String()), e.Size, len(e.Envelope.Recipients))})
+	return append(list, logLine{"postfix/qmgr", fmt.Sprintf("%s: from=<%s>, size=%d, nrcpt=%d (queue active)",
+		id, escapeWord(e.Envelope.From.String()), e.Size, len(e.Envelope.Recipients))})
 }
 
 // postfixRecipient formats recipient n for the to= field, adding orig_to= if it results from an alias.
-func recipientOf(m *letter, n uint32) string {
-	to, given := m.of(n)
-	if to = word(to); given != "" {
-		to += ">, orig_to=<" + word(given)
+func postfixRecipient(m *messageState, n uint32) string {
+	to, given := m.recipientAt(n)
+	if to = escapeWord(to); given != "" {
+		to += ">, orig_to=<" + escapeWord(given)
 	}
 	return to
 }
 
 // deliveryAgent returns the Postfix daemon to which a delivery attempt is attributed.
-func agent(a *event.Attempt) string {
+func deliveryAgent(a *event.Attempt) string {
 	switch {
 	case a.IP != "" || a.Host != "":
 		return "smtp"
@@ -134,10 +134,10 @@ func agent(a *event.Attempt) string {
 }
 
 // outcome returns the relay, delay, dsn and status fields of a delivery line.
-func (postfixWords) outcome(m *letter, a *event.Attempt, at time.Time, status string) string {
-	relay := cmp.Or(host(a.Host), word(a.Transport), "none")
+func (postfixFormat) outcome(m *messageState, a *event.Attempt, at time.Time, status string) string {
+	relay := cmp.Or(escapeHost(a.Host), escapeWord(a.Transport), "none")
 	if a.IP != "" {
-		relay += "[" + word(a.IP) + "]"
+		relay += "[" + escapeWord(a.IP) + "]"
 	}
 	delay := max(0, at.Sub(m.at))
 	took := min(a.Took, delay)
@@ -153,12 +153,12 @@ func (postfixWords) outcome(m *letter, a *event.Attempt, at time.Time, status st
 		}
 	}
 	return fmt.Sprintf(", relay=%s, delay=%s, delays=0/%s/0/%s, dsn=%s, status=%s (%s)",
-		relay, seconds(delay), seconds(delay-took), seconds(took), word(enhanced), status, text(why))
+		relay, formatSeconds(delay), formatSeconds(delay-took), formatSeconds(took), escapeWord(enhanced), status, escapeText(why))
 }
 
 // formatSeconds formats a delay like Postfix: two significant digits below 10 seconds, and whole seconds
 // above.
-func seconds(d time.Duration) string {
+func formatSeconds(d time.Duration) string {
 	s := d.Seconds()
 	switch {
 	case s < 0.01:
@@ -171,26 +171,26 @@ func seconds(d time.Duration) string {
 }
 
 // rejectionLines returns the Postfix log line for a rejection, a discard or a failed login.
-func (postfixWords) refused(what string, f facts) []said {
+func (postfixFormat) rejectionLines(what string, f logAttrs) []logLine {
 	reply := f.reply()
-	client := "unknown[" + word(f["client"]) + "]"
-	from, to := word(f["from"]), word(f["to"])
+	client := "unknown[" + escapeWord(f["client"]) + "]"
+	from, to := escapeWord(f["from"]), escapeWord(f["to"])
 	if from == "<>" {
 		from = ""
 	}
-	about := fmt.Sprintf("; from=<%s> to=<%s> proto=ESMTP helo=<%s>", from, to, word(f["helo"]))
+	about := fmt.Sprintf("; from=<%s> to=<%s> proto=ESMTP helo=<%s>", from, to, escapeWord(f["helo"]))
 	code := fmt.Sprintf("%03d %s", reply.Code, cmp.Or(reply.Enhanced, fmt.Sprintf("%d.7.1", reply.Code/100)))
-	why := strings.ReplaceAll(text(reply.Text), ";", ",")
+	why := strings.ReplaceAll(escapeText(reply.Text), ";", ",")
 	line := ""
 	switch {
 	case what == "login refused":
-		line = fmt.Sprintf("warning: %s: SASL LOGIN authentication failed: %s, sasl_username=%s", client, text(f["reason"]), word(f["login"]))
+		line = fmt.Sprintf("warning: %s: SASL LOGIN authentication failed: %s, sasl_username=%s", client, escapeText(f["reason"]), escapeWord(f["login"]))
 	case what == "discarded" && f["to"] == "":
-		return []said{{}} // each recipient has already been logged
+		return []logLine{{}} // each recipient has already been logged
 	case what == "discarded" && f["size"] != "":
-		return []said{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: discard: END-OF-MESSAGE from %s: %s%s", client, text(f["rule"]), about)}}
+		return []logLine{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: discard: END-OF-MESSAGE from %s: %s%s", client, escapeText(f["rule"]), about)}}
 	case what == "discarded":
-		line = fmt.Sprintf("NOQUEUE: discard: RCPT from %s: <%s>: Recipient address triggers DISCARD %s%s", client, to, text(f["rule"]), about)
+		line = fmt.Sprintf("NOQUEUE: discard: RCPT from %s: <%s>: Recipient address triggers DISCARD %s%s", client, to, escapeText(f["rule"]), about)
 	case f["stage"] == "connect":
 		line = fmt.Sprintf("NOQUEUE: reject: CONNECT from %s: %s <%s>: Client host rejected: %s; proto=SMTP", client, code, client, why)
 	case f["stage"] == "rcpt":
@@ -198,9 +198,9 @@ func (postfixWords) refused(what string, f facts) []said {
 	case f["stage"] == "rates", f["stage"] == "login":
 		line = fmt.Sprintf("NOQUEUE: reject: MAIL from %s: %s <%s>: Sender address rejected: %s%s", client, code, from, why, about)
 	default:
-		return []said{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: milter-reject: END-OF-MESSAGE from %s: %s%s", client, code[4:]+" "+why, about)}}
+		return []logLine{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: milter-reject: END-OF-MESSAGE from %s: %s%s", client, code[4:]+" "+why, about)}}
 	}
-	return []said{{"postfix/smtpd", line}}
+	return []logLine{{"postfix/smtpd", line}}
 }
 
 // postfixReason returns a rejection's text, in the Postfix wording that fail2ban matches if there is one.

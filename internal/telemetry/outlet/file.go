@@ -10,37 +10,37 @@ import (
 )
 
 // rotationCheckInterval is how often the file is checked for rotation.
-const lookAgain = time.Second
+const rotationCheckInterval = time.Second
 
 // file is a log file that is reopened after an external tool, such as logrotate, renames it.
 type file struct {
-	path   string
-	again  atomic.Bool
-	f      *os.File
-	looked time.Time
+	path      string
+	reopen    atomic.Bool
+	f         *os.File
+	lastCheck time.Time
 }
 
 // openFile returns an outlet that appends to the file at path.
 func openFile(path string) (*file, error) {
-	f, err := open(path)
+	f, err := openForAppend(path)
 	if err != nil {
 		return nil, err
 	}
-	return &file{path: path, f: f, looked: time.Now()}, nil
+	return &file{path: path, f: f, lastCheck: time.Now()}, nil
 }
 
 // newFileMode makes new log files group-readable regardless of the umask. Existing files keep their mode.
-const mode = 0o640
+const newFileMode = 0o640
 
 // openForAppend opens a file for appending, and creates it with newFileMode if necessary.
-func open(path string) (*os.File, error) {
+func openForAppend(path string) (*os.File, error) {
 	const how = os.O_WRONLY | os.O_CREATE | os.O_APPEND
-	f, err := os.OpenFile(path, how|os.O_EXCL, mode)
+	f, err := os.OpenFile(path, how|os.O_EXCL, newFileMode)
 	switch {
 	case err == nil:
-		_ = f.Chmod(mode) // some file systems do not support modes
+		_ = f.Chmod(newFileMode) // some file systems do not support modes
 	case errors.Is(err, fs.ErrExist):
-		f, err = os.OpenFile(path, how, mode)
+		f, err = os.OpenFile(path, how, newFileMode)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
@@ -49,20 +49,20 @@ func open(path string) (*os.File, error) {
 }
 
 // Reopen implements Outlet.
-func (l *file) Reopen() { l.again.Store(true) }
+func (l *file) Reopen() { l.reopen.Store(true) }
 
 // Write implements io.Writer.
 func (l *file) Write(p []byte) (int, error) {
-	if now := time.Now(); l.again.Swap(false) || now.Sub(l.looked) >= lookAgain {
-		l.looked = now
-		l.follow()
+	if now := time.Now(); l.reopen.Swap(false) || now.Sub(l.lastCheck) >= rotationCheckInterval {
+		l.lastCheck = now
+		l.reopenIfRotated()
 	}
 	return l.f.Write(p)
 }
 
 // reopenIfRotated reopens the path if it no longer refers to the open file. If that fails, the old file stays
 // in use, so that no lines are lost.
-func (l *file) follow() {
+func (l *file) reopenIfRotated() {
 	have, err := l.f.Stat()
 	if err != nil {
 		return
@@ -70,7 +70,7 @@ func (l *file) follow() {
 	if there, err := os.Stat(l.path); err == nil && os.SameFile(have, there) {
 		return
 	}
-	if f, err := open(l.path); err == nil {
+	if f, err := openForAppend(l.path); err == nil {
 		_ = l.f.Close()
 		l.f = f
 	}

@@ -26,9 +26,9 @@ func (*journal) Reopen() {}
 
 // Write implements io.Writer.
 func (j *journal) Write(p []byte) (int, error) {
-	late := time.Now().Add(patience)
-	err := j.lines(p, func(l line) error {
-		entry := compose(l)
+	late := time.Now().Add(retryTimeout)
+	err := j.forEachLine(p, func(l line) error {
+		entry := encodeJournalEntry(l)
 		for {
 			err := j.send(entry)
 			if err == nil {
@@ -37,7 +37,7 @@ func (j *journal) Write(p []byte) (int, error) {
 			if time.Now().After(late) {
 				return fmt.Errorf("systemd journal at %s: %w", j.socket, err)
 			}
-			time.Sleep(pause)
+			time.Sleep(retryInterval)
 		}
 	})
 	if err != nil {
@@ -49,12 +49,12 @@ func (j *journal) Write(p []byte) (int, error) {
 // send writes one entry, connecting first if necessary. After an error the next call reconnects.
 func (j *journal) send(entry []byte) (err error) {
 	if j.conn == nil {
-		if j.conn, err = net.DialTimeout("unixgram", j.socket, dialTime); err != nil {
+		if j.conn, err = net.DialTimeout("unixgram", j.socket, dialTimeout); err != nil {
 			j.conn = nil
 			return err
 		}
 	}
-	_ = j.conn.SetWriteDeadline(time.Now().Add(sendTime))
+	_ = j.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
 	if _, err = j.conn.Write(entry); err != nil {
 		_ = j.conn.Close()
 		j.conn = nil
@@ -64,34 +64,34 @@ func (j *journal) send(entry []byte) (err error) {
 
 // encodeJournalEntry converts a line to a journal entry. A line that is too long is truncated and sent without
 // structured fields.
-func compose(l line) []byte {
+func encodeJournalEntry(l line) []byte {
 	var b bytes.Buffer
-	field(&b, "PRIORITY", fmt.Sprint(l.severity))
-	field(&b, "SYSLOG_FACILITY", fmt.Sprint(mailFacility))
-	field(&b, "SYSLOG_IDENTIFIER", l.program)
-	field(&b, "SYSLOG_PID", l.pid)
-	text := string(l.text[:min(len(l.text), longest)])
+	writeJournalField(&b, "PRIORITY", fmt.Sprint(l.severity))
+	writeJournalField(&b, "SYSLOG_FACILITY", fmt.Sprint(mailFacility))
+	writeJournalField(&b, "SYSLOG_IDENTIFIER", l.program)
+	writeJournalField(&b, "SYSLOG_PID", l.pid)
+	text := string(l.text[:min(len(l.text), maxLineLength)])
 	facts := json.NewDecoder(bytes.NewReader(l.text))
 	facts.UseNumber()
 	var said map[string]any
-	if len(l.text) > longest || len(l.text) == 0 || l.text[0] != '{' || facts.Decode(&said) != nil {
-		field(&b, "MESSAGE", text)
+	if len(l.text) > maxLineLength || len(l.text) == 0 || l.text[0] != '{' || facts.Decode(&said) != nil {
+		writeJournalField(&b, "MESSAGE", text)
 		return b.Bytes()
 	}
 	for key, value := range said {
 		switch key {
 		case "msg":
-			field(&b, "MESSAGE", fmt.Sprint(value))
+			writeJournalField(&b, "MESSAGE", fmt.Sprint(value))
 		case "time", "level": // the journal records these itself
 		default:
-			field(&b, "QUORUMTA_"+name(key), fmt.Sprint(value))
+			writeJournalField(&b, "QUORUMTA_"+journalFieldName(key), fmt.Sprint(value))
 		}
 	}
 	return b.Bytes()
 }
 
 // journalFieldName converts a log key to uppercase letters, digits and underscores.
-func name(key string) string {
+func journalFieldName(key string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r >= 'a' && r <= 'z':
@@ -104,7 +104,7 @@ func name(key string) string {
 }
 
 // writeJournalField appends one field to b. A multi-line value is prefixed with its length.
-func field(b *bytes.Buffer, name, value string) {
+func writeJournalField(b *bytes.Buffer, name, value string) {
 	b.WriteString(name)
 	if !strings.Contains(value, "\n") {
 		b.WriteString("=" + value + "\n")

@@ -76,7 +76,7 @@ func Open(to string, o Options) (Outlet, error) {
 }
 
 // defaultProgram is the program name for lines without a tag.
-const own = "quorumta"
+const defaultProgram = "quorumta"
 
 // line is a parsed log line.
 type line struct {
@@ -90,9 +90,9 @@ type line struct {
 const mailFacility = 2
 
 // forEachLine parses the priority and tag of each line in text and calls f, stopping at the first error.
-func (o Options) lines(text []byte, f func(line) error) error {
+func (o Options) forEachLine(text []byte, f func(line) error) error {
 	for one := range bytes.Lines(text) {
-		l := line{severity: 6, program: own, pid: fmt.Sprint(os.Getpid()), text: bytes.TrimSuffix(one, []byte("\n"))}
+		l := line{severity: 6, program: defaultProgram, pid: fmt.Sprint(os.Getpid()), text: bytes.TrimSuffix(one, []byte("\n"))}
 		if len(l.text) > 3 && l.text[0] == '<' && l.text[2] == '>' {
 			l.severity, l.text = int(l.text[1]-'0'), l.text[3:]
 		}

@@ -50,7 +50,7 @@ func TestRotation(t *testing.T) {
 	o.Reopen()
 	write(t, o, "b\n")
 	move("2")
-	o.(*file).looked = time.Now().Add(-lookAgain)
+	o.(*file).lastCheck = time.Now().Add(-rotationCheckInterval)
 	write(t, o, "c\n")
 	if a, b, c := read(t, filepath.Join(dir, "1")), read(t, filepath.Join(dir, "2")), read(t, path); a+b+c != "a\nb\nc\n" {
 		t.Errorf("%q, %q, %q", a, b, c)

@@ -9,14 +9,14 @@ import (
 
 const (
 	// dialTimeout limits connecting, and sendTimeout the sending of one line.
-	dialTime = 5 * time.Second
-	sendTime = 10 * time.Second
+	dialTimeout = 5 * time.Second
+	sendTimeout = 10 * time.Second
 	// retryTimeout is how long a write is retried while the destination is down, and retryInterval is the wait
 	// between attempts.
-	patience = 30 * time.Second
-	pause    = 250 * time.Millisecond
+	retryTimeout  = 30 * time.Second
+	retryInterval = 250 * time.Millisecond
 	// maxLineLength is the line length in bytes that still fits in a datagram.
-	longest = 60_000
+	maxLineLength = 60_000
 )
 
 // syslog writes to a syslog server. It uses the syslog(3) format on local sockets and RFC 5424 over the
@@ -36,10 +36,10 @@ func (*syslog) Reopen() {}
 
 // Write implements io.Writer.
 func (s *syslog) Write(p []byte) (int, error) {
-	late := time.Now().Add(patience)
+	late := time.Now().Add(retryTimeout)
 	done := 0
-	err := s.lines(p, func(l line) error {
-		s.compose(l, time.Now())
+	err := s.forEachLine(p, func(l line) error {
+		s.formatLine(l, time.Now())
 		for {
 			err := s.send()
 			if err == nil {
@@ -49,7 +49,7 @@ func (s *syslog) Write(p []byte) (int, error) {
 			if time.Now().After(late) {
 				return fmt.Errorf("syslog at %s: %w", s.address, err)
 			}
-			time.Sleep(pause)
+			time.Sleep(retryInterval)
 		}
 	})
 	if err != nil {
@@ -59,9 +59,9 @@ func (s *syslog) Write(p []byte) (int, error) {
 }
 
 // formatLine formats a line as a syslog message in s.buf.
-func (s *syslog) compose(l line, now time.Time) {
-	if len(l.text) > longest {
-		l.text = l.text[:longest]
+func (s *syslog) formatLine(l line, now time.Time) {
+	if len(l.text) > maxLineLength {
+		l.text = l.text[:maxLineLength]
 	}
 	b := append(s.buf[:0], '<')
 	b = strconv.AppendInt(b, int64(mailFacility<<3|l.severity), 10)
@@ -93,7 +93,7 @@ func (s *syslog) send() error {
 	case s.stream:
 		b = append(b, '\n')
 	}
-	_ = s.conn.SetWriteDeadline(time.Now().Add(sendTime))
+	_ = s.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
 	if _, err := s.conn.Write(b); err != nil {
 		_ = s.conn.Close()
 		s.conn = nil
@@ -106,13 +106,13 @@ func (s *syslog) send() error {
 func (s *syslog) dial() error {
 	s.stream = false
 	if s.network != "unix" {
-		conn, err := net.DialTimeout(s.network, s.address, dialTime)
+		conn, err := net.DialTimeout(s.network, s.address, dialTimeout)
 		s.conn = conn
 		return err
 	}
-	conn, err := net.DialTimeout("unixgram", s.address, dialTime)
+	conn, err := net.DialTimeout("unixgram", s.address, dialTimeout)
 	if err != nil { // some servers accept only stream sockets
-		conn, err = net.DialTimeout("unix", s.address, dialTime)
+		conn, err = net.DialTimeout("unix", s.address, dialTimeout)
 		s.stream = err == nil
 	}
 	s.conn = conn

@@ -11,102 +11,102 @@ import (
 const (
 	// lineDelay is how long a line may wait to be batched with others, and batchBytes is the size that
 	// triggers a write at once. A busy node logs several lines per message.
-	lineDelay = 10 * time.Millisecond
-	lineRoom  = 32 << 10
+	lineDelay  = 10 * time.Millisecond
+	batchBytes = 32 << 10
 	// maxBufferedBytes limits the buffer for a slow or stalled destination. Further lines are dropped.
-	lineMost = 1 << 20
+	maxBufferedBytes = 1 << 20
 	// flushTimeout is how long Flush waits for a stalled destination.
-	lastWords = time.Second
+	flushTimeout = time.Second
 )
 
 // lineWriter batches log lines and writes them in the background. Callers never block: lines are buffered up
 // to a limit, then dropped and counted. Buffered lines are lost if the process is killed.
-type lines struct {
+type lineWriter struct {
 	to io.Writer
 	// journal prefixes each line with its priority (sd-daemon(3)).
 	journal bool
 	// onDropped logs the number of dropped lines after the next successful write.
-	tell func(n int64)
+	onDropped func(n int64)
 	// onError reports the first of a run of write errors. If it is nil, the lost lines are only counted.
-	complain func(error)
-	mute     bool // the last write failed; owned by the writing goroutine
+	onError func(error)
+	failing bool // the last write failed; owned by the writing goroutine
 
 	mu      sync.Mutex
 	waiting []byte
 	spare   []byte // the previous buffer, kept for reuse
-	bell    *time.Timer
+	timer   *time.Timer
 	// idle is closed when the writing goroutine finishes. It is nil while none is running.
 	idle chan struct{}
 	// dropped counts all lost lines, and unreported those not yet passed to onDropped.
-	dropped, untold int64
+	dropped, unreported int64
 }
 
 // newLineWriter returns a lineWriter that writes to the given destination.
-func newLines(to io.Writer) *lines { return &lines{to: to} }
+func newLineWriter(to io.Writer) *lineWriter { return &lineWriter{to: to} }
 
 // Write buffers one complete line. It never blocks or fails.
-func (l *lines) Write(p []byte) (int, error) {
+func (l *lineWriter) Write(p []byte) (int, error) {
 	rank := ""
 	if l.journal {
-		rank = priority(p)
+		rank = linePriority(p)
 	}
-	l.put(rank, p)
+	l.enqueue(rank, p)
 	return len(p), nil
 }
 
 // Put is like Write, for callers that know the line's level.
-func (l *lines) Put(level slog.Level, p []byte) {
+func (l *lineWriter) Put(level slog.Level, p []byte) {
 	rank := ""
 	if l.journal {
-		rank = rankOf(level)
+		rank = levelPriority(level)
 	}
-	l.put(rank, p)
+	l.enqueue(rank, p)
 }
 
 // enqueue buffers a line with its priority prefix, or drops it if the buffer is full.
-func (l *lines) put(rank string, p []byte) {
+func (l *lineWriter) enqueue(rank string, p []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.waiting)+len(p) > lineMost {
+	if len(l.waiting)+len(p) > maxBufferedBytes {
 		l.dropped++
-		l.untold++
+		l.unreported++
 		return
 	}
 	if len(l.waiting) == 0 {
-		l.ringLocked()
+		l.scheduleWriteLocked()
 	}
 	l.waiting = append(append(l.waiting, rank...), p...)
-	if len(l.waiting) >= lineRoom {
-		l.beginLocked()
+	if len(l.waiting) >= batchBytes {
+		l.startWriteLocked()
 	}
 }
 
 // scheduleWriteLocked arranges for the buffer to be written after lineDelay.
-func (l *lines) ringLocked() {
-	if l.bell == nil {
-		l.bell = time.AfterFunc(lineDelay, l.Hurry)
+func (l *lineWriter) scheduleWriteLocked() {
+	if l.timer == nil {
+		l.timer = time.AfterFunc(lineDelay, l.Hurry)
 		return
 	}
-	l.bell.Reset(lineDelay)
+	l.timer.Reset(lineDelay)
 }
 
 // StartFlush starts writing the buffered lines without waiting for the result.
-func (l *lines) Hurry() {
+func (l *lineWriter) Hurry() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.beginLocked()
+	l.startWriteLocked()
 }
 
 // startWriteLocked starts the writing goroutine if there are lines and it is not running.
-func (l *lines) beginLocked() {
+func (l *lineWriter) startWriteLocked() {
 	if l.idle == nil && len(l.waiting) > 0 {
 		l.idle = make(chan struct{})
-		go l.write()
+		go l.writeLoop()
 	}
 }
 
 // writeLoop writes batches until the buffer is empty.
-func (l *lines) write() {
+func (l *lineWriter) writeLoop() {
 	for {
 		l.mu.Lock()
 		text := l.waiting
@@ -120,38 +120,38 @@ func (l *lines) write() {
 		l.mu.Unlock()
 
 		_, err := l.to.Write(text)
-		if err != nil && l.complain != nil && !l.mute {
-			l.complain(err)
+		if err != nil && l.onError != nil && !l.failing {
+			l.onError(err)
 		}
-		l.mute = err != nil
+		l.failing = err != nil
 
 		l.mu.Lock()
 		l.spare = text[:0]
-		lost := l.untold
+		lost := l.unreported
 		if err != nil { // the destination is gone or unavailable
 			n := int64(bytes.Count(text, []byte("\n")))
 			l.dropped += n
-			if l.complain != nil {
-				l.untold += n
+			if l.onError != nil {
+				l.unreported += n
 			}
 			lost = 0
 		} else {
-			l.untold = 0
+			l.unreported = 0
 		}
 		l.mu.Unlock()
-		if lost > 0 && l.tell != nil {
-			l.tell(lost)
+		if lost > 0 && l.onDropped != nil {
+			l.onDropped(lost)
 		}
 	}
 }
 
 // Flush writes the buffered lines and waits up to flushTimeout for that to finish.
-func (l *lines) Flush() {
-	late := time.NewTimer(lastWords)
+func (l *lineWriter) Flush() {
+	late := time.NewTimer(flushTimeout)
 	defer late.Stop()
 	for {
 		l.mu.Lock()
-		l.beginLocked()
+		l.startWriteLocked()
 		idle := l.idle
 		l.mu.Unlock()
 		if idle == nil {
@@ -166,15 +166,15 @@ func (l *lines) Flush() {
 }
 
 // CountLost adds n lines that were lost upstream to the dropped count, so that they are reported too.
-func (l *lines) Lose(n int64) {
+func (l *lineWriter) Lose(n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dropped += n
-	l.untold += n
+	l.unreported += n
 }
 
 // Dropped returns the number of lines lost so far.
-func (l *lines) Dropped() int64 {
+func (l *lineWriter) Dropped() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.dropped

@@ -10,10 +10,10 @@ import (
 
 // maxCached limits the number of cached recipients across all messages. Evicted messages are reloaded from the
 // history.
-const known = 100_000
+const maxCached = 100_000
 
 // messageState holds the details of a message that later log lines repeat.
-type letter struct {
+type messageState struct {
 	from mail.Address
 	at   time.Time
 	to   []recipient
@@ -31,7 +31,7 @@ type recipient struct {
 
 // recipientAt returns the address of recipient n and, if it results from an alias, the original address. An
 // invalid index yields "unknown".
-func (m *letter) of(n uint32) (address, given string) {
+func (m *messageState) recipientAt(n uint32) (address, given string) {
 	if int(n) >= len(m.to) {
 		return "unknown", ""
 	}
@@ -43,7 +43,7 @@ func (m *letter) of(n uint32) (address, given string) {
 }
 
 // pendingRecipients returns the indexes of the recipients that have no final outcome.
-func (m *letter) open() []uint32 {
+func (m *messageState) pendingRecipients() []uint32 {
 	var list []uint32
 	for n := range m.to {
 		if m.to[n].open {
@@ -54,7 +54,7 @@ func (m *letter) open() []uint32 {
 }
 
 // apply updates the sender and recipients from a queue event.
-func (m *letter) learn(r state.Record) {
+func (m *messageState) apply(r state.Record) {
 	switch e := r.Event.(type) {
 	case *event.Accepted:
 		m.from, m.at = e.Envelope.From, r.At
@@ -70,29 +70,29 @@ func (m *letter) learn(r state.Record) {
 			m.to = append(m.to, recipient{address: name, instead: m.index(e.Recipient) + 1, open: true})
 		}
 		if !e.More {
-			m.close([]uint32{e.Recipient})
+			m.markDone([]uint32{e.Recipient})
 		}
 	case *event.Edited:
-		m.close(e.Drop)
+		m.markDone(e.Drop)
 		for i := range e.Add {
 			one := recipient{address: e.Add[i].Address.String(), open: true}
 			if n := e.Add[i].Instead; n > 0 {
 				one.instead = m.index(n-1) + 1
-				m.close([]uint32{n - 1})
+				m.markDone([]uint32{n - 1})
 			}
 			m.to = append(m.to, one)
 		}
 	case *event.Delivered:
-		m.close(e.Recipients)
+		m.markDone(e.Recipients)
 	case *event.Failed:
-		m.close(e.Recipients)
+		m.markDone(e.Recipients)
 	case *event.Expired:
-		m.close(e.Recipients)
+		m.markDone(e.Recipients)
 	}
 }
 
 // index returns n as an int, or -1 if it is out of range.
-func (m *letter) index(n uint32) int {
+func (m *messageState) index(n uint32) int {
 	if int(n) < len(m.to) {
 		return int(n)
 	}
@@ -100,7 +100,7 @@ func (m *letter) index(n uint32) int {
 }
 
 // markDone marks the given recipients as having a final outcome.
-func (m *letter) close(list []uint32) {
+func (m *messageState) markDone(list []uint32) {
 	for _, n := range list {
 		if int(n) < len(m.to) {
 			m.to[n].open = false
@@ -110,56 +110,56 @@ func (m *letter) close(list []uint32) {
 
 // messageCache caches the state of queued messages and evicts the oldest first. It is not safe for concurrent
 // use.
-type letters struct {
+type messageCache struct {
 	past  func(mail.MessageID) []state.Record
-	all   map[mail.MessageID]*letter
+	all   map[mail.MessageID]*messageState
 	order []mail.MessageID // in insertion order, including completed messages
 	size  int              // total number of recipients
 }
 
 // stateAfter applies r to its message's state and returns that state, loading it from the history if
 // necessary.
-func (b *letters) of(r state.Record) *letter {
+func (b *messageCache) stateAfter(r state.Record) *messageState {
 	if m := b.all[r.ID]; m != nil && m.term == r.Term {
 		before := len(m.to)
-		m.learn(r)
+		m.apply(r)
 		b.size += len(m.to) - before
 		return m
 	}
-	b.forget(r.ID)
-	m := &letter{at: r.ID.Time(), term: r.Term}
+	b.evict(r.ID)
+	m := &messageState{at: r.ID.Time(), term: r.Term}
 	if _, born := r.Event.(*event.Accepted); !born {
-		b.recall(m, r)
+		b.replayHistory(m, r)
 	}
-	m.learn(r)
-	b.keep(r.ID, m)
+	m.apply(r)
+	b.insert(r.ID, m)
 	return m
 }
 
 // replayHistory applies the events that precede r to m, for a message that was evicted or handled by another
 // leader.
-func (b *letters) recall(m *letter, r state.Record) {
+func (b *messageCache) replayHistory(m *messageState, r state.Record) {
 	for _, old := range b.past(r.ID) {
 		if !old.At.Before(r.At) && old.Event.Kind() == r.Event.Kind() {
 			break
 		}
-		m.learn(old)
+		m.apply(old)
 	}
 }
 
 // insert adds a message to the cache and evicts the oldest entries beyond maxCached.
-func (b *letters) keep(id mail.MessageID, m *letter) {
+func (b *messageCache) insert(id mail.MessageID, m *messageState) {
 	if b.all == nil {
-		b.all = map[mail.MessageID]*letter{}
+		b.all = map[mail.MessageID]*messageState{}
 	}
 	b.all[id] = m
 	b.order = append(b.order, id)
 	b.size += len(m.to)
-	for b.size > known && len(b.order) > 1 {
-		b.forget(b.order[0])
+	for b.size > maxCached && len(b.order) > 1 {
+		b.evict(b.order[0])
 		b.order = b.order[1:]
 	}
-	if len(b.order) > 2*len(b.all)+known/10 { // most entries in order are stale
+	if len(b.order) > 2*len(b.all)+maxCached/10 { // most entries in order are stale
 		left := b.order[:0]
 		for _, id := range b.order {
 			if b.all[id] != nil {
@@ -171,7 +171,7 @@ func (b *letters) keep(id mail.MessageID, m *letter) {
 }
 
 // evict removes a message from the cache.
-func (b *letters) forget(id mail.MessageID) {
+func (b *messageCache) evict(id mail.MessageID) {
 	if m := b.all[id]; m != nil {
 		b.size -= len(m.to)
 		delete(b.all, id)

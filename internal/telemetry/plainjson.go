@@ -23,7 +23,7 @@ type plainJSON struct {
 // newJSON returns the handler for the JSON log format.
 func newJSON(to io.Writer, level slog.Leveler) slog.Handler {
 	return plainJSON{
-		Handler: slog.NewJSONHandler(to, &slog.HandlerOptions{Level: level, ReplaceAttr: settled}),
+		Handler: slog.NewJSONHandler(to, &slog.HandlerOptions{Level: level, ReplaceAttr: normalizeAttr}),
 		to:      to, buffers: &sync.Pool{New: func() any { return new([1024]byte) }},
 	}
 }
@@ -67,14 +67,14 @@ func appendPlain(line []byte, a slog.Attr) ([]byte, bool) {
 		return line, false
 	}
 	line = append(append(append(line, `,"`...), a.Key...), `":`...)
-	switch kind, wanted := a.Value.Kind(), typeOf(a.Key); {
+	switch kind, wanted := a.Value.Kind(), keyType(a.Key); {
 	case wanted == 0 && kind == slog.KindString && !needsEscape(a.Value.String()):
 		return append(append(append(line, '"'), a.Value.String()...), '"'), true
 	case wanted == number && kind == slog.KindInt64:
 		return strconv.AppendInt(line, a.Value.Int64(), 10), true
 	case wanted == number && kind == slog.KindUint64:
 		return strconv.AppendUint(line, a.Value.Uint64(), 10), true
-	case wanted == yesNo && kind == slog.KindBool:
+	case wanted == boolean && kind == slog.KindBool:
 		return strconv.AppendBool(line, a.Value.Bool()), true
 	}
 	return line, false
