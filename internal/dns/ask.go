@@ -11,19 +11,18 @@ import (
 )
 
 const (
-	// maxAliases is how many CNAMEs are followed.
+	// maxAliases is the maximum number of CNAME records followed in one chain.
 	maxAliases = 8
-	// The bounds of how long answers are remembered. A negative answer is kept
-	// as its SOA record says, and without one as shortly as possible (RFC 2308,
-	// section 5); a failure is, too (RFC 9520, section 3.2).
+	// Limits on how long answers are cached. A negative answer uses the TTL of its SOA record, or the minimum
+	// if it has none (RFC 2308, section 5). Failures are also cached briefly (RFC 9520, section 3.2).
 	minKeep         = 5 * time.Second
 	maxKeep         = time.Hour
 	maxKeepNegative = 5 * time.Minute
 	keepTemporary   = 5 * time.Second
 )
 
-// lookup answers from memory or by asking; the records' names are those at the
-// end of a chain of aliases.
+// lookup answers q from the main cache, querying on a miss, and records metrics. The returned records belong
+// to the name at the end of the CNAME chain.
 func (r *Resolver) lookup(ctx context.Context, q question) answer {
 	start := time.Now()
 	a, hit := r.cache.get(ctx, q)
@@ -34,11 +33,9 @@ func (r *Resolver) lookup(ctx context.Context, q question) answer {
 	return a
 }
 
-// query asks for a name, and again for the end of a chain of aliases that is not
-// in the answer, as the server did not follow it, or it leads into a zone of
-// ours. It is secure if every answer on the way is (RFC 4035, section 3.2.3:
-// the AD bit speaks for all records of the answer and for what says that there
-// are none).
+// query resolves q without the cache. It queries again for a CNAME target that the server did not follow or
+// that lies in a local zone. The result is secure only if every response along the chain is (RFC 4035, section
+// 3.2.3: the AD bit covers all answer records and the proof of nonexistence).
 func (r *Resolver) query(ctx context.Context, q question) answer {
 	s := r.settings.Load()
 	keep, name, secure := maxKeep, q.name, true
@@ -66,6 +63,7 @@ func (r *Resolver) query(ctx context.Context, q question) answer {
 	return answer{err: fmt.Errorf("CNAME chain is longer than %d: %w", maxAliases, ErrTemporary), keep: keepTemporary}
 }
 
+// wireSize returns the total size of the records in wire format.
 func size(records []dns.RR) (octets int) {
 	for _, record := range records {
 		octets += dns.Len(record)
@@ -73,17 +71,17 @@ func size(records []dns.RR) (octets int) {
 	return octets
 }
 
-// step is what one zone or server says: records at the end of a chain of
-// aliases, or that there are none (ErrNotFound, ErrNoData), or neither: the end
-// is to be asked for.
+// step is the response of one local zone or server. It holds the records at the end of a CNAME chain, or a
+// negative answer (ErrNotFound, ErrNoData), or neither, in which case end must be queried next.
 type step struct {
 	records []dns.RR
-	end     string // "" where the chain has none
+	end     string // last name of the CNAME chain; "" if the chain is too long
 	secure  bool
 	keep    time.Duration
 	err     error
 }
 
+// resolveStep answers q from the local zone that contains the name, or else from the servers.
 func (r *Resolver) step(ctx context.Context, s *Settings, q question) (step, error) {
 	if zone := s.zones.of(q.name); zone != nil {
 		return zone.find(q), nil
@@ -98,8 +96,8 @@ func (r *Resolver) step(ctx context.Context, s *Settings, q question) (step, err
 	if len(found.records) > 0 || !foreign(found.end) {
 		return found, nil
 	}
-	// Of the end of a chain the reply speaks only if it has the record that says
-	// so; else the end is asked for.
+	// A negative answer applies to a CNAME target only if it carries the SOA record of that name's zone.
+	// Otherwise the target is queried separately.
 	if found.end == q.name || proven(message, found.end) {
 		found.err, found.keep = ErrNoData, min(found.keep, negativeTerm(message))
 		if message.Rcode == dns.RcodeNameError {
@@ -109,8 +107,9 @@ func (r *Resolver) step(ctx context.Context, s *Settings, q question) (step, err
 	return found, nil
 }
 
-// follow collects the records at the end of the chain of aliases in an answer,
-// as far as its names are foreign; end is "" where the chain has none.
+// followCNAMEs follows the CNAME chain in an answer section and returns the records at its end, the last name
+// and the lowest TTL. It stops at a name for which foreign is false, that is, one in a local zone. end is ""
+// if the chain is too long.
 func follow(answers []dns.RR, q question, foreign func(string) bool) (records []dns.RR, end string, ttl time.Duration) {
 	ttl, end = maxKeep, q.name
 	for range maxAliases {
@@ -140,8 +139,7 @@ func follow(answers []dns.RR, q question, foreign func(string) bool) (records []
 	return nil, "", ttl
 }
 
-// negativeTerm is how long an answer without records is kept (RFC 2308, section
-// 5).
+// negativeTTL returns how long to cache a negative answer (RFC 2308, section 5).
 func negativeTerm(m *dns.Msg) time.Duration {
 	for _, record := range m.Ns {
 		if soa, ok := record.(*dns.SOA); ok {
@@ -152,5 +150,5 @@ func negativeTerm(m *dns.Msg) time.Duration {
 	return minKeep
 }
 
-// final reports whether an error is an answer of the zone itself.
+// isNegative reports whether err is a definitive negative answer, as opposed to a failure.
 func final(err error) bool { return errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoData) }

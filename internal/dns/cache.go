@@ -10,78 +10,76 @@ import (
 )
 
 const (
-	// mostFlights is how many questions are under way at once; who asks more
-	// waits for a place.
+	// maxFlights limits concurrent queries. Further callers wait for a slot.
 	mostFlights = 256
-	// mostAhead is how many are asked ahead of need beside them: while thousands of
-	// names are silent, those that mail often goes to are known all the time.
+	// maxPrefetches limits concurrent prefetches. They have their own slots, so that popular names stay cached
+	// even while thousands of other queries time out.
 	mostAhead = 32
-	// popular is how often an answer must have been used to be asked for again
-	// before it ends.
+	// prefetchMinHits is the number of cache hits after which an answer is refreshed before it expires.
 	popular = 3
-	// mostOctets is how much all answers together may take on the wire, in
-	// memory a few times that: one may have 64 KB, and whoever owns many domains
-	// makes many.
+	// maxCacheBytes limits the total wire size of cached answers; memory use is a few times higher. One answer
+	// can be 64 KB, and the owner of many domains can produce many of them.
 	mostOctets = 16 << 20
 )
 
-// question is what is asked: an absolute name and a type.
+// question is an absolute name and a record type.
 type question struct {
 	name  string
 	qtype uint16
 }
 
-// answer is what is remembered: records, or the error that they came to.
+// answer is the cacheable result of a query: records or an error.
 type answer struct {
 	records []dns.RR
 	origin  Origin
 	err     error
-	// keep is how long it may be remembered.
+	// ttl is how long the answer may be cached.
 	keep time.Duration
-	// octets is its size on the wire.
+	// octets is the wire size of the records.
 	octets int
 }
 
 type entry struct {
 	answer
 	until time.Time
-	// used counts the times that it was given out.
+	// used counts cache hits.
 	used int
 }
 
-// flight is a question under way; done is closed when the answer is there. It
-// goes on when those who asked have given up: the next one will want to know.
+// flight is a query in progress; done is closed when its answer is set. The query continues after its callers
+// give up, so that the next caller finds the result in the cache.
 type flight struct {
 	done chan struct{}
 	answer
-	// ahead says that nobody waits for it: the answer in memory still holds.
+	// prefetch is set if the query refreshes an entry that is still valid.
 	ahead bool
 }
 
-// asker asks a question; called without locks.
+// queryFunc resolves a question. It is called with no lock held.
 type asker func(context.Context, question) answer
 
-// cache remembers answers and has each question asked once at a time.
+// cache stores answers and merges concurrent queries for the same question.
 type cache struct {
 	limit int
 	ask   asker
-	// ahead is told of questions that are asked ahead of need.
+	// onPrefetch is called when a prefetch starts.
 	ahead  func()
 	places chan struct{}
-	early  chan struct{} // the places of those ahead
+	early  chan struct{} // semaphore for prefetches
 
-	ctx    context.Context // ends with close
+	ctx    context.Context // canceled by close
 	cancel context.CancelFunc
 	flying sync.WaitGroup
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	closed  bool
-	age     int // counts the times that all was forgotten
-	octets  int // of all entries
+	age     int // incremented by flush
+	octets  int // total size of the entries
 	entries map[question]*entry
 	flights map[question]*flight
 }
 
+// newCache returns a cache of at most limit entries that calls ask on a miss and ahead for each prefetch.
 func newCache(limit int, ask asker, ahead func()) *cache {
 	c := &cache{limit: limit, ask: ask, ahead: ahead, places: make(chan struct{}, mostFlights), early: make(chan struct{}, mostAhead)}
 	c.entries, c.flights = map[question]*entry{}, map[question]*flight{}
@@ -89,7 +87,7 @@ func newCache(limit int, ask asker, ahead func()) *cache {
 	return c
 }
 
-// close ends all questions and returns when none is under way.
+// close cancels all queries and waits for them to finish.
 func (c *cache) close() {
 	c.mu.Lock()
 	c.closed = true
@@ -98,7 +96,7 @@ func (c *cache) close() {
 	c.flying.Wait()
 }
 
-// forget drops all answers, also those of questions that are under way.
+// flush drops all entries. The results of queries in progress will not be cached.
 func (c *cache) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,14 +106,15 @@ func (c *cache) forget() {
 	c.age++
 }
 
+// size returns the number of cached entries.
 func (c *cache) size() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.entries)
 }
 
-// get returns the remembered answer, or waits for one that is on its way, or
-// has it asked for.
+// get returns the cached answer to q, joins a query in progress, or starts one. hit is true if the caller did
+// not have to compete for a query slot or found the answer cached.
 func (c *cache) get(ctx context.Context, q question) (a answer, hit bool) {
 	if a, f := c.look(q, false); f == nil {
 		if a != nil {
@@ -136,8 +135,8 @@ func (c *cache) get(ctx context.Context, q question) (a answer, hit bool) {
 	return f.wait(ctx), false
 }
 
-// look returns what is known, or the flight that will know. With a place it
-// starts one where there is neither; a place that is not needed is given back.
+// findOrStart returns the cached answer to q or the query in progress for it. If there is neither and the
+// caller holds a slot (place), it starts a query. An unneeded slot is released.
 func (c *cache) look(q question, place bool) (*answer, *flight) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,13 +164,13 @@ func (c *cache) look(q question, place bool) (*answer, *flight) {
 	return nil, nil
 }
 
-// due reports whether a popular answer is in the last tenth of its time.
+// needsPrefetch reports whether e is a popular positive answer in the last tenth of its TTL.
 func (e *entry) due(now time.Time) bool {
 	return e.err == nil && e.used >= popular && e.until.Sub(now) <= e.keep/10
 }
 
-// aheadLocked asks for an answer that is about to end, if there is a place for
-// that: mail to a name that many write to never waits for it.
+// prefetchLocked refreshes an answer that is about to expire, if a prefetch slot is free. Mail to busy domains
+// therefore does not wait for DNS.
 func (c *cache) aheadLocked(q question) {
 	select {
 	case c.early <- struct{}{}:
@@ -181,7 +180,8 @@ func (c *cache) aheadLocked(q question) {
 	}
 }
 
-// startLocked starts a flight, which takes over the caller's place.
+// startLocked starts a query in the background. The query takes over the caller's slot and releases it when
+// done.
 func (c *cache) startLocked(q question, ahead bool) *flight {
 	places := c.places
 	if ahead {
@@ -210,7 +210,7 @@ func (c *cache) startLocked(q question, ahead bool) *flight {
 	return f
 }
 
-// keepLocked remembers an answer; a failure ahead of need takes nothing away.
+// storeResultLocked caches the result of a query. A failed prefetch leaves the existing entry in place.
 func (c *cache) keepLocked(q question, f *flight) {
 	if f.keep <= 0 || abandoned(f.err) || f.ahead && errors.Is(f.err, ErrTemporary) {
 		return
@@ -218,7 +218,7 @@ func (c *cache) keepLocked(q question, f *flight) {
 	c.putLocked(q, &entry{answer: f.answer, until: time.Now().Add(f.keep)})
 }
 
-// wait returns the flight's answer, or that of the caller's patience.
+// wait returns the query's answer, or the context's error if ctx ends first.
 func (f *flight) wait(ctx context.Context) answer {
 	select {
 	case <-f.done:
@@ -228,7 +228,7 @@ func (f *flight) wait(ctx context.Context) answer {
 	}
 }
 
-// putLocked remembers an entry, for which others may have to go.
+// putLocked stores an entry, evicting others to stay within the limits.
 func (c *cache) putLocked(q question, e *entry) {
 	c.dropLocked(q)
 	for len(c.entries) > 0 && (len(c.entries) >= c.limit || c.octets+e.octets > mostOctets) {
@@ -238,6 +238,7 @@ func (c *cache) putLocked(q question, e *entry) {
 	c.octets += e.octets
 }
 
+// dropLocked removes the entry for q, if there is one.
 func (c *cache) dropLocked(q question) {
 	if old, ok := c.entries[q]; ok {
 		c.octets -= old.octets
@@ -245,11 +246,11 @@ func (c *cache) dropLocked(q question) {
 	}
 }
 
-// victimLocked is the entry that ends first of a few.
+// victimLocked picks the entry to evict: the one that expires first among a sample of 8.
 func (c *cache) victimLocked() (victim question) {
 	var until time.Time
 	seen := 0
-	for candidate, old := range c.entries { // Go's order is random
+	for candidate, old := range c.entries { // map order is random
 		if seen == 0 || old.until.Before(until) {
 			victim, until = candidate, old.until
 		}
@@ -260,7 +261,7 @@ func (c *cache) victimLocked() (victim question) {
 	return victim
 }
 
-// abandoned tells the end of the asker's patience from an answer.
+// isContextError reports whether err comes from a canceled or expired context rather than from DNS.
 func abandoned(err error) bool {
 	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }

@@ -10,18 +10,18 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Clients asks about those who send to us, and about what they claim. They choose the names,
-// and so the servers that are asked: these questions have places of their own, as LookupAddr
-// has, and silent servers are not in the way of mail that leaves.
+// Clients looks up names that SMTP clients supply, for example for SPF and DKIM. Clients choose these names
+// and therefore the name servers. The queries use a separate cache and concurrency limit, shared with
+// LookupAddr, so that unresponsive servers cannot delay outbound mail.
 //
-// Errors are ErrNotFound, ErrNoData and ErrTemporary. Names may have any character that fits on
-// the wire, as those that SPF makes of local-parts do.
+// Errors wrap ErrNotFound, ErrNoData or ErrTemporary. Names may contain any character that the wire format
+// allows, because SPF macros expand local-parts into names.
 type Clients struct{ r *Resolver }
 
-// Clients asks by this resolver.
+// Clients returns the lookup methods for names supplied by SMTP clients.
 func (r *Resolver) Clients() Clients { return Clients{r} }
 
-// Texts are the name's TXT records, the strings of each joined.
+// Texts returns the name's TXT records, with the strings of each record concatenated.
 func (c Clients) Texts(ctx context.Context, name string) ([]string, error) {
 	records, err := queryRecords[*dns.TXT](ctx, c.r, name, dns.TypeTXT)
 	var texts []string
@@ -31,7 +31,7 @@ func (c Clients) Texts(ctx context.Context, name string) ([]string, error) {
 	return texts, err
 }
 
-// Exchangers are the hosts of the name's MX records by ascending preference, "" for a null MX.
+// Exchangers returns the hosts of the name's MX records by ascending preference. A null MX appears as "".
 func (c Clients) Exchangers(ctx context.Context, name string) ([]string, error) {
 	records, err := queryRecords[*dns.MX](ctx, c.r, name, dns.TypeMX)
 	slices.SortStableFunc(records, func(a, b *dns.MX) int { return int(a.Preference) - int(b.Preference) })
@@ -42,7 +42,7 @@ func (c Clients) Exchangers(ctx context.Context, name string) ([]string, error) 
 	return hosts, err
 }
 
-// Addresses are the name's IPv6 addresses, or its IPv4 addresses.
+// Addresses returns the name's IPv6 addresses if six is set, and its IPv4 addresses otherwise.
 func (c Clients) Addresses(ctx context.Context, name string, six bool) ([]netip.Addr, error) {
 	var addrs []netip.Addr
 	if six {
@@ -59,7 +59,7 @@ func (c Clients) Addresses(ctx context.Context, name string, six bool) ([]netip.
 	return addrs, err
 }
 
-// Names are what an address says that it is called; nobody has looked whether that is true.
+// Names returns the PTR names of addr, without forward confirmation.
 func (c Clients) Names(ctx context.Context, addr netip.Addr) ([]string, error) {
 	reverse, err := dns.ReverseAddr(addr.Unmap().WithZone("").String())
 	if err != nil {
@@ -73,7 +73,7 @@ func (c Clients) Names(ctx context.Context, addr netip.Addr) ([]string, error) {
 	return names, err
 }
 
-// queryRecords is find among the questions about clients.
+// queryRecords returns the records of one type for a client-supplied name, using the client cache.
 func queryRecords[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16) ([]T, error) {
 	fqdn, ok := onWire(name)
 	if !ok {
@@ -92,8 +92,8 @@ func queryRecords[T dns.RR](ctx context.Context, r *Resolver, name string, qtype
 	return out, nil
 }
 
-// onWire is a name in lower case with a final dot, spelled as the library spells those that it
-// reads; false where no name can be so long, or has an empty label.
+// escapeName returns name in lowercase with a trailing dot, escaped as the DNS library escapes the names that
+// it parses. It returns false if the name or a label is too long, or a label is empty.
 func onWire(name string) (string, bool) {
 	name = strings.TrimSuffix(name, ".")
 	if len(name) > 253 {
@@ -122,5 +122,5 @@ func onWire(name string) (string, bool) {
 	return b.String(), true
 }
 
-// plain is a name that was read, without the library's spelling and the final dot.
+// unescapeName returns a name from a response in canonical form, without the DNS library's escapes.
 func plain(name string) string { return unescape(Canonical(name)) }

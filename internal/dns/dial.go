@@ -5,8 +5,7 @@ import (
 	"net"
 )
 
-// DialContext connects to host:port as a net.Dialer does, by the addresses that
-// LookupHost returns.
+// DialContext connects to host:port like a net.Dialer, trying the addresses from LookupHost in order.
 func (r *Resolver) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

@@ -1,23 +1,19 @@
-// Package dns asks recursive resolvers for what a mail relay needs: mail
-// exchangers, addresses, and the records that tell how to reach them securely.
-// Its errors tell apart what ends a message (a name that does not exist, a
-// null MX) from what only delays it.
+// Package dns is a caching stub resolver for the records that a mail relay needs: MX, addresses, and those
+// that describe transport security. Its errors distinguish permanent conditions (NXDOMAIN, null MX) from
+// temporary failures.
 //
-// Names are taken as absolute, without search list and hosts file, unless an operator
-// has written them (LookupNamed). Literal addresses and localhost are answered without
-// a question.
+// Names are absolute. Only LookupNamed, which is for names that an operator configured, uses the search list
+// and the hosts file. Address literals and localhost are resolved without a query, and local zone files take
+// precedence over servers.
 //
-// DNSSEC is validated by the recursive resolver, not here. Every answer has an
-// Origin that says whether a resolver that is trusted has validated it: one on
-// a loopback address, as nobody can change its answers on their way, or any
-// where Options.Trust says so. What such a resolver finds forged it answers
-// with SERVFAIL, so that it is ErrTemporary and never "insecure".
+// DNSSEC validation is left to the recursive resolver. The Origin of an answer reports whether a trusted
+// resolver validated it. By default only resolvers on a loopback address are trusted, because their responses
+// cannot be altered in transit; see Options.Trust. A validating resolver answers SERVFAIL for bogus data,
+// which yields ErrTemporary and never an insecure answer.
 //
-// Answers are remembered for their time to live, within bounds, and not a
-// moment longer: an answer that has ended is not given out while servers are
-// silent (RFC 8767), for mail can wait, and one that is sent by it cannot be
-// called back. Popular ones are asked for again before they end. A question is
-// under way once, whoever asks; zones from files come before servers.
+// Answers are cached for their TTL, within limits. Stale answers (RFC 8767) are never served: mail can wait,
+// but misdirected mail cannot be recalled. Popular answers are refreshed before they expire. A Resolver is
+// safe for concurrent use and merges concurrent queries for the same question.
 package dns
 
 import (
@@ -25,27 +21,26 @@ import (
 	"net/netip"
 )
 
-// What a look-up can come to beside an answer. All but ErrTemporary are
-// answers of the zone itself and may end a message.
+// Lookup errors. All except ErrTemporary and ErrBogus are definitive answers and may cause a message to
+// bounce.
 var (
 	// ErrNotFound is NXDOMAIN: the name does not exist, or can never exist.
 	ErrNotFound = errors.New("no such domain")
 	// ErrNoData means that the name exists without records of the type.
 	ErrNoData = errors.New("no records of this type")
-	// ErrNullMX means that the domain takes no mail (RFC 7505).
+	// ErrNullMX means that the domain does not accept mail (RFC 7505).
 	ErrNullMX = errors.New("domain does not accept mail (null MX)")
-	// ErrNoService means that the service is decidedly not offered (RFC 2782,
-	// a target of ".").
+	// ErrNoService means that the domain explicitly does not offer the service (RFC 2782, a target of ".").
 	ErrNoService = errors.New("service is not offered (SRV target is the root)")
-	// ErrTemporary is SERVFAIL, a refusal, a time-out or an unreadable answer
-	// of every server: ask again later.
+	// ErrTemporary means that every server failed, refused, timed out or sent an unusable response. Retry
+	// later.
 	ErrTemporary = errors.New("temporary DNS failure")
-	// ErrBogus is beside ErrTemporary where a trusted server has an answer that
-	// fails validation (RFC 4033, section 5): forged, or signed wrongly.
+	// ErrBogus accompanies ErrTemporary when a trusted server has an answer that fails DNSSEC validation (RFC
+	// 4033, section 5) because it is forged or incorrectly signed.
 	ErrBogus = errors.New("response failed DNSSEC validation")
 )
 
-// Reason says for people why a look-up came to ErrTemporary.
+// Reason returns a human-readable cause for an ErrTemporary failure.
 func Reason(err error) string {
 	if errors.Is(err, ErrBogus) {
 		return "DNSSEC validation failed"
@@ -53,51 +48,49 @@ func Reason(err error) string {
 	return "the DNS servers are not responding"
 }
 
-// MX is a mail exchanger: Host in lower case A-labels without a final dot.
+// MX is a mail exchanger. Host is in lowercase A-labels without a trailing dot.
 type MX struct {
 	Host       string
 	Preference uint16
 }
 
-// SRV is where a service is offered (RFC 2782): Target as in MX. A lower
-// Priority is tried first; Weight is the share among equal priorities.
+// SRV is a service location (RFC 2782). Target has the same form as MX.Host. A lower Priority is tried first,
+// and Weight is the share among equal priorities.
 type SRV struct {
 	Target                 string
 	Port, Priority, Weight uint16
 }
 
-// TLSA is what a server's certificate is matched against (RFC 6698, section
-// 2.1).
+// TLSA is a record that a server's certificate is matched against (RFC 6698, section 2.1).
 type TLSA struct {
 	Usage, Selector, Matching uint8
 	Data                      []byte
 }
 
-// Origin is where an answer was found, and whether it can be believed. Beside
-// ErrNoData and ErrNotFound it says so of the answer that there is nothing.
+// Origin holds the owner name and DNSSEC status of an answer. With ErrNoData or ErrNotFound it describes the
+// negative answer.
 type Origin struct {
-	// Name is where the records stand: the end of the chain of aliases, or the
-	// name that was asked for; lower case without a final dot.
+	// Name is the end of the CNAME chain, or the queried name if there is no chain. It is lowercase and has no
+	// trailing dot.
 	Name string
-	// Secure means that the whole answer, with all aliases on the way, was
-	// validated by DNSSEC ("secure" in RFC 4033, section 5). Otherwise it is
-	// "insecure", or nobody who is trusted has looked.
+	// Secure means that DNSSEC validated the whole answer, including every CNAME ("secure" in RFC 4033,
+	// section 5). Otherwise the answer is insecure or came from an untrusted resolver.
 	Secure bool
 }
 
-// Named is a host that an operator has written, as the system finds it.
+// Named is the result of resolving a configured host name with LookupNamed.
 type Named struct {
-	// Name has what a search list has added.
+	// Name is the resolved name, including any suffix from the search list.
 	Name  string
 	Addrs []netip.Addr
-	// File: the addresses are from /etc/hosts.
+	// File is set if the addresses come from /etc/hosts.
 	File bool
 }
 
-// Trust says whose word is taken for it that an answer was validated.
+// Trust selects the resolvers whose AD (authenticated data) bit is trusted.
 type Trust uint8
 
-// The ways to trust; the zero value trusts resolvers on this machine.
+// Trust settings. The zero value trusts only resolvers on a loopback address.
 const (
 	TrustLoopback Trust = 0
 	TrustAll      Trust = 1

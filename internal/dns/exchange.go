@@ -12,15 +12,14 @@ import (
 	"github.com/miekg/dns"
 )
 
-// udpSize is the answer size that crosses nearly all paths unfragmented.
+// udpSize is the EDNS0 payload size that avoids fragmentation on nearly all paths.
 const udpSize = 1232
 
-// errMangled is an answer whose question has other capitals than ours.
+// errCaseMismatch means that a response did not preserve the letter case of the query name.
 var errMangled = errors.New("response changed the case of the query name")
 
-// askServers asks each server in turn, as often as the settings say, beginning
-// with the one that answered last; trusted says whether that one's AD bit is
-// believed.
+// queryServers tries each server in turn, for the configured number of rounds, and returns the first usable
+// response. trusted reports whether that server's AD bit can be trusted.
 func (r *Resolver) askServers(ctx context.Context, s *Settings, q question) (m *dns.Msg, trusted bool, err error) {
 	var faults []error
 	servers, how := s.servers.current(time.Now()), s.currentManner()
@@ -44,15 +43,16 @@ func (r *Resolver) askServers(ctx context.Context, s *Settings, q question) (m *
 			faults = append(faults, err)
 		}
 	}
-	// What they are is for readers: a server's time-out is not the caller's.
+	// The causes are not wrapped, so that a server's timeout is not mistaken for the caller's.
 	return nil, false, fmt.Errorf("%w: %s", ErrTemporary, errors.Join(faults...))
 }
 
-// askServer asks with EDNS0, and without where the server does not know it (RFC
-// 6891, section 7). A trusted one is asked what it has validated: by the AD bit
-// (RFC 6840, section 5.7), and by DO for those that are older than it. A plain
-// question is one that gets through where EDNS0 is dropped on the way; trusted
-// servers get none, as those that need DO would call everything insecure.
+// queryServer sends q to one server and validates the response. It uses EDNS0 and retries without it if the
+// server does not support it (RFC 6891, section 7). Queries to a trusted server set AD (RFC 6840, section
+// 5.7), and DO for older servers.
+//
+// plain omits EDNS0, for paths that drop such packets. It is ignored for trusted servers, because those that
+// need DO would report every answer as insecure.
 func (r *Resolver) askServer(ctx context.Context, timeout time.Duration, to server, q question, plain bool) (*dns.Msg, error) {
 	m := new(dns.Msg)
 	m.SetQuestion(capitals(q.name), q.qtype)
@@ -74,7 +74,8 @@ func (r *Resolver) askServer(ctx context.Context, timeout time.Duration, to serv
 	return reply, judge(reply, q)
 }
 
-// converse asks over UDP, and over TCP where the answer was cut short.
+// exchangeWithFallback sends m over UDP, and again over TCP if the response is truncated or changes the case
+// of the name.
 func (r *Resolver) converse(ctx context.Context, timeout time.Duration, to server, m *dns.Msg) (*dns.Msg, error) {
 	m.Id = dns.Id()
 	reply, err := r.exchange(ctx, timeout, to, "udp", m)
@@ -85,8 +86,8 @@ func (r *Resolver) converse(ctx context.Context, timeout time.Duration, to serve
 	return reply, err
 }
 
-// reasons are what a server says of its failure (RFC 8914), for readers only:
-// nothing vouches for it.
+// extendedErrors formats the response's extended DNS errors (RFC 8914) as a suffix for an error message. They
+// are unauthenticated and only for display.
 func reasons(reply *dns.Msg) (text string) {
 	opt := reply.IsEdns0()
 	if opt == nil {
@@ -103,9 +104,8 @@ func reasons(reply *dns.Msg) (text string) {
 	return text
 }
 
-// unchecked reports whether the server has an answer that it held back: one
-// that it gives when it is told not to validate (RFC 4035, section 3.2.2). The
-// answer is used for nothing else.
+// answersWithoutValidation reports whether the server answers the query when validation is disabled (RFC 4035,
+// section 3.2.2), which shows that its SERVFAIL was a DNSSEC failure. That answer is discarded.
 func (r *Resolver) unchecked(ctx context.Context, timeout time.Duration, to server, m *dns.Msg, q question) bool {
 	again := m.Copy()
 	again.Id = dns.Id()
@@ -114,9 +114,9 @@ func (r *Resolver) unchecked(ctx context.Context, timeout time.Duration, to serv
 	return err == nil && (reply.Truncated || judge(reply, q) == nil)
 }
 
-// exchange asks one server once, from a port that the kernel draws, and takes
-// the answer from nobody else. Over UDP what does not answer the question is
-// passed over: it may be late, or forged (RFC 5452, section 9.1).
+// exchange sends one query to one server from an ephemeral port and accepts a response only from that server.
+// UDP responses that do not match the query are ignored, since they may be late or forged (RFC 5452, section
+// 9.1).
 func (r *Resolver) exchange(ctx context.Context, timeout time.Duration, to server, network string, m *dns.Msg) (reply *dns.Msg, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -143,7 +143,7 @@ func (r *Resolver) exchange(ctx context.Context, timeout time.Duration, to serve
 	}
 }
 
-// ended says what closed the connection.
+// timeoutOr returns a timeout error if the deadline of ctx has passed, and err otherwise.
 func ended(ctx context.Context, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return errors.New("query timed out")
@@ -151,15 +151,15 @@ func ended(ctx context.Context, err error) error {
 	return err
 }
 
-// checkReply reports whether a message answers a question. Over UDP the capitals
-// must be ours, which somebody who sees none of our questions has to guess; a
-// server that changes them is asked over TCP.
+// checkReply returns an error unless reply is a response to the query m. Over UDP the name must keep our
+// randomized case, which an off-path attacker would have to guess. A server that changes the case is queried
+// over TCP.
 func checkReply(reply, m *dns.Msg, network string) error {
 	if reply.Id != m.Id || !reply.Response || reply.Opcode != m.Opcode {
 		return errors.New("reply is not a response to the query")
 	}
 	if len(reply.Question) == 0 && reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
-		return nil // who cannot read a question cannot repeat it
+		return nil // a server that cannot parse the question cannot echo it
 	}
 	if len(reply.Question) != 1 {
 		return errors.New("response does not have exactly one question")
@@ -174,10 +174,10 @@ func checkReply(reply, m *dns.Msg, network string) error {
 	return nil
 }
 
-// capitals writes each letter of a name as it falls.
+// randomizeCase gives each letter of a lowercase name a random case (DNS 0x20 encoding).
 func capitals(name string) string {
 	coins := make([]byte, len(name))
-	_, _ = rand.Read(coins) // it never fails
+	_, _ = rand.Read(coins) // never fails
 	out := []byte(name)
 	for i, c := range out {
 		if 'a' <= c && c <= 'z' && coins[i]&1 == 1 {

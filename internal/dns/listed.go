@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// listingCodes are answers of a DNS list that count: "127.0.0.[2..7;10]" has ranges, and commas stand
-// between several.
+// listingCodes is a filter for DNSBL responses: a list of patterns, each with the allowed ranges of the four
+// octets.
 type listingCodes [][4][][2]int
 
-// parseListingCodes reads them.
+// parseListingCodes parses comma-separated patterns such as "127.0.0.[2..7;10]".
 func parseListingCodes(text string) (all listingCodes, err error) {
 	for one := range strings.SplitSeq(text, ",") {
 		octets, err := parseOctets(strings.TrimSpace(one))
@@ -23,6 +23,7 @@ func parseListingCodes(text string) (all listingCodes, err error) {
 	return all, nil
 }
 
+// parseOctets parses one pattern into the allowed ranges of each octet.
 func parseOctets(text string) (octets [4][][2]int, err error) {
 	for i := range octets {
 		part := text
@@ -51,7 +52,7 @@ func parseOctets(text string) (octets [4][][2]int, err error) {
 	return octets, nil
 }
 
-// has reports whether an answer is one of them.
+// matches reports whether ip matches any of the patterns.
 func (a listingCodes) has(ip netip.Addr) bool {
 	if !ip.Is4() {
 		return false

@@ -13,9 +13,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// LookupMX returns the domain's mail exchangers by ascending preference.
-// ErrNoData means that the domain exists and has none: its addresses stand in
-// (RFC 5321, section 5.1).
+// LookupMX returns the domain's mail exchangers by ascending preference. ErrNoData means that the domain
+// exists but has no MX records, so its addresses are used instead (RFC 5321, section 5.1).
 func (r *Resolver) LookupMX(ctx context.Context, domain string) ([]MX, Origin, error) {
 	records, origin, err := find[*dns.MX](ctx, r, domain, dns.TypeMX)
 	var out []MX
@@ -24,7 +23,7 @@ func (r *Resolver) LookupMX(ctx context.Context, domain string) ([]MX, Origin, e
 			out = append(out, MX{Host: host, Preference: mx.Preference})
 		}
 	}
-	// RFC 7505, section 3: a null MX means what it says only where it is alone.
+	// RFC 7505, section 3: a null MX applies only if there is no other MX record.
 	if len(out) == 0 && len(records) > 0 {
 		return nil, origin, fmt.Errorf("MX lookup for %s: %w", domain, ErrNullMX)
 	}
@@ -32,9 +31,8 @@ func (r *Resolver) LookupMX(ctx context.Context, domain string) ([]MX, Origin, e
 	return out, origin, err
 }
 
-// LookupSRV returns the servers of a service, whose name is like
-// _submission._tcp.example.com, by ascending priority; it is ErrNoService
-// where the domain says that there is none.
+// LookupSRV returns the servers of a service such as _submission._tcp.example.com by ascending priority. It
+// returns ErrNoService if the domain declares that it does not offer the service.
 func (r *Resolver) LookupSRV(ctx context.Context, service string) ([]SRV, Origin, error) {
 	records, origin, err := find[*dns.SRV](ctx, r, service, dns.TypeSRV)
 	var out []SRV
@@ -50,7 +48,7 @@ func (r *Resolver) LookupSRV(ctx context.Context, service string) ([]SRV, Origin
 	return out, origin, err
 }
 
-// LookupTXT returns the name's texts, the strings of each record joined.
+// LookupTXT returns the name's TXT records, with the strings of each record concatenated.
 func (r *Resolver) LookupTXT(ctx context.Context, name string) ([]string, Origin, error) {
 	records, origin, err := find[*dns.TXT](ctx, r, name, dns.TypeTXT)
 	var out []string
@@ -68,16 +66,16 @@ func (r *Resolver) LookupTLSA(ctx context.Context, host string, port uint16) ([]
 	for _, tlsa := range records {
 		data, err := hex.DecodeString(tlsa.Certificate)
 		if err != nil {
-			continue // the parser of the wire format makes none
+			continue // cannot happen for records parsed from the wire
 		}
 		out = append(out, TLSA{Usage: tlsa.Usage, Selector: tlsa.Selector, Matching: tlsa.MatchingType, Data: data})
 	}
 	return out, origin, err
 }
 
-// LookupCNAME returns the name that the given one is an alias of, and whether
-// that one step is secure: the rest of the chain may be not (RFC 7672, section
-// 2.2.2, "insecure CNAME"). ErrNoData means that it is none.
+// LookupCNAME returns the direct CNAME target of name and whether that one record is secure. The rest of the
+// chain may be insecure (RFC 7672, section 2.2.2, "insecure CNAME"). ErrNoData means that name is not an
+// alias.
 func (r *Resolver) LookupCNAME(ctx context.Context, name string) (Origin, error) {
 	records, origin, err := find[*dns.CNAME](ctx, r, name, dns.TypeCNAME)
 	if err != nil {
@@ -86,20 +84,18 @@ func (r *Resolver) LookupCNAME(ctx context.Context, name string) (Origin, error)
 	return Origin{Name: Canonical(records[0].Target), Secure: origin.Secure}, nil
 }
 
-// patience is how long the addresses of one family wait for those of the other
-// (RFC 8305, section 3, which thinks of people and takes 50 ms). What comes
-// later is remembered for the next time.
+// resolutionDelay is how long to wait for the second address family once the first has addresses. RFC 8305,
+// section 3, recommends 50 ms, but for interactive use. A late answer is still cached for the next lookup.
 const patience = time.Second
 
-// LookupHost returns the name's addresses, IPv6 first; a literal address is
-// returned as it is. Name servers exist that fail for AAAA alone, or are slow to
-// do so: one family is enough.
+// LookupHost returns the name's addresses, IPv6 first. An address literal is returned as is. One address
+// family is enough for success, because some name servers fail or time out only for AAAA queries.
 func (r *Resolver) LookupHost(ctx context.Context, name string) ([]netip.Addr, Origin, error) {
 	if addrs := local(name); addrs != nil {
 		return addrs, Origin{Name: Canonical(name)}, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // whoever is late waits no longer
+	defer cancel() // stop waiting for the slower family
 	six := make(chan family[*dns.AAAA], 1)
 	four := make(chan family[*dns.A], 1)
 	go func() { six <- findFamily[*dns.AAAA](ctx, r, name, dns.TypeAAAA) }()
@@ -131,19 +127,21 @@ func (r *Resolver) LookupHost(ctx context.Context, name string) ([]netip.Addr, O
 	return nil, v4.origin, worse(v6.err, v4.err)
 }
 
-// family is what the look-up of one address family came to.
+// family is the result of looking up one address family.
 type family[T dns.RR] struct {
 	records []T
 	origin  Origin
 	err     error
 }
 
+// findFamily looks up the A or AAAA records of name.
 func findFamily[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16) family[T] {
 	records, origin, err := find[T](ctx, r, name, qtype)
 	return family[T]{records, origin, err}
 }
 
-// wait returns what comes; where it is not needed it must come soon.
+// awaitFamily returns the result for the second address family. If the first already has addresses (enough),
+// it waits at most resolutionDelay.
 func wait[T dns.RR](coming <-chan family[T], enough bool) family[T] {
 	if !enough {
 		return <-coming
@@ -158,6 +156,7 @@ func wait[T dns.RR](coming <-chan family[T], enough bool) family[T] {
 	}
 }
 
+// appendAddr appends ip to list unless it is invalid or already present.
 func appendAddr(list []netip.Addr, ip []byte) []netip.Addr {
 	addr, ok := netip.AddrFromSlice(ip)
 	addr = addr.Unmap()
@@ -167,7 +166,7 @@ func appendAddr(list []netip.Addr, ip []byte) []netip.Addr {
 	return append(list, addr)
 }
 
-// find looks up the records of one type.
+// lookupRecords returns the records of one type for name, using the main cache.
 func find[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16) ([]T, Origin, error) {
 	fqdn, err := absolute(name)
 	if err != nil {
@@ -186,8 +185,8 @@ func find[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16)
 	return out, a.origin, nil
 }
 
-// worse is what two look-ups without an address come to: as long as one may
-// still succeed, nothing is final.
+// combineErrors picks the error to report when both address lookups fail. A temporary failure takes
+// precedence, since that lookup may still succeed later.
 func worse(a, b error) error {
 	for _, err := range []error{a, b} {
 		if !final(err) {

@@ -20,6 +20,7 @@ type metrics struct {
 	gauge     metric.Registration
 }
 
+// newMetrics registers the resolver's metrics. size returns the number of cache entries.
 func newMetrics(meter metric.Meter, size func() int) (m metrics, err error) {
 	if meter == nil {
 		meter = otel.Meter("dns")
@@ -47,7 +48,7 @@ func newMetrics(meter metric.Meter, size func() int) (m metrics, err error) {
 
 func (m metrics) close() { _ = m.gauge.Unregister() }
 
-// record counts a look-up, and puts it into the trace that asked.
+// record observes the latency of a lookup and adds a span to the caller's trace.
 func (m metrics) record(ctx context.Context, q question, err error, hit bool, took time.Duration) {
 	if above := trace.SpanFromContext(ctx); above.IsRecording() {
 		_, span := above.TracerProvider().Tracer("quorumta/dns").Start(ctx, "dns",
@@ -66,11 +67,13 @@ func (m metrics) record(ctx context.Context, q question, err error, hit bool, to
 		attribute.Bool("cached", hit)))
 }
 
+// countQuery counts one query sent to a server.
 func (m metrics) countQuery(ctx context.Context, network string, err error) {
 	m.questions.Add(context.WithoutCancel(ctx), 1, metric.WithAttributes(
 		attribute.String("network", network), attribute.Bool("answered", err == nil)))
 }
 
+// resultName returns the value of the "result" label for a lookup error.
 func resultName(err error) string {
 	switch {
 	case err == nil:

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// absolute is the name in A-labels, lower case, with a final dot. A text that
-// is no domain name is ErrNotFound: no zone will ever hold it.
+// toFQDN returns name in lowercase A-labels with a trailing dot. An invalid domain name yields ErrNotFound,
+// because no zone can ever contain it.
 func absolute(name string) (string, error) {
 	ascii := strings.ToLower(strings.TrimSuffix(name, "."))
 	for i := range len(ascii) {
@@ -31,12 +31,12 @@ func absolute(name string) (string, error) {
 	return ascii + ".", nil
 }
 
-// odd are characters that names on the wire may have and those of mail have not;
-// the library writes them in another way than it reads them.
+// needsEscape reports whether c is valid in a DNS name but not in a mail domain. The DNS library escapes such
+// characters, so the name would not match the one in the response.
 func odd(c rune) bool { return c <= ' ' || c >= 0x7f || strings.ContainsRune("\\\"'();@", c) }
 
-// local answers without a question: literal addresses, with or without the
-// brackets of RFC 5321, section 4.1.3, and localhost (RFC 6761, section 6.3).
+// literalAddrs returns the addresses of a name that needs no query: an address literal, with or without the
+// brackets of RFC 5321, section 4.1.3, or localhost (RFC 6761, section 6.3). It returns nil for other names.
 func local(name string) []netip.Addr {
 	literal := name
 	if inner, ok := strings.CutPrefix(literal, "["); ok {
@@ -55,12 +55,11 @@ func local(name string) []netip.Addr {
 	return nil
 }
 
-// Canonical is a name as answers have it: lower case, no final dot, "" for the
-// root.
+// Canonical returns name in lowercase without a trailing dot. The root becomes "".
 func Canonical(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
 
-// unescape undoes the escapes of a master file (RFC 1035, section 5.1), which
-// the library writes into texts: \DDD for an octet, \X for a character.
+// unescape decodes the master file escapes (RFC 1035, section 5.1) that the DNS library puts in strings: \DDD
+// for an octet and \X for a character.
 func unescape(text string) string {
 	if !strings.Contains(text, `\`) {
 		return text

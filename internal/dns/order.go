@@ -6,13 +6,12 @@ import (
 	"time"
 )
 
-// avoided is how long a server that has failed is asked last where servers take
-// turns.
+// failurePenalty is how long a failed server is tried last when rotation is enabled.
 const avoided = 30 * time.Second
 
-// order says who is asked first: the server that answered last, so that a dead
-// first one costs its time-out once and not at each question; or each in turn, but
-// for those that have failed a moment ago.
+// serverOrder decides which server to query first. Normally that is the one that answered last, so that a dead
+// server costs one timeout rather than one per query. With rotation, servers take turns and those that failed
+// recently come last.
 type order struct {
 	mu        sync.Mutex
 	preferred string
@@ -20,6 +19,7 @@ type order struct {
 	failures  map[string]time.Time
 }
 
+// arrange returns the servers in the order in which to query them.
 func (o *order) of(servers []server, rotate bool, now time.Time) []server {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -35,6 +35,7 @@ func (o *order) of(servers []server, rotate bool, now time.Time) []server {
 	return turns
 }
 
+// penaltyLocked returns the sort key of s: 1 if it failed recently, and 0 otherwise.
 func (o *order) badLocked(s server, now time.Time) int {
 	if at, ok := o.failures[s.address]; ok && now.Sub(at) < avoided {
 		return 1
@@ -42,6 +43,7 @@ func (o *order) badLocked(s server, now time.Time) int {
 	return 0
 }
 
+// noteReply makes s the preferred server and clears its last failure.
 func (o *order) noteReply(s server) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -49,6 +51,7 @@ func (o *order) noteReply(s server) {
 	delete(o.failures, s.address)
 }
 
+// noteFailure records that a query to s failed.
 func (o *order) failed(s server, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

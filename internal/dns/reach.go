@@ -5,22 +5,21 @@ import (
 	"slices"
 )
 
-// translated are the prefixes of IPv6 addresses that have an IPv4 address in
-// them, and at which octet it begins: a gateway on the way connects to that one.
+// translated lists the IPv6 prefixes that embed an IPv4 address, with the offset of that address. A gateway on
+// the path connects to the embedded address.
 var translated = []struct {
 	prefix netip.Prefix
 	at     int
 }{
 	{netip.MustParsePrefix("64:ff9b::/96"), 12},    // NAT64, RFC 6052
-	{netip.MustParsePrefix("64:ff9b:1::/48"), 12},  // NAT64 of one's own, RFC 8215, as /96
+	{netip.MustParsePrefix("64:ff9b:1::/48"), 12},  // local-use NAT64, RFC 8215, as /96
 	{netip.MustParsePrefix("::ffff:0:0:0/96"), 12}, // SIIT, RFC 2765
 	{netip.MustParsePrefix("::/96"), 12},           // IPv4-compatible, RFC 4291, section 2.5.5.1
 	{netip.MustParsePrefix("2002::/16"), 2},        // 6to4, RFC 3056
 }
 
-// Reached are the addresses that who connects to one may end at: itself, IPv4 as
-// such and without a zone, and the IPv4 address that it is translated to. Rules
-// about addresses hold for each of them.
+// EffectiveAddrs returns the addresses that a connection to addr may reach: addr itself, unmapped and without
+// a zone, and the IPv4 address embedded in it, if any. Address rules must be applied to each of them.
 func Reached(addr netip.Addr) []netip.Addr {
 	addr = addr.Unmap().WithZone("")
 	all := []netip.Addr{addr}
@@ -37,8 +36,8 @@ func Reached(addr netip.Addr) []netip.Addr {
 	return all
 }
 
-// Nobodys reports whether no host can have an address: the unspecified one, by
-// which systems connect to themselves, and those of groups.
+// IsNonHostAddr reports whether addr cannot belong to a host because it is, or translates to, the unspecified
+// address (which connects to the local machine), a multicast address or the broadcast address.
 func Nobodys(addr netip.Addr) bool {
 	return slices.ContainsFunc(Reached(addr), func(a netip.Addr) bool {
 		return a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255})

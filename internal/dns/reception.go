@@ -14,17 +14,16 @@ import (
 	"github.com/miekg/dns"
 )
 
-// TakesMail reports whether the DNS has a place for the mail of a domain: a mail exchanger, or
-// an address where it has none (RFC 5321, section 5.1). A null MX says that it has not (RFC
-// 7505). The null sender's domain "" and an address in brackets always do. The error is
-// ErrTemporary, where nobody can tell.
+// AcceptsMail reports whether a domain has a mail exchanger or, without MX records, an address (RFC 5321,
+// section 5.1). It is false for a null MX (RFC 7505), and true for the null sender's empty domain and for
+// address literals. Any error wraps ErrTemporary.
 func (r *Resolver) TakesMail(ctx context.Context, domain string) (bool, error) {
 	if domain == "" || strings.HasPrefix(domain, "[") {
 		return true, nil
 	}
 	name, err := absolute(domain)
 	if err != nil {
-		return false, nil // no name at all
+		return false, nil // not a valid domain name
 	}
 	mx := r.about(ctx, question{name, dns.TypeMX})
 	for _, record := range mx.records {
@@ -51,41 +50,41 @@ func (r *Resolver) TakesMail(ctx context.Context, domain string) (bool, error) {
 	return false, unknown
 }
 
-// Lists are asked about clients and domains (RFC 5782). One that is silent lists nobody, and is
-// left alone for a while: it must not cost each client its time-out. Safe for concurrent use;
-// Resolver is to be set.
+// Lists queries DNSBLs about clients and domains (RFC 5782). An unresponsive list is treated as listing nobody
+// and is skipped for a while, so that not every client waits for its timeout. Resolver must be set. Lists is
+// safe for concurrent use.
 type Lists struct {
 	Resolver *Resolver
-	// Now is the wall clock; nil: time.Now.
+	// Now is the wall clock. If nil, time.Now is used.
 	Now func() time.Time
-	// Log is told of lists that are silent, once until they answer again; nil: nobody is.
+	// Log receives one warning per outage of a list, and warnings about unusable lists. It may be nil.
 	Log *slog.Logger
 
 	mu      sync.Mutex
 	failing map[string]failing
-	// warned is until when nobody is told again of a list that answers and lists nobody.
+	// warned holds, for each unusable list, the time until which warnings are suppressed.
 	warned map[string]time.Time
 }
 
-// failing is a list that has not answered.
+// failing counts the consecutive failures of a list.
 type failing struct {
 	times int
 	until time.Time
 }
 
 const (
-	// listTime is how long a list may take to answer, and mostSilence how many failures in a
-	// row have it left alone for listRest.
+	// listTimeout limits the queries to a list. After maxListFailures consecutive failures the list is skipped
+	// for listBackoff.
 	listTime    = 3 * time.Second
 	mostSilence = 3
 	listRest    = time.Minute
 	warnAgain   = time.Hour
 )
 
-// Listed is why a list has an address or a domain, in its own words or as the address that it
-// answers with; "" where it has not. Neither has a list that refuses to serve who asks, one whose
-// name was sold, and one that has everybody. With answers behind the zone, as in
-// "zen.example=127.0.0.[2..7]", no other counts.
+// Listed looks up key, an address or a domain, in the DNSBL at zone. If key is listed, it returns the list's
+// TXT explanation or else its response address; otherwise it returns "". Responses are ignored if the list
+// refuses our queries, has changed owner or lists everything. A filter after the zone, as in
+// "zen.example=127.0.0.[2..7]", restricts the responses that count.
 func (l *Lists) Listed(ctx context.Context, zone, key string) (string, error) {
 	zone, only, filtered := strings.Cut(zone, "=")
 	var counts listingCodes
@@ -114,7 +113,7 @@ func (l *Lists) Listed(ctx context.Context, zone, key string) (string, error) {
 		}
 		return "", nil
 	}
-	nobody, _ := absolute("invalid." + zone) // which no list has (RFC 5782, section 5), unless it says the same to all
+	nobody, _ := absolute("invalid." + zone) // never listed (RFC 5782, section 5), unless the list matches everything
 	if everybody, _ := codeOf(l.Resolver.about(bounded, question{nobody, dns.TypeA}).records, counts); everybody != "" {
 		l.warn(zone, "ignoring a DNSBL that lists every address; remove it from the configuration", "answer", everybody)
 		return "", nil
@@ -129,8 +128,8 @@ func (l *Lists) Listed(ctx context.Context, zone, key string) (string, error) {
 	return code, nil
 }
 
-// codeOf is the first address of an answer by which something is listed, or else another one.
-// only says which count; nil: all by which lists list.
+// findListingCode returns the first A record that indicates a listing. If only is non-nil, it selects the
+// addresses that do. Without a filter or a listing, other is an unexpected address from the response, if any.
 func codeOf(records []dns.RR, only listingCodes) (code, other string) {
 	for _, record := range records {
 		a, ok := record.(*dns.A)
@@ -153,7 +152,7 @@ func codeOf(records []dns.RR, only listingCodes) (code, other string) {
 	return "", other
 }
 
-// rests reports whether a list is left alone.
+// inBackoff reports whether the list is being skipped after repeated failures.
 func (l *Lists) rests(zone string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -161,7 +160,7 @@ func (l *Lists) rests(zone string) bool {
 	return f.times >= mostSilence && l.now().Before(f.until)
 }
 
-// note remembers whether a list has answered.
+// recordResult updates the list's failure count and logs the start and end of an outage.
 func (l *Lists) note(zone string, err error) {
 	l.mu.Lock()
 	times := l.failing[zone].times
@@ -191,7 +190,7 @@ func (l *Lists) now() time.Time {
 	return time.Now()
 }
 
-// warn tells once in a while what is wrong with a list that answers.
+// warn logs a warning about an unusable list, at most once per warnInterval.
 func (l *Lists) warn(zone, what, name, value string) {
 	l.mu.Lock()
 	again := l.now().Before(l.warned[zone])
@@ -207,18 +206,18 @@ func (l *Lists) warn(zone, what, name, value string) {
 	}
 }
 
-// listing are the answers of lists that list something (RFC 5782, section 2.1).
+// listing is the range of responses that indicate a listing (RFC 5782, section 2.1).
 var listing = netip.MustParsePrefix("127.0.0.0/8")
 
-// refusing are those among them that say that the list does not answer who asks.
+// refusing holds the responses in that range with which lists refuse a query.
 var refusing = []netip.Prefix{
-	netip.MustParsePrefix("127.255.255.0/24"), // Spamhaus and others: open resolver, too many questions, a mistake in the name
+	netip.MustParsePrefix("127.255.255.0/24"), // Spamhaus and others: public resolver, too many queries, or a mistyped zone
 	netip.MustParsePrefix("127.0.0.0/31"),     // URIBL and SURBL: 127.0.0.1; and 127.0.0.0 gives no reason
 	netip.MustParsePrefix("127.0.0.255/32"),   // DNSWL
-	netip.MustParsePrefix("127.0.1.255/32"),   // Spamhaus's list of domains: asked for an address
+	netip.MustParsePrefix("127.0.1.255/32"),   // Spamhaus DBL: queried for an IP address
 }
 
-// listName is how lists name an address, backwards, or a domain.
+// listName returns the DNSBL query label for key: an address in reverse order, or a domain unchanged.
 func listName(key string) string {
 	addr, err := netip.ParseAddr(key)
 	if err != nil {

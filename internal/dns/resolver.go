@@ -11,34 +11,33 @@ import (
 
 // Options are the settings of a Resolver.
 type Options struct {
-	// Servers are the recursive resolvers, asked in turn; empty means those of
-	// Config.
+	// Servers are the recursive resolvers to query. If empty, those in Config are used.
 	Servers []netip.AddrPort
-	// Config is a resolv.conf; "" means /etc/resolv.conf.
+	// Config is the path of resolv.conf; "" means /etc/resolv.conf.
 	Config string
-	// Hosts and Switch are where the system finds hosts that an operator names; "" means
-	// /etc/hosts and /etc/nsswitch.conf.
+	// Hosts and Switch are the paths that LookupNamed reads; "" means /etc/hosts and /etc/nsswitch.conf.
 	Hosts, Switch string
-	// Trust is whose AD bit is believed.
+	// Trust selects the servers whose AD bit is trusted.
 	Trust Trust
 	// Zones are answered from files.
 	Zones []Zone
-	// Timeout is for one question to one server; 0 means what Config says, or 5 s.
+	// Timeout limits one query to one server; 0 means the value in Config, or 5 s.
 	Timeout time.Duration
-	// Tries is how often each server is asked; 0 means what Config says, or twice.
+	// Tries is the number of attempts per server; 0 means the value in Config, or 2.
 	Tries int
 }
 
-// Settings are Options that have been checked, with what their files hold.
+// Settings holds validated Options and the contents of the files that they name.
 type Settings struct {
 	servers servers
 	system  system
 	zones   zones
-	manner  manner // 0 where the options say nothing
+	manner  manner // zero fields are not set in Options
 	order   order
 }
 
-// Prepare reads the files that options name, and fails where one cannot be.
+// Prepare loads the files named in o and returns the resulting Settings. It fails if a zone file or a required
+// resolv.conf cannot be loaded.
 func Prepare(o Options) (*Settings, error) {
 	s := &Settings{manner: manner{timeout: o.Timeout, tries: o.Tries}}
 	var err error
@@ -49,7 +48,8 @@ func Prepare(o Options) (*Settings, error) {
 	return s, s.servers.open(o)
 }
 
-// currentManner is how servers are asked now.
+// currentQueryOptions returns the effective query options. Options takes precedence over resolv.conf, and that
+// over the defaults.
 func (s *Settings) currentManner() manner {
 	how := s.servers.currentManner()
 	how.timeout = cmp.Or(max(s.manner.timeout, 0), how.timeout, 5*time.Second)
@@ -57,17 +57,17 @@ func (s *Settings) currentManner() manner {
 	return how
 }
 
-// Resolver asks and remembers; safe for concurrent use.
+// Resolver is a caching DNS stub resolver. It is safe for concurrent use.
 type Resolver struct {
 	settings atomic.Pointer[Settings]
 	cache    *cache
-	// clients has what is asked about those who connect.
+	// clients is the separate cache for names supplied by SMTP clients.
 	clients *cache
 	metrics metrics
 }
 
-// New makes a Resolver that remembers up to size answers, 0 means 10,000. The
-// meter counts; nil means that of the global provider. Close ends it.
+// New returns a Resolver whose two caches each hold up to size answers (10,000 if size is 0). A nil meter
+// selects the global provider. The caller must call Close.
 func New(s *Settings, size int, meter metric.Meter) (*Resolver, error) {
 	if size <= 0 {
 		size = 10_000
@@ -82,16 +82,14 @@ func New(s *Settings, size int, meter metric.Meter) (*Resolver, error) {
 	return r, err
 }
 
-// Apply has other settings from now on, and forgets all answers. Questions that
-// are under way come to an end by the old ones.
+// Apply replaces the settings and flushes the caches. Queries in progress finish with the old settings.
 func (r *Resolver) Apply(s *Settings) {
 	r.settings.Store(s)
 	r.cache.forget()
 	r.clients.forget()
 }
 
-// Close ends all questions and returns when none is under way; look-ups are
-// ErrTemporary then.
+// Close cancels all queries and waits for them. Later lookups that need a query fail with ErrTemporary.
 func (r *Resolver) Close() {
 	r.cache.close()
 	r.clients.close()

@@ -10,22 +10,20 @@ import (
 )
 
 const (
-	// mostReverse is how many questions about clients are under way at once. They
-	// have places of their own: whoever connects chooses the name servers that are
-	// asked, and silent ones must not be in the way of mail.
+	// maxClientQueries limits concurrent queries about clients. They have their own limit because a client
+	// controls which name servers are queried, and unresponsive ones must not delay outbound mail.
 	mostReverse = 256
-	// maxClaimed is how many names of an address are looked at.
+	// maxPTRNames is the number of PTR names checked per address.
 	maxClaimed = 8
 )
 
-// LookupAddr returns the name of an address that has the address, too; "" where
-// it has none (RFC 8601, section 2.7.3: iprev). The error is ErrTemporary, where
-// nobody can tell.
+// LookupAddr returns the forward-confirmed reverse DNS name of addr, or "" if it has none (RFC 8601, section
+// 2.7.3: iprev). Any error wraps ErrTemporary.
 func (r *Resolver) LookupAddr(ctx context.Context, addr netip.Addr) (string, error) {
 	addr = addr.Unmap().WithZone("")
 	reverse, err := dns.ReverseAddr(addr.String())
 	if err != nil {
-		return "", nil // no address
+		return "", nil // not a valid address
 	}
 	a := r.about(ctx, question{reverse, dns.TypePTR})
 	if a.err != nil {
@@ -52,6 +50,8 @@ func (r *Resolver) LookupAddr(ctx context.Context, addr netip.Addr) (string, err
 	return "", unlessFinal(addr, unknown)
 }
 
+// reverseLookupError wraps a temporary failure of the reverse lookup for addr. It returns nil for success and
+// for a negative answer.
 func unlessFinal(addr netip.Addr, err error) error {
 	if err == nil || final(err) {
 		return nil
@@ -59,7 +59,7 @@ func unlessFinal(addr netip.Addr, err error) error {
 	return fmt.Errorf("reverse lookup for %s: %w", addr, err)
 }
 
-// has reports whether a name has an address.
+// resolvesTo reports whether addr is one of the addresses of name.
 func (r *Resolver) has(ctx context.Context, name string, addr netip.Addr) (bool, error) {
 	for _, known := range local(name) {
 		if known == addr || known.IsLoopback() && addr.IsLoopback() {
@@ -92,7 +92,7 @@ func (r *Resolver) has(ctx context.Context, name string, addr netip.Addr) (bool,
 	return false, nil
 }
 
-// about asks what has to do with a client.
+// lookupForClient answers q through the cache for client-supplied names.
 func (r *Resolver) about(ctx context.Context, q question) answer {
 	a, _ := r.clients.get(ctx, q)
 	if abandoned(a.err) && !errors.Is(a.err, ErrTemporary) {

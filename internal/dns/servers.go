@@ -15,40 +15,40 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// reread is how often a resolv.conf is looked at: machines that get their
-// address by DHCP change it, and a relay runs for months.
+// resolvConfPoll is how often resolv.conf is checked for changes. DHCP rewrites the file, and a relay runs for
+// months.
 const reread = 10 * time.Second
 
-// manner is how a resolv.conf wants servers to be asked (resolv.conf(5)); zero
-// means the default.
+// queryOptions holds the timeout, attempts and rotate options of resolv.conf(5). A zero field means the
+// default.
 type manner struct {
 	timeout time.Duration
 	tries   int
-	// rotate: questions begin with each server in turn.
+	// rotate makes queries start with each server in turn.
 	rotate bool
 }
 
-// server is one to ask.
+// server is a recursive resolver.
 type server struct {
-	address string // with its port
-	// trusted says that its AD bit is believed.
+	address string // host:port
+	// trusted is set if the server's AD bit is trusted.
 	trusted bool
 }
 
-// servers are the resolvers to ask. Where some are trusted the others are not
-// asked: whoever makes those fail, which takes no more than lost packets, would
-// have secure answers replaced by insecure ones, and DANE switched off.
+// servers is the list of resolvers to query. If any is trusted, the untrusted ones are never used. Otherwise
+// an attacker who can drop packets could force insecure answers and so disable DANE.
 type servers struct {
-	path  string // "" for a list that does not change
+	path  string // resolv.conf; "" for a fixed list
 	trust Trust
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	list    []server
 	manner  manner
-	changed time.Time // of the file
+	changed time.Time // modification time of the file
 	looked  time.Time
 }
 
+// open initializes the list from o.Servers or, if that is empty, from resolv.conf.
 func (s *servers) open(o Options) error {
 	s.trust = o.Trust
 	for _, addr := range o.Servers {
@@ -71,20 +71,20 @@ func (s *servers) open(o Options) error {
 	return err
 }
 
-// currentManner is how the servers of the list are asked.
+// currentQueryOptions returns the options last read from resolv.conf.
 func (s *servers) currentManner() manner {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.manner
 }
 
-// current returns the list, read again if the file has changed; one that
-// cannot be read leaves the list as it was.
+// current returns the servers, reloading resolv.conf if it has changed. If the file cannot be read, the
+// previous list stays in use.
 func (s *servers) current(now time.Time) []server {
 	s.mu.Lock()
 	list, stale := s.list, s.path != "" && now.Sub(s.looked) >= reread
 	if stale {
-		s.looked = now // others go on with the list meanwhile
+		s.looked = now // other callers use the old list meanwhile
 	}
 	s.mu.Unlock()
 	if !stale {
@@ -110,7 +110,7 @@ func (s *servers) current(now time.Time) []server {
 	return fresh
 }
 
-// best are the trusted ones, or all where there are none.
+// preferTrusted returns the trusted servers, or all servers if none is trusted.
 func best(list []server) []server {
 	trusted := slices.DeleteFunc(slices.Clone(list), func(s server) bool { return !s.trusted })
 	if len(trusted) == 0 {
@@ -119,17 +119,19 @@ func best(list []server) []server {
 	return trusted
 }
 
+// newServer returns the server at addr, marked as trusted if the trust setting covers it.
 func newServer(addr netip.AddrPort, trust Trust) server {
 	trusted := trust == TrustAll || trust == TrustLoopback && addr.Addr().Unmap().IsLoopback()
 	return server{addr.String(), trusted}
 }
 
-// The most that a resolv.conf may ask for, as with the C library.
+// Upper limits for the options in resolv.conf, as in the C library.
 const (
 	mostTimeout = 30 * time.Second
 	mostTries   = 5
 )
 
+// readServers returns the name servers and query options in the resolv.conf at path.
 func readServers(path string, trust Trust) ([]server, manner, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -152,11 +154,11 @@ func readServers(path string, trust Trust) ([]server, manner, error) {
 		list = append(list, newServer(netip.AddrPortFrom(addr, 53), trust))
 	}
 	if len(list) == 0 {
-		// resolv.conf(5): without a nameserver line it is the local machine's.
+		// resolv.conf(5): without a nameserver line, the local machine is used.
 		list = []server{newServer(netip.MustParseAddrPort("127.0.0.1:53"), trust)}
 	}
 	return best(list), how, nil
 }
 
-// rotates finds the option that the library does not read.
+// rotateOption matches "options rotate", which the DNS library does not parse.
 var rotates = regexp.MustCompile(`(?m)^options([ \t].*)?[ \t]rotate([ \t]|\r?$)`)

@@ -18,12 +18,10 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// LookupNamed finds the addresses of a host that an operator has written, as other
-// programs of the machine find it: in /etc/hosts, and by the search list of
-// resolv.conf. A name with a final dot is looked up as LookupHost does.
+// LookupNamed resolves a configured host name as other programs on the machine do, using /etc/hosts and the
+// search list in resolv.conf. A name with a trailing dot is resolved as by LookupHost.
 //
-// It is not for names that strangers choose, as those of MX records: they would lead
-// to machines that only the inside has names for.
+// Do not use it for untrusted names such as MX targets, which could then resolve to internal machines.
 func (r *Resolver) LookupNamed(ctx context.Context, name string) (Named, error) {
 	if strings.HasSuffix(name, ".") || local(name) != nil {
 		return r.search(ctx, name, []string{name})
@@ -48,9 +46,9 @@ func (r *Resolver) LookupNamed(ctx context.Context, name string) (Named, error) 
 	return found, err
 }
 
-// search looks names up in turn, until one has addresses. Where a name server fails,
-// the host may be the one that it does not tell: then only the name as it was written
-// is tried, and no other that the list makes of it.
+// search returns the first of names that has addresses. After a temporary failure it tries only the name as
+// written: the failed candidate may be the intended host, and a later one from the search list could be a
+// different machine.
 func (r *Resolver) search(ctx context.Context, written string, names []string) (Named, error) {
 	var unknown, last error
 	for _, name := range names {
@@ -68,13 +66,14 @@ func (r *Resolver) search(ctx context.Context, written string, names []string) (
 	return Named{}, cmp.Or(unknown, last)
 }
 
-// system is what files of the machine say of names.
+// system holds the machine's name resolution files: hosts, resolv.conf and nsswitch.conf.
 type system struct {
 	hosts  systemFile[map[string][]netip.Addr]
 	search systemFile[*dns.ClientConfig]
 	order  systemFile[fileOrder]
 }
 
+// open loads the three files from the paths in o or their default locations.
 func (s *system) open(o Options) {
 	now := time.Now()
 	s.hosts.open(cmp.Or(o.Hosts, "/etc/hosts"), readHosts, now)
@@ -82,8 +81,7 @@ func (s *system) open(o Options) {
 	s.order.open(cmp.Or(o.Switch, "/etc/nsswitch.conf"), readOrder, now)
 }
 
-// readHosts reads lines of an address and names (hosts(5)). Lines that have none are
-// passed over, as the system does.
+// parseHosts parses a hosts(5) file into addresses by FQDN. Like the C library, it skips malformed lines.
 func readHosts(text []byte) map[string][]netip.Addr {
 	hosts := map[string][]netip.Addr{}
 	for line := range bytes.Lines(text) {
@@ -105,8 +103,8 @@ func readHosts(text []byte) map[string][]netip.Addr {
 	return hosts
 }
 
-// readSearch reads search, domain and ndots of a resolv.conf. Without a list it is the
-// domain of the machine's own name.
+// parseSearchList parses the search, domain and ndots settings of resolv.conf. The list defaults to the domain
+// of the machine's host name.
 func readSearch(text []byte) *dns.ClientConfig {
 	config, err := dns.ClientConfigFromReader(bytes.NewReader(text))
 	if err != nil {
@@ -121,7 +119,7 @@ func readSearch(text []byte) *dns.ClientConfig {
 	return config
 }
 
-// fileOrder is when /etc/hosts is asked.
+// fileOrder specifies whether /etc/hosts is consulted before DNS, after it or never.
 type fileOrder uint8
 
 const (
@@ -130,10 +128,11 @@ const (
 	fileNever
 )
 
-// hostsLine finds the sources of hosts in an nsswitch.conf.
+// hostsLine matches the hosts entry of nsswitch.conf.
 var hostsLine = regexp.MustCompile(`(?m)^[ \t]*hosts:([^#\r\n]*)`)
 
-// readOrder reads an nsswitch.conf(5). Without a line for hosts, the file is first.
+// parseFileOrder returns the order of /etc/hosts and DNS in an nsswitch.conf(5). Without a hosts entry, the
+// file comes first.
 func readOrder(text []byte) fileOrder {
 	found := hostsLine.FindSubmatch(text)
 	if found == nil {
@@ -141,7 +140,7 @@ func readOrder(text []byte) fileOrder {
 	}
 	for _, source := range strings.Fields(string(found[1])) {
 		switch source {
-		case "files", "resolve": // systemd-resolved reads the file, too
+		case "files", "resolve": // systemd-resolved also reads /etc/hosts
 			return fileFirst
 		case "dns":
 			if bytes.Contains(found[1], []byte("files")) {
@@ -154,34 +153,35 @@ func readOrder(text []byte) fileOrder {
 }
 
 const (
-	// systemLook is how often a file of the system is looked at.
+	// systemFilePoll is how often a system file is checked for changes.
 	systemLook = time.Second
-	// systemRest is for how long it must not have changed to be read again: who writes it
-	// may not be done.
+	// systemFileSettle is how long a changed file must stay unmodified before it is reloaded, in case it is
+	// still being written.
 	systemRest = time.Second
 )
 
-// systemFile is a file of the system, read again when it has changed.
+// systemFile is a parsed system file that is reloaded when it changes.
 type systemFile[T any] struct {
 	path string
 	read func(text []byte) T
-	// reading is held by who looks at the file; others go on with what is known.
+	// reading is held while the file is checked. Other callers use the cached value meanwhile.
 	reading sync.Mutex
 	known   atomic.Pointer[systemText[T]]
 }
 
 type systemText[T any] struct {
 	value  T
-	info   os.FileInfo // nil for a file that is not there
+	info   os.FileInfo // nil if the file does not exist
 	looked time.Time
 }
 
+// open sets the file's path and parser, and loads it.
 func (f *systemFile[T]) open(path string, read func([]byte) T, now time.Time) {
 	f.path, f.read = path, read
 	f.known.Store(f.load(now))
 }
 
-// load reads the file; one that cannot be read is empty.
+// load reads and parses the file. An unreadable file is treated as empty.
 func (f *systemFile[T]) load(now time.Time) *systemText[T] {
 	info, _ := os.Stat(f.path)
 	text, err := textfile.Read(f.path)
@@ -191,7 +191,7 @@ func (f *systemFile[T]) load(now time.Time) *systemText[T] {
 	return &systemText[T]{f.read(text), info, now}
 }
 
-// current is what the file says.
+// current returns the parsed file, first reloading it if a check is due and it has changed.
 func (f *systemFile[T]) current(now time.Time) T {
 	known := f.known.Load()
 	if now.Sub(known.looked) < systemLook || !f.reading.TryLock() {

@@ -7,9 +7,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Why a server's reply is passed over. Who refers to others, or speaks of
-// something else, knows nothing of the name: a message must not be returned for
-// it.
+// Reasons to discard a response. A referral or an unrelated answer proves nothing about the name, and must not
+// cause a bounce.
 var (
 	errCut     = errors.New("response is truncated even over TCP")
 	errEmpty   = errors.New("response contains an empty record")
@@ -18,8 +17,8 @@ var (
 	errHearsay = errors.New("negative response from a server that is neither recursive nor authoritative")
 )
 
-// judge returns why a reply says nothing about the question; nil for one with
-// records or aliases, and for one by which there are decidedly none.
+// validateResponse returns nil if m has records or a CNAME for q, or is a credible negative answer. Otherwise
+// it returns why the response is unusable.
 func judge(m *dns.Msg, q question) error {
 	switch {
 	case m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError:
@@ -33,7 +32,7 @@ func judge(m *dns.Msg, q question) error {
 		if h.Rrtype != q.qtype && h.Rrtype != dns.TypeCNAME {
 			continue
 		}
-		if h.Rdlength == 0 && h.Rrtype != dns.TypeTXT { // a text without strings is none
+		if h.Rdlength == 0 && h.Rrtype != dns.TypeTXT { // an empty TXT record is harmless
 			return errEmpty
 		}
 		concerned = concerned || strings.EqualFold(h.Name, q.name)
@@ -49,10 +48,9 @@ func judge(m *dns.Msg, q question) error {
 	return errRefers
 }
 
-// denies reports whether a reply can be believed that there is nothing at a
-// name: it has the SOA record of the name's zone (RFC 2308, section 2), or
-// comes from a resolver, or from a server of the zone, that leaves the record
-// out. NS records in its place are a referral, unless the name does not exist.
+// isCredibleNegative reports whether m can be accepted as a negative answer for name. It must carry the SOA
+// record of the name's zone (RFC 2308, section 2) or come from a recursive or authoritative server. NS records
+// without an SOA record are a referral, unless the response is NXDOMAIN.
 func denies(m *dns.Msg, name string) bool {
 	if proven(m, name) {
 		return true
@@ -71,8 +69,7 @@ func denies(m *dns.Msg, name string) bool {
 	return true
 }
 
-// proven reports whether a reply has the SOA record of a zone that a name can be
-// in.
+// hasEnclosingSOA reports whether the authority section has the SOA record of a zone that can contain name.
 func proven(m *dns.Msg, name string) bool {
 	for _, record := range m.Ns {
 		if soa, ok := record.(*dns.SOA); ok && dns.IsSubDomain(soa.Hdr.Name, name) {

@@ -12,32 +12,30 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// maxZoneRecords bounds what a zone file may bring into memory.
+// maxZoneRecords limits the number of records loaded from one zone file.
 const maxZoneRecords = 100_000
 
-// Zone is a part of the name space that is answered from a file, without a
-// question: names of the inside that resolvers know differently, or of tests.
+// Zone is a DNS zone that is answered from a local file, for split-horizon names or tests.
 type Zone struct {
-	// Name is where the zone begins; what is delegated below it is not of it.
+	// Name is the zone's origin. Delegated subdomains are not part of the zone.
 	Name string
 	// File is a master file (RFC 1035, section 5).
 	File string
-	// Secure has its answers count as validated.
+	// Secure makes the zone's answers count as validated by DNSSEC.
 	Secure bool
 }
 
-// zone is a Zone that has been read.
+// zone is a loaded Zone.
 type zone struct {
 	origin string
 	secure bool
-	// names are all that exist, with their records; those between a name and
-	// the origin exist too, without records (RFC 8020).
+	// names maps every existing name to its records. It includes empty non-terminals (RFC 8020).
 	names map[string][]dns.RR
 }
 
 type zones map[string]*zone
 
-// readZones reads the files.
+// readZones loads the zone files and indexes the zones by origin.
 func readZones(list []Zone) (zones, error) {
 	out := zones{}
 	for _, z := range list {
@@ -53,6 +51,7 @@ func readZones(list []Zone) (zones, error) {
 	return out, nil
 }
 
+// readZone loads and validates one zone file.
 func readZone(o Zone) (*zone, error) {
 	origin, err := absolute(o.Name)
 	if err != nil {
@@ -86,7 +85,8 @@ func readZone(o Zone) (*zone, error) {
 	return z, nil
 }
 
-// single takes out what a name has twice (RFC 2181, section 5).
+// deduplicate removes duplicate records (RFC 2181, section 5). It fails if a name has both a CNAME and other
+// records.
 func (z *zone) single() error {
 	for name, records := range z.names {
 		if len(records) < 2 {
@@ -94,7 +94,7 @@ func (z *zone) single() error {
 		}
 		records = dns.Dedup(records, nil)
 		alias := func(r dns.RR) bool { return r.Header().Rrtype == dns.TypeCNAME }
-		if len(records) > 1 && slices.ContainsFunc(records, alias) { // RFC 2181, section 10.1: beside an alias there is nothing
+		if len(records) > 1 && slices.ContainsFunc(records, alias) { // RFC 2181, section 10.1
 			return fmt.Errorf("%s has both a CNAME and other records", name)
 		}
 		z.names[name] = records
@@ -102,6 +102,7 @@ func (z *zone) single() error {
 	return nil
 }
 
+// add stores a record and creates the empty non-terminals above it. It rejects records outside the zone.
 func (z *zone) add(record dns.RR) error {
 	h := record.Header()
 	h.Name = strings.ToLower(h.Name)
@@ -118,8 +119,8 @@ func (z *zone) add(record dns.RR) error {
 	return nil
 }
 
-// of returns the zone that a name is in, the deepest one; nil for names that
-// are asked for.
+// containing returns the most specific local zone that contains name, or nil if the name must be resolved by
+// the servers.
 func (z zones) of(name string) *zone {
 	if len(z) == 0 {
 		return nil
@@ -139,7 +140,7 @@ func (z zones) of(name string) *zone {
 	}
 }
 
-// delegated reports whether a name stands at or below a delegation.
+// delegated reports whether name is at or below a delegation.
 func (z *zone) delegated(name string) bool {
 	for ; name != z.origin; _, name, _ = strings.Cut(name, ".") {
 		for _, record := range z.names[name] {
@@ -151,7 +152,7 @@ func (z *zone) delegated(name string) bool {
 	return false
 }
 
-// find answers a question from the zone (RFC 1034, section 4.3.2).
+// find answers q from the zone's records (RFC 1034, section 4.3.2).
 func (z *zone) find(q question) step {
 	found := step{end: q.name, secure: z.secure, keep: maxKeep}
 	records, exists := z.names[q.name]
@@ -179,8 +180,8 @@ func (z *zone) find(q question) step {
 	return found
 }
 
-// wildcard finds the records that stand for a name that does not exist: those
-// of the asterisk below its closest ancestor that does (RFC 4592).
+// wildcard returns the wildcard records that cover a nonexistent name: those of "*" below its closest existing
+// ancestor (RFC 4592).
 func (z *zone) wildcard(name string) ([]dns.RR, bool) {
 	for name != z.origin {
 		_, name, _ = strings.Cut(name, ".")

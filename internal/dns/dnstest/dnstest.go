@@ -1,5 +1,4 @@
-// Package dnstest starts real name servers for tests: knot with zones that are
-// signed, and an unbound that validates them.
+// Package dnstest starts real name servers for tests: Knot serving signed zones, and Unbound validating them.
 package dnstest
 
 import (
@@ -20,22 +19,22 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// State is how a zone is signed.
+// State is the DNSSEC state of a zone.
 type State uint8
 
-// The states. All zones stand below example, which is signed and trusted.
+// DNSSEC states. All zones are children of "example", which is signed and is the trust anchor.
 const (
-	// Signed: secure.
+	// Signed zones are secure.
 	Signed State = 0
-	// Unsigned: example says that it is not signed; insecure.
+	// Unsigned zones have no DS record and are insecure.
 	Unsigned State = 1
-	// Expired: its signatures are out of date; bogus.
+	// Expired zones have outdated signatures and are bogus.
 	Expired State = 2
-	// Broken: example vouches for another key; bogus.
+	// Broken zones have a DS record that matches no key and are bogus.
 	Broken State = 3
 )
 
-// Zone is served as NAME.example.
+// Zone is a test zone, served as NAME.example.
 type Zone struct {
 	Name  string
 	State State
@@ -43,22 +42,21 @@ type Zone struct {
 	Records string
 }
 
-// Servers are name servers that run.
+// Servers is a running pair of name servers.
 type Servers struct {
-	// Resolver validates; it listens on a loopback address.
+	// Resolver is the loopback address of the validating resolver.
 	Resolver netip.AddrPort
 	dir      string
 }
 
-// Start starts the servers for as long as the test runs. It skips the test
-// where a program is missing, or fails it where CI is true.
+// Start runs the servers until the test ends. If a program is missing, it skips the test, or fails it in CI.
 func Start(t testing.TB, zones ...Zone) *Servers {
 	t.Helper()
 	testenv.Program(t, "knot", "knotd")
 	testenv.Program(t, "unbound", "unbound")
 	testenv.Program(t, "ldnsutils", "ldns-signzone")
 	s := &Servers{dir: t.TempDir()}
-	port := uint16(53) // resolvers of C libraries ask no other
+	port := uint16(53) // C library resolvers use no other port
 	if os.Geteuid() != 0 {
 		port = testenv.Address(t).Port()
 	}
@@ -74,16 +72,15 @@ func Start(t testing.TB, zones ...Zone) *Servers {
 	return s
 }
 
-// Address is a loopback address that nobody else has, for a server that must be at
-// the port of its protocol.
+// Address returns a random loopback address, for a server that must listen on a well-known port.
 func Address() netip.Addr {
 	var n [3]byte
 	_, _ = rand.Read(n[:])
 	return netip.AddrFrom4([4]byte{127, 64 | n[0]>>2, n[1], n[2] | 1})
 }
 
-// Command is a program for which the resolver is that of the machine. It takes
-// root: the program gets a resolv.conf of its own in a name space for mounts.
+// Command returns a command that uses the test resolver as its system resolver. It requires root, because it
+// replaces resolv.conf in a private mount namespace.
 func (s *Servers) Command(ctx context.Context, t testing.TB, program string, args ...string) *exec.Cmd {
 	t.Helper()
 	testenv.Root(t, "the program gets another resolv.conf")
@@ -100,7 +97,8 @@ func (z Zone) domain() string {
 	return z.Name + ".example"
 }
 
-// sign writes a zone's file and returns what example says of it.
+// sign writes and, unless it is Unsigned, signs a zone file. It returns the delegation records for the parent
+// zone.
 func (s *Servers) sign(t testing.TB, z Zone) string {
 	t.Helper()
 	domain := z.domain()
@@ -135,7 +133,7 @@ func (s *Servers) sign(t testing.TB, z Zone) string {
 	return delegation + anchor + "\n"
 }
 
-// serve starts knot, which answers from the zones.
+// startKnot starts the authoritative server for the zones.
 func (s *Servers) serve(t testing.TB, zones []Zone, port uint16) {
 	t.Helper()
 	conf := fmt.Sprintf("server:\n  rundir: %q\n  listen: 127.0.0.1@%d\nlog:\n  - target: stderr\n    any: warning\ndatabase:\n  storage: %[1]q\n"+
@@ -148,7 +146,7 @@ func (s *Servers) serve(t testing.TB, zones []Zone, port uint16) {
 	s.await(t, "knot", netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port))
 }
 
-// resolve starts unbound, which asks knot and validates.
+// startUnbound starts the validating resolver, which queries Knot on port source.
 func (s *Servers) resolve(t testing.TB, zones []Zone, source uint16) {
 	t.Helper()
 	conf := fmt.Sprintf("server:\n  directory: %q\n  chroot: \"\"\n  username: \"\"\n  pidfile: \"\"\n  use-syslog: no\n  do-daemonize: no\n"+
@@ -157,14 +155,14 @@ func (s *Servers) resolve(t testing.TB, zones []Zone, source uint16) {
 	for _, z := range append(zones, Zone{}) {
 		conf += fmt.Sprintf("stub-zone:\n  name: %q\n  stub-addr: 127.0.0.1@%d\n", z.domain(), source)
 	}
-	// Nobody asks the world: knot refuses what it has no zone for.
+	// Keep all queries local: Knot refuses names outside its zones.
 	conf += fmt.Sprintf("stub-zone:\n  name: \".\"\n  stub-addr: 127.0.0.1@%d\n", source)
 	s.write(t, "unbound.conf", conf)
 	s.start(t, "unbound", "-d", "-p", "-c", filepath.Join(s.dir, "unbound.conf"))
 	s.await(t, "unbound", s.Resolver)
 }
 
-// start runs a server until the test ends; what it said is shown if that fails.
+// start runs a server until the test ends, and logs its output if the test fails.
 func (s *Servers) start(t testing.TB, program string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(program, args...)
@@ -183,7 +181,7 @@ func (s *Servers) start(t testing.TB, program string, args ...string) {
 	})
 }
 
-// await returns when a server answers.
+// await blocks until the server at addr answers queries.
 func (s *Servers) await(t testing.TB, name string, addr netip.AddrPort) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -206,6 +204,7 @@ func (s *Servers) await(t testing.TB, name string, addr netip.AddrPort) {
 	}
 }
 
+// run runs a program in the servers' directory and returns its output.
 func (s *Servers) run(t testing.TB, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
@@ -217,6 +216,7 @@ func (s *Servers) run(t testing.TB, program string, args ...string) string {
 	return string(out)
 }
 
+// write creates a file in the servers' directory.
 func (s *Servers) write(t testing.TB, name, text string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o644); err != nil {

@@ -12,9 +12,8 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// Web serves HTTPS until the test ends, at port 443 of an address of its own, which it
-// returns. A client sees the certificate for the name that it asks for, else the first.
-// It takes root.
+// Web serves HTTPS on port 443 of a random loopback address until the test ends, and returns that address. It
+// presents the certificate that matches the SNI name, or else the first. It requires root.
 func Web(t testing.TB, handler http.Handler, certificates ...tls.Certificate) netip.Addr {
 	t.Helper()
 	testenv.Root(t, "policies are fetched at port 443")

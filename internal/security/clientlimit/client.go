@@ -9,7 +9,8 @@ import (
 	"syscall"
 )
 
-// Of is the client of a connection.
+// ConnKey returns the key that identifies the client of conn: its address as in AddrKey, or its user ID for a
+// Unix socket. It returns "" if neither is available.
 func Of(conn net.Conn) string {
 	if at, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil {
 		return At(at.Addr())
@@ -31,7 +32,8 @@ func Of(conn net.Conn) string {
 	return name
 }
 
-// At is the client with an address: a machine has all addresses of an IPv6 network.
+// AddrKey returns the client key for an address. IPv6 addresses are grouped by /64, because one machine can
+// use the whole network.
 func At(a netip.Addr) string {
 	a = a.Unmap().WithZone("")
 	if a.Is6() {
@@ -42,9 +44,9 @@ func At(a netip.Addr) string {
 	return a.String()
 }
 
-// Asking is the address of who asks. A proxy on this machine comes in the clear, and adds the client to
-// X-Forwarded-For at its end: what stands before that a client may have written. It is the zero Addr
-// where a proxy does not say.
+// RequestAddr returns the client address of an HTTP request. A plaintext request from loopback is assumed to
+// come from a local proxy, and the last X-Forwarded-For entry is used; the client may have forged earlier
+// ones. It returns the zero Addr if the proxy gives no valid address.
 func Asking(r *http.Request) netip.Addr {
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
@@ -60,7 +62,7 @@ func Asking(r *http.Request) netip.Addr {
 	}
 	all := lines[len(lines)-1]
 	last := strings.TrimSpace(all[strings.LastIndexByte(all, ',')+1:])
-	if at, err := netip.ParseAddrPort(last); err == nil { // some add the port
+	if at, err := netip.ParseAddrPort(last); err == nil { // some proxies add the port
 		last = at.Addr().String()
 	}
 	client, err := netip.ParseAddr(strings.Trim(last, "[]"))

@@ -2,24 +2,25 @@ package clientlimit
 
 import "sync"
 
-// Limit bounds how much of something each client has at a time. Its methods are safe for concurrent use.
+// Limit caps the number of concurrent operations per client. It is safe for concurrent use.
 type Limit struct {
-	mu   sync.Mutex // guards all below
+	mu   sync.Mutex // guards the fields below
 	most int
 	has  map[string]int
 }
 
-// NewLimit makes a limit.
+// NewLimit returns a Limit that allows limit concurrent operations per client.
 func NewLimit(most int) *Limit { return &Limit{most: most, has: map[string]int{}} }
 
-// Set has so many be the most from now on. Who has more keeps them.
+// Set changes the limit. Operations already admitted are not affected.
 func (l *Limit) Set(most int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.most = most
 }
 
-// Enter counts one more of a client, unless that is too many. leave takes it back, once.
+// Enter admits one more operation for client, or returns false if the client is at its limit. Call leave when
+// the operation ends; repeated calls have no effect.
 func (l *Limit) Enter(client string) (leave func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,43 +12,43 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// Options say how many connections a listener has. All fields are needed, but for those that say so.
+// Options configures the connection limits of a Listener. Fields are required unless noted.
 type Options struct {
-	// Name is what log and metrics call the port.
+	// Name identifies the port in logs and metrics.
 	Name string
-	// Most is how many connections there are at once, and Each how many a client has; 0: as many as
-	// there are.
+	// Most limits the total number of connections and Each the number per client. An Each of 0 means no
+	// per-client limit.
 	Most, Each int
 	Guard
 }
 
-// Guard is what the ports of a node have in common.
+// Guard holds the settings that all of a node's ports share.
 type Guard struct {
-	// Crowded reports of a connection that has just come that the process has too many files open to
-	// serve it; nil: that never is.
+	// Crowded reports whether the process is too short of file descriptors to serve a new connection. It may
+	// be nil.
 	Crowded func(net.Conn) bool
 	Log     *slog.Logger
-	// Meter; nil means none.
+	// Meter may be nil.
 	Meter metric.Meter
 }
 
-// logEvery is how often the log hears that connections are closed.
+// logEvery is the minimum interval between warnings about closed connections.
 const logEvery = time.Minute
 
-// Listener closes connections of clients that have too many. When there are as many as may be, the
-// client with the most gives up its oldest one.
+// Listener is a net.Listener that closes connections beyond a client's limit. At the total limit, it closes
+// the oldest connection of the busiest client to admit a less busy one.
 type Listener struct {
 	net.Listener
 	o      Options
 	closed metric.Int64Counter
 
-	mu      sync.Mutex // guards all below, and Most and Each of o
+	mu      sync.Mutex // guards the fields below, o.Most and o.Each
 	all     int
 	clients map[string][]*connection // oldest first
 	told    time.Time
 }
 
-// Listen bounds the connections of a listener.
+// Listen wraps l in a Listener that enforces the limits in o.
 func Listen(l net.Listener, o Options) *Listener {
 	b := &Listener{Listener: l, o: o, clients: map[string][]*connection{}}
 	if o.Meter != nil {
@@ -58,7 +58,7 @@ func Listen(l net.Listener, o Options) *Listener {
 	return b
 }
 
-// Bound has other numbers of connections count from now on. Those that are there stay.
+// SetLimits changes the total and per-client limits. Existing connections stay open.
 func (l *Listener) Bound(most, each int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,7 +87,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// enter lets a connection in. out is the one that is closed for it, or the new one itself.
+// admit registers a new connection if the limits allow it. out is the connection that the caller must close: c
+// itself, one evicted in its favor, or nil. why is the reason label.
 func (l *Listener) enter(c *connection) (out *connection, why string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,6 +113,7 @@ func (l *Listener) enter(c *connection) (out *connection, why string) {
 	return out, "all"
 }
 
+// removeLocked stops counting c. It does nothing if c is not registered.
 func (l *Listener) leaveLocked(c *connection) {
 	has := l.clients[c.from]
 	i := slices.Index(has, c)
@@ -124,7 +126,7 @@ func (l *Listener) leaveLocked(c *connection) {
 	}
 }
 
-// close closes a connection that is one too many.
+// closeExcess closes a connection that exceeds a limit, counts it and logs a rate-limited warning.
 func (l *Listener) close(c *connection, why string) {
 	_ = c.Conn.Close()
 	if l.closed != nil {
@@ -138,14 +140,14 @@ func (l *Listener) close(c *connection, why string) {
 	}
 }
 
-// connection is counted until it is closed.
+// connection is a net.Conn that counts against the limits until it is closed.
 type connection struct {
 	net.Conn
 	from string
 	of   *Listener
 }
 
-// NetConn is the connection itself.
+// NetConn returns the underlying connection.
 func (c *connection) NetConn() net.Conn { return c.Conn }
 
 // Close implements net.Conn.

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// mostCommands run at once.
+	// maxCommands limits concurrently running commands.
 	mostCommands = 16
-	// grace is how long is waited for what a command has left behind.
+	// waitDelay is how long to wait after the command exits for child processes that hold its input open.
 	grace = time.Second
 )
 
-// Command asks a program of the operator's.
+// Command is a backend that runs an external program to check passwords.
 type Command struct {
 	line   []string
 	start  func(*exec.Cmd) error
@@ -25,8 +25,8 @@ type Command struct {
 	habits
 }
 
-// NewCommand makes a back end of a program and its arguments; no shell reads them. start
-// starts it in a session of its own, with no more rights than it needs.
+// NewCommand returns a backend that runs line, a program and its arguments, without a shell. start must start
+// the process in its own session and with minimal privileges.
 func NewCommand(line []string, start func(*exec.Cmd) error) *Command {
 	return &Command{line: line, start: start, places: make(chan struct{}, mostCommands)}
 }
@@ -43,9 +43,8 @@ func (c *Command) Check(ctx context.Context, a Attempt) (Answer, error) {
 	return x, err
 }
 
-// verify runs the program. It reads the login and the password from its
-// standard input, a line each, and ends with 0 where they fit and 1 where not. What it
-// prints is for nobody: the password may be in it.
+// verify runs the program with the login and password on standard input, one per line. Exit status 0 accepts
+// and 1 rejects. The output is discarded because it may contain the password.
 func (c *Command) verify(ctx context.Context, a Attempt) (Answer, error) {
 	if strings.ContainsAny(a.Password, "\r\n") {
 		return Answer{Why: "a password that contains a line break cannot be passed to a command"}, nil

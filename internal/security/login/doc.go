@@ -1,10 +1,10 @@
-// Package login tells whether a client may log in, and which addresses it may send as.
+// Package login authenticates users and decides which sender addresses they may use.
 //
-// Passwords are checked by back ends: hashes that an expression finds, Dovecot's auth
-// socket, LDAP, saslauthd or a command. An answer is one of three: who that is, that name
-// and password do not fit, or an error, which says that nobody can tell now. An error is
-// never taken for "they do not fit": mail programs ask their users for a new password
-// then, and lose the right one.
+// Backends check passwords: stored hashes found by an expression, Dovecot's auth socket, LDAP, saslauthd or a
+// command. A check has three outcomes: the account name, a rejection, or an error for a temporary failure. An
+// error is never reported as a rejection, because mail clients would then discard the correct password and
+// prompt for another.
 //
-// A password is in no log, no error and no memory that outlives the question.
+// Passwords never appear in logs or errors and are not retained after the check. Logins and all backends are
+// safe for concurrent use.
 package login

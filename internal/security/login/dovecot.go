@@ -10,27 +10,27 @@ import (
 	"time"
 )
 
-// Dovecot asks Dovecot's auth service, by the protocol of its clients
-// (doc.dovecot.org, "Dovecot Authentication Protocol"). All questions share a connection.
+// Dovecot is a backend that uses Dovecot's auth service through its client protocol (doc.dovecot.org, "Dovecot
+// Authentication Protocol"). All requests share one connection.
 type Dovecot struct {
 	servers []string
-	// turn holds what is known of the connection: whoever has taken it may connect.
+	// state holds the connection state and acts as a lock: the goroutine that has received the value may
+	// connect.
 	turn chan line
 	habits
 }
 
-// line is the connection, nil for none. Where none could be made it says why, and when.
+// connState is the current connection or, if connecting failed, the error and its time.
 type line struct {
 	conn   *dovecotConn
 	why    error
 	failed time.Time
 }
 
-// connecting is how long a server has to greet us before the next one is tried.
+// greetingTimeout is how long a server has to complete the handshake before the next one is tried.
 const connecting = 3 * time.Second
 
-// NewDovecot makes a back end. servers are paths of sockets or host:port, used in order:
-// one where the others do not answer.
+// NewDovecot returns a Dovecot backend. servers are socket paths or host:port addresses, tried in order.
 func NewDovecot(servers []string) *Dovecot {
 	d := &Dovecot{servers: servers, turn: make(chan line, 1)}
 	d.turn <- line{}
@@ -48,8 +48,8 @@ func (d *Dovecot) Close() error {
 	return nil
 }
 
-// Check implements BackEnd. Dovecot may say another name than it was asked for, and may look at
-// a part of it alone all the same.
+// Check implements BackEnd. Dovecot may return a different user name. If it returns the same one, it may still
+// ignore part of it, so the account name is probed.
 func (d *Dovecot) Check(ctx context.Context, a Attempt) (Answer, error) {
 	x, err := d.verify(ctx, a)
 	if err == nil && x.Login != "" && Fold(x.Login) == Fold(a.Login) {
@@ -58,8 +58,8 @@ func (d *Dovecot) Check(ctx context.Context, a Attempt) (Answer, error) {
 	return x, err
 }
 
-// verify asks it. A connection that ends before it has answered is replaced once: Dovecot ends all
-// when it reads its configuration again.
+// verify sends one authentication request. It retries once if the connection closes first, because Dovecot
+// closes all connections when it reloads.
 func (d *Dovecot) verify(ctx context.Context, a Attempt) (Answer, error) {
 	for again := false; ; again = true {
 		c, err := d.connection(ctx)
@@ -78,9 +78,8 @@ func (d *Dovecot) verify(ctx context.Context, a Attempt) (Answer, error) {
 	}
 }
 
-// connection is the one that is open, or a new one. If none could be made while somebody
-// waited for it, that is the answer: a server that hangs does not hold up one after the
-// other.
+// connection returns the open connection or establishes one. If an attempt failed while the caller was
+// waiting, it returns that error, so that a hung server does not delay each waiter in turn.
 func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
 	var l line
 	begun := time.Now()
@@ -110,7 +109,8 @@ func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
 	return nil, l.why
 }
 
-// request is a question without its number. The password comes last: nothing may follow.
+// formatAuthRequest returns the arguments of an AUTH request that follow its ID. The protocol requires resp,
+// which holds the password, to come last.
 func request(a Attempt) string {
 	client := ""
 	if a.Client.IsValid() {
@@ -120,7 +120,8 @@ func request(a Attempt) string {
 	return "PLAIN\tservice=smtp\tsecured\tnologin" + client + "\tresp=" + word
 }
 
-// parseReply reads what Dovecot has said: OK or FAIL, the question's number, and fields.
+// parseReply converts the fields of a Dovecot response (OK or FAIL, the request ID, and parameters) to an
+// Answer or a temporary error.
 func parseReply(fields []string, a Attempt) (Answer, error) {
 	said := map[string]string{}
 	for _, f := range fields[2:] {
@@ -135,10 +136,10 @@ func parseReply(fields []string, a Attempt) (Answer, error) {
 		why = ": " + reason
 	}
 	switch code := said["code"]; {
-	case fields[0] == "OK" && has("nologin") && !has("proxy", "proxy_maybe", "host"): // with these it has another meaning
+	case fields[0] == "OK" && has("nologin") && !has("proxy", "proxy_maybe", "host"): // nologin has a different meaning with these fields
 		return Answer{Why: "login is disabled for the account" + why}, nil
 	case fields[0] == "OK" && said["user"] != "":
-		return Answer{Login: said["user"]}, nil // it may have added a domain
+		return Answer{Login: said["user"]}, nil // Dovecot may have added a domain
 	case fields[0] == "OK":
 		return Answer{Login: a.Login}, nil
 	case fields[0] != "FAIL":

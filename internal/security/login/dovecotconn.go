@@ -17,32 +17,31 @@ import (
 
 var (
 	errClosed = errors.New("the connection is closed")
-	// errEnded says that the other side has ended the connection.
+	// errEnded means that the server closed the connection.
 	errEnded = errors.New("the connection closed before Dovecot responded")
 )
 
-// mostLine is the longest line that is read, in bytes.
+// maxLineBytes limits the length of a response line.
 const mostLine = 16 << 10
 
-// dovecotConn is a connection over which many ask at once.
+// dovecotConn is a connection that multiplexes concurrent requests.
 type dovecotConn struct {
 	server string
 	conn   net.Conn
 	lines  *bufio.Scanner
-	// done is closed when nobody reads any more.
+	// done is closed when readResponses returns.
 	done chan struct{}
 
 	mu sync.Mutex
-	// asked are the questions without an answer, by their numbers; nil once the
-	// connection has ended.
+	// pending holds the unanswered requests by ID. It is nil once the connection is closed.
 	asked map[uint32]chan []string
 	last  uint32
 	why   error
-	// heard is when something came last.
+	// lastRead is when the last response arrived.
 	heard time.Time
 }
 
-// network is how an address is reached: a path is a socket.
+// networkFor returns "unix" for an absolute path and "tcp" for any other address.
 func network(address string) string {
 	if strings.HasPrefix(address, "/") {
 		return "unix"
@@ -50,7 +49,7 @@ func network(address string) string {
 	return "tcp"
 }
 
-// greet connects, and reads what the server offers.
+// dialDovecot connects to a server, performs the handshake and starts reading responses.
 func greet(ctx context.Context, server string) (*dovecotConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connecting)
 	defer cancel()
@@ -73,7 +72,8 @@ func greet(ctx context.Context, server string) (*dovecotConn, error) {
 	return c, nil
 }
 
-// handshake says who we are. Dovecot wants a number that no other client has.
+// handshake exchanges protocol versions and checks that the server offers PLAIN. The client ID is random
+// because Dovecot requires it to be unique.
 func (c *dovecotConn) handshake() error {
 	if _, err := fmt.Fprintf(c.conn, "VERSION\t1\t1\nCPID\t%d\n", 1+rand.Int32N(1<<30)); err != nil {
 		return err
@@ -98,7 +98,7 @@ func (c *dovecotConn) handshake() error {
 	return fmt.Errorf("not a Dovecot client authentication socket (use unix_listener auth-client): %w", io.ErrUnexpectedEOF)
 }
 
-// read hands answers to those who have asked, until the connection ends.
+// readResponses passes each response to the waiting request until the connection closes.
 func (c *dovecotConn) read() {
 	defer close(c.done)
 	for c.lines.Scan() {
@@ -122,7 +122,7 @@ func (c *dovecotConn) read() {
 	c.end(errEnded)
 }
 
-// end closes the connection. Who waits for an answer gets none.
+// closeWithError closes the connection and fails all pending requests. Later requests return why.
 func (c *dovecotConn) end(why error) {
 	_ = c.conn.Close()
 	c.mu.Lock()
@@ -137,14 +137,15 @@ func (c *dovecotConn) end(why error) {
 	c.asked = nil
 }
 
+// isClosed reports whether the connection has been closed.
 func (c *dovecotConn) ended() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.asked == nil
 }
 
-// request sends a question and waits for its answer. A server that says nothing at all
-// meanwhile is left: the next question goes over a new connection.
+// request sends an AUTH request and returns the fields of its response. If it times out and the server has
+// sent nothing in the meantime, it closes the connection so that the next request reconnects.
 func (c *dovecotConn) request(ctx context.Context, question string) ([]string, error) {
 	answer, begun := make(chan []string, 1), time.Now()
 	c.mu.Lock()

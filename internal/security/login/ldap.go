@@ -8,16 +8,15 @@ import (
 	"quorumta/internal/policy/lookup/ldapdir"
 )
 
-// LDAP has a directory check passwords: it is asked to let the login's entry in.
+// LDAP is a backend that checks a password by binding as the user's directory entry.
 type LDAP struct {
 	source *ldapdir.Source
-	// name is the template of an entry's name; "" where the entry is searched for.
+	// name is the DN template, or "" if the entry is found by a search.
 	name string
 }
 
-// NewLDAP makes a back end of a directory, which it closes. name is a template like
-// "uid=%u,ou=people,dc=corp,dc=example"; without one the source's search must find the
-// name of one entry for each login.
+// NewLDAP returns an LDAP backend that takes ownership of source. name is a DN template such as
+// "uid=%u,ou=people,dc=corp,dc=example". If it is empty, the source's search must return one DN per login.
 func NewLDAP(source *ldapdir.Source, name string) *LDAP { return &LDAP{source, name} }
 
 // Close implements BackEnd.
@@ -39,7 +38,7 @@ func (l *LDAP) Check(ctx context.Context, a Attempt) (Answer, error) {
 	})
 }
 
-// entry is the name of the login's entry; "" where there is none.
+// findDN returns the DN of the login's entry, or "" if there is none.
 func (l *LDAP) entry(ctx context.Context, login string) (string, error) {
 	if l.name != "" {
 		dn, ok, err := ldapdir.Name(l.name, login)

@@ -19,66 +19,65 @@ import (
 	"quorumta/mail"
 )
 
-// Attempt is a client that wants to log in.
+// Attempt is one authentication attempt.
 type Attempt struct {
-	// Login is as its owner writes it, but in lower case and without blanks around it: who is
-	// "Ann" to a back end is "ann" to all others.
+	// Login is the name that the client sent, trimmed and in lowercase, so that all backends see the same
+	// name.
 	Login    string
 	Password string
-	// Client is its address; the zero Addr where it has none.
+	// Client is the client's IP address, or the zero Addr if it has none.
 	Client netip.Addr
 }
 
-// Answer is what a back end says. The zero Answer is a plain no.
+// Answer is a backend's result. The zero Answer is a rejection.
 type Answer struct {
-	// Login is the account; "" where name and password do not fit. Whatever the back end does not
-	// look at is no part of it, like the domain in bob@anything.
+	// Login is the account name, or "" if the credentials are wrong. It omits any part that the backend
+	// ignores, such as the domain in bob@anything.
 	Login string
-	// Bare: the back end looks at the name alone, so that bob is also bob@anything.
+	// Bare is set if the backend ignores the domain, so that bob@anything is bob.
 	Bare bool
-	// Why they do not, for the log.
+	// Why is the reason for a rejection, for the log.
 	Why string
 }
 
-// BackEnd knows passwords.
+// BackEnd verifies passwords.
 type BackEnd interface {
-	// Check is called from many goroutines, and never with an empty name or password.
-	// An error means that nobody can tell now. It ends with ctx.
+	// Check verifies the credentials. It is called concurrently, never with an empty name or password, and
+	// must return when ctx ends. An error means a temporary failure.
 	Check(ctx context.Context, a Attempt) (Answer, error)
-	// Close ends what is open; what is asked at this moment may fail.
+	// Close releases the backend's connections. Checks in progress may fail.
 	Close() error
 }
 
-// Source is one of the configuration's logins.
+// Source is an authentication backend from the "logins" configuration.
 type Source struct {
 	Name string
 	BackEnd
-	// Timeout is for one question; above 0.
+	// Timeout limits one check. It must be positive.
 	Timeout time.Duration
-	// Senders finds which logins may use an address, separated by commas or blanks. Nil:
-	// whoever has logged in may use any.
+	// Senders returns the logins that may use an address, separated by commas or spaces. If it is nil, any
+	// authenticated user may use any address.
 	Senders func(ctx context.Context, login string, a mail.Address) (string, error)
 
-	// failed is when the back end did last, or was late, in Unix nanoseconds; 0: it has
-	// answered since.
+	// failed is when the backend last failed or was slow, in Unix nanoseconds, or 0 if it has answered since.
 	failed atomic.Int64
-	// warned is when the log has warned of it last, in Unix nanoseconds.
+	// warned is when the last warning about the backend was logged, in Unix nanoseconds.
 	warned atomic.Int64
 }
 
 const (
-	// patience is how long a back end has an attempt for itself before the next one is
-	// asked as well: Dovecot says no after 2 s.
+	// hedgeDelay is how long to wait for a backend before also trying the next. Dovecot delays rejections by 2
+	// s.
 	patience = 2500 * time.Millisecond
-	// avoided is how long a back end that has failed is asked last.
+	// failurePenalty is how long a failed backend is tried last.
 	avoided = 30 * time.Second
-	// warnAgain is how long an outage is no news for the log.
+	// warnInterval is the minimum time between warnings about one backend.
 	warnAgain = 5 * time.Minute
-	// longest is the longest name and the longest password, in bytes.
+	// maxCredentialBytes limits the length of a name and of a password.
 	longest = 1024
 )
 
-// Logins are all sources by their names; safe for concurrent use.
+// Logins authenticates users against a set of named sources. It is safe for concurrent use.
 type Logins struct {
 	log      *slog.Logger
 	attempts metric.Int64Counter
@@ -86,7 +85,7 @@ type Logins struct {
 	vouched  vouchers
 }
 
-// New makes logins without sources: nobody can tell anything until Set.
+// New returns a Logins with no sources. Checks fail temporarily until Set is called.
 func New(log *slog.Logger, meter metric.Meter) (*Logins, error) {
 	attempts, err := meter.Int64Counter("quorumta_login_attempts",
 		metric.WithDescription("Authentication attempts: accepted, refused or error (backend unavailable); by login, result"))
@@ -95,7 +94,7 @@ func New(log *slog.Logger, meter metric.Meter) (*Logins, error) {
 	return l, err
 }
 
-// Set exchanges the sources. What has been asked goes on with the old ones.
+// Set replaces the sources. Checks in progress continue with the old ones.
 func (l *Logins) Set(sources []*Source) {
 	byName := map[string]*Source{}
 	for _, s := range sources {
@@ -104,14 +103,14 @@ func (l *Logins) Set(sources []*Source) {
 	l.sources.Store(&byName)
 }
 
-// Possible reports whether somebody can have such a name and password. No back end is
-// asked about others: some take an empty password for "I do not say who I am".
+// WellFormed reports whether name and password are acceptable as credentials. Others never reach a backend,
+// since some backends treat an empty password as an anonymous login.
 func Possible(name, password string) bool {
 	return mail.CleanLogin(name) != "" && password != "" && len(name) <= longest && len(password) <= longest &&
 		utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl) && !strings.ContainsRune(password, 0)
 }
 
-// said is what one source has answered.
+// sourceResult is the outcome of a check by one source.
 type said struct {
 	*Source
 	Answer
@@ -119,10 +118,9 @@ type said struct {
 	took time.Duration
 }
 
-// Check asks the sources with these names, in order, until one knows the login with this
-// password. It returns who that is, as the client has written it; "" where they do not fit. Names tells
-// the account's other names. One that is slow or away does not keep the next from being asked, but without
-// its answer nobody is refused: that is an error.
+// Check tries the named sources in order until one accepts the credentials. It returns the normalized login,
+// or "" if all sources reject them; Names returns the account's other names. A slow or failing source does not
+// block the next, but if no source accepts and any has failed, the result is an error rather than a rejection.
 func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, name, password string) (login string, err error) {
 	if !Possible(name, password) {
 		l.logResult(ctx, said{Answer: Answer{Why: "malformed user name or password"}}, client, name)
@@ -130,7 +128,7 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 	}
 	a := Attempt{Login: mail.CleanLogin(name), Password: password, Client: client}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // whoever is late need not answer
+	defer cancel() // cancel the checks that are still running
 	sources, errs := l.inTurn(names, time.Now())
 	answers := make(chan said, len(sources))
 	for next, running := 0, 0; next < len(sources) || running > 0; {
@@ -163,7 +161,7 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 	return "", errors.Join(errs...)
 }
 
-// Certificate is a back end for clients whose certificate says who they are. No password fits.
+// Certificate is the backend for clients that authenticate with a TLS certificate. It rejects every password.
 type Certificate struct{}
 
 // Check implements BackEnd.
@@ -174,8 +172,8 @@ func (Certificate) Check(context.Context, Attempt) (Answer, error) {
 // Close implements BackEnd.
 func (Certificate) Close() error { return nil }
 
-// Certified returns who a client is by the name in its certificate; "" where none of the
-// sources with these names goes by certificates.
+// Certified logs a client in under the name in its verified certificate and returns the login. It returns ""
+// if none of the named sources is a Certificate backend.
 func (l *Logins) Certified(names []string, name string) (login string) {
 	all := *l.sources.Load()
 	for _, n := range names {
@@ -188,8 +186,8 @@ func (l *Logins) Certified(names []string, name string) (login string) {
 	return ""
 }
 
-// inTurn are the sources in the order in which they are asked: those last that have
-// failed a moment ago.
+// orderedSources returns the named sources with those that failed recently last, and an error for each unknown
+// name.
 func (l *Logins) inTurn(names []string, now time.Time) (sources []*Source, errs []error) {
 	all := *l.sources.Load()
 	var last []*Source
@@ -207,13 +205,14 @@ func (l *Logins) inTurn(names []string, now time.Time) (sources []*Source, errs 
 	return append(sources, last...), errs
 }
 
-// news reports whether it is time to warn that the source does not answer: not at each login.
+// shouldWarn reports whether a warning about the source is due, and if so records it as logged.
 func (s *Source) news() bool {
 	now, last := time.Now().UnixNano(), s.warned.Load()
 	return now-last > int64(warnAgain) && s.warned.CompareAndSwap(last, now)
 }
 
-// verify asks one source.
+// verify checks the attempt against the source's backend within its timeout, and records whether the backend
+// failed.
 func (s *Source) verify(ctx context.Context, a Attempt) said {
 	bounded, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
@@ -231,7 +230,7 @@ func (s *Source) verify(ctx context.Context, a Attempt) said {
 	return x
 }
 
-// logResult logs and counts an answer.
+// logResult logs and counts the result of a check.
 func (l *Logins) logResult(ctx context.Context, x said, client netip.Addr, name string) {
 	source := ""
 	if x.Source != nil {
@@ -262,9 +261,9 @@ func (l *Logins) logResult(ctx context.Context, x said, client netip.Addr, name 
 	}
 }
 
-// MaySend reports whether a login may use an address: one of the sources with these names
-// that has let it in must allow it. The null Address stands for whom nobody can read, and
-// is for those who may use any. An error means that nobody can tell.
+// MaySend reports whether login may use a as a sender address. One of the named sources that authenticated the
+// login must allow it. The null Address stands for an unparsable sender, and is allowed only by sources that
+// do not restrict senders. An error means a temporary failure.
 func (l *Logins) MaySend(ctx context.Context, names []string, login string, a mail.Address) (bool, error) {
 	by := l.vouched.who(login, names)
 	if len(by) == 0 {
@@ -288,8 +287,8 @@ func (l *Logins) MaySend(ctx context.Context, names []string, login string, a ma
 	return false, errors.Join(errs...)
 }
 
-// allows reports whether a login of the source may use an address. Where the source looks at the name
-// alone, bob@corp.example in a table of senders is bob.
+// allowsSender reports whether this source lets login use the address. If the backend ignores domains, an
+// owner listed as bob@corp.example matches bob.
 func (s *Source) allows(ctx context.Context, login string, a mail.Address, by voucher) (bool, error) {
 	if s.Senders == nil || a.IsNull() {
 		return s.Senders == nil, nil
@@ -304,5 +303,5 @@ func (s *Source) allows(ctx context.Context, login string, a mail.Address, by vo
 	}), err
 }
 
-// separates reports whether a rune stands between the names of logins.
+// isSeparator reports whether r separates the logins in a list.
 func separates(r rune) bool { return r == ',' || unicode.IsSpace(r) }

@@ -9,18 +9,18 @@ import (
 	"quorumta/mail"
 )
 
-// Fold is the one form of a login's name, by which it is compared.
+// Fold returns the normalized form in which login names are compared.
 func Fold(name string) string { return mail.FoldLogin(name) }
 
 const (
-	// nowhere and nothing are a domain and a detail that no login has.
+	// probeDomain and probeDetail are a domain and an address extension that no real login has.
 	nowhere = "no-such-domain.invalid"
 	nothing = "no-such-detail"
 )
 
-// account is a login without what a back end does not look at: if "bob@anything" leads to the
-// account bob it is bob, and "bob+news" too if +news makes no difference. Otherwise a rule about
-// bob would not hold for bob@anything. same reports whether another name leads to the same account.
+// resolveAccount strips the parts of login that the backend ignores: the domain of bob@anything, or the
+// extension of bob+news. Otherwise a user could evade a rule about bob by varying the name. same reports
+// whether another name leads to the same account.
 func account(login string, same func(name string) (bool, error)) (Answer, error) {
 	at := strings.LastIndexByte(login, '@')
 	if at <= 0 {
@@ -45,8 +45,8 @@ func account(login string, same func(name string) (bool, error)) (Answer, error)
 	return Answer{Login: login, Bare: bare}, nil
 }
 
-// sameAccount reports whether a login is that of an answer, with a domain or a detail that the back end
-// does not look at.
+// sameAccount reports whether login is the account in x, apart from an extension or a domain that the backend
+// ignores.
 func sameAccount(login string, x Answer) bool {
 	name, domain, _ := strings.Cut(login, "@")
 	account, at, _ := strings.Cut(x.Login, "@")
@@ -54,11 +54,11 @@ func sameAccount(login string, x Answer) bool {
 	return (name == account || plain == account) && (x.Bare || domain == at)
 }
 
-// habits remember what a back end does not look at that can only be asked with a password. The
-// zero value is ready; safe for concurrent use.
+// probeCache remembers which parts of a name a backend ignores, for backends that can only be probed with a
+// password. The zero value is ready, and it is safe for concurrent use.
 type habits struct {
 	mu sync.Mutex
-	// ignores says whether a domain and a detail make no difference, by their stand-ins.
+	// ignores holds the probe results, keyed by probeDomain or probeDetail.
 	ignores map[string]habit
 }
 
@@ -67,11 +67,11 @@ type habit struct {
 	until   time.Time
 }
 
-// habitLasts is how long a back end is not asked again: what it does changes with its settings.
+// probeTTL is how long a probe result is cached. It expires because the backend's configuration can change.
 const habitLasts = time.Hour
 
-// account is that of somebody whom check has let in. The back end is told of no client: a wrong
-// name is nobody's fault.
+// resolveAccount returns the account name of a login that check has accepted, probing with check unless the
+// result is cached. Probes omit the client address, so that their failures do not count against the client.
 func (h *habits) account(ctx context.Context, a Attempt, login string, check func(context.Context, Attempt) (Answer, error)) (Answer, error) {
 	return account(login, func(name string) (bool, error) {
 		what := nowhere

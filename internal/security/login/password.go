@@ -10,32 +10,33 @@ import (
 	"quorumta/internal/security/login/hash"
 )
 
-// Passwords is a back end with hashes that the operator's tables have.
+// Passwords is a backend that checks password hashes stored in lookup tables.
 type Passwords struct {
 	o Stored
-	// costs is what one of them costs: so long is spent on who is not there.
+	// decoy is a recently used hash. It is computed for unknown logins so that they take as long as known
+	// ones.
 	costs atomic.Pointer[hash.Stored]
 }
 
-// Stored says where hashes are found. All fields are needed.
+// Stored configures a Passwords backend. All fields are required.
 type Stored struct {
-	// Name tells back ends apart that share a memory.
+	// Name distinguishes backends that share a Recent cache.
 	Name string
-	// Find finds what is stored for a login; "" where nothing is.
+	// Find returns the stored hash for a login, or "" if there is none.
 	Find func(ctx context.Context, login string) (string, error)
-	// Plain lets clear text count.
+	// Plain allows plaintext passwords in the table.
 	Plain bool
-	// Work is shared by all who hash.
+	// Work limits concurrent hashing across all backends.
 	Work *Work
-	// Recent is shared, too.
+	// Recent is the shared cache of successful checks.
 	Recent *Recent
 }
 
-// usualHash is nobody's: what is worked on for unknown logins until a known one has shown
-// how long the operator's hashes take.
+// defaultDecoyHash is the decoy until a known login shows how expensive the stored hashes are. It belongs to
+// no user.
 const usualHash = "$6$0000000000000000$LPuVGbNmyMAGiDADxd9AF9GMx4FyGhcCanmhQDP6RCDBd/dSx3t6C1END59zMEqc.1s5FOoPYIQmWGgL.vLO./"
 
-// NewPasswords makes the back end.
+// NewPasswords returns a backend that checks stored hashes.
 func NewPasswords(o Stored) *Passwords {
 	p := &Passwords{o: o}
 	if s, err := hash.Parse(usualHash, false); err == nil {
@@ -47,8 +48,8 @@ func NewPasswords(o Stored) *Passwords {
 // Close implements BackEnd.
 func (p *Passwords) Close() error { return nil }
 
-// Check implements BackEnd. Who is not there costs as much time as a wrong password, so
-// that nobody learns which logins there are.
+// Check implements BackEnd. An unknown login takes as long as a wrong password, so that timing does not reveal
+// which logins exist.
 func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 	text, err := p.o.Find(ctx, a.Login)
 	if err != nil {
@@ -77,7 +78,8 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 	return p.known(ctx, a.Login, text)
 }
 
-// Mark implements marker.
+// Fingerprint implements fingerprinter with a digest of the stored entry, or a fixed value if the account is
+// disabled.
 func (p *Passwords) Mark(ctx context.Context, login string) (string, error) {
 	text, err := p.o.Find(ctx, login)
 	if err != nil || text == "" {
@@ -90,7 +92,8 @@ func (p *Passwords) Mark(ctx context.Context, login string) (string, error) {
 	return string(sum[:12]), nil
 }
 
-// known is whose password it is, for which text is stored.
+// acceptAccount completes a check whose password matched the stored entry text. It rejects disabled accounts
+// and resolves the account name.
 func (p *Passwords) known(ctx context.Context, login, text string) (Answer, error) {
 	if err := hash.Barred(text, time.Now()); err != nil {
 		return Answer{Why: err.Error()}, nil

@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// remembered is how long a password that was right need not be hashed again.
+	// recentTTL is how long a correct password is accepted without hashing it again.
 	remembered = 5 * time.Minute
-	// mostRemembered is how many are.
+	// maxRecent limits the number of cached checks.
 	mostRemembered = 20_000
 )
 
-// digest stands for a login, its password and what was stored of it. A changed hash makes
-// another one, so that what counted before it is forgotten at once.
+// digest identifies a login, its password and the stored hash. Changing the hash changes the digest, which
+// invalidates the cached check at once.
 type digest [sha256.Size]byte
 
-// Recent remembers which passwords have just been right. It holds none: only digests with
-// a key that this process has drawn. Safe for concurrent use.
+// Recent caches successful password checks. It stores no passwords, only HMACs under a random per-process key.
+// It is safe for concurrent use.
 type Recent struct {
 	secret [32]byte
 	now    func() time.Time
@@ -30,14 +30,14 @@ type Recent struct {
 	until map[digest]time.Time
 }
 
-// NewRecent makes an empty memory. now is the clock.
+// NewRecent returns an empty cache that uses the clock now.
 func NewRecent(now func() time.Time) *Recent {
 	r := &Recent{now: now, until: map[digest]time.Time{}}
 	_, _ = rand.Read(r.secret[:]) // never fails
 	return r
 }
 
-// key is the digest of texts, each with its length before it.
+// key returns the HMAC of the length-prefixed strings.
 func (r *Recent) key(texts ...string) (d digest) {
 	h := hmac.New(sha256.New, r.secret[:])
 	for _, text := range texts {
@@ -48,12 +48,14 @@ func (r *Recent) key(texts ...string) (d digest) {
 	return d
 }
 
+// has reports whether d is cached and has not expired.
 func (r *Recent) has(d digest) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.now().Before(r.until[d])
 }
 
+// add caches d for recentTTL. A full cache first evicts expired entries, then arbitrary ones.
 func (r *Recent) add(d digest) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -64,7 +66,7 @@ func (r *Recent) add(d digest) {
 				delete(r.until, old)
 			}
 		}
-		for old := range r.until { // any: their order is random
+		for old := range r.until { // map order is random
 			if len(r.until) < mostRemembered {
 				break
 			}

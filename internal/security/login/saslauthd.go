@@ -12,17 +12,17 @@ import (
 	"time"
 )
 
-// mostSASL is how many questions are put to saslauthd at once: it has five processes.
+// maxSASLRequests limits concurrent requests to saslauthd, which has five processes by default.
 const mostSASL = 32
 
-// Saslauthd asks Cyrus's saslauthd, which knows PAM, Kerberos and more.
+// Saslauthd is a backend that uses Cyrus saslauthd, which supports PAM, Kerberos and other mechanisms.
 type Saslauthd struct {
 	socket string
 	places chan struct{}
 	habits
 }
 
-// NewSaslauthd makes a back end for a socket, usually /run/saslauthd/mux.
+// NewSaslauthd returns a backend for the given socket, usually /run/saslauthd/mux.
 func NewSaslauthd(socket string) *Saslauthd {
 	return &Saslauthd{socket: socket, places: make(chan struct{}, mostSASL)}
 }
@@ -30,7 +30,7 @@ func NewSaslauthd(socket string) *Saslauthd {
 // Close implements BackEnd.
 func (s *Saslauthd) Close() error { return nil }
 
-// Check implements BackEnd. Without its option -r saslauthd looks at no domain.
+// Check implements BackEnd. saslauthd ignores the domain unless it runs with -r.
 func (s *Saslauthd) Check(ctx context.Context, a Attempt) (Answer, error) {
 	x, err := s.verify(ctx, a)
 	if err == nil && x.Login != "" {
@@ -39,10 +39,11 @@ func (s *Saslauthd) Check(ctx context.Context, a Attempt) (Answer, error) {
 	return x, err
 }
 
-// unable finds what saslauthd says when it, or who it asks, cannot tell whether a password is
-// right. A wrong one is "NO" or "NO PAM auth error" and the like.
+// saslTemporaryFailure matches responses that mean that saslauthd or its backend could not check the password.
+// A wrong password yields "NO", "NO PAM auth error" or similar.
 var unable = regexp.MustCompile(`(?i)\[ALERT\]|internal|lookup failure|insufficient permission|start error|unavailable|verify_init_creds|temporar`)
 
+// verify sends the credentials to saslauthd and classifies its response.
 func (s *Saslauthd) verify(ctx context.Context, a Attempt) (Answer, error) {
 	select {
 	case s.places <- struct{}{}:
@@ -66,7 +67,8 @@ func (s *Saslauthd) verify(ctx context.Context, a Attempt) (Answer, error) {
 	return Answer{}, fmt.Errorf("%s: unexpected response; check that this is saslauthd's socket", s.socket)
 }
 
-// question is a connection: four texts, each with its length before it, and one comes back.
+// roundTrip sends user, password, service and realm as length-prefixed strings on a new connection, and
+// returns the response string.
 func (s *Saslauthd) question(ctx context.Context, a Attempt) (string, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", s.socket)
 	if err != nil {
@@ -76,7 +78,7 @@ func (s *Saslauthd) question(ctx context.Context, a Attempt) (string, error) {
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	user, realm := a.Login, ""
 	if at := strings.LastIndexByte(user, '@'); at > 0 {
-		user, realm = user[:at], user[at+1:] // as Cyrus's library does; saslauthd -r joins them
+		user, realm = user[:at], user[at+1:] // as libsasl does; saslauthd -r joins them
 	}
 	var question []byte
 	for _, text := range []string{user, a.Password, "smtp", realm} {
@@ -94,7 +96,7 @@ func (s *Saslauthd) question(ctx context.Context, a Attempt) (string, error) {
 	return string(answer), early(err)
 }
 
-// early says what an end before the answer means.
+// translateEOF converts an end-of-file error to errEnded.
 func early(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errEnded

@@ -11,38 +11,39 @@ import (
 )
 
 const (
-	// mostVouched is how many logins are remembered with who has let them in.
+	// maxRecordedLogins limits the number of logins whose authenticating sources are remembered.
 	mostVouched = 100_000
-	// loginLasts is how long somebody stays logged in whose password cannot be looked at again: then
-	// they show it anew.
+	// loginLifetime is how long a login stays valid if its password cannot be rechecked. The user must then
+	// authenticate again.
 	loginLasts = time.Hour
 )
 
-// voucher is a source that has let a login in.
+// authRecord records that a source authenticated a login.
 type voucher struct {
 	source string
-	// account is the login without what the source does not look at. bare: that is a domain.
+	// account is the login without the parts that the source ignores. bare is set if it ignores the domain.
 	account string
 	bare    bool
-	// mark is that of what was stored then, "" where nobody can tell; since is when it came there.
+	// fingerprint identifies the stored password, or is "" if unavailable. since is when it was first seen.
 	mark  string
 	since time.Time
 }
 
-// marker is a back end that can say whether a password is still the same.
+// fingerprinter is a backend that can detect password changes.
 type marker interface {
-	// Mark tells apart what is stored for a login at different times; "" where nothing is.
+	// Fingerprint returns a value that changes with the login's stored password, or "" if none is stored.
 	Mark(ctx context.Context, login string) (string, error)
 }
 
-// vouchers remember which sources have let a login in: what one of them says of senders
-// does not hold for the logins of another. The zero value is ready; safe for concurrent
-// use.
+// authRecords remembers which sources authenticated each login, because one source's sender rules do not apply
+// to the users of another. The zero value is ready, and it is safe for concurrent use.
 type vouchers struct {
 	mu sync.Mutex
 	by map[string][]voucher
 }
 
+// add stores a record for login, replacing any from the same source. It evicts an arbitrary login if the table
+// is full.
 func (v *vouchers) note(login string, by voucher) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -59,7 +60,7 @@ func (v *vouchers) note(login string, by voucher) {
 		v.by[login] = known
 		return
 	}
-	for old := range v.by { // any: their order is random
+	for old := range v.by { // map order is random
 		if ok || len(v.by) < mostVouched {
 			break
 		}
@@ -68,7 +69,7 @@ func (v *vouchers) note(login string, by voucher) {
 	v.by[login] = append(slices.Clip(known), by)
 }
 
-// who are those of the sources that have let the login in.
+// find returns the records for login that come from the named sources.
 func (v *vouchers) who(login string, names []string) []voucher {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -81,8 +82,8 @@ func (v *vouchers) who(login string, names []string) []voucher {
 	return by
 }
 
-// vouch notes that a source has let somebody in, and returns the login: what the client has written,
-// unless the source knows it by another name.
+// recordSuccess records that a source accepted the credentials and returns the login. That is the normalized
+// name that the client sent, unless the source mapped it to a different account.
 func (l *Logins) vouch(ctx context.Context, x said, written string) (login string) {
 	login = Fold(written)
 	if !sameAccount(login, x.Answer) {
@@ -90,14 +91,14 @@ func (l *Logins) vouch(ctx context.Context, x said, written string) (login strin
 	}
 	by := voucher{source: x.Name, account: x.Login, bare: x.Bare, since: time.Now()}
 	if m, ok := x.BackEnd.(marker); ok {
-		by.mark, _ = m.Mark(ctx, login) // who cannot tell now has them show the password again later
+		by.mark, _ = m.Mark(ctx, login) // on error, the login expires after loginLifetime
 	}
 	l.vouched.note(login, by)
 	return login
 }
 
-// Names are those of the account that somebody has logged in to at one of the sources, the account's own
-// first. domains are the relay's: where a source looks at the name alone, bob is bob@corp.example, too.
+// Names returns all names of the account that login authenticated to at the named sources, the account name
+// first. If a source ignores domains, this includes the account at each of the relay's domains.
 func (l *Logins) Names(names []string, login string, domains []string) []string {
 	var all []string
 	add := func(name string) {
@@ -118,8 +119,8 @@ func (l *Logins) Names(names []string, login string, domains []string) []string 
 	return all
 }
 
-// Proof tells what was stored for somebody whom one of the sources has let in here; "" where nobody
-// can look at that again.
+// Proof returns the source and password fingerprint of a login that authenticated on this node, for use with
+// Proven. It returns "" if none of the named sources recorded a fingerprint.
 func (l *Logins) Proof(names []string, login string) string {
 	for _, x := range l.vouched.who(login, names) {
 		if x.mark != "" {
@@ -129,8 +130,8 @@ func (l *Logins) Proof(names []string, login string) string {
 	return ""
 }
 
-// Proven reports whether a Proof, which may be another node's, still holds: not when the password was
-// changed or taken away. While nobody can tell it does.
+// Proven reports whether a Proof, possibly from another node, is still valid, meaning that the password has
+// not been changed or removed. It returns true if the backend is temporarily failing.
 func (l *Logins) Proven(ctx context.Context, names []string, login, proof string) bool {
 	source, mark, _ := strings.Cut(proof, " ")
 	s := (*l.sources.Load())[source]
@@ -147,14 +148,14 @@ func (l *Logins) Proven(ctx context.Context, names []string, login, proof string
 	return err != nil || hex.EncodeToString([]byte(now)) == mark
 }
 
-// Accounts are the Names of a login at any source.
+// Accounts is like Names, but considers all sources.
 func (l *Logins) Accounts(login string, domains []string) []string {
 	return l.Names(slices.Collect(maps.Keys(*l.sources.Load())), Fold(login), domains)
 }
 
-// Holds reports whether somebody is still logged in who has shown a password of one of the sources
-// at some time: not when the password was changed or taken away, nor for ever. While nobody can tell
-// they are.
+// StillValid reports whether a login that authenticated at the given time is still valid. It is not if the
+// password has been changed or removed or, for a backend that cannot detect that, after loginLifetime. It
+// returns true if the backend is temporarily failing.
 func (l *Logins) Holds(ctx context.Context, names []string, login string, at time.Time) bool {
 	recent := time.Since(at) < loginLasts
 	by := l.vouched.who(login, names)

@@ -8,24 +8,24 @@ import (
 	"sync/atomic"
 )
 
-// errBusy says that more logins wait than can be served.
+// errBusy means that too many password checks are waiting.
 var errBusy = errors.New("too many password checks are pending")
 
-// Work bounds how much is hashed at once: a hash is made to take long, and strangers
-// choose how many they want.
+// Work limits concurrent password hashing. Hashes are slow by design, and untrusted clients control how many
+// are requested.
 type Work struct {
 	places  chan struct{}
 	waiting atomic.Int64
 }
 
-// mostWaiting is how many wait for each processor: what it can do in some seconds.
+// maxWaitingPerCPU is the queue length per CPU, a few seconds of work.
 const mostWaiting = 64
 
-// NewWork makes room for as many as there are processors.
+// NewWork returns a Work that runs one hash per CPU at a time.
 func NewWork() *Work { return &Work{places: make(chan struct{}, runtime.GOMAXPROCS(0))} }
 
-// Do calls f once there is room. An error means that it was not called: too many wait, or
-// ctx has ended first.
+// Do calls f once a slot is free. It returns an error without calling f if the queue is full or ctx ends
+// first.
 func (w *Work) Do(ctx context.Context, f func()) error {
 	defer w.waiting.Add(-1)
 	if w.waiting.Add(1) > int64(cap(w.places)*(1+mostWaiting)) {

@@ -8,15 +8,14 @@ import (
 	"time"
 )
 
-// Why somebody does not log in whose password is right.
+// Reasons to refuse a login although the password is correct.
 var (
 	ErrExpired = errors.New("the account or its password has expired")
 	ErrNoLogin = errors.New("login is disabled for the account")
 )
 
-// Barred tells what the fields behind a hash say of the account: nil where it may log in. Those of
-// shadow(5) have the days on which account and password end, and those of Dovecot's passwd-file
-// may have the word nologin.
+// CheckAccountStatus returns an error if the fields after the hash in text forbid logging in. It checks the
+// account and password expiry of shadow(5), and the nologin field of a Dovecot passwd-file.
 func Barred(text string, now time.Time) error {
 	fields := strings.Split(strings.TrimSpace(text), ":")[1:]
 	if len(fields) < 6 {
@@ -40,7 +39,7 @@ func Barred(text string, now time.Time) error {
 	return nil
 }
 
-// numbers reads fields that are all numbers or empty, which is -1.
+// parseNumbers parses fields as integers, with -1 for an empty field. ok is false if any field is not numeric.
 func numbers(fields []string) (all []int, ok bool) {
 	for _, f := range fields {
 		n := -1

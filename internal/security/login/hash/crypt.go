@@ -17,28 +17,28 @@ import (
 	"golang.org/x/crypto/scrypt"
 )
 
-// Whoever may write hashes may have logins take time and memory: so much and no more.
+// Cost limits, so that a stored hash cannot make a login use unbounded time or memory.
 const (
-	// mostRounds of SHA-crypt and PBKDF2 take some seconds.
+	// maxRounds of SHA-crypt or PBKDF2 take a few seconds.
 	mostRounds = 10_000_000
-	// mostCost of bcrypt takes about 4 s.
+	// maxBcryptCost takes about 4 s.
 	mostCost = 16
-	// mostMemory of argon2 and scrypt, in KiB.
+	// maxMemoryKiB applies to argon2 and scrypt.
 	mostMemory = 1 << 20
-	// mostPasses of argon2 over a gigabyte take about 10 s.
+	// maxArgonWork limits memory in KiB times passes. 16 passes over 1 GiB take about 10 s.
 	mostPasses = 16 << 20
 )
 
-// same compares in a time that tells nothing of what differs, not even how long the
-// stored one is.
+// constantTimeEqual compares a and b without revealing through timing where they differ or whether their
+// lengths match.
 func same(a, b []byte) bool {
 	x, y := sha256.Sum256(a), sha256.Sum256(b)
 	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
 }
 
-// parseCrypt reads what begins with "$": the kind, and what this has.
+// parseCrypt parses a hash in the modular crypt format, "$id$...".
 func parseCrypt(text string) (Stored, error) {
-	parts := strings.Split(text, "$") // the first is empty
+	parts := strings.Split(text, "$") // the first part is empty
 	if len(parts) < 3 || parts[len(parts)-1] == "" {
 		return Stored{}, ErrUnknown
 	}
@@ -61,6 +61,7 @@ func parseCrypt(text string) (Stored, error) {
 	return Stored{}, ErrUnknown
 }
 
+// parseMD5Crypt parses the "salt$hash" parts of an MD5-crypt hash.
 func md5Crypt(parts []string) (Stored, error) {
 	const mostSalt = 8
 	if len(parts) != 2 || len(parts[1]) != 22 {
@@ -72,7 +73,7 @@ func md5Crypt(parts []string) (Stored, error) {
 	}}, nil
 }
 
-// shaCrypt reads "rounds=N$salt$hash", of which the first part may be missing.
+// parseSHACrypt parses the "rounds=N$salt$hash" parts of a SHA-crypt hash. The rounds are optional.
 func shaCrypt(digest func() hash.Hash, parts []string) (Stored, error) {
 	const (
 		usual, fewest = 5000, 1000
@@ -98,6 +99,7 @@ func shaCrypt(digest func() hash.Hash, parts []string) (Stored, error) {
 	}}, nil
 }
 
+// parseBcrypt parses a bcrypt hash and enforces the cost limit.
 func blowfish(text string) (Stored, error) {
 	cost, err := bcrypt.Cost([]byte(text))
 	if err != nil || len(text) != 60 {
@@ -111,8 +113,8 @@ func blowfish(text string) (Stored, error) {
 	}}, nil
 }
 
-// yes is yescrypt, with the parameters that crypt(3) gives it. The library bounds its
-// memory by 1 GiB.
+// parseYescrypt parses a yescrypt hash with the parameters that crypt(3) generates. The library limits its
+// memory to 1 GiB.
 func yes(text string, parts []string) (Stored, error) {
 	if len(parts) != 5 || len(parts[4]) != 43 || len(parts[2]) != 3 {
 		return Stored{}, ErrUnknown
@@ -130,8 +132,8 @@ func yes(text string, parts []string) (Stored, error) {
 	}}, nil
 }
 
-// seven is scrypt as crypt(3) writes it: a digit for the logarithm of N, five for r and
-// five for p, the salt, and the hash. The salt is used as it is written.
+// parseScrypt parses a crypt(3) scrypt hash ("$7$"): one digit for log2 N, five each for r and p, the salt,
+// and the hash. The salt is not decoded.
 func seven(parts []string) (Stored, error) {
 	const digits = 1 + 5 + 5
 	if len(parts) != 2 || len(parts[0]) < digits || len(parts[1]) != 43 {
@@ -153,7 +155,7 @@ func seven(parts []string) (Stored, error) {
 	}}, nil
 }
 
-// number reads digits of crypt(3), the lowest first.
+// decodeCryptInt decodes a little-endian integer in the base64 alphabet of crypt(3).
 func number(digits string) (n int, ok bool) {
 	const alphabet = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	for i := range len(digits) {
@@ -166,7 +168,7 @@ func number(digits string) (n int, ok bool) {
 	return n, true
 }
 
-// argon reads "v=19$m=65536,t=3,p=4$salt$hash".
+// parseArgon2 parses the "v=19$m=65536,t=3,p=4$salt$hash" parts of an argon2 hash.
 func argon(kind string, parts []string) (Stored, error) {
 	var memory, passes uint32
 	var threads uint8

@@ -1,7 +1,6 @@
-// Package hash tells whether a password is the one whose hash is stored, in the forms
-// that systems, directories and Dovecot write: crypt(3), argon2 and {SCHEME}.
+// Package hash verifies passwords against stored hashes in the formats of Unix systems, LDAP directories and
+// Dovecot: crypt(3), argon2 and {SCHEME}.
 //
-// What is stored may be what a person or a script has left there: nothing, "*", a
-// locked account, a hash of no known kind. No password fits any of these. Errors say
-// why, and never repeat what is stored.
+// A stored value may also be empty, "*", a locked account or a hash of unknown type. No password matches
+// these. Errors give the reason and never include the stored value. The package has no mutable state.
 package hash

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Why nothing fits what is stored. The texts are for logs.
+// Reasons why no password can match a stored value. The messages are meant for logs.
 var (
 	ErrNone    = errors.New("no password is stored")
 	ErrLocked  = errors.New("the account is locked")
@@ -15,29 +15,28 @@ var (
 	ErrCostly  = errors.New("the stored hash exceeds the time or memory limit for a login; rehash it with a lower cost")
 )
 
-// Stored is what is stored of a password. The zero value fits none.
+// Stored is a parsed password hash. The zero value matches no password.
 type Stored struct {
 	fits func(password string) bool
 }
 
-// Fits reports whether the password is the one. It takes as long as the hash wants,
-// whether it is or not. The empty password never is.
+// Matches reports whether password matches the hash, computing the full hash either way. The empty password
+// never matches.
 func (s Stored) Fits(password string) bool {
 	return s.fits != nil && password != "" && s.fits(password)
 }
 
 var (
-	// scheme is how Dovecot and LDAP begin: the name may have the encoding with it.
+	// scheme matches the {SCHEME} or {SCHEME.ENCODING} prefix of Dovecot and LDAP.
 	scheme = regexp.MustCompile(`^\{([A-Za-z0-9-]+)(?:\.([A-Za-z0-9]+))?\}`)
-	// modular is how crypt(3) begins.
+	// modular matches the "$id$" prefix of crypt(3).
 	modular = regexp.MustCompile(`^\$[a-z0-9-]+\$`)
-	// passwd is what stands behind the password in a passwd-file: user and group,
-	// and whatever follows.
+	// passwd matches what follows the password in a passwd-file: UID, GID and further fields.
 	passwd = regexp.MustCompile(`:[0-9]*:[0-9]*(:.*)?$`)
 )
 
-// Parse reads what is stored, up to a colon: files like passwd have more behind it. The
-// clear text of a password counts only where plain is set.
+// Parse parses a stored password, ignoring any passwd-style fields after it. Plaintext is accepted only if
+// plain is set.
 func Parse(text string, plain bool) (Stored, error) {
 	text = strings.TrimSpace(text)
 	if err := locked(text); err != nil {
@@ -57,14 +56,14 @@ func Parse(text string, plain bool) (Stored, error) {
 	return Stored{}, ErrPlain
 }
 
-// hashed is the text without what follows a colon, which no hash has.
+// firstField returns text up to the first colon. No hash contains one.
 func hashed(text string) string {
 	text, _, _ = strings.Cut(text, ":")
 	return text
 }
 
-// locked tells of what stands in the place of a hash where nobody may log in. passwd -l
-// writes "!" before the hash: that is no password in clear text.
+// checkLocked returns ErrNone or ErrLocked if text is empty or marks a locked account. That includes the "!"
+// that passwd -l puts before a hash, which must not be taken for a plaintext password.
 func locked(text string) error {
 	first := hashed(text)
 	if first == "" {
@@ -77,8 +76,8 @@ func locked(text string) error {
 	return nil
 }
 
-// clear is a password in clear text. It may have colons of its own, so that it ends only
-// where the fields of a passwd-file begin.
+// parsePlaintext parses a plaintext password. It may contain colons, so it ends only where the UID and GID
+// fields of a passwd-file begin.
 func clear(text string) Stored {
 	if at := passwd.FindStringIndex(text); at != nil {
 		text = text[:at[0]]

@@ -14,8 +14,7 @@ import (
 	"strings"
 )
 
-// digests are the schemes that hash once, with a salt behind the digest if there is one.
-// Directories have them by RFC 2307 and its followers.
+// digests holds the schemes that hash once and store any salt after the digest (RFC 2307 and its successors).
 var digests = map[string]func() hash.Hash{
 	"MD5": md5.New, "LDAP-MD5": md5.New, "PLAIN-MD5": md5.New, "SMD5": md5.New,
 	"SHA": sha1.New, "SHA1": sha1.New, "SSHA": sha1.New,
@@ -23,15 +22,15 @@ var digests = map[string]func() hash.Hash{
 	"SHA512": sha512.New, "SSHA512": sha512.New,
 }
 
-// repeated are the schemes of PBKDF2 by the digest that they repeat.
+// pbkdf2Schemes maps the PBKDF2 schemes to their hash functions.
 var repeated = map[string]func() hash.Hash{
 	"PBKDF2": sha1.New, "PBKDF2-SHA1": sha1.New, "PBKDF2-SHA256": sha256.New, "PBKDF2-SHA512": sha512.New,
 }
 
-// challenged are the schemes that keep what SCRAM needs, by its digest.
+// scramSchemes maps the SCRAM schemes to their hash functions.
 var challenged = map[string]func() hash.Hash{"SCRAM-SHA-1": sha1.New, "SCRAM-SHA-256": sha256.New}
 
-// parseScheme reads what stands behind {NAME} or {NAME.ENCODING}.
+// parseScheme parses the text that follows {NAME} or {NAME.ENCODING}.
 func parseScheme(name, encoding, text string, plain bool) (Stored, error) {
 	switch name {
 	case "PLAIN", "CLEAR", "CLEARTEXT":
@@ -76,8 +75,8 @@ func parseScheme(name, encoding, text string, plain bool) (Stored, error) {
 	}}, nil
 }
 
-// decode reads a digest with its salt. Where no encoding is named the length tells it: a
-// digest has more digits than letters of base64.
+// decodeDigest decodes a digest of size bytes and its salt from hex or base64. If no encoding is named, the
+// length decides.
 func decode(text, encoding string, size int) ([]byte, error) {
 	decoders := []func(string) ([]byte, error){base64.StdEncoding.DecodeString, base64.RawStdEncoding.DecodeString}
 	if encoding == "HEX" || encoding == "" && len(text) == 2*size {
@@ -91,9 +90,8 @@ func decode(text, encoding string, size int) ([]byte, error) {
 	return nil, ErrUnknown
 }
 
-// derived reads PBKDF2 as Dovecot writes it, "$1$salt$rounds$digest" with a salt that is
-// used as it stands and a digest in hexadecimal, or as OpenLDAP does, "rounds$salt$digest"
-// with both in base64 that has "." for "+".
+// parsePBKDF2 parses a PBKDF2 hash. Dovecot's format is "$1$salt$rounds$digest", with a literal salt and a hex
+// digest. OpenLDAP's is "rounds$salt$digest", in base64 with "." for "+".
 func derived(digest func() hash.Hash, text string) (Stored, error) {
 	var count string
 	var salt, want []byte
@@ -122,8 +120,8 @@ func derived(digest func() hash.Hash, text string) (Stored, error) {
 	}}, nil
 }
 
-// keyed reads what SCRAM keeps of a password (RFC 5802, section 3) as Dovecot writes it,
-// "rounds,salt,StoredKey,ServerKey". A password that is said itself fits that, too.
+// parseSCRAM parses SCRAM credentials (RFC 5802, section 3) in Dovecot's format,
+// "rounds,salt,StoredKey,ServerKey", so that a plaintext password can be checked against them.
 func keyed(digest func() hash.Hash, text string) (Stored, error) {
 	parts := strings.Split(text, ",")
 	if len(parts) != 4 {

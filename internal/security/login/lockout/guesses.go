@@ -1,4 +1,5 @@
-// Package lockout remembers who has tried wrong passwords, so that nobody tries many.
+// Package lockout counts failed login attempts and locks out clients that guess passwords. Its state is in
+// memory, bounded, and safe for concurrent use.
 package lockout
 
 import (
@@ -8,32 +9,30 @@ import (
 )
 
 const (
-	// Most is how many wrong passwords somebody may try within the time last.
+	// MaxFailures is the number of failed attempts allowed within window.
 	Most = 10
 	last = 10 * time.Minute
-	// mostKept bounds how many are remembered, and sample is among how many the one to forget is
-	// looked for.
+	// maxEntries limits the size of each map. evictionSample is the number of entries considered for eviction.
 	mostKept = 10_000
 	sample   = 16
-	// strikes is how many wrong passwords in a row it takes until an address counts as a stranger to an
-	// account.
+	// maxStrikes is the number of consecutive failures after which a client is no longer known for an account.
 	strikes = 2
 )
 
-// Table remembers guesses, by whoever makes them. When it is full it forgets who has guessed least: a
-// flood of other names does not make room for more guesses of the same. The zero value is ready; its
-// methods are safe for concurrent use.
+// Table tracks failed attempts by key, such as a client or an account. When full, it evicts the keys with the
+// fewest failures, so that a flood of other keys cannot lift a lockout. The zero value is ready, and it is
+// safe for concurrent use.
 type Table struct {
-	mu sync.Mutex // guards all below
+	mu sync.Mutex // guards the fields below
 	by map[string][]time.Time
-	// at are the addresses at which accounts have logged in, with the wrong passwords since then.
+	// knownClients holds the clients from which each account has logged in, with the number of failures since.
 	at map[place]int
 }
 
 type place struct{ client, name string }
 
-// May reports whether somebody may try. That counts as a wrong guess until it is forgiven: whoever tries
-// many passwords at once has no more of them.
+// BeginAttempt reports whether who may attempt a login. An allowed attempt counts as a failure until Forgive
+// is called, so parallel attempts cannot exceed the limit.
 func (t *Table) May(who string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -51,8 +50,8 @@ func (t *Table) May(who string, now time.Time) bool {
 	return true
 }
 
-// Wrong counts a wrong key, once however often somebody repeats it: a program that has an old one
-// guesses nothing.
+// RecordWrongKey counts a failure for who, but only once per distinct key within the window: a program that
+// retries an outdated key is not guessing.
 func (t *Table) Wrong(who, key string, now time.Time) {
 	one := who + " " + key
 	t.mu.Lock()
@@ -63,14 +62,14 @@ func (t *Table) Wrong(who, key string, now time.Time) {
 	}
 }
 
-// Barred reports whether somebody has tried too many wrong passwords.
+// IsLockedOut reports whether who has reached the limit of failed attempts.
 func (t *Table) Barred(who string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.recentLocked(who, now)) >= Most
 }
 
-// Forgive takes back what was no wrong guess.
+// Forgive removes the attempt that started at began, because it was not a wrong guess.
 func (t *Table) Forgive(who string, began time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,6 +84,7 @@ func (t *Table) Forgive(who string, began time.Time) {
 	t.by[who] = all
 }
 
+// recentLocked returns the times of the failures of who within the window.
 func (t *Table) recentLocked(who string, now time.Time) []time.Time {
 	all := t.by[who]
 	for len(all) > 0 && now.Sub(all[0]) > last {
@@ -93,10 +93,11 @@ func (t *Table) recentLocked(who string, now time.Time) []time.Time {
 	return all
 }
 
-// forgetLocked forgets one of some: who has guessed least, and of those whose last guess is oldest.
+// evictLocked removes one key from a random sample: the one with the fewest recent failures or, among equals,
+// the oldest last failure.
 func (t *Table) forgetLocked(now time.Time) {
 	least, guesses, newest, seen := "", 0, time.Time{}, 0
-	for who := range t.by { // the order is random
+	for who := range t.by { // map order is random
 		all := t.recentLocked(who, now)
 		end := time.Time{}
 		if len(all) > 0 {
@@ -112,7 +113,7 @@ func (t *Table) forgetLocked(now time.Time) {
 	delete(t.by, least)
 }
 
-// Tried notes whether the password for an account was right that came from an address.
+// RecordResult records whether client gave the right password for the account name. See IsKnownClient.
 func (t *Table) Tried(client, name string, right bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -132,6 +133,7 @@ func (t *Table) Tried(client, name string, right bool) {
 	t.at[place{client, name}] = 0
 }
 
+// addStrikeLocked counts a failure of a known client, and forgets the client after maxStrikes.
 func (t *Table) wrongLocked(at place) {
 	wrong, known := t.at[at]
 	if !known {
@@ -142,8 +144,8 @@ func (t *Table) wrongLocked(at place) {
 	}
 }
 
-// Known reports whether an account has logged in at an address before, and nobody has guessed its
-// password there since. What others guess elsewhere does not keep it out.
+// IsKnownClient reports whether the account has logged in from client and has not failed there repeatedly
+// since. Guesses from elsewhere must not lock such a client out.
 func (t *Table) Known(client, name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -15,43 +15,42 @@ import (
 	"quorumta/mail/header"
 )
 
-// Status is the state of a chain (RFC 8617, section 4.4), as cv= has it.
+// Status is the chain validation status, the value of cv= (RFC 8617, section 4.4).
 type Status string
 
-// The states.
+// Chain validation statuses.
 const (
 	None Status = "none"
 	Pass Status = "pass"
 	Fail Status = "fail"
 )
 
-// maxSets is the longest chain (RFC 8617, section 4.2.1).
+// maxSets is the maximum length of a chain (RFC 8617, section 4.2.1).
 const maxSets = 50
 
-// The names of the three fields of a set.
+// The three header fields of an ARC set.
 const (
 	sealName    = "ARC-Seal"
 	messageName = "ARC-Message-Signature"
 	resultsName = "ARC-Authentication-Results"
 )
 
-// set is the fields of one instance.
+// set holds the header fields of one ARC instance.
 type set struct {
 	results, message, seal             header.Field
 	resultsTags, messageTags, sealTags map[string]string
 }
 
-// Chain is the sets of a message.
+// Chain holds the ARC sets of a message.
 type Chain struct {
 	sets []set
-	// highest is the highest instance that was seen, whatever it looks like.
+	// highest is the highest instance number seen, even in an incomplete set.
 	highest int
-	// broken is why there is no chain though there are fields.
+	// broken is the structural error in the chain, if any.
 	broken error
 }
 
-// Read takes the chain out of a header and checks its structure (RFC 8617,
-// section 5.2, steps 1 to 3).
+// Read extracts the ARC chain from a header and checks its structure (RFC 8617, section 5.2, steps 1 to 3).
 func Read(h header.Header) Chain {
 	var c Chain
 	found := map[int]*set{}
@@ -84,10 +83,10 @@ func Read(h header.Header) Chain {
 	return c
 }
 
-// errFailed: an earlier relay has sealed that the chain is broken.
+// errFailed means that an earlier relay has already sealed the chain as failed.
 var errFailed = errors.New("the last ARC seal has cv=fail")
 
-// take notes a field, if it is one of a set.
+// addField parses an ARC header field into its set in found. It ignores other fields.
 func (c *Chain) take(f header.Field, found map[int]*set) error {
 	name := f.Name()
 	if !slices.ContainsFunc([]string{sealName, messageName, resultsName}, func(n string) bool { return strings.EqualFold(n, name) }) {
@@ -95,7 +94,7 @@ func (c *Chain) take(f header.Field, found map[int]*set) error {
 	}
 	value := f.Value()
 	if strings.EqualFold(name, resultsName) {
-		value, _, _ = strings.Cut(value, ";") // its other parts are no tags
+		value, _, _ = strings.Cut(value, ";") // the rest is not a tag list
 	}
 	tags, err := dkim.ParseTags(value)
 	if err != nil {
@@ -125,8 +124,7 @@ func (c *Chain) take(f header.Field, found map[int]*set) error {
 	return nil
 }
 
-// Body is the form in which Verify needs the body's hash; false where it needs
-// none.
+// Body returns the canonicalization of the body hash that Verify needs, or false if it needs no hash.
 func (c *Chain) Body() (canon.Form, bool) {
 	if c.broken != nil || len(c.sets) == 0 {
 		return "", false
@@ -135,20 +133,20 @@ func (c *Chain) Body() (canon.Form, bool) {
 	return pair.Body, ok
 }
 
-// Lookup finds the TXT records of a name. An error that wraps ErrNoRecord says
-// that there are none; all others are failures that pass.
+// Lookup returns the TXT records of a name. An error that wraps ErrNoRecord means that there are none. Any
+// other error is temporary.
 type Lookup func(ctx context.Context, name string) ([]string, error)
 
-// ErrNoRecord is what a Lookup says of a name without records.
+// ErrNoRecord is returned by a Lookup for a name without records.
 var ErrNoRecord = errors.New("record not found")
 
-// temporary is a failure that passes.
+// temporary marks an error as a temporary lookup failure.
 type temporary struct{ error }
 
 func (t temporary) Unwrap() error { return t.error }
 
-// Sealer is the domain that has sealed last, "" where there is no chain or a broken one. A chain
-// that passes says what this domain has found; whether to trust it is another matter.
+// Sealer returns the domain of the last seal, or "" if there are no sets. A passing chain shows only what this
+// domain asserts; the caller decides whether to trust it.
 func (c *Chain) Sealer() string {
 	if len(c.sets) == 0 {
 		return ""
@@ -156,8 +154,8 @@ func (c *Chain) Sealer() string {
 	return strings.ToLower(c.sets[len(c.sets)-1].sealTags["d"])
 }
 
-// Shape is the state of the chain by its structure alone, which Pass says is whole;
-// why tells what is wrong with one that fails.
+// CheckStructure returns the chain's status without verifying signatures. Pass means well formed, and why
+// explains a Fail.
 func (c *Chain) Shape() (s Status, why error) {
 	switch {
 	case c.broken != nil:
@@ -168,9 +166,8 @@ func (c *Chain) Shape() (s Status, why error) {
 	return Pass, nil
 }
 
-// Verify is the state of the chain of a message with the header h and the body's
-// hash in the form Body (RFC 8617, section 5.2). why tells what is wrong with
-// one that fails. The error is a failure to look up a key, for now.
+// Verify validates the chain (RFC 8617, section 5.2), given the header and the body hash in the
+// canonicalization that Body returns. why explains a Fail. err is a temporary failure to look up a key.
 func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) (s Status, why, err error) {
 	if s, why = c.Shape(); s != Pass {
 		return s, why, nil
@@ -186,6 +183,7 @@ func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lo
 	return Pass, nil, nil
 }
 
+// verifySignatures verifies the newest message signature and then every seal, newest first.
 func (c *Chain) verify(ctx context.Context, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) error {
 	last := &c.sets[len(c.sets)-1]
 	if err := checkMessage(ctx, last, h, bodyHash, lookup, now); err != nil {
@@ -204,8 +202,8 @@ func (c *Chain) verify(ctx context.Context, h header.Header, bodyHash []byte, lo
 	return nil
 }
 
-// upTo are the fields of the first n sets in the order in which they are sealed,
-// and those of s without its seal (RFC 8617, section 5.1.1).
+// sealedFields returns the fields that the seal of s covers, in signing order: the first n sets, then s
+// without its seal (RFC 8617, section 5.1.1).
 func (c *Chain) upTo(n int, s *set) []header.Field {
 	var fields []header.Field
 	for i := range n {
@@ -214,8 +212,8 @@ func (c *Chain) upTo(n int, s *set) []header.Field {
 	return append(fields, s.results, s.message)
 }
 
-// checkMessage verifies a message signature. One that covers a part of the body
-// only (l=) protects nothing, and does not count.
+// checkMessage verifies the ARC-Message-Signature of s. It rejects signatures with l=, because a partly signed
+// body is not protected.
 func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) error {
 	tags := s.messageTags
 	c, given := tags["c"]
@@ -238,13 +236,13 @@ func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte,
 	}
 	err := check(ctx, tags, dkim.Hash(h, names, form.Header, dkim.Unsigned(s.message)), lookup)
 	if !given && errors.Is(err, dkim.ErrBadSignature) {
-		// Who leaves the form out may mean that of the seal.
+		// A signer that omits c= may mean relaxed, as for the seal.
 		return check(ctx, tags, dkim.Hash(h, names, canon.Relaxed, dkim.Unsigned(s.message)), lookup)
 	}
 	return err
 }
 
-// check verifies the signature of a field with the key that it names.
+// verifySignature verifies the b= tag over hash, using the DNS key that d= and s= name.
 func check(ctx context.Context, tags map[string]string, hash []byte, lookup Lookup) error {
 	if !dkim.IsDomain(strings.ToLower(tags["d"])) || !dkim.IsDomain(strings.ToLower(tags["s"])) {
 		return errors.New("invalid d= or s= tag")

@@ -1,10 +1,10 @@
-// Package arc verifies and extends the chain of custody that a message carries
-// (RFC 8617): each relay that may change it seals what it found on arrival, so
-// that the next can believe that although DKIM or SPF fail there.
+// Package arc verifies and extends Authenticated Received Chains (RFC 8617). Each relay that may modify a
+// message seals the authentication results that it saw on arrival, so that later receivers can use them even
+// though DKIM or SPF now fail.
 //
-//	ARC-Seal: i=2; a=…; t=…; cv=pass; d=…; s=…; b=…       over all sets up to it
-//	ARC-Message-Signature: i=2; a=…; c=…; h=…; bh=…; b=…   over the message
-//	ARC-Authentication-Results: i=2; authserv; arc=pass …  what was found
+//	ARC-Seal: i=2; a=…; t=…; cv=pass; d=…; s=…; b=…        signs all sets so far
+//	ARC-Message-Signature: i=2; a=…; c=…; h=…; bh=…; b=…   signs the message
+//	ARC-Authentication-Results: i=2; authserv; arc=pass …  the results
 //
-// It has no clock and looks nothing up by itself.
+// The caller supplies the time and the DNS lookups.
 package arc

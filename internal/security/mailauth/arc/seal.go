@@ -9,15 +9,13 @@ import (
 	"quorumta/mail/header"
 )
 
-// Sealable reports whether a set may be added: none is to a chain that was
-// sealed as broken, or is as long as chains may be (RFC 8617, sections 4.2.1 and
-// 5.1).
+// Sealable reports whether a set may be added. It may not if the chain is already sealed as failed or has the
+// maximum length (RFC 8617, sections 4.2.1 and 5.1).
 func (c *Chain) Sealable() bool { return c.broken != errFailed && c.highest < maxSets }
 
-// Seal makes the set that goes before the header: its three fields. found is the
-// state of the chain so far, bodyHash that of the body in the form
-// s.Canon.Body. results are those of Authentication-Results that are to be
-// believed, each "method=result …"; authserv is who has found them.
+// Seal returns the three fields of the next ARC set, to be prepended to the header. found is the status of the
+// existing chain, and bodyHash uses the canonicalization s.Canon.Body. results are trusted authentication
+// results, each "method=result …", and authserv identifies the server that produced them.
 func (c *Chain) Seal(h header.Header, found Status, bodyHash []byte, authserv string, results []string, s dkim.Signature, now time.Time) (header.Header, error) {
 	instance := c.highest + 1
 	var next set
@@ -35,7 +33,7 @@ func (c *Chain) Seal(h header.Header, found Status, bodyHash []byte, authserv st
 	t.Add("s", s.Selector)
 	sets := len(c.sets)
 	if found == Fail {
-		sets = 0 // what is broken is not sealed (section 5.1.2)
+		sets = 0 // a failed chain is not covered by the seal (section 5.1.2)
 	}
 	if next.seal, err = t.SignFields(s.Key, c.upTo(sets, &next)); err != nil {
 		return nil, err
@@ -43,7 +41,7 @@ func (c *Chain) Seal(h header.Header, found Status, bodyHash []byte, authserv st
 	return header.Header{next.seal, next.message, next.results}, nil
 }
 
-// resultsField is ARC-Authentication-Results (RFC 8617, section 4.1.1).
+// resultsField builds the ARC-Authentication-Results field (RFC 8617, section 4.1.1).
 func resultsField(instance int, authserv string, found Status, results []string) header.Field {
 	value := "i=" + strconv.Itoa(instance) + "; " + authserv + ";\n arc=" + string(found)
 	for _, r := range results {
@@ -52,10 +50,9 @@ func resultsField(instance int, authserv string, found Status, results []string)
 	return header.Make(resultsName, value)
 }
 
-// Results are what the fields Authentication-Results say that come from one of
-// the servers (RFC 8601, section 2.2), the topmost first, but for arc, which is
-// judged anew. Who trusts a server has it take away what others claim in its
-// name.
+// Results returns the results in the Authentication-Results fields from the given servers (RFC 8601, section
+// 2.2), topmost first. It omits arc results, which are evaluated again. Each trusted server must remove forged
+// fields that carry its name.
 func Results(h header.Header, servers []string) []string {
 	var list []string
 	for _, f := range h.All("Authentication-Results") {
@@ -74,6 +71,7 @@ func Results(h header.Header, servers []string) []string {
 	return list
 }
 
+// containsFold reports whether list contains s, ignoring case.
 func contains(list []string, s string) bool {
 	for _, have := range list {
 		if strings.EqualFold(have, s) {
@@ -83,8 +81,7 @@ func contains(list []string, s string) bool {
 	return false
 }
 
-// split cuts a value at its semicolons that stand neither in quotes nor in a
-// comment.
+// splitResults splits s at semicolons that are outside quoted strings and comments.
 func split(s string) []string {
 	var parts []string
 	start, depth, quoted := 0, 0, false

@@ -1,6 +1,5 @@
-// Package authtest runs other people's programs that verify signatures, in a
-// network of their own whose DNS the test answers: they know no way but port 53
-// of what resolv.conf names.
+// Package authtest runs third-party signature verifiers in a network namespace whose DNS the test controls.
+// These programs can only query port 53 of the servers in resolv.conf.
 package authtest
 
 import (
@@ -19,18 +18,17 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// variable names the file that tells a child what to do.
+// taskEnv is the environment variable that holds the path of the child's task file.
 const variable = "QUORUMTA_AUTHTEST"
 
-// task is what a child does.
+// task describes the DNS records and the command for a child process.
 type task struct {
 	// Records are lines of a master file.
 	Records string
 	Command []string
 }
 
-// Main is TestMain of a package that uses Run: the test's program is run again
-// as the child.
+// Main is the TestMain for packages that use Run, which re-executes the test binary as the child.
 func Main(m *testing.M) {
 	if path := os.Getenv(variable); path != "" {
 		if err := child(path); err != nil {
@@ -42,9 +40,9 @@ func Main(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Run gives a message to a program, which the test has asked for (see need), and
-// TXT records to its DNS. It returns what the program printed, and its error where
-// it did not end with status 0.
+// Run runs command with message on standard input and the given TXT records in its DNS. It returns the output,
+// and an error if the exit status is not 0. The test must first check with testenv that the program is
+// installed.
 func Run(t testing.TB, txt map[string]string, message []byte, command ...string) (string, error) {
 	t.Helper()
 	records := ""
@@ -54,7 +52,7 @@ func Run(t testing.TB, txt map[string]string, message []byte, command ...string)
 	return RunIn(t, records, message, command...)
 }
 
-// TXT is the line of a master file for a text, in strings as long as they may be.
+// TXT returns the master file line for a TXT record, splitting the value into 255-byte strings.
 func TXT(name, value string) string {
 	line := name + ". TXT"
 	for ; len(value) > 255; value = value[255:] {
@@ -63,7 +61,7 @@ func TXT(name, value string) string {
 	return line + ` "` + value + "\"\n"
 }
 
-// RunIn is Run with the records that Resolver takes.
+// RunIn is like Run, but takes records in master file format.
 func RunIn(t testing.TB, records string, message []byte, command ...string) (string, error) {
 	t.Helper()
 	testenv.Program(t, "util-linux", "unshare")
@@ -89,7 +87,8 @@ func RunIn(t testing.TB, records string, message []byte, command ...string) (str
 	return strings.TrimSpace(string(out)), err
 }
 
-// child answers DNS and becomes the parent of the program.
+// runChild runs inside the namespace. It serves the DNS records of the task file at path and runs the task's
+// command.
 func child(path string) error {
 	text, err := os.ReadFile(path)
 	if err != nil {

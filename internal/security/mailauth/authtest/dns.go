@@ -12,11 +12,11 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// world answers for all names there are, by records; for names that begin with "broken." it
-// says SERVFAIL.
+// recordSet is a DNS handler that answers every query from its records. It returns SERVFAIL for names that
+// start with "broken.".
 type world []dns.RR
 
-// parse reads lines of a master file, whose names are absolute.
+// parseRecords parses master file lines with absolute names.
 func parse(records string) (world, error) {
 	var w world
 	p := dns.NewZoneParser(strings.NewReader(records), ".", "")
@@ -39,7 +39,7 @@ func (w world) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
 		if !dns.IsSubDomain(strings.ToLower(name), strings.ToLower(h.Name)) {
 			continue
 		}
-		r.Rcode = dns.RcodeSuccess // it exists, or a name below it does
+		r.Rcode = dns.RcodeSuccess // the name or one below it exists
 		if strings.EqualFold(h.Name, name) && h.Rrtype == q.Question[0].Qtype {
 			r.Answer = append(r.Answer, record)
 		}
@@ -53,7 +53,7 @@ func (w world) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
 	_ = to.WriteMsg(r)
 }
 
-// serve answers at an address, by UDP and TCP, until the servers are shut down.
+// serve answers queries at address over UDP and TCP until the returned servers are shut down.
 func (w world) serve(address string) (at netip.AddrPort, servers []*dns.Server, err error) {
 	packets, listener, err := testenv.BothPorts(address)
 	if err != nil {
@@ -66,8 +66,8 @@ func (w world) serve(address string) (at netip.AddrPort, servers []*dns.Server, 
 	return netip.MustParseAddrPort(packets.LocalAddr().String()), servers, nil
 }
 
-// Resolver asks a DNS in which there are these records alone, lines of a master file with
-// absolute names. Names that begin with "broken." cannot be asked for.
+// Resolver returns a resolver that sees only the given records, which are master file lines with absolute
+// names. Lookups of names that start with "broken." fail temporarily.
 func Resolver(t testing.TB, records string) *ours.Resolver {
 	t.Helper()
 	w, err := parse(records)

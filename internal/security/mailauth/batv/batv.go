@@ -1,15 +1,14 @@
-// Package batv tags the return paths of mail that leaves, and recognises the
-// tag in what comes back: a report to an address without a good tag answers
-// nothing that we have sent (draft-levine-smtp-batv-01, the method prvs).
+// Package batv tags the return paths of outbound mail and verifies the tags on bounces
+// (draft-levine-smtp-batv-01, prvs scheme). A bounce to an address without a valid tag is not for a message
+// that we sent.
 //
 //	prvs=KDDDSSSSSS=local@domain
 //
-// K is the number of the key, DDD the day modulo 1000 on which the address
-// expires, SSSSSS the first three octets, in hexadecimal, of HMAC-SHA1 over K,
-// DDD and the address without the tag.
+// K is the key number and DDD the expiry day modulo 1000. SSSSSS is the first three octets, in hexadecimal, of
+// HMAC-SHA1 over K, DDD and the untagged address.
 //
-// A tag may name its message, so that a bounce finds it that quotes nothing of it. That is our own
-// addition. The id stands behind SSSSSS, and behind KDDD in what is signed:
+// As an extension, a tag may include the message ID, so that a bounce that quotes nothing can still be matched
+// to its message. The ID follows SSSSSS in the address and KDDD in the signed data:
 //
 //	prvs=KDDDSSSSSS06h9c3f11c012wxxev5f=local@domain
 package batv
@@ -26,46 +25,43 @@ import (
 	"quorumta/mail"
 )
 
-// Tagger tags addresses; safe for concurrent use.
+// Tagger adds and verifies BATV tags. It is safe for concurrent use.
 type Tagger struct {
-	// Keys by their number, 0 to 9; Key is the number of that which tags.
+	// Keys holds the keys by number, 0 to 9. Key selects the one for new tags.
 	Keys map[int][]byte
 	Key  int
-	// Days is for how many days a tag is good, at most 500.
+	// Days is the lifetime of a tag, at most 500.
 	Days int
-	// WithID: tags name their messages.
+	// WithID includes the message ID in tags.
 	WithID bool
 }
 
-// What is wrong with a tag.
+// Errors from tagging and verification.
 var (
-	// ErrForged: nobody of us has made it.
+	// ErrForged means that the tag is missing or was not made with one of our keys.
 	ErrForged = errors.New("the BATV tag is forged")
-	// ErrExpired: it is too old.
+	// ErrExpired means that the tag is too old.
 	ErrExpired = errors.New("the BATV tag has expired")
-	// ErrTooLong: a tagged address would be longer than RFC 5321, section
-	// 4.5.3.1.1, allows.
+	// ErrTooLong means that the tagged local-part would exceed the limit of RFC 5321, section 4.5.3.1.1.
 	ErrTooLong = errors.New("the tagged address would be too long")
 )
 
 const (
 	prefix = "prvs="
-	// days is how many days three digits tell apart.
+	// days is the modulus of the three-digit day number.
 	days = 1000
-	// valLength is that of KDDDSSSSSS.
+	// valLength is the length of KDDDSSSSSS.
 	valLength = 10
-	// idLength is that of a message's id.
+	// idLength is the length of a message ID.
 	idLength = 20
-	// maxLocal is the longest local-part.
+	// maxLocal is the maximum length of a local-part.
 	maxLocal = 64
 )
 
-// Tag tags an address. One that has a tag, and the null address, stay as they
-// are.
+// Tag returns a with a BATV tag. The null address and tagged addresses are returned unchanged.
 func (t *Tagger) Tag(a mail.Address, now time.Time) (mail.Address, error) { return t.tag(a, "", now) }
 
-// TagMessage is Tag for the return path of a message. The tag has the id if WithID says so, and
-// if there is room for it.
+// TagMessage is like Tag, but includes the message ID if WithID is set and the ID fits.
 func (t *Tagger) TagMessage(a mail.Address, id mail.MessageID, now time.Time) (mail.Address, error) {
 	if t.WithID {
 		if tagged, err := t.tag(a, id, now); err == nil {
@@ -75,7 +71,7 @@ func (t *Tagger) TagMessage(a mail.Address, id mail.MessageID, now time.Time) (m
 	return t.Tag(a, now)
 }
 
-// Message is the message that the tag of an address names; "" unless it has one that is good now.
+// Message returns the message ID in the tag of a, or "" if the tag is invalid, expired or has no ID.
 func (t *Tagger) Message(a mail.Address, now time.Time) mail.MessageID {
 	if _, err := t.Check(a, now); err != nil {
 		return ""
@@ -85,6 +81,7 @@ func (t *Tagger) Message(a mail.Address, now time.Time) mail.MessageID {
 	return id
 }
 
+// tag returns a with a tag that includes id, which may be empty.
 func (t *Tagger) tag(a mail.Address, id mail.MessageID, now time.Time) (mail.Address, error) {
 	if a.IsNull() || Tagged(a) {
 		return a, nil
@@ -103,8 +100,7 @@ func Tagged(a mail.Address) bool {
 	return ok
 }
 
-// Check takes the tag off an address that Tag has made. The error tells that it
-// is none that is good now.
+// Check verifies the tag of a and returns the untagged address, or ErrForged or ErrExpired.
 func (t *Tagger) Check(a mail.Address, now time.Time) (mail.Address, error) {
 	val, plain, ok := cut(a)
 	if !ok {
@@ -125,9 +121,10 @@ func (t *Tagger) Check(a mail.Address, now time.Time) (mail.Address, error) {
 	return plain, nil
 }
 
+// unixDay returns the number of days since the Unix epoch.
 func day(now time.Time) int { return int(now.Unix() / 86400) }
 
-// cut splits a tagged address.
+// splitTag splits a tagged address into the tag value and the untagged address. It checks only the syntax.
 func cut(a mail.Address) (val string, plain mail.Address, ok bool) {
 	if len(a.Local) < len(prefix) || !strings.EqualFold(a.Local[:len(prefix)], prefix) {
 		return "", mail.Address{}, false
@@ -149,10 +146,10 @@ func cut(a mail.Address) (val string, plain mail.Address, ok bool) {
 	return val, mail.Address{Local: local, Domain: a.Domain}, true
 }
 
-// sum is SSSSSS. The domain counts in lower case, as an Address has it.
+// signature computes SSSSSS. The domain is signed in lowercase, as Address stores it.
 func (t *Tagger) sum(key []byte, start, id string, a mail.Address) string {
 	if id != "" {
-		start += id + "\x00" // which no local-part has: the id cannot be passed off as a part of one
+		start += id + "\x00" // no local-part contains NUL, so the ID cannot be passed off as part of one
 	}
 	mac := hmac.New(sha1.New, key)
 	_, _ = mac.Write([]byte(start + a.Local + "@" + a.Domain))

@@ -1,5 +1,4 @@
-// Package canon brings headers and bodies into the forms that DKIM and ARC
-// hash (RFC 6376, section 3.4), while they stream.
+// Package canon canonicalizes header fields and streamed bodies for DKIM and ARC (RFC 6376, section 3.4).
 package canon
 
 import (
@@ -11,20 +10,19 @@ import (
 	"quorumta/mail/header"
 )
 
-// Form is a canonicalisation algorithm's name.
+// Form is the name of a canonicalization algorithm.
 type Form string
 
-// The forms of RFC 6376, section 3.4.
+// The canonicalization algorithms of RFC 6376, section 3.4.
 const (
 	Simple  Form = "simple"
 	Relaxed Form = "relaxed"
 )
 
-// Pair is a form for the header and one for the body.
+// Pair holds the canonicalizations of the header and the body.
 type Pair struct{ Header, Body Form }
 
-// ParsePair reads the value of a tag c= (RFC 6376, section 3.5); an absent
-// form is simple.
+// ParsePair parses the value of a c= tag (RFC 6376, section 3.5). An omitted algorithm defaults to simple.
 func ParsePair(s string) (Pair, bool) {
 	h, b, _ := strings.Cut(s, "/")
 	p := Pair{Form(h), Form(b)}
@@ -37,12 +35,12 @@ func ParsePair(s string) (Pair, bool) {
 	return p, p.Header.known() && p.Body.known()
 }
 
-// String is the value of a tag c=.
+// String formats p as the value of a c= tag.
 func (p Pair) String() string { return string(p.Header) + "/" + string(p.Body) }
 
 func (f Form) known() bool { return f == Simple || f == Relaxed }
 
-// Field is a header field in the form, with its CRLF (sections 3.4.1, 3.4.2).
+// Field returns the canonical form of a header field, including its CRLF (sections 3.4.1, 3.4.2).
 func (f Form) Field(field header.Field) string {
 	if f == Simple {
 		return string(field)
@@ -58,7 +56,7 @@ func (f Form) Field(field header.Field) string {
 		switch c := value[i]; c {
 		case ' ', '\t':
 			white = true
-		case '\r', '\n': // a fold: the white space after it counts
+		case '\r', '\n': // unfold; the whitespace that follows still counts
 		default:
 			if white && b.Len() > start {
 				b.WriteByte(' ')
@@ -71,35 +69,35 @@ func (f Form) Field(field header.Field) string {
 	return b.String()
 }
 
-// Body hashes a body, written in pieces of any size, by SHA-256.
+// Body computes the SHA-256 hash of a canonicalized body that is written in chunks of any size.
 type Body struct {
 	form Form
 	sum  hash.Hash
 	out  []byte
-	// ends are line ends, white and cr what stands before the next octet but
-	// has not been hashed, since it may be the end of the body, or of a line.
+	// pendingCRLFs, white and cr track line endings, whitespace and a CR that have not been hashed yet,
+	// because they may turn out to end the body or the line.
 	ends      int
 	white, cr bool
-	// some: an octet was hashed.
+	// nonEmpty is set once any octet has been hashed.
 	some bool
 }
 
-// outSize is how much is hashed at a time.
+// outSize is the size of the buffer in front of the hash.
 const outSize = 4 << 10
 
-// NewBody makes a Body of the form.
+// NewBody returns a body hasher for the canonicalization f.
 func NewBody(f Form) *Body {
 	return &Body{form: f, sum: sha256.New(), out: make([]byte, 0, outSize)}
 }
 
-// Write takes the next octets; it does not fail.
+// Write canonicalizes and hashes the next chunk of the body. It never fails.
 func (b *Body) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
 		switch c := p[0]; {
 		case c == '\r':
 			if b.cr {
-				b.text([]byte("\r")) // a bare one is text
+				b.text([]byte("\r")) // a bare CR is ordinary text
 			}
 			b.cr = true
 			p = p[1:]
@@ -121,7 +119,7 @@ func (b *Body) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// bareCR turns a CR that no LF follows into text.
+// flushBareCR hashes a pending CR, which is not followed by LF, as ordinary text.
 func (b *Body) bareCR() {
 	if b.cr {
 		b.cr = false
@@ -129,7 +127,7 @@ func (b *Body) bareCR() {
 	}
 }
 
-// run is how many octets of p, at least one, are hashed as they are.
+// literalPrefixLen returns how many leading octets of p, at least one, can be hashed unchanged.
 func (b *Body) run(p []byte) int {
 	if b.form == Simple {
 		if i := bytes.IndexByte(p, '\r'); i > 0 {
@@ -149,7 +147,7 @@ func (b *Body) run(p []byte) int {
 	return len(p)
 }
 
-// text hashes what was held back, and a text after it.
+// writeText hashes the pending line endings and whitespace, then p.
 func (b *Body) text(p []byte) {
 	for ; b.ends > 0; b.ends-- {
 		b.put([]byte("\r\n"))
@@ -161,6 +159,7 @@ func (b *Body) text(p []byte) {
 	b.put(p)
 }
 
+// writeBuffered passes p to the hash through the output buffer.
 func (b *Body) put(p []byte) {
 	if len(p) > 0 {
 		b.some = true
@@ -176,9 +175,9 @@ func (b *Body) put(p []byte) {
 	b.out = append(b.out, p...)
 }
 
-// Sum ends the body: empty lines at its end are ignored, its last line ends
-// with CRLF; an empty body is a CRLF in the simple form and nothing in the
-// relaxed one (sections 3.4.3, 3.4.4).
+// Sum ends the body and returns its hash. Trailing empty lines are ignored and the last line is terminated
+// with CRLF. An empty body hashes as CRLF in simple form and as nothing in relaxed form (sections 3.4.3,
+// 3.4.4).
 func (b *Body) Sum() []byte {
 	b.bareCR()
 	b.ends, b.white = 0, false
