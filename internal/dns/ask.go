@@ -15,10 +15,10 @@ const (
 	maxAliases = 8
 	// Limits on how long answers are cached. A negative answer uses the TTL of its SOA record, or the minimum
 	// if it has none (RFC 2308, section 5). Failures are also cached briefly (RFC 9520, section 3.2).
-	minKeep         = 5 * time.Second
-	maxKeep         = time.Hour
-	maxKeepNegative = 5 * time.Minute
-	keepTemporary   = 5 * time.Second
+	minTTL         = 5 * time.Second
+	maxTTL         = time.Hour
+	maxNegativeTTL = 5 * time.Minute
+	failureTTL     = 5 * time.Second
 )
 
 // lookup answers q from the main cache, querying on a miss, and records metrics. The returned records belong
@@ -27,7 +27,7 @@ func (r *Resolver) lookup(ctx context.Context, q question) answer {
 	start := time.Now()
 	a, hit := r.cache.get(ctx, q)
 	r.metrics.record(ctx, q, a.err, hit, time.Since(start))
-	if abandoned(a.err) {
+	if isContextError(a.err) {
 		a.err = fmt.Errorf("%w: %w", ErrTemporary, a.err)
 	}
 	return a
@@ -38,33 +38,33 @@ func (r *Resolver) lookup(ctx context.Context, q question) answer {
 // 3.2.3: the AD bit covers all answer records and the proof of nonexistence).
 func (r *Resolver) query(ctx context.Context, q question) answer {
 	s := r.settings.Load()
-	keep, name, secure := maxKeep, q.name, true
+	keep, name, secure := maxTTL, q.name, true
 	for range maxAliases {
-		found, err := r.step(ctx, s, question{name, q.qtype})
-		if abandoned(err) {
+		found, err := r.resolveStep(ctx, s, question{name, q.qtype})
+		if isContextError(err) {
 			return answer{err: err}
 		}
 		if err != nil {
-			return answer{err: err, keep: keepTemporary}
+			return answer{err: err, ttl: failureTTL}
 		}
 		secure = secure && found.secure
-		keep = min(keep, found.keep)
+		keep = min(keep, found.ttl)
 		if found.end == "" {
 			break
 		}
 		if len(found.records) > 0 || found.err != nil {
 			return answer{
-				records: found.records, err: found.err, keep: max(keep, minKeep), octets: size(found.records),
+				records: found.records, err: found.err, ttl: max(keep, minTTL), octets: wireSize(found.records),
 				origin: Origin{Name: Canonical(found.end), Secure: secure},
 			}
 		}
 		name = found.end
 	}
-	return answer{err: fmt.Errorf("CNAME chain is longer than %d: %w", maxAliases, ErrTemporary), keep: keepTemporary}
+	return answer{err: fmt.Errorf("CNAME chain is longer than %d: %w", maxAliases, ErrTemporary), ttl: failureTTL}
 }
 
 // wireSize returns the total size of the records in wire format.
-func size(records []dns.RR) (octets int) {
+func wireSize(records []dns.RR) (octets int) {
 	for _, record := range records {
 		octets += dns.Len(record)
 	}
@@ -77,29 +77,29 @@ type step struct {
 	records []dns.RR
 	end     string // last name of the CNAME chain; "" if the chain is too long
 	secure  bool
-	keep    time.Duration
+	ttl     time.Duration
 	err     error
 }
 
 // resolveStep answers q from the local zone that contains the name, or else from the servers.
-func (r *Resolver) step(ctx context.Context, s *Settings, q question) (step, error) {
-	if zone := s.zones.of(q.name); zone != nil {
+func (r *Resolver) resolveStep(ctx context.Context, s *Settings, q question) (step, error) {
+	if zone := s.zones.containing(q.name); zone != nil {
 		return zone.find(q), nil
 	}
-	message, trusted, err := r.askServers(ctx, s, q)
+	message, trusted, err := r.queryServers(ctx, s, q)
 	if err != nil {
 		return step{}, err
 	}
 	found := step{secure: trusted && message.AuthenticatedData}
-	foreign := func(name string) bool { return s.zones.of(name) == nil }
-	found.records, found.end, found.keep = follow(message.Answer, q, foreign)
+	foreign := func(name string) bool { return s.zones.containing(name) == nil }
+	found.records, found.end, found.ttl = followCNAMEs(message.Answer, q, foreign)
 	if len(found.records) > 0 || !foreign(found.end) {
 		return found, nil
 	}
 	// A negative answer applies to a CNAME target only if it carries the SOA record of that name's zone.
 	// Otherwise the target is queried separately.
-	if found.end == q.name || proven(message, found.end) {
-		found.err, found.keep = ErrNoData, min(found.keep, negativeTerm(message))
+	if found.end == q.name || hasEnclosingSOA(message, found.end) {
+		found.err, found.ttl = ErrNoData, min(found.ttl, negativeTTL(message))
 		if message.Rcode == dns.RcodeNameError {
 			found.err = ErrNotFound
 		}
@@ -110,8 +110,8 @@ func (r *Resolver) step(ctx context.Context, s *Settings, q question) (step, err
 // followCNAMEs follows the CNAME chain in an answer section and returns the records at its end, the last name
 // and the lowest TTL. It stops at a name for which foreign is false, that is, one in a local zone. end is ""
 // if the chain is too long.
-func follow(answers []dns.RR, q question, foreign func(string) bool) (records []dns.RR, end string, ttl time.Duration) {
-	ttl, end = maxKeep, q.name
+func followCNAMEs(answers []dns.RR, q question, foreign func(string) bool) (records []dns.RR, end string, ttl time.Duration) {
+	ttl, end = maxTTL, q.name
 	for range maxAliases {
 		next := ""
 		for _, record := range answers {
@@ -140,15 +140,15 @@ func follow(answers []dns.RR, q question, foreign func(string) bool) (records []
 }
 
 // negativeTTL returns how long to cache a negative answer (RFC 2308, section 5).
-func negativeTerm(m *dns.Msg) time.Duration {
+func negativeTTL(m *dns.Msg) time.Duration {
 	for _, record := range m.Ns {
 		if soa, ok := record.(*dns.SOA); ok {
 			term := time.Duration(min(soa.Minttl, soa.Hdr.Ttl)) * time.Second
-			return max(minKeep, min(term, maxKeepNegative))
+			return max(minTTL, min(term, maxNegativeTTL))
 		}
 	}
-	return minKeep
+	return minTTL
 }
 
 // isNegative reports whether err is a definitive negative answer, as opposed to a failure.
-func final(err error) bool { return errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoData) }
+func isNegative(err error) bool { return errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoData) }

@@ -11,15 +11,15 @@ import (
 
 const (
 	// maxFlights limits concurrent queries. Further callers wait for a slot.
-	mostFlights = 256
+	maxFlights = 256
 	// maxPrefetches limits concurrent prefetches. They have their own slots, so that popular names stay cached
 	// even while thousands of other queries time out.
-	mostAhead = 32
+	maxPrefetches = 32
 	// prefetchMinHits is the number of cache hits after which an answer is refreshed before it expires.
-	popular = 3
+	prefetchMinHits = 3
 	// maxCacheBytes limits the total wire size of cached answers; memory use is a few times higher. One answer
 	// can be 64 KB, and the owner of many domains can produce many of them.
-	mostOctets = 16 << 20
+	maxCacheBytes = 16 << 20
 )
 
 // question is an absolute name and a record type.
@@ -34,7 +34,7 @@ type answer struct {
 	origin  Origin
 	err     error
 	// ttl is how long the answer may be cached.
-	keep time.Duration
+	ttl time.Duration
 	// octets is the wire size of the records.
 	octets int
 }
@@ -52,36 +52,36 @@ type flight struct {
 	done chan struct{}
 	answer
 	// prefetch is set if the query refreshes an entry that is still valid.
-	ahead bool
+	prefetch bool
 }
 
 // queryFunc resolves a question. It is called with no lock held.
-type asker func(context.Context, question) answer
+type queryFunc func(context.Context, question) answer
 
 // cache stores answers and merges concurrent queries for the same question.
 type cache struct {
-	limit int
-	ask   asker
+	limit   int
+	resolve queryFunc
 	// onPrefetch is called when a prefetch starts.
-	ahead  func()
-	places chan struct{}
-	early  chan struct{} // semaphore for prefetches
+	onPrefetch    func()
+	slots         chan struct{}
+	prefetchSlots chan struct{} // semaphore for prefetches
 
 	ctx    context.Context // canceled by close
 	cancel context.CancelFunc
 	flying sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below
-	closed  bool
-	age     int // incremented by flush
-	octets  int // total size of the entries
-	entries map[question]*entry
-	flights map[question]*flight
+	mu         sync.Mutex // guards the fields below
+	closed     bool
+	generation int // incremented by flush
+	octets     int // total size of the entries
+	entries    map[question]*entry
+	flights    map[question]*flight
 }
 
 // newCache returns a cache of at most limit entries that calls ask on a miss and ahead for each prefetch.
-func newCache(limit int, ask asker, ahead func()) *cache {
-	c := &cache{limit: limit, ask: ask, ahead: ahead, places: make(chan struct{}, mostFlights), early: make(chan struct{}, mostAhead)}
+func newCache(limit int, ask queryFunc, ahead func()) *cache {
+	c := &cache{limit: limit, resolve: ask, onPrefetch: ahead, slots: make(chan struct{}, maxFlights), prefetchSlots: make(chan struct{}, maxPrefetches)}
 	c.entries, c.flights = map[question]*entry{}, map[question]*flight{}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
@@ -97,13 +97,13 @@ func (c *cache) close() {
 }
 
 // flush drops all entries. The results of queries in progress will not be cached.
-func (c *cache) forget() {
+func (c *cache) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.entries)
 	clear(c.flights)
 	c.octets = 0
-	c.age++
+	c.generation++
 }
 
 // size returns the number of cached entries.
@@ -116,7 +116,7 @@ func (c *cache) size() int {
 // get returns the cached answer to q, joins a query in progress, or starts one. hit is true if the caller did
 // not have to compete for a query slot or found the answer cached.
 func (c *cache) get(ctx context.Context, q question) (a answer, hit bool) {
-	if a, f := c.look(q, false); f == nil {
+	if a, f := c.findOrStart(q, false); f == nil {
 		if a != nil {
 			return *a, true
 		}
@@ -124,11 +124,11 @@ func (c *cache) get(ctx context.Context, q question) (a answer, hit bool) {
 		return f.wait(ctx), true
 	}
 	select {
-	case c.places <- struct{}{}:
+	case c.slots <- struct{}{}:
 	case <-ctx.Done():
 		return answer{err: ctx.Err()}, false
 	}
-	known, f := c.look(q, true)
+	known, f := c.findOrStart(q, true)
 	if known != nil {
 		return *known, true
 	}
@@ -137,7 +137,7 @@ func (c *cache) get(ctx context.Context, q question) (a answer, hit bool) {
 
 // findOrStart returns the cached answer to q or the query in progress for it. If there is neither and the
 // caller holds a slot (place), it starts a query. An unneeded slot is released.
-func (c *cache) look(q question, place bool) (*answer, *flight) {
+func (c *cache) findOrStart(q question, place bool) (*answer, *flight) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, ok := c.entries[q]
@@ -147,15 +147,15 @@ func (c *cache) look(q question, place bool) (*answer, *flight) {
 	case ok && now.Before(e.until):
 		e.used++
 		if place {
-			<-c.places
+			<-c.slots
 		}
-		if !flies && e.due(now) {
-			c.aheadLocked(q)
+		if !flies && e.needsPrefetch(now) {
+			c.prefetchLocked(q)
 		}
 		return &e.answer, nil
 	case flies:
 		if place {
-			<-c.places
+			<-c.slots
 		}
 		return nil, f
 	case place:
@@ -165,17 +165,17 @@ func (c *cache) look(q question, place bool) (*answer, *flight) {
 }
 
 // needsPrefetch reports whether e is a popular positive answer in the last tenth of its TTL.
-func (e *entry) due(now time.Time) bool {
-	return e.err == nil && e.used >= popular && e.until.Sub(now) <= e.keep/10
+func (e *entry) needsPrefetch(now time.Time) bool {
+	return e.err == nil && e.used >= prefetchMinHits && e.until.Sub(now) <= e.ttl/10
 }
 
 // prefetchLocked refreshes an answer that is about to expire, if a prefetch slot is free. Mail to busy domains
 // therefore does not wait for DNS.
-func (c *cache) aheadLocked(q question) {
+func (c *cache) prefetchLocked(q question) {
 	select {
-	case c.early <- struct{}{}:
+	case c.prefetchSlots <- struct{}{}:
 		c.startLocked(q, true)
-		c.ahead()
+		c.onPrefetch()
 	default:
 	}
 }
@@ -183,26 +183,26 @@ func (c *cache) aheadLocked(q question) {
 // startLocked starts a query in the background. The query takes over the caller's slot and releases it when
 // done.
 func (c *cache) startLocked(q question, ahead bool) *flight {
-	places := c.places
+	places := c.slots
 	if ahead {
-		places = c.early
+		places = c.prefetchSlots
 	}
-	f := &flight{done: make(chan struct{}), ahead: ahead, answer: answer{err: context.Canceled}}
+	f := &flight{done: make(chan struct{}), prefetch: ahead, answer: answer{err: context.Canceled}}
 	if c.closed {
 		<-places
 		close(f.done)
 		return f
 	}
 	c.flights[q] = f
-	age := c.age
+	age := c.generation
 	c.flying.Go(func() {
-		a := c.ask(c.ctx, q)
+		a := c.resolve(c.ctx, q)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		f.answer = a
-		if c.age == age {
+		if c.generation == age {
 			delete(c.flights, q)
-			c.keepLocked(q, f)
+			c.storeResultLocked(q, f)
 		}
 		close(f.done)
 		<-places
@@ -211,11 +211,11 @@ func (c *cache) startLocked(q question, ahead bool) *flight {
 }
 
 // storeResultLocked caches the result of a query. A failed prefetch leaves the existing entry in place.
-func (c *cache) keepLocked(q question, f *flight) {
-	if f.keep <= 0 || abandoned(f.err) || f.ahead && errors.Is(f.err, ErrTemporary) {
+func (c *cache) storeResultLocked(q question, f *flight) {
+	if f.ttl <= 0 || isContextError(f.err) || f.prefetch && errors.Is(f.err, ErrTemporary) {
 		return
 	}
-	c.putLocked(q, &entry{answer: f.answer, until: time.Now().Add(f.keep)})
+	c.putLocked(q, &entry{answer: f.answer, until: time.Now().Add(f.ttl)})
 }
 
 // wait returns the query's answer, or the context's error if ctx ends first.
@@ -231,7 +231,7 @@ func (f *flight) wait(ctx context.Context) answer {
 // putLocked stores an entry, evicting others to stay within the limits.
 func (c *cache) putLocked(q question, e *entry) {
 	c.dropLocked(q)
-	for len(c.entries) > 0 && (len(c.entries) >= c.limit || c.octets+e.octets > mostOctets) {
+	for len(c.entries) > 0 && (len(c.entries) >= c.limit || c.octets+e.octets > maxCacheBytes) {
 		c.dropLocked(c.victimLocked())
 	}
 	c.entries[q] = e
@@ -262,6 +262,6 @@ func (c *cache) victimLocked() (victim question) {
 }
 
 // isContextError reports whether err comes from a canceled or expired context rather than from DNS.
-func abandoned(err error) bool {
+func isContextError(err error) bool {
 	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }

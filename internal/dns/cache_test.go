@@ -47,7 +47,7 @@ func newHouse(t *testing.T, a answer) *house {
 
 func TestCacheForgets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{err: ErrNoData, keep: time.Minute})
+		h := newHouse(t, answer{err: ErrNoData, ttl: time.Minute})
 		for range 5 {
 			h.get(t.Context(), question{"a.", dns.TypeA})
 			time.Sleep(25 * time.Second)
@@ -60,21 +60,21 @@ func TestCacheForgets(t *testing.T) {
 
 func TestCacheIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{keep: time.Minute})
+		h := newHouse(t, answer{ttl: time.Minute})
 		for i := range 100 {
 			h.get(t.Context(), question{fmt.Sprint(i), dns.TypeA})
 		}
 		if h.size() != 10 {
 			t.Errorf("%d entries, want 10", h.size())
 		}
-		h.now.octets = mostOctets / 4
+		h.now.octets = maxCacheBytes / 4
 		for i := range 5 {
 			h.get(t.Context(), question{fmt.Sprint("big", i), dns.TypeA})
 		}
-		if h.octets > mostOctets || h.size() < 4 {
+		if h.octets > maxCacheBytes || h.size() < 4 {
 			t.Errorf("%d entries of %d octets", h.size(), h.octets)
 		}
-		h.forget()
+		h.flush()
 		if h.octets != 0 {
 			t.Errorf("%d octets of nothing", h.octets)
 		}
@@ -85,14 +85,14 @@ func TestCacheIsBounded(t *testing.T) {
 // who asked first gives up.
 func TestCacheAsksOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{err: ErrNoData, keep: time.Minute})
+		h := newHouse(t, answer{err: ErrNoData, ttl: time.Minute})
 		h.slow = time.Second
 		q := question{"a.", dns.TypeA}
 		impatient, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		var group sync.WaitGroup
 		group.Go(func() {
-			if a, _ := h.get(impatient, q); !abandoned(a.err) {
+			if a, _ := h.get(impatient, q); !isContextError(a.err) {
 				t.Errorf("got %v, want the end of patience", a.err)
 			}
 		})
@@ -115,10 +115,10 @@ func TestCacheAsksOnce(t *testing.T) {
 // that; one that is hardly used is not.
 func TestPopularNamesAreAskedAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{origin: Origin{Name: "first"}, keep: 100 * time.Second})
+		h := newHouse(t, answer{origin: Origin{Name: "first"}, ttl: 100 * time.Second})
 		h.slow = time.Second
 		busy, idle := question{"busy.", dns.TypeMX}, question{"idle.", dns.TypeMX}
-		for range popular {
+		for range prefetchMinHits {
 			h.get(t.Context(), busy)
 		}
 		h.get(t.Context(), idle)
@@ -140,12 +140,12 @@ func TestPopularNamesAreAskedAhead(t *testing.T) {
 // longer (no stale answers).
 func TestFailureAheadTakesNothingAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{keep: 100 * time.Second})
+		h := newHouse(t, answer{ttl: 100 * time.Second})
 		q := question{"busy.", dns.TypeMX}
-		for range popular {
+		for range prefetchMinHits {
 			h.get(t.Context(), q)
 		}
-		h.now = answer{err: ErrTemporary, keep: keepTemporary}
+		h.now = answer{err: ErrTemporary, ttl: failureTTL}
 		time.Sleep(95 * time.Second)
 		h.get(t.Context(), q)
 		synctest.Wait()
@@ -162,14 +162,14 @@ func TestFailureAheadTakesNothingAway(t *testing.T) {
 // Where very many names are silent, popular ones are asked for ahead all the same.
 func TestCacheAsksAheadBesideSilentNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{keep: 100 * time.Second})
+		h := newHouse(t, answer{ttl: 100 * time.Second})
 		busy := question{"busy.", dns.TypeMX}
-		for range popular {
+		for range prefetchMinHits {
 			h.get(t.Context(), busy)
 		}
 		time.Sleep(95 * time.Second)
 		h.slow = time.Hour
-		for i := range 2 * mostFlights {
+		for i := range 2 * maxFlights {
 			go h.get(t.Context(), question{fmt.Sprint(i, ".silent."), dns.TypeMX})
 		}
 		synctest.Wait()
@@ -186,17 +186,17 @@ func TestCacheAsksAheadBesideSilentNames(t *testing.T) {
 // No more questions than places; the others wait, as long as they like.
 func TestQuestionsAtOnceAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{err: ErrNoData, keep: time.Minute})
+		h := newHouse(t, answer{err: ErrNoData, ttl: time.Minute})
 		h.slow = time.Second
 		var group sync.WaitGroup
-		for i := range mostFlights {
+		for i := range maxFlights {
 			group.Go(func() { h.get(t.Context(), question{fmt.Sprint(i), dns.TypeA}) })
 		}
 		synctest.Wait()
 		impatient, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		group.Go(func() {
-			if a, _ := h.get(impatient, question{"impatient.", dns.TypeA}); !abandoned(a.err) {
+			if a, _ := h.get(impatient, question{"impatient.", dns.TypeA}); !isContextError(a.err) {
 				t.Errorf("got %v, want the end of patience", a.err)
 			}
 		})
@@ -207,7 +207,7 @@ func TestQuestionsAtOnceAreBounded(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if h.asked.Load() != mostFlights {
+		if h.asked.Load() != maxFlights {
 			t.Errorf("%d questions under way", h.asked.Load())
 		}
 		group.Wait()
@@ -217,7 +217,7 @@ func TestQuestionsAtOnceAreBounded(t *testing.T) {
 // What is under way when answers are forgotten is not remembered either.
 func TestForget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{origin: Origin{Name: "old"}, keep: time.Minute})
+		h := newHouse(t, answer{origin: Origin{Name: "old"}, ttl: time.Minute})
 		h.slow = time.Second
 		q := question{"a.", dns.TypeA}
 		h.get(t.Context(), question{"b.", dns.TypeA})
@@ -228,7 +228,7 @@ func TestForget(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		h.forget()
+		h.flush()
 		group.Wait()
 		if h.size() != 0 {
 			t.Errorf("%d answers are remembered", h.size())

@@ -37,7 +37,7 @@ func (c Clients) Exchangers(ctx context.Context, name string) ([]string, error) 
 	slices.SortStableFunc(records, func(a, b *dns.MX) int { return int(a.Preference) - int(b.Preference) })
 	var hosts []string
 	for _, mx := range records {
-		hosts = append(hosts, plain(mx.Mx))
+		hosts = append(hosts, unescapeName(mx.Mx))
 	}
 	return hosts, err
 }
@@ -68,18 +68,18 @@ func (c Clients) Names(ctx context.Context, addr netip.Addr) ([]string, error) {
 	records, err := queryRecords[*dns.PTR](ctx, c.r, reverse, dns.TypePTR)
 	var names []string
 	for _, ptr := range records {
-		names = append(names, plain(ptr.Ptr))
+		names = append(names, unescapeName(ptr.Ptr))
 	}
 	return names, err
 }
 
 // queryRecords returns the records of one type for a client-supplied name, using the client cache.
 func queryRecords[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16) ([]T, error) {
-	fqdn, ok := onWire(name)
+	fqdn, ok := escapeName(name)
 	if !ok {
 		return nil, fmt.Errorf("%q is not a valid domain name: %w", name, ErrNotFound)
 	}
-	a := r.about(ctx, question{fqdn, qtype})
+	a := r.lookupForClient(ctx, question{fqdn, qtype})
 	if a.err != nil {
 		return nil, fmt.Errorf("%s lookup for %s: %w", dns.TypeToString[qtype], name, a.err)
 	}
@@ -94,7 +94,7 @@ func queryRecords[T dns.RR](ctx context.Context, r *Resolver, name string, qtype
 
 // escapeName returns name in lowercase with a trailing dot, escaped as the DNS library escapes the names that
 // it parses. It returns false if the name or a label is too long, or a label is empty.
-func onWire(name string) (string, bool) {
+func escapeName(name string) (string, bool) {
 	name = strings.TrimSuffix(name, ".")
 	if len(name) > 253 {
 		return "", false
@@ -123,4 +123,4 @@ func onWire(name string) (string, bool) {
 }
 
 // unescapeName returns a name from a response in canonical form, without the DNS library's escapes.
-func plain(name string) string { return unescape(Canonical(name)) }
+func unescapeName(name string) string { return unescape(Canonical(name)) }

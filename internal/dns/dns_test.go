@@ -372,7 +372,7 @@ func TestResolvConf(t *testing.T) {
 	if err := s.open(Options{Config: path}); err != nil {
 		t.Fatal(err)
 	}
-	now := s.looked
+	now := s.checked
 	expect := func(after time.Duration, want ...string) {
 		t.Helper()
 		now = now.Add(after)
@@ -388,14 +388,14 @@ func TestResolvConf(t *testing.T) {
 	writeFile(t, path, "# nothing\n")
 	touch(t, path, time.Hour)
 	expect(time.Second, "192.0.2.53:53", "[2001:db8::53]:53")
-	expect(reread, "127.0.0.1:53")
+	expect(resolvConfPoll, "127.0.0.1:53")
 	writeFile(t, path, "nameserver junk\n")
 	touch(t, path, 2*time.Hour)
-	expect(reread, "127.0.0.1:53")
+	expect(resolvConfPoll, "127.0.0.1:53")
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	expect(reread, "127.0.0.1:53")
+	expect(resolvConfPoll, "127.0.0.1:53")
 	if _, err := Prepare(Options{Config: path}); err == nil || !strings.Contains(err.Error(), "dns.servers") {
 		t.Errorf("got %v, want a hint at dns.servers", err)
 	}

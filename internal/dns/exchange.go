@@ -16,18 +16,18 @@ import (
 const udpSize = 1232
 
 // errCaseMismatch means that a response did not preserve the letter case of the query name.
-var errMangled = errors.New("response changed the case of the query name")
+var errCaseMismatch = errors.New("response changed the case of the query name")
 
 // queryServers tries each server in turn, for the configured number of rounds, and returns the first usable
 // response. trusted reports whether that server's AD bit can be trusted.
-func (r *Resolver) askServers(ctx context.Context, s *Settings, q question) (m *dns.Msg, trusted bool, err error) {
+func (r *Resolver) queryServers(ctx context.Context, s *Settings, q question) (m *dns.Msg, trusted bool, err error) {
 	var faults []error
-	servers, how := s.servers.current(time.Now()), s.currentManner()
-	turns := s.order.of(servers, how.rotate, time.Now())
+	servers, how := s.servers.current(time.Now()), s.currentQueryOptions()
+	turns := s.order.arrange(servers, how.rotate, time.Now())
 	for try := range how.tries {
 		faults = faults[:0]
 		for _, server := range turns {
-			m, err := r.askServer(ctx, how.timeout, server, q, try > 0)
+			m, err := r.queryServer(ctx, how.timeout, server, q, try > 0)
 			if err == nil {
 				s.order.noteReply(server)
 				return m, server.trusted, nil
@@ -35,7 +35,7 @@ func (r *Resolver) askServers(ctx context.Context, s *Settings, q question) (m *
 			if ctx.Err() != nil {
 				return nil, false, ctx.Err()
 			}
-			s.order.failed(server, time.Now())
+			s.order.noteFailure(server, time.Now())
 			err = fmt.Errorf("server %s: %w", server.address, err)
 			if errors.Is(err, ErrBogus) {
 				return nil, false, fmt.Errorf("%w: %w", ErrTemporary, err)
@@ -53,33 +53,33 @@ func (r *Resolver) askServers(ctx context.Context, s *Settings, q question) (m *
 //
 // plain omits EDNS0, for paths that drop such packets. It is ignored for trusted servers, because those that
 // need DO would report every answer as insecure.
-func (r *Resolver) askServer(ctx context.Context, timeout time.Duration, to server, q question, plain bool) (*dns.Msg, error) {
+func (r *Resolver) queryServer(ctx context.Context, timeout time.Duration, to server, q question, plain bool) (*dns.Msg, error) {
 	m := new(dns.Msg)
-	m.SetQuestion(capitals(q.name), q.qtype)
+	m.SetQuestion(randomizeCase(q.name), q.qtype)
 	m.AuthenticatedData = to.trusted
 	if !plain || to.trusted {
 		m.SetEdns0(udpSize, to.trusted)
 	}
-	reply, err := r.converse(ctx, timeout, to, m)
+	reply, err := r.exchangeWithFallback(ctx, timeout, to, m)
 	if err == nil && len(m.Extra) > 0 && slices.Contains([]int{dns.RcodeFormatError, dns.RcodeNotImplemented, dns.RcodeBadVers}, reply.Rcode) {
 		m.Extra = nil
-		reply, err = r.converse(ctx, timeout, to, m)
+		reply, err = r.exchangeWithFallback(ctx, timeout, to, m)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if reply.Rcode == dns.RcodeServerFailure && to.trusted && r.unchecked(ctx, timeout, to, m, q) {
-		return nil, fmt.Errorf("%w%s", ErrBogus, reasons(reply))
+	if reply.Rcode == dns.RcodeServerFailure && to.trusted && r.answersWithoutValidation(ctx, timeout, to, m, q) {
+		return nil, fmt.Errorf("%w%s", ErrBogus, extendedErrors(reply))
 	}
-	return reply, judge(reply, q)
+	return reply, validateResponse(reply, q)
 }
 
 // exchangeWithFallback sends m over UDP, and again over TCP if the response is truncated or changes the case
 // of the name.
-func (r *Resolver) converse(ctx context.Context, timeout time.Duration, to server, m *dns.Msg) (*dns.Msg, error) {
+func (r *Resolver) exchangeWithFallback(ctx context.Context, timeout time.Duration, to server, m *dns.Msg) (*dns.Msg, error) {
 	m.Id = dns.Id()
 	reply, err := r.exchange(ctx, timeout, to, "udp", m)
-	if err == nil && reply.Truncated || errors.Is(err, errMangled) {
+	if err == nil && reply.Truncated || errors.Is(err, errCaseMismatch) {
 		m.Id = dns.Id()
 		reply, err = r.exchange(ctx, timeout, to, "tcp", m)
 	}
@@ -88,7 +88,7 @@ func (r *Resolver) converse(ctx context.Context, timeout time.Duration, to serve
 
 // extendedErrors formats the response's extended DNS errors (RFC 8914) as a suffix for an error message. They
 // are unauthenticated and only for display.
-func reasons(reply *dns.Msg) (text string) {
+func extendedErrors(reply *dns.Msg) (text string) {
 	opt := reply.IsEdns0()
 	if opt == nil {
 		return ""
@@ -106,12 +106,12 @@ func reasons(reply *dns.Msg) (text string) {
 
 // answersWithoutValidation reports whether the server answers the query when validation is disabled (RFC 4035,
 // section 3.2.2), which shows that its SERVFAIL was a DNSSEC failure. That answer is discarded.
-func (r *Resolver) unchecked(ctx context.Context, timeout time.Duration, to server, m *dns.Msg, q question) bool {
+func (r *Resolver) answersWithoutValidation(ctx context.Context, timeout time.Duration, to server, m *dns.Msg, q question) bool {
 	again := m.Copy()
 	again.Id = dns.Id()
 	again.CheckingDisabled = true
 	reply, err := r.exchange(ctx, timeout, to, "udp", again)
-	return err == nil && (reply.Truncated || judge(reply, q) == nil)
+	return err == nil && (reply.Truncated || validateResponse(reply, q) == nil)
 }
 
 // exchange sends one query to one server from an ephemeral port and accepts a response only from that server.
@@ -130,21 +130,21 @@ func (r *Resolver) exchange(ctx context.Context, timeout time.Duration, to serve
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	conn.UDPSize = udpSize
 	if err := conn.WriteMsg(m); err != nil {
-		return nil, ended(ctx, err)
+		return nil, timeoutOr(ctx, err)
 	}
 	for {
 		reply, err := conn.ReadMsg()
 		if err != nil {
-			return nil, ended(ctx, err)
+			return nil, timeoutOr(ctx, err)
 		}
-		if err = checkReply(reply, m, network); err == nil || network == "tcp" || errors.Is(err, errMangled) {
+		if err = checkReply(reply, m, network); err == nil || network == "tcp" || errors.Is(err, errCaseMismatch) {
 			return reply, err
 		}
 	}
 }
 
 // timeoutOr returns a timeout error if the deadline of ctx has passed, and err otherwise.
-func ended(ctx context.Context, err error) error {
+func timeoutOr(ctx context.Context, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return errors.New("query timed out")
 	}
@@ -169,13 +169,13 @@ func checkReply(reply, m *dns.Msg, network string) error {
 	case is.Qtype != want.Qtype || is.Qclass != want.Qclass || !strings.EqualFold(is.Name, want.Name):
 		return errors.New("response does not match the query")
 	case is.Name != want.Name && network == "udp":
-		return errMangled
+		return errCaseMismatch
 	}
 	return nil
 }
 
 // randomizeCase gives each letter of a lowercase name a random case (DNS 0x20 encoding).
-func capitals(name string) string {
+func randomizeCase(name string) string {
 	coins := make([]byte, len(name))
 	_, _ = rand.Read(coins) // never fails
 	out := []byte(name)

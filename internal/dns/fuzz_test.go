@@ -13,16 +13,16 @@ func FuzzAbsolute(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		_ = local(s)
-		name, err := absolute(s)
+		_ = literalAddrs(s)
+		name, err := toFQDN(s)
 		if err != nil {
 			return
 		}
-		if again, err := absolute(name); err != nil || again != name {
+		if again, err := toFQDN(name); err != nil || again != name {
 			t.Fatalf("%q: %q, then %q, %v", s, name, again, err)
 		}
 		m := new(dns.Msg)
-		m.SetQuestion(capitals(name), dns.TypeMX)
+		m.SetQuestion(randomizeCase(name), dns.TypeMX)
 		wire, err := m.Pack()
 		if err != nil {
 			t.Fatalf("%q: %v", name, err)

@@ -53,7 +53,7 @@ func parseOctets(text string) (octets [4][][2]int, err error) {
 }
 
 // matches reports whether ip matches any of the patterns.
-func (a listingCodes) has(ip netip.Addr) bool {
+func (a listingCodes) matches(ip netip.Addr) bool {
 	if !ip.Is4() {
 		return false
 	}

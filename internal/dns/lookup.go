@@ -16,7 +16,7 @@ import (
 // LookupMX returns the domain's mail exchangers by ascending preference. ErrNoData means that the domain
 // exists but has no MX records, so its addresses are used instead (RFC 5321, section 5.1).
 func (r *Resolver) LookupMX(ctx context.Context, domain string) ([]MX, Origin, error) {
-	records, origin, err := find[*dns.MX](ctx, r, domain, dns.TypeMX)
+	records, origin, err := lookupRecords[*dns.MX](ctx, r, domain, dns.TypeMX)
 	var out []MX
 	for _, mx := range records {
 		if host := Canonical(mx.Mx); host != "" {
@@ -34,7 +34,7 @@ func (r *Resolver) LookupMX(ctx context.Context, domain string) ([]MX, Origin, e
 // LookupSRV returns the servers of a service such as _submission._tcp.example.com by ascending priority. It
 // returns ErrNoService if the domain declares that it does not offer the service.
 func (r *Resolver) LookupSRV(ctx context.Context, service string) ([]SRV, Origin, error) {
-	records, origin, err := find[*dns.SRV](ctx, r, service, dns.TypeSRV)
+	records, origin, err := lookupRecords[*dns.SRV](ctx, r, service, dns.TypeSRV)
 	var out []SRV
 	for _, srv := range records {
 		if host := Canonical(srv.Target); host != "" {
@@ -50,7 +50,7 @@ func (r *Resolver) LookupSRV(ctx context.Context, service string) ([]SRV, Origin
 
 // LookupTXT returns the name's TXT records, with the strings of each record concatenated.
 func (r *Resolver) LookupTXT(ctx context.Context, name string) ([]string, Origin, error) {
-	records, origin, err := find[*dns.TXT](ctx, r, name, dns.TypeTXT)
+	records, origin, err := lookupRecords[*dns.TXT](ctx, r, name, dns.TypeTXT)
 	var out []string
 	for _, txt := range records {
 		out = append(out, unescape(strings.Join(txt.Txt, "")))
@@ -61,7 +61,7 @@ func (r *Resolver) LookupTXT(ctx context.Context, name string) ([]string, Origin
 // LookupTLSA returns the TLSA records of a TCP port of a host (RFC 6698,
 // section 3).
 func (r *Resolver) LookupTLSA(ctx context.Context, host string, port uint16) ([]TLSA, Origin, error) {
-	records, origin, err := find[*dns.TLSA](ctx, r, fmt.Sprintf("_%d._tcp.%s", port, host), dns.TypeTLSA)
+	records, origin, err := lookupRecords[*dns.TLSA](ctx, r, fmt.Sprintf("_%d._tcp.%s", port, host), dns.TypeTLSA)
 	var out []TLSA
 	for _, tlsa := range records {
 		data, err := hex.DecodeString(tlsa.Certificate)
@@ -77,7 +77,7 @@ func (r *Resolver) LookupTLSA(ctx context.Context, host string, port uint16) ([]
 // chain may be insecure (RFC 7672, section 2.2.2, "insecure CNAME"). ErrNoData means that name is not an
 // alias.
 func (r *Resolver) LookupCNAME(ctx context.Context, name string) (Origin, error) {
-	records, origin, err := find[*dns.CNAME](ctx, r, name, dns.TypeCNAME)
+	records, origin, err := lookupRecords[*dns.CNAME](ctx, r, name, dns.TypeCNAME)
 	if err != nil {
 		return origin, err
 	}
@@ -86,12 +86,12 @@ func (r *Resolver) LookupCNAME(ctx context.Context, name string) (Origin, error)
 
 // resolutionDelay is how long to wait for the second address family once the first has addresses. RFC 8305,
 // section 3, recommends 50 ms, but for interactive use. A late answer is still cached for the next lookup.
-const patience = time.Second
+const resolutionDelay = time.Second
 
 // LookupHost returns the name's addresses, IPv6 first. An address literal is returned as is. One address
 // family is enough for success, because some name servers fail or time out only for AAAA queries.
 func (r *Resolver) LookupHost(ctx context.Context, name string) ([]netip.Addr, Origin, error) {
-	if addrs := local(name); addrs != nil {
+	if addrs := literalAddrs(name); addrs != nil {
 		return addrs, Origin{Name: Canonical(name)}, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -104,9 +104,9 @@ func (r *Resolver) LookupHost(ctx context.Context, name string) ([]netip.Addr, O
 	var v4 family[*dns.A]
 	select {
 	case v6 = <-six:
-		v4 = wait(four, len(v6.records) > 0)
+		v4 = awaitFamily(four, len(v6.records) > 0)
 	case v4 = <-four:
-		v6 = wait(six, len(v4.records) > 0)
+		v6 = awaitFamily(six, len(v4.records) > 0)
 	}
 	var out []netip.Addr
 	for _, record := range v6.records {
@@ -124,7 +124,7 @@ func (r *Resolver) LookupHost(ctx context.Context, name string) ([]netip.Addr, O
 		return out, v4.origin, nil
 	}
 	v4.origin.Secure = v4.origin.Secure && v6.origin.Secure
-	return nil, v4.origin, worse(v6.err, v4.err)
+	return nil, v4.origin, combineErrors(v6.err, v4.err)
 }
 
 // family is the result of looking up one address family.
@@ -136,17 +136,17 @@ type family[T dns.RR] struct {
 
 // findFamily looks up the A or AAAA records of name.
 func findFamily[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16) family[T] {
-	records, origin, err := find[T](ctx, r, name, qtype)
+	records, origin, err := lookupRecords[T](ctx, r, name, qtype)
 	return family[T]{records, origin, err}
 }
 
 // awaitFamily returns the result for the second address family. If the first already has addresses (enough),
 // it waits at most resolutionDelay.
-func wait[T dns.RR](coming <-chan family[T], enough bool) family[T] {
+func awaitFamily[T dns.RR](coming <-chan family[T], enough bool) family[T] {
 	if !enough {
 		return <-coming
 	}
-	late := time.NewTimer(patience)
+	late := time.NewTimer(resolutionDelay)
 	defer late.Stop()
 	select {
 	case f := <-coming:
@@ -167,8 +167,8 @@ func appendAddr(list []netip.Addr, ip []byte) []netip.Addr {
 }
 
 // lookupRecords returns the records of one type for name, using the main cache.
-func find[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16) ([]T, Origin, error) {
-	fqdn, err := absolute(name)
+func lookupRecords[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16) ([]T, Origin, error) {
+	fqdn, err := toFQDN(name)
 	if err != nil {
 		return nil, Origin{}, err
 	}
@@ -187,9 +187,9 @@ func find[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16)
 
 // combineErrors picks the error to report when both address lookups fail. A temporary failure takes
 // precedence, since that lookup may still succeed later.
-func worse(a, b error) error {
+func combineErrors(a, b error) error {
 	for _, err := range []error{a, b} {
-		if !final(err) {
+		if !isNegative(err) {
 			return err
 		}
 	}

@@ -27,7 +27,7 @@ func TestResolvConfOptions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if how := s.currentManner(); fmt.Sprint(how.timeout, how.tries, how.rotate) != want {
+		if how := s.currentQueryOptions(); fmt.Sprint(how.timeout, how.tries, how.rotate) != want {
 			t.Errorf("%q: got %v, want %s", text, how, want)
 		}
 	}
@@ -36,14 +36,14 @@ func TestResolvConfOptions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if how := s.currentManner(); how.timeout != time.Second || how.tries != 1 {
+	if how := s.currentQueryOptions(); how.timeout != time.Second || how.tries != 1 {
 		t.Errorf("got %v", how)
 	}
-	s.manner = manner{}
+	s.options = queryOptions{}
 	writeFile(t, path, "nameserver 192.0.2.53\noptions timeout:7 rotate\n")
 	touch(t, path, time.Hour)
-	s.servers.current(time.Now().Add(reread))
-	if how := s.currentManner(); how.timeout != 7*time.Second || how.tries != 2 || !how.rotate {
+	s.servers.current(time.Now().Add(resolvConfPoll))
+	if how := s.currentQueryOptions(); how.timeout != 7*time.Second || how.tries != 2 || !how.rotate {
 		t.Errorf("after a change: %v", how)
 	}
 }
@@ -51,25 +51,25 @@ func TestResolvConfOptions(t *testing.T) {
 func TestOrder(t *testing.T) {
 	a, b, c := server{address: "a"}, server{address: "b"}, server{address: "c"}
 	list, now := []server{a, b, c}, time.Now()
-	expect := func(o *order, rotate bool, now time.Time, want ...server) {
+	expect := func(o *serverOrder, rotate bool, now time.Time, want ...server) {
 		t.Helper()
-		if got := o.of(list, rotate, now); !slices.Equal(got, want) {
+		if got := o.arrange(list, rotate, now); !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	}
-	var o order
+	var o serverOrder
 	expect(&o, false, now, a, b, c)
 	o.noteReply(b)
 	expect(&o, false, now, b, c, a)
-	o = order{}
+	o = serverOrder{}
 	expect(&o, true, now, a, b, c)
 	expect(&o, true, now, b, c, a)
-	o.failed(c, now)
+	o.noteFailure(c, now)
 	expect(&o, true, now, a, b, c)
 	expect(&o, true, now, a, b, c)
 	expect(&o, true, now, b, a, c)
 	expect(&o, true, now.Add(time.Minute), c, a, b)
-	o.failed(a, now.Add(time.Minute))
+	o.noteFailure(a, now.Add(time.Minute))
 	o.noteReply(a)
 	expect(&o, true, now.Add(time.Minute), a, b, c)
 }
@@ -81,7 +81,7 @@ func TestRotate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.servers.manner.rotate = true
+	s.servers.options.rotate = true
 	r, err := New(s, 0, nil)
 	if err != nil {
 		t.Fatal(err)

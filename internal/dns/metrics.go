@@ -14,10 +14,10 @@ import (
 )
 
 type metrics struct {
-	duration  metric.Float64Histogram
-	questions metric.Int64Counter
-	aheads    metric.Int64Counter
-	gauge     metric.Registration
+	duration   metric.Float64Histogram
+	questions  metric.Int64Counter
+	prefetches metric.Int64Counter
+	gauge      metric.Registration
 }
 
 // newMetrics registers the resolver's metrics. size returns the number of cache entries.
@@ -31,7 +31,7 @@ func newMetrics(meter metric.Meter, size func() int) (m metrics, err error) {
 		metric.WithDescription("Histogram: DNS lookup latency; by type, result, cached"))
 	m.questions, faults[1] = meter.Int64Counter("quorumta_dns_questions",
 		metric.WithDescription("Queries sent to DNS servers; by network, answered"))
-	m.aheads, faults[2] = meter.Int64Counter("quorumta_dns_prefetches",
+	m.prefetches, faults[2] = meter.Int64Counter("quorumta_dns_prefetches",
 		metric.WithDescription("Frequently used records that were refreshed before they expired"))
 	entries, err := meter.Int64ObservableGauge("quorumta_dns_cache_entries",
 		metric.WithDescription("Entries in the DNS cache"))
@@ -84,7 +84,7 @@ func resultName(err error) string {
 		return "no_data"
 	case errors.Is(err, ErrBogus):
 		return "bogus"
-	case abandoned(err):
+	case isContextError(err):
 		return "abandoned"
 	}
 	return "temporary"

@@ -12,7 +12,7 @@ import (
 
 // toFQDN returns name in lowercase A-labels with a trailing dot. An invalid domain name yields ErrNotFound,
 // because no zone can ever contain it.
-func absolute(name string) (string, error) {
+func toFQDN(name string) (string, error) {
 	ascii := strings.ToLower(strings.TrimSuffix(name, "."))
 	for i := range len(ascii) {
 		if ascii[i] < 0x80 {
@@ -25,7 +25,7 @@ func absolute(name string) (string, error) {
 		break
 	}
 	labels, ok := dns.IsDomainName(ascii)
-	if !ok || labels == 0 || len(ascii) > 253 || strings.HasSuffix(ascii, ".") || strings.ContainsFunc(ascii, odd) {
+	if !ok || labels == 0 || len(ascii) > 253 || strings.HasSuffix(ascii, ".") || strings.ContainsFunc(ascii, needsEscape) {
 		return "", fmt.Errorf("%q is not a valid domain name: %w", name, ErrNotFound)
 	}
 	return ascii + ".", nil
@@ -33,11 +33,11 @@ func absolute(name string) (string, error) {
 
 // needsEscape reports whether c is valid in a DNS name but not in a mail domain. The DNS library escapes such
 // characters, so the name would not match the one in the response.
-func odd(c rune) bool { return c <= ' ' || c >= 0x7f || strings.ContainsRune("\\\"'();@", c) }
+func needsEscape(c rune) bool { return c <= ' ' || c >= 0x7f || strings.ContainsRune("\\\"'();@", c) }
 
 // literalAddrs returns the addresses of a name that needs no query: an address literal, with or without the
 // brackets of RFC 5321, section 4.1.3, or localhost (RFC 6761, section 6.3). It returns nil for other names.
-func local(name string) []netip.Addr {
+func literalAddrs(name string) []netip.Addr {
 	literal := name
 	if inner, ok := strings.CutPrefix(literal, "["); ok {
 		literal = strings.TrimSuffix(inner, "]")

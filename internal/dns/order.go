@@ -7,12 +7,12 @@ import (
 )
 
 // failurePenalty is how long a failed server is tried last when rotation is enabled.
-const avoided = 30 * time.Second
+const failurePenalty = 30 * time.Second
 
 // serverOrder decides which server to query first. Normally that is the one that answered last, so that a dead
 // server costs one timeout rather than one per query. With rotation, servers take turns and those that failed
 // recently come last.
-type order struct {
+type serverOrder struct {
 	mu        sync.Mutex
 	preferred string
 	turn      int
@@ -20,7 +20,7 @@ type order struct {
 }
 
 // arrange returns the servers in the order in which to query them.
-func (o *order) of(servers []server, rotate bool, now time.Time) []server {
+func (o *serverOrder) arrange(servers []server, rotate bool, now time.Time) []server {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	first := max(slices.IndexFunc(servers, func(s server) bool { return s.address == o.preferred }), 0)
@@ -30,21 +30,21 @@ func (o *order) of(servers []server, rotate bool, now time.Time) []server {
 	}
 	turns := slices.Concat(servers[first:], servers[:first])
 	if rotate {
-		slices.SortStableFunc(turns, func(a, b server) int { return o.badLocked(a, now) - o.badLocked(b, now) })
+		slices.SortStableFunc(turns, func(a, b server) int { return o.penaltyLocked(a, now) - o.penaltyLocked(b, now) })
 	}
 	return turns
 }
 
 // penaltyLocked returns the sort key of s: 1 if it failed recently, and 0 otherwise.
-func (o *order) badLocked(s server, now time.Time) int {
-	if at, ok := o.failures[s.address]; ok && now.Sub(at) < avoided {
+func (o *serverOrder) penaltyLocked(s server, now time.Time) int {
+	if at, ok := o.failures[s.address]; ok && now.Sub(at) < failurePenalty {
 		return 1
 	}
 	return 0
 }
 
 // noteReply makes s the preferred server and clears its last failure.
-func (o *order) noteReply(s server) {
+func (o *serverOrder) noteReply(s server) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.preferred = s.address
@@ -52,7 +52,7 @@ func (o *order) noteReply(s server) {
 }
 
 // noteFailure records that a query to s failed.
-func (o *order) failed(s server, now time.Time) {
+func (o *serverOrder) noteFailure(s server, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.failures == nil {

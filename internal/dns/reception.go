@@ -21,11 +21,11 @@ func (r *Resolver) TakesMail(ctx context.Context, domain string) (bool, error) {
 	if domain == "" || strings.HasPrefix(domain, "[") {
 		return true, nil
 	}
-	name, err := absolute(domain)
+	name, err := toFQDN(domain)
 	if err != nil {
 		return false, nil // not a valid domain name
 	}
-	mx := r.about(ctx, question{name, dns.TypeMX})
+	mx := r.lookupForClient(ctx, question{name, dns.TypeMX})
 	for _, record := range mx.records {
 		if mx, ok := record.(*dns.MX); ok && Canonical(mx.Mx) != "" {
 			return true, nil
@@ -34,16 +34,16 @@ func (r *Resolver) TakesMail(ctx context.Context, domain string) (bool, error) {
 	switch {
 	case mx.err == nil, errors.Is(mx.err, ErrNotFound):
 		return false, nil
-	case !final(mx.err):
+	case !isNegative(mx.err):
 		return false, fmt.Errorf("MX lookup for %s: %w", domain, mx.err)
 	}
 	var unknown error
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
-		a := r.about(ctx, question{name, qtype})
+		a := r.lookupForClient(ctx, question{name, qtype})
 		if len(a.records) > 0 {
 			return true, nil
 		}
-		if a.err != nil && !final(a.err) {
+		if a.err != nil && !isNegative(a.err) {
 			unknown = fmt.Errorf("address lookup for %s: %w", domain, a.err)
 		}
 	}
@@ -75,10 +75,10 @@ type failing struct {
 const (
 	// listTimeout limits the queries to a list. After maxListFailures consecutive failures the list is skipped
 	// for listBackoff.
-	listTime    = 3 * time.Second
-	mostSilence = 3
-	listRest    = time.Minute
-	warnAgain   = time.Hour
+	listTimeout     = 3 * time.Second
+	maxListFailures = 3
+	listBackoff     = time.Minute
+	warnInterval    = time.Hour
 )
 
 // Listed looks up key, an address or a domain, in the DNSBL at zone. If key is listed, it returns the list's
@@ -95,30 +95,30 @@ func (l *Lists) Listed(ctx context.Context, zone, key string) (string, error) {
 		}
 	}
 	zone = strings.Trim(strings.TrimSpace(zone), ".")
-	name, err := absolute(listName(key) + "." + zone)
+	name, err := toFQDN(listName(key) + "." + zone)
 	if err != nil {
 		return "", fmt.Errorf("DNSBL %s: %q does not form a valid query name", zone, key)
 	}
-	if l.rests(zone) {
+	if l.inBackoff(zone) {
 		return "", nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, listTime)
+	bounded, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	a := l.Resolver.about(bounded, question{name, dns.TypeA})
-	l.note(zone, a.err)
-	code, other := codeOf(a.records, counts)
+	a := l.Resolver.lookupForClient(bounded, question{name, dns.TypeA})
+	l.recordResult(zone, a.err)
+	code, other := findListingCode(a.records, counts)
 	if code == "" {
 		if other != "" && !filtered {
 			l.warn(zone, "ignoring a DNSBL that refuses your queries or whose domain has changed owner; query it through your own resolver, with an access key if required, or remove it", "answer", other)
 		}
 		return "", nil
 	}
-	nobody, _ := absolute("invalid." + zone) // never listed (RFC 5782, section 5), unless the list matches everything
-	if everybody, _ := codeOf(l.Resolver.about(bounded, question{nobody, dns.TypeA}).records, counts); everybody != "" {
+	nobody, _ := toFQDN("invalid." + zone) // never listed (RFC 5782, section 5), unless the list matches everything
+	if everybody, _ := findListingCode(l.Resolver.lookupForClient(bounded, question{nobody, dns.TypeA}).records, counts); everybody != "" {
 		l.warn(zone, "ignoring a DNSBL that lists every address; remove it from the configuration", "answer", everybody)
 		return "", nil
 	}
-	for _, record := range l.Resolver.about(bounded, question{name, dns.TypeTXT}).records {
+	for _, record := range l.Resolver.lookupForClient(bounded, question{name, dns.TypeTXT}).records {
 		if txt, ok := record.(*dns.TXT); ok {
 			if text := strings.TrimSpace(unescape(strings.Join(txt.Txt, ""))); text != "" {
 				return text, nil
@@ -130,7 +130,7 @@ func (l *Lists) Listed(ctx context.Context, zone, key string) (string, error) {
 
 // findListingCode returns the first A record that indicates a listing. If only is non-nil, it selects the
 // addresses that do. Without a filter or a listing, other is an unexpected address from the response, if any.
-func codeOf(records []dns.RR, only listingCodes) (code, other string) {
+func findListingCode(records []dns.RR, only listingCodes) (code, other string) {
 	for _, record := range records {
 		a, ok := record.(*dns.A)
 		if !ok {
@@ -138,7 +138,7 @@ func codeOf(records []dns.RR, only listingCodes) (code, other string) {
 		}
 		if ip, ok := netip.AddrFromSlice(a.A.To4()); ok {
 			if only != nil {
-				if only.has(ip) {
+				if only.matches(ip) {
 					return ip.String(), ""
 				}
 				continue
@@ -153,32 +153,32 @@ func codeOf(records []dns.RR, only listingCodes) (code, other string) {
 }
 
 // inBackoff reports whether the list is being skipped after repeated failures.
-func (l *Lists) rests(zone string) bool {
+func (l *Lists) inBackoff(zone string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.failing[zone]
-	return f.times >= mostSilence && l.now().Before(f.until)
+	return f.times >= maxListFailures && l.now().Before(f.until)
 }
 
 // recordResult updates the list's failure count and logs the start and end of an outage.
-func (l *Lists) note(zone string, err error) {
+func (l *Lists) recordResult(zone string, err error) {
 	l.mu.Lock()
 	times := l.failing[zone].times
-	if err == nil || final(err) {
+	if err == nil || isNegative(err) {
 		delete(l.failing, zone)
 	} else {
 		times++
 		if l.failing == nil {
 			l.failing = map[string]failing{}
 		}
-		l.failing[zone] = failing{times: times, until: l.now().Add(listRest)}
+		l.failing[zone] = failing{times: times, until: l.now().Add(listBackoff)}
 	}
 	l.mu.Unlock()
 	switch {
-	case l.Log == nil || times < mostSilence:
-	case err == nil || final(err):
+	case l.Log == nil || times < maxListFailures:
+	case err == nil || isNegative(err):
 		l.Log.Info("DNSBL is responding again", "list", zone)
-	case times == mostSilence:
+	case times == maxListFailures:
 		l.Log.Warn("DNSBL is not responding and is ignored until it recovers; check that your resolvers can reach it and are allowed to query it", "list", zone, "error", err)
 	}
 }
@@ -198,7 +198,7 @@ func (l *Lists) warn(zone, what, name, value string) {
 		if l.warned == nil {
 			l.warned = map[string]time.Time{}
 		}
-		l.warned[zone] = l.now().Add(warnAgain)
+		l.warned[zone] = l.now().Add(warnInterval)
 	}
 	l.mu.Unlock()
 	if !again && l.Log != nil {

@@ -73,7 +73,7 @@ func TestLists(t *testing.T) {
 	if got, err := lists.Listed(t.Context(), "dead.example", "192.0.2.8"); got != "" || err != nil || z.asked.Load() != asked {
 		t.Errorf("a dead list was asked again: %q, %v", got, err)
 	}
-	now = now.Add(2 * listRest)
+	now = now.Add(2 * listBackoff)
 	if _, err := lists.Listed(t.Context(), "dead.example", "192.0.2.8"); err != nil || z.asked.Load() == asked {
 		t.Errorf("a list is never asked again: %v", err)
 	}

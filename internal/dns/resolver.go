@@ -32,14 +32,14 @@ type Settings struct {
 	servers servers
 	system  system
 	zones   zones
-	manner  manner // zero fields are not set in Options
-	order   order
+	options queryOptions // zero fields are not set in Options
+	order   serverOrder
 }
 
 // Prepare loads the files named in o and returns the resulting Settings. It fails if a zone file or a required
 // resolv.conf cannot be loaded.
 func Prepare(o Options) (*Settings, error) {
-	s := &Settings{manner: manner{timeout: o.Timeout, tries: o.Tries}}
+	s := &Settings{options: queryOptions{timeout: o.Timeout, tries: o.Tries}}
 	var err error
 	if s.zones, err = readZones(o.Zones); err != nil {
 		return nil, err
@@ -50,10 +50,10 @@ func Prepare(o Options) (*Settings, error) {
 
 // currentQueryOptions returns the effective query options. Options takes precedence over resolv.conf, and that
 // over the defaults.
-func (s *Settings) currentManner() manner {
-	how := s.servers.currentManner()
-	how.timeout = cmp.Or(max(s.manner.timeout, 0), how.timeout, 5*time.Second)
-	how.tries = cmp.Or(max(s.manner.tries, 0), how.tries, 2)
+func (s *Settings) currentQueryOptions() queryOptions {
+	how := s.servers.currentQueryOptions()
+	how.timeout = cmp.Or(max(s.options.timeout, 0), how.timeout, 5*time.Second)
+	how.tries = cmp.Or(max(s.options.tries, 0), how.tries, 2)
 	return how
 }
 
@@ -74,9 +74,9 @@ func New(s *Settings, size int, meter metric.Meter) (*Resolver, error) {
 	}
 	r := &Resolver{}
 	r.settings.Store(s)
-	r.cache = newCache(size, r.query, func() { r.metrics.aheads.Add(r.cache.ctx, 1) })
+	r.cache = newCache(size, r.query, func() { r.metrics.prefetches.Add(r.cache.ctx, 1) })
 	r.clients = newCache(size, r.query, func() {})
-	r.clients.places = make(chan struct{}, mostReverse)
+	r.clients.slots = make(chan struct{}, maxClientQueries)
 	var err error
 	r.metrics, err = newMetrics(meter, r.cache.size)
 	return r, err
@@ -85,8 +85,8 @@ func New(s *Settings, size int, meter metric.Meter) (*Resolver, error) {
 // Apply replaces the settings and flushes the caches. Queries in progress finish with the old settings.
 func (r *Resolver) Apply(s *Settings) {
 	r.settings.Store(s)
-	r.cache.forget()
-	r.clients.forget()
+	r.cache.flush()
+	r.clients.flush()
 }
 
 // Close cancels all queries and waits for them. Later lookups that need a query fail with ErrTemporary.

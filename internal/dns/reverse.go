@@ -12,9 +12,9 @@ import (
 const (
 	// maxClientQueries limits concurrent queries about clients. They have their own limit because a client
 	// controls which name servers are queried, and unresponsive ones must not delay outbound mail.
-	mostReverse = 256
+	maxClientQueries = 256
 	// maxPTRNames is the number of PTR names checked per address.
-	maxClaimed = 8
+	maxPTRNames = 8
 )
 
 // LookupAddr returns the forward-confirmed reverse DNS name of addr, or "" if it has none (RFC 8601, section
@@ -25,21 +25,21 @@ func (r *Resolver) LookupAddr(ctx context.Context, addr netip.Addr) (string, err
 	if err != nil {
 		return "", nil // not a valid address
 	}
-	a := r.about(ctx, question{reverse, dns.TypePTR})
+	a := r.lookupForClient(ctx, question{reverse, dns.TypePTR})
 	if a.err != nil {
-		return "", unlessFinal(addr, a.err)
+		return "", reverseLookupError(addr, a.err)
 	}
 	var unknown error
-	for _, record := range a.records[:min(len(a.records), maxClaimed)] {
+	for _, record := range a.records[:min(len(a.records), maxPTRNames)] {
 		ptr, ok := record.(*dns.PTR)
 		if !ok {
 			continue
 		}
-		name, err := absolute(ptr.Ptr)
+		name, err := toFQDN(ptr.Ptr)
 		if err != nil {
 			continue
 		}
-		has, err := r.has(ctx, name, addr)
+		has, err := r.resolvesTo(ctx, name, addr)
 		if has {
 			return Canonical(name), nil
 		}
@@ -47,21 +47,21 @@ func (r *Resolver) LookupAddr(ctx context.Context, addr netip.Addr) (string, err
 			unknown = err
 		}
 	}
-	return "", unlessFinal(addr, unknown)
+	return "", reverseLookupError(addr, unknown)
 }
 
 // reverseLookupError wraps a temporary failure of the reverse lookup for addr. It returns nil for success and
 // for a negative answer.
-func unlessFinal(addr netip.Addr, err error) error {
-	if err == nil || final(err) {
+func reverseLookupError(addr netip.Addr, err error) error {
+	if err == nil || isNegative(err) {
 		return nil
 	}
 	return fmt.Errorf("reverse lookup for %s: %w", addr, err)
 }
 
 // resolvesTo reports whether addr is one of the addresses of name.
-func (r *Resolver) has(ctx context.Context, name string, addr netip.Addr) (bool, error) {
-	for _, known := range local(name) {
+func (r *Resolver) resolvesTo(ctx context.Context, name string, addr netip.Addr) (bool, error) {
+	for _, known := range literalAddrs(name) {
 		if known == addr || known.IsLoopback() && addr.IsLoopback() {
 			return true, nil
 		}
@@ -70,9 +70,9 @@ func (r *Resolver) has(ctx context.Context, name string, addr netip.Addr) (bool,
 	if addr.Is4() {
 		qtype = dns.TypeA
 	}
-	a := r.about(ctx, question{name, qtype})
+	a := r.lookupForClient(ctx, question{name, qtype})
 	if a.err != nil {
-		if final(a.err) {
+		if isNegative(a.err) {
 			return false, nil
 		}
 		return false, a.err
@@ -93,9 +93,9 @@ func (r *Resolver) has(ctx context.Context, name string, addr netip.Addr) (bool,
 }
 
 // lookupForClient answers q through the cache for client-supplied names.
-func (r *Resolver) about(ctx context.Context, q question) answer {
+func (r *Resolver) lookupForClient(ctx context.Context, q question) answer {
 	a, _ := r.clients.get(ctx, q)
-	if abandoned(a.err) && !errors.Is(a.err, ErrTemporary) {
+	if isContextError(a.err) && !errors.Is(a.err, ErrTemporary) {
 		a.err = fmt.Errorf("%w: %w", ErrTemporary, a.err)
 	}
 	return a

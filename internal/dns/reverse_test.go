@@ -68,7 +68,7 @@ func TestSilentClientsAreNotInTheWay(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	told := make(chan error)
-	const clients = mostFlights + 10
+	const clients = maxFlights + 10
 	for i := range clients {
 		go func() {
 			_, err := r.LookupAddr(ctx, netip.AddrFrom4([4]byte{203, 0, byte(i >> 8), byte(i)}))

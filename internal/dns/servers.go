@@ -17,11 +17,11 @@ import (
 
 // resolvConfPoll is how often resolv.conf is checked for changes. DHCP rewrites the file, and a relay runs for
 // months.
-const reread = 10 * time.Second
+const resolvConfPoll = 10 * time.Second
 
 // queryOptions holds the timeout, attempts and rotate options of resolv.conf(5). A zero field means the
 // default.
-type manner struct {
+type queryOptions struct {
 	timeout time.Duration
 	tries   int
 	// rotate makes queries start with each server in turn.
@@ -43,9 +43,9 @@ type servers struct {
 
 	mu      sync.Mutex // guards the fields below
 	list    []server
-	manner  manner
+	options queryOptions
 	changed time.Time // modification time of the file
-	looked  time.Time
+	checked time.Time
 }
 
 // open initializes the list from o.Servers or, if that is empty, from resolv.conf.
@@ -55,7 +55,7 @@ func (s *servers) open(o Options) error {
 		s.list = append(s.list, newServer(addr, s.trust))
 	}
 	if len(s.list) > 0 {
-		s.list = best(s.list)
+		s.list = preferTrusted(s.list)
 		return nil
 	}
 	s.path = o.Config
@@ -66,25 +66,25 @@ func (s *servers) open(o Options) error {
 	if err != nil {
 		return fmt.Errorf("cannot find the system's DNS servers (set dns.servers instead): %w", err)
 	}
-	s.changed, s.looked = info.ModTime(), time.Now()
-	s.list, s.manner, err = readServers(s.path, s.trust)
+	s.changed, s.checked = info.ModTime(), time.Now()
+	s.list, s.options, err = readServers(s.path, s.trust)
 	return err
 }
 
 // currentQueryOptions returns the options last read from resolv.conf.
-func (s *servers) currentManner() manner {
+func (s *servers) currentQueryOptions() queryOptions {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.manner
+	return s.options
 }
 
 // current returns the servers, reloading resolv.conf if it has changed. If the file cannot be read, the
 // previous list stays in use.
 func (s *servers) current(now time.Time) []server {
 	s.mu.Lock()
-	list, stale := s.list, s.path != "" && now.Sub(s.looked) >= reread
+	list, stale := s.list, s.path != "" && now.Sub(s.checked) >= resolvConfPoll
 	if stale {
-		s.looked = now // other callers use the old list meanwhile
+		s.checked = now // other callers use the old list meanwhile
 	}
 	s.mu.Unlock()
 	if !stale {
@@ -106,12 +106,12 @@ func (s *servers) current(now time.Time) []server {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.list, s.manner, s.changed = fresh, how, info.ModTime()
+	s.list, s.options, s.changed = fresh, how, info.ModTime()
 	return fresh
 }
 
 // preferTrusted returns the trusted servers, or all servers if none is trusted.
-func best(list []server) []server {
+func preferTrusted(list []server) []server {
 	trusted := slices.DeleteFunc(slices.Clone(list), func(s server) bool { return !s.trusted })
 	if len(trusted) == 0 {
 		return list
@@ -127,23 +127,23 @@ func newServer(addr netip.AddrPort, trust Trust) server {
 
 // Upper limits for the options in resolv.conf, as in the C library.
 const (
-	mostTimeout = 30 * time.Second
-	mostTries   = 5
+	maxTimeout = 30 * time.Second
+	maxTries   = 5
 )
 
 // readServers returns the name servers and query options in the resolv.conf at path.
-func readServers(path string, trust Trust) ([]server, manner, error) {
+func readServers(path string, trust Trust) ([]server, queryOptions, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, manner{}, fmt.Errorf("read DNS servers: %w", err)
+		return nil, queryOptions{}, fmt.Errorf("read DNS servers: %w", err)
 	}
 	config, err := dns.ClientConfigFromReader(bytes.NewReader(text))
 	if err != nil {
-		return nil, manner{}, fmt.Errorf("read DNS servers from %s: %w", path, err)
+		return nil, queryOptions{}, fmt.Errorf("read DNS servers from %s: %w", path, err)
 	}
-	how := manner{
-		timeout: min(time.Duration(config.Timeout)*time.Second, mostTimeout), tries: min(config.Attempts, mostTries),
-		rotate: rotates.Match(text),
+	how := queryOptions{
+		timeout: min(time.Duration(config.Timeout)*time.Second, maxTimeout), tries: min(config.Attempts, maxTries),
+		rotate: rotateOption.Match(text),
 	}
 	var list []server
 	for _, text := range config.Servers {
@@ -157,8 +157,8 @@ func readServers(path string, trust Trust) ([]server, manner, error) {
 		// resolv.conf(5): without a nameserver line, the local machine is used.
 		list = []server{newServer(netip.MustParseAddrPort("127.0.0.1:53"), trust)}
 	}
-	return best(list), how, nil
+	return preferTrusted(list), how, nil
 }
 
 // rotateOption matches "options rotate", which the DNS library does not parse.
-var rotates = regexp.MustCompile(`(?m)^options([ \t].*)?[ \t]rotate([ \t]|\r?$)`)
+var rotateOption = regexp.MustCompile(`(?m)^options([ \t].*)?[ \t]rotate([ \t]|\r?$)`)

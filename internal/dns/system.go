@@ -23,13 +23,13 @@ import (
 //
 // Do not use it for untrusted names such as MX targets, which could then resolve to internal machines.
 func (r *Resolver) LookupNamed(ctx context.Context, name string) (Named, error) {
-	if strings.HasSuffix(name, ".") || local(name) != nil {
+	if strings.HasSuffix(name, ".") || literalAddrs(name) != nil {
 		return r.search(ctx, name, []string{name})
 	}
 	system, now := &r.settings.Load().system, time.Now()
 	order := system.order.current(now)
 	inFile := func() Named {
-		key, _ := absolute(name)
+		key, _ := toFQDN(name)
 		return Named{Name: Canonical(name), Addrs: system.hosts.current(now)[key], File: true}
 	}
 	if order == fileFirst {
@@ -38,7 +38,7 @@ func (r *Resolver) LookupNamed(ctx context.Context, name string) (Named, error) 
 		}
 	}
 	found, err := r.search(ctx, name, system.search.current(now).NameList(name))
-	if order == fileLast && final(err) {
+	if order == fileLast && isNegative(err) {
 		if found := inFile(); len(found.Addrs) > 0 {
 			return found, nil
 		}
@@ -59,7 +59,7 @@ func (r *Resolver) search(ctx context.Context, written string, names []string) (
 		if err == nil {
 			return Named{Name: Canonical(name), Addrs: addrs}, nil
 		}
-		if last = err; !final(err) {
+		if last = err; !isNegative(err) {
 			unknown = cmp.Or(unknown, err)
 		}
 	}
@@ -76,13 +76,13 @@ type system struct {
 // open loads the three files from the paths in o or their default locations.
 func (s *system) open(o Options) {
 	now := time.Now()
-	s.hosts.open(cmp.Or(o.Hosts, "/etc/hosts"), readHosts, now)
-	s.search.open(cmp.Or(o.Config, "/etc/resolv.conf"), readSearch, now)
-	s.order.open(cmp.Or(o.Switch, "/etc/nsswitch.conf"), readOrder, now)
+	s.hosts.open(cmp.Or(o.Hosts, "/etc/hosts"), parseHosts, now)
+	s.search.open(cmp.Or(o.Config, "/etc/resolv.conf"), parseSearchList, now)
+	s.order.open(cmp.Or(o.Switch, "/etc/nsswitch.conf"), parseFileOrder, now)
 }
 
 // parseHosts parses a hosts(5) file into addresses by FQDN. Like the C library, it skips malformed lines.
-func readHosts(text []byte) map[string][]netip.Addr {
+func parseHosts(text []byte) map[string][]netip.Addr {
 	hosts := map[string][]netip.Addr{}
 	for line := range bytes.Lines(text) {
 		line, _, _ = bytes.Cut(line, []byte("#"))
@@ -95,7 +95,7 @@ func readHosts(text []byte) map[string][]netip.Addr {
 			continue
 		}
 		for _, name := range fields[1:] {
-			if key, err := absolute(name); err == nil && !slices.Contains(hosts[key], addr.Unmap()) {
+			if key, err := toFQDN(name); err == nil && !slices.Contains(hosts[key], addr.Unmap()) {
 				hosts[key] = append(hosts[key], addr.Unmap())
 			}
 		}
@@ -105,7 +105,7 @@ func readHosts(text []byte) map[string][]netip.Addr {
 
 // parseSearchList parses the search, domain and ndots settings of resolv.conf. The list defaults to the domain
 // of the machine's host name.
-func readSearch(text []byte) *dns.ClientConfig {
+func parseSearchList(text []byte) *dns.ClientConfig {
 	config, err := dns.ClientConfigFromReader(bytes.NewReader(text))
 	if err != nil {
 		config = &dns.ClientConfig{Ndots: 1}
@@ -133,7 +133,7 @@ var hostsLine = regexp.MustCompile(`(?m)^[ \t]*hosts:([^#\r\n]*)`)
 
 // parseFileOrder returns the order of /etc/hosts and DNS in an nsswitch.conf(5). Without a hosts entry, the
 // file comes first.
-func readOrder(text []byte) fileOrder {
+func parseFileOrder(text []byte) fileOrder {
 	found := hostsLine.FindSubmatch(text)
 	if found == nil {
 		return fileFirst
@@ -154,10 +154,10 @@ func readOrder(text []byte) fileOrder {
 
 const (
 	// systemFilePoll is how often a system file is checked for changes.
-	systemLook = time.Second
+	systemFilePoll = time.Second
 	// systemFileSettle is how long a changed file must stay unmodified before it is reloaded, in case it is
 	// still being written.
-	systemRest = time.Second
+	systemFileSettle = time.Second
 )
 
 // systemFile is a parsed system file that is reloaded when it changes.
@@ -170,9 +170,9 @@ type systemFile[T any] struct {
 }
 
 type systemText[T any] struct {
-	value  T
-	info   os.FileInfo // nil if the file does not exist
-	looked time.Time
+	value   T
+	info    os.FileInfo // nil if the file does not exist
+	checked time.Time
 }
 
 // open sets the file's path and parser, and loads it.
@@ -194,7 +194,7 @@ func (f *systemFile[T]) load(now time.Time) *systemText[T] {
 // current returns the parsed file, first reloading it if a check is due and it has changed.
 func (f *systemFile[T]) current(now time.Time) T {
 	known := f.known.Load()
-	if now.Sub(known.looked) < systemLook || !f.reading.TryLock() {
+	if now.Sub(known.checked) < systemFilePoll || !f.reading.TryLock() {
 		return known.value
 	}
 	defer f.reading.Unlock()
@@ -203,7 +203,7 @@ func (f *systemFile[T]) current(now time.Time) T {
 		known.info != nil && info != nil && os.SameFile(known.info, info) && known.info.Size() == info.Size() && known.info.ModTime().Equal(info.ModTime())
 	if !same && info != nil {
 		age := now.Sub(info.ModTime())
-		same = age >= 0 && age < systemRest
+		same = age >= 0 && age < systemFileSettle
 	}
 	fresh := &systemText[T]{known.value, known.info, now}
 	if !same {

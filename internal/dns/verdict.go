@@ -10,21 +10,21 @@ import (
 // Reasons to discard a response. A referral or an unrelated answer proves nothing about the name, and must not
 // cause a bounce.
 var (
-	errCut     = errors.New("response is truncated even over TCP")
-	errEmpty   = errors.New("response contains an empty record")
-	errAside   = errors.New("response answers a different query")
-	errRefers  = errors.New("server returned a referral and does not offer recursion")
-	errHearsay = errors.New("negative response from a server that is neither recursive nor authoritative")
+	errTruncated        = errors.New("response is truncated even over TCP")
+	errEmpty            = errors.New("response contains an empty record")
+	errUnrelated        = errors.New("response answers a different query")
+	errReferral         = errors.New("server returned a referral and does not offer recursion")
+	errNotAuthoritative = errors.New("negative response from a server that is neither recursive nor authoritative")
 )
 
 // validateResponse returns nil if m has records or a CNAME for q, or is a credible negative answer. Otherwise
 // it returns why the response is unusable.
-func judge(m *dns.Msg, q question) error {
+func validateResponse(m *dns.Msg, q question) error {
 	switch {
 	case m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError:
-		return errors.New(dns.RcodeToString[m.Rcode] + reasons(m))
+		return errors.New(dns.RcodeToString[m.Rcode] + extendedErrors(m))
 	case m.Truncated:
-		return errCut
+		return errTruncated
 	}
 	concerned := false
 	for _, record := range m.Answer {
@@ -38,21 +38,21 @@ func judge(m *dns.Msg, q question) error {
 		concerned = concerned || strings.EqualFold(h.Name, q.name)
 	}
 	switch {
-	case concerned, denies(m, q.name):
+	case concerned, isCredibleNegative(m, q.name):
 		return nil
 	case len(m.Answer) > 0:
-		return errAside
+		return errUnrelated
 	case m.Rcode == dns.RcodeNameError:
-		return errHearsay
+		return errNotAuthoritative
 	}
-	return errRefers
+	return errReferral
 }
 
 // isCredibleNegative reports whether m can be accepted as a negative answer for name. It must carry the SOA
 // record of the name's zone (RFC 2308, section 2) or come from a recursive or authoritative server. NS records
 // without an SOA record are a referral, unless the response is NXDOMAIN.
-func denies(m *dns.Msg, name string) bool {
-	if proven(m, name) {
+func isCredibleNegative(m *dns.Msg, name string) bool {
+	if hasEnclosingSOA(m, name) {
 		return true
 	}
 	if len(m.Answer) > 0 || !m.RecursionAvailable && !m.Authoritative {
@@ -70,7 +70,7 @@ func denies(m *dns.Msg, name string) bool {
 }
 
 // hasEnclosingSOA reports whether the authority section has the SOA record of a zone that can contain name.
-func proven(m *dns.Msg, name string) bool {
+func hasEnclosingSOA(m *dns.Msg, name string) bool {
 	for _, record := range m.Ns {
 		if soa, ok := record.(*dns.SOA); ok && dns.IsSubDomain(soa.Hdr.Name, name) {
 			return true

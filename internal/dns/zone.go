@@ -53,7 +53,7 @@ func readZones(list []Zone) (zones, error) {
 
 // readZone loads and validates one zone file.
 func readZone(o Zone) (*zone, error) {
-	origin, err := absolute(o.Name)
+	origin, err := toFQDN(o.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func readZone(o Zone) (*zone, error) {
 	}
 	z := &zone{origin: origin, secure: o.Secure, names: map[string][]dns.RR{origin: nil}}
 	parser := dns.NewZoneParser(bytes.NewReader(text), origin, o.File)
-	parser.SetDefaultTTL(uint32(maxKeep / time.Second))
+	parser.SetDefaultTTL(uint32(maxTTL / time.Second))
 	count := 0
 	for record, ok := parser.Next(); ok; record, ok = parser.Next() {
 		if count++; count > maxZoneRecords {
@@ -79,7 +79,7 @@ func readZone(o Zone) (*zone, error) {
 	if count == 0 {
 		return nil, fmt.Errorf("%s has no records, so all mail for the zone would bounce; add records or remove the zone", o.File)
 	}
-	if err := z.single(); err != nil {
+	if err := z.deduplicate(); err != nil {
 		return nil, fmt.Errorf("%s: %w", o.File, err)
 	}
 	return z, nil
@@ -87,7 +87,7 @@ func readZone(o Zone) (*zone, error) {
 
 // deduplicate removes duplicate records (RFC 2181, section 5). It fails if a name has both a CNAME and other
 // records.
-func (z *zone) single() error {
+func (z *zone) deduplicate() error {
 	for name, records := range z.names {
 		if len(records) < 2 {
 			continue
@@ -121,7 +121,7 @@ func (z *zone) add(record dns.RR) error {
 
 // containing returns the most specific local zone that contains name, or nil if the name must be resolved by
 // the servers.
-func (z zones) of(name string) *zone {
+func (z zones) containing(name string) *zone {
 	if len(z) == 0 {
 		return nil
 	}
@@ -154,7 +154,7 @@ func (z *zone) delegated(name string) bool {
 
 // find answers q from the zone's records (RFC 1034, section 4.3.2).
 func (z *zone) find(q question) step {
-	found := step{end: q.name, secure: z.secure, keep: maxKeep}
+	found := step{end: q.name, secure: z.secure, ttl: maxTTL}
 	records, exists := z.names[q.name]
 	if !exists {
 		records, exists = z.wildcard(q.name)
@@ -172,7 +172,7 @@ func (z *zone) find(q question) step {
 		} else {
 			continue
 		}
-		found.keep = min(found.keep, time.Duration(h.Ttl)*time.Second)
+		found.ttl = min(found.ttl, time.Duration(h.Ttl)*time.Second)
 	}
 	if len(found.records) == 0 && found.end == q.name {
 		found.err = ErrNoData

@@ -67,8 +67,8 @@ func Start(t testing.TB, zones ...Zone) *Servers {
 		delegations += s.sign(t, z)
 	}
 	s.sign(t, Zone{Records: delegations})
-	s.serve(t, zones, source)
-	s.resolve(t, zones, source)
+	s.startKnot(t, zones, source)
+	s.startUnbound(t, zones, source)
 	return s
 }
 
@@ -134,7 +134,7 @@ func (s *Servers) sign(t testing.TB, z Zone) string {
 }
 
 // startKnot starts the authoritative server for the zones.
-func (s *Servers) serve(t testing.TB, zones []Zone, port uint16) {
+func (s *Servers) startKnot(t testing.TB, zones []Zone, port uint16) {
 	t.Helper()
 	conf := fmt.Sprintf("server:\n  rundir: %q\n  listen: 127.0.0.1@%d\nlog:\n  - target: stderr\n    any: warning\ndatabase:\n  storage: %[1]q\n"+
 		"template:\n  - id: default\n    storage: %[1]q\n    zonefile-sync: -1\n    journal-content: none\nzone:\n", s.dir, port)
@@ -147,7 +147,7 @@ func (s *Servers) serve(t testing.TB, zones []Zone, port uint16) {
 }
 
 // startUnbound starts the validating resolver, which queries Knot on port source.
-func (s *Servers) resolve(t testing.TB, zones []Zone, source uint16) {
+func (s *Servers) startUnbound(t testing.TB, zones []Zone, source uint16) {
 	t.Helper()
 	conf := fmt.Sprintf("server:\n  directory: %q\n  chroot: \"\"\n  username: \"\"\n  pidfile: \"\"\n  use-syslog: no\n  do-daemonize: no\n"+
 		"  interface: %s\n  port: %d\n  do-ip6: no\n  do-not-query-localhost: no\n  num-threads: 1\n  module-config: \"validator iterator\"\n"+

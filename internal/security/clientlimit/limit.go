@@ -4,19 +4,19 @@ import "sync"
 
 // Limit caps the number of concurrent operations per client. It is safe for concurrent use.
 type Limit struct {
-	mu   sync.Mutex // guards the fields below
-	most int
-	has  map[string]int
+	mu     sync.Mutex // guards the fields below
+	limit  int
+	active map[string]int
 }
 
 // NewLimit returns a Limit that allows limit concurrent operations per client.
-func NewLimit(most int) *Limit { return &Limit{most: most, has: map[string]int{}} }
+func NewLimit(limit int) *Limit { return &Limit{limit: limit, active: map[string]int{}} }
 
 // Set changes the limit. Operations already admitted are not affected.
 func (l *Limit) Set(most int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.most = most
+	l.limit = most
 }
 
 // Enter admits one more operation for client, or returns false if the client is at its limit. Call leave when
@@ -24,15 +24,15 @@ func (l *Limit) Set(most int) {
 func (l *Limit) Enter(client string) (leave func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.has[client] >= l.most {
+	if l.active[client] >= l.limit {
 		return nil, false
 	}
-	l.has[client]++
+	l.active[client]++
 	return sync.OnceFunc(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.has[client]--; l.has[client] == 0 {
-			delete(l.has, client)
+		if l.active[client]--; l.active[client] == 0 {
+			delete(l.active, client)
 		}
 	}), true
 }

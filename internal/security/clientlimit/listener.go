@@ -42,10 +42,10 @@ type Listener struct {
 	o      Options
 	closed metric.Int64Counter
 
-	mu      sync.Mutex // guards the fields below, o.Most and o.Each
-	all     int
-	clients map[string][]*connection // oldest first
-	told    time.Time
+	mu          sync.Mutex // guards the fields below, o.Most and o.Each
+	total       int
+	clients     map[string][]*connection // oldest first
+	lastWarning time.Time
 }
 
 // Listen wraps l in a Listener that enforces the limits in o.
@@ -72,14 +72,14 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c := &connection{Conn: conn, from: Of(conn), of: l}
+		c := &connection{Conn: conn, from: Of(conn), listener: l}
 		if l.o.Crowded != nil && l.o.Crowded(conn) {
-			l.close(c, "files")
+			l.closeExcess(c, "files")
 			continue
 		}
-		out, why := l.enter(c)
+		out, why := l.admit(c)
 		if out != nil {
-			l.close(out, why)
+			l.closeExcess(out, why)
 		}
 		if out != c {
 			return c, nil
@@ -89,13 +89,13 @@ func (l *Listener) Accept() (net.Conn, error) {
 
 // admit registers a new connection if the limits allow it. out is the connection that the caller must close: c
 // itself, one evicted in its favor, or nil. why is the reason label.
-func (l *Listener) enter(c *connection) (out *connection, why string) {
+func (l *Listener) admit(c *connection) (out *connection, why string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.o.Each > 0 && len(l.clients[c.from]) >= l.o.Each {
 		return c, "client"
 	}
-	if l.all >= l.o.Most {
+	if l.total >= l.o.Most {
 		busiest := c.from
 		for client, has := range l.clients {
 			if len(has) > len(l.clients[busiest]) {
@@ -106,45 +106,45 @@ func (l *Listener) enter(c *connection) (out *connection, why string) {
 			return c, "all"
 		}
 		out = l.clients[busiest][0]
-		l.leaveLocked(out)
+		l.removeLocked(out)
 	}
-	l.all++
+	l.total++
 	l.clients[c.from] = append(l.clients[c.from], c)
 	return out, "all"
 }
 
 // removeLocked stops counting c. It does nothing if c is not registered.
-func (l *Listener) leaveLocked(c *connection) {
+func (l *Listener) removeLocked(c *connection) {
 	has := l.clients[c.from]
 	i := slices.Index(has, c)
 	if i < 0 {
 		return
 	}
-	l.all--
+	l.total--
 	if l.clients[c.from] = slices.Delete(has, i, i+1); len(has) == 1 {
 		delete(l.clients, c.from)
 	}
 }
 
 // closeExcess closes a connection that exceeds a limit, counts it and logs a rate-limited warning.
-func (l *Listener) close(c *connection, why string) {
+func (l *Listener) closeExcess(c *connection, why string) {
 	_ = c.Conn.Close()
 	if l.closed != nil {
 		l.closed.Add(context.Background(), 1, metric.WithAttributes(attribute.String("port", l.o.Name), attribute.String("reason", why)))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.o.Log != nil && time.Since(l.told) >= logEvery {
-		l.told = time.Now()
-		l.o.Log.Warn("closing connections because a connection limit was reached", "port", l.o.Name, "reason", why, "client", c.from, "has", len(l.clients[c.from]), "all", l.all)
+	if l.o.Log != nil && time.Since(l.lastWarning) >= logEvery {
+		l.lastWarning = time.Now()
+		l.o.Log.Warn("closing connections because a connection limit was reached", "port", l.o.Name, "reason", why, "client", c.from, "has", len(l.clients[c.from]), "all", l.total)
 	}
 }
 
 // connection is a net.Conn that counts against the limits until it is closed.
 type connection struct {
 	net.Conn
-	from string
-	of   *Listener
+	from     string
+	listener *Listener
 }
 
 // NetConn returns the underlying connection.
@@ -152,8 +152,8 @@ func (c *connection) NetConn() net.Conn { return c.Conn }
 
 // Close implements net.Conn.
 func (c *connection) Close() error {
-	c.of.mu.Lock()
-	c.of.leaveLocked(c)
-	c.of.mu.Unlock()
+	c.listener.mu.Lock()
+	c.listener.removeLocked(c)
+	c.listener.mu.Unlock()
 	return c.Conn.Close()
 }

@@ -12,23 +12,23 @@ import (
 
 const (
 	// maxCommands limits concurrently running commands.
-	mostCommands = 16
+	maxCommands = 16
 	// waitDelay is how long to wait after the command exits for child processes that hold its input open.
-	grace = time.Second
+	waitDelay = time.Second
 )
 
 // Command is a backend that runs an external program to check passwords.
 type Command struct {
-	line   []string
-	start  func(*exec.Cmd) error
-	places chan struct{}
-	habits
+	line  []string
+	start func(*exec.Cmd) error
+	slots chan struct{}
+	probeCache
 }
 
 // NewCommand returns a backend that runs line, a program and its arguments, without a shell. start must start
 // the process in its own session and with minimal privileges.
 func NewCommand(line []string, start func(*exec.Cmd) error) *Command {
-	return &Command{line: line, start: start, places: make(chan struct{}, mostCommands)}
+	return &Command{line: line, start: start, slots: make(chan struct{}, maxCommands)}
 }
 
 // Close implements BackEnd.
@@ -38,7 +38,7 @@ func (c *Command) Close() error { return nil }
 func (c *Command) Check(ctx context.Context, a Attempt) (Answer, error) {
 	x, err := c.verify(ctx, a)
 	if err == nil && x.Login != "" {
-		x, err = c.account(ctx, a, x.Login, c.verify)
+		x, err = c.resolveAccount(ctx, a, x.Login, c.verify)
 	}
 	return x, err
 }
@@ -50,12 +50,12 @@ func (c *Command) verify(ctx context.Context, a Attempt) (Answer, error) {
 		return Answer{Why: "a password that contains a line break cannot be passed to a command"}, nil
 	}
 	select {
-	case c.places <- struct{}{}:
-		defer func() { <-c.places }()
+	case c.slots <- struct{}{}:
+		defer func() { <-c.slots }()
 	case <-ctx.Done():
 		return Answer{}, fmt.Errorf("%s: too many logins are waiting for the command", c.line[0])
 	}
-	cmd := &exec.Cmd{Path: c.line[0], Args: c.line, Dir: "/", WaitDelay: grace}
+	cmd := &exec.Cmd{Path: c.line[0], Args: c.line, Dir: "/", WaitDelay: waitDelay}
 	cmd.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin"}
 	if a.Client.IsValid() {
 		cmd.Env = append(cmd.Env, "CLIENT_ADDRESS="+a.Client.String())

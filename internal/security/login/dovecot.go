@@ -16,35 +16,35 @@ type Dovecot struct {
 	servers []string
 	// state holds the connection state and acts as a lock: the goroutine that has received the value may
 	// connect.
-	turn chan line
-	habits
+	state chan connState
+	probeCache
 }
 
 // connState is the current connection or, if connecting failed, the error and its time.
-type line struct {
+type connState struct {
 	conn   *dovecotConn
-	why    error
+	err    error
 	failed time.Time
 }
 
 // greetingTimeout is how long a server has to complete the handshake before the next one is tried.
-const connecting = 3 * time.Second
+const greetingTimeout = 3 * time.Second
 
 // NewDovecot returns a Dovecot backend. servers are socket paths or host:port addresses, tried in order.
 func NewDovecot(servers []string) *Dovecot {
-	d := &Dovecot{servers: servers, turn: make(chan line, 1)}
-	d.turn <- line{}
+	d := &Dovecot{servers: servers, state: make(chan connState, 1)}
+	d.state <- connState{}
 	return d
 }
 
 // Close implements BackEnd.
 func (d *Dovecot) Close() error {
-	l := <-d.turn
+	l := <-d.state
 	if l.conn != nil {
-		l.conn.end(errClosed)
+		l.conn.closeWithError(errClosed)
 		<-l.conn.done
 	}
-	d.turn <- line{}
+	d.state <- connState{}
 	return nil
 }
 
@@ -53,7 +53,7 @@ func (d *Dovecot) Close() error {
 func (d *Dovecot) Check(ctx context.Context, a Attempt) (Answer, error) {
 	x, err := d.verify(ctx, a)
 	if err == nil && x.Login != "" && Fold(x.Login) == Fold(a.Login) {
-		x, err = d.account(ctx, a, x.Login, d.verify)
+		x, err = d.resolveAccount(ctx, a, x.Login, d.verify)
 	}
 	return x, err
 }
@@ -66,7 +66,7 @@ func (d *Dovecot) verify(ctx context.Context, a Attempt) (Answer, error) {
 		if err != nil {
 			return Answer{}, err
 		}
-		fields, err := c.request(ctx, request(a))
+		fields, err := c.request(ctx, formatAuthRequest(a))
 		switch {
 		case err == nil:
 			return parseReply(fields, a)
@@ -81,37 +81,37 @@ func (d *Dovecot) verify(ctx context.Context, a Attempt) (Answer, error) {
 // connection returns the open connection or establishes one. If an attempt failed while the caller was
 // waiting, it returns that error, so that a hung server does not delay each waiter in turn.
 func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
-	var l line
+	var l connState
 	begun := time.Now()
 	select {
-	case l = <-d.turn:
+	case l = <-d.state:
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%s: connection timed out", strings.Join(d.servers, " "))
 	}
-	defer func() { d.turn <- l }()
-	if l.conn != nil && !l.conn.ended() {
+	defer func() { d.state <- l }()
+	if l.conn != nil && !l.conn.isClosed() {
 		return l.conn, nil
 	}
-	if l.why != nil && l.failed.After(begun) {
-		return nil, l.why
+	if l.err != nil && l.failed.After(begun) {
+		return nil, l.err
 	}
-	l = line{}
+	l = connState{}
 	var errs []error
 	for _, server := range d.servers {
-		c, err := greet(ctx, server)
+		c, err := dialDovecot(ctx, server)
 		if err == nil {
 			l.conn = c
 			return c, nil
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", server, err))
 	}
-	l.why, l.failed = errors.Join(errs...), time.Now()
-	return nil, l.why
+	l.err, l.failed = errors.Join(errs...), time.Now()
+	return nil, l.err
 }
 
 // formatAuthRequest returns the arguments of an AUTH request that follow its ID. The protocol requires resp,
 // which holds the password, to come last.
-func request(a Attempt) string {
+func formatAuthRequest(a Attempt) string {
 	client := ""
 	if a.Client.IsValid() {
 		client = "\trip=" + a.Client.String()
@@ -123,23 +123,23 @@ func request(a Attempt) string {
 // parseReply converts the fields of a Dovecot response (OK or FAIL, the request ID, and parameters) to an
 // Answer or a temporary error.
 func parseReply(fields []string, a Attempt) (Answer, error) {
-	said := map[string]string{}
+	params := map[string]string{}
 	for _, f := range fields[2:] {
 		name, value, _ := strings.Cut(f, "=")
-		said[name] = value
+		params[name] = value
 	}
 	has := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { _, ok := said[name]; return ok })
+		return slices.ContainsFunc(names, func(name string) bool { _, ok := params[name]; return ok })
 	}
 	why := ""
-	if reason := said["reason"]; reason != "" {
+	if reason := params["reason"]; reason != "" {
 		why = ": " + reason
 	}
-	switch code := said["code"]; {
+	switch code := params["code"]; {
 	case fields[0] == "OK" && has("nologin") && !has("proxy", "proxy_maybe", "host"): // nologin has a different meaning with these fields
 		return Answer{Why: "login is disabled for the account" + why}, nil
-	case fields[0] == "OK" && said["user"] != "":
-		return Answer{Login: said["user"]}, nil // Dovecot may have added a domain
+	case fields[0] == "OK" && params["user"] != "":
+		return Answer{Login: params["user"]}, nil // Dovecot may have added a domain
 	case fields[0] == "OK":
 		return Answer{Login: a.Login}, nil
 	case fields[0] != "FAIL":

@@ -22,7 +22,7 @@ var (
 )
 
 // maxLineBytes limits the length of a response line.
-const mostLine = 16 << 10
+const maxLineBytes = 16 << 10
 
 // dovecotConn is a connection that multiplexes concurrent requests.
 type dovecotConn struct {
@@ -34,15 +34,15 @@ type dovecotConn struct {
 
 	mu sync.Mutex
 	// pending holds the unanswered requests by ID. It is nil once the connection is closed.
-	asked map[uint32]chan []string
-	last  uint32
-	why   error
+	pending  map[uint32]chan []string
+	lastID   uint32
+	closeErr error
 	// lastRead is when the last response arrived.
-	heard time.Time
+	lastRead time.Time
 }
 
 // networkFor returns "unix" for an absolute path and "tcp" for any other address.
-func network(address string) string {
+func networkFor(address string) string {
 	if strings.HasPrefix(address, "/") {
 		return "unix"
 	}
@@ -50,15 +50,15 @@ func network(address string) string {
 }
 
 // dialDovecot connects to a server, performs the handshake and starts reading responses.
-func greet(ctx context.Context, server string) (*dovecotConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connecting)
+func dialDovecot(ctx context.Context, server string) (*dovecotConn, error) {
+	ctx, cancel := context.WithTimeout(ctx, greetingTimeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, network(server), server)
+	conn, err := new(net.Dialer).DialContext(ctx, networkFor(server), server)
 	if err != nil {
 		return nil, err
 	}
-	c := &dovecotConn{server: server, conn: conn, lines: bufio.NewScanner(conn), done: make(chan struct{}), asked: map[uint32]chan []string{}, heard: time.Now()}
-	c.lines.Buffer(nil, mostLine)
+	c := &dovecotConn{server: server, conn: conn, lines: bufio.NewScanner(conn), done: make(chan struct{}), pending: map[uint32]chan []string{}, lastRead: time.Now()}
+	c.lines.Buffer(nil, maxLineBytes)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	err = c.handshake()
 	if !stop() && err == nil || ctx.Err() != nil {
@@ -68,7 +68,7 @@ func greet(ctx context.Context, server string) (*dovecotConn, error) {
 		_ = conn.Close()
 		return nil, err
 	}
-	go c.read()
+	go c.readResponses()
 	return c, nil
 }
 
@@ -99,7 +99,7 @@ func (c *dovecotConn) handshake() error {
 }
 
 // readResponses passes each response to the waiting request until the connection closes.
-func (c *dovecotConn) read() {
+func (c *dovecotConn) readResponses() {
 	defer close(c.done)
 	for c.lines.Scan() {
 		fields := strings.Split(c.lines.Text(), "\t")
@@ -111,37 +111,37 @@ func (c *dovecotConn) read() {
 			continue
 		}
 		c.mu.Lock()
-		c.heard = time.Now()
-		answer := c.asked[uint32(number)]
-		delete(c.asked, uint32(number))
+		c.lastRead = time.Now()
+		answer := c.pending[uint32(number)]
+		delete(c.pending, uint32(number))
 		c.mu.Unlock()
 		if answer != nil {
 			answer <- fields
 		}
 	}
-	c.end(errEnded)
+	c.closeWithError(errEnded)
 }
 
 // closeWithError closes the connection and fails all pending requests. Later requests return why.
-func (c *dovecotConn) end(why error) {
+func (c *dovecotConn) closeWithError(why error) {
 	_ = c.conn.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.asked == nil {
+	if c.pending == nil {
 		return
 	}
-	c.why = why
-	for _, answer := range c.asked {
+	c.closeErr = why
+	for _, answer := range c.pending {
 		close(answer)
 	}
-	c.asked = nil
+	c.pending = nil
 }
 
 // isClosed reports whether the connection has been closed.
-func (c *dovecotConn) ended() bool {
+func (c *dovecotConn) isClosed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.asked == nil
+	return c.pending == nil
 }
 
 // request sends an AUTH request and returns the fields of its response. If it times out and the server has
@@ -149,18 +149,18 @@ func (c *dovecotConn) ended() bool {
 func (c *dovecotConn) request(ctx context.Context, question string) ([]string, error) {
 	answer, begun := make(chan []string, 1), time.Now()
 	c.mu.Lock()
-	if c.asked == nil {
+	if c.pending == nil {
 		defer c.mu.Unlock()
-		return nil, c.why
+		return nil, c.closeErr
 	}
-	c.last++
-	number := c.last
-	c.asked[number] = answer
+	c.lastID++
+	number := c.lastID
+	c.pending[number] = answer
 	c.mu.Unlock()
 	deadline, _ := ctx.Deadline()
 	_ = c.conn.SetWriteDeadline(deadline)
 	if _, err := fmt.Fprintf(c.conn, "AUTH\t%d\t%s\n", number, question); err != nil {
-		c.end(errEnded)
+		c.closeWithError(errEnded)
 		return nil, errEnded
 	}
 	select {
@@ -171,11 +171,11 @@ func (c *dovecotConn) request(ctx context.Context, question string) ([]string, e
 		return fields, nil
 	case <-ctx.Done():
 		c.mu.Lock()
-		delete(c.asked, number)
-		silent := c.heard.Before(begun)
+		delete(c.pending, number)
+		silent := c.lastRead.Before(begun)
 		c.mu.Unlock()
 		if silent && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			c.end(errEnded)
+			c.closeWithError(errEnded)
 		}
 		return nil, ctx.Err()
 	}

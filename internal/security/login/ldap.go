@@ -24,7 +24,7 @@ func (l *LDAP) Close() error { return l.source.Close() }
 
 // Check implements BackEnd.
 func (l *LDAP) Check(ctx context.Context, a Attempt) (Answer, error) {
-	entry, err := l.entry(ctx, a.Login)
+	entry, err := l.findDN(ctx, a.Login)
 	if err != nil || entry == "" {
 		return Answer{Why: "user not found in the directory"}, err
 	}
@@ -32,14 +32,14 @@ func (l *LDAP) Check(ctx context.Context, a Attempt) (Answer, error) {
 	if err != nil || !fits {
 		return Answer{}, err
 	}
-	return account(a.Login, func(name string) (bool, error) {
-		other, err := l.entry(ctx, name)
+	return resolveAccount(a.Login, func(name string) (bool, error) {
+		other, err := l.findDN(ctx, name)
 		return strings.EqualFold(other, entry), err
 	})
 }
 
 // findDN returns the DN of the login's entry, or "" if there is none.
-func (l *LDAP) entry(ctx context.Context, login string) (string, error) {
+func (l *LDAP) findDN(ctx context.Context, login string) (string, error) {
 	if l.name != "" {
 		dn, ok, err := ldapdir.Name(l.name, login)
 		if err != nil || !ok {

@@ -68,13 +68,13 @@ type Source struct {
 const (
 	// hedgeDelay is how long to wait for a backend before also trying the next. Dovecot delays rejections by 2
 	// s.
-	patience = 2500 * time.Millisecond
+	hedgeDelay = 2500 * time.Millisecond
 	// failurePenalty is how long a failed backend is tried last.
-	avoided = 30 * time.Second
+	failurePenalty = 30 * time.Second
 	// warnInterval is the minimum time between warnings about one backend.
-	warnAgain = 5 * time.Minute
+	warnInterval = 5 * time.Minute
 	// maxCredentialBytes limits the length of a name and of a password.
-	longest = 1024
+	maxCredentialBytes = 1024
 )
 
 // Logins authenticates users against a set of named sources. It is safe for concurrent use.
@@ -82,7 +82,7 @@ type Logins struct {
 	log      *slog.Logger
 	attempts metric.Int64Counter
 	sources  atomic.Pointer[map[string]*Source]
-	vouched  vouchers
+	records  authRecords
 }
 
 // New returns a Logins with no sources. Checks fail temporarily until Set is called.
@@ -106,12 +106,12 @@ func (l *Logins) Set(sources []*Source) {
 // WellFormed reports whether name and password are acceptable as credentials. Others never reach a backend,
 // since some backends treat an empty password as an anonymous login.
 func Possible(name, password string) bool {
-	return mail.CleanLogin(name) != "" && password != "" && len(name) <= longest && len(password) <= longest &&
+	return mail.CleanLogin(name) != "" && password != "" && len(name) <= maxCredentialBytes && len(password) <= maxCredentialBytes &&
 		utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl) && !strings.ContainsRune(password, 0)
 }
 
 // sourceResult is the outcome of a check by one source.
-type said struct {
+type sourceResult struct {
 	*Source
 	Answer
 	err  error
@@ -123,21 +123,21 @@ type said struct {
 // block the next, but if no source accepts and any has failed, the result is an error rather than a rejection.
 func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, name, password string) (login string, err error) {
 	if !Possible(name, password) {
-		l.logResult(ctx, said{Answer: Answer{Why: "malformed user name or password"}}, client, name)
+		l.logResult(ctx, sourceResult{Answer: Answer{Why: "malformed user name or password"}}, client, name)
 		return "", nil
 	}
 	a := Attempt{Login: mail.CleanLogin(name), Password: password, Client: client}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // cancel the checks that are still running
-	sources, errs := l.inTurn(names, time.Now())
-	answers := make(chan said, len(sources))
+	sources, errs := l.orderedSources(names, time.Now())
+	answers := make(chan sourceResult, len(sources))
 	for next, running := 0, 0; next < len(sources) || running > 0; {
 		var late <-chan time.Time
 		if next < len(sources) {
 			go func(s *Source) { answers <- s.verify(ctx, a) }(sources[next])
 			next, running = next+1, running+1
 			if next < len(sources) {
-				late = time.After(patience)
+				late = time.After(hedgeDelay)
 			}
 		}
 		select {
@@ -145,7 +145,7 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 			running--
 			l.logResult(ctx, x, client, a.Login)
 			if x.Login != "" {
-				return l.vouch(ctx, x, a.Login), nil
+				return l.recordSuccess(ctx, x, a.Login), nil
 			}
 			if x.err != nil {
 				errs = append(errs, x.err)
@@ -153,8 +153,8 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 		case <-late:
 			slow := sources[next-1]
 			slow.failed.Store(time.Now().UnixNano())
-			if slow.news() {
-				l.log.WarnContext(ctx, "authentication backend is slow, so the next one is also being tried; check that it is running and reachable", "by", slow.Name, "took", patience)
+			if slow.shouldWarn() {
+				l.log.WarnContext(ctx, "authentication backend is slow, so the next one is also being tried; check that it is running and reachable", "by", slow.Name, "took", hedgeDelay)
 			}
 		}
 	}
@@ -179,7 +179,7 @@ func (l *Logins) Certified(names []string, name string) (login string) {
 	for _, n := range names {
 		if s := all[n]; s != nil && s.BackEnd == BackEnd(Certificate{}) {
 			login = Fold(name)
-			l.vouched.note(login, voucher{source: s.Name, since: time.Now()})
+			l.records.add(login, authRecord{source: s.Name, since: time.Now()})
 			return login
 		}
 	}
@@ -188,7 +188,7 @@ func (l *Logins) Certified(names []string, name string) (login string) {
 
 // orderedSources returns the named sources with those that failed recently last, and an error for each unknown
 // name.
-func (l *Logins) inTurn(names []string, now time.Time) (sources []*Source, errs []error) {
+func (l *Logins) orderedSources(names []string, now time.Time) (sources []*Source, errs []error) {
 	all := *l.sources.Load()
 	var last []*Source
 	for _, name := range names {
@@ -196,7 +196,7 @@ func (l *Logins) inTurn(names []string, now time.Time) (sources []*Source, errs 
 		switch {
 		case s == nil:
 			errs = append(errs, fmt.Errorf("authentication backend %s was removed from the configuration but is still in use; restore it or restart the node", name))
-		case now.UnixNano()-s.failed.Load() < int64(avoided):
+		case now.UnixNano()-s.failed.Load() < int64(failurePenalty):
 			last = append(last, s)
 		default:
 			sources = append(sources, s)
@@ -206,17 +206,17 @@ func (l *Logins) inTurn(names []string, now time.Time) (sources []*Source, errs 
 }
 
 // shouldWarn reports whether a warning about the source is due, and if so records it as logged.
-func (s *Source) news() bool {
+func (s *Source) shouldWarn() bool {
 	now, last := time.Now().UnixNano(), s.warned.Load()
-	return now-last > int64(warnAgain) && s.warned.CompareAndSwap(last, now)
+	return now-last > int64(warnInterval) && s.warned.CompareAndSwap(last, now)
 }
 
 // verify checks the attempt against the source's backend within its timeout, and records whether the backend
 // failed.
-func (s *Source) verify(ctx context.Context, a Attempt) said {
+func (s *Source) verify(ctx context.Context, a Attempt) sourceResult {
 	bounded, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	x, began := said{Source: s}, time.Now()
+	x, began := sourceResult{Source: s}, time.Now()
 	x.Answer, x.err = s.BackEnd.Check(bounded, a)
 	x.took = time.Since(began)
 	switch {
@@ -231,7 +231,7 @@ func (s *Source) verify(ctx context.Context, a Attempt) said {
 }
 
 // logResult logs and counts the result of a check.
-func (l *Logins) logResult(ctx context.Context, x said, client netip.Addr, name string) {
+func (l *Logins) logResult(ctx context.Context, x sourceResult, client netip.Addr, name string) {
 	source := ""
 	if x.Source != nil {
 		source = x.Name
@@ -244,7 +244,7 @@ func (l *Logins) logResult(ctx context.Context, x said, client netip.Addr, name 
 	case x.err != nil:
 		count("error")
 		about = append(about, "took", x.took, "error", x.err)
-		if x.news() {
+		if x.shouldWarn() {
 			l.log.WarnContext(ctx, "cannot verify passwords, so clients get a temporary failure; check that the authentication backend is running and reachable", about...)
 			return
 		}
@@ -265,7 +265,7 @@ func (l *Logins) logResult(ctx context.Context, x said, client netip.Addr, name 
 // login must allow it. The null Address stands for an unparsable sender, and is allowed only by sources that
 // do not restrict senders. An error means a temporary failure.
 func (l *Logins) MaySend(ctx context.Context, names []string, login string, a mail.Address) (bool, error) {
-	by := l.vouched.who(login, names)
+	by := l.records.find(login, names)
 	if len(by) == 0 {
 		return false, fmt.Errorf("the record of which backend authenticated %s is no longer available; the client must log in again", login)
 	}
@@ -276,7 +276,7 @@ func (l *Logins) MaySend(ctx context.Context, names []string, login string, a ma
 			errs = append(errs, fmt.Errorf("authentication backend %s was removed from the configuration", x.source))
 			continue
 		}
-		may, err := s.allows(ctx, login, a, x)
+		may, err := s.allowsSender(ctx, login, a, x)
 		if may {
 			return true, nil
 		}
@@ -289,14 +289,14 @@ func (l *Logins) MaySend(ctx context.Context, names []string, login string, a ma
 
 // allowsSender reports whether this source lets login use the address. If the backend ignores domains, an
 // owner listed as bob@corp.example matches bob.
-func (s *Source) allows(ctx context.Context, login string, a mail.Address, by voucher) (bool, error) {
+func (s *Source) allowsSender(ctx context.Context, login string, a mail.Address, by authRecord) (bool, error) {
 	if s.Senders == nil || a.IsNull() {
 		return s.Senders == nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	text, err := s.Senders(ctx, login, a)
-	return slices.ContainsFunc(strings.FieldsFunc(text, separates), func(name string) bool {
+	return slices.ContainsFunc(strings.FieldsFunc(text, isSeparator), func(name string) bool {
 		name = Fold(name)
 		local, _, _ := strings.Cut(name, "@")
 		return name == login || name == by.account || by.bare && local == by.account
@@ -304,4 +304,4 @@ func (s *Source) allows(ctx context.Context, login string, a mail.Address, by vo
 }
 
 // isSeparator reports whether r separates the logins in a list.
-func separates(r rune) bool { return r == ',' || unicode.IsSpace(r) }
+func isSeparator(r rune) bool { return r == ',' || unicode.IsSpace(r) }

@@ -111,7 +111,7 @@ func TestAnswers(t *testing.T) {
 					sources = append(sources, &Source{Name: names[i], BackEnd: b})
 				}
 				l, log := logins(t, sources...)
-				for _, patient := range []time.Duration{patience, 0} { // the second time it is known who is away
+				for _, patient := range []time.Duration{hedgeDelay, 0} { // the second time it is known who is away
 					if strings.HasPrefix(name, "hangs, wrong") {
 						patient = 10 * time.Second
 					}
@@ -149,14 +149,14 @@ func TestOutagesAreNews(t *testing.T) {
 						if got, err := l.Check(t.Context(), []string{"boxes", "staff"}, client, "bob", "sesame"); got != "bob" || err != nil {
 							t.Errorf("%q, %v", got, err)
 						}
-						time.Sleep(avoided + time.Second) // it is asked first again
+						time.Sleep(failurePenalty + time.Second) // it is asked first again
 					}
 					if n := strings.Count(log.String(), "level=WARN"); n != warnings {
 						t.Errorf("%d warnings, want %d:\n%s", n, warnings, log)
 					}
 				}
 				try(2) // within ten minutes
-				time.Sleep(warnAgain)
+				time.Sleep(warnInterval)
 				try(4)
 				if said := log.String(); !strings.Contains(said, c.want) || !strings.Contains(said, "by=boxes") || !strings.Contains(said, "check that") {
 					t.Errorf("%s", said)
@@ -206,7 +206,7 @@ func TestLoginsEnd(t *testing.T) {
 		}
 		ann, bob := enter("ann", "secret"), enter("bob", "sesame")
 		holds("at once", "ann", ann, true)
-		time.Sleep(loginLasts)
+		time.Sleep(loginLifetime)
 		holds("after an hour", "ann", ann, true)
 		holds("after an hour", "bob", bob, false)
 		broken = true
@@ -329,12 +329,12 @@ func TestAccount(t *testing.T) {
 				}
 				return Answer{}, nil
 			}
-			var h habits
+			var h probeCache
 			for range 3 {
 				if got, err := stored.Check(t.Context(), Attempt{Login: x.login, Password: "secret"}); got.Login != x.want || err != nil {
 					t.Errorf("by a table: %+v, %v", got, err)
 				}
-				if got, err := h.account(t.Context(), Attempt{Login: x.login, Password: "secret"}, x.login, check); got.Login != x.want || err != nil {
+				if got, err := h.resolveAccount(t.Context(), Attempt{Login: x.login, Password: "secret"}, x.login, check); got.Login != x.want || err != nil {
 					t.Errorf("by a server: %+v, %v", got, err)
 				}
 			}
@@ -390,14 +390,14 @@ func TestRemembered(t *testing.T) {
 	if strings.Contains(string(key[:]), "secret") || NewRecent(time.Now).key("staff", "ann", "secret", "hash") == key {
 		t.Error("the key can be made by others")
 	}
-	now = now.Add(remembered)
+	now = now.Add(recentTTL)
 	if r.has(key) {
 		t.Error("it is remembered for ever")
 	}
-	for i := range mostRemembered + 10 {
+	for i := range maxRecent + 10 {
 		r.add(r.key(string(rune(i))))
 	}
-	if n := len(r.until); n > mostRemembered {
+	if n := len(r.until); n > maxRecent {
 		t.Errorf("%d are remembered", n)
 	}
 }
@@ -406,9 +406,9 @@ func TestRemembered(t *testing.T) {
 // long hears so at once.
 func TestWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &Work{places: make(chan struct{}, 2)}
+		w := &Work{slots: make(chan struct{}, 2)}
 		var most, at, done, busy atomic.Int64
-		for range 2*(1+mostWaiting) + 5 {
+		for range 2*(1+maxWaitingPerCPU) + 5 {
 			go func() {
 				err := w.Do(t.Context(), func() {
 					if n := at.Add(1); n > most.Load() {
@@ -434,7 +434,7 @@ func TestWork(t *testing.T) {
 			t.Error(err)
 		}
 		time.Sleep(time.Hour)
-		if done.Load() != 2*(1+mostWaiting) {
+		if done.Load() != 2*(1+maxWaitingPerCPU) {
 			t.Errorf("%d are done", done.Load())
 		}
 	})

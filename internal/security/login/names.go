@@ -14,19 +14,19 @@ func Fold(name string) string { return mail.FoldLogin(name) }
 
 const (
 	// probeDomain and probeDetail are a domain and an address extension that no real login has.
-	nowhere = "no-such-domain.invalid"
-	nothing = "no-such-detail"
+	probeDomain = "no-such-domain.invalid"
+	probeDetail = "no-such-detail"
 )
 
 // resolveAccount strips the parts of login that the backend ignores: the domain of bob@anything, or the
 // extension of bob+news. Otherwise a user could evade a rule about bob by varying the name. same reports
 // whether another name leads to the same account.
-func account(login string, same func(name string) (bool, error)) (Answer, error) {
+func resolveAccount(login string, same func(name string) (bool, error)) (Answer, error) {
 	at := strings.LastIndexByte(login, '@')
 	if at <= 0 {
 		at = len(login)
 	}
-	bare, err := same(login[:at] + "@" + nowhere)
+	bare, err := same(login[:at] + "@" + probeDomain)
 	if err != nil && at < len(login) {
 		return Answer{}, err
 	}
@@ -34,7 +34,7 @@ func account(login string, same func(name string) (bool, error)) (Answer, error)
 		login = login[:at]
 	}
 	if plus := strings.IndexByte(login[:at], '+'); plus > 0 {
-		ignored, err := same(login[:plus+1] + nothing + login[at:])
+		ignored, err := same(login[:plus+1] + probeDetail + login[at:])
 		if err != nil {
 			return Answer{}, err
 		}
@@ -56,27 +56,27 @@ func sameAccount(login string, x Answer) bool {
 
 // probeCache remembers which parts of a name a backend ignores, for backends that can only be probed with a
 // password. The zero value is ready, and it is safe for concurrent use.
-type habits struct {
+type probeCache struct {
 	mu sync.Mutex
 	// ignores holds the probe results, keyed by probeDomain or probeDetail.
-	ignores map[string]habit
+	ignores map[string]probeResult
 }
 
-type habit struct {
+type probeResult struct {
 	ignored bool
 	until   time.Time
 }
 
 // probeTTL is how long a probe result is cached. It expires because the backend's configuration can change.
-const habitLasts = time.Hour
+const probeTTL = time.Hour
 
 // resolveAccount returns the account name of a login that check has accepted, probing with check unless the
 // result is cached. Probes omit the client address, so that their failures do not count against the client.
-func (h *habits) account(ctx context.Context, a Attempt, login string, check func(context.Context, Attempt) (Answer, error)) (Answer, error) {
-	return account(login, func(name string) (bool, error) {
-		what := nowhere
-		if !strings.HasSuffix(name, nowhere) {
-			what = nothing
+func (h *probeCache) resolveAccount(ctx context.Context, a Attempt, login string, check func(context.Context, Attempt) (Answer, error)) (Answer, error) {
+	return resolveAccount(login, func(name string) (bool, error) {
+		what := probeDomain
+		if !strings.HasSuffix(name, probeDomain) {
+			what = probeDetail
 		}
 		h.mu.Lock()
 		known, ok := h.ignores[what]
@@ -91,9 +91,9 @@ func (h *habits) account(ctx context.Context, a Attempt, login string, check fun
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.ignores == nil {
-			h.ignores = map[string]habit{}
+			h.ignores = map[string]probeResult{}
 		}
-		h.ignores[what] = habit{answer.Login != "", time.Now().Add(habitLasts)}
+		h.ignores[what] = probeResult{answer.Login != "", time.Now().Add(probeTTL)}
 		return answer.Login != "", nil
 	})
 }

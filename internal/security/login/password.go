@@ -15,7 +15,7 @@ type Passwords struct {
 	o Stored
 	// decoy is a recently used hash. It is computed for unknown logins so that they take as long as known
 	// ones.
-	costs atomic.Pointer[hash.Stored]
+	decoy atomic.Pointer[hash.Stored]
 }
 
 // Stored configures a Passwords backend. All fields are required.
@@ -34,13 +34,13 @@ type Stored struct {
 
 // defaultDecoyHash is the decoy until a known login shows how expensive the stored hashes are. It belongs to
 // no user.
-const usualHash = "$6$0000000000000000$LPuVGbNmyMAGiDADxd9AF9GMx4FyGhcCanmhQDP6RCDBd/dSx3t6C1END59zMEqc.1s5FOoPYIQmWGgL.vLO./"
+const defaultDecoyHash = "$6$0000000000000000$LPuVGbNmyMAGiDADxd9AF9GMx4FyGhcCanmhQDP6RCDBd/dSx3t6C1END59zMEqc.1s5FOoPYIQmWGgL.vLO./"
 
 // NewPasswords returns a backend that checks stored hashes.
 func NewPasswords(o Stored) *Passwords {
 	p := &Passwords{o: o}
-	if s, err := hash.Parse(usualHash, false); err == nil {
-		p.costs.Store(&s)
+	if s, err := hash.Parse(defaultDecoyHash, false); err == nil {
+		p.decoy.Store(&s)
 	}
 	return p
 }
@@ -57,16 +57,16 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 	}
 	stored, unfit := hash.Parse(text, p.o.Plain)
 	if unfit != nil {
-		if err := p.o.Work.Do(ctx, func() { p.costs.Load().Fits(a.Password) }); err != nil {
+		if err := p.o.Work.Do(ctx, func() { p.decoy.Load().Fits(a.Password) }); err != nil {
 			return Answer{}, err
 		}
 		return Answer{Why: unfit.Error()}, nil
 	}
 	key := p.o.Recent.key(p.o.Name, a.Login, a.Password, text)
 	if p.o.Recent.has(key) {
-		return p.known(ctx, a.Login, text)
+		return p.acceptAccount(ctx, a.Login, text)
 	}
-	p.costs.Store(&stored)
+	p.decoy.Store(&stored)
 	fits := false
 	if err := p.o.Work.Do(ctx, func() { fits = stored.Fits(a.Password) }); err != nil {
 		return Answer{}, err
@@ -75,7 +75,7 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 		return Answer{Why: "wrong password"}, nil
 	}
 	p.o.Recent.add(key)
-	return p.known(ctx, a.Login, text)
+	return p.acceptAccount(ctx, a.Login, text)
 }
 
 // Fingerprint implements fingerprinter with a digest of the stored entry, or a fixed value if the account is
@@ -94,11 +94,11 @@ func (p *Passwords) Mark(ctx context.Context, login string) (string, error) {
 
 // acceptAccount completes a check whose password matched the stored entry text. It rejects disabled accounts
 // and resolves the account name.
-func (p *Passwords) known(ctx context.Context, login, text string) (Answer, error) {
+func (p *Passwords) acceptAccount(ctx context.Context, login, text string) (Answer, error) {
 	if err := hash.Barred(text, time.Now()); err != nil {
 		return Answer{Why: err.Error()}, nil
 	}
-	x, err := account(login, func(name string) (bool, error) {
+	x, err := resolveAccount(login, func(name string) (bool, error) {
 		other, err := p.o.Find(ctx, name)
 		return other == text, err
 	})

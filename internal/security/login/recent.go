@@ -11,9 +11,9 @@ import (
 
 const (
 	// recentTTL is how long a correct password is accepted without hashing it again.
-	remembered = 5 * time.Minute
+	recentTTL = 5 * time.Minute
 	// maxRecent limits the number of cached checks.
-	mostRemembered = 20_000
+	maxRecent = 20_000
 )
 
 // digest identifies a login, its password and the stored hash. Changing the hash changes the digest, which
@@ -60,18 +60,18 @@ func (r *Recent) add(d digest) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
-	if len(r.until) >= mostRemembered {
+	if len(r.until) >= maxRecent {
 		for old, until := range r.until {
 			if !now.Before(until) {
 				delete(r.until, old)
 			}
 		}
 		for old := range r.until { // map order is random
-			if len(r.until) < mostRemembered {
+			if len(r.until) < maxRecent {
 				break
 			}
 			delete(r.until, old)
 		}
 	}
-	r.until[d] = now.Add(remembered)
+	r.until[d] = now.Add(recentTTL)
 }

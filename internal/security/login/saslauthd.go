@@ -13,18 +13,18 @@ import (
 )
 
 // maxSASLRequests limits concurrent requests to saslauthd, which has five processes by default.
-const mostSASL = 32
+const maxSASLRequests = 32
 
 // Saslauthd is a backend that uses Cyrus saslauthd, which supports PAM, Kerberos and other mechanisms.
 type Saslauthd struct {
 	socket string
-	places chan struct{}
-	habits
+	slots  chan struct{}
+	probeCache
 }
 
 // NewSaslauthd returns a backend for the given socket, usually /run/saslauthd/mux.
 func NewSaslauthd(socket string) *Saslauthd {
-	return &Saslauthd{socket: socket, places: make(chan struct{}, mostSASL)}
+	return &Saslauthd{socket: socket, slots: make(chan struct{}, maxSASLRequests)}
 }
 
 // Close implements BackEnd.
@@ -34,24 +34,24 @@ func (s *Saslauthd) Close() error { return nil }
 func (s *Saslauthd) Check(ctx context.Context, a Attempt) (Answer, error) {
 	x, err := s.verify(ctx, a)
 	if err == nil && x.Login != "" {
-		x, err = s.account(ctx, a, x.Login, s.verify)
+		x, err = s.resolveAccount(ctx, a, x.Login, s.verify)
 	}
 	return x, err
 }
 
 // saslTemporaryFailure matches responses that mean that saslauthd or its backend could not check the password.
 // A wrong password yields "NO", "NO PAM auth error" or similar.
-var unable = regexp.MustCompile(`(?i)\[ALERT\]|internal|lookup failure|insufficient permission|start error|unavailable|verify_init_creds|temporar`)
+var saslTemporaryFailure = regexp.MustCompile(`(?i)\[ALERT\]|internal|lookup failure|insufficient permission|start error|unavailable|verify_init_creds|temporar`)
 
 // verify sends the credentials to saslauthd and classifies its response.
 func (s *Saslauthd) verify(ctx context.Context, a Attempt) (Answer, error) {
 	select {
-	case s.places <- struct{}{}:
-		defer func() { <-s.places }()
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
 	case <-ctx.Done():
 		return Answer{}, fmt.Errorf("%s: too many logins are waiting for saslauthd", s.socket)
 	}
-	said, err := s.question(ctx, a)
+	said, err := s.roundTrip(ctx, a)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return Answer{}, fmt.Errorf("%s: timed out waiting for a response", s.socket)
@@ -59,7 +59,7 @@ func (s *Saslauthd) verify(ctx context.Context, a Attempt) (Answer, error) {
 		return Answer{}, fmt.Errorf("%s: %w", s.socket, err)
 	case strings.HasPrefix(said, "OK"):
 		return Answer{Login: a.Login}, nil
-	case strings.HasPrefix(said, "NO") && unable.MatchString(said):
+	case strings.HasPrefix(said, "NO") && saslTemporaryFailure.MatchString(said):
 		return Answer{}, fmt.Errorf("%s: temporary failure in saslauthd: %s", s.socket, strings.TrimSpace(said[2:]))
 	case strings.HasPrefix(said, "NO"):
 		return Answer{Why: strings.TrimSpace(said[2:])}, nil
@@ -69,7 +69,7 @@ func (s *Saslauthd) verify(ctx context.Context, a Attempt) (Answer, error) {
 
 // roundTrip sends user, password, service and realm as length-prefixed strings on a new connection, and
 // returns the response string.
-func (s *Saslauthd) question(ctx context.Context, a Attempt) (string, error) {
+func (s *Saslauthd) roundTrip(ctx context.Context, a Attempt) (string, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", s.socket)
 	if err != nil {
 		return "", err
@@ -89,15 +89,15 @@ func (s *Saslauthd) question(ctx context.Context, a Attempt) (string, error) {
 	}
 	var length [2]byte
 	if _, err := io.ReadFull(conn, length[:]); err != nil {
-		return "", early(err)
+		return "", translateEOF(err)
 	}
 	answer := make([]byte, min(binary.BigEndian.Uint16(length[:]), 1024))
 	_, err = io.ReadFull(conn, answer)
-	return string(answer), early(err)
+	return string(answer), translateEOF(err)
 }
 
 // translateEOF converts an end-of-file error to errEnded.
-func early(err error) error {
+func translateEOF(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errEnded
 	}

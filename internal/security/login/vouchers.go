@@ -12,47 +12,47 @@ import (
 
 const (
 	// maxRecordedLogins limits the number of logins whose authenticating sources are remembered.
-	mostVouched = 100_000
+	maxRecordedLogins = 100_000
 	// loginLifetime is how long a login stays valid if its password cannot be rechecked. The user must then
 	// authenticate again.
-	loginLasts = time.Hour
+	loginLifetime = time.Hour
 )
 
 // authRecord records that a source authenticated a login.
-type voucher struct {
+type authRecord struct {
 	source string
 	// account is the login without the parts that the source ignores. bare is set if it ignores the domain.
 	account string
 	bare    bool
 	// fingerprint identifies the stored password, or is "" if unavailable. since is when it was first seen.
-	mark  string
-	since time.Time
+	fingerprint string
+	since       time.Time
 }
 
 // fingerprinter is a backend that can detect password changes.
-type marker interface {
+type fingerprinter interface {
 	// Fingerprint returns a value that changes with the login's stored password, or "" if none is stored.
 	Mark(ctx context.Context, login string) (string, error)
 }
 
 // authRecords remembers which sources authenticated each login, because one source's sender rules do not apply
 // to the users of another. The zero value is ready, and it is safe for concurrent use.
-type vouchers struct {
+type authRecords struct {
 	mu sync.Mutex
-	by map[string][]voucher
+	by map[string][]authRecord
 }
 
 // add stores a record for login, replacing any from the same source. It evicts an arbitrary login if the table
 // is full.
-func (v *vouchers) note(login string, by voucher) {
+func (v *authRecords) add(login string, by authRecord) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.by == nil {
-		v.by = map[string][]voucher{}
+		v.by = map[string][]authRecord{}
 	}
 	known, ok := v.by[login]
-	if i := slices.IndexFunc(known, func(x voucher) bool { return x.source == by.source }); i >= 0 {
-		if known[i].mark == by.mark {
+	if i := slices.IndexFunc(known, func(x authRecord) bool { return x.source == by.source }); i >= 0 {
+		if known[i].fingerprint == by.fingerprint {
 			by.since = known[i].since
 		}
 		known = slices.Clone(known)
@@ -61,7 +61,7 @@ func (v *vouchers) note(login string, by voucher) {
 		return
 	}
 	for old := range v.by { // map order is random
-		if ok || len(v.by) < mostVouched {
+		if ok || len(v.by) < maxRecordedLogins {
 			break
 		}
 		delete(v.by, old)
@@ -70,10 +70,10 @@ func (v *vouchers) note(login string, by voucher) {
 }
 
 // find returns the records for login that come from the named sources.
-func (v *vouchers) who(login string, names []string) []voucher {
+func (v *authRecords) find(login string, names []string) []authRecord {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var by []voucher
+	var by []authRecord
 	for _, x := range v.by[login] {
 		if slices.Contains(names, x.source) {
 			by = append(by, x)
@@ -84,16 +84,16 @@ func (v *vouchers) who(login string, names []string) []voucher {
 
 // recordSuccess records that a source accepted the credentials and returns the login. That is the normalized
 // name that the client sent, unless the source mapped it to a different account.
-func (l *Logins) vouch(ctx context.Context, x said, written string) (login string) {
+func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, written string) (login string) {
 	login = Fold(written)
 	if !sameAccount(login, x.Answer) {
 		login = x.Login
 	}
-	by := voucher{source: x.Name, account: x.Login, bare: x.Bare, since: time.Now()}
-	if m, ok := x.BackEnd.(marker); ok {
-		by.mark, _ = m.Mark(ctx, login) // on error, the login expires after loginLifetime
+	by := authRecord{source: x.Name, account: x.Login, bare: x.Bare, since: time.Now()}
+	if m, ok := x.BackEnd.(fingerprinter); ok {
+		by.fingerprint, _ = m.Mark(ctx, login) // on error, the login expires after loginLifetime
 	}
-	l.vouched.note(login, by)
+	l.records.add(login, by)
 	return login
 }
 
@@ -107,7 +107,7 @@ func (l *Logins) Names(names []string, login string, domains []string) []string 
 		}
 	}
 	_, written, _ := strings.Cut(login, "@")
-	for _, by := range l.vouched.who(login, names) {
+	for _, by := range l.records.find(login, names) {
 		add(by.account)
 		if by.bare {
 			for _, domain := range append([]string{written}, domains...) {
@@ -122,9 +122,9 @@ func (l *Logins) Names(names []string, login string, domains []string) []string 
 // Proof returns the source and password fingerprint of a login that authenticated on this node, for use with
 // Proven. It returns "" if none of the named sources recorded a fingerprint.
 func (l *Logins) Proof(names []string, login string) string {
-	for _, x := range l.vouched.who(login, names) {
-		if x.mark != "" {
-			return x.source + " " + hex.EncodeToString([]byte(x.mark))
+	for _, x := range l.records.find(login, names) {
+		if x.fingerprint != "" {
+			return x.source + " " + hex.EncodeToString([]byte(x.fingerprint))
 		}
 	}
 	return ""
@@ -138,7 +138,7 @@ func (l *Logins) Proven(ctx context.Context, names []string, login, proof string
 	if s == nil || !slices.Contains(names, source) {
 		return false
 	}
-	m, ok := s.BackEnd.(marker)
+	m, ok := s.BackEnd.(fingerprinter)
 	if !ok {
 		return false
 	}
@@ -157,15 +157,15 @@ func (l *Logins) Accounts(login string, domains []string) []string {
 // password has been changed or removed or, for a backend that cannot detect that, after loginLifetime. It
 // returns true if the backend is temporarily failing.
 func (l *Logins) Holds(ctx context.Context, names []string, login string, at time.Time) bool {
-	recent := time.Since(at) < loginLasts
-	by := l.vouched.who(login, names)
+	recent := time.Since(at) < loginLifetime
+	by := l.records.find(login, names)
 	for _, x := range by {
 		s := (*l.sources.Load())[x.source]
 		if s == nil {
 			continue
 		}
-		m, ok := s.BackEnd.(marker)
-		if !ok || x.mark == "" {
+		m, ok := s.BackEnd.(fingerprinter)
+		if !ok || x.fingerprint == "" {
 			if recent {
 				return true
 			}
@@ -174,7 +174,7 @@ func (l *Logins) Holds(ctx context.Context, names []string, login string, at tim
 		asking, cancel := context.WithTimeout(ctx, s.Timeout)
 		mark, err := m.Mark(asking, login)
 		cancel()
-		if err != nil || mark == x.mark && !at.Before(x.since) {
+		if err != nil || mark == x.fingerprint && !at.Before(x.since) {
 			return true
 		}
 	}

@@ -14,26 +14,26 @@ var errBusy = errors.New("too many password checks are pending")
 // Work limits concurrent password hashing. Hashes are slow by design, and untrusted clients control how many
 // are requested.
 type Work struct {
-	places  chan struct{}
+	slots   chan struct{}
 	waiting atomic.Int64
 }
 
 // maxWaitingPerCPU is the queue length per CPU, a few seconds of work.
-const mostWaiting = 64
+const maxWaitingPerCPU = 64
 
 // NewWork returns a Work that runs one hash per CPU at a time.
-func NewWork() *Work { return &Work{places: make(chan struct{}, runtime.GOMAXPROCS(0))} }
+func NewWork() *Work { return &Work{slots: make(chan struct{}, runtime.GOMAXPROCS(0))} }
 
 // Do calls f once a slot is free. It returns an error without calling f if the queue is full or ctx ends
 // first.
 func (w *Work) Do(ctx context.Context, f func()) error {
 	defer w.waiting.Add(-1)
-	if w.waiting.Add(1) > int64(cap(w.places)*(1+mostWaiting)) {
+	if w.waiting.Add(1) > int64(cap(w.slots)*(1+maxWaitingPerCPU)) {
 		return errBusy
 	}
 	select {
-	case w.places <- struct{}{}:
-		defer func() { <-w.places }()
+	case w.slots <- struct{}{}:
+		defer func() { <-w.slots }()
 		f()
 		return nil
 	case <-ctx.Done():

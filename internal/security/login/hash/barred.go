@@ -21,7 +21,7 @@ func Barred(text string, now time.Time) error {
 	if len(fields) < 6 {
 		return nil
 	}
-	if days, ok := numbers(fields); ok && len(fields) == 7 {
+	if days, ok := parseNumbers(fields); ok && len(fields) == 7 {
 		today := int(now.Unix() / (24 * 60 * 60))
 		changed, most, after, end := days[0], days[2], days[4], days[5]
 		if end >= 0 && today >= end || changed == 0 || changed > 0 && most >= 0 && today > changed+most+max(after, 0) {
@@ -40,7 +40,7 @@ func Barred(text string, now time.Time) error {
 }
 
 // parseNumbers parses fields as integers, with -1 for an empty field. ok is false if any field is not numeric.
-func numbers(fields []string) (all []int, ok bool) {
+func parseNumbers(fields []string) (all []int, ok bool) {
 	for _, f := range fields {
 		n := -1
 		if f != "" {

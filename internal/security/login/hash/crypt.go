@@ -20,18 +20,18 @@ import (
 // Cost limits, so that a stored hash cannot make a login use unbounded time or memory.
 const (
 	// maxRounds of SHA-crypt or PBKDF2 take a few seconds.
-	mostRounds = 10_000_000
+	maxRounds = 10_000_000
 	// maxBcryptCost takes about 4 s.
-	mostCost = 16
+	maxBcryptCost = 16
 	// maxMemoryKiB applies to argon2 and scrypt.
-	mostMemory = 1 << 20
+	maxMemoryKiB = 1 << 20
 	// maxArgonWork limits memory in KiB times passes. 16 passes over 1 GiB take about 10 s.
-	mostPasses = 16 << 20
+	maxArgonWork = 16 << 20
 )
 
 // constantTimeEqual compares a and b without revealing through timing where they differ or whether their
 // lengths match.
-func same(a, b []byte) bool {
+func constantTimeEqual(a, b []byte) bool {
 	x, y := sha256.Sum256(a), sha256.Sum256(b)
 	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
 }
@@ -44,40 +44,40 @@ func parseCrypt(text string) (Stored, error) {
 	}
 	switch kind := parts[1]; kind {
 	case "1":
-		return md5Crypt(parts[2:])
+		return parseMD5Crypt(parts[2:])
 	case "5":
-		return shaCrypt(sha256.New, parts[2:])
+		return parseSHACrypt(sha256.New, parts[2:])
 	case "6":
-		return shaCrypt(sha512.New, parts[2:])
+		return parseSHACrypt(sha512.New, parts[2:])
 	case "2a", "2b", "2y":
-		return blowfish(text)
+		return parseBcrypt(text)
 	case "y":
-		return yes(text, parts)
+		return parseYescrypt(text, parts)
 	case "7":
-		return seven(parts[2:])
+		return parseScrypt(parts[2:])
 	case "argon2i", "argon2id":
-		return argon(kind, parts[2:])
+		return parseArgon2(kind, parts[2:])
 	}
 	return Stored{}, ErrUnknown
 }
 
 // parseMD5Crypt parses the "salt$hash" parts of an MD5-crypt hash.
-func md5Crypt(parts []string) (Stored, error) {
-	const mostSalt = 8
+func parseMD5Crypt(parts []string) (Stored, error) {
+	const maxSalt = 8
 	if len(parts) != 2 || len(parts[1]) != 22 {
 		return Stored{}, ErrUnknown
 	}
-	salt := []byte(parts[0][:min(len(parts[0]), mostSalt)])
+	salt := []byte(parts[0][:min(len(parts[0]), maxSalt)])
 	return Stored{func(password string) bool {
-		return same(crypt.KeyMD5Crypt([]byte(password), salt), []byte(parts[1]))
+		return constantTimeEqual(crypt.KeyMD5Crypt([]byte(password), salt), []byte(parts[1]))
 	}}, nil
 }
 
 // parseSHACrypt parses the "rounds=N$salt$hash" parts of a SHA-crypt hash. The rounds are optional.
-func shaCrypt(digest func() hash.Hash, parts []string) (Stored, error) {
+func parseSHACrypt(digest func() hash.Hash, parts []string) (Stored, error) {
 	const (
 		usual, fewest = 5000, 1000
-		mostSalt      = 16
+		maxSalt       = 16
 	)
 	rounds := usual
 	if text, ok := strings.CutPrefix(parts[0], "rounds="); ok {
@@ -90,22 +90,22 @@ func shaCrypt(digest func() hash.Hash, parts []string) (Stored, error) {
 	if len(parts) != 2 || len(parts[1]) != (digest().Size()*8+5)/6 {
 		return Stored{}, ErrUnknown
 	}
-	if rounds > mostRounds {
+	if rounds > maxRounds {
 		return Stored{}, ErrCostly
 	}
-	salt := []byte(parts[0][:min(len(parts[0]), mostSalt)])
+	salt := []byte(parts[0][:min(len(parts[0]), maxSalt)])
 	return Stored{func(password string) bool {
-		return same(crypt.KeySHACrypt(digest, []byte(password), salt, rounds), []byte(parts[1]))
+		return constantTimeEqual(crypt.KeySHACrypt(digest, []byte(password), salt, rounds), []byte(parts[1]))
 	}}, nil
 }
 
 // parseBcrypt parses a bcrypt hash and enforces the cost limit.
-func blowfish(text string) (Stored, error) {
+func parseBcrypt(text string) (Stored, error) {
 	cost, err := bcrypt.Cost([]byte(text))
 	if err != nil || len(text) != 60 {
 		return Stored{}, ErrUnknown
 	}
-	if cost > mostCost {
+	if cost > maxBcryptCost {
 		return Stored{}, ErrCostly
 	}
 	return Stored{func(password string) bool {
@@ -115,7 +115,7 @@ func blowfish(text string) (Stored, error) {
 
 // parseYescrypt parses a yescrypt hash with the parameters that crypt(3) generates. The library limits its
 // memory to 1 GiB.
-func yes(text string, parts []string) (Stored, error) {
+func parseYescrypt(text string, parts []string) (Stored, error) {
 	if len(parts) != 5 || len(parts[4]) != 43 || len(parts[2]) != 3 {
 		return Stored{}, ErrUnknown
 	}
@@ -128,35 +128,35 @@ func yes(text string, parts []string) (Stored, error) {
 	}
 	return Stored{func(password string) bool {
 		got, err := yescrypt.Hash([]byte(password), []byte(text))
-		return err == nil && same(got, []byte(text))
+		return err == nil && constantTimeEqual(got, []byte(text))
 	}}, nil
 }
 
 // parseScrypt parses a crypt(3) scrypt hash ("$7$"): one digit for log2 N, five each for r and p, the salt,
 // and the hash. The salt is not decoded.
-func seven(parts []string) (Stored, error) {
+func parseScrypt(parts []string) (Stored, error) {
 	const digits = 1 + 5 + 5
 	if len(parts) != 2 || len(parts[0]) < digits || len(parts[1]) != 43 {
 		return Stored{}, ErrUnknown
 	}
 	setting, salt := parts[0][:digits], []byte(parts[0][digits:])
-	n, ok := number(setting[:1])
-	r, ok2 := number(setting[1:6])
-	p, ok3 := number(setting[6:])
+	n, ok := decodeCryptInt(setting[:1])
+	r, ok2 := decodeCryptInt(setting[1:6])
+	p, ok3 := decodeCryptInt(setting[6:])
 	if !ok || !ok2 || !ok3 || n < 1 || r < 1 || p < 1 {
 		return Stored{}, ErrUnknown
 	}
-	if n > 24 || r > 64 || p > 64 || (r<<n)/8 > mostMemory || p*(r<<n)/8 > 4*mostMemory {
+	if n > 24 || r > 64 || p > 64 || (r<<n)/8 > maxMemoryKiB || p*(r<<n)/8 > 4*maxMemoryKiB {
 		return Stored{}, ErrCostly
 	}
 	return Stored{func(password string) bool {
 		key, err := scrypt.Key([]byte(password), salt, 1<<n, r, p, 32)
-		return err == nil && same(yescrypt.Encode64(key), []byte(parts[1]))
+		return err == nil && constantTimeEqual(yescrypt.Encode64(key), []byte(parts[1]))
 	}}, nil
 }
 
 // decodeCryptInt decodes a little-endian integer in the base64 alphabet of crypt(3).
-func number(digits string) (n int, ok bool) {
+func decodeCryptInt(digits string) (n int, ok bool) {
 	const alphabet = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	for i := range len(digits) {
 		d := strings.IndexByte(alphabet, digits[i])
@@ -169,7 +169,7 @@ func number(digits string) (n int, ok bool) {
 }
 
 // parseArgon2 parses the "v=19$m=65536,t=3,p=4$salt$hash" parts of an argon2 hash.
-func argon(kind string, parts []string) (Stored, error) {
+func parseArgon2(kind string, parts []string) (Stored, error) {
 	var memory, passes uint32
 	var threads uint8
 	if len(parts) != 4 || parts[0] != fmt.Sprintf("v=%d", argon2.Version) {
@@ -178,7 +178,7 @@ func argon(kind string, parts []string) (Stored, error) {
 	if _, err := fmt.Sscanf(parts[1], "m=%d,t=%d,p=%d", &memory, &passes, &threads); err != nil || memory < 1 || passes < 1 || threads < 1 {
 		return Stored{}, ErrUnknown
 	}
-	if memory > mostMemory || uint64(memory)*uint64(passes) > mostPasses {
+	if memory > maxMemoryKiB || uint64(memory)*uint64(passes) > maxArgonWork {
 		return Stored{}, ErrCostly
 	}
 	salt, err := base64.RawStdEncoding.DecodeString(parts[2])
@@ -191,6 +191,6 @@ func argon(kind string, parts []string) (Stored, error) {
 		key = argon2.Key
 	}
 	return Stored{func(password string) bool {
-		return same(key([]byte(password), salt, passes, memory, threads, uint32(len(want))), want)
+		return constantTimeEqual(key([]byte(password), salt, passes, memory, threads, uint32(len(want))), want)
 	}}, nil
 }

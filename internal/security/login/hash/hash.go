@@ -17,13 +17,13 @@ var (
 
 // Stored is a parsed password hash. The zero value matches no password.
 type Stored struct {
-	fits func(password string) bool
+	match func(password string) bool
 }
 
 // Matches reports whether password matches the hash, computing the full hash either way. The empty password
 // never matches.
 func (s Stored) Fits(password string) bool {
-	return s.fits != nil && password != "" && s.fits(password)
+	return s.match != nil && password != "" && s.match(password)
 }
 
 var (
@@ -39,7 +39,7 @@ var (
 // plain is set.
 func Parse(text string, plain bool) (Stored, error) {
 	text = strings.TrimSpace(text)
-	if err := locked(text); err != nil {
+	if err := checkLocked(text); err != nil {
 		return Stored{}, err
 	}
 	form := scheme.FindStringSubmatch(text)
@@ -47,9 +47,9 @@ func Parse(text string, plain bool) (Stored, error) {
 	case form != nil:
 		return parseScheme(strings.ToUpper(form[1]), strings.ToUpper(form[2]), text[len(form[0]):], plain)
 	case modular.MatchString(text):
-		return parseCrypt(hashed(text))
+		return parseCrypt(firstField(text))
 	case plain:
-		return clear(text), nil
+		return parsePlaintext(text), nil
 	case strings.ContainsAny(text[:1], "${"):
 		return Stored{}, ErrUnknown
 	}
@@ -57,15 +57,15 @@ func Parse(text string, plain bool) (Stored, error) {
 }
 
 // firstField returns text up to the first colon. No hash contains one.
-func hashed(text string) string {
+func firstField(text string) string {
 	text, _, _ = strings.Cut(text, ":")
 	return text
 }
 
 // checkLocked returns ErrNone or ErrLocked if text is empty or marks a locked account. That includes the "!"
 // that passwd -l puts before a hash, which must not be taken for a plaintext password.
-func locked(text string) error {
-	first := hashed(text)
+func checkLocked(text string) error {
+	first := firstField(text)
 	if first == "" {
 		return ErrNone
 	}
@@ -78,12 +78,12 @@ func locked(text string) error {
 
 // parsePlaintext parses a plaintext password. It may contain colons, so it ends only where the UID and GID
 // fields of a passwd-file begin.
-func clear(text string) Stored {
+func parsePlaintext(text string) Stored {
 	if at := passwd.FindStringIndex(text); at != nil {
 		text = text[:at[0]]
 	}
 	if text == "" {
 		return Stored{}
 	}
-	return Stored{func(password string) bool { return same([]byte(password), []byte(text)) }}
+	return Stored{func(password string) bool { return constantTimeEqual([]byte(password), []byte(text)) }}
 }

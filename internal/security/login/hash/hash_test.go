@@ -136,7 +136,7 @@ func FuzzParse(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if s, err := Parse(text, true); err == nil && (s.fits == nil || s.Fits("")) {
+		if s, err := Parse(text, true); err == nil && (s.match == nil || s.Fits("")) {
 			t.Errorf("%q has no error, and fits the empty password or none", text)
 		}
 	})

@@ -23,37 +23,37 @@ var digests = map[string]func() hash.Hash{
 }
 
 // pbkdf2Schemes maps the PBKDF2 schemes to their hash functions.
-var repeated = map[string]func() hash.Hash{
+var pbkdf2Schemes = map[string]func() hash.Hash{
 	"PBKDF2": sha1.New, "PBKDF2-SHA1": sha1.New, "PBKDF2-SHA256": sha256.New, "PBKDF2-SHA512": sha512.New,
 }
 
 // scramSchemes maps the SCRAM schemes to their hash functions.
-var challenged = map[string]func() hash.Hash{"SCRAM-SHA-1": sha1.New, "SCRAM-SHA-256": sha256.New}
+var scramSchemes = map[string]func() hash.Hash{"SCRAM-SHA-1": sha1.New, "SCRAM-SHA-256": sha256.New}
 
 // parseScheme parses the text that follows {NAME} or {NAME.ENCODING}.
 func parseScheme(name, encoding, text string, plain bool) (Stored, error) {
 	switch name {
 	case "PLAIN", "CLEAR", "CLEARTEXT":
-		s := clear(text)
+		s := parsePlaintext(text)
 		switch {
-		case s.fits == nil:
+		case s.match == nil:
 			return s, ErrNone
 		case !plain:
 			return Stored{}, ErrPlain
 		}
 		return s, nil
 	case "CRYPT", "MD5-CRYPT", "SHA256-CRYPT", "SHA512-CRYPT", "BLF-CRYPT", "ARGON2", "ARGON2I", "ARGON2ID":
-		return parseCrypt(hashed(text))
+		return parseCrypt(firstField(text))
 	}
-	text = hashed(text)
+	text = firstField(text)
 	if text == "" {
 		return Stored{}, ErrNone
 	}
-	if digest := repeated[name]; digest != nil {
-		return derived(digest, text)
+	if digest := pbkdf2Schemes[name]; digest != nil {
+		return parsePBKDF2(digest, text)
 	}
-	if digest := challenged[name]; digest != nil {
-		return keyed(digest, text)
+	if digest := scramSchemes[name]; digest != nil {
+		return parseSCRAM(digest, text)
 	}
 	digest := digests[name]
 	if digest == nil {
@@ -62,7 +62,7 @@ func parseScheme(name, encoding, text string, plain bool) (Stored, error) {
 	if name == "MD5" && modular.MatchString(text) {
 		return parseCrypt(text) // Dovecot's name for MD5-CRYPT
 	}
-	want, err := decode(text, encoding, digest().Size())
+	want, err := decodeDigest(text, encoding, digest().Size())
 	if err != nil {
 		return Stored{}, ErrUnknown
 	}
@@ -71,13 +71,13 @@ func parseScheme(name, encoding, text string, plain bool) (Stored, error) {
 		h := digest()
 		h.Write([]byte(password))
 		h.Write(salt)
-		return same(h.Sum(nil), want)
+		return constantTimeEqual(h.Sum(nil), want)
 	}}, nil
 }
 
 // decodeDigest decodes a digest of size bytes and its salt from hex or base64. If no encoding is named, the
 // length decides.
-func decode(text, encoding string, size int) ([]byte, error) {
+func decodeDigest(text, encoding string, size int) ([]byte, error) {
 	decoders := []func(string) ([]byte, error){base64.StdEncoding.DecodeString, base64.RawStdEncoding.DecodeString}
 	if encoding == "HEX" || encoding == "" && len(text) == 2*size {
 		decoders = []func(string) ([]byte, error){hex.DecodeString, base64.StdEncoding.DecodeString}
@@ -92,7 +92,7 @@ func decode(text, encoding string, size int) ([]byte, error) {
 
 // parsePBKDF2 parses a PBKDF2 hash. Dovecot's format is "$1$salt$rounds$digest", with a literal salt and a hex
 // digest. OpenLDAP's is "rounds$salt$digest", in base64 with "." for "+".
-func derived(digest func() hash.Hash, text string) (Stored, error) {
+func parsePBKDF2(digest func() hash.Hash, text string) (Stored, error) {
 	var count string
 	var salt, want []byte
 	var err, err2 error
@@ -111,18 +111,18 @@ func derived(digest func() hash.Hash, text string) (Stored, error) {
 	if err != nil || err2 != nil || err3 != nil || rounds < 1 || len(want) < 16 || len(want) > 64 {
 		return Stored{}, ErrUnknown
 	}
-	if rounds > mostRounds {
+	if rounds > maxRounds {
 		return Stored{}, ErrCostly
 	}
 	return Stored{func(password string) bool {
 		key, err := pbkdf2.Key(digest, password, salt, rounds, len(want))
-		return err == nil && same(key, want)
+		return err == nil && constantTimeEqual(key, want)
 	}}, nil
 }
 
 // parseSCRAM parses SCRAM credentials (RFC 5802, section 3) in Dovecot's format,
 // "rounds,salt,StoredKey,ServerKey", so that a plaintext password can be checked against them.
-func keyed(digest func() hash.Hash, text string) (Stored, error) {
+func parseSCRAM(digest func() hash.Hash, text string) (Stored, error) {
 	parts := strings.Split(text, ",")
 	if len(parts) != 4 {
 		return Stored{}, ErrUnknown
@@ -133,7 +133,7 @@ func keyed(digest func() hash.Hash, text string) (Stored, error) {
 	if err != nil || err2 != nil || err3 != nil || rounds < 1 || len(want) != digest().Size() {
 		return Stored{}, ErrUnknown
 	}
-	if rounds > mostRounds {
+	if rounds > maxRounds {
 		return Stored{}, ErrCostly
 	}
 	return Stored{func(password string) bool {
@@ -145,6 +145,6 @@ func keyed(digest func() hash.Hash, text string) (Stored, error) {
 		client.Write([]byte("Client Key"))
 		stored := digest()
 		stored.Write(client.Sum(nil))
-		return same(stored.Sum(nil), want)
+		return constantTimeEqual(stored.Sum(nil), want)
 	}}, nil
 }

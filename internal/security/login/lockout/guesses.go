@@ -10,26 +10,26 @@ import (
 
 const (
 	// MaxFailures is the number of failed attempts allowed within window.
-	Most = 10
-	last = 10 * time.Minute
+	Most   = 10
+	window = 10 * time.Minute
 	// maxEntries limits the size of each map. evictionSample is the number of entries considered for eviction.
-	mostKept = 10_000
-	sample   = 16
+	maxEntries     = 10_000
+	evictionSample = 16
 	// maxStrikes is the number of consecutive failures after which a client is no longer known for an account.
-	strikes = 2
+	maxStrikes = 2
 )
 
 // Table tracks failed attempts by key, such as a client or an account. When full, it evicts the keys with the
 // fewest failures, so that a flood of other keys cannot lift a lockout. The zero value is ready, and it is
 // safe for concurrent use.
 type Table struct {
-	mu sync.Mutex // guards the fields below
-	by map[string][]time.Time
+	mu       sync.Mutex // guards the fields below
+	failures map[string][]time.Time
 	// knownClients holds the clients from which each account has logged in, with the number of failures since.
-	at map[place]int
+	knownClients map[clientAccount]int
 }
 
-type place struct{ client, name string }
+type clientAccount struct{ client, name string }
 
 // BeginAttempt reports whether who may attempt a login. An allowed attempt counts as a failure until Forgive
 // is called, so parallel attempts cannot exceed the limit.
@@ -40,13 +40,13 @@ func (t *Table) May(who string, now time.Time) bool {
 	if len(all) >= Most {
 		return false
 	}
-	if t.by == nil {
-		t.by = map[string][]time.Time{}
+	if t.failures == nil {
+		t.failures = map[string][]time.Time{}
 	}
-	if _, known := t.by[who]; !known && len(t.by) >= mostKept {
-		t.forgetLocked(now)
+	if _, known := t.failures[who]; !known && len(t.failures) >= maxEntries {
+		t.evictLocked(now)
 	}
-	t.by[who] = append(all, now)
+	t.failures[who] = append(all, now)
 	return true
 }
 
@@ -73,21 +73,21 @@ func (t *Table) Barred(who string, now time.Time) bool {
 func (t *Table) Forgive(who string, began time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := t.by[who]
+	all := t.failures[who]
 	if i := slices.IndexFunc(all, began.Equal); i >= 0 {
 		all = slices.Delete(all, i, i+1)
 	}
 	if len(all) == 0 {
-		delete(t.by, who)
+		delete(t.failures, who)
 		return
 	}
-	t.by[who] = all
+	t.failures[who] = all
 }
 
 // recentLocked returns the times of the failures of who within the window.
 func (t *Table) recentLocked(who string, now time.Time) []time.Time {
-	all := t.by[who]
-	for len(all) > 0 && now.Sub(all[0]) > last {
+	all := t.failures[who]
+	for len(all) > 0 && now.Sub(all[0]) > window {
 		all = all[1:]
 	}
 	return all
@@ -95,9 +95,9 @@ func (t *Table) recentLocked(who string, now time.Time) []time.Time {
 
 // evictLocked removes one key from a random sample: the one with the fewest recent failures or, among equals,
 // the oldest last failure.
-func (t *Table) forgetLocked(now time.Time) {
+func (t *Table) evictLocked(now time.Time) {
 	least, guesses, newest, seen := "", 0, time.Time{}, 0
-	for who := range t.by { // map order is random
+	for who := range t.failures { // map order is random
 		all := t.recentLocked(who, now)
 		end := time.Time{}
 		if len(all) > 0 {
@@ -106,11 +106,11 @@ func (t *Table) forgetLocked(now time.Time) {
 		if seen == 0 || len(all) < guesses || len(all) == guesses && end.Before(newest) {
 			least, guesses, newest = who, len(all), end
 		}
-		if seen++; seen == sample {
+		if seen++; seen == evictionSample {
 			break
 		}
 	}
-	delete(t.by, least)
+	delete(t.failures, least)
 }
 
 // RecordResult records whether client gave the right password for the account name. See IsKnownClient.
@@ -118,29 +118,29 @@ func (t *Table) Tried(client, name string, right bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !right {
-		t.wrongLocked(place{client, name})
+		t.addStrikeLocked(clientAccount{client, name})
 		return
 	}
-	if t.at == nil {
-		t.at = map[place]int{}
+	if t.knownClients == nil {
+		t.knownClients = map[clientAccount]int{}
 	}
-	if _, known := t.at[place{client, name}]; !known && len(t.at) >= mostKept {
-		for any := range t.at {
-			delete(t.at, any)
+	if _, known := t.knownClients[clientAccount{client, name}]; !known && len(t.knownClients) >= maxEntries {
+		for any := range t.knownClients {
+			delete(t.knownClients, any)
 			break
 		}
 	}
-	t.at[place{client, name}] = 0
+	t.knownClients[clientAccount{client, name}] = 0
 }
 
 // addStrikeLocked counts a failure of a known client, and forgets the client after maxStrikes.
-func (t *Table) wrongLocked(at place) {
-	wrong, known := t.at[at]
+func (t *Table) addStrikeLocked(at clientAccount) {
+	wrong, known := t.knownClients[at]
 	if !known {
 		return
 	}
-	if t.at[at] = wrong + 1; wrong+1 >= strikes {
-		delete(t.at, at)
+	if t.knownClients[at] = wrong + 1; wrong+1 >= maxStrikes {
+		delete(t.knownClients, at)
 	}
 }
 
@@ -149,6 +149,6 @@ func (t *Table) wrongLocked(at place) {
 func (t *Table) Known(client, name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, known := t.at[place{client, name}]
+	_, known := t.knownClients[clientAccount{client, name}]
 	return known
 }

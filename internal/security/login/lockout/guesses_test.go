@@ -22,7 +22,7 @@ func TestGuesses(t *testing.T) {
 	if g.Barred("a", now) || !g.May("a", now) || g.May("a", now) {
 		t.Error("one that was right counts, or more than one is forgiven")
 	}
-	if now = now.Add(last); g.Barred("a", now) {
+	if now = now.Add(window); g.Barred("a", now) {
 		t.Error("it has no end")
 	}
 }
@@ -36,7 +36,7 @@ func TestTheGuiltyAreRemembered(t *testing.T) {
 			g.May(fmt.Sprint("guilty ", i), now)
 		}
 	}
-	for i := range 3 * mostKept {
+	for i := range 3 * maxEntries {
 		g.May(fmt.Sprint(i), now.Add(time.Duration(i)*time.Millisecond))
 	}
 	for i := range 100 {
@@ -44,8 +44,8 @@ func TestTheGuiltyAreRemembered(t *testing.T) {
 			t.Errorf("number %d is forgotten", i)
 		}
 	}
-	if len(g.by) > mostKept {
-		t.Errorf("%d are remembered", len(g.by))
+	if len(g.failures) > maxEntries {
+		t.Errorf("%d are remembered", len(g.failures))
 	}
 }
 
@@ -69,10 +69,10 @@ func TestKnownAtAnAddress(t *testing.T) {
 	if g.Tried("192.0.2.7", "otto", false); g.Known("192.0.2.7", "otto") {
 		t.Error("whoever guesses there is known")
 	}
-	for i := range mostKept + 10 {
+	for i := range maxEntries + 10 {
 		g.Tried(fmt.Sprint(i), "x", true)
 	}
-	if len(g.at) > mostKept {
-		t.Errorf("%d are remembered", len(g.at))
+	if len(g.knownClients) > maxEntries {
+		t.Errorf("%d are remembered", len(g.knownClients))
 	}
 }

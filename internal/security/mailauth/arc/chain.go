@@ -55,7 +55,7 @@ func Read(h header.Header) Chain {
 	var c Chain
 	found := map[int]*set{}
 	for _, f := range h {
-		if err := c.take(f, found); err != nil {
+		if err := c.addField(f, found); err != nil {
 			c.broken = err
 		}
 	}
@@ -87,7 +87,7 @@ func Read(h header.Header) Chain {
 var errFailed = errors.New("the last ARC seal has cv=fail")
 
 // addField parses an ARC header field into its set in found. It ignores other fields.
-func (c *Chain) take(f header.Field, found map[int]*set) error {
+func (c *Chain) addField(f header.Field, found map[int]*set) error {
 	name := f.Name()
 	if !slices.ContainsFunc([]string{sealName, messageName, resultsName}, func(n string) bool { return strings.EqualFold(n, name) }) {
 		return nil
@@ -172,7 +172,7 @@ func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lo
 	if s, why = c.Shape(); s != Pass {
 		return s, why, nil
 	}
-	why = c.verify(ctx, h, bodyHash, lookup, now)
+	why = c.verifySignatures(ctx, h, bodyHash, lookup, now)
 	var t temporary
 	switch {
 	case errors.As(why, &t):
@@ -184,7 +184,7 @@ func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lo
 }
 
 // verifySignatures verifies the newest message signature and then every seal, newest first.
-func (c *Chain) verify(ctx context.Context, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) error {
+func (c *Chain) verifySignatures(ctx context.Context, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) error {
 	last := &c.sets[len(c.sets)-1]
 	if err := checkMessage(ctx, last, h, bodyHash, lookup, now); err != nil {
 		return fmt.Errorf("%s %d: %w", messageName, len(c.sets), err)
@@ -194,8 +194,8 @@ func (c *Chain) verify(ctx context.Context, h header.Header, bodyHash []byte, lo
 		if s.sealTags["h"] != "" {
 			return fmt.Errorf("%s %d must not have an h= tag", sealName, n) // section 4.1.3
 		}
-		hash := dkim.HashFields(c.upTo(n-1, s), dkim.Unsigned(s.seal))
-		if err := check(ctx, s.sealTags, hash, lookup); err != nil {
+		hash := dkim.HashFields(c.sealedFields(n-1, s), dkim.Unsigned(s.seal))
+		if err := verifySignature(ctx, s.sealTags, hash, lookup); err != nil {
 			return fmt.Errorf("%s %d: %w", sealName, n, err)
 		}
 	}
@@ -204,7 +204,7 @@ func (c *Chain) verify(ctx context.Context, h header.Header, bodyHash []byte, lo
 
 // sealedFields returns the fields that the seal of s covers, in signing order: the first n sets, then s
 // without its seal (RFC 8617, section 5.1.1).
-func (c *Chain) upTo(n int, s *set) []header.Field {
+func (c *Chain) sealedFields(n int, s *set) []header.Field {
 	var fields []header.Field
 	for i := range n {
 		fields = append(fields, c.sets[i].results, c.sets[i].message, c.sets[i].seal)
@@ -234,16 +234,16 @@ func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte,
 	if tags["bh"] != base64.StdEncoding.EncodeToString(bodyHash) {
 		return errors.New("the body has changed")
 	}
-	err := check(ctx, tags, dkim.Hash(h, names, form.Header, dkim.Unsigned(s.message)), lookup)
+	err := verifySignature(ctx, tags, dkim.Hash(h, names, form.Header, dkim.Unsigned(s.message)), lookup)
 	if !given && errors.Is(err, dkim.ErrBadSignature) {
 		// A signer that omits c= may mean relaxed, as for the seal.
-		return check(ctx, tags, dkim.Hash(h, names, canon.Relaxed, dkim.Unsigned(s.message)), lookup)
+		return verifySignature(ctx, tags, dkim.Hash(h, names, canon.Relaxed, dkim.Unsigned(s.message)), lookup)
 	}
 	return err
 }
 
 // verifySignature verifies the b= tag over hash, using the DNS key that d= and s= name.
-func check(ctx context.Context, tags map[string]string, hash []byte, lookup Lookup) error {
+func verifySignature(ctx context.Context, tags map[string]string, hash []byte, lookup Lookup) error {
 	if !dkim.IsDomain(strings.ToLower(tags["d"])) || !dkim.IsDomain(strings.ToLower(tags["s"])) {
 		return errors.New("invalid d= or s= tag")
 	}

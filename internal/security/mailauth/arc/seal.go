@@ -35,7 +35,7 @@ func (c *Chain) Seal(h header.Header, found Status, bodyHash []byte, authserv st
 	if found == Fail {
 		sets = 0 // a failed chain is not covered by the seal (section 5.1.2)
 	}
-	if next.seal, err = t.SignFields(s.Key, c.upTo(sets, &next)); err != nil {
+	if next.seal, err = t.SignFields(s.Key, c.sealedFields(sets, &next)); err != nil {
 		return nil, err
 	}
 	return header.Header{next.seal, next.message, next.results}, nil
@@ -56,9 +56,9 @@ func resultsField(instance int, authserv string, found Status, results []string)
 func Results(h header.Header, servers []string) []string {
 	var list []string
 	for _, f := range h.All("Authentication-Results") {
-		parts := split(f.Text())
+		parts := splitResults(f.Text())
 		id, _, _ := strings.Cut(strings.TrimSpace(parts[0]), " ")
-		if !contains(servers, id) {
+		if !containsFold(servers, id) {
 			continue
 		}
 		for _, part := range parts[1:] {
@@ -72,7 +72,7 @@ func Results(h header.Header, servers []string) []string {
 }
 
 // containsFold reports whether list contains s, ignoring case.
-func contains(list []string, s string) bool {
+func containsFold(list []string, s string) bool {
 	for _, have := range list {
 		if strings.EqualFold(have, s) {
 			return true
@@ -82,7 +82,7 @@ func contains(list []string, s string) bool {
 }
 
 // splitResults splits s at semicolons that are outside quoted strings and comments.
-func split(s string) []string {
+func splitResults(s string) []string {
 	var parts []string
 	start, depth, quoted := 0, 0, false
 	for i := 0; i < len(s); i++ {

@@ -19,7 +19,7 @@ import (
 )
 
 // taskEnv is the environment variable that holds the path of the child's task file.
-const variable = "QUORUMTA_AUTHTEST"
+const taskEnv = "QUORUMTA_AUTHTEST"
 
 // task describes the DNS records and the command for a child process.
 type task struct {
@@ -30,8 +30,8 @@ type task struct {
 
 // Main is the TestMain for packages that use Run, which re-executes the test binary as the child.
 func Main(m *testing.M) {
-	if path := os.Getenv(variable); path != "" {
-		if err := child(path); err != nil {
+	if path := os.Getenv(taskEnv); path != "" {
+		if err := runChild(path); err != nil {
 			fmt.Fprintln(os.Stderr, "authtest:", err)
 			os.Exit(99)
 		}
@@ -77,7 +77,7 @@ func RunIn(t testing.TB, records string, message []byte, command ...string) (str
 		t.Fatal(err)
 	}
 	cmd := exec.Command("unshare", "--net", "--mount", os.Args[0])
-	cmd.Env = append(os.Environ(), variable+"="+path)
+	cmd.Env = append(os.Environ(), taskEnv+"="+path)
 	cmd.Stdin = bytes.NewReader(message)
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
@@ -89,7 +89,7 @@ func RunIn(t testing.TB, records string, message []byte, command ...string) (str
 
 // runChild runs inside the namespace. It serves the DNS records of the task file at path and runs the task's
 // command.
-func child(path string) error {
+func runChild(path string) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func child(path string) error {
 	if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
-	w, err := parse(what.Records)
+	w, err := parseRecords(what.Records)
 	if err != nil {
 		return err
 	}

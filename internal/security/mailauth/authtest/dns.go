@@ -14,11 +14,11 @@ import (
 
 // recordSet is a DNS handler that answers every query from its records. It returns SERVFAIL for names that
 // start with "broken.".
-type world []dns.RR
+type recordSet []dns.RR
 
 // parseRecords parses master file lines with absolute names.
-func parse(records string) (world, error) {
-	var w world
+func parseRecords(records string) (recordSet, error) {
+	var w recordSet
 	p := dns.NewZoneParser(strings.NewReader(records), ".", "")
 	p.SetDefaultTTL(300)
 	for record, ok := p.Next(); ok; record, ok = p.Next() {
@@ -28,7 +28,7 @@ func parse(records string) (world, error) {
 }
 
 // ServeDNS implements dns.Handler.
-func (w world) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
+func (w recordSet) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
 	r := new(dns.Msg)
 	r.SetReply(q)
 	r.RecursionAvailable = true
@@ -54,7 +54,7 @@ func (w world) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
 }
 
 // serve answers queries at address over UDP and TCP until the returned servers are shut down.
-func (w world) serve(address string) (at netip.AddrPort, servers []*dns.Server, err error) {
+func (w recordSet) serve(address string) (at netip.AddrPort, servers []*dns.Server, err error) {
 	packets, listener, err := testenv.BothPorts(address)
 	if err != nil {
 		return at, nil, err
@@ -70,7 +70,7 @@ func (w world) serve(address string) (at netip.AddrPort, servers []*dns.Server, 
 // names. Lookups of names that start with "broken." fail temporarily.
 func Resolver(t testing.TB, records string) *ours.Resolver {
 	t.Helper()
-	w, err := parse(records)
+	w, err := parseRecords(records)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -76,7 +76,7 @@ func (t *Tagger) Message(a mail.Address, now time.Time) mail.MessageID {
 	if _, err := t.Check(a, now); err != nil {
 		return ""
 	}
-	val, _, _ := cut(a)
+	val, _, _ := splitTag(a)
 	id, _ := mail.ParseMessageID(val[valLength:])
 	return id
 }
@@ -86,8 +86,8 @@ func (t *Tagger) tag(a mail.Address, id mail.MessageID, now time.Time) (mail.Add
 	if a.IsNull() || Tagged(a) {
 		return a, nil
 	}
-	start := fmt.Sprintf("%d%03d", t.Key, (day(now)+t.Days)%days)
-	local := prefix + start + t.sum(t.Keys[t.Key], start, string(id), a) + string(id) + "=" + a.Local
+	start := fmt.Sprintf("%d%03d", t.Key, (unixDay(now)+t.Days)%days)
+	local := prefix + start + t.signature(t.Keys[t.Key], start, string(id), a) + string(id) + "=" + a.Local
 	if len(local) > maxLocal {
 		return a, ErrTooLong
 	}
@@ -96,36 +96,36 @@ func (t *Tagger) tag(a mail.Address, id mail.MessageID, now time.Time) (mail.Add
 
 // Tagged reports whether an address has the form of a tagged one.
 func Tagged(a mail.Address) bool {
-	_, _, ok := cut(a)
+	_, _, ok := splitTag(a)
 	return ok
 }
 
 // Check verifies the tag of a and returns the untagged address, or ErrForged or ErrExpired.
 func (t *Tagger) Check(a mail.Address, now time.Time) (mail.Address, error) {
-	val, plain, ok := cut(a)
+	val, plain, ok := splitTag(a)
 	if !ok {
 		return a, ErrForged
 	}
 	key, ok := t.Keys[int(val[0]-'0')]
 	val = strings.ToLower(val)
-	if !ok || !hmac.Equal([]byte(val[4:valLength]), []byte(t.sum(key, val[:4], val[valLength:], plain))) {
+	if !ok || !hmac.Equal([]byte(val[4:valLength]), []byte(t.signature(key, val[:4], val[valLength:], plain))) {
 		return a, ErrForged
 	}
 	var end int
 	if _, err := fmt.Sscanf(val[1:4], "%d", &end); err != nil {
 		return a, ErrForged
 	}
-	if left := (end - day(now)%days + days) % days; left > t.Days {
+	if left := (end - unixDay(now)%days + days) % days; left > t.Days {
 		return a, ErrExpired
 	}
 	return plain, nil
 }
 
 // unixDay returns the number of days since the Unix epoch.
-func day(now time.Time) int { return int(now.Unix() / 86400) }
+func unixDay(now time.Time) int { return int(now.Unix() / 86400) }
 
 // splitTag splits a tagged address into the tag value and the untagged address. It checks only the syntax.
-func cut(a mail.Address) (val string, plain mail.Address, ok bool) {
+func splitTag(a mail.Address) (val string, plain mail.Address, ok bool) {
 	if len(a.Local) < len(prefix) || !strings.EqualFold(a.Local[:len(prefix)], prefix) {
 		return "", mail.Address{}, false
 	}
@@ -147,7 +147,7 @@ func cut(a mail.Address) (val string, plain mail.Address, ok bool) {
 }
 
 // signature computes SSSSSS. The domain is signed in lowercase, as Address stores it.
-func (t *Tagger) sum(key []byte, start, id string, a mail.Address) string {
+func (t *Tagger) signature(key []byte, start, id string, a mail.Address) string {
 	if id != "" {
 		start += id + "\x00" // no local-part contains NUL, so the ID cannot be passed off as part of one
 	}

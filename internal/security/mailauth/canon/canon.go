@@ -32,13 +32,13 @@ func ParsePair(s string) (Pair, bool) {
 	if b == "" {
 		p.Body = Simple
 	}
-	return p, p.Header.known() && p.Body.known()
+	return p, p.Header.valid() && p.Body.valid()
 }
 
 // String formats p as the value of a c= tag.
 func (p Pair) String() string { return string(p.Header) + "/" + string(p.Body) }
 
-func (f Form) known() bool { return f == Simple || f == Relaxed }
+func (f Form) valid() bool { return f == Simple || f == Relaxed }
 
 // Field returns the canonical form of a header field, including its CRLF (sections 3.4.1, 3.4.2).
 func (f Form) Field(field header.Field) string {
@@ -76,10 +76,10 @@ type Body struct {
 	out  []byte
 	// pendingCRLFs, white and cr track line endings, whitespace and a CR that have not been hashed yet,
 	// because they may turn out to end the body or the line.
-	ends      int
-	white, cr bool
+	pendingCRLFs int
+	white, cr    bool
 	// nonEmpty is set once any octet has been hashed.
-	some bool
+	nonEmpty bool
 }
 
 // outSize is the size of the buffer in front of the hash.
@@ -97,22 +97,22 @@ func (b *Body) Write(p []byte) (int, error) {
 		switch c := p[0]; {
 		case c == '\r':
 			if b.cr {
-				b.text([]byte("\r")) // a bare CR is ordinary text
+				b.writeText([]byte("\r")) // a bare CR is ordinary text
 			}
 			b.cr = true
 			p = p[1:]
 		case c == '\n' && b.cr:
 			b.cr, b.white = false, false
-			b.ends++
+			b.pendingCRLFs++
 			p = p[1:]
 		case (c == ' ' || c == '\t') && b.form == Relaxed:
-			b.bareCR()
+			b.flushBareCR()
 			b.white = true
 			p = p[1:]
 		default:
-			b.bareCR()
-			k := b.run(p)
-			b.text(p[:k])
+			b.flushBareCR()
+			k := b.literalPrefixLen(p)
+			b.writeText(p[:k])
 			p = p[k:]
 		}
 	}
@@ -120,15 +120,15 @@ func (b *Body) Write(p []byte) (int, error) {
 }
 
 // flushBareCR hashes a pending CR, which is not followed by LF, as ordinary text.
-func (b *Body) bareCR() {
+func (b *Body) flushBareCR() {
 	if b.cr {
 		b.cr = false
-		b.text([]byte("\r"))
+		b.writeText([]byte("\r"))
 	}
 }
 
 // literalPrefixLen returns how many leading octets of p, at least one, can be hashed unchanged.
-func (b *Body) run(p []byte) int {
+func (b *Body) literalPrefixLen(p []byte) int {
 	if b.form == Simple {
 		if i := bytes.IndexByte(p, '\r'); i > 0 {
 			return i
@@ -148,21 +148,21 @@ func (b *Body) run(p []byte) int {
 }
 
 // writeText hashes the pending line endings and whitespace, then p.
-func (b *Body) text(p []byte) {
-	for ; b.ends > 0; b.ends-- {
-		b.put([]byte("\r\n"))
+func (b *Body) writeText(p []byte) {
+	for ; b.pendingCRLFs > 0; b.pendingCRLFs-- {
+		b.writeBuffered([]byte("\r\n"))
 	}
 	if b.white {
 		b.white = false
-		b.put([]byte(" "))
+		b.writeBuffered([]byte(" "))
 	}
-	b.put(p)
+	b.writeBuffered(p)
 }
 
 // writeBuffered passes p to the hash through the output buffer.
-func (b *Body) put(p []byte) {
+func (b *Body) writeBuffered(p []byte) {
 	if len(p) > 0 {
-		b.some = true
+		b.nonEmpty = true
 	}
 	if len(b.out)+len(p) > outSize {
 		b.sum.Write(b.out)
@@ -179,10 +179,10 @@ func (b *Body) put(p []byte) {
 // with CRLF. An empty body hashes as CRLF in simple form and as nothing in relaxed form (sections 3.4.3,
 // 3.4.4).
 func (b *Body) Sum() []byte {
-	b.bareCR()
-	b.ends, b.white = 0, false
-	if b.some || b.form == Simple {
-		b.put([]byte("\r\n"))
+	b.flushBareCR()
+	b.pendingCRLFs, b.white = 0, false
+	if b.nonEmpty || b.form == Simple {
+		b.writeBuffered([]byte("\r\n"))
 	}
 	b.sum.Write(b.out)
 	b.out = b.out[:0]
