@@ -11,13 +11,14 @@ import (
 	"quorumta/internal/security/tlspolicy/tlsrpt"
 )
 
-// Checker finds out what holds; safe for concurrent use, as are its parts.
+// Checker looks up the DANE and MTA-STS policies of destinations. It is safe for concurrent use, and its
+// fields must be too.
 type Checker struct {
-	// Resolver is asked for TLSA records.
+	// Resolver looks up TLSA records.
 	Resolver dane.Resolver
-	// STS tells MTA-STS policies.
+	// STS provides MTA-STS policies.
 	STS *mtasts.Source
-	// Count counts sessions for reports; nil: nobody does.
+	// Count, if non-nil, records a session for TLS reports.
 	Count func(tlsrpt.Session)
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
@@ -30,11 +31,11 @@ func (c *Checker) now() time.Time {
 	return c.Now()
 }
 
-// Policy makes a policy of a demand. It may have to fetch one of MTA-STS, which
-// takes a minute at most. A nil Checker knows the mode alone.
+// Policy resolves d into a Policy. Fetching an MTA-STS policy can take up to a minute. A nil Checker ignores
+// DANE and MTA-STS.
 func (c *Checker) Policy(ctx context.Context, d Demand) *Policy {
 	if d.Sender == TLSOptional {
-		// RFC 8689, section 4.2.2: as if the domain had said nothing.
+		// RFC 8689, section 4.2.2: ignore the domain's policies.
 		d.DANE, d.STS = DANEOff, false
 	}
 	p := &Policy{Demand: d, checker: c}
@@ -52,8 +53,8 @@ func (c *Checker) Policy(ctx context.Context, d Demand) *Policy {
 	return p
 }
 
-// Bogus counts mail for a domain that waits since DNSSEC validation fails for its
-// MX or address records; "" is no domain.
+// CountDNSSECFailure records, for TLS reports, that mail for domain is deferred because its MX or address
+// records fail DNSSEC validation. An empty domain is ignored.
 func (c *Checker) Bogus(domain string) {
 	if c == nil || c.Count == nil || domain == "" {
 		return
@@ -64,17 +65,16 @@ func (c *Checker) Bogus(domain string) {
 	})
 }
 
-// Refusal is why nothing may be sent to a host.
+// Refusal is the reason why mail must not be sent to a host.
 type Refusal struct {
 	Text string
-	// Final says that it is the sender's demand that cannot be met: waiting
-	// changes nothing (RFC 8689, section 4.2.1). Enhanced is the status code.
+	// Final is set if the sender's REQUIRETLS cannot be met, which is a permanent failure (RFC 8689, section
+	// 4.2.1). Enhanced is the enhanced status code.
 	Final    bool
 	Enhanced string
 }
 
-// Host says what a connection to a host must be like. Nothing may be sent to a
-// host that is refused.
+// Host returns the TLS requirements for connections to host, or a Refusal if no mail may be sent to it.
 func (p *Policy) Host(ctx context.Context, host string, port uint16) (*Rule, *Refusal) {
 	r := &Rule{policy: p, host: host, level: levels[p.Mode]}
 	if err := p.askDANE(ctx, r, port); err != nil {
@@ -106,7 +106,7 @@ func (p *Policy) Host(ctx context.Context, host string, port uint16) (*Rule, *Re
 	return r, nil
 }
 
-// askDANE asks what DANE demands of the host, and raises the rule to it.
+// applyDANE looks up the host's TLSA records, if DANE applies, and raises the rule's level accordingly.
 func (p *Policy) askDANE(ctx context.Context, r *Rule, port uint16) error {
 	if p.DANE != DANEOn && p.DANE != DANERequire || !p.Secure {
 		return nil
@@ -134,7 +134,7 @@ func (p *Policy) askDANE(ctx context.Context, r *Rule, port uint16) error {
 	return nil
 }
 
-// daneResult is how a report calls a failure of package dane.
+// daneResult returns the TLSRPT result type for an error from package dane.
 func daneResult(err error) tlsrpt.Result {
 	var e *dane.Error
 	if errors.As(err, &e) {
@@ -143,6 +143,7 @@ func daneResult(err error) tlsrpt.Result {
 	return tlsrpt.ValidationFailure
 }
 
+// refusal returns a Refusal with the given text. It is permanent only if the sender specified REQUIRETLS.
 func (p *Policy) refusal(text string) *Refusal {
 	if p.Sender == RequireTLS {
 		return &Refusal{Text: text, Final: true, Enhanced: "5.7.10"}
@@ -150,7 +151,7 @@ func (p *Policy) refusal(text string) *Refusal {
 	return &Refusal{Text: text, Enhanced: "4.7.5"}
 }
 
-// stsPolicy is the MTA-STS policy as reports show it.
+// stsPolicy returns the MTA-STS policy in the form used in TLS reports.
 func (p *Policy) stsPolicy() tlsrpt.Policy {
 	out := tlsrpt.Policy{Type: tlsrpt.STS, Domain: p.Domain}
 	if p.sts != nil {
@@ -159,7 +160,7 @@ func (p *Policy) stsPolicy() tlsrpt.Policy {
 	return out
 }
 
-// tlsaPolicy is the DANE policy as reports show it (RFC 8460, section 4.4).
+// tlsaPolicy returns the DANE policy in the form used in TLS reports (RFC 8460, section 4.4).
 func (r *Rule) tlsaPolicy() tlsrpt.Policy {
 	out := tlsrpt.Policy{Type: tlsrpt.TLSA, Domain: r.dane.Base}
 	for _, record := range r.dane.Records {

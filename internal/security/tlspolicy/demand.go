@@ -8,25 +8,24 @@ import (
 	"quorumta/internal/security/tlspolicy/mtasts"
 )
 
-// Mode is what TLS a router wants.
+// Mode is the TLS mode configured for a router.
 type Mode string
 
-// The modes.
+// TLS modes.
 const (
 	Off Mode = "off"
-	// Try uses TLS where it is offered, in the clear otherwise (RFC 7435);
-	// certificates are not verified.
+	// Try uses TLS if it is offered and plaintext otherwise (RFC 7435). Certificates are not verified.
 	Try Mode = "try"
 	// Require sends over TLS only; certificates are not verified.
 	Require Mode = "require"
-	// Verify sends over TLS only, to a certificate for the host's name.
+	// Verify sends only over TLS, with a valid certificate for the host's name.
 	Verify Mode = "verify"
 )
 
-// Use is what a router does about DANE.
+// Use is a router's DANE setting.
 type Use string
 
-// The uses.
+// DANE settings.
 const (
 	DANEOff Use = "off"
 	DANEOn  Use = "on"
@@ -34,69 +33,66 @@ const (
 	DANERequire Use = "require"
 )
 
-// Sender is what a message's sender demands (RFC 8689).
+// Sender is the TLS requirement of a message's sender (RFC 8689).
 type Sender uint8
 
-// What senders demand.
+// Sender requirements.
 const (
 	Nothing Sender = 0
-	// RequireTLS: only over authenticated TLS, to servers that promise the same
-	// (section 4.2.1).
+	// RequireTLS allows only authenticated TLS to servers that support REQUIRETLS (section 4.2.1).
 	RequireTLS Sender = 1
-	// TLSOptional: what the recipient's domain demands is to be ignored
-	// (section 4.2.2).
+	// TLSOptional ignores the recipient domain's TLS policies (section 4.2.2).
 	TLSOptional Sender = 2
 )
 
-// Demand is what is asked of connections to the hosts of a target.
+// Demand holds the TLS requirements for connections to the hosts of a target.
 type Demand struct {
 	Mode Mode
-	// DANE is "" for DANEOff.
+	// DANE may be "", which means DANEOff.
 	DANE Use
-	// STS says that the domain's MTA-STS policy holds.
+	// STS enables the domain's MTA-STS policy.
 	STS bool
-	// Domain is the next hop's: whose MX records name the hosts (RFC 8461,
-	// section 2); "" where the hosts have no domain.
+	// Domain is the next-hop domain whose MX records name the hosts (RFC 8461, section 2), or "" if there is
+	// none.
 	Domain string
-	// Alias is the name at which the MX records stand, where Domain is an alias.
+	// Alias is the owner name of the MX records if Domain is a CNAME.
 	Alias string
-	// Secure says that the names of the hosts can be believed: DNSSEC vouches for
-	// the MX records, or the operator has written them.
+	// Secure is set if the host names can be trusted, because DNSSEC validated the MX records or the operator
+	// configured the names.
 	Secure bool
 	Sender Sender
 }
 
-// Policy is what holds for all hosts of a target.
+// Policy is a Demand combined with the domain's MTA-STS policy. It applies to all hosts of a target.
 type Policy struct {
 	Demand
 	checker *Checker
-	// sts is the domain's MTA-STS policy; nil: none.
+	// sts is the domain's MTA-STS policy, or nil if it has none or its mode is "none".
 	sts *mtasts.Policy
-	// fetched is when the policy was, also one that demands nothing.
+	// fetched is when the MTA-STS policy was fetched, even if its mode is "none".
 	fetched time.Time
-	// fault is why there is none, or no newer one, though one was announced.
+	// stsErr is why an announced MTA-STS policy could not be obtained.
 	fault error
-	// unsigned: the hosts' addresses are not from the DNS.
+	// unsigned is set if the hosts' addresses do not come from DNS.
 	unsigned bool
 }
 
-// Only is the policy of a mode alone.
+// ModeOnly returns a Policy that applies mode without DANE or MTA-STS.
 func Only(mode Mode) *Policy { return &Policy{Demand: Demand{Mode: mode}} }
 
-// Unsigned is the policy for a host whose address is not from the DNS. TLSA records
-// count beside signed addresses alone (RFC 7672, section 2.2.2): none is asked for.
+// WithUnsignedAddress returns a copy of p for a host whose address does not come from DNS. It skips the TLSA
+// lookup, because TLSA records apply only to signed addresses (RFC 7672, section 2.2.2).
 func (p *Policy) Unsigned() *Policy {
 	other := *p
 	other.unsigned = true
 	return &other
 }
 
-// enforced reports whether MTA-STS forbids anything.
+// enforced reports whether the domain has an MTA-STS policy in enforce mode.
 func (p *Policy) enforced() bool { return p.sts != nil && p.sts.Mode == mtasts.Enforce }
 
-// Class tells apart what must not share a connection, among targets of the same
-// names and Mode: what one demands may be more than what another has got. It is
-// "" where there is nothing to tell apart.
+// Class returns a key suffix that separates targets which have the same hosts and Mode but different TLS
+// requirements, and so must not share connections. It is "" if only Mode applies.
 func (p *Policy) Class(hosts []string) string {
 	var words []string
 	switch p.Sender {

@@ -9,23 +9,22 @@ import (
 	"quorumta/internal/security/tlspolicy/dane"
 )
 
-// Reason is what a connection to a host must be like, and why.
+// Reason describes the TLS requirements for a host and where they come from.
 type Reason struct {
-	// Needs is plain, opportunistic, encrypted, verified or dane; "" where nothing
-	// may be sent, as Refused says.
+	// Needs is plain, opportunistic, encrypted, verified or dane. It is "" if the host is refused, and Refused
+	// then says why.
 	Needs   string `json:"needs,omitempty"`
 	Refused string `json:"refused,omitempty"`
-	// Why is what each that has a say demands, or why it demands nothing.
+	// Why has one line for each source of requirements.
 	Why []string `json:"why"`
 }
 
-// needs are the words for levels.
+// levelNames holds the values of Reason.Needs.
 var needs = map[level]string{
 	plain: "plain", opportunistic: "opportunistic", encrypted: "encrypted", verified: "verified", authenticated: "dane",
 }
 
-// Explain is what Host decides, and why; nothing of it is counted. It may ask for
-// TLSA records.
+// Explain describes the decision of Host without counting it in TLS reports. It may look up TLSA records.
 func (p *Policy) Explain(ctx context.Context, host string, port uint16) Reason {
 	quiet := *p
 	if p.checker != nil {
@@ -53,7 +52,7 @@ func (p *Policy) Explain(ctx context.Context, host string, port uint16) Reason {
 	return out
 }
 
-// whyDANE says what became of DANE; found is nil where the host was refused.
+// explainDANE describes the DANE outcome. found is nil if the host was refused.
 func (p *Policy) whyDANE(found *dane.Policy) string {
 	text := "DANE: " + string(p.DANE)
 	switch {
@@ -67,7 +66,7 @@ func (p *Policy) whyDANE(found *dane.Policy) string {
 	return text
 }
 
-// whySTS says what became of MTA-STS.
+// explainSTS describes the domain's MTA-STS policy and whether it allows host.
 func (p *Policy) whySTS(host string) string {
 	if !p.STS || p.Domain == "" {
 		return "MTA-STS: off"
@@ -89,4 +88,5 @@ func (p *Policy) whySTS(host string) string {
 	return text
 }
 
+// stsAge returns the time since the MTA-STS policy was fetched, in whole seconds.
 func (p *Policy) age() time.Duration { return p.checker.now().Sub(p.fetched).Truncate(time.Second) }

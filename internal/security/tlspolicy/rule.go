@@ -12,20 +12,20 @@ import (
 	"quorumta/internal/security/tlspolicy/tlsrpt"
 )
 
-// level is how much is demanded of a connection, ascending.
+// level is the security level required of a connection, in ascending order.
 type level uint8
 
 const (
 	plain         level = iota // TLS is not used
 	opportunistic              // TLS if it works
-	encrypted                  // TLS
-	verified                   // TLS, with a certificate that WebPKI vouches for
-	authenticated              // TLS, with a certificate that TLSA records vouch for
+	encrypted                  // TLS is required
+	verified                   // TLS with a certificate verified by WebPKI
+	authenticated              // TLS with a certificate verified by TLSA records
 )
 
 var levels = map[Mode]level{Off: plain, Try: opportunistic, Require: encrypted, Verify: verified}
 
-// Rule is what a connection to one host must be like.
+// Rule holds the TLS requirements for connections to one host.
 type Rule struct {
 	policy *Policy
 	host   string
@@ -33,21 +33,21 @@ type Rule struct {
 	dane   dane.Policy
 }
 
-// Wanted reports whether TLS is used where it is offered.
+// Wanted reports whether to use TLS if the server offers it.
 func (r *Rule) Wanted() bool { return r.level != plain }
 
-// Needed reports whether nothing may be said in the clear.
+// Needed reports whether TLS is mandatory.
 func (r *Rule) Needed() bool { return r.level > opportunistic }
 
-// Raised reports whether the domain or the sender demands more than the router:
-// a host that cannot do it may be good enough for other mail.
+// StricterThanRouter reports whether the domain or the sender requires more than the router does. A host that
+// fails such a rule may still be usable for other mail.
 func (r *Rule) Raised() bool { return r.level > levels[r.policy.Mode] }
 
-// Authentic reports whether the server proves who it is.
+// Authentic reports whether the server must be authenticated, by WebPKI or DANE.
 func (r *Rule) Authentic() bool { return r.level >= verified }
 
-// Config is what is asked of the server's certificate. Without verification TLS
-// still keeps out those who only listen (RFC 7435).
+// Config returns a copy of base that verifies the server as the rule requires. Unverified TLS still protects
+// against passive eavesdropping (RFC 7435).
 func (r *Rule) Config(base *tls.Config) *tls.Config {
 	cfg := base.Clone()
 	if cfg == nil {
@@ -62,15 +62,15 @@ func (r *Rule) Config(base *tls.Config) *tls.Config {
 	return cfg
 }
 
-// Resumes reports whether a session may be the going on of an earlier one, in which the
-// server shows no certificate: the one that counts is that of the first. crypto/tls
-// looks at its time and name again where WebPKI vouches for it; TLSA records, and what
-// is reported of an MTA-STS policy that is only tested, are about the one of now.
+// AllowsResumption reports whether a TLS session may be resumed, in which case the server presents no
+// certificate. For WebPKI, crypto/tls rechecks the original certificate's name and expiry. DANE, and reports
+// on an MTA-STS policy in testing mode, need the current certificate.
 func (r *Rule) Resumes() bool {
 	return r.level == verified || r.level < verified && r.policy.sts == nil
 }
 
-// How names the way in which the peer was verified, for the record.
+// Verification returns how the server is verified, for the delivery history: "dane", "verified" or
+// "unverified".
 func (r *Rule) How() string {
 	switch r.level {
 	case authenticated:
@@ -81,8 +81,8 @@ func (r *Rule) How() string {
 	return "unverified"
 }
 
-// Lacks says what the sender demands and an open session does not have; nil:
-// nothing. offered is whether the server offers REQUIRETLS over TLS.
+// CheckRequireTLS returns a Refusal if the sender specified REQUIRETLS and the server has not offered that
+// extension over TLS, and nil otherwise.
 func (r *Rule) Lacks(offered bool) *Refusal {
 	if r.policy.Sender != RequireTLS || offered {
 		return nil
@@ -91,28 +91,26 @@ func (r *Rule) Lacks(offered bool) *Refusal {
 	return &Refusal{Text: "the sender requires REQUIRETLS, which the host does not offer", Final: true, Enhanced: "5.7.30"}
 }
 
-// Untrusted reports whether a handshake failed since the server's certificate is
-// not as the rule wants it.
+// Untrusted reports whether a handshake error was caused by certificate verification, either WebPKI or DANE.
 func Untrusted(err error) bool {
 	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(*dane.Error))
 }
 
-// Failed is the refusal of a session whose TLS is not as it must be.
+// Failed returns the Refusal for a session that did not meet the rule's TLS requirements.
 func (r *Rule) Failed(text string) *Refusal { return r.policy.refusal(text) }
 
-// Ends are the two addresses of a connection, textual, for reports.
+// Ends holds the local and remote IP addresses of a connection, for TLS reports.
 type Ends struct{ Here, There string }
 
-// ErrNotOffered is for Count: the server offers no TLS.
+// ErrNotOffered is passed to Count if the server does not offer STARTTLS.
 var ErrNotOffered = errors.New("STARTTLS is not offered")
 
-// Count counts a session: state is that of TLS, nil where there was none; err
-// says why TLS failed, also where the mail went in the clear then. roots are
-// those that WebPKI goes by, nil for the system's.
+// Count records a session for TLS reports. state is nil if TLS was not established. err is the TLS failure,
+// even if the mail was then sent in plaintext. roots are the WebPKI roots, or nil for the system's.
 func (r *Rule) Count(ends Ends, state *tls.ConnectionState, err error, roots *x509.CertPool) {
 	p := r.policy
 	if p.checker == nil || p.checker.Count == nil || p.Domain == "" || r.level == plain || p.Sender == TLSOptional {
-		return // RFC 8460, section 5.3: what goes without demands is not counted
+		return // RFC 8460, section 5.3: sessions that ignore policies are not counted
 	}
 	none := true
 	if r.dane.Kind != dane.None {
@@ -125,7 +123,7 @@ func (r *Rule) Count(ends Ends, state *tls.ConnectionState, err error, roots *x5
 	}
 	if p.sts != nil {
 		none = false
-		if !errors.As(err, new(*dane.Error)) { // which leaves open what MTA-STS would have said
+		if !errors.As(err, new(*dane.Error)) { // after a DANE failure, the MTA-STS outcome is unknown
 			r.count(p.stsPolicy(), ends, r.wouldBe(state, err, roots))
 		}
 	}
@@ -134,11 +132,11 @@ func (r *Rule) Count(ends Ends, state *tls.ConnectionState, err error, roots *x5
 	}
 }
 
-// errForeign: the host is none of those that the policy allows.
+// errHostNotAllowed means that the host matches no mx pattern of the MTA-STS policy.
 var errForeign = errors.New("host not in the policy")
 
-// wouldBe is what MTA-STS makes of a session, whether it decided or not: so are
-// policies reported that are only tested, or that DANE stands above.
+// stsOutcome returns the error, if any, that MTA-STS finds in a session. This lets reports cover policies that
+// are in testing mode or that DANE overrides.
 func (r *Rule) wouldBe(state *tls.ConnectionState, err error, roots *x509.CertPool) error {
 	switch {
 	case !r.policy.sts.Allows(r.host):
@@ -149,8 +147,8 @@ func (r *Rule) wouldBe(state *tls.ConnectionState, err error, roots *x509.CertPo
 	return r.Verify(state, roots)
 }
 
-// Verify tells why WebPKI does not confirm the server of a session for the host's name, whatever
-// the rule demands.
+// Verify checks the server's certificate against the WebPKI roots and the host name, regardless of the rule's
+// level.
 func (r *Rule) Verify(state *tls.ConnectionState, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 || r.host == "" {
 		return errors.New("no certificate, or no host name to verify it against")
@@ -163,7 +161,7 @@ func (r *Rule) Verify(state *tls.ConnectionState, roots *x509.CertPool) error {
 	return err
 }
 
-// count counts a session under one policy.
+// countUnderPolicy records a session, failed if err is non-nil, under one policy.
 func (r *Rule) count(policy tlsrpt.Policy, ends Ends, err error) {
 	s := tlsrpt.Session{Domain: r.policy.Domain, Policy: policy}
 	if err != nil {
@@ -174,7 +172,7 @@ func (r *Rule) count(policy tlsrpt.Policy, ends Ends, err error) {
 	r.policy.checker.Count(s)
 }
 
-// countRefusal counts a session that was not tried.
+// countRefusal records a failure for a session that the policy did not allow to start.
 func (r *Rule) countRefusal(policy tlsrpt.Policy, result tlsrpt.Result, reason string) {
 	p := r.policy
 	if p.checker == nil || p.checker.Count == nil || p.Domain == "" {
@@ -185,7 +183,7 @@ func (r *Rule) countRefusal(policy tlsrpt.Policy, result tlsrpt.Result, reason s
 	}})
 }
 
-// resultOf is what RFC 8460, section 4.3, calls a failure.
+// resultOf returns the TLSRPT result type for an error (RFC 8460, section 4.3).
 func resultOf(err error) tlsrpt.Result {
 	var byTLSA *dane.Error
 	var invalid x509.CertificateInvalidError
@@ -210,8 +208,8 @@ func resultOf(err error) tlsrpt.Result {
 	return tlsrpt.ValidationFailure
 }
 
-// reasonOf is why, in few words that do not differ from session to session, as
-// dates and ports do: equal failures are counted together.
+// reasonOf returns a short failure reason for TLS reports. It omits dates and ports, so that equal failures
+// are aggregated.
 func reasonOf(err error) string {
 	var byTLSA *dane.Error
 	var alert tls.AlertError
@@ -229,7 +227,7 @@ func reasonOf(err error) string {
 	return cut(err.Error())
 }
 
-// cut bounds what a report says of a failure.
+// truncateReason limits a failure reason to 120 bytes.
 func cut(s string) string {
 	const most = 120
 	if len(s) > most {

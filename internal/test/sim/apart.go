@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// attempts is how often a test is played whose time stands still.
+	// attempts is how often a test is run if virtual time keeps stalling.
 	attempts = 6
-	// attemptVariable has the number of the attempt, in the process that makes it.
+	// attemptVariable is the environment variable that holds the attempt number in the child process.
 	attemptVariable = "SIM_ATTEMPT"
-	// begun is printed by that process when it has found the test.
+	// startMarker is printed by the child process when it reaches the test.
 	begun = "--- the attempt begins"
 )
 
@@ -89,7 +89,7 @@ func reportStall(t *testing.T, n, maxAttempts int) {
 	}
 }
 
-// arguments have the test program run this test alone, with the flags of its own that it was given.
+// childArgs returns the arguments that make the test binary run only this test, with the same custom flags.
 func arguments(t *testing.T) []string {
 	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
 	args := []string{"-test.run=" + only, "-test.timeout=0", fmt.Sprint("-test.v=", testing.Verbose())}
@@ -101,7 +101,8 @@ func arguments(t *testing.T) []string {
 	return args
 }
 
-// attempt plays the test once. still: the process did nothing any more, and out has its goroutines.
+// runAttempt runs the test once in a child process. still is set if the process stopped using CPU time; out
+// then contains its goroutine dump.
 func attempt(t *testing.T, n int) (out string, still bool, err error) {
 	t.Helper()
 	var text bytes.Buffer
@@ -125,24 +126,23 @@ func attempt(t *testing.T, n int) (out string, still bool, err error) {
 			now := cpuOf(cmd.Process.Pid)
 			if now == used && now != "" && !still {
 				still = true
-				_ = cmd.Process.Signal(syscall.SIGQUIT) // it tells where it waits, and ends
+				_ = cmd.Process.Signal(syscall.SIGQUIT) // dump the goroutines and exit
 			}
 			used = now
 		}
 	}
 }
 
-// diskWait finds a write that waits for a disk that is slow or hangs, or for room.
+// diskWait matches a goroutine that is waiting for a slow, hung or full disk.
 var diskWait = regexp.MustCompile(`sim\.\(\*Disk\)\.wait|filesystem\.(await|patient\.)`)
 
-// diskLock finds that Lock was called where locks are held over a write to the disk:
-// by Pebble, also when a condition of its own has come to be, and where we put writes
-// in an order.
+// diskLock matches a goroutine that is waiting for a mutex that may be held during a disk write: Pebble's,
+// including after a Cond.Wait, or one of ours that orders writes.
 var diskLock = regexp.MustCompile(`\n\s*sync\.\(\*Mutex\)\.Lock\(.*\n.*\n(\s*sync\.\(\*Cond\)\.Wait\(.*\n.*\n)?` +
 	`\s*(github\.com/cockroachdb/pebble/v2|quorumta/cluster/(store|group/fold))\b`)
 
-// cpuOf is the CPU time that a process has used, in words; "" where that is not
-// known. It stands still, but for a tick, only when nothing runs.
+// cpuTime returns a process's CPU time as an opaque string, or "" if it is unknown. The value stays the same
+// only if the process is idle.
 func cpuOf(pid int) string {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -155,9 +155,9 @@ func cpuOf(pid int) string {
 	return fields[11] + " " + fields[12] // utime and stime
 }
 
-// othersLocks are the goroutines that wait for a lock which nobody may hold while a
-// disk hangs. Virtual time goes on only when all goroutines wait for something that
-// the simulation knows, and a mutex is none: that is the price of a real Pebble.
+// unexpectedLockWaiters returns the goroutines in a dump that wait for a mutex that must not be held while a
+// disk hangs. Virtual time advances only when all goroutines are durably blocked, and waiting for a mutex does
+// not count. This limitation comes with running the real Pebble.
 func othersLocks(goroutines string) string {
 	var others []string
 	for g := range strings.SplitSeq(goroutines, "\n\n") {

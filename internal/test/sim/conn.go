@@ -10,36 +10,34 @@ import (
 	"time"
 )
 
-// pipeLimit is how much one direction of a connection buffers, bytes: about
-// what a kernel does. A cut or slow link and a paused host have no limit: whoever
-// waits in Write may hold a mutex (net/http does), and as long as somebody
-// waits for a mutex no virtual time passes that could end it.
+// pipeLimit is the buffer size in bytes for one direction of a connection, similar to a kernel's. Cut or slow
+// links and paused hosts buffer without limit: a blocked writer may hold a mutex (net/http does), and virtual
+// time cannot advance while another goroutine waits for that mutex.
 const pipeLimit = 256 << 10
 
-// openingLimit is how much of a connection's first write is remembered, bytes.
+// openingLimit is the number of bytes kept from a connection's first write.
 const openingLimit = 256
 
-// pipe is one direction of a connection. Its fields are owned by the
-// network's mutex.
+// pipe is one direction of a connection. The network's mutex guards its fields.
 type pipe struct {
 	net      *Network
 	from, to string
-	forth    *pipe      // the direction away from who made the connection
-	opening  []byte     // of forth: the beginning of what was written first
-	changed  *sync.Cond // on the network's mutex: something to look at
+	forth    *pipe      // the pipe from the dialer to the listener
+	opening  []byte     // start of the first write; set only on forth
+	changed  *sync.Cond // signals any state change; uses the network's mutex
 	data     []byte
-	underWay []parcel // what comes behind data
-	closed   bool     // the writer has closed: the reader gets io.EOF after data
-	gone     bool     // the reader has closed: the writer fails
+	underWay []parcel // segments that will follow data
+	closed   bool     // the writer has closed, so the reader gets io.EOF after data
+	gone     bool     // the reader has closed, so writes fail
 }
 
-// parcel is data that has not arrived.
+// segment is data in transit.
 type parcel struct {
 	data    []byte
 	arrives time.Time
 }
 
-// sendLocked puts data on its way.
+// sendLocked delivers data at once, or schedules it if the link has a delay.
 func (p *pipe) sendLocked(data []byte) {
 	late := p.lateLocked(data)
 	if late <= 0 && len(p.underWay) == 0 {
@@ -52,8 +50,7 @@ func (p *pipe) sendLocked(data []byte) {
 	p.stirAt(arrives)
 }
 
-// arrivalLocked is when what is sent arrives that takes so long: not before what
-// was sent earlier.
+// arrivalLocked returns when data sent now with the delay late arrives. It never overtakes earlier data.
 func (p *pipe) arrivalLocked(late time.Duration) time.Time {
 	arrives := time.Now().Add(late)
 	if n := len(p.underWay); n > 0 && p.underWay[n-1].arrives.After(arrives) {
@@ -62,7 +59,7 @@ func (p *pipe) arrivalLocked(late time.Duration) time.Time {
 	return arrives
 }
 
-// stirAt has those who wait look again at a time.
+// wakeAt wakes the pipe's waiters at the given time.
 func (p *pipe) stirAt(at time.Time) {
 	time.AfterFunc(time.Until(at), func() {
 		p.changed.L.Lock()
@@ -71,7 +68,7 @@ func (p *pipe) stirAt(at time.Time) {
 	})
 }
 
-// lateLocked is how long data is under way.
+// delayLocked returns the transit time for data, and records the connection's opening bytes.
 func (p *pipe) lateLocked(data []byte) time.Duration {
 	if p == p.forth && p.opening == nil {
 		p.opening = bytes.Clone(data[:min(len(data), openingLimit)])
@@ -84,26 +81,25 @@ func (p *pipe) lateLocked(data []byte) time.Duration {
 	return length + late(Sent{From: p.from, To: p.to, Opening: p.forth.opening, Data: data, Back: p != p.forth})
 }
 
-// arriveLocked takes in what has arrived by now.
+// receiveArrivedLocked moves the segments that have arrived into the read buffer.
 func (p *pipe) arriveLocked() {
 	for now := time.Now(); len(p.underWay) > 0 && !p.underWay[0].arrives.After(now); p.underWay = p.underWay[1:] {
 		p.data = append(p.data, p.underWay[0].data...)
 	}
 }
 
-// conn is one end of a connection. Its fields are owned by the network's
-// mutex.
+// conn is one end of a connection. The network's mutex guards its fields.
 type conn struct {
 	net           *Network
 	in, out       *pipe
 	local, remote net.Addr
 	closed        bool
-	reset         time.Time // when this end learns that the other has died; zero: it lives
+	reset         time.Time // when this end sees the connection reset; zero if it has not been
 	readBy        deadline
 	writeBy       deadline
 }
 
-// resetLocked has this end fail from a time on.
+// resetLocked makes this end fail with ECONNRESET from the given time.
 func (c *conn) resetLocked(at time.Time) {
 	c.reset = at
 	c.in.changed.Broadcast()
@@ -114,7 +110,7 @@ func (c *conn) resetLocked(at time.Time) {
 	}
 }
 
-// brokenLocked reports whether this end knows that the other has died.
+// brokenLocked reports whether the reset has reached this end.
 func (c *conn) brokenLocked() bool { return !c.reset.IsZero() && !time.Now().Before(c.reset) }
 
 // deadline is a point in time after which reads or writes fail.
@@ -125,7 +121,7 @@ type deadline struct {
 
 func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
-// setLocked sets the deadline and has the waiting looked at when it passes.
+// setLocked sets the deadline and arranges to wake the pipe's waiters when it passes.
 func (d *deadline) setLocked(p *pipe, at time.Time) {
 	if d.timer != nil {
 		d.timer.Stop()
@@ -212,6 +208,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
+// closeLocked closes this end and wakes its readers and writers.
 func (c *conn) closeLocked() {
 	if c.closed {
 		return

@@ -10,35 +10,33 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Disk is the file system of one machine, in memory. It can be slow, hang or be
-// full, and it can lose power. Its methods are safe for concurrent use.
+// Disk is the in-memory file system of one machine. It can be slow, hang, fill up or lose power. It is safe
+// for concurrent use.
 //
-// A process that goes on although its machine has lost power keeps the old
-// Disk to itself: what it writes there nobody will ever see.
+// A process that keeps running after a simulated power loss still writes to the old Disk, which nothing else
+// reads.
 type Disk struct {
 	vfs.FS
 	mem *vfs.MemFS
 
-	mu    sync.Mutex    // guards the rest
-	waits chan struct{} // closed when it hangs no longer; nil while it does not
+	mu    sync.Mutex    // guards the fields below
+	waits chan struct{} // closed by Resume; nil unless the disk hangs
 	slow  time.Duration // how long each sync takes
-	room  int64         // bytes that can be written; below 0: as many as one likes
+	room  int64         // free bytes; negative means unlimited
 
 	logs openLogs
 }
 
-// roomy is the room that a disk says it has which has no bound, bytes.
+// nominalCapacity is the size in bytes that a disk reports.
 const roomy = 1 << 40
 
-// NewDisk makes an empty disk.
+// NewDisk returns an empty disk.
 func NewDisk() *Disk { return newDisk(vfs.NewCrashableMem()) }
 
 func newDisk(mem *vfs.MemFS) *Disk { return &Disk{FS: mem, mem: mem, room: -1} }
 
-// PowerLoss is the disk as it is found when power is back: everything that was
-// synced, and of the rest each block and each directory entry with the
-// probability kept, in percent. With 100 it is what a process leaves behind
-// that was killed.
+// PowerLoss returns the disk as found after a power failure. Synced data survives, and each unsynced block and
+// directory entry survives with probability kept, in percent. A value of 100 simulates a killed process.
 func (d *Disk) PowerLoss(kept int, r *rand.Rand) *Disk {
 	var found *Disk
 	d.logs.flushed(func() { found = newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: kept, RNG: r})) })
@@ -48,25 +46,24 @@ func (d *Disk) PowerLoss(kept int, r *rand.Rand) *Disk {
 	return found
 }
 
-// Fill leaves so many bytes of room. What is written takes of it, and what is
-// removed gives its own back.
+// Fill limits the free space to room bytes. Writes consume it and removing files returns it.
 func (d *Disk) Fill(room int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.room = room
 }
 
-// Empty ends Fill.
+// Empty removes the limit set by Fill.
 func (d *Disk) Empty() { d.Fill(-1) }
 
-// Filled reports whether Fill has come and Empty has not.
+// Filled reports whether free space is limited by Fill.
 func (d *Disk) Filled() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.room >= 0
 }
 
-// take takes room for so many bytes, or gives it back where they are below 0.
+// consumeSpace subtracts bytes from the free space, or fails with ENOSPC. A negative value frees space.
 func (d *Disk) take(bytes int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -101,8 +98,8 @@ func (d *Disk) Remove(name string) error {
 	return err
 }
 
-// Hang keeps writes and syncs waiting until Resume. Reads and the directory go
-// on, for a cache would serve them.
+// Hang blocks writes and syncs until Resume. Reads and directory operations continue, as if served from a
+// cache.
 func (d *Disk) Hang() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -111,7 +108,7 @@ func (d *Disk) Hang() {
 	}
 }
 
-// Hangs reports whether Hang has come and Resume has not.
+// Hangs reports whether the disk is currently hung.
 func (d *Disk) Hangs() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -128,14 +125,14 @@ func (d *Disk) Resume() {
 	}
 }
 
-// Slow has each sync take so long.
+// Slow sets the duration of each sync.
 func (d *Disk) Slow(sync time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.slow = sync
 }
 
-// waitSync waits for as long as a sync takes.
+// waitSync blocks while the disk hangs and then for the duration of a sync.
 func (d *Disk) waitSync() {
 	d.wait()
 	d.mu.Lock()
@@ -144,6 +141,7 @@ func (d *Disk) waitSync() {
 	time.Sleep(takes)
 }
 
+// wait blocks while the disk hangs. diskWait matches its name in goroutine dumps.
 func (d *Disk) wait() {
 	d.mu.Lock()
 	waits := d.waits
@@ -153,6 +151,7 @@ func (d *Disk) wait() {
 	}
 }
 
+// wrap subjects a newly opened file to the disk's simulated faults.
 func (d *Disk) wrap(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
@@ -183,7 +182,7 @@ func (d *Disk) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File
 	return d.wrap(f, err)
 }
 
-// diskFile is a file that is written.
+// diskFile is a writable file that is subject to the disk's simulated faults.
 type diskFile struct {
 	vfs.File
 	disk *Disk

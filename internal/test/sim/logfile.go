@@ -6,19 +6,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// writeAheadLog is what Pebble calls the writes to its log.
+// writeAheadLog is Pebble's write category for its WAL.
 const writeAheadLog vfs.DiskWriteCategory = "pebble-wal"
 
-// openLogs are Pebble's write-ahead logs that are open on a disk. The file system in
-// memory copies a whole file at each sync, which for them is a quarter of a simulation's
-// time. Nobody reads a log while it is open, so that the copy can wait until the log
-// is closed or power is lost.
+// openLogs tracks the open Pebble WAL files of a disk. MemFS copies a whole file on every sync, which for WALs
+// would take a quarter of a simulation's time. Nothing reads an open WAL, so the copy is deferred until the
+// file is closed or power is lost.
 type openLogs struct {
-	mu    sync.Mutex // guards files, and all that is in them
+	mu    sync.Mutex // guards files and their fields
 	files map[*logFile]bool
 }
 
-// add makes a log of a file that was just opened.
+// add wraps a newly opened WAL file so that its syncs are deferred.
 func (l *openLogs) add(f vfs.File) vfs.File {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -30,22 +29,22 @@ func (l *openLogs) add(f vfs.File) vfs.File {
 	return log
 }
 
-// flushed calls f while the file system has all writes and syncs.
+// withFlushed applies all deferred syncs and writes, then calls f with further writes blocked.
 func (l *openLogs) flushed(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for log := range l.files {
-		_ = log.flush() // an open file in memory takes every write
+		_ = log.flush() // writes to an open in-memory file cannot fail
 	}
 	f()
 }
 
-// logFile is one of openLogs.
+// logFile is a WAL file with deferred syncs.
 type logFile struct {
 	vfs.File
 	logs    *openLogs
-	synced  bool   // all that File has was synced, and File does not know it
-	written []byte // since the last sync; File does not have it
+	synced  bool   // the contents of File are synced, but File.Sync has not been called yet
+	written []byte // written since the last sync and not yet passed to File
 }
 
 // Write implements vfs.File.
@@ -78,7 +77,7 @@ func (f *logFile) Close() error {
 	return f.File.Close()
 }
 
-// flush hands File the last sync, and then what was written after it.
+// flush applies the deferred sync to File, then writes the unsynced data.
 func (f *logFile) flush() error {
 	if f.synced {
 		if err := f.File.Sync(); err != nil {
@@ -89,6 +88,7 @@ func (f *logFile) flush() error {
 	return f.write()
 }
 
+// writeBuffered passes the buffered data to File.
 func (f *logFile) write() error {
 	_, err := f.File.Write(f.written)
 	f.written = f.written[:0]

@@ -10,28 +10,28 @@ import (
 	"time"
 )
 
-// Network joins hosts by connections in memory. A host is a name; addresses
-// are plain strings that whoever listens first owns.
+// Network connects named hosts in memory. An address is a plain string that belongs to the first host to
+// listen on it.
 //
-// A cut link loses nothing that was written: as with TCP, it arrives when the
-// link heals, unless a side gave up. All methods are safe for concurrent use.
+// A cut link loses no data: as with TCP, the data arrives when the link heals, unless one side has given up.
+// All methods are safe for concurrent use.
 type Network struct {
 	mu        sync.Mutex
-	changed   *sync.Cond // on mu: a link, a host or a listener has changed
+	changed   *sync.Cond // signals changes to links, hosts and listeners; uses mu
 	listeners map[string]*listener
 	conns     map[*conn]struct{}
 	cut       map[link]bool
 	paused    map[string]bool
 	mute      map[string]bool
 	late      map[string]func(Sent) time.Duration
-	length    func(from, to string) time.Duration // nil: all are beside each other
-	hosts     map[string]*Host                    // the living one of each name
+	length    func(from, to string) time.Duration // link latency; nil means none
+	hosts     map[string]*Host                    // the current incarnation of each host
 }
 
 // link is one direction between two hosts.
 type link struct{ from, to string }
 
-// NewNetwork makes a network without hosts.
+// NewNetwork returns a network with no hosts.
 func NewNetwork() *Network {
 	n := &Network{
 		listeners: map[string]*listener{},
@@ -46,7 +46,7 @@ func NewNetwork() *Network {
 	return n
 }
 
-// stirLocked has everybody look again who waits.
+// wakeAllLocked wakes every goroutine that is blocked on the network.
 func (n *Network) stirLocked() {
 	n.changed.Broadcast()
 	for c := range n.conns {
@@ -55,16 +55,15 @@ func (n *Network) stirLocked() {
 	}
 }
 
-// Host is one run of one machine on the network.
+// Host is one incarnation of a machine on the network.
 type Host struct {
 	net  *Network
 	name string
-	dead bool // owned by net.mu
+	dead bool // guarded by net.mu
 }
 
-// Host gives access to the network as the named machine, until it crashes:
-// what goes on running of a crashed machine is cut off for good, and its next
-// run asks for a Host again.
+// Host returns the named machine's handle to the network. After a Crash the old handle stays disconnected, and
+// Host returns a new one.
 func (n *Network) Host(name string) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -76,13 +75,13 @@ func (n *Network) Host(name string) *Host {
 	return h
 }
 
-// Cut stops what a and b send to each other.
+// Cut blocks traffic between a and b in both directions.
 func (n *Network) Cut(a, b string) {
 	n.CutOneWay(a, b)
 	n.CutOneWay(b, a)
 }
 
-// CutOneWay stops what from sends to to.
+// CutOneWay blocks traffic in one direction.
 func (n *Network) CutOneWay(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,8 +89,8 @@ func (n *Network) CutOneWay(from, to string) {
 	n.stirLocked()
 }
 
-// Mute stops what host sends over the connections that it has made itself, and
-// the making of others: those that others have made to it work on.
+// Mute blocks the host's dials and what it sends on connections that it dialed. Connections that it accepted
+// keep working.
 func (n *Network) Mute(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -99,38 +98,34 @@ func (n *Network) Mute(host string) {
 	n.stirLocked()
 }
 
-// Sent is what one Write has put on its way.
+// Sent describes the data of one Write.
 type Sent struct {
 	From, To string
-	// Opening is what whoever made the connection wrote first: at most 256
-	// bytes of it, and Data itself if that is the first.
+	// Opening holds up to 256 bytes of the dialer's first write, which may be Data itself.
 	Opening []byte
 	Data    []byte
-	// Back tells that To has made the connection.
+	// Back is set if To dialed the connection.
 	Back bool
 }
 
-// Delay has what is sent to host from now on arrive later by as much as late
-// says of it, but not before what was sent over the same connection earlier.
-// late keeps nothing of what it is shown, does not use the network, and is
-// called by one goroutine at a time.
+// Delay delays each later write to host by the duration that late returns, preserving order within a
+// connection. late must not retain its argument or use the network. It is never called concurrently.
 func (n *Network) Delay(host string, late func(Sent) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.late[host] = late
 }
 
-// Lengthen has what one host sends another arrive later by as much as length
-// says, from now on and whatever heals: data, connections that are made, and
-// those that break. Over one connection nothing overtakes. length does not use
-// the network, and is called by one goroutine at a time.
+// SetLatency sets the one-way latency between hosts. It applies to data, dials and resets, preserves order
+// within a connection, and is not undone by Heal. length must not use the network. It is never called
+// concurrently.
 func (n *Network) Lengthen(length func(from, to string) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.length = length
 }
 
-// lengthLocked is how long what is sent is on the link.
+// latencyLocked returns the one-way latency of a link.
 func (n *Network) lengthLocked(from, to string) time.Duration {
 	if n.length == nil || from == to {
 		return 0
@@ -138,7 +133,7 @@ func (n *Network) lengthLocked(from, to string) time.Duration {
 	return n.length(from, to)
 }
 
-// Heal restores all links. What is under way arrives when it would have.
+// Heal undoes every Cut, Mute and Delay. Data in transit keeps its arrival time.
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -148,14 +143,14 @@ func (n *Network) Heal() {
 	n.stirLocked()
 }
 
-// Pause keeps the host from reading and writing, as SIGSTOP would, until
-// Resume: what it writes meanwhile is not sent before. Its timers go on, which
-// a stopped process's would not.
+// Pause suspends the host's traffic until Resume, like SIGSTOP. Unlike those of a stopped process, its timers
+// keep running.
 func (n *Network) Pause(host string) { n.setPaused(host, true) }
 
 // Resume ends Pause.
 func (n *Network) Resume(host string) { n.setPaused(host, false) }
 
+// setPaused pauses or resumes a host.
 func (n *Network) setPaused(host string, paused bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -163,9 +158,8 @@ func (n *Network) setPaused(host string, paused bool) {
 	n.stirLocked()
 }
 
-// Crash resets every connection of the host and closes its listeners, as the
-// kernel does when a process dies. What it has sent still arrives; others learn
-// of its end behind that.
+// Crash resets the host's connections and closes its listeners, as the kernel does when a process dies. Data
+// already sent arrives before the reset.
 func (n *Network) Crash(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -181,7 +175,7 @@ func (n *Network) Crash(host string) {
 	}
 	for c := range n.conns {
 		switch host {
-		case c.in.to: // its own end
+		case c.in.to: // the crashed host's end
 			c.closed = true
 			c.resetLocked(time.Now())
 			delete(n.conns, c)
@@ -192,17 +186,17 @@ func (n *Network) Crash(host string) {
 	n.changed.Broadcast()
 }
 
-// blockedLocked reports whether what from sends does not reach to.
+// blockedLocked reports whether the link is cut or either host is paused.
 func (n *Network) blockedLocked(from, to string) bool {
 	return n.cut[link{from, to}] || n.paused[from] || n.paused[to]
 }
 
-// stoppedLocked reports whether nothing passes through the pipe.
+// stoppedLocked reports whether the pipe is blocked or muted.
 func (n *Network) stoppedLocked(p *pipe) bool {
 	return n.blockedLocked(p.from, p.to) || (p == p.forth && n.mute[p.from])
 }
 
-// Listen takes the address.
+// Listen returns a listener for address, which must not be in use.
 func (h *Host) Listen(address string) (net.Listener, error) {
 	n := h.net
 	n.mu.Lock()
@@ -218,9 +212,8 @@ func (h *Host) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects to whoever listens on the address. Over a cut link it waits
-// until the context ends; where nobody listens it is refused, after a round trip
-// as all answers.
+// Dial connects to the listener at address after one round trip. It blocks while the link is cut, until ctx
+// ends, and fails with ECONNREFUSED if there is no listener.
 func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	n := h.net
 	h.travel(ctx, address)
@@ -254,8 +247,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// travel waits for a round trip to the host that the address names, or until ctx
-// ends.
+// waitRoundTrip sleeps for one round trip to the host named in address, or until ctx ends.
 func (h *Host) travel(ctx context.Context, address string) {
 	to, _, _ := strings.Cut(address, ":")
 	h.net.mu.Lock()
@@ -270,7 +262,7 @@ func (h *Host) travel(ctx context.Context, address string) {
 	}
 }
 
-// connectLocked makes the two ends of a connection and hands one to l.
+// connectLocked creates a connection, queues one end for l to accept and returns the dialer's end.
 func (n *Network) connectLocked(from string, l *listener) net.Conn {
 	forth := n.pipe(from, l.host)
 	back := n.pipe(l.host, from)
@@ -296,12 +288,12 @@ func (addr) Network() string { return "sim" }
 // String implements net.Addr.
 func (a addr) String() string { return string(a) }
 
-// listener is an address that is listened on.
+// listener is a net.Listener on the simulated network.
 type listener struct {
 	net     *Network
 	host    string
 	address string
-	// Owned by net.mu.
+	// Guarded by net.mu.
 	waiting []*conn
 	closed  bool
 }

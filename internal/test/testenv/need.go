@@ -1,7 +1,8 @@
-// Package testenv asks for what a test needs beyond Go, by trying it. Where it is
-// absent the test skips and names the Debian package that brings it; where CI is
-// true, which has them all installed, the test fails. It also gives tests and benches ports that
-// nobody else gets.
+// Package testenv checks for the programs, users and privileges that a test needs, and allocates ports for
+// tests and benchmarks.
+//
+// If something is missing, the test is skipped with the name of the Debian package that provides it. If CI is
+// "true", the test fails instead, because CI installs everything.
 package testenv
 
 import (
@@ -14,9 +15,9 @@ import (
 	"testing"
 )
 
-// Program is the path of a program of a Debian package, which may be beside those
-// that users call. With arguments it is run, and must end with status 0: so a
-// script asks for the modules of its language.
+// Program returns the path of a program from the given Debian package, also searching the sbin directories. If
+// try is given, the program must succeed with these arguments, which lets a test check for language modules.
+// Otherwise Program calls Absent.
 func Program(t testing.TB, debian, name string, try ...string) string {
 	t.Helper()
 	SkipIfShort(t, "runs "+name)
@@ -37,13 +38,13 @@ func Program(t testing.TB, debian, name string, try ...string) string {
 	return ""
 }
 
-// Python is Debian's Python with modules of a package.
+// Python returns the path of the system Python after checking that it can import the modules.
 func Python(t testing.TB, debian string, modules ...string) string {
 	t.Helper()
 	return Program(t, debian, "/usr/bin/python3", "-c", "import "+strings.Join(modules, ", "))
 }
 
-// User is a user that a Debian package makes.
+// User returns a system user that the given Debian package creates, or calls Absent.
 func User(t testing.TB, debian, name string) *user.User {
 	t.Helper()
 	note(t)
@@ -54,7 +55,7 @@ func User(t testing.TB, debian, name string) *user.User {
 	return u
 }
 
-// Root is for what only root can do.
+// Root calls Absent unless the test is running as root.
 func Root(t testing.TB, why string) {
 	t.Helper()
 	SkipIfShort(t, "needs root")
@@ -71,7 +72,7 @@ func SkipIfShort(t testing.TB, reason string) {
 	}
 }
 
-// Absent ends a test that lacks something.
+// Absent skips a test whose prerequisite is missing, or fails it in CI.
 func Absent(t testing.TB, why string) {
 	t.Helper()
 	if os.Getenv("CI") == "true" {
@@ -80,8 +81,8 @@ func Absent(t testing.TB, why string) {
 	t.Skip(why)
 }
 
-// note adds the test's name to the file that NEED_LIST names, if any. So CI knows which tests
-// must skip on a machine without the packages.
+// recordDependentTest appends the test's name to the file that NEED_LIST names, if any. CI uses the list to
+// know which tests must skip without the packages.
 func note(t testing.TB) {
 	t.Helper()
 	path := os.Getenv("NEED_LIST")

@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// firstPort is the first one behind those that Linux gives to clients, and to who listens at port 0.
+// firstPort is the first port above Linux's ephemeral range.
 const firstPort = 61000
 
-// FreeAddress is an address of loopback at which nobody listens, by TCP or UDP, until the caller
-// does. No other process of this project gets it as long as this one lives. A port that the system
-// has chosen would not do: it is given to the next who asks as soon as it is closed.
+// FreeAddress reserves a loopback address whose TCP and UDP ports are unused. No other caller gets it, in any
+// process, while this process lives. A port chosen by the kernel would not do, because it can be reassigned as
+// soon as it is closed.
 func FreeAddress() (netip.AddrPort, error) {
-	// The claim is a name without a file. The socket stays open, so that it ends with the process.
+	// The reservation is an abstract Unix socket, which stays open until the process exits.
 	claim, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("claim a port: %w", err)
@@ -32,8 +32,8 @@ func FreeAddress() (netip.AddrPort, error) {
 	return netip.AddrPort{}, errors.Join(fmt.Errorf("no port from %d on is free on 127.0.0.1", firstPort), unix.Close(claim))
 }
 
-// unused binds the port and does not listen: a process that is started meanwhile has a copy of each
-// socket for a moment, which must not keep the caller from listening.
+// isUnused reports whether the TCP and UDP ports can be bound. It does not listen, because a process forked
+// meanwhile briefly holds a copy of the socket, which must not block the caller's own listener.
 func unused(at netip.AddrPort) bool {
 	for _, kind := range []int{unix.SOCK_STREAM, unix.SOCK_DGRAM} {
 		s, err := unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC, 0)
@@ -49,7 +49,7 @@ func unused(at netip.AddrPort) bool {
 	return true
 }
 
-// Address is FreeAddress for a test.
+// Address is like FreeAddress, but fails the test on error.
 func Address(t testing.TB) netip.AddrPort {
 	t.Helper()
 	at, err := FreeAddress()
@@ -59,14 +59,14 @@ func Address(t testing.TB) netip.AddrPort {
 	return at
 }
 
-// Port is the port of an Address.
+// Port reserves a free loopback port, as Address does.
 func Port(t testing.TB) int {
 	t.Helper()
 	return int(Address(t).Port())
 }
 
-// BothPorts opens an address for UDP and TCP, as a server of DNS has it. Of a port that the system
-// chooses somebody may have one half already: then it takes another.
+// BothPorts listens on the same port for UDP and TCP, as a DNS server does. If the TCP side of a kernel-chosen
+// port is taken, it tries another.
 func BothPorts(address string) (packets net.PacketConn, listener net.Listener, err error) {
 	for range 100 {
 		if packets, err = net.ListenPacket("udp", address); err != nil {

@@ -11,13 +11,12 @@ import (
 	"quorumta/mail/header"
 )
 
-// mostAuthors is how many domains in From are asked.
+// maxFromDomains limits the number of From domains that are checked.
 const mostAuthors = 5
 
-// authors are the domains in From, in ASCII, each once. There should be one field, with an
-// address in it; what is wrong is said, and the domains are found all the same: whoever forges
-// one is not to get away with it by adding another. hidden says that there may be domains that
-// were not found.
+// fromDomains returns the distinct domains in the From fields, in ASCII. wrong describes a malformed From
+// header. The domains are returned even then, so that a forger cannot evade DMARC by adding a second field or
+// address. hidden is set if some domains may have been missed.
 func authors(h header.Header) (domains []string, wrong string, hidden bool) {
 	fields := h.All("From")
 	switch {
@@ -44,7 +43,7 @@ func authors(h header.Header) (domains []string, wrong string, hidden bool) {
 			wrong = "the From header has no address"
 		}
 	}
-	// A name with an @ and a comma in it looks like an address: Ann @ Home, Inc. <ann@home.example>
+	// A display name with "@" and a comma looks like an address: Ann @ Home, Inc. <ann@home.example>
 	hasDot := func(domain string) bool { return strings.Contains(domain, ".") }
 	if slices.ContainsFunc(domains, hasDot) {
 		domains = slices.DeleteFunc(domains, func(domain string) bool { return !hasDot(domain) })
@@ -52,8 +51,8 @@ func authors(h header.Header) (domains []string, wrong string, hidden bool) {
 	return domains, wrong, hidden
 }
 
-// author asks the domain in From what it says of the message. Of several the worst answer
-// counts, and of those the strictest policy (RFC 9989, section 11.5).
+// checkDMARC evaluates DMARC for each From domain. It returns the worst result and, among equal results, the
+// strictest policy (RFC 9989, section 11.5).
 func (m *message) author(ctx context.Context, r *Results) DMARC {
 	domains, wrong, hidden := authors(m.header)
 	otherwise := PermError
@@ -88,14 +87,15 @@ func (m *message) author(ctx context.Context, r *Results) DMARC {
 	return d
 }
 
-// verdicts are the results of DMARC as RFC 8601 names them.
+// verdicts maps DMARC results to their names in RFC 8601.
 var verdicts = map[dmarc.Result]string{dmarc.Pass: Pass, dmarc.None: None, dmarc.Unknown: TempError, dmarc.Fail: Fail}
 
+// strictness ranks a DMARC policy. Stricter policies rank higher.
 func strictness(p dmarc.Policy) int {
 	return slices.Index([]dmarc.Policy{dmarc.Nothing, dmarc.Quarantine, dmarc.Reject}, p)
 }
 
-// identities are the domains that vouch for the message, or may do so.
+// identities returns the domains that SPF or DKIM authenticated, and those whose check failed temporarily.
 func (r *Results) identities() []dmarc.Identity {
 	var all []dmarc.Identity
 	if r.SPF.Result == Pass || r.SPF.Result == TempError {

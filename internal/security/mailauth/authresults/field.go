@@ -9,8 +9,8 @@ import (
 
 const fieldName = "Authentication-Results"
 
-// Field is the Authentication-Results field (RFC 8601), folded, with its last CRLF. It is
-// ASCII whatever the message says.
+// Field returns the folded Authentication-Results field (RFC 8601), including the final CRLF. It is always
+// ASCII.
 func (r *Results) Field() string {
 	lines := []string{r.Hostname, r.SPF.line()}
 	if len(r.DKIM) == 0 {
@@ -26,6 +26,7 @@ func (r *Results) Field() string {
 	return string(header.Make(fieldName, strings.Join(lines, ";\r\n")))
 }
 
+// resinfo formats the SPF result for Authentication-Results.
 func (s *SPF) line() string {
 	line := "spf=" + s.Result
 	if s.Result == PermError || s.Result == TempError {
@@ -34,13 +35,14 @@ func (s *SPF) line() string {
 	if s.Helo {
 		return line + property("smtp.helo", s.Domain)
 	}
-	// The address stands there as it is, or else its domain alone (section 2.3).
+	// Use the full address if it needs no quoting, and otherwise only the domain (section 2.3).
 	if local, domain, ok := strings.Cut(s.Sender, "@"); ok && isToken(local) && isToken(domain) {
 		return line + " smtp.mailfrom=" + s.Sender
 	}
 	return line + property("smtp.mailfrom", s.Domain)
 }
 
+// resinfo formats the DKIM result for Authentication-Results.
 func (s *Signature) line() string {
 	reason := s.Reason
 	if s.Result == Pass {
@@ -50,6 +52,7 @@ func (s *Signature) line() string {
 		property("header.a", s.Algorithm) + property("header.b", s.Start)
 }
 
+// resinfo formats the DMARC result for Authentication-Results.
 func (d *DMARC) line() string {
 	reason := ""
 	if d.Result == PermError || d.Result == TempError {
@@ -58,10 +61,10 @@ func (d *DMARC) line() string {
 	return "dmarc=" + d.Result + because(reason) + property("policy.dmarc", d.Policy) + property("header.from", d.Domain)
 }
 
-// because is a reasonspec, "" where there is no reason.
+// reasonSpec returns " reason=...", or "" if reason is empty.
 func because(reason string) string { return property("reason", reason) }
 
-// property is a property and its value, "" where it has none.
+// property returns " name=value", or "" if value is empty.
 func property(name, value string) string {
 	if value == "" {
 		return ""
@@ -69,14 +72,14 @@ func property(name, value string) string {
 	return " " + name + "=" + written(value)
 }
 
-// mostWritten is how much of a text is written, and mostName how long a name may be: who sends
-// a message chooses them, and a line has an end (RFC 5322, section 2.1.1).
+// maxQuotedLen and maxTokenLen limit the values in the field. The sender controls them, and line length is
+// limited (RFC 5322, section 2.1.1).
 const (
 	mostWritten = 150
 	mostName    = 253
 )
 
-// written is a value as RFC 2045, section 5.1, has it: a token, or in quotes.
+// formatValue returns s as a token or else as a truncated, ASCII-only quoted string (RFC 2045, section 5.1).
 func written(s string) string {
 	if isToken(s) && len(s) <= mostName {
 		return s
@@ -98,7 +101,7 @@ func written(s string) string {
 	return b.String()
 }
 
-// isToken reports whether a value can stand without quotes.
+// isToken reports whether s can be written without quotes.
 func isToken(s string) bool {
 	for i := range len(s) {
 		if s[i] <= ' ' || s[i] >= 0x7f || strings.IndexByte(`()<>@,;:\"/[]?=`, s[i]) >= 0 {
@@ -108,26 +111,25 @@ func isToken(s string) bool {
 	return s != ""
 }
 
-// Forged reports whether a field speaks in the name of hostname, though it came with the message:
-// such are to be removed (RFC 8601, section 5), so that nobody takes them for ours. One that does
-// not say whose it is could be anybody's, and is among them.
+// Forged reports whether f is an Authentication-Results field that carries hostname, or no authserv-id at all.
+// Such fields must be removed from inbound mail so that they are not mistaken for ours (RFC 8601, section 5).
 func Forged(f header.Field, hostname string) bool {
 	return f.Is(fieldName) && speaksFor(f.Text(), hostname)
 }
 
-// speaksFor reports whether results are in the name of hostname, or in nobody's.
+// claimsHostname reports whether the authserv-id in value is hostname or is missing.
 func speaksFor(value, hostname string) bool {
 	id := server(value)
 	return id == "" || mail.Fold(id) == mail.Fold(hostname)
 }
 
-// Stamp is the header with the field at its top, and without those that are Forged. Results that
-// somebody before us is said to have sealed, and that are in our name, go where no seal holds.
+// Stamp returns h with our Authentication-Results field on top and Forged fields removed. If the ARC chain
+// fails, it also removes ARC-Authentication-Results fields that claim our host name.
 func (r *Results) Stamp(h header.Header) header.Header {
 	stamped := header.Header{header.Field(r.Field())}
 	for _, f := range h {
 		if r.ARC.Result == Fail && f.Is("ARC-"+fieldName) {
-			_, value, _ := strings.Cut(f.Text(), ";") // what is before is the number of the set
+			_, value, _ := strings.Cut(f.Text(), ";") // skip the instance tag
 			if speaksFor(value, r.Hostname) {
 				continue
 			}
@@ -139,7 +141,7 @@ func (r *Results) Stamp(h header.Header) header.Header {
 	return stamped
 }
 
-// server is the authserv-id at the beginning of a value, without comments and quotes; "" where
+// parseAuthservID returns the authserv-id at the start of value, without comments and quotes. It returns "" if
 // there is none, as in "spf=pass".
 func server(value string) string {
 	depth, quoted := 0, false
@@ -171,7 +173,7 @@ read:
 	}
 	name, rest, _ := strings.Cut(strings.TrimLeft(id.String(), " "), " ") // a version may follow
 	if strings.Contains(name, "=") || strings.HasPrefix(strings.TrimLeft(rest, " "), "=") {
-		return "" // it is a result
+		return "" // a result, not an authserv-id
 	}
 	return name
 }

@@ -18,16 +18,15 @@ import (
 )
 
 const (
-	// mostHeader is the longest header that is looked at, in octets.
+	// maxHeaderBytes limits the size of the header.
 	mostHeader = 1 << 20
-	// mostSignatures is how many signatures of DKIM are looked at, from the top: those
-	// that were made last.
+	// maxSignatures limits the DKIM signatures verified. They are taken from the top, so the newest come
+	// first.
 	mostSignatures = 10
 )
 
-// Message judges a message by its content, which is read once, to its end. spf is what SPF has
-// said of the client. The error is that of the content; or header.ErrTooLong, of a message that
-// should be refused.
+// Message reads content to its end and evaluates DKIM, ARC and DMARC, given the client's SPF result. An error
+// is either a read error or wraps header.ErrTooLong, in which case the message should be rejected.
 func (c *Checker) Message(ctx context.Context, content io.Reader, spf SPF) (*Results, error) {
 	r, _ := c.readers.Get().(*bufio.Reader)
 	if r == nil {
@@ -37,7 +36,7 @@ func (c *Checker) Message(ctx context.Context, content io.Reader, spf SPF) (*Res
 		r.Reset(nil)
 		c.readers.Put(r)
 	}()
-	r.Reset(struct{ io.Reader }{content}) // one that writes itself would take a buffer of its own
+	r.Reset(struct{ io.Reader }{content}) // hide WriteTo, which would allocate its own buffer
 	h, err := header.Read(r, mostHeader)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the header: %w", err)
@@ -57,12 +56,12 @@ func (c *Checker) Message(ctx context.Context, content io.Reader, spf SPF) (*Res
 	return results, nil
 }
 
-// message is one that is being judged.
+// message holds the state of one evaluation.
 type message struct {
 	ask dns.Clients
-	// time is how long the DNS may take for the signatures, for each author and for the
-	// chain. None takes it from another: else silent servers of the sender's would keep
-	// those of a domain that it claims from saying no.
+	// timeout limits the DNS lookups for DKIM, for each From domain and for ARC separately. With a shared
+	// limit, a forger's unresponsive servers could use up the time needed to fetch the victim domain's DMARC
+	// policy.
 	time   time.Duration
 	now    time.Time
 	header header.Header
@@ -71,15 +70,16 @@ type message struct {
 	sums   map[canon.Form][]byte
 }
 
-// signed is a signature of DKIM, and what the DNS says of its key.
+// signed is a DKIM signature and the result of its key lookup.
 type signed struct {
 	*dkim.Received
-	err     error // it is none that could hold
+	err     error // parse error
 	records []string
-	silent  error // the DNS does not tell
+	silent  error // temporary DNS failure
 }
 
-// begin reads the signatures, and asks for their keys while the body is read.
+// startKeyLookups parses the DKIM signatures and looks up their keys in the background. Wait on the result
+// before reading m.signed's records.
 func (m *message) begin(ctx context.Context) *sync.WaitGroup {
 	var asked sync.WaitGroup
 	fields := m.header.All("DKIM-Signature")
@@ -94,7 +94,7 @@ func (m *message) begin(ctx context.Context) *sync.WaitGroup {
 	return &asked
 }
 
-// texts asks for TXT records; that there are none is no error.
+// lookupTXT returns the TXT records of name. A negative answer is not an error.
 func (m *message) texts(ctx context.Context, name string) ([]string, error) {
 	records, err := m.ask.Texts(ctx, name)
 	if errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData) {
@@ -103,7 +103,7 @@ func (m *message) texts(ctx context.Context, name string) ([]string, error) {
 	return records, err
 }
 
-// hash reads the body, and hashes it in the forms that signatures need.
+// hashBody reads the body and hashes it in each canonicalization that a signature needs.
 func (m *message) hash(r io.Reader) error {
 	bodies := map[canon.Form]*canon.Body{}
 	var into []io.Writer
@@ -131,7 +131,7 @@ func (m *message) hash(r io.Reader) error {
 	return nil
 }
 
-// verify is what comes of the signatures.
+// verifyDKIM returns the result of each DKIM signature.
 func (m *message) verify() []Signature {
 	var all []Signature
 	for _, s := range m.signed {
@@ -157,10 +157,10 @@ func (m *message) verify() []Signature {
 	return all
 }
 
-// start is the beginning of a text.
+// truncate returns at most the first limit bytes of s.
 func start(s string, most int) string { return s[:min(len(s), most)] }
 
-// custody is the state of the chain of ARC.
+// verifyARC validates the message's ARC chain.
 func (m *message) custody(ctx context.Context) ARC {
 	lookup := func(ctx context.Context, name string) ([]string, error) {
 		records, err := m.texts(ctx, name)
@@ -184,8 +184,8 @@ func (m *message) custody(ctx context.Context) ARC {
 	return found
 }
 
-// Domains are those whose signature holds, each once, in the order of the signatures: the
-// fact dkim.domains.
+// Domains returns the distinct domains with a valid DKIM signature, in header order. It is the policy variable
+// dkim.domains.
 func (r *Results) Domains() []string {
 	var domains []string
 	for _, s := range r.DKIM {

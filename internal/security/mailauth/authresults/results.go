@@ -1,6 +1,6 @@
 package authresults
 
-// The results that a method can have (RFC 8601, section 2.7); each has only some of them.
+// Result names (RFC 8601, section 2.7). Each method uses a subset.
 const (
 	None      = "none"
 	Pass      = "pass"
@@ -12,66 +12,64 @@ const (
 	PermError = "permerror"
 )
 
-// SPF is what the sender's domain says of the client.
+// SPF is the result of the SPF check.
 type SPF struct {
 	// Result is "pass", "fail", "softfail", "neutral", "none", "temperror" or "permerror".
 	Result string
-	// Domain is whose word it is: the sender's domain, or the client's name where Helo.
+	// Domain is the domain checked: the sender's, or the HELO name if Helo is set.
 	Domain string
-	// Helo: the sender is null, and the client's own name was looked at.
+	// Helo is set if the sender is null and the HELO name was checked instead.
 	Helo bool
-	// Sender is the address that was looked at, "" where Helo.
+	// Sender is the address checked, or "" if Helo is set.
 	Sender string
-	// Reason says for people what it is by. It may quote what strangers wrote.
+	// Reason is a human-readable cause. It may quote untrusted input.
 	Reason string
-	// Explanation is what the domain has the client told where it fails: a line of ASCII
-	// that a stranger wrote, or "".
+	// Explanation is the domain's explanation for a fail: one untrusted line of ASCII, or "".
 	Explanation string
 }
 
-// Signature is one of DKIM.
+// Signature is the result of verifying one DKIM signature.
 type Signature struct {
 	// Result is "pass", "fail", "neutral", "policy", "temperror" or "permerror".
 	Result string
-	// Domain and Selector say where its key is (d=, s=), in lower case. They are names
-	// where Result is "pass"; else they may be anything.
+	// Domain and Selector are d= and s= in lowercase. They are certain to be valid names only if Result is
+	// "pass".
 	Domain, Selector string
-	// Algorithm is a=, and Start the first characters of the signature, which tell it
-	// from others of the same domain (RFC 6008).
+	// Algorithm is a=. Start holds the first characters of b=, which distinguish signatures of the same domain
+	// (RFC 6008).
 	Algorithm, Start string
-	// Reason says for people why it does not hold.
+	// Reason explains why the signature did not pass.
 	Reason string
 }
 
-// DMARC is what the author's domain says.
+// DMARC is the result of the DMARC check.
 type DMARC struct {
-	// Result is "pass", "fail", "none" (the domain says nothing), "temperror", or
-	// "permerror": From is missing, stands there twice, or has no address, and no domain
-	// in it says that the message is forged. One with a domain that cannot be read fails.
+	// Result is "pass", "fail", "none" (no policy), "temperror" or "permerror". It is "permerror" if From is
+	// missing, repeated or has no address, unless one of its domains fails. A From header with an unparsable
+	// domain yields "fail".
 	Result string
-	// Policy is what the domain wants done with what fails: "none", "quarantine" or
-	// "reject"; "" where it says nothing.
+	// Policy is the domain's policy for failing mail: "none", "quarantine" or "reject", or "" if it publishes
+	// none.
 	Policy string
-	// Domain is the author's, in ASCII; "" where there is none. Of several it is the one
-	// that speaks worst of the message.
+	// Domain is the From domain in ASCII, or "". If there are several, it is the one with the worst result.
 	Domain string
-	// Reason says for people why it does not pass.
+	// Reason explains why the message did not pass.
 	Reason string
 }
 
-// ARC is the state of the chain that a message came with.
+// ARC is the result of validating the message's ARC chain.
 type ARC struct {
 	// Result is "pass", "fail", "none" or "temperror".
 	Result string
-	// Domain is who has added to it last: whom to trust where it passes.
+	// Domain is the last sealer, on whom a pass depends.
 	Domain string
-	// Reason says for people why it does not hold.
+	// Reason explains why the chain did not pass.
 	Reason string
 }
 
-// Results are all that was found of a message.
+// Results holds all authentication results for a message.
 type Results struct {
-	// Hostname is in whose name they are written.
+	// Hostname is the authserv-id under which the results are reported.
 	Hostname string
 	SPF      SPF
 	DKIM     []Signature

@@ -14,25 +14,23 @@ import (
 // Options are the settings of a Checker.
 type Options struct {
 	Resolver *dns.Resolver
-	// Hostname is in whose name the results are written (authserv-id of RFC 8601,
-	// section 2.5), and what explanations of SPF name as the receiver.
+	// Hostname is the authserv-id (RFC 8601, section 2.5) and the receiver name in SPF explanations.
 	Hostname string
-	// Time is how long the DNS may take for each: SPF, DKIM, DMARC and ARC; 0 means 20
-	// seconds (RFC 7208, section 4.6.4, wants that at least).
+	// Time limits the DNS lookups for each of SPF, DKIM, DMARC and ARC. 0 means 20 seconds, the minimum in RFC
+	// 7208, section 4.6.4.
 	Time time.Duration
-	// Now is the wall clock; nil: time.Now.
+	// Now is the wall clock. If nil, time.Now is used.
 	Now func() time.Time
 }
 
-// Checker judges what comes in. It asks the DNS, remembers nothing itself, and is
-// safe for concurrent use.
+// Checker authenticates inbound mail. It keeps no state between messages and is safe for concurrent use.
 type Checker struct {
 	o Options
-	// readers are used again: each is larger than most messages.
+	// readers pools read buffers, which are larger than most messages.
 	readers sync.Pool
 }
 
-// New makes a Checker.
+// New returns a Checker, filling in defaults for unset options.
 func New(o Options) *Checker {
 	if o.Time == 0 {
 		o.Time = 20 * time.Second
@@ -43,9 +41,8 @@ func New(o Options) *Checker {
 	return &Checker{o: o}
 }
 
-// SPF judges whether a client may send for a sender; where that is null, for the name
-// that the client gives itself (RFC 7208, section 2.4). It returns when ctx ends, with
-// "temperror".
+// SPF checks whether ip may send mail for sender or, if the sender is null, for the HELO name (RFC 7208,
+// section 2.4). If ctx ends first, the result is "temperror".
 func (c *Checker) SPF(ctx context.Context, ip netip.Addr, helo string, sender mail.Address) SPF {
 	ctx, cancel := context.WithTimeout(ctx, c.o.Time)
 	defer cancel()

@@ -10,18 +10,16 @@ import (
 	"fmt"
 )
 
-// minRSA is the least length of an RSA key in bits: RFC 8301, section 3.2,
-// wants signers to use 2048.
+// minSigningRSABits is the minimum size of a signing key (RFC 8301, section 3.2).
 const minRSA = 2048
 
-// Key is a private key with its algorithm; safe for concurrent use.
+// Key is a private key and its algorithm. It is safe for concurrent use.
 type Key struct {
 	private   crypto.Signer
 	algorithm string
 }
 
-// ParseKey reads the first private key of a PEM text: PKCS #1 (RSA) or PKCS #8
-// (RSA, Ed25519).
+// ParseKey parses the first private key in PEM data: PKCS #1 (RSA) or PKCS #8 (RSA, Ed25519).
 func ParseKey(text []byte) (*Key, error) {
 	for {
 		var block *pem.Block
@@ -45,7 +43,7 @@ func ParseKey(text []byte) (*Key, error) {
 	}
 }
 
-// newKey chooses the algorithm for a key.
+// newKey validates a private key and selects its signing algorithm.
 func newKey(private any) (*Key, error) {
 	switch key := private.(type) {
 	case *rsa.PrivateKey:
@@ -60,14 +58,14 @@ func newKey(private any) (*Key, error) {
 	return nil, fmt.Errorf("a DKIM key must be RSA or Ed25519, not %T", private)
 }
 
-// Algorithm is the value of a tag a=: "rsa-sha256" or "ed25519-sha256".
+// Algorithm returns the value of the a= tag: "rsa-sha256" or "ed25519-sha256".
 func (k *Key) Algorithm() string { return k.algorithm }
 
-// Public is the other half.
+// Public returns the public key.
 func (k *Key) Public() crypto.PublicKey { return k.private.Public() }
 
-// Sign signs a SHA-256 hash: by RSASSA-PKCS1-v1_5 (RFC 6376, section 3.3.1), or
-// as the text of PureEdDSA (RFC 8463, section 3).
+// Sign signs a SHA-256 hash with RSASSA-PKCS1-v1_5 (RFC 6376, section 3.3.1) or PureEdDSA (RFC 8463, section
+// 3).
 func (k *Key) Sign(hash []byte) ([]byte, error) {
 	kind := crypto.SHA256
 	if _, ok := k.private.(ed25519.PrivateKey); ok {

@@ -12,30 +12,27 @@ import (
 	"strings"
 )
 
-// PublicKey is a key as DNS publishes it.
+// PublicKey is a DKIM key published in DNS.
 type PublicKey struct {
 	key       crypto.PublicKey
 	algorithm string
-	// strict: it is not for identities in domains below (t=s).
+	// strict forbids identities in subdomains (t=s).
 	strict bool
 }
 
-// ErrRevoked means that a record has no key any more (RFC 6376, section 3.6.1).
+// ErrRevoked means that the record has an empty p= tag (RFC 6376, section 3.6.1).
 var ErrRevoked = errors.New("the key was revoked")
 
-// leastRSA is the least length of an RSA key that is believed (RFC 8301,
-// section 3.2).
+// minVerifyRSABits is the minimum size of a key accepted for verification (RFC 8301, section 3.2).
 const leastRSA = 1024
 
-// mostRSA is the longest that is tried: the time that one takes grows with its length, and
-// whoever sends a message chooses the key.
+// maxVerifyRSABits limits verification time, which grows with the size of a key that the sender chooses.
 const mostRSA = 8192
 
-// RecordName is where the key of a domain's selector is published (RFC 6376,
-// section 3.6.2.1).
+// RecordName returns the DNS name of the key record for a selector and domain (RFC 6376, section 3.6.2.1).
 func RecordName(selector, domain string) string { return selector + "._domainkey." + domain }
 
-// ParseRecord reads a key record (RFC 6376, section 3.6.1; RFC 8463).
+// ParseRecord parses a DKIM key record (RFC 6376, section 3.6.1; RFC 8463).
 func ParseRecord(text string) (*PublicKey, error) {
 	tags, err := ParseTags(text)
 	if err != nil {
@@ -69,7 +66,7 @@ func ParseRecord(text string) (*PublicKey, error) {
 	return key, nil
 }
 
-// parsePublic reads a key of a kind.
+// parsePublic parses the key data for the key type kind (k=).
 func parsePublic(kind string, data []byte) (*PublicKey, error) {
 	switch kind {
 	case "", "rsa":
@@ -83,8 +80,8 @@ func parsePublic(kind string, data []byte) (*PublicKey, error) {
 	return nil, fmt.Errorf("unsupported key type %q", kind)
 }
 
-// parseRSA reads a SubjectPublicKeyInfo, or the RSAPublicKey of RFC 6376's own
-// text.
+// parseRSA parses a SubjectPublicKeyInfo, or the bare RSAPublicKey that RFC 6376 specifies, and checks the key
+// size.
 func parseRSA(data []byte) (*PublicKey, error) {
 	key, err := x509.ParsePKIXPublicKey(data)
 	if err != nil {
@@ -102,11 +99,10 @@ func parseRSA(data []byte) (*PublicKey, error) {
 	return &PublicKey{key: public, algorithm: "rsa-sha256"}, nil
 }
 
-// ErrBadSignature means that a signature is not the key's over the hash.
+// ErrBadSignature means that the signature does not match the key and the hash.
 var ErrBadSignature = errors.New("the signature does not verify")
 
-// Verify checks a signature, in base64 as b= has it, over a SHA-256 hash.
-// algorithm is the value of a=.
+// Verify checks a base64 signature (b=) over a SHA-256 hash. algorithm is the value of a=.
 func (k *PublicKey) Verify(algorithm string, hash []byte, signature string) error {
 	data, err := base64.StdEncoding.DecodeString(signature)
 	if err != nil || algorithm != k.algorithm {

@@ -13,26 +13,24 @@ import (
 	"quorumta/mail/header"
 )
 
-// Signature is how one signature is made.
+// Signature holds the settings for creating one signature.
 type Signature struct {
-	// Domain (d=) and Selector (s=) say where the public key is, in ASCII.
+	// Domain (d=) and Selector (s=) locate the public key. They must be ASCII.
 	Domain, Selector string
-	// Identity is i=: "@" and a domain that is Domain or below it, with a
-	// local-part or none before the "@"; "" leaves the tag out.
+	// Identity is the i= tag: an optional local-part, "@", and Domain or a subdomain of it. If empty, the tag
+	// is omitted.
 	Identity string
 	Key      *Key
 	Canon    canon.Pair
-	// Sign are the fields that are signed where the message has them, all of
-	// the name, and for "List-*" all whose names begin so. Oversign are those of which one more than there are is signed,
-	// so that none can be added. From is signed in any case.
+	// Sign lists the fields whose every occurrence is signed; "List-*" matches by prefix. Fields in Oversign
+	// are listed once more than they occur, so that none can be added. From is always signed.
 	Sign, Oversign []string
-	// Expire is how long the signature is to be believed (x=); 0: for ever.
+	// Expire is the lifetime of the signature (x=), or 0 for no expiry.
 	Expire time.Duration
 }
 
-// DefaultSign and DefaultOversign are the fields that say who wrote what to
-// whom (RFC 6376, section 5.4.1). Those which mailing lists add are not
-// oversigned.
+// DefaultSign returns the fields that are signed by default but not oversigned (RFC 6376, section 5.4.1),
+// because mailing lists and forwarders may add them.
 func DefaultSign() []string {
 	return []string{
 		"Sender", "Resent-From", "Resent-To", "Resent-Cc", "Resent-Date", "Resent-Message-ID",
@@ -40,7 +38,8 @@ func DefaultSign() []string {
 	}
 }
 
-// DefaultOversign is told of at DefaultSign.
+// DefaultOversign returns the fields that are oversigned by default: those that identify the author, the
+// recipients and the content.
 func DefaultOversign() []string {
 	return []string{
 		"From", "To", "Cc", "Subject", "Date", "Message-ID", "Reply-To", "In-Reply-To", "References",
@@ -48,12 +47,10 @@ func DefaultOversign() []string {
 	}
 }
 
-// ErrNoAuthor means that a message has no From: it cannot be signed (RFC 6376,
-// section 5.4).
+// ErrNoAuthor means that a message cannot be signed because it has no From field (RFC 6376, section 5.4).
 var ErrNoAuthor = errors.New("the message has no From header")
 
-// Field makes the DKIM-Signature of a message. bodyHash is the hash of its body
-// in the form Canon.Body.
+// Field returns the DKIM-Signature field for a message. bodyHash must use the canonicalization Canon.Body.
 func (s *Signature) Field(h header.Header, bodyHash []byte, now time.Time) (header.Field, error) {
 	if h.Get("From") == "" {
 		return "", ErrNoAuthor
@@ -68,9 +65,8 @@ func (s *Signature) Field(h header.Header, bodyHash []byte, now time.Time) (head
 	return t.Sign(s.Key, h, names, s.Canon.Header)
 }
 
-// Message makes the ARC-Message-Signature (RFC 8617, section 4.1.2): a
-// signature without a version and with an instance in place of the identity.
-// The fields of ARC are never signed by it.
+// ARCMessageSignature returns the ARC-Message-Signature field (RFC 8617, section 4.1.2). It is like a DKIM
+// signature without v=, and with the instance number in i=. Prefix patterns in Sign never match ARC fields.
 func (s *Signature) Message(h header.Header, instance int, bodyHash []byte, now time.Time) (header.Field, error) {
 	if h.Get("From") == "" {
 		return "", ErrNoAuthor
@@ -87,7 +83,7 @@ func (s *Signature) Message(h header.Header, instance int, bodyHash []byte, now 
 	return t.Sign(s.Key, h, names, s.Canon.Header)
 }
 
-// add adds the tags that DKIM-Signature and ARC-Message-Signature share.
+// addCommonTags adds the tags that DKIM-Signature and ARC-Message-Signature share.
 func (s *Signature) add(t *Tags, names []string, bodyHash []byte, now time.Time) {
 	t.Add("a", s.Key.Algorithm())
 	t.Add("c", s.Canon.String())
@@ -104,8 +100,8 @@ func (s *Signature) add(t *Tags, names []string, bodyHash []byte, now time.Time)
 	t.Add("bh", base64.StdEncoding.EncodeToString(bodyHash))
 }
 
-// check guards against values that an expression made and the field cannot
-// hold.
+// validate rejects a domain, selector or identity that is not valid in a signature. These values may come from
+// expressions.
 func (s *Signature) check() error {
 	if !IsDomain(s.Domain) {
 		return fmt.Errorf("sign: %q is not a valid domain", s.Domain)
@@ -124,6 +120,7 @@ func (s *Signature) check() error {
 	return nil
 }
 
+// cutLast is like strings.Cut, but splits at the last occurrence of sep.
 func cutLast(s, sep string) (before, after string, ok bool) {
 	i := strings.LastIndex(s, sep)
 	if i < 0 {
@@ -132,8 +129,8 @@ func cutLast(s, sep string) (before, after string, ok bool) {
 	return s[:i], s[i+len(sep):], true
 }
 
-// IsDomain reports whether s can stand in d= or s=: labels of lower-case
-// letters, digits, - and _ (RFC 6376, section 3.1; in ASCII).
+// IsDomain reports whether s is valid in d= or s=: ASCII labels of lowercase letters, digits, "-" and "_" (RFC
+// 6376, section 3.1).
 func IsDomain(s string) bool {
 	if len(s) > 253 {
 		return false
@@ -152,8 +149,8 @@ func IsDomain(s string) bool {
 	return true
 }
 
-// names is the value of h=: each name as often as the message has it, and once
-// more where it is oversigned.
+// signedFieldNames returns the list for h=: each name once per occurrence in the header, plus once if it is
+// oversigned.
 func (s *Signature) names(h header.Header) []string {
 	var names []string
 	seen := map[string]bool{}
@@ -185,14 +182,14 @@ func (s *Signature) names(h header.Header) []string {
 	return names
 }
 
-// changing are fields that a pattern does not mean: others add to them on the way
-// (RFC 6376, section 5.4.1).
+// addedInTransit holds the fields that prefix patterns never match, because relays add more of them (RFC 6376,
+// section 5.4.1).
 var changing = map[string]bool{
 	"return-path": true, "received": true, "dkim-signature": true,
 	"arc-seal": true, "arc-message-signature": true, "arc-authentication-results": true,
 }
 
-// quoted is dkim-quoted-printable (RFC 6376, section 2.11).
+// quotedPrintable encodes s as dkim-quoted-printable (RFC 6376, section 2.11).
 func quoted(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
@@ -205,9 +202,9 @@ func quoted(s string) string {
 	return b.String()
 }
 
-// Hash is the hash of the header that a signature is over: the named fields,
-// the last of a name first, and the signature without its value (RFC 6376,
-// section 3.7). A name that the header has no field left of adds nothing.
+// Hash returns the header hash for a signature (RFC 6376, section 3.7). It covers the named fields, taking
+// repeated ones from the bottom up, and then signature, whose b= must be empty. A name with no remaining field
+// adds nothing.
 func Hash(h header.Header, names []string, form canon.Form, signature header.Field) []byte {
 	sum := sha256.New()
 	left := byName(h)
@@ -224,7 +221,7 @@ func Hash(h header.Header, names []string, form canon.Form, signature header.Fie
 	return sum.Sum(nil)
 }
 
-// byName is where the fields of each name stand, by the name in lower case.
+// indexByName maps each lowercase field name to its positions in h.
 func byName(h header.Header) map[string][]int {
 	places := make(map[string][]int, len(h))
 	for i, f := range h {

@@ -12,35 +12,36 @@ import (
 	"quorumta/mail/header"
 )
 
-// lineLength is where fields are folded (RFC 5322, section 2.1.1).
+// lineLength is the width at which fields are folded (RFC 5322, section 2.1.1).
 const lineLength = 76
 
-// Tags writes a field that is a list of tags (RFC 6376, section 3.2), folded.
+// Tags builds a folded header field that consists of a tag list (RFC 6376, section 3.2).
 type Tags struct {
 	b     strings.Builder
 	width int
 	some  bool
 }
 
-// NewTags begins a field of the name.
+// NewTags starts a header field with the given name.
 func NewTags(name string) *Tags {
 	t := &Tags{}
 	t.write(name + ":")
 	return t
 }
 
+// write appends s to the current line.
 func (t *Tags) write(s string) {
 	t.b.WriteString(s)
 	t.width += len(s)
 }
 
-// fold begins a new line.
+// fold starts a continuation line.
 func (t *Tags) fold() {
 	t.b.WriteString("\r\n\t")
 	t.width = 1
 }
 
-// begin is what goes before a tag whose text has a length.
+// startTag writes the separator before a tag of the given length, folding if the tag would not fit.
 func (t *Tags) begin(length int) {
 	if t.some {
 		t.write(";")
@@ -53,13 +54,13 @@ func (t *Tags) begin(length int) {
 	}
 }
 
-// Add adds a tag; its value has no white space.
+// Add appends a tag. The value must not contain whitespace.
 func (t *Tags) Add(name, value string) {
 	t.begin(len(name) + 1 + len(value))
 	t.write(name + "=" + value)
 }
 
-// List adds a tag whose values are separated by colons.
+// List appends a tag with colon-separated values.
 func (t *Tags) List(name string, values []string) {
 	t.begin(len(name) + 1)
 	t.write(name + "=")
@@ -74,20 +75,21 @@ func (t *Tags) List(name string, values []string) {
 	}
 }
 
-// Sign adds b= with the signature over the named fields and what was added so
-// far, and ends the field.
+// Sign signs the named fields and the tags added so far, appends b=, and returns the complete field.
 func (t *Tags) Sign(k *Key, h header.Header, names []string, form canon.Form) (header.Field, error) {
 	return t.seal(k, func(unsigned header.Field) []byte { return Hash(h, names, form, unsigned) })
 }
 
-// SignFields is Sign over fields in the order that they are given in, relaxed
-// (RFC 8617, section 5.1.1).
+// SignFields is like Sign, but signs fields in the given order with relaxed canonicalization (RFC 8617,
+// section 5.1.1).
 func (t *Tags) SignFields(k *Key, fields []header.Field) (header.Field, error) {
 	return t.seal(k, func(unsigned header.Field) []byte { return HashFields(fields, unsigned) })
 }
 
+// appendSignature appends b= and returns the complete field. hash computes the digest to sign from the field
+// with an empty b=.
 func (t *Tags) seal(k *Key, hash func(unsigned header.Field) []byte) (header.Field, error) {
-	t.begin(lineLength) // on a line of its own
+	t.begin(lineLength) // start a new line
 	t.write("b=")
 	unsigned := t.b.String() + "\r\n"
 	signature, err := k.Sign(hash(header.Field(unsigned)))
@@ -104,8 +106,8 @@ func (t *Tags) seal(k *Key, hash func(unsigned header.Field) []byte) (header.Fie
 	return header.Field(t.b.String() + "\r\n"), nil
 }
 
-// HashFields is the hash that a seal is over: fields in their order, and the
-// seal without its value, in the relaxed form.
+// HashFields returns the hash that an ARC seal signs: fields in order, then seal with an empty b=, all with
+// relaxed canonicalization.
 func HashFields(fields []header.Field, seal header.Field) []byte {
 	sum := sha256.New()
 	for _, f := range fields {
@@ -116,14 +118,13 @@ func HashFields(fields []header.Field, seal header.Field) []byte {
 	return sum.Sum(nil)
 }
 
-// tagName is the name of a tag (RFC 6376, section 3.2).
+// tagName matches a valid tag name (RFC 6376, section 3.2).
 var tagName = regexp.MustCompile(`^[A-Za-z][0-9A-Za-z_]*$`)
 
-// errTags means that a field is no list of tags.
+// errTags means that a tag list is malformed.
 var errTags = errors.New("malformed tag list")
 
-// ParseTags reads a list of tags (RFC 6376, section 3.2). The white space in
-// values that folding left is taken out.
+// ParseTags parses a tag list (RFC 6376, section 3.2), removing all whitespace from the values.
 func ParseTags(value string) (map[string]string, error) {
 	tags := map[string]string{}
 	for spec := range strings.SplitSeq(strings.TrimSuffix(strings.TrimRight(value, " \t\r\n"), ";"), ";") {
@@ -140,8 +141,7 @@ func ParseTags(value string) (map[string]string, error) {
 	return tags, nil
 }
 
-// Unsigned is a signature without the value of its tag b= (RFC 6376, section
-// 3.7).
+// StripSignatureValue returns f with the value of its b= tag removed (RFC 6376, section 3.7).
 func Unsigned(f header.Field) header.Field {
 	s := string(f)
 	colon := strings.IndexByte(s, ':')

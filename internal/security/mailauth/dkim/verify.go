@@ -13,10 +13,10 @@ import (
 	"quorumta/mail/header"
 )
 
-// Received is a signature that a message came with.
+// Received is a parsed DKIM-Signature field of an inbound message.
 type Received struct {
-	// Domain (d=) and Selector (s=) say where its key is, in lower case. They are what a
-	// stranger wrote: names where Parse has no error, else anything.
+	// Domain (d=) and Selector (s=) locate the key, in lowercase. They are untrusted input, and are certain to
+	// be valid names only if Parse succeeded.
 	Domain, Selector string
 	// Algorithm is a=, and Value b=.
 	Algorithm, Value string
@@ -26,28 +26,28 @@ type Received struct {
 	names    []string
 	identity string // the domain of i=
 	bodyHash string
-	part     bool // it has l=
+	part     bool // l= is present
 	expires  int64
 }
 
-// What is wrong with a signature that does not hold (RFC 6376, section 3.9).
+// Verification failures (RFC 6376, section 3.9).
 var (
-	// ErrBodyChanged means that the body is not the signed one.
+	// ErrBodyChanged means that the body hash does not match.
 	ErrBodyChanged = errors.New("the body has changed")
-	// ErrPart means that the signature covers a part of the body, to which anything can be
-	// added (RFC 6376, section 8.2), so that it says nothing; or that the body has changed.
+	// ErrPartialBody means that a signature with l= does not match the whole body. Either the body has changed
+	// or only part of it is signed, which proves nothing (RFC 6376, section 8.2).
 	ErrPart = errors.New("signature covers only part of the body")
-	// ErrExpired means that it was to be believed until x=.
+	// ErrExpired means that the time in x= has passed.
 	ErrExpired = errors.New("signature has expired")
-	// ErrNoKey means that the domain has no key of the selector.
+	// ErrNoKey means that the domain publishes no key for the selector.
 	ErrNoKey = errors.New("public key not found")
 )
 
-// algorithms that signatures can have; RFC 8301, section 3.1, forbids to believe others.
+// algorithms lists the accepted values of a=. RFC 8301, section 3.1, forbids rsa-sha1.
 var algorithms = []string{"rsa-sha256", "ed25519-sha256"}
 
-// Parse reads a DKIM-Signature (RFC 6376, section 3.5). Beside an error the signature has what
-// could be read of it.
+// Parse parses and validates a DKIM-Signature field (RFC 6376, section 3.5). On error, the result still holds
+// the tags that could be parsed.
 func Parse(f header.Field) (*Received, error) {
 	s := &Received{field: f}
 	tags, err := ParseTags(f.Value())
@@ -90,7 +90,7 @@ func Parse(f header.Field) (*Received, error) {
 	return s, s.times(tags["t"], tags["x"])
 }
 
-// times reads when it was made, and how long it is to be believed.
+// parseExpiry stores the expiration time (x=) and checks that it follows the timestamp (t=).
 func (s *Received) times(made, expires string) error {
 	if expires == "" {
 		return nil
@@ -106,16 +106,15 @@ func (s *Received) times(made, expires string) error {
 	return nil
 }
 
-// Body is the form in which Verify needs the body's hash.
+// Body returns the canonicalization of the body hash that Verify needs.
 func (s *Received) Body() canon.Form { return s.canon.Body }
 
-// mostKeys is how many records of a selector are tried. There should be one.
+// maxKeyRecords limits the records tried per selector. There should be only one.
 const mostKeys = 3
 
-// Verify checks the signature of a message with the header h, by the records that were found
-// for its selector. The error says why it does not hold: ErrBodyChanged and ErrBadSignature,
-// where somebody has changed the message, or it was never signed; others, where it cannot be
-// believed whatever the message is.
+// Verify checks the signature against the header, the body hash and the selector's key records. ErrBodyChanged
+// and ErrBadSignature mean that the message was modified or the signature is forged. Other errors mean that
+// the signature or its key is unusable.
 func (s *Received) Verify(h header.Header, bodyHash []byte, records []string, now time.Time) error {
 	if s.expires != 0 && now.Unix() > s.expires {
 		return ErrExpired
@@ -139,7 +138,7 @@ func (s *Received) Verify(h header.Header, bodyHash []byte, records []string, no
 	return ErrBodyChanged
 }
 
-// verify checks it by one record.
+// verifyWithRecord verifies the header hash with the key in one DNS record.
 func (s *Received) verify(hash []byte, record string) error {
 	key, err := ParseRecord(record)
 	if err != nil {

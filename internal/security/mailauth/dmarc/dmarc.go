@@ -9,40 +9,39 @@ import (
 	"quorumta/internal/dns"
 )
 
-// Identity is a domain that SPF or DKIM has looked at.
+// Identity is a domain that SPF or DKIM authenticated, or could not check.
 type Identity struct {
 	// Domain is in ASCII and lower case.
 	Domain string
 	SPF    bool
-	// Unknown: whether it is authentic could not be found out for now. Else it is.
+	// Unknown is set if the check failed temporarily.
 	Unknown bool
 }
 
-// Result is whether a message is its author's.
+// Result is the outcome of a DMARC check.
 type Result uint8
 
-// The results, from the best.
+// Results, from best to worst.
 const (
 	Pass Result = 1
-	// None: the domain does not say what it thinks of such mail.
+	// None means that the domain has no valid policy.
 	None Result = 2
-	// Unknown: the DNS could not tell for now.
+	// Unknown means that a DNS lookup failed temporarily.
 	Unknown Result = 3
 	Fail    Result = 4
 )
 
-// Finding is what an author's domain says of a message.
+// Finding is the DMARC result and policy for one author domain.
 type Finding struct {
 	Result Result
-	// Policy is what the domain wants done with what is not its own; "" where it says
-	// nothing.
+	// Policy is the domain's policy for failing mail, or "" if it has none.
 	Policy Policy
-	// Reason says for people why the message does not pass.
+	// Reason explains why the message did not pass.
 	Reason string
 }
 
-// Check asks the DNS for what the author's domain says. Its questions are bounded by the number
-// of identities, eight for each at most.
+// Check looks up the DMARC policy of the author domain and tests whether any of the identities aligns with it.
+// It queries at most eight names for a DMARC record per domain.
 func Check(ctx context.Context, ask dns.Clients, author string, identities []Identity) Finding {
 	t := &tree{ctx: ctx, ask: ask, known: map[string]node{}}
 	author = strings.ToLower(strings.TrimSuffix(author, "."))
@@ -69,20 +68,20 @@ func Check(ctx context.Context, ask dns.Clients, author string, identities []Ide
 	return f
 }
 
-// tree is the names that were asked for records.
+// tree performs DNS tree walks for one check and caches the records found.
 type tree struct {
 	ctx   context.Context
 	ask   dns.Clients
 	known map[string]node
 }
 
-// node is a name, its record if it has one, and whether it may exist.
+// node is a domain name and its DMARC record, if it has one.
 type node struct {
 	name   string
 	record *record
 }
 
-// at asks for the record of a name. Several records are none.
+// lookupRecord returns the node for name. Multiple DMARC records count as none.
 func (t *tree) at(name string) (node, error) {
 	if n, ok := t.known[name]; ok {
 		return n, nil
@@ -106,17 +105,17 @@ func (t *tree) at(name string) (node, error) {
 	return n, nil
 }
 
-// mostLabels is how long names are that are walked up label by label (section 4.10).
+// maxLabels limits the tree walk: longer names are shortened in one step (section 4.10).
 const mostLabels = 8
 
-// above is the next name to ask for; "" where there is none.
+// parentName returns the next name in the tree walk, or "" after the top-level domain.
 func above(name string) string {
 	labels := strings.Split(name, ".")
 	return strings.Join(labels[max(1, len(labels)-mostLabels+1):], ".")
 }
 
-// walk finds the records from a name up to the top, or to one that says whose the names below
-// it are (section 4.10).
+// walk returns the DMARC records from name up to the top-level domain, stopping at one with psd=y or psd=n
+// (section 4.10).
 func (t *tree) walk(name string) ([]node, error) {
 	var found []node
 	for ; name != ""; name = above(name) {
@@ -135,7 +134,8 @@ func (t *tree) walk(name string) ([]node, error) {
 	return found, nil
 }
 
-// organisation is the domain that a name belongs to (section 4.10.2).
+// organizationalDomain returns the organizational domain of name, given the result of its tree walk (section
+// 4.10.2).
 func organisation(name string, found []node) string {
 	if len(found) == 0 {
 		return name
@@ -148,8 +148,9 @@ func organisation(name string, found []node) string {
 	return below[len(below)-1] + "." + last.name
 }
 
-// policy finds the record that speaks for an author's domain, nil if there is none: its own,
-// that of its organisation, or that of the registry above (section 4.10.1).
+// findPolicy returns the record and policy that apply to the author domain, or a nil record. It uses the
+// domain's own record, else that of its organizational domain, else that of its public suffix (section
+// 4.10.1).
 func (t *tree) policy(author string) (*record, Policy, error) {
 	own, err := t.at(author)
 	if err != nil {
@@ -176,7 +177,7 @@ func (t *tree) policy(author string) (*record, Policy, error) {
 	return r, r.policy(true, exists), nil
 }
 
-// exists reports whether there is a name, whatever it has (section 3.2.13).
+// exists reports whether name exists in DNS, with records of any type (section 3.2.13).
 func (t *tree) exists(name string) (bool, error) {
 	_, err := t.ask.Addresses(t.ctx, name, false)
 	switch {
@@ -188,7 +189,7 @@ func (t *tree) exists(name string) (bool, error) {
 	return true, err
 }
 
-// aligned reports whether an identity may speak for the author (section 4.10.2).
+// aligned reports whether id is aligned with the author domain under the record r (section 4.10.2).
 func (t *tree) aligned(author string, id Identity, r *record) (bool, error) {
 	domain := strings.ToLower(strings.TrimSuffix(id.Domain, "."))
 	switch {
@@ -197,7 +198,7 @@ func (t *tree) aligned(author string, id Identity, r *record) (bool, error) {
 	case domain == "", id.SPF && r.strictSPF, !id.SPF && r.strictDKIM:
 		return false, nil
 	case !strings.HasSuffix(domain, author[strings.LastIndexByte(author, '.')+1:]):
-		return false, nil // another top-level domain: nobody need be asked
+		return false, nil // different top-level domain, so no lookup is needed
 	}
 	found, err := t.walk(author)
 	if err != nil {

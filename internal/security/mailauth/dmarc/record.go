@@ -2,37 +2,35 @@ package dmarc
 
 import "strings"
 
-// Policy is what a domain wants done with mail that is not its own.
+// Policy is the treatment that a domain requests for mail that fails DMARC.
 type Policy string
 
-// The policies (RFC 9989, section 4.7), from the mildest.
+// Policies (RFC 9989, section 4.7), from least to most strict.
 const (
 	Nothing    Policy = "none"
 	Quarantine Policy = "quarantine"
 	Reject     Policy = "reject"
 )
 
-// known reports whether a policy is one.
+// valid reports whether p is a defined policy.
 func (p Policy) known() bool { return p == Nothing || p == Quarantine || p == Reject }
 
-// record is what a domain publishes.
+// record is a parsed DMARC record.
 type record struct {
-	// p is for the domain, sp for those below it, np for such as do not exist; "" where the
-	// record does not say.
+	// p applies to the domain, sp to its subdomains and np to nonexistent subdomains. Each is "" if absent.
 	p, sp, np Policy
-	// Strict is that only the same domain will do, not one of the same organisation.
+	// Strict alignment requires the same domain, not only the same organizational domain.
 	strictDKIM, strictSPF bool
-	// psd is "y" where others can register names below the domain, "n" where it is an
-	// organisation's own.
+	// psd is "y" for a public suffix domain and "n" for an organizational domain.
 	psd string
-	// testing: the domain would like a milder policy than it names.
+	// testing (t=y) requests a policy one level less strict.
 	testing bool
-	// broken: it names a policy that does not exist, and says nothing.
+	// broken is set if the policy is invalid and the record must be ignored.
 	broken bool
 }
 
-// parse reads a TXT record, nil where it is none of DMARC. What is wrong or unknown in it does
-// not count (section 4.8).
+// parseRecord parses a TXT record, or returns nil if it is not a DMARC record. Unknown and malformed tags are
+// ignored (section 4.8).
 func parse(text string) *record {
 	version, rest, _ := strings.Cut(text, ";")
 	name, value, _ := strings.Cut(version, "=")
@@ -53,7 +51,7 @@ func parse(text string) *record {
 		testing: strings.EqualFold(tags["t"], "y"),
 	}
 	if !r.p.known() || r.sp != "" && !r.sp.known() || r.np != "" && !r.np.known() {
-		// Who wants reports at least wants to be looked at (section 4.10.1).
+		// An invalid policy counts as p=none if the record requests reports (section 4.10.1).
 		r.broken = !strings.Contains(tags["rua"], ":")
 		r.p, r.sp, r.np = Nothing, "", ""
 	}
@@ -62,10 +60,11 @@ func parse(text string) *record {
 
 func trim(s string) string { return strings.Trim(s, " \t") }
 
-// milder is one step below a policy.
+// milder maps each policy to the next less strict one.
 var milder = map[Policy]Policy{Reject: Quarantine, Quarantine: Nothing, Nothing: Nothing}
 
-// policy is what the record says of a domain: its own, or one below it, which may not exist.
+// effectivePolicy returns the policy for the record's own domain or, if below is set, for a subdomain, which
+// may or may not exist.
 func (r *record) policy(below, exists bool) Policy {
 	p := r.p
 	if below {

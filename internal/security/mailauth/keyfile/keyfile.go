@@ -1,5 +1,5 @@
-// Package keyfile reads keys and secrets from files that are their owner's
-// alone, and reads them again when they change.
+// Package keyfile loads keys and secrets from files that other users cannot read, and reloads them when they
+// change.
 package keyfile
 
 import (
@@ -14,49 +14,47 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Store holds what was read from files; safe for concurrent use.
+// Store caches the parsed contents of key files. It is safe for concurrent use.
 type Store[T any] struct {
 	parse func(text []byte) (T, error)
 	now   func() time.Time
 	fault func(path string, err error)
 
-	mu    sync.RWMutex // owns files
+	mu    sync.RWMutex // guards files
 	files map[string]*file[T]
 }
 
-// file is what was read from one.
+// file is the cache entry for one path.
 type file[T any] struct {
 	value   T
 	stamp   stamp
 	checked time.Time
 }
 
-// stamp tells whether a file has changed.
+// stamp is the modification time and size by which changes are detected.
 type stamp struct {
 	modified time.Time
 	size     int64
 }
 
-// ErrShared means that others may read a file.
+// ErrShared means that other users can access the file.
 var ErrShared = errors.New("the file is accessible to other users; run chmod 600 on it")
 
 const (
-	// checkEvery is how often a file is looked at in use.
+	// checkEvery is how often a file in use is checked for changes.
 	checkEvery = time.Second
-	// maxSize is the largest file that is read.
+	// maxSize is the number of bytes read from a file at most.
 	maxSize = 64 << 10
 )
 
-// New makes a Store of what parse makes of a file's text. fault is told of a
-// file that has changed into one that cannot be used: what it held before stays
-// in use. now is the clock.
+// New returns a Store that decodes files with parse and uses the clock now. fault is called when a loaded file
+// becomes unusable; its previous value then stays in use.
 func New[T any](parse func([]byte) (T, error), now func() time.Time, fault func(path string, err error)) *Store[T] {
 	return &Store[T]{parse: parse, now: now, fault: fault, files: map[string]*file[T]{}}
 }
 
-// Get is what the file holds now, or held a second ago. The error tells of a
-// file that could not be used since this Store knows it; it may wrap
-// fs.ErrNotExist and ErrShared.
+// Get returns the parsed contents of the file, at most checkEvery out of date. It fails if the file has been
+// removed or has never loaded successfully. The error may wrap fs.ErrNotExist or ErrShared.
 func (s *Store[T]) Get(path string) (T, error) {
 	now := s.now()
 	s.mu.RLock()
@@ -69,20 +67,20 @@ func (s *Store[T]) Get(path string) (T, error) {
 	return s.look(path, now)
 }
 
-// look reads a file that is not known, or has changed.
+// refresh loads the file if it is new or has changed, updates the cache and returns the current value.
 func (s *Store[T]) look(path string, now time.Time) (T, error) {
 	value, mark, err := s.read(path, s.known(path))
 	s.mu.Lock()
 	f := s.files[path]
 	switch {
-	case err == nil && mark == (stamp{}) && f != nil: // as it was
+	case err == nil && mark == (stamp{}) && f != nil: // unchanged
 		f.checked = now
 		value = f.value
 	case err == nil:
 		s.files[path] = &file[T]{value, mark, now}
 	case f == nil:
 	case errors.Is(err, fs.ErrNotExist):
-		delete(s.files, path) // taken away for good
+		delete(s.files, path) // the file was removed
 	default:
 		f.checked = now
 		value = f.value
@@ -94,6 +92,7 @@ func (s *Store[T]) look(path string, now time.Time) (T, error) {
 	return value, err
 }
 
+// cachedStamp returns the stamp of the cached file, or the zero stamp.
 func (s *Store[T]) known(path string) stamp {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -103,7 +102,8 @@ func (s *Store[T]) known(path string) stamp {
 	return stamp{}
 }
 
-// read reads a file; the stamp is zero where that would be what is known.
+// readIfChanged checks the file's type and permissions and parses it. If its stamp equals have, it returns the
+// zero stamp without reading.
 func (s *Store[T]) read(path string, have stamp) (value T, mark stamp, err error) {
 	f, err := os.Open(path)
 	if err != nil {

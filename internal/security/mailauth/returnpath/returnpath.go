@@ -1,6 +1,5 @@
-// Package returnpath decides about the reverse-paths that mail goes out with,
-// and about mail that comes back to them: SRS for what is forwarded (package
-// srs), a tag for what is our own (package batv).
+// Package returnpath rewrites the envelope sender of outbound mail and decodes the recipients of bounces: SRS
+// for forwarded mail (package srs) and BATV for other mail (package batv).
 package returnpath
 
 import (
@@ -15,31 +14,30 @@ import (
 	"quorumta/mail"
 )
 
-// Rules say what is done; safe for concurrent use. Nil does nothing.
+// Rules configures SRS and BATV. It is safe for concurrent use. A nil *Rules changes nothing.
 type Rules struct {
-	// SRS rewrites reverse-paths of forwarded mail where SRSIf holds; nil: none.
+	// SRS, if non-nil, rewrites the sender of forwarded mail that matches SRSIf.
 	SRS   *srs.Rewriter
 	SRSIf *policy.Condition
-	// BATV tags those of other mail where BATVIf holds; nil: none. Reports to an
-	// address without a tag are refused where Check is set and holds.
+	// BATV, if non-nil, tags the sender of other mail that matches BATVIf. Bounces without a valid tag are
+	// rejected if Check is set and matches.
 	BATV   *batv.Tagger
 	BATVIf *policy.Condition
 	Check  *policy.Condition
 }
 
-// OutGroups are what SRSIf and BATVIf may look at, InGroups what Check may.
+// OutGroups returns the groups of policy variables available to SRSIf and BATVIf.
 func OutGroups() []string { return []string{"client", "sender", "message"} }
 
-// InGroups is told of at OutGroups.
+// InGroups returns the groups of policy variables available to Check.
 func InGroups() []string { return []string{"client", "sender", "rcpt", "message"} }
 
-// Rewrites reports whether the reverse-paths of forwarded mail are rewritten.
+// Rewrites reports whether SRS is configured.
 func (r *Rules) Rewrites() bool { return r != nil && r.SRS != nil }
 
-// Out is the reverse-path that a message goes out with. f.Sender is the one that
-// it has; forwarded says that its recipient stands in the place of another. An
-// address that cannot be rewritten, since it would be too long, stays as it is.
-// The error is that of a condition.
+// RewriteSender returns the envelope sender for outbound mail from f.Sender. forwarded is set if the recipient
+// results from alias expansion. An address that would become too long is returned unchanged. Errors come from
+// evaluating a condition.
 func (r *Rules) Out(f *policy.Facts, id mail.MessageID, forwarded bool, now time.Time) (mail.Address, error) {
 	if r == nil || f.Sender.IsNull() {
 		return f.Sender, nil
@@ -50,7 +48,7 @@ func (r *Rules) Out(f *policy.Facts, id mail.MessageID, forwarded bool, now time
 			return f.Sender, fmt.Errorf("srs: %w", err)
 		}
 		if holds {
-			a, _ := r.SRS.Forward(f.Sender, now) // as it is where that is too long
+			a, _ := r.SRS.Forward(f.Sender, now) // unchanged if it would be too long
 			return a, nil
 		}
 	}
@@ -68,8 +66,8 @@ func (r *Rules) Out(f *policy.Facts, id mail.MessageID, forwarded bool, now time
 	return a, nil
 }
 
-// Message is the message that went out with a reverse-path; "" unless the address is one that we
-// have signed, and names it.
+// Message returns the message ID in a bounce address, or "" unless the address has a valid BATV tag with an
+// ID.
 func (r *Rules) Message(to mail.Address, now time.Time) mail.MessageID {
 	if r == nil || r.BATV == nil {
 		return ""
@@ -77,17 +75,17 @@ func (r *Rules) Message(to mail.Address, now time.Time) mail.MessageID {
 	return r.BATV.Message(to, now)
 }
 
-// What In may say of a recipient.
+// Errors with which DecodeRecipient rejects a recipient.
 var (
-	// ErrForged: the recipient has the form of an address of ours, and is none.
+	// ErrForged means that the recipient looks like an SRS or BATV address but is invalid or expired.
 	ErrForged = errors.New("no mail was sent from this address")
-	// ErrBackscatter: a report to an address that no mail leaves with.
+	// ErrBackscatter means that a bounce is addressed to an untagged address.
 	ErrBackscatter = errors.New("the bounce is addressed to a sender without a valid BATV tag")
 )
 
-// In is where mail to f.Rcpt goes. accepted says that it comes back to a sender
-// whose mail we have forwarded, so that it is to be taken whatever the rules
-// say. The error is ErrForged, ErrBackscatter, or that of a condition.
+// DecodeRecipient returns f.Rcpt with any SRS or BATV encoding removed. accepted is set for a valid SRS
+// address, which must be accepted regardless of relay rules. The error is ErrForged, ErrBackscatter or that of
+// a condition.
 func (r *Rules) In(f *policy.Facts, now time.Time) (to mail.Address, accepted bool, err error) {
 	if r == nil {
 		return f.Rcpt, false, nil
@@ -106,8 +104,7 @@ func (r *Rules) In(f *policy.Facts, now time.Time) (to mail.Address, accepted bo
 	if a, err := r.BATV.Check(f.Rcpt, now); err == nil {
 		return a, false, nil
 	}
-	// Mail with a sender may go to any address; a report goes to a return path
-	// alone (RFC 5321, section 6.1).
+	// Ordinary mail may go to any address, but a bounce goes only to a return path (RFC 5321, section 6.1).
 	if !f.Sender.IsNull() || r.Check == nil || strings.EqualFold(f.Rcpt.Local, "postmaster") {
 		return f.Rcpt, false, nil
 	}

@@ -1,9 +1,9 @@
-// Package spf judges whether a host may send mail for a domain (RFC 7208).
+// Package spf checks whether a host may send mail for a domain (RFC 7208).
 //
 //	v=spf1 include:_spf.example.net a:%{i}._ip.%{d} ip4:192.0.2.0/24 ~all exp=why.%{d}
-//	       directives, the first that matches decides                     modifiers
+//	       directives; the first match decides                            modifiers
 //
-// A record is read as a whole before anything of it is asked for: one that is wrong
-// anywhere says nothing (section 4.6). How often it can make us ask is bounded (section
-// 4.6.4); how long that may take is the caller's matter.
+// A record is parsed completely before it is evaluated, and any syntax error yields permerror (section 4.6).
+// The number of DNS lookups is limited (section 4.6.4); the caller limits their duration. The package keeps no
+// state between checks.
 package spf

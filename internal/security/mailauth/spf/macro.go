@@ -8,18 +8,18 @@ import (
 	"strings"
 )
 
-// text is a macro-string (RFC 7208, section 7.1), in pieces.
+// macroString is a parsed macro-string (RFC 7208, section 7.1).
 type text []piece
 
-// piece is literal, or a macro where letter is not 0.
+// piece is a literal or, if letter is not 0, a macro.
 type piece struct {
 	literal string
-	// escaped: the literal stands for a sign that could not be written otherwise.
+	// escaped is set if the literal comes from %%, %_ or %-.
 	escaped bool
 
-	letter     byte // in lower case
-	url        bool // it is escaped as in URLs
-	keep       int  // how many parts are kept, from the right; 0: all
+	letter     byte // lowercase
+	url        bool // URL-escape the expansion
+	keep       int  // number of rightmost parts to keep; 0 keeps all
 	reversed   bool
 	delimiters string
 }
@@ -30,14 +30,13 @@ var (
 	errDomain = errors.New("invalid domain name")
 )
 
-// macro is what stands in %{…}.
+// macro matches the contents of %{…}.
 var macro = regexp.MustCompile(`^([slodiphcrtvSLODIPHCRTV])([0-9]*)([rR]?)([-.+,/_=]*)$`)
 
-// explaining are the letters that explanations alone may have.
+// explanationLetters are the macro letters allowed only in explanations.
 const explaining = "crt"
 
-// parseText reads a macro-string; that of an explanation may have white space, and more
-// macros.
+// parseMacroString parses a macro-string. An explanation may also contain spaces and explanationLetters.
 func parseText(s string, explanation bool) (text, error) {
 	var t text
 	for s != "" {
@@ -63,7 +62,7 @@ func parseText(s string, explanation bool) (text, error) {
 	return t, nil
 }
 
-// parseMacro reads what stands behind a %.
+// parseMacro parses the macro or escape that follows a "%" and returns the remaining text.
 func parseMacro(s string) (p piece, rest string, err error) {
 	if s == "" {
 		return piece{}, "", errMacro
@@ -94,10 +93,10 @@ func parseMacro(s string) (p piece, rest string, err error) {
 	return p, rest, nil
 }
 
-// top is a toplabel: not all of digits.
+// topLabel matches a toplabel, which must not be all digits.
 var top = regexp.MustCompile(`^([0-9A-Za-z]*[A-Za-z][0-9A-Za-z]*|[0-9A-Za-z]+-[-0-9A-Za-z]*[0-9A-Za-z])$`)
 
-// parseDomain reads a domain-spec, which ends with a macro or a top-level domain.
+// parseDomain parses a domain-spec, which must end in a macro or a top-level domain.
 func parseDomain(s string) (text, error) {
 	t, err := parseText(s, false)
 	if err != nil {
@@ -117,7 +116,7 @@ func parseDomain(s string) (text, error) {
 	return t, nil
 }
 
-// expand puts in what the macros stand for.
+// expand returns the string with its macros expanded. value supplies the value of each macro letter.
 func (t text) expand(value func(letter byte) string) string {
 	var b strings.Builder
 	for _, p := range t {
@@ -144,7 +143,7 @@ func (t text) expand(value func(letter byte) string) string {
 	return b.String()
 }
 
-// split cuts a text at each of the delimiters.
+// splitAny splits s at every occurrence of any of the delimiter characters.
 func split(s, delimiters string) []string {
 	var parts []string
 	for {
@@ -157,7 +156,7 @@ func split(s, delimiters string) []string {
 	}
 }
 
-// escape writes all but unreserved characters as URLs do (RFC 3986, section 2.3).
+// urlEscape percent-encodes all but the unreserved characters (RFC 3986, section 2.3).
 func escape(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
@@ -174,7 +173,7 @@ func escape(s string) string {
 	return b.String()
 }
 
-// short takes labels from the left of a name that is too long for the DNS (section 7.3).
+// truncateName removes labels from the left until name fits in 253 characters (section 7.3).
 func short(name string) string {
 	for len(strings.TrimSuffix(name, ".")) > 253 {
 		_, rest, ok := strings.Cut(name, ".")

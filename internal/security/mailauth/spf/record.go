@@ -8,41 +8,41 @@ import (
 	"strings"
 )
 
-// record is what a domain publishes.
+// record is a parsed SPF record.
 type record struct {
 	directives []directive
-	// redirect and explanation are names; nil where there is none.
+	// redirect and explanation are the targets of redirect= and exp=, or nil.
 	redirect, explanation text
 }
 
-// directive is a mechanism and the result that it has where it matches.
+// directive is a mechanism and the result that it yields if it matches.
 type directive struct {
 	result    Result
 	mechanism string
-	// domain is a name to ask for; nil is the record's own.
+	// domain is the target name, or nil for the record's own domain.
 	domain text
-	// net is that of ip4 and ip6.
+	// net is the network of an ip4 or ip6 mechanism.
 	net netip.Prefix
-	// four and six are how many bits of an address count.
+	// prefixLen4 and prefixLen6 are the prefix lengths of an a or mx mechanism.
 	four, six int
-	// source is how it is written.
+	// source is the directive's original text.
 	source string
 }
 
 const version = "v=spf1"
 
-// isRecord reports whether a TXT record is one of SPF (RFC 7208, section 4.5).
+// isRecord reports whether a TXT record is an SPF record (RFC 7208, section 4.5).
 func isRecord(s string) bool {
 	return len(s) >= len(version) && strings.EqualFold(s[:len(version)], version) && (len(s) == len(version) || s[len(version)] == ' ')
 }
 
-// qualifiers are the results of mechanisms that match (section 4.6.2).
+// qualifiers maps each qualifier to its result (section 4.6.2).
 var qualifiers = map[byte]Result{'+': Pass, '-': Fail, '~': SoftFail, '?': Neutral}
 
-// modifier is a name and a value (section 4.6.1).
+// modifier matches a name=value term (section 4.6.1).
 var modifier = regexp.MustCompile(`^([A-Za-z][-0-9A-Za-z_.]*)=(.*)$`)
 
-// parse reads a record; one with a mistake anywhere is none.
+// parseRecord parses an SPF record. Any invalid term is an error.
 func parse(s string) (*record, error) {
 	r := &record{}
 	for term := range strings.SplitSeq(s[len(version):], " ") {
@@ -64,7 +64,7 @@ func parse(s string) (*record, error) {
 	return r, nil
 }
 
-// modify takes a modifier; those that nobody knows are ignored (section 6).
+// setModifier stores a redirect or exp modifier. Unknown modifiers are only checked for syntax (section 6).
 func (r *record) modify(name, value string) error {
 	into := map[string]*text{"redirect": &r.redirect, "exp": &r.explanation}[name]
 	if into == nil {
@@ -79,7 +79,7 @@ func (r *record) modify(name, value string) error {
 	return err
 }
 
-// parseDirective reads a qualifier and a mechanism.
+// parseDirective parses an optional qualifier and a mechanism.
 func parseDirective(term string) (directive, error) {
 	d := directive{result: Pass, source: term, four: 32, six: 128}
 	if result, ok := qualifiers[term[0]]; ok {
@@ -116,7 +116,7 @@ func parseDirective(term string) (directive, error) {
 	return d, err
 }
 
-// own reads the name of a mechanism that can do without.
+// parseTarget parses the optional ":domain-spec" of a mechanism.
 func (d *directive) own(rest string) error {
 	if rest == "" {
 		return nil
@@ -130,10 +130,10 @@ func (d *directive) own(rest string) error {
 	return err
 }
 
-// lengths are dual-cidr-length (section 5.6) at the end of a mechanism.
+// dualCIDR matches a dual-cidr-length (section 5.6) at the end of a mechanism.
 var lengths = regexp.MustCompile(`^(.*?)(?:/([0-9]+))?(?://([0-9]+))?$`)
 
-// lengths takes the lengths of prefixes from the end of a mechanism.
+// cutPrefixLengths stores the trailing prefix lengths of a mechanism and returns the text before them.
 func (d *directive) lengths(rest string) (string, error) {
 	found := lengths.FindStringSubmatch(rest)
 	if found == nil {
@@ -149,7 +149,7 @@ func (d *directive) lengths(rest string) (string, error) {
 	return found[1], err
 }
 
-// bits reads the length of a prefix, which has no zeros before it.
+// parsePrefixLength parses a prefix length of at most limit, without leading zeros.
 func bits(s string, most int) (int, error) {
 	n, err := strconv.Atoi(s)
 	if err != nil || n > most || s != strconv.Itoa(n) {
@@ -158,7 +158,7 @@ func bits(s string, most int) (int, error) {
 	return n, nil
 }
 
-// parseNet reads the address or network of ip4 or ip6.
+// parseNet parses the address or network of an ip4 or ip6 mechanism.
 func parseNet(mechanism, s string) (netip.Prefix, error) {
 	address, length, cut := strings.Cut(s, "/")
 	addr, err := netip.ParseAddr(address)

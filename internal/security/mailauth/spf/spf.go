@@ -11,10 +11,10 @@ import (
 	"quorumta/internal/dns"
 )
 
-// Result is what a domain says of a host (RFC 7208, section 2.6).
+// Result is the outcome of an SPF check (RFC 7208, section 2.6).
 type Result string
 
-// The results.
+// SPF results.
 const (
 	None      Result = "none"
 	Neutral   Result = "neutral"
@@ -25,38 +25,37 @@ const (
 	PermError Result = "permerror"
 )
 
-// The bounds of what a record can make us ask (section 4.6.4).
+// DNS lookup limits (section 4.6.4).
 const (
-	mostTerms = 10 // terms that ask
-	mostVoid  = 2  // of them such that find nothing
-	mostHosts = 10 // hosts of one mx or ptr
+	mostTerms = 10 // terms that need a lookup
+	mostVoid  = 2  // lookups that return no records
+	mostHosts = 10 // hosts per mx or ptr mechanism
 )
 
-// Query is what is judged.
+// Query holds the inputs of an SPF check.
 type Query struct {
-	// IP is the host that sends.
+	// IP is the client's address.
 	IP netip.Addr
-	// Local and Domain are the sender's address; where that is null, Local is "" and
-	// Domain the name that the host gives itself (section 2.4). Domain is in ASCII.
+	// Local and Domain form the sender address. For the null sender, Local is "" and Domain is the HELO name
+	// (section 2.4). Domain is in ASCII.
 	Local, Domain string
-	// Helo is the name that the host gives itself.
+	// Helo is the client's HELO name.
 	Helo string
-	// Receiver is our own name, and Now the time, for explanations.
+	// Receiver is our host name and Now the current time, for explanations.
 	Receiver string
 	Now      time.Time
 }
 
-// Verdict is a result, and why it is that one.
+// Verdict is an SPF result with its reason.
 type Verdict struct {
 	Result Result
-	// Reason is the directive that has matched, or what is wrong. Strangers wrote it.
+	// Reason is the matching directive or a description of the error. It contains untrusted input.
 	Reason string
-	// Explanation is what the domain has the host told where the result is Fail (section
-	// 6.2): one line of ASCII by a stranger, "" where there is none.
+	// Explanation is the domain's explanation for a Fail (section 6.2): one untrusted line of ASCII, or "".
 	Explanation string
 }
 
-// Check asks the DNS for what the sender's domain says.
+// Check evaluates the SPF record of q.Domain for the client q.IP.
 func Check(ctx context.Context, ask dns.Clients, q Query) Verdict {
 	q.IP = q.IP.Unmap().WithZone("")
 	if q.Local == "" {
@@ -74,27 +73,27 @@ func Check(ctx context.Context, ask dns.Clients, q Query) Verdict {
 	return v
 }
 
-// evaluation counts what is asked for one query.
+// evaluation holds the state and lookup counters of one check.
 type evaluation struct {
 	ctx          context.Context
 	ask          dns.Clients
 	q            Query
 	terms, voids int
-	// names are those of the host that lead back to it, once they were asked for.
+	// names holds the client's forward-confirmed PTR names once namesLoaded is set.
 	names []string
 	asked bool
 }
 
-// finding is what the record of a domain says.
+// finding is the result of evaluating one domain's record.
 type finding struct {
 	result Result
 	reason string
-	// explanation is that of the record, and domain whose that is.
+	// explanation is the exp= target of the matching record, and domain is that record's domain.
 	explanation text
 	domain      string
 }
 
-// problem ends an evaluation.
+// problem is an error that ends an evaluation with the given result.
 type problem struct {
 	result Result
 	reason string
@@ -102,9 +101,10 @@ type problem struct {
 
 func (p *problem) Error() string { return p.reason }
 
+// permanentError returns an error that ends the evaluation with PermError.
 func wrong(reason string) error { return &problem{PermError, reason} }
 
-// domain is check_host() (section 4).
+// checkHost evaluates the SPF record of a domain. It is check_host() in section 4.
 func (e *evaluation) domain(name string) finding {
 	if !wellFormed(name) {
 		return finding{result: None, reason: fmt.Sprintf("%q is not a valid domain", name)}
@@ -138,6 +138,7 @@ func (e *evaluation) domain(name string) finding {
 	return found
 }
 
+// findingFromError converts an evaluation error to a finding. DNS failures become TempError.
 func failed(err error) finding {
 	var p *problem
 	if !errors.As(err, &p) {
@@ -146,8 +147,8 @@ func failed(err error) finding {
 	return finding{result: p.result, reason: p.reason}
 }
 
-// wellFormed reports whether a record can be asked for (section 4.3): a name of several
-// labels, and no address literal.
+// wellFormed reports whether name can have an SPF record: it has several valid labels and is not an address
+// literal (section 4.3).
 func wellFormed(name string) bool {
 	name = strings.TrimSuffix(name, ".")
 	if len(name) > 253 || !strings.Contains(name, ".") || strings.HasPrefix(name, "[") {
@@ -161,7 +162,7 @@ func wellFormed(name string) bool {
 	return true
 }
 
-// record finds a domain's record, nil if there is none.
+// lookupRecord fetches and parses the domain's SPF record. It returns nil if there is none.
 func (e *evaluation) record(name string) (*record, error) {
 	texts, err := e.ask.Texts(e.ctx, name)
 	if err != nil && !absent(err) {
@@ -187,9 +188,10 @@ func (e *evaluation) record(name string) (*record, error) {
 	return r, nil
 }
 
+// isNegative reports whether err is a negative DNS answer rather than a failure.
 func absent(err error) bool { return errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData) }
 
-// count counts a term that asks.
+// countLookupTerm counts a term that needs DNS, and fails once the limit is exceeded.
 func (e *evaluation) count() error {
 	if e.terms++; e.terms > mostTerms {
 		return wrong(fmt.Sprintf("more than %d terms require DNS lookups", mostTerms))
@@ -197,8 +199,8 @@ func (e *evaluation) count() error {
 	return nil
 }
 
-// checkLookup is the end of an evaluation where the DNS is silent, or has too often nothing to
-// say.
+// checkLookup returns the error that ends the evaluation after a lookup that found the given number of
+// records: a DNS failure, or too many void lookups.
 func (e *evaluation) checkLookup(found int, err error) error {
 	if err != nil && !absent(err) {
 		return err
@@ -211,7 +213,7 @@ func (e *evaluation) checkLookup(found int, err error) error {
 	return nil
 }
 
-// name is the name that a term asks for.
+// targetName expands a term's domain-spec, which defaults to domain.
 func (e *evaluation) name(t text, domain string) string {
 	if t == nil {
 		return domain
@@ -219,7 +221,7 @@ func (e *evaluation) name(t text, domain string) string {
 	return short(t.expand(func(letter byte) string { return e.value(letter, domain) }))
 }
 
-// matches asks what a directive wants to know (section 5).
+// matches reports whether the directive's mechanism matches the client (section 5).
 func (e *evaluation) matches(d *directive, domain string) (bool, error) {
 	switch d.mechanism {
 	case "all":
@@ -246,7 +248,7 @@ func (e *evaluation) matches(d *directive, domain string) (bool, error) {
 	return e.named(name) != "", nil // ptr
 }
 
-// include is section 5.2.
+// matchInclude evaluates an include mechanism (section 5.2).
 func (e *evaluation) include(name string) (bool, error) {
 	found := e.domain(name)
 	switch found.result {
@@ -258,7 +260,8 @@ func (e *evaluation) include(name string) (bool, error) {
 	return found.result == Pass, nil
 }
 
-// among reports whether the host is in one of the networks.
+// clientInNetworks reports whether the client shares a network with any of addrs, using the prefix lengths of
+// d.
 func (e *evaluation) among(addrs []netip.Addr, d *directive) bool {
 	bits := d.four
 	if e.q.IP.Is6() {
@@ -272,7 +275,7 @@ func (e *evaluation) among(addrs []netip.Addr, d *directive) bool {
 	return false
 }
 
-// exchanger is section 5.4.
+// matchMX evaluates an mx mechanism (section 5.4).
 func (e *evaluation) exchanger(name string, d *directive) (bool, error) {
 	hosts, err := e.ask.Exchangers(e.ctx, name)
 	if err := e.checkLookup(len(hosts), err); err != nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// value is what a macro stands for in the record of a domain (RFC 7208, section 7.2).
+// macroValue returns the value of a macro letter in the record of domain (RFC 7208, section 7.2).
 func (e *evaluation) value(letter byte, domain string) string {
 	switch letter {
 	case 's':
@@ -37,7 +37,7 @@ func (e *evaluation) value(letter byte, domain string) string {
 	return "ip6"
 }
 
-// dotted is an address with points between its octets, or between the digits of IPv6.
+// dotted formats ip for the %{i} macro: dot-separated octets for IPv4 and nibbles for IPv6.
 func dotted(ip netip.Addr) string {
 	if ip.Is4() {
 		return ip.String()
@@ -46,8 +46,8 @@ func dotted(ip netip.Addr) string {
 	return strings.Join(strings.Split(digits, ""), ".")
 }
 
-// called is the name of the host, the domain's own before those below it, and these before
-// others.
+// validatedName returns the value of the %{p} macro: a validated name of the client, preferring domain and
+// then its subdomains, or "unknown".
 func (e *evaluation) called(domain string) string {
 	if name := e.named(domain); name != "" {
 		return name
@@ -58,7 +58,7 @@ func (e *evaluation) called(domain string) string {
 	return "unknown"
 }
 
-// named is the name of the host that is the domain, or else one below it; "" if it has none.
+// validatedNameIn returns a validated name of the client that is domain or else a subdomain of it, or "".
 func (e *evaluation) named(domain string) string {
 	if !e.asked {
 		e.asked = true
@@ -76,8 +76,8 @@ func (e *evaluation) named(domain string) string {
 	return ""
 }
 
-// findNames finds the names that lead back to the host. Those about which the DNS is silent
-// are passed over (section 5.5).
+// loadValidatedNames looks up the client's PTR names and keeps those that resolve to its address. Names whose
+// lookup fails are skipped (section 5.5).
 func (e *evaluation) findNames() {
 	names, err := e.ask.Names(e.ctx, e.q.IP)
 	if err != nil {
@@ -90,11 +90,10 @@ func (e *evaluation) findNames() {
 	}
 }
 
-// mostExplanation is how much of an explanation fits into a reply.
+// maxExplanationLen is the longest explanation used, so that it fits in an SMTP reply.
 const mostExplanation = 400
 
-// explain finds the explanation of a record that says Fail. What is wrong with it, or cannot
-// be had, is left out (section 6.2).
+// explain fetches and expands the explanation for a Fail. It returns "" on any error (section 6.2).
 func (e *evaluation) explain(found finding) string {
 	if found.explanation == nil {
 		return ""

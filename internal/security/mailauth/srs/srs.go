@@ -1,15 +1,13 @@
-// Package srs rewrites reverse-paths of mail that is forwarded, and turns back
-// what comes to such an address (Sender Rewriting Scheme). The sender is in the
-// forwarder's domain then, as SPF wants it. There is no RFC; the form is that
-// of libsrs2 and postsrsd.
+// Package srs implements the Sender Rewriting Scheme. It moves the envelope sender of forwarded mail into the
+// forwarder's domain, so that SPF passes, and reverses this for bounces.
 //
-//	SRS0=HHHH=TT=domain=local@forwarder    local@domain, forwarded for the first time
-//	SRS1=HHHH=first==HHHH=TT=domain=local@forwarder
-//	                                       what first has made an SRS0 of
+// There is no RFC. The format is that of libsrs2 and postsrsd:
 //
-// HHHH is a keyed hash, which nobody else can make, TT the day modulo 1024. A
-// hash in the wrong case counts as right: some hosts change the case of
-// local-parts.
+//	SRS0=HHHH=TT=domain=local@forwarder              local@domain, forwarded once
+//	SRS1=HHHH=first==HHHH=TT=domain=local@forwarder  an SRS0 address of first, forwarded again
+//
+// HHHH is a keyed hash and TT the day modulo 1024. Hashes are compared case-insensitively, because some hosts
+// change the case of local-parts.
 package srs
 
 import (
@@ -26,50 +24,46 @@ import (
 	"quorumta/mail"
 )
 
-// Rewriter rewrites addresses; safe for concurrent use.
+// Rewriter encodes and decodes SRS addresses. It is safe for concurrent use.
 type Rewriter struct {
-	// Domain is where rewritten addresses are.
+	// Domain is the domain of rewritten addresses.
 	Domain string
-	// Secrets: the first is used for new addresses, all are good for those that
-	// come back.
+	// Secrets are all accepted by Reverse. Forward uses the first.
 	Secrets [][]byte
 	// SHA1 uses HMAC-SHA1, as libsrs2 and postsrsd do; otherwise it is
 	// HMAC-SHA256.
 	SHA1 bool
-	// Length is how many characters of the hash an address has; of those that
-	// come back no fewer are taken.
+	// Length is the number of hash characters in new addresses, and the minimum that Reverse accepts.
 	Length int
-	// MaxAge is for how many days an address is good, at most 1023.
+	// MaxAge is the lifetime of an address in days, at most 1023.
 	MaxAge int
-	// Separator stands behind SRS0 and SRS1: "=", "+" or "-". All three are
-	// understood.
+	// Separator follows SRS0 and SRS1 in new addresses: "=", "+" or "-". Reverse accepts all three.
 	Separator byte
 }
 
-// What is wrong with an address that comes back.
+// Errors from Forward and Reverse.
 var (
-	// ErrNone: it is no rewritten address of ours.
+	// ErrNone means that the address is not an SRS address in our domain.
 	ErrNone = errors.New("not an SRS address")
-	// ErrForged: its hash, or its form, is not one that we have made.
+	// ErrForged means that the address is malformed or has a wrong hash.
 	ErrForged = errors.New("the SRS address is forged")
-	// ErrExpired: it is too old.
+	// ErrExpired means that the address is older than MaxAge.
 	ErrExpired = errors.New("the SRS address has expired")
-	// ErrTooLong: a rewritten address would be longer than RFC 5321, section
-	// 4.5.3.1.1, allows.
+	// ErrTooLong means that the rewritten local-part would exceed the limit of RFC 5321, section 4.5.3.1.1.
 	ErrTooLong = errors.New("the SRS address would be too long")
 )
 
 const (
-	// days is how many days two characters tell apart.
+	// days is the modulus of the two-character timestamp.
 	days = 1024
-	// base32 is the alphabet of days.
+	// base32 is the alphabet of the timestamp.
 	base32 = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
-	// maxLocal is the longest local-part (RFC 5321, section 4.5.3.1.1).
+	// maxLocal is the maximum length of a local-part (RFC 5321, section 4.5.3.1.1).
 	maxLocal = 64
 )
 
-// Forward makes an address of the forwarder's out of a sender's. One in Domain,
-// and the null address, stay as they are.
+// Forward returns the SRS address for a sender. The null address and addresses in Domain are returned
+// unchanged.
 func (r *Rewriter) Forward(a mail.Address, now time.Time) (mail.Address, error) {
 	if a.IsNull() || strings.EqualFold(a.Domain, r.Domain) {
 		return a, nil
@@ -77,7 +71,7 @@ func (r *Rewriter) Forward(a mail.Address, now time.Time) (mail.Address, error) 
 	local := ""
 	switch rest, level := tagged(a.Local); level {
 	case 0:
-		// What comes back goes to who forwarded it first: that one has signed it.
+		// Bounces return to the first forwarder, which signed the address.
 		local = r.again(a.Domain, rest)
 	case 1:
 		_, inner, ok := strings.Cut(rest[1:], "=")
@@ -96,7 +90,7 @@ func (r *Rewriter) Forward(a mail.Address, now time.Time) (mail.Address, error) 
 	return mail.Address{Local: local, Domain: r.Domain}, nil
 }
 
-// first is SRS0.
+// encodeSRS0 returns the SRS0 local-part for a.
 func (r *Rewriter) first(a mail.Address, now time.Time) string {
 	day := int(now.Unix()/86400) % days
 	stamp := string([]byte{base32[day>>5], base32[day&31]})
@@ -105,13 +99,14 @@ func (r *Rewriter) first(a mail.Address, now time.Time) string {
 	return "SRS0" + string(r.Separator) + sum[:r.Length] + "=" + stamp + "=" + domain + "=" + a.Local
 }
 
-// again is SRS1; rest is the local-part at the first forwarder, behind SRS0.
+// encodeSRS1 returns the SRS1 local-part for an SRS0 address in the domain first. rest is its local-part after
+// "SRS0".
 func (r *Rewriter) again(first, rest string) string {
 	sum := r.hash(r.Secrets[0], first, rest)
 	return "SRS1" + string(r.Separator) + sum[:r.Length] + "=" + first + "=" + rest
 }
 
-// Reverse finds the address that Forward has rewritten.
+// Reverse verifies an SRS address and returns the address that Forward encoded in it.
 func (r *Rewriter) Reverse(a mail.Address, now time.Time) (mail.Address, error) {
 	rest, level := tagged(a.Local)
 	if level < 0 || !strings.EqualFold(a.Domain, r.Domain) {
@@ -138,7 +133,7 @@ func (r *Rewriter) Reverse(a mail.Address, now time.Time) (mail.Address, error) 
 	return back(parts[2], parts[1])
 }
 
-// back is an address that was signed by us, if it is one that mail can go to.
+// decodedAddress builds the address decoded from an SRS address, or returns ErrForged if it is not valid.
 func back(local, domain string) (mail.Address, error) {
 	a, err := mail.ParseAddress(mail.Address{Local: local, Domain: strings.ToLower(domain)}.String())
 	if err != nil || a.Domain == "" {
@@ -147,8 +142,8 @@ func back(local, domain string) (mail.Address, error) {
 	return a, nil
 }
 
-// tagged is what stands behind SRS0 (level 0) or SRS1 (level 1) of a
-// local-part, with the separator; -1 for all others.
+// cutSRSPrefix returns the text after "SRS0" (level 0) or "SRS1" (level 1), including the separator. level is
+// -1 for other local-parts.
 func tagged(local string) (rest string, level int) {
 	if len(local) < 6 || !strings.ContainsRune("=+-", rune(local[4])) {
 		return "", -1
@@ -162,7 +157,7 @@ func tagged(local string) (rest string, level int) {
 	return "", -1
 }
 
-// right reports whether a hash was made with one of the secrets.
+// validHash reports whether sum is the hash of texts under any of the secrets.
 func (r *Rewriter) right(sum string, texts ...string) bool {
 	if len(sum) < r.Length {
 		return false
@@ -174,7 +169,7 @@ func (r *Rewriter) right(sum string, texts ...string) bool {
 	})
 }
 
-// hash is the hash of texts, whose case does not matter.
+// hash returns the base64 HMAC of the lowercased texts.
 func (r *Rewriter) hash(secret []byte, texts ...string) string {
 	var kind func() hash.Hash = sha256.New
 	if r.SHA1 {
@@ -187,7 +182,7 @@ func (r *Rewriter) hash(secret []byte, texts ...string) string {
 	return base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// lower folds ASCII alone, as C's tolower does.
+// lowerASCII lowercases only ASCII letters, as tolower does in C.
 func lower(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'A' && r <= 'Z' {
@@ -197,7 +192,7 @@ func lower(s string) string {
 	}, s)
 }
 
-// young reports whether a stamp is of the last MaxAge days.
+// isFresh reports whether the timestamp is at most MaxAge days old.
 func (r *Rewriter) young(stamp string, now time.Time) bool {
 	if len(stamp) != 2 {
 		return false

@@ -9,31 +9,28 @@ import (
 	"quorumta/internal/dns"
 )
 
-// Resolver is the part of dns.Resolver that Find asks; called from many
-// goroutines. Errors are those of package dns.
+// Resolver is the part of dns.Resolver that Find uses. It is called concurrently and returns the errors of
+// package dns.
 type Resolver interface {
 	LookupHost(ctx context.Context, name string) ([]netip.Addr, dns.Origin, error)
 	LookupCNAME(ctx context.Context, name string) (dns.Origin, error)
 	LookupTLSA(ctx context.Context, host string, port uint16) ([]dns.TLSA, dns.Origin, error)
 }
 
-// Hop is the host that mail is to be given to. It is either named by an MX
-// record whose look-up was secure, or by the operator, or the domain itself
-// where that has no MX record: what an insecure MX record names is not asked
-// about, as whoever forged it would answer (RFC 7672, section 2.2.1).
+// Hop is the next-hop host. Its name must come from a secure MX record or the configuration, or be the domain
+// itself if that has no MX records. A name from an insecure MX record must not be used, because a forger would
+// also control its TLSA records (RFC 7672, section 2.2.1).
 type Hop struct {
 	Host string
 	Port uint16
-	// Names are the domain by which the MX record was found and, where that is
-	// an alias, the name where the record stands; none where there is no MX
-	// record. The host's certificate may be for them (RFC 7672, section 3.2.2).
+	// Names holds the next-hop domain and, if that is a CNAME, the owner name of its MX records. The host's
+	// certificate may be issued for these names (RFC 7672, section 3.2.2).
 	Names []string
 }
 
-// Find asks what DANE demands of connections to a host (RFC 7672, section 2.2).
-// An *Error means that nothing may be sent there now. The addresses are asked
-// for first: name servers of unsigned zones exist that fail for TLSA, and what
-// is insecure has no secure TLSA records below it.
+// Find returns the DANE policy for a host (RFC 7672, section 2.2). An *Error means that no mail may be sent
+// there now. Addresses are looked up first, because some name servers of unsigned zones fail TLSA queries and
+// an insecure name has no secure TLSA records.
 func Find(ctx context.Context, r Resolver, hop Hop) (Policy, error) {
 	if _, err := netip.ParseAddr(hop.Host); err == nil {
 		return none("an IP address cannot have TLSA records"), nil
@@ -63,9 +60,8 @@ func Find(ctx context.Context, r Resolver, hop Hop) (Policy, error) {
 	return none(fmt.Sprintf("%s, port %d, has no secure TLSA records", hop.Host, hop.Port)), nil
 }
 
-// candidates are the names that may have TLSA records (RFC 7672, section
-// 2.2.2): where the whole chain of aliases is secure its end, then the name
-// itself; the name itself also where only the first alias is secure.
+// baseDomains returns the candidate TLSA base domains in order (RFC 7672, section 2.2.2): the end of the CNAME
+// chain if the whole chain is secure, then host itself if at least its own record is secure.
 func candidates(ctx context.Context, r Resolver, host string, origin dns.Origin) ([]string, error) {
 	own := dns.Canonical(host)
 	switch {
@@ -86,8 +82,10 @@ func candidates(ctx context.Context, r Resolver, host string, origin dns.Origin)
 	return nil, nil
 }
 
+// noPolicy returns a Policy of kind None with the given reason.
 func none(reason string) Policy { return Policy{Kind: None, Reason: reason} }
 
+// lookupError wraps a DNS failure in an *Error.
 func failed(text string, err error) *Error {
 	return &Error{Result: ResultDNSSEC, Text: text, Err: err}
 }

@@ -10,37 +10,35 @@ import (
 	"quorumta/internal/dns"
 )
 
-// Kind is what is demanded of connections to a host.
+// Kind is the level of protection that DANE requires for a host.
 type Kind uint8
 
-// The kinds.
+// Policy kinds.
 const (
-	// None: the host has no secure TLSA records, DANE demands nothing.
+	// None means that the host has no secure TLSA records, so DANE does not apply.
 	None Kind = 0
-	// Encrypt: there are secure records and none is usable. TLS is demanded,
-	// authentication is not possible (RFC 7672, section 2.2).
+	// Encrypt means that there are secure records but none is usable. TLS is required without authentication
+	// (RFC 7672, section 2.2).
 	Encrypt Kind = 1
-	// Authenticate: TLS is demanded, with certificates that match a record.
+	// Authenticate requires TLS with certificates that match a record.
 	Authenticate Kind = 2
 )
 
-// Policy is what DANE demands of connections to a host.
+// Policy holds the DANE requirements for connections to a host.
 type Policy struct {
 	Kind Kind
-	// Base is the TLSA base domain, which TLS names to the server (RFC 7672,
-	// section 8.1).
+	// Base is the TLSA base domain, which is sent as the SNI name (RFC 7672, section 8.1).
 	Base string
-	// Names are those of which a certificate under a trust anchor must have
-	// one; Base is the first.
+	// Names are the acceptable certificate names for DANE-TA. Base is the first.
 	Names []string
-	// Records are the usable ones, without those that agility leaves out.
+	// Records are the usable records that remain after digest agility.
 	Records []dns.TLSA
-	// Reason says in words what was found.
+	// Reason is a human-readable description of the records found.
 	Reason string
 }
 
-// New makes a policy of secure records at a TLSA base domain; names are other
-// names that the server's certificate may have.
+// New returns the Policy for the secure records at a TLSA base domain. names are additional acceptable
+// certificate names.
 func New(base string, port uint16, records []dns.TLSA, names ...string) Policy {
 	p := Policy{Kind: Authenticate, Base: base, Names: []string{base}}
 	for _, name := range names {
@@ -66,16 +64,15 @@ func New(base string, port uint16, records []dns.TLSA, names ...string) Policy {
 	return p
 }
 
-// Config returns the base configuration with what the policy demands of a
-// handshake; it is not for None, which demands nothing. The handshake's error
-// wraps an *Error where the certificates do not match.
+// Config returns a copy of base that enforces the policy, which must not be of kind None. If the certificates
+// do not match, the handshake error wraps an *Error.
 func (p Policy) Config(base *tls.Config, now func() time.Time) *tls.Config {
 	cfg := base.Clone()
 	if cfg == nil {
 		cfg = &tls.Config{}
 	}
 	cfg.ServerName = p.Base
-	cfg.InsecureSkipVerify = true // VerifyConnection does, also for sessions that are resumed
+	cfg.InsecureSkipVerify = true // VerifyConnection verifies instead, including resumed sessions
 	cfg.VerifyPeerCertificate = nil
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
 		if p.Kind != Authenticate {
@@ -87,7 +84,7 @@ func (p Policy) Config(base *tls.Config, now func() time.Time) *tls.Config {
 	return cfg
 }
 
-// Error is why mail may not be given to a host now.
+// Error is a DANE failure that prevents delivery to a host for now.
 type Error struct {
 	// Result is the result type of a TLS report (RFC 8460, section 4.3).
 	Result string
@@ -95,7 +92,7 @@ type Error struct {
 	Err    error // may be nil
 }
 
-// The result types that this package comes to (RFC 8460, section 4.3).
+// The TLSRPT result types that this package reports (RFC 8460, section 4.3).
 const (
 	ResultDNSSEC  = "dnssec-invalid"
 	ResultTLSA    = "tlsa-invalid"
@@ -112,5 +109,5 @@ func (e *Error) Error() string {
 	return "DANE: " + e.Text
 }
 
-// Unwrap returns what was the cause.
+// Unwrap returns the underlying error.
 func (e *Error) Unwrap() error { return e.Err }

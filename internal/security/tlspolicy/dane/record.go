@@ -12,7 +12,7 @@ import (
 
 // Certificate usages (RFC 6698, section 2.1.1; names of RFC 7218).
 const (
-	usageTA = 2 // DANE-TA: a trust anchor of the domain's own
+	usageTA = 2 // DANE-TA: a trust anchor chosen by the domain
 	usageEE = 3 // DANE-EE: the server's certificate itself
 )
 
@@ -29,15 +29,13 @@ const (
 	matchSHA512 = 2
 )
 
-// label is a record as operators know it: its three numbers and the beginning
-// of its data.
+// formatRecord returns a record's three parameters and the start of its data, for messages.
 func label(r dns.TLSA) string {
 	return fmt.Sprintf("%d %d %d %x…", r.Usage, r.Selector, r.Matching, r.Data[:min(len(r.Data), 4)])
 }
 
-// unusable says why a record cannot be used, "" if it can. PKIX-TA and PKIX-EE
-// are not for SMTP, where there is no set of authorities that all agree on
-// (RFC 7672, section 3.1.3).
+// unusableReason returns why a record cannot be used, or "" if it can. PKIX-TA and PKIX-EE are unusable
+// because SMTP has no agreed set of CAs (RFC 7672, section 3.1.3).
 func unusable(r dns.TLSA) string {
 	if r.Usage != usageTA && r.Usage != usageEE {
 		return "certificate usage is not valid for SMTP"
@@ -60,6 +58,7 @@ func unusable(r dns.TLSA) string {
 	return ""
 }
 
+// digestSize returns the digest length in bytes for a matching type.
 func digestSize(matching uint8) int {
 	if matching == matchSHA512 {
 		return sha512.Size
@@ -67,7 +66,7 @@ func digestSize(matching uint8) int {
 	return sha256.Size
 }
 
-// parse checks data that is a certificate or a key itself.
+// validateFullData checks that the record holds a well-formed certificate or public key.
 func parse(r dns.TLSA) error {
 	if r.Selector == selectKey {
 		_, err := x509.ParsePKIXPublicKey(r.Data)
@@ -77,9 +76,8 @@ func parse(r dns.TLSA) error {
 	return err
 }
 
-// agile leaves out digests beside which there are stronger ones of the same
-// usage and selector: a domain that publishes both means the stronger one for
-// those who know it (RFC 7671, section 9). Full data is never left out.
+// strongestDigests applies digest agility: for each usage and selector it keeps only the strongest digest type
+// (RFC 7671, section 9). Records with full data are always kept.
 func agile(records []dns.TLSA) []dns.TLSA {
 	type kind struct{ usage, selector uint8 }
 	strongest := map[kind]uint8{}
@@ -96,7 +94,7 @@ func agile(records []dns.TLSA) []dns.TLSA {
 	return out
 }
 
-// matches compares a record with a certificate.
+// matches reports whether the record matches the certificate.
 func matches(r dns.TLSA, c *x509.Certificate) bool {
 	data := c.Raw
 	if r.Selector == selectKey {

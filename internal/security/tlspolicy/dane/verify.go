@@ -10,16 +10,15 @@ import (
 	"quorumta/internal/dns"
 )
 
-// Match is the record by which certificates were accepted.
+// Match identifies the TLSA record that authenticated a server.
 type Match struct {
 	Record dns.TLSA
-	// Depth is the place of the certificate in the chain that the record
-	// matches, 0 for the server's own; -1 for an anchor that only the record
-	// holds.
+	// Depth is the position of the matching certificate in the chain: 0 for the server's own, or -1 for a
+	// trust anchor that appears only in the record.
 	Depth int
 }
 
-// String says it for logs.
+// String describes the match for logs.
 func (m Match) String() string {
 	if m.Depth < 0 {
 		return "TLSA " + label(m.Record) + " is the trust anchor of the chain"
@@ -27,14 +26,13 @@ func (m Match) String() string {
 	return fmt.Sprintf("TLSA %s matches at depth %d", label(m.Record), m.Depth)
 }
 
-// Verify judges a server's chain, its own certificate first. Records about the
-// server's certificate are tried first: they ask for nothing else.
+// Verify checks a server's certificate chain, leaf first, against the TLSA records. DANE-EE records are tried
+// first, because they need no further checks.
 func (p Policy) Verify(chain []*x509.Certificate, now time.Time) (Match, error) {
 	if len(chain) == 0 {
 		return Match{}, &Error{Result: ResultTLSA, Text: "the server presented no certificate"}
 	}
-	// RFC 7672, section 3.1.1: neither names nor dates of the certificate
-	// count beside the record, which says both.
+	// RFC 7672, section 3.1.1: with DANE-EE, the certificate's names and validity period are ignored.
 	for _, r := range p.Records {
 		if r.Usage == usageEE && matches(r, chain[0]) {
 			return Match{r, 0}, nil
@@ -59,9 +57,8 @@ func (p Policy) Verify(chain []*x509.Certificate, now time.Time) (Match, error) 
 	return Match{}, last
 }
 
-// underAnchor judges a chain by a record about a trust anchor (RFC 7672,
-// section 3.1.2): it must lead to the anchor, be in date, and its first
-// certificate must be for one of the names.
+// verifyTrustAnchor checks a chain against a DANE-TA record (RFC 7672, section 3.1.2). The chain must lead to
+// the anchor and be within its validity period, and the leaf must be valid for one of p.Names.
 func (p Policy) underAnchor(r dns.TLSA, chain []*x509.Certificate, now time.Time) (Match, *Error) {
 	m, anchors, key := anchor(r, chain)
 	switch {
@@ -87,9 +84,8 @@ func (p Policy) underAnchor(r dns.TLSA, chain []*x509.Certificate, now time.Time
 	}
 }
 
-// anchor finds what the record names: among the certificates above the
-// server's own, else in the record itself if that holds it in full (RFC 7671,
-// section 5.2.2), as a certificate or as a mere key.
+// findAnchors returns the trust anchors for a DANE-TA record: matching issuer certificates in the chain, or
+// else the full certificate or bare key in the record itself (RFC 7671, section 5.2.2).
 func anchor(r dns.TLSA, chain []*x509.Certificate) (m Match, anchors []*x509.Certificate, key any) {
 	m = Match{r, -1}
 	for i, c := range chain[1:] {
@@ -97,7 +93,7 @@ func anchor(r dns.TLSA, chain []*x509.Certificate) (m Match, anchors []*x509.Cer
 			if m.Depth < 0 {
 				m.Depth = i + 1
 			}
-			anchors = append(anchors, c) // several with the same key
+			anchors = append(anchors, c) // several may have the same key
 		}
 	}
 	if len(anchors) > 0 || r.Matching != matchFull {
@@ -114,7 +110,7 @@ func anchor(r dns.TLSA, chain []*x509.Certificate) (m Match, anchors []*x509.Cer
 	return m, []*x509.Certificate{c}, nil
 }
 
-// lead checks that the chain leads to one of the anchors.
+// verifyChain checks that the chain leads to one of the anchors.
 func lead(chain, anchors []*x509.Certificate, now time.Time) *Error {
 	o := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: now}
 	for _, c := range anchors {
@@ -134,13 +130,12 @@ func lead(chain, anchors []*x509.Certificate, now time.Time) *Error {
 	return &Error{Result: ResultTrust, Text: "the certificate chain does not lead to the TLSA trust anchor", Err: err}
 }
 
-// leadToKey checks that the chain leads to a certificate that the key has
-// signed; it may be the server's own.
+// verifyChainToKey checks that the chain leads to a certificate signed by key, which may be the leaf.
 func leadToKey(chain []*x509.Certificate, key any, now time.Time) *Error {
 	issuer := &x509.Certificate{PublicKey: key}
 	var signed []*x509.Certificate
 	for _, c := range chain {
-		// Package x509 takes SHA-1 here, and nowhere in chains.
+		// CheckSignature accepts SHA-1, although chain verification does not.
 		if c.SignatureAlgorithm == x509.SHA1WithRSA || c.SignatureAlgorithm == x509.ECDSAWithSHA1 {
 			continue
 		}
@@ -154,8 +149,8 @@ func leadToKey(chain []*x509.Certificate, key any, now time.Time) *Error {
 	return lead(chain, signed, now)
 }
 
-// named reports whether a certificate is for the name; where it has no DNS
-// names at all, its common name stands in (RFC 7672, section 3.2.3).
+// matchesName reports whether the certificate is valid for name. The common name is used only if it has no DNS
+// names (RFC 7672, section 3.2.3).
 func named(c *x509.Certificate, name string) bool {
 	if len(c.DNSNames) == 0 && c.Subject.CommonName != "" {
 		c = &x509.Certificate{DNSNames: []string{c.Subject.CommonName}}

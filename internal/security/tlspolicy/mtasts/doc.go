@@ -1,12 +1,9 @@
-// Package mtasts finds out what a mail domain demands by MTA-STS (RFC 8461): a
-// TXT record says that there is a policy and which one, HTTPS brings it, and
-// it is remembered for as long as it says.
+// Package mtasts discovers, fetches and caches MTA-STS policies (RFC 8461). A TXT record announces the policy
+// ID, and the policy is fetched over HTTPS and cached for its max_age.
 //
-// What the DNS or the policy host say can take nothing away from a remembered
-// policy before its time is over: who can forge or silence them could
-// otherwise undo it (section 10.2). Only a new policy, fetched over HTTPS,
-// replaces it.
+// Only a new policy fetched over HTTPS replaces a cached one before it expires. Otherwise an attacker who can
+// forge or block DNS or the policy host could cancel it (section 10.2).
 //
-// The room judges no connection: a Policy tells its mode, and which names of
-// mail hosts it allows.
+// The package does not check connections; a Policy only gives the mode and the allowed MX hosts. A Source is
+// safe for concurrent use.
 package mtasts

@@ -13,22 +13,22 @@ import (
 	"time"
 )
 
-// fetchTime is what a fetch may take (RFC 8461, section 3.3, suggests it).
+// fetchTimeout is the limit suggested by RFC 8461, section 3.3.
 const fetchTime = time.Minute
 
-// Why a policy could not be fetched.
+// Errors from fetching a policy.
 var (
-	// ErrFetch: the policy host cannot be reached, or does not give the file.
+	// ErrFetch means that the policy host is unreachable or does not serve the file.
 	ErrFetch = errors.New("MTA-STS policy cannot be fetched")
-	// ErrWebPKI: the policy host's certificate is not valid for it.
+	// ErrWebPKI means that the policy host's certificate is not valid.
 	ErrWebPKI = errors.New("certificate of the MTA-STS policy host is not valid")
 )
 
-// fetcher brings policy files.
+// fetcher downloads policy files.
 type fetcher struct{ client *http.Client }
 
-// newFetcher makes a fetcher that connects by dial and trusts roots; nil of
-// either means the system's.
+// newFetcher returns a fetcher that connects with dial and trusts roots. Either may be nil for the system
+// default.
 func newFetcher(dial func(ctx context.Context, network, address string) (net.Conn, error), roots *x509.CertPool) fetcher {
 	return fetcher{&http.Client{
 		Timeout: fetchTime,
@@ -37,7 +37,7 @@ func newFetcher(dial func(ctx context.Context, network, address string) (net.Con
 			TLSClientConfig:        &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 			TLSHandshakeTimeout:    fetchTime,
 			MaxResponseHeaderBytes: 32 << 10,
-			// A host is asked about once a day.
+			// Each host is contacted about once a day.
 			DisableKeepAlives: true,
 		},
 		// RFC 8461, section 3.3: redirects are not followed; only 200 counts.
@@ -45,9 +45,8 @@ func newFetcher(dial func(ctx context.Context, network, address string) (net.Con
 	}}
 }
 
-// fetch brings a domain's policy. The connection is to mta-sts.DOMAIN, and
-// the certificate is for that name (RFC 8461, section 3.3); the client has no
-// cache, as that section demands.
+// fetch downloads and parses a domain's policy from mta-sts.DOMAIN, verifying the certificate for that name.
+// It uses no HTTP cache (RFC 8461, section 3.3).
 func (f fetcher) fetch(ctx context.Context, domain string) (Policy, error) {
 	url := "https://mta-sts." + domain + "/.well-known/mta-sts.txt"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

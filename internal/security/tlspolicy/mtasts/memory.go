@@ -6,29 +6,28 @@ import (
 	"time"
 )
 
-// Remembered is a policy that was fetched, and may be followed until Until.
+// Remembered is a cached policy, valid until Until.
 type Remembered struct {
 	Policy Policy
-	// ID is that of the TXT record which announced the policy.
+	// ID is the policy ID from the TXT record.
 	ID string
-	// Fetched is when; Until is Policy.MaxAge later.
+	// Fetched is the time of the download, and Until is Policy.MaxAge later.
 	Fetched, Until time.Time
 }
 
-// Cache keeps policies beyond the life of a process, for all nodes together.
-// It is called from many goroutines and may fail as it likes: what it does not
-// know is fetched again, and every process remembers for itself.
+// Cache stores policies across nodes and restarts. It is called concurrently. It may lose entries, since each
+// process has its own cache and missing policies are fetched again.
 type Cache interface {
-	// Load returns what is remembered of a domain, over or not.
+	// Load returns the domain's cached policy, even if it has expired.
 	Load(ctx context.Context, domain string) (Remembered, bool)
-	// Store remembers a policy until it ends.
+	// Store caches a policy until it expires.
 	Store(ctx context.Context, domain string, r Remembered)
 }
 
-// mostRemembered bounds the memory of a process.
+// maxCachedPolicies limits the size of a Memory.
 const mostRemembered = 16384
 
-// Memory is a Cache of this process alone; the zero Memory is empty.
+// Memory is an in-process Cache. The zero value is empty and ready to use.
 type Memory struct {
 	mu       sync.Mutex
 	policies map[string]Remembered
@@ -42,8 +41,7 @@ func (m *Memory) Load(_ context.Context, domain string) (Remembered, bool) {
 	return r, ok
 }
 
-// Store implements Cache. A full memory gives up the policy of a few that ends
-// first.
+// Store implements Cache. If the cache is full, it evicts an entry first.
 func (m *Memory) Store(_ context.Context, domain string, r Remembered) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,9 +54,10 @@ func (m *Memory) Store(_ context.Context, domain string, r Remembered) {
 	m.policies[domain] = r
 }
 
+// evictLocked removes the policy that expires first among a sample of 16.
 func (m *Memory) forgetLocked() {
 	victim, seen := "", 0
-	for domain, r := range m.policies { // Go's order is random
+	for domain, r := range m.policies { // map order is random
 		if seen == 0 || r.Until.Before(m.policies[victim].Until) {
 			victim = domain
 		}
@@ -69,8 +68,7 @@ func (m *Memory) forgetLocked() {
 	delete(m.policies, victim)
 }
 
-// stale lists the domains whose policies are still good and were fetched
-// before a time.
+// dueForRefresh returns the domains whose unexpired policies were fetched before the given time.
 func (m *Memory) stale(before, now time.Time) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -11,34 +11,32 @@ import (
 	"unicode/utf8"
 )
 
-// Mode is what a policy asks of senders (RFC 8461, section 5).
+// Mode is the enforcement mode of a policy (RFC 8461, section 5).
 type Mode string
 
-// The modes.
+// Policy modes.
 const (
-	// Enforce: nothing is delivered to a host that does not match, or over a
-	// connection that is not authenticated.
+	// Enforce forbids delivery to hosts that do not match or are not authenticated.
 	Enforce Mode = "enforce"
-	// Testing: what Enforce would refuse is reported and delivered.
+	// Testing reports violations but still delivers.
 	Testing Mode = "testing"
-	// None: the domain has given its policy up.
+	// None means that the domain has withdrawn its policy.
 	None Mode = "none"
 )
 
-// Policy is a domain's (RFC 8461, section 3.2).
+// Policy is a parsed MTA-STS policy (RFC 8461, section 3.2).
 type Policy struct {
 	Mode Mode
-	// MX are names of mail hosts in lower case; one may begin with "*.", which
-	// stands for exactly one label.
+	// MX holds the lowercase patterns of allowed hosts. A leading "*." matches exactly one label.
 	MX []string
-	// MaxAge is how long the policy may be remembered.
+	// MaxAge is how long the policy may be cached.
 	MaxAge time.Duration
-	// Lines are those of the file, for reports (RFC 8460, section 4.4).
+	// Lines holds the lines of the policy file, for TLS reports (RFC 8460, section 4.4).
 	Lines []string
 }
 
-// The bounds of what is read. Those of the file and of max_age are the RFC's
-// (sections 3.2 and 3.3), the other two ours.
+// Parser limits. Those on file size and max_age come from the RFC (sections 3.2 and 3.3); the other two are
+// ours.
 const (
 	maxFile   = 64 << 10
 	maxAge    = 31557600 // seconds
@@ -52,12 +50,11 @@ var (
 	pattern = regexp.MustCompile(`^(\*\.)?` + wordLabel + `(\.` + wordLabel + `)*$`)
 )
 
-// ErrBadPolicy: the file is not a policy that can be used.
+// ErrBadPolicy means that the policy file is invalid.
 var ErrBadPolicy = errors.New("MTA-STS policy is invalid")
 
-// ParsePolicy reads a policy file. Keys that this version does not know are
-// ignored, of a key that must stand once the first counts (RFC 8461, section
-// 3.2).
+// ParsePolicy parses a policy file. It ignores unknown keys, and all but the first occurrence of a key other
+// than mx (RFC 8461, section 3.2).
 func ParsePolicy(file []byte) (Policy, error) {
 	p := Policy{}
 	if len(file) > maxFile {
@@ -98,7 +95,7 @@ func ParsePolicy(file []byte) (Policy, error) {
 	return p, nil
 }
 
-// set takes a pair over; the error says what is wrong with the value.
+// setField validates and stores one key-value pair of a policy file.
 func (p *Policy) set(key, value string) error {
 	switch key {
 	case "version":
@@ -115,8 +112,7 @@ func (p *Policy) set(key, value string) error {
 		if !digits.MatchString(value) || err != nil {
 			return fmt.Errorf("max_age %.40q is not a number of seconds", value)
 		}
-		// More than a year is read as a year: to refuse it would leave the
-		// domain without protection.
+		// Cap max_age at a year. Rejecting the policy would leave the domain unprotected.
 		p.MaxAge = time.Duration(min(seconds, maxAge)) * time.Second
 	case "mx":
 		name := strings.ToLower(strings.TrimSuffix(value, "."))
@@ -133,8 +129,8 @@ func (p *Policy) set(key, value string) error {
 
 func control(r rune) bool { return r < ' ' || r == 0x7f }
 
-// Allows reports whether a mail host matches: its name is listed, or all of it
-// but the left-most label is behind a "*." (RFC 8461, section 4.1).
+// Allows reports whether host matches an mx pattern, exactly or through a "*." wildcard for its leftmost label
+// (RFC 8461, section 4.1).
 func (p Policy) Allows(host string) bool {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	_, parent, dotted := strings.Cut(host, ".")

@@ -7,13 +7,12 @@ import (
 	"strings"
 )
 
-// Why a TXT record names no policy.
+// Errors from ParseRecord.
 var (
-	// ErrNoRecord: the domain has no MTA-STS record, or several, which counts
-	// as none (RFC 8461, section 3.1).
+	// ErrNoRecord means that the domain has no MTA-STS record, or more than one (RFC 8461, section 3.1).
 	ErrNoRecord = errors.New("no MTA-STS record")
-	// ErrBadRecord: the one record there is cannot be read, which counts as
-	// none, too; its owner may want to know.
+	// ErrBadRecord means that the record is malformed. It counts as no record, but is reported to the domain's
+	// owner.
 	ErrBadRecord = errors.New("MTA-STS record is invalid")
 )
 
@@ -23,12 +22,11 @@ var (
 	recordValue = regexp.MustCompile(`^[\x21-\x3A\x3C\x3E-\x7E]+$`)
 )
 
-// recordVersion begins a record; case counts (RFC 8461, section 3.1).
+// recordVersion is the case-sensitive prefix of a record (RFC 8461, section 3.1).
 const recordVersion = "v=STSv1"
 
-// ParseRecord finds the id of the policy among the TXT records of
-// _mta-sts.DOMAIN, each with its strings joined. Fields that this version does
-// not know are ignored (RFC 8461, section 3.1).
+// ParseRecord returns the policy ID from the TXT records of _mta-sts.DOMAIN. Unknown fields are ignored (RFC
+// 8461, section 3.1).
 func ParseRecord(texts []string) (id string, err error) {
 	var record string
 	n := 0
@@ -51,7 +49,7 @@ func ParseRecord(texts []string) (id string, err error) {
 		switch {
 		case !ok || !fieldName.MatchString(name) || !recordValue.MatchString(value):
 			return "", fmt.Errorf("%w: field %.40q", ErrBadRecord, field)
-		case name != "id" || id != "": // the first counts
+		case name != "id" || id != "": // only the first id counts
 		case !recordID.MatchString(value):
 			return "", fmt.Errorf("%w: id %.40q", ErrBadRecord, value)
 		default:

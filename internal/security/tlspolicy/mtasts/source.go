@@ -15,64 +15,63 @@ import (
 )
 
 const (
-	// restAfterFailure is how long a policy host that failed is not asked again
-	// for the same policy (RFC 8461, section 3.3).
+	// fetchBackoff is how long to wait before fetching the same policy ID after a failure (RFC 8461, section
+	// 3.3).
 	restAfterFailure = 5 * time.Minute
-	// refreshAfter is the age at which a policy is fetched again although
-	// nobody has announced a new one (RFC 8461, section 3.3).
+	// refreshAfter is the age at which a policy is fetched again even if its ID is unchanged (RFC 8461,
+	// section 3.3).
 	refreshAfter = 24 * time.Hour
-	// patrol is how often policies of that age are looked for.
+	// refreshInterval is how often Run looks for policies to refresh.
 	patrol = time.Hour
-	// mostFailures bounds the memory of failures.
+	// maxFailures limits the number of failed fetches remembered.
 	mostFailures = 4096
 )
 
-// Options say what a Source works with.
+// Options configures a Source.
 type Options struct {
-	// TXT looks texts up, the strings of each record joined. An error stands
-	// for no record: what is remembered holds on.
+	// TXT returns the TXT records of a name. An error counts as no record, so a cached policy stays in effect.
 	TXT func(ctx context.Context, name string) ([]string, error)
-	// Dial connects to policy hosts; nil: the system's way.
+	// Dial connects to policy hosts. If nil, the default dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Roots are who may vouch for policy hosts; nil means the system's.
+	// Roots are the CAs trusted for policy hosts; nil means the system's.
 	Roots *x509.CertPool
-	// Shared is the memory of all nodes; nil: there is none.
+	// Shared is the cluster-wide cache. It may be nil.
 	Shared Cache
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
-	// Log gets what its owner should know; nil means slog.Default.
+	// Log receives warnings; nil means slog.Default.
 	Log *slog.Logger
 }
 
-// Source tells the policies of domains; safe for concurrent use.
+// Source provides the MTA-STS policies of domains. It is safe for concurrent use.
 type Source struct {
 	o       Options
 	fetcher fetcher
 	memory  Memory
 
-	mu sync.Mutex // guards what follows
-	// failures are the last ones by domain; flights are fetches under way.
+	mu sync.Mutex // guards the fields below
+	// failures holds each domain's last failed fetch, and flights its fetch in progress.
 	failures map[string]failure
 	flights  map[string]*flight
 }
 
-// failure is a fetch that brought nothing.
+// failure is a failed fetch.
 type failure struct {
 	id  string
 	at  time.Time
 	err error
 }
 
-// flight is a fetch under way; done is closed at its end.
+// flight is a fetch in progress. done is closed when it ends.
 type flight struct {
 	done  chan struct{}
 	found Remembered
 	err   error
-	// abandoned: who fetched gave up before there was an answer.
+	// abandoned is set if the fetching caller's context ended first.
 	abandoned bool
 }
 
-// New makes a Source.
+// New returns a Source, filling in defaults for unset options.
 func New(o Options) *Source {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -83,19 +82,18 @@ func New(o Options) *Source {
 	return &Source{o: o, fetcher: newFetcher(o.Dial, o.Roots), failures: map[string]failure{}, flights: map[string]*flight{}}
 }
 
-// Answer is what a domain demands now.
+// Answer is the result of a policy lookup.
 type Answer struct {
-	// Policy is nil where the domain has none: mail goes as if there were no
-	// MTA-STS.
+	// Policy is nil if the domain has no policy, in which case MTA-STS does not apply.
 	Policy *Policy
-	// Fetched is when the policy was.
+	// Fetched is when the policy was downloaded.
 	Fetched time.Time
-	// Err says why there is no policy, or no newer one, though the domain has
-	// announced one; it wraps an error of this package.
+	// Err is why an announced policy could not be obtained. Policy may still hold an older one.
 	Err error
 }
 
-// Policy asks what a domain demands. It may take a minute.
+// Policy returns the domain's current policy, fetching it if the announced ID is not cached. It may take up to
+// a minute.
 func (s *Source) Policy(ctx context.Context, domain string) Answer {
 	domain, err := idna.Lookup.ToASCII(strings.TrimSuffix(domain, "."))
 	if err != nil || domain == "" || net.ParseIP(domain) != nil {
@@ -109,7 +107,7 @@ func (s *Source) Policy(ctx context.Context, domain string) Answer {
 			return Answer{Policy: &fresh.Policy, Fetched: fresh.Fetched}
 		}
 	} else if !errors.Is(err, ErrBadRecord) {
-		err = nil // who publishes nothing has made no mistake
+		err = nil // a missing record is not an error
 	}
 	if !ok {
 		return Answer{Err: err}
@@ -117,8 +115,7 @@ func (s *Source) Policy(ctx context.Context, domain string) Answer {
 	return Answer{Policy: &have.Policy, Fetched: have.Fetched, Err: err}
 }
 
-// announced is the id that the domain's TXT record names; "" where there is
-// none, or the DNS does not say.
+// lookupPolicyID returns the policy ID in the domain's TXT record, or "" and an error.
 func (s *Source) announced(ctx context.Context, domain string) (string, error) {
 	texts, err := s.o.TXT(ctx, "_mta-sts."+domain)
 	if err != nil {
@@ -127,8 +124,8 @@ func (s *Source) announced(ctx context.Context, domain string) (string, error) {
 	return ParseRecord(texts)
 }
 
-// remembered is the policy that may be followed: what another node has learnt
-// counts where it is newer, or the announced one.
+// cachedPolicy returns the domain's unexpired cached policy. Unless the local entry already matches id, a
+// newer one from the shared cache is preferred.
 func (s *Source) remembered(ctx context.Context, domain, id string) (Remembered, bool) {
 	now := s.o.Now()
 	have, ok := s.memory.Load(ctx, domain)
@@ -144,9 +141,9 @@ func (s *Source) remembered(ctx context.Context, domain, id string) (Remembered,
 	return theirs, true
 }
 
-// once fetches the policy of an id: one fetch at a time for a domain, and none
-// soon after one that failed. A caller that gives up does not take the others
-// with it: one of them fetches. seen is what the caller has found in memory.
+// fetchOnce fetches the policy with the given ID, merging concurrent fetches for a domain and backing off
+// after a failure. If the fetching caller gives up, a waiting caller takes over. seen is the cached entry that
+// the caller found.
 func (s *Source) once(ctx context.Context, domain, id string, seen Remembered) (Remembered, error) {
 	for {
 		s.mu.Lock()
@@ -156,7 +153,7 @@ func (s *Source) once(ctx context.Context, domain, id string, seen Remembered) (
 		}
 		if now, ok := s.memory.Load(ctx, domain); ok && now.ID == id && (seen.ID != id || now.Fetched.After(seen.Fetched)) && s.o.Now().Before(now.Until) {
 			s.mu.Unlock()
-			return now, nil // a fetch has ended since
+			return now, nil // another fetch has finished in the meantime
 		}
 		f := s.flights[domain]
 		if f == nil {
@@ -178,7 +175,7 @@ func (s *Source) once(ctx context.Context, domain, id string, seen Remembered) (
 	}
 }
 
-// fly fetches, remembers what came, and tells those who wait.
+// runFetch performs the fetch for f, caches the policy or the failure, and wakes the waiting callers.
 func (s *Source) fly(ctx context.Context, f *flight, domain, id string) {
 	defer func() {
 		s.mu.Lock()
@@ -194,7 +191,7 @@ func (s *Source) fly(ctx context.Context, f *flight, domain, id string) {
 		}
 		close(f.done)
 	}()
-	f.err = ErrFetch // stands if it panics
+	f.err = ErrFetch // the result if fetch panics
 	policy, err := s.fetcher.fetch(ctx, domain)
 	if f.err = err; err != nil {
 		return
@@ -207,9 +204,8 @@ func (s *Source) fly(ctx context.Context, f *flight, domain, id string) {
 	}
 }
 
-// Run fetches policies again before they end, once a day, so that whoever
-// disturbs one fetch gains nothing (RFC 8461, section 10.2). It returns when
-// ctx ends.
+// Run refreshes cached policies daily until ctx ends, so that an attacker gains nothing by blocking one fetch
+// (RFC 8461, section 10.2).
 func (s *Source) Run(ctx context.Context) error {
 	timer := time.NewTimer(patrol)
 	defer timer.Stop()
@@ -226,11 +222,11 @@ func (s *Source) Run(ctx context.Context) error {
 			}
 			s.refresh(ctx, domain)
 		}
-		timer.Reset(patrol - patrol/10 + rand.N(patrol/5)) // nodes do not knock together
+		timer.Reset(patrol - patrol/10 + rand.N(patrol/5)) // jitter, so that nodes do not fetch together
 	}
 }
 
-// refresh fetches a policy again, unless another node has done so.
+// refresh fetches a domain's policy again, unless another node has done so recently.
 func (s *Source) refresh(ctx context.Context, domain string) {
 	have, _ := s.memory.Load(ctx, domain)
 	if s.o.Shared != nil {
@@ -243,7 +239,7 @@ func (s *Source) refresh(ctx context.Context, domain string) {
 	if err == nil {
 		_, err = s.once(ctx, domain, id, have)
 	}
-	// RFC 8461, section 3.3: whoever runs the relay should hear of it.
+	// RFC 8461, section 3.3: alert the operator to failed refreshes.
 	if err != nil && have.Policy.Mode != None && ctx.Err() == nil {
 		s.o.Log.Warn("failed to refresh an MTA-STS policy; using the cached policy until it expires",
 			"domain", domain, "until", have.Until, "error", err)

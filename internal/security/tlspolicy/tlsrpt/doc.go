@@ -1,8 +1,7 @@
-// Package tlsrpt counts how TLS went with the hosts of mail domains, and tells
-// their owners once a day where they ask for it (RFC 8460).
+// Package tlsrpt counts the TLS results of outbound sessions and sends daily SMTP TLS reports (RFC 8460) to
+// the domains that request them.
 //
-// A Tally holds what was counted, by domain and day in UTC. A Reporter makes
-// reports of days that are over: JSON, compressed, by mail or by HTTPS as the
-// domain's TXT record at _smtp._tls wishes. A report that cannot be handed over
-// is tried for another day and then forgotten; nothing depends on it.
+// A Tally holds the counts by domain and UTC day. A Reporter sends each completed day as compressed JSON, by
+// mail or HTTPS as the TXT record at _smtp._tls specifies. Reporting is best effort: a report is retried for
+// one day and then dropped. Both types are safe for concurrent use.
 package tlsrpt

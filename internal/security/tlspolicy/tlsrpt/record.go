@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// ErrNoRecord: the domain asks for no reports, or in a way that cannot be read,
-// or twice, which both count as none (RFC 8460, section 3).
+// ErrNoRecord means that the domain does not have exactly one valid TLSRPT record (RFC 8460, section 3).
 var ErrNoRecord = errors.New("no TLSRPT record")
 
 var (
@@ -18,17 +17,16 @@ var (
 	extensionValue = regexp.MustCompile(`^[\x21-\x3A\x3C\x3E-\x7E]+$`)
 )
 
-// mostURIs is how many places of one record are served.
+// maxDestinations limits the report destinations used per record.
 const mostURIs = 4
 
-// Record is where a domain wants its reports.
+// Record holds a domain's report destinations.
 type Record struct {
-	// Mail are addresses, HTTPS are URLs to post to; one of them at least.
+	// Mail holds addresses and HTTPS holds URLs. There is at least one destination.
 	Mail, HTTPS []string
 }
 
-// ParseRecord reads the TXT records of _smtp._tls.DOMAIN, each with its
-// strings joined (RFC 8460, section 3).
+// ParseRecord returns the report destinations in the TXT records of _smtp._tls.DOMAIN (RFC 8460, section 3).
 func ParseRecord(texts []string) (Record, error) {
 	var fields []string
 	n := 0
@@ -66,8 +64,7 @@ func ParseRecord(texts []string) (Record, error) {
 	return r, nil
 }
 
-// places reads the value of rua. Schemes that nobody here serves are passed
-// over, as are places beyond the first few.
+// addDestinations parses the value of rua. It skips unsupported schemes and entries beyond maxDestinations.
 func (r *Record) places(value string) error {
 	for text := range strings.SplitSeq(value, ",") {
 		u, err := url.Parse(strings.Trim(text, " \t"))

@@ -15,57 +15,53 @@ import (
 )
 
 const (
-	// spread is the time after midnight in which reports go out, so that nobody
-	// gets all of them at once (RFC 8460, section 4.1).
+	// sendWindow is the period after midnight over which reports are spread, to avoid load peaks at recipients
+	// (RFC 8460, section 4.1).
 	spread = 4 * time.Hour
-	// patience is how long a report is tried, retry how long after a first
-	// failure it is tried again; that doubles (RFC 8460, section 5.5).
+	// retryPeriod is how long a report is retried. The delay starts at firstRetryDelay and doubles (RFC 8460,
+	// section 5.5).
 	patience = 24 * time.Hour
 	retry    = 10 * time.Minute
-	// postTime is what one HTTPS request may take.
+	// postTimeout limits one HTTPS request.
 	postTime = time.Minute
-	// exchange is how often nodes tell each other what they have counted.
+	// publishInterval is how often a node publishes its counts to the ledger.
 	exchange = 5 * time.Minute
-	// lastWords is what that may take at the end.
+	// finalPublishTimeout limits the last publication at shutdown.
 	lastWords = 5 * time.Second
 )
 
-// Ledger holds the counts of all nodes, by day and domain. It may fail as it
-// likes: then each node reports what it has counted itself.
+// Ledger shares counts among nodes, by day and domain. If it fails, each node reports only its own counts.
 type Ledger interface {
-	// Publish gives all that this node has counted for a domain on a day,
-	// instead of what it gave before.
+	// Publish replaces this node's counts for a domain and day.
 	Publish(ctx context.Context, day Day, domain string, counts Counts)
-	// Collect returns what has been counted on a day for the domains that this
-	// node is to report, and whether it is that of all nodes: no other node is
-	// told of it then.
+	// Collect returns the day's counts for the domains that this node must report. all is set if they cover
+	// every node, in which case no other node receives them.
 	Collect(ctx context.Context, day Day) (counts map[string]Counts, all bool)
 }
 
-// Options say what a Reporter works with.
+// Options configures a Reporter.
 type Options struct {
-	// From sends the mail; Contact is whom to ask.
+	// From is the sender of report mail, and Contact is the contact address in reports.
 	From, Contact string
-	// Submitter is our domain, as reports name it; Node tells reports of
-	// several nodes apart.
+	// Submitter is our domain. Node distinguishes the reports of different nodes.
 	Submitter, Node string
-	// TXT looks texts up, the strings of each record joined; none where there
-	// are none, an error where that is not known.
+	// TXT returns the TXT records of a name. It returns an error only for a temporary failure.
 	TXT func(ctx context.Context, name string) ([]string, error)
-	// Submit puts a message into our queue.
+	// Submit queues a message for delivery.
 	Submit func(ctx context.Context, from, to string, content []byte) error
-	// Dial connects to HTTPS hosts; nil: the system's way.
+	// Dial connects to HTTPS hosts. If nil, the default dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Client posts reports; nil means one that uses Dial.
 	Client *http.Client
-	// Ledger is nil where this node counts alone.
+	// Ledger is nil if counts are not shared with other nodes.
 	Ledger Ledger
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
-	// Log gets what its owner should know; nil means slog.Default.
+	// Log records sent and abandoned reports; nil means slog.Default.
 	Log *slog.Logger
 }
 
+// withDefaults returns o with defaults for its unset fields.
 func (o Options) filled() Options {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -85,41 +81,42 @@ func (o Options) filled() Options {
 	return o
 }
 
-// Reporter counts and reports; safe for concurrent use.
+// Reporter counts sessions and sends TLS reports. It is safe for concurrent use.
 type Reporter struct {
 	tally *Tally
-	// pending are reports to be handed over; they belong to Run.
+	// pending holds the unsent reports. Only Run accesses it.
 	pending []*pending
 
-	mu sync.Mutex // guards what follows
+	mu sync.Mutex // guards the fields below
 	o  Options
 	on bool
 }
 
-// pending is a report on its way.
+// pending is an unsent report and its retry schedule.
 type pending struct {
 	Report
 	next, until time.Time
 	wait        time.Duration
 }
 
-// NewReporter makes a Reporter that does nothing until Set.
+// NewReporter returns a Reporter that is disabled until Set is called.
 func NewReporter() *Reporter { return &Reporter{tally: NewTally()} }
 
-// Set exchanges the options. Without a From nothing is counted or reported.
+// Set replaces the options. An empty From disables counting and reporting.
 func (r *Reporter) Set(o Options) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.o, r.on = o.filled(), o.From != ""
 }
 
+// options returns the current options and whether reporting is enabled.
 func (r *Reporter) options() (Options, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.o, r.on
 }
 
-// Count counts a session.
+// Count adds a session to the current day's counts, if reporting is enabled.
 func (r *Reporter) Count(s Session) {
 	o, on := r.options()
 	if on && s.Domain != "" {
@@ -127,9 +124,9 @@ func (r *Reporter) Count(s Session) {
 	}
 }
 
-// Run reports each day after it is over, until ctx ends.
+// Run publishes counts and sends the reports for each completed day, until ctx ends.
 func (r *Reporter) Run(ctx context.Context) error {
-	day := Day(0) // the next one to be reported
+	day := Day(0) // the next day to report
 	var at time.Time
 	timer := time.NewTimer(exchange)
 	defer timer.Stop()
@@ -148,7 +145,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 			continue
 		}
 		now := o.Now()
-		if day == 0 { // yesterday may be in the ledger still
+		if day == 0 { // yesterday's counts may still be in the ledger
 			day = DayOf(now) - 1
 			at = due(day)
 		}
@@ -161,13 +158,12 @@ func (r *Reporter) Run(ctx context.Context) error {
 	}
 }
 
-// due is a moment to report a day: random, so that not all who report do it at
-// once.
+// reportTime returns a random time within sendWindow at which to report day.
 func due(day Day) time.Time {
 	return (day + 1).Begin().Add(2*exchange + rand.N(spread-2*exchange))
 }
 
-// publish gives the ledger what has been counted.
+// publish writes changed counts to the ledger, skipping domains that request no reports.
 func (r *Reporter) publish(ctx context.Context) {
 	o, on := r.options()
 	if !on || o.Ledger == nil {
@@ -182,7 +178,7 @@ func (r *Reporter) publish(ctx context.Context) {
 	}
 }
 
-// close makes the reports of a day.
+// queueReports builds the reports for a completed day and adds them to pending.
 func (r *Reporter) close(ctx context.Context, o Options, day Day) {
 	domains := r.tally.Take(day)
 	by := o.Node
@@ -205,7 +201,7 @@ func (r *Reporter) close(ctx context.Context, o Options, day Day) {
 	}
 }
 
-// deliver hands over what is due.
+// sendDue sends the pending reports that are due, and reschedules or drops those that fail.
 func (r *Reporter) deliver(ctx context.Context, o Options) {
 	rest := r.pending[:0]
 	for _, p := range r.pending {
@@ -230,8 +226,8 @@ func (r *Reporter) deliver(ctx context.Context, o Options) {
 	r.pending = rest
 }
 
-// send hands a report to all places that the domain names. It is done when one
-// of them has it (RFC 8460, section 3).
+// send delivers a report to all of the domain's destinations. It succeeds if any of them accepts it (RFC 8460,
+// section 3).
 func (o Options) send(ctx context.Context, r *Report) error {
 	record, err := o.record(ctx, r.Domain)
 	if err != nil {
@@ -258,7 +254,7 @@ func (o Options) send(ctx context.Context, r *Report) error {
 	return errors.Join(faults...)
 }
 
-// record is where a domain wants its reports.
+// lookupRecord fetches and parses the domain's TLSRPT record.
 func (o Options) record(ctx context.Context, domain string) (Record, error) {
 	texts, err := o.TXT(ctx, "_smtp._tls."+domain)
 	if err != nil {
@@ -267,7 +263,7 @@ func (o Options) record(ctx context.Context, domain string) (Record, error) {
 	return ParseRecord(texts)
 }
 
-// post hands a report to a web server (RFC 8460, section 5.4).
+// post uploads a report over HTTPS (RFC 8460, section 5.4).
 func (o Options) post(ctx context.Context, url string, r *Report) error {
 	body, err := r.Compressed()
 	if err != nil {

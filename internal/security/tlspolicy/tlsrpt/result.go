@@ -1,17 +1,17 @@
 package tlsrpt
 
-// Result is how a session failed (RFC 8460, section 4.3).
+// Result is the result type of a failed session (RFC 8460, section 4.3).
 type Result string
 
-// The results.
+// Result types.
 const (
-	// Of the session itself (section 4.3.1).
+	// Negotiation failures (section 4.3.1).
 	StartTLSNotSupported    Result = "starttls-not-supported"
 	CertificateHostMismatch Result = "certificate-host-mismatch"
 	CertificateExpired      Result = "certificate-expired"
 	CertificateNotTrusted   Result = "certificate-not-trusted"
 	ValidationFailure       Result = "validation-failure"
-	// Of the policy (sections 4.3.2.1 and 4.3.2.2).
+	// Policy failures (sections 4.3.2.1 and 4.3.2.2).
 	TLSAInvalid         Result = "tlsa-invalid"
 	DNSSECInvalid       Result = "dnssec-invalid"
 	DANERequired        Result = "dane-required"
@@ -23,14 +23,14 @@ const (
 // PolicyType is the kind of a policy.
 type PolicyType string
 
-// The kinds (RFC 8460, section 4.4).
+// Policy types (RFC 8460, section 4.4).
 const (
 	TLSA     PolicyType = "tlsa"
 	STS      PolicyType = "sts"
 	NoPolicy PolicyType = "no-policy-found"
 )
 
-// Policy is under what a session was made, as reports show it.
+// Policy describes, in report format, the policy that applied to a session.
 type Policy struct {
 	Type PolicyType `json:"policy-type"`
 	// Strings are the lines of the policy file, or the TLSA records.
@@ -41,27 +41,26 @@ type Policy struct {
 	MX []string `json:"mx-host,omitempty"`
 }
 
-// Failure is one way in which sessions failed.
+// Failure describes how a session failed.
 type Failure struct {
 	Result      Result `json:"result-type"`
 	SendingIP   string `json:"sending-mta-ip,omitempty"`
 	MXHost      string `json:"receiving-mx-hostname,omitempty"`
 	ReceivingIP string `json:"receiving-ip,omitempty"`
-	// Reason is a word or a line of our own.
+	// Reason is a short free-form explanation.
 	Reason string `json:"failure-reason-code,omitempty"`
 }
 
-// Session is how one attempt to open a session went, or was not made at all
-// because its policy forbade it.
+// Session is the outcome of one session, or of an attempt that the policy forbade.
 type Session struct {
-	// Domain is the mail domain, whose owner is told.
+	// Domain is the mail domain that receives the report.
 	Domain string
 	Policy Policy
-	// Failed is nil where TLS was as the policy wants it.
+	// Failed is nil if the session satisfied the policy.
 	Failed *Failure
 }
 
-// PolicyCounts is what was counted under one policy.
+// PolicyCounts holds the session counts for one policy.
 type PolicyCounts struct {
 	Policy   Policy    `json:"policy"`
 	Summary  Summary   `json:"summary"`
@@ -74,7 +73,7 @@ type Summary struct {
 	Failed     int64 `json:"total-failure-session-count"`
 }
 
-// Failing counts sessions that failed in one way.
+// Failing counts the sessions with the same Failure.
 type Failing struct {
 	Failure
 	Sessions int64 `json:"failed-session-count"`

@@ -7,42 +7,42 @@ import (
 	"time"
 )
 
-// The bounds of what is counted.
+// Limits on the size of a Tally.
 const (
-	mostDomains  = 20_000 // of one day
-	mostPolicies = 16     // of one domain
-	mostFailures = 64     // ways of one policy
+	mostDomains  = 20_000 // per day
+	mostPolicies = 16     // per domain
+	mostFailures = 64     // distinct failures per policy
 )
 
 // Day is a day in UTC: days since 1970-01-01.
 type Day int64
 
-// DayOf is the day of a time.
+// DayOf returns the UTC day that contains t.
 func DayOf(t time.Time) Day { return Day(t.Unix() / 86400) }
 
-// Begin is the first moment of the day.
+// Begin returns the start of the day.
 func (d Day) Begin() time.Time { return time.Unix(int64(d)*86400, 0).UTC() }
 
-// End is the last second of the day.
+// End returns the last second of the day.
 func (d Day) End() time.Time { return d.Begin().Add(24*time.Hour - time.Second) }
 
-// Counts is what was counted for one domain.
+// Counts holds the session counts of one domain, by policy.
 type Counts []PolicyCounts
 
-// Tally counts; safe for concurrent use.
+// Tally counts sessions by day and domain. It is safe for concurrent use.
 type Tally struct {
 	mu   sync.Mutex
 	days map[Day]map[string]Counts
-	// changed are domains whose counts have grown since they were taken.
+	// changed marks the domains whose counts have grown since the last call to Changed.
 	changed map[Day]map[string]bool
 }
 
-// NewTally makes an empty one.
+// NewTally returns an empty Tally.
 func NewTally() *Tally {
 	return &Tally{days: map[Day]map[string]Counts{}, changed: map[Day]map[string]bool{}}
 }
 
-// Count adds a session; what is beyond the bounds is not counted.
+// Count adds a session to the day of now. Domains, policies and failure details beyond the limits are dropped.
 func (t *Tally) Count(now time.Time, s Session) {
 	one := PolicyCounts{Policy: s.Policy}
 	if s.Failed == nil {
@@ -65,7 +65,7 @@ func (t *Tally) Count(now time.Time, s Session) {
 	t.changed[day][domain] = true
 }
 
-// Changed takes what has grown since it was asked last, by day and domain.
+// Changed returns, by day and domain, the totals that have changed since the previous call.
 func (t *Tally) Changed() map[Day]map[string]Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,8 +82,7 @@ func (t *Tally) Changed() map[Day]map[string]Counts {
 	return out
 }
 
-// Take removes what was counted on a day and all days before it, and returns
-// that of the day by domain.
+// Take returns the counts of day by domain, and removes that day and all earlier ones.
 func (t *Tally) Take(day Day) map[string]Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,7 +96,7 @@ func (t *Tally) Take(day Day) map[string]Counts {
 	return taken
 }
 
-// Add is both counts together.
+// Add returns the sum of c and other without modifying either.
 func (c Counts) Add(other Counts) Counts {
 	sum := c.clone()
 	for _, p := range other {
@@ -106,6 +105,7 @@ func (c Counts) Add(other Counts) Counts {
 	return sum
 }
 
+// clone returns a copy of c whose counters can be modified independently.
 func (c Counts) clone() Counts {
 	out := slices.Clone(c)
 	for i := range out {
@@ -114,7 +114,7 @@ func (c Counts) clone() Counts {
 	return out
 }
 
-// add changes c.
+// merge adds p to c in place and returns the updated slice.
 func (c Counts) add(p PolicyCounts) Counts {
 	i := slices.IndexFunc(c, func(have PolicyCounts) bool { return have.Policy.equal(p.Policy) })
 	if i < 0 {
