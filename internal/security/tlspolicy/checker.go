@@ -45,7 +45,7 @@ func (c *Checker) Policy(ctx context.Context, d Demand) *Policy {
 	}
 	if d.STS && d.Domain != "" && c.STS != nil {
 		answer := c.STS.Policy(ctx, d.Domain)
-		p.fault, p.fetched = answer.Err, answer.Fetched
+		p.stsErr, p.fetched = answer.Err, answer.Fetched
 		if answer.Policy != nil && answer.Policy.Mode != mtasts.None {
 			p.sts = answer.Policy
 		}
@@ -77,7 +77,7 @@ type Refusal struct {
 // Host returns the TLS requirements for connections to host, or a Refusal if no mail may be sent to it.
 func (p *Policy) Host(ctx context.Context, host string, port uint16) (*Rule, *Refusal) {
 	r := &Rule{policy: p, host: host, level: levels[p.Mode]}
-	if err := p.askDANE(ctx, r, port); err != nil {
+	if err := p.applyDANE(ctx, r, port); err != nil {
 		r.countRefusal(tlsrpt.Policy{Type: tlsrpt.TLSA, Domain: host}, daneResult(err), err.Error())
 		return nil, p.refusal(err.Error())
 	}
@@ -107,7 +107,7 @@ func (p *Policy) Host(ctx context.Context, host string, port uint16) (*Rule, *Re
 }
 
 // applyDANE looks up the host's TLSA records, if DANE applies, and raises the rule's level accordingly.
-func (p *Policy) askDANE(ctx context.Context, r *Rule, port uint16) error {
+func (p *Policy) applyDANE(ctx context.Context, r *Rule, port uint16) error {
 	if p.DANE != DANEOn && p.DANE != DANERequire || !p.Secure {
 		return nil
 	}

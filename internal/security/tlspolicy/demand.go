@@ -72,7 +72,7 @@ type Policy struct {
 	// fetched is when the MTA-STS policy was fetched, even if its mode is "none".
 	fetched time.Time
 	// stsErr is why an announced MTA-STS policy could not be obtained.
-	fault error
+	stsErr error
 	// unsigned is set if the hosts' addresses do not come from DNS.
 	unsigned bool
 }

@@ -20,7 +20,7 @@ type Reason struct {
 }
 
 // levelNames holds the values of Reason.Needs.
-var needs = map[level]string{
+var levelNames = map[level]string{
 	plain: "plain", opportunistic: "opportunistic", encrypted: "encrypted", verified: "verified", authenticated: "dane",
 }
 
@@ -37,12 +37,12 @@ func (p *Policy) Explain(ctx context.Context, host string, port uint16) Reason {
 	switch {
 	case refusal != nil:
 		out.Refused = refusal.Text
-		out.Why = append(out.Why, quiet.whyDANE(nil))
+		out.Why = append(out.Why, quiet.explainDANE(nil))
 	default:
-		out.Needs = needs[rule.level]
-		out.Why = append(out.Why, quiet.whyDANE(&rule.dane))
+		out.Needs = levelNames[rule.level]
+		out.Why = append(out.Why, quiet.explainDANE(&rule.dane))
 	}
-	out.Why = append(out.Why, quiet.whySTS(host))
+	out.Why = append(out.Why, quiet.explainSTS(host))
 	switch p.Sender {
 	case RequireTLS:
 		out.Why = append(out.Why, "the sender requires REQUIRETLS")
@@ -53,7 +53,7 @@ func (p *Policy) Explain(ctx context.Context, host string, port uint16) Reason {
 }
 
 // explainDANE describes the DANE outcome. found is nil if the host was refused.
-func (p *Policy) whyDANE(found *dane.Policy) string {
+func (p *Policy) explainDANE(found *dane.Policy) string {
 	text := "DANE: " + string(p.DANE)
 	switch {
 	case p.DANE == "", p.DANE == DANEOff:
@@ -67,7 +67,7 @@ func (p *Policy) whyDANE(found *dane.Policy) string {
 }
 
 // explainSTS describes the domain's MTA-STS policy and whether it allows host.
-func (p *Policy) whySTS(host string) string {
+func (p *Policy) explainSTS(host string) string {
 	if !p.STS || p.Domain == "" {
 		return "MTA-STS: off"
 	}
@@ -78,15 +78,15 @@ func (p *Policy) whySTS(host string) string {
 			allows = "does not allow"
 		}
 		text = fmt.Sprintf("MTA-STS: %s has a policy in mode %s, fetched %s ago, for %s, which %s the host",
-			p.Domain, p.sts.Mode, p.age(), strings.Join(p.sts.MX, " "), allows)
+			p.Domain, p.sts.Mode, p.stsAge(), strings.Join(p.sts.MX, " "), allows)
 	} else if !p.fetched.IsZero() {
-		text = fmt.Sprintf("MTA-STS: %s has a policy in mode none, fetched %s ago", p.Domain, p.age())
+		text = fmt.Sprintf("MTA-STS: %s has a policy in mode none, fetched %s ago", p.Domain, p.stsAge())
 	}
-	if p.fault != nil {
-		text += " (" + p.fault.Error() + ")"
+	if p.stsErr != nil {
+		text += " (" + p.stsErr.Error() + ")"
 	}
 	return text
 }
 
 // stsAge returns the time since the MTA-STS policy was fetched, in whole seconds.
-func (p *Policy) age() time.Duration { return p.checker.now().Sub(p.fetched).Truncate(time.Second) }
+func (p *Policy) stsAge() time.Duration { return p.checker.now().Sub(p.fetched).Truncate(time.Second) }

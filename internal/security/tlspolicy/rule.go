@@ -115,32 +115,32 @@ func (r *Rule) Count(ends Ends, state *tls.ConnectionState, err error, roots *x5
 	none := true
 	if r.dane.Kind != dane.None {
 		none = false
-		r.count(r.tlsaPolicy(), ends, err)
+		r.countUnderPolicy(r.tlsaPolicy(), ends, err)
 	}
-	if p.fault != nil {
+	if p.stsErr != nil {
 		none = false
-		r.count(p.stsPolicy(), ends, p.fault)
+		r.countUnderPolicy(p.stsPolicy(), ends, p.stsErr)
 	}
 	if p.sts != nil {
 		none = false
 		if !errors.As(err, new(*dane.Error)) { // after a DANE failure, the MTA-STS outcome is unknown
-			r.count(p.stsPolicy(), ends, r.wouldBe(state, err, roots))
+			r.countUnderPolicy(p.stsPolicy(), ends, r.stsOutcome(state, err, roots))
 		}
 	}
 	if none {
-		r.count(tlsrpt.Policy{Type: tlsrpt.NoPolicy, Domain: p.Domain}, ends, err)
+		r.countUnderPolicy(tlsrpt.Policy{Type: tlsrpt.NoPolicy, Domain: p.Domain}, ends, err)
 	}
 }
 
 // errHostNotAllowed means that the host matches no mx pattern of the MTA-STS policy.
-var errForeign = errors.New("host not in the policy")
+var errHostNotAllowed = errors.New("host not in the policy")
 
 // stsOutcome returns the error, if any, that MTA-STS finds in a session. This lets reports cover policies that
 // are in testing mode or that DANE overrides.
-func (r *Rule) wouldBe(state *tls.ConnectionState, err error, roots *x509.CertPool) error {
+func (r *Rule) stsOutcome(state *tls.ConnectionState, err error, roots *x509.CertPool) error {
 	switch {
 	case !r.policy.sts.Allows(r.host):
-		return errForeign
+		return errHostNotAllowed
 	case state == nil || len(state.PeerCertificates) == 0:
 		return err
 	}
@@ -162,7 +162,7 @@ func (r *Rule) Verify(state *tls.ConnectionState, roots *x509.CertPool) error {
 }
 
 // countUnderPolicy records a session, failed if err is non-nil, under one policy.
-func (r *Rule) count(policy tlsrpt.Policy, ends Ends, err error) {
+func (r *Rule) countUnderPolicy(policy tlsrpt.Policy, ends Ends, err error) {
 	s := tlsrpt.Session{Domain: r.policy.Domain, Policy: policy}
 	if err != nil {
 		s.Failed = &tlsrpt.Failure{
@@ -179,7 +179,7 @@ func (r *Rule) countRefusal(policy tlsrpt.Policy, result tlsrpt.Result, reason s
 		return
 	}
 	p.checker.Count(tlsrpt.Session{Domain: p.Domain, Policy: policy, Failed: &tlsrpt.Failure{
-		Result: result, MXHost: r.host, Reason: cut(reason),
+		Result: result, MXHost: r.host, Reason: truncateReason(reason),
 	}})
 }
 
@@ -218,20 +218,20 @@ func reasonOf(err error) string {
 	case result == tlsrpt.StartTLSNotSupported, result == tlsrpt.CertificateExpired:
 		return ""
 	case errors.As(err, &byTLSA):
-		return cut(byTLSA.Text)
+		return truncateReason(byTLSA.Text)
 	case errors.As(err, &alert):
 		return fmt.Sprintf("TLS alert %d", uint8(alert))
 	case errors.As(err, &network):
-		return cut(network.Op + ": " + network.Err.Error())
+		return truncateReason(network.Op + ": " + network.Err.Error())
 	}
-	return cut(err.Error())
+	return truncateReason(err.Error())
 }
 
 // truncateReason limits a failure reason to 120 bytes.
-func cut(s string) string {
-	const most = 120
-	if len(s) > most {
-		s = s[:most]
+func truncateReason(s string) string {
+	const maxLen = 120
+	if len(s) > maxLen {
+		s = s[:maxLen]
 	}
 	return s
 }

@@ -87,7 +87,7 @@ func TestResults(t *testing.T) {
 		{fmt.Errorf("%w: %w", mtasts.ErrWebPKI, x509.UnknownAuthorityError{}), tlsrpt.STSWebPKIInvalid, "policy host"},
 		{mtasts.ErrBadPolicy, tlsrpt.STSPolicyInvalid, "invalid"},
 		{mtasts.ErrBadRecord, tlsrpt.STSPolicyInvalid, "record"},
-		{errForeign, tlsrpt.ValidationFailure, "host not in the policy"},
+		{errHostNotAllowed, tlsrpt.ValidationFailure, "host not in the policy"},
 		{fmt.Errorf("handshake: %w", tls.AlertError(70)), tlsrpt.ValidationFailure, "TLS alert 70"},
 		{errors.New(strings.Repeat("x", 500)), tlsrpt.ValidationFailure, "xxx"},
 	} {
@@ -131,7 +131,7 @@ func TestExplain(t *testing.T) {
 		{p, "mx1.example.com", "verified", "", "tls: try; DANE: on, skipped: the host names are not secured by DNSSEC; MTA-STS: example.com has a policy in mode enforce, fetched 1h0m0s ago, for mx1.example.com, which allows the host"},
 		{p, "mx2.example.com", "", "does not allow the host mx2", "which does not allow the host"},
 		{required, "mx1.example.com", "", "DANE is required", "DANE: require, skipped"},
-		{Policy{Demand: d, checker: c, fault: mtasts.ErrFetch}, "mx1.example.com", "opportunistic", "", "example.com has no policy (" + mtasts.ErrFetch.Error()},
+		{Policy{Demand: d, checker: c, stsErr: mtasts.ErrFetch}, "mx1.example.com", "opportunistic", "", "example.com has no policy (" + mtasts.ErrFetch.Error()},
 		{Policy{Demand: Demand{Mode: Require}}, "mx1.example.com", "encrypted", "", "tls: require; DANE: off; MTA-STS: off"},
 	} {
 		got := x.p.Explain(t.Context(), x.host, 25)

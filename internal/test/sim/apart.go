@@ -22,7 +22,7 @@ const (
 	// attemptVariable is the environment variable that holds the attempt number in the child process.
 	attemptVariable = "SIM_ATTEMPT"
 	// startMarker is printed by the child process when it reaches the test.
-	begun = "--- the attempt begins"
+	startMarker = "--- the attempt begins"
 )
 
 // Apart calls play in a child process that runs only this test. It is for tests in virtual time
@@ -41,14 +41,14 @@ func Apart(t *testing.T, play func()) {
 func TryApart(t *testing.T, maxAttempts int, play func()) (dump string, finished bool) {
 	t.Helper()
 	if os.Getenv(attemptVariable) != "" {
-		fmt.Println(begun)
+		fmt.Println(startMarker)
 		play()
 		return "", true
 	}
 	testenv.SkipIfShort(t, "simulates a cluster in a child process")
 	for n := 1; n <= maxAttempts; n++ {
-		out, still, err := attempt(t, n)
-		others := othersLocks(out)
+		out, still, err := runAttempt(t, n)
+		others := unexpectedLockWaiters(out)
 		hangs := diskWait.MatchString(out)
 		switch {
 		case still && others == "" && hangs:
@@ -59,7 +59,7 @@ func TryApart(t *testing.T, maxAttempts int, play func()) (dump string, finished
 			t.Errorf("virtual time stalled in attempt %d (waiting for a disk: %v)\n%s\nGoroutines waiting for locks that must not be held during a write:\n%s", n, hangs, out, others)
 		case err != nil:
 			t.Errorf("attempt %d: %v\n%s", n, err, out)
-		case !strings.Contains(out, begun):
+		case !strings.Contains(out, startMarker):
 			t.Errorf("the child process did not run the test:\n%s", out)
 		case testing.Verbose():
 			t.Log(strings.ReplaceAll(out, "\n", "\n| "))
@@ -90,7 +90,7 @@ func reportStall(t *testing.T, n, maxAttempts int) {
 }
 
 // childArgs returns the arguments that make the test binary run only this test, with the same custom flags.
-func arguments(t *testing.T) []string {
+func childArgs(t *testing.T) []string {
 	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
 	args := []string{"-test.run=" + only, "-test.timeout=0", fmt.Sprint("-test.v=", testing.Verbose())}
 	flag.Visit(func(f *flag.Flag) {
@@ -103,10 +103,10 @@ func arguments(t *testing.T) []string {
 
 // runAttempt runs the test once in a child process. still is set if the process stopped using CPU time; out
 // then contains its goroutine dump.
-func attempt(t *testing.T, n int) (out string, still bool, err error) {
+func runAttempt(t *testing.T, n int) (out string, still bool, err error) {
 	t.Helper()
 	var text bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), os.Args[0], arguments(t)...)
+	cmd := exec.CommandContext(t.Context(), os.Args[0], childArgs(t)...)
 	cmd.Env = append(os.Environ(), fmt.Sprint(attemptVariable, "=", n))
 	cmd.Stdout, cmd.Stderr = &text, &text
 	if err := cmd.Start(); err != nil {
@@ -114,16 +114,16 @@ func attempt(t *testing.T, n int) (out string, still bool, err error) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
-	const patience = 30 * time.Second
-	look := time.NewTicker(patience)
-	defer look.Stop()
-	used := cpuOf(cmd.Process.Pid)
+	const stallTimeout = 30 * time.Second
+	ticker := time.NewTicker(stallTimeout)
+	defer ticker.Stop()
+	used := cpuTime(cmd.Process.Pid)
 	for {
 		select {
 		case err := <-ended:
 			return text.String(), still, err
-		case <-look.C:
-			now := cpuOf(cmd.Process.Pid)
+		case <-ticker.C:
+			now := cpuTime(cmd.Process.Pid)
 			if now == used && now != "" && !still {
 				still = true
 				_ = cmd.Process.Signal(syscall.SIGQUIT) // dump the goroutines and exit
@@ -143,7 +143,7 @@ var diskLock = regexp.MustCompile(`\n\s*sync\.\(\*Mutex\)\.Lock\(.*\n.*\n(\s*syn
 
 // cpuTime returns a process's CPU time as an opaque string, or "" if it is unknown. The value stays the same
 // only if the process is idle.
-func cpuOf(pid int) string {
+func cpuTime(pid int) string {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return ""
@@ -158,7 +158,7 @@ func cpuOf(pid int) string {
 // unexpectedLockWaiters returns the goroutines in a dump that wait for a mutex that must not be held while a
 // disk hangs. Virtual time advances only when all goroutines are durably blocked, and waiting for a mutex does
 // not count. This limitation comes with running the real Pebble.
-func othersLocks(goroutines string) string {
+func unexpectedLockWaiters(goroutines string) string {
 	var others []string
 	for g := range strings.SplitSeq(goroutines, "\n\n") {
 		head, _, _ := strings.Cut(g, "\n")

@@ -20,47 +20,47 @@ const openingLimit = 256
 
 // pipe is one direction of a connection. The network's mutex guards its fields.
 type pipe struct {
-	net      *Network
-	from, to string
-	forth    *pipe      // the pipe from the dialer to the listener
-	opening  []byte     // start of the first write; set only on forth
-	changed  *sync.Cond // signals any state change; uses the network's mutex
-	data     []byte
-	underWay []parcel // segments that will follow data
-	closed   bool     // the writer has closed, so the reader gets io.EOF after data
-	gone     bool     // the reader has closed, so writes fail
+	net       *Network
+	from, to  string
+	forth     *pipe      // the pipe from the dialer to the listener
+	opening   []byte     // start of the first write; set only on forth
+	changed   *sync.Cond // signals any state change; uses the network's mutex
+	data      []byte
+	inTransit []segment // segments that will follow data
+	closed    bool      // the writer has closed, so the reader gets io.EOF after data
+	gone      bool      // the reader has closed, so writes fail
 }
 
 // segment is data in transit.
-type parcel struct {
+type segment struct {
 	data    []byte
 	arrives time.Time
 }
 
 // sendLocked delivers data at once, or schedules it if the link has a delay.
 func (p *pipe) sendLocked(data []byte) {
-	late := p.lateLocked(data)
-	if late <= 0 && len(p.underWay) == 0 {
+	late := p.delayLocked(data)
+	if late <= 0 && len(p.inTransit) == 0 {
 		p.data = append(p.data, data...)
 		p.changed.Broadcast()
 		return
 	}
 	arrives := p.arrivalLocked(late)
-	p.underWay = append(p.underWay, parcel{bytes.Clone(data), arrives})
-	p.stirAt(arrives)
+	p.inTransit = append(p.inTransit, segment{bytes.Clone(data), arrives})
+	p.wakeAt(arrives)
 }
 
 // arrivalLocked returns when data sent now with the delay late arrives. It never overtakes earlier data.
 func (p *pipe) arrivalLocked(late time.Duration) time.Time {
 	arrives := time.Now().Add(late)
-	if n := len(p.underWay); n > 0 && p.underWay[n-1].arrives.After(arrives) {
-		arrives = p.underWay[n-1].arrives
+	if n := len(p.inTransit); n > 0 && p.inTransit[n-1].arrives.After(arrives) {
+		arrives = p.inTransit[n-1].arrives
 	}
 	return arrives
 }
 
 // wakeAt wakes the pipe's waiters at the given time.
-func (p *pipe) stirAt(at time.Time) {
+func (p *pipe) wakeAt(at time.Time) {
 	time.AfterFunc(time.Until(at), func() {
 		p.changed.L.Lock()
 		defer p.changed.L.Unlock()
@@ -69,11 +69,11 @@ func (p *pipe) stirAt(at time.Time) {
 }
 
 // delayLocked returns the transit time for data, and records the connection's opening bytes.
-func (p *pipe) lateLocked(data []byte) time.Duration {
+func (p *pipe) delayLocked(data []byte) time.Duration {
 	if p == p.forth && p.opening == nil {
 		p.opening = bytes.Clone(data[:min(len(data), openingLimit)])
 	}
-	length := p.net.lengthLocked(p.from, p.to)
+	length := p.net.latencyLocked(p.from, p.to)
 	late := p.net.late[p.to]
 	if late == nil {
 		return length
@@ -82,9 +82,9 @@ func (p *pipe) lateLocked(data []byte) time.Duration {
 }
 
 // receiveArrivedLocked moves the segments that have arrived into the read buffer.
-func (p *pipe) arriveLocked() {
-	for now := time.Now(); len(p.underWay) > 0 && !p.underWay[0].arrives.After(now); p.underWay = p.underWay[1:] {
-		p.data = append(p.data, p.underWay[0].data...)
+func (p *pipe) receiveArrivedLocked() {
+	for now := time.Now(); len(p.inTransit) > 0 && !p.inTransit[0].arrives.After(now); p.inTransit = p.inTransit[1:] {
+		p.data = append(p.data, p.inTransit[0].data...)
 	}
 }
 
@@ -105,8 +105,8 @@ func (c *conn) resetLocked(at time.Time) {
 	c.in.changed.Broadcast()
 	c.out.changed.Broadcast()
 	if at.After(time.Now()) {
-		c.in.stirAt(at)
-		c.out.stirAt(at)
+		c.in.wakeAt(at)
+		c.out.wakeAt(at)
 	}
 }
 
@@ -145,7 +145,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	defer n.mu.Unlock()
 	for {
 		in := c.in
-		in.arriveLocked()
+		in.receiveArrivedLocked()
 		switch {
 		case c.closed:
 			return 0, net.ErrClosed
@@ -159,7 +159,7 @@ func (c *conn) Read(p []byte) (int, error) {
 			in.data = in.data[k:]
 			in.changed.Broadcast()
 			return k, nil
-		case in.closed && len(in.underWay) == 0:
+		case in.closed && len(in.inTransit) == 0:
 			return 0, io.EOF
 		}
 		in.changed.Wait()
@@ -187,7 +187,7 @@ func (c *conn) Write(p []byte) (int, error) {
 			return done, os.ErrDeadlineExceeded
 		}
 		room := pipeLimit - len(out.data)
-		if n.stoppedLocked(out) || n.late[out.to] != nil || n.length != nil || len(out.underWay) > 0 {
+		if n.stoppedLocked(out) || n.late[out.to] != nil || n.latency != nil || len(out.inTransit) > 0 {
 			room = len(p) - done
 		}
 		if room > 0 {

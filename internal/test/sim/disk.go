@@ -22,27 +22,27 @@ type Disk struct {
 	mu    sync.Mutex    // guards the fields below
 	waits chan struct{} // closed by Resume; nil unless the disk hangs
 	slow  time.Duration // how long each sync takes
-	room  int64         // free bytes; negative means unlimited
+	free  int64         // free bytes; negative means unlimited
 
 	logs openLogs
 }
 
 // nominalCapacity is the size in bytes that a disk reports.
-const roomy = 1 << 40
+const nominalCapacity = 1 << 40
 
 // NewDisk returns an empty disk.
 func NewDisk() *Disk { return newDisk(vfs.NewCrashableMem()) }
 
-func newDisk(mem *vfs.MemFS) *Disk { return &Disk{FS: mem, mem: mem, room: -1} }
+func newDisk(mem *vfs.MemFS) *Disk { return &Disk{FS: mem, mem: mem, free: -1} }
 
 // PowerLoss returns the disk as found after a power failure. Synced data survives, and each unsynced block and
 // directory entry survives with probability kept, in percent. A value of 100 simulates a killed process.
 func (d *Disk) PowerLoss(kept int, r *rand.Rand) *Disk {
 	var found *Disk
-	d.logs.flushed(func() { found = newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: kept, RNG: r})) })
+	d.logs.withFlushed(func() { found = newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: kept, RNG: r})) })
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	found.room = d.room
+	found.free = d.free
 	return found
 }
 
@@ -50,7 +50,7 @@ func (d *Disk) PowerLoss(kept int, r *rand.Rand) *Disk {
 func (d *Disk) Fill(room int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.room = room
+	d.free = room
 }
 
 // Empty removes the limit set by Fill.
@@ -60,19 +60,19 @@ func (d *Disk) Empty() { d.Fill(-1) }
 func (d *Disk) Filled() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.room >= 0
+	return d.free >= 0
 }
 
 // consumeSpace subtracts bytes from the free space, or fails with ENOSPC. A negative value frees space.
-func (d *Disk) take(bytes int64) error {
+func (d *Disk) consumeSpace(bytes int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
-	case d.room < 0:
-	case d.room < bytes:
+	case d.free < 0:
+	case d.free < bytes:
 		return fmt.Errorf("write %d bytes: %w", bytes, syscall.ENOSPC)
 	default:
-		d.room -= bytes
+		d.free -= bytes
 	}
 	return nil
 }
@@ -81,11 +81,11 @@ func (d *Disk) take(bytes int64) error {
 func (d *Disk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	free := uint64(roomy)
-	if d.room >= 0 {
-		free = uint64(d.room)
+	free := uint64(nominalCapacity)
+	if d.free >= 0 {
+		free = uint64(d.free)
 	}
-	return vfs.DiskUsage{AvailBytes: free, TotalBytes: roomy, UsedBytes: roomy - free}, nil
+	return vfs.DiskUsage{AvailBytes: free, TotalBytes: nominalCapacity, UsedBytes: nominalCapacity - free}, nil
 }
 
 // Remove implements vfs.FS.
@@ -93,7 +93,7 @@ func (d *Disk) Remove(name string) error {
 	info, missing := d.mem.Stat(name)
 	err := d.mem.Remove(name)
 	if err == nil && missing == nil {
-		err = d.take(-info.Size())
+		err = d.consumeSpace(-info.Size())
 	}
 	return err
 }
@@ -191,7 +191,7 @@ type diskFile struct {
 // Write implements vfs.File.
 func (f *diskFile) Write(p []byte) (int, error) {
 	f.disk.wait()
-	if err := f.disk.take(int64(len(p))); err != nil {
+	if err := f.disk.consumeSpace(int64(len(p))); err != nil {
 		return 0, err
 	}
 	return f.File.Write(p)
@@ -201,7 +201,7 @@ func (f *diskFile) Write(p []byte) (int, error) {
 func (f *diskFile) WriteAt(p []byte, at int64) (int, error) {
 	f.disk.wait()
 	if info, err := f.Stat(); err == nil {
-		if err := f.disk.take(max(at+int64(len(p))-info.Size(), 0)); err != nil {
+		if err := f.disk.consumeSpace(max(at+int64(len(p))-info.Size(), 0)); err != nil {
 			return 0, err
 		}
 	}

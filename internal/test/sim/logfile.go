@@ -30,7 +30,7 @@ func (l *openLogs) add(f vfs.File) vfs.File {
 }
 
 // withFlushed applies all deferred syncs and writes, then calls f with further writes blocked.
-func (l *openLogs) flushed(f func()) {
+func (l *openLogs) withFlushed(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for log := range l.files {
@@ -60,7 +60,7 @@ func (f *logFile) Sync() error {
 	f.logs.mu.Lock()
 	defer f.logs.mu.Unlock()
 	f.synced = true
-	return f.write()
+	return f.writeBuffered()
 }
 
 // SyncData implements vfs.File.
@@ -85,11 +85,11 @@ func (f *logFile) flush() error {
 		}
 		f.synced = false
 	}
-	return f.write()
+	return f.writeBuffered()
 }
 
 // writeBuffered passes the buffered data to File.
-func (f *logFile) write() error {
+func (f *logFile) writeBuffered() error {
 	_, err := f.File.Write(f.written)
 	f.written = f.written[:0]
 	return err

@@ -24,7 +24,7 @@ type Network struct {
 	paused    map[string]bool
 	mute      map[string]bool
 	late      map[string]func(Sent) time.Duration
-	length    func(from, to string) time.Duration // link latency; nil means none
+	latency   func(from, to string) time.Duration // link latency; nil means none
 	hosts     map[string]*Host                    // the current incarnation of each host
 }
 
@@ -47,7 +47,7 @@ func NewNetwork() *Network {
 }
 
 // wakeAllLocked wakes every goroutine that is blocked on the network.
-func (n *Network) stirLocked() {
+func (n *Network) wakeAllLocked() {
 	n.changed.Broadcast()
 	for c := range n.conns {
 		c.in.changed.Broadcast()
@@ -86,7 +86,7 @@ func (n *Network) CutOneWay(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cut[link{from, to}] = true
-	n.stirLocked()
+	n.wakeAllLocked()
 }
 
 // Mute blocks the host's dials and what it sends on connections that it dialed. Connections that it accepted
@@ -95,7 +95,7 @@ func (n *Network) Mute(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mute[host] = true
-	n.stirLocked()
+	n.wakeAllLocked()
 }
 
 // Sent describes the data of one Write.
@@ -122,15 +122,15 @@ func (n *Network) Delay(host string, late func(Sent) time.Duration) {
 func (n *Network) Lengthen(length func(from, to string) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.length = length
+	n.latency = length
 }
 
 // latencyLocked returns the one-way latency of a link.
-func (n *Network) lengthLocked(from, to string) time.Duration {
-	if n.length == nil || from == to {
+func (n *Network) latencyLocked(from, to string) time.Duration {
+	if n.latency == nil || from == to {
 		return 0
 	}
-	return n.length(from, to)
+	return n.latency(from, to)
 }
 
 // Heal undoes every Cut, Mute and Delay. Data in transit keeps its arrival time.
@@ -140,7 +140,7 @@ func (n *Network) Heal() {
 	clear(n.cut)
 	clear(n.mute)
 	clear(n.late)
-	n.stirLocked()
+	n.wakeAllLocked()
 }
 
 // Pause suspends the host's traffic until Resume, like SIGSTOP. Unlike those of a stopped process, its timers
@@ -155,7 +155,7 @@ func (n *Network) setPaused(host string, paused bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.paused[host] = paused
-	n.stirLocked()
+	n.wakeAllLocked()
 }
 
 // Crash resets the host's connections and closes its listeners, as the kernel does when a process dies. Data
@@ -180,7 +180,7 @@ func (n *Network) Crash(host string) {
 			c.resetLocked(time.Now())
 			delete(n.conns, c)
 		case c.in.from:
-			c.resetLocked(c.in.arrivalLocked(n.lengthLocked(host, c.in.to)))
+			c.resetLocked(c.in.arrivalLocked(n.latencyLocked(host, c.in.to)))
 		}
 	}
 	n.changed.Broadcast()
@@ -216,7 +216,7 @@ func (h *Host) Listen(address string) (net.Listener, error) {
 // ends, and fails with ECONNREFUSED if there is no listener.
 func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	n := h.net
-	h.travel(ctx, address)
+	h.waitRoundTrip(ctx, address)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() {
@@ -248,10 +248,10 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // waitRoundTrip sleeps for one round trip to the host named in address, or until ctx ends.
-func (h *Host) travel(ctx context.Context, address string) {
+func (h *Host) waitRoundTrip(ctx context.Context, address string) {
 	to, _, _ := strings.Cut(address, ":")
 	h.net.mu.Lock()
-	trip := h.net.lengthLocked(h.name, to) + h.net.lengthLocked(to, h.name)
+	trip := h.net.latencyLocked(h.name, to) + h.net.latencyLocked(to, h.name)
 	h.net.mu.Unlock()
 	if trip <= 0 {
 		return
@@ -264,8 +264,8 @@ func (h *Host) travel(ctx context.Context, address string) {
 
 // connectLocked creates a connection, queues one end for l to accept and returns the dialer's end.
 func (n *Network) connectLocked(from string, l *listener) net.Conn {
-	forth := n.pipe(from, l.host)
-	back := n.pipe(l.host, from)
+	forth := n.newPipe(from, l.host)
+	back := n.newPipe(l.host, from)
 	forth.forth, back.forth = forth, forth
 	near := &conn{net: n, in: back, out: forth, local: addr(from), remote: addr(l.address)}
 	far := &conn{net: n, in: forth, out: back, local: addr(l.address), remote: addr(from)}
@@ -275,7 +275,7 @@ func (n *Network) connectLocked(from string, l *listener) net.Conn {
 	return near
 }
 
-func (n *Network) pipe(from, to string) *pipe {
+func (n *Network) newPipe(from, to string) *pipe {
 	return &pipe{net: n, from: from, to: to, changed: sync.NewCond(&n.mu)}
 }
 

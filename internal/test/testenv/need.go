@@ -21,7 +21,7 @@ import (
 func Program(t testing.TB, debian, name string, try ...string) string {
 	t.Helper()
 	SkipIfShort(t, "runs "+name)
-	note(t)
+	recordDependentTest(t)
 	for _, dir := range []string{"", "/usr/sbin/", "/usr/local/sbin/"} {
 		path, err := exec.LookPath(dir + name)
 		if err != nil {
@@ -47,7 +47,7 @@ func Python(t testing.TB, debian string, modules ...string) string {
 // User returns a system user that the given Debian package creates, or calls Absent.
 func User(t testing.TB, debian, name string) *user.User {
 	t.Helper()
-	note(t)
+	recordDependentTest(t)
 	u, err := user.Lookup(name)
 	if err != nil {
 		Absent(t, fmt.Sprintf("needs the user %s of the Debian package %s", name, debian))
@@ -83,7 +83,7 @@ func Absent(t testing.TB, why string) {
 
 // recordDependentTest appends the test's name to the file that NEED_LIST names, if any. CI uses the list to
 // know which tests must skip without the packages.
-func note(t testing.TB) {
+func recordDependentTest(t testing.TB) {
 	t.Helper()
 	path := os.Getenv("NEED_LIST")
 	if path == "" {

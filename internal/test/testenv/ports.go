@@ -25,7 +25,7 @@ func FreeAddress() (netip.AddrPort, error) {
 	}
 	for range 1000 {
 		at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(firstPort+rand.IntN(1<<16-firstPort)))
-		if unused(at) && unix.Bind(claim, &unix.SockaddrUnix{Name: "@quorumta-port-" + at.String()}) == nil {
+		if isUnused(at) && unix.Bind(claim, &unix.SockaddrUnix{Name: "@quorumta-port-" + at.String()}) == nil {
 			return at, nil
 		}
 	}
@@ -34,7 +34,7 @@ func FreeAddress() (netip.AddrPort, error) {
 
 // isUnused reports whether the TCP and UDP ports can be bound. It does not listen, because a process forked
 // meanwhile briefly holds a copy of the socket, which must not block the caller's own listener.
-func unused(at netip.AddrPort) bool {
+func isUnused(at netip.AddrPort) bool {
 	for _, kind := range []int{unix.SOCK_STREAM, unix.SOCK_DGRAM} {
 		s, err := unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC, 0)
 		if err != nil {

@@ -18,7 +18,7 @@ func TestAnAddressIsGivenOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if unused(at) {
+		if isUnused(at) {
 			t.Errorf("%s counts as free while somebody listens", at)
 		}
 		_, _ = packets.Close(), listener.Close()

@@ -12,12 +12,12 @@ import (
 )
 
 // maxFromDomains limits the number of From domains that are checked.
-const mostAuthors = 5
+const maxFromDomains = 5
 
 // fromDomains returns the distinct domains in the From fields, in ASCII. wrong describes a malformed From
 // header. The domains are returned even then, so that a forger cannot evade DMARC by adding a second field or
 // address. hidden is set if some domains may have been missed.
-func authors(h header.Header) (domains []string, wrong string, hidden bool) {
+func fromDomains(h header.Header) (domains []string, wrong string, hidden bool) {
 	fields := h.All("From")
 	switch {
 	case len(fields) == 0:
@@ -33,8 +33,8 @@ func authors(h header.Header) (domains []string, wrong string, hidden bool) {
 			case domain == "":
 				wrong, hidden = "invalid domain in the From header", true
 			case slices.Contains(domains, domain):
-			case len(domains) == mostAuthors:
-				return domains, fmt.Sprintf("From has more than %d domains", mostAuthors), true
+			case len(domains) == maxFromDomains:
+				return domains, fmt.Sprintf("From has more than %d domains", maxFromDomains), true
 			default:
 				domains = append(domains, domain)
 			}
@@ -53,8 +53,8 @@ func authors(h header.Header) (domains []string, wrong string, hidden bool) {
 
 // checkDMARC evaluates DMARC for each From domain. It returns the worst result and, among equal results, the
 // strictest policy (RFC 9989, section 11.5).
-func (m *message) author(ctx context.Context, r *Results) DMARC {
-	domains, wrong, hidden := authors(m.header)
+func (m *message) checkDMARC(ctx context.Context, r *Results) DMARC {
+	domains, wrong, hidden := fromDomains(m.header)
 	otherwise := PermError
 	if hidden {
 		otherwise = Fail
@@ -66,9 +66,9 @@ func (m *message) author(ctx context.Context, r *Results) DMARC {
 	var asked sync.WaitGroup
 	for i, domain := range domains {
 		asked.Go(func() {
-			bounded, cancel := context.WithTimeout(ctx, m.time)
+			bounded, cancel := context.WithTimeout(ctx, m.timeout)
 			defer cancel()
-			all[i] = dmarc.Check(bounded, m.ask, domain, by)
+			all[i] = dmarc.Check(bounded, m.resolver, domain, by)
 		})
 	}
 	asked.Wait()

@@ -12,25 +12,25 @@ const fieldName = "Authentication-Results"
 // Field returns the folded Authentication-Results field (RFC 8601), including the final CRLF. It is always
 // ASCII.
 func (r *Results) Field() string {
-	lines := []string{r.Hostname, r.SPF.line()}
+	lines := []string{r.Hostname, r.SPF.resinfo()}
 	if len(r.DKIM) == 0 {
 		lines = append(lines, "dkim=none")
 	}
 	for _, s := range r.DKIM {
-		lines = append(lines, s.line())
+		lines = append(lines, s.resinfo())
 	}
-	lines = append(lines, r.DMARC.line())
+	lines = append(lines, r.DMARC.resinfo())
 	if r.ARC.Result != None {
-		lines = append(lines, "arc="+r.ARC.Result+because(r.ARC.Reason))
+		lines = append(lines, "arc="+r.ARC.Result+reasonSpec(r.ARC.Reason))
 	}
 	return string(header.Make(fieldName, strings.Join(lines, ";\r\n")))
 }
 
 // resinfo formats the SPF result for Authentication-Results.
-func (s *SPF) line() string {
+func (s *SPF) resinfo() string {
 	line := "spf=" + s.Result
 	if s.Result == PermError || s.Result == TempError {
-		line += because(s.Reason)
+		line += reasonSpec(s.Reason)
 	}
 	if s.Helo {
 		return line + property("smtp.helo", s.Domain)
@@ -43,50 +43,50 @@ func (s *SPF) line() string {
 }
 
 // resinfo formats the DKIM result for Authentication-Results.
-func (s *Signature) line() string {
+func (s *Signature) resinfo() string {
 	reason := s.Reason
 	if s.Result == Pass {
 		reason = ""
 	}
-	return "dkim=" + s.Result + because(reason) + property("header.d", s.Domain) + property("header.s", s.Selector) +
+	return "dkim=" + s.Result + reasonSpec(reason) + property("header.d", s.Domain) + property("header.s", s.Selector) +
 		property("header.a", s.Algorithm) + property("header.b", s.Start)
 }
 
 // resinfo formats the DMARC result for Authentication-Results.
-func (d *DMARC) line() string {
+func (d *DMARC) resinfo() string {
 	reason := ""
 	if d.Result == PermError || d.Result == TempError {
 		reason = d.Reason
 	}
-	return "dmarc=" + d.Result + because(reason) + property("policy.dmarc", d.Policy) + property("header.from", d.Domain)
+	return "dmarc=" + d.Result + reasonSpec(reason) + property("policy.dmarc", d.Policy) + property("header.from", d.Domain)
 }
 
 // reasonSpec returns " reason=...", or "" if reason is empty.
-func because(reason string) string { return property("reason", reason) }
+func reasonSpec(reason string) string { return property("reason", reason) }
 
 // property returns " name=value", or "" if value is empty.
 func property(name, value string) string {
 	if value == "" {
 		return ""
 	}
-	return " " + name + "=" + written(value)
+	return " " + name + "=" + formatValue(value)
 }
 
 // maxQuotedLen and maxTokenLen limit the values in the field. The sender controls them, and line length is
 // limited (RFC 5322, section 2.1.1).
 const (
-	mostWritten = 150
-	mostName    = 253
+	maxQuotedLen = 150
+	maxTokenLen  = 253
 )
 
 // formatValue returns s as a token or else as a truncated, ASCII-only quoted string (RFC 2045, section 5.1).
-func written(s string) string {
-	if isToken(s) && len(s) <= mostName {
+func formatValue(s string) string {
+	if isToken(s) && len(s) <= maxTokenLen {
 		return s
 	}
 	var b strings.Builder
 	b.WriteByte('"')
-	for i := range min(len(s), mostWritten) {
+	for i := range min(len(s), maxQuotedLen) {
 		switch c := s[i]; {
 		case c < ' ' || c >= 0x7f:
 			b.WriteByte('?')
@@ -114,12 +114,12 @@ func isToken(s string) bool {
 // Forged reports whether f is an Authentication-Results field that carries hostname, or no authserv-id at all.
 // Such fields must be removed from inbound mail so that they are not mistaken for ours (RFC 8601, section 5).
 func Forged(f header.Field, hostname string) bool {
-	return f.Is(fieldName) && speaksFor(f.Text(), hostname)
+	return f.Is(fieldName) && claimsHostname(f.Text(), hostname)
 }
 
 // claimsHostname reports whether the authserv-id in value is hostname or is missing.
-func speaksFor(value, hostname string) bool {
-	id := server(value)
+func claimsHostname(value, hostname string) bool {
+	id := parseAuthservID(value)
 	return id == "" || mail.Fold(id) == mail.Fold(hostname)
 }
 
@@ -130,7 +130,7 @@ func (r *Results) Stamp(h header.Header) header.Header {
 	for _, f := range h {
 		if r.ARC.Result == Fail && f.Is("ARC-"+fieldName) {
 			_, value, _ := strings.Cut(f.Text(), ";") // skip the instance tag
-			if speaksFor(value, r.Hostname) {
+			if claimsHostname(value, r.Hostname) {
 				continue
 			}
 		}
@@ -143,7 +143,7 @@ func (r *Results) Stamp(h header.Header) header.Header {
 
 // parseAuthservID returns the authserv-id at the start of value, without comments and quotes. It returns "" if
 // there is none, as in "spf=pass".
-func server(value string) string {
+func parseAuthservID(value string) string {
 	depth, quoted := 0, false
 	var id strings.Builder
 read:

@@ -19,10 +19,10 @@ import (
 
 const (
 	// maxHeaderBytes limits the size of the header.
-	mostHeader = 1 << 20
+	maxHeaderBytes = 1 << 20
 	// maxSignatures limits the DKIM signatures verified. They are taken from the top, so the newest come
 	// first.
-	mostSignatures = 10
+	maxSignatures = 10
 )
 
 // Message reads content to its end and evaluates DKIM, ARC and DMARC, given the client's SPF result. An error
@@ -37,66 +37,66 @@ func (c *Checker) Message(ctx context.Context, content io.Reader, spf SPF) (*Res
 		c.readers.Put(r)
 	}()
 	r.Reset(struct{ io.Reader }{content}) // hide WriteTo, which would allocate its own buffer
-	h, err := header.Read(r, mostHeader)
+	h, err := header.Read(r, maxHeaderBytes)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the header: %w", err)
 	}
-	m := &message{ask: c.o.Resolver.Clients(), time: c.o.Time, now: c.o.Now(), header: h, chain: arc.Read(h)}
+	m := &message{resolver: c.o.Resolver.Clients(), timeout: c.o.Time, now: c.o.Now(), header: h, chain: arc.Read(h)}
 	bounded, cancel := context.WithTimeout(ctx, c.o.Time)
 	defer cancel()
-	keys := m.begin(bounded)
-	if err := m.hash(r); err != nil {
+	keys := m.startKeyLookups(bounded)
+	if err := m.hashBody(r); err != nil {
 		cancel()
 		keys.Wait()
 		return nil, fmt.Errorf("cannot read the content of the message: %w", err)
 	}
 	keys.Wait()
-	results := &Results{Hostname: c.o.Hostname, SPF: spf, DKIM: m.verify(), ARC: m.custody(ctx)}
-	results.DMARC = m.author(ctx, results)
+	results := &Results{Hostname: c.o.Hostname, SPF: spf, DKIM: m.verifyDKIM(), ARC: m.verifyARC(ctx)}
+	results.DMARC = m.checkDMARC(ctx, results)
 	return results, nil
 }
 
 // message holds the state of one evaluation.
 type message struct {
-	ask dns.Clients
+	resolver dns.Clients
 	// timeout limits the DNS lookups for DKIM, for each From domain and for ARC separately. With a shared
 	// limit, a forger's unresponsive servers could use up the time needed to fetch the victim domain's DMARC
 	// policy.
-	time   time.Duration
-	now    time.Time
-	header header.Header
-	chain  arc.Chain
-	signed []signed
-	sums   map[canon.Form][]byte
+	timeout time.Duration
+	now     time.Time
+	header  header.Header
+	chain   arc.Chain
+	signed  []signed
+	sums    map[canon.Form][]byte
 }
 
 // signed is a DKIM signature and the result of its key lookup.
 type signed struct {
 	*dkim.Received
-	err     error // parse error
-	records []string
-	silent  error // temporary DNS failure
+	err       error // parse error
+	records   []string
+	lookupErr error // temporary DNS failure
 }
 
 // startKeyLookups parses the DKIM signatures and looks up their keys in the background. Wait on the result
 // before reading m.signed's records.
-func (m *message) begin(ctx context.Context) *sync.WaitGroup {
+func (m *message) startKeyLookups(ctx context.Context) *sync.WaitGroup {
 	var asked sync.WaitGroup
 	fields := m.header.All("DKIM-Signature")
-	m.signed = make([]signed, min(len(fields), mostSignatures))
+	m.signed = make([]signed, min(len(fields), maxSignatures))
 	for i := range m.signed {
 		s := &m.signed[i]
 		if s.Received, s.err = dkim.Parse(fields[i]); s.err != nil {
 			continue
 		}
-		asked.Go(func() { s.records, s.silent = m.texts(ctx, dkim.RecordName(s.Selector, s.Domain)) })
+		asked.Go(func() { s.records, s.lookupErr = m.lookupTXT(ctx, dkim.RecordName(s.Selector, s.Domain)) })
 	}
 	return &asked
 }
 
 // lookupTXT returns the TXT records of name. A negative answer is not an error.
-func (m *message) texts(ctx context.Context, name string) ([]string, error) {
-	records, err := m.ask.Texts(ctx, name)
+func (m *message) lookupTXT(ctx context.Context, name string) ([]string, error) {
+	records, err := m.resolver.Texts(ctx, name)
 	if errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData) {
 		return nil, nil
 	}
@@ -104,7 +104,7 @@ func (m *message) texts(ctx context.Context, name string) ([]string, error) {
 }
 
 // hashBody reads the body and hashes it in each canonicalization that a signature needs.
-func (m *message) hash(r io.Reader) error {
+func (m *message) hashBody(r io.Reader) error {
 	bodies := map[canon.Form]*canon.Body{}
 	var into []io.Writer
 	need := func(f canon.Form) {
@@ -132,17 +132,17 @@ func (m *message) hash(r io.Reader) error {
 }
 
 // verifyDKIM returns the result of each DKIM signature.
-func (m *message) verify() []Signature {
+func (m *message) verifyDKIM() []Signature {
 	var all []Signature
 	for _, s := range m.signed {
-		found := Signature{Domain: s.Domain, Selector: s.Selector, Algorithm: start(s.Algorithm, 20), Start: start(s.Value, 8)}
+		found := Signature{Domain: s.Domain, Selector: s.Selector, Algorithm: truncate(s.Algorithm, 20), Start: truncate(s.Value, 8)}
 		err := s.err
-		if err == nil && s.silent == nil {
+		if err == nil && s.lookupErr == nil {
 			err = s.Verify(m.header, m.sums[s.Body()], s.records, m.now)
 		}
 		switch {
-		case s.silent != nil:
-			found.Result, found.Reason = TempError, dns.Reason(s.silent)
+		case s.lookupErr != nil:
+			found.Result, found.Reason = TempError, dns.Reason(s.lookupErr)
 		case err == nil:
 			found.Result = Pass
 		case errors.Is(err, dkim.ErrPart):
@@ -158,18 +158,18 @@ func (m *message) verify() []Signature {
 }
 
 // truncate returns at most the first limit bytes of s.
-func start(s string, most int) string { return s[:min(len(s), most)] }
+func truncate(s string, limit int) string { return s[:min(len(s), limit)] }
 
 // verifyARC validates the message's ARC chain.
-func (m *message) custody(ctx context.Context) ARC {
+func (m *message) verifyARC(ctx context.Context) ARC {
 	lookup := func(ctx context.Context, name string) ([]string, error) {
-		records, err := m.texts(ctx, name)
+		records, err := m.lookupTXT(ctx, name)
 		if err == nil && len(records) == 0 {
 			return nil, arc.ErrNoRecord
 		}
 		return records, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.time)
+	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
 	form, _ := m.chain.Body()
 	found := ARC{Domain: m.chain.Sealer()}

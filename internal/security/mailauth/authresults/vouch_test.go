@@ -182,7 +182,7 @@ func TestMessage(t *testing.T) {
 func TestSignaturesAreBounded(t *testing.T) {
 	c := newChecker(t)
 	r := c.judge(t, "", strings.Repeat("DKIM-Signature: v=1\r\n", 100)+letter)
-	if len(r.DKIM) != mostSignatures || r.DKIM[0].Result != PermError {
+	if len(r.DKIM) != maxSignatures || r.DKIM[0].Result != PermError {
 		t.Errorf("%d: %+v", len(r.DKIM), r.DKIM)
 	}
 }
@@ -196,7 +196,7 @@ func TestBadContent(t *testing.T) {
 	if !errors.Is(err, lost) {
 		t.Errorf("an unreadable body: %v", err)
 	}
-	_, err = c.Message(t.Context(), strings.NewReader("X: "+strings.Repeat("x", mostHeader)), SPF{})
+	_, err = c.Message(t.Context(), strings.NewReader("X: "+strings.Repeat("x", maxHeaderBytes)), SPF{})
 	if !errors.Is(err, header.ErrTooLong) {
 		t.Errorf("a long header: %v", err)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // minSigningRSABits is the minimum size of a signing key (RFC 8301, section 3.2).
-const minRSA = 2048
+const minSigningRSABits = 2048
 
 // Key is a private key and its algorithm. It is safe for concurrent use.
 type Key struct {
@@ -47,8 +47,8 @@ func ParseKey(text []byte) (*Key, error) {
 func newKey(private any) (*Key, error) {
 	switch key := private.(type) {
 	case *rsa.PrivateKey:
-		if bits := key.N.BitLen(); bits < minRSA {
-			return nil, fmt.Errorf("the RSA key has %d bits; at least %d are required (RFC 8301, section 3.2)", bits, minRSA)
+		if bits := key.N.BitLen(); bits < minSigningRSABits {
+			return nil, fmt.Errorf("the RSA key has %d bits; at least %d are required (RFC 8301, section 3.2)", bits, minSigningRSABits)
 		}
 		key.Precompute()
 		return &Key{key, "rsa-sha256"}, nil

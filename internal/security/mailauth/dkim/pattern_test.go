@@ -16,7 +16,7 @@ func TestPatternsOfFields(t *testing.T) {
 		"*":      {"List-Id", "list-post", "Subject", "From"},
 		"X-*":    {"From"},
 	} {
-		if got := (&Signature{Sign: []string{pattern}}).names(h); !slices.Equal(got, want) {
+		if got := (&Signature{Sign: []string{pattern}}).signedFieldNames(h); !slices.Equal(got, want) {
 			t.Errorf("%s: %q, want %q", pattern, got, want)
 		}
 	}

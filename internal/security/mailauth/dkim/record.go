@@ -24,10 +24,10 @@ type PublicKey struct {
 var ErrRevoked = errors.New("the key was revoked")
 
 // minVerifyRSABits is the minimum size of a key accepted for verification (RFC 8301, section 3.2).
-const leastRSA = 1024
+const minVerifyRSABits = 1024
 
 // maxVerifyRSABits limits verification time, which grows with the size of a key that the sender chooses.
-const mostRSA = 8192
+const maxVerifyRSABits = 8192
 
 // RecordName returns the DNS name of the key record for a selector and domain (RFC 6376, section 3.6.2.1).
 func RecordName(selector, domain string) string { return selector + "._domainkey." + domain }
@@ -90,10 +90,10 @@ func parseRSA(data []byte) (*PublicKey, error) {
 		}
 	}
 	public, ok := key.(*rsa.PublicKey)
-	if !ok || public.N.BitLen() < leastRSA {
+	if !ok || public.N.BitLen() < minVerifyRSABits {
 		return nil, errors.New("the key is not RSA or is too short")
 	}
-	if public.N.BitLen() > mostRSA {
+	if public.N.BitLen() > maxVerifyRSABits {
 		return nil, errors.New("the DKIM public key is too long")
 	}
 	return &PublicKey{key: public, algorithm: "rsa-sha256"}, nil

@@ -55,13 +55,13 @@ func (s *Signature) Field(h header.Header, bodyHash []byte, now time.Time) (head
 	if h.Get("From") == "" {
 		return "", ErrNoAuthor
 	}
-	if err := s.check(); err != nil {
+	if err := s.validate(); err != nil {
 		return "", err
 	}
-	names := s.names(h)
+	names := s.signedFieldNames(h)
 	t := NewTags("DKIM-Signature")
 	t.Add("v", "1")
-	s.add(t, names, bodyHash, now)
+	s.addCommonTags(t, names, bodyHash, now)
 	return t.Sign(s.Key, h, names, s.Canon.Header)
 }
 
@@ -71,26 +71,26 @@ func (s *Signature) Message(h header.Header, instance int, bodyHash []byte, now 
 	if h.Get("From") == "" {
 		return "", ErrNoAuthor
 	}
-	if err := s.check(); err != nil {
+	if err := s.validate(); err != nil {
 		return "", err
 	}
-	names := s.names(h)
+	names := s.signedFieldNames(h)
 	t := NewTags("ARC-Message-Signature")
 	t.Add("i", strconv.Itoa(instance))
 	plain := *s
 	plain.Identity = ""
-	plain.add(t, names, bodyHash, now)
+	plain.addCommonTags(t, names, bodyHash, now)
 	return t.Sign(s.Key, h, names, s.Canon.Header)
 }
 
 // addCommonTags adds the tags that DKIM-Signature and ARC-Message-Signature share.
-func (s *Signature) add(t *Tags, names []string, bodyHash []byte, now time.Time) {
+func (s *Signature) addCommonTags(t *Tags, names []string, bodyHash []byte, now time.Time) {
 	t.Add("a", s.Key.Algorithm())
 	t.Add("c", s.Canon.String())
 	t.Add("d", s.Domain)
 	t.Add("s", s.Selector)
 	if s.Identity != "" {
-		t.Add("i", quoted(s.Identity))
+		t.Add("i", quotedPrintable(s.Identity))
 	}
 	t.Add("t", strconv.FormatInt(now.Unix(), 10))
 	if s.Expire > 0 {
@@ -102,7 +102,7 @@ func (s *Signature) add(t *Tags, names []string, bodyHash []byte, now time.Time)
 
 // validate rejects a domain, selector or identity that is not valid in a signature. These values may come from
 // expressions.
-func (s *Signature) check() error {
+func (s *Signature) validate() error {
 	if !IsDomain(s.Domain) {
 		return fmt.Errorf("sign: %q is not a valid domain", s.Domain)
 	}
@@ -151,10 +151,10 @@ func IsDomain(s string) bool {
 
 // signedFieldNames returns the list for h=: each name once per occurrence in the header, plus once if it is
 // oversigned.
-func (s *Signature) names(h header.Header) []string {
+func (s *Signature) signedFieldNames(h header.Header) []string {
 	var names []string
 	seen := map[string]bool{}
-	places := byName(h)
+	places := indexByName(h)
 	add := func(name string, more int) {
 		if key := strings.ToLower(name); !seen[key] {
 			seen[key] = true
@@ -173,7 +173,7 @@ func (s *Signature) names(h header.Header) []string {
 			continue
 		}
 		for _, f := range h {
-			if own := f.Name(); len(own) >= len(prefix) && strings.EqualFold(own[:len(prefix)], prefix) && !changing[strings.ToLower(own)] {
+			if own := f.Name(); len(own) >= len(prefix) && strings.EqualFold(own[:len(prefix)], prefix) && !addedInTransit[strings.ToLower(own)] {
 				add(own, 0)
 			}
 		}
@@ -184,13 +184,13 @@ func (s *Signature) names(h header.Header) []string {
 
 // addedInTransit holds the fields that prefix patterns never match, because relays add more of them (RFC 6376,
 // section 5.4.1).
-var changing = map[string]bool{
+var addedInTransit = map[string]bool{
 	"return-path": true, "received": true, "dkim-signature": true,
 	"arc-seal": true, "arc-message-signature": true, "arc-authentication-results": true,
 }
 
 // quotedPrintable encodes s as dkim-quoted-printable (RFC 6376, section 2.11).
-func quoted(s string) string {
+func quotedPrintable(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
 		if c := s[i]; c <= ' ' || c >= 0x7f || c == '=' || c == ';' {
@@ -207,7 +207,7 @@ func quoted(s string) string {
 // adds nothing.
 func Hash(h header.Header, names []string, form canon.Form, signature header.Field) []byte {
 	sum := sha256.New()
-	left := byName(h)
+	left := indexByName(h)
 	for _, name := range names {
 		key := strings.ToLower(name)
 		if places := left[key]; key != "" && len(places) > 0 {
@@ -222,7 +222,7 @@ func Hash(h header.Header, names []string, form canon.Form, signature header.Fie
 }
 
 // indexByName maps each lowercase field name to its positions in h.
-func byName(h header.Header) map[string][]int {
+func indexByName(h header.Header) map[string][]int {
 	places := make(map[string][]int, len(h))
 	for i, f := range h {
 		name := strings.ToLower(f.Name())

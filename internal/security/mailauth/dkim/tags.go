@@ -17,9 +17,9 @@ const lineLength = 76
 
 // Tags builds a folded header field that consists of a tag list (RFC 6376, section 3.2).
 type Tags struct {
-	b     strings.Builder
-	width int
-	some  bool
+	b      strings.Builder
+	width  int
+	hasTag bool
 }
 
 // NewTags starts a header field with the given name.
@@ -42,11 +42,11 @@ func (t *Tags) fold() {
 }
 
 // startTag writes the separator before a tag of the given length, folding if the tag would not fit.
-func (t *Tags) begin(length int) {
-	if t.some {
+func (t *Tags) startTag(length int) {
+	if t.hasTag {
 		t.write(";")
 	}
-	t.some = true
+	t.hasTag = true
 	if t.width+1+length > lineLength && t.width > 1 {
 		t.fold()
 	} else {
@@ -56,13 +56,13 @@ func (t *Tags) begin(length int) {
 
 // Add appends a tag. The value must not contain whitespace.
 func (t *Tags) Add(name, value string) {
-	t.begin(len(name) + 1 + len(value))
+	t.startTag(len(name) + 1 + len(value))
 	t.write(name + "=" + value)
 }
 
 // List appends a tag with colon-separated values.
 func (t *Tags) List(name string, values []string) {
-	t.begin(len(name) + 1)
+	t.startTag(len(name) + 1)
 	t.write(name + "=")
 	for i, v := range values {
 		if i > 0 {
@@ -77,19 +77,19 @@ func (t *Tags) List(name string, values []string) {
 
 // Sign signs the named fields and the tags added so far, appends b=, and returns the complete field.
 func (t *Tags) Sign(k *Key, h header.Header, names []string, form canon.Form) (header.Field, error) {
-	return t.seal(k, func(unsigned header.Field) []byte { return Hash(h, names, form, unsigned) })
+	return t.appendSignature(k, func(unsigned header.Field) []byte { return Hash(h, names, form, unsigned) })
 }
 
 // SignFields is like Sign, but signs fields in the given order with relaxed canonicalization (RFC 8617,
 // section 5.1.1).
 func (t *Tags) SignFields(k *Key, fields []header.Field) (header.Field, error) {
-	return t.seal(k, func(unsigned header.Field) []byte { return HashFields(fields, unsigned) })
+	return t.appendSignature(k, func(unsigned header.Field) []byte { return HashFields(fields, unsigned) })
 }
 
 // appendSignature appends b= and returns the complete field. hash computes the digest to sign from the field
 // with an empty b=.
-func (t *Tags) seal(k *Key, hash func(unsigned header.Field) []byte) (header.Field, error) {
-	t.begin(lineLength) // start a new line
+func (t *Tags) appendSignature(k *Key, hash func(unsigned header.Field) []byte) (header.Field, error) {
+	t.startTag(lineLength) // start a new line
 	t.write("b=")
 	unsigned := t.b.String() + "\r\n"
 	signature, err := k.Sign(hash(header.Field(unsigned)))

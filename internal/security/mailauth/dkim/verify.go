@@ -21,13 +21,13 @@ type Received struct {
 	// Algorithm is a=, and Value b=.
 	Algorithm, Value string
 
-	field    header.Field
-	canon    canon.Pair
-	names    []string
-	identity string // the domain of i=
-	bodyHash string
-	part     bool // l= is present
-	expires  int64
+	field         header.Field
+	canon         canon.Pair
+	names         []string
+	identity      string // the domain of i=
+	bodyHash      string
+	hasBodyLength bool // l= is present
+	expires       int64
 }
 
 // Verification failures (RFC 6376, section 3.9).
@@ -56,7 +56,7 @@ func Parse(f header.Field) (*Received, error) {
 	}
 	s.Domain, s.Selector = strings.ToLower(tags["d"]), strings.ToLower(tags["s"])
 	s.Algorithm, s.Value, s.bodyHash = tags["a"], tags["b"], tags["bh"]
-	_, s.part = tags["l"]
+	_, s.hasBodyLength = tags["l"]
 	for _, name := range []string{"v", "a", "b", "bh", "d", "h", "s"} {
 		if tags[name] == "" {
 			return s, fmt.Errorf("missing %s= tag", name)
@@ -87,11 +87,11 @@ func Parse(f header.Field) (*Received, error) {
 			return s, errors.New("identity (i=) is outside the signing domain")
 		}
 	}
-	return s, s.times(tags["t"], tags["x"])
+	return s, s.parseExpiry(tags["t"], tags["x"])
 }
 
 // parseExpiry stores the expiration time (x=) and checks that it follows the timestamp (t=).
-func (s *Received) times(made, expires string) error {
+func (s *Received) parseExpiry(made, expires string) error {
 	if expires == "" {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (s *Received) times(made, expires string) error {
 func (s *Received) Body() canon.Form { return s.canon.Body }
 
 // maxKeyRecords limits the records tried per selector. There should be only one.
-const mostKeys = 3
+const maxKeyRecords = 3
 
 // Verify checks the signature against the header, the body hash and the selector's key records. ErrBodyChanged
 // and ErrBadSignature mean that the message was modified or the signature is forged. Other errors mean that
@@ -121,8 +121,8 @@ func (s *Received) Verify(h header.Header, bodyHash []byte, records []string, no
 	}
 	err := ErrNoKey
 	hash := Hash(h, s.names, s.canon.Header, Unsigned(s.field))
-	for _, record := range records[:min(len(records), mostKeys)] {
-		if err = s.verify(hash, record); err == nil {
+	for _, record := range records[:min(len(records), maxKeyRecords)] {
+		if err = s.verifyWithRecord(hash, record); err == nil {
 			break
 		}
 	}
@@ -132,14 +132,14 @@ func (s *Received) Verify(h header.Header, bodyHash []byte, records []string, no
 	if s.bodyHash == base64.StdEncoding.EncodeToString(bodyHash) {
 		return nil
 	}
-	if s.part {
+	if s.hasBodyLength {
 		return ErrPart
 	}
 	return ErrBodyChanged
 }
 
 // verifyWithRecord verifies the header hash with the key in one DNS record.
-func (s *Received) verify(hash []byte, record string) error {
+func (s *Received) verifyWithRecord(hash []byte, record string) error {
 	key, err := ParseRecord(record)
 	if err != nil {
 		return err

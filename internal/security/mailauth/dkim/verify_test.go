@@ -188,7 +188,7 @@ func TestStrictKeysAndTimes(t *testing.T) {
 
 // How long a key takes its sender chooses, in bounds.
 func TestLongKeys(t *testing.T) {
-	modulus := make([]byte, 1+mostRSA/8)
+	modulus := make([]byte, 1+maxVerifyRSABits/8)
 	modulus[0], modulus[len(modulus)-1] = 1, 1
 	long := rsa.PublicKey{E: 65537}
 	long.N = new(big.Int).SetBytes(modulus)

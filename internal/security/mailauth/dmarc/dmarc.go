@@ -42,10 +42,10 @@ type Finding struct {
 
 // Check looks up the DMARC policy of the author domain and tests whether any of the identities aligns with it.
 // It queries at most eight names for a DMARC record per domain.
-func Check(ctx context.Context, ask dns.Clients, author string, identities []Identity) Finding {
-	t := &tree{ctx: ctx, ask: ask, known: map[string]node{}}
+func Check(ctx context.Context, resolver dns.Clients, author string, identities []Identity) Finding {
+	t := &tree{ctx: ctx, resolver: resolver, known: map[string]node{}}
 	author = strings.ToLower(strings.TrimSuffix(author, "."))
-	r, policy, err := t.policy(author)
+	r, policy, err := t.findPolicy(author)
 	switch {
 	case err != nil:
 		return Finding{Result: Unknown, Reason: dns.Reason(err)}
@@ -70,9 +70,9 @@ func Check(ctx context.Context, ask dns.Clients, author string, identities []Ide
 
 // tree performs DNS tree walks for one check and caches the records found.
 type tree struct {
-	ctx   context.Context
-	ask   dns.Clients
-	known map[string]node
+	ctx      context.Context
+	resolver dns.Clients
+	known    map[string]node
 }
 
 // node is a domain name and its DMARC record, if it has one.
@@ -82,17 +82,17 @@ type node struct {
 }
 
 // lookupRecord returns the node for name. Multiple DMARC records count as none.
-func (t *tree) at(name string) (node, error) {
+func (t *tree) lookupRecord(name string) (node, error) {
 	if n, ok := t.known[name]; ok {
 		return n, nil
 	}
-	texts, err := t.ask.Texts(t.ctx, "_dmarc."+name)
+	texts, err := t.resolver.Texts(t.ctx, "_dmarc."+name)
 	if err != nil && !errors.Is(err, dns.ErrNotFound) && !errors.Is(err, dns.ErrNoData) {
 		return node{}, err
 	}
 	n := node{name: name}
 	for _, text := range texts {
-		r := parse(text)
+		r := parseRecord(text)
 		if r != nil && n.record != nil {
 			n.record = nil
 			break
@@ -106,20 +106,20 @@ func (t *tree) at(name string) (node, error) {
 }
 
 // maxLabels limits the tree walk: longer names are shortened in one step (section 4.10).
-const mostLabels = 8
+const maxLabels = 8
 
 // parentName returns the next name in the tree walk, or "" after the top-level domain.
-func above(name string) string {
+func parentName(name string) string {
 	labels := strings.Split(name, ".")
-	return strings.Join(labels[max(1, len(labels)-mostLabels+1):], ".")
+	return strings.Join(labels[max(1, len(labels)-maxLabels+1):], ".")
 }
 
 // walk returns the DMARC records from name up to the top-level domain, stopping at one with psd=y or psd=n
 // (section 4.10).
 func (t *tree) walk(name string) ([]node, error) {
 	var found []node
-	for ; name != ""; name = above(name) {
-		n, err := t.at(name)
+	for ; name != ""; name = parentName(name) {
+		n, err := t.lookupRecord(name)
 		if err != nil {
 			return nil, err
 		}
@@ -136,7 +136,7 @@ func (t *tree) walk(name string) ([]node, error) {
 
 // organizationalDomain returns the organizational domain of name, given the result of its tree walk (section
 // 4.10.2).
-func organisation(name string, found []node) string {
+func organizationalDomain(name string, found []node) string {
 	if len(found) == 0 {
 		return name
 	}
@@ -151,20 +151,20 @@ func organisation(name string, found []node) string {
 // findPolicy returns the record and policy that apply to the author domain, or a nil record. It uses the
 // domain's own record, else that of its organizational domain, else that of its public suffix (section
 // 4.10.1).
-func (t *tree) policy(author string) (*record, Policy, error) {
-	own, err := t.at(author)
+func (t *tree) findPolicy(author string) (*record, Policy, error) {
+	own, err := t.lookupRecord(author)
 	if err != nil {
 		return nil, "", err
 	}
 	if own.record != nil {
-		return own.record, own.record.policy(false, true), nil
+		return own.record, own.record.effectivePolicy(false, true), nil
 	}
 	found, err := t.walk(author)
 	if err != nil || len(found) == 0 {
 		return nil, "", err
 	}
 	r := found[len(found)-1].record
-	org := organisation(author, found)
+	org := organizationalDomain(author, found)
 	if i := slices.IndexFunc(found, func(n node) bool { return n.name == org }); i >= 0 {
 		r = found[i].record
 	}
@@ -174,12 +174,12 @@ func (t *tree) policy(author string) (*record, Policy, error) {
 			return nil, "", err
 		}
 	}
-	return r, r.policy(true, exists), nil
+	return r, r.effectivePolicy(true, exists), nil
 }
 
 // exists reports whether name exists in DNS, with records of any type (section 3.2.13).
 func (t *tree) exists(name string) (bool, error) {
-	_, err := t.ask.Addresses(t.ctx, name, false)
+	_, err := t.resolver.Addresses(t.ctx, name, false)
 	switch {
 	case errors.Is(err, dns.ErrNotFound):
 		return false, nil
@@ -204,12 +204,12 @@ func (t *tree) aligned(author string, id Identity, r *record) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	org := organisation(author, found)
+	org := organizationalDomain(author, found)
 	if domain != org && !strings.HasSuffix(domain, "."+org) {
 		return false, nil
 	}
 	if found, err = t.walk(domain); err != nil {
 		return false, err
 	}
-	return organisation(domain, found) == org, nil
+	return organizationalDomain(domain, found) == org, nil
 }

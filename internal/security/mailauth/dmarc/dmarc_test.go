@@ -97,7 +97,7 @@ func TestSilence(t *testing.T) {
 
 func TestAbove(t *testing.T) {
 	asked := []string{}
-	for name := "a.b.c.d.e.f.g.h.i.j.mail.example.com"; name != ""; name = above(name) {
+	for name := "a.b.c.d.e.f.g.h.i.j.mail.example.com"; name != ""; name = parentName(name) {
 		asked = append(asked, name)
 	}
 	if len(asked) != 8 || asked[1] != "g.h.i.j.mail.example.com" || asked[7] != "com" {

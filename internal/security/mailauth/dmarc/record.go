@@ -13,7 +13,7 @@ const (
 )
 
 // valid reports whether p is a defined policy.
-func (p Policy) known() bool { return p == Nothing || p == Quarantine || p == Reject }
+func (p Policy) valid() bool { return p == Nothing || p == Quarantine || p == Reject }
 
 // record is a parsed DMARC record.
 type record struct {
@@ -31,17 +31,17 @@ type record struct {
 
 // parseRecord parses a TXT record, or returns nil if it is not a DMARC record. Unknown and malformed tags are
 // ignored (section 4.8).
-func parse(text string) *record {
+func parseRecord(text string) *record {
 	version, rest, _ := strings.Cut(text, ";")
 	name, value, _ := strings.Cut(version, "=")
-	if trim(name) != "v" || trim(value) != "DMARC1" {
+	if trimWSP(name) != "v" || trimWSP(value) != "DMARC1" {
 		return nil
 	}
 	tags := map[string]string{}
 	for tag := range strings.SplitSeq(rest, ";") {
 		name, value, _ := strings.Cut(tag, "=")
-		if name = strings.ToLower(trim(name)); tags[name] == "" {
-			tags[name] = trim(value)
+		if name = strings.ToLower(trimWSP(name)); tags[name] == "" {
+			tags[name] = trimWSP(value)
 		}
 	}
 	policy := func(name string) Policy { return Policy(strings.ToLower(tags[name])) }
@@ -50,7 +50,7 @@ func parse(text string) *record {
 		strictDKIM: strings.EqualFold(tags["adkim"], "s"), strictSPF: strings.EqualFold(tags["aspf"], "s"),
 		testing: strings.EqualFold(tags["t"], "y"),
 	}
-	if !r.p.known() || r.sp != "" && !r.sp.known() || r.np != "" && !r.np.known() {
+	if !r.p.valid() || r.sp != "" && !r.sp.valid() || r.np != "" && !r.np.valid() {
 		// An invalid policy counts as p=none if the record requests reports (section 4.10.1).
 		r.broken = !strings.Contains(tags["rua"], ":")
 		r.p, r.sp, r.np = Nothing, "", ""
@@ -58,14 +58,14 @@ func parse(text string) *record {
 	return r
 }
 
-func trim(s string) string { return strings.Trim(s, " \t") }
+func trimWSP(s string) string { return strings.Trim(s, " \t") }
 
 // milder maps each policy to the next less strict one.
 var milder = map[Policy]Policy{Reject: Quarantine, Quarantine: Nothing, Nothing: Nothing}
 
 // effectivePolicy returns the policy for the record's own domain or, if below is set, for a subdomain, which
 // may or may not exist.
-func (r *record) policy(below, exists bool) Policy {
+func (r *record) effectivePolicy(below, exists bool) Policy {
 	p := r.p
 	if below {
 		if r.sp != "" {

@@ -16,9 +16,9 @@ import (
 
 // Store caches the parsed contents of key files. It is safe for concurrent use.
 type Store[T any] struct {
-	parse func(text []byte) (T, error)
-	now   func() time.Time
-	fault func(path string, err error)
+	parse   func(text []byte) (T, error)
+	now     func() time.Time
+	onError func(path string, err error)
 
 	mu    sync.RWMutex // guards files
 	files map[string]*file[T]
@@ -50,7 +50,7 @@ const (
 // New returns a Store that decodes files with parse and uses the clock now. fault is called when a loaded file
 // becomes unusable; its previous value then stays in use.
 func New[T any](parse func([]byte) (T, error), now func() time.Time, fault func(path string, err error)) *Store[T] {
-	return &Store[T]{parse: parse, now: now, fault: fault, files: map[string]*file[T]{}}
+	return &Store[T]{parse: parse, now: now, onError: fault, files: map[string]*file[T]{}}
 }
 
 // Get returns the parsed contents of the file, at most checkEvery out of date. It fails if the file has been
@@ -64,12 +64,12 @@ func (s *Store[T]) Get(path string) (T, error) {
 		return f.value, nil
 	}
 	s.mu.RUnlock()
-	return s.look(path, now)
+	return s.refresh(path, now)
 }
 
 // refresh loads the file if it is new or has changed, updates the cache and returns the current value.
-func (s *Store[T]) look(path string, now time.Time) (T, error) {
-	value, mark, err := s.read(path, s.known(path))
+func (s *Store[T]) refresh(path string, now time.Time) (T, error) {
+	value, mark, err := s.readIfChanged(path, s.cachedStamp(path))
 	s.mu.Lock()
 	f := s.files[path]
 	switch {
@@ -85,7 +85,7 @@ func (s *Store[T]) look(path string, now time.Time) (T, error) {
 		f.checked = now
 		value = f.value
 		s.mu.Unlock()
-		s.fault(path, err)
+		s.onError(path, err)
 		return value, nil
 	}
 	s.mu.Unlock()
@@ -93,7 +93,7 @@ func (s *Store[T]) look(path string, now time.Time) (T, error) {
 }
 
 // cachedStamp returns the stamp of the cached file, or the zero stamp.
-func (s *Store[T]) known(path string) stamp {
+func (s *Store[T]) cachedStamp(path string) stamp {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if f := s.files[path]; f != nil {
@@ -104,7 +104,7 @@ func (s *Store[T]) known(path string) stamp {
 
 // readIfChanged checks the file's type and permissions and parses it. If its stamp equals have, it returns the
 // zero stamp without reading.
-func (s *Store[T]) read(path string, have stamp) (value T, mark stamp, err error) {
+func (s *Store[T]) readIfChanged(path string, have stamp) (value T, mark stamp, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return value, mark, fmt.Errorf("read the key: %w", err)

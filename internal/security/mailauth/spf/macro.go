@@ -9,7 +9,7 @@ import (
 )
 
 // macroString is a parsed macro-string (RFC 7208, section 7.1).
-type text []piece
+type macroString []piece
 
 // piece is a literal or, if letter is not 0, a macro.
 type piece struct {
@@ -25,20 +25,20 @@ type piece struct {
 }
 
 var (
-	errMacro  = errors.New("invalid macro")
-	errSign   = errors.New("invalid character")
-	errDomain = errors.New("invalid domain name")
+	errMacro     = errors.New("invalid macro")
+	errCharacter = errors.New("invalid character")
+	errDomain    = errors.New("invalid domain name")
 )
 
 // macro matches the contents of %{…}.
 var macro = regexp.MustCompile(`^([slodiphcrtvSLODIPHCRTV])([0-9]*)([rR]?)([-.+,/_=]*)$`)
 
 // explanationLetters are the macro letters allowed only in explanations.
-const explaining = "crt"
+const explanationLetters = "crt"
 
 // parseMacroString parses a macro-string. An explanation may also contain spaces and explanationLetters.
-func parseText(s string, explanation bool) (text, error) {
-	var t text
+func parseMacroString(s string, explanation bool) (macroString, error) {
+	var t macroString
 	for s != "" {
 		at := strings.IndexByte(s, '%')
 		if at < 0 {
@@ -46,14 +46,14 @@ func parseText(s string, explanation bool) (text, error) {
 		}
 		if at > 0 {
 			if strings.ContainsFunc(s[:at], func(r rune) bool { return r < ' ' || r >= 0x7f || r == ' ' && !explanation }) {
-				return nil, errSign
+				return nil, errCharacter
 			}
 			t = append(t, piece{literal: s[:at]})
 			s = s[at:]
 			continue
 		}
 		p, rest, err := parseMacro(s[1:])
-		if err != nil || strings.IndexByte(explaining, p.letter) >= 0 && !explanation {
+		if err != nil || strings.IndexByte(explanationLetters, p.letter) >= 0 && !explanation {
 			return nil, errMacro
 		}
 		t = append(t, p)
@@ -94,11 +94,11 @@ func parseMacro(s string) (p piece, rest string, err error) {
 }
 
 // topLabel matches a toplabel, which must not be all digits.
-var top = regexp.MustCompile(`^([0-9A-Za-z]*[A-Za-z][0-9A-Za-z]*|[0-9A-Za-z]+-[-0-9A-Za-z]*[0-9A-Za-z])$`)
+var topLabel = regexp.MustCompile(`^([0-9A-Za-z]*[A-Za-z][0-9A-Za-z]*|[0-9A-Za-z]+-[-0-9A-Za-z]*[0-9A-Za-z])$`)
 
 // parseDomain parses a domain-spec, which must end in a macro or a top-level domain.
-func parseDomain(s string) (text, error) {
-	t, err := parseText(s, false)
+func parseDomain(s string) (macroString, error) {
+	t, err := parseMacroString(s, false)
 	if err != nil {
 		return nil, err
 	}
@@ -110,14 +110,14 @@ func parseDomain(s string) (text, error) {
 		return t, nil
 	}
 	name := strings.TrimSuffix(last.literal, ".")
-	if dot := strings.LastIndexByte(name, '.'); dot < 0 || !top.MatchString(name[dot+1:]) {
+	if dot := strings.LastIndexByte(name, '.'); dot < 0 || !topLabel.MatchString(name[dot+1:]) {
 		return nil, errDomain
 	}
 	return t, nil
 }
 
 // expand returns the string with its macros expanded. value supplies the value of each macro letter.
-func (t text) expand(value func(letter byte) string) string {
+func (t macroString) expand(value func(letter byte) string) string {
 	var b strings.Builder
 	for _, p := range t {
 		if p.letter == 0 {
@@ -126,7 +126,7 @@ func (t text) expand(value func(letter byte) string) string {
 		}
 		s := value(p.letter)
 		if p.keep > 0 || p.reversed || p.delimiters != "." {
-			parts := split(s, p.delimiters)
+			parts := splitAny(s, p.delimiters)
 			if p.reversed {
 				slices.Reverse(parts)
 			}
@@ -136,7 +136,7 @@ func (t text) expand(value func(letter byte) string) string {
 			s = strings.Join(parts, ".")
 		}
 		if p.url {
-			s = escape(s)
+			s = urlEscape(s)
 		}
 		b.WriteString(s)
 	}
@@ -144,7 +144,7 @@ func (t text) expand(value func(letter byte) string) string {
 }
 
 // splitAny splits s at every occurrence of any of the delimiter characters.
-func split(s, delimiters string) []string {
+func splitAny(s, delimiters string) []string {
 	var parts []string
 	for {
 		at := strings.IndexAny(s, delimiters)
@@ -157,7 +157,7 @@ func split(s, delimiters string) []string {
 }
 
 // urlEscape percent-encodes all but the unreserved characters (RFC 3986, section 2.3).
-func escape(s string) string {
+func urlEscape(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
 		c := s[i]
@@ -174,7 +174,7 @@ func escape(s string) string {
 }
 
 // truncateName removes labels from the left until name fits in 253 characters (section 7.3).
-func short(name string) string {
+func truncateName(name string) string {
 	for len(strings.TrimSuffix(name, ".")) > 253 {
 		_, rest, ok := strings.Cut(name, ".")
 		if !ok {

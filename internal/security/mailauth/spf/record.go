@@ -12,7 +12,7 @@ import (
 type record struct {
 	directives []directive
 	// redirect and explanation are the targets of redirect= and exp=, or nil.
-	redirect, explanation text
+	redirect, explanation macroString
 }
 
 // directive is a mechanism and the result that it yields if it matches.
@@ -20,11 +20,11 @@ type directive struct {
 	result    Result
 	mechanism string
 	// domain is the target name, or nil for the record's own domain.
-	domain text
+	domain macroString
 	// net is the network of an ip4 or ip6 mechanism.
 	net netip.Prefix
 	// prefixLen4 and prefixLen6 are the prefix lengths of an a or mx mechanism.
-	four, six int
+	prefixLen4, prefixLen6 int
 	// source is the directive's original text.
 	source string
 }
@@ -43,7 +43,7 @@ var qualifiers = map[byte]Result{'+': Pass, '-': Fail, '~': SoftFail, '?': Neutr
 var modifier = regexp.MustCompile(`^([A-Za-z][-0-9A-Za-z_.]*)=(.*)$`)
 
 // parseRecord parses an SPF record. Any invalid term is an error.
-func parse(s string) (*record, error) {
+func parseRecord(s string) (*record, error) {
 	r := &record{}
 	for term := range strings.SplitSeq(s[len(version):], " ") {
 		if term == "" {
@@ -51,7 +51,7 @@ func parse(s string) (*record, error) {
 		}
 		var err error
 		if found := modifier.FindStringSubmatch(term); found != nil {
-			err = r.modify(strings.ToLower(found[1]), found[2])
+			err = r.setModifier(strings.ToLower(found[1]), found[2])
 		} else {
 			var d directive
 			d, err = parseDirective(term)
@@ -65,10 +65,10 @@ func parse(s string) (*record, error) {
 }
 
 // setModifier stores a redirect or exp modifier. Unknown modifiers are only checked for syntax (section 6).
-func (r *record) modify(name, value string) error {
-	into := map[string]*text{"redirect": &r.redirect, "exp": &r.explanation}[name]
+func (r *record) setModifier(name, value string) error {
+	into := map[string]*macroString{"redirect": &r.redirect, "exp": &r.explanation}[name]
 	if into == nil {
-		_, err := parseText(value, false)
+		_, err := parseMacroString(value, false)
 		return err
 	}
 	if *into != nil {
@@ -81,7 +81,7 @@ func (r *record) modify(name, value string) error {
 
 // parseDirective parses an optional qualifier and a mechanism.
 func parseDirective(term string) (directive, error) {
-	d := directive{result: Pass, source: term, four: 32, six: 128}
+	d := directive{result: Pass, source: term, prefixLen4: 32, prefixLen6: 128}
 	if result, ok := qualifiers[term[0]]; ok {
 		d.result = result
 		term = term[1:]
@@ -96,18 +96,18 @@ func parseDirective(term string) (directive, error) {
 	switch d.mechanism {
 	case "all":
 		if rest != "" {
-			err = errSign
+			err = errCharacter
 		}
 	case "include", "exists":
-		if err = d.own(rest); rest == "" {
+		if err = d.parseTarget(rest); rest == "" {
 			err = errDomain
 		}
 	case "a", "mx":
-		if rest, err = d.lengths(rest); err == nil {
-			err = d.own(rest)
+		if rest, err = d.cutPrefixLengths(rest); err == nil {
+			err = d.parseTarget(rest)
 		}
 	case "ptr":
-		err = d.own(rest)
+		err = d.parseTarget(rest)
 	case "ip4", "ip6":
 		d.net, err = parseNet(d.mechanism, strings.TrimPrefix(rest, ":"))
 	default:
@@ -117,13 +117,13 @@ func parseDirective(term string) (directive, error) {
 }
 
 // parseTarget parses the optional ":domain-spec" of a mechanism.
-func (d *directive) own(rest string) error {
+func (d *directive) parseTarget(rest string) error {
 	if rest == "" {
 		return nil
 	}
 	name, ok := strings.CutPrefix(rest, ":")
 	if !ok {
-		return errSign
+		return errCharacter
 	}
 	var err error
 	d.domain, err = parseDomain(name)
@@ -131,28 +131,28 @@ func (d *directive) own(rest string) error {
 }
 
 // dualCIDR matches a dual-cidr-length (section 5.6) at the end of a mechanism.
-var lengths = regexp.MustCompile(`^(.*?)(?:/([0-9]+))?(?://([0-9]+))?$`)
+var dualCIDR = regexp.MustCompile(`^(.*?)(?:/([0-9]+))?(?://([0-9]+))?$`)
 
 // cutPrefixLengths stores the trailing prefix lengths of a mechanism and returns the text before them.
-func (d *directive) lengths(rest string) (string, error) {
-	found := lengths.FindStringSubmatch(rest)
+func (d *directive) cutPrefixLengths(rest string) (string, error) {
+	found := dualCIDR.FindStringSubmatch(rest)
 	if found == nil {
-		return "", errSign
+		return "", errCharacter
 	}
 	var err error
 	if found[2] != "" {
-		d.four, err = bits(found[2], 32)
+		d.prefixLen4, err = parsePrefixLength(found[2], 32)
 	}
 	if found[3] != "" && err == nil {
-		d.six, err = bits(found[3], 128)
+		d.prefixLen6, err = parsePrefixLength(found[3], 128)
 	}
 	return found[1], err
 }
 
 // parsePrefixLength parses a prefix length of at most limit, without leading zeros.
-func bits(s string, most int) (int, error) {
+func parsePrefixLength(s string, limit int) (int, error) {
 	n, err := strconv.Atoi(s)
-	if err != nil || n > most || s != strconv.Itoa(n) {
+	if err != nil || n > limit || s != strconv.Itoa(n) {
 		return 0, fmt.Errorf("invalid prefix length %s", s)
 	}
 	return n, nil
@@ -167,7 +167,7 @@ func parseNet(mechanism, s string) (netip.Prefix, error) {
 	}
 	n := addr.BitLen()
 	if cut {
-		if n, err = bits(length, n); err != nil {
+		if n, err = parsePrefixLength(length, n); err != nil {
 			return netip.Prefix{}, err
 		}
 	}

@@ -27,9 +27,9 @@ const (
 
 // DNS lookup limits (section 4.6.4).
 const (
-	mostTerms = 10 // terms that need a lookup
-	mostVoid  = 2  // lookups that return no records
-	mostHosts = 10 // hosts per mx or ptr mechanism
+	maxLookupTerms = 10 // terms that need a lookup
+	maxVoidLookups = 2  // lookups that return no records
+	maxHosts       = 10 // hosts per mx or ptr mechanism
 )
 
 // Query holds the inputs of an SPF check.
@@ -56,15 +56,15 @@ type Verdict struct {
 }
 
 // Check evaluates the SPF record of q.Domain for the client q.IP.
-func Check(ctx context.Context, ask dns.Clients, q Query) Verdict {
+func Check(ctx context.Context, resolver dns.Clients, q Query) Verdict {
 	q.IP = q.IP.Unmap().WithZone("")
 	if q.Local == "" {
 		q.Local = "postmaster"
 	}
-	e := &evaluation{ctx: ctx, ask: ask, q: q}
+	e := &evaluation{ctx: ctx, resolver: resolver, q: q}
 	found := finding{result: None, reason: "the client has no IP address"}
 	if q.IP.IsValid() {
-		found = e.domain(q.Domain)
+		found = e.checkHost(q.Domain)
 	}
 	v := Verdict{Result: found.result, Reason: found.reason}
 	if found.result == Fail {
@@ -76,12 +76,12 @@ func Check(ctx context.Context, ask dns.Clients, q Query) Verdict {
 // evaluation holds the state and lookup counters of one check.
 type evaluation struct {
 	ctx          context.Context
-	ask          dns.Clients
+	resolver     dns.Clients
 	q            Query
 	terms, voids int
 	// names holds the client's forward-confirmed PTR names once namesLoaded is set.
-	names []string
-	asked bool
+	names       []string
+	namesLoaded bool
 }
 
 // finding is the result of evaluating one domain's record.
@@ -89,7 +89,7 @@ type finding struct {
 	result Result
 	reason string
 	// explanation is the exp= target of the matching record, and domain is that record's domain.
-	explanation text
+	explanation macroString
 	domain      string
 }
 
@@ -102,16 +102,16 @@ type problem struct {
 func (p *problem) Error() string { return p.reason }
 
 // permanentError returns an error that ends the evaluation with PermError.
-func wrong(reason string) error { return &problem{PermError, reason} }
+func permanentError(reason string) error { return &problem{PermError, reason} }
 
 // checkHost evaluates the SPF record of a domain. It is check_host() in section 4.
-func (e *evaluation) domain(name string) finding {
+func (e *evaluation) checkHost(name string) finding {
 	if !wellFormed(name) {
 		return finding{result: None, reason: fmt.Sprintf("%q is not a valid domain", name)}
 	}
-	r, err := e.record(name)
+	r, err := e.lookupRecord(name)
 	if err != nil {
-		return failed(err)
+		return findingFromError(err)
 	}
 	if r == nil {
 		return finding{result: None, reason: name + " has no SPF record"}
@@ -119,7 +119,7 @@ func (e *evaluation) domain(name string) finding {
 	for _, d := range r.directives {
 		ok, err := e.matches(&d, name)
 		if err != nil {
-			return failed(err)
+			return findingFromError(err)
 		}
 		if ok {
 			return finding{result: d.result, reason: d.source, explanation: r.explanation, domain: name}
@@ -128,10 +128,10 @@ func (e *evaluation) domain(name string) finding {
 	if r.redirect == nil {
 		return finding{result: Neutral, reason: "no mechanism matches"}
 	}
-	if err := e.count(); err != nil {
-		return failed(err)
+	if err := e.countLookupTerm(); err != nil {
+		return findingFromError(err)
 	}
-	found := e.domain(e.name(r.redirect, name))
+	found := e.checkHost(e.targetName(r.redirect, name))
 	if found.result == None {
 		found.result = PermError // section 6.1
 	}
@@ -139,7 +139,7 @@ func (e *evaluation) domain(name string) finding {
 }
 
 // findingFromError converts an evaluation error to a finding. DNS failures become TempError.
-func failed(err error) finding {
+func findingFromError(err error) finding {
 	var p *problem
 	if !errors.As(err, &p) {
 		return finding{result: TempError, reason: dns.Reason(err)}
@@ -163,9 +163,9 @@ func wellFormed(name string) bool {
 }
 
 // lookupRecord fetches and parses the domain's SPF record. It returns nil if there is none.
-func (e *evaluation) record(name string) (*record, error) {
-	texts, err := e.ask.Texts(e.ctx, name)
-	if err != nil && !absent(err) {
+func (e *evaluation) lookupRecord(name string) (*record, error) {
+	texts, err := e.resolver.Texts(e.ctx, name)
+	if err != nil && !isNegative(err) {
 		return nil, err
 	}
 	found := ""
@@ -174,27 +174,29 @@ func (e *evaluation) record(name string) (*record, error) {
 			continue
 		}
 		if found != "" {
-			return nil, wrong(name + " has multiple SPF records")
+			return nil, permanentError(name + " has multiple SPF records")
 		}
 		found = s
 	}
 	if found == "" {
 		return nil, nil
 	}
-	r, err := parse(found)
+	r, err := parseRecord(found)
 	if err != nil {
-		return nil, wrong("the SPF record of " + name + " is invalid: " + err.Error())
+		return nil, permanentError("the SPF record of " + name + " is invalid: " + err.Error())
 	}
 	return r, nil
 }
 
 // isNegative reports whether err is a negative DNS answer rather than a failure.
-func absent(err error) bool { return errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData) }
+func isNegative(err error) bool {
+	return errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData)
+}
 
 // countLookupTerm counts a term that needs DNS, and fails once the limit is exceeded.
-func (e *evaluation) count() error {
-	if e.terms++; e.terms > mostTerms {
-		return wrong(fmt.Sprintf("more than %d terms require DNS lookups", mostTerms))
+func (e *evaluation) countLookupTerm() error {
+	if e.terms++; e.terms > maxLookupTerms {
+		return permanentError(fmt.Sprintf("more than %d terms require DNS lookups", maxLookupTerms))
 	}
 	return nil
 }
@@ -202,23 +204,23 @@ func (e *evaluation) count() error {
 // checkLookup returns the error that ends the evaluation after a lookup that found the given number of
 // records: a DNS failure, or too many void lookups.
 func (e *evaluation) checkLookup(found int, err error) error {
-	if err != nil && !absent(err) {
+	if err != nil && !isNegative(err) {
 		return err
 	}
 	if found == 0 {
-		if e.voids++; e.voids > mostVoid {
-			return wrong(fmt.Sprintf("more than %d void DNS lookups", mostVoid))
+		if e.voids++; e.voids > maxVoidLookups {
+			return permanentError(fmt.Sprintf("more than %d void DNS lookups", maxVoidLookups))
 		}
 	}
 	return nil
 }
 
 // targetName expands a term's domain-spec, which defaults to domain.
-func (e *evaluation) name(t text, domain string) string {
+func (e *evaluation) targetName(t macroString, domain string) string {
 	if t == nil {
 		return domain
 	}
-	return short(t.expand(func(letter byte) string { return e.value(letter, domain) }))
+	return truncateName(t.expand(func(letter byte) string { return e.macroValue(letter, domain) }))
 }
 
 // matches reports whether the directive's mechanism matches the client (section 5).
@@ -229,43 +231,43 @@ func (e *evaluation) matches(d *directive, domain string) (bool, error) {
 	case "ip4", "ip6":
 		return d.net.Contains(e.q.IP), nil
 	}
-	if err := e.count(); err != nil {
+	if err := e.countLookupTerm(); err != nil {
 		return false, err
 	}
-	name := e.name(d.domain, domain)
+	name := e.targetName(d.domain, domain)
 	switch d.mechanism {
 	case "include":
-		return e.include(name)
+		return e.matchInclude(name)
 	case "a":
-		addrs, err := e.ask.Addresses(e.ctx, name, e.q.IP.Is6())
-		return e.among(addrs, d), e.checkLookup(len(addrs), err)
+		addrs, err := e.resolver.Addresses(e.ctx, name, e.q.IP.Is6())
+		return e.clientInNetworks(addrs, d), e.checkLookup(len(addrs), err)
 	case "exists":
-		addrs, err := e.ask.Addresses(e.ctx, name, false)
+		addrs, err := e.resolver.Addresses(e.ctx, name, false)
 		return len(addrs) > 0, e.checkLookup(len(addrs), err)
 	case "mx":
-		return e.exchanger(name, d)
+		return e.matchMX(name, d)
 	}
-	return e.named(name) != "", nil // ptr
+	return e.validatedNameIn(name) != "", nil // ptr
 }
 
 // matchInclude evaluates an include mechanism (section 5.2).
-func (e *evaluation) include(name string) (bool, error) {
-	found := e.domain(name)
+func (e *evaluation) matchInclude(name string) (bool, error) {
+	found := e.checkHost(name)
 	switch found.result {
 	case TempError, PermError:
 		return false, &problem{found.result, found.reason}
 	case None:
-		return false, wrong("included domain " + name + " has no SPF record")
+		return false, permanentError("included domain " + name + " has no SPF record")
 	}
 	return found.result == Pass, nil
 }
 
 // clientInNetworks reports whether the client shares a network with any of addrs, using the prefix lengths of
 // d.
-func (e *evaluation) among(addrs []netip.Addr, d *directive) bool {
-	bits := d.four
+func (e *evaluation) clientInNetworks(addrs []netip.Addr, d *directive) bool {
+	bits := d.prefixLen4
 	if e.q.IP.Is6() {
-		bits = d.six
+		bits = d.prefixLen6
 	}
 	for _, a := range addrs {
 		if net, err := a.Prefix(bits); err == nil && net.Contains(e.q.IP) {
@@ -276,20 +278,20 @@ func (e *evaluation) among(addrs []netip.Addr, d *directive) bool {
 }
 
 // matchMX evaluates an mx mechanism (section 5.4).
-func (e *evaluation) exchanger(name string, d *directive) (bool, error) {
-	hosts, err := e.ask.Exchangers(e.ctx, name)
+func (e *evaluation) matchMX(name string, d *directive) (bool, error) {
+	hosts, err := e.resolver.Exchangers(e.ctx, name)
 	if err := e.checkLookup(len(hosts), err); err != nil {
 		return false, err
 	}
-	if len(hosts) > mostHosts {
-		return false, wrong(fmt.Sprintf("%s has more than %d MX hosts", name, mostHosts))
+	if len(hosts) > maxHosts {
+		return false, permanentError(fmt.Sprintf("%s has more than %d MX hosts", name, maxHosts))
 	}
 	for _, host := range hosts {
-		addrs, err := e.ask.Addresses(e.ctx, host, e.q.IP.Is6())
-		if err != nil && !absent(err) {
+		addrs, err := e.resolver.Addresses(e.ctx, host, e.q.IP.Is6())
+		if err != nil && !isNegative(err) {
 			return false, err
 		}
-		if e.among(addrs, d) {
+		if e.clientInNetworks(addrs, d) {
 			return true, nil
 		}
 	}

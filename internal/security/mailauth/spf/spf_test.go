@@ -111,7 +111,7 @@ func TestMistakes(t *testing.T) {
 		"ip4:1.2.3", "ip4:1.2.3.4/33", "ip4:::1", "ip6:1.2.3.4", "ip6:::1/129", "ip4", "ptr:", "ptr/24", "-redirect=x.example", "redirect=", "redirect=x", "exp=",
 		"redirect=x.example redirect=x.example", "exp=x.example exp=x.example", "x=%", "1=x", "a:ü.example", "a:x\ty.example", "+", "mx:x.example/",
 	} {
-		if _, err := parse("v=spf1 " + terms); err == nil {
+		if _, err := parseRecord("v=spf1 " + terms); err == nil {
 			t.Errorf("%q is taken", terms)
 		}
 	}
@@ -119,7 +119,7 @@ func TestMistakes(t *testing.T) {
 		"", "  a  ", "a:x.example/24//64", "a//64", "mx/0", "a:%{d}", "a:x/y.example", "a:x.example.", "exists:%{ir}.%%.%_.%-", "+ALL", "?Include:x.example",
 		"ip4:1.2.3.4/0", "ip6:::1/0", "x=", "x.y-z_1=%{s}/a", "a:x.xn--p1ai", "ptr:x.example", "redirect=%{d2}",
 	} {
-		if _, err := parse("v=spf1 " + terms); err != nil {
+		if _, err := parseRecord("v=spf1 " + terms); err != nil {
 			t.Errorf("%q: %v", terms, err)
 		}
 	}
@@ -133,13 +133,13 @@ func TestTexts(t *testing.T) {
 		"%{d4}": "email.example.com", "%{d2}": "example.com", "%{dr}": "com.example.email", "%{d2r}": "example.email", "%{l-}": "strong.bad", "%{lr-}": "bad.strong",
 		"%{l1r-}": "strong", "%{S}": "strong-bad%40email.example.com", "%%%_%-": "% %20", "%{ir}.x": "3.2.0.192.x", "%{l+}": "strong-bad",
 	} {
-		got, err := parseText(s, false)
+		got, err := parseMacroString(s, false)
 		if err != nil || got.expand(value) != want {
 			t.Errorf("%s: %q, %v; want %q", s, got.expand(value), err, want)
 		}
 	}
 	long := strings.Repeat("a.", 130) + "example"
-	if got := short(long); len(got) > 253 || !strings.HasSuffix(long, "."+got) || len(got) < 251 {
+	if got := truncateName(long); len(got) > 253 || !strings.HasSuffix(long, "."+got) || len(got) < 251 {
 		t.Errorf("%d octets", len(got))
 	}
 }
@@ -166,12 +166,12 @@ func TestQuestionsAreBounded(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add(" a:%{d1r-}.x/24//64 -all exp=%{l}.example")
 	f.Fuzz(func(t *testing.T, terms string) {
-		r, err := parse(version + " " + terms)
+		r, err := parseRecord(version + " " + terms)
 		if err != nil {
 			return
 		}
 		for _, d := range r.directives {
-			short(d.domain.expand(func(byte) string { return "a.b" }))
+			truncateName(d.domain.expand(func(byte) string { return "a.b" }))
 		}
 	})
 }

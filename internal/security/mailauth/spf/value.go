@@ -8,7 +8,7 @@ import (
 )
 
 // macroValue returns the value of a macro letter in the record of domain (RFC 7208, section 7.2).
-func (e *evaluation) value(letter byte, domain string) string {
+func (e *evaluation) macroValue(letter byte, domain string) string {
 	switch letter {
 	case 's':
 		return e.q.Local + "@" + e.q.Domain
@@ -21,7 +21,7 @@ func (e *evaluation) value(letter byte, domain string) string {
 	case 'i':
 		return dotted(e.q.IP)
 	case 'p':
-		return e.called(domain)
+		return e.validatedName(domain)
 	case 'h':
 		return e.q.Helo
 	case 'c':
@@ -48,8 +48,8 @@ func dotted(ip netip.Addr) string {
 
 // validatedName returns the value of the %{p} macro: a validated name of the client, preferring domain and
 // then its subdomains, or "unknown".
-func (e *evaluation) called(domain string) string {
-	if name := e.named(domain); name != "" {
+func (e *evaluation) validatedName(domain string) string {
+	if name := e.validatedNameIn(domain); name != "" {
 		return name
 	}
 	if len(e.names) > 0 {
@@ -59,10 +59,10 @@ func (e *evaluation) called(domain string) string {
 }
 
 // validatedNameIn returns a validated name of the client that is domain or else a subdomain of it, or "".
-func (e *evaluation) named(domain string) string {
-	if !e.asked {
-		e.asked = true
-		e.findNames()
+func (e *evaluation) validatedNameIn(domain string) string {
+	if !e.namesLoaded {
+		e.namesLoaded = true
+		e.loadValidatedNames()
 	}
 	domain = strings.ToLower(strings.TrimSuffix(domain, "."))
 	if slices.Contains(e.names, domain) {
@@ -78,36 +78,36 @@ func (e *evaluation) named(domain string) string {
 
 // loadValidatedNames looks up the client's PTR names and keeps those that resolve to its address. Names whose
 // lookup fails are skipped (section 5.5).
-func (e *evaluation) findNames() {
-	names, err := e.ask.Names(e.ctx, e.q.IP)
+func (e *evaluation) loadValidatedNames() {
+	names, err := e.resolver.Names(e.ctx, e.q.IP)
 	if err != nil {
 		return
 	}
-	for _, name := range names[:min(len(names), mostHosts)] {
-		if addrs, _ := e.ask.Addresses(e.ctx, name, e.q.IP.Is6()); slices.Contains(addrs, e.q.IP) {
+	for _, name := range names[:min(len(names), maxHosts)] {
+		if addrs, _ := e.resolver.Addresses(e.ctx, name, e.q.IP.Is6()); slices.Contains(addrs, e.q.IP) {
 			e.names = append(e.names, name)
 		}
 	}
 }
 
 // maxExplanationLen is the longest explanation used, so that it fits in an SMTP reply.
-const mostExplanation = 400
+const maxExplanationLen = 400
 
 // explain fetches and expands the explanation for a Fail. It returns "" on any error (section 6.2).
 func (e *evaluation) explain(found finding) string {
 	if found.explanation == nil {
 		return ""
 	}
-	texts, err := e.ask.Texts(e.ctx, e.name(found.explanation, found.domain))
+	texts, err := e.resolver.Texts(e.ctx, e.targetName(found.explanation, found.domain))
 	if err != nil || len(texts) != 1 {
 		return ""
 	}
-	t, err := parseText(texts[0], true)
+	t, err := parseMacroString(texts[0], true)
 	if err != nil {
 		return ""
 	}
-	s := t.expand(func(letter byte) string { return e.value(letter, found.domain) })
-	if len(s) > mostExplanation || strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r >= 0x7f }) {
+	s := t.expand(func(letter byte) string { return e.macroValue(letter, found.domain) })
+	if len(s) > maxExplanationLen || strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r >= 0x7f }) {
 		return ""
 	}
 	return s

@@ -69,20 +69,20 @@ func (r *Rewriter) Forward(a mail.Address, now time.Time) (mail.Address, error) 
 		return a, nil
 	}
 	local := ""
-	switch rest, level := tagged(a.Local); level {
+	switch rest, level := cutSRSPrefix(a.Local); level {
 	case 0:
 		// Bounces return to the first forwarder, which signed the address.
-		local = r.again(a.Domain, rest)
+		local = r.encodeSRS1(a.Domain, rest)
 	case 1:
 		_, inner, ok := strings.Cut(rest[1:], "=")
 		first, opaque, ok2 := strings.Cut(inner, "=")
 		if ok && ok2 && first != "" {
-			local = r.again(first, opaque)
+			local = r.encodeSRS1(first, opaque)
 			break
 		}
-		local = r.first(a, now)
+		local = r.encodeSRS0(a, now)
 	default:
-		local = r.first(a, now)
+		local = r.encodeSRS0(a, now)
 	}
 	if len(local) > maxLocal {
 		return a, ErrTooLong
@@ -91,7 +91,7 @@ func (r *Rewriter) Forward(a mail.Address, now time.Time) (mail.Address, error) 
 }
 
 // encodeSRS0 returns the SRS0 local-part for a.
-func (r *Rewriter) first(a mail.Address, now time.Time) string {
+func (r *Rewriter) encodeSRS0(a mail.Address, now time.Time) string {
 	day := int(now.Unix()/86400) % days
 	stamp := string([]byte{base32[day>>5], base32[day&31]})
 	domain := strings.ToLower(a.Domain)
@@ -101,14 +101,14 @@ func (r *Rewriter) first(a mail.Address, now time.Time) string {
 
 // encodeSRS1 returns the SRS1 local-part for an SRS0 address in the domain first. rest is its local-part after
 // "SRS0".
-func (r *Rewriter) again(first, rest string) string {
+func (r *Rewriter) encodeSRS1(first, rest string) string {
 	sum := r.hash(r.Secrets[0], first, rest)
 	return "SRS1" + string(r.Separator) + sum[:r.Length] + "=" + first + "=" + rest
 }
 
 // Reverse verifies an SRS address and returns the address that Forward encoded in it.
 func (r *Rewriter) Reverse(a mail.Address, now time.Time) (mail.Address, error) {
-	rest, level := tagged(a.Local)
+	rest, level := cutSRSPrefix(a.Local)
 	if level < 0 || !strings.EqualFold(a.Domain, r.Domain) {
 		return a, ErrNone
 	}
@@ -118,23 +118,23 @@ func (r *Rewriter) Reverse(a mail.Address, now time.Time) (mail.Address, error) 
 	}
 	if level == 1 {
 		first, opaque, ok := strings.Cut(rest, "=")
-		if !ok || first == "" || opaque == "" || !r.right(sum, first, opaque) {
+		if !ok || first == "" || opaque == "" || !r.validHash(sum, first, opaque) {
 			return a, ErrForged
 		}
-		return back("SRS0"+opaque, first)
+		return decodedAddress("SRS0"+opaque, first)
 	}
 	parts := strings.SplitN(rest, "=", 3)
-	if len(parts) != 3 || !r.right(sum, parts...) {
+	if len(parts) != 3 || !r.validHash(sum, parts...) {
 		return a, ErrForged
 	}
-	if !r.young(parts[0], now) {
+	if !r.isFresh(parts[0], now) {
 		return a, ErrExpired
 	}
-	return back(parts[2], parts[1])
+	return decodedAddress(parts[2], parts[1])
 }
 
 // decodedAddress builds the address decoded from an SRS address, or returns ErrForged if it is not valid.
-func back(local, domain string) (mail.Address, error) {
+func decodedAddress(local, domain string) (mail.Address, error) {
 	a, err := mail.ParseAddress(mail.Address{Local: local, Domain: strings.ToLower(domain)}.String())
 	if err != nil || a.Domain == "" {
 		return mail.Address{}, ErrForged
@@ -144,7 +144,7 @@ func back(local, domain string) (mail.Address, error) {
 
 // cutSRSPrefix returns the text after "SRS0" (level 0) or "SRS1" (level 1), including the separator. level is
 // -1 for other local-parts.
-func tagged(local string) (rest string, level int) {
+func cutSRSPrefix(local string) (rest string, level int) {
 	if len(local) < 6 || !strings.ContainsRune("=+-", rune(local[4])) {
 		return "", -1
 	}
@@ -158,7 +158,7 @@ func tagged(local string) (rest string, level int) {
 }
 
 // validHash reports whether sum is the hash of texts under any of the secrets.
-func (r *Rewriter) right(sum string, texts ...string) bool {
+func (r *Rewriter) validHash(sum string, texts ...string) bool {
 	if len(sum) < r.Length {
 		return false
 	}
@@ -177,13 +177,13 @@ func (r *Rewriter) hash(secret []byte, texts ...string) string {
 	}
 	mac := hmac.New(kind, secret)
 	for _, text := range texts {
-		_, _ = mac.Write([]byte(lower(text)))
+		_, _ = mac.Write([]byte(lowerASCII(text)))
 	}
 	return base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }
 
 // lowerASCII lowercases only ASCII letters, as tolower does in C.
-func lower(s string) string {
+func lowerASCII(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'A' && r <= 'Z' {
 			r += 'a' - 'A'
@@ -193,7 +193,7 @@ func lower(s string) string {
 }
 
 // isFresh reports whether the timestamp is at most MaxAge days old.
-func (r *Rewriter) young(stamp string, now time.Time) bool {
+func (r *Rewriter) isFresh(stamp string, now time.Time) bool {
 	if len(stamp) != 2 {
 		return false
 	}

@@ -186,7 +186,7 @@ func TestUnusable(t *testing.T) {
 	}
 	for _, r := range bad {
 		if p := New("mx.example", 25, []dns.TLSA{r}); p.Kind != Encrypt || !strings.Contains(p.Reason, "(unusable: ") {
-			t.Errorf("%s: kind %d, %s", label(r), p.Kind, p.Reason)
+			t.Errorf("%s: kind %d, %s", formatRecord(r), p.Kind, p.Reason)
 		}
 	}
 	if p := New("mx.example", 25, append(bad, good)); p.Kind != Authenticate || len(p.Records) != 1 {

@@ -33,18 +33,18 @@ type Hop struct {
 // an insecure name has no secure TLSA records.
 func Find(ctx context.Context, r Resolver, hop Hop) (Policy, error) {
 	if _, err := netip.ParseAddr(hop.Host); err == nil {
-		return none("an IP address cannot have TLSA records"), nil
+		return noPolicy("an IP address cannot have TLSA records"), nil
 	}
 	_, origin, err := r.LookupHost(ctx, hop.Host)
 	if err != nil {
-		return Policy{}, failed("address lookup for "+hop.Host+" failed", err)
+		return Policy{}, lookupError("address lookup for "+hop.Host+" failed", err)
 	}
-	bases, err := candidates(ctx, r, hop.Host, origin)
+	bases, err := baseDomains(ctx, r, hop.Host, origin)
 	if err != nil {
 		return Policy{}, err
 	}
 	if len(bases) == 0 {
-		return none("the addresses of " + hop.Host + " are not secured by DNSSEC"), nil
+		return noPolicy("the addresses of " + hop.Host + " are not secured by DNSSEC"), nil
 	}
 	for _, base := range bases {
 		records, origin, err := r.LookupTLSA(ctx, base, hop.Port)
@@ -52,17 +52,17 @@ func Find(ctx context.Context, r Resolver, hop Hop) (Policy, error) {
 		case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNoData):
 			continue
 		case err != nil:
-			return Policy{}, failed(fmt.Sprintf("TLSA lookup for %s, port %d, failed", base, hop.Port), err)
+			return Policy{}, lookupError(fmt.Sprintf("TLSA lookup for %s, port %d, failed", base, hop.Port), err)
 		case origin.Secure:
 			return New(base, hop.Port, records, hop.Names...), nil
 		}
 	}
-	return none(fmt.Sprintf("%s, port %d, has no secure TLSA records", hop.Host, hop.Port)), nil
+	return noPolicy(fmt.Sprintf("%s, port %d, has no secure TLSA records", hop.Host, hop.Port)), nil
 }
 
 // baseDomains returns the candidate TLSA base domains in order (RFC 7672, section 2.2.2): the end of the CNAME
 // chain if the whole chain is secure, then host itself if at least its own record is secure.
-func candidates(ctx context.Context, r Resolver, host string, origin dns.Origin) ([]string, error) {
+func baseDomains(ctx context.Context, r Resolver, host string, origin dns.Origin) ([]string, error) {
 	own := dns.Canonical(host)
 	switch {
 	case origin.Name == own && origin.Secure:
@@ -75,7 +75,7 @@ func candidates(ctx context.Context, r Resolver, host string, origin dns.Origin)
 	alias, err := r.LookupCNAME(ctx, host)
 	switch {
 	case err != nil && !errors.Is(err, dns.ErrNotFound) && !errors.Is(err, dns.ErrNoData):
-		return nil, failed("CNAME lookup for "+host+" failed", err)
+		return nil, lookupError("CNAME lookup for "+host+" failed", err)
 	case err == nil && alias.Secure:
 		return []string{own}, nil
 	}
@@ -83,9 +83,9 @@ func candidates(ctx context.Context, r Resolver, host string, origin dns.Origin)
 }
 
 // noPolicy returns a Policy of kind None with the given reason.
-func none(reason string) Policy { return Policy{Kind: None, Reason: reason} }
+func noPolicy(reason string) Policy { return Policy{Kind: None, Reason: reason} }
 
 // lookupError wraps a DNS failure in an *Error.
-func failed(text string, err error) *Error {
+func lookupError(text string, err error) *Error {
 	return &Error{Result: ResultDNSSEC, Text: text, Err: err}
 }

@@ -48,15 +48,15 @@ func New(base string, port uint16, records []dns.TLSA, names ...string) Policy {
 	}
 	var texts []string
 	for _, record := range records {
-		text := label(record)
-		if why := unusable(record); why != "" {
+		text := formatRecord(record)
+		if why := unusableReason(record); why != "" {
 			text += " (unusable: " + why + ")"
 		} else {
 			p.Records = append(p.Records, record)
 		}
 		texts = append(texts, text)
 	}
-	p.Records = agile(p.Records)
+	p.Records = strongestDigests(p.Records)
 	if len(p.Records) == 0 {
 		p.Kind = Encrypt
 	}

@@ -30,13 +30,13 @@ const (
 )
 
 // formatRecord returns a record's three parameters and the start of its data, for messages.
-func label(r dns.TLSA) string {
+func formatRecord(r dns.TLSA) string {
 	return fmt.Sprintf("%d %d %d %x…", r.Usage, r.Selector, r.Matching, r.Data[:min(len(r.Data), 4)])
 }
 
 // unusableReason returns why a record cannot be used, or "" if it can. PKIX-TA and PKIX-EE are unusable
 // because SMTP has no agreed set of CAs (RFC 7672, section 3.1.3).
-func unusable(r dns.TLSA) string {
+func unusableReason(r dns.TLSA) string {
 	if r.Usage != usageTA && r.Usage != usageEE {
 		return "certificate usage is not valid for SMTP"
 	}
@@ -49,7 +49,7 @@ func unusable(r dns.TLSA) string {
 			return "wrong digest length"
 		}
 	case matchFull:
-		if err := parse(r); err != nil {
+		if err := validateFullData(r); err != nil {
 			return "invalid certificate or key data"
 		}
 	default:
@@ -67,7 +67,7 @@ func digestSize(matching uint8) int {
 }
 
 // validateFullData checks that the record holds a well-formed certificate or public key.
-func parse(r dns.TLSA) error {
+func validateFullData(r dns.TLSA) error {
 	if r.Selector == selectKey {
 		_, err := x509.ParsePKIXPublicKey(r.Data)
 		return err
@@ -78,7 +78,7 @@ func parse(r dns.TLSA) error {
 
 // strongestDigests applies digest agility: for each usage and selector it keeps only the strongest digest type
 // (RFC 7671, section 9). Records with full data are always kept.
-func agile(records []dns.TLSA) []dns.TLSA {
+func strongestDigests(records []dns.TLSA) []dns.TLSA {
 	type kind struct{ usage, selector uint8 }
 	strongest := map[kind]uint8{}
 	for _, r := range records {

@@ -21,9 +21,9 @@ type Match struct {
 // String describes the match for logs.
 func (m Match) String() string {
 	if m.Depth < 0 {
-		return "TLSA " + label(m.Record) + " is the trust anchor of the chain"
+		return "TLSA " + formatRecord(m.Record) + " is the trust anchor of the chain"
 	}
-	return fmt.Sprintf("TLSA %s matches at depth %d", label(m.Record), m.Depth)
+	return fmt.Sprintf("TLSA %s matches at depth %d", formatRecord(m.Record), m.Depth)
 }
 
 // Verify checks a server's certificate chain, leaf first, against the TLSA records. DANE-EE records are tried
@@ -43,7 +43,7 @@ func (p Policy) Verify(chain []*x509.Certificate, now time.Time) (Match, error) 
 		if r.Usage != usageTA {
 			continue
 		}
-		m, err := p.underAnchor(r, chain, now)
+		m, err := p.verifyTrustAnchor(r, chain, now)
 		if err == nil {
 			return m, nil
 		}
@@ -59,22 +59,22 @@ func (p Policy) Verify(chain []*x509.Certificate, now time.Time) (Match, error) 
 
 // verifyTrustAnchor checks a chain against a DANE-TA record (RFC 7672, section 3.1.2). The chain must lead to
 // the anchor and be within its validity period, and the leaf must be valid for one of p.Names.
-func (p Policy) underAnchor(r dns.TLSA, chain []*x509.Certificate, now time.Time) (Match, *Error) {
-	m, anchors, key := anchor(r, chain)
+func (p Policy) verifyTrustAnchor(r dns.TLSA, chain []*x509.Certificate, now time.Time) (Match, *Error) {
+	m, anchors, key := findAnchors(r, chain)
 	switch {
 	case len(anchors) > 0:
-		if err := lead(chain, anchors, now); err != nil {
+		if err := verifyChain(chain, anchors, now); err != nil {
 			return Match{}, err
 		}
 	case key != nil:
-		if err := leadToKey(chain, key, now); err != nil {
+		if err := verifyChainToKey(chain, key, now); err != nil {
 			return Match{}, err
 		}
 	default:
 		return Match{}, &Error{Result: ResultTLSA, Text: "no TLSA record of " + p.Base + " matches the server's certificates"}
 	}
 	for _, name := range p.Names {
-		if named(chain[0], name) {
+		if matchesName(chain[0], name) {
 			return m, nil
 		}
 	}
@@ -86,7 +86,7 @@ func (p Policy) underAnchor(r dns.TLSA, chain []*x509.Certificate, now time.Time
 
 // findAnchors returns the trust anchors for a DANE-TA record: matching issuer certificates in the chain, or
 // else the full certificate or bare key in the record itself (RFC 7671, section 5.2.2).
-func anchor(r dns.TLSA, chain []*x509.Certificate) (m Match, anchors []*x509.Certificate, key any) {
+func findAnchors(r dns.TLSA, chain []*x509.Certificate) (m Match, anchors []*x509.Certificate, key any) {
 	m = Match{r, -1}
 	for i, c := range chain[1:] {
 		if matches(r, c) {
@@ -111,7 +111,7 @@ func anchor(r dns.TLSA, chain []*x509.Certificate) (m Match, anchors []*x509.Cer
 }
 
 // verifyChain checks that the chain leads to one of the anchors.
-func lead(chain, anchors []*x509.Certificate, now time.Time) *Error {
+func verifyChain(chain, anchors []*x509.Certificate, now time.Time) *Error {
 	o := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: now}
 	for _, c := range anchors {
 		o.Roots.AddCert(c)
@@ -131,7 +131,7 @@ func lead(chain, anchors []*x509.Certificate, now time.Time) *Error {
 }
 
 // verifyChainToKey checks that the chain leads to a certificate signed by key, which may be the leaf.
-func leadToKey(chain []*x509.Certificate, key any, now time.Time) *Error {
+func verifyChainToKey(chain []*x509.Certificate, key any, now time.Time) *Error {
 	issuer := &x509.Certificate{PublicKey: key}
 	var signed []*x509.Certificate
 	for _, c := range chain {
@@ -146,12 +146,12 @@ func leadToKey(chain []*x509.Certificate, key any, now time.Time) *Error {
 	if len(signed) == 0 {
 		return &Error{Result: ResultTLSA, Text: "none of the server's certificates is signed by the key in the TLSA record"}
 	}
-	return lead(chain, signed, now)
+	return verifyChain(chain, signed, now)
 }
 
 // matchesName reports whether the certificate is valid for name. The common name is used only if it has no DNS
 // names (RFC 7672, section 3.2.3).
-func named(c *x509.Certificate, name string) bool {
+func matchesName(c *x509.Certificate, name string) bool {
 	if len(c.DNSNames) == 0 && c.Subject.CommonName != "" {
 		c = &x509.Certificate{DNSNames: []string{c.Subject.CommonName}}
 	}

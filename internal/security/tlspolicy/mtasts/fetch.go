@@ -14,7 +14,7 @@ import (
 )
 
 // fetchTimeout is the limit suggested by RFC 8461, section 3.3.
-const fetchTime = time.Minute
+const fetchTimeout = time.Minute
 
 // Errors from fetching a policy.
 var (
@@ -31,11 +31,11 @@ type fetcher struct{ client *http.Client }
 // default.
 func newFetcher(dial func(ctx context.Context, network, address string) (net.Conn, error), roots *x509.CertPool) fetcher {
 	return fetcher{&http.Client{
-		Timeout: fetchTime,
+		Timeout: fetchTimeout,
 		Transport: &http.Transport{
 			DialContext:            dial,
 			TLSClientConfig:        &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
-			TLSHandshakeTimeout:    fetchTime,
+			TLSHandshakeTimeout:    fetchTimeout,
 			MaxResponseHeaderBytes: 32 << 10,
 			// Each host is contacted about once a day.
 			DisableKeepAlives: true,

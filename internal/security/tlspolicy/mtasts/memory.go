@@ -25,7 +25,7 @@ type Cache interface {
 }
 
 // maxCachedPolicies limits the size of a Memory.
-const mostRemembered = 16384
+const maxCachedPolicies = 16384
 
 // Memory is an in-process Cache. The zero value is empty and ready to use.
 type Memory struct {
@@ -48,14 +48,14 @@ func (m *Memory) Store(_ context.Context, domain string, r Remembered) {
 	if m.policies == nil {
 		m.policies = map[string]Remembered{}
 	}
-	if _, ok := m.policies[domain]; !ok && len(m.policies) >= mostRemembered {
-		m.forgetLocked()
+	if _, ok := m.policies[domain]; !ok && len(m.policies) >= maxCachedPolicies {
+		m.evictLocked()
 	}
 	m.policies[domain] = r
 }
 
 // evictLocked removes the policy that expires first among a sample of 16.
-func (m *Memory) forgetLocked() {
+func (m *Memory) evictLocked() {
 	victim, seen := "", 0
 	for domain, r := range m.policies { // map order is random
 		if seen == 0 || r.Until.Before(m.policies[victim].Until) {
@@ -69,7 +69,7 @@ func (m *Memory) forgetLocked() {
 }
 
 // dueForRefresh returns the domains whose unexpired policies were fetched before the given time.
-func (m *Memory) stale(before, now time.Time) []string {
+func (m *Memory) dueForRefresh(before, now time.Time) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var domains []string

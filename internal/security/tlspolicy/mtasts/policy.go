@@ -72,7 +72,7 @@ func ParsePolicy(file []byte) (Policy, error) {
 		line = strings.TrimRight(strings.TrimSuffix(line, "\r"), " \t")
 		key, value, ok := strings.Cut(line, ":")
 		value = strings.TrimLeft(value, " \t")
-		if !ok || !fieldName.MatchString(key) || value == "" || strings.ContainsFunc(value, control) {
+		if !ok || !fieldName.MatchString(key) || value == "" || strings.ContainsFunc(value, isControl) {
 			return p, fmt.Errorf("%w: line %d is not a key-value pair: %.60q", ErrBadPolicy, i+1, line)
 		}
 		p.Lines = append(p.Lines, line)
@@ -80,7 +80,7 @@ func ParsePolicy(file []byte) (Policy, error) {
 			continue
 		}
 		seen[key] = true
-		if err := p.set(key, value); err != nil {
+		if err := p.setField(key, value); err != nil {
 			return p, fmt.Errorf("%w: line %d: %w", ErrBadPolicy, i+1, err)
 		}
 	}
@@ -96,7 +96,7 @@ func ParsePolicy(file []byte) (Policy, error) {
 }
 
 // setField validates and stores one key-value pair of a policy file.
-func (p *Policy) set(key, value string) error {
+func (p *Policy) setField(key, value string) error {
 	switch key {
 	case "version":
 		if value != "STSv1" {
@@ -127,7 +127,7 @@ func (p *Policy) set(key, value string) error {
 	return nil
 }
 
-func control(r rune) bool { return r < ' ' || r == 0x7f }
+func isControl(r rune) bool { return r < ' ' || r == 0x7f }
 
 // Allows reports whether host matches an mx pattern, exactly or through a "*." wildcard for its leftmost label
 // (RFC 8461, section 4.1).

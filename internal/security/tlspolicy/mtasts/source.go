@@ -17,14 +17,14 @@ import (
 const (
 	// fetchBackoff is how long to wait before fetching the same policy ID after a failure (RFC 8461, section
 	// 3.3).
-	restAfterFailure = 5 * time.Minute
+	fetchBackoff = 5 * time.Minute
 	// refreshAfter is the age at which a policy is fetched again even if its ID is unchanged (RFC 8461,
 	// section 3.3).
 	refreshAfter = 24 * time.Hour
 	// refreshInterval is how often Run looks for policies to refresh.
-	patrol = time.Hour
+	refreshInterval = time.Hour
 	// maxFailures limits the number of failed fetches remembered.
-	mostFailures = 4096
+	maxFailures = 4096
 )
 
 // Options configures a Source.
@@ -99,11 +99,11 @@ func (s *Source) Policy(ctx context.Context, domain string) Answer {
 	if err != nil || domain == "" || net.ParseIP(domain) != nil {
 		return Answer{}
 	}
-	id, err := s.announced(ctx, domain)
-	have, ok := s.remembered(ctx, domain, id)
+	id, err := s.lookupPolicyID(ctx, domain)
+	have, ok := s.cachedPolicy(ctx, domain, id)
 	if id != "" && !(ok && have.ID == id) {
 		var fresh Remembered
-		if fresh, err = s.once(ctx, domain, id, have); err == nil {
+		if fresh, err = s.fetchOnce(ctx, domain, id, have); err == nil {
 			return Answer{Policy: &fresh.Policy, Fetched: fresh.Fetched}
 		}
 	} else if !errors.Is(err, ErrBadRecord) {
@@ -116,7 +116,7 @@ func (s *Source) Policy(ctx context.Context, domain string) Answer {
 }
 
 // lookupPolicyID returns the policy ID in the domain's TXT record, or "" and an error.
-func (s *Source) announced(ctx context.Context, domain string) (string, error) {
+func (s *Source) lookupPolicyID(ctx context.Context, domain string) (string, error) {
 	texts, err := s.o.TXT(ctx, "_mta-sts."+domain)
 	if err != nil {
 		return "", err
@@ -126,7 +126,7 @@ func (s *Source) announced(ctx context.Context, domain string) (string, error) {
 
 // cachedPolicy returns the domain's unexpired cached policy. Unless the local entry already matches id, a
 // newer one from the shared cache is preferred.
-func (s *Source) remembered(ctx context.Context, domain, id string) (Remembered, bool) {
+func (s *Source) cachedPolicy(ctx context.Context, domain, id string) (Remembered, bool) {
 	now := s.o.Now()
 	have, ok := s.memory.Load(ctx, domain)
 	ok = ok && now.Before(have.Until)
@@ -144,10 +144,10 @@ func (s *Source) remembered(ctx context.Context, domain, id string) (Remembered,
 // fetchOnce fetches the policy with the given ID, merging concurrent fetches for a domain and backing off
 // after a failure. If the fetching caller gives up, a waiting caller takes over. seen is the cached entry that
 // the caller found.
-func (s *Source) once(ctx context.Context, domain, id string, seen Remembered) (Remembered, error) {
+func (s *Source) fetchOnce(ctx context.Context, domain, id string, seen Remembered) (Remembered, error) {
 	for {
 		s.mu.Lock()
-		if last, ok := s.failures[domain]; ok && last.id == id && s.o.Now().Sub(last.at) < restAfterFailure {
+		if last, ok := s.failures[domain]; ok && last.id == id && s.o.Now().Sub(last.at) < fetchBackoff {
 			s.mu.Unlock()
 			return Remembered{}, last.err
 		}
@@ -160,7 +160,7 @@ func (s *Source) once(ctx context.Context, domain, id string, seen Remembered) (
 			f = &flight{done: make(chan struct{})}
 			s.flights[domain] = f
 			s.mu.Unlock()
-			s.fly(ctx, f, domain, id)
+			s.runFetch(ctx, f, domain, id)
 			return f.found, f.err
 		}
 		s.mu.Unlock()
@@ -176,7 +176,7 @@ func (s *Source) once(ctx context.Context, domain, id string, seen Remembered) (
 }
 
 // runFetch performs the fetch for f, caches the policy or the failure, and wakes the waiting callers.
-func (s *Source) fly(ctx context.Context, f *flight, domain, id string) {
+func (s *Source) runFetch(ctx context.Context, f *flight, domain, id string) {
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -184,7 +184,7 @@ func (s *Source) fly(ctx context.Context, f *flight, domain, id string) {
 		delete(s.failures, domain)
 		f.abandoned = f.err != nil && ctx.Err() != nil
 		if f.err != nil && !f.abandoned {
-			if len(s.failures) >= mostFailures {
+			if len(s.failures) >= maxFailures {
 				clear(s.failures)
 			}
 			s.failures[domain] = failure{id, s.o.Now(), f.err}
@@ -207,7 +207,7 @@ func (s *Source) fly(ctx context.Context, f *flight, domain, id string) {
 // Run refreshes cached policies daily until ctx ends, so that an attacker gains nothing by blocking one fetch
 // (RFC 8461, section 10.2).
 func (s *Source) Run(ctx context.Context) error {
-	timer := time.NewTimer(patrol)
+	timer := time.NewTimer(refreshInterval)
 	defer timer.Stop()
 	for {
 		select {
@@ -216,13 +216,13 @@ func (s *Source) Run(ctx context.Context) error {
 		case <-timer.C:
 		}
 		now := s.o.Now()
-		for _, domain := range s.memory.stale(now.Add(-refreshAfter), now) {
+		for _, domain := range s.memory.dueForRefresh(now.Add(-refreshAfter), now) {
 			if ctx.Err() != nil {
 				return nil
 			}
 			s.refresh(ctx, domain)
 		}
-		timer.Reset(patrol - patrol/10 + rand.N(patrol/5)) // jitter, so that nodes do not fetch together
+		timer.Reset(refreshInterval - refreshInterval/10 + rand.N(refreshInterval/5)) // jitter, so that nodes do not fetch together
 	}
 }
 
@@ -235,9 +235,9 @@ func (s *Source) refresh(ctx context.Context, domain string) {
 			return
 		}
 	}
-	id, err := s.announced(ctx, domain)
+	id, err := s.lookupPolicyID(ctx, domain)
 	if err == nil {
-		_, err = s.once(ctx, domain, id, have)
+		_, err = s.fetchOnce(ctx, domain, id, have)
 	}
 	// RFC 8461, section 3.3: alert the operator to failed refreshes.
 	if err != nil && have.Policy.Mode != None && ctx.Err() == nil {

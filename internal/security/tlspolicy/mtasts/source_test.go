@@ -154,7 +154,7 @@ func TestPolicyLives(t *testing.T) {
 	w.expect(t, s, "no file", "", ErrFetch)
 	w.publish("1", serve("enforce", "a.example.com"))
 	w.expect(t, s, "soon after a failure", "", ErrFetch)
-	w.pass(restAfterFailure)
+	w.pass(fetchBackoff)
 	w.expect(t, s, "fetched", "a.example.com", nil)
 	w.publish("1", serve("enforce", "b.example.com"))
 	w.expect(t, s, "the same id", "a.example.com", nil)
@@ -270,7 +270,7 @@ func TestRefresh(t *testing.T) {
 	w.publish("1", serve("enforce", "a.example.com"))
 	w.expect(t, s, "fetched", "a.example.com", nil)
 	w.pass(23 * time.Hour)
-	if list := s.memory.stale(w.now.Add(-refreshAfter), w.now); len(list) != 0 {
+	if list := s.memory.dueForRefresh(w.now.Add(-refreshAfter), w.now); len(list) != 0 {
 		t.Errorf("refreshed too soon: %v", list)
 	}
 	w.publish("1", serve("enforce", "b.example.com"))
@@ -281,7 +281,7 @@ func TestRefresh(t *testing.T) {
 	old.Fetched = w.now.Add(-25 * time.Hour)
 	s.memory.Store(t.Context(), "example.com", old)
 	shared.Store(t.Context(), "example.com", old)
-	if list := s.memory.stale(w.now.Add(-refreshAfter), w.now); len(list) != 1 {
+	if list := s.memory.dueForRefresh(w.now.Add(-refreshAfter), w.now); len(list) != 1 {
 		t.Fatalf("not refreshed: %v", list)
 	}
 	s.refresh(t.Context(), "example.com")
@@ -324,7 +324,7 @@ func TestAFetchThatHasJustEndedCounts(t *testing.T) {
 	s := w.source(nil)
 	w.publish("1", serve("enforce", "a.example.com"))
 	w.expect(t, s, "first", "a.example.com", nil)
-	if got, err := s.once(t.Context(), "example.com", "1", Remembered{}); err != nil || got.ID != "1" || w.fetched.Load() != 1 {
+	if got, err := s.fetchOnce(t.Context(), "example.com", "1", Remembered{}); err != nil || got.ID != "1" || w.fetched.Load() != 1 {
 		t.Errorf("%+v, %v, after %d fetches", got, err, w.fetched.Load())
 	}
 }
@@ -332,10 +332,10 @@ func TestAFetchThatHasJustEndedCounts(t *testing.T) {
 func TestMemoryIsBounded(t *testing.T) {
 	var m Memory
 	now := time.Now()
-	for i := range mostRemembered + 100 {
+	for i := range maxCachedPolicies + 100 {
 		m.Store(t.Context(), fmt.Sprint(i), Remembered{Until: now.Add(time.Duration(i))})
 	}
-	if len(m.policies) != mostRemembered {
+	if len(m.policies) != maxCachedPolicies {
 		t.Errorf("%d remembered", len(m.policies))
 	}
 }

@@ -18,7 +18,7 @@ var (
 )
 
 // maxDestinations limits the report destinations used per record.
-const mostURIs = 4
+const maxDestinations = 4
 
 // Record holds a domain's report destinations.
 type Record struct {
@@ -51,7 +51,7 @@ func ParseRecord(texts []string) (Record, error) {
 			return Record{}, fmt.Errorf("%w: field %.40q", ErrNoRecord, field)
 		case name == "rua" && !seen:
 			seen = true
-			if err := r.places(value); err != nil {
+			if err := r.addDestinations(value); err != nil {
 				return Record{}, err
 			}
 		case name != "rua" && (!extensionName.MatchString(name) || !extensionValue.MatchString(value)):
@@ -65,13 +65,13 @@ func ParseRecord(texts []string) (Record, error) {
 }
 
 // addDestinations parses the value of rua. It skips unsupported schemes and entries beyond maxDestinations.
-func (r *Record) places(value string) error {
+func (r *Record) addDestinations(value string) error {
 	for text := range strings.SplitSeq(value, ",") {
 		u, err := url.Parse(strings.Trim(text, " \t"))
 		if err != nil || u.Scheme == "" {
 			return fmt.Errorf("%w: invalid rua destination %.60q", ErrNoRecord, text)
 		}
-		if len(r.Mail)+len(r.HTTPS) == mostURIs {
+		if len(r.Mail)+len(r.HTTPS) == maxDestinations {
 			continue
 		}
 		switch u.Scheme {

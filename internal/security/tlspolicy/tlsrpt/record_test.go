@@ -51,7 +51,7 @@ func FuzzParseRecord(f *testing.F) {
 	f.Add("v=TLSRPTv1; rua=mailto:a@example.com,https://r.example.com/;")
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := ParseRecord([]string{text})
-		if n := len(r.Mail) + len(r.HTTPS); err == nil && (n == 0 || n > mostURIs) {
+		if n := len(r.Mail) + len(r.HTTPS); err == nil && (n == 0 || n > maxDestinations) {
 			t.Errorf("%q: %+v", text, r)
 		}
 	})

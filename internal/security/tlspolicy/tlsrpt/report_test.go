@@ -182,7 +182,7 @@ func TestReporterReportsEachDayOnce(t *testing.T) {
 		if len(d.mails) != 0 {
 			t.Error("reported before the day was over")
 		}
-		time.Sleep(4*time.Hour + exchange)
+		time.Sleep(4*time.Hour + publishInterval)
 		if len(d.mails) != 1 {
 			t.Fatalf("reported %d times", len(d.mails))
 		}
@@ -193,7 +193,7 @@ func TestReporterReportsEachDayOnce(t *testing.T) {
 		}
 		d.refuse = true
 		r.Count(session)
-		time.Sleep(28*time.Hour + exchange)
+		time.Sleep(28*time.Hour + publishInterval)
 		d.refuse = false
 		time.Sleep(12 * time.Hour)
 		if len(d.mails) != 2 {
@@ -228,11 +228,11 @@ func TestPost(t *testing.T) {
 	d := &desk{texts: []string{"v=TLSRPTv1; rua=" + server.URL + "/tls"}}
 	o := d.options()
 	o.Client = server.Client()
-	if err := o.filled().send(t.Context(), example()); err == nil {
+	if err := o.withDefaults().send(t.Context(), example()); err == nil {
 		t.Error("503 counts as success")
 	}
 	status = http.StatusCreated
-	if err := o.filled().send(t.Context(), example()); err != nil {
+	if err := o.withDefaults().send(t.Context(), example()); err != nil {
 		t.Error(err)
 	}
 	if want := `POST /tls application/tlsrpt+gzip {"organization-name"`; len(got) != 2 || got[1] != want {
@@ -241,7 +241,7 @@ func TestPost(t *testing.T) {
 	// One of two places is enough.
 	d.texts[0] += ",mailto:tls@example.com"
 	status = http.StatusServiceUnavailable
-	if err := o.filled().send(t.Context(), example()); err != nil || len(d.mails) != 1 {
+	if err := o.withDefaults().send(t.Context(), example()); err != nil || len(d.mails) != 1 {
 		t.Errorf("%v %v", err, d.mails)
 	}
 }

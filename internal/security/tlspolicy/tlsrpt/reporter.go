@@ -17,17 +17,17 @@ import (
 const (
 	// sendWindow is the period after midnight over which reports are spread, to avoid load peaks at recipients
 	// (RFC 8460, section 4.1).
-	spread = 4 * time.Hour
+	sendWindow = 4 * time.Hour
 	// retryPeriod is how long a report is retried. The delay starts at firstRetryDelay and doubles (RFC 8460,
 	// section 5.5).
-	patience = 24 * time.Hour
-	retry    = 10 * time.Minute
+	retryPeriod     = 24 * time.Hour
+	firstRetryDelay = 10 * time.Minute
 	// postTimeout limits one HTTPS request.
-	postTime = time.Minute
+	postTimeout = time.Minute
 	// publishInterval is how often a node publishes its counts to the ledger.
-	exchange = 5 * time.Minute
+	publishInterval = 5 * time.Minute
 	// finalPublishTimeout limits the last publication at shutdown.
-	lastWords = 5 * time.Second
+	finalPublishTimeout = 5 * time.Second
 )
 
 // Ledger shares counts among nodes, by day and domain. If it fails, each node reports only its own counts.
@@ -62,7 +62,7 @@ type Options struct {
 }
 
 // withDefaults returns o with defaults for its unset fields.
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -71,7 +71,7 @@ func (o Options) filled() Options {
 	}
 	if o.Client == nil {
 		o.Client = &http.Client{
-			Timeout:   postTime,
+			Timeout:   postTimeout,
 			Transport: &http.Transport{DialContext: o.Dial, DisableKeepAlives: true},
 			CheckRedirect: func(*http.Request, []*http.Request) error {
 				return http.ErrUseLastResponse
@@ -106,7 +106,7 @@ func NewReporter() *Reporter { return &Reporter{tally: NewTally()} }
 func (r *Reporter) Set(o Options) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.o, r.on = o.filled(), o.From != ""
+	r.o, r.on = o.withDefaults(), o.From != ""
 }
 
 // options returns the current options and whether reporting is enabled.
@@ -128,18 +128,18 @@ func (r *Reporter) Count(s Session) {
 func (r *Reporter) Run(ctx context.Context) error {
 	day := Day(0) // the next day to report
 	var at time.Time
-	timer := time.NewTimer(exchange)
+	timer := time.NewTimer(publishInterval)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalPublishTimeout)
 			defer cancel()
 			r.publish(last)
 			return nil
 		case <-timer.C:
 		}
-		timer.Reset(exchange)
+		timer.Reset(publishInterval)
 		o, on := r.options()
 		if !on {
 			continue
@@ -147,20 +147,20 @@ func (r *Reporter) Run(ctx context.Context) error {
 		now := o.Now()
 		if day == 0 { // yesterday's counts may still be in the ledger
 			day = DayOf(now) - 1
-			at = due(day)
+			at = reportTime(day)
 		}
 		r.publish(ctx)
 		for !now.Before(at) {
-			r.close(ctx, o, day)
-			day, at = day+1, due(day+1)
+			r.queueReports(ctx, o, day)
+			day, at = day+1, reportTime(day+1)
 		}
-		r.deliver(ctx, o)
+		r.sendDue(ctx, o)
 	}
 }
 
 // reportTime returns a random time within sendWindow at which to report day.
-func due(day Day) time.Time {
-	return (day + 1).Begin().Add(2*exchange + rand.N(spread-2*exchange))
+func reportTime(day Day) time.Time {
+	return (day + 1).Begin().Add(2*publishInterval + rand.N(sendWindow-2*publishInterval))
 }
 
 // publish writes changed counts to the ledger, skipping domains that request no reports.
@@ -171,7 +171,7 @@ func (r *Reporter) publish(ctx context.Context) {
 	}
 	for day, domains := range r.tally.Changed() {
 		for domain, counts := range domains {
-			if _, err := o.record(ctx, domain); !errors.Is(err, ErrNoRecord) && ctx.Err() == nil {
+			if _, err := o.lookupRecord(ctx, domain); !errors.Is(err, ErrNoRecord) && ctx.Err() == nil {
 				o.Ledger.Publish(ctx, day, domain, counts)
 			}
 		}
@@ -179,7 +179,7 @@ func (r *Reporter) publish(ctx context.Context) {
 }
 
 // queueReports builds the reports for a completed day and adds them to pending.
-func (r *Reporter) close(ctx context.Context, o Options, day Day) {
+func (r *Reporter) queueReports(ctx context.Context, o Options, day Day) {
 	domains := r.tally.Take(day)
 	by := o.Node
 	if o.Ledger != nil {
@@ -196,13 +196,13 @@ func (r *Reporter) close(ctx context.Context, o Options, day Day) {
 				ID:     fmt.Sprintf("%s.%s.%s@%s", day.Begin().Format("20060102"), domain, by, o.Submitter),
 				Domain: domain, Submitter: o.Submitter,
 			},
-			until: o.Now().Add(patience), wait: retry,
+			until: o.Now().Add(retryPeriod), wait: firstRetryDelay,
 		})
 	}
 }
 
 // sendDue sends the pending reports that are due, and reschedules or drops those that fail.
-func (r *Reporter) deliver(ctx context.Context, o Options) {
+func (r *Reporter) sendDue(ctx context.Context, o Options) {
 	rest := r.pending[:0]
 	for _, p := range r.pending {
 		if ctx.Err() != nil || o.Now().Before(p.next) {
@@ -229,7 +229,7 @@ func (r *Reporter) deliver(ctx context.Context, o Options) {
 // send delivers a report to all of the domain's destinations. It succeeds if any of them accepts it (RFC 8460,
 // section 3).
 func (o Options) send(ctx context.Context, r *Report) error {
-	record, err := o.record(ctx, r.Domain)
+	record, err := o.lookupRecord(ctx, r.Domain)
 	if err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func (o Options) send(ctx context.Context, r *Report) error {
 }
 
 // lookupRecord fetches and parses the domain's TLSRPT record.
-func (o Options) record(ctx context.Context, domain string) (Record, error) {
+func (o Options) lookupRecord(ctx context.Context, domain string) (Record, error) {
 	texts, err := o.TXT(ctx, "_smtp._tls."+domain)
 	if err != nil {
 		return Record{}, err

@@ -9,9 +9,9 @@ import (
 
 // Limits on the size of a Tally.
 const (
-	mostDomains  = 20_000 // per day
-	mostPolicies = 16     // per domain
-	mostFailures = 64     // distinct failures per policy
+	maxDomains  = 20_000 // per day
+	maxPolicies = 16     // per domain
+	maxFailures = 64     // distinct failures per policy
 )
 
 // Day is a day in UTC: days since 1970-01-01.
@@ -58,10 +58,10 @@ func (t *Tally) Count(now time.Time, s Session) {
 		t.days[day], t.changed[day] = map[string]Counts{}, map[string]bool{}
 	}
 	counts, ok := t.days[day][domain]
-	if !ok && len(t.days[day]) >= mostDomains {
+	if !ok && len(t.days[day]) >= maxDomains {
 		return
 	}
-	t.days[day][domain] = counts.add(one)
+	t.days[day][domain] = counts.merge(one)
 	t.changed[day][domain] = true
 }
 
@@ -100,7 +100,7 @@ func (t *Tally) Take(day Day) map[string]Counts {
 func (c Counts) Add(other Counts) Counts {
 	sum := c.clone()
 	for _, p := range other {
-		sum = sum.add(p)
+		sum = sum.merge(p)
 	}
 	return sum
 }
@@ -115,10 +115,10 @@ func (c Counts) clone() Counts {
 }
 
 // merge adds p to c in place and returns the updated slice.
-func (c Counts) add(p PolicyCounts) Counts {
+func (c Counts) merge(p PolicyCounts) Counts {
 	i := slices.IndexFunc(c, func(have PolicyCounts) bool { return have.Policy.equal(p.Policy) })
 	if i < 0 {
-		if len(c) >= mostPolicies {
+		if len(c) >= maxPolicies {
 			return c
 		}
 		c = append(c, PolicyCounts{Policy: p.Policy})
@@ -132,7 +132,7 @@ func (c Counts) add(p PolicyCounts) Counts {
 		switch {
 		case j >= 0:
 			have.Failures[j].Sessions += f.Sessions
-		case len(have.Failures) < mostFailures:
+		case len(have.Failures) < maxFailures:
 			have.Failures = append(have.Failures, f)
 		}
 	}

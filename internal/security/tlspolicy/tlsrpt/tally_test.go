@@ -49,21 +49,21 @@ func TestTally(t *testing.T) {
 
 func TestTallyIsBounded(t *testing.T) {
 	tally := NewTally()
-	for i := range mostDomains + 10 {
+	for i := range maxDomains + 10 {
 		tally.Count(noon, Session{Domain: fmt.Sprint(i, ".example"), Policy: Policy{Type: NoPolicy}})
 	}
-	for i := range mostFailures + 10 {
+	for i := range maxFailures + 10 {
 		tally.Count(noon, Session{Domain: "1.example", Failed: &Failure{Result: ValidationFailure, Reason: fmt.Sprint(i)}})
 		tally.Count(noon, Session{Domain: "2.example", Policy: Policy{Domain: fmt.Sprint(i)}})
 	}
 	all := tally.Take(DayOf(noon))
-	if len(all) != mostDomains {
+	if len(all) != maxDomains {
 		t.Errorf("%d domains", len(all))
 	}
-	if c := all["1.example"]; len(c[1].Failures) != mostFailures || c[1].Summary.Failed != mostFailures+10 {
+	if c := all["1.example"]; len(c[1].Failures) != maxFailures || c[1].Summary.Failed != maxFailures+10 {
 		t.Errorf("%d failures of %d", len(c[1].Failures), c[1].Summary.Failed)
 	}
-	if c := all["2.example"]; len(c) != mostPolicies {
+	if c := all["2.example"]; len(c) != maxPolicies {
 		t.Errorf("%d policies", len(c))
 	}
 }
