@@ -5,33 +5,32 @@ import (
 	"time"
 )
 
-// report is what a node tells a leader about one key: what it uses, what it would like to
-// have, and what it holds for how long.
+// report is a node's statement to the leader about one key: its usage, its demand and its current lease.
 type report struct {
 	Key   string `json:"key"`
 	Limit int    `json:"limit,omitempty"`
-	// Active is how many connections the node has, Wanted how many it would like to have.
-	// Rates says that it sends under a limit of messages or bytes.
+	// Active and Wanted are the node's current and desired number of connections. Rates is set if it is
+	// sending under a message or byte rate limit.
 	Active int  `json:"active,omitempty"`
 	Wanted int  `json:"wanted,omitempty"`
 	Rates  bool `json:"rates,omitempty"`
-	// Connections and Share are what it holds, for LeftMS milliseconds from now.
+	// Connections and Share are its current grant, which expires in LeftMS milliseconds.
 	Connections int     `json:"connections,omitempty"`
 	Share       float64 `json:"share,omitempty"`
 	LeftMS      int64   `json:"left_ms,omitempty"`
 }
 
-// division is what the leader of a shard has given out in one term.
+// ledger records the grants that a shard's leader has made in one term.
 type division struct {
 	office uint64
-	// complete says that all that earlier leaders gave out is known, or over.
+	// complete is set once all grants of earlier leaders are known or have expired.
 	complete bool
 	began    time.Time
 	keys     map[string]map[string]*holder // by key and node
 }
 
-// holder is a node that holds a part of a limit. If it was given less than it said that it
-// has, it may not know that yet. So the larger of the two counts.
+// holder is a node that holds part of a limit. A node may not know yet that its grant has shrunk, so the
+// larger of the granted and reported amounts counts.
 type holder struct {
 	given, held    Grant
 	active, wanted int
@@ -39,17 +38,19 @@ type holder struct {
 	until          time.Time
 }
 
+// connections returns the number of connections that the node may be using.
 func (h *holder) connections() int { return max(h.given.Connections, h.held.Connections, h.active) }
 
+// share returns the share of the rates that the node may be using.
 func (h *holder) share() float64 { return max(h.given.Share, h.held.Share) }
 
-// divisions are those of the shards that this node leads.
+// ledgers holds the ledger of each shard that this node leads.
 type divisions struct {
 	mu      sync.Mutex
 	byShard map[uint16]*division
 }
 
-// noteReport notes the report of a node.
+// recordReport drops the key's expired holders, stores the node's report and returns its entry.
 func (b *division) noteReport(node string, r report, now time.Time) *holder {
 	holders := b.keys[r.Key]
 	if holders == nil {
@@ -74,7 +75,7 @@ func (b *division) noteReport(node string, r report, now time.Time) *holder {
 	return h
 }
 
-// give answers a report with the node's part. nodes is the number of members.
+// grant records a report, and computes and records the node's new grant. nodes is the number of members.
 func (b *division) give(node string, r report, nodes int, now time.Time) Grant {
 	h := b.noteReport(node, r, now)
 	g := h.held
@@ -91,7 +92,7 @@ func (b *division) give(node string, r report, nodes int, now time.Time) Grant {
 	return g
 }
 
-// others adds up what all holders but one have.
+// sumOthers returns the sum of a quantity over all holders but one.
 func others[N int | float64](holders map[string]*holder, but *holder, of func(*holder) N) N {
 	var total N
 	for _, h := range holders {
@@ -102,7 +103,7 @@ func others[N int | float64](holders map[string]*holder, but *holder, of func(*h
 	return total
 }
 
-// fairShare divides the rates evenly among the nodes that use them.
+// fairShare returns h's equal share of the rates among the nodes that use them, or 0 if h does not.
 func (h *holder) fairShare(holders map[string]*holder) float64 {
 	if !h.rates {
 		return 0
@@ -116,8 +117,8 @@ func (h *holder) fairShare(holders map[string]*holder) float64 {
 	return 1 / float64(n)
 }
 
-// fairConnections is how many connections a node gets. No node gets more than it wants. Those that want
-// more than there is for each get the same number; the remainder goes to whoever asks.
+// fairConnections returns h's max-min fair share of limit. No node gets more than it wants, and nodes that
+// want more than an equal share all get the same number, rounded up.
 func fairConnections(holders map[string]*holder, h *holder, limit int) int {
 	left, hungry := limit, 0
 	for _, o := range holders {
@@ -137,7 +138,7 @@ func fairConnections(holders map[string]*holder, h *holder, limit int) int {
 			}
 		}
 		if hungry -= below; below == 0 {
-			// The remainder: whoever asks may have it, as far as it is free.
+			// Round up: the remainder goes to the first nodes to ask while it is free.
 			if left%hungry > 0 {
 				level++
 			}

@@ -1,19 +1,18 @@
-// Package permits divides limits that hold for a whole cluster among its nodes (PROTOCOL 35):
-// how many connections each node may have to a site, and its share of the site's rates.
+// Package permits divides cluster-wide limits among the nodes as leases (PROTOCOL 35): the number of
+// connections that each node may open to a destination, and its share of the destination's rates.
 //
-// The key of a limit decides by its hash which shard is its home, and the leader of that shard
-// divides it. Each node asks the leaders a few times a second about all the keys that it uses.
-// What it is given, it holds for four seconds (term), and it renews that long before the end. So
-// no message waits for a call.
+// The key of a limit hashes to an owner shard, whose leader divides the limit. Each node polls the leaders a
+// few times per second for all keys that it uses. A grant lasts four seconds (leaseDuration) and is renewed
+// long before it expires, so no message waits for an RPC.
 //
-// What always holds: what a leader has given out and may still be in use is never more than the
-// limit. If a node is given less than before, the leader counts what it had until the node has
-// said that it knows, or until its time is over. A new leader does not know what was given
-// out. It asks all members. If one does not answer, it gives out nothing more until all that
-// was given before is over; nodes keep and renew what they hold. Answers of former leaders are
-// ignored.
+// Invariant: the grants that a leader has made and that may still be in use never exceed the limit. When a
+// grant shrinks, the leader counts the old amount until the node acknowledges the change or the lease expires.
+// A new leader asks all members for their grants. If one does not respond, the leader only renews existing
+// grants until all earlier leases have expired. Nodes ignore responses from former leaders.
 //
-// Nodes that reach no leader go on with what they hold. When that is over, they wait as long
-// again, and then use the limit divided by the number of members. So a limit can be exceeded,
-// within bounds, only while some nodes reach the leader and others do not.
+// A node that cannot reach a leader keeps its grant until it expires, waits as long again, and then uses the
+// limit divided by the number of members. A limit can therefore be exceeded, by a bounded amount, only while
+// some nodes can reach the leader and others cannot.
+//
+// Node and Permit are safe for concurrent use.
 package permits

@@ -13,16 +13,15 @@ import (
 const (
 	callAsk  = "queue.permits"
 	callHeld = "queue.permits.held"
-	// pace is how often the leaders are asked. They are asked sooner when more is wanted, or
-	// something was given up, but never twice within haste.
+	// refreshInterval is how often the leaders are polled. A change in demand triggers an earlier poll, but
+	// polls are at least minRefreshGap apart.
 	pace  = 250 * time.Millisecond
 	haste = 50 * time.Millisecond
-	// mostKeys is for how many keys a leader is asked at once.
+	// maxKeys is the maximum number of keys in one request.
 	mostKeys = 2000
 )
 
-// Options says what a Node works with; every field is needed. The functions are
-// called from many goroutines.
+// Options holds the dependencies of a Node. All fields are required. The functions are called concurrently.
 type Options struct {
 	// Node is this node's name.
 	Node    string
@@ -32,27 +31,27 @@ type Options struct {
 	Now func() time.Time
 }
 
-// Node has this node's parts of all limits, and divides the limits whose home shard this node
-// leads. Its methods are safe for concurrent use.
+// Node holds this node's permits, and divides the limits whose owner shard this node leads. Its methods are
+// safe for concurrent use.
 type Node struct {
 	o       Options
 	bell    chan struct{} // sent to by wake
 	granted chan struct{}
 	divisions
 
-	held    sync.Mutex // of what follows
+	held    sync.Mutex // guards permits
 	permits map[string]*Permit
 }
 
-// New makes a Node. It asks nobody before Run.
+// New returns a Node. It sends no requests until Run is called.
 func New(o Options) *Node {
 	return &Node{
 		o: o, bell: make(chan struct{}, 1), granted: make(chan struct{}, 1), divisions: divisions{byShard: map[uint16]*division{}}, permits: map[string]*Permit{},
 	}
 }
 
-// Permit returns this node's part of the limit under a key. connections is the limit for all
-// nodes together, 0 for none.
+// Permit returns this node's permit for key, creating it if necessary. connections is the cluster-wide
+// connection limit, or 0 for none.
 func (d *Node) Permit(key string, connections int) *Permit {
 	d.held.Lock()
 	defer d.held.Unlock()
@@ -68,6 +67,7 @@ func (d *Node) Permit(key string, connections int) *Permit {
 	return p
 }
 
+// livePermits evicts long-unused permits and returns the rest.
 func (d *Node) all() []*Permit {
 	d.held.Lock()
 	defer d.held.Unlock()
@@ -83,8 +83,10 @@ func (d *Node) all() []*Permit {
 	return list
 }
 
+// wake triggers an early refresh.
 func (d *Node) wake() { ring(d.bell) }
 
+// notify sends on a channel without blocking.
 func ring(bell chan struct{}) {
 	select {
 	case bell <- struct{}{}:
@@ -92,10 +94,11 @@ func ring(bell chan struct{}) {
 	}
 }
 
-// Granted is sent to when this node was given a larger part of some limit. It has one reader.
+// Granted returns a channel that is signaled when one of this node's grants grows. It must have only one
+// receiver.
 func (d *Node) Granted() <-chan struct{} { return d.granted }
 
-// home returns the shard whose leader divides the limit under a key.
+// ownerShard returns the shard whose leader divides the limit for key, or false if there are no shards.
 func home(shards []uint16, key string) (uint16, bool) {
 	best, found := "", uint16(0)
 	for _, id := range shards {
@@ -106,46 +109,44 @@ func home(shards []uint16, key string) (uint16, bool) {
 	return found, best != ""
 }
 
-// order is a hash by which members, or shards, are put into an order that differs from key to
-// key.
+// rank returns a rendezvous hash that orders members or shards differently for each key.
 func order(key, name string) string {
 	h := fnv.New128a()
 	_, _ = h.Write([]byte(name + "\x00" + key))
 	return string(h.Sum(nil))
 }
 
-// question is what a node tells the leader of a shard about all keys that have their home there.
+// grantRequest carries a node's reports for the keys that one shard owns.
 type question struct {
 	Shard   uint16   `json:"shard"`
 	Node    string   `json:"node"`
 	Reports []report `json:"reports"`
 }
 
-// answer has a grant for each report, and the term of the leader who gives them. It has none
-// from a node that does not lead the shard.
+// grantResponse holds one grant per report, and the leader's term. It is empty if the node does not lead the
+// shard.
 type answer struct {
 	Term   uint64  `json:"term"`
 	Grants []Grant `json:"grants"`
 }
 
-// inquiry is how a new leader asks a node what it holds under the keys of a shard. Term is the
-// leader's.
+// holdingsRequest is a new leader's request for a node's current grants in a shard. Term is the leader's term.
 type inquiry struct {
 	Shard uint16 `json:"shard"`
 	Term  uint64 `json:"term"`
 }
 
-// holdings is the answer.
+// holdings is the response to a holdingsRequest.
 type holdings struct {
 	Reports []report `json:"reports"`
 }
 
-// Handlers are the methods that other nodes call, by name.
+// Handlers returns the RPC handlers that other nodes call, by method name.
 func (d *Node) Handlers() map[string]call.Handler {
 	return map[string]call.Handler{callAsk: call.HandlerOf(d.serve), callHeld: call.HandlerOf(d.serveHeld)}
 }
 
-// Run asks the leaders for this node's parts until ctx ends.
+// Run keeps renewing this node's permits until ctx is canceled.
 func (d *Node) Run(ctx context.Context) {
 	tick := time.NewTicker(pace)
 	defer tick.Stop()
@@ -165,7 +166,8 @@ func (d *Node) Run(ctx context.Context) {
 	}
 }
 
-// refresh asks the leaders of all home shards at once.
+// refresh reports the permits in use to the leaders of their owner shards, concurrently, and stores the new
+// grants.
 func (d *Node) refresh(ctx context.Context) {
 	now, shards := d.o.Now(), d.o.Leaders.Shards()
 	asked := map[string]*Permit{}
@@ -201,6 +203,8 @@ func (d *Node) refresh(ctx context.Context) {
 	asking.Wait()
 }
 
+// requestGrants sends q to the shard's leader. It serves q locally if this node is the leader or none is
+// known.
 func (d *Node) askLeader(ctx context.Context, q question) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -211,7 +215,7 @@ func (d *Node) askLeader(ctx context.Context, q question) (answer, error) {
 	return call.Do[question, answer](ctx, d.o.Members.Call, leader, callAsk, q)
 }
 
-// serve answers a question, if this node leads the shard.
+// serve computes a grant for each report. The response is empty unless this node leads the shard.
 func (d *Node) serve(ctx context.Context, q question) (answer, error) {
 	term, ok := d.o.Leaders.Term(q.Shard)
 	if !ok {
@@ -227,13 +231,13 @@ func (d *Node) serve(ctx context.Context, q question) (answer, error) {
 	}
 	d.divisions.mu.Unlock()
 	if now, ok := d.o.Leaders.Term(q.Shard); !ok || now != term {
-		return answer{}, nil // deposed meanwhile
+		return answer{}, nil // lost leadership in the meantime
 	}
 	return a, nil
 }
 
-// askMembers is called before a leader gives out anything. The first time in a term it asks all
-// members what they hold from earlier terms.
+// ensureLedger must be called before a leader makes grants. On the first call in a term, it creates the ledger
+// and asks all members for their grants from earlier terms.
 func (d *Node) askMembers(ctx context.Context, shard uint16, term uint64) {
 	d.divisions.mu.Lock()
 	b := d.divisions.byShard[shard]
@@ -265,7 +269,7 @@ func (d *Node) askMembers(ctx context.Context, shard uint16, term uint64) {
 	for i, node := range members {
 		settled = settled && errs[i] == nil
 		for _, r := range told[i].Reports {
-			if b.keys[r.Key][node] == nil { // else it has said more since
+			if b.keys[r.Key][node] == nil { // otherwise a newer report has arrived
 				b.noteReport(node, r, now)
 			}
 		}
@@ -273,7 +277,7 @@ func (d *Node) askMembers(ctx context.Context, shard uint16, term uint64) {
 	b.complete = b.complete || settled
 }
 
-// serveHeld tells a new leader what this node holds.
+// serveHeld returns this node's current grants to a new leader, and fences off earlier terms.
 func (d *Node) serveHeld(_ context.Context, q inquiry) (holdings, error) {
 	var all holdings
 	now, shards := d.o.Now(), d.o.Leaders.Shards()

@@ -8,57 +8,56 @@ import (
 )
 
 const (
-	// term is for how long a node holds what it was given. hesitation is how long it waits
-	// after that, if it reaches no leader, before it uses a fair part.
+	// leaseDuration is the lifetime of a grant. A node that cannot reach a leader waits another fallbackDelay
+	// before it uses an equal share.
 	term       = 4 * time.Second
 	hesitation = term
-	// keen is for how long a node still counts as using rates, or wanting connections,
-	// after it last asked. A node that is short of CPU time asks less often. What it was
-	// given is kept for it until it has had time to ask again: for as long as it needs for
-	// so many looks, and for term at most.
+	// demandTTL is how long after its last call a node still counts as using rates or wanting connections. A
+	// node that is short of CPU time calls less often, so a new grant is kept for it for graceCalls call
+	// intervals, up to leaseDuration.
 	keen, looks = 600 * time.Millisecond, 3
-	// idle is how long a permit is renewed for that nobody uses.
+	// idleTimeout is how long an unused permit continues to be renewed.
 	idle = 10 * time.Second
 )
 
 // Grant is a node's part of a limit.
 type Grant struct {
-	// Connections is how many it may have. If it has more, it keeps them until they end.
+	// Connections is the number of connections allowed. Existing connections beyond that may continue until
+	// they close.
 	Connections int
-	// Share is its part of all rates, 0 to 1.
+	// Share is the node's fraction of all rates, from 0 to 1.
 	Share float64
-	// Nodes is among how many nodes the rates are divided at most.
+	// Nodes is the maximum number of nodes that share the rates.
 	Nodes int
-	// More says that the node will get more as soon as others have given it up.
+	// More is set if the share will grow once other nodes have given up theirs.
 	More bool
 }
 
-// Permit is this node's part of a limit. Its methods are safe for concurrent use, and never wait.
+// Permit is this node's leased share of a limit. Its methods are safe for concurrent use and never wait for
+// the network.
 type Permit struct {
 	key  string
 	node *Node
 
 	mu sync.Mutex
-	// limit is the whole of connections; 0: none.
+	// limit is the cluster-wide connection limit, or 0 for none.
 	limit int
-	// active is how many connections there are. wanted is how many the node would like to
-	// have, as it said when it last lacked one, at the time lacking. used is when the
-	// rates were last asked for, and seen when anything was.
+	// active is the number of open connections. wanted is the number that the node asked for when it was last
+	// denied one, at the time denied. used is the time of the last call to Rates, and seen that of the last
+	// call to Rates or Connection.
 	active, wanted      int
 	lacking, used, seen time.Time
-	// rhythm is the longest time that has lately passed between two calls. gained is when the
-	// node was last given more.
+	// callInterval is the longest recent gap between two calls. gained is when the grant last grew.
 	rhythm time.Duration
 	gained time.Time
-	// held is what was given last, and until when that ends. office is the term of the
-	// leader who gave it.
+	// held is the latest grant, until is its expiry, and term is the newest leader term seen.
 	held   Grant
 	until  time.Time
 	office uint64
 }
 
-// Connection reports whether one more connection may be begun. active is how many there are,
-// and wanted how many the node would like to have.
+// Connection reports whether the node may open another connection. active and wanted are its current and
+// desired number of connections.
 func (p *Permit) Connection(active, wanted int) bool {
 	p.mu.Lock()
 	now := p.node.o.Now()
@@ -81,8 +80,8 @@ func (p *Permit) Connection(active, wanted int) bool {
 	return may
 }
 
-// Ended is called when a connection has ended, with how many are left. sated says that there
-// is nothing more to send, so that other nodes may have the rest at once.
+// Ended records that a connection has closed and active remain. sated means that there is nothing more to
+// send, which frees the rest of the grant for other nodes immediately.
 func (p *Permit) Ended(active int, sated bool) {
 	p.mu.Lock()
 	p.active = active
@@ -95,15 +94,15 @@ func (p *Permit) Ended(active int, sated bool) {
 	}
 }
 
-// Keeps reports whether the node may keep so many connections.
+// Keeps reports whether the current grant covers active connections.
 func (p *Permit) Keeps(active int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.limit == 0 || active <= p.grantLocked(p.node.o.Now()).Connections
 }
 
-// Rates returns this node's share of all rates, and among how many nodes they are divided at
-// most. A node gets a share only while it calls this.
+// Rates returns this node's share of all rates and the maximum number of nodes that share them. A node
+// receives a share only while it keeps calling Rates.
 func (p *Permit) Rates() (share float64, nodes int) {
 	p.mu.Lock()
 	now := p.node.o.Now()
@@ -118,27 +117,27 @@ func (p *Permit) Rates() (share float64, nodes int) {
 	return g.Share, g.Nodes
 }
 
-// Holds returns what this node may use now, and until when that was given.
+// Holds returns the grant currently in effect and the expiry of the last lease.
 func (p *Permit) Holds() (Grant, time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.grantLocked(p.node.o.Now()), p.until
 }
 
-// seeLocked notes that the permit is used. One that was not used for long was not renewed.
-// That must not be taken for a leader that cannot be reached, so the node waits for an answer
-// first.
+// recordUseLocked records that the permit is in use. An idle permit was not renewed, which must not be
+// mistaken for an unreachable leader, so the node first waits for a response.
 func (p *Permit) seeLocked(now time.Time) {
 	if now.Sub(p.seen) > idle && now.After(p.until) {
 		p.until = now
 	}
-	if gap := min(now.Sub(p.seen), term); gap >= haste { // else they are one look
+	if gap := min(now.Sub(p.seen), term); gap >= haste { // calls closer together count as one
 		p.rhythm = max(gap, p.rhythm/2)
 	}
 	p.seen = now
 }
 
-// grantLocked is what the node may use now.
+// grantLocked returns the grant in effect at now: the lease, nothing shortly after it has expired or while
+// idle, and otherwise the fallback grant.
 func (p *Permit) grantLocked(now time.Time) Grant {
 	switch {
 	case now.Before(p.until):
@@ -149,8 +148,8 @@ func (p *Permit) grantLocked(now time.Time) Grant {
 	return p.node.fair(p.key, p.limit)
 }
 
-// fair is the part of a node that reaches no leader. The fair parts of all nodes are the limit
-// together.
+// fallbackGrant returns the equal share that a node uses when it cannot reach a leader. The shares of all
+// nodes add up to the limit.
 func (d *Node) fair(key string, limit int) Grant {
 	members := append(d.o.Members.Others(), d.o.Node)
 	slices.SortFunc(members, func(a, b string) int { return strings.Compare(order(key, a), order(key, b)) })
@@ -162,7 +161,8 @@ func (d *Node) fair(key string, limit int) Grant {
 	return g
 }
 
-// report is what the leader is told about the permit. It reports false if nobody uses the permit.
+// report expires old demand and returns the permit's report for the leader. It returns false if the permit is
+// idle.
 func (p *Permit) report(now time.Time) (report, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -172,11 +172,11 @@ func (p *Permit) report(now time.Time) (report, bool) {
 	r := report{
 		Key: p.key, Limit: p.limit, Active: p.active, Wanted: max(p.wanted, p.active), Rates: p.wantsLocked(p.used, now),
 	}
-	if r.Rates && p.limit > 0 { // it needs a connection for what it may send
+	if r.Rates && p.limit > 0 { // sending under a rate needs a connection
 		r.Wanted = max(r.Wanted, p.active+1)
 	}
 	if !r.Rates {
-		p.held.Share = 0 // given up: the others may have it from this word on
+		p.held.Share = 0 // released: other nodes may have it once this report arrives
 	}
 	if now.Before(p.until) {
 		r.Connections, r.Share, r.LeftMS = p.held.Connections, p.held.Share, p.until.Sub(now).Milliseconds()
@@ -184,14 +184,15 @@ func (p *Permit) report(now time.Time) (report, bool) {
 	return r, p.active > 0 || now.Sub(p.seen) <= idle
 }
 
-// wantsLocked reports whether something that the node asked for at a time still counts as wanted.
+// wantsLocked reports whether a demand made at the time asked is still current.
 func (p *Permit) wantsLocked(asked, now time.Time) bool {
 	since := now.Sub(asked)
 	return since <= keen || asked.Before(p.gained) && since <= min(looks*p.rhythm, term)
 }
 
-// take notes what a leader has given in answer to a question that was sent at the time asked.
-// The node counts its time from then, the leader from the answer. So the node stops first.
+// storeGrant stores a grant from a request sent at the time asked, unless the grant has expired or comes from
+// an earlier term. The node times the lease from the request and the leader from the response, so it expires
+// on the node first.
 func (p *Permit) take(g Grant, asked time.Time, office uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -199,7 +200,7 @@ func (p *Permit) take(g Grant, asked time.Time, office uint64) {
 		return
 	}
 	if g.More || g.Share < p.held.Share {
-		p.node.wake() // to hear of more, or to say that it knows
+		p.node.wake() // to collect more, or to acknowledge the reduction
 	}
 	if g.Share > p.held.Share || g.Connections > p.held.Connections {
 		p.gained = p.node.o.Now()
@@ -208,14 +209,14 @@ func (p *Permit) take(g Grant, asked time.Time, office uint64) {
 	p.held, p.until, p.office = g, asked.Add(term), office
 }
 
-// deposed notes the term of a new leader. Answers from earlier terms are ignored from then on.
+// observeTerm records a new leader's term. Grants from earlier terms are ignored from then on.
 func (p *Permit) deposed(office uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.office = max(p.office, office)
 }
 
-// forgettable reports whether the permit can be forgotten.
+// evictable reports whether the permit has no connections and has been unused for an hour.
 func (p *Permit) forgettable(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,21 +15,21 @@ import (
 
 const (
 	callAges = "queue.ages"
-	// mostCounted is how many messages a shard goes through for one answer.
+	// maxCounted is the number of messages that a shard scans for one response.
 	mostCounted = 10000
 )
 
-// AgeBounds are the ages up to which recipients are counted together, as qshape of Postfix has them.
+// AgeBounds are the upper bounds of the age buckets, the same as in Postfix's qshape.
 var AgeBounds = [...]time.Duration{
 	5 * time.Minute, 10 * time.Minute, 20 * time.Minute, 40 * time.Minute, 80 * time.Minute,
 	160 * time.Minute, 320 * time.Minute, 640 * time.Minute, 1280 * time.Minute,
 }
 
-// Ages count open recipients by the age of their messages: one number for each of AgeBounds, and
-// one for what is older.
+// Ages is a histogram of queued recipients by message age: one bucket for each of AgeBounds, and one for older
+// messages.
 type Ages [len(AgeBounds) + 1]uint64
 
-// Sum counts all of them.
+// Sum returns the total of all buckets.
 func (a Ages) Sum() (n uint64) {
 	for _, some := range a {
 		n += some
@@ -43,26 +43,26 @@ func (a *Ages) add(o Ages) {
 	}
 }
 
-// What recipients may be counted by. The host is the one that was tried last, "" where none was.
+// The keys by which recipients can be grouped. The host is the one tried last, or "" if none has been tried.
 const (
 	ByDomain = "domain"
 	ByHost   = "host"
 	BySender = "sender"
 )
 
-// Group is a domain, a host or a sender, and the ages of what waits for it.
+// Group is the age histogram of one domain, host or sender.
 type Group struct {
 	Name string
 	Ages Ages
 }
 
-// Chosen are the counts of chosen messages. Groups have those with the most recipients first.
+// Chosen holds the counts of the selected messages. Groups is sorted by recipient count, largest first.
 type Chosen struct {
 	Totals
 	Groups []Group
 }
 
-// choosing asks a shard to count the chosen messages with an id above After.
+// agesRequest asks a shard to count the selected messages whose ID is greater than After.
 type choosing struct {
 	Shard     uint16         `json:"shard"`
 	Selection Selection      `json:"selection"`
@@ -72,7 +72,8 @@ type choosing struct {
 
 func (c choosing) of() uint16 { return c.Shard }
 
-// chosen is the answer for all messages up to Until, included; More: there are open ones above it.
+// agesResponse covers all messages up to and including Until. More is set if there are queued messages after
+// that.
 type chosen struct {
 	Totals Totals          `json:"totals"`
 	Groups map[string]Ages `json:"groups"`
@@ -80,7 +81,7 @@ type chosen struct {
 	More   bool            `json:"more"`
 }
 
-// serveAges answers from this node's replica.
+// serveAges counts one page of selected messages in this node's replica.
 func (a *Asker) serveAges(ctx context.Context, ask choosing) (chosen, error) {
 	c := chosen{Groups: map[string]Ages{}}
 	now := a.o.Now()
@@ -112,7 +113,7 @@ func (a *Asker) serveAges(ctx context.Context, ask choosing) (chosen, error) {
 	return c, errors.Join(viewed, err, ctx.Err())
 }
 
-// count counts a message once, in the state by which it was chosen, if it was.
+// count adds m to the totals under the state name, or under its current state if name is empty.
 func (t *Totals) count(m *state.Message, name string, now time.Time) {
 	t.Total++
 	if m.Suspended {
@@ -140,13 +141,14 @@ func (t *Totals) add(o Totals) {
 	t.Suspended = append(t.Suspended, o.Suspended...)
 }
 
-// group counts a message's open recipients; where a domain was asked for, those of it alone.
+// group adds m's queued recipients to their groups. If the selection names a domain, only that domain's
+// recipients count.
 func (c *chosen) group(m *state.Message, ask choosing, now time.Time) {
 	if ask.By == "" {
 		return
 	}
 	column, older := slices.BinarySearch(AgeBounds[:], now.Sub(m.At))
-	if older { // exactly so old
+	if older { // an age equal to a bound belongs to the next bucket
 		column++
 	}
 	for i := range m.Recipients {
@@ -168,8 +170,8 @@ func (c *chosen) group(m *state.Message, ask choosing, now time.Time) {
 	}
 }
 
-// CountChosen counts the chosen messages of all shards and, unless by is "", their open recipients
-// by what it says.
+// CountChosen counts the selected messages of all shards. Unless by is empty, it also groups their queued
+// recipients by domain, host or sender.
 func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen, error) {
 	var all Chosen
 	if !slices.Contains([]string{"", ByDomain, ByHost, BySender}, by) {

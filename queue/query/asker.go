@@ -13,62 +13,60 @@ import (
 	"quorumta/queue/state"
 )
 
-// queryTime is how long this node waits for a leader before it answers from its own replica.
+// queryTimeout is how long this node waits for a leader before falling back to its own replica.
 const queryTime = 5 * time.Second
 
-// scanTime is how long a shard goes through messages for one answer. It is far below queryTime, so
-// that a busy leader gives a shorter answer and is not taken for one that is out of reach.
+// maxScanTime is how long a shard scans messages for one response. It is far below queryTimeout, so that a
+// busy leader returns a shorter page instead of appearing unreachable.
 const scanTime = time.Second
 
-// Options says where answers come from. Every field but Filter and Index is needed. The functions are
-// called from many goroutines.
+// Options holds the dependencies of an Asker. All fields except Filter and Index are required. The functions
+// are called concurrently.
 type Options struct {
 	// Node is this node's name.
 	Node     string
 	Members  call.Members
 	Leaders  call.Leaders
 	Replicas Replicas
-	// Spawn runs f in a goroutine, with a context that ends with the queue. It reports
-	// false if none may be run any more.
+	// Spawn runs f in a goroutine whose context is canceled when the queue stops. It returns false if the
+	// queue is already stopping.
 	Spawn func(f func(context.Context)) bool
 	Now   func() time.Time
-	// Filter compiles the expression of a Selection; nil: none is allowed.
+	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
 	Filter func(expr string) (func(*state.Message) (bool, error), error)
-	// Index finds messages; nil: the history is gone through.
+	// Index is the search index. If it is nil, searches scan the history.
 	Index *index.Index
 }
 
-// Replicas are those that this node has of the shards. The asker calls the methods from
-// many goroutines.
+// Replicas gives access to this node's shard replicas. Its methods are called concurrently.
 type Replicas interface {
-	// View calls f with the state as it is now, and fails where there is none here.
+	// View calls f with a snapshot of the shard's state. It fails if this node has no replica.
 	View(shard uint16, f func(state.Reader)) error
-	// Glance is View for one question, which costs less where memory has the answer. That may be
-	// newer than what View shows.
+	// Glance is like View for a single lookup, and is cheaper if the data is cached. It may see newer data
+	// than View.
 	Glance(shard uint16, f func(state.Reader)) error
-	// Follow follows what is folded from now on; nil where there is none here.
+	// Follow subscribes to the records applied from now on. It returns nil if this node has no replica.
 	Follow(shard uint16) *feed.Follower[state.Record]
 }
 
-// Asker asks the shards. Its methods are safe for concurrent use.
+// Asker runs queries across shards. Its methods are safe for concurrent use.
 type Asker struct {
 	o        Options
 	readings readings
 	tally    tally
 	backlogs backlogs
 	touches  touches
-	// searches has a place for each search that runs here.
+	// searches is a semaphore that limits concurrent searches on this node.
 	searches chan struct{}
 }
 
-// New makes an asker.
+// New returns an Asker that uses o.
 func New(o Options) *Asker { return &Asker{o: o, searches: make(chan struct{}, mostSearches)} }
 
-// anyReplica is the end of the names of methods that any replica answers, not
-// only the leader's.
+// anyReplica is the suffix of RPC methods that any replica serves, not only the leader.
 const anyReplica = ".any"
 
-// Handlers are the methods that other nodes call, by name.
+// Handlers returns the RPC handlers that other nodes call, by method name.
 func (a *Asker) Handlers() map[string]call.Handler {
 	return map[string]call.Handler{
 		callList:               call.HandlerOf(inOffice(a, a.serveList)),
@@ -91,15 +89,15 @@ func (a *Asker) Handlers() map[string]call.Handler {
 	}
 }
 
-// request is a question to one shard.
+// request is a query addressed to one shard.
 type request interface{ of() uint16 }
 
-// errNotInOffice: another node takes this one for the leader, but it is not one yet, or not
-// any more.
+// errNotLeader means that the caller took this node for the leader, but it is not the active leader yet, or no
+// longer is.
 var errNotInOffice = errors.New("this node is not the shard's leader, so its replica may be out of date")
 
-// inOffice makes a handler that answers only while this node has the shard's office. A node
-// that has just won an election does not know everything yet.
+// leaderOnly wraps serve so that it fails unless this node is the shard's active leader. A node that has just
+// won an election may not have applied all entries yet.
 func inOffice[Q request, R any](a *Asker, serve func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, q Q) (R, error) {
 		if !a.o.Leaders.Led(q.of()) {
@@ -110,14 +108,14 @@ func inOffice[Q request, R any](a *Asker, serve func(context.Context, Q) (R, err
 	}
 }
 
-// ErrNoMap: this node has joined, and has not heard yet which shards there are.
+// ErrNoMap means that this node has joined the cluster but has not yet received the list of shards.
 var ErrNoMap = errors.New("this node has not received the cluster map yet; try again in a moment, or use another node")
 
-// ErrNoReplica: the nodes that have a shard's replicas do not answer.
+// ErrNoReplica means that no node with a replica of the shard responds.
 var ErrNoReplica = errors.New("no leader or replica is reachable; start the nodes that are down")
 
-// shards lists all shards. It fails with ErrNoMap at a node that does not know them yet: an
-// empty answer would be taken for an empty queue.
+// shards returns all shard IDs. It fails with ErrNoMap if they are not known yet, because an empty result
+// would look like an empty queue.
 func (a *Asker) shards() ([]uint16, error) {
 	if shards := a.o.Leaders.Shards(); len(shards) > 0 {
 		return shards, nil
@@ -125,8 +123,8 @@ func (a *Asker) shards() ([]uint16, error) {
 	return nil, ErrNoMap
 }
 
-// eachShard asks the leaders of all shards at once. It also returns the shards for which
-// another replica answered, so that the answer may be old.
+// queryAllShards queries all shard leaders concurrently. It also returns the shards for which another replica
+// responded, whose results may be stale.
 func eachShard[Q, R any](ctx context.Context, a *Asker, method string, local func(context.Context, Q) (R, error), ask func(uint16) Q) ([]R, []uint16, error) {
 	shards, err := a.shards()
 	if err != nil {
@@ -147,8 +145,8 @@ func eachShard[Q, R any](ctx context.Context, a *Asker, method string, local fun
 	return answers, old, errors.Join(errs...)
 }
 
-// atLeader asks the leader of a shard. If it cannot be reached, this node's replica answers
-// or, if there is none, that of any other node; then the answer is stale.
+// queryLeader sends a query to the shard's leader. If that fails, it falls back to this node's replica or, if
+// there is none, to any other node's, and marks the result as stale.
 func atLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), ask Q) (r R, stale bool, err error) {
 	led := a.o.Leaders.Led(shard)
 	if leader := a.o.Leaders.Leader(shard); !led && leader != "" && leader != a.o.Node {
@@ -167,13 +165,14 @@ func atLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method stri
 	return r, true, fmt.Errorf("%w: shard %d: %w", ErrNoReplica, shard, err)
 }
 
+// queryNode makes one RPC to node, limited to queryTimeout.
 func askNode[Q, R any](ctx context.Context, a *Asker, node, method string, ask Q) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTime)
 	defer cancel()
 	return call.Do[Q, R](ctx, a.o.Members.Call, node, method, ask)
 }
 
-// here reports whether this node has a replica of the shard.
+// hasReplica reports whether this node has a replica of the shard.
 func (a *Asker) here(shard uint16) bool {
 	return a.o.Replicas.View(shard, func(state.Reader) {}) == nil
 }

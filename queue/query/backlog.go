@@ -13,28 +13,29 @@ import (
 
 const (
 	callBacklog = "queue.backlog"
-	// backlogTime is for how long the answer of a shard is used again, or backlogShare times as
-	// long as it took, whichever is longer: many open messages are not gone through all the time.
+	// A slow scan's result is cached for backlogTTL, or for backlogTTLFactor times the duration of the scan if
+	// that is longer, so that a large queue is not scanned continuously.
 	backlogTime  = 2 * time.Second
 	backlogShare = 30
 )
 
-// Backlog is what waits for the recipients of a domain.
+// Backlog summarizes the mail queued for one recipient domain.
 type Backlog struct {
 	Domain string `json:"domain"`
-	// Recipients are open; Held of them wait for somebody to release them.
+	// Recipients is the number of queued recipients, of which Held are waiting to be released.
 	Recipients int `json:"recipients"`
 	Held       int `json:"held,omitempty"`
-	// Oldest is when the oldest message came, Next when one is tried next; zero: none has a time.
+	// Oldest is the arrival time of the oldest message. Next is the time of the next attempt, or zero if none
+	// is scheduled.
 	Oldest time.Time `json:"oldest"`
 	Next   time.Time `json:"next,omitzero"`
-	// Host, Reply and Replied are the last answer.
+	// Host, Reply and Replied describe the most recent failure.
 	Host    string    `json:"host,omitempty"`
 	Reply   string    `json:"reply,omitempty"`
 	Replied time.Time `json:"replied,omitzero"`
 }
 
-// add adds what waits elsewhere.
+// add merges o into b.
 func (b *Backlog) add(o *Backlog) {
 	b.Recipients += o.Recipients
 	b.Held += o.Held
@@ -49,27 +50,27 @@ func (b *Backlog) add(o *Backlog) {
 	}
 }
 
-// backlogged is what a shard answers, and as of when.
+// backlogResponse is one shard's backlog and the time of the scan.
 type backlogged struct {
 	Domains []Backlog `json:"domains"`
 	AsOf    time.Time `json:"as_of"`
-	until   time.Time // it is used again until then
+	until   time.Time // cache expiry
 }
 
-// backlogs remembers the answers of shards.
+// backlogs caches the latest scan of each shard.
 type backlogs struct {
 	mu     sync.Mutex
 	shards map[uint16]*gathering
 }
 
-// gathering is a shard that is gone through, or was.
+// backlogScan is a running or finished scan of a shard.
 type gathering struct {
-	done   chan struct{} // closed when there is an answer
+	done   chan struct{} // closed when the scan has finished
 	answer backlogged
 	err    error
 }
 
-// fresh reports whether it is under way, or may be used again.
+// fresh reports whether the scan is still running or its result has not expired.
 func (g *gathering) fresh() bool {
 	select {
 	case <-g.done:
@@ -79,8 +80,8 @@ func (g *gathering) fresh() bool {
 	}
 }
 
-// serveBacklog answers from this node's replica. Going through a shard may take longer than who
-// asks waits. It goes on then, for who asks next.
+// serveBacklog returns the backlog of this node's replica. If the caller gives up, the scan continues so that
+// the next caller can use its result.
 func (a *Asker) serveBacklog(ctx context.Context, ask counting) (backlogged, error) {
 	b := &a.backlogs
 	b.mu.Lock()
@@ -92,7 +93,7 @@ func (a *Asker) serveBacklog(ctx context.Context, ask counting) (backlogged, err
 			g.answer, g.err = a.gather(ctx, ask.Shard)
 		}) {
 			b.mu.Unlock()
-			return backlogged{}, context.Canceled // the node ends
+			return backlogged{}, context.Canceled // the node is shutting down
 		}
 		if b.shards == nil {
 			b.shards = map[uint16]*gathering{}
@@ -108,7 +109,7 @@ func (a *Asker) serveBacklog(ctx context.Context, ask counting) (backlogged, err
 	}
 }
 
-// gather goes through the open messages of a shard.
+// scanBacklog scans a shard's queued messages and sums them by recipient domain.
 func (a *Asker) gather(ctx context.Context, shard uint16) (backlogged, error) {
 	began := time.Now()
 	domains := map[string]*Backlog{}
@@ -133,7 +134,7 @@ func (a *Asker) gather(ctx context.Context, shard uint16) (backlogged, error) {
 	return now, nil
 }
 
-// await counts the open recipients of a message.
+// addToBacklog adds m's queued recipients to the totals of their domains.
 func await(m *state.Message, domains map[string]*Backlog) {
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
@@ -159,8 +160,9 @@ func await(m *state.Message, domains map[string]*Backlog) {
 	}
 }
 
-// Backlog lists the domains for whose recipients mail waits, those with the most first. It is as of
-// the time, which may be a while ago where very much waits. missing says what did not answer.
+// Backlog returns the domains that have queued recipients, largest first. asOf is the time of the oldest scan
+// used, which can be some time ago for a large queue. missing describes the shards that failed or had no
+// leader.
 func (a *Asker) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time, missing []string, err error) {
 	shards, err := a.shards()
 	if err != nil {
@@ -172,7 +174,7 @@ func (a *Asker) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time,
 		if !l.AsOf.IsZero() && (asOf.IsZero() || l.AsOf.Before(asOf)) {
 			asOf = l.AsOf
 		}
-		for _, one := range l.Domains { // a copy: the shard's answer is used again
+		for _, one := range l.Domains { // a copy, because the shard's response is cached
 			if sum := sums[one.Domain]; sum != nil {
 				sum.add(&one)
 			} else {

@@ -16,49 +16,49 @@ import (
 const (
 	callRead = "queue.read"
 	callNext = "queue.next"
-	// mostReadings is how many readings this node does for others at a time.
+	// maxReaders is the number of concurrent history readers that this node runs for other nodes.
 	mostReadings = 64
-	// idleTime is when a reading ends if nobody asks for more of it. It must not stay for
-	// long, for the view that it reads keeps memory and files.
+	// readerIdleTimeout is how long a reader stays open without a request. It must be short, because the
+	// reader's snapshot pins memory and files.
 	idleTime = 15 * time.Second
-	// waitTime is how long the answer to callNext waits for records.
+	// pollTimeout is how long callNext waits for new records.
 	waitTime = 2 * time.Second
-	// mostRecords bounds an answer, and mostRecorded its bytes.
+	// maxChunkRecords and maxChunkBytes limit the size of one response.
 	mostRecords  = 512
 	mostRecorded = 1 << 20
 )
 
-// reading asks a node to read a shard for another one that has no replica.
+// readRequest describes a read of a shard's history. A node without a replica sends it to another node.
 type reading struct {
 	Shard  uint16         `json:"shard"`
 	ID     mail.MessageID `json:"id,omitempty"`
 	Follow bool           `json:"follow,omitempty"`
-	// New leaves out what is in the history when the reading begins. Nodes before level 7 tell it.
+	// New skips the existing history. Nodes older than format version 7 ignore it.
 	New bool `json:"new,omitempty"`
 }
 
-// ticket is the number of a reading, at the node that does it.
+// ticket identifies a reader on the node that runs it.
 type ticket struct {
 	Number uint64 `json:"number"`
 }
 
-// piece is some records of a reading. Each record is in the encoding of events.
+// chunk is a batch of records from a reader, each encoded by encodeRecord.
 type piece struct {
 	Records [][]byte `json:"records"`
-	// Told says that the history is complete, and that later records are new.
+	// Told is set once the existing history has been sent. Later records are new.
 	Told bool `json:"told,omitempty"`
-	// Failed says why nothing follows; "" while something may.
+	// Failed is the error that ended the reader, or "" if more may follow.
 	Failed string `json:"failed,omitempty"`
 }
 
-// readings are what this node reads for others.
+// readerTable tracks the readers that this node runs for other nodes.
 type readings struct {
 	mu   sync.Mutex
 	last uint64
 	open map[uint64]chan piece
 }
 
-// begin notes a new reading. It reports false if there are too many.
+// begin registers a reader and returns its number and channel. It returns false if maxReaders are open.
 func (r *readings) begin() (uint64, chan piece, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,12 +74,14 @@ func (r *readings) begin() (uint64, chan piece, bool) {
 	return r.last, pieces, true
 }
 
+// get returns the channel of a reader, or nil if it is not open.
 func (r *readings) get(number uint64) chan piece {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.open[number]
 }
 
+// end closes a reader's channel and unregisters it.
 func (r *readings) end(number uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -87,7 +89,7 @@ func (r *readings) end(number uint64) {
 	delete(r.open, number)
 }
 
-// serveRead begins to read this node's replica.
+// serveRead starts a reader on this node's replica and returns its ticket.
 func (a *Asker) serveRead(_ context.Context, r reading) (ticket, error) {
 	if !a.here(r.Shard) {
 		return ticket{}, fmt.Errorf("this node has no replica of shard %d", r.Shard)
@@ -110,7 +112,7 @@ func (a *Asker) serveRead(_ context.Context, r reading) (ticket, error) {
 	return ticket{number}, nil
 }
 
-// server does a reading for another node, in a goroutine of its own.
+// chunkSender streams records to another node. It runs in its own goroutine.
 type server struct {
 	ctx    context.Context
 	pieces chan<- piece
@@ -118,13 +120,15 @@ type server struct {
 	bytes  int
 }
 
+// run sends the history of s and, if follow is set, new records, until an error occurs or the client stops
+// polling.
 func (e *server) run(s source, follow bool) {
 	more, err := s.history(e.ctx, func(rec state.Record) bool {
 		e.add(rec)
 		return len(e.next.Records) < mostRecords && e.bytes < mostRecorded || e.give()
 	})
 	if !more {
-		return // nobody asks
+		return // the client stopped polling
 	}
 	if errors.Is(err, ErrIncomplete) && !e.give() {
 		return
@@ -148,7 +152,7 @@ func (e *server) run(s source, follow bool) {
 	}
 }
 
-// wait waits for what is new; after some time there may be nothing.
+// wait returns new records, or none after pollTimeout.
 func (e *server) wait(s source) ([]state.Record, error) {
 	ctx, cancel := context.WithTimeout(e.ctx, waitTime)
 	defer cancel()
@@ -159,13 +163,15 @@ func (e *server) wait(s source) ([]state.Record, error) {
 	return batch, err
 }
 
+// add appends rec to the pending chunk.
 func (e *server) add(rec state.Record) {
 	row := encodeRecord(rec)
 	e.next.Records = append(e.next.Records, row)
 	e.bytes += len(row)
 }
 
-// give waits until the other node asks, and gives it the piece. It reports false if nobody asks.
+// flush hands the pending chunk to the client's next poll. It returns false if none arrives within
+// readerIdleTimeout or the node stops.
 func (e *server) give() bool {
 	idle := time.NewTimer(idleTime)
 	defer idle.Stop()
@@ -179,7 +185,7 @@ func (e *server) give() bool {
 	return false
 }
 
-// serveNext gives out the next piece of a reading.
+// serveNext waits for and returns the next chunk of a reader.
 func (a *Asker) serveNext(ctx context.Context, t ticket) (piece, error) {
 	pieces := a.readings.get(t.Number)
 	if pieces == nil {
@@ -196,10 +202,10 @@ func (a *Asker) serveNext(ctx context.Context, t ticket) (piece, error) {
 	}
 }
 
-// errOver: a reading has ended, because nobody asked, or with its node.
+// errReaderClosed means that a reader has ended, for example because it was idle or its node stopped.
 var errOver = errors.New("the history reader has been closed")
 
-// remote is a shard that another node reads for this one.
+// remote is a source that another node reads on this node's behalf.
 type remote struct {
 	asker  *Asker
 	node   string
@@ -207,8 +213,8 @@ type remote struct {
 	told   bool
 }
 
-// openElsewhere has another node read a shard: the leader if it can be reached, otherwise any
-// that has a replica.
+// openRemote starts a reader on another node: the leader if it is reachable, otherwise any node with a
+// replica.
 func (a *Asker) openElsewhere(ctx context.Context, r reading) (source, error) {
 	nodes := a.o.Members.Others()
 	if leader := a.o.Leaders.Leader(r.Shard); slices.Contains(nodes, leader) {
@@ -224,6 +230,7 @@ func (a *Asker) openElsewhere(ctx context.Context, r reading) (source, error) {
 	return nil, fmt.Errorf("this node has no replica, and no other node can serve the history: %w", err)
 }
 
+// history calls f for each record of the existing history. It returns false if f does or an error occurs.
 func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, error) {
 	for !r.told {
 		records, err := r.next(ctx)
@@ -239,6 +246,7 @@ func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, 
 	return true, nil
 }
 
+// next fetches and decodes the next chunk from the other node.
 func (r *remote) next(ctx context.Context) ([]state.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, idleTime)
 	defer cancel()
@@ -259,5 +267,5 @@ func (r *remote) next(ctx context.Context) ([]state.Record, error) {
 	return records, nil
 }
 
-// close does nothing. The other node ends a reading that nobody asks about.
+// close does nothing. The other node closes idle readers itself.
 func (r *remote) close() {}

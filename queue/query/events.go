@@ -14,42 +14,41 @@ import (
 	"quorumta/queue/state"
 )
 
-// catchUpTime is how long this node waits for its replica, if that is behind the leader.
+// catchUpTimeout is how long this node waits for its replica to catch up with the leader.
 const catchUpTime = 8 * time.Second
 
-// ErrIncomplete: the newest records may be missing from the history. The replica that was read
-// is behind the leader, or no leader can be reached.
+// ErrIncomplete means that the newest records may be missing, because the replica is behind the leader or no
+// leader is reachable.
 var ErrIncomplete = errors.New("the newest records may be missing because this node's replica is behind or the shard has no leader; try again, or use another node")
 
-// source is where the records of a shard come from: this node's replica, or
-// another one. It is used by one goroutine.
+// source supplies a shard's records from a local or remote replica. It is not safe for concurrent use.
 type source interface {
-	// history calls f for the history; it reports whether to go on.
+	// history calls f for each existing record, and reports whether the caller should continue.
 	history(ctx context.Context, f func(state.Record) bool) (bool, error)
-	// next waits for what is folded after the history was read.
+	// next waits for records applied after the history was read.
 	next(ctx context.Context) ([]state.Record, error)
 	close()
 }
 
-// Events calls f for the history of all messages, or of one: by shard, first
-// those that have ended, by day, then the open ones, each sort by id. With
-// follow, it goes on with what is folded from then on, in log order per shard,
-// until ctx ends (nil) or f returns false. It reads this node's replica, once
-// that has caught up with the leader, or another one where there is none here.
-// Where that cannot be had it tells what it has and, unless it follows, fails
-// with ErrIncomplete at the end. A reader that is too slow to follow gets
-// feed.ErrBehind.
+// Events calls f for each record of the message id, or of all messages if id is empty. Within each shard,
+// completed messages come first, by day and ID, and then queued messages by ID. If follow is set, it continues
+// with newly applied records, in log order per shard, until ctx is canceled (returning nil) or f returns
+// false.
+//
+// It reads this node's replica once that has caught up with the leader, or a remote replica if there is no
+// local one. If the replica cannot catch up, Events delivers what it has and, unless follow is set, returns
+// ErrIncomplete. A follower that is too slow gets feed.ErrBehind.
 func (a *Asker) Events(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
 	return a.read(ctx, reading{ID: id, Follow: follow}, f)
 }
 
-// Follow calls f for what is folded from now on, in log order per shard, until ctx ends (nil) or f
-// returns false. A reader that is too slow gets feed.ErrBehind.
+// Follow calls f for each record applied from now on, in log order per shard, until ctx is canceled (returning
+// nil) or f returns false. A follower that is too slow gets feed.ErrBehind.
 func (a *Asker) Follow(ctx context.Context, f func(state.Record) bool) error {
 	return a.read(ctx, reading{Follow: true, New: true}, f)
 }
 
-// read is a reading of all shards, or of that of one message.
+// read implements Events and Follow. It reads all shards, or only the shard of the requested message.
 func (a *Asker) read(ctx context.Context, of reading, f func(state.Record) bool) error {
 	shards, err := a.shards()
 	if of.ID != "" {
@@ -86,7 +85,8 @@ func (a *Asker) read(ctx context.Context, of reading, f func(state.Record) bool)
 	return followAll(ctx, sources, f)
 }
 
-// open begins to read a shard. What is folded from now on is not missed.
+// open returns a local or remote source for a shard. A following source misses no record applied after this
+// call.
 func (a *Asker) open(ctx context.Context, r reading) (source, error) {
 	if a.here(r.Shard) {
 		return a.openHere(r), nil
@@ -94,19 +94,20 @@ func (a *Asker) open(ctx context.Context, r reading) (source, error) {
 	return a.openElsewhere(ctx, r)
 }
 
+// openLocal returns a source that reads this node's replica.
 func (a *Asker) openHere(r reading) *stream {
 	s := &stream{asker: a, shard: r.Shard, id: r.ID, told: map[string]bool{}}
 	if r.Follow {
 		s.follower = a.o.Replicas.Follow(r.Shard)
 	}
 	if s.fresher = r.New; r.New && s.follower != nil {
-		_, _ = s.follower.Take(nil) // what the feed remembers of before
+		_, _ = s.follower.Take(nil) // discard the records that the feed has buffered
 	}
 	return s
 }
 
-// catchUp waits until this node's replica has what its leader had when asked;
-// it reports whether that came to be.
+// catchUp waits until this node's replica has reached the leader's current position, and reports whether it
+// did so in time.
 func (a *Asker) catchUp(ctx context.Context, shard uint16) bool {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
 	defer cancel()
@@ -134,22 +135,22 @@ func (a *Asker) timeline(shard uint16) (t state.Timeline) {
 	return t
 }
 
-// stream is the history of a shard as this node's replica has it, and what
-// comes after it.
+// stream is a source that reads the history, and then new records, from this node's replica.
 type stream struct {
 	asker    *Asker
 	shard    uint16
 	id       mail.MessageID               // "" for all
 	follower *feed.Follower[state.Record] // nil: none
-	// last is the newest time of the history, told its records of that time.
-	// Times never go back in a log, so what is older is in the history, and
-	// what is newer is not.
+	// last is the newest timestamp in the history, and sent holds the records with that timestamp. Log
+	// timestamps never decrease, so older records are in the history and newer ones are not.
 	last time.Time
 	told map[string]bool
-	// fresher: the history is left out.
+	// skipHistory omits the existing history.
 	fresher bool
 }
 
+// history waits for the replica to catch up and calls f for each existing record. It returns ErrIncomplete if
+// the replica is still behind and the stream is not following.
 func (s *stream) history(ctx context.Context, f func(state.Record) bool) (bool, error) {
 	if s.fresher {
 		return true, nil
@@ -158,12 +159,12 @@ func (s *stream) history(ctx context.Context, f func(state.Record) bool) (bool, 
 	more := true
 	err := s.asker.o.Replicas.View(s.shard, func(r state.Reader) { more = s.read(ctx, r, f) })
 	if err == nil && !level && s.follower == nil {
-		err = ErrIncomplete // who follows is told the rest when it comes
+		err = ErrIncomplete // a follower receives the rest later
 	}
 	return more, err
 }
 
-// read calls f for the records in the state; it reports whether to go on.
+// read calls f for each record stored in r, and reports whether the caller should continue.
 func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) bool) bool {
 	s.last = state.LastTime(r)
 	timeline := state.TimelineOf(r)
@@ -194,8 +195,7 @@ func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) 
 	return more
 }
 
-// fresh reports whether the record is to be told: it is about the message that
-// is followed, and was not in the history.
+// isNew reports whether rec matches the stream's message filter and was not part of the history.
 func (s *stream) fresh(rec state.Record) bool {
 	if s.id != "" && rec.ID != s.id || rec.At.Before(s.last) {
 		return false
@@ -203,6 +203,7 @@ func (s *stream) fresh(rec state.Record) bool {
 	return !rec.At.Equal(s.last) || !s.told[string(encodeRecord(rec))]
 }
 
+// next waits for newly applied records and returns those that pass isNew.
 func (s *stream) next(ctx context.Context) ([]state.Record, error) {
 	if s.follower == nil {
 		return nil, feed.ErrClosed
@@ -221,7 +222,8 @@ func (s *stream) close() {
 	}
 }
 
-// followAll calls f for what comes, of all sources.
+// followAll calls f for the new records of all sources until f returns false, a source fails or ctx is
+// canceled.
 func followAll(ctx context.Context, sources []source, f func(state.Record) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -249,7 +251,7 @@ func followAll(ctx context.Context, sources []source, f func(state.Record) bool)
 	}
 }
 
-// follow passes on what comes from a source until that fails.
+// follow forwards new records from s to the channel until s fails or ctx is canceled.
 func follow(ctx context.Context, s source, to chan<- state.Record) error {
 	for {
 		batch, err := s.next(ctx)

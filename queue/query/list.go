@@ -15,23 +15,23 @@ import (
 const (
 	callList  = "queue.list"
 	callCount = "queue.count"
-	// mostListed, mostRecipients and mostScanned bound one answer of a shard.
+	// maxListed, maxRecipients and maxScanned limit one response from a shard.
 	mostListed     = 1000
 	mostRecipients = 20000
 	mostScanned    = 5000
 )
 
-// Selection chooses open messages. Zero fields do not narrow it.
+// Selection is a filter on queued messages. Zero fields match everything.
 type Selection struct {
 	// State is "due", "deferred", "held" or "in_flight".
 	State string `json:"state,omitempty"`
-	// Domain of a recipient that is open; Sender is the whole reverse-path, "<>"
-	// the null one.
+	// Domain matches the domain of a queued recipient. Sender matches the reverse-path or its domain, and "<>"
+	// matches the null sender.
 	Domain string `json:"domain,omitempty"`
 	Sender string `json:"sender,omitempty"`
-	// OlderThan is the age at least.
+	// OlderThan is the minimum age.
 	OlderThan time.Duration `json:"older_than,omitempty"`
-	// Restored: it comes from a backup, and waits to be let go.
+	// Restored matches messages that were restored from a backup and await release.
 	Restored bool `json:"restored,omitempty"`
 	// If is a CEL expression.
 	If string `json:"if,omitempty"`
@@ -40,43 +40,42 @@ type Selection struct {
 // Page is one page of a list.
 type Page struct {
 	Messages []*state.Message
-	// Cursor continues the list; "" at its end.
+	// Cursor requests the next page. It is empty on the last page.
 	Cursor string
-	// Stale names shards that answered without their leader.
+	// Stale lists the shards for which a replica other than the leader responded.
 	Stale []uint16
 }
 
 // Totals are the counts over all shards.
 type Totals struct {
 	Total uint64 `json:"total"`
-	// Due may be some seconds old where there are very many.
+	// Due may be a few seconds out of date if it is very large.
 	Due      uint64 `json:"due"`
 	Deferred uint64 `json:"deferred"`
 	Held     uint64 `json:"held"`
 	InFlight uint64 `json:"in_flight"`
-	// Restored come from a backup and wait to be let go; they count as held.
+	// Restored counts messages restored from a backup that await release. They also count as held.
 	Restored uint64 `json:"restored,omitempty"`
-	// Suspended are the shards that have such messages.
+	// Suspended lists the shards that have such messages.
 	Suspended []Suspension `json:"suspended,omitempty"`
-	// Stale names shards that answered without their leader: what they have
-	// accepted last may be missing.
+	// Stale lists the shards for which a replica other than the leader responded. Their newest messages may be
+	// missing.
 	Stale []uint16 `json:"stale,omitempty"`
-	// Shards has the totals of the shards.
+	// Shards holds the total of each shard.
 	Shards map[uint16]uint64 `json:"-"`
 }
 
-// Suspension is why messages of a shard wait that was restored from a backup.
+// Suspension describes the restore from a backup that suspended a shard's messages.
 type Suspension struct {
 	Shard uint16 `json:"shard"`
-	// At is when it was restored, By whom, from a Backup of what time.
+	// At and By record when and by whom the shard was restored. Backup is the time of the backup.
 	At     time.Time `json:"at"`
 	By     string    `json:"by"`
 	Backup time.Time `json:"backup"`
 }
 
-// State is the state of an open message at the time now: "held" (by somebody,
-// or because it was restored), "in_flight" (an attempt is under way), "due" or
-// "deferred".
+// State returns the state of a queued message at now: "held" (on hold or restored from a backup), "in_flight"
+// (an attempt is in progress), "due" or "deferred".
 func State(m *state.Message, now time.Time) string {
 	if m.Held || m.Suspended {
 		return "held"
@@ -93,7 +92,7 @@ func State(m *state.Message, now time.Time) string {
 	return due
 }
 
-// compile is the selection as a condition, at the time now.
+// compile validates s and returns a predicate that matches the messages it selects at now.
 func (a *Asker) compile(s Selection, now time.Time) (func(*state.Message) (bool, error), error) {
 	if s.State != "" && !slices.Contains([]string{"due", "deferred", "held", "in_flight"}, s.State) {
 		return nil, fmt.Errorf("unknown state %q; valid states are due, deferred, held and in_flight", s.State)
@@ -117,8 +116,8 @@ func (a *Asker) compile(s Selection, now time.Time) (func(*state.Message) (bool,
 	}, nil
 }
 
-// in reports whether a message is in a state, "" for any. One of which a rule holds a
-// recipient is held, whatever it is in for the others.
+// inState reports whether m is in the named state. An empty name matches any state. A message with a held
+// recipient also matches "held", whatever the state of its other recipients.
 func in(m *state.Message, name string, now time.Time) bool {
 	if name == "" || State(m, now) == name {
 		return true
@@ -126,6 +125,7 @@ func in(m *state.Message, name string, now time.Time) bool {
 	return name == "held" && slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase == state.Held })
 }
 
+// sentBy reports whether sender is empty or matches m's reverse-path or its domain, ignoring case.
 func sentBy(m *state.Message, sender string) bool {
 	from := m.Accepted.Envelope.From
 	if from.IsNull() {
@@ -134,6 +134,7 @@ func sentBy(m *state.Message, sender string) bool {
 	return sender == "" || mail.Fold(from.String()) == mail.Fold(sender) || mail.Fold(from.Domain) == mail.Fold(sender)
 }
 
+// hasRecipientIn reports whether domain is empty or m has a queued recipient in it.
 func goesTo(m *state.Message, domain string) bool {
 	domain = mail.Fold(domain)
 	return domain == "" || slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool {
@@ -141,7 +142,7 @@ func goesTo(m *state.Message, domain string) bool {
 	})
 }
 
-// listing asks a shard for the chosen messages with an id above After.
+// listRequest asks a shard for the selected messages whose ID is greater than After.
 type listing struct {
 	Shard     uint16         `json:"shard"`
 	Selection Selection      `json:"selection"`
@@ -151,15 +152,15 @@ type listing struct {
 
 func (l listing) of() uint16 { return l.Shard }
 
-// listed is the answer: all chosen messages up to Until, included; More: there
-// are open ones above it.
+// listResponse holds all selected messages up to and including Until. More is set if there are queued messages
+// after that.
 type listed struct {
 	Messages []*state.Message `json:"messages"`
 	Until    mail.MessageID   `json:"until"`
 	More     bool             `json:"more"`
 }
 
-// serveList answers from this node's replica.
+// serveList returns one page of selected messages from this node's replica.
 func (a *Asker) serveList(ctx context.Context, ask listing) (listed, error) {
 	var l listed
 	now := a.o.Now()
@@ -193,13 +194,13 @@ func (a *Asker) serveList(ctx context.Context, ask listing) (listed, error) {
 	return l, errors.Join(viewed, err, ctx.Err())
 }
 
-// overdue reports whether a scan has used up its time. One message is always looked at, so that the
-// next answer begins further on.
+// overdue reports whether a scan has exceeded maxScanTime. A scan always covers at least one message, so that
+// paging makes progress.
 func (a *Asker) overdue(began time.Time, scanned int) bool {
 	return scanned > 0 && a.o.Now().Sub(began) >= scanTime
 }
 
-// List lists the chosen messages in order of id, after the cursor.
+// List returns up to limit selected messages after the cursor, in ID order.
 func (a *Asker) List(ctx context.Context, s Selection, cursor string, limit int) (Page, error) {
 	limit = min(max(limit, 1), mostListed)
 	var page Page
@@ -223,8 +224,8 @@ func (a *Asker) List(ctx context.Context, s Selection, cursor string, limit int)
 	return page, nil
 }
 
-// listRound adds to the page what all shards answer, up to the id that all of
-// them have answered for, which it returns; "" if there is nothing above it.
+// listRound queries all shards once and appends their messages to page, up to the highest ID that all shards
+// have covered. It returns that ID, or "" if nothing is left.
 func (a *Asker) listRound(ctx context.Context, s Selection, after mail.MessageID, limit int, page *Page) (mail.MessageID, error) {
 	answers, stale, err := eachShard(ctx, a, callList, a.serveList, func(shard uint16) listing {
 		return listing{Shard: shard, Selection: s, After: after, Limit: limit}
@@ -258,21 +259,21 @@ func (a *Asker) listRound(ctx context.Context, s Selection, after mail.MessageID
 	return horizon, nil
 }
 
-// counting asks a shard for its counts.
+// countRequest asks a shard for its counts.
 type counting struct {
 	Shard uint16 `json:"shard"`
 }
 
 func (c counting) of() uint16 { return c.Shard }
 
-// counted is the answer.
+// countResponse holds one shard's counts.
 type counted struct {
 	Totals
-	// Last is the newest time of the shard.
+	// Last is the shard's newest timestamp.
 	Last time.Time `json:"last"`
 }
 
-// serveCount answers from this node's replica.
+// serveCount counts the queued messages in this node's replica by state.
 func (a *Asker) serveCount(_ context.Context, ask counting) (counted, error) {
 	var c counted
 	err := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
@@ -283,15 +284,14 @@ func (a *Asker) serveCount(_ context.Context, ask counting) (counted, error) {
 			c.Suspended = []Suspension{{Shard: ask.Shard, At: why.At, By: why.By, Backup: why.Backup}}
 		}
 		c.Due = a.Due(ask.Shard, r, a.o.Now())
-		// A message with one recipient in flight and another one due counts
-		// as both; what is left is deferred.
+		// A message with one recipient in flight and another due counts as both. The remainder is deferred.
 		c.Deferred = c.Total - min(c.Total, c.Held+c.InFlight+c.Due)
 		c.Last = state.LastTime(r)
 	})
 	return c, err
 }
 
-// Count counts the open messages of all shards.
+// Count returns the number of queued messages in all shards, by state.
 func (a *Asker) Count(ctx context.Context) (Totals, error) {
 	var t Totals
 	answers, stale, err := eachShard(ctx, a, callCount, a.serveCount, func(shard uint16) counting { return counting{shard} })

@@ -13,53 +13,54 @@ import (
 	"quorumta/queue/state"
 )
 
-// Who keeps a copy of the history gets each record once, from whichever replica answers. Times never go
-// back in a log: a replica has all records before its newest time, and some of that time. So a place in the
-// history is a time, and a list of what was sent of that very millisecond.
+// A client that copies the history receives each record exactly once, from whichever replica responds. Log
+// timestamps never decrease, so a replica has all records older than its newest timestamp, and some with that
+// timestamp. A cursor is therefore a timestamp plus a list of the records already sent for that millisecond.
 
 const (
 	callNews = "queue.news"
-	// mostSent is of how many messages a Mark lists what was sent.
+	// maxSent is the maximum number of messages whose records are sent for a shard's newest timestamp.
 	mostSent = 1000
-	// quiet is how old the newest time of a shard must be for its records to be sent: while mail flows,
-	// marks do without a list.
+	// quietPeriod is how old a shard's newest timestamp must be before its records are sent. While mail is
+	// flowing, cursors therefore need no list.
 	quiet = 500 * time.Millisecond
 )
 
-// Mark is how far a shard's records were sent. Times are milliseconds since 1970.
+// Mark is a cursor into a shard's history. Times are Unix milliseconds.
 type Mark struct {
-	// From: all earlier records were sent. Sent says of messages with records of that time how many of their
-	// records were.
+	// All records before From have been sent. For messages with records at exactly From, Sent holds the number
+	// of their records sent so far.
 	From int64                  `json:"from"`
 	Sent map[mail.MessageID]int `json:"sent,omitempty"`
-	// Until is not 0 while the history is gone through for the records before that time: those of
-	// messages below Next were sent.
+	// Until is nonzero while a scan for the records before that time is in progress. The scan has covered the
+	// IDs below Next.
 	Until int64          `json:"until,omitempty"`
 	Next  mail.MessageID `json:"next,omitempty"`
 }
 
-// News is a history of which the records from First on and below End are new.
+// News is a message history in which Records[First:End] are new.
 type News struct {
 	History History `json:"history"`
 	First   int     `json:"first"`
 	End     int     `json:"end"`
 }
 
-// newsAsk asks a replica for records behind a mark, and before a time unless that is 0.
+// newsRequest asks a replica for the records after Mark and, unless End is 0, before End.
 type newsAsk struct {
 	Shard uint16 `json:"shard"`
 	Mark  Mark   `json:"mark"`
 	End   int64  `json:"end,omitempty"`
 }
 
-// newsAnswer has some, and the mark behind them. More: there may be more at once.
+// newsResponse holds new records and the cursor after them. More is set if further records may be available
+// immediately.
 type newsAnswer struct {
 	News []News `json:"news"`
 	Mark Mark   `json:"mark"`
 	More bool   `json:"more,omitempty"`
 }
 
-// add takes the records of a history that are behind a mark and before a time.
+// add appends the records of h that come after the cursor and before until, if there are any.
 func (n *newsAnswer) add(h History, behind *Mark, until int64) {
 	before := func(ms int64) int {
 		return sort.Search(len(h.Records), func(i int) bool { return h.Records[i].At.UnixMilli() >= ms })
@@ -69,7 +70,8 @@ func (n *newsAnswer) add(h History, behind *Mark, until int64) {
 	}
 }
 
-// serveNews answers from this node's replica. One that is behind the mark has nothing new.
+// serveNews returns the next records after a cursor from this node's replica. A replica that is behind the
+// cursor returns none.
 func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
 	out, m := newsAnswer{Mark: ask.Mark}, &ask.Mark
 	t := a.touches.of(ask.Shard, a.o.Replicas.Follow)
@@ -82,7 +84,7 @@ func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
 		ask.End = timeline.Stamp(time.UnixMilli(ask.End)).UnixMilli()
 	}
 	err := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
-		r = state.Raw(r) // marks are timestamps
+		r = state.Raw(r) // cursors hold raw log timestamps
 		last := state.LastTime(r)
 		until := last.UnixMilli()
 		if ask.End != 0 {
@@ -105,7 +107,7 @@ func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
 		case a.o.Now().Sub(timeline.Wall(last)) >= quiet:
 			out.newest(r, m, t.between(m.From, until+1))
 		default:
-			out.More = ask.End != 0 // who wants all before a time waits for that
+			out.More = ask.End != 0 // a caller with an end time needs these records too
 		}
 	})
 	for i := range out.News {
@@ -115,7 +117,7 @@ func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
 	return out, err
 }
 
-// scan goes through the next messages of the history for records before a time.
+// scan reads the next page of the history, adds its records before until, and advances the cursor.
 func (n *newsAnswer) scan(r state.Reader, m *Mark, until int64) {
 	found, next := scan(r, Span{From: m.Next, Before: FirstID(time.UnixMilli(until).Add(idSkew)), Since: time.UnixMilli(m.From)})
 	for _, h := range found {
@@ -127,7 +129,7 @@ func (n *newsAnswer) scan(r state.Reader, m *Mark, until int64) {
 	}
 }
 
-// read takes the records of some messages before a time.
+// read adds the new records before until of the given messages.
 func (n *newsAnswer) read(r state.Reader, m *Mark, ids []mail.MessageID, until int64) {
 	for i := 0; i < len(ids); i++ {
 		records, _ := state.History(r, ids[i])
@@ -136,7 +138,7 @@ func (n *newsAnswer) read(r state.Reader, m *Mark, ids []mail.MessageID, until i
 		}
 		h := History{Records: records}
 		n.add(h, m, until)
-		// A journal report that goes with its message has an event that nobody has proposed.
+		// Removing a message also removes its journal report, with an event that was never proposed.
 		removed := records[len(records)-1].Event.Kind() == event.KindRemoved
 		if report := h.Accepted().JournalReport; removed && report != "" && !slices.Contains(ids, report) {
 			ids = append(ids, report)
@@ -144,8 +146,8 @@ func (n *newsAnswer) read(r state.Reader, m *Mark, ids []mail.MessageID, until i
 	}
 }
 
-// newest takes the records of the shard's newest time, of which more may come. Too many wait for a later
-// record.
+// addNewest adds the records with the shard's newest timestamp, which may still gain more records. If they
+// cover more than maxSent messages, they wait until a later record exists.
 func (n *newsAnswer) newest(r state.Reader, m *Mark, ids []mail.MessageID) {
 	if len(ids) > mostSent {
 		return
@@ -158,17 +160,19 @@ func (n *newsAnswer) newest(r state.Reader, m *Mark, ids []mail.MessageID) {
 	}
 }
 
-// NewsPage is what the shards have behind their marks.
+// NewsPage holds the records that follow the cursors of all shards.
 type NewsPage struct {
 	List []News
-	// More: there may be more at once. Silent says which shards did not answer, and why.
+	// More is set if further records may be available immediately. Silent describes the shards that did not
+	// respond.
 	More   bool
 	Silent []string
 }
 
-// News reads records behind marks, which it moves on, and before an end unless that is zero. A shard
-// without a mark begins at since. Those of a message come in their order, and each once. With an end, a
-// shard counts as silent where this node's replica is behind its leader.
+// News returns the records after marks and advances the marks. A shard without a mark starts at since. Each
+// record is returned once, and the records of a message are in order. If end is nonzero, only earlier records
+// are returned, and a shard without a mark is reported in Silent if its local replica cannot catch up with the
+// leader.
 func (a *Asker) News(ctx context.Context, marks map[uint16]Mark, since, end time.Time) (NewsPage, error) {
 	shards, err := a.shards()
 	if err != nil {

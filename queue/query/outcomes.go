@@ -9,30 +9,31 @@ import (
 
 const callOutcomes = "queue.outcomes"
 
-// Outcomes asks what attempts came to.
+// Outcomes is a query for delivery attempt statistics.
 type Outcomes struct {
 	From  time.Time `json:"from"`
 	Until time.Time `json:"until"`
-	// Domain is that of the recipients; "" for all.
+	// Domain restricts the query to one recipient domain, unless it is empty.
 	Domain string `json:"domain,omitempty"`
-	// Each asks for the sums of all domains, too.
+	// Each also requests the totals of every domain.
 	Each bool `json:"each,omitempty"`
 }
 
-// outcomesOf asks a shard.
+// outcomesRequest is an Outcomes query for one shard.
 type outcomesOf struct {
 	Shard uint16 `json:"shard"`
 	Outcomes
 }
 
-// Counted is what attempts came to: by hours, which count from 1970, and by domains.
+// Counted holds delivery attempt statistics by hour since the Unix epoch and by domain.
 type Counted struct {
 	Hours   map[uint32]index.Outcomes `json:"hours"`
 	Domains map[string]index.Outcomes `json:"domains,omitempty"`
-	// Missing says which shards did not answer, and why.
+	// Missing describes the shards that failed or had no leader.
 	Missing []string `json:"-"`
 }
 
+// add adds o to the total of h's domain if domain is set, and otherwise to the total of h's hour.
 func (c *Counted) add(h index.Hour, o index.Outcomes, domain bool) {
 	if domain {
 		sum := c.Domains[h.Domain]
@@ -45,7 +46,7 @@ func (c *Counted) add(h index.Hour, o index.Outcomes, domain bool) {
 	c.Hours[h.Hour] = sum
 }
 
-// serveOutcomes answers from this node's index.
+// serveOutcomes reads one shard's delivery attempt statistics from this node's index.
 func (a *Asker) serveOutcomes(_ context.Context, ask outcomesOf) (Counted, error) {
 	c := Counted{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
 	if a.o.Index == nil {
@@ -62,7 +63,8 @@ func (a *Asker) serveOutcomes(_ context.Context, ask outcomesOf) (Counted, error
 	return c, err
 }
 
-// Outcomes counts what attempts came to, for as long as the history is kept.
+// Outcomes sums the delivery attempt statistics of all shards. They reach back as far as the history is
+// retained.
 func (a *Asker) Outcomes(ctx context.Context, ask Outcomes) (Counted, error) {
 	sum := Counted{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
 	shards, err := a.shards()

@@ -17,39 +17,39 @@ import (
 
 const (
 	callPast = "queue.past"
-	// pastPage is how many messages a shard goes through for one answer.
+	// historyPageSize is how many messages a scan reads from each day, and from the queue, for one response.
 	pastPage = 1000
-	// lastID is above all ids.
+	// lastID sorts after all message IDs.
 	lastID mail.MessageID = "~"
-	// idSkew is how much later an id may say that it was drawn than its message was accepted: the clocks
-	// are those of two nodes.
+	// idSkew is how far the timestamp in an ID may be ahead of the acceptance time, since the two come from
+	// different nodes' clocks.
 	idSkew = time.Minute
 )
 
-// History is all that is on record of a message. Its first record is an Accepted.
+// History holds all records of a message. The first is an Accepted event.
 type History struct {
 	Records []state.Record
-	// Open: it has not ended.
+	// Open is set while the message is queued.
 	Open bool
 }
 
-// Accepted is the first record.
+// Accepted returns the event of the first record.
 func (h *History) Accepted() *event.Accepted { return h.Records[0].Event.(*event.Accepted) }
 
-// Span chooses messages, open ones and those that have ended.
+// Span selects a range of messages, both queued and completed.
 type Span struct {
-	// From is the least id, and Before is above the greatest; "" does not narrow it.
+	// From is the inclusive lower bound and Before the exclusive upper bound. An empty ID means no bound.
 	From   mail.MessageID `json:"from,omitempty"`
 	Before mail.MessageID `json:"before,omitempty"`
-	// Since leaves out messages that had ended, and of which nothing is on record from then on.
+	// Since excludes completed messages whose last record is older.
 	Since time.Time `json:"since,omitzero"`
 }
 
-// FirstID is below the ids that are drawn from a time on, and above all earlier ones.
+// FirstID returns an ID that sorts after all IDs generated before t, and not after any generated later.
 func FirstID(t time.Time) mail.MessageID { return mail.NewMessageID(t, 0, [5]byte{}) }
 
-// scan reads the first messages of a span, in order of id. next is the From of the rest; "" where there
-// is none.
+// scan returns the first page of histories in s, in ID order. next is the From of the following page, or "" if
+// there is none.
 func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 	type entry struct {
 		id mail.MessageID
@@ -63,7 +63,8 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 	if s.From != "" {
 		first = max(first, keys.DayOf(s.From.Time()))
 	}
-	// Each day, and the open messages, may have the first ids. What one has had narrows the look at the others.
+	// The lowest IDs may be in any day or among the queued messages. Each full page lowers the bound for the
+	// remaining scans.
 	seen := 0
 	room := func(id mail.MessageID) bool {
 		if seen++; seen > pastPage {
@@ -101,29 +102,30 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 	return found, next
 }
 
-// isMessage reports whether a history is that of a message, and not of an id that was abandoned.
+// isMessage reports whether records belong to an accepted message rather than an abandoned ID.
 func isMessage(records []state.Record) bool {
 	return len(records) > 0 && records[0].Event.Kind() == event.KindAccepted
 }
 
-// pastAsk asks a replica for the first messages of a span.
+// historiesRequest asks a replica for the first page of a span.
 type pastAsk struct {
 	Shard uint16 `json:"shard"`
 	Span
 }
 
-// pastAnswer has them, and where the rest begins.
+// historiesResponse holds a page of histories and the start of the next page.
 type pastAnswer struct {
 	Histories []History      `json:"histories"`
 	Next      mail.MessageID `json:"next,omitempty"`
 }
 
+// serveHistories returns the first page of a span from this node's replica.
 func (a *Asker) servePast(_ context.Context, ask pastAsk) (p pastAnswer, err error) {
 	err = a.o.Replicas.View(ask.Shard, func(r state.Reader) { p.Histories, p.Next = scan(r, ask.Span) })
 	return p, err
 }
 
-// encodedHistory is a History in calls between nodes: each record is in the encoding of events.
+// encodedHistory is the RPC form of a History. Each record is encoded by encodeRecord.
 type encodedHistory struct {
 	Records [][]byte `json:"records"`
 	Open    bool     `json:"open,omitempty"`
@@ -152,7 +154,8 @@ func (h *History) UnmarshalJSON(text []byte) error {
 	return err
 }
 
-// atReplica asks this node's replica of a shard or, where it has none, that of another node.
+// queryReplica queries this node's replica of a shard or, if it has none, the other nodes, starting with the
+// leader.
 func atReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), ask Q) (r R, err error) {
 	if r, err = local(ctx, ask); err == nil || a.here(shard) {
 		return r, err
@@ -169,11 +172,11 @@ func atReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method str
 	return r, fmt.Errorf("%w: shard %d: %w", ErrNoReplica, shard, err)
 }
 
-// ErrEnough is what ends Histories early, without an error.
+// ErrEnough can be returned by the callback of Histories to stop early without an error.
 var ErrEnough = errors.New("enough")
 
-// Histories calls f for the messages of a span, in order of id. It reads this node's replicas where it has
-// them, and keeps none open between two pages. stale are shards whose newest records may be missing.
+// Histories calls f for each message in s, in ID order. It prefers local replicas, and holds no snapshot
+// between pages. stale lists the shards whose newest records may be missing.
 func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (stale []uint16, err error) {
 	shards, err := a.shards()
 	if err != nil {
@@ -218,14 +221,14 @@ func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (
 	return stale, err
 }
 
-// Was is a message as it was at some time, and all of its history.
+// Was is the state of a message at a past time, along with its complete history.
 type Was struct {
 	*state.Message
 	Records []state.Record
 }
 
-// ListAt lists the chosen messages that were open at a time, in order of id, after the cursor. The page
-// has no Messages of its own.
+// ListAt returns the selected messages that were queued at the given time, in ID order after the cursor. Only
+// Cursor and Stale are set in page.
 func (a *Asker) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) (list []Was, page Page, err error) {
 	chosen, err := a.compile(s, at)
 	if err != nil {

@@ -18,32 +18,32 @@ import (
 
 const (
 	callSearch = "queue.search"
-	// mostSearches is how many searches this node does at a time. Mail goes first.
+	// maxSearches limits concurrent searches on this node, so that they do not starve mail processing.
 	mostSearches = 2
-	// searchTime is after what time a search answers with what it has, and shardTime after what
-	// time a shard does, so that its answer comes in time.
+	// A search returns partial results after searchTimeout. A shard does so after shardSearchTimeout, so that
+	// its response arrives in time.
 	searchTime = 5 * time.Second
 	shardTime  = 4 * time.Second
 )
 
-// Search is what was found, newest first.
+// Search holds search results, newest first.
 type Search struct {
 	Messages []search.Found
-	// Cursor goes on below the last message; "" if there is nothing more.
+	// Cursor requests older results. It is empty if there are none.
 	Cursor string
-	// Missing says which shards did not answer, or may not know the newest, and why.
+	// Missing describes the shards that failed or may lack the newest messages.
 	Missing []string
-	// Since is how far back the history goes; zero where there is none yet.
+	// Since is the start of the retained history, or zero if there is none yet.
 	Since time.Time
 }
 
-// searching asks a shard for messages.
+// searchRequest is a search of one shard.
 type searching struct {
 	Shard uint16 `json:"shard"`
 	search.Request
 }
 
-// serveSearch answers from this node's replica, as soon as it is its turn.
+// serveSearch waits for a free search slot and searches this node's replica.
 func (a *Asker) serveSearch(ctx context.Context, ask searching) (search.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, shardTime)
 	defer cancel()
@@ -69,8 +69,8 @@ func (a *Asker) serveSearch(ctx context.Context, ask searching) (search.Page, er
 	return here.Find(ctx, ask.Request, a.o.Now())
 }
 
-// Search looks for messages, open and ended, below the cursor. It answers after some seconds with
-// what it has by then; the cursor goes on from there.
+// Search returns the queued and completed messages that match q and are older than the cursor. After a few
+// seconds it returns partial results with a cursor to continue from.
 func (a *Asker) Search(ctx context.Context, q words.Query, cursor string, limit int) (Search, error) {
 	found := Search{Messages: []search.Found{}, Cursor: cursor}
 	shards, err := a.shards()
@@ -91,7 +91,8 @@ func (a *Asker) Search(ctx context.Context, q words.Query, cursor string, limit 
 	}
 }
 
-// searchRound adds what all shards find, down to the id that all have looked at.
+// searchRound queries the shards once and appends their matches to the result, down to the lowest ID that all
+// shards have covered.
 func (a *Asker) searchRound(ctx context.Context, shards []uint16, ask search.Request, to *Search) {
 	pages, missing := each(ctx, a, shards, callSearch, a.serveSearch, func(id uint16) searching { return searching{id, ask} })
 	to.Missing = append(to.Missing, missing...)
@@ -121,8 +122,8 @@ func (a *Asker) searchRound(ctx context.Context, shards []uint16, ask search.Req
 	to.Cursor = string(horizon)
 }
 
-// each asks the leaders of the shards at once, and does without those that do not answer. missing
-// says which did not, or may not know the newest, and why.
+// queryBestEffort queries the leaders of the shards concurrently and tolerates failures. missing describes
+// each shard that failed or responded without a leader.
 func each[Q, R any](ctx context.Context, a *Asker, shards []uint16, method string, local func(context.Context, Q) (R, error), ask func(uint16) Q) (answers []R, missing []string) {
 	answers = make([]R, len(shards))
 	notes := make([]string, len(shards))

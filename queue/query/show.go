@@ -12,22 +12,22 @@ import (
 
 const callShow = "queue.show"
 
-// showing asks for a message.
+// showRequest asks for one message.
 type showing struct {
 	ID mail.MessageID `json:"id"`
-	// HistoryOnly leaves the open message out.
+	// HistoryOnly omits the queued message.
 	HistoryOnly bool `json:"history_only,omitempty"`
 }
 
 func (s showing) of() uint16 { return s.ID.Shard() }
 
-// shown is the answer; History has each record in the encoding of events.
+// showResponse holds a message and its history. Each record is encoded by encodeRecord.
 type shown struct {
 	Message *state.Message `json:"message"`
 	History [][]byte       `json:"history"`
 }
 
-// serveShow answers from this node's replica.
+// serveShow reads a message and its history from this node's replica.
 func (a *Asker) serveShow(_ context.Context, ask showing) (shown, error) {
 	var s shown
 	err := a.o.Replicas.View(ask.ID.Shard(), func(r state.Reader) {
@@ -42,20 +42,21 @@ func (a *Asker) serveShow(_ context.Context, ask showing) (shown, error) {
 	return s, err
 }
 
-// Show reads a message and its history: the message is nil once it has ended,
-// and there is neither if the id is not known.
+// Show returns a message and its history. The message is nil once it has completed, and both are nil or empty
+// if the ID is unknown.
 func (a *Asker) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
 	m, records, _, err := a.show(ctx, showing{ID: id})
 	return m, records, err
 }
 
-// History is Show for the history alone. stale says that no leader has answered, so that the
-// newest records may be missing, or all of them.
+// History returns a message's records. stale is set if the leader did not respond, in which case some or all
+// records may be missing.
 func (a *Asker) History(ctx context.Context, id mail.MessageID) (records []state.Record, stale bool, err error) {
 	_, records, stale, err = a.show(ctx, showing{ID: id, HistoryOnly: true})
 	return records, stale, err
 }
 
+// show implements Show and History. The bool reports whether the result is stale.
 func (a *Asker) show(ctx context.Context, ask showing) (*state.Message, []state.Record, bool, error) {
 	s, stale, err := atLeader(ctx, a, ask.of(), callShow, a.serveShow, ask)
 	if err != nil {
@@ -70,12 +71,13 @@ func (a *Asker) show(ctx context.Context, ask showing) (*state.Message, []state.
 	return s.Message, records, stale, nil
 }
 
-// encodeRecord is a record as an entry of one group.
+// encodeRecord encodes r as a log entry with a single event.
 func encodeRecord(r state.Record) []byte {
 	g := event.Group{ID: r.ID, At: r.At, Events: []event.Event{r.Event}}
 	return event.Encode(event.Entry{Term: r.Term, Groups: []event.Group{g}})
 }
 
+// decodeRecord is the inverse of encodeRecord.
 func decodeRecord(b []byte) (state.Record, error) {
 	e, err := event.Decode(b)
 	if err != nil {

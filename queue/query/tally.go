@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	// fewDue is up to how many due messages are counted anew each time.
+	// maxExactDue is the largest due count that is recomputed on every call.
 	fewDue = 10000
-	// A larger count is used again for tallyTime, or for tallyShare times as long as it
-	// took to count, whichever is longer.
+	// A larger count is cached for dueTTL, or for dueTTLFactor times the time it took to compute if that is
+	// longer.
 	tallyTime  = 10 * time.Second
 	tallyShare = 50
 )
 
-// tally remembers how many messages are due. The state cannot have a counter for that, for
-// messages become due by time alone. To count a million of them each time that metrics are
-// collected would take too much of a node.
+// dueCache caches the number of due messages in each shard. The state cannot maintain a counter, because
+// messages become due as time passes, and counting a million of them for every metrics scrape would be too
+// expensive.
 type tally struct {
 	mu     sync.Mutex
 	shards map[uint16]tallied
@@ -26,12 +26,12 @@ type tally struct {
 
 type tallied struct {
 	count    uint64
-	messages uint64    // open ones at that time
-	until    time.Time // when it has to be counted again
+	messages uint64    // queued messages at the time of the count
+	until    time.Time // cache expiry
 }
 
-// estimate is about how many are due, now that so many messages are open. It takes all that
-// came since the count to be due, and all that are gone to have been due.
+// estimate extrapolates the due count from the current number of queued messages. It assumes that every
+// message added or removed since the count was due.
 func (t tallied) estimate(messages uint64) uint64 {
 	if messages >= t.messages {
 		return t.count + messages - t.messages
@@ -39,8 +39,8 @@ func (t tallied) estimate(messages uint64) uint64 {
 	return t.count - min(t.count, t.messages-messages)
 }
 
-// Due counts the messages of a shard that are due at the time now. Of more than
-// ten thousand the figure may be an estimate from some seconds ago.
+// Due returns the number of messages in a shard that are due at now. Above 10,000, the result may be an
+// estimate based on a recent count.
 func (a *Asker) Due(shard uint16, r state.Reader, now time.Time) uint64 {
 	t := &a.tally
 	t.mu.Lock()

@@ -17,63 +17,61 @@ import (
 
 const callTold = "queue.told"
 
-// ErrForgotten: events behind the places were forgotten with their history.
+// ErrForgotten means that the events after a cursor have expired from the history.
 var ErrForgotten = errors.New("the events after this cursor have expired from the history")
 
-// telling asks a shard for the events of an application's mail behind a place.
+// appEventsRequest asks a shard for an application's events after a position.
 type telling struct {
 	Shard       uint16      `json:"shard"`
 	Application string      `json:"application"`
 	After       state.Place `json:"after"`
-	// From is the first day of which events are wanted.
+	// From is the first day to return events for.
 	From  uint32 `json:"from,omitempty"`
 	Limit int    `json:"limit"`
 }
 
 func (t telling) of() uint16 { return t.Shard }
 
-// toldHere is the answer. Histories are those of the messages that the events are about, each
-// record in the encoding of events.
+// appEventsResponse holds events and the histories of their messages. Each record is encoded by encodeRecord.
 type toldHere struct {
 	Events    []place                     `json:"events"`
 	Histories map[mail.MessageID][][]byte `json:"histories"`
 	Next      state.Place                 `json:"next"`
-	// Since is the first day of which something is known. Forgotten: what came behind the place
-	// is not.
+	// Since is the first retained day. Forgotten is set if events after the requested position have expired.
 	Since     uint32 `json:"since"`
 	Forgotten bool   `json:"forgotten,omitempty"`
 }
 
-// place is where an event stands, and which record it is of a message's.
+// eventRef is the position of an event and its index in the message's history.
 type place struct {
 	state.Place
 	ID     mail.MessageID `json:"id"`
 	Record uint32         `json:"record"`
 }
 
-// Told is an event of a message of an application.
+// Told is an event of a message submitted by an application.
 type Told struct {
 	Shard uint16
 	state.Place
-	// History is the message's, and Record which one of it is told.
+	// History is the message's history, and Record is the index of the event in it.
 	History []state.Record
 	Record  int
 }
 
-// Event is the record that is told.
+// Event returns the history record of the event.
 func (t *Told) Event() state.Record { return t.History[t.Record] }
 
-// Application is who has sent the message.
+// Application returns the name of the application that submitted the message.
 func (t *Told) Application() string {
 	a, _ := t.History[0].Event.(*event.Accepted)
 	return a.Application.Name
 }
 
-// serveTold answers from this node's replica. One that is behind its leader knows less, and
-// nothing else.
+// serveAppEvents returns an application's next events from this node's replica. A lagging replica returns
+// fewer events, but never different ones.
 func (a *Asker) serveTold(ctx context.Context, ask telling) (toldHere, error) {
 	t := toldHere{Next: ask.After, Histories: map[mail.MessageID][][]byte{}}
-	news := true // somebody asks all the time, and mostly there is nothing
+	news := true // clients poll constantly, and usually there is nothing new
 	if err := a.o.Replicas.Glance(ask.Shard, func(r state.Reader) { news = state.Untold(r, ask.After) }); err != nil || !news {
 		return t, err
 	}
@@ -97,8 +95,8 @@ func (a *Asker) serveTold(ctx context.Context, ask telling) (toldHere, error) {
 	return t, errors.Join(err, ctx.Err())
 }
 
-// ToldEnd is the place behind all events of an application's mail. It fails where a shard does not
-// answer: to follow that from its beginning would be something else.
+// ToldEnd returns the position after the application's last event in each shard. It fails if any shard does
+// not respond, because a missing position would mean replaying that shard from the start.
 func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]state.Place, error) {
 	shards, err := a.shards()
 	if err != nil {
@@ -119,11 +117,12 @@ func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]sta
 	return end, errors.Join(errs...)
 }
 
-// ApplicationEvents lists the next events of an application's mail behind places, which it moves on: those of
-// a message in their order, and none twice. Days before that of since are passed over; zero: none
-// are. Shards that do not answer are left for later; where none answers it fails. It fails with
-// ErrForgotten for places behind which the history is gone, and takes them away: what is left
-// there comes next.
+// ApplicationEvents returns an application's next events and advances the positions in after. Each event is
+// returned once, and the events of a message are in order. If since is nonzero, earlier days are skipped.
+//
+// Unresponsive shards are left for a later call, unless all shards fail. If events after a position have
+// expired, it deletes that position and returns ErrForgotten, so that the next call continues with the oldest
+// retained events.
 func (a *Asker) ApplicationEvents(ctx context.Context, application string, after map[uint16]state.Place, since time.Time, limit int) ([]Told, error) {
 	shards, err := a.shards()
 	if err != nil {
@@ -175,7 +174,8 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 	return taken, nil
 }
 
-// forget takes away the places behind which the history is gone, and fails if there are any.
+// dropExpiredPositions deletes the positions whose following events have expired, and returns ErrForgotten if
+// there were any.
 func forget(after map[uint16]state.Place, shards []uint16, answers []toldHere) (err error) {
 	for i, id := range shards {
 		if _, known := after[id]; known && answers[i].Forgotten {
@@ -186,7 +186,7 @@ func forget(after map[uint16]state.Place, shards []uint16, answers []toldHere) (
 	return err
 }
 
-// events are the shard's for the application, with their histories.
+// events decodes the response into the application's events, each with its history.
 func (t *toldHere) events(shard uint16, application string) ([]Told, error) {
 	histories := map[mail.MessageID][]state.Record{}
 	for id, rows := range t.Histories {
@@ -200,14 +200,15 @@ func (t *toldHere) events(shard uint16, application string) ([]Told, error) {
 	}
 	var list []Told
 	for _, e := range t.Events {
-		if h := histories[e.ID]; int(e.Record) < len(h) && applied(h, application) { // else it has gone with its day
+		if h := histories[e.ID]; int(e.Record) < len(h) && applied(h, application) { // otherwise expired, or another application's
 			list = append(list, Told{Shard: shard, Place: e.Place, History: h, Record: int(e.Record)})
 		}
 	}
 	return list, nil
 }
 
-// applied reports whether a history is that of an application's message: their numbers may be alike.
+// submittedBy reports whether the history belongs to a message from the application. The check is needed
+// because different applications can have the same index number.
 func applied(history []state.Record, application string) bool {
 	a, ok := history[0].Event.(*event.Accepted)
 	return ok && a.Application.Name == application

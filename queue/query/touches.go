@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	// mostTouches is how many records of a shard are remembered, and touchesKept for how long after
-	// somebody has asked.
+	// maxTouches is roughly how many records are tracked per shard. Tracking stops touchesIdleTimeout after
+	// the last query.
 	mostTouches = 200_000
 	touchesKept = time.Minute
 )
 
-// touches say which messages have the newest records of each shard, so that who follows closely costs no
-// look at all others.
+// touches tracks which messages have the newest records of each shard, so that a client that is nearly up to
+// date causes no full scan.
 type touches struct {
 	mu sync.Mutex // guards the map
 	by map[uint16]*touched
 }
 
-// touched are those of a shard.
+// shardTouches tracks the recent records of one shard.
 type touched struct {
 	mu sync.Mutex // guards all below
-	// follower is nil, and since is 0, while nobody asks.
+	// follower is nil and since is 0 while there are no clients.
 	follower *feed.Follower[state.Record]
 	idle     *time.Timer
-	// list has all records from the time since on, in their order.
+	// list holds all records with a timestamp of at least since, in log order.
 	list  []touch
 	since int64
 }
@@ -41,7 +41,8 @@ type touch struct {
 	id mail.MessageID
 }
 
-// of returns those of a shard, locked and following.
+// lockShard returns the tracker of a shard with its mutex held, and subscribes it to the feed if necessary.
+// The caller must unlock it.
 func (all *touches) of(shard uint16, follow func(uint16) *feed.Follower[state.Record]) *touched {
 	all.mu.Lock()
 	t := all.by[shard]
@@ -65,6 +66,7 @@ func (all *touches) of(shard uint16, follow func(uint16) *feed.Follower[state.Re
 	return t
 }
 
+// reset unsubscribes from the feed and discards the tracked records.
 func (t *touched) forget() {
 	if t.follower != nil {
 		t.follower.Close()
@@ -72,8 +74,8 @@ func (t *touched) forget() {
 	t.follower, t.list, t.since = nil, nil, 0
 }
 
-// update has the list reach as far as a state at least: records are published before they can be read. Where
-// some were lost it reports false, and the next one who asks begins anew.
+// update appends new records from the feed. The list then covers at least r, because records are published
+// before they become readable. If the feed has dropped records, update resets the tracker and returns false.
 func (t *touched) update(r state.Reader) bool {
 	records, err := t.follower.Take(nil)
 	if err != nil {
@@ -95,7 +97,7 @@ func (t *touched) update(r state.Reader) bool {
 	return true
 }
 
-// begin makes the list anew, of the messages that have a record of the state's newest time.
+// begin initializes the list with the messages that have a record at r's newest timestamp.
 func (t *touched) begin(r state.Reader) {
 	last := state.LastTime(r)
 	t.list, t.since = nil, last.UnixMilli()
@@ -112,12 +114,13 @@ func (t *touched) begin(r state.Reader) {
 	}
 }
 
-// first is the index of the first touch of a time or a later one.
+// first returns the index of the first entry at or after the given time.
 func (t *touched) first(at int64) int {
 	return sort.Search(len(t.list), func(i int) bool { return t.list[i].at >= at })
 }
 
-// bound is an end for a time that has a page of records, no later than until.
+// pageEnd returns an end time, no later than until, that limits the records starting at from to about one
+// page.
 func (t *touched) bound(from, until int64) int64 {
 	if i := t.first(from) + 3*pastPage; i < len(t.list) {
 		return min(until, max(t.list[i].at, from+1))
@@ -125,7 +128,7 @@ func (t *touched) bound(from, until int64) int64 {
 	return until
 }
 
-// between are the messages with records from a time on and before another.
+// between returns the sorted IDs of the messages with records in [from, until).
 func (t *touched) between(from, until int64) []mail.MessageID {
 	var ids []mail.MessageID
 	for _, x := range t.list[t.first(from):t.first(until)] {
