@@ -15,10 +15,10 @@ const (
 	callHeld = "queue.permits.held"
 	// refreshInterval is how often the leaders are polled. A change in demand triggers an earlier poll, but
 	// polls are at least minRefreshGap apart.
-	pace  = 250 * time.Millisecond
-	haste = 50 * time.Millisecond
+	refreshInterval = 250 * time.Millisecond
+	minRefreshGap   = 50 * time.Millisecond
 	// maxKeys is the maximum number of keys in one request.
-	mostKeys = 2000
+	maxKeys = 2000
 )
 
 // Options holds the dependencies of a Node. All fields are required. The functions are called concurrently.
@@ -35,26 +35,26 @@ type Options struct {
 // safe for concurrent use.
 type Node struct {
 	o       Options
-	bell    chan struct{} // sent to by wake
+	wakeup  chan struct{} // sent to by wake
 	granted chan struct{}
-	divisions
+	ledgers
 
-	held    sync.Mutex // guards permits
-	permits map[string]*Permit
+	permitsMu sync.Mutex // guards permits
+	permits   map[string]*Permit
 }
 
 // New returns a Node. It sends no requests until Run is called.
 func New(o Options) *Node {
 	return &Node{
-		o: o, bell: make(chan struct{}, 1), granted: make(chan struct{}, 1), divisions: divisions{byShard: map[uint16]*division{}}, permits: map[string]*Permit{},
+		o: o, wakeup: make(chan struct{}, 1), granted: make(chan struct{}, 1), ledgers: ledgers{byShard: map[uint16]*ledger{}}, permits: map[string]*Permit{},
 	}
 }
 
 // Permit returns this node's permit for key, creating it if necessary. connections is the cluster-wide
 // connection limit, or 0 for none.
 func (d *Node) Permit(key string, connections int) *Permit {
-	d.held.Lock()
-	defer d.held.Unlock()
+	d.permitsMu.Lock()
+	defer d.permitsMu.Unlock()
 	p := d.permits[key]
 	if p == nil {
 		now := d.o.Now()
@@ -68,13 +68,13 @@ func (d *Node) Permit(key string, connections int) *Permit {
 }
 
 // livePermits evicts long-unused permits and returns the rest.
-func (d *Node) all() []*Permit {
-	d.held.Lock()
-	defer d.held.Unlock()
+func (d *Node) livePermits() []*Permit {
+	d.permitsMu.Lock()
+	defer d.permitsMu.Unlock()
 	list := make([]*Permit, 0, len(d.permits))
 	now := d.o.Now()
 	for key, p := range d.permits {
-		if p.forgettable(now) {
+		if p.evictable(now) {
 			delete(d.permits, key)
 			continue
 		}
@@ -84,10 +84,10 @@ func (d *Node) all() []*Permit {
 }
 
 // wake triggers an early refresh.
-func (d *Node) wake() { ring(d.bell) }
+func (d *Node) wake() { notify(d.wakeup) }
 
 // notify sends on a channel without blocking.
-func ring(bell chan struct{}) {
+func notify(bell chan struct{}) {
 	select {
 	case bell <- struct{}{}:
 	default:
@@ -99,10 +99,10 @@ func ring(bell chan struct{}) {
 func (d *Node) Granted() <-chan struct{} { return d.granted }
 
 // ownerShard returns the shard whose leader divides the limit for key, or false if there are no shards.
-func home(shards []uint16, key string) (uint16, bool) {
+func ownerShard(shards []uint16, key string) (uint16, bool) {
 	best, found := "", uint16(0)
 	for _, id := range shards {
-		if p := order(key, strconv.Itoa(int(id))); best == "" || p < best {
+		if p := rank(key, strconv.Itoa(int(id))); best == "" || p < best {
 			best, found = p, id
 		}
 	}
@@ -110,14 +110,14 @@ func home(shards []uint16, key string) (uint16, bool) {
 }
 
 // rank returns a rendezvous hash that orders members or shards differently for each key.
-func order(key, name string) string {
+func rank(key, name string) string {
 	h := fnv.New128a()
 	_, _ = h.Write([]byte(name + "\x00" + key))
 	return string(h.Sum(nil))
 }
 
 // grantRequest carries a node's reports for the keys that one shard owns.
-type question struct {
+type grantRequest struct {
 	Shard   uint16   `json:"shard"`
 	Node    string   `json:"node"`
 	Reports []report `json:"reports"`
@@ -125,13 +125,13 @@ type question struct {
 
 // grantResponse holds one grant per report, and the leader's term. It is empty if the node does not lead the
 // shard.
-type answer struct {
+type grantResponse struct {
 	Term   uint64  `json:"term"`
 	Grants []Grant `json:"grants"`
 }
 
 // holdingsRequest is a new leader's request for a node's current grants in a shard. Term is the leader's term.
-type inquiry struct {
+type holdingsRequest struct {
 	Shard uint16 `json:"shard"`
 	Term  uint64 `json:"term"`
 }
@@ -148,11 +148,11 @@ func (d *Node) Handlers() map[string]call.Handler {
 
 // Run keeps renewing this node's permits until ctx is canceled.
 func (d *Node) Run(ctx context.Context) {
-	tick := time.NewTicker(pace)
+	tick := time.NewTicker(refreshInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		d.refresh(ctx)
-		rest := time.NewTimer(haste)
+		rest := time.NewTimer(minRefreshGap)
 		select {
 		case <-ctx.Done():
 		case <-rest.C:
@@ -160,7 +160,7 @@ func (d *Node) Run(ctx context.Context) {
 		rest.Stop()
 		select {
 		case <-ctx.Done():
-		case <-d.bell:
+		case <-d.wakeup:
 		case <-tick.C:
 		}
 	}
@@ -171,19 +171,19 @@ func (d *Node) Run(ctx context.Context) {
 func (d *Node) refresh(ctx context.Context) {
 	now, shards := d.o.Now(), d.o.Leaders.Shards()
 	asked := map[string]*Permit{}
-	byShard := map[uint16]*question{}
-	for _, p := range d.all() {
+	byShard := map[uint16]*grantRequest{}
+	for _, p := range d.livePermits() {
 		r, tell := p.report(now)
-		shard, ok := home(shards, p.key)
+		shard, ok := ownerShard(shards, p.key)
 		if !tell || !ok {
 			continue
 		}
 		q := byShard[shard]
 		if q == nil {
-			q = &question{Shard: shard, Node: d.o.Node}
+			q = &grantRequest{Shard: shard, Node: d.o.Node}
 			byShard[shard] = q
 		}
-		if len(q.Reports) < mostKeys {
+		if len(q.Reports) < maxKeys {
 			q.Reports = append(q.Reports, r)
 			asked[p.key] = p
 		}
@@ -191,12 +191,12 @@ func (d *Node) refresh(ctx context.Context) {
 	var asking sync.WaitGroup
 	for _, q := range byShard {
 		asking.Go(func() {
-			a, err := d.askLeader(ctx, *q)
+			a, err := d.requestGrants(ctx, *q)
 			if err != nil || len(a.Grants) != len(q.Reports) {
 				return
 			}
 			for i, r := range q.Reports {
-				asked[r.Key].take(a.Grants[i], now, a.Term)
+				asked[r.Key].storeGrant(a.Grants[i], now, a.Term)
 			}
 		})
 	}
@@ -205,49 +205,49 @@ func (d *Node) refresh(ctx context.Context) {
 
 // requestGrants sends q to the shard's leader. It serves q locally if this node is the leader or none is
 // known.
-func (d *Node) askLeader(ctx context.Context, q question) (answer, error) {
+func (d *Node) requestGrants(ctx context.Context, q grantRequest) (grantResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	leader := d.o.Leaders.Leader(q.Shard)
 	if _, led := d.o.Leaders.Term(q.Shard); led || leader == "" || leader == d.o.Node {
 		return d.serve(ctx, q)
 	}
-	return call.Do[question, answer](ctx, d.o.Members.Call, leader, callAsk, q)
+	return call.Do[grantRequest, grantResponse](ctx, d.o.Members.Call, leader, callAsk, q)
 }
 
 // serve computes a grant for each report. The response is empty unless this node leads the shard.
-func (d *Node) serve(ctx context.Context, q question) (answer, error) {
+func (d *Node) serve(ctx context.Context, q grantRequest) (grantResponse, error) {
 	term, ok := d.o.Leaders.Term(q.Shard)
 	if !ok {
-		return answer{}, nil
+		return grantResponse{}, nil
 	}
-	d.askMembers(ctx, q.Shard, term)
-	a := answer{Term: term, Grants: make([]Grant, len(q.Reports))}
+	d.ensureLedger(ctx, q.Shard, term)
+	a := grantResponse{Term: term, Grants: make([]Grant, len(q.Reports))}
 	nodes := len(d.o.Members.Others()) + 1
-	d.divisions.mu.Lock()
-	b := d.divisions.byShard[q.Shard]
+	d.ledgers.mu.Lock()
+	b := d.ledgers.byShard[q.Shard]
 	for i, r := range q.Reports {
-		a.Grants[i] = b.give(q.Node, r, nodes, d.o.Now())
+		a.Grants[i] = b.grant(q.Node, r, nodes, d.o.Now())
 	}
-	d.divisions.mu.Unlock()
+	d.ledgers.mu.Unlock()
 	if now, ok := d.o.Leaders.Term(q.Shard); !ok || now != term {
-		return answer{}, nil // lost leadership in the meantime
+		return grantResponse{}, nil // lost leadership in the meantime
 	}
 	return a, nil
 }
 
 // ensureLedger must be called before a leader makes grants. On the first call in a term, it creates the ledger
 // and asks all members for their grants from earlier terms.
-func (d *Node) askMembers(ctx context.Context, shard uint16, term uint64) {
-	d.divisions.mu.Lock()
-	b := d.divisions.byShard[shard]
-	if b != nil && b.office == term {
-		d.divisions.mu.Unlock()
+func (d *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
+	d.ledgers.mu.Lock()
+	b := d.ledgers.byShard[shard]
+	if b != nil && b.term == term {
+		d.ledgers.mu.Unlock()
 		return
 	}
-	b = &division{office: term, began: d.o.Now(), keys: map[string]map[string]*holder{}}
-	d.divisions.byShard[shard] = b
-	d.divisions.mu.Unlock()
+	b = &ledger{term: term, began: d.o.Now(), keys: map[string]map[string]*holder{}}
+	d.ledgers.byShard[shard] = b
+	d.ledgers.mu.Unlock()
 
 	members := append(d.o.Members.Others(), d.o.Node)
 	told := make([]holdings, len(members))
@@ -256,21 +256,21 @@ func (d *Node) askMembers(ctx context.Context, shard uint16, term uint64) {
 	for i, node := range members {
 		asking.Go(func() {
 			if node == d.o.Node {
-				told[i], errs[i] = d.serveHeld(ctx, inquiry{shard, term})
+				told[i], errs[i] = d.serveHeld(ctx, holdingsRequest{shard, term})
 				return
 			}
-			told[i], errs[i] = call.Do[inquiry, holdings](ctx, d.o.Members.Call, node, callHeld, inquiry{shard, term})
+			told[i], errs[i] = call.Do[holdingsRequest, holdings](ctx, d.o.Members.Call, node, callHeld, holdingsRequest{shard, term})
 		})
 	}
 	asking.Wait()
-	d.divisions.mu.Lock()
-	defer d.divisions.mu.Unlock()
+	d.ledgers.mu.Lock()
+	defer d.ledgers.mu.Unlock()
 	settled, now := true, d.o.Now()
 	for i, node := range members {
 		settled = settled && errs[i] == nil
 		for _, r := range told[i].Reports {
 			if b.keys[r.Key][node] == nil { // otherwise a newer report has arrived
-				b.noteReport(node, r, now)
+				b.recordReport(node, r, now)
 			}
 		}
 	}
@@ -278,14 +278,14 @@ func (d *Node) askMembers(ctx context.Context, shard uint16, term uint64) {
 }
 
 // serveHeld returns this node's current grants to a new leader, and fences off earlier terms.
-func (d *Node) serveHeld(_ context.Context, q inquiry) (holdings, error) {
+func (d *Node) serveHeld(_ context.Context, q holdingsRequest) (holdings, error) {
 	var all holdings
 	now, shards := d.o.Now(), d.o.Leaders.Shards()
-	for _, p := range d.all() {
-		if shard, _ := home(shards, p.key); shard != q.Shard {
+	for _, p := range d.livePermits() {
+		if shard, _ := ownerShard(shards, p.key); shard != q.Shard {
 			continue
 		}
-		p.deposed(q.Term)
+		p.observeTerm(q.Term)
 		if r, tell := p.report(now); tell {
 			all.Reports = append(all.Reports, r)
 		}

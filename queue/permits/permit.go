@@ -10,14 +10,14 @@ import (
 const (
 	// leaseDuration is the lifetime of a grant. A node that cannot reach a leader waits another fallbackDelay
 	// before it uses an equal share.
-	term       = 4 * time.Second
-	hesitation = term
+	leaseDuration = 4 * time.Second
+	fallbackDelay = leaseDuration
 	// demandTTL is how long after its last call a node still counts as using rates or wanting connections. A
 	// node that is short of CPU time calls less often, so a new grant is kept for it for graceCalls call
 	// intervals, up to leaseDuration.
-	keen, looks = 600 * time.Millisecond, 3
+	demandTTL, graceCalls = 600 * time.Millisecond, 3
 	// idleTimeout is how long an unused permit continues to be renewed.
-	idle = 10 * time.Second
+	idleTimeout = 10 * time.Second
 )
 
 // Grant is a node's part of a limit.
@@ -45,15 +45,15 @@ type Permit struct {
 	// active is the number of open connections. wanted is the number that the node asked for when it was last
 	// denied one, at the time denied. used is the time of the last call to Rates, and seen that of the last
 	// call to Rates or Connection.
-	active, wanted      int
-	lacking, used, seen time.Time
+	active, wanted     int
+	denied, used, seen time.Time
 	// callInterval is the longest recent gap between two calls. gained is when the grant last grew.
-	rhythm time.Duration
-	gained time.Time
+	callInterval time.Duration
+	gained       time.Time
 	// held is the latest grant, until is its expiry, and term is the newest leader term seen.
-	held   Grant
-	until  time.Time
-	office uint64
+	held  Grant
+	until time.Time
+	term  uint64
 }
 
 // Connection reports whether the node may open another connection. active and wanted are its current and
@@ -61,7 +61,7 @@ type Permit struct {
 func (p *Permit) Connection(active, wanted int) bool {
 	p.mu.Lock()
 	now := p.node.o.Now()
-	p.seeLocked(now)
+	p.recordUseLocked(now)
 	p.active = active
 	if p.limit == 0 {
 		p.mu.Unlock()
@@ -71,7 +71,7 @@ func (p *Permit) Connection(active, wanted int) bool {
 	if may {
 		p.active++
 	} else {
-		p.wanted, p.lacking = max(p.wanted, wanted, active+1), now
+		p.wanted, p.denied = max(p.wanted, wanted, active+1), now
 	}
 	p.mu.Unlock()
 	if !may {
@@ -86,7 +86,7 @@ func (p *Permit) Ended(active int, sated bool) {
 	p.mu.Lock()
 	p.active = active
 	if sated {
-		p.lacking, p.used = time.Time{}, time.Time{}
+		p.denied, p.used = time.Time{}, time.Time{}
 	}
 	p.mu.Unlock()
 	if sated {
@@ -106,8 +106,8 @@ func (p *Permit) Keeps(active int) bool {
 func (p *Permit) Rates() (share float64, nodes int) {
 	p.mu.Lock()
 	now := p.node.o.Now()
-	fresh := now.Sub(p.used) > keen
-	p.seeLocked(now)
+	fresh := now.Sub(p.used) > demandTTL
+	p.recordUseLocked(now)
 	p.used = now
 	g := p.grantLocked(now)
 	p.mu.Unlock()
@@ -126,12 +126,12 @@ func (p *Permit) Holds() (Grant, time.Time) {
 
 // recordUseLocked records that the permit is in use. An idle permit was not renewed, which must not be
 // mistaken for an unreachable leader, so the node first waits for a response.
-func (p *Permit) seeLocked(now time.Time) {
-	if now.Sub(p.seen) > idle && now.After(p.until) {
+func (p *Permit) recordUseLocked(now time.Time) {
+	if now.Sub(p.seen) > idleTimeout && now.After(p.until) {
 		p.until = now
 	}
-	if gap := min(now.Sub(p.seen), term); gap >= haste { // calls closer together count as one
-		p.rhythm = max(gap, p.rhythm/2)
+	if gap := min(now.Sub(p.seen), leaseDuration); gap >= minRefreshGap { // calls closer together count as one
+		p.callInterval = max(gap, p.callInterval/2)
 	}
 	p.seen = now
 }
@@ -142,17 +142,17 @@ func (p *Permit) grantLocked(now time.Time) Grant {
 	switch {
 	case now.Before(p.until):
 		return p.held
-	case now.Before(p.until.Add(hesitation)), now.Sub(p.seen) > idle:
+	case now.Before(p.until.Add(fallbackDelay)), now.Sub(p.seen) > idleTimeout:
 		return Grant{Nodes: p.held.Nodes}
 	}
-	return p.node.fair(p.key, p.limit)
+	return p.node.fallbackGrant(p.key, p.limit)
 }
 
 // fallbackGrant returns the equal share that a node uses when it cannot reach a leader. The shares of all
 // nodes add up to the limit.
-func (d *Node) fair(key string, limit int) Grant {
+func (d *Node) fallbackGrant(key string, limit int) Grant {
 	members := append(d.o.Members.Others(), d.o.Node)
-	slices.SortFunc(members, func(a, b string) int { return strings.Compare(order(key, a), order(key, b)) })
+	slices.SortFunc(members, func(a, b string) int { return strings.Compare(rank(key, a), rank(key, b)) })
 	n := len(members)
 	g := Grant{Connections: limit / n, Share: 1 / float64(n), Nodes: n}
 	if slices.Index(members, d.o.Node) < limit%n {
@@ -166,7 +166,7 @@ func (d *Node) fair(key string, limit int) Grant {
 func (p *Permit) report(now time.Time) (report, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.wantsLocked(p.lacking, now) {
+	if !p.wantsLocked(p.denied, now) {
 		p.wanted = 0
 	}
 	r := report{
@@ -181,22 +181,22 @@ func (p *Permit) report(now time.Time) (report, bool) {
 	if now.Before(p.until) {
 		r.Connections, r.Share, r.LeftMS = p.held.Connections, p.held.Share, p.until.Sub(now).Milliseconds()
 	}
-	return r, p.active > 0 || now.Sub(p.seen) <= idle
+	return r, p.active > 0 || now.Sub(p.seen) <= idleTimeout
 }
 
 // wantsLocked reports whether a demand made at the time asked is still current.
 func (p *Permit) wantsLocked(asked, now time.Time) bool {
 	since := now.Sub(asked)
-	return since <= keen || asked.Before(p.gained) && since <= min(looks*p.rhythm, term)
+	return since <= demandTTL || asked.Before(p.gained) && since <= min(graceCalls*p.callInterval, leaseDuration)
 }
 
 // storeGrant stores a grant from a request sent at the time asked, unless the grant has expired or comes from
 // an earlier term. The node times the lease from the request and the leader from the response, so it expires
 // on the node first.
-func (p *Permit) take(g Grant, asked time.Time, office uint64) {
+func (p *Permit) storeGrant(g Grant, asked time.Time, office uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if office < p.office || p.node.o.Now().Sub(asked) >= term {
+	if office < p.term || p.node.o.Now().Sub(asked) >= leaseDuration {
 		return
 	}
 	if g.More || g.Share < p.held.Share {
@@ -204,20 +204,20 @@ func (p *Permit) take(g Grant, asked time.Time, office uint64) {
 	}
 	if g.Share > p.held.Share || g.Connections > p.held.Connections {
 		p.gained = p.node.o.Now()
-		ring(p.node.granted)
+		notify(p.node.granted)
 	}
-	p.held, p.until, p.office = g, asked.Add(term), office
+	p.held, p.until, p.term = g, asked.Add(leaseDuration), office
 }
 
 // observeTerm records a new leader's term. Grants from earlier terms are ignored from then on.
-func (p *Permit) deposed(office uint64) {
+func (p *Permit) observeTerm(office uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.office = max(p.office, office)
+	p.term = max(p.term, office)
 }
 
 // evictable reports whether the permit has no connections and has been unused for an hour.
-func (p *Permit) forgettable(now time.Time) bool {
+func (p *Permit) evictable(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.active == 0 && now.Sub(p.seen) > time.Hour

@@ -406,7 +406,7 @@ func TestWithoutALeaderThePartIsFair(t *testing.T) {
 		}
 		w.lead("")
 		began := time.Now()
-		for time.Since(began) < 3*term {
+		for time.Since(began) < 3*leaseDuration {
 			each, total := w.shares("site", w.names...)
 			if total > 1.0001 {
 				t.Fatalf("after %v: %v", time.Since(began), each)
@@ -455,7 +455,7 @@ func TestANewLeaderWaitsForWhoIsSilent(t *testing.T) {
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
-		if waited < term/2 || waited > 2*term {
+		if waited < leaseDuration/2 || waited > 2*leaseDuration {
 			t.Errorf("the others waited for %v", waited)
 		}
 	})

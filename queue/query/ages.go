@@ -16,7 +16,7 @@ import (
 const (
 	callAges = "queue.ages"
 	// maxCounted is the number of messages that a shard scans for one response.
-	mostCounted = 10000
+	maxCounted = 10000
 )
 
 // AgeBounds are the upper bounds of the age buckets, the same as in Postfix's qshape.
@@ -63,18 +63,18 @@ type Chosen struct {
 }
 
 // agesRequest asks a shard to count the selected messages whose ID is greater than After.
-type choosing struct {
+type agesRequest struct {
 	Shard     uint16         `json:"shard"`
 	Selection Selection      `json:"selection"`
 	By        string         `json:"by,omitempty"`
 	After     mail.MessageID `json:"after,omitempty"`
 }
 
-func (c choosing) of() uint16 { return c.Shard }
+func (c agesRequest) shardID() uint16 { return c.Shard }
 
 // agesResponse covers all messages up to and including Until. More is set if there are queued messages after
 // that.
-type chosen struct {
+type agesResponse struct {
 	Totals Totals          `json:"totals"`
 	Groups map[string]Ages `json:"groups"`
 	Until  mail.MessageID  `json:"until"`
@@ -82,8 +82,8 @@ type chosen struct {
 }
 
 // serveAges counts one page of selected messages in this node's replica.
-func (a *Asker) serveAges(ctx context.Context, ask choosing) (chosen, error) {
-	c := chosen{Groups: map[string]Ages{}}
+func (a *Asker) serveAges(ctx context.Context, ask agesRequest) (agesResponse, error) {
+	c := agesResponse{Groups: map[string]Ages{}}
 	now := a.o.Now()
 	fits, err := a.compile(ask.Selection, now)
 	if err != nil {
@@ -92,7 +92,7 @@ func (a *Asker) serveAges(ctx context.Context, ask choosing) (chosen, error) {
 	scanned := 0
 	viewed := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
 		state.Open(r, ask.After, func(id mail.MessageID) bool {
-			if scanned == mostCounted || a.overdue(now, scanned) || ctx.Err() != nil {
+			if scanned == maxCounted || a.overdue(now, scanned) || ctx.Err() != nil {
 				c.More = true
 				return false
 			}
@@ -143,7 +143,7 @@ func (t *Totals) add(o Totals) {
 
 // group adds m's queued recipients to their groups. If the selection names a domain, only that domain's
 // recipients count.
-func (c *chosen) group(m *state.Message, ask choosing, now time.Time) {
+func (c *agesResponse) group(m *state.Message, ask agesRequest, now time.Time) {
 	if ask.By == "" {
 		return
 	}
@@ -192,8 +192,8 @@ func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen
 	)
 	for _, id := range shards {
 		asking.Go(func() {
-			for ask := (choosing{Shard: id, Selection: s, By: by}); ; {
-				c, stale, err := atLeader(ctx, a, id, callAges, a.serveAges, ask)
+			for ask := (agesRequest{Shard: id, Selection: s, By: by}); ; {
+				c, stale, err := queryLeader(ctx, a, id, callAges, a.serveAges, ask)
 				mu.Lock()
 				all.add(c.Totals)
 				for name, ages := range c.Groups {

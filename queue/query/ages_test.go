@@ -48,13 +48,13 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 // TestManyMessagesAreCountedInParts: one answer of a shard is bounded, and all are counted once.
 func TestManyMessagesAreCountedInParts(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
-		for k := range mostCounted + 1 {
+		for k := range maxCounted + 1 {
 			n.accept(k)
 		}
-		if part, err := n.a.serveAges(t.Context(), choosing{Shard: 1}); err != nil || !part.More || part.Totals.Total != mostCounted {
+		if part, err := n.a.serveAges(t.Context(), agesRequest{Shard: 1}); err != nil || !part.More || part.Totals.Total != maxCounted {
 			t.Errorf("one answer: %+v, %v", part, err)
 		}
-		if all, err := n.a.CountChosen(t.Context(), Selection{}, ByHost); err != nil || all.Total != mostCounted+1 || all.Groups[0].Ages[0] != mostCounted+1 {
+		if all, err := n.a.CountChosen(t.Context(), Selection{}, ByHost); err != nil || all.Total != maxCounted+1 || all.Groups[0].Ages[0] != maxCounted+1 {
 			t.Errorf("all: %+v, %v", all, err)
 		}
 	})
@@ -70,7 +70,7 @@ func TestBusyLeaderIsInReach(t *testing.T) {
 		}
 		slow := func(string) (func(*state.Message) (bool, error), error) {
 			return func(*state.Message) (bool, error) {
-				time.Sleep(queryTime / 10) // of virtual time
+				time.Sleep(queryTimeout / 10) // of virtual time
 				return true, nil
 			}, nil
 		}
@@ -79,7 +79,7 @@ func TestBusyLeaderIsInReach(t *testing.T) {
 		if err != nil || all.Total != messages || len(all.Stale) > 0 {
 			t.Errorf("counted %d, without a leader %v: %v", all.Total, all.Stale, err)
 		}
-		page, err := n.b.List(t.Context(), Selection{If: "slow"}, "", mostListed)
+		page, err := n.b.List(t.Context(), Selection{If: "slow"}, "", maxListed)
 		if err != nil || len(page.Messages) != messages || len(page.Stale) > 0 {
 			t.Errorf("listed %d, without a leader %v: %v", len(page.Messages), page.Stale, err)
 		}

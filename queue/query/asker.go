@@ -14,11 +14,11 @@ import (
 )
 
 // queryTimeout is how long this node waits for a leader before falling back to its own replica.
-const queryTime = 5 * time.Second
+const queryTimeout = 5 * time.Second
 
 // maxScanTime is how long a shard scans messages for one response. It is far below queryTimeout, so that a
 // busy leader returns a shorter page instead of appearing unreachable.
-const scanTime = time.Second
+const maxScanTime = time.Second
 
 // Options holds the dependencies of an Asker. All fields except Filter and Index are required. The functions
 // are called concurrently.
@@ -52,8 +52,8 @@ type Replicas interface {
 // Asker runs queries across shards. Its methods are safe for concurrent use.
 type Asker struct {
 	o        Options
-	readings readings
-	tally    tally
+	readers  readerTable
+	dueCache dueCache
 	backlogs backlogs
 	touches  touches
 	// searches is a semaphore that limits concurrent searches on this node.
@@ -61,7 +61,7 @@ type Asker struct {
 }
 
 // New returns an Asker that uses o.
-func New(o Options) *Asker { return &Asker{o: o, searches: make(chan struct{}, mostSearches)} }
+func New(o Options) *Asker { return &Asker{o: o, searches: make(chan struct{}, maxSearches)} }
 
 // anyReplica is the suffix of RPC methods that any replica serves, not only the leader.
 const anyReplica = ".any"
@@ -69,17 +69,17 @@ const anyReplica = ".any"
 // Handlers returns the RPC handlers that other nodes call, by method name.
 func (a *Asker) Handlers() map[string]call.Handler {
 	return map[string]call.Handler{
-		callList:               call.HandlerOf(inOffice(a, a.serveList)),
-		callCount:              call.HandlerOf(inOffice(a, a.serveCount)),
-		callShow:               call.HandlerOf(inOffice(a, a.serveShow)),
+		callList:               call.HandlerOf(leaderOnly(a, a.serveList)),
+		callCount:              call.HandlerOf(leaderOnly(a, a.serveCount)),
+		callShow:               call.HandlerOf(leaderOnly(a, a.serveShow)),
 		callList + anyReplica:  call.HandlerOf(a.serveList),
 		callCount + anyReplica: call.HandlerOf(a.serveCount),
 		callShow + anyReplica:  call.HandlerOf(a.serveShow),
-		callAges:               call.HandlerOf(inOffice(a, a.serveAges)),
+		callAges:               call.HandlerOf(leaderOnly(a, a.serveAges)),
 		callAges + anyReplica:  call.HandlerOf(a.serveAges),
-		callTold:               call.HandlerOf(inOffice(a, a.serveTold)),
-		callTold + anyReplica:  call.HandlerOf(a.serveTold),
-		callPast:               call.HandlerOf(a.servePast),
+		callTold:               call.HandlerOf(leaderOnly(a, a.serveAppEvents)),
+		callTold + anyReplica:  call.HandlerOf(a.serveAppEvents),
+		callPast:               call.HandlerOf(a.serveHistories),
 		callNews:               call.HandlerOf(a.serveNews),
 		callRead:               call.HandlerOf(a.serveRead),
 		callNext:               call.HandlerOf(a.serveNext),
@@ -90,19 +90,19 @@ func (a *Asker) Handlers() map[string]call.Handler {
 }
 
 // request is a query addressed to one shard.
-type request interface{ of() uint16 }
+type request interface{ shardID() uint16 }
 
 // errNotLeader means that the caller took this node for the leader, but it is not the active leader yet, or no
 // longer is.
-var errNotInOffice = errors.New("this node is not the shard's leader, so its replica may be out of date")
+var errNotLeader = errors.New("this node is not the shard's leader, so its replica may be out of date")
 
 // leaderOnly wraps serve so that it fails unless this node is the shard's active leader. A node that has just
 // won an election may not have applied all entries yet.
-func inOffice[Q request, R any](a *Asker, serve func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
+func leaderOnly[Q request, R any](a *Asker, serve func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, q Q) (R, error) {
-		if !a.o.Leaders.Led(q.of()) {
+		if !a.o.Leaders.Led(q.shardID()) {
 			var none R
-			return none, errNotInOffice
+			return none, errNotLeader
 		}
 		return serve(ctx, q)
 	}
@@ -125,7 +125,7 @@ func (a *Asker) shards() ([]uint16, error) {
 
 // queryAllShards queries all shard leaders concurrently. It also returns the shards for which another replica
 // responded, whose results may be stale.
-func eachShard[Q, R any](ctx context.Context, a *Asker, method string, local func(context.Context, Q) (R, error), ask func(uint16) Q) ([]R, []uint16, error) {
+func queryAllShards[Q, R any](ctx context.Context, a *Asker, method string, local func(context.Context, Q) (R, error), ask func(uint16) Q) ([]R, []uint16, error) {
 	shards, err := a.shards()
 	if err != nil {
 		return nil, nil, err
@@ -133,7 +133,7 @@ func eachShard[Q, R any](ctx context.Context, a *Asker, method string, local fun
 	answers, stale, errs := make([]R, len(shards)), make([]bool, len(shards)), make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
-		wg.Go(func() { answers[i], stale[i], errs[i] = atLeader(ctx, a, id, method, local, ask(id)) })
+		wg.Go(func() { answers[i], stale[i], errs[i] = queryLeader(ctx, a, id, method, local, ask(id)) })
 	}
 	wg.Wait()
 	var old []uint16
@@ -147,18 +147,18 @@ func eachShard[Q, R any](ctx context.Context, a *Asker, method string, local fun
 
 // queryLeader sends a query to the shard's leader. If that fails, it falls back to this node's replica or, if
 // there is none, to any other node's, and marks the result as stale.
-func atLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), ask Q) (r R, stale bool, err error) {
+func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), ask Q) (r R, stale bool, err error) {
 	led := a.o.Leaders.Led(shard)
 	if leader := a.o.Leaders.Leader(shard); !led && leader != "" && leader != a.o.Node {
-		if r, err := askNode[Q, R](ctx, a, leader, method, ask); err == nil {
+		if r, err := queryNode[Q, R](ctx, a, leader, method, ask); err == nil {
 			return r, false, nil
 		}
 	}
-	if r, err = local(ctx, ask); err == nil || a.here(shard) {
+	if r, err = local(ctx, ask); err == nil || a.hasReplica(shard) {
 		return r, !led, err
 	}
 	for _, node := range a.o.Members.Others() {
-		if r, there := askNode[Q, R](ctx, a, node, method+anyReplica, ask); there == nil {
+		if r, there := queryNode[Q, R](ctx, a, node, method+anyReplica, ask); there == nil {
 			return r, true, nil
 		}
 	}
@@ -166,13 +166,13 @@ func atLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method stri
 }
 
 // queryNode makes one RPC to node, limited to queryTimeout.
-func askNode[Q, R any](ctx context.Context, a *Asker, node, method string, ask Q) (R, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTime)
+func queryNode[Q, R any](ctx context.Context, a *Asker, node, method string, ask Q) (R, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	return call.Do[Q, R](ctx, a.o.Members.Call, node, method, ask)
 }
 
 // hasReplica reports whether this node has a replica of the shard.
-func (a *Asker) here(shard uint16) bool {
+func (a *Asker) hasReplica(shard uint16) bool {
 	return a.o.Replicas.View(shard, func(state.Reader) {}) == nil
 }

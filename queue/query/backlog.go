@@ -15,8 +15,8 @@ const (
 	callBacklog = "queue.backlog"
 	// A slow scan's result is cached for backlogTTL, or for backlogTTLFactor times the duration of the scan if
 	// that is longer, so that a large queue is not scanned continuously.
-	backlogTime  = 2 * time.Second
-	backlogShare = 30
+	backlogTTL       = 2 * time.Second
+	backlogTTLFactor = 30
 )
 
 // Backlog summarizes the mail queued for one recipient domain.
@@ -51,7 +51,7 @@ func (b *Backlog) add(o *Backlog) {
 }
 
 // backlogResponse is one shard's backlog and the time of the scan.
-type backlogged struct {
+type backlogResponse struct {
 	Domains []Backlog `json:"domains"`
 	AsOf    time.Time `json:"as_of"`
 	until   time.Time // cache expiry
@@ -60,18 +60,18 @@ type backlogged struct {
 // backlogs caches the latest scan of each shard.
 type backlogs struct {
 	mu     sync.Mutex
-	shards map[uint16]*gathering
+	shards map[uint16]*backlogScan
 }
 
 // backlogScan is a running or finished scan of a shard.
-type gathering struct {
+type backlogScan struct {
 	done   chan struct{} // closed when the scan has finished
-	answer backlogged
+	answer backlogResponse
 	err    error
 }
 
 // fresh reports whether the scan is still running or its result has not expired.
-func (g *gathering) fresh() bool {
+func (g *backlogScan) fresh() bool {
 	select {
 	case <-g.done:
 		return time.Now().Before(g.answer.until)
@@ -82,21 +82,21 @@ func (g *gathering) fresh() bool {
 
 // serveBacklog returns the backlog of this node's replica. If the caller gives up, the scan continues so that
 // the next caller can use its result.
-func (a *Asker) serveBacklog(ctx context.Context, ask counting) (backlogged, error) {
+func (a *Asker) serveBacklog(ctx context.Context, ask countRequest) (backlogResponse, error) {
 	b := &a.backlogs
 	b.mu.Lock()
 	g := b.shards[ask.Shard]
 	if g == nil || !g.fresh() {
-		g = &gathering{done: make(chan struct{})}
+		g = &backlogScan{done: make(chan struct{})}
 		if !a.o.Spawn(func(ctx context.Context) {
 			defer close(g.done)
-			g.answer, g.err = a.gather(ctx, ask.Shard)
+			g.answer, g.err = a.scanBacklog(ctx, ask.Shard)
 		}) {
 			b.mu.Unlock()
-			return backlogged{}, context.Canceled // the node is shutting down
+			return backlogResponse{}, context.Canceled // the node is shutting down
 		}
 		if b.shards == nil {
-			b.shards = map[uint16]*gathering{}
+			b.shards = map[uint16]*backlogScan{}
 		}
 		b.shards[ask.Shard] = g
 	}
@@ -105,37 +105,37 @@ func (a *Asker) serveBacklog(ctx context.Context, ask counting) (backlogged, err
 	case <-g.done:
 		return g.answer, g.err
 	case <-ctx.Done():
-		return backlogged{}, ctx.Err()
+		return backlogResponse{}, ctx.Err()
 	}
 }
 
 // scanBacklog scans a shard's queued messages and sums them by recipient domain.
-func (a *Asker) gather(ctx context.Context, shard uint16) (backlogged, error) {
+func (a *Asker) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
 	began := time.Now()
 	domains := map[string]*Backlog{}
 	err := a.o.Replicas.View(shard, func(r state.Reader) {
 		state.Open(r, "", func(id mail.MessageID) bool {
 			if m, ok := state.Load(r, id); ok {
-				await(m, domains)
+				addToBacklog(m, domains)
 			}
 			return ctx.Err() == nil
 		})
 	})
 	if err != nil || ctx.Err() != nil {
-		return backlogged{}, cmp.Or(err, ctx.Err())
+		return backlogResponse{}, cmp.Or(err, ctx.Err())
 	}
-	now := backlogged{Domains: make([]Backlog, 0, len(domains)), AsOf: a.o.Now()}
+	now := backlogResponse{Domains: make([]Backlog, 0, len(domains)), AsOf: a.o.Now()}
 	for _, b := range domains {
 		now.Domains = append(now.Domains, *b)
 	}
 	if took := time.Since(began); took > 20*time.Millisecond {
-		now.until = time.Now().Add(max(backlogTime, backlogShare*took))
+		now.until = time.Now().Add(max(backlogTTL, backlogTTLFactor*took))
 	}
 	return now, nil
 }
 
 // addToBacklog adds m's queued recipients to the totals of their domains.
-func await(m *state.Message, domains map[string]*Backlog) {
+func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		if !r.Phase.Open() {
@@ -168,7 +168,7 @@ func (a *Asker) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time,
 	if err != nil {
 		return nil, asOf, nil, err
 	}
-	answers, missing := each(ctx, a, shards, callBacklog, a.serveBacklog, func(shard uint16) counting { return counting{shard} })
+	answers, missing := queryBestEffort(ctx, a, shards, callBacklog, a.serveBacklog, func(shard uint16) countRequest { return countRequest{shard} })
 	sums := map[string]*Backlog{}
 	for _, l := range answers {
 		if !l.AsOf.IsZero() && (asOf.IsZero() || l.AsOf.Before(asOf)) {

@@ -30,8 +30,8 @@ func TestALongBacklogIsToldInTheEnd(t *testing.T) {
 		var err error
 		for asked := range 3 {
 			patient, cancel := context.WithTimeout(ctx, 4*time.Second)
-			var b backlogged
-			b, err = n.a.serveBacklog(patient, counting{1})
+			var b backlogResponse
+			b, err = n.a.serveBacklog(patient, countRequest{1})
 			cancel()
 			if err == nil && len(b.Domains) != 1 {
 				t.Errorf("%+v", b)

@@ -15,7 +15,7 @@ import (
 )
 
 // catchUpTimeout is how long this node waits for its replica to catch up with the leader.
-const catchUpTime = 8 * time.Second
+const catchUpTimeout = 8 * time.Second
 
 // ErrIncomplete means that the newest records may be missing, because the replica is behind the leader or no
 // leader is reachable.
@@ -39,17 +39,17 @@ type source interface {
 // local one. If the replica cannot catch up, Events delivers what it has and, unless follow is set, returns
 // ErrIncomplete. A follower that is too slow gets feed.ErrBehind.
 func (a *Asker) Events(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
-	return a.read(ctx, reading{ID: id, Follow: follow}, f)
+	return a.read(ctx, readRequest{ID: id, Follow: follow}, f)
 }
 
 // Follow calls f for each record applied from now on, in log order per shard, until ctx is canceled (returning
 // nil) or f returns false. A follower that is too slow gets feed.ErrBehind.
 func (a *Asker) Follow(ctx context.Context, f func(state.Record) bool) error {
-	return a.read(ctx, reading{Follow: true, New: true}, f)
+	return a.read(ctx, readRequest{Follow: true, New: true}, f)
 }
 
 // read implements Events and Follow. It reads all shards, or only the shard of the requested message.
-func (a *Asker) read(ctx context.Context, of reading, f func(state.Record) bool) error {
+func (a *Asker) read(ctx context.Context, of readRequest, f func(state.Record) bool) error {
 	shards, err := a.shards()
 	if of.ID != "" {
 		shards, err = []uint16{of.ID.Shard()}, nil
@@ -87,20 +87,20 @@ func (a *Asker) read(ctx context.Context, of reading, f func(state.Record) bool)
 
 // open returns a local or remote source for a shard. A following source misses no record applied after this
 // call.
-func (a *Asker) open(ctx context.Context, r reading) (source, error) {
-	if a.here(r.Shard) {
-		return a.openHere(r), nil
+func (a *Asker) open(ctx context.Context, r readRequest) (source, error) {
+	if a.hasReplica(r.Shard) {
+		return a.openLocal(r), nil
 	}
-	return a.openElsewhere(ctx, r)
+	return a.openRemote(ctx, r)
 }
 
 // openLocal returns a source that reads this node's replica.
-func (a *Asker) openHere(r reading) *stream {
-	s := &stream{asker: a, shard: r.Shard, id: r.ID, told: map[string]bool{}}
+func (a *Asker) openLocal(r readRequest) *stream {
+	s := &stream{asker: a, shard: r.Shard, id: r.ID, sent: map[string]bool{}}
 	if r.Follow {
 		s.follower = a.o.Replicas.Follow(r.Shard)
 	}
-	if s.fresher = r.New; r.New && s.follower != nil {
+	if s.skipHistory = r.New; r.New && s.follower != nil {
 		_, _ = s.follower.Take(nil) // discard the records that the feed has buffered
 	}
 	return s
@@ -109,9 +109,9 @@ func (a *Asker) openHere(r reading) *stream {
 // catchUp waits until this node's replica has reached the leader's current position, and reports whether it
 // did so in time.
 func (a *Asker) catchUp(ctx context.Context, shard uint16) bool {
-	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	c, stale, err := atLeader(ctx, a, shard, callCount, a.serveCount, counting{shard})
+	c, stale, err := queryLeader(ctx, a, shard, callCount, a.serveCount, countRequest{shard})
 	if err != nil || stale {
 		return false
 	}
@@ -144,15 +144,15 @@ type stream struct {
 	// last is the newest timestamp in the history, and sent holds the records with that timestamp. Log
 	// timestamps never decrease, so older records are in the history and newer ones are not.
 	last time.Time
-	told map[string]bool
+	sent map[string]bool
 	// skipHistory omits the existing history.
-	fresher bool
+	skipHistory bool
 }
 
 // history waits for the replica to catch up and calls f for each existing record. It returns ErrIncomplete if
 // the replica is still behind and the stream is not following.
 func (s *stream) history(ctx context.Context, f func(state.Record) bool) (bool, error) {
-	if s.fresher {
+	if s.skipHistory {
 		return true, nil
 	}
 	level := s.asker.catchUp(ctx, s.shard)
@@ -172,7 +172,7 @@ func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) 
 		records, _ := state.History(state.Raw(r), id)
 		for _, rec := range records {
 			if rec.At.Equal(s.last) {
-				s.told[string(encodeRecord(rec))] = true
+				s.sent[string(encodeRecord(rec))] = true
 			}
 			if ctx.Err() != nil || !f(timeline.Record(rec)) {
 				return false
@@ -196,11 +196,11 @@ func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) 
 }
 
 // isNew reports whether rec matches the stream's message filter and was not part of the history.
-func (s *stream) fresh(rec state.Record) bool {
+func (s *stream) isNew(rec state.Record) bool {
 	if s.id != "" && rec.ID != s.id || rec.At.Before(s.last) {
 		return false
 	}
-	return !rec.At.Equal(s.last) || !s.told[string(encodeRecord(rec))]
+	return !rec.At.Equal(s.last) || !s.sent[string(encodeRecord(rec))]
 }
 
 // next waits for newly applied records and returns those that pass isNew.
@@ -212,7 +212,7 @@ func (s *stream) next(ctx context.Context) ([]state.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	batch = slices.DeleteFunc(batch, func(rec state.Record) bool { return !s.fresh(rec) })
+	batch = slices.DeleteFunc(batch, func(rec state.Record) bool { return !s.isNew(rec) })
 	return s.asker.timeline(s.shard).Records(batch), nil
 }
 

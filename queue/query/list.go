@@ -16,9 +16,9 @@ const (
 	callList  = "queue.list"
 	callCount = "queue.count"
 	// maxListed, maxRecipients and maxScanned limit one response from a shard.
-	mostListed     = 1000
-	mostRecipients = 20000
-	mostScanned    = 5000
+	maxListed     = 1000
+	maxRecipients = 20000
+	maxScanned    = 5000
 )
 
 // Selection is a filter on queued messages. Zero fields match everything.
@@ -108,8 +108,8 @@ func (a *Asker) compile(s Selection, now time.Time) (func(*state.Message) (bool,
 		}
 	}
 	return func(m *state.Message) (bool, error) {
-		if s.Restored && !m.Suspended || !in(m, s.State, now) || max(now.Sub(m.At), 0) < s.OlderThan ||
-			!sentBy(m, s.Sender) || !goesTo(m, s.Domain) {
+		if s.Restored && !m.Suspended || !inState(m, s.State, now) || max(now.Sub(m.At), 0) < s.OlderThan ||
+			!sentBy(m, s.Sender) || !hasRecipientIn(m, s.Domain) {
 			return false, nil
 		}
 		return condition(m)
@@ -118,7 +118,7 @@ func (a *Asker) compile(s Selection, now time.Time) (func(*state.Message) (bool,
 
 // inState reports whether m is in the named state. An empty name matches any state. A message with a held
 // recipient also matches "held", whatever the state of its other recipients.
-func in(m *state.Message, name string, now time.Time) bool {
+func inState(m *state.Message, name string, now time.Time) bool {
 	if name == "" || State(m, now) == name {
 		return true
 	}
@@ -135,7 +135,7 @@ func sentBy(m *state.Message, sender string) bool {
 }
 
 // hasRecipientIn reports whether domain is empty or m has a queued recipient in it.
-func goesTo(m *state.Message, domain string) bool {
+func hasRecipientIn(m *state.Message, domain string) bool {
 	domain = mail.Fold(domain)
 	return domain == "" || slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool {
 		return r.Phase.Open() && mail.Fold(r.Address.Domain) == domain
@@ -143,36 +143,36 @@ func goesTo(m *state.Message, domain string) bool {
 }
 
 // listRequest asks a shard for the selected messages whose ID is greater than After.
-type listing struct {
+type listRequest struct {
 	Shard     uint16         `json:"shard"`
 	Selection Selection      `json:"selection"`
 	After     mail.MessageID `json:"after"`
 	Limit     int            `json:"limit"`
 }
 
-func (l listing) of() uint16 { return l.Shard }
+func (l listRequest) shardID() uint16 { return l.Shard }
 
 // listResponse holds all selected messages up to and including Until. More is set if there are queued messages
 // after that.
-type listed struct {
+type listResponse struct {
 	Messages []*state.Message `json:"messages"`
 	Until    mail.MessageID   `json:"until"`
 	More     bool             `json:"more"`
 }
 
 // serveList returns one page of selected messages from this node's replica.
-func (a *Asker) serveList(ctx context.Context, ask listing) (listed, error) {
-	var l listed
+func (a *Asker) serveList(ctx context.Context, ask listRequest) (listResponse, error) {
+	var l listResponse
 	now := a.o.Now()
 	chosen, err := a.compile(ask.Selection, now)
 	if err != nil {
 		return l, err
 	}
-	limit := min(max(ask.Limit, 1), mostListed)
+	limit := min(max(ask.Limit, 1), maxListed)
 	scanned, recipients := 0, 0
 	viewed := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
 		state.Open(r, ask.After, func(id mail.MessageID) bool {
-			full := scanned == mostScanned || len(l.Messages) == limit || recipients > mostRecipients
+			full := scanned == maxScanned || len(l.Messages) == limit || recipients > maxRecipients
 			if full || a.overdue(now, scanned) || ctx.Err() != nil {
 				l.More = true
 				return false
@@ -197,12 +197,12 @@ func (a *Asker) serveList(ctx context.Context, ask listing) (listed, error) {
 // overdue reports whether a scan has exceeded maxScanTime. A scan always covers at least one message, so that
 // paging makes progress.
 func (a *Asker) overdue(began time.Time, scanned int) bool {
-	return scanned > 0 && a.o.Now().Sub(began) >= scanTime
+	return scanned > 0 && a.o.Now().Sub(began) >= maxScanTime
 }
 
 // List returns up to limit selected messages after the cursor, in ID order.
 func (a *Asker) List(ctx context.Context, s Selection, cursor string, limit int) (Page, error) {
-	limit = min(max(limit, 1), mostListed)
+	limit = min(max(limit, 1), maxListed)
 	var page Page
 	if _, err := a.compile(s, a.o.Now()); err != nil {
 		return page, err
@@ -227,8 +227,8 @@ func (a *Asker) List(ctx context.Context, s Selection, cursor string, limit int)
 // listRound queries all shards once and appends their messages to page, up to the highest ID that all shards
 // have covered. It returns that ID, or "" if nothing is left.
 func (a *Asker) listRound(ctx context.Context, s Selection, after mail.MessageID, limit int, page *Page) (mail.MessageID, error) {
-	answers, stale, err := eachShard(ctx, a, callList, a.serveList, func(shard uint16) listing {
-		return listing{Shard: shard, Selection: s, After: after, Limit: limit}
+	answers, stale, err := queryAllShards(ctx, a, callList, a.serveList, func(shard uint16) listRequest {
+		return listRequest{Shard: shard, Selection: s, After: after, Limit: limit}
 	})
 	if err != nil {
 		return "", err
@@ -260,22 +260,22 @@ func (a *Asker) listRound(ctx context.Context, s Selection, after mail.MessageID
 }
 
 // countRequest asks a shard for its counts.
-type counting struct {
+type countRequest struct {
 	Shard uint16 `json:"shard"`
 }
 
-func (c counting) of() uint16 { return c.Shard }
+func (c countRequest) shardID() uint16 { return c.Shard }
 
 // countResponse holds one shard's counts.
-type counted struct {
+type countResponse struct {
 	Totals
 	// Last is the shard's newest timestamp.
 	Last time.Time `json:"last"`
 }
 
 // serveCount counts the queued messages in this node's replica by state.
-func (a *Asker) serveCount(_ context.Context, ask counting) (counted, error) {
-	var c counted
+func (a *Asker) serveCount(_ context.Context, ask countRequest) (countResponse, error) {
+	var c countResponse
 	err := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
 		n := state.Count(r)
 		c.Total, c.InFlight = n.Messages, n.InFlight
@@ -294,7 +294,7 @@ func (a *Asker) serveCount(_ context.Context, ask counting) (counted, error) {
 // Count returns the number of queued messages in all shards, by state.
 func (a *Asker) Count(ctx context.Context) (Totals, error) {
 	var t Totals
-	answers, stale, err := eachShard(ctx, a, callCount, a.serveCount, func(shard uint16) counting { return counting{shard} })
+	answers, stale, err := queryAllShards(ctx, a, callCount, a.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
 	t.Stale, t.Shards = stale, map[uint16]uint64{}
 	for i, shard := range a.o.Leaders.Shards() {
 		if i < len(answers) {

@@ -20,10 +20,10 @@ import (
 const (
 	callNews = "queue.news"
 	// maxSent is the maximum number of messages whose records are sent for a shard's newest timestamp.
-	mostSent = 1000
+	maxSent = 1000
 	// quietPeriod is how old a shard's newest timestamp must be before its records are sent. While mail is
 	// flowing, cursors therefore need no list.
-	quiet = 500 * time.Millisecond
+	quietPeriod = 500 * time.Millisecond
 )
 
 // Mark is a cursor into a shard's history. Times are Unix milliseconds.
@@ -46,7 +46,7 @@ type News struct {
 }
 
 // newsRequest asks a replica for the records after Mark and, unless End is 0, before End.
-type newsAsk struct {
+type newsRequest struct {
 	Shard uint16 `json:"shard"`
 	Mark  Mark   `json:"mark"`
 	End   int64  `json:"end,omitempty"`
@@ -54,14 +54,14 @@ type newsAsk struct {
 
 // newsResponse holds new records and the cursor after them. More is set if further records may be available
 // immediately.
-type newsAnswer struct {
+type newsResponse struct {
 	News []News `json:"news"`
 	Mark Mark   `json:"mark"`
 	More bool   `json:"more,omitempty"`
 }
 
 // add appends the records of h that come after the cursor and before until, if there are any.
-func (n *newsAnswer) add(h History, behind *Mark, until int64) {
+func (n *newsResponse) add(h History, behind *Mark, until int64) {
 	before := func(ms int64) int {
 		return sort.Search(len(h.Records), func(i int) bool { return h.Records[i].At.UnixMilli() >= ms })
 	}
@@ -72,9 +72,9 @@ func (n *newsAnswer) add(h History, behind *Mark, until int64) {
 
 // serveNews returns the next records after a cursor from this node's replica. A replica that is behind the
 // cursor returns none.
-func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
-	out, m := newsAnswer{Mark: ask.Mark}, &ask.Mark
-	t := a.touches.of(ask.Shard, a.o.Replicas.Follow)
+func (a *Asker) serveNews(_ context.Context, ask newsRequest) (newsResponse, error) {
+	out, m := newsResponse{Mark: ask.Mark}, &ask.Mark
+	t := a.touches.lockShard(ask.Shard, a.o.Replicas.Follow)
 	defer t.mu.Unlock()
 	if t.follower == nil {
 		return out, fmt.Errorf("this node has no replica of shard %d", ask.Shard)
@@ -101,11 +101,11 @@ func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
 		case m.From < t.since:
 			out.scan(r, m, until)
 		case m.From < until:
-			until = t.bound(m.From, until)
+			until = t.pageEnd(m.From, until)
 			out.read(r, m, t.between(m.From, until), until)
 			out.Mark, out.More = Mark{From: until}, true
-		case a.o.Now().Sub(timeline.Wall(last)) >= quiet:
-			out.newest(r, m, t.between(m.From, until+1))
+		case a.o.Now().Sub(timeline.Wall(last)) >= quietPeriod:
+			out.addNewest(r, m, t.between(m.From, until+1))
 		default:
 			out.More = ask.End != 0 // a caller with an end time needs these records too
 		}
@@ -118,7 +118,7 @@ func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
 }
 
 // scan reads the next page of the history, adds its records before until, and advances the cursor.
-func (n *newsAnswer) scan(r state.Reader, m *Mark, until int64) {
+func (n *newsResponse) scan(r state.Reader, m *Mark, until int64) {
 	found, next := scan(r, Span{From: m.Next, Before: FirstID(time.UnixMilli(until).Add(idSkew)), Since: time.UnixMilli(m.From)})
 	for _, h := range found {
 		n.add(h, m, until)
@@ -130,7 +130,7 @@ func (n *newsAnswer) scan(r state.Reader, m *Mark, until int64) {
 }
 
 // read adds the new records before until of the given messages.
-func (n *newsAnswer) read(r state.Reader, m *Mark, ids []mail.MessageID, until int64) {
+func (n *newsResponse) read(r state.Reader, m *Mark, ids []mail.MessageID, until int64) {
 	for i := 0; i < len(ids); i++ {
 		records, _ := state.History(r, ids[i])
 		if !isMessage(records) {
@@ -148,8 +148,8 @@ func (n *newsAnswer) read(r state.Reader, m *Mark, ids []mail.MessageID, until i
 
 // addNewest adds the records with the shard's newest timestamp, which may still gain more records. If they
 // cover more than maxSent messages, they wait until a later record exists.
-func (n *newsAnswer) newest(r state.Reader, m *Mark, ids []mail.MessageID) {
-	if len(ids) > mostSent {
+func (n *newsResponse) addNewest(r state.Reader, m *Mark, ids []mail.MessageID) {
+	if len(ids) > maxSent {
 		return
 	}
 	n.read(r, m, ids, m.From+1)
@@ -180,18 +180,18 @@ func (a *Asker) News(ctx context.Context, marks map[uint16]Mark, since, end time
 	}
 	var all NewsPage
 	for _, shard := range shards {
-		ask := newsAsk{Shard: shard, Mark: Mark{From: since.UnixMilli()}}
+		ask := newsRequest{Shard: shard, Mark: Mark{From: since.UnixMilli()}}
 		if m, known := marks[shard]; known {
 			ask.Mark = m
 		}
 		if !end.IsZero() {
 			ask.End = end.UnixMilli()
-			if _, begun := marks[shard]; !begun && a.here(shard) && !a.catchUp(ctx, shard) {
+			if _, begun := marks[shard]; !begun && a.hasReplica(shard) && !a.catchUp(ctx, shard) {
 				all.Silent = append(all.Silent, fmt.Sprintf("shard %d: %v", shard, ErrIncomplete))
 				continue
 			}
 		}
-		answer, err := atReplica(ctx, a, shard, callNews, a.serveNews, ask)
+		answer, err := queryReplica(ctx, a, shard, callNews, a.serveNews, ask)
 		if err != nil {
 			all.Silent = append(all.Silent, err.Error())
 			continue

@@ -20,7 +20,7 @@ type Outcomes struct {
 }
 
 // outcomesRequest is an Outcomes query for one shard.
-type outcomesOf struct {
+type outcomesRequest struct {
 	Shard uint16 `json:"shard"`
 	Outcomes
 }
@@ -47,7 +47,7 @@ func (c *Counted) add(h index.Hour, o index.Outcomes, domain bool) {
 }
 
 // serveOutcomes reads one shard's delivery attempt statistics from this node's index.
-func (a *Asker) serveOutcomes(_ context.Context, ask outcomesOf) (Counted, error) {
+func (a *Asker) serveOutcomes(_ context.Context, ask outcomesRequest) (Counted, error) {
 	c := Counted{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
 	if a.o.Index == nil {
 		return c, index.ErrNotReady
@@ -71,7 +71,7 @@ func (a *Asker) Outcomes(ctx context.Context, ask Outcomes) (Counted, error) {
 	if err != nil {
 		return sum, err
 	}
-	answers, missing := each(ctx, a, shards, callOutcomes, a.serveOutcomes, func(shard uint16) outcomesOf { return outcomesOf{shard, ask} })
+	answers, missing := queryBestEffort(ctx, a, shards, callOutcomes, a.serveOutcomes, func(shard uint16) outcomesRequest { return outcomesRequest{shard, ask} })
 	for _, c := range answers {
 		for hour, o := range c.Hours {
 			sum.add(index.Hour{Hour: hour}, o, false)

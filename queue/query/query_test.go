@@ -101,7 +101,7 @@ func (n *nodes) spawn(f func(context.Context)) bool {
 // call calls the first node; there is no other one that answers.
 func (n *nodes) call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	if node == "n3" && n.ahead && method == callCount {
-		return json.Marshal(counted{Last: time.Now().Add(time.Hour)})
+		return json.Marshal(countResponse{Last: time.Now().Add(time.Hour)})
 	}
 	if node != "n1" || n.down {
 		return nil, errors.New("unreachable")
@@ -144,7 +144,7 @@ func inBubble(t *testing.T, f func(t *testing.T, n *nodes)) {
 		f(t, n)
 		cancel()
 		synctest.Wait()
-		for range n.a.readings.open {
+		for range n.a.readers.open {
 			t.Error("a reading is left")
 		}
 	})
@@ -230,7 +230,7 @@ func (l *told) len() int {
 func TestTheHistoryIsReadElsewhere(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		var ids []mail.MessageID
-		for k := range 2*mostRecords + 3 {
+		for k := range 2*maxChunkRecords + 3 {
 			ids = append(ids, n.accept(k))
 		}
 		n.fold(ids[7], &event.Removed{By: "op"})
@@ -251,7 +251,7 @@ func TestTheHistoryIsReadElsewhere(t *testing.T) {
 		if err := n.b.Events(t.Context(), "", true, func(state.Record) bool { count++; return count < 10 }); err != nil || count != 10 {
 			t.Errorf("%d records, %v", count, err)
 		}
-		time.Sleep(2 * idleTime) // of virtual time: what nobody asks about ends
+		time.Sleep(2 * readerIdleTimeout) // of virtual time: what nobody asks about ends
 	})
 }
 
@@ -266,11 +266,11 @@ func TestFollowingElsewhere(t *testing.T) {
 		n.accept(2)
 		time.Sleep(time.Minute) // of virtual time: nothing happens for long
 		n.fold(first, &event.Held{By: "op"})
-		for k := range mostRecords {
+		for k := range maxChunkRecords {
 			n.accept(3 + k)
 		}
 		time.Sleep(time.Second) // of virtual time
-		if list.len() != 3+mostRecords {
+		if list.len() != 3+maxChunkRecords {
 			t.Errorf("%d records", list.len())
 		}
 		cancel()
@@ -284,26 +284,26 @@ func TestFollowingElsewhere(t *testing.T) {
 		if err := <-ended; err == nil || !strings.Contains(err.Error(), "start following again") {
 			t.Errorf("err = %v", err)
 		}
-		time.Sleep(2 * idleTime) // of virtual time
+		time.Sleep(2 * readerIdleTimeout) // of virtual time
 	})
 }
 
 func TestReadingsAreBounded(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		n.accept(1)
-		for range mostReadings {
-			if _, err := n.a.serveRead(t.Context(), reading{Shard: 1, Follow: true}); err != nil {
+		for range maxReaders {
+			if _, err := n.a.serveRead(t.Context(), readRequest{Shard: 1, Follow: true}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if _, err := n.a.serveRead(t.Context(), reading{Shard: 1}); err == nil {
+		if _, err := n.a.serveRead(t.Context(), readRequest{Shard: 1}); err == nil {
 			t.Error("one too many is read")
 		}
-		time.Sleep(2 * idleTime) // of virtual time
-		if _, err := n.a.serveNext(t.Context(), ticket{1}); !errors.Is(err, errOver) {
+		time.Sleep(2 * readerIdleTimeout) // of virtual time
+		if _, err := n.a.serveNext(t.Context(), ticket{1}); !errors.Is(err, errReaderClosed) {
 			t.Errorf("an idle reading: %v", err)
 		}
-		if _, err := n.b.serveRead(t.Context(), reading{Shard: 1}); err == nil {
+		if _, err := n.b.serveRead(t.Context(), readRequest{Shard: 1}); err == nil {
 			t.Error("read without a replica")
 		}
 	})
@@ -319,23 +319,23 @@ func TestManyDueMessagesAreCountedNowAndThen(t *testing.T) {
 			state.Fold(n.state, n.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})
 		}
 		due := func() uint64 { return n.a.Due(1, n.state, time.Now()) }
-		for k := range fewDue {
+		for k := range maxExactDue {
 			accept(k, 0)
 		}
-		if due() != fewDue {
+		if due() != maxExactDue {
 			t.Errorf("%d are due", due())
 		}
-		accept(fewDue, 0)
-		if due() != fewDue+1 {
+		accept(maxExactDue, 0)
+		if due() != maxExactDue+1 {
 			t.Errorf("%d are due", due())
 		}
 		// What has come since is taken to be due, though this one is not yet.
-		accept(fewDue+1, time.Hour)
-		if due() != fewDue+2 {
+		accept(maxExactDue+1, time.Hour)
+		if due() != maxExactDue+2 {
 			t.Errorf("%d are due: counted again at once", due())
 		}
-		time.Sleep(tallyTime) // of virtual time
-		if due() != fewDue+1 {
+		time.Sleep(dueTTL) // of virtual time
+		if due() != maxExactDue+1 {
 			t.Errorf("%d are due: not counted again", due())
 		}
 	})

@@ -19,11 +19,11 @@ import (
 const (
 	callSearch = "queue.search"
 	// maxSearches limits concurrent searches on this node, so that they do not starve mail processing.
-	mostSearches = 2
+	maxSearches = 2
 	// A search returns partial results after searchTimeout. A shard does so after shardSearchTimeout, so that
 	// its response arrives in time.
-	searchTime = 5 * time.Second
-	shardTime  = 4 * time.Second
+	searchTimeout      = 5 * time.Second
+	shardSearchTimeout = 4 * time.Second
 )
 
 // Search holds search results, newest first.
@@ -38,14 +38,14 @@ type Search struct {
 }
 
 // searchRequest is a search of one shard.
-type searching struct {
+type searchRequest struct {
 	Shard uint16 `json:"shard"`
 	search.Request
 }
 
 // serveSearch waits for a free search slot and searches this node's replica.
-func (a *Asker) serveSearch(ctx context.Context, ask searching) (search.Page, error) {
-	ctx, cancel := context.WithTimeout(ctx, shardTime)
+func (a *Asker) serveSearch(ctx context.Context, ask searchRequest) (search.Page, error) {
+	ctx, cancel := context.WithTimeout(ctx, shardSearchTimeout)
 	defer cancel()
 	select {
 	case a.searches <- struct{}{}:
@@ -80,8 +80,8 @@ func (a *Asker) Search(ctx context.Context, q words.Query, cursor string, limit 
 	if id := q.ByID(); id != "" {
 		shards = slices.DeleteFunc(slices.Clone(shards), func(s uint16) bool { return s != id.Shard() })
 	}
-	limit = min(max(limit, 1), mostListed)
-	lastRound := time.Now().Add(searchTime - shardTime)
+	limit = min(max(limit, 1), maxListed)
+	lastRound := time.Now().Add(searchTimeout - shardSearchTimeout)
 	for {
 		ask := search.Request{Query: q, Before: mail.MessageID(found.Cursor), Limit: limit - len(found.Messages)}
 		a.searchRound(ctx, shards, ask, &found)
@@ -94,7 +94,7 @@ func (a *Asker) Search(ctx context.Context, q words.Query, cursor string, limit 
 // searchRound queries the shards once and appends their matches to the result, down to the lowest ID that all
 // shards have covered.
 func (a *Asker) searchRound(ctx context.Context, shards []uint16, ask search.Request, to *Search) {
-	pages, missing := each(ctx, a, shards, callSearch, a.serveSearch, func(id uint16) searching { return searching{id, ask} })
+	pages, missing := queryBestEffort(ctx, a, shards, callSearch, a.serveSearch, func(id uint16) searchRequest { return searchRequest{id, ask} })
 	to.Missing = append(to.Missing, missing...)
 	var horizon mail.MessageID
 	for _, p := range pages {
@@ -124,13 +124,13 @@ func (a *Asker) searchRound(ctx context.Context, shards []uint16, ask search.Req
 
 // queryBestEffort queries the leaders of the shards concurrently and tolerates failures. missing describes
 // each shard that failed or responded without a leader.
-func each[Q, R any](ctx context.Context, a *Asker, shards []uint16, method string, local func(context.Context, Q) (R, error), ask func(uint16) Q) (answers []R, missing []string) {
+func queryBestEffort[Q, R any](ctx context.Context, a *Asker, shards []uint16, method string, local func(context.Context, Q) (R, error), ask func(uint16) Q) (answers []R, missing []string) {
 	answers = make([]R, len(shards))
 	notes := make([]string, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			r, stale, err := atLeader(ctx, a, id, method, local, ask(id))
+			r, stale, err := queryLeader(ctx, a, id, method, local, ask(id))
 			switch answers[i] = r; {
 			case err != nil:
 				notes[i] = fmt.Sprintf("shard %d is not responding: %v", id, err)

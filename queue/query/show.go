@@ -13,23 +13,23 @@ import (
 const callShow = "queue.show"
 
 // showRequest asks for one message.
-type showing struct {
+type showRequest struct {
 	ID mail.MessageID `json:"id"`
 	// HistoryOnly omits the queued message.
 	HistoryOnly bool `json:"history_only,omitempty"`
 }
 
-func (s showing) of() uint16 { return s.ID.Shard() }
+func (s showRequest) shardID() uint16 { return s.ID.Shard() }
 
 // showResponse holds a message and its history. Each record is encoded by encodeRecord.
-type shown struct {
+type showResponse struct {
 	Message *state.Message `json:"message"`
 	History [][]byte       `json:"history"`
 }
 
 // serveShow reads a message and its history from this node's replica.
-func (a *Asker) serveShow(_ context.Context, ask showing) (shown, error) {
-	var s shown
+func (a *Asker) serveShow(_ context.Context, ask showRequest) (showResponse, error) {
+	var s showResponse
 	err := a.o.Replicas.View(ask.ID.Shard(), func(r state.Reader) {
 		if !ask.HistoryOnly {
 			s.Message, _ = state.Load(r, ask.ID)
@@ -45,20 +45,20 @@ func (a *Asker) serveShow(_ context.Context, ask showing) (shown, error) {
 // Show returns a message and its history. The message is nil once it has completed, and both are nil or empty
 // if the ID is unknown.
 func (a *Asker) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
-	m, records, _, err := a.show(ctx, showing{ID: id})
+	m, records, _, err := a.show(ctx, showRequest{ID: id})
 	return m, records, err
 }
 
 // History returns a message's records. stale is set if the leader did not respond, in which case some or all
 // records may be missing.
 func (a *Asker) History(ctx context.Context, id mail.MessageID) (records []state.Record, stale bool, err error) {
-	_, records, stale, err = a.show(ctx, showing{ID: id, HistoryOnly: true})
+	_, records, stale, err = a.show(ctx, showRequest{ID: id, HistoryOnly: true})
 	return records, stale, err
 }
 
 // show implements Show and History. The bool reports whether the result is stale.
-func (a *Asker) show(ctx context.Context, ask showing) (*state.Message, []state.Record, bool, error) {
-	s, stale, err := atLeader(ctx, a, ask.of(), callShow, a.serveShow, ask)
+func (a *Asker) show(ctx context.Context, ask showRequest) (*state.Message, []state.Record, bool, error) {
+	s, stale, err := queryLeader(ctx, a, ask.shardID(), callShow, a.serveShow, ask)
 	if err != nil {
 		return nil, nil, stale, fmt.Errorf("show %s: %w", ask.ID, err)
 	}

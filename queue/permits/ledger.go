@@ -21,8 +21,8 @@ type report struct {
 }
 
 // ledger records the grants that a shard's leader has made in one term.
-type division struct {
-	office uint64
+type ledger struct {
+	term uint64
 	// complete is set once all grants of earlier leaders are known or have expired.
 	complete bool
 	began    time.Time
@@ -45,13 +45,13 @@ func (h *holder) connections() int { return max(h.given.Connections, h.held.Conn
 func (h *holder) share() float64 { return max(h.given.Share, h.held.Share) }
 
 // ledgers holds the ledger of each shard that this node leads.
-type divisions struct {
+type ledgers struct {
 	mu      sync.Mutex
-	byShard map[uint16]*division
+	byShard map[uint16]*ledger
 }
 
 // recordReport drops the key's expired holders, stores the node's report and returns its entry.
-func (b *division) noteReport(node string, r report, now time.Time) *holder {
+func (b *ledger) recordReport(node string, r report, now time.Time) *holder {
 	holders := b.keys[r.Key]
 	if holders == nil {
 		holders = map[string]*holder{}
@@ -76,24 +76,24 @@ func (b *division) noteReport(node string, r report, now time.Time) *holder {
 }
 
 // grant records a report, and computes and records the node's new grant. nodes is the number of members.
-func (b *division) give(node string, r report, nodes int, now time.Time) Grant {
-	h := b.noteReport(node, r, now)
+func (b *ledger) grant(node string, r report, nodes int, now time.Time) Grant {
+	h := b.recordReport(node, r, now)
 	g := h.held
-	b.complete = b.complete || now.Sub(b.began) > term
+	b.complete = b.complete || now.Sub(b.began) > leaseDuration
 	if b.complete {
 		holders := b.keys[r.Key]
-		g.Connections = min(fairConnections(holders, h, r.Limit), r.Limit-others(holders, h, (*holder).connections))
+		g.Connections = min(fairConnections(holders, h, r.Limit), r.Limit-sumOthers(holders, h, (*holder).connections))
 		fair := h.fairShare(holders)
-		g.Share = min(fair, 1-others(holders, h, (*holder).share))
+		g.Share = min(fair, 1-sumOthers(holders, h, (*holder).share))
 		g.More = g.Share < fair-1e-9
 	}
 	g.Connections, g.Share, g.Nodes = max(g.Connections, 0), max(g.Share, 0), nodes
-	h.given, h.until = g, now.Add(term)
+	h.given, h.until = g, now.Add(leaseDuration)
 	return g
 }
 
 // sumOthers returns the sum of a quantity over all holders but one.
-func others[N int | float64](holders map[string]*holder, but *holder, of func(*holder) N) N {
+func sumOthers[N int | float64](holders map[string]*holder, but *holder, of func(*holder) N) N {
 	var total N
 	for _, h := range holders {
 		if h != but {

@@ -17,19 +17,19 @@ const (
 	callRead = "queue.read"
 	callNext = "queue.next"
 	// maxReaders is the number of concurrent history readers that this node runs for other nodes.
-	mostReadings = 64
+	maxReaders = 64
 	// readerIdleTimeout is how long a reader stays open without a request. It must be short, because the
 	// reader's snapshot pins memory and files.
-	idleTime = 15 * time.Second
+	readerIdleTimeout = 15 * time.Second
 	// pollTimeout is how long callNext waits for new records.
-	waitTime = 2 * time.Second
+	pollTimeout = 2 * time.Second
 	// maxChunkRecords and maxChunkBytes limit the size of one response.
-	mostRecords  = 512
-	mostRecorded = 1 << 20
+	maxChunkRecords = 512
+	maxChunkBytes   = 1 << 20
 )
 
 // readRequest describes a read of a shard's history. A node without a replica sends it to another node.
-type reading struct {
+type readRequest struct {
 	Shard  uint16         `json:"shard"`
 	ID     mail.MessageID `json:"id,omitempty"`
 	Follow bool           `json:"follow,omitempty"`
@@ -43,7 +43,7 @@ type ticket struct {
 }
 
 // chunk is a batch of records from a reader, each encoded by encodeRecord.
-type piece struct {
+type chunk struct {
 	Records [][]byte `json:"records"`
 	// Told is set once the existing history has been sent. Later records are new.
 	Told bool `json:"told,omitempty"`
@@ -52,37 +52,37 @@ type piece struct {
 }
 
 // readerTable tracks the readers that this node runs for other nodes.
-type readings struct {
+type readerTable struct {
 	mu   sync.Mutex
 	last uint64
-	open map[uint64]chan piece
+	open map[uint64]chan chunk
 }
 
 // begin registers a reader and returns its number and channel. It returns false if maxReaders are open.
-func (r *readings) begin() (uint64, chan piece, bool) {
+func (r *readerTable) begin() (uint64, chan chunk, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.open) >= mostReadings {
+	if len(r.open) >= maxReaders {
 		return 0, nil, false
 	}
 	if r.open == nil {
-		r.open = map[uint64]chan piece{}
+		r.open = map[uint64]chan chunk{}
 	}
 	r.last++
-	pieces := make(chan piece)
+	pieces := make(chan chunk)
 	r.open[r.last] = pieces
 	return r.last, pieces, true
 }
 
 // get returns the channel of a reader, or nil if it is not open.
-func (r *readings) get(number uint64) chan piece {
+func (r *readerTable) get(number uint64) chan chunk {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.open[number]
 }
 
 // end closes a reader's channel and unregisters it.
-func (r *readings) end(number uint64) {
+func (r *readerTable) end(number uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	close(r.open[number])
@@ -90,71 +90,71 @@ func (r *readings) end(number uint64) {
 }
 
 // serveRead starts a reader on this node's replica and returns its ticket.
-func (a *Asker) serveRead(_ context.Context, r reading) (ticket, error) {
-	if !a.here(r.Shard) {
+func (a *Asker) serveRead(_ context.Context, r readRequest) (ticket, error) {
+	if !a.hasReplica(r.Shard) {
 		return ticket{}, fmt.Errorf("this node has no replica of shard %d", r.Shard)
 	}
-	number, pieces, ok := a.readings.begin()
+	number, pieces, ok := a.readers.begin()
 	if !ok {
 		return ticket{}, errors.New("too many history readers are open on this node")
 	}
-	s := a.openHere(r)
+	s := a.openLocal(r)
 	running := a.o.Spawn(func(ctx context.Context) {
-		defer a.readings.end(number)
+		defer a.readers.end(number)
 		defer s.close()
-		(&server{ctx: ctx, pieces: pieces}).run(s, r.Follow)
+		(&chunkSender{ctx: ctx, chunks: pieces}).run(s, r.Follow)
 	})
 	if !running {
 		s.close()
-		a.readings.end(number)
+		a.readers.end(number)
 		return ticket{}, errors.New("this node is shutting down")
 	}
 	return ticket{number}, nil
 }
 
 // chunkSender streams records to another node. It runs in its own goroutine.
-type server struct {
+type chunkSender struct {
 	ctx    context.Context
-	pieces chan<- piece
-	next   piece
+	chunks chan<- chunk
+	next   chunk
 	bytes  int
 }
 
 // run sends the history of s and, if follow is set, new records, until an error occurs or the client stops
 // polling.
-func (e *server) run(s source, follow bool) {
+func (e *chunkSender) run(s source, follow bool) {
 	more, err := s.history(e.ctx, func(rec state.Record) bool {
 		e.add(rec)
-		return len(e.next.Records) < mostRecords && e.bytes < mostRecorded || e.give()
+		return len(e.next.Records) < maxChunkRecords && e.bytes < maxChunkBytes || e.flush()
 	})
 	if !more {
 		return // the client stopped polling
 	}
-	if errors.Is(err, ErrIncomplete) && !e.give() {
+	if errors.Is(err, ErrIncomplete) && !e.flush() {
 		return
 	}
 	e.next.Told = err == nil
-	for err == nil && e.give() && follow {
+	for err == nil && e.flush() && follow {
 		var batch []state.Record
 		batch, err = e.wait(s)
-		for some := range slices.Chunk(batch, mostRecords) {
+		for some := range slices.Chunk(batch, maxChunkRecords) {
 			for _, rec := range some {
 				e.add(rec)
 			}
-			if len(some) == mostRecords && !e.give() {
+			if len(some) == maxChunkRecords && !e.flush() {
 				return
 			}
 		}
 	}
 	if err != nil {
 		e.next.Failed = err.Error()
-		e.give()
+		e.flush()
 	}
 }
 
 // wait returns new records, or none after pollTimeout.
-func (e *server) wait(s source) ([]state.Record, error) {
-	ctx, cancel := context.WithTimeout(e.ctx, waitTime)
+func (e *chunkSender) wait(s source) ([]state.Record, error) {
+	ctx, cancel := context.WithTimeout(e.ctx, pollTimeout)
 	defer cancel()
 	batch, err := s.next(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -164,7 +164,7 @@ func (e *server) wait(s source) ([]state.Record, error) {
 }
 
 // add appends rec to the pending chunk.
-func (e *server) add(rec state.Record) {
+func (e *chunkSender) add(rec state.Record) {
 	row := encodeRecord(rec)
 	e.next.Records = append(e.next.Records, row)
 	e.bytes += len(row)
@@ -172,12 +172,12 @@ func (e *server) add(rec state.Record) {
 
 // flush hands the pending chunk to the client's next poll. It returns false if none arrives within
 // readerIdleTimeout or the node stops.
-func (e *server) give() bool {
-	idle := time.NewTimer(idleTime)
+func (e *chunkSender) flush() bool {
+	idle := time.NewTimer(readerIdleTimeout)
 	defer idle.Stop()
 	select {
-	case e.pieces <- e.next:
-		e.next, e.bytes = piece{}, 0
+	case e.chunks <- e.next:
+		e.next, e.bytes = chunk{}, 0
 		return true
 	case <-idle.C:
 	case <-e.ctx.Done():
@@ -186,36 +186,36 @@ func (e *server) give() bool {
 }
 
 // serveNext waits for and returns the next chunk of a reader.
-func (a *Asker) serveNext(ctx context.Context, t ticket) (piece, error) {
-	pieces := a.readings.get(t.Number)
+func (a *Asker) serveNext(ctx context.Context, t ticket) (chunk, error) {
+	pieces := a.readers.get(t.Number)
 	if pieces == nil {
-		return piece{}, errOver
+		return chunk{}, errReaderClosed
 	}
 	select {
 	case l, ok := <-pieces:
 		if !ok {
-			return piece{}, errOver
+			return chunk{}, errReaderClosed
 		}
 		return l, nil
 	case <-ctx.Done():
-		return piece{}, ctx.Err()
+		return chunk{}, ctx.Err()
 	}
 }
 
 // errReaderClosed means that a reader has ended, for example because it was idle or its node stopped.
-var errOver = errors.New("the history reader has been closed")
+var errReaderClosed = errors.New("the history reader has been closed")
 
 // remote is a source that another node reads on this node's behalf.
 type remote struct {
-	asker  *Asker
-	node   string
-	ticket ticket
-	told   bool
+	asker       *Asker
+	node        string
+	ticket      ticket
+	historyDone bool
 }
 
 // openRemote starts a reader on another node: the leader if it is reachable, otherwise any node with a
 // replica.
-func (a *Asker) openElsewhere(ctx context.Context, r reading) (source, error) {
+func (a *Asker) openRemote(ctx context.Context, r readRequest) (source, error) {
 	nodes := a.o.Members.Others()
 	if leader := a.o.Leaders.Leader(r.Shard); slices.Contains(nodes, leader) {
 		nodes = append([]string{leader}, nodes...)
@@ -223,7 +223,7 @@ func (a *Asker) openElsewhere(ctx context.Context, r reading) (source, error) {
 	err := errors.New("no other node is known that could answer the query")
 	for _, node := range nodes {
 		var t ticket
-		if t, err = askNode[reading, ticket](ctx, a, node, callRead, r); err == nil {
+		if t, err = queryNode[readRequest, ticket](ctx, a, node, callRead, r); err == nil {
 			return &remote{asker: a, node: node, ticket: t}, nil
 		}
 	}
@@ -232,7 +232,7 @@ func (a *Asker) openElsewhere(ctx context.Context, r reading) (source, error) {
 
 // history calls f for each record of the existing history. It returns false if f does or an error occurs.
 func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, error) {
-	for !r.told {
+	for !r.historyDone {
 		records, err := r.next(ctx)
 		if err != nil {
 			return false, err
@@ -248,9 +248,9 @@ func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, 
 
 // next fetches and decodes the next chunk from the other node.
 func (r *remote) next(ctx context.Context) ([]state.Record, error) {
-	ctx, cancel := context.WithTimeout(ctx, idleTime)
+	ctx, cancel := context.WithTimeout(ctx, readerIdleTimeout)
 	defer cancel()
-	l, err := call.Do[ticket, piece](ctx, r.asker.o.Members.Call, r.node, callNext, r.ticket)
+	l, err := call.Do[ticket, chunk](ctx, r.asker.o.Members.Call, r.node, callNext, r.ticket)
 	if err != nil {
 		return nil, fmt.Errorf("node %s stopped serving the history; try again: %w", r.node, err)
 	}
@@ -263,7 +263,7 @@ func (r *remote) next(ctx context.Context) ([]state.Record, error) {
 			return nil, err
 		}
 	}
-	r.told = r.told || l.Told
+	r.historyDone = r.historyDone || l.Told
 	return records, nil
 }
 

@@ -18,7 +18,7 @@ import (
 const (
 	callPast = "queue.past"
 	// historyPageSize is how many messages a scan reads from each day, and from the queue, for one response.
-	pastPage = 1000
+	historyPageSize = 1000
 	// lastID sorts after all message IDs.
 	lastID mail.MessageID = "~"
 	// idSkew is how far the timestamp in an ID may be ahead of the acceptance time, since the two come from
@@ -67,10 +67,10 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 	// remaining scans.
 	seen := 0
 	room := func(id mail.MessageID) bool {
-		if seen++; seen > pastPage {
+		if seen++; seen > historyPageSize {
 			end, next = id, id
 		}
-		return seen <= pastPage
+		return seen <= historyPageSize
 	}
 	for _, day := range state.Days(r) {
 		if seen = 0; day < first {
@@ -108,19 +108,19 @@ func isMessage(records []state.Record) bool {
 }
 
 // historiesRequest asks a replica for the first page of a span.
-type pastAsk struct {
+type historiesRequest struct {
 	Shard uint16 `json:"shard"`
 	Span
 }
 
 // historiesResponse holds a page of histories and the start of the next page.
-type pastAnswer struct {
+type historiesResponse struct {
 	Histories []History      `json:"histories"`
 	Next      mail.MessageID `json:"next,omitempty"`
 }
 
 // serveHistories returns the first page of a span from this node's replica.
-func (a *Asker) servePast(_ context.Context, ask pastAsk) (p pastAnswer, err error) {
+func (a *Asker) serveHistories(_ context.Context, ask historiesRequest) (p historiesResponse, err error) {
 	err = a.o.Replicas.View(ask.Shard, func(r state.Reader) { p.Histories, p.Next = scan(r, ask.Span) })
 	return p, err
 }
@@ -156,8 +156,8 @@ func (h *History) UnmarshalJSON(text []byte) error {
 
 // queryReplica queries this node's replica of a shard or, if it has none, the other nodes, starting with the
 // leader.
-func atReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), ask Q) (r R, err error) {
-	if r, err = local(ctx, ask); err == nil || a.here(shard) {
+func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), ask Q) (r R, err error) {
+	if r, err = local(ctx, ask); err == nil || a.hasReplica(shard) {
 		return r, err
 	}
 	nodes := a.o.Members.Others()
@@ -165,7 +165,7 @@ func atReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method str
 		nodes = append([]string{leader}, nodes...)
 	}
 	for _, node := range nodes {
-		if r, err = askNode[Q, R](ctx, a, node, method, ask); err == nil {
+		if r, err = queryNode[Q, R](ctx, a, node, method, ask); err == nil {
 			return r, nil
 		}
 	}
@@ -182,17 +182,17 @@ func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (
 	if err != nil {
 		return nil, err
 	}
-	pages := make([]pastAnswer, len(shards))
+	pages := make([]historiesResponse, len(shards))
 	fill := func(i int, from mail.MessageID) (err error) {
-		for ask := (pastAsk{shards[i], Span{from, s.Before, s.Since}}); ; ask.From = pages[i].Next {
-			pages[i], err = atReplica(ctx, a, ask.Shard, callPast, a.servePast, ask)
+		for ask := (historiesRequest{shards[i], Span{from, s.Before, s.Since}}); ; ask.From = pages[i].Next {
+			pages[i], err = queryReplica(ctx, a, ask.Shard, callPast, a.serveHistories, ask)
 			if err = errors.Join(err, ctx.Err()); err != nil || len(pages[i].Histories) > 0 || pages[i].Next == "" {
 				return err
 			}
 		}
 	}
 	for i, shard := range shards {
-		if a.here(shard) && !a.catchUp(ctx, shard) {
+		if a.hasReplica(shard) && !a.catchUp(ctx, shard) {
 			stale = append(stale, shard)
 		}
 		if err := fill(i, s.From); err != nil {
@@ -243,7 +243,7 @@ func (a *Asker) ListAt(ctx context.Context, at time.Time, s Selection, cursor st
 		if take, err := chosen(m); err != nil || !take {
 			return err
 		}
-		if len(list) == limit || recipients > mostRecipients {
+		if len(list) == limit || recipients > maxRecipients {
 			page.Cursor = string(list[len(list)-1].Accepted.ID)
 			return ErrEnough
 		}

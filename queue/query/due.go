@@ -9,22 +9,22 @@ import (
 
 const (
 	// maxExactDue is the largest due count that is recomputed on every call.
-	fewDue = 10000
+	maxExactDue = 10000
 	// A larger count is cached for dueTTL, or for dueTTLFactor times the time it took to compute if that is
 	// longer.
-	tallyTime  = 10 * time.Second
-	tallyShare = 50
+	dueTTL       = 10 * time.Second
+	dueTTLFactor = 50
 )
 
 // dueCache caches the number of due messages in each shard. The state cannot maintain a counter, because
 // messages become due as time passes, and counting a million of them for every metrics scrape would be too
 // expensive.
-type tally struct {
+type dueCache struct {
 	mu     sync.Mutex
-	shards map[uint16]tallied
+	shards map[uint16]dueCount
 }
 
-type tallied struct {
+type dueCount struct {
 	count    uint64
 	messages uint64    // queued messages at the time of the count
 	until    time.Time // cache expiry
@@ -32,7 +32,7 @@ type tallied struct {
 
 // estimate extrapolates the due count from the current number of queued messages. It assumes that every
 // message added or removed since the count was due.
-func (t tallied) estimate(messages uint64) uint64 {
+func (t dueCount) estimate(messages uint64) uint64 {
 	if messages >= t.messages {
 		return t.count + messages - t.messages
 	}
@@ -42,12 +42,12 @@ func (t tallied) estimate(messages uint64) uint64 {
 // Due returns the number of messages in a shard that are due at now. Above 10,000, the result may be an
 // estimate based on a recent count.
 func (a *Asker) Due(shard uint16, r state.Reader, now time.Time) uint64 {
-	t := &a.tally
+	t := &a.dueCache
 	t.mu.Lock()
 	known := t.shards[shard]
 	t.mu.Unlock()
 	began := time.Now()
-	if known.count > fewDue && began.Before(known.until) {
+	if known.count > maxExactDue && began.Before(known.until) {
 		return known.estimate(state.Count(r).Messages)
 	}
 	messages := state.Count(r).Messages
@@ -56,8 +56,8 @@ func (a *Asker) Due(shard uint16, r state.Reader, now time.Time) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.shards == nil {
-		t.shards = map[uint16]tallied{}
+		t.shards = map[uint16]dueCount{}
 	}
-	t.shards[shard] = tallied{count, messages, ended.Add(max(tallyTime, tallyShare*ended.Sub(began)))}
+	t.shards[shard] = dueCount{count, messages, ended.Add(max(dueTTL, dueTTLFactor*ended.Sub(began)))}
 	return count
 }

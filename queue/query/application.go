@@ -21,7 +21,7 @@ const callTold = "queue.told"
 var ErrForgotten = errors.New("the events after this cursor have expired from the history")
 
 // appEventsRequest asks a shard for an application's events after a position.
-type telling struct {
+type appEventsRequest struct {
 	Shard       uint16      `json:"shard"`
 	Application string      `json:"application"`
 	After       state.Place `json:"after"`
@@ -30,11 +30,11 @@ type telling struct {
 	Limit int    `json:"limit"`
 }
 
-func (t telling) of() uint16 { return t.Shard }
+func (t appEventsRequest) shardID() uint16 { return t.Shard }
 
 // appEventsResponse holds events and the histories of their messages. Each record is encoded by encodeRecord.
-type toldHere struct {
-	Events    []place                     `json:"events"`
+type appEventsResponse struct {
+	Events    []eventRef                  `json:"events"`
 	Histories map[mail.MessageID][][]byte `json:"histories"`
 	Next      state.Place                 `json:"next"`
 	// Since is the first retained day. Forgotten is set if events after the requested position have expired.
@@ -43,7 +43,7 @@ type toldHere struct {
 }
 
 // eventRef is the position of an event and its index in the message's history.
-type place struct {
+type eventRef struct {
 	state.Place
 	ID     mail.MessageID `json:"id"`
 	Record uint32         `json:"record"`
@@ -69,13 +69,13 @@ func (t *Told) Application() string {
 
 // serveAppEvents returns an application's next events from this node's replica. A lagging replica returns
 // fewer events, but never different ones.
-func (a *Asker) serveTold(ctx context.Context, ask telling) (toldHere, error) {
-	t := toldHere{Next: ask.After, Histories: map[mail.MessageID][][]byte{}}
+func (a *Asker) serveAppEvents(ctx context.Context, ask appEventsRequest) (appEventsResponse, error) {
+	t := appEventsResponse{Next: ask.After, Histories: map[mail.MessageID][][]byte{}}
 	news := true // clients poll constantly, and usually there is nothing new
 	if err := a.o.Replicas.Glance(ask.Shard, func(r state.Reader) { news = state.Untold(r, ask.After) }); err != nil || !news {
 		return t, err
 	}
-	limit, size := min(max(ask.Limit, 1), mostListed), 0
+	limit, size := min(max(ask.Limit, 1), maxListed), 0
 	err := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
 		t.Since, t.Forgotten = state.ToldSince(r), state.Forgotten(r, ask.After)
 		t.Next = state.ApplicationEvents(r, ask.Application, ask.After, ask.From, func(at state.Place, id mail.MessageID, n uint32) bool {
@@ -88,8 +88,8 @@ func (a *Asker) serveTold(ctx context.Context, ask telling) (toldHere, error) {
 				}
 				t.Histories[id] = rows
 			}
-			t.Events = append(t.Events, place{at, id, n})
-			return len(t.Events) < limit && size < mostRecorded && ctx.Err() == nil
+			t.Events = append(t.Events, eventRef{at, id, n})
+			return len(t.Events) < limit && size < maxChunkBytes && ctx.Err() == nil
 		})
 	})
 	return t, errors.Join(err, ctx.Err())
@@ -102,11 +102,11 @@ func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]sta
 	if err != nil {
 		return nil, err
 	}
-	answers, errs := make([]toldHere, len(shards)), make([]error, len(shards))
+	answers, errs := make([]appEventsResponse, len(shards)), make([]error, len(shards))
 	var asking sync.WaitGroup
 	for i, id := range shards {
 		asking.Go(func() {
-			answers[i], _, errs[i] = atLeader(ctx, a, id, callTold, a.serveTold, telling{id, application, state.Place{}, math.MaxUint32, 1})
+			answers[i], _, errs[i] = queryLeader(ctx, a, id, callTold, a.serveAppEvents, appEventsRequest{id, application, state.Place{}, math.MaxUint32, 1})
 		})
 	}
 	asking.Wait()
@@ -132,15 +132,15 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 	if !since.IsZero() {
 		from = keys.DayOf(since)
 	}
-	answers, errs := make([]toldHere, len(shards)), make([]error, len(shards))
+	answers, errs := make([]appEventsResponse, len(shards)), make([]error, len(shards))
 	var asking sync.WaitGroup
 	for i, id := range shards {
 		asking.Go(func() {
-			answers[i], _, errs[i] = atLeader(ctx, a, id, callTold, a.serveTold, telling{id, application, after[id], from, limit})
+			answers[i], _, errs[i] = queryLeader(ctx, a, id, callTold, a.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
 		})
 	}
 	asking.Wait()
-	if err := forget(after, shards, answers); err != nil {
+	if err := dropExpiredPositions(after, shards, answers); err != nil {
 		return nil, err
 	}
 	var all []Told
@@ -176,7 +176,7 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 
 // dropExpiredPositions deletes the positions whose following events have expired, and returns ErrForgotten if
 // there were any.
-func forget(after map[uint16]state.Place, shards []uint16, answers []toldHere) (err error) {
+func dropExpiredPositions(after map[uint16]state.Place, shards []uint16, answers []appEventsResponse) (err error) {
 	for i, id := range shards {
 		if _, known := after[id]; known && answers[i].Forgotten {
 			delete(after, id)
@@ -187,7 +187,7 @@ func forget(after map[uint16]state.Place, shards []uint16, answers []toldHere) (
 }
 
 // events decodes the response into the application's events, each with its history.
-func (t *toldHere) events(shard uint16, application string) ([]Told, error) {
+func (t *appEventsResponse) events(shard uint16, application string) ([]Told, error) {
 	histories := map[mail.MessageID][]state.Record{}
 	for id, rows := range t.Histories {
 		for _, row := range rows {
@@ -200,7 +200,7 @@ func (t *toldHere) events(shard uint16, application string) ([]Told, error) {
 	}
 	var list []Told
 	for _, e := range t.Events {
-		if h := histories[e.ID]; int(e.Record) < len(h) && applied(h, application) { // otherwise expired, or another application's
+		if h := histories[e.ID]; int(e.Record) < len(h) && submittedBy(h, application) { // otherwise expired, or another application's
 			list = append(list, Told{Shard: shard, Place: e.Place, History: h, Record: int(e.Record)})
 		}
 	}
@@ -209,7 +209,7 @@ func (t *toldHere) events(shard uint16, application string) ([]Told, error) {
 
 // submittedBy reports whether the history belongs to a message from the application. The check is needed
 // because different applications can have the same index number.
-func applied(history []state.Record, application string) bool {
+func submittedBy(history []state.Record, application string) bool {
 	a, ok := history[0].Event.(*event.Accepted)
 	return ok && a.Application.Name == application
 }
