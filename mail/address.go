@@ -11,21 +11,19 @@ import (
 
 // Address is a mailbox (RFC 5321, section 4.1.2; RFC 6531 for UTF-8).
 //
-// Local is the local-part without its quoting and Domain the domain in lower
-// case, an address literal with its brackets. The zero Address is the null
-// reverse-path; an address with an empty Domain and Local "postmaster" is the
+// Local is the unquoted local-part. Domain is the lowercase domain, or an address literal with its brackets.
+// The zero Address is the null reverse-path. An address with an empty Domain and Local "postmaster" is the
 // reserved <postmaster> of section 4.5.1.
 type Address struct {
 	Local  string
 	Domain string
 }
 
-// ErrBadAddress is wrapped by the errors for strings that are no mailbox; they
-// say what is wrong in words that a sender can be told.
+// ErrBadAddress is wrapped by all address syntax errors. Their text is suitable for a reply to the sender.
 var ErrBadAddress = errors.New("not a mail address")
 
-// ParseAddress reads a mailbox as it stands between < and >, without them. An
-// empty string is the null reverse-path.
+// ParseAddress parses a mailbox without its enclosing angle brackets. An empty string is the null
+// reverse-path.
 func ParseAddress(s string) (Address, error) {
 	if s == "" {
 		return Address{}, nil
@@ -39,8 +37,7 @@ func ParseAddress(s string) (Address, error) {
 // IsNull reports whether this is the null reverse-path.
 func (a Address) IsNull() bool { return a == Address{} }
 
-// String is the mailbox as it stands between < and >, the local-part quoted
-// where RFC 5321 wants it.
+// String returns the mailbox without angle brackets, quoting the local-part if RFC 5321 requires it.
 func (a Address) String() string {
 	switch {
 	case a.IsNull():
@@ -54,8 +51,8 @@ func (a Address) String() string {
 // ASCII reports whether the address can be used without SMTPUTF8.
 func (a Address) ASCII() bool { return isASCII(a.Local) && isASCII(a.Domain) }
 
-// InASCII is the address with the labels of its domain in ASCII (RFC 5890), where
-// that is all that it lacks to be used without SMTPUTF8.
+// InASCII returns the address with its domain converted to A-labels (RFC 5890). It returns the address
+// unchanged if it would still need SMTPUTF8.
 func (a Address) InASCII() Address {
 	if a.ASCII() || !isASCII(a.Local) {
 		return a
@@ -66,15 +63,14 @@ func (a Address) InASCII() Address {
 	return a
 }
 
-// Key is the form under which mail to the same mailbox is counted together:
-// local-parts are folded to lower case, although only their host may say that
-// case does not matter. It is never used to deliver.
+// Key returns a normalized form for grouping mail to the same mailbox. It lowercases the local-part, although
+// only the receiving host can decide that case does not matter, so it is never used for delivery.
 func (a Address) Key() string {
 	folded := Address{Local: strings.ToLower(norm.NFC.String(a.Local)), Domain: norm.NFC.String(a.Domain)}
 	return folded.String()
 }
 
-// Literal is the IP address of an address literal.
+// Literal returns the IP address if the domain is an address literal.
 func (a Address) Literal() (netip.Addr, bool) {
 	inside, ok := strings.CutPrefix(a.Domain, "[")
 	if !ok {
@@ -85,13 +81,13 @@ func (a Address) Literal() (netip.Addr, bool) {
 	return ip, err == nil
 }
 
-// HostName is the domain as DNS knows it, its labels in ASCII (RFC 5890). The
-// error wraps ErrBadAddress; an address literal has no host name.
+// HostName returns the domain in its ASCII DNS form (RFC 5890). Errors wrap ErrBadAddress. An address literal
+// has no host name.
 func (a Address) HostName() (string, error) {
 	if _, ok := a.Literal(); ok || a.Domain == "" {
 		return "", bad("the domain name is missing")
 	}
-	if len(a.Domain) > 4*maxDomain { // a letter beyond ASCII has four octets at most
+	if len(a.Domain) > 4*maxDomain { // a non-ASCII character has at most four bytes
 		return "", bad("the domain is too long")
 	}
 	if isHostName(a.Domain) {
@@ -105,7 +101,7 @@ func (a Address) HostName() (string, error) {
 	return name, nil
 }
 
-// isHostName reports whether a domain is its own host name, as most are.
+// isHostName reports whether domain is a plain lowercase ASCII name that needs no IDNA conversion.
 func isHostName(domain string) bool {
 	last := byte('.')
 	for i := range len(domain) {

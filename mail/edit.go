@@ -2,23 +2,22 @@ package mail
 
 import "strings"
 
-// HeaderEdit is a change of a message's header that was decided when it was
-// accepted. What is stored stays as it came, so that it could be stored while it
-// arrived; whoever reads or sends the message applies the changes.
+// HeaderEdit is a header change decided when a message was accepted. The stored content is left as received,
+// so that it can be written while it arrives. Code that reads or sends the message applies the edits.
 type HeaderEdit struct {
-	// At is where the change is, in octets from the beginning of the content. The
-	// changes of a message ascend, and do not overlap.
+	// At is the byte offset of the edit in the content. A message's edits are in ascending order and do not
+	// overlap.
 	At uint32
-	// Cut is how many octets are taken out there. They are one field, whose name
-	// begins with Was; 0 and "" where nothing is.
+	// Cut is the number of bytes to remove. They form one header field, whose name starts with Was. Both are
+	// zero if nothing is removed.
 	Cut uint32
 	Was string
-	// Put are whole fields, with their CRLF, that come there; "" for none.
+	// Put holds complete fields to insert, including their CRLF.
 	Put string
 }
 
-// Lines are the change as people read it: "-Name" for a field that is taken out, and
-// "+Name: value", in one line, for each that comes.
+// Lines describes the edit for display: "-Name" for a removed field, and an unfolded "+Name: value" for each
+// inserted one.
 func (e HeaderEdit) Lines() []string {
 	var lines []string
 	if e.Cut > 0 {

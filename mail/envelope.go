@@ -5,76 +5,73 @@ import (
 	"time"
 )
 
-// Envelope is what SMTP says about a message beside its content (RFC 5321,
-// section 2.3.1) with the sender's wishes of RFC 3461 (DSN), RFC 6152
-// (8BITMIME) and RFC 6531 (SMTPUTF8).
+// Envelope is the SMTP envelope of a message (RFC 5321, section 2.3.1), including the ESMTP parameters of RFC
+// 3461 (DSN), RFC 6152 (8BITMIME) and RFC 6531 (SMTPUTF8).
 type Envelope struct {
 	// From is the reverse-path; the zero Address is the null reverse-path.
 	From Address
-	// Recipients are the forward-paths in the order they were given. An
-	// event names a recipient by its index here.
+	// Recipients are the forward-paths in the order given. Events refer to a recipient by its index here.
 	Recipients []Recipient
-	// Return is RET of RFC 3461, section 4.3: what a failure report returns.
+	// Return is the RET parameter (RFC 3461, section 4.3).
 	Return Return
 	// EnvID is ENVID of RFC 3461, section 4.4, decoded from xtext; "" if absent.
 	EnvID string
-	// EightBit: the client announced BODY=8BITMIME.
+	// EightBit is set if the client sent BODY=8BITMIME.
 	EightBit bool
-	// UTF8: the client announced SMTPUTF8.
+	// UTF8 is set if the client sent SMTPUTF8.
 	UTF8 bool
-	// RequireTLS: the client demanded REQUIRETLS (RFC 8689, section 2).
+	// RequireTLS is set if the client sent REQUIRETLS (RFC 8689, section 2).
 	RequireTLS bool
-	// TLSOptional: the header says TLS-Required: No, and there was no REQUIRETLS
-	// (RFC 8689, sections 3 and 4.1).
+	// TLSOptional is set if the header contains TLS-Required: No and the client did not send REQUIRETLS (RFC
+	// 8689, sections 3 and 4.1).
 	TLSOptional bool
 	// Priority is how urgent the message is (RFC 6710).
 	Priority Priority
-	// DeliverBy is by when it is to be delivered (RFC 2852).
+	// DeliverBy is the delivery deadline (RFC 2852).
 	DeliverBy DeliverBy
 }
 
-// DeliverBy is a time by which a message is to be delivered (RFC 2852). Zero: there
-// is none.
+// DeliverBy is a delivery deadline (RFC 2852). The zero value means no deadline.
 type DeliverBy struct {
-	// At is the time, in UTC.
+	// At is the deadline, in UTC.
 	At time.Time
-	// Return: what is not delivered by then goes back (by-mode R); else its sender
-	// is told, and it is tried on (by-mode N).
+	// Return bounces the message at the deadline (by-mode R). Otherwise the sender is notified and attempts
+	// continue (by-mode N).
 	Return bool
-	// Trace: its sender is told where it is handed on (by-trace T).
+	// Trace notifies the sender when the message is relayed (by-trace T).
 	Trace bool
 }
 
-// IsZero reports whether there is no such time.
+// IsZero reports whether there is no deadline.
 func (d DeliverBy) IsZero() bool { return d.At.IsZero() }
 
-// Passed reports whether there is such a time, and it has come.
+// Passed reports whether there is a deadline and now has reached it.
 func (d DeliverBy) Passed(now time.Time) bool { return !d.At.IsZero() && !now.Before(d.At) }
 
-// Priority says before what other mail a message is sent: from LowestPriority to
-// HighestPriority, mail without one has 0 (RFC 6710, section 3).
+// Priority orders messages for delivery, from LowestPriority to HighestPriority. The default is 0 (RFC 6710,
+// section 3).
 type Priority int8
 
-// The ends of the scale.
+// The range of Priority.
 const (
 	LowestPriority  Priority = -9
 	HighestPriority Priority = 9
 )
 
-// Recipient is one forward-path with its delivery-status wishes.
+// Recipient is a forward-path with its DSN parameters.
 type Recipient struct {
 	// Address is where the message goes.
 	Address Address
-	// Notify is NOTIFY of RFC 3461, section 4.1; zero means the parameter was
-	// absent, which stands for failure and delay.
+	// Notify is the NOTIFY parameter (RFC 3461, section 4.1). Zero means that it was absent, which implies
+	// failure and delay.
 	Notify Notify
 	// Original is ORCPT of RFC 3461, section 4.2, "type;address" with the
 	// address decoded from xtext; "" if absent.
 	Original string
 }
 
-// Instead is the recipient with another address. The original recipient keeps what the client
-// has said: a report names the address that its reader knows (RFC 3461, section 4.2).
+// Instead returns r with its address replaced by a. ORCPT preserves the address that the client gave, so that
+// a DSN names an address that the sender knows (RFC 3461, section 4.2).
 func (r Recipient) Instead(a Address) Recipient {
 	if a == r.Address {
 		return r
@@ -89,14 +86,14 @@ func (r Recipient) Instead(a Address) Recipient {
 	return r
 }
 
-// OriginalAddress is the original recipient, if that is another mail address than Address.
+// OriginalAddress returns the ORCPT address, and whether it is a valid mail address that differs from Address.
 func (r Recipient) OriginalAddress() (Address, bool) {
 	_, text, _ := strings.Cut(r.Original, ";")
 	a, err := ParseAddress(text)
 	return a, err == nil && a.Domain != "" && a.Key() != r.Address.Key()
 }
 
-// Return says what a failure report returns of the message.
+// Return specifies how much of a message a bounce includes.
 type Return uint8
 
 // The values of RET (RFC 3461, section 4.3).
@@ -106,7 +103,7 @@ const (
 	ReturnFull    Return = 2
 )
 
-// Notify is the set of conditions under which a sender wants a report.
+// Notify is the set of conditions under which the sender wants a DSN.
 type Notify uint8
 
 // The values of NOTIFY (RFC 3461, section 4.1). Never excludes the others.
@@ -117,9 +114,8 @@ const (
 	NotifyDelay   Notify = 8
 )
 
-// Wants reports whether a report of kind k (one of NotifySuccess,
-// NotifyFailure, NotifyDelay) is to be sent. An absent NOTIFY stands for
-// failure and delay (RFC 3461, section 4.1).
+// Wants reports whether a DSN of kind k (NotifySuccess, NotifyFailure or NotifyDelay) should be sent. An
+// absent NOTIFY implies failure and delay (RFC 3461, section 4.1).
 func (n Notify) Wants(k Notify) bool {
 	if n == 0 {
 		return k == NotifyFailure || k == NotifyDelay

@@ -1,11 +1,11 @@
 package mail
 
-// base62 are the digits of Exim's ids.
+// base62 is the alphabet of Exim's message IDs.
 const base62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
-// Exim is the id for programs that know only Exim's, as 1tPzq7-2Xb0Qd-7k: the seconds since
-// 1970, and behind them milliseconds, shard and the first 25 random bits. The other 15 have no
-// room, so that it finds an id and does not spell it. It is "" if id is not valid.
+// Exim returns the ID in Exim's format, such as 1tPzq7-2Xb0Qd-7k, or "" if id is invalid. It encodes the Unix
+// seconds, then the milliseconds, the shard and the first 25 random bits. The other 15 bits do not fit, so the
+// result can be used to look up an ID but not to reconstruct it.
 func (id MessageID) Exim() string {
 	if _, err := ParseMessageID(string(id)); err != nil || len(id) != idLength {
 		return ""

@@ -7,10 +7,9 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Fold is the one form under which addresses and domains are compared, however
-// people write them: "<Ann@Bücher.Example.>" is "ann@xn--bcher-kva.example", and
-// "@corp.example" is the domain. Capitals, the two forms of an international domain
-// and a dot at its end make no difference. It is never used to deliver.
+// Fold returns the canonical form for comparing addresses and domains: "<Ann@Bücher.Example.>" becomes
+// "ann@xn--bcher-kva.example", and "@corp.example" becomes the domain. It ignores case, the IDNA form and a
+// trailing dot. The result is never used for delivery.
 func Fold(text string) string {
 	if isFolded(text) {
 		return text
@@ -28,7 +27,7 @@ func Fold(text string) string {
 	return strings.ToLower(norm.NFC.String(text[:at])) + "@" + domain
 }
 
-// unwrapped is a text without white space and angle brackets around it.
+// trimBrackets removes surrounding white space and angle brackets.
 func unwrapped(text string) string {
 	text = strings.TrimSpace(text)
 	if inner, ok := strings.CutPrefix(text, "<"); ok {
@@ -37,7 +36,7 @@ func unwrapped(text string) string {
 	return text
 }
 
-// isFolded reports whether a text is what Fold makes of it, as most are.
+// isFolded is a fast check for plain lowercase ASCII that Fold would not change.
 func isFolded(text string) bool {
 	for i := range len(text) {
 		switch c := text[i]; {
@@ -50,8 +49,7 @@ func isFolded(text string) bool {
 	return true
 }
 
-// Misspelt says why a text can be no address, domain or name that mail has; "" where
-// it can.
+// Misspelt returns the reason why text cannot be an address, domain or name, or "" if it is plausible.
 func Misspelt(text string) string {
 	inside := unwrapped(text)
 	if strings.HasPrefix(inside, `"`) { // a quoted local-part

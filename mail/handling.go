@@ -2,31 +2,26 @@ package mail
 
 import "strings"
 
-// Handling is what rules and routers have said of a recipient for those who carry its
-// mail and those who report about it (Exim's errors_to, headers_add,
-// headers_remove, address_data and acl_m variables). What is said of a recipient that is
-// replaced by others is said of those, too.
+// Handling holds the per-recipient settings that rules and routers pass to transports and DSN generation
+// (Exim's errors_to, headers_add, headers_remove, address_data and acl_m variables). Recipients that result
+// from alias expansion inherit it.
 type Handling struct {
-	// Errors is where failures are reported instead of to the sender, and the
-	// reverse-path that the message goes out with; the null Address: nobody is
-	// told. Nil: the sender's own.
+	// Errors overrides the outgoing reverse-path, and therefore where bounces go. The null Address suppresses
+	// bounces, and nil keeps the sender.
 	Errors *Address
-	// Add are fields for the header, "Name: value" each, without a line end at
-	// the end.
+	// Add lists header fields to add, each as "Name: value" without a final line ending.
 	Add []string
-	// Remove are names of fields that are taken out of the header, of those that
-	// the message was accepted with; a * at the end stands for any rest, and what is
-	// between slashes is a pattern (header.Select).
+	// Remove lists header fields to remove from the message as it was accepted. A trailing * is a wildcard,
+	// and text between slashes is a regular expression (header.Select).
 	Remove []string
-	// Data is for the transport: rcpt.data in its expressions.
+	// Data is available to the transport's expressions as rcpt.data.
 	Data string
-	// Vars are what rules have set: vars.NAME in expressions.
+	// Vars are the variables set by rules, available in expressions as vars.NAME.
 	Vars Vars
 }
 
-// And is what a router adds that has a recipient later: what it says of the
-// address for errors, its data, and its variables count; its fields are added to the
-// others.
+// And merges the settings of a later router into h. Its Errors, Data and variables override h's where set, and
+// its header changes are appended.
 func (h Handling) And(later Handling) Handling {
 	if later.Errors != nil {
 		h.Errors = later.Errors
@@ -40,7 +35,7 @@ func (h Handling) And(later Handling) Handling {
 	return h
 }
 
-// join leaves both lists as they are.
+// join concatenates a and b without modifying either.
 func join(a, b []string) []string {
 	if len(a) == 0 {
 		return b
@@ -48,13 +43,13 @@ func join(a, b []string) []string {
 	return append(a[:len(a):len(a)], b...)
 }
 
-// IsZero reports whether nothing was said.
+// IsZero reports whether nothing is set.
 func (h Handling) IsZero() bool {
 	return h.Errors == nil && len(h.Add) == 0 && len(h.Remove) == 0 && h.Data == "" && len(h.Vars) == 0
 }
 
-// Key is the same for two that say the same, and "" where nothing was said:
-// recipients of one transaction have the same.
+// Key returns a string that is equal for equal settings, and empty if nothing is set. All recipients of one
+// transaction have the same key.
 func (h Handling) Key() string {
 	if h.IsZero() {
 		return ""
@@ -73,25 +68,24 @@ func (h Handling) Key() string {
 	return b.String()
 }
 
-// ReturnPath is the reverse-path that the message goes out with, and where
-// failures are reported: the sender's, or what routers have said.
+// ReturnPath returns the outgoing reverse-path: Errors if it is set and the sender is not null, otherwise
+// sender.
 func (h Handling) ReturnPath(sender Address) Address {
 	if h.Errors == nil || sender.IsNull() {
-		// A report has no reverse-path, and gets none: whoever it cannot reach
-		// is told nothing (RFC 5321, section 6.1).
+		// A DSN keeps its null reverse-path, so that it never bounces (RFC 5321, section 6.1).
 		return sender
 	}
 	return *h.Errors
 }
 
-// Marks is where the private characters of Unicode begin that stand for those of ASCII in
-// a text where these come from strangers, and must not mean anything to who reads it.
+// Marks is the start of the Unicode private-use range used as taint markers. These replace ASCII characters
+// from untrusted input, so that they have no special meaning to a parser.
 const Marks = '\U000F0000'
 
-// Marked reports whether a character is such a private one.
+// Marked reports whether r is a taint marker.
 func Marked(r rune) bool { return r >= Marks && r < Marks+0x80 }
 
-// Unmarked is a text without marks, as people read it.
+// Unmarked replaces each taint marker in text with the ASCII character that it represents.
 func Unmarked(text string) string {
 	if !strings.ContainsFunc(text, Marked) {
 		return text

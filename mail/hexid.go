@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// hexLength is that of an id in hex digits: five of them for four characters.
+// hexLength is the length of an ID in hexadecimal: five digits for every four characters.
 const hexLength = idLength / 4 * 5
 
-// Hex is the id for programs that know only Postfix's, which are hex digits. ParseMessageID
-// takes it too. It is "" if id is not valid.
+// Hex returns the ID in hexadecimal, for programs that expect Postfix queue IDs, or "" if id is invalid.
+// ParseMessageID accepts this form too.
 func (id MessageID) Hex() string {
 	if _, err := ParseMessageID(string(id)); err != nil || len(id) != idLength {
 		return ""
@@ -27,7 +27,7 @@ func (id MessageID) Hex() string {
 	return b.String()
 }
 
-// fromHex is the id in its own form; "" where s is not one in hex digits.
+// fromHex converts a hexadecimal ID to the standard form. It returns "" if s is not one.
 func fromHex(s string) string {
 	if _, err := hex.DecodeString(s + "0"); err != nil || len(s) != hexLength {
 		return ""

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// MessageID names a message for ever: 20 lower-case Crockford characters.
+// MessageID is the permanent identifier of a message: 20 lowercase Crockford base32 characters.
 //
-//	48 bits  milliseconds since 1970, when the id was drawn
+//	48 bits  Unix milliseconds when the ID was generated
 //	12 bits  shard, 1 to 4095
 //	40 bits  random
 //
-// Most significant first, so that ids sort by time. The same string stands in
-// "250 2.0.0 Ok: queued as", in Received, in logs, traces and "queue show".
-// The layout may never change: ids outlive every version.
+// The most significant bits come first, so IDs sort by time. The same string appears in "250 2.0.0 Ok: queued
+// as", Received headers, logs, traces and "queue show". The layout must never change, because IDs outlive
+// every version.
 type MessageID string
 
 const (
@@ -26,7 +26,7 @@ const (
 // ErrBadID is returned for a string that is not a message id.
 var ErrBadID = errors.New("not a message id: expected 20 characters from 0-9 and a-z, excluding i, l, o and u")
 
-// NewMessageID makes the id of a message of the shard, drawn at the time now.
+// NewMessageID builds an ID from a timestamp, a shard and random bytes.
 func NewMessageID(now time.Time, shard uint16, random [5]byte) MessageID {
 	hi := uint64(now.UnixMilli())<<12 | uint64(shard&0xfff) // 60 bits: 12 characters
 	var lo uint64                                           // 40 bits: 8 characters
@@ -43,7 +43,7 @@ func NewMessageID(now time.Time, shard uint16, random [5]byte) MessageID {
 	return MessageID(s[:])
 }
 
-// ParseMessageID accepts the string form of an id, in either case.
+// ParseMessageID parses an ID in its standard or hexadecimal form, ignoring case.
 func ParseMessageID(s string) (MessageID, error) {
 	if len(s) == hexLength {
 		s = fromHex(s)
@@ -68,11 +68,10 @@ func ParseMessageID(s string) (MessageID, error) {
 // LogValue implements slog.LogValuer: an id is logged as a string.
 func (id MessageID) LogValue() slog.Value { return slog.StringValue(string(id)) }
 
-// Shard is the shard that the message belongs to; 0 if id is not valid.
+// Shard returns the message's shard, or 0 if id is invalid.
 func (id MessageID) Shard() uint16 { return uint16(id.high() & 0xfff) }
 
-// Time is when the id was drawn, to the millisecond; the zero time if id is
-// not valid.
+// Time returns when the ID was generated, to the millisecond, or the zero time if id is invalid.
 func (id MessageID) Time() time.Time {
 	hi := id.high()
 	if hi == 0 {
@@ -81,7 +80,7 @@ func (id MessageID) Time() time.Time {
 	return time.UnixMilli(int64(hi >> 12)).UTC()
 }
 
-// high is the first 60 bits.
+// high returns the first 60 bits (timestamp and shard), or 0 if id is invalid.
 func (id MessageID) high() uint64 {
 	if len(id) != idLength {
 		return 0
@@ -97,8 +96,7 @@ func (id MessageID) high() uint64 {
 	return hi
 }
 
-// crockfordValues are what characters stand for, in either case, plus one; 0:
-// nothing.
+// crockfordValues maps each character, in either case, to its value plus one. Invalid characters map to 0.
 var crockfordValues = [256]uint8{
 	'0': 1, '1': 2, '2': 3, '3': 4, '4': 5, '5': 6, '6': 7, '7': 8, '8': 9, '9': 10,
 	'a': 11, 'b': 12, 'c': 13, 'd': 14, 'e': 15, 'f': 16, 'g': 17, 'h': 18, 'j': 19, 'k': 20, 'm': 21,

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// FoldLogin is the one form under which the names of logins are compared: that of an address,
-// where it is one, and as directories compare texts (RFC 4518, section 2). So "ＢＯＢ " and "bob@"
-// are bob, as they are to a directory that lets them in.
+// FoldLogin returns the canonical form for comparing user names. It normalizes them as LDAP does (RFC 4518,
+// section 2) and folds addresses with Fold. "ＢＯＢ " and "bob@" are both "bob", as they are to the directory
+// that authenticates them.
 func FoldLogin(name string) string {
 	name = CleanLogin(name)
 	if strings.Contains(name, "@") {
@@ -18,8 +18,8 @@ func FoldLogin(name string) string {
 	return name
 }
 
-// CleanLogin is a login's name in small letters, without blanks around it and what nobody sees.
-// Its domain stays as it is written.
+// CleanLogin lowercases and normalizes a user name, and removes extra spaces, invisible characters and a
+// trailing @. It does not convert the domain to ASCII.
 func CleanLogin(name string) string {
 	if isFolded(name) {
 		return name
@@ -28,8 +28,8 @@ func CleanLogin(name string) string {
 	return strings.TrimSuffix(strings.Join(strings.Fields(name), " "), "@")
 }
 
-// RelayDomains are those in which a relay's logins without a domain may be: its own name, and the domain
-// above it.
+// RelayDomains returns the domains that unqualified user names may belong to: the relay's host name and,
+// unless that is a top-level domain, its parent domain.
 func RelayDomains(hostname string) []string {
 	list := []string{Fold(hostname)}
 	if _, above, _ := strings.Cut(list[0], "."); strings.Contains(above, ".") {
@@ -38,6 +38,7 @@ func RelayDomains(hostname string) []string {
 	return list
 }
 
+// dropInvisible is a strings.Map function that removes invisible formatting characters.
 func visible(r rune) rune {
 	if r > unicode.MaxASCII && unicode.In(r, unicode.Cf, unicode.Variation_Selector) || r == '\u034f' {
 		return -1

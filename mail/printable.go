@@ -10,9 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// Printable is text of strangers on one line, as it may stand on a terminal: line
-// ends and tabs are spaces, and what draws on it, turns its text around or cannot be
-// seen is written as \u009b, the way JSON has it.
+// Printable makes untrusted text safe to print on one terminal line. Line breaks and tabs become spaces.
+// Control, bidirectional and invisible characters are escaped as in JSON, such as \u009b.
 func Printable(s string) string {
 	if isPlain(s) && !strings.ContainsAny(s, "\n\t") {
 		return s
@@ -27,15 +26,15 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// isBreak finds what separates lines and columns.
+// isBreak reports whether r is CR, LF or a tab.
 func isBreak(r rune) bool { return r == '\n' || r == '\r' || r == '\t' }
 
-// Terminal is a writer in front of one that people look at: all text goes there as
-// Printable has it, but that lines and tabs stay. JSON stays JSON, and means the same.
-// It may be used from many goroutines, each writing whole characters.
+// Terminal returns a writer that escapes its output like Printable, but preserves newlines and tabs. JSON
+// remains valid and keeps its meaning. The writer is safe for concurrent use if each write consists of whole
+// characters.
 func Terminal(w io.Writer) io.Writer { return &terminal{to: w} }
 
-// terminal keeps the beginning of a character whose end has not come yet.
+// terminal implements Terminal. It buffers an incomplete UTF-8 sequence between writes.
 type terminal struct {
 	to   io.Writer
 	mu   sync.Mutex
@@ -70,7 +69,7 @@ func (t *terminal) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// isPlain reports whether text is ASCII that needs no escape, as nearly all is.
+// isPlain reports whether text is ASCII that needs no escaping.
 func isPlain[T string | []byte](text T) bool {
 	for len(text) >= 8 && !isSpecial(uint64(text[0])|uint64(text[1])<<8|uint64(text[2])<<16|uint64(text[3])<<24|
 		uint64(text[4])<<32|uint64(text[5])<<40|uint64(text[6])<<48|uint64(text[7])<<56) {
@@ -84,15 +83,15 @@ func isPlain[T string | []byte](text T) bool {
 	return true
 }
 
-// isSpecial reports whether one of eight octets is no ASCII, or controls something.
+// isSpecial reports whether any of eight packed bytes is non-ASCII or a control character.
 func isSpecial(octets uint64) bool {
 	const each, high = 0x0101010101010101, 0x8080808080808080
 	deleted := octets ^ 0x7f*each
 	return (octets|(octets-' '*each)&^octets|(deleted-each)&^deleted)&high != 0
 }
 
-// appendPrintable appends text with its escapes to a buffer; octets that are no
-// UTF-8 become \xNN, which JSON never has.
+// appendPrintable appends text to b, escaping unsafe characters. Invalid UTF-8, which never occurs in JSON,
+// becomes \xNN.
 func appendPrintable(b, text []byte) []byte {
 	for len(text) > 0 {
 		r, size := utf8.DecodeRune(text)
@@ -111,8 +110,7 @@ func appendPrintable(b, text []byte) []byte {
 	return b
 }
 
-// isVisible reports whether a character may go to a terminal: what has a picture,
-// and spaces.
+// isVisible reports whether r is safe to print: a printable character, space, newline or tab.
 func isVisible(r rune) bool {
 	return r == '\n' || r == '\t' || unicode.IsPrint(r) || unicode.Is(unicode.Zs, r)
 }

@@ -2,9 +2,8 @@ package mail
 
 import "fmt"
 
-// Reply is a server's answer to a command: RFC 5321, section 4.2, with the
-// enhanced status code of RFC 3463. A remote server's refusal is such a value,
-// not an error.
+// Reply is an SMTP reply (RFC 5321, section 4.2) with its enhanced status code (RFC 3463). A remote server's
+// rejection is a Reply, not an error.
 type Reply struct {
 	// Code is the three-digit reply code; 0 means there was no reply.
 	Code int
@@ -14,16 +13,16 @@ type Reply struct {
 	Text string
 }
 
-// Positive reports whether the code is 2yz.
+// Positive reports whether the code is 2xx.
 func (r Reply) Positive() bool { return r.Code/100 == 2 }
 
-// Transient reports whether the code is 4yz.
+// Transient reports whether the code is 4xx.
 func (r Reply) Transient() bool { return r.Code/100 == 4 }
 
-// Permanent reports whether the code is 5yz.
+// Permanent reports whether the code is 5xx.
 func (r Reply) Permanent() bool { return r.Code/100 == 5 }
 
-// String is the reply on one line: "250 2.0.0 Ok".
+// String formats the reply, such as "250 2.0.0 Ok".
 func (r Reply) String() string {
 	if r.Enhanced == "" {
 		return fmt.Sprintf("%03d %s", r.Code, r.Text)

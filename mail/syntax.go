@@ -8,20 +8,20 @@ import (
 	"unicode/utf8"
 )
 
-// Limits in octets: of RFC 1035, section 2.3.4, for domains. Local-parts of mailing
-// services and forwarders are longer than the 64 of RFC 5321, section 4.5.3.1.1, which
-// wants no limits where that is possible.
+// Limits in bytes. Those for domains come from RFC 1035, section 2.3.4. Mailing services and forwarders use
+// local-parts longer than the 64 bytes of RFC 5321, section 4.5.3.1.1, and the RFC advises against imposing
+// limits where possible.
 const (
 	maxLocal  = 1000
 	maxDomain = 255
 	maxLabel  = 63
 )
 
+// badAddress returns an error that wraps ErrBadAddress with a reason.
 func bad(why string) error { return fmt.Errorf("%w: %s", ErrBadAddress, why) }
 
-// parseMailbox reads [ A-d-l ":" ] local-part "@" ( domain / address-literal )
-// of RFC 5321, section 4.1.2. The source route A-d-l is obsolete and ignored,
-// as its appendix C allows.
+// parseMailbox parses [ A-d-l ":" ] local-part "@" ( domain / address-literal ) (RFC 5321, section 4.1.2). The
+// obsolete source route A-d-l is ignored, as appendix C allows.
 func parseMailbox(s string) (Address, error) {
 	if !utf8.ValidString(s) {
 		return Address{}, bad("it is not valid UTF-8")
@@ -51,7 +51,7 @@ func parseMailbox(s string) (Address, error) {
 	return Address{Local: local, Domain: domain}, nil
 }
 
-// withoutRoute strips "@one,@two:".
+// withoutRoute validates and strips a source route such as "@one,@two:".
 func withoutRoute(s string) (string, error) {
 	if !strings.HasPrefix(s, "@") {
 		return s, nil
@@ -72,9 +72,8 @@ func withoutRoute(s string) (string, error) {
 	return mailbox, nil
 }
 
-// cutLocal splits off the local-part, without its quoting. Dots may stand where they
-// like: there are such mailboxes, though RFC 5321, section 4.1.2, wants their names
-// quoted, as we write them.
+// cutLocal splits off and unquotes the local-part. It accepts dots anywhere, because such mailboxes exist. RFC
+// 5321, section 4.1.2, requires them to be quoted, as they are on output.
 func cutLocal(s string) (local, rest string, err error) {
 	if quoted, ok := strings.CutPrefix(s, `"`); ok {
 		return cutQuoted(quoted)
@@ -90,7 +89,7 @@ func cutLocal(s string) (local, rest string, err error) {
 	return local, rest, nil
 }
 
-// cutQuoted reads up to the closing quote.
+// cutQuoted unescapes s up to the closing quote, and returns the text after it as rest.
 func cutQuoted(s string) (local, rest string, err error) {
 	var b strings.Builder
 	for i := 0; i < len(s); i++ {
@@ -120,6 +119,7 @@ func isDotString(s string) bool {
 	return true
 }
 
+// isAtext reports whether r may appear in an unquoted atom, including non-ASCII characters.
 func isAtext(r rune) bool {
 	switch {
 	case r >= utf8.RuneSelf:
@@ -130,8 +130,7 @@ func isAtext(r rune) bool {
 	return strings.ContainsRune("!#$%&'*+-/=?^_`{|}~", r)
 }
 
-// quoteLocal is the local-part as it is written: quoted only where it has to
-// be (RFC 5321, section 4.1.2).
+// quoteLocal quotes a local-part if necessary (RFC 5321, section 4.1.2).
 func quoteLocal(s string) string {
 	if isDotString(s) {
 		return s
@@ -148,9 +147,8 @@ func quoteLocal(s string) string {
 	return b.String()
 }
 
-// parseDomain reads a domain or an address literal and gives it in lower case.
-// Underscores are taken in labels: host names have them, whatever RFC 5321
-// says.
+// parseDomain validates a domain or address literal and returns it in lowercase. It accepts underscores, which
+// RFC 5321 forbids but real host names contain.
 func parseDomain(s string) (string, error) {
 	if strings.HasPrefix(s, "[") {
 		return parseLiteral(s)
@@ -167,6 +165,7 @@ func parseDomain(s string) (string, error) {
 	return s, nil
 }
 
+// checkLabel validates the length and characters of one domain label.
 func checkLabel(label string) error {
 	switch {
 	case label == "":
@@ -181,18 +180,18 @@ func checkLabel(label string) error {
 	return nil
 }
 
+// isLabelRune reports whether r may appear in a lowercase domain label.
 func isLabelRune(r rune) bool {
 	switch {
 	case r >= '0' && r <= '9', r >= 'a' && r <= 'z', r == '-', r == '_':
 		return true
 	}
-	// A letter of RFC 6531, and the marks and digits within words; the rest is
-	// for the resolver to judge.
+	// Accept the letters, marks, digits and joiners of RFC 6531. The resolver validates the rest.
 	return r >= utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsMark(r) || unicode.IsDigit(r) || r == '\u200c' || r == '\u200d')
 }
 
-// parseLiteral reads "[192.0.2.1]" or "[IPv6:2001:db8::1]" (RFC 5321, section
-// 4.1.3). No other tag was ever registered.
+// parseLiteral validates and normalizes "[192.0.2.1]" or "[IPv6:2001:db8::1]" (RFC 5321, section 4.1.3). No
+// other tag has been registered.
 func parseLiteral(s string) (string, error) {
 	inside, ok := strings.CutSuffix(s[1:], "]")
 	if !ok {

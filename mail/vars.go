@@ -5,14 +5,13 @@ import (
 	"strings"
 )
 
-// Var is a text that a rule has set under a name: vars.NAME in expressions.
+// Var is a string variable set by a rule, available in expressions as vars.NAME.
 type Var struct{ Name, Text string }
 
-// Vars are texts by name: sorted, and no name stands twice. They are shared, and
-// never changed in place.
+// Vars is a list of variables, sorted by unique name. Lists are shared and never modified in place.
 type Vars []Var
 
-// Get is the text under a name; "" where none was set.
+// Get returns the value of a variable, or "" if it is not set.
 func (v Vars) Get(name string) string {
 	if i, ok := v.find(name); ok {
 		return v[i].Text
@@ -20,8 +19,8 @@ func (v Vars) Get(name string) string {
 	return ""
 }
 
-// With is v with a text under a name, in the place of an earlier one. The empty text
-// stays: it takes back what an earlier rule has said.
+// With returns v with name set to text. An empty value is stored too, because it overrides an earlier rule's
+// value.
 func (v Vars) With(name, text string) Vars {
 	i, ok := v.find(name)
 	if ok && v[i].Text == text {
@@ -34,7 +33,7 @@ func (v Vars) With(name, text string) Vars {
 	return slices.Concat(v[:i], Vars{{name, text}}, rest)
 }
 
-// And is v with all that was set later.
+// And returns v merged with later, whose values take precedence.
 func (v Vars) And(later Vars) Vars {
 	if len(v) == 0 {
 		return later
@@ -45,6 +44,7 @@ func (v Vars) And(later Vars) Vars {
 	return v
 }
 
+// find returns the index of name, or its insertion point and false.
 func (v Vars) find(name string) (at int, ok bool) {
 	return slices.BinarySearchFunc(v, name, func(v Var, name string) int { return strings.Compare(v.Name, name) })
 }

@@ -8,8 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// ErrBadXText is returned for a string that is not xtext, or that hides
-// control characters.
+// ErrBadXText is returned for invalid xtext, and for xtext that decodes to control characters.
 var ErrBadXText = errors.New("invalid xtext: expected printable ASCII, with other bytes encoded as +XX")
 
 const upperHex = "0123456789ABCDEF"
@@ -27,9 +26,9 @@ func XText(s string) string {
 	return b.String()
 }
 
-// OriginalText is an original recipient, "type;address", as ORCPT has it: in xtext
-// (RFC 3461, section 4.2), or, for one beyond ASCII, in the form of RFC 6533, section
-// 3, that every server takes. It is "" where there is none.
+// OriginalText encodes an original recipient, "type;address", for ORCPT. It uses xtext (RFC 3461, section
+// 4.2), or for a non-ASCII address the 7-bit form of RFC 6533, section 3, which every server accepts. It
+// returns "" if there is no original recipient.
 func OriginalText(original string) string {
 	kind, address, ok := strings.Cut(original, ";")
 	switch {
@@ -41,8 +40,8 @@ func OriginalText(original string) string {
 	return "utf-8;" + UTF8XText(address)
 }
 
-// UTF8XText encodes the address of type utf-8: printable ASCII stands for itself, but
-// for +, = and the backslash, all else as \x{HEX} (RFC 6533, section 3).
+// UTF8XText encodes an address of type utf-8. Printable ASCII other than +, = and backslash is unchanged, and
+// everything else becomes \x{HEX} (RFC 6533, section 3).
 func UTF8XText(s string) string {
 	var b strings.Builder
 	for _, r := range s {
@@ -55,8 +54,8 @@ func UTF8XText(s string) string {
 	return b.String()
 }
 
-// ParseXText decodes xtext. What it decodes to goes into the header fields of
-// reports, so control characters are refused, and so is what is not UTF-8.
+// ParseXText decodes xtext. It rejects control characters and invalid UTF-8, because the result goes into DSN
+// header fields.
 func ParseXText(s string) (string, error) {
 	var b strings.Builder
 	for i := 0; i < len(s); i++ {
@@ -82,10 +81,11 @@ func ParseXText(s string) (string, error) {
 	return text, nil
 }
 
-// isXChar reports whether c stands for itself.
+// isXChar reports whether c needs no escaping in xtext.
 func isXChar(c byte) bool { return c >= '!' && c <= '~' && c != '+' && c != '=' }
 
-// hexValue takes lower case as well, which RFC 3461 does not, but senders do.
+// hexValue returns the value of a hex digit, or -1. It accepts lowercase, which RFC 3461 forbids but senders
+// use.
 func hexValue(c byte) int {
 	switch {
 	case c >= '0' && c <= '9':

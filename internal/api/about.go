@@ -8,10 +8,10 @@ import (
 	admin "quorumta/internal/admin/api"
 )
 
-// mostTold is how many suppressions of an application people are told.
+// maxShownSuppressions limits the suppressions that About lists.
 const mostTold = 100
 
-// About is what an application has set, for people.
+// About returns an application's webhooks and newest suppressions, for display to operators.
 func (s *Server) About(application string) admin.Application {
 	out := admin.Application{Name: application, Webhooks: []admin.ApplicationWebhook{}, Suppressions: []admin.Suppression{}}
 	for _, w := range s.webhooksOf(application) {

@@ -23,8 +23,8 @@ const (
 	maxBatchHeaderBytes = 32 << 20
 	// headerOverhead is roughly what an attachment, a header or an address adds to that, in bytes.
 	headerOverhead = 200
-	// batchAtOnce is how many messages of a batch are handed in at a time, and batchMemory how many
-	// octets they may have together: one goes in any case.
+	// maxBatchParallel and batchMemory limit the number and total bytes of a batch's messages that are
+	// submitted concurrently. At least one is always submitted.
 	batchAtOnce = 16
 	batchMemory = 4 << 20
 )
@@ -157,15 +157,15 @@ func (m *mailing) message(i int) *Send {
 	r := &m.Recipients[i]
 	q := m.withoutBodies(r)
 	q.Text, q.HTML = m.text.expand(r.Values), m.html.expand(r.Values)
-	if m.Key != "" { // by the address, so that the order of recipients may change
+	if m.Key != "" { // derived from the address, so that a retry may reorder the recipients
 		who, _ := person("", r.To) // checked with the whole batch
 		q.Key = fmt.Sprintf("batch %x", sha256.Sum256([]byte(m.Key+"\x00"+who.Address.String())))
 	}
 	return q
 }
 
-// CheckBatch reads a request of MessageSendBatch and finds its mistakes, as a server does whose messages
-// may be so long. It sends nothing.
+// CheckBatch validates a MessageSendBatch request as a server with the given message size limit would. It
+// sends nothing.
 func CheckBatch(text []byte, hostname string, longest int64) error {
 	var r request[Batch]
 	if r.ReadJSON(text); r.err != nil {
@@ -175,7 +175,7 @@ func CheckBatch(text []byte, hostname string, longest int64) error {
 	return err
 }
 
-// sendBatch answers MessageSendBatch.
+// sendBatch handles MessageSendBatch: it validates the batch and then submits one message per recipient.
 func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
 	room := s.size.Load().room
 	m, err := newMailing(q, s.o.Hostname, room.most, s.now())
@@ -183,7 +183,7 @@ func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
 		return nil, err
 	}
 	parallel := min(max(batchMemory/m.largest, 1), batchAtOnce, int64(len(q.Recipients)))
-	if who := callerOf(ctx); m.largest > small { // templates can make large messages of a small request
+	if who := callerOf(ctx); m.largest > small { // templates can expand a small request into large messages
 		release, err := room.reserve(ctx, who.application, min(parallel*m.largest, room.most)-who.reserved)
 		if err != nil {
 			return nil, err
@@ -208,7 +208,8 @@ func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
 	return sent, nil
 }
 
-// sendOne sends the message of the i-th recipient, unless the application has hung up or lost its key.
+// sendOne submits the message of the i-th recipient, unless the request has been canceled or the API key
+// revoked.
 func (s *Server) sendOne(ctx context.Context, m *mailing, i int) BatchResult {
 	r := BatchResult{To: m.Recipients[i].To}
 	var sent *Sent
@@ -241,9 +242,9 @@ func (s *Server) sendOne(ctx context.Context, m *mailing, i int) BatchResult {
 	return r
 }
 
-// failureOf is an error as applications get it.
+// failureOf converts an error to the code and message that applications receive.
 func failureOf(err error) *Failure {
 	var e *connect.Error
-	errors.As(coded(err), &e) // coded makes one
+	errors.As(coded(err), &e) // toAPIError always returns one
 	return &Failure{Code: e.Code().String(), Message: e.Message()}
 }

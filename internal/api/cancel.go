@@ -11,9 +11,9 @@ import (
 	"quorumta/queue"
 )
 
-// cancel answers MessageCancel. To say it again gives the same answer.
+// cancel handles MessageCancel: it removes a queued message. It is idempotent.
 func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
-	shown, err := s.show(ctx, &Show{ID: q.ID}) // it finds the application's own alone
+	shown, err := s.show(ctx, &Show{ID: q.ID}) // finds only the caller's own messages
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,8 @@ func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
 	return &Cancelled{TooLate: reached(shown.History)}, nil
 }
 
-// reached are the recipients who have got a message, or may have: an attempt is in doubt, or has no end.
+// possiblyDelivered returns the sorted recipients that received the message or may have, because an attempt is
+// in doubt or unfinished.
 func reached(history []Event) []string {
 	got, doubted := map[string]bool{}, map[string]bool{}
 	for _, e := range history {

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// countTime is after how long a count answers with what it has, and a cursor.
+	// maxCountTime is how long a count runs before it returns a partial result and a cursor.
 	countTime = 10 * time.Second
-	// mostGroups is with how many groups it does.
+	// maxGroups is the number of groups at which it does the same.
 	mostGroups = 10_000
 )
 
-// countMessages answers MessageCount.
+// countMessages handles MessageCount: it counts the matches of a search by tag value and state.
 func (s *Server) countMessages(ctx context.Context, q *Count) (*Counted, error) {
 	out, groups := &Counted{Groups: []Group{}, Cursor: q.Cursor}, map[string]Group{}
 	for began := time.Now(); ; {

@@ -13,13 +13,13 @@ import (
 	"quorumta/mail"
 )
 
-// sessionTime bounds how long the relay takes for a message: it answers by itself before.
+// sessionTimeout limits the internal SMTP session. The relay normally replies long before.
 const sessionTime = 10 * time.Minute
 
-// parcel is a message that is ready to be handed in.
+// submission is a message that is ready to be submitted over SMTP.
 type parcel struct {
 	from mail.Address
-	// to are the recipients, named for errors as the application has them: "to[1]".
+	// to lists the envelope recipients.
 	to      []recipient
 	content [][]byte // in pieces
 	// encode, if set, produces the content once the recipients have been accepted. Until then,
@@ -27,18 +27,17 @@ type parcel struct {
 	encode  func() error
 	minSize int
 	utf8    bool
-	// release is when it is to be sent; zero: at once.
+	// release is the scheduled send time, or zero to send immediately.
 	release time.Time
 }
 
-// recipient is one of the envelope.
+// recipient is an envelope recipient and its path in the request, such as "to[1]", for error messages.
 type recipient struct {
 	mail.Address
 	path string
 }
 
-// refusal is what the relay says of a message that it does not take, and about what: a path of
-// the request, or "".
+// refusal is the relay's rejection of a message. about is the path of the offending request field, or "".
 type refusal struct {
 	about string
 	mail.Reply
@@ -53,10 +52,11 @@ func (r refusal) Error() string {
 	return text
 }
 
-// code is what an application is told: what it can mend, and what passes.
+// code maps the SMTP reply to an API error code, which distinguishes the application's errors from temporary
+// failures.
 func (r refusal) code() connect.Code {
 	switch {
-	case r.Enhanced == "4.5.3": // too many recipients, also the next time
+	case r.Enhanced == "4.5.3": // too many recipients, which a retry will not fix
 		return connect.CodeInvalidArgument
 	case r.Code/100 == 4 && strings.HasPrefix(r.Enhanced, "4.7."):
 		return connect.CodeResourceExhausted
@@ -68,7 +68,7 @@ func (r refusal) code() connect.Code {
 	return connect.CodeInvalidArgument
 }
 
-// dialogue speaks SMTP with the relay.
+// dialogue is the client side of an internal SMTP session with the relay.
 type dialogue struct{ *textproto.Conn }
 
 var (
@@ -76,7 +76,8 @@ var (
 	queuedAs = regexp.MustCompile(`queued as ([0-9a-z]{20})$`)
 )
 
-// hear reads a reply to what was said about something.
+// readReply reads a reply and returns its text. If its class (the first digit) is unexpected, it returns a
+// refusal for the request field about.
 func (d dialogue) hear(about string, class int) (string, error) {
 	code, text, err := d.ReadResponse(0)
 	if err != nil {
@@ -100,8 +101,8 @@ func (d dialogue) exchange(about string, class int, format string, args ...any) 
 	return d.hear(about, class)
 }
 
-// handIn hands a message in for all its recipients or, with an error, for none. The id is empty
-// where a rule has discarded it.
+// submitSMTP submits a message through an internal SMTP session, for all recipients or, on error, for none.
+// The ID is empty if a rule discarded the message.
 func (s *Server) handIn(c Client, p *parcel) (id mail.MessageID, err error) {
 	conn, err := s.o.Connect(c)
 	if err != nil {
@@ -126,7 +127,7 @@ func (s *Server) handIn(c Client, p *parcel) (id mail.MessageID, err error) {
 	return id, nil
 }
 
-// transact hands the message in and returns the last reply.
+// transact runs the SMTP transaction for p and returns the text of the final reply.
 func (d dialogue) transact(name string, p *parcel) (string, error) {
 	if _, err := d.hear("", 2); err != nil {
 		return "", err

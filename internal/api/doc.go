@@ -1,12 +1,11 @@
-// Package api is how applications send mail and learn what becomes of it: HTTP and JSON, at a
-// listener of its own. An application shows a key and sees its own mail only.
+// Package api implements the HTTP and JSON API through which applications send and track mail. It has its own
+// listener. An application authenticates with a key and sees only its own mail.
 //
-// A message goes into the queue by a session of the relay's own listener for applications, so that
-// the rules for all other mail hold for it as well. What becomes of it is read from the log of its
-// shard. What applications set lasts as the queue's notes: suppressions, and where events are
-// posted to.
+// Messages enter the queue through an internal SMTP session, so the rules for all other mail apply to them
+// too. Their events are read from the shards' history. Suppressions and webhooks are stored in the queue's
+// shared key-value entries. A Server is safe for concurrent use.
 //
-// The types in types.go are the contract. openapi.json is generated from them, comments included:
+// The types in types.go are the contract. openapi.json is generated from them, including their comments:
 //
 //	go test ./internal/api -run OpenAPI -update
 package api

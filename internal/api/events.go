@@ -22,16 +22,16 @@ const (
 	mostListed  = 1000
 	usualList   = 100
 	longestWait = 60 * time.Second
-	// lookAgain is how often somebody who waits for events is looked after.
+	// eventPollInterval is how often a long poll checks for new events.
 	lookAgain = 250 * time.Millisecond
-	// fromNow is the cursor of who wants no history.
+	// fromNow is the cursor that skips all existing events.
 	fromNow = "now"
 )
 
-// places are where somebody is in the logs of the shards.
+// positions holds a reader's position in the log of each shard.
 type places map[uint16]queue.Place
 
-// String is the cursor: "1.20443.18274.0,2.20443.91.3".
+// String encodes the positions as a cursor, such as "1.20443.18274.0,2.20443.91.3".
 func (p places) String() string {
 	var list []string
 	for _, shard := range slices.Sorted(maps.Keys(p)) {
@@ -41,7 +41,7 @@ func (p places) String() string {
 	return strings.Join(list, ",")
 }
 
-// parsePlaces reads a cursor.
+// parseCursor is the inverse of positions.String.
 func parsePlaces(cursor string) (places, error) {
 	p := places{}
 	if cursor == "" {
@@ -58,7 +58,7 @@ func parsePlaces(cursor string) (places, error) {
 	return p, nil
 }
 
-// limited is a limit as it is meant.
+// pageLimit validates a requested page size, and returns the default for 0.
 func limited(limit int) (int, error) {
 	if limit < 0 || limit > mostListed {
 		return 0, invalid("limit: must be between 1 and %d", mostListed)
@@ -66,7 +66,7 @@ func limited(limit int) (int, error) {
 	return cmp.Or(limit, usualList), nil
 }
 
-// events answers MessageEvents.
+// events handles MessageEvents: it returns the events after a cursor, optionally waiting for some.
 func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
 	limit, err := limited(q.Limit)
 	if err != nil {
@@ -99,7 +99,7 @@ func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
 	}
 }
 
-// rest waits until it is time to look again, and reports whether the request goes on.
+// waitToPoll sleeps for eventPollInterval. It returns false if the request is canceled or the server closes.
 func (s *Server) rest(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -107,7 +107,7 @@ func (s *Server) rest(ctx context.Context) bool {
 	return pause(ctx, lookAgain)
 }
 
-// pause waits, and reports whether ctx goes on.
+// pause sleeps for d. It returns false if ctx is canceled first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -119,7 +119,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// list has what was told as events.
+// toEventList converts history records to API events.
 func list(told []queue.Told) []Event {
 	out := []Event{}
 	for i := range told {
@@ -128,14 +128,14 @@ func list(told []queue.Told) []Event {
 	return out
 }
 
-// events are what an application is told of a record: one for each recipient that it is about.
+// toEvents converts a history record to API events, one for each recipient that it concerns.
 func events(t *queue.Told) []Event {
 	id := fmt.Sprintf("%d.%d.%d.%d", t.Shard, t.Day, t.Index, t.N)
 	return described(id, t.Event(), t.History, admin.Recipients(t.History))
 }
 
-// described are the events of a record. id names it; "" where nobody knows where it stands. to are the
-// recipients that the history tells of.
+// recordEvents returns the API events for the record r. id is the base of their event IDs, or "" if the
+// record's position is unknown. to lists the message's recipients.
 func described(id string, r state.Record, history []state.Record, to []string) []Event {
 	var tags map[string]string
 	if a, ok := history[0].Event.(*event.Accepted); ok {
@@ -152,7 +152,7 @@ func described(id string, r state.Record, history []state.Record, to []string) [
 	return out
 }
 
-// show answers MessageShow.
+// show handles MessageShow: it returns one of the caller's messages and its history.
 func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
@@ -177,18 +177,18 @@ func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
 	return shown, nil
 }
 
-// sentBy reports whether a message is that of an application.
+// sentBy reports whether the history belongs to a message from the application.
 func sentBy(history []state.Record, application string) bool {
 	a, ok := history[0].Event.(*event.Accepted)
 	return ok && a.Application.Name == application && application != ""
 }
 
-// outcomes are what a recipient's last event has made of it.
+// outcomes maps a recipient's final event to its state.
 var outcomes = map[string]string{
 	"delivered": "delivered", "failed": "failed", "expired": "expired", "removed": "removed", "bounced": "bounced", "expanded": "expanded",
 }
 
-// ended is a message of which the history alone is left.
+// completedMessage reconstructs a completed message from its history.
 func ended(history []Event) adminapi.Message {
 	first := history[0]
 	m := adminapi.Message{ID: first.ID, At: first.At, State: "ended", Recipients: []adminapi.Recipient{}}
@@ -221,7 +221,7 @@ func ended(history []Event) adminapi.Message {
 	return m
 }
 
-// search answers MessageSearch.
+// search handles MessageSearch: it searches the caller's messages.
 func (s *Server) search(ctx context.Context, q *Search) (*adminapi.Search, error) {
 	limit, err := limited(q.Limit)
 	if err != nil {

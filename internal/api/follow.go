@@ -16,49 +16,48 @@ import (
 )
 
 const (
-	// atOnce is of how many messages events are told at a time.
+	// maxParallelLanes is the number of messages whose events are handled concurrently.
 	atOnce = 8
-	// mostPending bounds the events that are not told yet, without those that were refused. Then
-	// nothing more is read.
+	// maxPending is the number of unhandled events, excluding rejected ones, at which reading pauses.
 	mostPending = 1000
-	// What was not taken is told again after firstRest, then after longer, up to longestRest.
+	// A failed event is retried with exponential backoff from minBackoff to maxBackoff.
 	firstRest   = time.Second
 	longestRest = 5 * time.Minute
-	// idleTime is how often a follower looks for news, and learnTime how often one does for
-	// whom nobody waits.
+	// webhookPollInterval and suppressPollInterval are how often an idle follower polls for webhooks and for
+	// automatic suppression, which is less urgent.
 	idleTime  = 500 * time.Millisecond
 	learnTime = 5 * time.Second
-	// noteTime is how often it notes how far it is, and stillTime how often while nothing
-	// happens to the application's mail: the place moves on with that of others.
+	// checkpointInterval is how often a follower saves its progress. idleCheckpointInterval applies while the
+	// application has no events, when only other mail advances the position.
 	noteTime  = 2 * time.Second
 	stillTime = time.Hour
 )
 
-// follower goes through the events of an application, and does something about each: in their
-// order for each message, again until it succeeds or the event is forgotten. One node has it at a
-// time. Another one that takes over begins with what was not done yet, and may do some again.
+// follower reads an application's events and runs a handler for each, in order per message, retrying until it
+// succeeds or the event expires. It runs on one node at a time. After a failover, the new node resumes from
+// the last checkpoint and may repeat some events.
 type follower struct {
 	s                 *Server
 	application, name string
 	since             time.Time
-	// do does it, and returns what was answered.
+	// handle processes an event and returns the endpoint's response, if any.
 	do func(context.Context, *queue.Told) (answer string, err error)
-	// told is Queue.ApplicationEvents.
+	// readEvents is Queue.ApplicationEvents.
 	told func(ctx context.Context, application string, after map[uint16]queue.Place, since time.Time, limit int) ([]queue.Told, error)
 	// show is Queue.Show.
 	show func(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error)
-	// unread is why events could not be read the last time, or nil.
+	// readErr is the error of the last read, or nil.
 	unread error
 
 	at places
-	// lanes are those with events to do, of lanesSeen that there were.
+	// lanes holds the pending events by message. lanesSeen counts all lanes ever created.
 	lanes     map[mail.MessageID]*lane
 	lanesSeen uint64
 	progress
 	noted progress
 }
 
-// run goes on until ctx ends.
+// run resumes from the saved checkpoint, and reads and handles events until ctx is canceled.
 func (f *follower) run(ctx context.Context) {
 	f.progress = f.s.progress(f.application, f.name)
 	if !f.Since.Equal(f.since) {
@@ -70,7 +69,7 @@ func (f *follower) run(ctx context.Context) {
 		f.at = places{}
 	}
 	f.lanes = map[mail.MessageID]*lane{}
-	// The first news are noted at once: this node may not post for long.
+	// Checkpoint the first events immediately, because this node may not run the follower for long.
 	noted, every, idle := time.Now().Add(-noteTime), stillTime, idleTime
 	if f.name == "" {
 		idle = learnTime
@@ -94,7 +93,8 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// low is where another node has to begin: behind all that is done.
+// resumePosition returns the position from which another node would have to resume, before which all events
+// have been handled.
 func (f *follower) low() places {
 	low, first := f.at, f.lanesSeen
 	for _, l := range f.lanes {
@@ -105,7 +105,7 @@ func (f *follower) low() places {
 	return low
 }
 
-// read adds what is new to the lanes; it reports whether there was anything.
+// read adds new events to their lanes, and reports whether it made progress.
 func (f *follower) read(ctx context.Context) bool {
 	pending := 0
 	for _, l := range f.lanes {
@@ -143,7 +143,7 @@ func (f *follower) read(ctx context.Context) bool {
 	return len(told) > 0
 }
 
-// note tells the log when events cannot be read, and when they can again.
+// logReadState logs when reading events starts to fail, and when it recovers.
 func (f *follower) note(ctx context.Context, err error) {
 	about := []any{"application", f.application, "webhook", f.name}
 	switch {
@@ -157,10 +157,11 @@ func (f *follower) note(ctx context.Context, err error) {
 	f.unread = err
 }
 
-// lookEvery is how often it is looked who posts.
+// reconcileInterval is how often Run checks which followers this node should run.
 const lookEvery = time.Second
 
-// Run posts events while this node is the one that does, until ctx ends.
+// Run starts and stops the webhook and suppression followers, which run only while Options.Poster selects this
+// node. It returns when ctx is canceled.
 func (s *Server) Run(ctx context.Context) error {
 	type running struct {
 		cancel context.CancelFunc
@@ -201,13 +202,13 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// wanted is a follower, and what it was made of.
+// followerSpec is a follower and the stored configuration that it was built from.
 type wanted struct {
 	*follower
 	value string
 }
 
-// followers are those that are to run at this node.
+// followers returns the followers that should be running on this node, by key.
 func (s *Server) followers() map[string]*wanted {
 	all := map[string]*wanted{}
 	if !s.o.Poster() || !s.o.Queue.NotesKnown() {
@@ -227,7 +228,8 @@ func (s *Server) followers() map[string]*wanted {
 	return all
 }
 
-// hooksOf are the webhooks of applications that have a key: whoever was shut out learns nothing more.
+// activeWebhooks returns the webhooks of applications that still have a key, so that a revoked application
+// receives no more events.
 func hooksOf(applications []string, hooks []queue.Note) (theirs []queue.Note) {
 	for _, n := range hooks {
 		application, _, _ := strings.Cut(strings.TrimPrefix(n.Key, webhooks), "/")
@@ -238,8 +240,8 @@ func hooksOf(applications []string, hooks []queue.Note) (theirs []queue.Note) {
 	return theirs
 }
 
-// learn has a recipient get nothing more whom its host does not know, or who has complained. It
-// implements follower.do.
+// autoSuppress suppresses the recipients of an event that shows an unknown mailbox or a complaint. It
+// implements follower.handle.
 func (s *Server) learn(ctx context.Context, t *queue.Told) (string, error) {
 	if !s.suppresses(t.Event().Event) {
 		return "", nil
@@ -261,7 +263,7 @@ func (s *Server) learn(ctx context.Context, t *queue.Told) (string, error) {
 			continue
 		}
 		_, err = s.suppress(ctx, t.Application(), a, n, e.EventID)
-		if errors.Is(err, queue.ErrNoteNoRoom) { // nothing is lost but the next refusal
+		if errors.Is(err, queue.ErrNoteNoRoom) { // the only cost is another rejection later
 			s.o.Log.WarnContext(ctx, "cannot suppress a recipient because the suppression list is full", "application", t.Application(), "id", t.Event().ID)
 			continue
 		}
@@ -272,14 +274,14 @@ func (s *Server) learn(ctx context.Context, t *queue.Told) (string, error) {
 	return "", nil
 }
 
-// suppresses reports whether the recipients of an event are to get no more mail.
+// suppresses reports whether an event should cause its recipients to be suppressed.
 func (s *Server) suppresses(e event.Event) bool {
 	switch e := e.(type) {
 	case *event.Failed:
 		return unknownThere(s.o.Known(), e)
 	case *event.BounceReceived:
-		// A bounce does not say to which command it was refused: 5.1.0, 5.1.7 and 5.1.8 may be about
-		// the sender. And one member that a list has lost says nothing of the list.
+		// A bounce does not show which command was rejected, so 5.1.0, 5.1.7 and 5.1.8 may refer to the
+		// sender. A failure for one member of a list says nothing about the list.
 		return e.Final == "" && slices.Contains([]string{"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"}, e.Reply.Enhanced)
 	case *event.ComplaintReceived:
 		return true

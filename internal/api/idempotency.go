@@ -41,8 +41,8 @@ func (s *Server) findOriginal(ctx context.Context, c *Client) (*event.Accepted, 
 	}
 }
 
-// compare returns the message with the ID, or nil if there is none or its history has expired. It
-// fails with already_exists if the client's request has different content.
+// checkSameContent returns the message with the given ID, or nil if there is none or its history has expired.
+// It fails with already_exists if the client's request has different content.
 func (s *Server) compare(ctx context.Context, c *Client, id mail.MessageID) (*event.Accepted, error) {
 	if id == "" {
 		return nil, nil
@@ -61,8 +61,8 @@ func (s *Server) compare(ctx context.Context, c *Client, id mail.MessageID) (*ev
 	return original, nil
 }
 
-// repeat turns the response into that of the original message: recipients who were suppressed
-// only after it was sent are not listed.
+// markRepeated turns the response into that of the original message: recipients who were suppressed only after
+// it was sent are not listed.
 func (sent *Sent) repeat(original *event.Accepted) {
 	sent.Repeated = true
 	if original == nil || len(sent.Suppressed) == 0 {

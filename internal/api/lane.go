@@ -14,29 +14,28 @@ import (
 	"quorumta/queue"
 )
 
-// mostRefused bounds the messages whose events were refused and are done again later. They keep back
-// no events of others.
+// maxRefused limits the messages whose rejected events await a retry. They do not block the events of other
+// messages.
 const mostRefused = 100_000
 
-// errRefused: somebody has answered, and does not take this event.
+// errRefused means that the webhook endpoint responded but rejected the event.
 var errRefused = errors.New("refused")
 
-// lane has the events of a message that are still to be done.
+// lane is the queue of one message's pending events.
 type lane struct {
 	id mail.MessageID
-	// events have their history as long as the first of them was not refused.
+	// events carry their History until the first of them is rejected.
 	events  []queue.Told
 	refused bool
-	// from is where to begin again if nobody knows of the lane; number is how many lanes there were
-	// before.
+	// from is the position to resume from if the lane is lost. number is its sequence number.
 	from   places
 	number uint64
 	next   time.Time
 	rest   time.Duration
 }
 
-// work does what is due, of several messages at a time: what was never tried first, then the others for
-// a moment.
+// processDue handles the lanes that are due, several at a time: first those without a failure, and then
+// retries for a limited time.
 func (f *follower) work(ctx context.Context) {
 	now, refused := time.Now(), 0
 	var fresh, again []*lane
@@ -60,14 +59,14 @@ func (f *follower) work(ctx context.Context) {
 	}
 	for some := range slices.Chunk(again, atOnce) {
 		if time.Since(now) > idleTime {
-			break // there may be news
+			break // go back to reading new events
 		}
 		f.together(ctx, some, refused >= mostRefused)
 	}
 	maps.DeleteFunc(f.lanes, func(_ mail.MessageID, l *lane) bool { return len(l.events) == 0 })
 }
 
-// together goes through lanes at the same time.
+// processLanes handles lanes concurrently and records the latest response.
 func (f *follower) together(ctx context.Context, lanes []*lane, full bool) {
 	var mu sync.Mutex
 	var working sync.WaitGroup
@@ -84,13 +83,13 @@ func (f *follower) together(ctx context.Context, lanes []*lane, full bool) {
 	working.Wait()
 }
 
-// goThrough does the events of a lane until one fails. It returns the last answer. full: no more can be
-// remembered that are refused.
+// processLane handles a lane's events until one fails, and then schedules a retry. It returns the last
+// response. If full is set, newly rejected events are dropped.
 func (f *follower) goThrough(ctx context.Context, l *lane, full bool) (answer string) {
 	for len(l.events) > 0 && ctx.Err() == nil {
 		t := &l.events[0]
 		said, err := "", f.recall(ctx, l)
-		if errors.Is(err, queue.ErrNotFound) { // it is no part of the history any more
+		if errors.Is(err, queue.ErrNotFound) { // expired from the history
 			l.events = nil
 			return answer
 		}
@@ -128,14 +127,14 @@ func (f *follower) goThrough(ctx context.Context, l *lane, full bool) (answer st
 	return answer
 }
 
-// forget leaves the history of the lane's message to the queue.
+// dropHistory frees the histories of the lane's events. reloadHistory restores them.
 func (l *lane) forget() {
 	for i := range l.events {
 		l.events[i].History = nil
 	}
 }
 
-// recall reads it again.
+// reloadHistory reads the message's history again if dropHistory has freed it.
 func (f *follower) recall(ctx context.Context, l *lane) error {
 	if !slices.ContainsFunc(l.events, func(t queue.Told) bool { return t.History == nil }) {
 		return nil

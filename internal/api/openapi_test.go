@@ -34,20 +34,20 @@ func of[Q, A any](name, summary string) method {
 
 func methods() []method {
 	return []method{
-		of[Send, Sent]("MessageSend", "Send a message; the answer comes when a majority of the cluster has it on disk."),
-		of[Batch, BatchSent]("MessageSendBatch", "Send one message to each of many recipients, with values of their own."),
-		of[Cancel, Cancelled]("MessageCancel", "Take back a message that waits."),
-		of[Show, Shown]("MessageShow", "What became of a message."),
-		of[Search, admin.Search]("MessageSearch", "Find messages."),
+		of[Send, Sent]("MessageSend", "Send a message. The call returns once a majority of the cluster has stored it on disk."),
+		of[Batch, BatchSent]("MessageSendBatch", "Send a personalized message to each of many recipients."),
+		of[Cancel, Cancelled]("MessageCancel", "Cancel a queued message."),
+		of[Show, Shown]("MessageShow", "Get the status and history of a message."),
+		of[Search, admin.Search]("MessageSearch", "Search for messages."),
 		of[Count, Counted]("MessageCount", "Count messages, by state and by a tag."),
-		of[Follow, Events]("MessageEvents", "Follow what becomes of all messages."),
-		of[SuppressionList, Suppressions]("SuppressionList", "Who gets no mail."),
-		of[SuppressionAdd, Suppression]("SuppressionAdd", "Have an address get no mail any more."),
-		of[SuppressionEnd, Done]("SuppressionEnd", "Have an address get mail again."),
-		of[WebhookSet, Webhook]("WebhookSet", "Have events posted to a server."),
-		of[WebhookList, Webhooks]("WebhookList", "Where events are posted to."),
-		of[WebhookEnd, Done]("WebhookEnd", "Have nothing posted there any more."),
-		of[WebhookReplay, Done]("WebhookReplay", "Post again what has happened since a time."),
+		of[Follow, Events]("MessageEvents", "Get the next events for all of your messages."),
+		of[SuppressionList, Suppressions]("SuppressionList", "List suppressed addresses."),
+		of[SuppressionAdd, Suppression]("SuppressionAdd", "Suppress an address."),
+		of[SuppressionEnd, Done]("SuppressionEnd", "Remove a suppression."),
+		of[WebhookSet, Webhook]("WebhookSet", "Create or update a webhook."),
+		of[WebhookList, Webhooks]("WebhookList", "List webhooks."),
+		of[WebhookEnd, Done]("WebhookEnd", "Delete a webhook."),
+		of[WebhookReplay, Done]("WebhookReplay", "Post all events since a given time again."),
 	}
 }
 
@@ -188,23 +188,23 @@ func openAPI(t *testing.T) []byte {
 	s.made["Error"] = object{
 		"type": "object", "required": []string{"code", "message"},
 		"properties": object{
-			"code":    object{"type": "string", "description": "One of Connect's codes, as invalid_argument, already_exists, unavailable."},
+			"code":    object{"type": "string", "description": "A Connect error code, such as invalid_argument, already_exists or unavailable."},
 			"message": object{"type": "string"},
 		},
 	}
-	failure := object{"description": "It was not done. With Retry-After it may be later.", "content": object{"application/json": object{"schema": object{"$ref": "#/components/schemas/Error"}}}}
+	failure := object{"description": "The request failed. If the response has a Retry-After header, you can retry it.", "content": object{"application/json": object{"schema": object{"$ref": "#/components/schemas/Error"}}}}
 	for _, m := range methods() {
 		paths["/v1/"+m.name] = object{"post": object{
 			"operationId": m.name, "summary": m.summary,
 			"requestBody": object{"required": true, "content": content(m.asks)},
-			"responses":   object{"200": object{"description": "Done.", "content": content(m.answers)}, "default": failure},
+			"responses":   object{"200": object{"description": "Success.", "content": content(m.answers)}, "default": failure},
 		}}
 	}
 	text, err := json.MarshalIndent(object{
 		"openapi": "3.1.0",
 		"info": object{
 			"title": "quorumta", "version": "1",
-			"description": "How applications send mail and learn what becomes of it. Unknown keys in a request are refused; answers may gain keys.",
+			"description": "Send mail and track its delivery. Unknown fields in a request are rejected. Fields may be added to responses.",
 		},
 		"security": []any{object{"key": []string{}}},
 		"paths":    paths,
@@ -237,7 +237,7 @@ func TestOpenAPIIsTrue(t *testing.T) {
 		t.Fatal(err)
 	}
 	var offered, described []string
-	for _, m := range regexp.MustCompile(`unary\(s, mux, most, "(\w+)", s\.`).FindAllSubmatch(source, -1) {
+	for _, m := range regexp.MustCompile(`unary\(s, mux, \w+, "(\w+)", s\.`).FindAllSubmatch(source, -1) {
 		offered = append(offered, string(m[1]))
 	}
 	for _, m := range methods() {

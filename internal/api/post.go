@@ -30,16 +30,16 @@ import (
 	"quorumta/queue/event"
 )
 
-// Posting says where events may be posted to.
+// Posting configures which endpoints webhooks may reach.
 type Posting struct {
-	// Allowed reports whether an address may be posted to that is not public; nil: none may.
+	// Allowed reports whether a non-public address may be used. If it is nil, none may.
 	Allowed func(netip.Addr) bool
-	// Roots have signed the certificates of the servers; nil: those of the system.
+	// Roots are the trusted CAs for endpoints. If it is nil, the system's are used.
 	Roots *x509.CertPool
 }
 
-// special are networks that are not the public internet's beside those that netip knows: whoever
-// sets a webhook must not reach what only this machine can (RFC 6890).
+// specialNetworks lists the non-public networks that netip does not classify (RFC 6890). A webhook must not
+// give an application access to hosts that only this machine can reach.
 var special = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("192.0.0.0/24"),
 	netip.MustParsePrefix("192.0.2.0/24"), netip.MustParsePrefix("198.18.0.0/15"), netip.MustParsePrefix("198.51.100.0/24"),
@@ -48,14 +48,14 @@ var special = []netip.Prefix{
 	netip.MustParsePrefix("2001::/23"), netip.MustParsePrefix("2001:db8::/32"), netip.MustParsePrefix("2002::/16"), netip.MustParsePrefix("fec0::/10"),
 }
 
-// public reports whether an address is one of the public internet.
+// isPublic reports whether a is a public internet address.
 func public(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
 	return a.IsGlobalUnicast() && !a.IsPrivate() && !slices.ContainsFunc(special, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// may fails for an address that is not to be connected to. It is asked after the name was looked
-// up, so that no answer of the DNS gets around it.
+// checkAddress is a net.Dialer control function that rejects addresses that are neither public nor allowed. It
+// runs after name resolution, so DNS cannot bypass it.
 func (w *Posting) may(_, address string, _ syscall.RawConn) error {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -68,13 +68,13 @@ func (w *Posting) may(_, address string, _ syscall.RawConn) error {
 }
 
 const (
-	// postTime bounds a post, with all that it takes.
+	// postTimeout limits an entire webhook request.
 	postTime = 15 * time.Second
-	// longestAnswer is how much of a server's words is kept, octets.
+	// maxResponseText limits the stored status line or error, in bytes.
 	longestAnswer = 200
 )
 
-// client posts. It follows no redirects and uses no proxy.
+// client returns the HTTP client for webhooks. It follows no redirects and uses no proxy.
 func (w *Posting) client() *http.Client {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, Control: w.may}
 	return &http.Client{
@@ -88,13 +88,14 @@ func (w *Posting) client() *http.Client {
 	}
 }
 
-// post posts the events of a webhook.
+// webhookSender posts events to one webhook.
 type post struct {
 	s *Server
 	hook
 }
 
-// postRecord posts what an application wants to know of a record. It implements follower.do.
+// postRecord posts the events of a record that the webhook subscribes to, skipping repeated deferrals. It
+// implements follower.handle.
 func (p *post) postRecord(ctx context.Context, t *queue.Told) (answer string, err error) {
 	for k, e := range events(t) {
 		if !slices.Contains(p.Events, e.Event.Event) || saidBefore(t, k) {
@@ -107,7 +108,8 @@ func (p *post) postRecord(ctx context.Context, t *queue.Told) (answer string, er
 	return answer, nil
 }
 
-// saidBefore reports whether the k-th recipient of a deferral had the same reply the last time.
+// isRepeatedDeferral reports whether t is a deferral whose k-th recipient got the same reply in its previous
+// deferral.
 func saidBefore(t *queue.Told, k int) bool {
 	now, ok := t.Event().Event.(*event.Deferred)
 	if !ok || k >= len(now.Recipients) {
@@ -121,7 +123,7 @@ func saidBefore(t *queue.Told, k int) bool {
 	return false
 }
 
-// send posts one event. Any answer of 2xx takes it.
+// send posts one signed event and returns the response status. Any 2xx status is success.
 func (p *post) send(ctx context.Context, e *Event) (answer string, err error) {
 	result := "failed"
 	defer func() {
@@ -143,14 +145,14 @@ func (p *post) send(ctx context.Context, e *Event) (answer string, err error) {
 	}
 	a, err := p.s.client.Do(r)
 	if err != nil {
-		var about *url.Error // it names the address, and that may have a secret in it
+		var about *url.Error // url.Error includes the URL, which may contain a secret
 		if errors.As(err, &about) {
 			err = about.Err
 		}
 		answer = "no answer: " + err.Error()
 		return mail.Printable(answer[:min(len(answer), longestAnswer)]), err
 	}
-	_, _ = io.CopyN(io.Discard, a.Body, 64<<10) // so that the connection can be used again
+	_, _ = io.CopyN(io.Discard, a.Body, 64<<10) // so that the connection can be reused
 	_ = a.Body.Close()
 	answer = mail.Printable(a.Status[:min(len(a.Status), longestAnswer)])
 	if a.StatusCode/100 != 2 {
@@ -161,8 +163,7 @@ func (p *post) send(ctx context.Context, e *Event) (answer string, err error) {
 	return answer, nil
 }
 
-// sign signs a post as Standard Webhooks say, by both secrets while one takes the place of the
-// other.
+// sign returns the Standard Webhooks signature header. During a rotation it signs with both secrets.
 func (p *post) sign(now time.Time, head string, body []byte) string {
 	var signatures []string
 	for _, secret := range []string{p.Secret, p.Before} {

@@ -12,21 +12,22 @@ import (
 )
 
 const (
-	// lingerTime is for how long the rest of a refused request is read, and lingerTimes how many times the
-	// longest request that is taken.
+	// The rest of a rejected request is drained for at most lingerTime, and up to lingerFactor times the
+	// maximum request size.
 	lingerTime  = 10 * time.Second
 	lingerTimes = 10
 )
 
-// statuses are those of the errors with which a request is refused before it is read.
+// statuses maps the errors that reject a request before it is decoded to HTTP statuses.
 var statuses = map[connect.Code]int{
 	connect.CodeInvalidArgument: http.StatusBadRequest, connect.CodeUnauthenticated: http.StatusUnauthorized,
 	connect.CodeResourceExhausted: http.StatusTooManyRequests, connect.CodeUnavailable: http.StatusServiceUnavailable,
 	connect.CodeCanceled: 499, // as Connect has it
 }
 
-// refuse answers a request that is not read to its end. Then it throws away up to so many octets of the
-// rest: many clients read no answer before they have sent all, and would see a broken connection alone.
+// refuse sends an error response without reading the whole request. It then discards up to rest bytes of the
+// body, because many clients read the response only after sending everything and would otherwise see just a
+// broken connection.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error, rest int64) {
 	err = coded(err)
 	s.count(r.Context(), "", err)
@@ -35,7 +36,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error, rest 
 		w.Header().Set("Retry-After", "1")
 	}
 	c := http.NewResponseController(w)
-	_ = c.EnableFullDuplex() // HTTP/2 is so anyway
+	_ = c.EnableFullDuplex() // HTTP/2 is always full duplex
 	if r.ProtoMajor == 1 && r.ContentLength != 0 {
 		w.Header().Set("Connection", "close")
 	}
@@ -45,22 +46,23 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error, rest 
 	}
 }
 
+// writeFailure writes f as a JSON error response.
 func writeFailure(w http.ResponseWriter, status int, f *Failure) {
-	text, _ := json.Marshal(f) // texts can be encoded
+	text, _ := json.Marshal(f) // strings can always be encoded
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
 	w.WriteHeader(status)
-	_, _ = w.Write(text) // who has gone needs no answer
+	_, _ = w.Write(text) // the client may have disconnected
 }
 
-// plainErrors are those that libraries give without JSON.
+// plainErrors replaces the non-JSON error responses that libraries produce.
 var plainErrors = map[int]Failure{
 	http.StatusNotFound:             {"not_found", "no such method; GET /v1/openapi.json lists all methods"},
 	http.StatusMethodNotAllowed:     {"invalid_argument", "API methods must be called with POST"},
 	http.StatusUnsupportedMediaType: {"invalid_argument", "unsupported content type; send Content-Type: application/json"},
 }
 
-// jsonErrors writes them as JSON, too.
+// jsonErrors is a ResponseWriter that rewrites plainErrors as JSON.
 type jsonErrors struct {
 	http.ResponseWriter
 	replaced bool

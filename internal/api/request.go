@@ -106,6 +106,7 @@ func (c *checker) value(t reflect.Type) error {
 	return &fieldError{problem: "expected " + description}
 }
 
+// list checks the elements and length of the array at the current position.
 func (c *checker) list(element reflect.Type) error {
 	limit := maxStrings
 	if element.Kind() == reflect.Struct {
@@ -124,6 +125,7 @@ func (c *checker) list(element reflect.Type) error {
 	return nil
 }
 
+// object checks the keys and values of the object at the current position against t.
 func (c *checker) object(t reflect.Type) error {
 	start := c.pos
 	for c.pos++; c.peek() != '}'; {
@@ -170,7 +172,7 @@ func (c *checker) scalar() []byte {
 	return c.text[start:c.pos]
 }
 
-// below prefixes the path of a fieldError.
+// prefixPath prepends path to the path of a fieldError.
 func below(path string, err error) error {
 	e := err.(*fieldError)
 	e.path = path + e.path

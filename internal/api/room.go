@@ -15,24 +15,25 @@ import (
 )
 
 const (
-	// inMemory is the room for requests. A message takes about three times its request.
+	// memoryBudget is the total size of the large requests held in memory. Processing a message takes about
+	// three times the size of its request.
 	inMemory = 64 << 20
-	// small is a request that needs no room, and the longest that is no message.
+	// smallRequest is the size up to which a request needs no reservation. It is also the limit for requests
+	// that carry no message.
 	small = 64 << 10
-	// mostPacked is how many times as long a compressed request can be (RFC 1951).
+	// maxCompressionRatio is the maximum expansion of a compressed request (RFC 1951).
 	mostPacked = 1032
-	// roomTime is how long a request waits for room.
+	// reserveTimeout is how long a request waits for memory.
 	roomTime = 10 * time.Second
-	// halfSent is how many requests of the longest kind an application may have on the disk, of which
-	// the rest is still to come.
+	// maxSpooledRequests limits an application's spool usage, in multiples of the maximum request size.
 	halfSent = 16
 )
 
-// room is what large requests are given when all of them is here. Before that they wait on the disk, and
-// take nothing from others: who announces much and sends nothing has nothing.
+// admission limits the memory used by large requests. A request is spooled first and gets memory only once it
+// is complete, so a client that announces a large body and stalls reserves none.
 type room struct {
 	spool *spool.Room
-	// all is how much of them is in memory at a time, octets, and most the longest request.
+	// all limits the total bytes in memory. maxRequest is the maximum request size.
 	all  *semaphore.Weighted
 	most int64
 
@@ -40,19 +41,20 @@ type room struct {
 	apps map[string]*share
 }
 
-// share is what an application has of it.
+// share holds one application's quotas.
 type share struct {
 	users int
-	// memory is half of all, so that an application does not keep out others; disk is for what has come
-	// of its requests.
+	// memory is normally half of the total, so that one application cannot starve the others. disk limits its
+	// spooled bytes.
 	memory, disk *semaphore.Weighted
 }
 
+// newAdmission returns an admission that spools to dir and accepts requests of up to maxRequest bytes.
 func newRoom(dir string, most int64) *room {
 	return &room{spool: spool.NewRoom(dir), all: semaphore.NewWeighted(max(inMemory, most)), most: most, apps: map[string]*share{}}
 }
 
-// of is the share of an application, until leave is called.
+// acquireShare returns an application's quotas, which remain valid until leave is called.
 func (m *room) of(application string) (s *share, leave func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -71,11 +73,11 @@ func (m *room) of(application string) (s *share, leave func()) {
 	}
 }
 
-// errBusy is told to an application that may try again.
+// errBusy tells an application to retry later.
 var errBusy = errors.New("too many large requests are in progress; try again later")
 
-// enter reads a message that is not small, and waits until there is room for it. leave gives back what it
-// has, also after an error.
+// admit spools the body of a large send request and waits for memory for it. The caller must call leave to
+// release the resources, even after an error.
 func (m *room) enter(r *http.Request, application string) (leave func(), err error) {
 	var undo []func()
 	leave = func() {
@@ -89,7 +91,7 @@ func (m *room) enter(r *http.Request, application string) (leave func(), err err
 	s, gone := m.of(application)
 	undo = append(undo, gone)
 	body := m.spool.Create()
-	undo = append(undo, func() { _ = body.Close() }) // nobody needs it any more
+	undo = append(undo, func() { _ = body.Close() }) // the content is no longer needed
 	came, err := m.read(r.Body, s, body)
 	undo = append(undo, func() { s.disk.Release(came) })
 	if err != nil {
@@ -104,7 +106,7 @@ func (m *room) enter(r *http.Request, application string) (leave func(), err err
 	return leave, err
 }
 
-// reservation returns the memory that enter reserves for a request, in bytes.
+// reservation returns the memory that admit reserves for a request, in bytes.
 func (m *room) reservation(r *http.Request) int64 {
 	size := r.ContentLength
 	if packed(r) {
@@ -134,13 +136,14 @@ func (m *room) reserve(ctx context.Context, application string, size int64) (rel
 	return nil, connect.NewError(connect.CodeResourceExhausted, errBusy)
 }
 
+// isCompressed reports whether the request has a Content-Encoding other than identity.
 func packed(r *http.Request) bool {
 	how := r.Header.Get("Content-Encoding")
 	return how != "" && how != "identity"
 }
 
-// read puts a request on the disk, as far as it does not stay in the spool's memory. It returns how much
-// of the share that takes.
+// spoolBody copies a request body to the spool. It returns the bytes charged to the application's disk quota,
+// even on error.
 func (m *room) read(from io.Reader, s *share, to *spool.File) (size int64, err error) {
 	for part, n := make([]byte, small), 0; ; {
 		var k int
@@ -164,7 +167,7 @@ func (m *room) read(from io.Reader, s *share, to *spool.File) (size int64, err e
 		if err != nil {
 			return size, connect.NewError(connect.CodeCanceled, err)
 		}
-		if n = 0; !to.OnDisk() { // memory refers to it
+		if n = 0; !to.OnDisk() { // the spool has retained the buffer
 			part = make([]byte, small)
 		}
 	}

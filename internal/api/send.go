@@ -26,25 +26,26 @@ const (
 	mostTags   = 20
 	longestTag = 500
 	mostFields = 50
-	// longestHeader is how long a header the relay takes, octets.
+	// maxHeaderBytes is the largest header that the relay accepts.
 	longestHeader = 1 << 20
 	// maxAddressBytes limits an address together with its display name.
 	maxAddressBytes = 4096
 )
 
-// LongestWait is how far away the time may be at which a message is to be sent.
+// LongestWait is how far in the future a message can be scheduled.
 const LongestWait = 30 * 24 * time.Hour
 
-// errSuppressed is the beginning of the error about a message that nobody gets.
+// errSuppressed means that a message has no recipients left after suppression.
 var errSuppressed = errors.New("all recipients are suppressed")
 
-// send answers MessageSend. Size limits are checked first, then the idempotency key, and rate
-// limits last, in the SMTP session.
+// send handles MessageSend. Size limits are checked first, then the idempotency key, and rate limits last, in
+// the SMTP session.
 func (s *Server) send(ctx context.Context, q *Send) (*Sent, error) {
 	return s.submit(ctx, q, q.parcel)
 }
 
-// submit sends the message that build makes of q.
+// submit builds q's message with build, checks the idempotency key, removes suppressed recipients and queues
+// the message.
 func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string, maxSize int64, now time.Time) (*parcel, error)) (*Sent, error) {
 	if err := s.o.Queue.MayEditHeader(); err != nil {
 		return nil, fault(connect.CodeUnavailable, "the API cannot accept messages until all nodes run a version that supports it: %w", err)
@@ -99,7 +100,7 @@ func errTooMany(field string, count, limit int) error {
 	return invalid("%s: too many entries (%d); the limit is %d", field, count, limit)
 }
 
-// describe says what goes on record of the application's words, and by what the message is known.
+// setMetadata validates q's tags and idempotency key, and stores the tags, content hash and fingerprint in c.
 func (q *Send) describe(c *Client) error {
 	if len(q.Key) > longestKey {
 		return errKeyTooLong(q.Key)
@@ -124,7 +125,7 @@ func (q *Send) describe(c *Client) error {
 	return nil
 }
 
-// parcel makes the message. It stops as soon as that exceeds maxSize bytes.
+// buildSubmission validates and encodes the message. It stops as soon as the content exceeds maxSize bytes.
 func (q *Send) parcel(hostname string, maxSize int64, now time.Time) (*parcel, error) {
 	p, err := q.lazyParcel(hostname, maxSize, now)
 	if err == nil && p.encode != nil {
@@ -134,8 +135,8 @@ func (q *Send) parcel(hostname string, maxSize int64, now time.Time) (*parcel, e
 	return p, err
 }
 
-// lazyParcel is like parcel, but leaves the encoding to the SMTP session. Templates can make a message
-// far larger than its request, so that work must wait until rate limits have let it pass.
+// buildLazySubmission is like buildSubmission, but leaves the encoding to the SMTP session. Templates can make
+// a message far larger than its request, so that work must wait until rate limits have let it pass.
 func (q *Send) lazyParcel(hostname string, maxSize int64, now time.Time) (*parcel, error) {
 	p, l, err := q.letter(hostname, now)
 	if err == nil && len(q.Raw) == 0 {
@@ -144,7 +145,7 @@ func (q *Send) lazyParcel(hostname string, maxSize int64, now time.Time) (*parce
 	return p, err
 }
 
-// encodeLetter sets the parcel's content.
+// encodeLetter encodes l as the submission's content, and fails if it exceeds maxSize bytes.
 func (p *parcel) encodeLetter(l *compose.Letter, maxSize int64) error {
 	b := limitedBuffer{limit: maxSize}
 	err := l.Write(&b)
@@ -177,7 +178,8 @@ func (b *limitedBuffer) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// letter checks the message, and makes all of it but the content that is written of the letter.
+// prepare validates q and returns its envelope and the letter to encode. Only a raw message has its content
+// set.
 func (q *Send) letter(hostname string, now time.Time) (*parcel, *compose.Letter, error) {
 	if n := q.inHeader(); n > longestHeader && len(q.Raw) == 0 {
 		return nil, nil, invalid("headers: the addresses, subject and headers total %d bytes; the limit is %d", n, longestHeader)
@@ -227,15 +229,14 @@ func (q *Send) letter(hostname string, now time.Time) (*parcel, *compose.Letter,
 	return p, l, q.fill(l)
 }
 
-// ascii reports whether all addresses are: names are encoded.
+// allASCII reports whether all addresses are ASCII. Display names are ignored, because they get encoded.
 func ascii(list []*netmail.Address) bool {
 	return !slices.ContainsFunc(list, func(a *netmail.Address) bool {
 		return strings.ContainsFunc(a.Address, func(r rune) bool { return r >= 0x80 })
 	})
 }
 
-// inHeader is how much of the message stands in its header, octets. The time that it takes to fold
-// grows with the square of that.
+// headerSize returns the approximate size of the header in bytes. Folding takes time quadratic in this size.
 func (q *Send) inHeader() int {
 	n := len(q.From) + len(q.Subject)
 	for _, text := range slices.Concat(q.To, q.Cc, q.ReplyTo) {
@@ -250,7 +251,8 @@ func (q *Send) inHeader() int {
 	return n
 }
 
-// fill puts files and further fields into the letter.
+// addAttachmentsAndHeaders validates q's attachments and extra headers and adds them to l. It rejects an empty
+// message.
 func (q *Send) fill(l *compose.Letter) error {
 	if q.Text == "" && q.HTML == "" && len(q.Attachments) == 0 {
 		return invalid("text: the message is empty; specify text, html, attachments or raw")
@@ -283,7 +285,7 @@ func (q *Send) fill(l *compose.Letter) error {
 	return nil
 }
 
-// inFile ends an error about an attachment with its name.
+// attachmentSuffix returns the text that names an attachment at the end of an error, or "" if it has no name.
 func inFile(name string) string {
 	if name == "" {
 		return ""
@@ -291,7 +293,7 @@ func inFile(name string) string {
 	return fmt.Sprintf(" (in %.100q)", name)
 }
 
-// rawAlone tells what cannot be said beside raw.
+// checkRawOnly returns an error if q sets a field that cannot be combined with Raw.
 func (q *Send) rawAlone() error {
 	for name, set := range map[string]bool{
 		"subject": q.Subject != "", "text": q.Text != "", "html": q.HTML != "", "attachments": len(q.Attachments) > 0,
@@ -304,13 +306,14 @@ func (q *Send) rawAlone() error {
 	return nil
 }
 
-// someone is a mailbox as the application has written it.
+// mailbox is an address from a request, in its envelope and header forms.
 type someone struct {
 	recipient
 	shown *netmail.Address
 }
 
-// person reads a mailbox. Domains become ASCII, so that every server takes them.
+// parseMailbox parses the address in the request field path. It converts the domain to ASCII where possible,
+// so that every server accepts it.
 func person(path, text string) (someone, error) {
 	if strings.TrimSpace(text) == "" {
 		return someone{}, invalid("%s: the address is missing", path)

@@ -27,81 +27,81 @@ import (
 	"quorumta/queue/event"
 )
 
-// Options says what the server works with. Every field is needed, but for those that say so. The
-// functions are called from many goroutines.
+// Options holds the dependencies and settings of a Server. All fields are required unless stated otherwise.
+// The functions are called concurrently.
 type Options struct {
 	Queue *queue.Queue
 	// Now returns the cluster's wall-clock time; nil means time.Now.
 	Now func() time.Time
-	// Application is whose key it is; "" if it is nobody's.
+	// Application returns the application that owns key, or "".
 	Application func(key string) string
-	// Enter counts a request of a client until leave is called: of an address, and then of an
-	// application. It reports false where that has too many under way; nil: there is no limit.
+	// Enter counts a request against a client (an address or an application) until leave is called. It returns
+	// false if the client has too many in progress. If it is nil, there is no limit.
 	Enter func(client string) (leave func(), ok bool)
-	// Guesses are wrong passwords and keys; nil: none are counted.
+	// Guesses tracks failed logins and invalid keys. If it is nil, there is no lockout.
 	Guesses *lockout.Table
-	// Spool is the folder for requests that are on their way; "" is the system's for temporary files.
+	// Spool is the directory for incoming requests. If it is empty, the system's temporary directory is used.
 	Spool string
-	// Connect begins a session of SMTP at the relay's own listener for applications.
+	// Connect opens an SMTP session with the relay's internal listener for applications.
 	Connect func(Client) (net.Conn, error)
-	// Search finds messages of an application alone.
+	// Search searches one application's messages.
 	Search func(ctx context.Context, application string, q admin.SearchRequest) (*admin.Search, error)
-	// Poster reports whether this node is the one that posts events.
+	// Poster reports whether this node is the one that delivers webhooks.
 	Poster func() bool
-	// Hostname stands in Message-ID. MaxMessage is the longest message in octets, History how
-	// long history is kept.
+	// Hostname appears in Message-ID headers. MaxMessage is the message size limit in bytes, and History the
+	// history retention.
 	Hostname   string
 	MaxMessage int64
 	History    time.Duration
-	// Suppress is for how long a recipient gets nothing whom its host has refused for good; 0:
-	// it goes on getting mail.
+	// Suppress is how long a recipient is suppressed after a hard bounce or complaint. 0 disables automatic
+	// suppression.
 	Suppress time.Duration
-	// Known is the table of known sites, which says what a refusal means; needed with Suppress.
+	// Known returns the provider profiles, which classify rejections. It is required if Suppress is set.
 	Known    func() *providers.Table
 	Webhooks Posting
-	// Applications are all that have keys.
+	// Applications returns the applications that have keys.
 	Applications func() []string
 	Log          *slog.Logger
 	Meter        metric.Meter
 }
 
-// Client is an application that hands in a message.
+// Client describes the application that submits a message.
 type Client struct {
 	Addr netip.Addr
 	event.Application
-	// Fingerprint is that of the application's key for the message; nil where it has given none.
+	// Fingerprint identifies the message's idempotency key. It is nil if there is none.
 	Fingerprint *queue.Fingerprint
 	// Resubmitted says that a message with this key was accepted before, so rate limits do not apply.
 	Resubmitted bool
 }
 
-// size is room for messages up to a length, and the methods that take them.
+// sizeLimits holds the admission control and handlers for one message size limit.
 type size struct {
 	room    *room
 	methods http.Handler
 }
 
-// Server answers applications.
+// Server serves the application API.
 type Server struct {
 	o        Options
 	requests metric.Int64Counter
 	posts    metric.Int64Counter
-	// size is what the longest message decides.
+	// limits is replaced when the message size limit changes.
 	size atomic.Pointer[size]
-	// client posts events.
+	// client sends webhook requests.
 	client *http.Client
-	// open ends with Close.
+	// open is canceled by Close.
 	open  context.Context
 	close context.CancelFunc
 }
 
-// sending is the path of messages.
+// sendPath is the URL path of MessageSend.
 const sending = "/v1/MessageSend"
 
-// sends reports whether a path is that of a method which takes messages.
+// isSendPath reports whether path belongs to a method that submits messages.
 func sends(path string) bool { return path == sending || path == sending+"Batch" }
 
-// New makes a server.
+// New returns a Server. It fails if its metrics cannot be registered.
 func New(o Options) (*Server, error) {
 	s := &Server{o: o, client: o.Webhooks.client()}
 	s.open, s.close = context.WithCancel(context.Background())
@@ -114,12 +114,13 @@ func New(o Options) (*Server, error) {
 	return s, errors.Join(errs[:]...)
 }
 
-// SetMaxMessage has messages be so many octets long at most from now on.
+// SetMaxMessage changes the message size limit, in bytes, for later requests.
 func (s *Server) SetMaxMessage(octets int64) {
 	most := octets/3*4 + 1<<20
 	s.size.Store(&size{newRoom(s.o.Spool, most), s.methods(most)})
 }
 
+// now returns the cluster's wall-clock time.
 func (s *Server) now() time.Time {
 	if s.o.Now == nil {
 		return time.Now()
@@ -127,7 +128,7 @@ func (s *Server) now() time.Time {
 	return s.o.Now()
 }
 
-// Close answers all who wait for events: the node ends.
+// Close ends all long polls for events, in preparation for shutdown.
 func (s *Server) Close() { s.close() }
 
 // document describes the API (OpenAPI 3.1).
@@ -135,7 +136,7 @@ func (s *Server) Close() { s.close() }
 //go:embed openapi.json
 var document []byte
 
-// Handler is the API, all below /v1/.
+// Handler returns the HTTP handler for the API, whose paths start with /v1/.
 func (s *Server) Handler() http.Handler {
 	outer := http.NewServeMux()
 	outer.HandleFunc("GET /v1/openapi.json", func(w http.ResponseWriter, _ *http.Request) {
@@ -148,7 +149,7 @@ func (s *Server) Handler() http.Handler {
 	return outer
 }
 
-// methods are all that applications may ask for, with requests of so many octets for a message.
+// methods returns a handler for all API methods. maxBytes limits the requests that submit messages.
 func (s *Server) methods(most int64) http.Handler {
 	mux := http.NewServeMux()
 	unary(s, mux, most, "MessageSend", s.send)
@@ -168,7 +169,8 @@ func (s *Server) methods(most int64) http.Handler {
 	return mux
 }
 
-// unary adds a method that answers one request with one answer.
+// unary registers f as the handler of a request-response API method, with size limits, error mapping and
+// metrics.
 func unary[Q, A any](s *Server, mux *http.ServeMux, most int64, method string, f func(context.Context, *Q) (*A, error)) {
 	procedure := "/v1/" + method
 	if !sends(procedure) {
@@ -177,7 +179,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, most int64, method string, f
 	mux.Handle(procedure, admin.BoundedBy(most, connect.NewUnaryHandler(procedure,
 		func(ctx context.Context, q *connect.Request[request[Q]]) (*connect.Response[A], error) {
 			var a *A
-			err := unknownKey() // the request may have taken its time
+			err := unknownKey() // the key may have been revoked during a slow upload
 			if callerOf(ctx).counts() {
 				if err = q.Msg.err; err == nil {
 					a, err = f(ctx, &q.Msg.q)
@@ -194,6 +196,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, most int64, method string, f
 		}, admin.OptionsFor(most)...)))
 }
 
+// countRequest records a request and its result code in the metrics.
 func (s *Server) count(ctx context.Context, method string, err error) {
 	code := "ok"
 	if err != nil {
@@ -202,7 +205,8 @@ func (s *Server) count(ctx context.Context, method string, err error) {
 	s.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("method", method), attribute.String("code", code)))
 }
 
-// coded gives an error the code that tells an application what to do, and when to come again.
+// toAPIError converts err to a Connect error with a suitable code, and adds Retry-After if a retry may
+// succeed.
 func coded(err error) error {
 	var told *connect.Error
 	if !errors.As(err, &told) {
@@ -216,7 +220,7 @@ func coded(err error) error {
 			code = connect.CodeResourceExhausted
 		case errors.Is(err, queue.ErrNoteTooLong):
 			code = connect.CodeInvalidArgument
-		default: // our own fault passes, and the same can be asked again
+		default: // our own failures are temporary, so the request can be retried
 			code = connect.CodeUnavailable
 		}
 		told = connect.NewError(code, err)
@@ -227,38 +231,42 @@ func coded(err error) error {
 	return told
 }
 
+// apiErrorf returns a Connect error with the given code and formatted message.
 func fault(code connect.Code, format string, args ...any) error {
 	return connect.NewError(code, fmt.Errorf(format, args...))
 }
 
+// invalid returns an invalid_argument error with a formatted message.
 func invalid(format string, args ...any) error {
 	return fault(connect.CodeInvalidArgument, format, args...)
 }
 
-// caller is who asks.
+// caller is the authenticated origin of a request.
 type caller struct {
 	application string
 	addr        netip.Addr
 	// reserved is the memory that was reserved for the request, in bytes.
 	reserved int64
-	// counts reports whether the key still does.
+	// keyValid reports whether the API key is still valid.
 	counts func() bool
 }
 
 // callerKey is the context key of a request's caller.
 type callerKey struct{}
 
+// callerOf returns the caller that authenticate stored in ctx.
 func callerOf(ctx context.Context) caller {
 	c, _ := ctx.Value(callerKey{}).(caller)
 	return c
 }
 
-// unknownKey says that a key is nobody's, or nobody's any more.
+// unknownKey returns the error for a missing, unknown or revoked API key.
 func unknownKey() error {
 	return fault(connect.CodeUnauthenticated, "missing or unknown API key; send the header Authorization: Bearer KEY, with a key from 'quorumta api key'")
 }
 
-// known lets applications through whose key counts, while there is room for what they say.
+// authenticate is middleware that checks the API key, and enforces the lockout, concurrency, size and memory
+// limits.
 func (s *Server) known(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
@@ -309,9 +317,9 @@ func (s *Server) known(next http.Handler) http.Handler {
 	})
 }
 
-// barred reports whether too many wrong keys have come from an address. An application stays welcome
-// where its key was right before: what others try there does not keep it out. Where a proxy does not
-// say who asks, nobody is barred.
+// lockedOut records an authentication attempt, and reports whether its address has sent too many invalid keys.
+// An application that has authenticated from the address before is exempt, so that others cannot lock it out.
+// If a proxy hides the client's address, there is no lockout.
 func (s *Server) barred(from netip.Addr, key, application string) bool {
 	if s.o.Guesses == nil || !from.IsValid() {
 		return false
@@ -330,8 +338,8 @@ func (s *Server) barred(from netip.Addr, key, application string) bool {
 	return false
 }
 
-// clientsOf are the clients for whom a request counts: its address, where that is known, and the
-// application.
+// clientsOf returns the names under which a request counts toward concurrency limits: its address and its
+// application, if known.
 func clientsOf(r *http.Request, application string) (all []string) {
 	if at := clientlimit.Asking(r); at.IsValid() {
 		all = append(all, clientlimit.At(at))
@@ -342,5 +350,5 @@ func clientsOf(r *http.Request, application string) (all []string) {
 	return all
 }
 
-// Invalid is an error about what an application has said.
+// Invalid wraps err as an invalid_argument API error.
 func Invalid(err error) error { return connect.NewError(connect.CodeInvalidArgument, err) }

@@ -13,34 +13,37 @@ import (
 	"quorumta/queue/event"
 )
 
-// A suppression is a note of the queue, so that all nodes know it: "suppressed/", the
-// application, and the address as it is compared.
+// Suppressions are shared key-value entries, so that all nodes see them. The key is "suppressed/", the
+// application and the normalized address.
 const suppressions = "suppressed/"
 
 const (
-	// mostSuppressed bounds what one application may have suppressed, and suppressedShare is the
-	// part of all notes that applications may have together: operators need some, too.
+	// maxSuppressed limits one application's suppressions. Together, applications may use 1/suppressedShare of
+	// all entries, because operators need some too.
 	mostSuppressed  = 10_000
 	suppressedShare = 2
-	// longestWhy is how much of a host's reply is kept.
+	// maxReasonLen limits the stored text of a host's reply, in bytes.
 	longestWhy = 200
 )
 
+// suppressionPrefix returns the key prefix of an application's suppressions.
 func suppressionsOf(application string) string { return suppressions + application + "/" }
 
+// suppressionKey returns the key of an application's suppression of a.
 func suppressionKey(application string, a mail.Address) string {
 	return suppressionsOf(application) + a.Key()
 }
 
-// suppressed is the value of the note.
+// suppressionValue is the stored value of a suppression.
 type suppressed struct {
 	Address string `json:"address"`
 	EventID string `json:"event_id,omitempty"`
 }
 
+// suppressionOf converts a stored entry to its API form.
 func suppressionOf(n queue.Note) Suppression {
 	var v suppressed
-	_ = json.Unmarshal([]byte(n.Value), &v) // it is ours
+	_ = json.Unmarshal([]byte(n.Value), &v) // written by this package
 	out := Suppression{Address: v.Address, EventID: v.EventID, Why: n.Why, Since: api.Time{Time: n.At}}
 	if !n.Until.IsZero() {
 		out.Until = &api.Time{Time: n.Until}
@@ -48,7 +51,7 @@ func suppressionOf(n queue.Note) Suppression {
 	return out
 }
 
-// suppressionList answers SuppressionList.
+// suppressionList handles SuppressionList: it returns a page of the caller's suppressions.
 func (s *Server) suppressionList(ctx context.Context, q *SuppressionList) (*Suppressions, error) {
 	limit, err := limited(q.Limit)
 	if err != nil {
@@ -71,7 +74,7 @@ func (s *Server) suppressionList(ctx context.Context, q *SuppressionList) (*Supp
 	return out, nil
 }
 
-// suppressionAdd answers SuppressionAdd.
+// suppressionAdd handles SuppressionAdd: it suppresses an address for the caller.
 func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppression, error) {
 	who, err := person("address", q.Address)
 	if err != nil {
@@ -86,7 +89,7 @@ func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppre
 	return s.suppress(ctx, callerOf(ctx).application, who.Address, queue.Note{Why: q.Why, Until: until}, "")
 }
 
-// suppress puts a suppression on record. n says why, and until when.
+// suppress commits a suppression of a for the application. n supplies the reason and expiry.
 func (s *Server) suppress(ctx context.Context, application string, a mail.Address, n queue.Note, eventID string) (*Suppression, error) {
 	n.Key, n.By = suppressionKey(application, a), "application "+application
 	if _, known := s.o.Queue.Noted(n.Key); !known && full(s.o.Queue.Notes(suppressions), suppressionsOf(application), s.o.Queue.NoteRoom()) {
@@ -105,8 +108,8 @@ func (s *Server) suppress(ctx context.Context, application string, a mail.Addres
 	return &out, nil
 }
 
-// full reports whether an application, whose suppressions begin so, can have no more beside all
-// that there are. room is for how many notes there is room.
+// suppressionsFull reports whether the application with the given key prefix has reached its own or the shared
+// limit. room is the total capacity for entries.
 func full(all []queue.Note, prefix string, room int) bool {
 	own := 0
 	for _, n := range all {
@@ -117,13 +120,13 @@ func full(all []queue.Note, prefix string, room int) bool {
 	return own >= mostSuppressed || len(all) >= room/suppressedShare
 }
 
-// suppressionEnd answers SuppressionEnd.
+// suppressionEnd handles SuppressionEnd: it removes one of the caller's suppressions.
 func (s *Server) suppressionEnd(ctx context.Context, q *SuppressionEnd) (*Done, error) {
 	application := callerOf(ctx).application
 	return &Done{}, EndSuppression(ctx, s.o.Queue, application, q.Address, "application "+application)
 }
 
-// EndSuppression has an address get mail of an application again, and records by whom.
+// EndSuppression removes an application's suppression of an address, and records who did so.
 func EndSuppression(ctx context.Context, q *queue.Queue, application, address, by string) error {
 	who, err := person("address", address)
 	if err != nil {
@@ -132,8 +135,9 @@ func EndSuppression(ctx context.Context, q *queue.Queue, application, address, b
 	return q.Unnote(ctx, suppressionKey(application, who.Address), by, "")
 }
 
-// unknownThere reports whether the host has said that there is no such mailbox, and not that it
-// does not like the message or its sender. A reply that the table lacks is judged by its codes (RFC 3463).
+// isUnknownMailbox reports whether a failure means that the mailbox does not exist, rather than that the
+// message or sender was rejected. A reply that no provider profile matches is classified by its status code
+// (RFC 3463).
 func unknownThere(table *providers.Table, f *event.Failed) bool {
 	r := f.Attempt.Reply
 	if !r.Permanent() || f.Error != event.ErrorRecipient {

@@ -5,40 +5,42 @@ import (
 	"quorumta/mail"
 )
 
-// Send is a message to be sent: in parts, or as raw.
+// Send is a request to send one message, given either as separate fields or as a raw MIME message.
 type Send struct {
-	// Key makes it safe to say the same again: the first answer comes back, and one copy goes
-	// out. It is known for as long as history is kept. Up to 256 octets.
+	// Key is an idempotency key of up to 256 bytes. Repeating a request with the same key returns the original
+	// result and queues no second copy. Keys are remembered for as long as the history is retained.
 	Key string `json:"key,omitempty"`
-	// From is who writes, as "Shop <billing@shop.example>". Failures are reported there.
+	// From is the sender, such as "Shop <billing@shop.example>". Bounces go to this address.
 	From string `json:"from"`
-	// To, Cc and Bcc get the message, in the same form. Bcc is seen by nobody.
+	// To lists the recipients, in the same format as from. Cc and Bcc add more, and Bcc recipients do not
+	// appear in the header.
 	To  []string `json:"to"`
 	Cc  []string `json:"cc,omitempty"`
 	Bcc []string `json:"bcc,omitempty"`
-	// ReplyTo gets the answers instead of From.
+	// ReplyTo lists the addresses that replies should go to.
 	ReplyTo []string `json:"reply_to,omitempty"`
 	Subject string   `json:"subject,omitempty"`
-	// Text and HTML are the same for different readers. One of them is enough.
+	// Text is the plain-text body. Provide it, the HTML body, or both.
 	Text string `json:"text,omitempty"`
 	HTML string `json:"html,omitempty"`
-	// Attachments are files.
+	// Attachments are the attached files and inline images.
 	Attachments []Attachment `json:"attachments,omitempty"`
-	// Headers are further header fields, as {"List-Unsubscribe": "<https://…>"}.
+	// Headers are additional header fields, such as {"List-Unsubscribe": "<https://…>"}.
 	Headers map[string]string `json:"headers,omitempty"`
-	// Raw is the whole message instead of Subject, Text, HTML, Attachments, Headers and ReplyTo,
-	// in base64. Date and Message-ID are added where they are missing.
+	// Raw is a complete MIME message in base64. It cannot be combined with subject, text, html, attachments,
+	// headers or reply_to. Date and Message-ID are added if they are missing.
 	Raw []byte `json:"raw,omitempty"`
-	// Tags come back with each event of the message, and find it: tag:order=77. Up to 20.
+	// Tags are up to 20 labels that are returned with each event and can be searched for, as in tag:order=77.
 	Tags map[string]string `json:"tags,omitempty"`
-	// SendAt has the message wait until then, 30 days at most. MessageCancel takes it back.
+	// SendAt schedules the message, at most 30 days ahead. Use MessageCancel to cancel it.
 	SendAt *admin.Time `json:"send_at,omitempty"`
 }
 
-// Batch is one message for each of many recipients, who do not see each other. In Subject, Text, HTML
-// and Headers {{name}} stands for a value of the recipient. All else is as in Send.
+// Batch is a request to send a separate message to each of many recipients. In subject, text, html and
+// headers, {{name}} is replaced with the recipient's value for that name. Other fields are the same as in
+// Send.
 type Batch struct {
-	// Key makes it safe to say the same again: each recipient gets one copy.
+	// Key is an idempotency key. If you repeat the request, each recipient still gets only one copy.
 	Key         string            `json:"key,omitempty"`
 	From        string            `json:"from"`
 	ReplyTo     []string          `json:"reply_to,omitempty"`
@@ -49,234 +51,236 @@ type Batch struct {
 	Headers     map[string]string `json:"headers,omitempty"`
 	Tags        map[string]string `json:"tags,omitempty"`
 	SendAt      *admin.Time       `json:"send_at,omitempty"`
-	// Recipients are up to 1000, each of them once.
+	// Recipients lists up to 1000 distinct recipients.
 	Recipients []BatchRecipient `json:"recipients"`
 }
 
-// BatchRecipient gets a message of a batch.
+// BatchRecipient is one recipient of a batch.
 type BatchRecipient struct {
 	To string `json:"to"`
-	// Values are text, also within HTML.
+	// Values fill the placeholders. They are plain text, and are escaped in the HTML body.
 	Values map[string]string `json:"values,omitempty"`
-	// Tags are added to those of the batch.
+	// Tags are added to the tags of the batch.
 	Tags map[string]string `json:"tags,omitempty"`
 }
 
-// BatchSent says what became of each recipient, in the order of the request.
+// BatchSent holds one result per recipient, in the order of the request.
 type BatchSent struct {
 	Results []BatchResult `json:"results"`
 	// Failed counts the results that have an error.
 	Failed int `json:"failed"`
 }
 
-// BatchResult is what became of a recipient of a batch.
+// BatchResult is the result for one recipient of a batch.
 type BatchResult struct {
 	To string `json:"to"`
-	// ID names the message, which a majority of the cluster has on disk.
+	// ID identifies the message, which a majority of the cluster has stored on disk.
 	ID mail.MessageID `json:"id,omitempty"`
-	// Repeated: it was here before, under the same key.
+	// Repeated is true if the message had already been accepted with the same idempotency key.
 	Repeated bool `json:"repeated,omitempty"`
-	// Suppressed: the recipient gets nothing.
+	// Suppressed is true if nothing was sent because the recipient is suppressed.
 	Suppressed bool `json:"suppressed,omitempty"`
-	// Error is what MessageSend would have answered.
+	// Error is the error that MessageSend would have returned.
 	Error *Failure `json:"error,omitempty"`
 }
 
-// Failure says why something was not done.
+// Failure is an error code and its description.
 type Failure struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
 }
 
-// Cancel takes a message back, for all recipients who have not got it.
+// Cancel is a request to cancel a message for all recipients who have not received it yet.
 type Cancel struct {
 	ID mail.MessageID `json:"id"`
 }
 
-// Cancelled says that a message is sent no more.
+// Cancelled confirms that no further delivery will be attempted.
 type Cancelled struct {
-	// TooLate are recipients who have got it, or may have.
+	// TooLate lists the recipients who have already received the message, or may have.
 	TooLate []string `json:"too_late"`
 }
 
-// Count asks how many messages a search finds, as "tag:campaign=spring since:7d".
+// Count is a request to count the messages that match a search, such as "tag:campaign=spring since:7d".
 type Count struct {
 	Query string `json:"query,omitempty"`
-	// ByTag is the name of a tag, for each text of which they are counted apart.
+	// ByTag groups the counts by the value of this tag.
 	ByTag string `json:"by_tag,omitempty"`
-	// Cursor goes on behind an earlier answer.
+	// Cursor continues from a previous response.
 	Cursor string `json:"cursor,omitempty"`
 }
 
-// Counted are numbers of messages.
+// Counted holds message counts.
 type Counted struct {
-	// Groups are sorted by their text.
+	// Groups are sorted by tag value.
 	Groups []Group `json:"groups"`
-	// Cursor is there where more are to be counted: ask again with it, and add.
+	// Cursor is present if the count is incomplete. Repeat the request with it and add up the results.
 	Cursor string `json:"cursor,omitempty"`
-	// Missing says what did not answer, so that the numbers may be too low.
+	// Missing describes the shards that did not respond. If it is present, the counts may be too low.
 	Missing []string `json:"missing,omitempty"`
 }
 
-// Group counts the messages that have the same text in a tag.
+// Group counts the messages that have the same tag value.
 type Group struct {
-	// Text is empty for messages without the tag, and without by_tag.
+	// Text is the tag value. It is empty for messages without the tag, or if by_tag was not given.
 	Text     string `json:"text"`
 	Messages int    `json:"messages"`
-	// States count them by their state, as a search has it.
+	// States counts the messages by state, using the same states as search results.
 	States map[string]int `json:"states"`
 }
 
-// Attachment is a file of a message.
+// Attachment is an attached file or inline image.
 type Attachment struct {
 	Name string `json:"name,omitempty"`
-	// Type is the media type, as application/pdf.
+	// Type is the media type, such as application/pdf.
 	Type string `json:"type,omitempty"`
-	// Data is the file in base64.
+	// Data is the content of the file in base64.
 	Data []byte `json:"data"`
-	// ContentID makes it a picture within the HTML, which refers to it as <img src="cid:logo">.
+	// ContentID makes the file an inline image, which the HTML can refer to as in <img src="cid:logo">.
 	ContentID string `json:"content_id,omitempty"`
 }
 
-// Sent says that a majority of the cluster has the message on disk.
+// Sent confirms that a majority of the cluster has stored the message on disk.
 type Sent struct {
-	// ID names the message from then on. It is empty where a rule of the relay has discarded it.
+	// ID identifies the message. It is empty if one of the relay's rules discarded the message.
 	ID mail.MessageID `json:"id"`
-	// Repeated: it was here before, under the same key.
+	// Repeated is true if the message had already been accepted with the same idempotency key.
 	Repeated bool `json:"repeated"`
-	// Suppressed are recipients who do not get it, for they are suppressed.
+	// Suppressed lists the recipients who were omitted because they are suppressed.
 	Suppressed []string `json:"suppressed"`
 }
 
-// Show asks for a message.
+// Show is a request for one message and its history.
 type Show struct {
 	ID mail.MessageID `json:"id"`
 }
 
-// Shown is a message and all that has happened to it. One that has ended has the state "ended".
+// Shown is a message and its history. A completed message has the state "ended".
 type Shown struct {
 	Message admin.Message `json:"message"`
 	History []Event       `json:"history"`
 }
 
-// Search asks for messages by the words of the relay's search, as "maria@campus.example since:2d".
+// Search is a request to find messages using the relay's search syntax, such as "maria@campus.example
+// since:2d".
 type Search struct {
 	Query string `json:"query"`
-	// Cursor goes on behind an earlier answer.
+	// Cursor continues from a previous response.
 	Cursor string `json:"cursor,omitempty"`
-	// Limit is at most 1000.
+	// Limit is the page size: at most 1000, and 100 by default.
 	Limit int `json:"limit,omitempty"`
 }
 
-// Follow asks for events.
+// Follow is a request for the next events.
 type Follow struct {
-	// Cursor goes on behind an earlier answer; without one it begins with the oldest event that
-	// is known. "now" begins with what comes next.
+	// Cursor continues from a previous response. Omit it to start with the oldest retained event, or use "now"
+	// to receive only future events.
 	Cursor string `json:"cursor,omitempty"`
-	// Limit is at most 1000, and 100 without it. What happened to several recipients at the same
-	// moment comes together, also beyond it.
+	// Limit is the page size: at most 1000, and 100 by default. Simultaneous events for several recipients are
+	// returned together, even if that exceeds the limit.
 	Limit int `json:"limit,omitempty"`
-	// WaitSeconds is for how long the answer waits where there is nothing yet, at most 60.
+	// WaitSeconds is how long to wait if there are no events yet, at most 60.
 	WaitSeconds int `json:"wait_seconds,omitempty"`
 }
 
-// Events are the next ones: none is left out, and those of a message come in their order.
+// Events is a page of events. No event is skipped, and the events of a message are in order.
 type Events struct {
 	Events []Event `json:"events"`
-	// Cursor is for the next question.
+	// Cursor is the cursor for the next request.
 	Cursor string `json:"cursor"`
 }
 
-// Event is something that has happened to a message, for one recipient where it is about
-// recipients. More kinds and fields may come: ignore what you do not know.
+// Event describes something that happened to a message, or to one of its recipients. Event types and fields
+// may be added, so ignore those that you do not recognize.
 type Event struct {
-	// EventID is always the same for this event.
+	// EventID is a stable identifier that you can use to detect duplicates.
 	EventID string `json:"event_id"`
-	// Tags are those that the message was sent with.
+	// Tags are the tags that the message was sent with.
 	Tags map[string]string `json:"tags,omitempty"`
 	admin.Event
 }
 
-// Suppression is a recipient who gets no mail of the application.
+// Suppression is an address that receives no mail from the application.
 type Suppression struct {
 	Address string `json:"address"`
-	// Why is for people.
+	// Why is a human-readable reason.
 	Why string `json:"why,omitempty"`
-	// EventID is what has caused it, if that was an event.
+	// EventID identifies the event that caused the suppression, if any.
 	EventID string     `json:"event_id,omitempty"`
 	Since   admin.Time `json:"since"`
-	// Until is when it ends by itself; absent: never.
+	// Until is when the suppression expires. If it is absent, the suppression is permanent.
 	Until *admin.Time `json:"until,omitempty"`
 }
 
-// SuppressionList asks for those who get nothing.
+// SuppressionList is a request for the application's suppressions.
 type SuppressionList struct {
 	Cursor string `json:"cursor,omitempty"`
-	// Limit is at most 1000, and 100 without it.
+	// Limit is the page size: at most 1000, and 100 by default.
 	Limit int `json:"limit,omitempty"`
 }
 
-// Suppressions are sorted by address.
+// Suppressions is a page of suppressions, sorted by address.
 type Suppressions struct {
 	Suppressions []Suppression `json:"suppressions"`
-	// Cursor asks for the next ones; without one there are none.
+	// Cursor requests the next page. It is absent on the last page.
 	Cursor string `json:"cursor,omitempty"`
 }
 
-// SuppressionAdd has an address get no mail of the application any more.
+// SuppressionAdd is a request to stop sending the application's mail to an address.
 type SuppressionAdd struct {
 	Address string      `json:"address"`
 	Why     string      `json:"why,omitempty"`
 	Until   *admin.Time `json:"until,omitempty"`
 }
 
-// SuppressionEnd has an address get mail again.
+// SuppressionEnd is a request to remove a suppression.
 type SuppressionEnd struct {
 	Address string `json:"address"`
 }
 
-// WebhookSet has events posted to an address, or changes where they go.
+// WebhookSet is a request to create or update a webhook.
 type WebhookSet struct {
 	Name string `json:"name"`
-	// URL begins with https://.
+	// URL must start with https://.
 	URL string `json:"url"`
-	// Events are the kinds that are posted; without any: delivered, deferred, failed, expired,
-	// bounced, in_doubt, bounce_received and complaint_received.
+	// Events lists the event types to post. The default is delivered, deferred, failed, expired, bounced,
+	// in_doubt, bounce_received and complaint_received.
 	Events []string `json:"events,omitempty"`
-	// NewSecret draws another secret. For a day posts have the signatures of both.
+	// NewSecret rotates the signing secret. For 24 hours, requests are signed with both the old and the new
+	// secret.
 	NewSecret bool `json:"new_secret,omitempty"`
 }
 
-// Webhook is where events are posted to.
+// Webhook is an endpoint that events are posted to.
 type Webhook struct {
 	Name   string   `json:"name"`
 	URL    string   `json:"url"`
 	Events []string `json:"events"`
-	// Secret signs what is posted (Standard Webhooks). The answer to WebhookSet alone has it.
+	// Secret is the signing secret (Standard Webhooks). Only WebhookSet returns it.
 	Secret string `json:"secret,omitempty"`
-	// Answered is the last answer, At when it came.
+	// Answered is the endpoint's most recent response, and At is its time.
 	Answered string      `json:"answered,omitempty"`
 	At       *admin.Time `json:"at,omitempty"`
 }
 
-// WebhookList asks for all of an application.
+// WebhookList is a request for the application's webhooks.
 type WebhookList struct{}
 
-// Webhooks are those of an application.
+// Webhooks lists the application's webhooks.
 type Webhooks struct {
 	Webhooks []Webhook `json:"webhooks"`
 }
 
-// WebhookEnd has nothing posted any more.
+// WebhookEnd is a request to delete a webhook.
 type WebhookEnd struct {
 	Name string `json:"name"`
 }
 
-// WebhookReplay has everything posted again that has happened since a time.
+// WebhookReplay is a request to post all events since a given time again.
 type WebhookReplay struct {
 	Name  string     `json:"name"`
 	Since admin.Time `json:"since"`
 }
 
-// Done is the answer where there is nothing to say.
+// Done is the empty response of a successful request.
 type Done struct{}

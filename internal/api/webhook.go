@@ -18,9 +18,9 @@ import (
 	"quorumta/queue/event"
 )
 
-// Where events are posted to is a note of the queue, so that any node can go on with it, and how far
-// that is another one: "webhook/" and "posted/", the application, and the webhook's name. No By is
-// said in them, for what is ordered enters the history, and the secret must not.
+// A webhook and its progress are shared key-value entries, so that any node can take over delivery. Their keys
+// are "webhook/" or "posted/", the application and the webhook's name. By is left empty, because entries with
+// an author are recorded in the history, and the secret must not be.
 const (
 	webhooks = "webhook/"
 	posted   = "posted/"
@@ -28,40 +28,40 @@ const (
 
 const (
 	mostWebhooks = 20
-	// secretPrefix begins a secret as Standard Webhooks have it, before base64.
+	// secretPrefix precedes the base64 of a secret, as in Standard Webhooks.
 	secretPrefix = "whsec_"
-	// bothSecrets is for how long posts are signed by the secret before, too.
+	// secretOverlap is how long requests are also signed with the previous secret.
 	bothSecrets = 24 * time.Hour
 )
 
-// hook is the value of a webhook's note.
+// hook is the stored configuration of a webhook.
 type hook struct {
 	URL    string   `json:"url"`
 	Events []string `json:"events"`
 	Secret string   `json:"secret"`
-	// Before is the secret before, which counts until a time.
+	// Before is the previous secret, which is used until Until.
 	Before string    `json:"before,omitempty"`
 	Until  time.Time `json:"until,omitzero"`
-	// Since is from when on events are posted. With another one it begins anew.
+	// Since is the time of the earliest events to post. Changing it restarts delivery.
 	Since time.Time `json:"since"`
 }
 
-// progress is the value of the note about how far a follower is.
+// progress is the stored checkpoint of a follower.
 type progress struct {
 	Since  time.Time `json:"since"`
 	Cursor string    `json:"cursor"`
-	// Answered is the last answer, At when it came.
+	// Answered is the endpoint's most recent response, and At is its time.
 	Answered string    `json:"answered,omitempty"`
 	At       time.Time `json:"at,omitzero"`
 }
 
 var (
 	hookName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
-	// usualEvents are posted where nothing else is said.
+	// defaultEvents are posted if a webhook specifies none.
 	usualEvents = []string{"delivered", "deferred", "failed", "expired", "bounced", "in_doubt", "bounce_received", "complaint_received"}
 )
 
-// kinds are the events that a message can have.
+// eventKinds returns the names of the event types that a message can have.
 func kinds() []string {
 	var all []string
 	for k := event.KindAccepted; k <= event.KindComplaintReceived; k++ {
@@ -74,7 +74,7 @@ func kinds() []string {
 	return all
 }
 
-// check tells what is wrong with a webhook.
+// check validates the webhook's name, URL and event types.
 func (q *WebhookSet) check() error {
 	if !hookName.MatchString(q.Name) {
 		return invalid("name: must be 1 to 63 letters, digits, hyphens, underscores or dots, and start with a letter or digit")
@@ -91,7 +91,7 @@ func (q *WebhookSet) check() error {
 	return nil
 }
 
-// webhookSet answers WebhookSet.
+// webhookSet handles WebhookSet: it creates or updates a webhook, and generates a secret if needed.
 func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error) {
 	if err := q.check(); err != nil {
 		return nil, err
@@ -120,8 +120,8 @@ func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error
 	return &Webhook{Name: q.Name, URL: h.URL, Events: h.Events, Secret: h.Secret}, nil
 }
 
-// begin has a new webhook begin behind all that has happened. Where a shard does not say where that
-// is, what has happened today is read and passed over.
+// initCheckpoint makes a new webhook start after all existing events. If that fails, the follower instead
+// reads and skips today's earlier events.
 func (s *Server) begin(ctx context.Context, application, name string, now time.Time) {
 	at, err := s.o.Queue.ToldEnd(ctx, application)
 	if err == nil {
@@ -132,7 +132,7 @@ func (s *Server) begin(ctx context.Context, application, name string, now time.T
 	}
 }
 
-// keep writes a note with a value.
+// storeJSON stores v as JSON in a shared key-value entry that does not expire.
 func (s *Server) keep(ctx context.Context, key string, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -141,18 +141,18 @@ func (s *Server) keep(ctx context.Context, key string, v any) error {
 	return s.o.Queue.Note(ctx, key, string(text), time.Time{})
 }
 
-// hook reads a webhook.
+// loadHook returns the stored configuration of a webhook, and whether it exists.
 func (s *Server) hook(application, name string) (h hook, ok bool) {
 	n, ok := s.o.Queue.Noted(webhooks + application + "/" + name)
 	return h, ok && json.Unmarshal([]byte(n.Value), &h) == nil
 }
 
-// webhookList answers WebhookList.
+// webhookList handles WebhookList: it returns the caller's webhooks.
 func (s *Server) webhookList(ctx context.Context, _ *WebhookList) (*Webhooks, error) {
 	return &Webhooks{Webhooks: s.webhooksOf(callerOf(ctx).application)}, nil
 }
 
-// webhooksOf are the webhooks of an application, without their secrets.
+// webhooksOf returns an application's webhooks, without their secrets.
 func (s *Server) webhooksOf(application string) []Webhook {
 	all := []Webhook{}
 	for _, n := range s.o.Queue.Notes(webhooks + application + "/") {
@@ -170,15 +170,15 @@ func (s *Server) webhooksOf(application string) []Webhook {
 	return all
 }
 
-// progress is how far a follower is; the zero progress for a new one.
+// loadProgress returns a follower's checkpoint, or the zero value if there is none.
 func (s *Server) progress(application, name string) (p progress) {
 	if n, ok := s.o.Queue.Noted(posted + application + "/" + name); ok {
-		_ = json.Unmarshal([]byte(n.Value), &p) // it is ours
+		_ = json.Unmarshal([]byte(n.Value), &p) // written by this package
 	}
 	return p
 }
 
-// webhookEnd answers WebhookEnd.
+// webhookEnd handles WebhookEnd: it deletes a webhook and its checkpoint.
 func (s *Server) webhookEnd(ctx context.Context, q *WebhookEnd) (*Done, error) {
 	application := callerOf(ctx).application
 	if _, ok := s.hook(application, q.Name); !ok {
@@ -190,11 +190,12 @@ func (s *Server) webhookEnd(ctx context.Context, q *WebhookEnd) (*Done, error) {
 	return &Done{}, s.o.Queue.Unnote(ctx, posted+application+"/"+q.Name, "", "")
 }
 
+// errNoWebhook returns the not_found error for an unknown webhook.
 func noHook(name string) error {
 	return fault(connect.CodeNotFound, "name: no webhook is named %q", name)
 }
 
-// webhookReplay answers WebhookReplay.
+// webhookReplay handles WebhookReplay: it restarts a webhook's delivery from a past time.
 func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, error) {
 	application := callerOf(ctx).application
 	h, ok := s.hook(application, q.Name)
@@ -204,7 +205,7 @@ func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, er
 	if q.Since.IsZero() || q.Since.After(s.now()) {
 		return nil, invalid("since: must be a time in the past, such as 2026-12-21T12:00:00Z")
 	}
-	// The same time again is another order, too.
+	// Since must change, so that repeating a request triggers another replay.
 	if at := q.Since.UTC().Truncate(time.Millisecond); at.Equal(h.Since) {
 		h.Since = at.Add(-time.Millisecond)
 	} else {
@@ -213,7 +214,7 @@ func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, er
 	return &Done{}, s.keep(ctx, webhooks+application+"/"+q.Name, h)
 }
 
-// poster is the follower of a webhook.
+// webhookFollower returns the follower for a stored webhook, or false if the webhook cannot be loaded.
 func (s *Server) poster(n queue.Note) (*follower, bool) {
 	application, name, _ := strings.Cut(strings.TrimPrefix(n.Key, webhooks), "/")
 	h, ok := s.hook(application, name)

@@ -12,15 +12,15 @@ import (
 	"golang.org/x/text/encoding/ianaindex"
 )
 
-// Text is text of a character set as UTF-8. Of a set that nobody knows ASCII is read, as most
-// sets begin with it; "?" stands for the rest.
+// Text converts text from charset to UTF-8, replacing invalid bytes with "?". Text in an unknown charset is
+// not converted, since most charsets extend ASCII.
 func Text(charset, text string) string {
 	charset, _, _ = strings.Cut(strings.ToLower(strings.TrimSpace(charset)), "*") // a language may follow
 	switch {
 	case charset == "utf-7" || charset == "unicode-1-1-utf-7":
 		text = fromUTF7(text)
 	case strings.HasPrefix(charset, "utf-16") || strings.HasPrefix(charset, "utf-32"):
-		// Programs differ about the order of the octets.
+		// Mail clients disagree about the byte order.
 		text = strings.ReplaceAll(text, "\x00", "")
 	default:
 		if set := known(charset); set != nil {
@@ -32,8 +32,8 @@ func Text(charset, text string) string {
 	return strings.ToValidUTF8(text, "?")
 }
 
-// Unlabelled is text that names no character set, as UTF-8. Octets that are no UTF-8 are read as
-// Windows-1252, as most mail programs do.
+// Unlabelled converts text without a declared charset to UTF-8. Like most mail clients, it treats invalid
+// UTF-8 bytes as Windows-1252.
 func Unlabelled(text string) string {
 	if utf8.ValidString(text) {
 		return text
@@ -50,8 +50,8 @@ func Unlabelled(text string) string {
 	return b.String()
 }
 
-// known is the character set of a name, nil if there is none. Some that browsers refuse to read
-// are read by mail programs.
+// lookupCharset returns the named encoding, or nil. It includes some that browsers refuse but mail clients
+// support.
 func known(charset string) encoding.Encoding {
 	if set, err := htmlindex.Get(charset); err == nil && set != encoding.Replacement {
 		return set
@@ -63,7 +63,7 @@ func known(charset string) encoding.Encoding {
 	return set
 }
 
-// fromUTF7 reads UTF-7 (RFC 2152): "a+AC4-b" is "a.b".
+// fromUTF7 decodes UTF-7 (RFC 2152): "a+AC4-b" is "a.b".
 func fromUTF7(text string) string {
 	var b strings.Builder
 	for {
@@ -89,6 +89,7 @@ func fromUTF7(text string) string {
 	}
 }
 
+// isBase64 reports whether c is in the base64 alphabet, excluding padding.
 func isBase64(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '+' || c == '/'
 }

@@ -1,5 +1,4 @@
-// Package encoded reads texts that headers have in ASCII: encoded words (RFC 2047) and
-// parameters with escapes (RFC 2231). It reads what programs read with which people see their
-// mail, and these take much that the standards forbid. Whatever a text is, reading it takes
-// time in proportion to its length.
+// Package encoded decodes encoded words (RFC 2047) and escaped parameters (RFC 2231) in headers. It is as
+// lenient as mail clients, which accept much that the standards forbid. Decoding takes linear time for any
+// input, and all functions are safe for concurrent use.
 package encoded

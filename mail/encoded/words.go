@@ -5,17 +5,18 @@ import (
 	"strings"
 )
 
-// longestCharset bounds the name of a character set.
+// maxCharsetLen limits the length of a charset name.
 const longestCharset = 75
 
-// Words is a text with its encoded words decoded, wherever they stand. Letters may be cut
-// between words, and base64 may lack its end.
+// Words decodes all encoded words in text, wherever they appear. It accepts characters split across words, and
+// base64 without padding.
 func Words(text string) string { return words(text, false) }
 
-// Joined does the same, but takes base64 that is cut between words for one text. Where that
-// makes a difference, some programs do this and others that.
+// Joined is like Words, but concatenates the base64 of adjacent words before decoding it. Mail clients differ
+// on this point.
 func Joined(text string) string { return words(text, true) }
 
+// decodeWords implements Words and, if join is set, Joined.
 func words(text string, join bool) string {
 	if !strings.Contains(text, "=?") {
 		return text
@@ -34,7 +35,7 @@ func words(text string, join bool) string {
 			text = text[start+2:]
 			continue
 		}
-		// White space between words is no part of the text (section 6.2).
+		// White space between encoded words is ignored (section 6.2).
 		if between := text[:start]; !r.open || strings.Trim(between, " \t\r\n") != "" {
 			r.end(&b)
 			b.WriteString(between)
@@ -47,14 +48,14 @@ func words(text string, join bool) string {
 	return b.String()
 }
 
-// word is charset?q?text.
+// word is a parsed encoded word, =?charset?encoding?text?=.
 type word struct {
 	charset, text string
 	base64        bool
 }
 
-// cutWord reads the word behind a "=?", and returns what follows it. One without an end goes
-// up to that of the text.
+// cutWord parses the encoded word that follows "=?" and returns the remaining text. An unterminated word
+// extends to the end of s.
 func cutWord(s string) (w word, rest string, ok bool) {
 	end := strings.IndexByte(s[:min(len(s), longestCharset)], '?')
 	if end <= 0 || len(s) < end+3 || s[end+2] != '?' || strings.ContainsAny(s[:end], " \t") {
@@ -72,14 +73,15 @@ func cutWord(s string) (w word, rest string, ok bool) {
 	return w, rest, true
 }
 
-// run is words with nothing between them, of one character set: their octets belong together.
+// run accumulates adjacent encoded words with the same charset, whose bytes are converted together.
 type run struct {
 	open, join bool
 	charset    string
 	octets     []byte
-	base64     []byte // what is not decoded yet
+	base64     []byte // not yet decoded
 }
 
+// add appends w to the run, first flushing the run to b if the charset changes.
 func (r *run) add(b *strings.Builder, w word) {
 	if r.open && !strings.EqualFold(r.charset, w.charset) {
 		r.end(b)
@@ -95,13 +97,13 @@ func (r *run) add(b *strings.Builder, w word) {
 	}
 }
 
-// decode decodes the base64 that was kept.
+// decode decodes the pending base64.
 func (r *run) decode() {
 	r.octets = appendBase64(r.octets, r.base64)
 	r.base64 = r.base64[:0]
 }
 
-// end writes the text of the words.
+// flush writes the run to b as UTF-8 and resets it.
 func (r *run) end(b *strings.Builder) {
 	if !r.open {
 		return
@@ -111,7 +113,8 @@ func (r *run) end(b *strings.Builder) {
 	r.open, r.octets = false, r.octets[:0]
 }
 
-// appendBase64 decodes a text, without what is no base64. What follows an end begins anew.
+// appendBase64 appends the decoded text to octets. It skips invalid characters, and restarts decoding after
+// padding.
 func appendBase64(octets, text []byte) []byte {
 	kept := make([]byte, 0, len(text))
 	for _, c := range append(text, '=') {
@@ -128,13 +131,12 @@ func appendBase64(octets, text []byte) []byte {
 	return octets
 }
 
-// appendQuoted decodes the text of a word in Q (section 4.2); what is no escape stays.
+// appendQuoted appends the decoded Q-encoded text (section 4.2) to octets. Invalid escapes are left unchanged.
 func appendQuoted(octets []byte, text string) []byte {
 	return appendEscaped(octets, strings.ReplaceAll(text, "_", " "), '=')
 }
 
-// Percent is a text with its escapes decoded, as a%2Eb (RFC 2231, section 4); what is no escape
-// stays.
+// Percent decodes percent escapes such as a%2Eb (RFC 2231, section 4). Invalid escapes are left unchanged.
 func Percent(text string) string {
 	if !strings.Contains(text, "%") {
 		return text
@@ -142,7 +144,7 @@ func Percent(text string) string {
 	return string(appendEscaped(nil, text, '%'))
 }
 
-// appendEscaped decodes octets that are written as an escape and two digits.
+// appendEscaped appends text to octets, decoding each escape byte that is followed by two hex digits.
 func appendEscaped(octets []byte, text string, escape byte) []byte {
 	for i := 0; i < len(text); i++ {
 		if text[i] == escape && i+2 < len(text) {
@@ -157,7 +159,7 @@ func appendEscaped(octets []byte, text string, escape byte) []byte {
 	return octets
 }
 
-// digit is the value of a hexadecimal digit, -1 for others.
+// hexValue returns the value of a hex digit, or -1.
 func digit(c byte) int {
 	switch {
 	case c >= '0' && c <= '9':

@@ -1,9 +1,8 @@
-// Package feedback reads the bounces and complaints that come back about mail, for the sessions
-// that receive them and the queue that records them. It knows delivery status notifications
-// (RFC 3464, RFC 6533), the bounces in plain text that common servers write, and feedback
-// reports (RFC 5965).
+// Package feedback parses incoming bounces and complaints. It understands delivery status notifications (RFC
+// 3464, RFC 6533), the plain-text bounces of common servers, and feedback reports (RFC 5965). It is safe for
+// concurrent use.
 //
-// Anybody can write such a message. Nothing here decides whether to believe it.
+// Anyone can forge such a message. The caller decides whether to trust it.
 package feedback
 
 import (
@@ -20,16 +19,16 @@ import (
 )
 
 const (
-	// MaxRead is how many octets of a message are looked at. A report has what matters at its
-	// beginning, and the returned message at its end.
+	// MaxRead is the number of bytes of a message that are parsed. The important parts of a report come first,
+	// and the returned message last.
 	MaxRead = 512 << 10
-	// maxParts and maxDepth bound the MIME parts that are looked at.
+	// maxParts and maxDepth limit the MIME parts that are inspected.
 	maxParts, maxDepth = 20, 3
-	// maxIDs bounds the ids of a report, and with that the guesses of a forger in one message.
+	// maxIDs limits the IDs taken from a report, and therefore a forger's guesses per message.
 	maxIDs = 4
-	// maxRecipients bounds its recipients.
+	// maxRecipients limits the recipients taken from a report.
 	maxRecipients = 1000
-	// The longest texts of a Report, in bytes.
+	// The maximum lengths of the strings in a Report, in bytes.
 	maxReason, maxReporter, maxAddress = 400, 128, 320
 )
 
@@ -37,25 +36,25 @@ const (
 type Report struct {
 	// Complaint is the Feedback-Type of a complaint, as "abuse"; "" for a bounce.
 	Complaint string
-	// Reporter is what its author calls itself; "" if it does not say.
+	// Reporter is the name that the reporting system gives for itself, if any.
 	Reporter string
-	// Recipients have failed, or complained. A complaint may name nobody.
+	// Recipients lists the recipients that failed or complained. It may be empty for a complaint.
 	Recipients []Recipient
-	// IDs are the queue ids in the Received fields of the returned message, the newest first.
+	// IDs are the queue IDs in the Received fields of the returned message, newest first.
 	IDs []mail.MessageID
 }
 
-// Recipient is somebody whom a report names.
+// Recipient is a recipient named in a report.
 type Recipient struct {
 	Address mail.Address
 	// Original is the address that the message was first sent to; null if the report has none.
 	Original mail.Address
-	// Reply is why a bounce says that it failed. Its Code is 0 where no server is quoted.
+	// Reply is the failure reason in a bounce. Its Code is 0 if no server reply is quoted.
 	Reply mail.Reply
 }
 
-// Read reads a message. The report is nil if that is neither a bounce nor a complaint: warnings
-// of a delay, notices of success and automatic replies are none. The error is the reader's.
+// Read parses a message as a bounce or complaint. It returns nil for anything else, including delay warnings,
+// success notifications and automatic replies. It fails only if r does.
 func Read(r io.Reader) (*Report, error) {
 	text, err := io.ReadAll(io.LimitReader(r, MaxRead))
 	if err != nil {
@@ -82,14 +81,14 @@ func Read(r io.Reader) (*Report, error) {
 	return report, nil
 }
 
-// parts are the first part of each sort that a message has, decoded.
+// parts holds the first decoded MIME part of each relevant type.
 type parts struct {
 	text, status, feedback, returned string
 	seen                             int
 }
 
-// collect goes through a part and those in it, but not into an attached message: a report that
-// somebody forwards is none.
+// collect walks e and its subparts and stores the relevant ones. It does not descend into attached messages,
+// because a forwarded report is not a report.
 func (p *parts) collect(e *message.Entity, depth int) {
 	if inner := e.MultipartReader(); inner != nil {
 		for depth < maxDepth && p.seen < maxParts {
@@ -117,19 +116,19 @@ func (p *parts) collect(e *message.Entity, depth int) {
 		return
 	}
 	if into == &p.text && p.text != "" {
-		into = &p.returned // some servers return the header as a second text
+		into = &p.returned // some servers return the header as a second text part
 	}
 	if *into == "" {
-		body, _ := io.ReadAll(e.Body) // what came before the end of MaxRead counts
+		body, _ := io.ReadAll(e.Body) // a body truncated by MaxRead is still used
 		*into = strings.ReplaceAll(string(body), "\r\n", "\n")
 	}
 }
 
-// firstField begins a header that a bounce quotes.
+// firstField matches the start of a header quoted in a bounce.
 var firstField = regexp.MustCompile(`(?im)^(?:Received|Return-Path|DKIM-Signature):`)
 
-// returnedHeader is the header of the message that the report is about. Its body is left out:
-// that may quote other messages.
+// returnedHeader returns the header of the message that the report is about. It omits the body, which may
+// quote other messages.
 func (p *parts) returnedHeader() string {
 	text := strings.TrimLeft(p.returned, "\n")
 	if text == "" {
@@ -143,10 +142,10 @@ func (p *parts) returnedHeader() string {
 	return header
 }
 
-// idClause is that of a Received field with an id of our form (RFC 5321, section 4.4).
+// idClause matches the id clause of a Received field with an ID in our format (RFC 5321, section 4.4).
 var idClause = regexp.MustCompile(`\sid\s+([0-9a-z]{20})(?:[\s;]|$)`)
 
-// ids finds the queue ids in a header.
+// queueIDs returns up to maxIDs distinct queue IDs from the Received fields of a header.
 func ids(header string) (list []mail.MessageID) {
 	for name, value := range fields(header) {
 		if name != "received" {
@@ -165,14 +164,14 @@ func ids(header string) (list []mail.MessageID) {
 	return list
 }
 
-// clean is a text of strangers as it is kept: printable, in one line, of at most so many bytes.
+// sanitize turns untrusted text into a single printable line of at most limit bytes.
 func clean(text string, most int) string {
 	text = mail.Printable(strings.Join(strings.Fields(text[:min(len(text), 4*most)]), " "))
 	return strings.ToValidUTF8(text[:min(len(text), most)], "")
 }
 
-// address reads one as reports write it: "rfc822; <ann@corp.example>", or less of that. It is
-// null if the text is none.
+// parseAddress parses an address such as "rfc822; <ann@corp.example>", where the type and brackets are
+// optional. It returns the null address on failure.
 func address(text string) mail.Address {
 	if kind, rest, ok := strings.Cut(text, ";"); ok && !strings.Contains(kind, "@") {
 		text = rest

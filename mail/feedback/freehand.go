@@ -9,27 +9,27 @@ import (
 	"quorumta/mail"
 )
 
-// maxParagraph is how many bytes of the text about one address are looked at.
+// maxParagraph limits the text examined for one address, in bytes.
 const maxParagraph = 1000
 
 var (
-	// daemon is the author of a bounce.
+	// daemon matches the From field of a bounce.
 	daemon = regexp.MustCompile(`(?i)mailer-daemon|postmaster|mail delivery (?:sub)?system`)
-	// failed is in the subject or the text of a bounce; delayedSubject and delayedText are in
-	// those of a warning.
+	// failed matches the subject or text of a bounce. delayedSubject and delayedText match those of a delay
+	// warning.
 	failed         = regexp.MustCompile(`(?i)fail(?:ed|ure)|undeliver|returned mail|(?:not|n't) (?:be )?delivered|able to deliver|error`)
 	delayedSubject = regexp.MustCompile(`(?i)^\W*(?:warning|delayed|delivery (?:delayed|status notification\W+delay))`)
 	delayedText    = regexp.MustCompile(`(?i)not\s+yet\s+been\s+delivered|(?:is|been)\s+delayed|will\s+(?:be\s+retried|retry|keep\s+trying)|warning\s+(?:message\s+)?only|only\s+a\s+warning`)
-	// returnedMessage is the line at which a bounce's own text ends.
+	// returnedMessage matches the line where a bounce's own text ends.
 	returnedMessage = regexp.MustCompile(`(?im)^(?:(?:Received|Return-Path|DKIM-Signature|From|To|Subject|Message-ID):|.{0,40}(?:copy of (?:the|your) (?:original )?message|original message))`)
-	// named is a line that begins the paragraph on an address.
+	// named matches a line that starts the paragraph about an address.
 	named = regexp.MustCompile(`(?i)(?:^\s*|\b(?:mail|message) to )<?([^\s<>:;,()"@]+@[^\s<>:;,()"@]*[^\s<>:;,()"@.])>?[:.]?`)
-	// generated is how Exim names the original recipient.
+	// generated matches Exim's reference to the original recipient.
 	generated = regexp.MustCompile(`generated from ([^\s()]+)\)`)
 )
 
-// freehand reads a bounce that has a text for people alone, as qmail, OpenSMTPD, dma and older
-// versions of Exim and Sendmail write it.
+// parsePlainBounce parses a bounce without a machine-readable part, as written by qmail, OpenSMTPD, dma and
+// older versions of Exim and Sendmail. It returns nil if the message is not a bounce.
 func freehand(h message.Header, text string) *Report {
 	subject, own := h.Get("Subject"), ownText(text)
 	switch listed := h.Has("X-Failed-Recipients"); {
@@ -62,7 +62,7 @@ func freehand(h message.Header, text string) *Report {
 	return report
 }
 
-// ownText is the text of a bounce without the message that it returns.
+// ownText returns the text of a bounce without the returned message.
 func ownText(text string) string {
 	if at := returnedMessage.FindStringIndex(text); at != nil {
 		return text[:at[0]]
@@ -70,14 +70,13 @@ func ownText(text string) string {
 	return text
 }
 
-// paragraph is what a text says of an address.
+// paragraph is the part of a bounce's text about one address.
 type paragraph struct {
 	address mail.Address
 	reason  string
 }
 
-// paragraphs finds the addresses that begin a line of a bounce's text, each with all that follows
-// up to the next one.
+// paragraphs splits a bounce's text at the lines that introduce an address.
 func paragraphs(text string) (list []paragraph) {
 	for line := range strings.Lines(ownText(text)) {
 		if m := named.FindStringSubmatchIndex(line); m != nil {

@@ -10,8 +10,8 @@ import (
 	"quorumta/mail"
 )
 
-// fields gives the fields of a text with LF at the ends of lines: names in lower case, values in
-// one line. An empty line is a field without a name.
+// fields iterates over the header fields in LF-terminated text, yielding lowercase names and unfolded values.
+// An empty line yields an empty name.
 func fields(text string) iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		for text != "" {
@@ -28,7 +28,7 @@ func fields(text string) iter.Seq2[string, string] {
 	}
 }
 
-// lineEnd is where the next line begins.
+// lineEnd returns the offset of the start of the next line, or len(text).
 func lineEnd(text string, from int) int {
 	if n := strings.IndexByte(text[from:], '\n'); n >= 0 {
 		return from + n + 1
@@ -36,8 +36,8 @@ func lineEnd(text string, from int) int {
 	return len(text)
 }
 
-// notification reads the fields of a delivery status notification (RFC 3464, section 2). text is
-// its part for people.
+// parseDSN parses the status part of a DSN (RFC 3464, section 2). text is the human-readable part. It returns
+// nil if no recipient failed.
 func notification(status, text string) *Report {
 	report, reasons := &Report{}, map[string]string{}
 	for _, p := range paragraphs(text) {
@@ -57,7 +57,7 @@ func notification(status, text string) *Report {
 		case "reporting-mta":
 			report.Reporter = untyped(value)
 		case "final-recipient", "original-recipient", "action", "status", "diagnostic-code":
-			if _, again := group[name]; again { // the empty line between two recipients is missing
+			if _, again := group[name]; again { // the blank line between two recipients is missing
 				flush()
 			}
 			group[name] = value
@@ -69,8 +69,8 @@ func notification(status, text string) *Report {
 	return report
 }
 
-// failure reads the fields about one recipient, and reports whether that has failed. reasons are
-// what the text for people says of addresses.
+// parseFailure parses the DSN fields of one recipient and reports whether delivery failed. reasons holds the
+// human-readable explanations by address.
 func failure(group, reasons map[string]string) (Recipient, bool) {
 	original := address(group["original-recipient"])
 	r := Recipient{Address: cmp.Or(address(group["final-recipient"]), original), Original: original}
@@ -81,7 +81,7 @@ func failure(group, reasons map[string]string) (Recipient, bool) {
 	return r, true
 }
 
-// untyped is a value without its type, as "dns;" or "smtp;".
+// stripType removes a type prefix such as "dns;" or "smtp;" from a value.
 func untyped(value string) string {
 	if kind, rest, ok := strings.Cut(value, ";"); ok && !strings.Contains(strings.TrimSpace(kind), " ") {
 		return strings.TrimSpace(rest)
@@ -90,15 +90,15 @@ func untyped(value string) string {
 }
 
 var (
-	// replyCode begins a quoted reply. enhancedCode is a status (RFC 3463), and no part of an IP
-	// address.
+	// replyCode matches the start of a quoted reply. enhancedCode matches a status code (RFC 3463) that is not
+	// part of an IP address.
 	replyCode    = regexp.MustCompile(`(?:^|[:(]\s*|<<< )([45][0-9][0-9])[ -]+(?:#?[45]\.[0-9]{1,3}\.[0-9]{1,3}\s+)?`)
 	enhancedCode = regexp.MustCompile(`(?:^|[\s(#-])([45]\.[0-9]{1,3}\.[0-9]{1,3})(?:$|[\s):,;])`)
-	// noMailbox is how servers without status codes say 5.1.1.
+	// noMailbox matches the ways in which servers without status codes express 5.1.1.
 	noMailbox = regexp.MustCompile(`(?i)user unknown|unknown user|no such (?:user|mailbox|recipient)|no mailbox here|unrouteable address|(?:mailbox|user|account) (?:does not|doesn't) exist`)
 )
 
-// reply makes a reply of a reason, and of the status that stands beside it, if any does.
+// parseReply extracts an SMTP reply from a failure reason and an optional Status field.
 func reply(reason, status string) mail.Reply {
 	reason = clean(reason, maxParagraph)
 	r := mail.Reply{Text: reason}
@@ -119,8 +119,8 @@ func reply(reason, status string) mail.Reply {
 	return r
 }
 
-// complaint reads the fields of a feedback report (RFC 5965, section 3). header is that of the
-// message that it is about.
+// parseComplaint parses a feedback report (RFC 5965, section 3). header belongs to the reported message. It
+// returns nil if the feedback type is not a complaint.
 func complaint(feedback, header string) *Report {
 	report := &Report{}
 	add := func(text string) {
@@ -149,5 +149,5 @@ func complaint(feedback, header string) *Report {
 	case "abuse", "fraud", "virus", "other", "opt-out":
 		return report
 	}
-	return nil // not-spam (RFC 6430) and auth-failure (RFC 6591) are no complaints
+	return nil // not-spam (RFC 6430) and auth-failure (RFC 6591) are not complaints
 }

@@ -9,10 +9,9 @@ import (
 	"quorumta/mail"
 )
 
-// ASCII is the field without octets above 127, for whoever takes none. What people read goes
-// in encoded words (RFC 2047), names of files by RFC 2231, domains in the labels of the DNS;
-// addresses and links stay what they are. whole is false where an address has no such form:
-// of that only the text is left.
+// ASCII returns the field downgraded to ASCII. Text becomes encoded words (RFC 2047), file names use RFC 2231,
+// and domains become A-labels. Addresses and links remain usable. whole is false if an address has no ASCII
+// form, in which case it survives only as text.
 func (f Field) ASCII() (in Field, whole bool) {
 	name := f.Name()
 	if isASCII(string(f)) || name == "" {
@@ -33,8 +32,8 @@ func (f Field) ASCII() (in Field, whole bool) {
 	return Make(name, value).Folded(), whole
 }
 
-// hasAddresses reports whether a field consists of addresses (RFC 5322, section 3.6), by its
-// name in lower case.
+// isAddressField reports whether the lowercase name is that of a field containing addresses (RFC 5322, section
+// 3.6), including trace and nonstandard fields.
 func hasAddresses(name string) bool {
 	switch name {
 	case "return-path", "delivered-to", "errors-to", "apparently-to",
@@ -44,12 +43,12 @@ func hasAddresses(name string) bool {
 	return HasAddresses(name)
 }
 
-// textASCII is a text whose words beyond ASCII are encoded, and such as no line has room for.
-// Addresses in it stay readable for programs.
+// textASCII encodes the words of unstructured text that are non-ASCII or too long for a line. Addresses remain
+// machine-readable. room is the space left on the first line.
 func textASCII(value string, room int) string {
 	const white = " \t"
 	var b strings.Builder
-	coded := "" // what is to be encoded together
+	coded := "" // adjacent words to encode together
 	end := func() {
 		if coded != "" {
 			b.WriteString(words(coded, room-b.Len()))
@@ -85,8 +84,8 @@ func textASCII(value string, room int) string {
 	return b.String() + between
 }
 
-// addressASCII is an address with its domain in the labels of the DNS. ok is false where that
-// is not all that it lacks.
+// addressASCII converts an address's domain to A-labels. ok is false if the address is invalid or still not
+// ASCII.
 func addressASCII(text string) (address string, ok bool) {
 	if isASCII(text) {
 		return text, true
@@ -98,8 +97,8 @@ func addressASCII(text string) (address string, ok bool) {
 	return a.String(), true
 }
 
-// linksASCII has what stands within < and >, where programs look for it, as links have it
-// (RFC 3987, section 3.1), and the rest as text.
+// linksASCII percent-encodes the non-ASCII bytes between < and > (RFC 3987, section 3.1), and encodes the rest
+// as text.
 func linksASCII(value string, room int) string {
 	var b strings.Builder
 	for value != "" {
@@ -121,8 +120,8 @@ func linksASCII(value string, room int) string {
 	return b.String()
 }
 
-// addressesASCII is a list of addresses whose names are encoded. One that has no form in ASCII
-// becomes the name of a group without members (RFC 6857, section 3.1.4); whole is false then.
+// addressesASCII converts an address list to ASCII, encoding the display names. An address without an ASCII
+// form becomes the name of an empty group (RFC 6857, section 3.1.4), and whole is then false.
 func addressesASCII(value string, room int) (list string, whole bool) {
 	var b strings.Builder
 	whole = true
@@ -149,8 +148,7 @@ func addressesASCII(value string, room int) (list string, whole bool) {
 	return b.String(), whole
 }
 
-// mark is where the next character stands that ends a name or an address; the length where
-// there is none.
+// nextDelimiter returns the offset of the first character that ends a display name or address, or len(value).
 func mark(value string) int {
 	for at := 0; at < len(value); {
 		switch value[at] {
@@ -169,8 +167,8 @@ func mark(value string) int {
 	return len(value)
 }
 
-// mailboxASCII is what stands in a list without < and >: an address, which may have a comment,
-// or the name of a group.
+// mailboxASCII converts a list element without angle brackets to ASCII. It is either an address with optional
+// comments, or a group name.
 func mailboxASCII(text string, room int) (in string, whole bool) {
 	if isASCII(text) {
 		return text, true
@@ -194,7 +192,7 @@ func mailboxASCII(text string, room int) (in string, whole bool) {
 	return comment(text[:start]) + address + comment(text[end:]), true
 }
 
-// phraseASCII is a name, with the white space around it.
+// phraseASCII encodes a non-ASCII display name, preserving the surrounding white space.
 func phraseASCII(text string, room int) string {
 	name := strings.Trim(text, " \t")
 	if isASCII(name) {

@@ -10,13 +10,13 @@ import (
 	"quorumta/mail/encoded"
 )
 
-// Domains are those of the authors in the value of a From, in ASCII: of all that mail programs
-// show as an author's address, however it is written. "" stands for one whose domain cannot be
-// read. There is none where nothing looks like an address with a domain.
+// Domains iterates over the ASCII domains of everything in a From value that a mail client might display as an
+// author's address, however malformed. It yields "" for a domain that cannot be parsed, and nothing if no text
+// resembles an address with a domain.
 func Domains(value string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		boxes := Mailboxes(value)
-		if len(boxes) == 0 { // programs show what there is
+		if len(boxes) == 0 { // mail clients display the raw text
 			for domain := range shown(value) {
 				if !yield(domain) {
 					return
@@ -41,7 +41,7 @@ func Domains(value string) iter.Seq[string] {
 	}
 }
 
-// shown are the domains behind each @ of a text, as people see it.
+// displayedDomains iterates over the domain after each @ in text, as a reader would see it.
 func shown(text string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		text = encoded.Words(text)
@@ -67,8 +67,7 @@ func shown(text string) iter.Seq[string] {
 	}
 }
 
-// plain is a text without what cannot be seen, and without white space around dots and at
-// signs.
+// visibleText removes invisible characters, and white space around dots and at signs.
 func plain(text string) string {
 	text = strings.Map(func(r rune) rune {
 		switch {
@@ -91,7 +90,7 @@ func plain(text string) string {
 	return b.String()
 }
 
-// inDomain reports whether a domain can have the character.
+// isDomainRune reports whether r can be part of a domain.
 func inDomain(r rune) bool {
 	return r == '.' || r == '-' || r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= utf8.RuneSelf
 }

@@ -1,5 +1,5 @@
 package header
 
-// Bare finds the mailboxes in the value of a field such as From or To that have no domain,
-// as programs write them on the host that they run on.
+// Bare returns the mailboxes without a domain in an address field such as From or To. Local programs often
+// write such addresses.
 func Bare(value string) []Mailbox { return mailboxes(value, false) }

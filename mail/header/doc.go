@@ -1,4 +1,4 @@
-// Package header takes the header of a message apart and puts it together
-// again. Every octet of a field that nobody edits stays as it was: signatures
-// depend on it. Of values it reads lists of addresses alone.
+// Package header parses, edits and writes message headers. Unedited fields are preserved byte for byte,
+// because signatures depend on it. Field values are parsed only on request: address lists and MIME parameters.
+// The package has no mutable state.
 package header

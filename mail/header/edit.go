@@ -9,11 +9,11 @@ import (
 	"quorumta/mail"
 )
 
-// nameKept is how much of a field's name is kept of one that is taken out.
+// maxRecordedName limits how much of a removed field's name is recorded.
 const nameKept = 100
 
-// Parse makes a field of "Name: value"; false where that has no name. What is not ASCII is
-// encoded, but for an address that has no other form, if the header may have UTF-8 (RFC 6532).
+// Parse builds a field from "Name: value", and returns false if there is no valid name. Non-ASCII text is
+// encoded. If utf8 is set, a field with an address that has no ASCII form stays in UTF-8 (RFC 6532).
 func Parse(line string, utf8 bool) (Field, bool) {
 	name, value, ok := strings.Cut(line, ":")
 	if name = strings.Trim(name, " \t"); !ok || !IsName(name) {
@@ -26,8 +26,8 @@ func Parse(line string, utf8 bool) (Field, bool) {
 	return f.Folded(), true
 }
 
-// Written is a header whose fields are whole, those that from does not have being read by
-// Parse. It is an error where one has no name.
+// Written returns a copy of to in which each field that is not in from has been normalized by Parse. It fails
+// if such a field has no valid name.
 func Written(from, to Header, utf8 bool) (Header, error) {
 	to = slices.Clone(to)
 	for i, f := range to {
@@ -43,9 +43,9 @@ func Written(from, to Header, utf8 bool) (Header, error) {
 	return to, nil
 }
 
-// Edits are what makes the header to of the header from, with which a content begins. Fields
-// that both have in the same order stay as they are. All of them are whole, as Make, Exact and
-// Written have them.
+// Edits returns the edits that turn the header from, at the start of a message, into the header to. Fields
+// that appear in both in the same order are untouched. All fields must be complete, as returned by Make, Exact
+// and Written.
 func Edits(from, to Header) []mail.HeaderEdit {
 	d := difference{from: from, left: map[Field]int{}}
 	for _, f := range from {
@@ -65,23 +65,23 @@ func Edits(from, to Header) []mail.HeaderEdit {
 	return d.edits
 }
 
-// difference is what Edits has found so far.
+// difference holds the state of Edits.
 type difference struct {
 	edits []mail.HeaderEdit
-	from  Header          // what was not passed yet
-	left  map[Field]int   // how often each is in it
-	at    uint32          // the octets before it
-	put   strings.Builder // what is new since
+	from  Header          // original fields not yet processed
+	left  map[Field]int   // occurrences of each field in from
+	at    uint32          // offset of from in the message
+	put   strings.Builder // new fields waiting to be inserted
 }
 
-// pass goes behind the next field.
+// advance moves past the next original field.
 func (d *difference) pass() {
 	d.left[d.from[0]]--
 	d.at += uint32(len(d.from[0]))
 	d.from = d.from[1:]
 }
 
-// keep goes behind a field that stays, and takes out those before it.
+// keep removes the original fields before f, inserts the pending ones, and moves past f.
 func (d *difference) keep(f Field) {
 	for d.from[0] != f {
 		d.cut()
@@ -90,14 +90,15 @@ func (d *difference) keep(f Field) {
 	d.pass()
 }
 
+// cut records the removal of the next original field.
 func (d *difference) cut() {
 	name := d.from[0].Name()
 	d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Cut: uint32(len(d.from[0])), Was: name[:min(len(name), nameKept)]})
 	d.pass()
 }
 
-// place puts what is new in the place of what was taken out right before, or
-// between the fields.
+// flushInsert records the insertion of the pending fields, merging it with a removal that ends at the same
+// offset.
 func (d *difference) place() {
 	last := len(d.edits) - 1
 	switch {
@@ -110,7 +111,7 @@ func (d *difference) place() {
 	d.put.Reset()
 }
 
-// Edited reads a content with the changes.
+// Edited returns a reader that applies edits to content.
 func Edited(content io.Reader, edits []mail.HeaderEdit) io.Reader {
 	if len(edits) == 0 {
 		return content
@@ -124,7 +125,7 @@ func Edited(content io.Reader, edits []mail.HeaderEdit) io.Reader {
 	return io.MultiReader(append(all, content)...)
 }
 
-// Grown is how many octets longer the changes make a content.
+// Grown returns the number of bytes that edits add to a message, which may be negative.
 func Grown(edits []mail.HeaderEdit) int64 {
 	n := int64(0)
 	for _, e := range edits {
@@ -133,7 +134,7 @@ func Grown(edits []mail.HeaderEdit) int64 {
 	return n
 }
 
-// skipper passes over the next octets, and is at its end then.
+// skipper is a reader that discards n bytes from another reader and then returns EOF.
 type skipper struct {
 	of io.Reader
 	n  int64

@@ -3,14 +3,14 @@ package header
 import "strings"
 
 const (
-	// usualLine and longestLine are how long lines should be, and may be, without their
-	// CRLF (RFC 5322, section 2.1.1).
+	// preferredLineLen and maxLineLen are the recommended and maximum line lengths, excluding CRLF (RFC 5322,
+	// section 2.1.1).
 	usualLine   = 78
 	longestLine = 998
 )
 
-// Folded makes a field of a name and a value in one line, which it folds before white space.
-// Only a word that no line can have is cut.
+// Folded builds a field from a name and a single-line value, folding it at white space. A word is split only
+// if it exceeds the maximum line length.
 func Folded(name, value string) Field {
 	var b strings.Builder
 	b.Grow(len(name) + len(value) + len(value)/25 + 8)
@@ -44,9 +44,8 @@ func Folded(name, value string) Field {
 	return Field(b.String())
 }
 
-// Folded is the field with its long lines broken where they have white space. A line without
-// any is broken where it would be too long for a server: behind a comma or a semicolon, if
-// there is one.
+// Folded returns the field with long lines folded at white space. A line without white space is split only if
+// it exceeds the maximum length, preferably after a comma or semicolon.
 func (f Field) Folded() Field {
 	if len(f) <= usualLine+len("\r\n") {
 		return f
@@ -70,8 +69,8 @@ func (f Field) Folded() Field {
 	return Field(b.String())
 }
 
-// breakOf is where a line is broken that is too long, behind from and the text that stands
-// there, and the blank that the next line needs; -1 where it stays as it is.
+// foldPoint returns the offset after from at which to fold a long line, or -1 to leave it unchanged. blank is
+// the space to insert at the start of the continuation line, if it needs one.
 func breakOf(line string, from int) (at int, blank string) {
 	const white = " \t"
 	text := strings.TrimRight(line, white+"\r\n")
@@ -86,7 +85,7 @@ func breakOf(line string, from int) (at int, blank string) {
 	case len(text) <= longestLine:
 		return -1, ""
 	case from > 0 && first > from && at < longestLine && (at >= 0 || len(text)-first < longestLine):
-		return from, "" // the first word fits into a line of its own
+		return from, "" // the first word fits on a line of its own
 	}
 	if at = strings.LastIndexAny(text[first:longestLine], ",;"); at >= 0 {
 		return first + at + 1, " "

@@ -8,27 +8,25 @@ import (
 	"strings"
 )
 
-// Field is one field as it stands in the header, all its lines with their
-// CRLF. A line that is no field, since it has no name, is one without a name:
-// it stays where it is.
+// Field is one raw header field, including the CRLF of each line. A malformed line is preserved as a field
+// without a name.
 type Field string
 
-// Header is the fields of a message in their order.
+// Header is the ordered list of a message's header fields.
 type Header []Field
 
-// ErrTooLong is returned for a header that is longer than its reader allows.
+// ErrTooLong is returned for a header that exceeds the caller's limit.
 var ErrTooLong = errors.New("the header is too long")
 
-// usual is how long most headers are, in octets, and usualFields how many fields they have.
+// typicalSize (in bytes) and typicalFields are initial capacities that fit most headers.
 const (
 	usual       = 2 << 10
 	usualFields = 32
 )
 
-// Read reads a header and the empty line after it. What follows is the body; a
-// message may end without one, and without that line. Of a last line without
-// CRLF the field gets one. limit is the most octets to read. All fields share
-// one text, since each message is read several times on its way.
+// Read reads a header and the blank line after it, consuming at most limit bytes before it fails with
+// ErrTooLong. The message may end without a body or the blank line, and a missing final CRLF is added. All
+// fields share one allocation, because each message is parsed several times.
 func Read(r *bufio.Reader, limit int) (Header, error) {
 	text := make([]byte, 0, usual)
 	var room [usualFields]int
@@ -54,7 +52,7 @@ func Read(r *bufio.Reader, limit int) (Header, error) {
 	}
 }
 
-// cut makes the fields of a header's text, of which it knows where they begin.
+// splitFields splits header text into fields at the given offsets.
 func cut(text []byte, begins []int) Header {
 	if len(begins) == 0 {
 		return nil
@@ -73,9 +71,8 @@ func cut(text []byte, begins []int) Header {
 	return h
 }
 
-// Make makes a field of a name and a value, which may have line ends: what
-// follows them is folded (RFC 5322, section 2.2.3), and no line is empty, so
-// that a value never ends its field or the header.
+// Make builds a field from a name and a value. Line breaks in the value become folds (RFC 5322, section 2.2.3)
+// and empty lines are dropped, so a value can never end its field or the header.
 func Make(name, value string) Field {
 	var b strings.Builder
 	b.WriteString(name)
@@ -98,9 +95,9 @@ func Make(name, value string) Field {
 	return Field(b.String())
 }
 
-// Exact makes a field of a name and what stands behind its colon, octet by octet: it may be
-// signed. Only its lines end with CRLF, whatever they end with in value, and begin with white
-// space; none is empty, so that a value never ends its field or the header.
+// Exact builds a field from a name and the raw text after its colon, which may be signed and is therefore
+// preserved. It only normalizes line endings to CRLF, indents continuation lines, and drops NULs and empty
+// lines, so that a value can never end its field or the header.
 func Exact(name, value string) Field {
 	var b strings.Builder
 	b.WriteString(name + ":")
@@ -119,8 +116,8 @@ func Exact(name, value string) Field {
 	return Field(b.String() + "\r\n")
 }
 
-// Name is the field's name as it is written; "" where there is none (RFC 5322,
-// section 2.2; section 4.5.8 allows white space before the colon).
+// Name returns the field's name as written, or "" if it has no valid name (RFC 5322, section 2.2; section
+// 4.5.8 allows white space before the colon).
 func (f Field) Name() string {
 	name, _, ok := strings.Cut(string(f), ":")
 	if !ok {
@@ -133,18 +130,16 @@ func (f Field) Name() string {
 	return name
 }
 
-// Is reports whether the field has the name, in any case.
+// Is reports whether the field has the given name, ignoring case.
 func (f Field) Is(name string) bool { return strings.EqualFold(f.Name(), name) }
 
-// Value is what stands behind the colon, with its folding, without the last
-// CRLF.
+// Value returns the raw text after the colon, including folding but without the final CRLF.
 func (f Field) Value() string {
 	_, value, _ := strings.Cut(string(f), ":")
 	return strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r")
 }
 
-// Text is the value in one line (RFC 5322, section 2.2.3), without white space
-// around it.
+// Text returns the unfolded value (RFC 5322, section 2.2.3) without surrounding white space.
 func (f Field) Text() string {
 	return strings.Trim(strings.ReplaceAll(strings.ReplaceAll(f.Value(), "\r\n", ""), "\n", ""), " \t")
 }
@@ -160,7 +155,7 @@ func IsName(s string) bool {
 	return s != ""
 }
 
-// Get is the first field of the name, "" if there is none.
+// Get returns the first field with the given name, or "".
 func (h Header) Get(name string) Field {
 	for _, f := range h {
 		if f.Is(name) {
@@ -170,7 +165,7 @@ func (h Header) Get(name string) Field {
 	return ""
 }
 
-// All are the fields of the name, in their order.
+// All returns all fields with the given name, in order.
 func (h Header) All(name string) []Field {
 	var all []Field
 	for _, f := range h {
@@ -181,7 +176,7 @@ func (h Header) All(name string) []Field {
 	return all
 }
 
-// Size is how many octets the header has, with the empty line.
+// Size returns the header's length in bytes, including the blank line.
 func (h Header) Size() int64 {
 	n := int64(len("\r\n"))
 	for _, f := range h {
@@ -190,7 +185,7 @@ func (h Header) Size() int64 {
 	return n
 }
 
-// Bytes are the octets of the header, with the empty line.
+// Bytes returns the serialized header, including the blank line.
 func (h Header) Bytes() []byte {
 	b := bytes.NewBuffer(make([]byte, 0, h.Size()))
 	for _, f := range h {

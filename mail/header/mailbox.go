@@ -2,26 +2,24 @@ package header
 
 import "strings"
 
-// Mailbox is where a mailbox stands in a field's value (RFC 5322, section
-// 3.4), in octets: Start to End is all of it with its display name, comments
-// and angle brackets, AddrStart to AddrEnd the address alone, which has
-// comments and folding in it where people put them there.
+// Mailbox locates a mailbox in a field value (RFC 5322, section 3.4) by byte offsets. Start to End includes
+// the display name, comments and angle brackets. AddrStart to AddrEnd covers only the address, which may
+// itself contain comments and folding.
 type Mailbox struct {
 	Start, End         int
 	AddrStart, AddrEnd int
 }
 
-// Address is the mailbox's address in a value, without comments, folding and a dot at the end
-// of its domain.
+// Address extracts the mailbox's address from value, without comments, folding or a trailing dot.
 func (m Mailbox) Address(value string) string {
 	return strings.TrimSuffix(bare(value[m.AddrStart:m.AddrEnd], ""), ".")
 }
 
-// Mailboxes finds the mailboxes in the value of a field such as From or To:
-// those of groups too, in their order. It takes what it does not understand for
-// text.
+// Mailboxes returns the mailboxes in an address field such as From or To, in order and including group
+// members. Anything that it cannot parse is treated as text.
 func Mailboxes(value string) []Mailbox { return mailboxes(value, true) }
 
+// mailboxes returns the mailboxes in value that have a domain or, if domain is false, those that lack one.
 func mailboxes(value string, domain bool) []Mailbox {
 	s := scanner{value: value, domain: domain}
 	for s.at < len(value) {
@@ -31,10 +29,10 @@ func mailboxes(value string, domain bool) []Mailbox {
 	return s.found
 }
 
-// span is a piece of a value, in octets; empty where start is end.
+// span is a byte range in a value. It is empty if start equals end.
 type span struct{ start, end int }
 
-// add has a piece reach over one that follows it.
+// add extends the span to cover a later range.
 func (s *span) add(start, end int) {
 	if s.start == s.end {
 		s.start = start
@@ -42,30 +40,30 @@ func (s *span) add(start, end int) {
 	s.end = end
 }
 
-// scanner goes through a list of addresses once. White space and comments belong to a
-// mailbox only where they stand within it.
+// scanner parses an address list in one pass. White space and comments belong to a mailbox only if they are
+// inside it.
 type scanner struct {
 	value string
-	// domain is whether mailboxes with one are looked for, or those without.
+	// domain selects mailboxes with a domain, or those without.
 	domain bool
 	at     int
 	found  []Mailbox
-	// whole is the present mailbox, inside what stands in its angle brackets, and behind
-	// what follows them.
+	// whole is the current mailbox, inside is the text in its angle brackets, and behind is the text after
+	// them.
 	whole, inside, behind span
 	state                 brackets
 }
 
-// brackets is where the scanner is in a mailbox.
+// brackets is the scanner's position relative to a mailbox's angle brackets.
 type brackets int
 
 const (
-	before brackets = iota // no angle bracket was there yet
+	before brackets = iota // no angle bracket seen yet
 	within
 	after
 )
 
-// step takes one token: a quoted string, a comment, a literal, or a character.
+// step consumes one token: a quoted string, a comment, a literal or a character.
 func (s *scanner) step() {
 	start, c := s.at, s.value[s.at]
 	s.at++
@@ -98,7 +96,7 @@ func (s *scanner) step() {
 			return
 		}
 	case ':':
-		// The name of a group ends (section 3.4); within <> it is a route's.
+		// A colon ends a group name (section 3.4). Inside <> it ends a source route.
 		if s.state == before {
 			s.whole = span{}
 			return
@@ -112,7 +110,7 @@ func (s *scanner) step() {
 	s.text(start, s.at)
 }
 
-// text notes a token of the present mailbox.
+// addToken adds a token to the current mailbox.
 func (s *scanner) text(start, end int) {
 	switch s.state {
 	case before:
@@ -125,7 +123,7 @@ func (s *scanner) text(start, end int) {
 	}
 }
 
-// end notes the mailbox that ends here, if there is one, and begins the next.
+// endMailbox emits the current mailbox, if any, and starts the next.
 func (s *scanner) end() {
 	address := s.whole
 	if s.state == after {
@@ -140,14 +138,14 @@ func (s *scanner) end() {
 	s.whole, s.inside, s.behind, s.state = span{}, span{}, span{}, before
 }
 
-// note adds a mailbox to those that were found, if it is one.
+// emit records a mailbox if its address is nonempty and of the kind being searched for.
 func (s *scanner) note(whole, address span) {
 	if address.start < address.end && strings.Contains(s.value[address.start:address.end], "@") == s.domain {
 		s.found = append(s.found, Mailbox{whole.start, whole.end, address.start, address.end})
 	}
 }
 
-// skipQuoted is behind the quoted string or literal that begins at i.
+// skipQuoted returns the offset after the quoted string or literal that starts at i.
 func skipQuoted(s string, i int, end byte) int {
 	for i++; i < len(s); i++ {
 		switch s[i] {
@@ -160,8 +158,7 @@ func skipQuoted(s string, i int, end byte) int {
 	return len(s)
 }
 
-// skipComment is behind the comment that begins at i; comments nest (section
-// 3.2.2).
+// skipComment returns the offset after the comment that starts at i. Comments nest (section 3.2.2).
 func skipComment(s string, i int) int {
 	depth := 0
 	for ; i < len(s); i++ {
@@ -179,7 +176,7 @@ func skipComment(s string, i int) int {
 	return len(s)
 }
 
-// bare is an address without comments. Between stands for white space around its parts.
+// stripComments removes the comments from an address, and replaces unquoted white space with between.
 func bare(s, between string) string {
 	if !strings.ContainsAny(s, "( \t\r\n") {
 		return s

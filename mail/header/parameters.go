@@ -10,18 +10,17 @@ import (
 	"unicode/utf8"
 )
 
-// Parameter is one of a field such as Content-Type: name=text.
+// Parameter is a name=text parameter of a field such as Content-Type.
 type Parameter struct {
-	// Name is in lower case, as it is written: "filename*0*" is a piece of a name (RFC 2231).
+	// Name is lowercased but not decoded: "filename*0*" is one segment of a file name (RFC 2231).
 	Name string
 	Text string
-	// start and end are where it stands in the value.
+	// start and end are its offsets in the field value.
 	start, end int
 }
 
-// Parameters reads the value of a field such as Content-Type as programs do that people read
-// mail with: with comments, without semicolons or quotes, with parameters that stand there
-// twice. The first word is in lower case.
+// Parameters parses a value such as that of Content-Type into its lowercased first token and its parameters.
+// Like mail clients, it tolerates comments, missing semicolons or quotes, and duplicates.
 func Parameters(value string) (first string, list []Parameter) {
 	at := skipBetween(value, 0)
 	end := at
@@ -36,7 +35,7 @@ func Parameters(value string) (first string, list []Parameter) {
 		}
 		p.Name = strings.ToLower(value[p.start:at])
 		if at = skipWhite(value, at); at == len(value) || value[at] != '=' {
-			continue // a word that is none
+			continue // a word that is not a parameter
 		}
 		at = skipWhite(value, at+1)
 		p.Text, p.end = parameterText(value, at)
@@ -45,8 +44,8 @@ func Parameters(value string) (first string, list []Parameter) {
 	return first, list
 }
 
-// ParameterOf is the first with a name, put together of its pieces and decoded; "" if there is
-// none.
+// ParameterOf returns the value of the first parameter with the given name, joining and decoding RFC 2231
+// segments. It returns "" if there is none.
 func ParameterOf(list []Parameter, name string) string {
 	var pieces []Parameter
 	for _, p := range list {
@@ -61,8 +60,8 @@ func ParameterOf(list []Parameter, name string) string {
 	return joined(pieces)
 }
 
-// joined is the text of a parameter in pieces, "name*1*" being the second, encoded (RFC 2231,
-// sections 3 and 4).
+// joinSegments sorts, decodes and concatenates a parameter's segments, such as "name*1*" (RFC 2231, sections 3
+// and 4).
 func joined(pieces []Parameter) string {
 	number := func(p Parameter) int {
 		n, _ := strconv.Atoi(strings.Trim(p.Name[strings.IndexByte(p.Name, '*'):], "*"))
@@ -85,7 +84,7 @@ func joined(pieces []Parameter) string {
 	return b.String()
 }
 
-// skipBetween passes over what stands between parameters.
+// skipSeparators returns the offset after any white space, separators and comments.
 func skipBetween(s string, at int) int {
 	for at < len(s) {
 		switch {
@@ -100,6 +99,7 @@ func skipBetween(s string, at int) int {
 	return at
 }
 
+// skipWhite returns the offset after any white space.
 func skipWhite(s string, at int) int {
 	for at < len(s) && strings.IndexByte(" \t\r\n", s[at]) >= 0 {
 		at++
@@ -107,9 +107,8 @@ func skipWhite(s string, at int) int {
 	return at
 }
 
-// parameterText reads a parameter's text, and says where that ends. One without quotes has
-// blanks in it where people put them there: it ends at a semicolon, a comment, or the next
-// parameter.
+// parameterText parses a parameter value and returns it with its end offset. An unquoted value may contain
+// spaces, and ends at a semicolon, a comment or the next parameter.
 func parameterText(s string, at int) (text string, end int) {
 	if at < len(s) && s[at] == '"' {
 		end = skipQuoted(s, at, '"')
@@ -139,7 +138,8 @@ func parameterText(s string, at int) (text string, end int) {
 	return text, at + len(text)
 }
 
-// parametersASCII is such a value in ASCII: texts beyond it go by RFC 2231.
+// parametersASCII converts a parameterized value to ASCII, encoding non-ASCII parameters according to RFC
+// 2231.
 func parametersASCII(value string) string {
 	_, list := Parameters(value)
 	var b strings.Builder
@@ -158,7 +158,7 @@ func parametersASCII(value string) string {
 			b.WriteString(coded(toASCII(base), ParameterOf(all, base)))
 			continue
 		}
-		// It was written with the first: what stands between the two goes, too.
+		// This segment was written with the first, so drop its separator too.
 		before := strings.TrimRight(b.String(), "; \t\r\n")
 		b.Reset()
 		b.WriteString(before)
@@ -167,7 +167,7 @@ func parametersASCII(value string) string {
 	return b.String()
 }
 
-// coded is a parameter beyond ASCII, in pieces where it is long (RFC 2231, section 4.1).
+// encodeParameter encodes a non-ASCII parameter, in segments if it is long (RFC 2231, section 4.1).
 func coded(name, text string) string {
 	const most = 60
 	charset := "utf-8''"
@@ -196,7 +196,7 @@ func coded(name, text string) string {
 	return strings.Join(pieces, "; ")
 }
 
-// toASCII has "?" for each octet beyond.
+// toASCII replaces each non-ASCII byte with "?".
 func toASCII(s string) string {
 	if isASCII(s) {
 		return s

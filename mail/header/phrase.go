@@ -8,7 +8,7 @@ import (
 	"quorumta/mail"
 )
 
-// Named is an address with a name before it, if there is one (RFC 5322, section 3.4).
+// Named formats an address with an optional display name (RFC 5322, section 3.4).
 func Named(name string, a mail.Address) string {
 	if name = Phrase(name); name == "" {
 		return a.String()
@@ -16,8 +16,8 @@ func Named(name string, a mail.Address) string {
 	return name + " <" + a.String() + ">"
 }
 
-// Phrase is a name as it stands before an address, in ASCII: as it is, in quotes, or in encoded
-// words, in which no comma ends it (RFC 2047, section 5 (3)).
+// Phrase formats a display name in ASCII: unchanged, quoted, or as encoded words that contain no special
+// characters such as commas (RFC 2047, section 5 (3)).
 func Phrase(name string) string {
 	name = strings.Join(strings.FieldsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
 	switch {
@@ -33,15 +33,15 @@ func isASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf })
 }
 
-// addressed are the fields with addresses.
+// addressFields is the set of fields that contain address lists.
 var addressed = map[string]bool{"from": true, "sender": true, "reply-to": true, "to": true, "cc": true, "bcc": true}
 
-// HasAddresses reports whether a field of the name is a list of addresses, as From is.
+// HasAddresses reports whether the named field contains an address list, as From and Resent-To do.
 func HasAddresses(name string) bool {
 	return addressed[strings.TrimPrefix(strings.ToLower(name), "resent-")]
 }
 
-// EncodeNames is a list of addresses whose names are in ASCII.
+// EncodeNames encodes the non-ASCII display names in an address list.
 func EncodeNames(value string) string {
 	if isASCII(value) {
 		return value

@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// Among reports whether the field has one of the names, in any case. A name that ends in a
-// * is all that begin so.
+// Among reports whether the field has one of the names, ignoring case. A trailing * matches any suffix.
 func (f Field) Among(names []string) bool {
 	name := f.Name()
 	for _, n := range names {
@@ -19,9 +18,8 @@ func (f Field) Among(names []string) bool {
 	return false
 }
 
-// Pattern is a regular expression between slashes, "/^Received: .*[.]inside[.]example/", for
-// whole fields: "Name: value" in one line, in any case. ok is false for what is no pattern,
-// but a name.
+// Pattern compiles a regular expression between slashes, such as "/^Received: .*[.]inside[.]example/". It is
+// matched case-insensitively against an unfolded "Name: value". ok is false if text is a plain name instead.
 func Pattern(text string) (p *regexp.Regexp, ok bool, err error) {
 	if len(text) < 2 || text[0] != '/' || text[len(text)-1] != '/' {
 		return nil, false, nil
@@ -32,8 +30,8 @@ func Pattern(text string) (p *regexp.Regexp, ok bool, err error) {
 	return p, true, nil
 }
 
-// Select finds the fields that are named, as Among does, or fit a pattern. A pattern that
-// cannot be read fits none: who writes one down checks it before.
+// Select returns a predicate for the fields that match one of the names (see Among) or patterns (see Pattern).
+// An invalid pattern matches nothing, so callers must validate patterns first.
 func Select(chosen []string) func(Field) bool {
 	var names []string
 	var patterns []*regexp.Regexp

@@ -2,16 +2,15 @@ package header
 
 import "strings"
 
-// Texts are the fields of a header by their names in lower case, each unfolded; of
-// a field that occurs several times, all with ", " between them. What follows an
-// empty line is not looked at, and what is not UTF-8 stands as "?".
+// Texts returns a header's unfolded values by lowercase field name. Repeated fields are joined with ", ".
+// Parsing stops at a blank line, and invalid UTF-8 becomes "?".
 func Texts(header []byte) map[string]string {
 	found := map[string]*strings.Builder{}
 	var last *strings.Builder
 	for line := range strings.Lines(strings.ToValidUTF8(string(header), "?")) {
 		line = strings.TrimRight(line, "\r\n")
 		if line == "" {
-			break // what follows is the body
+			break // the body follows
 		}
 		if line[0] == ' ' || line[0] == '\t' {
 			if line = strings.TrimSpace(line); last != nil && line != "" {

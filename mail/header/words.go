@@ -7,16 +7,15 @@ import (
 	"unicode/utf8"
 )
 
-// mostWord is the longest encoded word in octets (RFC 2047, section 2), and leastWord the
-// shortest that is worth a line's rest.
+// maxWordLen is the maximum length of an encoded word in bytes (RFC 2047, section 2). minWordLen is the least
+// space on a line that is worth using for one.
 const (
 	mostWord  = 75
 	leastWord = 30
 )
 
-// words is a text in encoded words (RFC 2047), with a blank between them. They stand in
-// phrases too, so they have no characters that mean something there (section 5, rule 3).
-// room is how many octets the first one may have.
+// encodeWords encodes text as space-separated encoded words (RFC 2047) that are also safe in a phrase (section
+// 5, rule 3). room is the space available for the first word, in bytes.
 func words(text string, room int) string {
 	charset := "utf-8"
 	if !utf8.ValidString(text) {
@@ -53,11 +52,12 @@ func words(text string, room int) string {
 	return b.String()
 }
 
-// plainInWord reports whether an octet stands for itself in a word of a phrase.
+// plainInWord reports whether c needs no =XX escape in a Q-encoded word of a phrase.
 func plainInWord(c byte) bool {
 	return c == ' ' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || strings.IndexByte("!*+-/", c) >= 0
 }
 
+// wordLength returns the length of text in Q encoding if quoted is set, and otherwise in base64.
 func wordLength(text string, quoted bool) int {
 	if !quoted {
 		return base64.StdEncoding.EncodedLen(len(text))
@@ -71,7 +71,7 @@ func wordLength(text string, quoted bool) int {
 	return n
 }
 
-// inWord is text as it stands in a word, quoted or in base64.
+// encodeWordText encodes text in Q encoding if quoted is set, and otherwise in base64.
 func inWord(text string, quoted bool) string {
 	if !quoted {
 		return base64.StdEncoding.EncodeToString([]byte(text))

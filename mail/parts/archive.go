@@ -7,24 +7,24 @@ import (
 	"strings"
 )
 
-// mostDirectory is how much of an archive's end is kept: its directory stands there, with
-// some 10,000 files in as much.
+// maxDirectory is how many bytes of an archive's end are retained. The zip directory is stored there, and this
+// fits about 10,000 files.
 const mostDirectory = 1 << 20
 
-// errFar: the archive's directory is longer than what is kept of it.
+// errDirectoryTooLarge means that the zip directory starts before the retained bytes.
 var errFar = errors.New("the archive's directory is too large")
 
-// archive finds the names of the files in a zip archive, of which it keeps the end alone.
+// archive lists the files in a streamed zip archive, retaining only its end.
 type archive struct {
-	// named: its name says that it is one.
+	// named is set if the part has a .zip name.
 	named bool
-	// is says that it begins as one, isNot that it is none.
+	// is means that the part starts with a zip signature, and isNot that it is known not to be an archive.
 	is, isNot bool
 	tail      []byte
 	size      int64
 }
 
-// write takes what follows in the part.
+// write consumes the next bytes of the part.
 func (a *archive) write(b []byte) {
 	if a.isNot {
 		return
@@ -60,8 +60,8 @@ func (a *archive) ReadAt(b []byte, at int64) (int, error) {
 	return n, nil
 }
 
-// files adds those in the archive to the parts. One that is damaged cannot be parsed: nobody
-// knows what others make of it.
+// addFiles adds the archive's files to s. A damaged archive is ErrMalformed, because other programs may
+// interpret it in unknown ways.
 func (a *archive) files(s *Summary) error {
 	if a.isNot || a.size < 4 {
 		return nil
@@ -74,7 +74,7 @@ func (a *archive) files(s *Summary) error {
 	case a.is:
 		return malformed("an archive is damaged")
 	default:
-		return nil // it is something else under that name
+		return nil // not an archive, despite its name
 	}
 	for _, f := range r.File {
 		if strings.HasSuffix(f.Name, "/") {

@@ -7,23 +7,23 @@ import (
 	"slices"
 )
 
-// body takes the content of a part, without the encoding of its transfer.
+// body consumes the content of a part and removes its transfer encoding.
 type body struct {
 	summary *Summary
 	kind    kind
-	// part is the place of the first of its names among the parts.
+	// part is the index in Summary.Parts of the part's first name.
 	part int
 	size int64
-	// kept are characters of base64, or of an escape in quoted-printable, that the next
-	// ones complete.
+	// pending holds an incomplete base64 group or quoted-printable escape.
 	kept []byte
-	// plain is what the last line came to.
+	// plain is the decoded form of the last line.
 	plain []byte
-	// message is the part if it is a message that is encoded.
+	// message parses the part if it is a transfer-encoded message.
 	message *message
 	archive archive
 }
 
+// newBody returns a body for a part of m whose first entry in the summary has the index part.
 func newBody(m *message, k kind, part int) *body {
 	b := &body{summary: m.summary, kind: k, part: part, archive: archive{named: slices.ContainsFunc(k.names, func(name string) bool { return extension(name) == "zip" })}}
 	if k.message() {
@@ -32,7 +32,7 @@ func newBody(m *message, k kind, part int) *body {
 	return b
 }
 
-// write takes a line, or a piece of one.
+// write decodes and consumes a line or part of a line.
 func (b *body) write(line []byte) error {
 	switch b.kind.encoding {
 	case "base64":
@@ -49,10 +49,11 @@ func (b *body) write(line []byte) error {
 	return nil
 }
 
-// close ends the part; ended is how many octets of it belong to the boundary behind it.
+// close finishes the part and records its size. ended is the number of trailing bytes that belong to the
+// following boundary.
 func (b *body) close(ended int) error {
 	if b.kind.encoding == "base64" {
-		if err := b.write([]byte("=")); err != nil { // it may be missing
+		if err := b.write([]byte("=")); err != nil { // the padding may be missing
 			return err
 		}
 	} else if b.kind.encoding == "" || bytes.HasSuffix(b.plain, []byte("\n")) {
@@ -67,8 +68,8 @@ func (b *body) close(ended int) error {
 	return b.archive.files(b.summary)
 }
 
-// base64 decodes what has come. Other characters do not count (RFC 2045, section 6.8), and
-// what follows an end begins anew, as programs have it that people read mail with.
+// decodeBase64 decodes a line of base64. It ignores other characters (RFC 2045, section 6.8) and, like mail
+// clients, restarts after padding.
 func (b *body) base64(line []byte) []byte {
 	b.plain = b.plain[:0]
 	for _, c := range line {
@@ -83,7 +84,7 @@ func (b *body) base64(line []byte) []byte {
 	return b.plain
 }
 
-// decode decodes the first kept characters. One alone, more than a multiple of four, is none.
+// decodePending decodes the first n pending base64 characters, dropping a single leftover character.
 func (b *body) decode(n int) {
 	whole := n
 	if n%4 == 1 {
@@ -93,7 +94,8 @@ func (b *body) decode(n int) {
 	b.kept = append(b.kept[:0], b.kept[n:]...)
 }
 
-// quoted decodes a line of quoted-printable (RFC 2045, section 6.7); what is no escape stays.
+// decodeQuotedPrintable decodes a line of quoted-printable (RFC 2045, section 6.7). Invalid escapes are left
+// unchanged.
 func (b *body) quoted(line []byte) []byte {
 	if len(b.kept) > 0 {
 		line = append(b.kept, line...)
@@ -108,7 +110,7 @@ func (b *body) quoted(line []byte) []byte {
 		}
 		b.plain = append(b.plain, line[:at]...)
 		line = line[at:]
-		if string(bytes.TrimLeft(line[1:], " \t\r")) == "\n" { // the line goes on
+		if string(bytes.TrimLeft(line[1:], " \t\r")) == "\n" { // soft line break
 			return b.plain
 		}
 		if len(line) < 3 {

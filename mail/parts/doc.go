@@ -1,9 +1,7 @@
-// Package parts looks at the content of a message as rules do: its fields, its parts with
-// their names, types and sizes, the names of the files in zip archives, and its longest
-// line.
+// Package parts summarizes a message for content rules: its header fields, the names, types and sizes of its
+// MIME parts, the files in zip archives, and its longest line.
 //
-// Content is read once, as a stream, and takes little memory however large it is. Where
-// programs that people read mail with differ about what a part is called, it has each of
-// these names: what is forbidden is found by whichever name it would be opened. Content that
-// cannot be told apart into parts is ErrMalformed.
+// The content is streamed once, in bounded memory. If mail clients would disagree about a part's file name,
+// the part is listed under each name, so that a rule catches it however it would be opened. Content whose
+// structure cannot be parsed yields ErrMalformed. The functions are safe for concurrent use.
 package parts

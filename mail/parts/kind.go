@@ -7,11 +7,11 @@ import (
 	"quorumta/mail/header"
 )
 
-// kind is what a header says of the part that it begins.
+// partInfo is the MIME information in a part's header.
 type kind struct {
-	// media is its type, as "text/plain".
+	// media is the media type, such as "text/plain".
 	media string
-	// boundary stands between the parts of a multipart; "" for others.
+	// boundary is the multipart boundary, or "" for other types.
 	boundary string
 	// encoding is "base64", "quoted-printable" or "" for none.
 	encoding string
@@ -20,13 +20,13 @@ type kind struct {
 	names []string
 }
 
-// message reports whether the part is a message itself.
+// isMessage reports whether the part is an embedded message.
 func (k kind) message() bool {
 	return k.media == "message/rfc822" || k.media == "message/global" || k.media == "message/news"
 }
 
-// kindOf reads the header of a part. Where it has a field twice, one that says multipart
-// counts, or the first.
+// parsePartInfo extracts the MIME information from a part's header. If Content-Type is repeated, a multipart
+// type wins, and otherwise the first. digest makes message/rfc822 the default type.
 func kindOf(h header.Header, digest bool) kind {
 	k := kind{media: "text/plain"}
 	if digest {
@@ -55,8 +55,8 @@ func kindOf(h header.Header, digest bool) kind {
 	return k
 }
 
-// namesIn are the file's names in a field. Some programs decode encoded words before they look
-// for parameters, and others afterwards.
+// fileNames returns all interpretations of the given file name parameters in a field. Some mail clients decode
+// encoded words before parsing parameters, and others afterward.
 func namesIn(text string, parameter ...string) []string {
 	var names []string
 	_, list := parameters(text)

@@ -7,41 +7,42 @@ import (
 	"quorumta/mail/header"
 )
 
-// mostPiece is how much of a line is looked at together; one with a boundary is shorter.
+// maxPiece is the size at which an incomplete line is processed. Boundary lines are shorter.
 const mostPiece = 4 << 10
 
-// message tells a message apart, line by line, as it is written.
+// message is a streaming MIME parser that processes its input line by line.
 type message struct {
 	summary *Summary
-	// depth is how many messages this one is in.
+	// depth is the nesting depth at which this message starts.
 	depth int
-	// rest is the beginning of a line whose end is still to come, begun says that some
-	// of the line was looked at already, and length how much.
+	// rest buffers an incomplete line. begun is set if part of the line has been processed, and length is the
+	// size of that part.
 	rest   []byte
 	begun  bool
 	length int
-	// open are the multiparts and messages that the line is in, outer ones first.
+	// open lists the enclosing multiparts and messages, outermost first.
 	open []level
 	// head is the header that is being read; nil in a body.
 	head []byte
-	// read is how many octets were read, and ended how many of these end the last line.
+	// read is the number of bytes processed, and ended the length of the last line ending.
 	read  int64
 	ended int
-	// body takes the part that is being read; nil between parts.
+	// body consumes the current part. It is nil between parts.
 	body *body
 }
 
-// level is a multipart, or a message in a part.
+// level is an open multipart or embedded message.
 type level struct {
-	// boundary is "--" and what stands between parts; "" for a message.
+	// boundary is the delimiter including its leading "--", or "" for a message.
 	boundary string
-	// digest: parts without a type are messages (RFC 2046, section 5.1.5).
+	// digest is set if parts without a type are messages (RFC 2046, section 5.1.5).
 	digest bool
-	// part is a message's place among the parts, and began where its header did.
+	// For a message, part is its index in Summary.Parts and began is the offset of its header.
 	part  int
 	began int64
 }
 
+// newMessage returns a parser that adds to s, starting at the given nesting depth.
 func newMessage(s *Summary, depth int) *message {
 	return &message{summary: s, depth: depth, head: []byte{}}
 }
@@ -71,7 +72,7 @@ func (m *message) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// Close ends the message. Boundaries that are missing at its end are common, and do no harm.
+// Close finishes the message. Missing final boundaries are common and are tolerated.
 func (m *message) Close() error {
 	if len(m.rest) > 0 {
 		if err := m.line(m.rest, false); err != nil {
@@ -83,7 +84,7 @@ func (m *message) Close() error {
 	return m.leave(0)
 }
 
-// line looks at a line, or a piece of one.
+// processLine processes a line or, unless whole is set, part of one, and updates the offsets.
 func (m *message) line(piece []byte, whole bool) error {
 	first := !m.begun
 	m.begun = !whole
@@ -101,7 +102,7 @@ func (m *message) line(piece []byte, whole bool) error {
 	return err
 }
 
-// measure ends a line, which counts unless it was encoded.
+// recordLineLength updates the longest line, unless the message is transfer-encoded, and resets the length.
 func (m *message) measure() {
 	if m.depth == 0 {
 		m.summary.Longest = max(m.summary.Longest, m.length)
@@ -109,7 +110,7 @@ func (m *message) measure() {
 	m.length = 0
 }
 
-// take has what a line belongs to look at it.
+// dispatch handles a piece as a boundary, body content or header text. first is set at the start of a line.
 func (m *message) take(piece []byte, first bool) error {
 	if first && len(piece) > 2 && piece[0] == '-' && piece[1] == '-' {
 		if at, last := m.boundary(piece); at >= 0 {
@@ -120,7 +121,7 @@ func (m *message) take(piece []byte, first bool) error {
 		if m.body != nil {
 			return m.body.write(piece)
 		}
-		return nil // before the first part, or behind the last
+		return nil // preamble or epilogue
 	}
 	if first && (string(piece) == "\r\n" || string(piece) == "\n") {
 		return m.enter(int64(len(piece)))
@@ -131,7 +132,8 @@ func (m *message) take(piece []byte, first bool) error {
 	return nil
 }
 
-// boundary is the level that a line is a boundary of, -1 for none, and whether it is the last.
+// matchBoundary returns the level whose boundary is on the line, or -1, and whether it is the closing
+// boundary.
 func (m *message) boundary(line []byte) (at int, last bool) {
 	line = bytes.TrimRight(line, " \t\r\n")
 	for at = len(m.open) - 1; at >= 0; at-- {
@@ -149,7 +151,8 @@ func (m *message) boundary(line []byte) (at int, last bool) {
 	return -1, false
 }
 
-// next ends what is within a level, and the level itself behind its last part.
+// handleBoundary closes everything inside level at, and then starts the next part or, if last is set, closes
+// the level too.
 func (m *message) next(at int, last bool) error {
 	if !last {
 		at++
@@ -163,7 +166,7 @@ func (m *message) next(at int, last bool) error {
 	return nil
 }
 
-// leave ends the part that is being read, and levels down to one.
+// closeLevels finishes the current part and closes the levels from index to onward.
 func (m *message) leave(to int) error {
 	if m.head != nil { // a part without a body
 		if err := m.enter(0); err != nil {
@@ -186,8 +189,8 @@ func (m *message) leave(to int) error {
 	return nil
 }
 
-// enter reads the header that is whole, and begins the body that it speaks of, behind an
-// empty line of some octets.
+// endHeader parses the completed header and starts the body that it describes. line is the length of the blank
+// line in between.
 func (m *message) enter(line int64) error {
 	text := m.head
 	m.head = nil
@@ -231,7 +234,7 @@ func (m *message) enter(line int64) error {
 	return nil
 }
 
-// add puts down a part.
+// add appends a part, and fails if there are too many.
 func (s *Summary) add(p Part) error {
 	if len(s.Parts) >= mostParts {
 		return malformed("it has more than %d parts and files", mostParts)

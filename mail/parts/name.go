@@ -5,8 +5,8 @@ import (
 	"unicode"
 )
 
-// differing are the first names with each extension. A name that goes on behind a NUL ends
-// there for some programs.
+// uniqueByExtension returns the first name with each extension, or a single "" if there are no names. It also
+// considers names truncated at a NUL, as some programs do.
 func differing(names []string) []string {
 	var list []string
 	there := map[string]bool{}
@@ -28,9 +28,8 @@ func differing(names []string) []string {
 	return list
 }
 
-// extension is what follows the last dot of a file's name, in lower case. What programs leave
-// out of a name, what stands at its end and systems do not keep, and what cannot be seen does
-// not count.
+// extension returns the lowercase text after the last dot of a file name. It ignores invisible characters, and
+// the trailing characters that mail clients and file systems drop.
 func extension(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) {
@@ -44,6 +43,6 @@ func extension(name string) string {
 	if dot < 0 {
 		return ""
 	}
-	x, _, _ := strings.Cut(name[dot+1:], ":") // a stream of the file: "a.exe::$DATA"
+	x, _, _ := strings.Cut(name[dot+1:], ":") // an NTFS alternate data stream: "a.exe::$DATA"
 	return strings.ToLower(x)
 }

@@ -9,21 +9,19 @@ import (
 	"quorumta/mail/encoded"
 )
 
-// parameter is one of a field such as Content-Type: name=text, or a piece of it, as
-// name*1*=text (RFC 2231, section 3).
+// parameter is a MIME parameter, name=text, or one segment of it, such as name*1*=text (RFC 2231, section 3).
 type parameter struct {
 	name  string
-	piece int // -1 for a whole one
+	piece int // segment number, or -1 if not segmented
 	coded bool
 	text  string
 }
 
 type parameterList []parameter
 
-// parameters reads such a field as programs do that people read mail with, which take much
-// that mime.ParseMediaType does not: blanks and encoded words without quotes, parameters that
-// stand there twice, or without a semicolon before them. The first word is in lower case. A
-// parameter that programs read in several ways is there in each.
+// parseParameters parses a MIME field into its lowercased first token and its parameters. Like mail clients,
+// and unlike mime.ParseMediaType, it accepts unquoted spaces and encoded words, duplicates and missing
+// semicolons. An ambiguous parameter is listed once per interpretation.
 func parameters(text string) (first string, list parameterList) {
 	text = strings.TrimSpace(text)
 	end := strings.IndexAny(text, "; \t")
@@ -51,7 +49,7 @@ func parameters(text string) (first string, list parameterList) {
 	return first, list
 }
 
-// valuesOf are the ways to read the value at the beginning of a text, and what follows the next
+// parseValues returns all interpretations of the value at the start of text, and the text after the next
 // semicolon.
 func valuesOf(text string) (values []string, rest string) {
 	if !strings.HasPrefix(text, `"`) {
@@ -72,7 +70,7 @@ func valuesOf(text string) (values []string, rest string) {
 	}
 	values = []string{b.String()}
 	if inside := text[1:min(i, len(text))]; len(inside) != b.Len() {
-		if plain, _, _ := strings.Cut(inside, `"`); extension(plain) != "" { // where a backslash is one
+		if plain, _, _ := strings.Cut(inside, `"`); extension(plain) != "" { // for clients that treat a backslash literally
 			values = append(values, plain)
 		}
 	}
@@ -83,6 +81,7 @@ func valuesOf(text string) (values []string, rest string) {
 	return values, rest
 }
 
+// newParameter builds a parameter, parsing the RFC 2231 suffixes of its name.
 func newParameter(name, text string) parameter {
 	p := parameter{piece: -1, text: text}
 	name, p.coded = strings.CutSuffix(name, "*")
@@ -95,7 +94,7 @@ func newParameter(name, text string) parameter {
 	return p
 }
 
-// get is the first value of a name as it is written, "" if there is none.
+// get returns the first undecoded value of the named parameter, or "".
 func (l parameterList) get(name string) string {
 	var pieces parameterList
 	for _, p := range l {
@@ -113,8 +112,8 @@ func (l parameterList) get(name string) string {
 	return pieces.inOrder(false).joined()
 }
 
-// names are the values of a name, decoded in all the ways that programs do. Those with a
-// character set come first: others may stand for them where that is not understood.
+// decodedValues returns every way in which mail clients might decode the named parameter. RFC 2231 values come
+// first, because plain ones may be only fallbacks.
 func (l parameterList) names(name string) []string {
 	var pieces parameterList
 	var coded, plain []string
@@ -142,7 +141,8 @@ func (l parameterList) names(name string) []string {
 	return append(coded, plain...)
 }
 
-// inOrder are the pieces by their numbers, each once: the first of a number, or the last.
+// inOrder returns the segments sorted by number. Of duplicates it keeps the first or, if last is set, the
+// last.
 func (l parameterList) inOrder(last bool) parameterList {
 	l = slices.Clone(l)
 	if last {
@@ -152,7 +152,7 @@ func (l parameterList) inOrder(last bool) parameterList {
 	return slices.CompactFunc(l, func(a, b parameter) bool { return a.piece == b.piece })
 }
 
-// whole are the pieces up to one that is missing.
+// untilGap returns the segments before the first missing number.
 func (l parameterList) whole() parameterList {
 	for i := 1; i < len(l); i++ {
 		if l[i].piece != l[i-1].piece+1 {
@@ -162,7 +162,7 @@ func (l parameterList) whole() parameterList {
 	return l
 }
 
-// joined is the text of pieces.
+// joined returns the concatenated text of the segments.
 func (l parameterList) joined() string {
 	var b strings.Builder
 	for _, p := range l {
@@ -171,9 +171,9 @@ func (l parameterList) joined() string {
 	return b.String()
 }
 
-// decoded is the text of a parameter in pieces, the first of which names its character set
-// if it is coded: utf-8'en'a%20b. Others may have encoded words or escapes, which are not
-// allowed there, and common: they are decoded by some programs.
+// decodeSegments returns the possible decodings of a parameter's segments. If the first is encoded, it names
+// the charset, as in utf-8'en'a%20b. Encoded words and stray percent escapes are invalid here but common, and
+// some mail clients decode them.
 func decoded(pieces parameterList) []string {
 	charset, first := "", pieces[0].text
 	if pieces[0].coded {

@@ -11,53 +11,51 @@ import (
 	"quorumta/mail/header"
 )
 
-// Part is a part of a message that is no multipart itself, or a file in a zip archive.
+// Part is a non-multipart MIME part, or a file in a zip archive.
 type Part struct {
-	// Name is the file's name, "" for none, and Extension what follows its last dot, in
-	// lower case: "exe" of "a.EXE.".
+	// Name is the file name, if any. Extension is its lowercase extension: "exe" for "a.EXE.".
 	Name      string `cel:"name"`
 	Extension string `cel:"extension"`
-	// Type is as "text/plain", in lower case; "" for files in archives.
+	// Type is the lowercase media type, such as "text/plain". It is empty for files in archives.
 	Type string `cel:"type"`
-	// Size is in octets, without the encoding of the transfer.
+	// Size is the decoded size in bytes.
 	Size int64 `cel:"size"`
 }
 
-// Summary is what a message consists of.
+// Summary describes the structure of a message.
 type Summary struct {
-	// Fields are those of the header, "Name: value" each, unfolded.
+	// Fields lists the unfolded header fields, each as "Name: value".
 	Fields []string
 	Parts  []Part
-	// Longest is the length of the longest line, in octets without its end.
+	// Longest is the length of the longest line in bytes, excluding the line ending.
 	Longest int
 }
 
-// ErrMalformed is the error for content that cannot be told apart into its parts, as where
-// these nest without end. It stays so: the message is refused, not deferred.
+// ErrMalformed means that the MIME structure cannot be parsed, for example because it is nested too deeply.
+// The error is permanent, so the message is rejected rather than deferred.
 var ErrMalformed = errors.New("the content cannot be parsed")
 
-// malformed says what is wrong with the content.
+// malformed returns an error that wraps ErrMalformed with a formatted reason.
 func malformed(what string, a ...any) error {
 	return fmt.Errorf("%w: "+what, append([]any{ErrMalformed}, a...)...)
 }
 
 const (
-	// mostHeader is the longest header, and mostBoundary the longest text between parts:
-	// those that follow the standard have 70 characters (RFC 2046, section 5.1.1).
+	// maxHeader and maxBoundary limit a header and a boundary, in bytes. Conforming boundaries have at most 70
+	// characters (RFC 2046, section 5.1.1).
 	mostHeader   = 1 << 20
 	mostBoundary = 1000
-	// mostParts is how many parts a message has, with the files in its archives.
+	// maxParts limits the parts of a message, including files in archives.
 	mostParts = 20_000
-	// mostDepth is how deep they nest. People forward what was forwarded to them, but
-	// not so often.
+	// maxDepth limits nesting, with ample room for repeatedly forwarded messages.
 	mostDepth = 100
-	// encodedDepth is what a message counts there that is encoded, which RFC 2046, section
-	// 5.2.1, forbids: all that is in it is read once more.
+	// encodedDepth is the depth charged for a transfer-encoded message, whose content must be parsed a second
+	// time. RFC 2046, section 5.2.1, forbids such messages.
 	encodedDepth = 10
 )
 
-// Read reads a message to its end. An error is ErrMalformed, or header.ErrTooLong, or one of
-// the reader.
+// Read consumes a message and returns its summary. It fails with ErrMalformed, header.ErrTooLong or an error
+// from r.
 func Read(r io.Reader) (*Summary, error) {
 	s := &Summary{}
 	m := newMessage(s, 0)
@@ -70,8 +68,8 @@ func Read(r io.Reader) (*Summary, error) {
 	return s, nil
 }
 
-// Sound is ErrMalformed for a header that has something else in it than fields. A line of a
-// mailbox file before them is common, and does no harm.
+// Sound returns ErrMalformed if h contains a line that is not a header field. A leading mbox "From " line is
+// common and is tolerated.
 func Sound(h header.Header) error {
 	for i, f := range h {
 		if f.Name() == "" && (i > 0 || !strings.HasPrefix(strings.TrimPrefix(string(f), ">"), "From ")) {
@@ -81,7 +79,7 @@ func Sound(h header.Header) error {
 	return nil
 }
 
-// fieldsOf reads a header that is whole.
+// parseHeader parses a complete header.
 func fieldsOf(text []byte) (header.Header, error) {
 	return header.Read(bufio.NewReader(bytes.NewReader(text)), len(text)+1)
 }

@@ -1,5 +1,5 @@
-// Package compose makes the message of what an application says of it in parts: who writes to
-// whom, texts, attachments.
+// Package compose builds a MIME message from the addresses, bodies and attachments that an application
+// submits. It has no mutable state.
 package compose
 
 import (
@@ -16,43 +16,43 @@ import (
 	"quorumta/mail/header"
 )
 
-// Letter is what a message is made of.
+// Letter holds the components of a message.
 type Letter struct {
 	// ID is the Message-ID without < and >.
 	ID   string
 	At   time.Time
 	From *netmail.Address
-	// To, Cc and ReplyTo stand in the header. Who gets the message is no matter of this.
+	// To, Cc and ReplyTo appear in the header. They do not determine the envelope recipients.
 	To, Cc, ReplyTo []*netmail.Address
 	Subject         string
-	// Text and HTML are the same for different readers; one of them may be missing.
+	// Text and HTML are alternative bodies. Either may be empty.
 	Text, HTML  string
 	Attachments []Attachment
-	// Fields are further ones of the header.
+	// Fields are additional header fields.
 	Fields []Field
 }
 
-// Attachment is a file.
+// Attachment is an attached file or inline image.
 type Attachment struct {
 	Name string
-	// Type is its media type; "" where nobody knows.
+	// Type is the media type, or "" if unknown.
 	Type string
 	Data []byte
-	// ContentID makes it a picture within the HTML, which refers to it as cid:ContentID; "" for a file
-	// beside the text.
+	// ContentID makes the file an inline image, which the HTML refers to as cid:ContentID. It is empty for a
+	// regular attachment.
 	ContentID string
 }
 
-// Field is one of the header.
+// Field is a header field.
 type Field struct{ Name, Value string }
 
-// own are the fields that are written here, or by mail servers on the way.
+// reservedFields are written by this package or by mail servers in transit.
 var own = map[string]bool{
 	"from": true, "sender": true, "to": true, "cc": true, "bcc": true, "reply-to": true, "subject": true, "date": true, "message-id": true,
 	"mime-version": true, "received": true, "return-path": true, "dkim-signature": true,
 }
 
-// Check tells why a field cannot be added to a letter.
+// Check returns an error if the field is invalid or reserved.
 func (f *Field) Check() error {
 	name := strings.ToLower(f.Name)
 	switch {
@@ -66,14 +66,14 @@ func (f *Field) Check() error {
 	return nil
 }
 
-// Write writes the message with CR LF at the ends of its lines.
+// Write writes the MIME message to w, with CRLF line endings.
 func (l *Letter) Write(w io.Writer) error {
 	var h mail.Header
 	set := func(name, value string) {
 		h.Del(name)
-		h.AddRaw([]byte(header.Folded(name, value))) // the library takes long for long fields
+		h.AddRaw([]byte(header.Folded(name, value))) // the library is slow to fold long fields
 	}
-	for i := len(l.Fields) - 1; i >= 0; i-- { // the last that is set is written first
+	for i := len(l.Fields) - 1; i >= 0; i-- { // the field set last is written first
 		set(l.Fields[i].Name, mime.QEncoding.Encode("utf-8", l.Fields[i].Value))
 	}
 	for _, list := range []struct {
@@ -93,6 +93,7 @@ func (l *Letter) Write(w io.Writer) error {
 	return nil
 }
 
+// formatAddresses returns list as a comma-separated header value.
 func addresses(list []*netmail.Address) string {
 	all := make([]string, len(list))
 	for i, a := range list {
@@ -101,26 +102,27 @@ func addresses(list []*netmail.Address) string {
 	return strings.Join(all, ", ")
 }
 
-// kind is the type of a file, and what it says beside it. A message within the message would have to
-// be sent as it is, and may have lines that no server takes: its reader opens it as a file.
+// mediaType returns the attachment's media type and parameters. Invalid and composite types become
+// application/octet-stream, because an embedded message cannot be base64-encoded and may have lines too long
+// for SMTP.
 func (a *Attachment) kind() (string, map[string]string) {
 	kind, beside, err := mime.ParseMediaType(a.Type)
 	if err != nil || !strings.Contains(kind, "/") || strings.HasPrefix(kind, "message/") || strings.HasPrefix(kind, "multipart/") {
 		return "application/octet-stream", nil
 	}
 	if charset := strings.ToLower(beside["charset"]); charset != "utf-8" && charset != "us-ascii" {
-		delete(beside, "charset") // the writer takes no other, and the file is not changed
+		delete(beside, "charset") // the writer supports no other charset, and the data is not converted
 	}
 	return kind, beside
 }
 
-// longestName bounds the name and the type of a file, in octets. No system keeps longer names.
+// maxNameLen limits a file's name and type, in bytes. No file system allows longer names.
 const longestName = 1000
 
-// longestID bounds a Content-ID, in octets: it cannot be folded.
+// maxContentIDLen limits a Content-ID, in bytes, because it cannot be folded.
 const longestID = 200
 
-// Check tells why a file cannot be added to a letter.
+// Check returns an error if the attachment's name, type or content ID is invalid.
 func (a *Attachment) Check() error {
 	if len(a.Name) > longestName {
 		return fmt.Errorf("name: too long (%d bytes); the limit is %d", len(a.Name), longestName)

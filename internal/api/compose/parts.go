@@ -10,15 +10,15 @@ import (
 	"github.com/emersion/go-message"
 )
 
-// part is a part of a message: content, or more parts.
+// part is a MIME part with either content or subparts.
 type part struct {
 	header  message.Header
 	content []byte
 	parts   []*part
 }
 
-// body is all parts of the letter, as mail programs expect them: the pictures beside the HTML, that
-// behind the plain text (RFC 2046, section 5.1.4), and the files behind both.
+// body builds the MIME tree that mail clients expect: inline images related to the HTML, the HTML after the
+// plain text (RFC 2046, section 5.1.4), and attachments last.
 func (l *Letter) body() *part {
 	var pictures, files []*part
 	for i := range l.Attachments {
@@ -47,6 +47,7 @@ func (l *Letter) body() *part {
 	return multipart("mixed", nil, slices.Concat(texts, files))
 }
 
+// textPart returns an inline UTF-8 part in quoted-printable encoding.
 func text(kind, content string) *part {
 	p := &part{content: []byte(content)}
 	p.header.SetContentType(kind, map[string]string{"charset": "utf-8"})
@@ -55,18 +56,20 @@ func text(kind, content string) *part {
 	return p
 }
 
+// multipart returns a multipart part with the given subtype and children.
 func multipart(kind string, parameters map[string]string, parts []*part) *part {
 	p := &part{parts: parts}
 	p.header.SetContentType("multipart/"+kind, parameters)
 	return p
 }
 
+// part returns the attachment as a base64 MIME part with the given disposition.
 func (a *Attachment) part(disposition string) *part {
 	p := &part{content: a.Data}
 	typed := *a
 	if a.ContentID != "" {
 		p.header.Set("Content-Id", "<"+a.ContentID+">")
-		if a.Type == "" { // or mail programs do not show it
+		if a.Type == "" { // mail clients do not display an image without a type
 			typed.Type = mime.TypeByExtension(path.Ext(a.Name))
 		}
 	}
@@ -80,7 +83,7 @@ func (a *Attachment) part(disposition string) *part {
 	return p
 }
 
-// writeMessage writes a part as a whole message, whose header has more fields.
+// writeMessage writes p as a complete message, adding its MIME fields to h.
 func (p *part) writeMessage(w io.Writer, h message.Header) error {
 	for f := p.header.Fields(); f.Next(); {
 		h.Set(f.Key(), f.Value())
@@ -88,7 +91,8 @@ func (p *part) writeMessage(w io.Writer, h message.Header) error {
 	return p.write(message.CreateWriter(w, h))
 }
 
-// write writes what is behind the header of a part, unless that has failed.
+// write writes p's content or subparts to w and closes it. err is the error from creating w, and is returned
+// if it is not nil.
 func (p *part) write(w *message.Writer, err error) error {
 	if err != nil {
 		return err

@@ -1,8 +1,7 @@
-// Package keys knows the applications that may use the API, by hashes of their keys in a file.
+// Package keys authenticates API applications against a file of key hashes.
 //
-// A line has the name of an application and the hash of one of its keys; what follows is for
-// people. An application may have several keys, so that a new one can take the place of an old
-// one while both count:
+// Each line has an application's name, the hash of one of its keys, and an optional comment. An application
+// may have several keys, so that they can be rotated without downtime:
 //
 //	shop  sha256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08  # lena, 2026-12-21
 package keys
@@ -28,23 +27,22 @@ import (
 )
 
 const (
-	// prefix begins every key, before 32 random bytes in base64url without padding.
+	// prefix starts every key, and is followed by 32 random bytes in unpadded base64url.
 	prefix = "qk1."
 	size   = 32
-	// hashed begins the hash of a key in a file.
+	// hashPrefix starts a key's hash in the file.
 	hashed = "sha256:"
-	// every is how often the file is looked at, for keys that have come or gone.
+	// reloadInterval is how often the file is checked for changes.
 	every = time.Second
 )
 
-// name is what an application can be called: it stands in logs, in the greeting to the relay, and
-// in searches.
+// validName matches an application name, which appears in logs, the EHLO command and searches.
 var name = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 
-// ErrName: an application cannot be called so.
+// ErrName means that an application name is invalid.
 var ErrName = errors.New("an application name must be at most 63 characters long and contain only lowercase letters, digits, hyphens and dots")
 
-// New draws a key for an application. line is to be added to the file.
+// New generates a key for an application, and the line to add to the key file.
 func New(application, comment string) (key, line string, err error) {
 	if !name.MatchString(application) {
 		return "", "", ErrName
@@ -55,15 +53,15 @@ func New(application, comment string) (key, line string, err error) {
 	return key, application + "  " + hash(key) + "  # " + strings.Join(strings.Fields(comment), " "), nil
 }
 
-// hash is that of a key. Keys are random and long: nobody finds one by trying, so that a slow
-// hash would only cost time.
+// hash returns a key's hash as it appears in the file. Keys are long and random, so a slow password hash would
+// add no security.
 func hash(key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return hashed + hex.EncodeToString(sum[:])
 }
 
-// Parse reads a file: which application has the key of a hash. A line with a mistake is left out,
-// and the error tells of all of them.
+// Parse parses a key file into a map from key hash to application. Invalid lines are skipped, and all of them
+// are reported in the error.
 func Parse(text []byte) (map[string]string, error) {
 	all, n := map[string]string{}, 0
 	var wrong []error
@@ -87,7 +85,7 @@ func Parse(text []byte) (map[string]string, error) {
 	return all, errors.Join(wrong...)
 }
 
-// read reads the words of a line, and returns the hash of the key.
+// parseLine validates the words of a line and returns the key hash.
 func read(words []string) (string, error) {
 	if !name.MatchString(words[0]) {
 		return "", ErrName
@@ -102,8 +100,7 @@ func read(words []string) (string, error) {
 	return sum, nil
 }
 
-// File is a file of keys that is read again when it has changed. Its methods are safe for
-// concurrent use.
+// File is a key file that is reloaded when it changes. Its methods are safe for concurrent use.
 type File struct {
 	path string
 	log  *slog.Logger
@@ -111,17 +108,17 @@ type File struct {
 	mu     sync.Mutex // guards all below
 	known  map[string]string
 	looked time.Time
-	state  string // of the file that was read
-	told   string // the mistake that the log has
+	state  string // modification time and size of the loaded file
+	told   string // the last error that was logged
 }
 
-// Open reads a file. Lines with mistakes stand in the log, and all others count.
+// Open loads a key file. Invalid lines are logged and skipped.
 func Open(path string, log *slog.Logger) (*File, error) {
 	f := &File{path: path, log: log}
 	return f, f.read()
 }
 
-// read reads the file if it has changed. The error says that it cannot be read.
+// reload reads the file if it has changed. It fails only if the file is unreadable.
 func (f *File) read() error {
 	info, err := os.Stat(f.path)
 	if err != nil {
@@ -142,7 +139,7 @@ func (f *File) read() error {
 	return nil
 }
 
-// Applications are all that have keys, by name.
+// Applications returns the sorted names of the applications that have keys.
 func (f *File) Applications() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -150,7 +147,7 @@ func (f *File) Applications() []string {
 	return slices.Compact(slices.Sorted(maps.Values(f.known)))
 }
 
-// Count is how many keys each application has.
+// Count returns the number of keys of each application.
 func (f *File) Count() map[string]int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -162,8 +159,8 @@ func (f *File) Count() map[string]int {
 	return all
 }
 
-// Application is whose key it is; "" if it is nobody's. While the file cannot be read the keys
-// count that were in it, and none when it is gone.
+// Application returns the application that owns key, or "". While the file is unreadable the previous keys
+// remain valid, but if it is deleted, none are.
 func (f *File) Application(key string) string {
 	if !strings.HasPrefix(key, prefix) {
 		return ""
@@ -174,7 +171,7 @@ func (f *File) Application(key string) string {
 	return f.known[hash(key)]
 }
 
-// lookLocked looks at the file from time to time.
+// refreshLocked reloads the file at most once per reloadInterval, and logs failures.
 func (f *File) lookLocked() {
 	now := time.Now()
 	if now.Sub(f.looked) < every {
@@ -185,7 +182,7 @@ func (f *File) lookLocked() {
 	switch {
 	case err == nil:
 		f.told = ""
-	case err.Error() == f.told: // a file that is replaced is there again by now
+	case err.Error() == f.told: // a file that was being replaced would be back by now
 		if errors.Is(err, fs.ErrNotExist) && f.known != nil {
 			f.log.Error("the API key file is gone; all API requests are rejected until it is restored", "file", f.path)
 			f.known, f.state = nil, ""
