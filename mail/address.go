@@ -85,10 +85,10 @@ func (a Address) Literal() (netip.Addr, bool) {
 // has no host name.
 func (a Address) HostName() (string, error) {
 	if _, ok := a.Literal(); ok || a.Domain == "" {
-		return "", bad("the domain name is missing")
+		return "", badAddress("the domain name is missing")
 	}
 	if len(a.Domain) > 4*maxDomain { // a non-ASCII character has at most four bytes
-		return "", bad("the domain is too long")
+		return "", badAddress("the domain is too long")
 	}
 	if isHostName(a.Domain) {
 		return a.Domain, nil
@@ -96,7 +96,7 @@ func (a Address) HostName() (string, error) {
 	profile := idna.New(idna.MapForLookup(), idna.StrictDomainName(false), idna.BidiRule())
 	name, err := profile.ToASCII(a.Domain)
 	if err != nil {
-		return "", bad("the domain is not a valid internationalized domain name")
+		return "", badAddress("the domain is not a valid internationalized domain name")
 	}
 	return name, nil
 }

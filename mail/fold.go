@@ -14,7 +14,7 @@ func Fold(text string) string {
 	if isFolded(text) {
 		return text
 	}
-	text = unwrapped(text)
+	text = trimBrackets(text)
 	at := strings.LastIndexByte(text, '@')
 	domain := strings.ToLower(strings.TrimSuffix(text[at+1:], "."))
 	if name, err := (Address{Domain: domain}).HostName(); err == nil && !isASCII(domain) {
@@ -28,7 +28,7 @@ func Fold(text string) string {
 }
 
 // trimBrackets removes surrounding white space and angle brackets.
-func unwrapped(text string) string {
+func trimBrackets(text string) string {
 	text = strings.TrimSpace(text)
 	if inner, ok := strings.CutPrefix(text, "<"); ok {
 		text = strings.TrimSuffix(inner, ">")
@@ -51,7 +51,7 @@ func isFolded(text string) bool {
 
 // Misspelt returns the reason why text cannot be an address, domain or name, or "" if it is plausible.
 func Misspelt(text string) string {
-	inside := unwrapped(text)
+	inside := trimBrackets(text)
 	if strings.HasPrefix(inside, `"`) { // a quoted local-part
 		if end := strings.LastIndex(inside, `"@`); end > 0 {
 			inside = inside[end+2:]

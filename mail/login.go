@@ -24,7 +24,7 @@ func CleanLogin(name string) string {
 	if isFolded(name) {
 		return name
 	}
-	name = norm.NFKC.String(strings.ToLower(norm.NFKC.String(strings.Map(visible, name))))
+	name = norm.NFKC.String(strings.ToLower(norm.NFKC.String(strings.Map(dropInvisible, name))))
 	return strings.TrimSuffix(strings.Join(strings.Fields(name), " "), "@")
 }
 
@@ -39,7 +39,7 @@ func RelayDomains(hostname string) []string {
 }
 
 // dropInvisible is a strings.Map function that removes invisible formatting characters.
-func visible(r rune) rune {
+func dropInvisible(r rune) rune {
 	if r > unicode.MaxASCII && unicode.In(r, unicode.Cf, unicode.Variation_Selector) || r == '\u034f' {
 		return -1
 	}

@@ -18,16 +18,16 @@ const (
 )
 
 // badAddress returns an error that wraps ErrBadAddress with a reason.
-func bad(why string) error { return fmt.Errorf("%w: %s", ErrBadAddress, why) }
+func badAddress(why string) error { return fmt.Errorf("%w: %s", ErrBadAddress, why) }
 
 // parseMailbox parses [ A-d-l ":" ] local-part "@" ( domain / address-literal ) (RFC 5321, section 4.1.2). The
 // obsolete source route A-d-l is ignored, as appendix C allows.
 func parseMailbox(s string) (Address, error) {
 	if !utf8.ValidString(s) {
-		return Address{}, bad("it is not valid UTF-8")
+		return Address{}, badAddress("it is not valid UTF-8")
 	}
 	if strings.ContainsFunc(s, unicode.IsControl) {
-		return Address{}, bad("it contains control characters")
+		return Address{}, badAddress("it contains control characters")
 	}
 	s, err := withoutRoute(s)
 	if err != nil {
@@ -39,10 +39,10 @@ func parseMailbox(s string) (Address, error) {
 	}
 	domain, ok := strings.CutPrefix(rest, "@")
 	if !ok {
-		return Address{}, bad("the @ and domain are missing")
+		return Address{}, badAddress("the @ and domain are missing")
 	}
 	if len(local) > maxLocal {
-		return Address{}, bad("the local part is longer than 1000 bytes")
+		return Address{}, badAddress("the local part is longer than 1000 bytes")
 	}
 	domain, err = parseDomain(domain)
 	if err != nil {
@@ -58,12 +58,12 @@ func withoutRoute(s string) (string, error) {
 	}
 	route, mailbox, ok := strings.Cut(s, ":")
 	if !ok {
-		return "", bad("the local part is missing")
+		return "", badAddress("the local part is missing")
 	}
 	for hop := range strings.SplitSeq(route, ",") {
 		domain, ok := strings.CutPrefix(hop, "@")
 		if !ok {
-			return "", bad("its source route is malformed")
+			return "", badAddress("its source route is malformed")
 		}
 		if _, err := parseDomain(domain); err != nil {
 			return "", err
@@ -84,7 +84,7 @@ func cutLocal(s string) (local, rest string, err error) {
 	}
 	local, rest = s[:at], s[at:]
 	if local == "" || strings.ContainsFunc(local, func(r rune) bool { return r != '.' && !isAtext(r) }) {
-		return "", "", bad("the local part is missing or must be quoted")
+		return "", "", badAddress("the local part is missing or must be quoted")
 	}
 	return local, rest, nil
 }
@@ -100,12 +100,12 @@ func cutQuoted(s string) (local, rest string, err error) {
 			i++
 			b.WriteByte(s[i])
 		case c == '\\':
-			return "", "", bad("a backslash is not followed by a valid character")
+			return "", "", badAddress("a backslash is not followed by a valid character")
 		default:
 			b.WriteByte(c)
 		}
 	}
-	return "", "", bad("a closing quote is missing")
+	return "", "", badAddress("a closing quote is missing")
 }
 
 // isDotString reports whether s is atoms joined by dots (RFC 5321, section
@@ -155,7 +155,7 @@ func parseDomain(s string) (string, error) {
 	}
 	s = strings.ToLower(s)
 	if len(s) > maxDomain {
-		return "", bad("the domain is longer than 255 bytes")
+		return "", badAddress("the domain is longer than 255 bytes")
 	}
 	for label := range strings.SplitSeq(s, ".") {
 		if err := checkLabel(label); err != nil {
@@ -169,13 +169,13 @@ func parseDomain(s string) (string, error) {
 func checkLabel(label string) error {
 	switch {
 	case label == "":
-		return bad("the domain is missing or has an empty label")
+		return badAddress("the domain is missing or has an empty label")
 	case len(label) > maxLabel:
-		return bad("a label of the domain is longer than 63 bytes")
+		return badAddress("a label of the domain is longer than 63 bytes")
 	case label[0] == '-' || label[len(label)-1] == '-':
-		return bad("a label of the domain begins or ends with a hyphen")
+		return badAddress("a label of the domain begins or ends with a hyphen")
 	case strings.ContainsFunc(label, func(r rune) bool { return !isLabelRune(r) }):
-		return bad("the domain contains invalid characters")
+		return badAddress("the domain contains invalid characters")
 	}
 	return nil
 }
@@ -195,14 +195,14 @@ func isLabelRune(r rune) bool {
 func parseLiteral(s string) (string, error) {
 	inside, ok := strings.CutSuffix(s[1:], "]")
 	if !ok {
-		return "", bad("the address literal has no closing bracket")
+		return "", badAddress("the address literal has no closing bracket")
 	}
 	const tag = "ipv6:"
 	inside = strings.ToLower(inside)
 	text, six := strings.CutPrefix(inside, tag)
 	ip, err := netip.ParseAddr(text)
 	if err != nil || ip.Zone() != "" || six != ip.Is6() {
-		return "", bad("the address literal is not a valid IP address")
+		return "", badAddress("the address literal is not a valid IP address")
 	}
 	if six {
 		return "[" + tag + ip.String() + "]", nil

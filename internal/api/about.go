@@ -9,7 +9,7 @@ import (
 )
 
 // maxShownSuppressions limits the suppressions that About lists.
-const mostTold = 100
+const maxShownSuppressions = 100
 
 // About returns an application's webhooks and newest suppressions, for display to operators.
 func (s *Server) About(application string) admin.Application {
@@ -21,12 +21,12 @@ func (s *Server) About(application string) admin.Application {
 		}
 		out.Webhooks = append(out.Webhooks, one)
 	}
-	for _, n := range s.o.Queue.Notes(suppressionsOf(application)) {
+	for _, n := range s.o.Queue.Notes(suppressionPrefix(application)) {
 		x := suppressionOf(n)
 		out.Suppressions = append(out.Suppressions, admin.Suppression{Address: x.Address, Why: x.Why, Since: x.Since, Until: x.Until})
 	}
 	out.Suppressed = len(out.Suppressions)
 	slices.SortStableFunc(out.Suppressions, func(a, b admin.Suppression) int { return b.Since.Compare(a.Since.Time) })
-	out.Suppressions = out.Suppressions[:min(len(out.Suppressions), mostTold)]
+	out.Suppressions = out.Suppressions[:min(len(out.Suppressions), maxShownSuppressions)]
 	return out
 }

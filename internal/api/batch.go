@@ -25,8 +25,8 @@ const (
 	headerOverhead = 200
 	// maxBatchParallel and batchMemory limit the number and total bytes of a batch's messages that are
 	// submitted concurrently. At least one is always submitted.
-	batchAtOnce = 16
-	batchMemory = 4 << 20
+	maxBatchParallel = 16
+	batchMemory      = 4 << 20
 )
 
 // mailing is a batch whose templates have been parsed and whose messages are all valid.
@@ -44,10 +44,10 @@ func newMailing(q *Batch, hostname string, maxSize int64, now time.Time) (*maili
 	switch {
 	case len(q.Recipients) == 0:
 		return nil, invalid("recipients: a batch needs 1 to %d recipients", maxObjects)
-	case len(q.Key) > longestKey:
+	case len(q.Key) > maxKeyLen:
 		return nil, errKeyTooLong(q.Key)
-	case len(q.Headers) > mostFields:
-		return nil, errTooMany("headers", len(q.Headers), mostFields)
+	case len(q.Headers) > maxHeaders:
+		return nil, errTooMany("headers", len(q.Headers), maxHeaders)
 	}
 	budget := maxPlaceholders
 	m := &mailing{
@@ -113,7 +113,7 @@ func (m *mailing) checkMessages(hostname string, now time.Time) error {
 	seen := map[mail.Address]bool{}
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		who, err := person(fmt.Sprintf("recipients[%d].to", i), r.To)
+		who, err := parseMailbox(fmt.Sprintf("recipients[%d].to", i), r.To)
 		if err != nil {
 			return err
 		}
@@ -128,8 +128,8 @@ func (m *mailing) checkMessages(hostname string, now time.Time) error {
 		if size, _ := m.html.size(r.Values); size > 0 {
 			q.HTML = m.HTML
 		}
-		if _, _, err = q.letter(hostname, now); err == nil {
-			err = q.describe(&Client{})
+		if _, _, err = q.prepare(hostname, now); err == nil {
+			err = q.setMetadata(&Client{})
 		}
 		if err != nil {
 			return invalid("%s (for recipients[%d])", failureOf(err).Message, i)
@@ -158,7 +158,7 @@ func (m *mailing) message(i int) *Send {
 	q := m.withoutBodies(r)
 	q.Text, q.HTML = m.text.expand(r.Values), m.html.expand(r.Values)
 	if m.Key != "" { // derived from the address, so that a retry may reorder the recipients
-		who, _ := person("", r.To) // checked with the whole batch
+		who, _ := parseMailbox("", r.To) // checked with the whole batch
 		q.Key = fmt.Sprintf("batch %x", sha256.Sum256([]byte(m.Key+"\x00"+who.Address.String())))
 	}
 	return q
@@ -177,14 +177,14 @@ func CheckBatch(text []byte, hostname string, longest int64) error {
 
 // sendBatch handles MessageSendBatch: it validates the batch and then submits one message per recipient.
 func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
-	room := s.size.Load().room
-	m, err := newMailing(q, s.o.Hostname, room.most, s.now())
+	room := s.limits.Load().admission
+	m, err := newMailing(q, s.o.Hostname, room.maxRequest, s.now())
 	if err != nil {
 		return nil, err
 	}
-	parallel := min(max(batchMemory/m.largest, 1), batchAtOnce, int64(len(q.Recipients)))
-	if who := callerOf(ctx); m.largest > small { // templates can expand a small request into large messages
-		release, err := room.reserve(ctx, who.application, min(parallel*m.largest, room.most)-who.reserved)
+	parallel := min(max(batchMemory/m.largest, 1), maxBatchParallel, int64(len(q.Recipients)))
+	if who := callerOf(ctx); m.largest > smallRequest { // templates can expand a small request into large messages
+		release, err := room.reserve(ctx, who.application, min(parallel*m.largest, room.maxRequest)-who.reserved)
 		if err != nil {
 			return nil, err
 		}
@@ -218,13 +218,13 @@ func (s *Server) sendOne(ctx context.Context, m *mailing, i int) BatchResult {
 		switch {
 		case ctx.Err() != nil:
 			err = ctx.Err()
-		case !callerOf(ctx).counts():
+		case !callerOf(ctx).keyValid():
 			err = unknownKey()
 		default:
 			q := m.message(i)
-			build := q.parcel
-			if m.largest > small {
-				build = q.lazyParcel
+			build := q.buildSubmission
+			if m.largest > smallRequest {
+				build = q.buildLazySubmission
 			}
 			sent, err = s.submit(ctx, q, build)
 		}
@@ -245,6 +245,6 @@ func (s *Server) sendOne(ctx context.Context, m *mailing, i int) BatchResult {
 // failureOf converts an error to the code and message that applications receive.
 func failureOf(err error) *Failure {
 	var e *connect.Error
-	errors.As(coded(err), &e) // toAPIError always returns one
+	errors.As(toAPIError(err), &e) // toAPIError always returns one
 	return &Failure{Code: e.Code().String(), Message: e.Message()}
 }

@@ -28,16 +28,16 @@ func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
 	}
 	switch {
 	case shown.Message.State != "ended":
-		return nil, fault(connect.CodeUnavailable, "the message is cancelled, but a delivery attempt is still in progress; retry the request to see who received it")
+		return nil, apiErrorf(connect.CodeUnavailable, "the message is cancelled, but a delivery attempt is still in progress; retry the request to see who received it")
 	case !slices.ContainsFunc(shown.History, func(e Event) bool { return e.Event.Event == "removed" }):
-		return nil, fault(connect.CodeFailedPrecondition, "the message cannot be cancelled because it has already completed; MessageShow reports the outcome")
+		return nil, apiErrorf(connect.CodeFailedPrecondition, "the message cannot be cancelled because it has already completed; MessageShow reports the outcome")
 	}
-	return &Cancelled{TooLate: reached(shown.History)}, nil
+	return &Cancelled{TooLate: possiblyDelivered(shown.History)}, nil
 }
 
 // possiblyDelivered returns the sorted recipients that received the message or may have, because an attempt is
 // in doubt or unfinished.
-func reached(history []Event) []string {
+func possiblyDelivered(history []Event) []string {
 	got, doubted := map[string]bool{}, map[string]bool{}
 	for _, e := range history {
 		switch e.Event.Event {

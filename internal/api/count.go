@@ -11,16 +11,16 @@ import (
 
 const (
 	// maxCountTime is how long a count runs before it returns a partial result and a cursor.
-	countTime = 10 * time.Second
+	maxCountTime = 10 * time.Second
 	// maxGroups is the number of groups at which it does the same.
-	mostGroups = 10_000
+	maxGroups = 10_000
 )
 
 // countMessages handles MessageCount: it counts the matches of a search by tag value and state.
 func (s *Server) countMessages(ctx context.Context, q *Count) (*Counted, error) {
 	out, groups := &Counted{Groups: []Group{}, Cursor: q.Cursor}, map[string]Group{}
 	for began := time.Now(); ; {
-		found, err := s.o.Search(ctx, callerOf(ctx).application, admin.SearchRequest{Query: q.Query, Cursor: out.Cursor, Limit: mostListed})
+		found, err := s.o.Search(ctx, callerOf(ctx).application, admin.SearchRequest{Query: q.Query, Cursor: out.Cursor, Limit: maxPageSize})
 		if err != nil {
 			return nil, err
 		}
@@ -35,7 +35,7 @@ func (s *Server) countMessages(ctx context.Context, q *Count) (*Counted, error) 
 			groups[g.Text] = g
 		}
 		out.Missing = slices.Compact(slices.Sorted(slices.Values(append(out.Missing, found.Missing...))))
-		if out.Cursor = found.Cursor; out.Cursor == "" || time.Since(began) > countTime || len(groups) >= mostGroups {
+		if out.Cursor = found.Cursor; out.Cursor == "" || time.Since(began) > maxCountTime || len(groups) >= maxGroups {
 			break
 		}
 	}

@@ -14,10 +14,10 @@ import (
 )
 
 // sessionTimeout limits the internal SMTP session. The relay normally replies long before.
-const sessionTime = 10 * time.Minute
+const sessionTimeout = 10 * time.Minute
 
 // submission is a message that is ready to be submitted over SMTP.
-type parcel struct {
+type submission struct {
 	from mail.Address
 	// to lists the envelope recipients.
 	to      []recipient
@@ -78,7 +78,7 @@ var (
 
 // readReply reads a reply and returns its text. If its class (the first digit) is unexpected, it returns a
 // refusal for the request field about.
-func (d dialogue) hear(about string, class int) (string, error) {
+func (d dialogue) readReply(about string, class int) (string, error) {
 	code, text, err := d.ReadResponse(0)
 	if err != nil {
 		return "", fmt.Errorf("the relay closed the internal SMTP session: %w", err)
@@ -98,19 +98,19 @@ func (d dialogue) exchange(about string, class int, format string, args ...any) 
 	if err := d.PrintfLine(format, args...); err != nil {
 		return "", fmt.Errorf("cannot write to the internal SMTP session: %w", err)
 	}
-	return d.hear(about, class)
+	return d.readReply(about, class)
 }
 
 // submitSMTP submits a message through an internal SMTP session, for all recipients or, on error, for none.
 // The ID is empty if a rule discarded the message.
-func (s *Server) handIn(c Client, p *parcel) (id mail.MessageID, err error) {
+func (s *Server) submitSMTP(c Client, p *submission) (id mail.MessageID, err error) {
 	conn, err := s.o.Connect(c)
 	if err != nil {
 		return "", connect.NewError(connect.CodeUnavailable, err)
 	}
 	d := dialogue{textproto.NewConn(conn)}
 	defer d.Close()
-	if err := conn.SetDeadline(time.Now().Add(sessionTime)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(sessionTimeout)); err != nil {
 		return "", err
 	}
 	text, err := d.transact(c.Name, p)
@@ -128,8 +128,8 @@ func (s *Server) handIn(c Client, p *parcel) (id mail.MessageID, err error) {
 }
 
 // transact runs the SMTP transaction for p and returns the text of the final reply.
-func (d dialogue) transact(name string, p *parcel) (string, error) {
-	if _, err := d.hear("", 2); err != nil {
+func (d dialogue) transact(name string, p *submission) (string, error) {
+	if _, err := d.readReply("", 2); err != nil {
 		return "", err
 	}
 	if _, err := d.exchange("", 2, "EHLO %s", name); err != nil {
@@ -171,5 +171,5 @@ func (d dialogue) transact(name string, p *parcel) (string, error) {
 	if err := w.Close(); err != nil {
 		return "", fmt.Errorf("cannot write to the internal SMTP session: %w", err)
 	}
-	return d.hear("", 2)
+	return d.readReply("", 2)
 }

@@ -19,20 +19,20 @@ import (
 )
 
 const (
-	mostListed  = 1000
-	usualList   = 100
-	longestWait = 60 * time.Second
+	maxPageSize     = 1000
+	defaultPageSize = 100
+	maxPollWait     = 60 * time.Second
 	// eventPollInterval is how often a long poll checks for new events.
-	lookAgain = 250 * time.Millisecond
+	eventPollInterval = 250 * time.Millisecond
 	// fromNow is the cursor that skips all existing events.
 	fromNow = "now"
 )
 
 // positions holds a reader's position in the log of each shard.
-type places map[uint16]queue.Place
+type positions map[uint16]queue.Place
 
 // String encodes the positions as a cursor, such as "1.20443.18274.0,2.20443.91.3".
-func (p places) String() string {
+func (p positions) String() string {
 	var list []string
 	for _, shard := range slices.Sorted(maps.Keys(p)) {
 		at := p[shard]
@@ -42,8 +42,8 @@ func (p places) String() string {
 }
 
 // parseCursor is the inverse of positions.String.
-func parsePlaces(cursor string) (places, error) {
-	p := places{}
+func parseCursor(cursor string) (positions, error) {
+	p := positions{}
 	if cursor == "" {
 		return p, nil
 	}
@@ -59,29 +59,29 @@ func parsePlaces(cursor string) (places, error) {
 }
 
 // pageLimit validates a requested page size, and returns the default for 0.
-func limited(limit int) (int, error) {
-	if limit < 0 || limit > mostListed {
-		return 0, invalid("limit: must be between 1 and %d", mostListed)
+func pageLimit(limit int) (int, error) {
+	if limit < 0 || limit > maxPageSize {
+		return 0, invalid("limit: must be between 1 and %d", maxPageSize)
 	}
-	return cmp.Or(limit, usualList), nil
+	return cmp.Or(limit, defaultPageSize), nil
 }
 
 // events handles MessageEvents: it returns the events after a cursor, optionally waiting for some.
 func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
-	limit, err := limited(q.Limit)
+	limit, err := pageLimit(q.Limit)
 	if err != nil {
 		return nil, err
 	}
 	wait := time.Duration(q.WaitSeconds) * time.Second
-	if wait < 0 || wait > longestWait {
-		return nil, invalid("wait_seconds: must be between 0 and %d", int(longestWait.Seconds()))
+	if wait < 0 || wait > maxPollWait {
+		return nil, invalid("wait_seconds: must be between 0 and %d", int(maxPollWait.Seconds()))
 	}
 	application := callerOf(ctx).application
 	if q.Cursor == fromNow {
 		at, err := s.o.Queue.ToldEnd(ctx, application)
-		return &Events{Events: []Event{}, Cursor: places(at).String()}, err
+		return &Events{Events: []Event{}, Cursor: positions(at).String()}, err
 	}
-	at, err := parsePlaces(q.Cursor)
+	at, err := parseCursor(q.Cursor)
 	if err != nil {
 		return nil, err
 	}
@@ -90,21 +90,21 @@ func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !callerOf(ctx).counts() {
+		if !callerOf(ctx).keyValid() {
 			return nil, unknownKey()
 		}
-		if len(told) > 0 || !time.Now().Before(until) || !s.rest(ctx) {
-			return &Events{Events: list(told), Cursor: at.String()}, nil
+		if len(told) > 0 || !time.Now().Before(until) || !s.waitToPoll(ctx) {
+			return &Events{Events: toEventList(told), Cursor: at.String()}, nil
 		}
 	}
 }
 
 // waitToPoll sleeps for eventPollInterval. It returns false if the request is canceled or the server closes.
-func (s *Server) rest(ctx context.Context) bool {
+func (s *Server) waitToPoll(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.open, cancel)()
-	return pause(ctx, lookAgain)
+	return pause(ctx, eventPollInterval)
 }
 
 // pause sleeps for d. It returns false if ctx is canceled first.
@@ -120,23 +120,23 @@ func pause(ctx context.Context, d time.Duration) bool {
 }
 
 // toEventList converts history records to API events.
-func list(told []queue.Told) []Event {
+func toEventList(told []queue.Told) []Event {
 	out := []Event{}
 	for i := range told {
-		out = append(out, events(&told[i])...)
+		out = append(out, toEvents(&told[i])...)
 	}
 	return out
 }
 
 // toEvents converts a history record to API events, one for each recipient that it concerns.
-func events(t *queue.Told) []Event {
+func toEvents(t *queue.Told) []Event {
 	id := fmt.Sprintf("%d.%d.%d.%d", t.Shard, t.Day, t.Index, t.N)
-	return described(id, t.Event(), t.History, admin.Recipients(t.History))
+	return recordEvents(id, t.Event(), t.History, admin.Recipients(t.History))
 }
 
 // recordEvents returns the API events for the record r. id is the base of their event IDs, or "" if the
 // record's position is unknown. to lists the message's recipients.
-func described(id string, r state.Record, history []state.Record, to []string) []Event {
+func recordEvents(id string, r state.Record, history []state.Record, to []string) []Event {
 	var tags map[string]string
 	if a, ok := history[0].Event.(*event.Accepted); ok {
 		tags = admin.Tags(a)
@@ -167,12 +167,12 @@ func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
 	}
 	shown, to := &Shown{History: []Event{}}, admin.Recipients(history)
 	for _, r := range history {
-		shown.History = append(shown.History, described("", r, history, to)...)
+		shown.History = append(shown.History, recordEvents("", r, history, to)...)
 	}
 	if open != nil {
 		shown.Message = admin.Message(open, s.now())
 	} else {
-		shown.Message = ended(shown.History)
+		shown.Message = completedMessage(shown.History)
 	}
 	return shown, nil
 }
@@ -189,7 +189,7 @@ var outcomes = map[string]string{
 }
 
 // completedMessage reconstructs a completed message from its history.
-func ended(history []Event) adminapi.Message {
+func completedMessage(history []Event) adminapi.Message {
 	first := history[0]
 	m := adminapi.Message{ID: first.ID, At: first.At, State: "ended", Recipients: []adminapi.Recipient{}}
 	if b := first.Born; b != nil {
@@ -223,7 +223,7 @@ func ended(history []Event) adminapi.Message {
 
 // search handles MessageSearch: it searches the caller's messages.
 func (s *Server) search(ctx context.Context, q *Search) (*adminapi.Search, error) {
-	limit, err := limited(q.Limit)
+	limit, err := pageLimit(q.Limit)
 	if err != nil {
 		return nil, err
 	}

@@ -17,20 +17,20 @@ import (
 
 const (
 	// maxParallelLanes is the number of messages whose events are handled concurrently.
-	atOnce = 8
+	maxParallelLanes = 8
 	// maxPending is the number of unhandled events, excluding rejected ones, at which reading pauses.
-	mostPending = 1000
+	maxPending = 1000
 	// A failed event is retried with exponential backoff from minBackoff to maxBackoff.
-	firstRest   = time.Second
-	longestRest = 5 * time.Minute
+	minBackoff = time.Second
+	maxBackoff = 5 * time.Minute
 	// webhookPollInterval and suppressPollInterval are how often an idle follower polls for webhooks and for
 	// automatic suppression, which is less urgent.
-	idleTime  = 500 * time.Millisecond
-	learnTime = 5 * time.Second
+	webhookPollInterval  = 500 * time.Millisecond
+	suppressPollInterval = 5 * time.Second
 	// checkpointInterval is how often a follower saves its progress. idleCheckpointInterval applies while the
 	// application has no events, when only other mail advances the position.
-	noteTime  = 2 * time.Second
-	stillTime = time.Hour
+	checkpointInterval     = 2 * time.Second
+	idleCheckpointInterval = time.Hour
 )
 
 // follower reads an application's events and runs a handler for each, in order per message, retrying until it
@@ -41,50 +41,50 @@ type follower struct {
 	application, name string
 	since             time.Time
 	// handle processes an event and returns the endpoint's response, if any.
-	do func(context.Context, *queue.Told) (answer string, err error)
+	handle func(context.Context, *queue.Told) (answer string, err error)
 	// readEvents is Queue.ApplicationEvents.
-	told func(ctx context.Context, application string, after map[uint16]queue.Place, since time.Time, limit int) ([]queue.Told, error)
+	readEvents func(ctx context.Context, application string, after map[uint16]queue.Place, since time.Time, limit int) ([]queue.Told, error)
 	// show is Queue.Show.
 	show func(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error)
 	// readErr is the error of the last read, or nil.
-	unread error
+	readErr error
 
-	at places
+	at positions
 	// lanes holds the pending events by message. lanesSeen counts all lanes ever created.
 	lanes     map[mail.MessageID]*lane
 	lanesSeen uint64
 	progress
-	noted progress
+	saved progress
 }
 
 // run resumes from the saved checkpoint, and reads and handles events until ctx is canceled.
 func (f *follower) run(ctx context.Context) {
-	f.progress = f.s.progress(f.application, f.name)
+	f.progress = f.s.loadProgress(f.application, f.name)
 	if !f.Since.Equal(f.since) {
 		f.progress = progress{Since: f.since}
 	}
-	f.noted = f.progress
-	f.at, _ = parsePlaces(f.Cursor)
+	f.saved = f.progress
+	f.at, _ = parseCursor(f.Cursor)
 	if f.at == nil {
-		f.at = places{}
+		f.at = positions{}
 	}
 	f.lanes = map[mail.MessageID]*lane{}
 	// Checkpoint the first events immediately, because this node may not run the follower for long.
-	noted, every, idle := time.Now().Add(-noteTime), stillTime, idleTime
+	noted, every, idle := time.Now().Add(-checkpointInterval), idleCheckpointInterval, webhookPollInterval
 	if f.name == "" {
-		idle = learnTime
+		idle = suppressPollInterval
 	}
 	for ctx.Err() == nil {
 		news := f.read(ctx)
 		if news || len(f.lanes) > 0 {
-			every = noteTime
+			every = checkpointInterval
 		}
-		f.work(ctx)
-		f.Cursor = f.low().String()
-		if f.progress != f.noted && time.Since(noted) >= every && ctx.Err() == nil {
+		f.processDue(ctx)
+		f.Cursor = f.resumePosition().String()
+		if f.progress != f.saved && time.Since(noted) >= every && ctx.Err() == nil {
 			noted = time.Now()
-			if err := f.s.keep(ctx, posted+f.application+"/"+f.name, f.progress); err == nil {
-				f.noted, every = f.progress, stillTime
+			if err := f.s.storeJSON(ctx, progressPrefix+f.application+"/"+f.name, f.progress); err == nil {
+				f.saved, every = f.progress, idleCheckpointInterval
 			}
 		}
 		if !news {
@@ -95,7 +95,7 @@ func (f *follower) run(ctx context.Context) {
 
 // resumePosition returns the position from which another node would have to resume, before which all events
 // have been handled.
-func (f *follower) low() places {
+func (f *follower) resumePosition() positions {
 	low, first := f.at, f.lanesSeen
 	for _, l := range f.lanes {
 		if l.number < first {
@@ -113,7 +113,7 @@ func (f *follower) read(ctx context.Context) bool {
 			pending += len(l.events)
 		}
 	}
-	if pending >= mostPending {
+	if pending >= maxPending {
 		return false
 	}
 	from := maps.Clone(f.at)
@@ -121,12 +121,12 @@ func (f *follower) read(ctx context.Context) bool {
 	if since.After(f.s.now().Add(time.Minute)) { // set by a clock that was ahead; the cursor marks the start
 		since = time.Time{}
 	}
-	told, err := f.told(ctx, f.application, f.at, since, 100)
+	told, err := f.readEvents(ctx, f.application, f.at, since, 100)
 	if errors.Is(err, queue.ErrForgotten) {
 		f.s.o.Log.WarnContext(ctx, "skipping webhook events that expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
 		return true
 	}
-	if f.note(ctx, err); err != nil {
+	if f.logReadState(ctx, err); err != nil {
 		return false
 	}
 	for _, t := range told {
@@ -144,21 +144,21 @@ func (f *follower) read(ctx context.Context) bool {
 }
 
 // logReadState logs when reading events starts to fail, and when it recovers.
-func (f *follower) note(ctx context.Context, err error) {
+func (f *follower) logReadState(ctx context.Context, err error) {
 	about := []any{"application", f.application, "webhook", f.name}
 	switch {
 	case ctx.Err() != nil:
 		return
-	case err != nil && f.unread == nil:
+	case err != nil && f.readErr == nil:
 		f.s.o.Log.WarnContext(ctx, "cannot read events; webhook delivery is paused until they can be read", append(about, "error", err)...)
-	case err == nil && f.unread != nil:
+	case err == nil && f.readErr != nil:
 		f.s.o.Log.InfoContext(ctx, "events can be read again; webhook delivery has resumed", about...)
 	}
-	f.unread = err
+	f.readErr = err
 }
 
 // reconcileInterval is how often Run checks which followers this node should run.
-const lookEvery = time.Second
+const reconcileInterval = time.Second
 
 // Run starts and stops the webhook and suppression followers, which run only while Options.Poster selects this
 // node. It returns when ctx is canceled.
@@ -191,7 +191,7 @@ func (s *Server) Run(ctx context.Context) error {
 				followers.Go(func() { f.run(ctx) })
 			}
 		}
-		timer := time.NewTimer(lookEvery)
+		timer := time.NewTimer(reconcileInterval)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -203,26 +203,26 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // followerSpec is a follower and the stored configuration that it was built from.
-type wanted struct {
+type followerSpec struct {
 	*follower
 	value string
 }
 
 // followers returns the followers that should be running on this node, by key.
-func (s *Server) followers() map[string]*wanted {
-	all := map[string]*wanted{}
+func (s *Server) followers() map[string]*followerSpec {
+	all := map[string]*followerSpec{}
 	if !s.o.Poster() || !s.o.Queue.NotesKnown() {
 		return all
 	}
 	applications := s.o.Applications()
-	for _, n := range hooksOf(applications, s.o.Queue.Notes(webhooks)) {
-		if f, ok := s.poster(n); ok {
-			all[n.Key] = &wanted{f, n.Value}
+	for _, n := range activeWebhooks(applications, s.o.Queue.Notes(webhookPrefix)) {
+		if f, ok := s.webhookFollower(n); ok {
+			all[n.Key] = &followerSpec{f, n.Value}
 		}
 	}
 	if s.o.Suppress > 0 {
 		for _, application := range applications {
-			all[application] = &wanted{&follower{s: s, application: application, do: s.learn, told: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ""}
+			all[application] = &followerSpec{&follower{s: s, application: application, handle: s.autoSuppress, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ""}
 		}
 	}
 	return all
@@ -230,9 +230,9 @@ func (s *Server) followers() map[string]*wanted {
 
 // activeWebhooks returns the webhooks of applications that still have a key, so that a revoked application
 // receives no more events.
-func hooksOf(applications []string, hooks []queue.Note) (theirs []queue.Note) {
+func activeWebhooks(applications []string, hooks []queue.Note) (theirs []queue.Note) {
 	for _, n := range hooks {
-		application, _, _ := strings.Cut(strings.TrimPrefix(n.Key, webhooks), "/")
+		application, _, _ := strings.Cut(strings.TrimPrefix(n.Key, webhookPrefix), "/")
 		if slices.Contains(applications, application) {
 			theirs = append(theirs, n)
 		}
@@ -242,11 +242,11 @@ func hooksOf(applications []string, hooks []queue.Note) (theirs []queue.Note) {
 
 // autoSuppress suppresses the recipients of an event that shows an unknown mailbox or a complaint. It
 // implements follower.handle.
-func (s *Server) learn(ctx context.Context, t *queue.Told) (string, error) {
+func (s *Server) autoSuppress(ctx context.Context, t *queue.Told) (string, error) {
 	if !s.suppresses(t.Event().Event) {
 		return "", nil
 	}
-	for _, e := range events(t) {
+	for _, e := range toEvents(t) {
 		a, err := mail.ParseAddress(e.Recipient)
 		if err != nil || a.IsNull() {
 			continue
@@ -258,7 +258,7 @@ func (s *Server) learn(ctx context.Context, t *queue.Told) (string, error) {
 		if e.FeedbackType != "" {
 			why = "complaint: " + e.FeedbackType
 		}
-		n := queue.Note{Why: strings.ToValidUTF8(why[:min(len(why), longestWhy)], ""), Until: t.Event().At.Add(s.o.Suppress)}
+		n := queue.Note{Why: strings.ToValidUTF8(why[:min(len(why), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.Suppress)}
 		if !n.Until.After(s.now()) {
 			continue
 		}
@@ -278,7 +278,7 @@ func (s *Server) learn(ctx context.Context, t *queue.Told) (string, error) {
 func (s *Server) suppresses(e event.Event) bool {
 	switch e := e.(type) {
 	case *event.Failed:
-		return unknownThere(s.o.Known(), e)
+		return isUnknownMailbox(s.o.Known(), e)
 	case *event.BounceReceived:
 		// A bounce does not show which command was rejected, so 5.1.0, 5.1.7 and 5.1.8 may refer to the
 		// sender. A failure for one member of a list says nothing about the list.

@@ -25,7 +25,7 @@ func TestEventsThatCannotBeRead(t *testing.T) {
 	var err error
 	f := &follower{
 		s: &Server{o: Options{Log: slog.New(slog.NewTextHandler(&log, nil))}}, application: "shop", name: "orders",
-		told: func(context.Context, string, map[uint16]queue.Place, time.Time, int) ([]queue.Told, error) {
+		readEvents: func(context.Context, string, map[uint16]queue.Place, time.Time, int) ([]queue.Told, error) {
 			return nil, err
 		},
 	}
@@ -97,7 +97,7 @@ func TestANewWebhookBeginsNow(t *testing.T) {
 		t.Fatal(err)
 	}
 	reads := func() int {
-		at, err := parsePlaces(s.progress("shop", "orders").Cursor)
+		at, err := parseCursor(s.loadProgress("shop", "orders").Cursor)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,12 +127,12 @@ func TestShortTurnsDoNotRepeatEvents(t *testing.T) {
 		posted := 0
 		for range turns {
 			send(t, q, "shop")
-			f := &follower{s: s, application: "shop", name: "orders", told: q.ApplicationEvents, show: q.Show}
-			f.do = func(context.Context, *queue.Told) (string, error) {
+			f := &follower{s: s, application: "shop", name: "orders", readEvents: q.ApplicationEvents, show: q.Show}
+			f.handle = func(context.Context, *queue.Told) (string, error) {
 				posted++
 				return "200 OK", nil
 			}
-			turn, end := context.WithTimeout(t.Context(), noteTime/2)
+			turn, end := context.WithTimeout(t.Context(), checkpointInterval/2)
 			f.run(turn)
 			end()
 		}

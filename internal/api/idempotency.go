@@ -33,17 +33,17 @@ func (s *Server) findOriginal(ctx context.Context, c *Client) (*event.Accepted, 
 	for deadline := time.Now().Add(lookupTimeout); ; {
 		id, err := s.o.Queue.Find(ctx, c.Fingerprint)
 		if err == nil {
-			return s.compare(ctx, c, id)
+			return s.checkSameContent(ctx, c, id)
 		}
 		if time.Now().After(deadline) || s.o.Queue.Await(ctx) != nil || !pause(ctx, lookupPause) {
-			return nil, fault(connect.CodeUnavailable, "cannot look up the idempotency key; retry the request: %w", err)
+			return nil, apiErrorf(connect.CodeUnavailable, "cannot look up the idempotency key; retry the request: %w", err)
 		}
 	}
 }
 
 // checkSameContent returns the message with the given ID, or nil if there is none or its history has expired.
 // It fails with already_exists if the client's request has different content.
-func (s *Server) compare(ctx context.Context, c *Client, id mail.MessageID) (*event.Accepted, error) {
+func (s *Server) checkSameContent(ctx context.Context, c *Client, id mail.MessageID) (*event.Accepted, error) {
 	if id == "" {
 		return nil, nil
 	}
@@ -56,14 +56,14 @@ func (s *Server) compare(ctx context.Context, c *Client, id mail.MessageID) (*ev
 	}
 	original, ok := history[0].Event.(*event.Accepted)
 	if ok && original.Application.Said != c.Said {
-		return nil, fault(connect.CodeAlreadyExists, "this idempotency key was already used for a different message, %s; use a new key", id)
+		return nil, apiErrorf(connect.CodeAlreadyExists, "this idempotency key was already used for a different message, %s; use a new key", id)
 	}
 	return original, nil
 }
 
 // markRepeated turns the response into that of the original message: recipients who were suppressed only after
 // it was sent are not listed.
-func (sent *Sent) repeat(original *event.Accepted) {
+func (sent *Sent) markRepeated(original *event.Accepted) {
 	sent.Repeated = true
 	if original == nil || len(sent.Suppressed) == 0 {
 		return
@@ -96,7 +96,7 @@ func writeStringField(w io.Writer, name, value string) {
 	}
 	_, _ = io.WriteString(w, `,"`+name+`":"`)
 	for value != "" {
-		n := min(len(value), small)
+		n := min(len(value), smallRequest)
 		for n < len(value) && !utf8.RuneStart(value[n]) {
 			n++
 		}

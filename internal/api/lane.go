@@ -16,7 +16,7 @@ import (
 
 // maxRefused limits the messages whose rejected events await a retry. They do not block the events of other
 // messages.
-const mostRefused = 100_000
+const maxRefused = 100_000
 
 // errRefused means that the webhook endpoint responded but rejected the event.
 var errRefused = errors.New("refused")
@@ -28,15 +28,15 @@ type lane struct {
 	events  []queue.Told
 	refused bool
 	// from is the position to resume from if the lane is lost. number is its sequence number.
-	from   places
-	number uint64
-	next   time.Time
-	rest   time.Duration
+	from    positions
+	number  uint64
+	next    time.Time
+	backoff time.Duration
 }
 
 // processDue handles the lanes that are due, several at a time: first those without a failure, and then
 // retries for a limited time.
-func (f *follower) work(ctx context.Context) {
+func (f *follower) processDue(ctx context.Context) {
 	now, refused := time.Now(), 0
 	var fresh, again []*lane
 	for _, l := range f.lanes {
@@ -45,7 +45,7 @@ func (f *follower) work(ctx context.Context) {
 		}
 		switch {
 		case l.next.After(now):
-		case l.rest == 0:
+		case l.backoff == 0:
 			fresh = append(fresh, l)
 		default:
 			again = append(again, l)
@@ -54,25 +54,25 @@ func (f *follower) work(ctx context.Context) {
 	order := func(a, b *lane) int { return cmp.Compare(a.number, b.number) }
 	slices.SortFunc(fresh, order)
 	slices.SortFunc(again, func(a, b *lane) int { return cmp.Or(a.next.Compare(b.next), order(a, b)) })
-	for some := range slices.Chunk(fresh, atOnce) {
-		f.together(ctx, some, refused >= mostRefused)
+	for some := range slices.Chunk(fresh, maxParallelLanes) {
+		f.processLanes(ctx, some, refused >= maxRefused)
 	}
-	for some := range slices.Chunk(again, atOnce) {
-		if time.Since(now) > idleTime {
+	for some := range slices.Chunk(again, maxParallelLanes) {
+		if time.Since(now) > webhookPollInterval {
 			break // go back to reading new events
 		}
-		f.together(ctx, some, refused >= mostRefused)
+		f.processLanes(ctx, some, refused >= maxRefused)
 	}
 	maps.DeleteFunc(f.lanes, func(_ mail.MessageID, l *lane) bool { return len(l.events) == 0 })
 }
 
 // processLanes handles lanes concurrently and records the latest response.
-func (f *follower) together(ctx context.Context, lanes []*lane, full bool) {
+func (f *follower) processLanes(ctx context.Context, lanes []*lane, full bool) {
 	var mu sync.Mutex
 	var working sync.WaitGroup
 	for _, l := range lanes {
 		working.Go(func() {
-			answer := f.goThrough(ctx, l, full)
+			answer := f.processLane(ctx, l, full)
 			mu.Lock()
 			defer mu.Unlock()
 			if answer != "" {
@@ -85,20 +85,20 @@ func (f *follower) together(ctx context.Context, lanes []*lane, full bool) {
 
 // processLane handles a lane's events until one fails, and then schedules a retry. It returns the last
 // response. If full is set, newly rejected events are dropped.
-func (f *follower) goThrough(ctx context.Context, l *lane, full bool) (answer string) {
+func (f *follower) processLane(ctx context.Context, l *lane, full bool) (answer string) {
 	for len(l.events) > 0 && ctx.Err() == nil {
 		t := &l.events[0]
-		said, err := "", f.recall(ctx, l)
+		said, err := "", f.reloadHistory(ctx, l)
 		if errors.Is(err, queue.ErrNotFound) { // expired from the history
 			l.events = nil
 			return answer
 		}
 		if err == nil {
-			said, err = f.do(ctx, t)
+			said, err = f.handle(ctx, t)
 		}
 		answer = cmp.Or(said, answer)
 		if err == nil {
-			l.events, l.rest, l.refused = l.events[1:], 0, false
+			l.events, l.backoff, l.refused = l.events[1:], 0, false
 			continue
 		}
 		if ctx.Err() != nil {
@@ -116,26 +116,26 @@ func (f *follower) goThrough(ctx context.Context, l *lane, full bool) (answer st
 			l.events = l.events[1:]
 			continue
 		}
-		l.rest = min(max(2*l.rest, firstRest), longestRest)
-		l.next = time.Now().Add(l.rest)
+		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
+		l.next = time.Now().Add(l.backoff)
 		if l.refused = l.refused || refused; l.refused {
-			l.forget()
+			l.dropHistory()
 		}
-		f.s.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(about, "next", l.rest.String())...)
+		f.s.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(about, "next", l.backoff.String())...)
 		return answer
 	}
 	return answer
 }
 
 // dropHistory frees the histories of the lane's events. reloadHistory restores them.
-func (l *lane) forget() {
+func (l *lane) dropHistory() {
 	for i := range l.events {
 		l.events[i].History = nil
 	}
 }
 
 // reloadHistory reads the message's history again if dropHistory has freed it.
-func (f *follower) recall(ctx context.Context, l *lane) error {
+func (f *follower) reloadHistory(ctx context.Context, l *lane) error {
 	if !slices.ContainsFunc(l.events, func(t queue.Told) bool { return t.History == nil }) {
 		return nil
 	}

@@ -54,14 +54,14 @@ func (s *stories) show(_ context.Context, id mail.MessageID) (*state.Message, []
 // Events that are refused, however many, keep back none of other messages, and are taken later.
 func TestRefusedEventsKeepBackNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const many = 3 * mostPending
+		const many = 3 * maxPending
 		var s stories
 		var mu sync.Mutex
 		taken, refusing := map[mail.MessageID]bool{}, true
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: 24 * time.Hour}}, application: "shop", name: "orders",
-			at: places{}, lanes: map[mail.MessageID]*lane{}, told: s.events, show: s.show,
-			do: func(_ context.Context, e *queue.Told) (string, error) {
+			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
+			handle: func(_ context.Context, e *queue.Told) (string, error) {
 				time.Sleep(10 * time.Millisecond)
 				mu.Lock()
 				defer mu.Unlock()
@@ -83,14 +83,14 @@ func TestRefusedEventsKeepBackNoOthers(t *testing.T) {
 					t.Fatalf("%s: not after %v", what, most)
 				}
 				f.read(t.Context())
-				f.work(t.Context())
-				time.Sleep(idleTime)
+				f.processDue(t.Context())
+				time.Sleep(webhookPollInterval)
 			}
 		}
 		until(time.Minute, "the event of another message", func() bool { return taken["good"] })
 		s.add("next")
 		until(2*time.Second, "the next one", func() bool { return taken["next"] })
-		if low := f.low(); low[1].Index != 0 {
+		if low := f.resumePosition(); low[1].Index != 0 {
 			t.Errorf("another node would begin at %v, and miss what was refused", low)
 		}
 		refusing = false
@@ -107,18 +107,18 @@ func TestEventsWaitForAServerThatIsAway(t *testing.T) {
 		var s stories
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: 24 * time.Hour}}, application: "shop",
-			at: places{}, lanes: map[mail.MessageID]*lane{}, told: s.events, show: s.show,
-			do: func(context.Context, *queue.Told) (string, error) { return "", errors.New("connection refused") },
+			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
+			handle: func(context.Context, *queue.Told) (string, error) { return "", errors.New("connection refused") },
 		}
-		for i := range 2 * mostPending {
+		for i := range 2 * maxPending {
 			s.add(fmt.Sprint(i))
 		}
 		for range 100 {
 			f.read(t.Context())
-			f.work(t.Context())
-			time.Sleep(idleTime)
+			f.processDue(t.Context())
+			time.Sleep(webhookPollInterval)
 		}
-		if len(f.lanes) != mostPending {
+		if len(f.lanes) != maxPending {
 			t.Errorf("%d messages are remembered", len(f.lanes))
 		}
 	})

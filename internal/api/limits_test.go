@@ -77,7 +77,7 @@ func TestTemplates(t *testing.T) {
 
 // The hash is stored with messages, so it must stay that of the request's JSON.
 func TestContentHashIsThatOfTheJSON(t *testing.T) {
-	long := strings.Repeat("é<\u2028€", small)
+	long := strings.Repeat("é<\u2028€", smallRequest)
 	for _, q := range []Send{
 		{}, {From: "a", To: []string{"b"}, Text: long}, {Raw: []byte("raw")},
 		{
@@ -97,7 +97,7 @@ func TestContentHashIsThatOfTheJSON(t *testing.T) {
 // A message is not encoded beyond the size limit.
 func TestEncodingStopsAtTheLimit(t *testing.T) {
 	q := Send{From: "a@x.example", To: []string{"b@x.example"}, Text: strings.Repeat("é", 1<<18)}
-	if _, err := q.parcel("x.example", 1<<20, time.Now()); err == nil || !strings.Contains(err.Error(), "size limit") {
+	if _, err := q.buildSubmission("x.example", 1<<20, time.Now()); err == nil || !strings.Contains(err.Error(), "size limit") {
 		t.Errorf("got %v", err)
 	}
 }

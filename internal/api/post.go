@@ -40,7 +40,7 @@ type Posting struct {
 
 // specialNetworks lists the non-public networks that netip does not classify (RFC 6890). A webhook must not
 // give an application access to hosts that only this machine can reach.
-var special = []netip.Prefix{
+var specialNetworks = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("192.0.0.0/24"),
 	netip.MustParsePrefix("192.0.2.0/24"), netip.MustParsePrefix("198.18.0.0/15"), netip.MustParsePrefix("198.51.100.0/24"),
 	netip.MustParsePrefix("203.0.113.0/24"), netip.MustParsePrefix("240.0.0.0/4"),
@@ -49,19 +49,19 @@ var special = []netip.Prefix{
 }
 
 // isPublic reports whether a is a public internet address.
-func public(a netip.Addr) bool {
+func isPublic(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !slices.ContainsFunc(special, func(p netip.Prefix) bool { return p.Contains(a) })
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !slices.ContainsFunc(specialNetworks, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
 // checkAddress is a net.Dialer control function that rejects addresses that are neither public nor allowed. It
 // runs after name resolution, so DNS cannot bypass it.
-func (w *Posting) may(_, address string, _ syscall.RawConn) error {
+func (w *Posting) checkAddress(_, address string, _ syscall.RawConn) error {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return err
 	}
-	if a := at.Addr().Unmap(); public(a) || w.Allowed != nil && w.Allowed(a) {
+	if a := at.Addr().Unmap(); isPublic(a) || w.Allowed != nil && w.Allowed(a) {
 		return nil
 	}
 	return errors.New("the webhook's IP address is not public; add its network to api.webhooks.allow to permit it")
@@ -69,36 +69,36 @@ func (w *Posting) may(_, address string, _ syscall.RawConn) error {
 
 const (
 	// postTimeout limits an entire webhook request.
-	postTime = 15 * time.Second
+	postTimeout = 15 * time.Second
 	// maxResponseText limits the stored status line or error, in bytes.
-	longestAnswer = 200
+	maxResponseText = 200
 )
 
 // client returns the HTTP client for webhooks. It follows no redirects and uses no proxy.
 func (w *Posting) client() *http.Client {
-	dialer := &net.Dialer{Timeout: 5 * time.Second, Control: w.may}
+	dialer := &net.Dialer{Timeout: 5 * time.Second, Control: w.checkAddress}
 	return &http.Client{
-		Timeout:       postTime,
+		Timeout:       postTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			DialContext: dialer.DialContext, TLSHandshakeTimeout: 5 * time.Second, ForceAttemptHTTP2: true,
-			TLSClientConfig: &tls.Config{RootCAs: w.Roots, MinVersion: tls.VersionTLS12}, MaxIdleConnsPerHost: atOnce, IdleConnTimeout: time.Minute,
+			TLSClientConfig: &tls.Config{RootCAs: w.Roots, MinVersion: tls.VersionTLS12}, MaxIdleConnsPerHost: maxParallelLanes, IdleConnTimeout: time.Minute,
 			MaxResponseHeaderBytes: 64 << 10,
 		},
 	}
 }
 
 // webhookSender posts events to one webhook.
-type post struct {
+type webhookSender struct {
 	s *Server
 	hook
 }
 
 // postRecord posts the events of a record that the webhook subscribes to, skipping repeated deferrals. It
 // implements follower.handle.
-func (p *post) postRecord(ctx context.Context, t *queue.Told) (answer string, err error) {
-	for k, e := range events(t) {
-		if !slices.Contains(p.Events, e.Event.Event) || saidBefore(t, k) {
+func (p *webhookSender) postRecord(ctx context.Context, t *queue.Told) (answer string, err error) {
+	for k, e := range toEvents(t) {
+		if !slices.Contains(p.Events, e.Event.Event) || isRepeatedDeferral(t, k) {
 			continue
 		}
 		if answer, err = p.send(ctx, &e); err != nil {
@@ -110,7 +110,7 @@ func (p *post) postRecord(ctx context.Context, t *queue.Told) (answer string, er
 
 // isRepeatedDeferral reports whether t is a deferral whose k-th recipient got the same reply in its previous
 // deferral.
-func saidBefore(t *queue.Told, k int) bool {
+func isRepeatedDeferral(t *queue.Told, k int) bool {
 	now, ok := t.Event().Event.(*event.Deferred)
 	if !ok || k >= len(now.Recipients) {
 		return false
@@ -124,7 +124,7 @@ func saidBefore(t *queue.Told, k int) bool {
 }
 
 // send posts one signed event and returns the response status. Any 2xx status is success.
-func (p *post) send(ctx context.Context, e *Event) (answer string, err error) {
+func (p *webhookSender) send(ctx context.Context, e *Event) (answer string, err error) {
 	result := "failed"
 	defer func() {
 		p.s.posts.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
@@ -150,11 +150,11 @@ func (p *post) send(ctx context.Context, e *Event) (answer string, err error) {
 			err = about.Err
 		}
 		answer = "no answer: " + err.Error()
-		return mail.Printable(answer[:min(len(answer), longestAnswer)]), err
+		return mail.Printable(answer[:min(len(answer), maxResponseText)]), err
 	}
 	_, _ = io.CopyN(io.Discard, a.Body, 64<<10) // so that the connection can be reused
 	_ = a.Body.Close()
-	answer = mail.Printable(a.Status[:min(len(a.Status), longestAnswer)])
+	answer = mail.Printable(a.Status[:min(len(a.Status), maxResponseText)])
 	if a.StatusCode/100 != 2 {
 		result = "refused"
 		return answer, fmt.Errorf("%w: the webhook endpoint responded with %s", errRefused, answer)
@@ -164,7 +164,7 @@ func (p *post) send(ctx context.Context, e *Event) (answer string, err error) {
 }
 
 // sign returns the Standard Webhooks signature header. During a rotation it signs with both secrets.
-func (p *post) sign(now time.Time, head string, body []byte) string {
+func (p *webhookSender) sign(now time.Time, head string, body []byte) string {
 	var signatures []string
 	for _, secret := range []string{p.Secret, p.Before} {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, secretPrefix))

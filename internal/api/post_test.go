@@ -28,7 +28,7 @@ func TestWhereEventsMayGo(t *testing.T) {
 		"100.64.0.1": false, "0.0.0.0": false, "::": false, "224.0.0.1": false, "255.255.255.255": false, "fe80::1": false, "fd00::1": false,
 		"::ffff:127.0.0.1": false, "::ffff:10.0.0.1": false, "64:ff9b::7f00:1": false, "2002:7f00:1::": false, "192.0.2.1": false,
 	} {
-		if got := public(netip.MustParseAddr(text)); got != want {
+		if got := isPublic(netip.MustParseAddr(text)); got != want {
 			t.Errorf("%s: %t", text, got)
 		}
 	}
@@ -37,7 +37,7 @@ func TestWhereEventsMayGo(t *testing.T) {
 		Posting
 		ok bool
 	}{{Posting{}, false}, {Posting{Allowed: loopback.Contains}, true}} {
-		if err := w.may("tcp4", "127.0.0.1:443", nil); (err == nil) != w.ok {
+		if err := w.checkAddress("tcp4", "127.0.0.1:443", nil); (err == nil) != w.ok {
 			t.Errorf("%v", err)
 		}
 	}
@@ -46,7 +46,7 @@ func TestWhereEventsMayGo(t *testing.T) {
 // The signature is that of the example in the specification of Standard Webhooks.
 func TestSignature(t *testing.T) {
 	const secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
-	p := post{hook: hook{Secret: secret}}
+	p := webhookSender{hook: hook{Secret: secret}}
 	now := time.Unix(1614265330, 0)
 	const want = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
 	if got := p.sign(now, "msg_p5jXN8AQM9LWM0D4loKWxJek.1614265330.", []byte(`{"test": 2432232314}`)); got != want {
@@ -75,7 +75,7 @@ func TestADeferralIsNewsOnceForEachReply(t *testing.T) {
 		record, k int
 		before    bool
 	}{{0, 0, false}, {0, 1, false}, {1, 0, true}, {2, 0, false}, {3, 0, false}, {3, 1, true}} {
-		if got := saidBefore(&queue.Told{History: h, Record: x.record}, x.k); got != x.before {
+		if got := isRepeatedDeferral(&queue.Told{History: h, Record: x.record}, x.k); got != x.before {
 			t.Errorf("record %d, recipient %d: %t", x.record, x.k, got)
 		}
 	}
@@ -86,7 +86,7 @@ func TestWhoseEventsArePosted(t *testing.T) {
 	hooks := []queue.Note{{Key: "webhook/crm/a"}, {Key: "webhook/shop/a"}, {Key: "webhook/shop/b"}, {Key: "webhook/shop.eu/a"}}
 	for want, applications := range map[string][]string{"": nil, "webhook/shop/a webhook/shop/b": {"shop", "new"}, "webhook/crm/a webhook/shop.eu/a": {"crm", "shop.eu"}} {
 		var keys []string
-		for _, n := range hooksOf(applications, hooks) {
+		for _, n := range activeWebhooks(applications, hooks) {
 			keys = append(keys, n.Key)
 		}
 		if got := strings.Join(keys, " "); got != want {
@@ -108,8 +108,8 @@ func TestAFailureIsKeptInShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.client.Transport = silent("certificate is valid for \x1b[2J" + strings.Repeat("shop.example, ", 10_000))
-	answer, err := (&post{s: s, hook: hook{URL: "https://shop.example/"}}).send(t.Context(), &Event{})
-	if err == nil || !strings.HasPrefix(answer, "no answer: certificate") || strings.Contains(answer, "\x1b") || len(answer) > 2*longestAnswer {
+	answer, err := (&webhookSender{s: s, hook: hook{URL: "https://shop.example/"}}).send(t.Context(), &Event{})
+	if err == nil || !strings.HasPrefix(answer, "no answer: certificate") || strings.Contains(answer, "\x1b") || len(answer) > 2*maxResponseText {
 		t.Errorf("%q, %v", answer, err)
 	}
 }
@@ -131,9 +131,9 @@ func TestWhatIsKeptOfAnAnswer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := &post{s: s, hook: hook{URL: server.URL + "/hook?token=hidden"}}
+		p := &webhookSender{s: s, hook: hook{URL: server.URL + "/hook?token=hidden"}}
 		answer, err := p.send(t.Context(), &Event{})
-		if err == nil || !strings.HasPrefix(answer, want) || strings.Contains(answer+err.Error(), "hidden") || strings.Contains(answer, "\x1b") || len(answer) > 2*longestAnswer {
+		if err == nil || !strings.HasPrefix(answer, want) || strings.Contains(answer+err.Error(), "hidden") || strings.Contains(answer, "\x1b") || len(answer) > 2*maxResponseText {
 			t.Errorf("%q, %v", answer, err)
 		}
 	}

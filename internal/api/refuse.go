@@ -14,8 +14,8 @@ import (
 const (
 	// The rest of a rejected request is drained for at most lingerTime, and up to lingerFactor times the
 	// maximum request size.
-	lingerTime  = 10 * time.Second
-	lingerTimes = 10
+	lingerTime   = 10 * time.Second
+	lingerFactor = 10
 )
 
 // statuses maps the errors that reject a request before it is decoded to HTTP statuses.
@@ -29,8 +29,8 @@ var statuses = map[connect.Code]int{
 // body, because many clients read the response only after sending everything and would otherwise see just a
 // broken connection.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error, rest int64) {
-	err = coded(err)
-	s.count(r.Context(), "", err)
+	err = toAPIError(err)
+	s.countRequest(r.Context(), "", err)
 	code := connect.CodeOf(err)
 	if code == connect.CodeUnavailable || code == connect.CodeResourceExhausted {
 		w.Header().Set("Retry-After", "1")

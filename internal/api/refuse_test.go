@@ -62,7 +62,7 @@ func TestWhoMayHaveGotACancelledMessage(t *testing.T) {
 		name, who, _ := strings.Cut(e, " ")
 		history = append(history, Event{Event: admin.Event{Event: name, Recipient: who}})
 	}
-	if got := reached(history); !slices.Equal(got, []string{"b", "c", "d"}) {
+	if got := possiblyDelivered(history); !slices.Equal(got, []string{"b", "c", "d"}) {
 		t.Error(got)
 	}
 }

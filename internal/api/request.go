@@ -118,7 +118,7 @@ func (c *checker) list(element reflect.Type) error {
 			return &fieldError{problem: fmt.Sprintf("too many entries; the limit is %d", limit)}
 		}
 		if err := c.value(element); err != nil {
-			return below(fmt.Sprintf("[%d]", i), err)
+			return prefixPath(fmt.Sprintf("[%d]", i), err)
 		}
 	}
 	c.pos++
@@ -135,9 +135,9 @@ func (c *checker) object(t reflect.Type) error {
 			err = c.value(field)
 		}
 		if err != nil {
-			err = below(fmt.Sprintf(".%.100s", mail.Printable(unquoteKey(quoted))), err)
+			err = prefixPath(fmt.Sprintf(".%.100s", mail.Printable(unquoteKey(quoted))), err)
 			if t == reflect.TypeFor[Attachment]() {
-				err.(*fieldError).problem += inFile(attachmentName(c.text[start:]))
+				err.(*fieldError).problem += attachmentSuffix(attachmentName(c.text[start:]))
 			}
 			return err
 		}
@@ -173,7 +173,7 @@ func (c *checker) scalar() []byte {
 }
 
 // prefixPath prepends path to the path of a fieldError.
-func below(path string, err error) error {
+func prefixPath(path string, err error) error {
 	e := err.(*fieldError)
 	e.path = path + e.path
 	return e

@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	longestKey = 256
-	mostTags   = 20
-	longestTag = 500
-	mostFields = 50
+	maxKeyLen  = 256
+	maxTags    = 20
+	maxTagLen  = 500
+	maxHeaders = 50
 	// maxHeaderBytes is the largest header that the relay accepts.
-	longestHeader = 1 << 20
+	maxHeaderBytes = 1 << 20
 	// maxAddressBytes limits an address together with its display name.
 	maxAddressBytes = 4096
 )
@@ -41,22 +41,22 @@ var errSuppressed = errors.New("all recipients are suppressed")
 // send handles MessageSend. Size limits are checked first, then the idempotency key, and rate limits last, in
 // the SMTP session.
 func (s *Server) send(ctx context.Context, q *Send) (*Sent, error) {
-	return s.submit(ctx, q, q.parcel)
+	return s.submit(ctx, q, q.buildSubmission)
 }
 
 // submit builds q's message with build, checks the idempotency key, removes suppressed recipients and queues
 // the message.
-func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string, maxSize int64, now time.Time) (*parcel, error)) (*Sent, error) {
+func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string, maxSize int64, now time.Time) (*submission, error)) (*Sent, error) {
 	if err := s.o.Queue.MayEditHeader(); err != nil {
-		return nil, fault(connect.CodeUnavailable, "the API cannot accept messages until all nodes run a version that supports it: %w", err)
+		return nil, apiErrorf(connect.CodeUnavailable, "the API cannot accept messages until all nodes run a version that supports it: %w", err)
 	}
 	who := callerOf(ctx)
-	p, err := build(s.o.Hostname, s.size.Load().room.most, s.now())
+	p, err := build(s.o.Hostname, s.limits.Load().admission.maxRequest, s.now())
 	if err != nil {
 		return nil, err
 	}
 	c := Client{Addr: who.addr, Application: event.Application{Name: who.application, Known: s.o.History}}
-	if err := q.describe(&c); err != nil {
+	if err := q.setMetadata(&c); err != nil {
 		return nil, err
 	}
 	original, err := s.findOriginal(ctx, &c)
@@ -72,28 +72,28 @@ func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string
 		return none
 	})
 	if len(p.to) == 0 && original == nil {
-		return nil, fault(connect.CodeFailedPrecondition, "%w: %s", errSuppressed, strings.Join(sent.Suppressed, ", "))
+		return nil, apiErrorf(connect.CodeFailedPrecondition, "%w: %s", errSuppressed, strings.Join(sent.Suppressed, ", "))
 	}
 	if len(p.to) == 0 {
 		sent.ID = original.ID
-		sent.repeat(original)
+		sent.markRepeated(original)
 		return sent, nil
 	}
 	// A repeated request still goes through the log. The original may be about to be withdrawn
 	// because its client got an error, and only the log can decide between the two (PROTOCOL 36).
 	c.Resubmitted = original != nil
-	if sent.ID, err = s.handIn(c, p); err != nil || !c.Fingerprint.Repeated() {
+	if sent.ID, err = s.submitSMTP(c, p); err != nil || !c.Fingerprint.Repeated() {
 		return sent, err
 	}
 	if original == nil || original.ID != sent.ID { // a concurrent request came first
-		original, err = s.compare(ctx, &c, sent.ID)
+		original, err = s.checkSameContent(ctx, &c, sent.ID)
 	}
-	sent.repeat(original)
+	sent.markRepeated(original)
 	return sent, err
 }
 
 func errKeyTooLong(key string) error {
-	return invalid("key: too long (%d bytes); the limit is %d", len(key), longestKey)
+	return invalid("key: too long (%d bytes); the limit is %d", len(key), maxKeyLen)
 }
 
 func errTooMany(field string, count, limit int) error {
@@ -101,16 +101,16 @@ func errTooMany(field string, count, limit int) error {
 }
 
 // setMetadata validates q's tags and idempotency key, and stores the tags, content hash and fingerprint in c.
-func (q *Send) describe(c *Client) error {
-	if len(q.Key) > longestKey {
+func (q *Send) setMetadata(c *Client) error {
+	if len(q.Key) > maxKeyLen {
 		return errKeyTooLong(q.Key)
 	}
-	if len(q.Tags) > mostTags {
-		return errTooMany("tags", len(q.Tags), mostTags)
+	if len(q.Tags) > maxTags {
+		return errTooMany("tags", len(q.Tags), maxTags)
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.Tags)) {
-		if name == "" || len(name)+len(q.Tags[name]) > longestTag {
-			return invalid("tags: each tag needs a name, and its name and value together must not exceed %d bytes", longestTag)
+		if name == "" || len(name)+len(q.Tags[name]) > maxTagLen {
+			return invalid("tags: each tag needs a name, and its name and value together must not exceed %d bytes", maxTagLen)
 		}
 		c.Tags = c.Tags.With(name, q.Tags[name])
 	}
@@ -126,8 +126,8 @@ func (q *Send) describe(c *Client) error {
 }
 
 // buildSubmission validates and encodes the message. It stops as soon as the content exceeds maxSize bytes.
-func (q *Send) parcel(hostname string, maxSize int64, now time.Time) (*parcel, error) {
-	p, err := q.lazyParcel(hostname, maxSize, now)
+func (q *Send) buildSubmission(hostname string, maxSize int64, now time.Time) (*submission, error) {
+	p, err := q.buildLazySubmission(hostname, maxSize, now)
 	if err == nil && p.encode != nil {
 		err = p.encode()
 		p.encode, p.minSize = nil, 0
@@ -137,8 +137,8 @@ func (q *Send) parcel(hostname string, maxSize int64, now time.Time) (*parcel, e
 
 // buildLazySubmission is like buildSubmission, but leaves the encoding to the SMTP session. Templates can make
 // a message far larger than its request, so that work must wait until rate limits have let it pass.
-func (q *Send) lazyParcel(hostname string, maxSize int64, now time.Time) (*parcel, error) {
-	p, l, err := q.letter(hostname, now)
+func (q *Send) buildLazySubmission(hostname string, maxSize int64, now time.Time) (*submission, error) {
+	p, l, err := q.prepare(hostname, now)
 	if err == nil && len(q.Raw) == 0 {
 		p.encode, p.minSize = func() error { return p.encodeLetter(l, maxSize) }, len(q.Text)+len(q.HTML)
 	}
@@ -146,7 +146,7 @@ func (q *Send) lazyParcel(hostname string, maxSize int64, now time.Time) (*parce
 }
 
 // encodeLetter encodes l as the submission's content, and fails if it exceeds maxSize bytes.
-func (p *parcel) encodeLetter(l *compose.Letter, maxSize int64) error {
+func (p *submission) encodeLetter(l *compose.Letter, maxSize int64) error {
 	b := limitedBuffer{limit: maxSize}
 	err := l.Write(&b)
 	if b.exceeded {
@@ -180,11 +180,11 @@ func (b *limitedBuffer) Write(data []byte) (int, error) {
 
 // prepare validates q and returns its envelope and the letter to encode. Only a raw message has its content
 // set.
-func (q *Send) letter(hostname string, now time.Time) (*parcel, *compose.Letter, error) {
-	if n := q.inHeader(); n > longestHeader && len(q.Raw) == 0 {
-		return nil, nil, invalid("headers: the addresses, subject and headers total %d bytes; the limit is %d", n, longestHeader)
+func (q *Send) prepare(hostname string, now time.Time) (*submission, *compose.Letter, error) {
+	if n := q.headerSize(); n > maxHeaderBytes && len(q.Raw) == 0 {
+		return nil, nil, invalid("headers: the addresses, subject and headers total %d bytes; the limit is %d", n, maxHeaderBytes)
 	}
-	from, err := person("from", q.From)
+	from, err := parseMailbox("from", q.From)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -192,7 +192,7 @@ func (q *Send) letter(hostname string, now time.Time) (*parcel, *compose.Letter,
 		ID: strings.ToLower(rand.Text()) + "@" + hostname, At: now, From: from.shown,
 		Subject: q.Subject, Text: q.Text, HTML: q.HTML,
 	}
-	p, known := &parcel{from: from.Address}, map[mail.Address]bool{}
+	p, known := &submission{from: from.Address}, map[mail.Address]bool{}
 	if q.SendAt != nil && q.SendAt.After(l.At) {
 		if q.SendAt.Sub(l.At) > LongestWait {
 			return nil, nil, invalid("send_at: must be at most %d days in the future", LongestWait/(24*time.Hour))
@@ -206,7 +206,7 @@ func (q *Send) letter(hostname string, now time.Time) (*parcel, *compose.Letter,
 		gets bool
 	}{{"to", q.To, &l.To, true}, {"cc", q.Cc, &l.Cc, true}, {"bcc", q.Bcc, nil, true}, {"reply_to", q.ReplyTo, &l.ReplyTo, false}} {
 		for i, text := range list.who {
-			one, err := person(list.name+"["+strconv.Itoa(i)+"]", text)
+			one, err := parseMailbox(list.name+"["+strconv.Itoa(i)+"]", text)
 			if err != nil {
 				return nil, nil, err
 			}
@@ -221,23 +221,23 @@ func (q *Send) letter(hostname string, now time.Time) (*parcel, *compose.Letter,
 	if len(p.to) == 0 {
 		return nil, nil, invalid("to: at least one recipient is required")
 	}
-	p.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, p.to...), func(r recipient) bool { return !r.ASCII() }) || !ascii(l.ReplyTo)
+	p.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, p.to...), func(r recipient) bool { return !r.ASCII() }) || !allASCII(l.ReplyTo)
 	if len(q.Raw) > 0 {
 		p.content = [][]byte{q.Raw}
-		return p, l, q.rawAlone()
+		return p, l, q.checkRawOnly()
 	}
-	return p, l, q.fill(l)
+	return p, l, q.addAttachmentsAndHeaders(l)
 }
 
 // allASCII reports whether all addresses are ASCII. Display names are ignored, because they get encoded.
-func ascii(list []*netmail.Address) bool {
+func allASCII(list []*netmail.Address) bool {
 	return !slices.ContainsFunc(list, func(a *netmail.Address) bool {
 		return strings.ContainsFunc(a.Address, func(r rune) bool { return r >= 0x80 })
 	})
 }
 
 // headerSize returns the approximate size of the header in bytes. Folding takes time quadratic in this size.
-func (q *Send) inHeader() int {
+func (q *Send) headerSize() int {
 	n := len(q.From) + len(q.Subject)
 	for _, text := range slices.Concat(q.To, q.Cc, q.ReplyTo) {
 		n += len(text)
@@ -253,7 +253,7 @@ func (q *Send) inHeader() int {
 
 // addAttachmentsAndHeaders validates q's attachments and extra headers and adds them to l. It rejects an empty
 // message.
-func (q *Send) fill(l *compose.Letter) error {
+func (q *Send) addAttachmentsAndHeaders(l *compose.Letter) error {
 	if q.Text == "" && q.HTML == "" && len(q.Attachments) == 0 {
 		return invalid("text: the message is empty; specify text, html, attachments or raw")
 	}
@@ -268,12 +268,12 @@ func (q *Send) fill(l *compose.Letter) error {
 			err = errors.New("content_id: another attachment has the same ID")
 		}
 		if ids[a.ContentID] = true; err != nil {
-			return invalid("attachments[%d].%w%s", i, err, inFile(a.Name))
+			return invalid("attachments[%d].%w%s", i, err, attachmentSuffix(a.Name))
 		}
 		l.Attachments = append(l.Attachments, a)
 	}
-	if len(q.Headers) > mostFields {
-		return errTooMany("headers", len(q.Headers), mostFields)
+	if len(q.Headers) > maxHeaders {
+		return errTooMany("headers", len(q.Headers), maxHeaders)
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.Headers)) {
 		f := compose.Field{Name: name, Value: q.Headers[name]}
@@ -286,7 +286,7 @@ func (q *Send) fill(l *compose.Letter) error {
 }
 
 // attachmentSuffix returns the text that names an attachment at the end of an error, or "" if it has no name.
-func inFile(name string) string {
+func attachmentSuffix(name string) string {
 	if name == "" {
 		return ""
 	}
@@ -294,7 +294,7 @@ func inFile(name string) string {
 }
 
 // checkRawOnly returns an error if q sets a field that cannot be combined with Raw.
-func (q *Send) rawAlone() error {
+func (q *Send) checkRawOnly() error {
 	for name, set := range map[string]bool{
 		"subject": q.Subject != "", "text": q.Text != "", "html": q.HTML != "", "attachments": len(q.Attachments) > 0,
 		"headers": len(q.Headers) > 0, "reply_to": len(q.ReplyTo) > 0,
@@ -307,34 +307,34 @@ func (q *Send) rawAlone() error {
 }
 
 // mailbox is an address from a request, in its envelope and header forms.
-type someone struct {
+type mailbox struct {
 	recipient
 	shown *netmail.Address
 }
 
 // parseMailbox parses the address in the request field path. It converts the domain to ASCII where possible,
 // so that every server accepts it.
-func person(path, text string) (someone, error) {
+func parseMailbox(path, text string) (mailbox, error) {
 	if strings.TrimSpace(text) == "" {
-		return someone{}, invalid("%s: the address is missing", path)
+		return mailbox{}, invalid("%s: the address is missing", path)
 	}
 	if len(text) > maxAddressBytes {
-		return someone{}, invalid("%s: the address is too long (%d bytes); the limit is %d", path, len(text), maxAddressBytes)
+		return mailbox{}, invalid("%s: the address is too long (%d bytes); the limit is %d", path, len(text), maxAddressBytes)
 	}
 	shown, err := netmail.ParseAddress(text)
 	if err != nil {
 		if !strings.Contains(text, "@") {
-			return someone{}, invalid("%s: no domain", path)
+			return mailbox{}, invalid("%s: no domain", path)
 		}
-		return someone{}, invalid("%s: invalid address; use the form maria@campus.example or Maria <maria@campus.example>", path)
+		return mailbox{}, invalid("%s: invalid address; use the form maria@campus.example or Maria <maria@campus.example>", path)
 	}
 	address, err := mail.ParseAddress(shown.Address)
 	if err == nil && address.Domain == "" {
 		err = errors.New("no domain")
 	}
 	if err != nil {
-		return someone{}, invalid("%s: %w", path, fmt.Errorf("invalid address: %w", err))
+		return mailbox{}, invalid("%s: %w", path, fmt.Errorf("invalid address: %w", err))
 	}
 	address = address.InASCII()
-	return someone{recipient{address, path}, &netmail.Address{Name: shown.Name, Address: address.String()}}, nil
+	return mailbox{recipient{address, path}, &netmail.Address{Name: shown.Name, Address: address.String()}}, nil
 }

@@ -9,13 +9,13 @@ import (
 // A header that the relay does not take is not written: folding that of a request that is full of it
 // takes hours.
 func TestAHeaderHasALimit(t *testing.T) {
-	long := strings.Repeat("x", longestHeader)
+	long := strings.Repeat("x", maxHeaderBytes)
 	for path, q := range map[string]Send{
 		"subject": {Subject: long}, "headers": {Headers: map[string]string{"X-A": long}}, "attachments": {Attachments: []Attachment{{Name: long}}},
-		"to": {Cc: strings.Fields(strings.Repeat("a@x.example ", longestHeader/len("a@x.example")+1))},
+		"to": {Cc: strings.Fields(strings.Repeat("a@x.example ", maxHeaderBytes/len("a@x.example")+1))},
 	} {
 		q.From, q.To, q.Text = "shop@x.example", []string{"lena@x.example"}, "Thank you."
-		if _, err := q.parcel("x.example", 1<<30, time.Now()); err == nil || !strings.Contains(err.Error(), "bytes") {
+		if _, err := q.buildSubmission("x.example", 1<<30, time.Now()); err == nil || !strings.Contains(err.Error(), "bytes") {
 			t.Errorf("%s: %v", path, err)
 		}
 	}

@@ -76,9 +76,9 @@ type Client struct {
 }
 
 // sizeLimits holds the admission control and handlers for one message size limit.
-type size struct {
-	room    *room
-	methods http.Handler
+type sizeLimits struct {
+	admission *admission
+	methods   http.Handler
 }
 
 // Server serves the application API.
@@ -87,7 +87,7 @@ type Server struct {
 	requests metric.Int64Counter
 	posts    metric.Int64Counter
 	// limits is replaced when the message size limit changes.
-	size atomic.Pointer[size]
+	limits atomic.Pointer[sizeLimits]
 	// client sends webhook requests.
 	client *http.Client
 	// open is canceled by Close.
@@ -96,10 +96,10 @@ type Server struct {
 }
 
 // sendPath is the URL path of MessageSend.
-const sending = "/v1/MessageSend"
+const sendPath = "/v1/MessageSend"
 
 // isSendPath reports whether path belongs to a method that submits messages.
-func sends(path string) bool { return path == sending || path == sending+"Batch" }
+func isSendPath(path string) bool { return path == sendPath || path == sendPath+"Batch" }
 
 // New returns a Server. It fails if its metrics cannot be registered.
 func New(o Options) (*Server, error) {
@@ -117,7 +117,7 @@ func New(o Options) (*Server, error) {
 // SetMaxMessage changes the message size limit, in bytes, for later requests.
 func (s *Server) SetMaxMessage(octets int64) {
 	most := octets/3*4 + 1<<20
-	s.size.Store(&size{newRoom(s.o.Spool, most), s.methods(most)})
+	s.limits.Store(&sizeLimits{newAdmission(s.o.Spool, most), s.methods(most)})
 }
 
 // now returns the cluster's wall-clock time.
@@ -143,8 +143,8 @@ func (s *Server) Handler() http.Handler {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(document)
 	})
-	outer.Handle("/", s.known(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.size.Load().methods.ServeHTTP(&jsonErrors{ResponseWriter: w}, r)
+	outer.Handle("/", s.authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.limits.Load().methods.ServeHTTP(&jsonErrors{ResponseWriter: w}, r)
 	})))
 	return outer
 }
@@ -173,22 +173,22 @@ func (s *Server) methods(most int64) http.Handler {
 // metrics.
 func unary[Q, A any](s *Server, mux *http.ServeMux, most int64, method string, f func(context.Context, *Q) (*A, error)) {
 	procedure := "/v1/" + method
-	if !sends(procedure) {
-		most = small
+	if !isSendPath(procedure) {
+		most = smallRequest
 	}
 	mux.Handle(procedure, admin.BoundedBy(most, connect.NewUnaryHandler(procedure,
 		func(ctx context.Context, q *connect.Request[request[Q]]) (*connect.Response[A], error) {
 			var a *A
 			err := unknownKey() // the key may have been revoked during a slow upload
-			if callerOf(ctx).counts() {
+			if callerOf(ctx).keyValid() {
 				if err = q.Msg.err; err == nil {
 					a, err = f(ctx, &q.Msg.q)
 				}
 			}
 			if err != nil {
-				err = coded(err)
+				err = toAPIError(err)
 			}
-			s.count(ctx, method, err)
+			s.countRequest(ctx, method, err)
 			if err != nil {
 				return nil, err
 			}
@@ -197,7 +197,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, most int64, method string, f
 }
 
 // countRequest records a request and its result code in the metrics.
-func (s *Server) count(ctx context.Context, method string, err error) {
+func (s *Server) countRequest(ctx context.Context, method string, err error) {
 	code := "ok"
 	if err != nil {
 		code = connect.CodeOf(err).String()
@@ -207,7 +207,7 @@ func (s *Server) count(ctx context.Context, method string, err error) {
 
 // toAPIError converts err to a Connect error with a suitable code, and adds Retry-After if a retry may
 // succeed.
-func coded(err error) error {
+func toAPIError(err error) error {
 	var told *connect.Error
 	if !errors.As(err, &told) {
 		code := connect.CodeInternal
@@ -232,13 +232,13 @@ func coded(err error) error {
 }
 
 // apiErrorf returns a Connect error with the given code and formatted message.
-func fault(code connect.Code, format string, args ...any) error {
+func apiErrorf(code connect.Code, format string, args ...any) error {
 	return connect.NewError(code, fmt.Errorf(format, args...))
 }
 
 // invalid returns an invalid_argument error with a formatted message.
 func invalid(format string, args ...any) error {
-	return fault(connect.CodeInvalidArgument, format, args...)
+	return apiErrorf(connect.CodeInvalidArgument, format, args...)
 }
 
 // caller is the authenticated origin of a request.
@@ -248,7 +248,7 @@ type caller struct {
 	// reserved is the memory that was reserved for the request, in bytes.
 	reserved int64
 	// keyValid reports whether the API key is still valid.
-	counts func() bool
+	keyValid func() bool
 }
 
 // callerKey is the context key of a request's caller.
@@ -262,24 +262,24 @@ func callerOf(ctx context.Context) caller {
 
 // unknownKey returns the error for a missing, unknown or revoked API key.
 func unknownKey() error {
-	return fault(connect.CodeUnauthenticated, "missing or unknown API key; send the header Authorization: Bearer KEY, with a key from 'quorumta api key'")
+	return apiErrorf(connect.CodeUnauthenticated, "missing or unknown API key; send the header Authorization: Bearer KEY, with a key from 'quorumta api key'")
 }
 
 // authenticate is middleware that checks the API key, and enforces the lockout, concurrency, size and memory
 // limits.
-func (s *Server) known(next http.Handler) http.Handler {
+func (s *Server) authenticate(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		key = strings.TrimSpace(key)
 		who := caller{application: s.o.Application(key)}
-		room := s.size.Load().room
-		rest := lingerTimes * room.most
-		who.counts = func() bool { return s.o.Application(key) == who.application }
+		room := s.limits.Load().admission
+		rest := lingerFactor * room.maxRequest
+		who.keyValid = func() bool { return s.o.Application(key) == who.application }
 		if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			who.addr = at.Addr().Unmap().WithZone("")
 		}
-		if s.barred(clientlimit.Asking(r), key, who.application) {
-			s.refuse(w, r, fault(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
+		if s.lockedOut(clientlimit.Asking(r), key, who.application) {
+			s.refuse(w, r, apiErrorf(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
 			return
 		}
 		for _, client := range clientsOf(r, who.application) {
@@ -288,25 +288,25 @@ func (s *Server) known(next http.Handler) http.Handler {
 			}
 			leave, ok := s.o.Enter(client)
 			if !ok {
-				s.refuse(w, r, fault(connect.CodeResourceExhausted, "too many concurrent requests; wait for earlier requests to finish, then try again"), 0)
+				s.refuse(w, r, apiErrorf(connect.CodeResourceExhausted, "too many concurrent requests; wait for earlier requests to finish, then try again"), 0)
 				return
 			}
 			defer leave()
 		}
 		if who.application == "" {
 			s.o.Log.InfoContext(r.Context(), "rejected an API request with a missing or unknown key", "client", who.addr, "path", r.URL.Path)
-			s.refuse(w, r, unknownKey(), room.most)
+			s.refuse(w, r, unknownKey(), room.maxRequest)
 			return
 		}
-		most := int64(small)
-		if sends(r.URL.Path) {
-			most = room.most
+		most := int64(smallRequest)
+		if isSendPath(r.URL.Path) {
+			most = room.maxRequest
 		}
 		if r.ContentLength > most {
 			s.refuse(w, r, invalid("the request is too large (%d bytes); the limit is %d", r.ContentLength, most), rest)
 			return
 		}
-		leave, err := room.enter(r, who.application)
+		leave, err := room.admit(r, who.application)
 		defer leave()
 		if err != nil {
 			s.refuse(w, r, err, rest)
@@ -320,7 +320,7 @@ func (s *Server) known(next http.Handler) http.Handler {
 // lockedOut records an authentication attempt, and reports whether its address has sent too many invalid keys.
 // An application that has authenticated from the address before is exempt, so that others cannot lock it out.
 // If a proxy hides the client's address, there is no lockout.
-func (s *Server) barred(from netip.Addr, key, application string) bool {
+func (s *Server) lockedOut(from netip.Addr, key, application string) bool {
 	if s.o.Guesses == nil || !from.IsValid() {
 		return false
 	}

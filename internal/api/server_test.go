@@ -32,7 +32,7 @@ func TestRoomForRequests(t *testing.T) {
 		says, takes    bool
 	}{
 		{path: "MessageEvents", size: 100}, {path: "MessageEvents", size: 100, says: true}, {path: "MessageSend", size: 100}, {path: "MessageSend", size: 100, says: true},
-		{path: "MessageSend", size: small + 1, takes: true}, {path: "MessageSend", size: small + 1, says: true, takes: true},
+		{path: "MessageSend", size: smallRequest + 1, takes: true}, {path: "MessageSend", size: smallRequest + 1, says: true, takes: true},
 		{path: "MessageSend", size: 100, says: true, encoding: "gzip", takes: true}, {path: "MessageSend", size: 100, encoding: "gzip", takes: true},
 	} {
 		reached := false
@@ -41,10 +41,10 @@ func TestRoomForRequests(t *testing.T) {
 			if body, err := io.ReadAll(r.Body); err != nil || len(body) != x.size {
 				t.Errorf("%+v: %d octets arrive, %v", x, len(body), err)
 			}
-			all := max(inMemory, s.size.Load().room.most)
-			free := s.size.Load().room.all.TryAcquire(all)
+			all := max(memoryBudget, s.limits.Load().admission.maxRequest)
+			free := s.limits.Load().admission.all.TryAcquire(all)
 			if free {
-				s.size.Load().room.all.Release(all)
+				s.limits.Load().admission.all.Release(all)
 			}
 			if free == x.takes {
 				t.Errorf("%+v: all room is free: %t", x, free)
@@ -55,7 +55,7 @@ func TestRoomForRequests(t *testing.T) {
 			r.ContentLength = int64(x.size)
 		}
 		r.Header.Set("Content-Encoding", x.encoding)
-		if s.known(next).ServeHTTP(httptest.NewRecorder(), r); !reached {
+		if s.authenticate(next).ServeHTTP(httptest.NewRecorder(), r); !reached {
 			t.Errorf("%+v: refused", x)
 		}
 	}
@@ -69,10 +69,10 @@ func TestAnnouncedAndNotSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	send := func(application string, body io.Reader, size int64, next http.HandlerFunc) int {
-		r, w := httptest.NewRequest(http.MethodPost, sending, body), httptest.NewRecorder()
+		r, w := httptest.NewRequest(http.MethodPost, sendPath, body), httptest.NewRecorder()
 		r.ContentLength = size
 		r.Header.Set("Authorization", "Bearer "+application)
-		s.known(next).ServeHTTP(w, r)
+		s.authenticate(next).ServeHTTP(w, r)
 		return w.Code
 	}
 	reaches := func(http.ResponseWriter, *http.Request) {}
@@ -81,7 +81,7 @@ func TestAnnouncedAndNotSent(t *testing.T) {
 	for range 5 {
 		never, end := io.Pipe()
 		defer end.Close()
-		running.Go(func() { send("till", never, s.size.Load().room.most, reaches) })
+		running.Go(func() { send("till", never, s.limits.Load().admission.maxRequest, reaches) })
 		if _, err := end.Write(make([]byte, 10)); err != nil {
 			t.Fatal(err)
 		}
@@ -102,15 +102,15 @@ func TestAnnouncedAndNotSent(t *testing.T) {
 
 // An application has so much on the disk, and the others have it still.
 func TestHalfSentRequests(t *testing.T) {
-	m := newRoom(t.TempDir(), 1<<20)
+	m := newAdmission(t.TempDir(), 1<<20)
 	var all []func()
 	enter := func(application string) error {
-		r := httptest.NewRequest(http.MethodPost, sending, bytes.NewReader(make([]byte, 1<<20)))
-		leave, err := m.enter(r, application)
+		r := httptest.NewRequest(http.MethodPost, sendPath, bytes.NewReader(make([]byte, 1<<20)))
+		leave, err := m.admit(r, application)
 		all = append(all, leave)
 		return err
 	}
-	for i := range halfSent {
+	for i := range maxSpooledRequests {
 		if err := enter("till"); err != nil {
 			t.Fatalf("request %d: %v", i, err)
 		}
@@ -145,7 +145,7 @@ func TestRequestsOfOneClient(t *testing.T) {
 	}
 	ask := func(h http.Handler) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
-		s.known(h).ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/MessageShow", nil))
+		s.authenticate(h).ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/MessageShow", nil))
 		return w
 	}
 	var second *httptest.ResponseRecorder
@@ -177,10 +177,10 @@ func TestNobodyWaitsForAnEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !s.rest(t.Context()) {
+	if !s.waitToPoll(t.Context()) {
 		t.Error("a request ends before the node")
 	}
-	if s.Close(); s.rest(t.Context()) {
+	if s.Close(); s.waitToPoll(t.Context()) {
 		t.Error("a request waits on")
 	}
 }
@@ -220,7 +220,7 @@ func TestWrongKeysAreGuesses(t *testing.T) {
 		r, w := httptest.NewRequest(http.MethodPost, "/v1/MessageShow", nil), httptest.NewRecorder()
 		r.RemoteAddr = from + ":1234"
 		r.Header.Set("Authorization", "Bearer "+key)
-		s.known(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
+		s.authenticate(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
 		return w.Code
 	}
 	const guesser, stranger = "192.0.2.7", "192.0.2.8"
@@ -257,7 +257,7 @@ func TestLongerMessagesAfterAReload(t *testing.T) {
 	handler := s.Handler()
 	send := func() string {
 		text := `{"text":"` + strings.Repeat("x", 4<<20) + `","unknown":1}`
-		r, w := httptest.NewRequest(http.MethodPost, sending, strings.NewReader(text)), httptest.NewRecorder()
+		r, w := httptest.NewRequest(http.MethodPost, sendPath, strings.NewReader(text)), httptest.NewRecorder()
 		r.Header.Set("Content-Type", "application/json")
 		handler.ServeHTTP(w, r)
 		return w.Body.String()

@@ -20,29 +20,29 @@ const suppressions = "suppressed/"
 const (
 	// maxSuppressed limits one application's suppressions. Together, applications may use 1/suppressedShare of
 	// all entries, because operators need some too.
-	mostSuppressed  = 10_000
+	maxSuppressed   = 10_000
 	suppressedShare = 2
 	// maxReasonLen limits the stored text of a host's reply, in bytes.
-	longestWhy = 200
+	maxReasonLen = 200
 )
 
 // suppressionPrefix returns the key prefix of an application's suppressions.
-func suppressionsOf(application string) string { return suppressions + application + "/" }
+func suppressionPrefix(application string) string { return suppressions + application + "/" }
 
 // suppressionKey returns the key of an application's suppression of a.
 func suppressionKey(application string, a mail.Address) string {
-	return suppressionsOf(application) + a.Key()
+	return suppressionPrefix(application) + a.Key()
 }
 
 // suppressionValue is the stored value of a suppression.
-type suppressed struct {
+type suppressionValue struct {
 	Address string `json:"address"`
 	EventID string `json:"event_id,omitempty"`
 }
 
 // suppressionOf converts a stored entry to its API form.
 func suppressionOf(n queue.Note) Suppression {
-	var v suppressed
+	var v suppressionValue
 	_ = json.Unmarshal([]byte(n.Value), &v) // written by this package
 	out := Suppression{Address: v.Address, EventID: v.EventID, Why: n.Why, Since: api.Time{Time: n.At}}
 	if !n.Until.IsZero() {
@@ -53,11 +53,11 @@ func suppressionOf(n queue.Note) Suppression {
 
 // suppressionList handles SuppressionList: it returns a page of the caller's suppressions.
 func (s *Server) suppressionList(ctx context.Context, q *SuppressionList) (*Suppressions, error) {
-	limit, err := limited(q.Limit)
+	limit, err := pageLimit(q.Limit)
 	if err != nil {
 		return nil, err
 	}
-	prefix := suppressionsOf(callerOf(ctx).application)
+	prefix := suppressionPrefix(callerOf(ctx).application)
 	out := &Suppressions{Suppressions: []Suppression{}}
 	last := ""
 	for _, n := range s.o.Queue.Notes(prefix) {
@@ -76,7 +76,7 @@ func (s *Server) suppressionList(ctx context.Context, q *SuppressionList) (*Supp
 
 // suppressionAdd handles SuppressionAdd: it suppresses an address for the caller.
 func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppression, error) {
-	who, err := person("address", q.Address)
+	who, err := parseMailbox("address", q.Address)
 	if err != nil {
 		return nil, err
 	}
@@ -92,10 +92,10 @@ func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppre
 // suppress commits a suppression of a for the application. n supplies the reason and expiry.
 func (s *Server) suppress(ctx context.Context, application string, a mail.Address, n queue.Note, eventID string) (*Suppression, error) {
 	n.Key, n.By = suppressionKey(application, a), "application "+application
-	if _, known := s.o.Queue.Noted(n.Key); !known && full(s.o.Queue.Notes(suppressions), suppressionsOf(application), s.o.Queue.NoteRoom()) {
+	if _, known := s.o.Queue.Noted(n.Key); !known && suppressionsFull(s.o.Queue.Notes(suppressions), suppressionPrefix(application), s.o.Queue.NoteRoom()) {
 		return nil, queue.ErrNoteNoRoom
 	}
-	value, err := json.Marshal(suppressed{Address: a.String(), EventID: eventID})
+	value, err := json.Marshal(suppressionValue{Address: a.String(), EventID: eventID})
 	if err != nil {
 		return nil, err
 	}
@@ -110,14 +110,14 @@ func (s *Server) suppress(ctx context.Context, application string, a mail.Addres
 
 // suppressionsFull reports whether the application with the given key prefix has reached its own or the shared
 // limit. room is the total capacity for entries.
-func full(all []queue.Note, prefix string, room int) bool {
+func suppressionsFull(all []queue.Note, prefix string, room int) bool {
 	own := 0
 	for _, n := range all {
 		if strings.HasPrefix(n.Key, prefix) {
 			own++
 		}
 	}
-	return own >= mostSuppressed || len(all) >= room/suppressedShare
+	return own >= maxSuppressed || len(all) >= room/suppressedShare
 }
 
 // suppressionEnd handles SuppressionEnd: it removes one of the caller's suppressions.
@@ -128,7 +128,7 @@ func (s *Server) suppressionEnd(ctx context.Context, q *SuppressionEnd) (*Done, 
 
 // EndSuppression removes an application's suppression of an address, and records who did so.
 func EndSuppression(ctx context.Context, q *queue.Queue, application, address, by string) error {
-	who, err := person("address", address)
+	who, err := parseMailbox("address", address)
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func EndSuppression(ctx context.Context, q *queue.Queue, application, address, b
 // isUnknownMailbox reports whether a failure means that the mailbox does not exist, rather than that the
 // message or sender was rejected. A reply that no provider profile matches is classified by its status code
 // (RFC 3463).
-func unknownThere(table *providers.Table, f *event.Failed) bool {
+func isUnknownMailbox(table *providers.Table, f *event.Failed) bool {
 	r := f.Attempt.Reply
 	if !r.Permanent() || f.Error != event.ErrorRecipient {
 		return false

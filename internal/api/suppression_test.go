@@ -14,15 +14,15 @@ func TestSuppressionsLeaveRoom(t *testing.T) {
 	var all []queue.Note
 	add := func(application string, count int) {
 		for i := range count {
-			all = append(all, queue.Note{Key: suppressionsOf(application) + fmt.Sprint(i)})
+			all = append(all, queue.Note{Key: suppressionPrefix(application) + fmt.Sprint(i)})
 		}
 	}
-	add("shop", mostSuppressed-1)
-	if full(all, suppressionsOf("shop"), 60_000) {
+	add("shop", maxSuppressed-1)
+	if suppressionsFull(all, suppressionPrefix("shop"), 60_000) {
 		t.Error("there is room for one more")
 	}
 	add("shop", 1)
-	if !full(all, suppressionsOf("shop"), 60_000) || full(all, suppressionsOf("crm"), 60_000) || !full(all, suppressionsOf("crm"), 20_000) {
+	if !suppressionsFull(all, suppressionPrefix("shop"), 60_000) || suppressionsFull(all, suppressionPrefix("crm"), 60_000) || !suppressionsFull(all, suppressionPrefix("crm"), 20_000) {
 		t.Error("an application has its part, and all have half of the notes")
 	}
 }
@@ -44,7 +44,7 @@ func TestWhichRefusalsSuppress(t *testing.T) {
 		{"mx.example", "552 mailbox full", false},
 	} {
 		reply, _ := providers.ParseReply(c.reply)
-		if got := unknownThere(table, &event.Failed{Error: event.ErrorRecipient, Attempt: event.Attempt{Host: c.host, Reply: reply}}); got != c.want {
+		if got := isUnknownMailbox(table, &event.Failed{Error: event.ErrorRecipient, Attempt: event.Attempt{Host: c.host, Reply: reply}}); got != c.want {
 			t.Errorf("%s: %s: %v", c.host, c.reply, got)
 		}
 	}

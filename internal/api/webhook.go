@@ -22,16 +22,16 @@ import (
 // are "webhook/" or "posted/", the application and the webhook's name. By is left empty, because entries with
 // an author are recorded in the history, and the secret must not be.
 const (
-	webhooks = "webhook/"
-	posted   = "posted/"
+	webhookPrefix  = "webhook/"
+	progressPrefix = "posted/"
 )
 
 const (
-	mostWebhooks = 20
+	maxWebhooks = 20
 	// secretPrefix precedes the base64 of a secret, as in Standard Webhooks.
 	secretPrefix = "whsec_"
 	// secretOverlap is how long requests are also signed with the previous secret.
-	bothSecrets = 24 * time.Hour
+	secretOverlap = 24 * time.Hour
 )
 
 // hook is the stored configuration of a webhook.
@@ -58,11 +58,11 @@ type progress struct {
 var (
 	hookName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 	// defaultEvents are posted if a webhook specifies none.
-	usualEvents = []string{"delivered", "deferred", "failed", "expired", "bounced", "in_doubt", "bounce_received", "complaint_received"}
+	defaultEvents = []string{"delivered", "deferred", "failed", "expired", "bounced", "in_doubt", "bounce_received", "complaint_received"}
 )
 
 // eventKinds returns the names of the event types that a message can have.
-func kinds() []string {
+func eventKinds() []string {
 	var all []string
 	for k := event.KindAccepted; k <= event.KindComplaintReceived; k++ {
 		switch k {
@@ -84,8 +84,8 @@ func (q *WebhookSet) check() error {
 		return invalid("url: must have the form https://HOST/PATH, without credentials, and be at most 2000 bytes long")
 	}
 	for i, name := range q.Events {
-		if !slices.Contains(kinds(), name) {
-			return invalid("events[%d]: unknown event %q; valid events are %s", i, name, strings.Join(kinds(), ", "))
+		if !slices.Contains(eventKinds(), name) {
+			return invalid("events[%d]: unknown event %q; valid events are %s", i, name, strings.Join(eventKinds(), ", "))
 		}
 	}
 	return nil
@@ -98,23 +98,23 @@ func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error
 	}
 	application := callerOf(ctx).application
 	now := s.now().UTC().Truncate(time.Millisecond)
-	h, known := s.hook(application, q.Name)
-	if !known && len(s.o.Queue.Notes(webhooks+application+"/")) >= mostWebhooks {
-		return nil, fault(connect.CodeResourceExhausted, "the application already has the maximum of %d webhooks; delete one with WebhookEnd", mostWebhooks)
+	h, known := s.loadHook(application, q.Name)
+	if !known && len(s.o.Queue.Notes(webhookPrefix+application+"/")) >= maxWebhooks {
+		return nil, apiErrorf(connect.CodeResourceExhausted, "the application already has the maximum of %d webhooks; delete one with WebhookEnd", maxWebhooks)
 	}
 	if !known {
 		h.Since = now
-		s.begin(ctx, application, q.Name, now)
+		s.initCheckpoint(ctx, application, q.Name, now)
 	}
 	if !known || q.NewSecret {
 		secret := make([]byte, 32)
 		_, _ = rand.Read(secret) // never fails (crypto/rand since Go 1.24)
-		h.Before, h.Until, h.Secret = h.Secret, now.Add(bothSecrets), secretPrefix+base64.StdEncoding.EncodeToString(secret)
+		h.Before, h.Until, h.Secret = h.Secret, now.Add(secretOverlap), secretPrefix+base64.StdEncoding.EncodeToString(secret)
 	}
 	if h.URL, h.Events = q.URL, q.Events; len(h.Events) == 0 {
-		h.Events = usualEvents
+		h.Events = defaultEvents
 	}
-	if err := s.keep(ctx, webhooks+application+"/"+q.Name, h); err != nil {
+	if err := s.storeJSON(ctx, webhookPrefix+application+"/"+q.Name, h); err != nil {
 		return nil, err
 	}
 	return &Webhook{Name: q.Name, URL: h.URL, Events: h.Events, Secret: h.Secret}, nil
@@ -122,10 +122,10 @@ func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error
 
 // initCheckpoint makes a new webhook start after all existing events. If that fails, the follower instead
 // reads and skips today's earlier events.
-func (s *Server) begin(ctx context.Context, application, name string, now time.Time) {
+func (s *Server) initCheckpoint(ctx context.Context, application, name string, now time.Time) {
 	at, err := s.o.Queue.ToldEnd(ctx, application)
 	if err == nil {
-		err = s.keep(ctx, posted+application+"/"+name, progress{Since: now, Cursor: places(at).String()})
+		err = s.storeJSON(ctx, progressPrefix+application+"/"+name, progress{Since: now, Cursor: positions(at).String()})
 	}
 	if err != nil {
 		s.o.Log.InfoContext(ctx, "cannot determine where a new webhook starts; its first events are delayed while today's history is scanned", "application", application, "webhook", name, "error", err)
@@ -133,7 +133,7 @@ func (s *Server) begin(ctx context.Context, application, name string, now time.T
 }
 
 // storeJSON stores v as JSON in a shared key-value entry that does not expire.
-func (s *Server) keep(ctx context.Context, key string, v any) error {
+func (s *Server) storeJSON(ctx context.Context, key string, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -142,8 +142,8 @@ func (s *Server) keep(ctx context.Context, key string, v any) error {
 }
 
 // loadHook returns the stored configuration of a webhook, and whether it exists.
-func (s *Server) hook(application, name string) (h hook, ok bool) {
-	n, ok := s.o.Queue.Noted(webhooks + application + "/" + name)
+func (s *Server) loadHook(application, name string) (h hook, ok bool) {
+	n, ok := s.o.Queue.Noted(webhookPrefix + application + "/" + name)
 	return h, ok && json.Unmarshal([]byte(n.Value), &h) == nil
 }
 
@@ -155,14 +155,14 @@ func (s *Server) webhookList(ctx context.Context, _ *WebhookList) (*Webhooks, er
 // webhooksOf returns an application's webhooks, without their secrets.
 func (s *Server) webhooksOf(application string) []Webhook {
 	all := []Webhook{}
-	for _, n := range s.o.Queue.Notes(webhooks + application + "/") {
-		name := strings.TrimPrefix(n.Key, webhooks+application+"/")
-		h, ok := s.hook(application, name)
+	for _, n := range s.o.Queue.Notes(webhookPrefix + application + "/") {
+		name := strings.TrimPrefix(n.Key, webhookPrefix+application+"/")
+		h, ok := s.loadHook(application, name)
 		if !ok {
 			continue
 		}
 		one := Webhook{Name: name, URL: h.URL, Events: h.Events}
-		if p := s.progress(application, name); !p.At.IsZero() {
+		if p := s.loadProgress(application, name); !p.At.IsZero() {
 			one.Answered, one.At = p.Answered, &api.Time{Time: p.At}
 		}
 		all = append(all, one)
@@ -171,8 +171,8 @@ func (s *Server) webhooksOf(application string) []Webhook {
 }
 
 // loadProgress returns a follower's checkpoint, or the zero value if there is none.
-func (s *Server) progress(application, name string) (p progress) {
-	if n, ok := s.o.Queue.Noted(posted + application + "/" + name); ok {
+func (s *Server) loadProgress(application, name string) (p progress) {
+	if n, ok := s.o.Queue.Noted(progressPrefix + application + "/" + name); ok {
 		_ = json.Unmarshal([]byte(n.Value), &p) // written by this package
 	}
 	return p
@@ -181,26 +181,26 @@ func (s *Server) progress(application, name string) (p progress) {
 // webhookEnd handles WebhookEnd: it deletes a webhook and its checkpoint.
 func (s *Server) webhookEnd(ctx context.Context, q *WebhookEnd) (*Done, error) {
 	application := callerOf(ctx).application
-	if _, ok := s.hook(application, q.Name); !ok {
-		return nil, noHook(q.Name)
+	if _, ok := s.loadHook(application, q.Name); !ok {
+		return nil, errNoWebhook(q.Name)
 	}
-	if err := s.o.Queue.Unnote(ctx, webhooks+application+"/"+q.Name, "", ""); err != nil {
+	if err := s.o.Queue.Unnote(ctx, webhookPrefix+application+"/"+q.Name, "", ""); err != nil {
 		return nil, err
 	}
-	return &Done{}, s.o.Queue.Unnote(ctx, posted+application+"/"+q.Name, "", "")
+	return &Done{}, s.o.Queue.Unnote(ctx, progressPrefix+application+"/"+q.Name, "", "")
 }
 
 // errNoWebhook returns the not_found error for an unknown webhook.
-func noHook(name string) error {
-	return fault(connect.CodeNotFound, "name: no webhook is named %q", name)
+func errNoWebhook(name string) error {
+	return apiErrorf(connect.CodeNotFound, "name: no webhook is named %q", name)
 }
 
 // webhookReplay handles WebhookReplay: it restarts a webhook's delivery from a past time.
 func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, error) {
 	application := callerOf(ctx).application
-	h, ok := s.hook(application, q.Name)
+	h, ok := s.loadHook(application, q.Name)
 	if !ok {
-		return nil, noHook(q.Name)
+		return nil, errNoWebhook(q.Name)
 	}
 	if q.Since.IsZero() || q.Since.After(s.now()) {
 		return nil, invalid("since: must be a time in the past, such as 2026-12-21T12:00:00Z")
@@ -211,13 +211,13 @@ func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, er
 	} else {
 		h.Since = at
 	}
-	return &Done{}, s.keep(ctx, webhooks+application+"/"+q.Name, h)
+	return &Done{}, s.storeJSON(ctx, webhookPrefix+application+"/"+q.Name, h)
 }
 
 // webhookFollower returns the follower for a stored webhook, or false if the webhook cannot be loaded.
-func (s *Server) poster(n queue.Note) (*follower, bool) {
-	application, name, _ := strings.Cut(strings.TrimPrefix(n.Key, webhooks), "/")
-	h, ok := s.hook(application, name)
-	p := &post{s: s, hook: h}
-	return &follower{s: s, application: application, name: name, since: h.Since, do: p.postRecord, told: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ok
+func (s *Server) webhookFollower(n queue.Note) (*follower, bool) {
+	application, name, _ := strings.Cut(strings.TrimPrefix(n.Key, webhookPrefix), "/")
+	h, ok := s.loadHook(application, name)
+	p := &webhookSender{s: s, hook: h}
+	return &follower{s: s, application: application, name: name, since: h.Since, handle: p.postRecord, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ok
 }

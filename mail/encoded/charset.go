@@ -23,7 +23,7 @@ func Text(charset, text string) string {
 		// Mail clients disagree about the byte order.
 		text = strings.ReplaceAll(text, "\x00", "")
 	default:
-		if set := known(charset); set != nil {
+		if set := lookupCharset(charset); set != nil {
 			if plain, err := set.NewDecoder().String(text); err == nil {
 				text = plain
 			}
@@ -52,7 +52,7 @@ func Unlabelled(text string) string {
 
 // lookupCharset returns the named encoding, or nil. It includes some that browsers refuse but mail clients
 // support.
-func known(charset string) encoding.Encoding {
+func lookupCharset(charset string) encoding.Encoding {
 	if set, err := htmlindex.Get(charset); err == nil && set != encoding.Replacement {
 		return set
 	}

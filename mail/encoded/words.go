@@ -6,18 +6,18 @@ import (
 )
 
 // maxCharsetLen limits the length of a charset name.
-const longestCharset = 75
+const maxCharsetLen = 75
 
 // Words decodes all encoded words in text, wherever they appear. It accepts characters split across words, and
 // base64 without padding.
-func Words(text string) string { return words(text, false) }
+func Words(text string) string { return decodeWords(text, false) }
 
 // Joined is like Words, but concatenates the base64 of adjacent words before decoding it. Mail clients differ
 // on this point.
-func Joined(text string) string { return words(text, true) }
+func Joined(text string) string { return decodeWords(text, true) }
 
 // decodeWords implements Words and, if join is set, Joined.
-func words(text string, join bool) string {
+func decodeWords(text string, join bool) string {
 	if !strings.Contains(text, "=?") {
 		return text
 	}
@@ -30,20 +30,20 @@ func words(text string, join bool) string {
 		}
 		w, rest, ok := cutWord(text[start+2:])
 		if !ok {
-			r.end(&b)
+			r.flush(&b)
 			b.WriteString(text[:start+2])
 			text = text[start+2:]
 			continue
 		}
 		// White space between encoded words is ignored (section 6.2).
 		if between := text[:start]; !r.open || strings.Trim(between, " \t\r\n") != "" {
-			r.end(&b)
+			r.flush(&b)
 			b.WriteString(between)
 		}
 		r.add(&b, w)
 		text = rest
 	}
-	r.end(&b)
+	r.flush(&b)
 	b.WriteString(text)
 	return b.String()
 }
@@ -57,7 +57,7 @@ type word struct {
 // cutWord parses the encoded word that follows "=?" and returns the remaining text. An unterminated word
 // extends to the end of s.
 func cutWord(s string) (w word, rest string, ok bool) {
-	end := strings.IndexByte(s[:min(len(s), longestCharset)], '?')
+	end := strings.IndexByte(s[:min(len(s), maxCharsetLen)], '?')
 	if end <= 0 || len(s) < end+3 || s[end+2] != '?' || strings.ContainsAny(s[:end], " \t") {
 		return w, s, false
 	}
@@ -84,7 +84,7 @@ type run struct {
 // add appends w to the run, first flushing the run to b if the charset changes.
 func (r *run) add(b *strings.Builder, w word) {
 	if r.open && !strings.EqualFold(r.charset, w.charset) {
-		r.end(b)
+		r.flush(b)
 	}
 	r.open, r.charset = true, w.charset
 	if !w.base64 || !r.join {
@@ -104,7 +104,7 @@ func (r *run) decode() {
 }
 
 // flush writes the run to b as UTF-8 and resets it.
-func (r *run) end(b *strings.Builder) {
+func (r *run) flush(b *strings.Builder) {
 	if !r.open {
 		return
 	}
@@ -148,7 +148,7 @@ func Percent(text string) string {
 func appendEscaped(octets []byte, text string, escape byte) []byte {
 	for i := 0; i < len(text); i++ {
 		if text[i] == escape && i+2 < len(text) {
-			if high, low := digit(text[i+1]), digit(text[i+2]); high >= 0 && low >= 0 {
+			if high, low := hexValue(text[i+1]), hexValue(text[i+2]); high >= 0 && low >= 0 {
 				octets = append(octets, byte(high<<4|low))
 				i += 2
 				continue
@@ -160,7 +160,7 @@ func appendEscaped(octets []byte, text string, escape byte) []byte {
 }
 
 // hexValue returns the value of a hex digit, or -1.
-func digit(c byte) int {
+func hexValue(c byte) int {
 	switch {
 	case c >= '0' && c <= '9':
 		return int(c - '0')

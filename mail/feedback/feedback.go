@@ -69,14 +69,14 @@ func Read(r io.Reader) (*Report, error) {
 	var report *Report
 	switch {
 	case p.feedback != "":
-		report = complaint(p.feedback, p.returnedHeader())
+		report = parseComplaint(p.feedback, p.returnedHeader())
 	case p.status != "":
-		report = notification(p.status, p.text)
+		report = parseDSN(p.status, p.text)
 	default:
-		report = freehand(top.Header, p.text)
+		report = parsePlainBounce(top.Header, p.text)
 	}
 	if report != nil {
-		report.Reporter, report.IDs = clean(report.Reporter, maxReporter), ids(p.returnedHeader())
+		report.Reporter, report.IDs = sanitize(report.Reporter, maxReporter), queueIDs(p.returnedHeader())
 	}
 	return report, nil
 }
@@ -146,7 +146,7 @@ func (p *parts) returnedHeader() string {
 var idClause = regexp.MustCompile(`\sid\s+([0-9a-z]{20})(?:[\s;]|$)`)
 
 // queueIDs returns up to maxIDs distinct queue IDs from the Received fields of a header.
-func ids(header string) (list []mail.MessageID) {
+func queueIDs(header string) (list []mail.MessageID) {
 	for name, value := range fields(header) {
 		if name != "received" {
 			continue
@@ -165,14 +165,14 @@ func ids(header string) (list []mail.MessageID) {
 }
 
 // sanitize turns untrusted text into a single printable line of at most limit bytes.
-func clean(text string, most int) string {
-	text = mail.Printable(strings.Join(strings.Fields(text[:min(len(text), 4*most)]), " "))
-	return strings.ToValidUTF8(text[:min(len(text), most)], "")
+func sanitize(text string, limit int) string {
+	text = mail.Printable(strings.Join(strings.Fields(text[:min(len(text), 4*limit)]), " "))
+	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
 }
 
 // parseAddress parses an address such as "rfc822; <ann@corp.example>", where the type and brackets are
 // optional. It returns the null address on failure.
-func address(text string) mail.Address {
+func parseAddress(text string) mail.Address {
 	if kind, rest, ok := strings.Cut(text, ";"); ok && !strings.Contains(kind, "@") {
 		text = rest
 	}

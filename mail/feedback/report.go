@@ -38,14 +38,14 @@ func lineEnd(text string, from int) int {
 
 // parseDSN parses the status part of a DSN (RFC 3464, section 2). text is the human-readable part. It returns
 // nil if no recipient failed.
-func notification(status, text string) *Report {
+func parseDSN(status, text string) *Report {
 	report, reasons := &Report{}, map[string]string{}
 	for _, p := range paragraphs(text) {
 		reasons[p.address.Key()] = p.reason
 	}
 	group := map[string]string{}
 	flush := func() {
-		if r, ok := failure(group, reasons); ok && len(report.Recipients) < maxRecipients {
+		if r, ok := parseFailure(group, reasons); ok && len(report.Recipients) < maxRecipients {
 			report.Recipients = append(report.Recipients, r)
 		}
 		clear(group)
@@ -55,7 +55,7 @@ func notification(status, text string) *Report {
 		case "":
 			flush()
 		case "reporting-mta":
-			report.Reporter = untyped(value)
+			report.Reporter = stripType(value)
 		case "final-recipient", "original-recipient", "action", "status", "diagnostic-code":
 			if _, again := group[name]; again { // the blank line between two recipients is missing
 				flush()
@@ -71,18 +71,18 @@ func notification(status, text string) *Report {
 
 // parseFailure parses the DSN fields of one recipient and reports whether delivery failed. reasons holds the
 // human-readable explanations by address.
-func failure(group, reasons map[string]string) (Recipient, bool) {
-	original := address(group["original-recipient"])
-	r := Recipient{Address: cmp.Or(address(group["final-recipient"]), original), Original: original}
+func parseFailure(group, reasons map[string]string) (Recipient, bool) {
+	original := parseAddress(group["original-recipient"])
+	r := Recipient{Address: cmp.Or(parseAddress(group["final-recipient"]), original), Original: original}
 	if r.Address.IsNull() || !strings.HasPrefix(strings.ToLower(group["action"]), "fail") {
 		return r, false
 	}
-	r.Reply = reply(cmp.Or(untyped(group["diagnostic-code"]), reasons[r.Address.Key()]), group["status"])
+	r.Reply = parseReply(cmp.Or(stripType(group["diagnostic-code"]), reasons[r.Address.Key()]), group["status"])
 	return r, true
 }
 
 // stripType removes a type prefix such as "dns;" or "smtp;" from a value.
-func untyped(value string) string {
+func stripType(value string) string {
 	if kind, rest, ok := strings.Cut(value, ";"); ok && !strings.Contains(strings.TrimSpace(kind), " ") {
 		return strings.TrimSpace(rest)
 	}
@@ -99,8 +99,8 @@ var (
 )
 
 // parseReply extracts an SMTP reply from a failure reason and an optional Status field.
-func reply(reason, status string) mail.Reply {
-	reason = clean(reason, maxParagraph)
+func parseReply(reason, status string) mail.Reply {
+	reason = sanitize(reason, maxParagraph)
 	r := mail.Reply{Text: reason}
 	if m := replyCode.FindStringSubmatchIndex(reason); m != nil {
 		r.Code, _ = strconv.Atoi(reason[m[2]:m[3]])
@@ -115,17 +115,17 @@ func reply(reason, status string) mail.Reply {
 	if (r.Enhanced == "" || r.Enhanced == "5.0.0") && r.Code/100 != 4 && noMailbox.MatchString(reason) {
 		r.Enhanced = "5.1.1"
 	}
-	r.Text = clean(r.Text, maxReason)
+	r.Text = sanitize(r.Text, maxReason)
 	return r
 }
 
 // parseComplaint parses a feedback report (RFC 5965, section 3). header belongs to the reported message. It
 // returns nil if the feedback type is not a complaint.
-func complaint(feedback, header string) *Report {
+func parseComplaint(feedback, header string) *Report {
 	report := &Report{}
 	add := func(text string) {
 		// RFC 6590: a provider may hide the local-part.
-		a := address(text)
+		a := parseAddress(text)
 		if !a.IsNull() && !strings.Contains(strings.ToLower(text), "redacted") && len(report.Recipients) < maxRecipients {
 			report.Recipients = append(report.Recipients, Recipient{Address: a})
 		}

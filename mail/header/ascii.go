@@ -17,14 +17,14 @@ func (f Field) ASCII() (in Field, whole bool) {
 	if isASCII(string(f)) || name == "" {
 		return f, isASCII(string(f))
 	}
-	value, room := f.Text(), usualLine-len(name)-len(": ")
+	value, room := f.Text(), preferredLineLen-len(name)-len(": ")
 	whole = true
 	switch lower := strings.ToLower(name); {
 	case lower == "content-type" || lower == "content-disposition":
 		value = parametersASCII(value)
 	case strings.HasPrefix(lower, "list-") || strings.HasSuffix(lower, "-id") || lower == "references" || lower == "in-reply-to" || lower == "archived-at":
 		value = linksASCII(value, room)
-	case hasAddresses(lower) || !strings.ContainsAny(value, " \t") && strings.Contains(value, "@"):
+	case isAddressField(lower) || !strings.ContainsAny(value, " \t") && strings.Contains(value, "@"):
 		value, whole = addressesASCII(value, room)
 	default:
 		value = textASCII(value, room)
@@ -34,7 +34,7 @@ func (f Field) ASCII() (in Field, whole bool) {
 
 // isAddressField reports whether the lowercase name is that of a field containing addresses (RFC 5322, section
 // 3.6), including trace and nonstandard fields.
-func hasAddresses(name string) bool {
+func isAddressField(name string) bool {
 	switch name {
 	case "return-path", "delivered-to", "errors-to", "apparently-to",
 		"return-receipt-to", "disposition-notification-to", "mail-followup-to", "mail-reply-to", "x-original-to":
@@ -51,7 +51,7 @@ func textASCII(value string, room int) string {
 	coded := "" // adjacent words to encode together
 	end := func() {
 		if coded != "" {
-			b.WriteString(words(coded, room-b.Len()))
+			b.WriteString(encodeWords(coded, room-b.Len()))
 			coded = ""
 		}
 	}
@@ -65,7 +65,7 @@ func textASCII(value string, room int) string {
 		address, ok := addressASCII(strings.Trim(word, "<>(),;."))
 		switch {
 		case word == "":
-		case isASCII(word) && n < longestLine-usualLine:
+		case isASCII(word) && n < maxLineLen-preferredLineLen:
 			end()
 			b.WriteString(between + word)
 		case ok && strings.Contains(word, "@"):
@@ -90,7 +90,7 @@ func addressASCII(text string) (address string, ok bool) {
 	if isASCII(text) {
 		return text, true
 	}
-	a, err := mail.ParseAddress(bare(text, ""))
+	a, err := mail.ParseAddress(stripComments(text, ""))
 	if a = a.InASCII(); err != nil || !a.ASCII() {
 		return "", false
 	}
@@ -126,7 +126,7 @@ func addressesASCII(value string, room int) (list string, whole bool) {
 	var b strings.Builder
 	whole = true
 	for value != "" {
-		end := mark(value)
+		end := nextDelimiter(value)
 		before, room := value[:end], room-b.Len()
 		if !strings.HasPrefix(value[end:], "<") {
 			text, ok := mailboxASCII(before, room)
@@ -149,7 +149,7 @@ func addressesASCII(value string, room int) (list string, whole bool) {
 }
 
 // nextDelimiter returns the offset of the first character that ends a display name or address, or len(value).
-func mark(value string) int {
+func nextDelimiter(value string) int {
 	for at := 0; at < len(value); {
 		switch value[at] {
 		case '<', ',', ';', ':':
@@ -187,7 +187,7 @@ func mailboxASCII(text string, room int) (in string, whole bool) {
 		if isASCII(inside) {
 			return s
 		}
-		return strings.Replace(s, inside, words(inside, 0), 1)
+		return strings.Replace(s, inside, encodeWords(inside, 0), 1)
 	}
 	return comment(text[:start]) + address + comment(text[end:]), true
 }
@@ -202,5 +202,5 @@ func phraseASCII(text string, room int) string {
 	if decoded, err := new(mime.WordDecoder).DecodeHeader(plain); err == nil {
 		plain = decoded
 	}
-	return strings.Replace(text, name, words(plain, room), 1)
+	return strings.Replace(text, name, encodeWords(plain, room), 1)
 }

@@ -17,7 +17,7 @@ func Domains(value string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		boxes := Mailboxes(value)
 		if len(boxes) == 0 { // mail clients display the raw text
-			for domain := range shown(value) {
+			for domain := range displayedDomains(value) {
 				if !yield(domain) {
 					return
 				}
@@ -32,7 +32,7 @@ func Domains(value string) iter.Seq[string] {
 				}
 				continue
 			}
-			for domain := range shown(bare(value[box.AddrStart:box.AddrEnd], " ")) {
+			for domain := range displayedDomains(stripComments(value[box.AddrStart:box.AddrEnd], " ")) {
 				if !yield(domain) {
 					return
 				}
@@ -42,16 +42,16 @@ func Domains(value string) iter.Seq[string] {
 }
 
 // displayedDomains iterates over the domain after each @ in text, as a reader would see it.
-func shown(text string) iter.Seq[string] {
+func displayedDomains(text string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		text = encoded.Words(text)
 		if !utf8.ValidString(text) {
 			text = encoded.Text("iso-8859-1", text)
 		}
-		_, text, more := strings.Cut(plain(text), "@")
+		_, text, more := strings.Cut(visibleText(text), "@")
 		for more {
 			text = strings.TrimPrefix(text, "[")
-			end := strings.IndexFunc(text, func(r rune) bool { return !inDomain(r) })
+			end := strings.IndexFunc(text, func(r rune) bool { return !isDomainRune(r) })
 			if end < 0 {
 				end = len(text)
 			}
@@ -68,7 +68,7 @@ func shown(text string) iter.Seq[string] {
 }
 
 // visibleText removes invisible characters, and white space around dots and at signs.
-func plain(text string) string {
+func visibleText(text string) string {
 	text = strings.Map(func(r rune) rune {
 		switch {
 		case unicode.IsSpace(r):
@@ -91,6 +91,6 @@ func plain(text string) string {
 }
 
 // isDomainRune reports whether r can be part of a domain.
-func inDomain(r rune) bool {
+func isDomainRune(r rune) bool {
 	return r == '.' || r == '-' || r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= utf8.RuneSelf
 }

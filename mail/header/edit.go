@@ -10,7 +10,7 @@ import (
 )
 
 // maxRecordedName limits how much of a removed field's name is recorded.
-const nameKept = 100
+const maxRecordedName = 100
 
 // Parse builds a field from "Name: value", and returns false if there is no valid name. Non-ASCII text is
 // encoded. If utf8 is set, a field with an address that has no ASCII form stays in UTF-8 (RFC 6532).
@@ -61,7 +61,7 @@ func Edits(from, to Header) []mail.HeaderEdit {
 	for len(d.from) > 0 {
 		d.cut()
 	}
-	d.place()
+	d.flushInsert()
 	return d.edits
 }
 
@@ -75,7 +75,7 @@ type difference struct {
 }
 
 // advance moves past the next original field.
-func (d *difference) pass() {
+func (d *difference) advance() {
 	d.left[d.from[0]]--
 	d.at += uint32(len(d.from[0]))
 	d.from = d.from[1:]
@@ -86,20 +86,20 @@ func (d *difference) keep(f Field) {
 	for d.from[0] != f {
 		d.cut()
 	}
-	d.place()
-	d.pass()
+	d.flushInsert()
+	d.advance()
 }
 
 // cut records the removal of the next original field.
 func (d *difference) cut() {
 	name := d.from[0].Name()
-	d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Cut: uint32(len(d.from[0])), Was: name[:min(len(name), nameKept)]})
-	d.pass()
+	d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Cut: uint32(len(d.from[0])), Was: name[:min(len(name), maxRecordedName)]})
+	d.advance()
 }
 
 // flushInsert records the insertion of the pending fields, merging it with a removal that ends at the same
 // offset.
-func (d *difference) place() {
+func (d *difference) flushInsert() {
 	last := len(d.edits) - 1
 	switch {
 	case d.put.Len() == 0:
@@ -136,15 +136,15 @@ func Grown(edits []mail.HeaderEdit) int64 {
 
 // skipper is a reader that discards n bytes from another reader and then returns EOF.
 type skipper struct {
-	of io.Reader
-	n  int64
+	r io.Reader
+	n int64
 }
 
 // Read implements io.Reader.
 func (s *skipper) Read([]byte) (int, error) {
 	n := s.n
 	s.n = 0
-	if _, err := io.CopyN(io.Discard, s.of, n); err != nil && err != io.EOF {
+	if _, err := io.CopyN(io.Discard, s.r, n); err != nil && err != io.EOF {
 		return 0, err
 	}
 	return 0, io.EOF

@@ -5,8 +5,8 @@ import "strings"
 const (
 	// preferredLineLen and maxLineLen are the recommended and maximum line lengths, excluding CRLF (RFC 5322,
 	// section 2.1.1).
-	usualLine   = 78
-	longestLine = 998
+	preferredLineLen = 78
+	maxLineLen       = 998
 )
 
 // Folded builds a field from a name and a single-line value, folding it at white space. A word is split only
@@ -20,7 +20,7 @@ func Folded(name, value string) Field {
 	for first := true; value != ""; first = false {
 		word := strings.TrimLeft(value, " \t")
 		white := value[:len(value)-len(word)]
-		if first || len(white) > usualLine {
+		if first || len(white) > preferredLineLen {
 			white = " "
 		}
 		end := strings.IndexAny(word, " \t")
@@ -28,14 +28,14 @@ func Folded(name, value string) Field {
 			end = len(word)
 		}
 		word, value = word[:end], word[end:]
-		if !first && line+len(white)+len(word) > usualLine {
+		if !first && line+len(white)+len(word) > preferredLineLen {
 			b.WriteString("\r\n")
 			line = 0
 		}
 		b.WriteString(white)
-		for line += len(white); line+len(word) > longestLine; line = 1 {
-			b.WriteString(word[:longestLine-line] + "\r\n ")
-			word = word[longestLine-line:]
+		for line += len(white); line+len(word) > maxLineLen; line = 1 {
+			b.WriteString(word[:maxLineLen-line] + "\r\n ")
+			word = word[maxLineLen-line:]
 		}
 		b.WriteString(word)
 		line += len(word)
@@ -47,7 +47,7 @@ func Folded(name, value string) Field {
 // Folded returns the field with long lines folded at white space. A line without white space is split only if
 // it exceeds the maximum length, preferably after a comma or semicolon.
 func (f Field) Folded() Field {
-	if len(f) <= usualLine+len("\r\n") {
+	if len(f) <= preferredLineLen+len("\r\n") {
 		return f
 	}
 	var b strings.Builder
@@ -56,8 +56,8 @@ func (f Field) Folded() Field {
 		if b.Len() == 0 {
 			from = strings.IndexByte(line, ':') + 1
 		}
-		for len(strings.TrimRight(line, "\r\n")) > usualLine {
-			at, blank := breakOf(line, from)
+		for len(strings.TrimRight(line, "\r\n")) > preferredLineLen {
+			at, blank := foldPoint(line, from)
 			if at < 0 {
 				break
 			}
@@ -71,24 +71,24 @@ func (f Field) Folded() Field {
 
 // foldPoint returns the offset after from at which to fold a long line, or -1 to leave it unchanged. blank is
 // the space to insert at the start of the continuation line, if it needs one.
-func breakOf(line string, from int) (at int, blank string) {
+func foldPoint(line string, from int) (at int, blank string) {
 	const white = " \t"
 	text := strings.TrimRight(line, white+"\r\n")
 	first := len(text) - len(strings.TrimLeft(text[from:], white))
-	if at = strings.LastIndexAny(text[first:min(len(text), max(first, usualLine)+1)], white); at >= 0 {
+	if at = strings.LastIndexAny(text[first:min(len(text), max(first, preferredLineLen)+1)], white); at >= 0 {
 		return len(strings.TrimRight(text[:first+at], white)), ""
 	}
 	at = strings.IndexAny(text[first:], white)
 	switch {
-	case at >= 0 && first+at <= longestLine:
+	case at >= 0 && first+at <= maxLineLen:
 		return first + at, ""
-	case len(text) <= longestLine:
+	case len(text) <= maxLineLen:
 		return -1, ""
-	case from > 0 && first > from && at < longestLine && (at >= 0 || len(text)-first < longestLine):
+	case from > 0 && first > from && at < maxLineLen && (at >= 0 || len(text)-first < maxLineLen):
 		return from, "" // the first word fits on a line of its own
 	}
-	if at = strings.LastIndexAny(text[first:longestLine], ",;"); at >= 0 {
+	if at = strings.LastIndexAny(text[first:maxLineLen], ",;"); at >= 0 {
 		return first + at + 1, " "
 	}
-	return longestLine, " "
+	return maxLineLen, " "
 }

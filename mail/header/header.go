@@ -20,16 +20,16 @@ var ErrTooLong = errors.New("the header is too long")
 
 // typicalSize (in bytes) and typicalFields are initial capacities that fit most headers.
 const (
-	usual       = 2 << 10
-	usualFields = 32
+	typicalSize   = 2 << 10
+	typicalFields = 32
 )
 
 // Read reads a header and the blank line after it, consuming at most limit bytes before it fails with
 // ErrTooLong. The message may end without a body or the blank line, and a missing final CRLF is added. All
 // fields share one allocation, because each message is parsed several times.
 func Read(r *bufio.Reader, limit int) (Header, error) {
-	text := make([]byte, 0, usual)
-	var room [usualFields]int
+	text := make([]byte, 0, typicalSize)
+	var room [typicalFields]int
 	begins := room[:0]
 	whole := true // the last piece read ended a line
 	for size := 0; ; {
@@ -37,13 +37,13 @@ func Read(r *bufio.Reader, limit int) (Header, error) {
 		size += len(line)
 		switch {
 		case err == io.EOF && len(line) == 0:
-			return cut(text, begins), nil
+			return splitFields(text, begins), nil
 		case err != nil && err != io.EOF && !errors.Is(err, bufio.ErrBufferFull):
 			return nil, err
 		case size > limit:
 			return nil, ErrTooLong
 		case whole && (string(line) == "\r\n" || string(line) == "\n"):
-			return cut(text, begins), nil
+			return splitFields(text, begins), nil
 		case whole && line[0] != ' ' && line[0] != '\t' || len(text) == 0:
 			begins = append(begins, len(text))
 		}
@@ -53,7 +53,7 @@ func Read(r *bufio.Reader, limit int) (Header, error) {
 }
 
 // splitFields splits header text into fields at the given offsets.
-func cut(text []byte, begins []int) Header {
+func splitFields(text []byte, begins []int) Header {
 	if len(begins) == 0 {
 		return nil
 	}

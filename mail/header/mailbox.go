@@ -12,7 +12,7 @@ type Mailbox struct {
 
 // Address extracts the mailbox's address from value, without comments, folding or a trailing dot.
 func (m Mailbox) Address(value string) string {
-	return strings.TrimSuffix(bare(value[m.AddrStart:m.AddrEnd], ""), ".")
+	return strings.TrimSuffix(stripComments(value[m.AddrStart:m.AddrEnd], ""), ".")
 }
 
 // Mailboxes returns the mailboxes in an address field such as From or To, in order and including group
@@ -25,7 +25,7 @@ func mailboxes(value string, domain bool) []Mailbox {
 	for s.at < len(value) {
 		s.step()
 	}
-	s.end()
+	s.endMailbox()
 	return s.found
 }
 
@@ -81,7 +81,7 @@ func (s *scanner) step() {
 		if s.state == after { // a comma is missing
 			next := s.behind
 			s.behind = span{}
-			s.end()
+			s.endMailbox()
 			s.whole = next
 		}
 		if s.state == before {
@@ -103,15 +103,15 @@ func (s *scanner) step() {
 		}
 	case ',', ';':
 		if s.state != within {
-			s.end()
+			s.endMailbox()
 			return
 		}
 	}
-	s.text(start, s.at)
+	s.addToken(start, s.at)
 }
 
 // addToken adds a token to the current mailbox.
-func (s *scanner) text(start, end int) {
+func (s *scanner) addToken(start, end int) {
 	switch s.state {
 	case before:
 		s.whole.add(start, end)
@@ -124,7 +124,7 @@ func (s *scanner) text(start, end int) {
 }
 
 // endMailbox emits the current mailbox, if any, and starts the next.
-func (s *scanner) end() {
+func (s *scanner) endMailbox() {
 	address := s.whole
 	if s.state == after {
 		address = s.inside
@@ -133,13 +133,13 @@ func (s *scanner) end() {
 	if behind.end > behind.start && !strings.Contains(s.value[behind.start:behind.end], "@") {
 		s.whole.end, behind = behind.end, span{}
 	}
-	s.note(s.whole, address)
-	s.note(behind, behind)
+	s.emit(s.whole, address)
+	s.emit(behind, behind)
 	s.whole, s.inside, s.behind, s.state = span{}, span{}, span{}, before
 }
 
 // emit records a mailbox if its address is nonempty and of the kind being searched for.
-func (s *scanner) note(whole, address span) {
+func (s *scanner) emit(whole, address span) {
 	if address.start < address.end && strings.Contains(s.value[address.start:address.end], "@") == s.domain {
 		s.found = append(s.found, Mailbox{whole.start, whole.end, address.start, address.end})
 	}
@@ -177,7 +177,7 @@ func skipComment(s string, i int) int {
 }
 
 // stripComments removes the comments from an address, and replaces unquoted white space with between.
-func bare(s, between string) string {
+func stripComments(s, between string) string {
 	if !strings.ContainsAny(s, "( \t\r\n") {
 		return s
 	}

@@ -22,13 +22,13 @@ type Parameter struct {
 // Parameters parses a value such as that of Content-Type into its lowercased first token and its parameters.
 // Like mail clients, it tolerates comments, missing semicolons or quotes, and duplicates.
 func Parameters(value string) (first string, list []Parameter) {
-	at := skipBetween(value, 0)
+	at := skipSeparators(value, 0)
 	end := at
 	for end < len(value) && strings.IndexByte(" \t\r\n;(", value[end]) < 0 {
 		end++
 	}
 	first = strings.ToLower(value[at:end])
-	for at = skipBetween(value, end); at < len(value); at = skipBetween(value, at) {
+	for at = skipSeparators(value, end); at < len(value); at = skipSeparators(value, at) {
 		p := Parameter{start: at}
 		for at < len(value) && strings.IndexByte("=; \t\r\n", value[at]) < 0 {
 			at++
@@ -57,12 +57,12 @@ func ParameterOf(list []Parameter, name string) string {
 			pieces = append(pieces, p)
 		}
 	}
-	return joined(pieces)
+	return joinSegments(pieces)
 }
 
 // joinSegments sorts, decodes and concatenates a parameter's segments, such as "name*1*" (RFC 2231, sections 3
 // and 4).
-func joined(pieces []Parameter) string {
+func joinSegments(pieces []Parameter) string {
 	number := func(p Parameter) int {
 		n, _ := strconv.Atoi(strings.Trim(p.Name[strings.IndexByte(p.Name, '*'):], "*"))
 		return n
@@ -85,7 +85,7 @@ func joined(pieces []Parameter) string {
 }
 
 // skipSeparators returns the offset after any white space, separators and comments.
-func skipBetween(s string, at int) int {
+func skipSeparators(s string, at int) int {
 	for at < len(s) {
 		switch {
 		case strings.IndexByte(" \t\r\n;,", s[at]) >= 0:
@@ -155,7 +155,7 @@ func parametersASCII(value string) string {
 		}
 		if !done[base] {
 			done[base] = true
-			b.WriteString(coded(toASCII(base), ParameterOf(all, base)))
+			b.WriteString(encodeParameter(toASCII(base), ParameterOf(all, base)))
 			continue
 		}
 		// This segment was written with the first, so drop its separator too.
@@ -168,7 +168,7 @@ func parametersASCII(value string) string {
 }
 
 // encodeParameter encodes a non-ASCII parameter, in segments if it is long (RFC 2231, section 4.1).
-func coded(name, text string) string {
+func encodeParameter(name, text string) string {
 	const most = 60
 	charset := "utf-8''"
 	if !utf8.ValidString(text) {

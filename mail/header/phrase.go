@@ -22,7 +22,7 @@ func Phrase(name string) string {
 	name = strings.Join(strings.FieldsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
 	switch {
 	case !isASCII(name):
-		return words(name, 0)
+		return encodeWords(name, 0)
 	case strings.ContainsAny(name, `()<>[]:;@\,."`) || strings.Contains(name, "=?"):
 		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(name) + `"`
 	}
@@ -34,11 +34,11 @@ func isASCII(s string) bool {
 }
 
 // addressFields is the set of fields that contain address lists.
-var addressed = map[string]bool{"from": true, "sender": true, "reply-to": true, "to": true, "cc": true, "bcc": true}
+var addressFields = map[string]bool{"from": true, "sender": true, "reply-to": true, "to": true, "cc": true, "bcc": true}
 
 // HasAddresses reports whether the named field contains an address list, as From and Resent-To do.
 func HasAddresses(name string) bool {
-	return addressed[strings.TrimPrefix(strings.ToLower(name), "resent-")]
+	return addressFields[strings.TrimPrefix(strings.ToLower(name), "resent-")]
 }
 
 // EncodeNames encodes the non-ASCII display names in an address list.

@@ -10,13 +10,13 @@ import (
 // maxWordLen is the maximum length of an encoded word in bytes (RFC 2047, section 2). minWordLen is the least
 // space on a line that is worth using for one.
 const (
-	mostWord  = 75
-	leastWord = 30
+	maxWordLen = 75
+	minWordLen = 30
 )
 
 // encodeWords encodes text as space-separated encoded words (RFC 2047) that are also safe in a phrase (section
 // 5, rule 3). room is the space available for the first word, in bytes.
-func words(text string, room int) string {
+func encodeWords(text string, room int) string {
 	charset := "utf-8"
 	if !utf8.ValidString(text) {
 		charset = "unknown-8bit" // RFC 1428
@@ -31,11 +31,11 @@ func words(text string, room int) string {
 	if !quoted {
 		begin = "=?" + charset + "?b?"
 	}
-	if room < leastWord {
-		room = mostWord
+	if room < minWordLen {
+		room = maxWordLen
 	}
 	var b strings.Builder
-	for most := min(room, mostWord); text != ""; most = mostWord {
+	for most := min(room, maxWordLen); text != ""; most = maxWordLen {
 		n, most := 0, most-len(begin)-len("?=")
 		for n < len(text) {
 			_, size := utf8.DecodeRuneInString(text[n:])
@@ -44,7 +44,7 @@ func words(text string, room int) string {
 			}
 			n += size
 		}
-		b.WriteString(begin + inWord(text[:n], quoted) + "?=")
+		b.WriteString(begin + encodeWordText(text[:n], quoted) + "?=")
 		if text = text[n:]; text != "" {
 			b.WriteByte(' ')
 		}
@@ -72,7 +72,7 @@ func wordLength(text string, quoted bool) int {
 }
 
 // encodeWordText encodes text in Q encoding if quoted is set, and otherwise in base64.
-func inWord(text string, quoted bool) string {
+func encodeWordText(text string, quoted bool) string {
 	if !quoted {
 		return base64.StdEncoding.EncodeToString([]byte(text))
 	}

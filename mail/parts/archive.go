@@ -9,10 +9,10 @@ import (
 
 // maxDirectory is how many bytes of an archive's end are retained. The zip directory is stored there, and this
 // fits about 10,000 files.
-const mostDirectory = 1 << 20
+const maxDirectory = 1 << 20
 
 // errDirectoryTooLarge means that the zip directory starts before the retained bytes.
-var errFar = errors.New("the archive's directory is too large")
+var errDirectoryTooLarge = errors.New("the archive's directory is too large")
 
 // archive lists the files in a streamed zip archive, retaining only its end.
 type archive struct {
@@ -30,8 +30,8 @@ func (a *archive) write(b []byte) {
 		return
 	}
 	a.size += int64(len(b))
-	if len(a.tail)+len(b) > mostDirectory+mostDirectory/4 {
-		a.tail = append(a.tail[:0], a.tail[max(0, len(a.tail)-mostDirectory):]...)
+	if len(a.tail)+len(b) > maxDirectory+maxDirectory/4 {
+		a.tail = append(a.tail[:0], a.tail[max(0, len(a.tail)-maxDirectory):]...)
 	}
 	a.tail = append(a.tail, b...)
 	if a.is || a.size < 4 || a.size > int64(len(a.tail)) {
@@ -49,7 +49,7 @@ func (a *archive) ReadAt(b []byte, at int64) (int, error) {
 	at -= a.size - int64(len(a.tail))
 	switch {
 	case at < 0:
-		return 0, errFar
+		return 0, errDirectoryTooLarge
 	case at >= int64(len(a.tail)):
 		return 0, io.EOF
 	}
@@ -62,14 +62,14 @@ func (a *archive) ReadAt(b []byte, at int64) (int, error) {
 
 // addFiles adds the archive's files to s. A damaged archive is ErrMalformed, because other programs may
 // interpret it in unknown ways.
-func (a *archive) files(s *Summary) error {
+func (a *archive) addFiles(s *Summary) error {
 	if a.isNot || a.size < 4 {
 		return nil
 	}
 	r, err := zip.NewReader(a, a.size)
 	switch {
 	case err == nil, errors.Is(err, zip.ErrInsecurePath):
-	case errors.Is(err, errFar):
+	case errors.Is(err, errDirectoryTooLarge):
 		return malformed("an archive has too many files")
 	case a.is:
 		return malformed("an archive is damaged")

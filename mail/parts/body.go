@@ -10,12 +10,12 @@ import (
 // body consumes the content of a part and removes its transfer encoding.
 type body struct {
 	summary *Summary
-	kind    kind
+	info    partInfo
 	// part is the index in Summary.Parts of the part's first name.
 	part int
 	size int64
 	// pending holds an incomplete base64 group or quoted-printable escape.
-	kept []byte
+	pending []byte
 	// plain is the decoded form of the last line.
 	plain []byte
 	// message parses the part if it is a transfer-encoded message.
@@ -24,9 +24,9 @@ type body struct {
 }
 
 // newBody returns a body for a part of m whose first entry in the summary has the index part.
-func newBody(m *message, k kind, part int) *body {
-	b := &body{summary: m.summary, kind: k, part: part, archive: archive{named: slices.ContainsFunc(k.names, func(name string) bool { return extension(name) == "zip" })}}
-	if k.message() {
+func newBody(m *message, k partInfo, part int) *body {
+	b := &body{summary: m.summary, info: k, part: part, archive: archive{named: slices.ContainsFunc(k.names, func(name string) bool { return extension(name) == "zip" })}}
+	if k.isMessage() {
 		b.message = newMessage(m.summary, m.depth+len(m.open)+encodedDepth)
 	}
 	return b
@@ -34,11 +34,11 @@ func newBody(m *message, k kind, part int) *body {
 
 // write decodes and consumes a line or part of a line.
 func (b *body) write(line []byte) error {
-	switch b.kind.encoding {
+	switch b.info.encoding {
 	case "base64":
-		line = b.base64(line)
+		line = b.decodeBase64(line)
 	case "quoted-printable":
-		line = b.quoted(line)
+		line = b.decodeQuotedPrintable(line)
 	}
 	b.size += int64(len(line))
 	if b.message != nil {
@@ -52,54 +52,54 @@ func (b *body) write(line []byte) error {
 // close finishes the part and records its size. ended is the number of trailing bytes that belong to the
 // following boundary.
 func (b *body) close(ended int) error {
-	if b.kind.encoding == "base64" {
+	if b.info.encoding == "base64" {
 		if err := b.write([]byte("=")); err != nil { // the padding may be missing
 			return err
 		}
-	} else if b.kind.encoding == "" || bytes.HasSuffix(b.plain, []byte("\n")) {
+	} else if b.info.encoding == "" || bytes.HasSuffix(b.plain, []byte("\n")) {
 		b.size = max(0, b.size-int64(ended))
 	}
-	for i := range b.kind.names {
+	for i := range b.info.names {
 		b.summary.Parts[b.part+i].Size = b.size
 	}
 	if b.message != nil {
 		return b.message.Close()
 	}
-	return b.archive.files(b.summary)
+	return b.archive.addFiles(b.summary)
 }
 
 // decodeBase64 decodes a line of base64. It ignores other characters (RFC 2045, section 6.8) and, like mail
 // clients, restarts after padding.
-func (b *body) base64(line []byte) []byte {
+func (b *body) decodeBase64(line []byte) []byte {
 	b.plain = b.plain[:0]
 	for _, c := range line {
 		switch {
 		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '+', c == '/':
-			b.kept = append(b.kept, c)
+			b.pending = append(b.pending, c)
 		case c == '=':
-			b.decode(len(b.kept))
+			b.decodePending(len(b.pending))
 		}
 	}
-	b.decode(len(b.kept) / 4 * 4)
+	b.decodePending(len(b.pending) / 4 * 4)
 	return b.plain
 }
 
 // decodePending decodes the first n pending base64 characters, dropping a single leftover character.
-func (b *body) decode(n int) {
+func (b *body) decodePending(n int) {
 	whole := n
 	if n%4 == 1 {
 		whole--
 	}
-	b.plain, _ = base64.RawStdEncoding.AppendDecode(b.plain, b.kept[:whole])
-	b.kept = append(b.kept[:0], b.kept[n:]...)
+	b.plain, _ = base64.RawStdEncoding.AppendDecode(b.plain, b.pending[:whole])
+	b.pending = append(b.pending[:0], b.pending[n:]...)
 }
 
 // decodeQuotedPrintable decodes a line of quoted-printable (RFC 2045, section 6.7). Invalid escapes are left
 // unchanged.
-func (b *body) quoted(line []byte) []byte {
-	if len(b.kept) > 0 {
-		line = append(b.kept, line...)
-		b.kept = nil
+func (b *body) decodeQuotedPrintable(line []byte) []byte {
+	if len(b.pending) > 0 {
+		line = append(b.pending, line...)
+		b.pending = nil
 	}
 	b.plain = b.plain[:0]
 	for {
@@ -114,7 +114,7 @@ func (b *body) quoted(line []byte) []byte {
 			return b.plain
 		}
 		if len(line) < 3 {
-			b.kept = bytes.Clone(line)
+			b.pending = bytes.Clone(line)
 			return b.plain
 		}
 		if c, err := hex.DecodeString(string(line[1:3])); err == nil {

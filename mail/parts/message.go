@@ -8,7 +8,7 @@ import (
 )
 
 // maxPiece is the size at which an incomplete line is processed. Boundary lines are shorter.
-const mostPiece = 4 << 10
+const maxPiece = 4 << 10
 
 // message is a streaming MIME parser that processes its input line by line.
 type message struct {
@@ -57,14 +57,14 @@ func (m *message) Write(b []byte) (int, error) {
 			piece = b
 		}
 		b = b[len(piece):]
-		if len(m.rest) > 0 || !whole && len(piece) < mostPiece {
+		if len(m.rest) > 0 || !whole && len(piece) < maxPiece {
 			m.rest = append(m.rest, piece...)
 			piece = m.rest
 		}
-		if !whole && len(piece) < mostPiece {
+		if !whole && len(piece) < maxPiece {
 			break
 		}
-		if err := m.line(piece, whole); err != nil {
+		if err := m.processLine(piece, whole); err != nil {
 			return 0, err
 		}
 		m.rest = m.rest[:0]
@@ -75,20 +75,20 @@ func (m *message) Write(b []byte) (int, error) {
 // Close finishes the message. Missing final boundaries are common and are tolerated.
 func (m *message) Close() error {
 	if len(m.rest) > 0 {
-		if err := m.line(m.rest, false); err != nil {
+		if err := m.processLine(m.rest, false); err != nil {
 			return err
 		}
 	}
-	m.measure()
+	m.recordLineLength()
 	m.ended = 0
-	return m.leave(0)
+	return m.closeLevels(0)
 }
 
 // processLine processes a line or, unless whole is set, part of one, and updates the offsets.
-func (m *message) line(piece []byte, whole bool) error {
+func (m *message) processLine(piece []byte, whole bool) error {
 	first := !m.begun
 	m.begun = !whole
-	err := m.take(piece, first)
+	err := m.dispatch(piece, first)
 	m.read += int64(len(piece))
 	if m.ended = 0; whole {
 		m.ended = 1
@@ -97,13 +97,13 @@ func (m *message) line(piece []byte, whole bool) error {
 		}
 	}
 	if m.length += len(piece) - m.ended; whole {
-		m.measure()
+		m.recordLineLength()
 	}
 	return err
 }
 
 // recordLineLength updates the longest line, unless the message is transfer-encoded, and resets the length.
-func (m *message) measure() {
+func (m *message) recordLineLength() {
 	if m.depth == 0 {
 		m.summary.Longest = max(m.summary.Longest, m.length)
 	}
@@ -111,10 +111,10 @@ func (m *message) measure() {
 }
 
 // dispatch handles a piece as a boundary, body content or header text. first is set at the start of a line.
-func (m *message) take(piece []byte, first bool) error {
+func (m *message) dispatch(piece []byte, first bool) error {
 	if first && len(piece) > 2 && piece[0] == '-' && piece[1] == '-' {
-		if at, last := m.boundary(piece); at >= 0 {
-			return m.next(at, last)
+		if at, last := m.matchBoundary(piece); at >= 0 {
+			return m.handleBoundary(at, last)
 		}
 	}
 	if m.head == nil {
@@ -124,9 +124,9 @@ func (m *message) take(piece []byte, first bool) error {
 		return nil // preamble or epilogue
 	}
 	if first && (string(piece) == "\r\n" || string(piece) == "\n") {
-		return m.enter(int64(len(piece)))
+		return m.endHeader(int64(len(piece)))
 	}
-	if m.head = append(m.head, piece...); len(m.head) > mostHeader {
+	if m.head = append(m.head, piece...); len(m.head) > maxHeader {
 		return header.ErrTooLong
 	}
 	return nil
@@ -134,7 +134,7 @@ func (m *message) take(piece []byte, first bool) error {
 
 // matchBoundary returns the level whose boundary is on the line, or -1, and whether it is the closing
 // boundary.
-func (m *message) boundary(line []byte) (at int, last bool) {
+func (m *message) matchBoundary(line []byte) (at int, last bool) {
 	line = bytes.TrimRight(line, " \t\r\n")
 	for at = len(m.open) - 1; at >= 0; at-- {
 		b := m.open[at].boundary
@@ -153,11 +153,11 @@ func (m *message) boundary(line []byte) (at int, last bool) {
 
 // handleBoundary closes everything inside level at, and then starts the next part or, if last is set, closes
 // the level too.
-func (m *message) next(at int, last bool) error {
+func (m *message) handleBoundary(at int, last bool) error {
 	if !last {
 		at++
 	}
-	if err := m.leave(at); err != nil {
+	if err := m.closeLevels(at); err != nil {
 		return err
 	}
 	if !last {
@@ -167,9 +167,9 @@ func (m *message) next(at int, last bool) error {
 }
 
 // closeLevels finishes the current part and closes the levels from index to onward.
-func (m *message) leave(to int) error {
+func (m *message) closeLevels(to int) error {
 	if m.head != nil { // a part without a body
-		if err := m.enter(0); err != nil {
+		if err := m.endHeader(0); err != nil {
 			return err
 		}
 		m.head = nil
@@ -191,10 +191,10 @@ func (m *message) leave(to int) error {
 
 // endHeader parses the completed header and starts the body that it describes. line is the length of the blank
 // line in between.
-func (m *message) enter(line int64) error {
+func (m *message) endHeader(line int64) error {
 	text := m.head
 	m.head = nil
-	h, err := fieldsOf(text)
+	h, err := parseHeader(text)
 	if err != nil {
 		return err
 	}
@@ -208,12 +208,12 @@ func (m *message) enter(line int64) error {
 			}
 		}
 	}
-	k := kindOf(h, len(m.open) > 0 && m.open[len(m.open)-1].digest)
-	if m.depth+len(m.open) >= mostDepth {
-		return malformed("MIME parts are nested more than %d levels deep", mostDepth)
+	k := parsePartInfo(h, len(m.open) > 0 && m.open[len(m.open)-1].digest)
+	if m.depth+len(m.open) >= maxDepth {
+		return malformed("MIME parts are nested more than %d levels deep", maxDepth)
 	}
-	if len(k.boundary) > mostBoundary {
-		return malformed("a MIME boundary is longer than %d bytes", mostBoundary)
+	if len(k.boundary) > maxBoundary {
+		return malformed("a MIME boundary is longer than %d bytes", maxBoundary)
 	}
 	if k.boundary != "" {
 		m.open = append(m.open, level{boundary: "--" + k.boundary, digest: k.media == "multipart/digest"})
@@ -225,7 +225,7 @@ func (m *message) enter(line int64) error {
 			return err
 		}
 	}
-	if k.message() && k.encoding == "" {
+	if k.isMessage() && k.encoding == "" {
 		m.open = append(m.open, level{part: at, began: m.read + line})
 		m.head = []byte{}
 		return nil
@@ -236,8 +236,8 @@ func (m *message) enter(line int64) error {
 
 // add appends a part, and fails if there are too many.
 func (s *Summary) add(p Part) error {
-	if len(s.Parts) >= mostParts {
-		return malformed("it has more than %d parts and files", mostParts)
+	if len(s.Parts) >= maxParts {
+		return malformed("it has more than %d parts and files", maxParts)
 	}
 	s.Parts = append(s.Parts, p)
 	return nil

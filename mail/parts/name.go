@@ -7,7 +7,7 @@ import (
 
 // uniqueByExtension returns the first name with each extension, or a single "" if there are no names. It also
 // considers names truncated at a NUL, as some programs do.
-func differing(names []string) []string {
+func uniqueByExtension(names []string) []string {
 	var list []string
 	there := map[string]bool{}
 	for _, name := range names {

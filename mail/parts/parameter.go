@@ -22,7 +22,7 @@ type parameterList []parameter
 // parseParameters parses a MIME field into its lowercased first token and its parameters. Like mail clients,
 // and unlike mime.ParseMediaType, it accepts unquoted spaces and encoded words, duplicates and missing
 // semicolons. An ambiguous parameter is listed once per interpretation.
-func parameters(text string) (first string, list parameterList) {
+func parseParameters(text string) (first string, list parameterList) {
 	text = strings.TrimSpace(text)
 	end := strings.IndexAny(text, "; \t")
 	if end < 0 {
@@ -41,7 +41,7 @@ func parameters(text string) (first string, list parameterList) {
 		name := strings.ToLower(strings.TrimSpace(rest[:i]))
 		name = name[strings.LastIndexAny(name, " \t)")+1:]
 		var values []string
-		values, rest = valuesOf(strings.TrimLeft(rest[i+1:], " \t"))
+		values, rest = parseValues(strings.TrimLeft(rest[i+1:], " \t"))
 		for _, value := range values {
 			list = append(list, newParameter(name, value))
 		}
@@ -51,7 +51,7 @@ func parameters(text string) (first string, list parameterList) {
 
 // parseValues returns all interpretations of the value at the start of text, and the text after the next
 // semicolon.
-func valuesOf(text string) (values []string, rest string) {
+func parseValues(text string) (values []string, rest string) {
 	if !strings.HasPrefix(text, `"`) {
 		value, rest, _ := strings.Cut(text, ";")
 		value = strings.TrimSpace(value)
@@ -114,7 +114,7 @@ func (l parameterList) get(name string) string {
 
 // decodedValues returns every way in which mail clients might decode the named parameter. RFC 2231 values come
 // first, because plain ones may be only fallbacks.
-func (l parameterList) names(name string) []string {
+func (l parameterList) decodedValues(name string) []string {
 	var pieces parameterList
 	var coded, plain []string
 	for _, p := range l {
@@ -123,19 +123,19 @@ func (l parameterList) names(name string) []string {
 		case p.piece >= 0:
 			pieces = append(pieces, p)
 		case p.coded:
-			coded = append(coded, decoded(parameterList{p})...)
+			coded = append(coded, decodeSegments(parameterList{p})...)
 		default:
-			plain = append(plain, decoded(parameterList{p})...)
+			plain = append(plain, decodeSegments(parameterList{p})...)
 		}
 	}
 	if len(pieces) > 0 {
 		first, last := pieces.inOrder(false), pieces.inOrder(true)
-		coded = append(coded, decoded(first)...)
+		coded = append(coded, decodeSegments(first)...)
 		if !slices.Equal(first, last) {
-			coded = append(coded, decoded(last)...)
+			coded = append(coded, decodeSegments(last)...)
 		}
-		if whole := first.whole(); len(whole) < len(first) {
-			coded = append(coded, decoded(whole)...)
+		if whole := first.untilGap(); len(whole) < len(first) {
+			coded = append(coded, decodeSegments(whole)...)
 		}
 	}
 	return append(coded, plain...)
@@ -153,7 +153,7 @@ func (l parameterList) inOrder(last bool) parameterList {
 }
 
 // untilGap returns the segments before the first missing number.
-func (l parameterList) whole() parameterList {
+func (l parameterList) untilGap() parameterList {
 	for i := 1; i < len(l); i++ {
 		if l[i].piece != l[i-1].piece+1 {
 			return l[:i]
@@ -174,7 +174,7 @@ func (l parameterList) joined() string {
 // decodeSegments returns the possible decodings of a parameter's segments. If the first is encoded, it names
 // the charset, as in utf-8'en'a%20b. Encoded words and stray percent escapes are invalid here but common, and
 // some mail clients decode them.
-func decoded(pieces parameterList) []string {
+func decodeSegments(pieces parameterList) []string {
 	charset, first := "", pieces[0].text
 	if pieces[0].coded {
 		if set, rest, ok := strings.Cut(first, "'"); ok {

@@ -43,12 +43,12 @@ func malformed(what string, a ...any) error {
 const (
 	// maxHeader and maxBoundary limit a header and a boundary, in bytes. Conforming boundaries have at most 70
 	// characters (RFC 2046, section 5.1.1).
-	mostHeader   = 1 << 20
-	mostBoundary = 1000
+	maxHeader   = 1 << 20
+	maxBoundary = 1000
 	// maxParts limits the parts of a message, including files in archives.
-	mostParts = 20_000
+	maxParts = 20_000
 	// maxDepth limits nesting, with ample room for repeatedly forwarded messages.
-	mostDepth = 100
+	maxDepth = 100
 	// encodedDepth is the depth charged for a transfer-encoded message, whose content must be parsed a second
 	// time. RFC 2046, section 5.2.1, forbids such messages.
 	encodedDepth = 10
@@ -80,6 +80,6 @@ func Sound(h header.Header) error {
 }
 
 // parseHeader parses a complete header.
-func fieldsOf(text []byte) (header.Header, error) {
+func parseHeader(text []byte) (header.Header, error) {
 	return header.Read(bufio.NewReader(bytes.NewReader(text)), len(text)+1)
 }

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// remembered is the minimum number of recent records retained for new followers: more than one store
+	// minRetained is the minimum number of recent records retained for new followers: more than one store
 	// batch.
-	remembered = 1024
-	// buffered is how far a follower may fall behind.
-	buffered = 32768
+	minRetained = 1024
+	// defaultMaxPending is how far a follower may fall behind.
+	defaultMaxPending = 32768
 )
 
 // ErrBehind means that the follower fell behind and lost records.
@@ -33,11 +33,11 @@ type Feed[R any] struct {
 type Follower[R any] struct {
 	feed *Feed[R]
 	// Guarded by feed.mu:
-	waiting []R
+	pending []R
 	behind  bool
 
-	most int // how many may wait
-	wake chan struct{}
+	maxPending int // how many may wait
+	wake       chan struct{}
 }
 
 // Publish sends records to all followers without blocking.
@@ -45,13 +45,13 @@ func (f *Feed[R]) Publish(records []R) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.recent = append(f.recent, records...)
-	if old := len(f.recent) - remembered; old > remembered {
+	if old := len(f.recent) - minRetained; old > minRetained {
 		f.recent = slices.Delete(f.recent, 0, old)
 	}
 	for w := range f.followers {
-		w.waiting = append(w.waiting, records...)
-		if len(w.waiting) > w.most {
-			w.waiting, w.behind = nil, true
+		w.pending = append(w.pending, records...)
+		if len(w.pending) > w.maxPending {
+			w.pending, w.behind = nil, true
 		}
 		select {
 		case w.wake <- struct{}{}:
@@ -66,7 +66,7 @@ func (f *Feed[R]) Skip() {
 	defer f.mu.Unlock()
 	f.recent = nil
 	for w := range f.followers {
-		w.waiting, w.behind = nil, true
+		w.pending, w.behind = nil, true
 		select {
 		case w.wake <- struct{}{}:
 		default:
@@ -88,13 +88,13 @@ func (f *Feed[R]) Close() {
 }
 
 // Follow subscribes to the feed, starting with the retained records.
-func (f *Feed[R]) Follow() *Follower[R] { return f.FollowUpTo(buffered) }
+func (f *Feed[R]) Follow() *Follower[R] { return f.FollowUpTo(defaultMaxPending) }
 
 // FollowUpTo is Follow with a given limit on unread records.
 func (f *Feed[R]) FollowUpTo(most int) *Follower[R] {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	w := &Follower[R]{feed: f, waiting: slices.Clone(f.recent), most: most, wake: make(chan struct{}, 1)}
+	w := &Follower[R]{feed: f, pending: slices.Clone(f.recent), maxPending: most, wake: make(chan struct{}, 1)}
 	if f.followers == nil {
 		f.followers = map[*Follower[R]]struct{}{}
 	}
@@ -107,8 +107,8 @@ func (f *Feed[R]) FollowUpTo(most int) *Follower[R] {
 func (w *Follower[R]) Next(ctx context.Context) ([]R, error) {
 	for {
 		w.feed.mu.Lock()
-		records, behind, closed := w.waiting, w.behind, w.feed.closed
-		w.waiting = nil
+		records, behind, closed := w.pending, w.behind, w.feed.closed
+		w.pending = nil
 		w.feed.mu.Unlock()
 		switch {
 		case behind:
@@ -131,8 +131,8 @@ func (w *Follower[R]) Next(ctx context.Context) ([]R, error) {
 func (w *Follower[R]) Take(into []R) ([]R, error) {
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
-	records := w.waiting
-	w.waiting = into[:0]
+	records := w.pending
+	w.pending = into[:0]
 	switch {
 	case w.behind:
 		w.behind = false

@@ -33,10 +33,10 @@ func TestAFollowerGetsWhatIsRememberedAndThenWhatComes(t *testing.T) {
 func TestMemoryIsBounded(t *testing.T) {
 	var f Feed[string]
 	w := f.Follow()
-	for range 2 * buffered / 1000 {
+	for range 2 * defaultMaxPending / 1000 {
 		f.Publish(records(1000))
 	}
-	if len(f.recent) > 2*remembered {
+	if len(f.recent) > 2*minRetained {
 		t.Errorf("%d records remembered", len(f.recent))
 	}
 	if _, err := w.Next(t.Context()); !errors.Is(err, ErrBehind) {

@@ -24,13 +24,13 @@ func Entry(r state.Reader, w state.Writer, shard uint16, index, term uint64, ent
 	if e, err := event.Decode(entry); err == nil {
 		for _, g := range e.Groups {
 			results = append(results, state.Malformed)
-			ids = append(ids, named(g)...)
+			ids = append(ids, referencedIDs(g)...)
 		}
 	} else {
-		ids = resembling(entry, shard)
+		ids = scanForIDs(entry, shard)
 	}
 	slices.Sort(ids)
-	s := skipping{r: r, w: w, index: index, term: term}
+	s := skipper{r: r, w: w, index: index, term: term}
 	if !s.try(func() { s.at = state.LastTime(r) }) || s.at.IsZero() {
 		return nil, results // the shard is empty or unreadable
 	}
@@ -43,8 +43,8 @@ func Entry(r state.Reader, w state.Writer, shard uint16, index, term uint64, ent
 	return held, results
 }
 
-// named returns the IDs of the messages that a group refers to.
-func named(g event.Group) []mail.MessageID {
+// referencedIDs returns the IDs of the messages that a group refers to.
+func referencedIDs(g event.Group) []mail.MessageID {
 	ids := []mail.MessageID{g.ID}
 	for _, ev := range g.Events {
 		if a, ok := ev.(*event.Accepted); ok {
@@ -54,8 +54,8 @@ func named(g event.Group) []mail.MessageID {
 	return ids
 }
 
-// resembling returns the shard's canonical message IDs that occur in b.
-func resembling(b []byte, shard uint16) []mail.MessageID {
+// scanForIDs returns the shard's canonical message IDs that occur in b.
+func scanForIDs(b []byte, shard uint16) []mail.MessageID {
 	var ids []mail.MessageID
 	for i := range max(len(b)-idLength+1, 0) {
 		text := string(b[i : i+idLength])
@@ -66,8 +66,8 @@ func resembling(b []byte, shard uint16) []mail.MessageID {
 	return ids
 }
 
-// skipping holds the state for skipping one entry.
-type skipping struct {
+// skipper holds the state for skipping one entry.
+type skipper struct {
 	r           state.Reader
 	w           state.Writer
 	index, term uint64
@@ -75,17 +75,17 @@ type skipping struct {
 }
 
 // try calls f and reports whether it returned without panicking.
-func (s *skipping) try(f func()) (ended bool) {
+func (s *skipper) try(f func()) (ended bool) {
 	defer func() { _ = recover() }()
 	f()
 	return true
 }
 
 // hold atomically holds a message, if it is queued and not already held.
-func (s *skipping) hold(id mail.MessageID) (event.Group, bool) {
+func (s *skipper) hold(id mail.MessageID) (event.Group, bool) {
 	why := fmt.Sprintf("entry %d of the log, which names it, was skipped", s.index)
 	g := event.Group{ID: id, At: s.at, Events: []event.Event{&event.Held{By: "quorumta", Why: why}}}
-	var late staged
+	var late stagedWriter
 	applied := false
 	ended := s.try(func() {
 		e := event.Entry{Term: s.term, Groups: []event.Group{g}}
@@ -100,21 +100,23 @@ func (s *skipping) hold(id mail.MessageID) (event.Group, bool) {
 	return g, true
 }
 
-// staged is a state.Writer that buffers its writes.
-type staged []func(state.Writer)
+// stagedWriter is a state.Writer that buffers its writes.
+type stagedWriter []func(state.Writer)
 
 // Set implements state.Writer.
-func (s *staged) Set(key, value []byte) { *s = append(*s, func(w state.Writer) { w.Set(key, value) }) }
+func (s *stagedWriter) Set(key, value []byte) {
+	*s = append(*s, func(w state.Writer) { w.Set(key, value) })
+}
 
 // Insert implements state.Writer.
-func (s *staged) Insert(key, value []byte) {
+func (s *stagedWriter) Insert(key, value []byte) {
 	*s = append(*s, func(w state.Writer) { w.Insert(key, value) })
 }
 
 // Delete implements state.Writer.
-func (s *staged) Delete(key []byte) { *s = append(*s, func(w state.Writer) { w.Delete(key) }) }
+func (s *stagedWriter) Delete(key []byte) { *s = append(*s, func(w state.Writer) { w.Delete(key) }) }
 
 // DeleteRange implements state.Writer.
-func (s *staged) DeleteRange(lo, hi []byte) {
+func (s *stagedWriter) DeleteRange(lo, hi []byte) {
 	*s = append(*s, func(w state.Writer) { w.DeleteRange(lo, hi) })
 }

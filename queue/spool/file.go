@@ -11,8 +11,8 @@ import (
 // Memory is the total memory for all files of a Room, in bytes. The rest goes to disk.
 const Memory = 32 << 20
 
-// mostIdle limits the disk files kept for reuse.
-const mostIdle = 64
+// maxIdle limits the disk files kept for reuse.
+const maxIdle = 64
 
 // Room creates spool files and reuses their inodes, because creating and deleting one took a millisecond on
 // ext4. It is safe for concurrent use.
@@ -24,7 +24,7 @@ type Room struct {
 
 // NewRoom returns a Room that uses dir, or the system's temporary directory if dir is "".
 func NewRoom(dir string) *Room {
-	r := &Room{dir: dir, idle: make(chan *os.File, mostIdle)}
+	r := &Room{dir: dir, idle: make(chan *os.File, maxIdle)}
 	r.free.Store(Memory)
 	return r
 }

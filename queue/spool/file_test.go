@@ -93,7 +93,7 @@ func TestAFileThatIsUsedAgainIsEmpty(t *testing.T) {
 	}
 	r := full(dir)
 	var files []*File
-	for range mostIdle + 1 {
+	for range maxIdle + 1 {
 		f := r.Create()
 		add(t, f, "a secret")
 		files = append(files, f)
@@ -106,7 +106,7 @@ func TestAFileThatIsUsedAgainIsEmpty(t *testing.T) {
 	if err := os.Remove(dir); err != nil { // so that none can be made
 		t.Fatal(err)
 	}
-	for range mostIdle {
+	for range maxIdle {
 		f := r.Create()
 		add(t, f, "x")
 		if s, err := f.f.Stat(); err != nil || s.Size() != 1 {

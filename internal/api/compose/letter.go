@@ -47,7 +47,7 @@ type Attachment struct {
 type Field struct{ Name, Value string }
 
 // reservedFields are written by this package or by mail servers in transit.
-var own = map[string]bool{
+var reservedFields = map[string]bool{
 	"from": true, "sender": true, "to": true, "cc": true, "bcc": true, "reply-to": true, "subject": true, "date": true, "message-id": true,
 	"mime-version": true, "received": true, "return-path": true, "dkim-signature": true,
 }
@@ -58,7 +58,7 @@ func (f *Field) Check() error {
 	switch {
 	case name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }):
 		return errors.New("invalid header name")
-	case own[name], strings.HasPrefix(name, "content-"), strings.HasPrefix(name, "resent-"), strings.HasPrefix(name, "arc-"):
+	case reservedFields[name], strings.HasPrefix(name, "content-"), strings.HasPrefix(name, "resent-"), strings.HasPrefix(name, "arc-"):
 		return errors.New("this header is set by the relay and cannot be specified")
 	case strings.ContainsFunc(f.Value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }):
 		return errors.New("a header value must not contain line breaks or other control characters")
@@ -81,7 +81,7 @@ func (l *Letter) Write(w io.Writer) error {
 		who  []*netmail.Address
 	}{{"Reply-To", l.ReplyTo}, {"Cc", l.Cc}, {"To", l.To}, {"From", []*netmail.Address{l.From}}} {
 		if len(list.who) > 0 {
-			set(list.name, addresses(list.who))
+			set(list.name, formatAddresses(list.who))
 		}
 	}
 	set("Subject", mime.QEncoding.Encode("utf-8", l.Subject))
@@ -94,7 +94,7 @@ func (l *Letter) Write(w io.Writer) error {
 }
 
 // formatAddresses returns list as a comma-separated header value.
-func addresses(list []*netmail.Address) string {
+func formatAddresses(list []*netmail.Address) string {
 	all := make([]string, len(list))
 	for i, a := range list {
 		all[i] = a.String()
@@ -105,7 +105,7 @@ func addresses(list []*netmail.Address) string {
 // mediaType returns the attachment's media type and parameters. Invalid and composite types become
 // application/octet-stream, because an embedded message cannot be base64-encoded and may have lines too long
 // for SMTP.
-func (a *Attachment) kind() (string, map[string]string) {
+func (a *Attachment) mediaType() (string, map[string]string) {
 	kind, beside, err := mime.ParseMediaType(a.Type)
 	if err != nil || !strings.Contains(kind, "/") || strings.HasPrefix(kind, "message/") || strings.HasPrefix(kind, "multipart/") {
 		return "application/octet-stream", nil
@@ -117,24 +117,24 @@ func (a *Attachment) kind() (string, map[string]string) {
 }
 
 // maxNameLen limits a file's name and type, in bytes. No file system allows longer names.
-const longestName = 1000
+const maxNameLen = 1000
 
 // maxContentIDLen limits a Content-ID, in bytes, because it cannot be folded.
-const longestID = 200
+const maxContentIDLen = 200
 
 // Check returns an error if the attachment's name, type or content ID is invalid.
 func (a *Attachment) Check() error {
-	if len(a.Name) > longestName {
-		return fmt.Errorf("name: too long (%d bytes); the limit is %d", len(a.Name), longestName)
+	if len(a.Name) > maxNameLen {
+		return fmt.Errorf("name: too long (%d bytes); the limit is %d", len(a.Name), maxNameLen)
 	}
-	if len(a.Type) > longestName {
-		return fmt.Errorf("type: too long (%d bytes); the limit is %d", len(a.Type), longestName)
+	if len(a.Type) > maxNameLen {
+		return fmt.Errorf("type: too long (%d bytes); the limit is %d", len(a.Type), maxNameLen)
 	}
 	if kind, _, err := mime.ParseMediaType(a.Type); a.Type != "" && (err != nil || !strings.Contains(kind, "/")) {
 		return errors.New("type: expected a media type, such as application/pdf")
 	}
-	if len(a.ContentID) > longestID || strings.ContainsFunc(a.ContentID, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`<>()"\`, r) }) {
-		return fmt.Errorf("content_id: expected up to %d printable ASCII characters without spaces, quotes or brackets, such as logo", longestID)
+	if len(a.ContentID) > maxContentIDLen || strings.ContainsFunc(a.ContentID, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`<>()"\`, r) }) {
+		return fmt.Errorf("content_id: expected up to %d printable ASCII characters without spaces, quotes or brackets, such as logo", maxContentIDLen)
 	}
 	return nil
 }

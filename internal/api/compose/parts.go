@@ -30,10 +30,10 @@ func (l *Letter) body() *part {
 	}
 	var texts []*part
 	if l.Text != "" || l.HTML == "" && len(files) == 0 {
-		texts = append(texts, text("text/plain", l.Text))
+		texts = append(texts, textPart("text/plain", l.Text))
 	}
 	if l.HTML != "" {
-		texts = append(texts, text("text/html", l.HTML))
+		texts = append(texts, textPart("text/html", l.HTML))
 	}
 	if last := len(texts) - 1; len(pictures) > 0 {
 		texts[last] = multipart("related", map[string]string{"type": "text/html"}, append([]*part{texts[last]}, pictures...))
@@ -48,7 +48,7 @@ func (l *Letter) body() *part {
 }
 
 // textPart returns an inline UTF-8 part in quoted-printable encoding.
-func text(kind, content string) *part {
+func textPart(kind, content string) *part {
 	p := &part{content: []byte(content)}
 	p.header.SetContentType(kind, map[string]string{"charset": "utf-8"})
 	p.header.Set("Content-Disposition", "inline")
@@ -73,7 +73,7 @@ func (a *Attachment) part(disposition string) *part {
 			typed.Type = mime.TypeByExtension(path.Ext(a.Name))
 		}
 	}
-	p.header.SetContentType(typed.kind())
+	p.header.SetContentType(typed.mediaType())
 	parameters := map[string]string{}
 	if a.Name != "" {
 		parameters["filename"] = a.Name

@@ -32,7 +32,7 @@ func TestPicturesStandBesideTheHTML(t *testing.T) {
 	if got := strings.Join(all, "|"); err != nil || got != want {
 		t.Errorf("%s, %v", got, err)
 	}
-	for _, id := range []string{"<logo>", "a b", "a\r\nBcc: x", "ü", strings.Repeat("x", longestID+1)} {
+	for _, id := range []string{"<logo>", "a b", "a\r\nBcc: x", "ü", strings.Repeat("x", maxContentIDLen+1)} {
 		if (&Attachment{ContentID: id}).Check() == nil {
 			t.Errorf("%q is taken", id)
 		}

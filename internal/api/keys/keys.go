@@ -31,20 +31,20 @@ const (
 	prefix = "qk1."
 	size   = 32
 	// hashPrefix starts a key's hash in the file.
-	hashed = "sha256:"
+	hashPrefix = "sha256:"
 	// reloadInterval is how often the file is checked for changes.
-	every = time.Second
+	reloadInterval = time.Second
 )
 
 // validName matches an application name, which appears in logs, the EHLO command and searches.
-var name = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
+var validName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 
 // ErrName means that an application name is invalid.
 var ErrName = errors.New("an application name must be at most 63 characters long and contain only lowercase letters, digits, hyphens and dots")
 
 // New generates a key for an application, and the line to add to the key file.
 func New(application, comment string) (key, line string, err error) {
-	if !name.MatchString(application) {
+	if !validName.MatchString(application) {
 		return "", "", ErrName
 	}
 	secret := make([]byte, size)
@@ -57,7 +57,7 @@ func New(application, comment string) (key, line string, err error) {
 // add no security.
 func hash(key string) string {
 	sum := sha256.Sum256([]byte(key))
-	return hashed + hex.EncodeToString(sum[:])
+	return hashPrefix + hex.EncodeToString(sum[:])
 }
 
 // Parse parses a key file into a map from key hash to application. Invalid lines are skipped, and all of them
@@ -72,7 +72,7 @@ func Parse(text []byte) (map[string]string, error) {
 		if len(words) == 0 {
 			continue
 		}
-		sum, err := read(words)
+		sum, err := parseLine(words)
 		if other := all[sum]; err == nil && other != "" && other != words[0] {
 			err = fmt.Errorf("%s has the same key as %s", words[0], other)
 		}
@@ -86,15 +86,15 @@ func Parse(text []byte) (map[string]string, error) {
 }
 
 // parseLine validates the words of a line and returns the key hash.
-func read(words []string) (string, error) {
-	if !name.MatchString(words[0]) {
+func parseLine(words []string) (string, error) {
+	if !validName.MatchString(words[0]) {
 		return "", ErrName
 	}
 	if len(words) < 2 {
 		return "", fmt.Errorf("the key hash is missing; run 'quorumta api key %s' to generate a valid line", words[0])
 	}
 	sum := strings.ToLower(words[1])
-	if raw, err := hex.DecodeString(strings.TrimPrefix(sum, hashed)); !strings.HasPrefix(sum, hashed) || err != nil || len(raw) != sha256.Size {
+	if raw, err := hex.DecodeString(strings.TrimPrefix(sum, hashPrefix)); !strings.HasPrefix(sum, hashPrefix) || err != nil || len(raw) != sha256.Size {
 		return "", fmt.Errorf("invalid key hash; run 'quorumta api key %s' to generate a valid line", words[0])
 	}
 	return sum, nil
@@ -105,21 +105,21 @@ type File struct {
 	path string
 	log  *slog.Logger
 
-	mu     sync.Mutex // guards all below
-	known  map[string]string
-	looked time.Time
-	state  string // modification time and size of the loaded file
-	told   string // the last error that was logged
+	mu        sync.Mutex // guards all below
+	known     map[string]string
+	checked   time.Time
+	state     string // modification time and size of the loaded file
+	lastError string // the last error that was logged
 }
 
 // Open loads a key file. Invalid lines are logged and skipped.
 func Open(path string, log *slog.Logger) (*File, error) {
 	f := &File{path: path, log: log}
-	return f, f.read()
+	return f, f.reload()
 }
 
 // reload reads the file if it has changed. It fails only if the file is unreadable.
-func (f *File) read() error {
+func (f *File) reload() error {
 	info, err := os.Stat(f.path)
 	if err != nil {
 		return fmt.Errorf("cannot read the API key file: %w", err)
@@ -143,7 +143,7 @@ func (f *File) read() error {
 func (f *File) Applications() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lookLocked()
+	f.refreshLocked()
 	return slices.Compact(slices.Sorted(maps.Values(f.known)))
 }
 
@@ -151,7 +151,7 @@ func (f *File) Applications() []string {
 func (f *File) Count() map[string]int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lookLocked()
+	f.refreshLocked()
 	all := map[string]int{}
 	for _, application := range f.known {
 		all[application]++
@@ -167,28 +167,28 @@ func (f *File) Application(key string) string {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lookLocked()
+	f.refreshLocked()
 	return f.known[hash(key)]
 }
 
 // refreshLocked reloads the file at most once per reloadInterval, and logs failures.
-func (f *File) lookLocked() {
+func (f *File) refreshLocked() {
 	now := time.Now()
-	if now.Sub(f.looked) < every {
+	if now.Sub(f.checked) < reloadInterval {
 		return
 	}
-	f.looked = now
-	err := f.read()
+	f.checked = now
+	err := f.reload()
 	switch {
 	case err == nil:
-		f.told = ""
-	case err.Error() == f.told: // a file that was being replaced would be back by now
+		f.lastError = ""
+	case err.Error() == f.lastError: // a file that was being replaced would be back by now
 		if errors.Is(err, fs.ErrNotExist) && f.known != nil {
 			f.log.Error("the API key file is gone; all API requests are rejected until it is restored", "file", f.path)
 			f.known, f.state = nil, ""
 		}
 	default:
-		f.told = err.Error()
+		f.lastError = err.Error()
 		f.log.Error("cannot reload the API key file; the previous keys remain in effect", "error", err)
 	}
 }

@@ -35,7 +35,7 @@ func TestKeysComeAndGo(t *testing.T) {
 	}
 	has := func(key, want string) {
 		t.Helper()
-		f.looked = time.Time{}
+		f.checked = time.Time{}
 		if got := f.Application(key); got != want {
 			t.Errorf("the key is that of %q, not %q", got, want)
 		}
@@ -44,7 +44,7 @@ func TestKeysComeAndGo(t *testing.T) {
 	second, next, _ := New("crm", "")
 	has(second, "")
 	write(line + "\n" + next)
-	f.looked = time.Time{}
+	f.checked = time.Time{}
 	if all := f.Applications(); !slices.Equal(all, []string{"crm", "shop"}) { // before anybody shows a key here
 		t.Errorf("the applications are %q", all)
 	}

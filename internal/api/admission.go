@@ -17,25 +17,25 @@ import (
 const (
 	// memoryBudget is the total size of the large requests held in memory. Processing a message takes about
 	// three times the size of its request.
-	inMemory = 64 << 20
+	memoryBudget = 64 << 20
 	// smallRequest is the size up to which a request needs no reservation. It is also the limit for requests
 	// that carry no message.
-	small = 64 << 10
+	smallRequest = 64 << 10
 	// maxCompressionRatio is the maximum expansion of a compressed request (RFC 1951).
-	mostPacked = 1032
+	maxCompressionRatio = 1032
 	// reserveTimeout is how long a request waits for memory.
-	roomTime = 10 * time.Second
+	reserveTimeout = 10 * time.Second
 	// maxSpooledRequests limits an application's spool usage, in multiples of the maximum request size.
-	halfSent = 16
+	maxSpooledRequests = 16
 )
 
 // admission limits the memory used by large requests. A request is spooled first and gets memory only once it
 // is complete, so a client that announces a large body and stalls reserves none.
-type room struct {
+type admission struct {
 	spool *spool.Room
 	// all limits the total bytes in memory. maxRequest is the maximum request size.
-	all  *semaphore.Weighted
-	most int64
+	all        *semaphore.Weighted
+	maxRequest int64
 
 	mu   sync.Mutex // guards apps
 	apps map[string]*share
@@ -50,17 +50,17 @@ type share struct {
 }
 
 // newAdmission returns an admission that spools to dir and accepts requests of up to maxRequest bytes.
-func newRoom(dir string, most int64) *room {
-	return &room{spool: spool.NewRoom(dir), all: semaphore.NewWeighted(max(inMemory, most)), most: most, apps: map[string]*share{}}
+func newAdmission(dir string, maxRequest int64) *admission {
+	return &admission{spool: spool.NewRoom(dir), all: semaphore.NewWeighted(max(memoryBudget, maxRequest)), maxRequest: maxRequest, apps: map[string]*share{}}
 }
 
 // acquireShare returns an application's quotas, which remain valid until leave is called.
-func (m *room) of(application string) (s *share, leave func()) {
+func (m *admission) acquireShare(application string) (s *share, leave func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s = m.apps[application]
 	if s == nil {
-		s = &share{memory: semaphore.NewWeighted(max(inMemory/2, m.most)), disk: semaphore.NewWeighted(halfSent * m.most)}
+		s = &share{memory: semaphore.NewWeighted(max(memoryBudget/2, m.maxRequest)), disk: semaphore.NewWeighted(maxSpooledRequests * m.maxRequest)}
 		m.apps[application] = s
 	}
 	s.users++
@@ -78,21 +78,21 @@ var errBusy = errors.New("too many large requests are in progress; try again lat
 
 // admit spools the body of a large send request and waits for memory for it. The caller must call leave to
 // release the resources, even after an error.
-func (m *room) enter(r *http.Request, application string) (leave func(), err error) {
+func (m *admission) admit(r *http.Request, application string) (leave func(), err error) {
 	var undo []func()
 	leave = func() {
 		for _, f := range undo {
 			defer f()
 		}
 	}
-	if !sends(r.URL.Path) || r.ContentLength >= 0 && r.ContentLength <= small && !packed(r) {
+	if !isSendPath(r.URL.Path) || r.ContentLength >= 0 && r.ContentLength <= smallRequest && !isCompressed(r) {
 		return leave, nil
 	}
-	s, gone := m.of(application)
+	s, gone := m.acquireShare(application)
 	undo = append(undo, gone)
 	body := m.spool.Create()
 	undo = append(undo, func() { _ = body.Close() }) // the content is no longer needed
-	came, err := m.read(r.Body, s, body)
+	came, err := m.spoolBody(r.Body, s, body)
 	undo = append(undo, func() { s.disk.Release(came) })
 	if err != nil {
 		return leave, err
@@ -107,24 +107,24 @@ func (m *room) enter(r *http.Request, application string) (leave func(), err err
 }
 
 // reservation returns the memory that admit reserves for a request, in bytes.
-func (m *room) reservation(r *http.Request) int64 {
+func (m *admission) reservation(r *http.Request) int64 {
 	size := r.ContentLength
-	if packed(r) {
-		size = min(size*mostPacked, m.most)
+	if isCompressed(r) {
+		size = min(size*maxCompressionRatio, m.maxRequest)
 	}
-	if size <= small {
+	if size <= smallRequest {
 		return 0
 	}
 	return size
 }
 
 // reserve waits until the application can use size more bytes of memory.
-func (m *room) reserve(ctx context.Context, application string, size int64) (release func(), err error) {
+func (m *admission) reserve(ctx context.Context, application string, size int64) (release func(), err error) {
 	if size <= 0 {
 		return func() {}, nil
 	}
-	s, leave := m.of(application)
-	ctx, cancel := context.WithTimeout(ctx, roomTime)
+	s, leave := m.acquireShare(application)
+	ctx, cancel := context.WithTimeout(ctx, reserveTimeout)
 	defer cancel()
 	if s.memory.Acquire(ctx, size) == nil {
 		if m.all.Acquire(ctx, size) == nil {
@@ -137,22 +137,22 @@ func (m *room) reserve(ctx context.Context, application string, size int64) (rel
 }
 
 // isCompressed reports whether the request has a Content-Encoding other than identity.
-func packed(r *http.Request) bool {
+func isCompressed(r *http.Request) bool {
 	how := r.Header.Get("Content-Encoding")
 	return how != "" && how != "identity"
 }
 
 // spoolBody copies a request body to the spool. It returns the bytes charged to the application's disk quota,
 // even on error.
-func (m *room) read(from io.Reader, s *share, to *spool.File) (size int64, err error) {
-	for part, n := make([]byte, small), 0; ; {
+func (m *admission) spoolBody(from io.Reader, s *share, to *spool.File) (size int64, err error) {
+	for part, n := make([]byte, smallRequest), 0; ; {
 		var k int
 		k, err = from.Read(part[n:])
 		if n += k; err == nil && n < len(part) {
 			continue
 		}
-		if size+int64(n) > m.most {
-			return size, invalid("the request is too large; the limit is %d bytes", m.most)
+		if size+int64(n) > m.maxRequest {
+			return size, invalid("the request is too large; the limit is %d bytes", m.maxRequest)
 		}
 		if !s.disk.TryAcquire(int64(n)) {
 			return size, connect.NewError(connect.CodeResourceExhausted, errBusy)
@@ -168,7 +168,7 @@ func (m *room) read(from io.Reader, s *share, to *spool.File) (size int64, err e
 			return size, connect.NewError(connect.CodeCanceled, err)
 		}
 		if n = 0; !to.OnDisk() { // the spool has retained the buffer
-			part = make([]byte, small)
+			part = make([]byte, smallRequest)
 		}
 	}
 }

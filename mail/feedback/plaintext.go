@@ -30,7 +30,7 @@ var (
 
 // parsePlainBounce parses a bounce without a machine-readable part, as written by qmail, OpenSMTPD, dma and
 // older versions of Exim and Sendmail. It returns nil if the message is not a bounce.
-func freehand(h message.Header, text string) *Report {
+func parsePlainBounce(h message.Header, text string) *Report {
 	subject, own := h.Get("Subject"), ownText(text)
 	switch listed := h.Has("X-Failed-Recipients"); {
 	case !listed && !daemon.MatchString(h.Get("From")),
@@ -44,9 +44,9 @@ func freehand(h message.Header, text string) *Report {
 			return
 		}
 		seen[a.Key()] = true
-		r := Recipient{Address: a, Reply: reply(reason, "")}
+		r := Recipient{Address: a, Reply: parseReply(reason, "")}
 		if m := generated.FindStringSubmatch(reason); m != nil {
-			r.Original = address(m[1])
+			r.Original = parseAddress(m[1])
 		}
 		report.Recipients = append(report.Recipients, r)
 	}
@@ -54,7 +54,7 @@ func freehand(h message.Header, text string) *Report {
 		add(p.address, p.reason)
 	}
 	for one := range strings.SplitSeq(h.Get("X-Failed-Recipients"), ",") {
-		add(address(one), "")
+		add(parseAddress(one), "")
 	}
 	if len(report.Recipients) == 0 {
 		return nil
@@ -80,7 +80,7 @@ type paragraph struct {
 func paragraphs(text string) (list []paragraph) {
 	for line := range strings.Lines(ownText(text)) {
 		if m := named.FindStringSubmatchIndex(line); m != nil {
-			a := address(line[m[2]:m[3]])
+			a := parseAddress(line[m[2]:m[3]])
 			if !a.IsNull() && (len(list) == 0 || a.Key() != list[len(list)-1].address.Key()) {
 				if len(list) == maxRecipients {
 					break
