@@ -1,5 +1,5 @@
-// Package search finds messages, open ones and those that have ended, by what their history says.
+// Package search finds queued and completed messages by their history.
 //
-// Package words makes a query of what somebody typed. Of goes through the messages of one shard,
-// newest first. Who asks all shards is package query.
+// Package words parses the search syntax. Shard.Find scans one shard, newest first, using the index if it can.
+// Package query combines the results of all shards. Searches are read-only and may run concurrently.
 package search

@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// matches reports whether all terms hold of the message.
+// matches reports whether the message satisfies all terms of q.
 func (m *message) matches(q words.Query, now time.Time) bool {
 	if m.last.Before(q.Touched) {
 		return false
@@ -23,7 +23,7 @@ func (m *message) matches(q words.Query, now time.Time) bool {
 	return true
 }
 
-// has reports whether a term holds, whatever its Not says.
+// matchesTerm reports whether the message matches t, ignoring t.Not.
 func (m *message) has(t *words.Term, now time.Time) bool {
 	client := &m.born.Client
 	switch t.Kind {
@@ -67,31 +67,37 @@ func (m *message) has(t *words.Term, now time.Time) bool {
 	return false
 }
 
+// matchesSender reports whether text names the envelope sender.
 func (m *message) from(text string) bool { return words.Names(m.born.Envelope.From, text) }
 
+// matchesRecipient reports whether text names any recipient.
 func (m *message) to(text string) bool {
 	return slices.ContainsFunc(m.people, func(p person) bool { return words.Names(p.address, text) })
 }
 
+// matchesHost reports whether any attempt went to the host that text names.
 func (m *message) host(text string) bool {
 	return slices.ContainsFunc(m.tried, func(a attempt) bool { return a.isAt(text) })
 }
 
+// isAt reports whether the attempt went to the given IP address, host name or a name under it.
 func (a *attempt) isAt(host string) bool { return a.IP == host || words.Below(mail.Fold(a.Host), host) }
 
-// called reports whether a client has the address or the name.
+// matchesClient reports whether text is the client's IP address, or its host or HELO name or a parent domain
+// of either.
 func called(c *event.Client, text string) bool {
 	return c.IP == text || words.Below(mail.Fold(c.Name), text) || words.Below(mail.Fold(c.Helo), text)
 }
 
+// hasReply reports whether any attempt's reply contains the words in text.
 func (m *message) hasReply(text string) bool {
 	return slices.ContainsFunc(m.tried, func(a attempt) bool {
 		return words.Within(words.Plain(a.Reply.String()), text)
 	})
 }
 
-// lastAttempt is the last attempt at a recipient or a host that a query names, or else the last of
-// all; nil where there was none. Where the query names recipients, it is none at other recipients.
+// lastAttempt returns the latest attempt that is relevant to q, or nil. If q names recipients, only attempts
+// for them count. Attempts at a host that q names are preferred.
 func (m *message) lastAttempt(q words.Query) *attempt {
 	var anywhere *attempt
 	named := slices.ContainsFunc(m.people, func(p person) bool { return p.wanted(q) })
@@ -108,7 +114,7 @@ func (m *message) lastAttempt(q words.Query) *attempt {
 	return anywhere
 }
 
-// standsFor reports whether a query names a recipient, or one in whose place it has come.
+// namedOrExpanded reports whether q names recipient n, or a recipient that n was expanded from.
 func (m *message) standsFor(n uint32, q words.Query) bool {
 	for int(n) < len(m.people) {
 		p := &m.people[n]
@@ -123,7 +129,7 @@ func (m *message) standsFor(n uint32, q words.Query) bool {
 	return false
 }
 
-// wanted reports whether a query names the recipient.
+// namedBy reports whether q names the recipient.
 func (p *person) wanted(q words.Query) bool {
 	return slices.ContainsFunc(q.Terms, func(t words.Term) bool {
 		return !t.Not && slices.Contains([]words.Kind{words.To, words.Address, words.Place}, t.Kind) && words.Names(p.address, t.Text)

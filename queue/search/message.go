@@ -10,71 +10,72 @@ import (
 	"quorumta/queue/state"
 )
 
-// Found is a message in a list of what was found.
+// Found is one message in a list of search results.
 type Found struct {
 	ID mail.MessageID `json:"id"`
-	// At is when it was accepted, State one of words.States.
+	// At is the acceptance time, and State is one of words.States.
 	At      time.Time `json:"at"`
 	State   string    `json:"state"`
 	From    string    `json:"from"`
 	Subject string    `json:"subject,omitempty"`
-	// To are some of the recipients, those first that were looked for; Recipients counts all.
+	// To lists a few recipients, starting with those that the query names. Recipients is the number of
+	// envelope recipients.
 	To         []string `json:"to"`
 	Recipients int      `json:"recipients"`
-	// Host, Reply and Replied are the last answer, Next is when it is tried next.
+	// Host, Reply and Replied describe the last attempt. Next is the time of the next one.
 	Host    string    `json:"host,omitempty"`
 	Reply   string    `json:"reply,omitempty"`
 	Replied time.Time `json:"replied,omitzero"`
 	Next    time.Time `json:"next,omitzero"`
-	// Tags are an application's.
+	// Tags are the tags set by the submitting application.
 	Tags map[string]string `json:"tags,omitempty"`
 }
 
-// mostTo is how many recipients are named.
+// maxTo is the number of recipients listed in Found.To.
 const mostTo = 3
 
-// person is a recipient, and what became of it.
+// recipient is a recipient and its delivery state.
 type person struct {
 	address mail.Address
 	phase   state.Phase
-	// doubt: the last attempt may have reached it.
+	// doubt is set if the last attempt may have delivered the message.
 	doubt bool
-	// first: it is one of the envelope.
+	// original is set for recipients of the original envelope.
 	first bool
-	// instead is the number of the one in whose place it has come, plus 1; 0: in nobody's.
+	// parent is 1 plus the index of the recipient that this one replaced, or 0 for none.
 	instead uint32
 }
 
-// attempt is a reply about some recipients.
+// attempt is the result of a delivery attempt for some recipients.
 type attempt struct {
 	event.Attempt
 	recipients []uint32
 	at         time.Time
 }
 
-// message is what a history says of a message.
+// message is the searchable summary of a message's history.
 type message struct {
 	born   *event.Accepted
 	at     time.Time
 	people []person
 	tried  []attempt
-	// last is when anything was recorded.
+	// last is the time of the newest record.
 	last time.Time
-	// open is nil once it has ended.
+	// open is the queued message, or nil once it has completed.
 	open *state.Message
 }
 
-// subject is the subject as its author has written it.
+// subject returns the decoded subject.
 func (m *message) subject() string { return encoded.Words(m.born.Subject) }
 
-// read goes through a history. It reports false where it is not that of a message.
+// summarize replays a history into a message. It returns false if the history is not that of a message.
 func read(history []state.Record) (*message, bool) {
 	if len(history) == 0 {
 		return nil, false
 	}
 	born, ok := history[0].Event.(*event.Accepted)
 	if !ok {
-		return nil, false // of an abandoned id, or a note
+		return nil, false // an abandoned ID, or a shared key-value entry
 	}
 	m := &message{born: born, at: history[0].At, last: history[len(history)-1].At, people: make([]person, 0, len(born.Envelope.Recipients))}
 	for i := range born.Envelope.Recipients {
@@ -86,6 +87,7 @@ func read(history []state.Record) (*message, bool) {
 	return m, true
 }
 
+// apply updates the recipients and attempts from one record.
 func (m *message) apply(r state.Record) {
 	switch e := r.Event.(type) {
 	case *event.Doubted:
@@ -127,7 +129,7 @@ func (m *message) apply(r state.Record) {
 	}
 }
 
-// each changes those of the numbered recipients that are open.
+// updateQueued calls change for each of the given recipients that is still queued.
 func (m *message) each(numbers []uint32, change func(*person)) {
 	for _, n := range numbers {
 		if int(n) < len(m.people) && m.people[n].phase.Open() {
@@ -136,11 +138,13 @@ func (m *message) each(numbers []uint32, change func(*person)) {
 	}
 }
 
+// addAttempt records an attempt and moves its queued recipients to phase.
 func (m *message) addAttempt(at time.Time, numbers []uint32, phase state.Phase, a event.Attempt) {
 	m.tried = append(m.tried, attempt{a, numbers, at})
 	m.each(numbers, func(p *person) { p.phase, p.doubt = phase, false })
 }
 
+// finishAll moves all queued recipients to phase.
 func (m *message) discard(phase state.Phase) {
 	for i := range m.people {
 		if m.people[i].phase.Open() {
@@ -149,13 +153,13 @@ func (m *message) discard(phase state.Phase) {
 	}
 }
 
-// sad are the ends that make a message's, the worst first.
+// failureStates lists the recipient outcomes that determine a completed message's state, worst first.
 var sad = []struct {
 	phase state.Phase
 	name  string
 }{{state.Failed, words.Failed}, {state.Expired, words.Expired}, {state.Bounced, words.Bounced}, {state.Removed, words.Removed}}
 
-// state is the message's at the time now, and when it is tried next.
+// state returns the message's state at now and the time of its next attempt.
 func (m *message) state(now time.Time) (name string, next time.Time) {
 	if m.open != nil {
 		return Standing(m.open, m.doubts(), now)
@@ -170,7 +174,7 @@ func (m *message) state(now time.Time) (name string, next time.Time) {
 	return words.Delivered, next
 }
 
-// doubts reports whether somebody may have got the message whom it is to be sent to again.
+// inDoubt reports whether a recipient that is still queued may already have received the message.
 func (m *message) doubts() bool {
 	for i := range m.people {
 		if m.people[i].doubt && m.people[i].phase.Open() {
@@ -180,8 +184,8 @@ func (m *message) doubts() bool {
 	return false
 }
 
-// Standing is the state of an open message at the time now, one of words.States, and when it is
-// tried next: zero if that has no time. doubts: an attempt may have reached somebody.
+// Standing returns the state of a queued message at now, one of words.States, and the time of its next
+// attempt, or zero if none is scheduled. doubts means that an earlier attempt may have succeeded.
 func Standing(m *state.Message, doubts bool, now time.Time) (name string, next time.Time) {
 	if m.Held || m.Suspended {
 		return words.HeldBack, next
@@ -195,7 +199,7 @@ func Standing(m *state.Message, doubts bool, now time.Time) (name string, next t
 		}
 	}
 	switch {
-	case next.IsZero(): // a rule holds all that are open
+	case next.IsZero(): // a rule holds all queued recipients
 		return words.HeldBack, next
 	case doubts:
 		return words.InDoubt, next
@@ -205,7 +209,7 @@ func Standing(m *state.Message, doubts bool, now time.Time) (name string, next t
 	return words.Due, next
 }
 
-// found is the message as a list has it. Recipients that q asks for come first.
+// result returns the message as a search result, listing the recipients that q names first.
 func (m *message) found(q words.Query, now time.Time) Found {
 	f := Found{
 		ID: m.born.ID, At: m.at, From: m.born.Envelope.From.String(), Subject: m.subject(),

@@ -12,59 +12,60 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// Request asks for messages of a shard.
+// Request is a search of one shard.
 type Request struct {
 	Query words.Query `json:"query"`
-	// Before is the id below which to begin, "" for the newest message.
+	// Before restricts the search to lower IDs. If it is empty, the search starts with the newest message.
 	Before mail.MessageID `json:"before,omitempty"`
 	Limit  int            `json:"limit"`
 }
 
-// Page is what was found, newest first.
+// Page holds one page of matches, newest first.
 type Page struct {
 	Messages []Found `json:"messages"`
-	// Until is the least id that was looked at, if More may be found below it.
+	// Until is the lowest ID examined. It is set if More is, meaning that older matches may exist.
 	Until mail.MessageID `json:"until,omitempty"`
 	More  bool           `json:"more,omitempty"`
-	// Since is how far back the history goes; zero where there is none.
+	// Since is the start of the retained history, or zero if there is none.
 	Since time.Time `json:"since,omitzero"`
 }
 
 const (
-	// The first stretch of time that is looked at, and the shortest.
+	// The initial and the minimum length of a scan's time window.
 	firstStretch = time.Second
 	leastStretch = time.Millisecond
-	// A stretch with more than full messages is cut, one with fewer than few is followed by a
-	// longer one.
+	// A window with more than maxPerWindow messages is shortened. One with fewer than minPerWindow is followed
+	// by a longer one.
 	full = 1024
 	few  = 128
 )
 
-// Shard is where the messages of one are.
+// Shard gives a search access to one shard's state and index.
 type Shard struct {
 	// Timeline tells how far ahead the clock may have been that generated an ID.
 	Timeline state.Timeline
-	// View calls its argument with the state as it is now.
+	// View calls its argument with a snapshot of the state.
 	View func(func(state.Reader)) error
-	// Count is how many messages are open.
+	// Count returns the number of queued messages.
 	Count func() (uint64, error)
-	// Index finds messages that may fit, with ids below before and not older than from; open is how
-	// many are open. It fails where going through the history is better. nil: there is none.
+	// Index returns the candidate messages with IDs below before and not older than from. open is the number
+	// of queued messages. It fails if scanning the history is better, and is nil if there is no index.
 	Index func(q words.Query, open int, from time.Time, before mail.MessageID) (Walk, error)
 }
 
-// Walk is what an index has found. It is used by one goroutine.
+// Walk iterates over the candidates that an index has found. It is not safe for concurrent use.
 type Walk interface {
-	// Next is the next message that may fit, from the newest to the oldest; "" at the end.
+	// Next returns the next candidate, newest first, or "" at the end.
 	Next() (mail.MessageID, error)
-	// Floor is before what time messages were accepted that the index may not have.
+	// Floor returns the time before which accepted messages may be missing from the index.
 	Floor() time.Time
-	// Open reports whether any open message may fit. Who asks has to Add them.
+	// Open reports whether any queued message may match. If so, the caller must Add them all.
 	Open() bool
 	Add(ids []mail.MessageID)
 }
 
-// Find finds messages, until the limit is reached or ctx ends.
+// Find returns the shard's messages that match the request, newest first, until the limit is reached or ctx is
+// canceled.
 func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, err error) {
 	var walk Walk
 	if h.Index != nil && ask.Query.ByID() == "" {
@@ -77,15 +78,15 @@ func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, er
 		if ask.Before != "" {
 			before = min(before, ask.Before)
 		}
-		// The view is opened behind it: what the index knows is there.
+		// The snapshot is taken afterward, so it contains everything that the index knows.
 		if walk, err = h.Index(ask.Query, int(open), from, before); err != nil {
-			walk = nil // the history is gone through
+			walk = nil // fall back to scanning the history
 		}
 	}
 	err = h.View(func(r state.Reader) {
 		s := &scan{ctx: ctx, r: r, ask: ask, now: now, timeline: h.Timeline, days: state.Days(r)}
 		if ask.Query.OnlyOpen() {
-			s.days = nil // those that have ended do not fit
+			s.days = nil // no completed message can match
 		}
 		if touched := ask.Query.Touched; !touched.IsZero() {
 			s.days = slices.DeleteFunc(slices.Clone(s.days), func(day uint32) bool { return day < keys.DayOf(touched) })
@@ -96,10 +97,10 @@ func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, er
 	return p, err
 }
 
-// bounds are between which times ids have to be looked at.
+// idTimeRange returns the range of ID timestamps that a request has to cover.
 func bounds(ask Request, now time.Time, timeline state.Timeline) (from, until time.Time) {
 	from, until = ask.Query.Between()
-	// An id is drawn before its message is accepted, at most a day before.
+	// An ID is generated up to a day before its message is accepted.
 	if !from.IsZero() {
 		from = from.Add(-24 * time.Hour)
 	}
@@ -115,6 +116,7 @@ func bounds(ask Request, now time.Time, timeline state.Timeline) (from, until ti
 	return from, until
 }
 
+// page runs the search: by ID, or through walk if it is not nil, and then by scanning time windows backward.
 func (s *scan) page(walk Walk) (p Page) {
 	if id := s.ask.Query.ByID(); id != "" {
 		s.look(id)
@@ -131,7 +133,7 @@ func (s *scan) page(walk Walk) (p Page) {
 		}
 	}
 	stretch := firstStretch
-	if hi.After(s.now) { // where there is nothing, but for clocks that are ahead
+	if hi.After(s.now) { // future IDs come only from clocks that are ahead
 		stretch += hi.Sub(s.now)
 	}
 	for hi.After(from) && hi.UnixMilli() > 0 {
@@ -156,7 +158,7 @@ func (s *scan) page(walk Walk) (p Page) {
 	return p
 }
 
-// full ends a page that has enough.
+// finishIfFull reports whether p has reached the limit, and if so truncates it and sets its cursor.
 func (s *scan) full(p *Page) bool {
 	if len(p.Messages) < s.ask.Limit {
 		return false
@@ -166,8 +168,8 @@ func (s *scan) full(p *Page) bool {
 	return true
 }
 
-// follow looks at what the index has found. It reports whether the page is done; otherwise the
-// history below ask.Before remains to be gone through.
+// followIndex checks the index's candidates and adds the matches to p. It reports whether the page is done. If
+// not, the history below req.Before remains to be scanned.
 func (s *scan) follow(walk Walk, from time.Time, p *Page) (done bool) {
 	if walk.Open() && state.Count(s.r).Messages > 0 {
 		var open []mail.MessageID
@@ -209,13 +211,13 @@ func (s *scan) follow(walk Walk, from time.Time, p *Page) (done bool) {
 	return false
 }
 
-// begin is the least id of the time.
+// firstID returns the lowest possible ID with timestamp t.
 func begin(t time.Time) mail.MessageID {
 	return mail.NewMessageID(time.UnixMilli(max(t.UnixMilli(), 0)), 0, [5]byte{})
 }
 
-// since is when the first message ended whose history is kept, to the day, or when the oldest
-// open message came.
+// historyStart returns the start of the oldest retained day, or the time of the oldest queued message if that
+// is earlier.
 func since(r state.Reader, days []uint32) time.Time {
 	var first time.Time
 	if len(days) > 0 {
@@ -233,7 +235,7 @@ func since(r state.Reader, days []uint32) time.Time {
 	return first
 }
 
-// scan goes through a shard.
+// scan holds the state of one search in a shard.
 type scan struct {
 	ctx   context.Context
 	r     state.Reader
@@ -246,19 +248,20 @@ type scan struct {
 	timeline state.Timeline
 }
 
-// pace has a search leave half of the time to mail, once it takes long.
+// throttle makes a long search sleep half of the time, so that it does not starve mail processing.
 type pace struct {
 	began time.Time
 	done  int
 }
 
 const (
-	// quick is how long a search goes on without a rest, and then the length of its rests.
+	// A search runs unthrottled for throttleAfter, and then alternates between working and sleeping for
+	// throttleSlice.
 	quick = 100 * time.Millisecond
 	rest  = 10 * time.Millisecond
 )
 
-// step is called for each message.
+// step must be called for each message. It sleeps when the time slice is used up.
 func (p *pace) step() {
 	if p.done++; p.done%64 != 0 {
 		return
@@ -273,7 +276,7 @@ func (p *pace) step() {
 	}
 }
 
-// take gives what was found, newest first.
+// takeMatches returns the collected matches, newest first, and clears them.
 func (s *scan) take() []Found {
 	found := s.found
 	s.found = nil
@@ -281,7 +284,7 @@ func (s *scan) take() []Found {
 	return found
 }
 
-// span is the ids of the time that are below those that were looked at.
+// idRange returns the ID range for a time window, excluding the IDs already examined.
 func (s *scan) span(from, until time.Time) (lo, hi mail.MessageID) {
 	lo, hi = begin(from), begin(until)
 	if s.ask.Before != "" {
@@ -290,8 +293,7 @@ func (s *scan) span(from, until time.Time) (lo, hi mail.MessageID) {
 	return lo, hi
 }
 
-// crowded reports whether there are more messages of the time than are looked at together. It
-// reads none of them.
+// crowded reports whether a time window has more than maxPerWindow messages, without decoding them.
 func (s *scan) crowded(from, until time.Time) bool {
 	lo, hi := s.span(from, until)
 	seen := 0
@@ -310,8 +312,8 @@ func (s *scan) crowded(from, until time.Time) bool {
 	return seen > full
 }
 
-// between looks at the messages whose ids are of the time, until ctx ends. It returns how many
-// there are.
+// scanWindow matches the messages whose IDs fall in a time window, until ctx is canceled. It returns the
+// number examined.
 func (s *scan) between(from, until time.Time) (seen int) {
 	lo, hi := s.span(from, until)
 	s.found = nil
@@ -333,13 +335,14 @@ func (s *scan) between(from, until time.Time) (seen int) {
 	return seen
 }
 
-// look looks at one message.
+// checkID loads one message and collects it if it matches.
 func (s *scan) look(id mail.MessageID) {
 	open, _ := state.Load(s.r, id)
 	history, _ := state.History(s.r, id)
 	s.judge(history, open)
 }
 
+// checkHistory collects a message if it matches the query. open is nil for a completed message.
 func (s *scan) judge(history []state.Record, open *state.Message) {
 	s.step()
 	m, ok := read(history)

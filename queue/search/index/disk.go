@@ -2,9 +2,8 @@ package index
 
 import "github.com/cockroachdb/pebble/v2/vfs"
 
-// disk is the file system that the index has. Where a write fails, Pebble ends the process or tries
-// it for ever, and an index can be built anew instead. So that is noted, and Pebble does not hear of
-// it: what it has is deleted next.
+// disk wraps the index's file system and hides write errors from Pebble, which would exit the process or retry
+// forever. Errors go to failed instead, and the index is then deleted and rebuilt.
 type disk struct {
 	vfs.FS
 	failed func(error)
@@ -13,7 +12,7 @@ type disk struct {
 // Unwrap implements vfs.FS.
 func (d disk) Unwrap() vfs.FS { return d.FS }
 
-// file is one of the disk, or one in memory where there is none.
+// wrapFile wraps a newly opened file to hide its errors. If opening failed, it substitutes an in-memory file.
 func (d disk) file(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		d.failed(err)
@@ -49,7 +48,7 @@ func (d disk) Link(from, to string) error {
 	return nil
 }
 
-// output is a file that is written.
+// output is a file that passes its write errors to failed instead of returning them.
 type output struct {
 	vfs.File
 	failed func(error)

@@ -1,13 +1,15 @@
-// Package index finds messages by words of their history. Each node has one, of the shards that it
-// has replicas of. It follows what is folded, and is no part of the replicated state: what is lost
-// of it, or was never written, it reads from the history again. Where it cannot answer, the history
-// itself is gone through.
+// Package index is a node-local inverted index of message histories, for the shards that the node has replicas
+// of.
 //
-// Words: mark (a hash of something that a message can be found by), posting (a mark, and which
-// message of its segment has it), segment (the postings of up to 32,768 messages, as they came).
+// It follows applied records and is not part of the replicated state: anything lost or never written is
+// rebuilt from the history. When it cannot answer, searches scan the history. An Index is safe for concurrent
+// use.
 //
-// It holds for every shard whose history was read whole: each message that was accepted since the
-// first day whose history is kept has all its marks here, each in a segment of the day on which it
-// came to be, or on which the message ended. So a day's segments can go with its history. Older
-// messages are few, and are looked for in the state.
+// Terms: a mark is the hash of a searchable value, a posting is a mark and the number of a message that has
+// it, and a segment holds the postings of up to 32,768 messages in arrival order.
+//
+// Invariant: once a shard's history has been read completely, every message accepted since the first retained
+// day has all its marks in the index, each in a segment of the day on which the mark arose or the message
+// completed. A day's segments can therefore be deleted with its history. The few older messages are found by
+// scanning the state.
 package index

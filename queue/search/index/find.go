@@ -14,28 +14,27 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// ErrNotReady: the index cannot answer now, and the history has to be gone through.
+// ErrNotReady means that the index cannot answer now, so the caller must scan the history.
 var ErrNotReady = errors.New("the search index is not ready")
 
-// Walk is a search in what the index has of a shard. It is used by one goroutine.
+// Walk iterates over the candidates of an index search in one shard. It is not safe for concurrent use.
 type Walk struct {
 	index  *Index
-	db     any // that the segments are in
+	db     any // the database that holds the segments
 	shard  uint16
 	clause Clause
 	before mail.MessageID
-	// segments are those to be read, the one with the newest message first; fresh are ids that
-	// are in none yet.
+	// segments remain to be read, sorted by their newest message, descending.
 	segments []segment
 	days     map[uint32]map[uint32]set
-	// waiting are ids that were found, ascending.
+	// candidates holds the IDs found but not yet returned, ascending.
 	waiting []mail.MessageID
 	floor   time.Time
 }
 
-// Find begins a search for messages that may fulfil all clauses, with ids below before and not
-// older than from. open is how many are open. It goes by the clause that the fewest messages seem
-// to fulfil: who asks looks at each message anyway. It fails with ErrNotReady where going through the history is better.
+// Find starts a search for messages that may satisfy all clauses, with IDs below before and not older than
+// from. open is the number of queued messages. It uses only the most selective clause, because the caller
+// checks every candidate anyway. It fails with ErrNotReady if scanning the history is better.
 func (x *Index) Find(id uint16, clauses []Clause, open int, from time.Time, before mail.MessageID) (*Walk, error) {
 	s := x.shard(id)
 	if s == nil || len(clauses) == 0 || s.behind.Load() {
@@ -75,7 +74,7 @@ func (x *Index) Find(id uint16, clauses []Clause, open int, from time.Time, befo
 	return w, nil
 }
 
-// find are the messages in memory that fit a clause.
+// find returns the messages of the in-memory segment that match c.
 func (b *builder) find(c Clause) set {
 	found := newSet(b.count())
 	for i, marks := range c.Marks {
@@ -95,11 +94,11 @@ func (b *builder) find(c Clause) set {
 	return found
 }
 
-// most: where one message in so many fits, it is quicker to go through all.
+// minSelectivity is the ratio of messages to candidates below which a scan is faster.
 const most = 8
 
-// choose takes the clause that fits the fewest messages of the newest day. It reports false where
-// that are too many.
+// chooseClause selects the clause with the fewest candidates in the newest day. It returns false if there are
+// too many, or on a read error.
 func (w *Walk) choose(clauses []Clause, open int, live *builder) bool {
 	best, fewest := Walk{}, -1
 	messages := live.count()
@@ -131,25 +130,25 @@ func (w *Walk) choose(clauses []Clause, open int, live *builder) bool {
 	return fewest < 1000 || fewest < messages/most
 }
 
-// Open reports whether any open message may fit. Who asks has to add them.
+// Open reports whether any queued message may match. If so, the caller must Add them all.
 func (w *Walk) Open() bool { return w.clause.Open }
 
-// Add adds messages that may fit.
+// Add adds candidates to the walk.
 func (w *Walk) Add(ids []mail.MessageID) {
 	w.waiting = append(w.waiting, ids...)
 	slices.Sort(w.waiting)
 }
 
-// Floor is before what time messages were accepted that the index may not have.
+// Floor returns the time before which accepted messages may be missing from the index.
 func (w *Walk) Floor() time.Time { return w.floor }
 
-// Next is the next message that may fit, from the newest to the oldest; "" at the end.
+// Next returns the next candidate, newest first, or "" at the end.
 func (w *Walk) Next() (mail.MessageID, error) {
 	for {
 		for n := len(w.waiting); n > 0; n = len(w.waiting) {
 			id := w.waiting[n-1]
 			if len(w.segments) > 0 && id <= w.segments[0].newest {
-				break // there may be a newer one
+				break // an unread segment may hold a newer one
 			}
 			w.waiting = w.waiting[:n-1]
 			if id >= w.before || n > 1 && w.waiting[n-2] == id {
@@ -169,11 +168,11 @@ func (w *Walk) Next() (mail.MessageID, error) {
 	}
 }
 
-// open reads the next segment.
+// readNextSegment adds the candidates of the next segment.
 func (w *Walk) open() error {
 	w.index.mu.RLock()
 	defer w.index.mu.RUnlock()
-	if w.index.db != w.db { // it is being built anew, and has nothing yet of what is looked for
+	if w.index.db != w.db { // the index is being rebuilt
 		return ErrNotReady
 	}
 	seg := w.segments[0]
@@ -190,7 +189,7 @@ func (w *Walk) open() error {
 			if ids, err = w.index.get(idsKey(w.shard, seg, uint16(row))); err != nil {
 				return err
 			}
-			if ids == nil { // its day has just been forgotten, or the index is being built anew
+			if ids == nil { // the day has just expired, or the index is being rebuilt
 				return ErrNotReady
 			}
 		}
@@ -204,8 +203,8 @@ func (w *Walk) open() error {
 	return nil
 }
 
-// hits are the messages of a segment that fit the clause. It reads those of all segments of the day
-// at once, for they stand together.
+// hits returns the messages of a segment that match the clause. It reads and caches the whole day, because a
+// day's segments are stored together.
 func (w *Walk) hits(seg segment) (set, error) {
 	if day, ok := w.days[seg.day]; ok {
 		return day[seg.number], nil
@@ -231,7 +230,7 @@ func (w *Walk) hits(seg segment) (set, error) {
 				delete(day, number)
 			}
 		}
-		// The next word need not be looked for elsewhere.
+		// Segments without matches can be skipped for the next word.
 		maps.DeleteFunc(wanted, func(number uint32, _ segment) bool { return day[number] == nil })
 	}
 	if w.days == nil {
@@ -241,7 +240,7 @@ func (w *Walk) hits(seg segment) (set, error) {
 	return day[seg.number], nil
 }
 
-// any are the messages of the segments of a day that have one of the marks.
+// matchAny returns, by segment number, the messages in a day's wanted segments that have any of the marks.
 func (w *Walk) any(day uint32, marks []uint64, wanted map[uint32]segment) (map[uint32]set, error) {
 	found := map[uint32]set{}
 	for _, mark := range marks {
@@ -258,7 +257,7 @@ func (w *Walk) any(day uint32, marks []uint64, wanted map[uint32]segment) (map[u
 	return found, nil
 }
 
-// scan reads the buckets of a day that begin so.
+// scanBuckets reads a day's buckets with the prefix begin, and adds the messages that have mark to into.
 func (w *Walk) scan(day uint32, begin uint16, mark uint64, wanted map[uint32]segment, into map[uint32]set) error {
 	prefix := binary.BigEndian.AppendUint16(dayKey(rowBucket, w.shard, day), begin)
 	it, err := dbOf(w.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})

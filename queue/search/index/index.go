@@ -19,45 +19,45 @@ import (
 )
 
 const (
-	// interval is how often what was folded is taken in. A search does not wait for that.
+	// interval is how often applied records are indexed. A search indexes pending records itself.
 	interval = 500 * time.Millisecond
-	// backlog is how many records may wait. Behind more the history is read again.
+	// backlog is how many records may be pending. Beyond that, the history is reread.
 	backlog = 128 << 10
-	// again is when an index that could not be written is begun anew, if the disk has so much
-	// room then: outcomes of mail need the last of it.
+	// After repeated failures, a rebuild waits for retryDelay and until minFreeToRebuild bytes are free,
+	// because recording deliveries needs the remaining space.
 	again     = time.Minute
 	leastRoom = 1 << 30
-	// leastLeft is where it gives its own room back, and does not wait for the disk to be full.
+	// minFreeToKeep is the free space below which the index deletes itself, before the disk is full.
 	leastLeft = 256 << 20
 	// cacheBytes and memtableBytes bound the memory of the store.
 	cacheBytes    = 16 << 20
 	memtableBytes = 8 << 20
-	// overlaps is how many segments' rows lie beside each other before they are merged. Each merge
-	// writes the day anew.
+	// l0Threshold is the number of overlapping flushes that triggers a compaction. Each compaction rewrites
+	// the day.
 	overlaps = 16
-	// unsynced is how much of a file is written before any of it is synced: all of it.
+	// bytesPerSync is large enough that a file is synced only once it is complete.
 	unsynced = 64 << 20
 )
 
-// Options says where an index is, and whose.
+// Options holds the location and dependencies of an Index.
 type Options struct {
-	// Dir is a directory for it alone, which is made and deleted.
+	// Dir is a dedicated directory, which the index creates and deletes.
 	Dir string
 	FS  vfs.FS
-	// View calls f with the state of a shard as it is now, and fails where there is none here.
+	// View calls f with a snapshot of a shard's state. It fails if this node has no replica.
 	View func(shard uint16, f func(state.Reader)) error
 	// Timeline returns the timeline of a shard; nil means the identity.
 	Timeline func(shard uint16) state.Timeline
 	Log      *slog.Logger
 }
 
-// Index is that of a node. Its methods are safe for concurrent use.
+// Index is a node's search index. Its methods are safe for concurrent use.
 type Index struct {
 	o Options
 
 	mu sync.RWMutex // held for reading while db is used
-	db any          // nil while there is none; see dbOf
-	// broken is why it cannot be used, of failing.
+	db any          // nil while closed; see dbOf
+	// brokenMu guards broken, the error that made the index unusable.
 	failing sync.Mutex
 	broken  error
 
@@ -67,31 +67,31 @@ type Index struct {
 	}
 }
 
-// dbOf is the index's database. No field or method here names Pebble's types, or each package that uses
-// an Index would compile Pebble's generic code anew.
+// dbOf returns the index's database. No field or method may name Pebble's types, or every package that uses an
+// Index would recompile Pebble's generic code.
 func dbOf(x *Index) *pebble.DB { return x.db.(*pebble.DB) }
 
-// setter is the database, or a batch of it.
+// setter is a database or a batch.
 type setter interface {
 	Set(key, value []byte, o *pebble.WriteOptions) error
 }
 
-// New makes an index that follows nothing yet. Run opens it.
+// New returns an Index without any shards. Run opens it.
 func New(o Options) *Index {
 	x := &Index{o: o}
 	x.shards.byID = map[uint16]*shard{}
 	return x
 }
 
-// Follow has the index take in a shard, of which this node has a replica from now on. It is called
-// before anything is folded.
+// Follow starts indexing a shard that this node now has a replica of. It must be called before any entry is
+// applied.
 func (x *Index) Follow(id uint16, records *feed.Feed[state.Record]) {
 	x.shards.Lock()
 	defer x.shards.Unlock()
 	x.shards.byID[id] = &shard{index: x, id: id, follower: records.FollowUpTo(backlog)}
 }
 
-// Drop forgets a shard of which this node has no replica any more.
+// Drop stops indexing a shard whose replica has left this node, and deletes its rows.
 func (x *Index) Drop(id uint16) {
 	x.shards.Lock()
 	s := x.shards.byID[id]
@@ -122,7 +122,7 @@ func (x *Index) clear(shard uint16) error {
 	return nil
 }
 
-// sweep deletes the rows of shards that have gone while the node was down.
+// deleteOrphans deletes the rows of shards that were removed while the node was down.
 func (x *Index) sweep() error {
 	it, err := dbOf(x).NewIter(&pebble.IterOptions{LowerBound: []byte{rowCovered}, UpperBound: []byte{rowCovered + 1}})
 	if err != nil {
@@ -141,30 +141,32 @@ func (x *Index) sweep() error {
 	return err
 }
 
-// Missed says that the state of a shard was replaced by another one, so that nothing was told of
-// what happened in between.
+// Missed records that a snapshot has replaced a shard's state, so that the skipped records must be read from
+// the history.
 func (x *Index) Missed(id uint16) {
 	if s := x.shard(id); s != nil {
 		s.missed.Store(true)
 	}
 }
 
-// errRebuild: the index is of another format.
+// errRebuild means that the stored index has a different format.
 var errRebuild = errors.New("the search index needs to be rebuilt")
 
+// shard returns the index of one shard, or nil if it is not being followed.
 func (x *Index) shard(id uint16) *shard {
 	x.shards.Lock()
 	defer x.shards.Unlock()
 	return x.shards.byID[id]
 }
 
+// allShards returns the followed shards in ID order.
 func (x *Index) all() []*shard {
 	x.shards.Lock()
 	defer x.shards.Unlock()
 	return slices.SortedFunc(maps.Values(x.shards.byID), func(a, b *shard) int { return int(a.id) - int(b.id) })
 }
 
-// fail notes that the index cannot be used. Nobody but searches is concerned.
+// fail marks the index as unusable if err is not nil. Only searches are affected.
 func (x *Index) fail(err error) {
 	x.failing.Lock()
 	defer x.failing.Unlock()
@@ -173,13 +175,14 @@ func (x *Index) fail(err error) {
 	}
 }
 
+// failure returns the error that made the index unusable, or nil.
 func (x *Index) why() error {
 	x.failing.Lock()
 	defer x.failing.Unlock()
 	return x.broken
 }
 
-// Run keeps the index up to date until ctx ends.
+// Run keeps the index up to date, rebuilding it after errors, until ctx is canceled.
 func (x *Index) Run(ctx context.Context) {
 	defer x.close()
 	var failed time.Time
@@ -194,7 +197,7 @@ func (x *Index) Run(ctx context.Context) {
 		wait := time.Duration(0)
 		if !errors.Is(err, errRebuild) {
 			x.o.Log.Error("the search index is unusable and will be rebuilt; searches are slower until then", "err", err)
-			if time.Since(failed) < 2*again || !x.roomy() { // it does not get better
+			if time.Since(failed) < 2*again || !x.roomy() { // an immediate retry would fail again
 				wait = again
 			}
 			failed = time.Now()
@@ -210,8 +213,8 @@ func (x *Index) Run(ctx context.Context) {
 	}
 }
 
-// rest waits until the index can be begun anew. Its history is read then, so that what is folded
-// meanwhile need not stay in memory.
+// waitToRebuild sleeps for wait and, if that is positive, until there is enough free space. It discards new
+// records meanwhile, because the rebuild reads them from the history.
 func (x *Index) rest(ctx context.Context, wait time.Duration) {
 	for end := time.Now().Add(wait); ctx.Err() == nil && (time.Now().Before(end) || wait > 0 && !x.roomy()); {
 		for _, s := range x.all() {
@@ -224,16 +227,16 @@ func (x *Index) rest(ctx context.Context, wait time.Duration) {
 	}
 }
 
-// roomy reports whether the disk has room for an index.
+// canRebuild reports whether the disk has enough free space for an index.
 func (x *Index) roomy() bool { return x.left(leastRoom) }
 
-// left reports whether the disk has so many bytes left. One that does not tell has.
+// hasFree reports whether the disk has at least the given bytes free, or its usage is unknown.
 func (x *Index) left(bytes uint64) bool {
 	disk, err := x.o.FS.GetDiskUsage(x.o.FS.PathDir(x.o.Dir))
 	return err != nil || disk.AvailBytes >= bytes
 }
 
-// follow takes in what is folded until the index cannot be used or ctx ends.
+// follow indexes applied records until the index fails or ctx is canceled.
 func (x *Index) follow(ctx context.Context) error {
 	for {
 		began := time.Now()
@@ -259,7 +262,7 @@ func (x *Index) follow(ctx context.Context) error {
 	}
 }
 
-// open opens the store, and deletes one of another format.
+// open opens the store. It fails with errRebuild if the store has a different format.
 func (x *Index) open() error {
 	if err := x.o.FS.MkdirAll(x.o.Dir, 0o700); err != nil {
 		return fmt.Errorf("cannot create the search index directory: %w", err)
@@ -290,7 +293,7 @@ func (x *Index) open() error {
 	return errors.Join(err, x.sweep(), x.why())
 }
 
-// get reads a row, nil if there is none.
+// get returns a copy of a row, or nil if it does not exist.
 func (x *Index) get(key []byte) ([]byte, error) {
 	v, closer, err := dbOf(x).Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -303,7 +306,7 @@ func (x *Index) get(key []byte) ([]byte, error) {
 	return append([]byte{}, v...), nil
 }
 
-// close writes what is in memory, if the index is good, and closes the store.
+// close flushes pending data, unless the index has failed, and closes the store.
 func (x *Index) close() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -316,7 +319,7 @@ func (x *Index) close() {
 		}
 		x.fail(dbOf(x).Flush())
 	}
-	defer func() { // Pebble panics where a reader was left behind by an error
+	defer func() { // Pebble panics if an error has leaked a reader
 		if p := recover(); p != nil {
 			x.o.Log.Error("cannot close the search index", "err", p)
 		}
@@ -327,7 +330,7 @@ func (x *Index) close() {
 	x.db = nil
 }
 
-// logger keeps Pebble from ending the process.
+// logger keeps Pebble from exiting the process.
 type logger struct{ x *Index }
 
 // Infof implements pebble.Logger.

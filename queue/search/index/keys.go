@@ -11,15 +11,15 @@ import (
 // The rows of the index. Numbers are big-endian.
 //
 //	v                                      format of the index
-//	c shard(2)                             times before which all is in segments, and counted, in ms
+//	c shard(2)                             times up to which records are indexed and counted, in ms
 //	s shard(2) day(4) number(4)            segment
-//	i shard(2) day(4) number(4) row(2)     ids of 128 messages of it
-//	p shard(2) day(4) begin(2) number(4)   bucket: postings whose marks begin so
-//	t shard(2) day(4) mark(8) number(4)    messages of the segment that have a common mark
+//	i shard(2) day(4) number(4) row(2)     IDs of 128 messages of a segment
+//	p shard(2) day(4) begin(2) number(4)   bucket: postings whose marks start with begin
+//	t shard(2) day(4) mark(8) number(4)    bitmap of the segment's messages with a common mark
 //	o shard(2) day(4) hour(1) domain       outcomes of an hour
 //
-// The buckets of a day with one beginning stand together, since a search reads one of each
-// segment. An index of another format is built anew.
+// A day's buckets with the same prefix are adjacent, because a search reads one from each segment. An index
+// with a different format is rebuilt.
 const (
 	rowFormat  = 'v'
 	rowCovered = 'c'
@@ -31,40 +31,46 @@ const (
 	rowOutcomes = 'o'
 )
 
-// format is the number of this format.
+// format is the version of the row layout.
 const format = "4"
 
+// shardKey returns the key prefix of a shard's rows of one type.
 func shardKey(row byte, shard uint16) []byte {
 	return binary.BigEndian.AppendUint16([]byte{row}, shard)
 }
 
+// dayKey returns the key prefix of a shard's rows of one type for one day.
 func dayKey(row byte, shard uint16, day uint32) []byte {
 	return binary.BigEndian.AppendUint32(shardKey(row, shard), day)
 }
 
+// segmentKey returns the key of a segment's metadata row.
 func segmentKey(shard uint16, s segment) []byte {
 	return binary.BigEndian.AppendUint32(dayKey(rowSegment, shard, s.day), s.number)
 }
 
+// idsKey returns the key of one row of a segment's message IDs.
 func idsKey(shard uint16, s segment, row uint16) []byte {
 	k := binary.BigEndian.AppendUint32(dayKey(rowIDs, shard, s.day), s.number)
 	return binary.BigEndian.AppendUint16(k, row)
 }
 
-// beginning is the first bits of a mark, with zeros behind them.
+// bucketPrefix returns the top bits of mark, padded with zeros to 16 bits.
 func beginning(mark uint64, bits uint8) uint16 { return uint16(mark>>48) &^ (0xffff >> bits) }
 
+// bucketKey returns the key of the segment's bucket that holds mark.
 func bucketKey(shard uint16, s segment, mark uint64) []byte {
 	k := binary.BigEndian.AppendUint16(dayKey(rowBucket, shard, s.day), beginning(mark, s.bits))
 	return binary.BigEndian.AppendUint32(k, s.number)
 }
 
+// setKey returns the key of the segment's bitmap for a common mark.
 func setKey(shard uint16, s segment, mark uint64) []byte {
 	k := binary.BigEndian.AppendUint64(dayKey(rowSet, shard, s.day), markOf(mark))
 	return binary.BigEndian.AppendUint32(k, s.number)
 }
 
-// after is the least key above all that begin so.
+// prefixEnd returns the smallest key that is greater than all keys with the prefix.
 func after(prefix []byte) []byte {
 	k := append([]byte{}, prefix...)
 	for i := len(k) - 1; i >= 0; i-- {
@@ -75,6 +81,7 @@ func after(prefix []byte) []byte {
 	return nil
 }
 
+// encode returns the value of the segment's metadata row.
 func (s segment) encode() []byte {
 	b := binary.BigEndian.AppendUint32([]byte{s.bits}, s.count)
 	return append(append(b, s.oldest...), s.newest...)
@@ -82,6 +89,7 @@ func (s segment) encode() []byte {
 
 var errRow = errors.New("a row of the search index is corrupt")
 
+// decodeSegment decodes the key and value of a segment's metadata row.
 func decodeSegment(k, v []byte) (s segment, err error) {
 	if len(k) != 11 || len(v) != 5+2*keys.IDLength {
 		return s, errRow

@@ -14,9 +14,9 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// What a mark is about. The letters are on disk.
+// The field that a mark belongs to. These letters are hashed into the stored marks.
 const (
-	ofSender    = 's' // address, its two sides, and the domains above
+	ofSender    = 's' // address, local-part, domain and parent domains
 	ofRecipient = 'r' // the same
 	ofHeaderID  = 'm'
 	ofSubject   = 'u' // each word
@@ -25,18 +25,18 @@ const (
 	ofHost      = 'h' // address and name
 	ofLogin     = 'l'
 	ofApp       = 'a'
-	ofTag       = 't' // its name, and that with its text
-	ofState     = 'i' // how it has ended, for somebody
+	ofTag       = 't' // name, and name=value
+	ofState     = 'i' // an unsuccessful outcome for some recipient
 )
 
-// marker makes marks. It is used by one goroutine.
+// marker computes marks. It is not safe for concurrent use.
 type marker struct {
 	text  []byte
 	words []byte
 	marks []uint64
 }
 
-// add makes the mark of a text in the form in which it is compared.
+// add adds the mark for a field's normalized text, unless that is empty.
 func (m *marker) add(of byte, text string) {
 	if text != "" {
 		m.text = append(append(m.text[:0], of), text...)
@@ -44,7 +44,7 @@ func (m *marker) add(of byte, text string) {
 	}
 }
 
-// each makes a mark of each word.
+// addWords adds a mark for each word of text.
 func (m *marker) each(of byte, text string) {
 	m.words = words.AppendPlain(m.words[:0], text)
 	for rest := m.words; len(rest) > 0; {
@@ -55,7 +55,7 @@ func (m *marker) each(of byte, text string) {
 	}
 }
 
-// name makes marks of a name and of the domains above it, but for the highest.
+// addDomain adds marks for a name and its parent domains, except the top-level domain.
 func (m *marker) name(of byte, name string) {
 	for name = mail.Fold(name); name != ""; {
 		m.add(of, name)
@@ -67,6 +67,7 @@ func (m *marker) name(of byte, name string) {
 	}
 }
 
+// addAddress adds marks for an address, its local-part and its domains.
 func (m *marker) address(of byte, a mail.Address) {
 	if a.IsNull() {
 		m.add(of, "<>")
@@ -75,7 +76,7 @@ func (m *marker) address(of byte, a mail.Address) {
 	local := strings.ToLower(a.Local)
 	m.add(of, local)
 	m.name(of, a.Domain)
-	if domain := mail.Fold(a.Domain); simple(local) && domain != "" { // as nearly all are
+	if domain := mail.Fold(a.Domain); simple(local) && domain != "" { // fast path for most addresses
 		m.text = append(append(append(append(m.text[:0], of), local...), '@'), domain...)
 		m.marks = append(m.marks, xxhash.Sum64(m.text))
 		return
@@ -83,7 +84,7 @@ func (m *marker) address(of byte, a mail.Address) {
 	m.add(of, mail.Fold(a.String()))
 }
 
-// simple reports whether a local-part in lower case is written and compared as it stands.
+// isSimpleLocal reports whether a lowercase local-part needs neither quoting nor normalization.
 func simple(local string) bool {
 	for i := range len(local) {
 		switch c := local[i]; {
@@ -96,7 +97,7 @@ func simple(local string) bool {
 	return local != ""
 }
 
-// event is the marks that an event gives its message. They are good until the next call.
+// eventMarks returns the marks that e adds to its message. The slice is valid until the next call.
 func (m *marker) event(e event.Event) []uint64 {
 	m.marks = m.marks[:0]
 	switch e := e.(type) {
@@ -131,13 +132,14 @@ func (m *marker) event(e event.Event) []uint64 {
 			m.address(ofRecipient, e.Add[i].Address)
 		}
 	}
-	if len(m.marks) > 32 { // a mailing: most of its recipients have a domain in common
+	if len(m.marks) > 32 { // in bulk mail, most recipients share a domain
 		slices.Sort(m.marks)
 		m.marks = slices.Compact(m.marks)
 	}
 	return m.marks
 }
 
+// addAccepted adds marks for the envelope, headers, client and application of an accepted message.
 func (m *marker) born(e *event.Accepted) {
 	m.address(ofSender, e.Envelope.From)
 	for i := range e.Envelope.Recipients {
@@ -159,6 +161,7 @@ func (m *marker) born(e *event.Accepted) {
 	}
 }
 
+// addAttempt adds marks for the host and reply of an attempt.
 func (m *marker) attempt(a *event.Attempt) {
 	if a.IP != a.Host {
 		m.add(ofHost, a.IP)
@@ -172,16 +175,17 @@ func (m *marker) attempt(a *event.Attempt) {
 	m.each(ofReply, a.Reply.Text)
 }
 
-// Clause is what a message must have to be found.
+// Clause is a condition that the index can evaluate.
 type Clause struct {
-	// Marks: it has one of each list, all of them from one event. So they are in one segment.
+	// A message matches if it has one mark from each list in Marks. All come from one event, and so are in one
+	// segment.
 	Marks [][]uint64
-	// Open: any open message may be found, too.
+	// Open is set if any queued message may match too.
 	Open bool
 }
 
-// Clauses are what a query demands, as far as the index can tell: each message that fits has the
-// marks of each clause. None means that it cannot help.
+// Clauses translates q into clauses that every matching message satisfies. An empty result means that the
+// index cannot help.
 func Clauses(q words.Query) []Clause {
 	var all []Clause
 	var born [][]uint64
@@ -203,10 +207,10 @@ func Clauses(q words.Query) []Clause {
 	return all
 }
 
-// atBirth are the kinds of terms that are about Accepted alone.
+// acceptedKinds are the kinds of terms that depend only on the Accepted event.
 var atBirth = []words.Kind{words.From, words.Subject, words.HeaderID, words.Client, words.Login, words.App, words.Tag}
 
-// places are where a term may find its text.
+// fieldsByKind lists the fields that each kind of term searches.
 var places = map[words.Kind][]byte{
 	words.Address: {ofSender, ofRecipient, ofHeaderID}, words.Place: {ofSender, ofRecipient, ofClient, ofHost},
 	words.HeaderID: {ofHeaderID}, words.To: {ofRecipient}, words.From: {ofSender}, words.Host: {ofHost}, words.Client: {ofClient},
@@ -214,7 +218,8 @@ var places = map[words.Kind][]byte{
 	words.Text: {ofSubject, ofReply}, words.Subject: {ofSubject}, words.Reply: {ofReply},
 }
 
-// demanded are the marks that a term wants: of what it names, or of each word that is said at once.
+// termMarks returns the alternative marks for a term: one list for its value, or one for each word of a text
+// term.
 func demanded(t *words.Term) (lists [][]uint64) {
 	texts := []string{t.Text}
 	if t.Kind == words.Text || t.Kind == words.Subject || t.Kind == words.Reply {
@@ -232,7 +237,7 @@ func demanded(t *words.Term) (lists [][]uint64) {
 	return lists
 }
 
-// standing is the clause of a state, or of its being left out.
+// stateClause returns the clause for a possibly negated "is:" term, or nil if delivered messages match.
 func standing(t *words.Term) []Clause {
 	var m marker
 	c := Clause{}
@@ -242,7 +247,7 @@ func standing(t *words.Term) []Clause {
 		}
 		switch {
 		case name == words.Delivered:
-			return nil // nearly all are
+			return nil // nearly all messages match
 		case words.IsIn(name, words.Open):
 			c.Open = true
 		default:

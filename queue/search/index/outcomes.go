@@ -14,17 +14,17 @@ import (
 	"quorumta/queue/state"
 )
 
-// Outcomes count what attempts came to, by recipients.
+// Outcomes counts the results of delivery attempts, per recipient.
 type Outcomes struct {
 	Delivered uint64 `json:"delivered"`
-	// Deferred counts each time that a recipient was put off.
+	// Deferred counts every deferral of a recipient.
 	Deferred uint64 `json:"deferred"`
-	// Failed were refused for good, Expired tried for too long.
+	// Failed counts permanent rejections, and Expired counts recipients that exceeded the queue lifetime.
 	Failed  uint64 `json:"failed"`
 	Expired uint64 `json:"expired"`
 }
 
-// Add adds what others count.
+// Add adds more to o.
 func (o *Outcomes) Add(more Outcomes) {
 	o.Delivered += more.Delivered
 	o.Deferred += more.Deferred
@@ -32,38 +32,37 @@ func (o *Outcomes) Add(more Outcomes) {
 	o.Expired += more.Expired
 }
 
-// Hour is an hour of a domain; the domain "" stands for all.
+// Hour identifies one hour's statistics for a domain. The empty domain is the total of all domains.
 type Hour struct {
-	// Hour counts from 1970.
+	// Hour is the number of hours since the Unix epoch.
 	Hour   uint32 `json:"hour"`
 	Domain string `json:"domain,omitempty"`
 }
 
-// hourOf is the hour of a time.
+// hourOf returns the number of hours from the Unix epoch to t.
 func hourOf(t time.Time) uint32 { return uint32(max(t.Unix(), 0) / 3600) }
 
 const (
-	// mostDomains is of how many messages the recipients' domains are remembered, and mostKnown
-	// of how many recipients.
+	// maxCachedMessages and maxCachedRecipients limit the cache of recipient domains.
 	mostDomains = 16384
 	mostKnown   = 1 << 20
 )
 
-// ledger counts outcomes that are in no row yet. Each record counts once: times never go back in a
-// log, so a time divides what was counted from what is to be.
+// ledger accumulates outcomes that have not been written yet. Log timestamps never decrease, so a single time
+// separates counted from uncounted records, and each is counted once.
 type ledger struct {
 	counts map[Hour]*Outcomes
-	// domains are those of the recipients of messages, by their numbers. names has each domain
-	// once: a string of an event keeps the whole entry in memory.
+	// domains caches each message's recipient domains by recipient index. names interns them, because a string
+	// from an event would keep the whole log entry in memory.
 	domains map[plainID][]string
 	names   map[string]string
-	// known is about how many recipients domains has.
+	// known is the approximate number of recipients in domains.
 	known int
-	// after: what happened until then was counted elsewhere.
+	// Records up to the time after have already been counted elsewhere.
 	after time.Time
 }
 
-// count counts a record. It reports false if the recipients of the message are not known.
+// count adds a record's outcomes to the ledger. It returns false if the message's recipients are not cached.
 func (l *ledger) count(r *state.Record, timeline state.Timeline) bool {
 	var numbers []uint32
 	var one Outcomes
@@ -74,7 +73,7 @@ func (l *ledger) count(r *state.Record, timeline state.Timeline) bool {
 		numbers, one.Delivered = e.Recipients, 1
 	case *event.Deferred:
 		if e.Error == event.ErrorNone {
-			return true // it merely waits
+			return true // postponed without an attempt
 		}
 		numbers, one.Deferred = e.Recipients, 1
 	case *event.Failed:
@@ -99,12 +98,12 @@ func (l *ledger) count(r *state.Record, timeline state.Timeline) bool {
 		l.add(Hour{Hour: hour}, one)
 	}
 	if len(domains) == 1 && one.Deferred == 0 {
-		delete(l.domains, plain(r.ID)) // nothing follows
+		delete(l.domains, plain(r.ID)) // the message is complete
 	}
 	return true
 }
 
-// name is the domain as it is counted.
+// internDomain returns the folded domain as a shared string.
 func (l *ledger) name(domain string) string {
 	domain = mail.Fold(domain)
 	known, ok := l.names[domain]
@@ -118,7 +117,8 @@ func (l *ledger) name(domain string) string {
 	return known
 }
 
-// know remembers where a message goes.
+// cacheDomains caches the domains of the recipients that r adds. It returns false if the message's earlier
+// recipients are not cached.
 func (l *ledger) know(r *state.Record) bool {
 	domains, known := l.domains[plain(r.ID)]
 	switch e := r.Event.(type) {
@@ -140,7 +140,7 @@ func (l *ledger) know(r *state.Record) bool {
 		}
 		known = !known
 	}
-	if known { // others came before these
+	if known { // the earlier recipients are missing
 		return false
 	}
 	if l.known += len(domains); l.domains == nil || len(l.domains) >= mostDomains || l.known > mostKnown {
@@ -150,6 +150,7 @@ func (l *ledger) know(r *state.Record) bool {
 	return true
 }
 
+// add adds more to the pending counts for h.
 func (l *ledger) add(h Hour, more Outcomes) {
 	o := l.counts[h]
 	if o == nil {
@@ -162,7 +163,7 @@ func (l *ledger) add(h Hour, more Outcomes) {
 	o.Add(more)
 }
 
-// history counts all of a message's.
+// countHistory counts a message's records up to until.
 func (l *ledger) history(records []state.Record, until time.Time, timeline state.Timeline) {
 	for i := range records {
 		if !records[i].At.After(until) {
@@ -174,7 +175,7 @@ func (l *ledger) history(records []state.Record, until time.Time, timeline state
 	}
 }
 
-// recall reads from the state where a message goes.
+// loadDomains caches a message's recipient domains from its stored history.
 func (l *ledger) recall(r state.Reader, id mail.MessageID) {
 	delete(l.domains, plain(id))
 	history, _ := state.History(r, id)
@@ -186,8 +187,8 @@ func (l *ledger) recall(r state.Reader, id mail.MessageID) {
 	}
 }
 
-// write adds the counts to the rows. It reads those of all the hours at once: to ask for each domain
-// takes a hundred times as long.
+// write adds the pending counts to the stored rows. It reads all affected hours in one scan, which is 100
+// times faster than a lookup per domain.
 func (l *ledger) write(x *Index, to setter, shard uint16) error {
 	if len(l.counts) == 0 {
 		return nil
@@ -208,7 +209,7 @@ func (l *ledger) write(x *Index, to setter, shard uint16) error {
 	return err
 }
 
-// hours calls f for the rows from the first hour to the last.
+// scanHours calls f for each stored outcome row from the first hour to the last, inclusive.
 func (x *Index) hours(shard uint16, first, last uint32, f func(Hour, Outcomes)) error {
 	it, err := dbOf(x).NewIter(&pebble.IterOptions{LowerBound: hourKey(shard, Hour{Hour: first}), UpperBound: hourKey(shard, Hour{Hour: last + 1})})
 	if err != nil {
@@ -221,11 +222,13 @@ func (x *Index) hours(shard uint16, first, last uint32, f func(Hour, Outcomes)) 
 	return it.Close()
 }
 
+// hourKey returns the key of the outcome row for h.
 func hourKey(shard uint16, h Hour) []byte {
 	k := append(dayKey(rowOutcomes, shard, h.Hour/24), byte(h.Hour%24))
 	return append(k, h.Domain...)
 }
 
+// encode returns the counts as four uvarints.
 func (o *Outcomes) encode() []byte {
 	var b []byte
 	for _, n := range []uint64{o.Delivered, o.Deferred, o.Failed, o.Expired} {
@@ -234,6 +237,7 @@ func (o *Outcomes) encode() []byte {
 	return b
 }
 
+// decodeOutcomes is the inverse of Outcomes.encode. Missing counts are zero.
 func decodeOutcomes(b []byte) (o Outcomes) {
 	for _, n := range []*uint64{&o.Delivered, &o.Deferred, &o.Failed, &o.Expired} {
 		v, size := binary.Uvarint(b)
@@ -245,8 +249,9 @@ func decodeOutcomes(b []byte) (o Outcomes) {
 	return o
 }
 
-// Outcomes calls f for the hours from from to until, of one domain ("" for the sum of all), or of
-// each if all is set. It fails with ErrNotReady while they are not all counted.
+// Outcomes calls f with the hourly counts between from and until, for one domain ("" for the total) or, if all
+// is set, for every domain. An hour may be reported twice, and the counts must then be added. It fails with
+// ErrNotReady while counting is incomplete.
 func (x *Index) Outcomes(id uint16, from, until time.Time, domain string, all bool, f func(Hour, Outcomes)) error {
 	s := x.shard(id)
 	if s == nil || s.behind.Load() {

@@ -11,62 +11,64 @@ import (
 )
 
 const (
-	// mostMessages is how many messages a segment has at most. Sixteen bits count them.
+	// maxMessages limits the messages in a segment, so that their numbers fit in 16 bits.
 	mostMessages = 32768
-	// mostPostings bounds the memory of one that is being collected: messages to many recipients
-	// have many marks.
+	// maxPostings limits the memory of a segment being built, since messages with many recipients have many
+	// marks.
 	mostPostings = 4 << 20
-	// A mark that one message in commonShare of the segment has is kept as a set, which is shorter;
-	// inSet stands for the number of a message then.
+	// A mark shared by more than 1 in commonShare messages of a segment is stored as a bitmap, which is
+	// smaller. Its posting then has inSet as the message number.
 	inSet       = 0xffff
 	commonShare = 48
-	// idsInRow is how many ids share a row.
+	// idsInRow is the number of IDs per row.
 	idsInRow = 128
-	// A bucket is the postings of a segment whose marks begin alike, about postingsInBucket.
+	// A bucket holds a segment's postings whose marks share a prefix, about postingsInBucket of them.
 	postingsInBucket = 256
 	mostBucketBits   = 12
 	postingLength    = 6
 )
 
-// segment is what is known of a segment without reading it.
+// segment is the metadata of a stored segment.
 type segment struct {
 	day    uint32
 	number uint32
-	// bits tells buckets apart; count is how many messages there are.
+	// bits is the length of the bucket prefix, and count is the number of messages.
 	bits  uint8
 	count uint32
-	// oldest and newest are the least and the highest id.
+	// oldest and newest are the lowest and highest IDs.
 	oldest, newest mail.MessageID
 }
 
-// plainID is an id that keeps nothing in memory, and is nothing to the garbage collector.
+// plainID is a message ID without pointers, so it pins no memory and costs the garbage collector nothing.
 type plainID [keys.IDLength]byte
 
+// toPlainID copies id into a plainID.
 func plain(id mail.MessageID) (p plainID) {
 	copy(p[:], id)
 	return p
 }
 
-// builder collects a segment. It belongs to who has the lock of its shard.
+// builder accumulates a segment in memory. It is guarded by its shard's mutex.
 type builder struct {
 	marker
 	day   uint32
-	ids   []byte // one behind the other
+	ids   []byte // concatenated message IDs
 	known map[plainID]uint16
-	// postings are 48 bits of a mark and 16 of the message's number.
+	// Each posting is the top 48 bits of a mark and a 16-bit message number.
 	postings []uint64
-	// last is the newest time of a record.
+	// last is the timestamp of the newest record.
 	last time.Time
 }
 
-// full reports whether a record has to go into the next segment.
+// full reports whether r must go into a new segment, because of size or a change of day.
 func (b *builder) full(r *state.Record) bool {
 	return b.count() == mostMessages || len(b.postings) >= mostPostings || b.count() > 0 && keys.DayOf(r.At) != b.day
 }
 
+// count returns the number of messages in the segment.
 func (b *builder) count() int { return len(b.ids) / keys.IDLength }
 
-// add takes what is new of a message. It must not be full.
+// add adds the postings for r. The builder must not be full.
 func (b *builder) add(r *state.Record) {
 	marks := b.event(r.Event)
 	b.last = r.At
@@ -85,7 +87,7 @@ func (b *builder) add(r *state.Record) {
 		b.ids = append(b.ids, r.ID...)
 		b.known[plain(r.ID)] = n
 	}
-	if len(b.postings)+len(marks) > cap(b.postings) { // append copies five times as much
+	if len(b.postings)+len(marks) > cap(b.postings) { // append's growth would copy five times as much
 		b.postings = slices.Grow(b.postings, max(len(b.postings), len(marks), mostMessages))
 	}
 	for _, mark := range marks {
@@ -93,18 +95,19 @@ func (b *builder) add(r *state.Record) {
 	}
 }
 
+// id returns the ID of message number n.
 func (b *builder) id(n uint16) mail.MessageID {
 	at := int(n) * keys.IDLength
 	return mail.MessageID(b.ids[at : at+keys.IDLength])
 }
 
-// reset begins the next segment.
+// reset empties the builder for the next segment.
 func (b *builder) reset() {
 	clear(b.known)
 	b.ids, b.postings = b.ids[:0], b.postings[:0]
 }
 
-// write puts the segment into a batch.
+// write stores the segment's rows under the given number, and returns its metadata.
 func (b *builder) write(to setter, shard uint16, number uint32) (segment, error) {
 	s := segment{day: b.day, number: number, count: uint32(b.count()), oldest: b.id(0), newest: b.id(0)}
 	for n := range b.count() {
@@ -140,7 +143,7 @@ func (b *builder) write(to setter, shard uint16, number uint32) (segment, error)
 	return s, to.Set(segmentKey(shard, s), s.encode(), nil)
 }
 
-// buckets divides the postings by the first bits of their marks.
+// buckets partitions the postings by the top bits of their marks.
 func (b *builder) buckets(bits uint8) [][]uint64 {
 	ends := make([]int, 1<<bits+1)
 	for _, p := range b.postings {
@@ -162,10 +165,10 @@ func (b *builder) buckets(bits uint8) [][]uint64 {
 	return list
 }
 
-// markOf is the mark of a posting or, for whom that is enough, of a whole mark.
+// markOf returns the top 48 bits of a posting or mark, which are the ones that are compared.
 func markOf(posting uint64) uint64 { return posting &^ 0xffff }
 
-// common are the marks of a bucket that many messages have, and which.
+// commonMarks returns a bitmap for each mark in the bucket that many messages share.
 func (b *builder) common(bucket []uint64) map[uint64]set {
 	many := max(b.count()/commonShare, postingsInBucket)
 	if len(bucket) <= many {
@@ -189,8 +192,8 @@ func (b *builder) common(bucket []uint64) map[uint64]set {
 	return sets
 }
 
-// appendBucket encodes postings: 32 bits of the mark, from the seventeenth, and the number of the
-// message.
+// appendBucket appends the encoded postings of a bucket to row. Each is bits 16 to 47 of the mark and the
+// message number.
 func appendBucket(row []byte, bucket []uint64, sets map[uint64]set) []byte {
 	add := func(mark uint64, n uint16) {
 		row = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint32(row, uint32(mark>>16)), n)
@@ -206,8 +209,8 @@ func appendBucket(row []byte, bucket []uint64, sets map[uint64]set) []byte {
 	return row
 }
 
-// hits adds to a set the messages that a bucket has of the mark. It reports whether they are in a
-// set of their own instead.
+// addFromBucket adds the messages that have mark in an encoded bucket. It returns true if they are stored in a
+// separate bitmap instead.
 func (s set) hits(row []byte, mark uint64) (common bool) {
 	want := uint32(mark >> 16)
 	for ; len(row) >= postingLength; row = row[postingLength:] {

@@ -6,26 +6,27 @@ import (
 	"math/bits"
 )
 
-// set is messages of a segment, by their numbers: a bit for each.
+// set is a bitmap of the message numbers in a segment.
 type set []uint64
 
-// newSet is an empty one, for so many messages.
+// newSet returns an empty set with room for the given number of messages.
 func newSet(messages int) set { return make(set, (messages+63)/64) }
 
-// add adds a message that the segment has.
+// add adds message number n, ignoring numbers that are out of range.
 func (s set) add(n uint16) {
-	if int(n/64) < len(s) { // a damaged row names any
+	if int(n/64) < len(s) { // a corrupt row can hold any number
 		s[n/64] |= 1 << (n % 64)
 	}
 }
 
-// join adds the messages of another set, keep leaves those alone that are in both.
+// union adds the members of other to s.
 func (s set) join(other set) {
 	for i := range min(len(s), len(other)) {
 		s[i] |= other[i]
 	}
 }
 
+// intersect removes the members of s that are not in other.
 func (s set) keep(other set) {
 	for i := range s {
 		if i < len(other) {
@@ -36,6 +37,7 @@ func (s set) keep(other set) {
 	}
 }
 
+// count returns the number of members.
 func (s set) count() (n int) {
 	for _, word := range s {
 		n += bits.OnesCount64(word)
@@ -43,7 +45,7 @@ func (s set) count() (n int) {
 	return n
 }
 
-// all are its messages, ascending.
+// all iterates over the members in ascending order.
 func (s set) all() iter.Seq[uint16] {
 	return func(yield func(uint16) bool) {
 		for i, word := range s {
@@ -56,6 +58,7 @@ func (s set) all() iter.Seq[uint16] {
 	}
 }
 
+// encode returns the bitmap as little-endian words.
 func (s set) encode() []byte {
 	b := make([]byte, 0, 8*len(s))
 	for _, word := range s {
@@ -64,6 +67,7 @@ func (s set) encode() []byte {
 	return b
 }
 
+// decodeSet is the inverse of set.encode.
 func decodeSet(b []byte) set {
 	s := make(set, len(b)/8)
 	for i := range s {

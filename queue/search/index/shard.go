@@ -16,34 +16,34 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// shard is what the index has of a shard.
+// shard is the index of one shard.
 type shard struct {
 	index    *Index
 	id       uint16
 	follower *feed.Follower[state.Record]
-	// missed: something was not told. It is set by those who fold, who wait for nobody.
+	// missed is set when records have bypassed the feed. It is atomic because the applier must not block.
 	missed atomic.Bool
-	// behind: the history is being read. Nobody waits for that, which may take minutes.
+	// behind is set while the history is being read. That can take minutes, so searches do not wait.
 	behind atomic.Bool
 
 	mu     sync.Mutex
-	loaded bool // what the store has is known
+	loaded bool // the stored metadata has been read
 	written
-	// missing: the history has to be read from covered on.
+	// missing is set while the history after covered still has to be read.
 	missing bool
 	reading *reading
 	ledger
-	// live collects what is folded.
+	// live collects newly applied records.
 	live    builder
-	records []state.Record // to be used again
-	looked  time.Time      // when what is old was last deleted
-	// timeline gives outcomes the hour in which they really happened.
+	records []state.Record // reusable buffer
+	looked  time.Time      // when expired segments were last deleted
+	// timeline maps log timestamps to the hour in which outcomes really happened.
 	timeline state.Timeline
 }
 
-// written is what the store has of a shard.
+// written describes the stored part of a shard's index.
 type written struct {
-	// covered: what happened before is in segments, unless the shard is missing something.
+	// covered is the time up to which all records are in stored segments, unless missing is set.
 	covered  time.Time
 	segments []segment
 	next     uint32 // number of the next segment
@@ -56,7 +56,7 @@ func (s *shard) view(f func(state.Reader)) error {
 	return s.index.o.View(s.id, func(r state.Reader) { f(state.Raw(r)) })
 }
 
-// forget begins anew, with an empty store.
+// reset discards the in-memory state after the store has been deleted.
 func (s *shard) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,14 +65,14 @@ func (s *shard) forget() {
 	s.loaded, s.written, s.missing, s.reading = false, written{}, false, nil
 }
 
-// turn is what a shard has done in one go.
+// turn is the result of one indexing round.
 type turn struct {
-	// more: the history has to be read on. mail: something was folded meanwhile.
+	// more is set if history remains to be read, and mail if new records were applied.
 	more, mail bool
 }
 
-// pause is how long to wait after a turn that took so long. Mail goes first: half of the time is
-// left to it.
+// pause returns how long to wait after a round that lasted took. While mail is flowing, a backfill uses only
+// about half of the time.
 func (t turn) pause(took time.Duration) time.Duration {
 	switch {
 	case !t.more:
@@ -83,7 +83,7 @@ func (t turn) pause(took time.Duration) time.Duration {
 	return 0
 }
 
-// advance takes in what was folded, and some of the history if that is missing.
+// advance runs one round: it indexes new records, backfills some history if needed, and periodically prunes.
 func (s *shard) advance() (done turn, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,14 +107,14 @@ func (s *shard) advance() (done turn, err error) {
 	return done, err
 }
 
-// load reads what the store has of the shard.
+// load reads the shard's stored metadata once, and determines whether a backfill is needed.
 func (s *shard) load() error {
 	if s.loaded {
 		return nil
 	}
 	var last time.Time
 	if s.view(func(r state.Reader) { last = state.LastTime(r) }) != nil {
-		return nil // it is not there yet
+		return nil // the replica is not open yet
 	}
 	covered, err := s.index.get(shardKey(rowCovered, s.id))
 	if err != nil {
@@ -123,18 +123,18 @@ func (s *shard) load() error {
 	if len(covered) == 16 {
 		s.covered = time.UnixMilli(int64(binary.BigEndian.Uint64(covered))).UTC()
 		s.after = time.UnixMilli(int64(binary.BigEndian.Uint64(covered[8:]))).UTC()
-	} else if err := s.index.clear(s.id); err != nil { // it was never whole
+	} else if err := s.index.clear(s.id); err != nil { // the first backfill never finished
 		return err
 	}
 	if err := s.list(); err != nil {
 		return err
 	}
-	// A state that has nothing newer has nothing that is missing here.
+	// If the state has no newer records, nothing is missing.
 	s.loaded, s.missing = true, s.covered.IsZero() || last.After(s.covered)
 	return nil
 }
 
-// list reads which segments there are.
+// loadSegments reads the metadata of the shard's stored segments.
 func (s *shard) list() error {
 	prefix := shardKey(rowSegment, s.id)
 	it, err := dbOf(s.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
@@ -152,7 +152,7 @@ func (s *shard) list() error {
 	return it.Close()
 }
 
-// take takes in what was folded, and reports whether something was.
+// indexPending indexes the records waiting in the feed, and reports whether there were any.
 func (s *shard) take() (some bool, err error) {
 	records, err := s.follower.Take(s.records)
 	if s.index.o.Timeline != nil {
@@ -164,14 +164,14 @@ func (s *shard) take() (some bool, err error) {
 		}
 	}
 	err = s.takeIn(records, nil)
-	clear(records) // their events are not needed any more
+	clear(records) // release the events
 	s.records = records[:0]
 	return len(records) > 0, err
 }
 
-// lose has the history read again from where it is known.
+// scheduleBackfill arranges for the history after covered to be reread, because records were missed.
 func (s *shard) lose() error {
-	if !s.missing { // what was counted stays
+	if !s.missing { // keep the counts so far
 		if s.live.last.After(s.after) {
 			s.after = s.live.last
 		}
@@ -185,15 +185,15 @@ func (s *shard) lose() error {
 	return nil
 }
 
-// takeIn takes in records. The first one of which the state has to be asked opens a view for all
-// that follow: each look at the state has what is in memory written first, which costs mail.
+// indexRecords counts and indexes records. The first one that needs the state opens a snapshot v for all the
+// rest, because each snapshot forces buffered state to be written, which slows down mail.
 func (s *shard) takeIn(records []state.Record, v state.Reader) error {
 	for i := range records {
 		if !s.counted(&records[i], v) {
 			var err error
 			gone := s.view(func(v state.Reader) { err = s.takeIn(records[i:], v) })
 			if gone != nil {
-				return nil // without a replica nobody asks
+				return nil // the replica is gone, so there are no searches
 			}
 			return err
 		}
@@ -204,8 +204,8 @@ func (s *shard) takeIn(records []state.Record, v state.Reader) error {
 	return nil
 }
 
-// counted counts a record that was folded, unless it is or will be read from the history. It reports
-// false if the state has to be asked where the message goes, and v is nil.
+// countOutcomes counts an applied record, unless the backfill covers it. It returns false if it needs to look
+// up the message's recipients and v is nil.
 func (s *shard) counted(r *state.Record, v state.Reader) bool {
 	if s.missing && (s.reading == nil || s.reading.until.IsZero() || !r.At.After(s.reading.until)) || s.count(r, s.timeline) {
 		return true
@@ -218,7 +218,7 @@ func (s *shard) counted(r *state.Record, v state.Reader) bool {
 	return true
 }
 
-// add takes in a record, and writes the segment if it is full.
+// add adds r to a builder, first writing the builder's segment if it is full.
 func (s *shard) add(to *builder, r *state.Record) error {
 	if to.full(r) {
 		if err := s.write(to); err != nil {
@@ -229,7 +229,8 @@ func (s *shard) add(to *builder, r *state.Record) error {
 	return nil
 }
 
-// write writes a segment, if there is something in it.
+// write stores b's segment, if it is not empty, and resets b. For the live builder it also stores the outcomes
+// and the checkpoint, unless a backfill is pending.
 func (s *shard) write(b *builder) error {
 	batch := dbOf(s.index).NewBatch()
 	defer batch.Close()
@@ -243,7 +244,7 @@ func (s *shard) write(b *builder) error {
 	}
 	if b == &s.live && !s.missing {
 		until := s.covered
-		if last := b.last.Add(-time.Millisecond); last.After(until) { // more may have happened in the last one
+		if last := b.last.Add(-time.Millisecond); last.After(until) { // the last millisecond may gain more records
 			until = last
 		}
 		if err := errors.Join(s.ledger.write(s.index, batch, s.id), s.cover(batch, until)); err != nil {
@@ -254,11 +255,11 @@ func (s *shard) write(b *builder) error {
 	if err := batch.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("cannot write the search index: %w", err)
 	}
-	_, err := dbOf(s.index).AsyncFlush() // the less is read again after a crash
+	_, err := dbOf(s.index).AsyncFlush() // reduces rereading after a crash
 	return err
 }
 
-// cover notes that what happened until then is in segments, and that all that came is counted.
+// checkpoint records that all records up to until are in segments, and that all received records are counted.
 func (s *shard) cover(to setter, until time.Time) error {
 	s.covered = until
 	counted := s.after
@@ -269,7 +270,7 @@ func (s *shard) cover(to setter, until time.Time) error {
 	return to.Set(shardKey(rowCovered, s.id), binary.BigEndian.AppendUint64(row, uint64(max(counted.UnixMilli(), 0))), pebble.NoSync)
 }
 
-// finish writes what is in memory, at the end of the process.
+// finish writes the in-memory segment and the checkpoint at shutdown.
 func (s *shard) finish() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -285,7 +286,7 @@ func (s *shard) finish() error {
 	return s.cover(dbOf(s.index), s.live.last)
 }
 
-// prune deletes the segments of days whose history is gone.
+// prune deletes the rows of days whose history has expired.
 func (s *shard) prune() error {
 	err := s.view(func(r state.Reader) {
 		s.first = keys.DayOf(state.LastTime(r))
@@ -294,7 +295,7 @@ func (s *shard) prune() error {
 		}
 	})
 	if err != nil {
-		return nil // it has just gone
+		return nil // the replica has just been removed
 	}
 	kept := s.segments[:0]
 	for _, seg := range s.segments {
@@ -314,32 +315,32 @@ func (s *shard) prune() error {
 	return nil
 }
 
-// reading is how far the history was read.
+// backfill is the progress of indexing the stored history.
 type reading struct {
 	builder
 	sums ledger
-	// since: messages of which nothing was recorded from then on are left out. until: what is
-	// recorded later is in live.
+	// Messages whose last record is before since are skipped. Records after until go to the live builder.
 	since, until time.Time
-	// open: those that have ended are done with. day and past are the last that was read.
+	// open is set once the completed messages are done. day and past are the position of the last message
+	// read.
 	open bool
 	day  uint32
 	past mail.MessageID
-	// seen counts those that were read in this turn.
+	// seen counts the messages read in this round.
 	seen int
 }
 
-// readAtOnce is how many messages are read before others have their turn.
+// backfillBatch is the number of messages read per round.
 const readAtOnce = 2000
 
-// read goes on with reading the history, and reports whether there is more.
+// continueBackfill indexes the next batch of the history, and reports whether more remains.
 func (s *shard) read() (more bool, err error) {
 	if s.reading == nil {
 		s.reading = &reading{since: s.covered, day: keys.DayOf(s.covered), sums: ledger{after: s.after}}
 	}
 	p := s.reading
 	p.seen = 0
-	// A message's records stand in one segment, of the day on which it has ended.
+	// A message's records are filed under the day on which it completed.
 	add := func(history []state.Record, day uint32) bool {
 		p.sums.history(history, p.until, s.timeline)
 		for i := range history {
@@ -377,7 +378,7 @@ func (s *shard) read() (more bool, err error) {
 	return false, s.write(&s.live)
 }
 
-// turn reports whether a message may be read in this turn.
+// admit reports whether this round has room for another message, and if so advances the position to id.
 func (p *reading) turn(id mail.MessageID) bool {
 	if p.seen == readAtOnce {
 		return false
@@ -387,7 +388,7 @@ func (p *reading) turn(id mail.MessageID) bool {
 	return true
 }
 
-// ended reads messages that have ended, and reports whether there are more.
+// readCompleted passes the next completed messages to add, and reports whether more remain.
 func (p *reading) ended(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
 	for _, day := range state.Days(r) {
 		if day < p.day {
@@ -410,7 +411,7 @@ func (p *reading) ended(r state.Reader, add func([]state.Record, uint32) bool) (
 	return false
 }
 
-// unended reads open messages, and reports whether there are more.
+// readQueued passes the next queued messages to add, and reports whether more remain.
 func (p *reading) unended(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
 	today := keys.DayOf(state.LastTime(r))
 	state.Open(r, p.past, func(id mail.MessageID) bool {

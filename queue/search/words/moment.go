@@ -7,35 +7,35 @@ import (
 	"time"
 )
 
-// around is how far from a lone time of day a message may have been accepted.
+// timeTolerance is how far the acceptance time may be from a time of day given on its own.
 const around = 15 * time.Minute
 
-// days are the names of days; those of the week count from Sunday.
+// days lists the day names, starting with the weekdays from Sunday.
 var days = []string{"sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "today", "yesterday"}
 
-// moment is a day, a time of day, or both, as people write them.
+// moment is a day, a time of day, or both, as typed by a user.
 type moment struct {
-	day   time.Time // its first moment; zero: none is named
+	day   time.Time // midnight, or zero if no day is given
 	clock time.Duration
-	// unit is how long the named time is: a day, a minute or a second.
+	// unit is the precision: a day, a minute or a second.
 	unit time.Duration
 }
 
-// dated reports whether a day is named, timed whether a time of day is.
+// dated reports whether m includes a day, and timed whether it includes a time of day.
 func (m moment) dated() bool { return !m.day.IsZero() }
 func (m moment) timed() bool { return m.unit != 0 && m.unit < 24*time.Hour }
 
-// on is the moment on its own day, or on another if it names none.
+// on returns the time of m, using day if m has no day of its own.
 func (m moment) on(day time.Time) time.Time {
 	if m.dated() {
 		day = m.day
 	}
 	y, mon, d := day.Date()
-	// Not by adding: a day may have 23 hours.
+	// Adding a duration would be wrong on a daylight saving change.
 	return time.Date(y, mon, d, 0, 0, int(m.clock/time.Second), 0, day.Location())
 }
 
-// end is the first moment after it.
+// end returns the exclusive upper bound for m: the time itself, or the next midnight if m is only a day.
 func (m moment) end(day time.Time) time.Time {
 	if m.timed() {
 		return m.on(day)
@@ -43,13 +43,14 @@ func (m moment) end(day time.Time) time.Time {
 	return m.on(day).AddDate(0, 0, 1)
 }
 
+// today returns midnight at the start of now's day, in now's location.
 func today(now time.Time) time.Time {
 	y, m, d := now.Date()
 	return time.Date(y, m, d, 0, 0, 0, 0, now.Location())
 }
 
-// parseDay reads a day: "wed", "today", "12-16", "2026-12-16". One without a year, or of the
-// week, is the last that has begun.
+// parseDay parses a day such as "wed", "today", "12-16" or "2026-12-16". A weekday or a date without a year
+// means its most recent occurrence.
 func parseDay(s string, now time.Time) (time.Time, bool) {
 	first := today(now)
 	s = strings.ToLower(s)
@@ -68,7 +69,7 @@ func parseDay(s string, now time.Time) (time.Time, bool) {
 	if t, err := time.ParseInLocation("2006-01-02", s, now.Location()); err == nil {
 		return t, true
 	}
-	for year := first.Year(); year > first.Year()-9 && len(s) == len("01-02"); year-- { // 29 February may be long ago
+	for year := first.Year(); year > first.Year()-9 && len(s) == len("01-02"); year-- { // 29 February may be up to eight years ago
 		t, err := time.ParseInLocation("2006-01-02", strconv.Itoa(year)+"-"+s, now.Location())
 		if err == nil && !t.After(first) {
 			return t, true
@@ -77,7 +78,7 @@ func parseDay(s string, now time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// parseMoment reads one word: a day, a time of day, or both with a T between them.
+// parseMoment parses one word: a day, a time of day, or both joined by T.
 func parseMoment(s string, now time.Time) (moment, bool) {
 	if t, err := time.Parse(time.RFC3339, strings.ToUpper(s)); err == nil {
 		t = t.In(now.Location())
@@ -102,10 +103,10 @@ func parseMoment(s string, now time.Time) (moment, bool) {
 	return moment{day: day, unit: 24 * time.Hour}, ok
 }
 
-// units are those of ages.
+// units maps the suffixes of an age to their durations.
 var units = map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}
 
-// parseAge reads "2d" or "1h30m".
+// parseAge parses an age such as "2d" or "1h30m".
 func parseAge(s string) (time.Duration, bool) {
 	var age time.Duration
 	for s != "" {
@@ -120,8 +121,8 @@ func parseAge(s string) (time.Duration, bool) {
 	return age, age > 0
 }
 
-// Moment reads what "since:" and "until:" take: an age as "2d", a day, a time of day, or a day
-// and a time of day. It returns the first moment of what is named, and the first after it.
+// Moment parses the value of "since:" or "until:": an age such as "2d", a day, a time of day, or a day and a
+// time. It returns the start and the exclusive end of that period, which differ only for a day.
 func Moment(text string, now time.Time) (from, until time.Time, err error) {
 	if strings.EqualFold(text, "now") {
 		return now, now, nil
@@ -150,4 +151,5 @@ func Moment(text string, now time.Time) (from, until time.Time, err error) {
 	return m.on(day), m.end(day), nil
 }
 
+// syntaxErrorf returns an error for invalid search input.
 func mistake(format string, args ...any) error { return fmt.Errorf(format, args...) }

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// longest is how long a search may be, bytes, and most how many terms it may have.
+	// maxQueryLen limits a search in bytes, and maxWords its number of words.
 	longest = 2000
 	most    = 30
 )
 
-// word is what stands between white space, or in quotation marks.
+// word is a token delimited by white space or quotation marks.
 type word struct {
 	not    bool
 	key    string
@@ -24,8 +24,8 @@ type word struct {
 	quoted bool
 }
 
-// Parse makes a query of what somebody typed at the time now, in the zone of now. Its errors say
-// what to write instead.
+// Parse parses a search string. Times are interpreted relative to now, in its location. Errors explain how to
+// correct the input.
 func Parse(text string, now time.Time) (Query, error) {
 	var q Query
 	if len(text) > longest {
@@ -50,6 +50,7 @@ func Parse(text string, now time.Time) (Query, error) {
 	return q, nil
 }
 
+// parseTerm parses the term at the start of list, and returns it with the number of words consumed.
 func next(list []word, now time.Time) (Term, int, error) {
 	w := list[0]
 	switch {
@@ -65,10 +66,10 @@ func next(list []word, now time.Time) (Term, int, error) {
 	return t, 1, err
 }
 
-// opening are quotation marks, closing those that end them.
+// closingQuote maps each opening quotation mark to its closing one.
 var opening = map[rune]rune{'"': '"', '“': '”', '„': '“', '«': '»'}
 
-// split finds the words.
+// split tokenizes a search string into words, each with its negation, key and quoting.
 func split(text string) ([]word, error) {
 	var list []word
 	rest := []rune(text)
@@ -102,7 +103,7 @@ func split(text string) ([]word, error) {
 	}
 }
 
-// cutKey takes the key off a word, "" if it has none. An address of IPv6 has none.
+// cutKey splits a word into its lowercase key, if any, and its value. An IPv6 address has no key.
 func cutKey(s string) (key, text string) {
 	key, text, ok := strings.Cut(s, ":")
 	if _, err := netip.ParseAddr(s); err == nil || !ok || key == "" {
@@ -116,15 +117,16 @@ func cutKey(s string) (key, text string) {
 	return strings.ToLower(key), text
 }
 
-// keys are those that a word may have, in the order in which they are told.
+// keys lists the valid search keys, in the order shown in errors.
 var keys = []string{"to", "from", "subject", "host", "reply", "client", "login", "app", "tag", "is", "since", "until"}
 
-// meant are keys of other programs, and ours.
+// keySynonyms maps other programs' search keys to ours, for hints.
 var meant = map[string]string{
 	"sender": "from", "mailfrom": "from", "recipient": "to", "rcpt": "to", "state": "is", "status": "is", "server": "host", "mx": "host",
 	"ip": "client", "user": "login", "after": "since", "before": "until", "newer_than": "since", "older_than": "until", "error": "reply",
 }
 
+// parseKeyed parses a key:value word into a term.
 func keyed(w word, now time.Time) (Term, error) {
 	if !slices.Contains(keys, w.key) {
 		hint := ""
@@ -158,6 +160,7 @@ func keyed(w word, now time.Time) (Term, error) {
 	return Term{Kind: Accepted, Until: until}, nil
 }
 
+// hintOrPeriod returns hint, or a period to end the sentence if it is empty.
 func orPoint(hint string) string {
 	if hint == "" {
 		return "."
@@ -172,7 +175,7 @@ var examples = map[string]string{
 	"since": "since:2d", "until": "until:12-16",
 }
 
-// nearest is the key that somebody may have meant, "" if none is like it.
+// nearestKey returns the valid key that typed is probably a synonym or misspelling of, or "".
 func nearest(typed string) string {
 	if key := meant[typed]; key != "" {
 		return key
@@ -186,7 +189,8 @@ func nearest(typed string) string {
 	return best
 }
 
-// distance is how many letters have to be changed, added or left out, or to change places.
+// editDistance returns the number of substitutions, insertions, deletions and transpositions that turn a into
+// b.
 func distance(a, b string) int {
 	rows := make([][]int, len(a)+1)
 	for i := range rows {
@@ -211,7 +215,7 @@ func distance(a, b string) int {
 	return rows[len(a)][len(b)]
 }
 
-// named is a term whose text is an address, a domain or a host.
+// addressTerm returns a term for an address, domain or host, after validating and folding text.
 func named(kind Kind, text string) (Term, error) {
 	if kind == From && text == "<>" {
 		return Term{Kind: From, Text: "<>"}, nil
@@ -222,7 +226,7 @@ func named(kind Kind, text string) (Term, error) {
 	return Term{Kind: kind, Text: mail.Fold(text)}, nil
 }
 
-// spoken is a term whose text is words.
+// textTerm returns a term that matches the normalized words of text.
 func spoken(kind Kind, text string) (Term, error) {
 	plain := Plain(text)
 	if plain == "" {
@@ -231,12 +235,13 @@ func spoken(kind Kind, text string) (Term, error) {
 	return Term{Kind: kind, Text: plain}, nil
 }
 
+// stateTerm parses the value of "is:", accepting synonyms.
 func state(text string) (Term, error) {
 	name := strings.Join(strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return r == '_' || r == '-' || r == ' ' }), " ")
-	if name == "in flight" { // as the queue's list has it
+	if name == "in flight" { // the name in queue listings
 		name = Sending
 	}
-	if name == "waiting" { // as the view has it
+	if name == "waiting" { // the name in the web UI
 		name = Due
 	}
 	if name == "rejected" {
@@ -248,7 +253,7 @@ func state(text string) (Term, error) {
 	return Term{Kind: Is, Text: name}, nil
 }
 
-// bare is a term without a key: its form says what it is.
+// parseUnkeyed parses a word without a key, inferring the kind of term from its form.
 func bare(w word) (Term, error) {
 	text := w.text
 	if w.quoted {
@@ -281,8 +286,8 @@ func bare(w word) (Term, error) {
 	return spoken(Text, text)
 }
 
-// isDomain reports whether a word looks like the name of a domain or a host: it has a point, and
-// its last label has a letter.
+// isDomain reports whether text looks like a domain or host name: it has a dot, and its last label contains a
+// letter.
 func isDomain(text string) bool {
 	text = strings.TrimSuffix(text, ".")
 	last := strings.LastIndexByte(text, '.')

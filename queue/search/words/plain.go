@@ -11,10 +11,9 @@ import (
 	"quorumta/mail"
 )
 
-// Plain is the form in which texts are compared: their words in lower case with a space between
-// them, and no signs. Points and colons stay between digits, so that "4.2.2" and an address are
-// words. Case, width and accents make no difference. In scripts that have no spaces between words,
-// like Chinese, each letter is a word.
+// Plain normalizes text for matching: lowercase words separated by single spaces, without punctuation. Dots
+// and colons between digits are kept, so that "4.2.2" and IP addresses are words. Case, width and accents are
+// ignored. In scripts without spaces, such as Chinese, each character is a word.
 func Plain(text string) string { return string(AppendPlain(nil, text)) }
 
 // AppendPlain appends the Plain form of a text.
@@ -37,7 +36,7 @@ func AppendPlain(b []byte, text string) []byte {
 	return ended(b, begin)
 }
 
-// ended is b without a space at its end, if that was appended.
+// trimFinalSpace removes a trailing space from b, if it is at or after the offset begin.
 func ended(b []byte, begin int) []byte {
 	if len(b) > begin && b[len(b)-1] == ' ' {
 		return b[:len(b)-1]
@@ -47,7 +46,7 @@ func ended(b []byte, begin int) []byte {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-// appendForeign is AppendPlain for a text that is not all ASCII.
+// appendUnicode implements AppendPlain for non-ASCII text.
 func appendForeign(b []byte, text string) []byte {
 	begin, runes := len(b), []rune(fold(text))
 	space := func() {
@@ -75,17 +74,17 @@ func appendForeign(b []byte, text string) []byte {
 	return ended(b, begin)
 }
 
-// unspaced reports whether a letter is of a script in which a word may begin anywhere. Korean has
-// spaces, but its words have endings.
+// unspaced reports whether r belongs to a script in which a word may start anywhere. Korean has spaces, but is
+// included because its words carry suffixes.
 func unspaced(r rune) bool {
 	return r >= 0xe00 && (r == 'ー' ||
 		unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar))
 }
 
-// struck are letters with an accent that Unicode does not take apart.
+// baseLetters replaces the letters that Unicode normalization does not decompose.
 var struck = strings.NewReplacer("ø", "o", "ł", "l", "đ", "d", "ħ", "h", "ı", "i", "æ", "ae", "œ", "oe")
 
-// fold takes case, width and accents away, and what cannot be seen.
+// fold removes case, width, accents and invisible characters.
 func fold(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if accent(r) || r != '\u200b' && unicode.In(r, unicode.Cf, unicode.Variation_Selector) {
@@ -96,11 +95,11 @@ func fold(text string) string {
 	return norm.NFC.String(struck.Replace(text))
 }
 
-// accent reports whether a mark is one that people leave out when they type: those of Latin, Greek and
-// Cyrillic, and the vowels of Hebrew and Arabic.
+// isAccent reports whether r is a combining mark that users often omit: a Latin, Greek or Cyrillic accent, or
+// a Hebrew or Arabic vowel.
 func accent(r rune) bool { return r >= 0x300 && r <= 0x6ff && unicode.Is(unicode.Mn, r) }
 
-// joined is a Plain text without the spaces between letters of scripts that have none.
+// displayForm removes the spaces that Plain inserts between the characters of unspaced scripts.
 func joined(plain string) string {
 	var b strings.Builder
 	last := false
@@ -115,7 +114,7 @@ func joined(plain string) string {
 	return b.String()
 }
 
-// Within reports whether a text has the words, one behind the other. Both are Plain.
+// Within reports whether text contains words as a sequence of whole words. Both must be in Plain form.
 func Within(text, words string) bool {
 	for at := 0; ; {
 		i := strings.Index(text[at:], words)
@@ -130,8 +129,8 @@ func Within(text, words string) bool {
 	}
 }
 
-// Below reports whether a name is a domain or stands below it. Both are folded. What has no point
-// in it has nothing below.
+// Below reports whether name equals domain or is a subdomain of it. Both must be folded. A domain without a
+// dot matches only itself.
 func Below(name, domain string) bool {
 	if name == domain {
 		return domain != ""
@@ -139,8 +138,8 @@ func Below(name, domain string) bool {
 	return strings.Contains(domain, ".") && strings.HasSuffix(name, "."+domain)
 }
 
-// Names reports whether a text is an address, its domain or one above, or what stands before the @.
-// "<>" is the null sender.
+// Names reports whether text matches a: its full address, its domain, a parent domain or its local-part. "<>"
+// matches the null sender.
 func Names(a mail.Address, text string) bool {
 	if a.IsNull() {
 		return text == "<>"
@@ -151,12 +150,12 @@ func Names(a mail.Address, text string) bool {
 	return Below(mail.Fold(a.Domain), text) || strings.ToLower(a.Local) == text
 }
 
-// PlainID is a Message-ID without its brackets, as it is compared.
+// PlainID normalizes a Message-ID for comparison, to lowercase without angle brackets.
 func PlainID(field string) string {
 	return strings.ToLower(strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(field), "<"), ">"))
 }
 
-// TagTexts are the two texts by which a tag is found.
+// TagTexts returns the two strings that match a tag: "name" and "name=value", in lowercase.
 func TagTexts(tag mail.Var) [2]string {
 	return [2]string{strings.ToLower(tag.Name), strings.ToLower(tag.Name + "=" + tag.Text)}
 }

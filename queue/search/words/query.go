@@ -7,17 +7,17 @@ import (
 	"quorumta/mail"
 )
 
-// Kind is what a term is about.
+// Kind is the message attribute that a term tests.
 type Kind string
 
-// The kinds of terms. Those that are keys of the language have the key's name.
+// The kinds of terms. Those that have a search key are named after it.
 const (
 	Address  Kind = "address"    // sender or recipient, also before an alias; or a Message-ID
 	Place    Kind = "place"      // domain of an address, host or client
 	HeaderID Kind = "message-id" // without its brackets
 	ID       Kind = "id"
 	Text     Kind = "text"     // words of the subject or of a reply
-	Accepted Kind = "accepted" // from From on, before Until
+	Accepted Kind = "accepted" // accepted at or after From, and before Until
 
 	To      Kind = "to"
 	From    Kind = "from"
@@ -27,32 +27,31 @@ const (
 	Client  Kind = "client"
 	Login   Kind = "login"
 	App     Kind = "app"
-	Tag     Kind = "tag" // of an application: its name, or name=text
+	Tag     Kind = "tag" // an application's tag, as name or name=value
 	Is      Kind = "is"
 )
 
 // Term is one condition on a message.
 type Term struct {
 	Kind Kind `json:"kind"`
-	// Not: messages of which it holds are left out.
+	// Not negates the term.
 	Not bool `json:"not,omitempty"`
-	// Text is what is looked for, in the form in which it is compared: an address or a
-	// domain as mail.Fold has it, words as Plain has them, a state as States has it.
+	// Text is the normalized value: an address or domain as returned by mail.Fold, words as returned by Plain,
+	// or one of States.
 	Text string `json:"text,omitempty"`
-	// From and Until bound when a message was accepted; zero: not bounded.
+	// From and Until bound the acceptance time. A zero time means no bound.
 	From  time.Time `json:"from,omitzero"`
 	Until time.Time `json:"until,omitzero"`
 }
 
-// Query is what is looked for: messages of which all terms hold. The zero Query finds all.
+// Query matches the messages that satisfy all of its terms. The zero Query matches everything.
 type Query struct {
 	Terms []Term `json:"terms"`
-	// Touched leaves out messages of which nothing is on record from then on. Nobody types it.
+	// Touched excludes messages whose last record is older. It has no search syntax.
 	Touched time.Time `json:"touched,omitzero"`
 }
 
-// Between is when the messages were accepted that can be found: from from on, before until.
-// A zero time bounds nothing.
+// Between returns the range [from, until) of acceptance times that can match. A zero time means no bound.
 func (q Query) Between() (from, until time.Time) {
 	for _, t := range q.Terms {
 		if t.Kind != Accepted || t.Not {
@@ -68,7 +67,7 @@ func (q Query) Between() (from, until time.Time) {
 	return from, until
 }
 
-// ByID is the message that is asked for by its id, "" if none is.
+// ByID returns the queue ID that the query asks for, or "".
 func (q Query) ByID() mail.MessageID {
 	for _, t := range q.Terms {
 		if t.Kind == ID && !t.Not {
@@ -78,47 +77,47 @@ func (q Query) ByID() mail.MessageID {
 	return ""
 }
 
-// OnlyOpen reports whether no message fits that has ended.
+// OnlyOpen reports whether only queued messages can match.
 func (q Query) OnlyOpen() bool {
 	return slices.ContainsFunc(q.Terms, func(t Term) bool {
 		return t.Kind == Is && !slices.ContainsFunc(States(), func(name string) bool { return !IsIn(name, Open) && IsIn(name, t.Text) != t.Not })
 	})
 }
 
-// The states of a message, as "is:" and all answers have them.
+// The states of a message, as used by "is:" and in results.
 const (
-	Due       = "due"       // open, and its next attempt may begin
-	Deferred  = "deferred"  // open, and its next attempt has a time
-	Sending   = "sending"   // open, and being tried
-	InDoubt   = "in doubt"  // open, and an attempt may have reached somebody
-	HeldBack  = "held"      // open, and waits for somebody to release it
-	Delivered = "delivered" // ended, and all have it
-	Failed    = "failed"    // ended, and a server refused it for somebody
-	Expired   = "expired"   // ended, and was tried for too long for somebody
-	Bounced   = "bounced"   // ended, and an operator sent it back
-	Removed   = "removed"   // ended, and an operator removed it
+	Due       = "due"       // queued, and ready for its next attempt
+	Deferred  = "deferred"  // queued, with the next attempt scheduled
+	Sending   = "sending"   // queued, with an attempt in progress
+	InDoubt   = "in doubt"  // queued, but an attempt may have succeeded
+	HeldBack  = "held"      // queued, awaiting release
+	Delivered = "delivered" // completed, delivered to all recipients
+	Failed    = "failed"    // completed, rejected for some recipient
+	Expired   = "expired"   // completed, expired for some recipient
+	Bounced   = "bounced"   // completed, bounced by an operator or by a later DSN
+	Removed   = "removed"   // completed, removed or canceled
 )
 
-// States lists them.
+// States returns all message states.
 func States() []string {
 	return []string{Due, Deferred, Sending, InDoubt, HeldBack, Delivered, Failed, Expired, Bounced, Removed}
 }
 
-// Open and Ended may stand for states: "is:open".
+// Open and Ended match all queued and all completed states, as in "is:open".
 const (
 	Open  = "open"
 	Ended = "ended"
 )
 
-// Refused is the state of what was refused at the door. No message has it.
+// Refused selects mail that was rejected during the SMTP session. No stored message has this state.
 const Refused = "refused"
 
-// OnlyRefused reports whether no message fits, since refusals are asked for.
+// OnlyRefused reports whether the query asks for rejected mail, so that no stored message can match.
 func (q Query) OnlyRefused() bool {
 	return slices.Contains(q.Terms, Term{Kind: Is, Text: Refused})
 }
 
-// IsIn reports whether a state is one that a term's text stands for.
+// IsIn reports whether state matches text, which is a state, Open or Ended.
 func IsIn(state, text string) bool {
 	open := slices.Contains([]string{Due, Deferred, Sending, InDoubt, HeldBack}, state)
 	return state == text || text == Open && open || text == Ended && !open

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// meanings are what the kinds of terms say to people.
+// meanings holds the display prefix of each kind of term.
 var meanings = map[Kind]string{
 	Address: "sender or recipient ", Place: "domain, host or client ", HeaderID: "Message-ID ", ID: "id ", Text: "subject or reply with ",
 	To: "recipient ", From: "sender ", Subject: "subject with ", Host: "host ", Reply: "reply with ", Client: "client ", Login: "login ", App: "app ", Tag: "tag ", Is: "",
 }
 
-// String says what the term was understood as, with times in the zone of its times.
+// String describes how the term was interpreted. Times are shown in their own location.
 func (t Term) String() string {
 	var said string
 	switch t.Kind {
@@ -33,7 +33,7 @@ func (t Term) String() string {
 	return said
 }
 
-// during is a range of times, as short as it can be said.
+// formatRange describes a time range as briefly as possible.
 func during(from, until time.Time) string {
 	const minute = "2006-01-02 15:04"
 	switch {
@@ -51,7 +51,7 @@ func during(from, until time.Time) string {
 	return "from " + from.Format(minute) + " to " + end
 }
 
-// Says is what the terms were understood as.
+// Says returns a description of how each term was interpreted.
 func (q Query) Says() []string {
 	said := make([]string, 0, len(q.Terms))
 	for _, t := range q.Terms {

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// sides are what stands before and behind the two points of a range.
+// timeRange holds the moments before and after the ".." of a range.
 type sides struct {
 	of     [2]moment
 	ranged bool
 }
 
-// add takes one more word, or leaves everything as it is and reports false.
+// add extends the range with one more word. If the word does not fit, it returns false and changes nothing.
 func (s *sides) add(text string, now time.Time) bool {
 	next := *s
 	for i, piece := range strings.Split(text, "..") {
@@ -41,8 +41,8 @@ func (s *sides) add(text string, now time.Time) bool {
 	return true
 }
 
-// span reads a time or a range of times, which may be several words: "12-16 14:00..15:00". It
-// returns how many it has read.
+// parseTimeTerm parses a time or time range, which may span several words: "12-16 14:00..15:00". It returns
+// the number of words consumed, which is 0 if list does not start with a time.
 func span(list []word, now time.Time) (t Term, used int, err error) {
 	var s sides
 	for used < len(list) && (used == 0 || !list[used].not) && !list[used].quoted && list[used].key == "" && s.add(list[used].text, now) {
@@ -63,8 +63,8 @@ func span(list []word, now time.Time) (t Term, used int, err error) {
 	return t, used, nil
 }
 
-// about is when a message was accepted of which somebody knows the time: on that day, or around
-// that time of it.
+// window returns the acceptance times that m matches on its own: the whole day, or timeTolerance around a time
+// of day.
 func (m moment) about(now time.Time) (from, until time.Time) {
 	day := today(now)
 	if !m.timed() {
@@ -76,8 +76,7 @@ func (m moment) about(now time.Time) (from, until time.Time) {
 	return m.on(day).Add(-around), m.on(day).Add(around)
 }
 
-// between is from the first side to the second. Times of day without a day are the last that
-// have been.
+// resolve returns the start and end of the range. A time without a day means its most recent occurrence.
 func (s *sides) between(now time.Time) (from, until time.Time) {
 	a, b, day := s.of[0], s.of[1], today(now)
 	begin := a
