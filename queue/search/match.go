@@ -16,7 +16,7 @@ func (m *message) matches(q words.Query, now time.Time) bool {
 		return false
 	}
 	for i := range q.Terms {
-		if t := &q.Terms[i]; m.has(t, now) == t.Not {
+		if t := &q.Terms[i]; m.matchesTerm(t, now) == t.Not {
 			return false
 		}
 	}
@@ -24,33 +24,33 @@ func (m *message) matches(q words.Query, now time.Time) bool {
 }
 
 // matchesTerm reports whether the message matches t, ignoring t.Not.
-func (m *message) has(t *words.Term, now time.Time) bool {
-	client := &m.born.Client
+func (m *message) matchesTerm(t *words.Term, now time.Time) bool {
+	client := &m.accepted.Client
 	switch t.Kind {
 	case words.Accepted:
 		return !m.at.Before(t.From) && (t.Until.IsZero() || m.at.Before(t.Until))
 	case words.ID:
-		return string(m.born.ID) == t.Text
+		return string(m.accepted.ID) == t.Text
 	case words.HeaderID:
-		return words.PlainID(m.born.HeaderID) == t.Text
+		return words.PlainID(m.accepted.HeaderID) == t.Text
 	case words.Address:
-		return m.from(t.Text) || m.to(t.Text) || words.PlainID(m.born.HeaderID) == t.Text
+		return m.matchesSender(t.Text) || m.matchesRecipient(t.Text) || words.PlainID(m.accepted.HeaderID) == t.Text
 	case words.Place:
-		return m.from(t.Text) || m.to(t.Text) || m.host(t.Text) || called(client, t.Text)
+		return m.matchesSender(t.Text) || m.matchesRecipient(t.Text) || m.matchesHost(t.Text) || matchesClient(client, t.Text)
 	case words.To:
-		return m.to(t.Text)
+		return m.matchesRecipient(t.Text)
 	case words.From:
-		return m.from(t.Text)
+		return m.matchesSender(t.Text)
 	case words.Host:
-		return m.host(t.Text)
+		return m.matchesHost(t.Text)
 	case words.Client:
-		return called(client, t.Text)
+		return matchesClient(client, t.Text)
 	case words.Login:
 		return mail.Fold(client.Login) == t.Text
 	case words.App:
-		return mail.Fold(m.born.Application.Name) == t.Text
+		return mail.Fold(m.accepted.Application.Name) == t.Text
 	case words.Tag:
-		return slices.ContainsFunc(m.born.Application.Tags, func(tag mail.Var) bool {
+		return slices.ContainsFunc(m.accepted.Application.Tags, func(tag mail.Var) bool {
 			texts := words.TagTexts(tag)
 			return slices.Contains(texts[:], t.Text)
 		})
@@ -68,16 +68,16 @@ func (m *message) has(t *words.Term, now time.Time) bool {
 }
 
 // matchesSender reports whether text names the envelope sender.
-func (m *message) from(text string) bool { return words.Names(m.born.Envelope.From, text) }
+func (m *message) matchesSender(text string) bool { return words.Names(m.accepted.Envelope.From, text) }
 
 // matchesRecipient reports whether text names any recipient.
-func (m *message) to(text string) bool {
-	return slices.ContainsFunc(m.people, func(p person) bool { return words.Names(p.address, text) })
+func (m *message) matchesRecipient(text string) bool {
+	return slices.ContainsFunc(m.recipients, func(p recipient) bool { return words.Names(p.address, text) })
 }
 
 // matchesHost reports whether any attempt went to the host that text names.
-func (m *message) host(text string) bool {
-	return slices.ContainsFunc(m.tried, func(a attempt) bool { return a.isAt(text) })
+func (m *message) matchesHost(text string) bool {
+	return slices.ContainsFunc(m.attempts, func(a attempt) bool { return a.isAt(text) })
 }
 
 // isAt reports whether the attempt went to the given IP address, host name or a name under it.
@@ -85,13 +85,13 @@ func (a *attempt) isAt(host string) bool { return a.IP == host || words.Below(ma
 
 // matchesClient reports whether text is the client's IP address, or its host or HELO name or a parent domain
 // of either.
-func called(c *event.Client, text string) bool {
+func matchesClient(c *event.Client, text string) bool {
 	return c.IP == text || words.Below(mail.Fold(c.Name), text) || words.Below(mail.Fold(c.Helo), text)
 }
 
 // hasReply reports whether any attempt's reply contains the words in text.
 func (m *message) hasReply(text string) bool {
-	return slices.ContainsFunc(m.tried, func(a attempt) bool {
+	return slices.ContainsFunc(m.attempts, func(a attempt) bool {
 		return words.Within(words.Plain(a.Reply.String()), text)
 	})
 }
@@ -100,10 +100,10 @@ func (m *message) hasReply(text string) bool {
 // for them count. Attempts at a host that q names are preferred.
 func (m *message) lastAttempt(q words.Query) *attempt {
 	var anywhere *attempt
-	named := slices.ContainsFunc(m.people, func(p person) bool { return p.wanted(q) })
-	for i := len(m.tried) - 1; i >= 0; i-- {
-		a := &m.tried[i]
-		if named && !slices.ContainsFunc(a.recipients, func(n uint32) bool { return m.standsFor(n, q) }) {
+	named := slices.ContainsFunc(m.recipients, func(p recipient) bool { return p.namedBy(q) })
+	for i := len(m.attempts) - 1; i >= 0; i-- {
+		a := &m.attempts[i]
+		if named && !slices.ContainsFunc(a.recipients, func(n uint32) bool { return m.namedOrExpanded(n, q) }) {
 			continue
 		}
 		if !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return t.Kind == words.Host && !t.Not && !a.isAt(t.Text) }) {
@@ -115,22 +115,22 @@ func (m *message) lastAttempt(q words.Query) *attempt {
 }
 
 // namedOrExpanded reports whether q names recipient n, or a recipient that n was expanded from.
-func (m *message) standsFor(n uint32, q words.Query) bool {
-	for int(n) < len(m.people) {
-		p := &m.people[n]
-		if p.wanted(q) {
+func (m *message) namedOrExpanded(n uint32, q words.Query) bool {
+	for int(n) < len(m.recipients) {
+		p := &m.recipients[n]
+		if p.namedBy(q) {
 			return true
 		}
-		if p.instead == 0 || p.instead > n {
+		if p.parent == 0 || p.parent > n {
 			break
 		}
-		n = p.instead - 1
+		n = p.parent - 1
 	}
 	return false
 }
 
 // namedBy reports whether q names the recipient.
-func (p *person) wanted(q words.Query) bool {
+func (p *recipient) namedBy(q words.Query) bool {
 	return slices.ContainsFunc(q.Terms, func(t words.Term) bool {
 		return !t.Not && slices.Contains([]words.Kind{words.To, words.Address, words.Place}, t.Kind) && words.Names(p.address, t.Text)
 	})

@@ -32,18 +32,18 @@ type Found struct {
 }
 
 // maxTo is the number of recipients listed in Found.To.
-const mostTo = 3
+const maxTo = 3
 
 // recipient is a recipient and its delivery state.
-type person struct {
+type recipient struct {
 	address mail.Address
 	phase   state.Phase
 	// doubt is set if the last attempt may have delivered the message.
 	doubt bool
 	// original is set for recipients of the original envelope.
-	first bool
+	original bool
 	// parent is 1 plus the index of the recipient that this one replaced, or 0 for none.
-	instead uint32
+	parent uint32
 }
 
 // attempt is the result of a delivery attempt for some recipients.
@@ -55,10 +55,10 @@ type attempt struct {
 
 // message is the searchable summary of a message's history.
 type message struct {
-	born   *event.Accepted
-	at     time.Time
-	people []person
-	tried  []attempt
+	accepted   *event.Accepted
+	at         time.Time
+	recipients []recipient
+	attempts   []attempt
 	// last is the time of the newest record.
 	last time.Time
 	// open is the queued message, or nil once it has completed.
@@ -66,10 +66,10 @@ type message struct {
 }
 
 // subject returns the decoded subject.
-func (m *message) subject() string { return encoded.Words(m.born.Subject) }
+func (m *message) subject() string { return encoded.Words(m.accepted.Subject) }
 
 // summarize replays a history into a message. It returns false if the history is not that of a message.
-func read(history []state.Record) (*message, bool) {
+func summarize(history []state.Record) (*message, bool) {
 	if len(history) == 0 {
 		return nil, false
 	}
@@ -77,9 +77,9 @@ func read(history []state.Record) (*message, bool) {
 	if !ok {
 		return nil, false // an abandoned ID, or a shared key-value entry
 	}
-	m := &message{born: born, at: history[0].At, last: history[len(history)-1].At, people: make([]person, 0, len(born.Envelope.Recipients))}
+	m := &message{accepted: born, at: history[0].At, last: history[len(history)-1].At, recipients: make([]recipient, 0, len(born.Envelope.Recipients))}
 	for i := range born.Envelope.Recipients {
-		m.people = append(m.people, person{address: born.Envelope.Recipients[i].Address, first: true})
+		m.recipients = append(m.recipients, recipient{address: born.Envelope.Recipients[i].Address, original: true})
 	}
 	for _, r := range history[1:] {
 		m.apply(r)
@@ -91,7 +91,7 @@ func read(history []state.Record) (*message, bool) {
 func (m *message) apply(r state.Record) {
 	switch e := r.Event.(type) {
 	case *event.Doubted:
-		m.each(e.Recipients, func(p *person) { p.doubt = true })
+		m.updateQueued(e.Recipients, func(p *recipient) { p.doubt = true })
 	case *event.Delivered:
 		m.addAttempt(r.At, e.Recipients, state.Delivered, e.Attempt)
 	case *event.Deferred:
@@ -103,58 +103,58 @@ func (m *message) apply(r state.Record) {
 	case *event.Expired:
 		m.addAttempt(r.At, e.Recipients, state.Expired, e.Attempt)
 	case *event.Removed:
-		m.discard(state.Removed)
+		m.finishAll(state.Removed)
 	case *event.Bounced:
-		m.discard(state.Bounced)
+		m.finishAll(state.Bounced)
 	case *event.BounceReceived:
-		m.tried = append(m.tried, attempt{event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}, []uint32{e.Recipient}, r.At})
-		if int(e.Recipient) < len(m.people) {
-			m.people[e.Recipient].phase = state.Bounced
+		m.attempts = append(m.attempts, attempt{event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}, []uint32{e.Recipient}, r.At})
+		if int(e.Recipient) < len(m.recipients) {
+			m.recipients[e.Recipient].phase = state.Bounced
 		}
 	case *event.Expanded:
 		if !e.More {
-			m.each([]uint32{e.Recipient}, func(p *person) { p.phase = state.Expanded })
+			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.phase = state.Expanded })
 		}
 		for i := range e.Into {
-			m.people = append(m.people, person{address: e.Into[i].Address, instead: e.Recipient + 1})
+			m.recipients = append(m.recipients, recipient{address: e.Into[i].Address, parent: e.Recipient + 1})
 		}
 	case *event.Edited:
-		m.each(e.Drop, func(p *person) { p.phase = state.Removed })
+		m.updateQueued(e.Drop, func(p *recipient) { p.phase = state.Removed })
 		for i := range e.Add {
 			if e.Add[i].Instead > 0 {
-				m.each([]uint32{e.Add[i].Instead - 1}, func(p *person) { p.phase = state.Expanded })
+				m.updateQueued([]uint32{e.Add[i].Instead - 1}, func(p *recipient) { p.phase = state.Expanded })
 			}
-			m.people = append(m.people, person{address: e.Add[i].Address, instead: e.Add[i].Instead})
+			m.recipients = append(m.recipients, recipient{address: e.Add[i].Address, parent: e.Add[i].Instead})
 		}
 	}
 }
 
 // updateQueued calls change for each of the given recipients that is still queued.
-func (m *message) each(numbers []uint32, change func(*person)) {
+func (m *message) updateQueued(numbers []uint32, change func(*recipient)) {
 	for _, n := range numbers {
-		if int(n) < len(m.people) && m.people[n].phase.Open() {
-			change(&m.people[n])
+		if int(n) < len(m.recipients) && m.recipients[n].phase.Open() {
+			change(&m.recipients[n])
 		}
 	}
 }
 
 // addAttempt records an attempt and moves its queued recipients to phase.
 func (m *message) addAttempt(at time.Time, numbers []uint32, phase state.Phase, a event.Attempt) {
-	m.tried = append(m.tried, attempt{a, numbers, at})
-	m.each(numbers, func(p *person) { p.phase, p.doubt = phase, false })
+	m.attempts = append(m.attempts, attempt{a, numbers, at})
+	m.updateQueued(numbers, func(p *recipient) { p.phase, p.doubt = phase, false })
 }
 
 // finishAll moves all queued recipients to phase.
-func (m *message) discard(phase state.Phase) {
-	for i := range m.people {
-		if m.people[i].phase.Open() {
-			m.people[i].phase = phase
+func (m *message) finishAll(phase state.Phase) {
+	for i := range m.recipients {
+		if m.recipients[i].phase.Open() {
+			m.recipients[i].phase = phase
 		}
 	}
 }
 
 // failureStates lists the recipient outcomes that determine a completed message's state, worst first.
-var sad = []struct {
+var failureStates = []struct {
 	phase state.Phase
 	name  string
 }{{state.Failed, words.Failed}, {state.Expired, words.Expired}, {state.Bounced, words.Bounced}, {state.Removed, words.Removed}}
@@ -162,11 +162,11 @@ var sad = []struct {
 // state returns the message's state at now and the time of its next attempt.
 func (m *message) state(now time.Time) (name string, next time.Time) {
 	if m.open != nil {
-		return Standing(m.open, m.doubts(), now)
+		return Standing(m.open, m.inDoubt(), now)
 	}
-	for _, end := range sad {
-		for i := range m.people {
-			if m.people[i].phase == end.phase {
+	for _, end := range failureStates {
+		for i := range m.recipients {
+			if m.recipients[i].phase == end.phase {
 				return end.name, next
 			}
 		}
@@ -175,9 +175,9 @@ func (m *message) state(now time.Time) (name string, next time.Time) {
 }
 
 // inDoubt reports whether a recipient that is still queued may already have received the message.
-func (m *message) doubts() bool {
-	for i := range m.people {
-		if m.people[i].doubt && m.people[i].phase.Open() {
+func (m *message) inDoubt() bool {
+	for i := range m.recipients {
+		if m.recipients[i].doubt && m.recipients[i].phase.Open() {
 			return true
 		}
 	}
@@ -210,13 +210,13 @@ func Standing(m *state.Message, doubts bool, now time.Time) (name string, next t
 }
 
 // result returns the message as a search result, listing the recipients that q names first.
-func (m *message) found(q words.Query, now time.Time) Found {
+func (m *message) result(q words.Query, now time.Time) Found {
 	f := Found{
-		ID: m.born.ID, At: m.at, From: m.born.Envelope.From.String(), Subject: m.subject(),
-		Recipients: len(m.born.Envelope.Recipients), To: []string{},
+		ID: m.accepted.ID, At: m.at, From: m.accepted.Envelope.From.String(), Subject: m.subject(),
+		Recipients: len(m.accepted.Envelope.Recipients), To: []string{},
 	}
 	f.State, f.Next = m.state(now)
-	if tags := m.born.Application.Tags; len(tags) > 0 {
+	if tags := m.accepted.Application.Tags; len(tags) > 0 {
 		f.Tags = make(map[string]string, len(tags))
 		for _, tag := range tags {
 			f.Tags[tag.Name] = tag.Text
@@ -232,8 +232,8 @@ func (m *message) found(q words.Query, now time.Time) Found {
 		}
 	}
 	for _, wanted := range []bool{true, false} {
-		for i := range m.people {
-			if p := &m.people[i]; len(f.To) < mostTo && p.wanted(q) == wanted && (p.first || wanted) {
+		for i := range m.recipients {
+			if p := &m.recipients[i]; len(f.To) < maxTo && p.namedBy(q) == wanted && (p.original || wanted) {
 				f.To = append(f.To, p.address.String())
 			}
 		}

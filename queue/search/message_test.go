@@ -18,7 +18,7 @@ func TestWhatIsShownOfAMessage(t *testing.T) {
 	deferred := func(n uint32, host string) state.Record {
 		return state.Record{Event: &event.Deferred{Recipients: []uint32{n}, Error: event.ErrorRefused, Attempt: event.Attempt{Host: host}}}
 	}
-	m, _ := read([]state.Record{
+	m, _ := summarize([]state.Record{
 		{Event: &event.Accepted{
 			Subject:  "=?iso-8859-1?q?R=FCckruf?= =?koi8-r?b?096j1A==?=",
 			Envelope: mail.Envelope{Recipients: []mail.Recipient{to("a.example"), to("b.example"), to("c.example")}},
@@ -32,7 +32,7 @@ func TestWhatIsShownOfAMessage(t *testing.T) {
 		if err != nil || !m.matches(q, time.Now()) {
 			t.Fatalf("%s does not find it: %v", query, err)
 		}
-		if f := m.found(q, time.Now()); f.Host != host || f.Subject != "Rückrufсчёт" {
+		if f := m.result(q, time.Now()); f.Host != host || f.Subject != "Rückrufсчёт" {
 			t.Errorf("%s: %+v", query, f)
 		}
 	}

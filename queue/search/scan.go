@@ -32,12 +32,12 @@ type Page struct {
 
 const (
 	// The initial and the minimum length of a scan's time window.
-	firstStretch = time.Second
-	leastStretch = time.Millisecond
+	firstWindow = time.Second
+	minWindow   = time.Millisecond
 	// A window with more than maxPerWindow messages is shortened. One with fewer than minPerWindow is followed
 	// by a longer one.
-	full = 1024
-	few  = 128
+	maxPerWindow = 1024
+	minPerWindow = 128
 )
 
 // Shard gives a search access to one shard's state and index.
@@ -73,8 +73,8 @@ func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, er
 		if err != nil {
 			return p, err
 		}
-		from, until := bounds(ask, now, h.Timeline)
-		before := begin(until)
+		from, until := idTimeRange(ask, now, h.Timeline)
+		before := firstID(until)
 		if ask.Before != "" {
 			before = min(before, ask.Before)
 		}
@@ -84,7 +84,7 @@ func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, er
 		}
 	}
 	err = h.View(func(r state.Reader) {
-		s := &scan{ctx: ctx, r: r, ask: ask, now: now, timeline: h.Timeline, days: state.Days(r)}
+		s := &scan{ctx: ctx, r: r, req: ask, now: now, timeline: h.Timeline, days: state.Days(r)}
 		if ask.Query.OnlyOpen() {
 			s.days = nil // no completed message can match
 		}
@@ -92,14 +92,14 @@ func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, er
 			s.days = slices.DeleteFunc(slices.Clone(s.days), func(day uint32) bool { return day < keys.DayOf(touched) })
 		}
 		p = s.page(walk)
-		p.Since = h.Timeline.Wall(since(r, state.Days(r)))
+		p.Since = h.Timeline.Wall(historyStart(r, state.Days(r)))
 	})
 	return p, err
 }
 
 // idTimeRange returns the range of ID timestamps that a request has to cover.
-func bounds(ask Request, now time.Time, timeline state.Timeline) (from, until time.Time) {
-	from, until = ask.Query.Between()
+func idTimeRange(req Request, now time.Time, timeline state.Timeline) (from, until time.Time) {
+	from, until = req.Query.Between()
 	// An ID is generated up to a day before its message is accepted.
 	if !from.IsZero() {
 		from = from.Add(-24 * time.Hour)
@@ -110,48 +110,48 @@ func bounds(ask Request, now time.Time, timeline state.Timeline) (from, until ti
 	if stamp := timeline.Stamp(until); stamp.After(until) {
 		until = stamp.Add(time.Hour)
 	}
-	if ask.Before != "" && ask.Before.Time().Before(until) {
-		until = ask.Before.Time().Add(time.Millisecond)
+	if req.Before != "" && req.Before.Time().Before(until) {
+		until = req.Before.Time().Add(time.Millisecond)
 	}
 	return from, until
 }
 
 // page runs the search: by ID, or through walk if it is not nil, and then by scanning time windows backward.
 func (s *scan) page(walk Walk) (p Page) {
-	if id := s.ask.Query.ByID(); id != "" {
-		s.look(id)
-		p.Messages = s.take()
+	if id := s.req.Query.ByID(); id != "" {
+		s.checkID(id)
+		p.Messages = s.takeMatches()
 		return p
 	}
-	from, hi := bounds(s.ask, s.now, s.timeline)
+	from, hi := idTimeRange(s.req, s.now, s.timeline)
 	if walk != nil {
-		if s.follow(walk, from, &p) {
+		if s.followIndex(walk, from, &p) {
 			return p
 		}
-		if s.ask.Before != "" && s.ask.Before.Time().Before(hi) {
-			hi = s.ask.Before.Time().Add(time.Millisecond)
+		if s.req.Before != "" && s.req.Before.Time().Before(hi) {
+			hi = s.req.Before.Time().Add(time.Millisecond)
 		}
 	}
-	stretch := firstStretch
+	stretch := firstWindow
 	if hi.After(s.now) { // future IDs come only from clocks that are ahead
 		stretch += hi.Sub(s.now)
 	}
 	for hi.After(from) && hi.UnixMilli() > 0 {
 		lo := hi.Add(-stretch)
-		if stretch > leastStretch && s.crowded(lo, hi) {
-			stretch = max(stretch/4, leastStretch)
+		if stretch > minWindow && s.crowded(lo, hi) {
+			stretch = max(stretch/4, minWindow)
 			continue
 		}
-		seen := s.between(lo, hi)
+		seen := s.scanWindow(lo, hi)
 		if s.ctx.Err() != nil {
-			p.Until, p.More = begin(hi), true
+			p.Until, p.More = firstID(hi), true
 			break
 		}
-		p.Messages = append(p.Messages, s.take()...)
-		if hi = lo; seen < few {
+		p.Messages = append(p.Messages, s.takeMatches()...)
+		if hi = lo; seen < minPerWindow {
 			stretch *= 8
 		}
-		if s.full(&p) {
+		if s.finishIfFull(&p) {
 			break
 		}
 	}
@@ -159,18 +159,18 @@ func (s *scan) page(walk Walk) (p Page) {
 }
 
 // finishIfFull reports whether p has reached the limit, and if so truncates it and sets its cursor.
-func (s *scan) full(p *Page) bool {
-	if len(p.Messages) < s.ask.Limit {
+func (s *scan) finishIfFull(p *Page) bool {
+	if len(p.Messages) < s.req.Limit {
 		return false
 	}
-	p.Messages = p.Messages[:s.ask.Limit]
-	p.Until, p.More = p.Messages[s.ask.Limit-1].ID, true
+	p.Messages = p.Messages[:s.req.Limit]
+	p.Until, p.More = p.Messages[s.req.Limit-1].ID, true
 	return true
 }
 
 // followIndex checks the index's candidates and adds the matches to p. It reports whether the page is done. If
 // not, the history below req.Before remains to be scanned.
-func (s *scan) follow(walk Walk, from time.Time, p *Page) (done bool) {
+func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 	if walk.Open() && state.Count(s.r).Messages > 0 {
 		var open []mail.MessageID
 		state.Open(s.r, "", func(id mail.MessageID) bool {
@@ -181,10 +181,10 @@ func (s *scan) follow(walk Walk, from time.Time, p *Page) (done bool) {
 	}
 	for {
 		if s.ctx.Err() != nil {
-			p.Until, p.More = s.ask.Before, true
+			p.Until, p.More = s.req.Before, true
 			if p.Until == "" {
-				_, until := bounds(s.ask, s.now, s.timeline)
-				p.Until = begin(until)
+				_, until := idTimeRange(s.req, s.now, s.timeline)
+				p.Until = firstID(until)
 			}
 			return true
 		}
@@ -198,27 +198,27 @@ func (s *scan) follow(walk Walk, from time.Time, p *Page) (done bool) {
 		if id.Time().Before(from) {
 			return true
 		}
-		s.look(id)
-		p.Messages = append(p.Messages, s.take()...)
-		s.ask.Before = id
-		if s.full(p) {
+		s.checkID(id)
+		p.Messages = append(p.Messages, s.takeMatches()...)
+		s.req.Before = id
+		if s.finishIfFull(p) {
 			return true
 		}
 	}
-	if floor := begin(walk.Floor()); s.ask.Before == "" || floor < s.ask.Before {
-		s.ask.Before = floor
+	if floor := firstID(walk.Floor()); s.req.Before == "" || floor < s.req.Before {
+		s.req.Before = floor
 	}
 	return false
 }
 
 // firstID returns the lowest possible ID with timestamp t.
-func begin(t time.Time) mail.MessageID {
+func firstID(t time.Time) mail.MessageID {
 	return mail.NewMessageID(time.UnixMilli(max(t.UnixMilli(), 0)), 0, [5]byte{})
 }
 
 // historyStart returns the start of the oldest retained day, or the time of the oldest queued message if that
 // is earlier.
-func since(r state.Reader, days []uint32) time.Time {
+func historyStart(r state.Reader, days []uint32) time.Time {
 	var first time.Time
 	if len(days) > 0 {
 		first = keys.DayEnd(days[0]).Add(-24 * time.Hour)
@@ -239,17 +239,17 @@ func since(r state.Reader, days []uint32) time.Time {
 type scan struct {
 	ctx   context.Context
 	r     state.Reader
-	ask   Request
+	req   Request
 	now   time.Time
 	days  []uint32
 	found []Found
-	pace
+	throttle
 
 	timeline state.Timeline
 }
 
 // throttle makes a long search sleep half of the time, so that it does not starve mail processing.
-type pace struct {
+type throttle struct {
 	began time.Time
 	done  int
 }
@@ -257,27 +257,27 @@ type pace struct {
 const (
 	// A search runs unthrottled for throttleAfter, and then alternates between working and sleeping for
 	// throttleSlice.
-	quick = 100 * time.Millisecond
-	rest  = 10 * time.Millisecond
+	throttleAfter = 100 * time.Millisecond
+	throttleSlice = 10 * time.Millisecond
 )
 
 // step must be called for each message. It sleeps when the time slice is used up.
-func (p *pace) step() {
+func (p *throttle) step() {
 	if p.done++; p.done%64 != 0 {
 		return
 	}
 	now := time.Now()
 	if p.began.IsZero() {
-		p.began = now.Add(quick)
+		p.began = now.Add(throttleAfter)
 	}
-	if now.Sub(p.began) > rest {
-		time.Sleep(rest)
+	if now.Sub(p.began) > throttleSlice {
+		time.Sleep(throttleSlice)
 		p.began = time.Now()
 	}
 }
 
 // takeMatches returns the collected matches, newest first, and clears them.
-func (s *scan) take() []Found {
+func (s *scan) takeMatches() []Found {
 	found := s.found
 	s.found = nil
 	slices.SortFunc(found, func(a, b Found) int { return strings.Compare(string(b.ID), string(a.ID)) })
@@ -285,41 +285,41 @@ func (s *scan) take() []Found {
 }
 
 // idRange returns the ID range for a time window, excluding the IDs already examined.
-func (s *scan) span(from, until time.Time) (lo, hi mail.MessageID) {
-	lo, hi = begin(from), begin(until)
-	if s.ask.Before != "" {
-		hi = min(hi, s.ask.Before)
+func (s *scan) idRange(from, until time.Time) (lo, hi mail.MessageID) {
+	lo, hi = firstID(from), firstID(until)
+	if s.req.Before != "" {
+		hi = min(hi, s.req.Before)
 	}
 	return lo, hi
 }
 
 // crowded reports whether a time window has more than maxPerWindow messages, without decoding them.
 func (s *scan) crowded(from, until time.Time) bool {
-	lo, hi := s.span(from, until)
+	lo, hi := s.idRange(from, until)
 	seen := 0
 	state.OpenFrom(s.r, lo, hi, func(mail.MessageID) bool {
 		seen++
-		return seen <= full
+		return seen <= maxPerWindow
 	})
 	for _, day := range s.days {
-		if keys.DayEnd(day).After(from) && seen <= full {
+		if keys.DayEnd(day).After(from) && seen <= maxPerWindow {
 			state.Ended(s.r, day, lo, hi, func(state.Past) bool {
 				seen++
-				return seen <= full
+				return seen <= maxPerWindow
 			})
 		}
 	}
-	return seen > full
+	return seen > maxPerWindow
 }
 
 // scanWindow matches the messages whose IDs fall in a time window, until ctx is canceled. It returns the
 // number examined.
-func (s *scan) between(from, until time.Time) (seen int) {
-	lo, hi := s.span(from, until)
+func (s *scan) scanWindow(from, until time.Time) (seen int) {
+	lo, hi := s.idRange(from, until)
 	s.found = nil
 	state.OpenFrom(s.r, lo, hi, func(id mail.MessageID) bool {
 		seen++
-		s.look(id)
+		s.checkID(id)
 		return s.ctx.Err() == nil
 	})
 	for _, day := range s.days {
@@ -328,7 +328,7 @@ func (s *scan) between(from, until time.Time) (seen int) {
 		}
 		state.Ended(s.r, day, lo, hi, func(p state.Past) bool {
 			seen++
-			s.judge(p.History(), nil)
+			s.checkHistory(p.History(), nil)
 			return s.ctx.Err() == nil
 		})
 	}
@@ -336,20 +336,20 @@ func (s *scan) between(from, until time.Time) (seen int) {
 }
 
 // checkID loads one message and collects it if it matches.
-func (s *scan) look(id mail.MessageID) {
+func (s *scan) checkID(id mail.MessageID) {
 	open, _ := state.Load(s.r, id)
 	history, _ := state.History(s.r, id)
-	s.judge(history, open)
+	s.checkHistory(history, open)
 }
 
 // checkHistory collects a message if it matches the query. open is nil for a completed message.
-func (s *scan) judge(history []state.Record, open *state.Message) {
+func (s *scan) checkHistory(history []state.Record, open *state.Message) {
 	s.step()
-	m, ok := read(history)
+	m, ok := summarize(history)
 	if !ok {
 		return
 	}
-	if m.open = open; m.matches(s.ask.Query, s.now) {
-		s.found = append(s.found, m.found(s.ask.Query, s.now))
+	if m.open = open; m.matches(s.req.Query, s.now) {
+		s.found = append(s.found, m.result(s.req.Query, s.now))
 	}
 }

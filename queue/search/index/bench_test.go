@@ -35,7 +35,7 @@ func fill(b *testing.B, s *shard, count int) {
 		born.Envelope.Recipients[0].Address = mail.Address{Local: fmt.Sprint("customer", n/3), Domain: fmt.Sprintf("d%d.example", n%5000)}
 		sent.Attempt.Host, sent.Attempt.Reply.Text = fmt.Sprintf("mx.d%d.example", n%5000), fmt.Sprintf("Ok: queued as 4X%xyZ", n)
 		for _, e := range []event.Event{born, sent} {
-			if err := s.takeIn([]state.Record{{ID: id, At: at, Event: e}}, nil); err != nil {
+			if err := s.indexRecords([]state.Record{{ID: id, At: at, Event: e}}, nil); err != nil {
 				b.Fatal(err)
 			}
 		}

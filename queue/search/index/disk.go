@@ -13,7 +13,7 @@ type disk struct {
 func (d disk) Unwrap() vfs.FS { return d.FS }
 
 // wrapFile wraps a newly opened file to hide its errors. If opening failed, it substitutes an in-memory file.
-func (d disk) file(f vfs.File, err error) (vfs.File, error) {
+func (d disk) wrapFile(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		d.failed(err)
 		if f, err = vfs.NewMem().Create("lost", vfs.WriteCategoryUnspecified); err != nil {
@@ -25,16 +25,16 @@ func (d disk) file(f vfs.File, err error) (vfs.File, error) {
 
 // Create implements vfs.FS.
 func (d disk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return d.file(d.FS.Create(name, c))
+	return d.wrapFile(d.FS.Create(name, c))
 }
 
 // ReuseForWrite implements vfs.FS.
 func (d disk) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return d.file(d.FS.ReuseForWrite(from, to, c))
+	return d.wrapFile(d.FS.ReuseForWrite(from, to, c))
 }
 
 // OpenDir implements vfs.FS.
-func (d disk) OpenDir(name string) (vfs.File, error) { return d.file(d.FS.OpenDir(name)) }
+func (d disk) OpenDir(name string) (vfs.File, error) { return d.wrapFile(d.FS.OpenDir(name)) }
 
 // Rename implements vfs.FS.
 func (d disk) Rename(from, to string) error {

@@ -28,8 +28,8 @@ type Walk struct {
 	segments []segment
 	days     map[uint32]map[uint32]set
 	// candidates holds the IDs found but not yet returned, ascending.
-	waiting []mail.MessageID
-	floor   time.Time
+	candidates []mail.MessageID
+	floor      time.Time
 }
 
 // Find starts a search for messages that may satisfy all clauses, with IDs below before and not older than
@@ -42,7 +42,7 @@ func (x *Index) Find(id uint16, clauses []Clause, open int, from time.Time, befo
 	}
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	if x.db == nil || x.why() != nil {
+	if x.db == nil || x.failure() != nil {
 		return nil, ErrNotReady
 	}
 	s.mu.Lock()
@@ -50,7 +50,7 @@ func (x *Index) Find(id uint16, clauses []Clause, open int, from time.Time, befo
 	if !s.loaded || s.missing {
 		return nil, ErrNotReady
 	}
-	if _, err := s.take(); err != nil {
+	if _, err := s.indexPending(); err != nil {
 		x.fail(err)
 		return nil, ErrNotReady
 	}
@@ -64,13 +64,13 @@ func (x *Index) Find(id uint16, clauses []Clause, open int, from time.Time, befo
 		}
 	}
 	slices.SortFunc(w.segments, func(a, b segment) int { return strings.Compare(string(b.newest), string(a.newest)) })
-	if !w.choose(clauses, open, &s.live) {
+	if !w.chooseClause(clauses, open, &s.live) {
 		return nil, ErrNotReady
 	}
 	for n := range s.live.find(w.clause).all() {
-		w.waiting = append(w.waiting, s.live.id(n))
+		w.candidates = append(w.candidates, s.live.id(n))
 	}
-	slices.Sort(w.waiting)
+	slices.Sort(w.candidates)
 	return w, nil
 }
 
@@ -89,17 +89,17 @@ func (b *builder) find(c Clause) set {
 		if i == 0 {
 			found = some
 		}
-		found.keep(some)
+		found.intersect(some)
 	}
 	return found
 }
 
 // minSelectivity is the ratio of messages to candidates below which a scan is faster.
-const most = 8
+const minSelectivity = 8
 
 // chooseClause selects the clause with the fewest candidates in the newest day. It returns false if there are
 // too many, or on a read error.
-func (w *Walk) choose(clauses []Clause, open int, live *builder) bool {
+func (w *Walk) chooseClause(clauses []Clause, open int, live *builder) bool {
 	best, fewest := Walk{}, -1
 	messages := live.count()
 	for _, seg := range w.segments {
@@ -127,7 +127,7 @@ func (w *Walk) choose(clauses []Clause, open int, live *builder) bool {
 		}
 	}
 	w.clause, w.days = best.clause, best.days
-	return fewest < 1000 || fewest < messages/most
+	return fewest < 1000 || fewest < messages/minSelectivity
 }
 
 // Open reports whether any queued message may match. If so, the caller must Add them all.
@@ -135,8 +135,8 @@ func (w *Walk) Open() bool { return w.clause.Open }
 
 // Add adds candidates to the walk.
 func (w *Walk) Add(ids []mail.MessageID) {
-	w.waiting = append(w.waiting, ids...)
-	slices.Sort(w.waiting)
+	w.candidates = append(w.candidates, ids...)
+	slices.Sort(w.candidates)
 }
 
 // Floor returns the time before which accepted messages may be missing from the index.
@@ -145,13 +145,13 @@ func (w *Walk) Floor() time.Time { return w.floor }
 // Next returns the next candidate, newest first, or "" at the end.
 func (w *Walk) Next() (mail.MessageID, error) {
 	for {
-		for n := len(w.waiting); n > 0; n = len(w.waiting) {
-			id := w.waiting[n-1]
+		for n := len(w.candidates); n > 0; n = len(w.candidates) {
+			id := w.candidates[n-1]
 			if len(w.segments) > 0 && id <= w.segments[0].newest {
 				break // an unread segment may hold a newer one
 			}
-			w.waiting = w.waiting[:n-1]
-			if id >= w.before || n > 1 && w.waiting[n-2] == id {
+			w.candidates = w.candidates[:n-1]
+			if id >= w.before || n > 1 && w.candidates[n-2] == id {
 				continue
 			}
 			return id, nil
@@ -159,7 +159,7 @@ func (w *Walk) Next() (mail.MessageID, error) {
 		if len(w.segments) == 0 {
 			return "", nil
 		}
-		if err := w.open(); err != nil {
+		if err := w.readNextSegment(); err != nil {
 			if !errors.Is(err, ErrNotReady) {
 				w.index.fail(err)
 			}
@@ -169,7 +169,7 @@ func (w *Walk) Next() (mail.MessageID, error) {
 }
 
 // readNextSegment adds the candidates of the next segment.
-func (w *Walk) open() error {
+func (w *Walk) readNextSegment() error {
 	w.index.mu.RLock()
 	defer w.index.mu.RUnlock()
 	if w.index.db != w.db { // the index is being rebuilt
@@ -197,9 +197,9 @@ func (w *Walk) open() error {
 		if at+keys.IDLength > len(ids) {
 			return errRow
 		}
-		w.waiting = append(w.waiting, mail.MessageID(ids[at:at+keys.IDLength]))
+		w.candidates = append(w.candidates, mail.MessageID(ids[at:at+keys.IDLength]))
 	}
-	slices.Sort(w.waiting)
+	slices.Sort(w.candidates)
 	return nil
 }
 
@@ -218,7 +218,7 @@ func (w *Walk) hits(seg segment) (set, error) {
 	wanted[seg.number] = seg
 	var day map[uint32]set
 	for i, marks := range w.clause.Marks {
-		some, err := w.any(seg.day, marks, wanted)
+		some, err := w.matchAny(seg.day, marks, wanted)
 		if err != nil {
 			return nil, err
 		}
@@ -226,7 +226,7 @@ func (w *Walk) hits(seg segment) (set, error) {
 			day = some
 		}
 		for number, hits := range day {
-			if hits.keep(some[number]); hits.count() == 0 {
+			if hits.intersect(some[number]); hits.count() == 0 {
 				delete(day, number)
 			}
 		}
@@ -241,14 +241,14 @@ func (w *Walk) hits(seg segment) (set, error) {
 }
 
 // matchAny returns, by segment number, the messages in a day's wanted segments that have any of the marks.
-func (w *Walk) any(day uint32, marks []uint64, wanted map[uint32]segment) (map[uint32]set, error) {
+func (w *Walk) matchAny(day uint32, marks []uint64, wanted map[uint32]segment) (map[uint32]set, error) {
 	found := map[uint32]set{}
 	for _, mark := range marks {
 		read := map[uint16]bool{}
 		for _, seg := range wanted {
-			if begin := beginning(mark, seg.bits); !read[begin] {
+			if begin := bucketPrefix(mark, seg.bits); !read[begin] {
 				read[begin] = true
-				if err := w.scan(day, begin, mark, wanted, found); err != nil {
+				if err := w.scanBuckets(day, begin, mark, wanted, found); err != nil {
 					return nil, err
 				}
 			}
@@ -258,28 +258,28 @@ func (w *Walk) any(day uint32, marks []uint64, wanted map[uint32]segment) (map[u
 }
 
 // scanBuckets reads a day's buckets with the prefix begin, and adds the messages that have mark to into.
-func (w *Walk) scan(day uint32, begin uint16, mark uint64, wanted map[uint32]segment, into map[uint32]set) error {
+func (w *Walk) scanBuckets(day uint32, begin uint16, mark uint64, wanted map[uint32]segment, into map[uint32]set) error {
 	prefix := binary.BigEndian.AppendUint16(dayKey(rowBucket, w.shard, day), begin)
-	it, err := dbOf(w.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
+	it, err := dbOf(w.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
 	if err != nil {
 		return err
 	}
 	for ok := it.First(); ok; ok = it.Next() {
 		number := binary.BigEndian.Uint32(it.Key()[len(prefix):])
 		seg, there := wanted[number]
-		if !there || beginning(mark, seg.bits) != begin {
+		if !there || bucketPrefix(mark, seg.bits) != begin {
 			continue
 		}
 		hits := into[number]
 		if hits == nil {
 			hits = newSet(int(seg.count))
 		}
-		if hits.hits(it.Value(), mark) {
+		if hits.addFromBucket(it.Value(), mark) {
 			row, err := w.index.get(setKey(w.shard, seg, mark))
 			if err != nil {
 				return errors.Join(err, it.Close())
 			}
-			hits.join(decodeSet(row))
+			hits.union(decodeSet(row))
 		}
 		if hits.count() > 0 {
 			into[number] = hits

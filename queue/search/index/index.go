@@ -25,18 +25,18 @@ const (
 	backlog = 128 << 10
 	// After repeated failures, a rebuild waits for retryDelay and until minFreeToRebuild bytes are free,
 	// because recording deliveries needs the remaining space.
-	again     = time.Minute
-	leastRoom = 1 << 30
+	retryDelay       = time.Minute
+	minFreeToRebuild = 1 << 30
 	// minFreeToKeep is the free space below which the index deletes itself, before the disk is full.
-	leastLeft = 256 << 20
+	minFreeToKeep = 256 << 20
 	// cacheBytes and memtableBytes bound the memory of the store.
 	cacheBytes    = 16 << 20
 	memtableBytes = 8 << 20
 	// l0Threshold is the number of overlapping flushes that triggers a compaction. Each compaction rewrites
 	// the day.
-	overlaps = 16
+	l0Threshold = 16
 	// bytesPerSync is large enough that a file is synced only once it is complete.
-	unsynced = 64 << 20
+	bytesPerSync = 64 << 20
 )
 
 // Options holds the location and dependencies of an Index.
@@ -58,8 +58,8 @@ type Index struct {
 	mu sync.RWMutex // held for reading while db is used
 	db any          // nil while closed; see dbOf
 	// brokenMu guards broken, the error that made the index unusable.
-	failing sync.Mutex
-	broken  error
+	brokenMu sync.Mutex
+	broken   error
 
 	shards struct {
 		sync.Mutex
@@ -115,7 +115,7 @@ func (x *Index) Drop(id uint16) {
 func (x *Index) clear(shard uint16) error {
 	for _, row := range []byte{rowCovered, rowSegment, rowIDs, rowBucket, rowSet, rowOutcomes} {
 		prefix := shardKey(row, shard)
-		if err := dbOf(x).DeleteRange(prefix, after(prefix), pebble.NoSync); err != nil {
+		if err := dbOf(x).DeleteRange(prefix, prefixEnd(prefix), pebble.NoSync); err != nil {
 			return err
 		}
 	}
@@ -123,7 +123,7 @@ func (x *Index) clear(shard uint16) error {
 }
 
 // deleteOrphans deletes the rows of shards that were removed while the node was down.
-func (x *Index) sweep() error {
+func (x *Index) deleteOrphans() error {
 	it, err := dbOf(x).NewIter(&pebble.IterOptions{LowerBound: []byte{rowCovered}, UpperBound: []byte{rowCovered + 1}})
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (x *Index) shard(id uint16) *shard {
 }
 
 // allShards returns the followed shards in ID order.
-func (x *Index) all() []*shard {
+func (x *Index) allShards() []*shard {
 	x.shards.Lock()
 	defer x.shards.Unlock()
 	return slices.SortedFunc(maps.Values(x.shards.byID), func(a, b *shard) int { return int(a.id) - int(b.id) })
@@ -168,17 +168,17 @@ func (x *Index) all() []*shard {
 
 // fail marks the index as unusable if err is not nil. Only searches are affected.
 func (x *Index) fail(err error) {
-	x.failing.Lock()
-	defer x.failing.Unlock()
+	x.brokenMu.Lock()
+	defer x.brokenMu.Unlock()
 	if x.broken == nil && err != nil {
 		x.broken = err
 	}
 }
 
 // failure returns the error that made the index unusable, or nil.
-func (x *Index) why() error {
-	x.failing.Lock()
-	defer x.failing.Unlock()
+func (x *Index) failure() error {
+	x.brokenMu.Lock()
+	defer x.brokenMu.Unlock()
 	return x.broken
 }
 
@@ -197,8 +197,8 @@ func (x *Index) Run(ctx context.Context) {
 		wait := time.Duration(0)
 		if !errors.Is(err, errRebuild) {
 			x.o.Log.Error("the search index is unusable and will be rebuilt; searches are slower until then", "err", err)
-			if time.Since(failed) < 2*again || !x.roomy() { // an immediate retry would fail again
-				wait = again
+			if time.Since(failed) < 2*retryDelay || !x.canRebuild() { // an immediate retry would fail again
+				wait = retryDelay
 			}
 			failed = time.Now()
 		}
@@ -206,18 +206,18 @@ func (x *Index) Run(ctx context.Context) {
 		if err := x.o.FS.RemoveAll(x.o.Dir); err != nil {
 			x.o.Log.Error("cannot delete the search index", "err", err)
 		}
-		for _, s := range x.all() {
-			s.forget()
+		for _, s := range x.allShards() {
+			s.reset()
 		}
-		x.rest(ctx, wait)
+		x.waitToRebuild(ctx, wait)
 	}
 }
 
 // waitToRebuild sleeps for wait and, if that is positive, until there is enough free space. It discards new
 // records meanwhile, because the rebuild reads them from the history.
-func (x *Index) rest(ctx context.Context, wait time.Duration) {
-	for end := time.Now().Add(wait); ctx.Err() == nil && (time.Now().Before(end) || wait > 0 && !x.roomy()); {
-		for _, s := range x.all() {
+func (x *Index) waitToRebuild(ctx context.Context, wait time.Duration) {
+	for end := time.Now().Add(wait); ctx.Err() == nil && (time.Now().Before(end) || wait > 0 && !x.canRebuild()); {
+		for _, s := range x.allShards() {
 			_, _ = s.follower.Take(nil)
 		}
 		select {
@@ -228,10 +228,10 @@ func (x *Index) rest(ctx context.Context, wait time.Duration) {
 }
 
 // canRebuild reports whether the disk has enough free space for an index.
-func (x *Index) roomy() bool { return x.left(leastRoom) }
+func (x *Index) canRebuild() bool { return x.hasFree(minFreeToRebuild) }
 
 // hasFree reports whether the disk has at least the given bytes free, or its usage is unknown.
-func (x *Index) left(bytes uint64) bool {
+func (x *Index) hasFree(bytes uint64) bool {
 	disk, err := x.o.FS.GetDiskUsage(x.o.FS.PathDir(x.o.Dir))
 	return err != nil || disk.AvailBytes >= bytes
 }
@@ -241,17 +241,17 @@ func (x *Index) follow(ctx context.Context) error {
 	for {
 		began := time.Now()
 		var done turn
-		for _, s := range x.all() {
+		for _, s := range x.allShards() {
 			one, err := s.advance()
 			if err != nil {
 				return err
 			}
 			done.more, done.mail = done.more || one.more, done.mail || one.mail
 		}
-		if err := x.why(); err != nil {
+		if err := x.failure(); err != nil {
 			return err
 		}
-		if !x.left(leastLeft) {
+		if !x.hasFree(minFreeToKeep) {
 			return errors.New("the disk is nearly full, and the remaining space is reserved for mail")
 		}
 		select {
@@ -267,15 +267,15 @@ func (x *Index) open() error {
 	if err := x.o.FS.MkdirAll(x.o.Dir, 0o700); err != nil {
 		return fmt.Errorf("cannot create the search index directory: %w", err)
 	}
-	x.failing.Lock()
+	x.brokenMu.Lock()
 	x.broken = nil
-	x.failing.Unlock()
+	x.brokenMu.Unlock()
 	cache := pebble.NewCache(cacheBytes)
 	defer cache.Unref()
 	db, err := pebble.Open(x.o.Dir, &pebble.Options{
 		FS: disk{x.o.FS, x.fail}, Cache: cache, MemTableSize: memtableBytes, DisableWAL: true, FormatMajorVersion: pebble.FormatNewest,
 		Logger: logger{x}, MaxOpenFiles: 200,
-		L0CompactionThreshold: overlaps, L0StopWritesThreshold: 4 * overlaps, BytesPerSync: unsynced,
+		L0CompactionThreshold: l0Threshold, L0StopWritesThreshold: 4 * l0Threshold, BytesPerSync: bytesPerSync,
 		EventListener: &pebble.EventListener{BackgroundError: x.fail},
 	})
 	if err != nil {
@@ -290,7 +290,7 @@ func (x *Index) open() error {
 	} else if err == nil && string(known) != format {
 		err = errRebuild
 	}
-	return errors.Join(err, x.sweep(), x.why())
+	return errors.Join(err, x.deleteOrphans(), x.failure())
 }
 
 // get returns a copy of a row, or nil if it does not exist.
@@ -313,8 +313,8 @@ func (x *Index) close() {
 	if x.db == nil {
 		return
 	}
-	if x.why() == nil {
-		for _, s := range x.all() {
+	if x.failure() == nil {
+		for _, s := range x.allShards() {
 			x.fail(s.finish())
 		}
 		x.fail(dbOf(x).Flush())

@@ -64,7 +64,7 @@ func born(n, recipients int) *state.Record {
 // test has the shard take in a record.
 func (s *shard) test(t *testing.T, r *state.Record) {
 	t.Helper()
-	if err := s.takeIn([]state.Record{*r}, nil); err != nil {
+	if err := s.indexRecords([]state.Record{*r}, nil); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -81,10 +81,10 @@ func TestMailingsDoNotFillMemory(t *testing.T) {
 		s.test(t, born(n, recipients))
 		most, known = max(most, len(s.live.postings)), max(known, len(s.domains))
 	}
-	if most > mostPostings+4*recipients || len(s.segments) == 0 {
+	if most > maxPostings+4*recipients || len(s.segments) == 0 {
 		t.Errorf("%d postings in memory, %d segments", most, len(s.segments))
 	}
-	if known > mostKnown/recipients {
+	if known > maxCachedRecipients/recipients {
 		t.Errorf("the domains of %d messages are remembered", known)
 	}
 }
@@ -116,7 +116,7 @@ func TestADayIsForgottenWhileSomebodySearches(t *testing.T) {
 	if id, err := w.Next(); !errors.Is(err, ErrNotReady) {
 		t.Errorf("%q, %v", id, err)
 	}
-	if err := x.why(); err != nil {
+	if err := x.failure(); err != nil {
 		t.Errorf("the index is built anew: %v", err)
 	}
 }
@@ -169,7 +169,7 @@ func TestTheStateIsAskedAtOnce(t *testing.T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := views.Load()
-	if err := s.takeIn(records, nil); err != nil {
+	if err := s.indexRecords(records, nil); err != nil {
 		t.Fatal(err)
 	}
 	if n := views.Load() - before; n != 1 {
@@ -195,10 +195,10 @@ func TestMailGoesFirst(t *testing.T) {
 	s.follower = records.Follow()
 	for n := range 2 {
 		records.Publish([]state.Record{*born(n, 1)})
-		if some, err := s.take(); !some || err != nil {
+		if some, err := s.indexPending(); !some || err != nil {
 			t.Error(some, err)
 		}
-		if some, err := s.take(); some || err != nil {
+		if some, err := s.indexPending(); some || err != nil {
 			t.Error(some, err)
 		}
 	}
@@ -226,7 +226,7 @@ func TestNothingIsKeptForABrokenIndex(t *testing.T) {
 	x := New(Options{Dir: "none", FS: vfs.NewMem()})
 	x.Follow(1, records)
 	records.Publish([]state.Record{*born(1, 1)})
-	x.rest(t.Context(), 100*time.Millisecond)
+	x.waitToRebuild(t.Context(), 100*time.Millisecond)
 	if left, _ := x.shard(1).follower.Take(nil); len(left) > 0 {
 		t.Errorf("%d records wait", len(left))
 	}

@@ -56,11 +56,11 @@ func idsKey(shard uint16, s segment, row uint16) []byte {
 }
 
 // bucketPrefix returns the top bits of mark, padded with zeros to 16 bits.
-func beginning(mark uint64, bits uint8) uint16 { return uint16(mark>>48) &^ (0xffff >> bits) }
+func bucketPrefix(mark uint64, bits uint8) uint16 { return uint16(mark>>48) &^ (0xffff >> bits) }
 
 // bucketKey returns the key of the segment's bucket that holds mark.
 func bucketKey(shard uint16, s segment, mark uint64) []byte {
-	k := binary.BigEndian.AppendUint16(dayKey(rowBucket, shard, s.day), beginning(mark, s.bits))
+	k := binary.BigEndian.AppendUint16(dayKey(rowBucket, shard, s.day), bucketPrefix(mark, s.bits))
 	return binary.BigEndian.AppendUint32(k, s.number)
 }
 
@@ -71,7 +71,7 @@ func setKey(shard uint16, s segment, mark uint64) []byte {
 }
 
 // prefixEnd returns the smallest key that is greater than all keys with the prefix.
-func after(prefix []byte) []byte {
+func prefixEnd(prefix []byte) []byte {
 	k := append([]byte{}, prefix...)
 	for i := len(k) - 1; i >= 0; i-- {
 		if k[i]++; k[i] != 0 {

@@ -45,7 +45,7 @@ func (m *marker) add(of byte, text string) {
 }
 
 // addWords adds a mark for each word of text.
-func (m *marker) each(of byte, text string) {
+func (m *marker) addWords(of byte, text string) {
 	m.words = words.AppendPlain(m.words[:0], text)
 	for rest := m.words; len(rest) > 0; {
 		word, next, _ := bytes.Cut(rest, []byte(" "))
@@ -56,7 +56,7 @@ func (m *marker) each(of byte, text string) {
 }
 
 // addDomain adds marks for a name and its parent domains, except the top-level domain.
-func (m *marker) name(of byte, name string) {
+func (m *marker) addDomain(of byte, name string) {
 	for name = mail.Fold(name); name != ""; {
 		m.add(of, name)
 		_, above, _ := strings.Cut(name, ".")
@@ -68,15 +68,15 @@ func (m *marker) name(of byte, name string) {
 }
 
 // addAddress adds marks for an address, its local-part and its domains.
-func (m *marker) address(of byte, a mail.Address) {
+func (m *marker) addAddress(of byte, a mail.Address) {
 	if a.IsNull() {
 		m.add(of, "<>")
 		return
 	}
 	local := strings.ToLower(a.Local)
 	m.add(of, local)
-	m.name(of, a.Domain)
-	if domain := mail.Fold(a.Domain); simple(local) && domain != "" { // fast path for most addresses
+	m.addDomain(of, a.Domain)
+	if domain := mail.Fold(a.Domain); isSimpleLocal(local) && domain != "" { // fast path for most addresses
 		m.text = append(append(append(append(m.text[:0], of), local...), '@'), domain...)
 		m.marks = append(m.marks, xxhash.Sum64(m.text))
 		return
@@ -85,7 +85,7 @@ func (m *marker) address(of byte, a mail.Address) {
 }
 
 // isSimpleLocal reports whether a lowercase local-part needs neither quoting nor normalization.
-func simple(local string) bool {
+func isSimpleLocal(local string) bool {
 	for i := range len(local) {
 		switch c := local[i]; {
 		case c >= 'a' && c <= 'z', c >= '0' && c <= '9', c == '-', c == '_', c == '+', c == '=':
@@ -98,38 +98,38 @@ func simple(local string) bool {
 }
 
 // eventMarks returns the marks that e adds to its message. The slice is valid until the next call.
-func (m *marker) event(e event.Event) []uint64 {
+func (m *marker) eventMarks(e event.Event) []uint64 {
 	m.marks = m.marks[:0]
 	switch e := e.(type) {
 	case *event.Accepted:
-		m.born(e)
+		m.addAccepted(e)
 	case *event.Delivered:
-		m.attempt(&e.Attempt)
+		m.addAttempt(&e.Attempt)
 	case *event.Deferred:
-		m.attempt(&e.Attempt)
+		m.addAttempt(&e.Attempt)
 	case *event.Failed:
 		m.add(ofState, words.Failed)
-		m.attempt(&e.Attempt)
+		m.addAttempt(&e.Attempt)
 	case *event.Expired:
 		m.add(ofState, words.Expired)
-		m.attempt(&e.Attempt)
+		m.addAttempt(&e.Attempt)
 	case *event.Bounced:
 		m.add(ofState, words.Bounced)
 	case *event.BounceReceived:
 		m.add(ofState, words.Bounced)
-		m.attempt(&event.Attempt{Host: e.Source.Reporter, Reply: e.Reply})
+		m.addAttempt(&event.Attempt{Host: e.Source.Reporter, Reply: e.Reply})
 	case *event.Removed:
 		m.add(ofState, words.Removed)
 	case *event.Expanded:
 		for i := range e.Into {
-			m.address(ofRecipient, e.Into[i].Address)
+			m.addAddress(ofRecipient, e.Into[i].Address)
 		}
 	case *event.Edited:
 		if len(e.Drop) > 0 {
 			m.add(ofState, words.Removed)
 		}
 		for i := range e.Add {
-			m.address(ofRecipient, e.Add[i].Address)
+			m.addAddress(ofRecipient, e.Add[i].Address)
 		}
 	}
 	if len(m.marks) > 32 { // in bulk mail, most recipients share a domain
@@ -140,17 +140,17 @@ func (m *marker) event(e event.Event) []uint64 {
 }
 
 // addAccepted adds marks for the envelope, headers, client and application of an accepted message.
-func (m *marker) born(e *event.Accepted) {
-	m.address(ofSender, e.Envelope.From)
+func (m *marker) addAccepted(e *event.Accepted) {
+	m.addAddress(ofSender, e.Envelope.From)
 	for i := range e.Envelope.Recipients {
-		m.address(ofRecipient, e.Envelope.Recipients[i].Address)
+		m.addAddress(ofRecipient, e.Envelope.Recipients[i].Address)
 	}
 	m.add(ofHeaderID, words.PlainID(e.HeaderID))
-	m.each(ofSubject, encoded.Words(e.Subject))
+	m.addWords(ofSubject, encoded.Words(e.Subject))
 	m.add(ofClient, e.Client.IP)
-	m.name(ofClient, e.Client.Name)
+	m.addDomain(ofClient, e.Client.Name)
 	if e.Client.Helo != e.Client.Name {
-		m.name(ofClient, e.Client.Helo)
+		m.addDomain(ofClient, e.Client.Helo)
 	}
 	m.add(ofLogin, mail.Fold(e.Client.Login))
 	m.add(ofApp, mail.Fold(e.Application.Name))
@@ -162,17 +162,17 @@ func (m *marker) born(e *event.Accepted) {
 }
 
 // addAttempt adds marks for the host and reply of an attempt.
-func (m *marker) attempt(a *event.Attempt) {
+func (m *marker) addAttempt(a *event.Attempt) {
 	if a.IP != a.Host {
 		m.add(ofHost, a.IP)
 	}
-	m.name(ofHost, a.Host)
+	m.addDomain(ofHost, a.Host)
 	if a.Reply.Code != 0 {
 		m.text = strconv.AppendInt(append(m.text[:0], ofReply), int64(a.Reply.Code), 10)
 		m.marks = append(m.marks, xxhash.Sum64(m.text))
 	}
-	m.each(ofReply, a.Reply.Enhanced)
-	m.each(ofReply, a.Reply.Text)
+	m.addWords(ofReply, a.Reply.Enhanced)
+	m.addWords(ofReply, a.Reply.Text)
 }
 
 // Clause is a condition that the index can evaluate.
@@ -191,11 +191,11 @@ func Clauses(q words.Query) []Clause {
 	var born [][]uint64
 	for i := range q.Terms {
 		t := &q.Terms[i]
-		switch marks := demanded(t); {
+		switch marks := termMarks(t); {
 		case t.Kind == words.Is:
-			all = append(all, standing(t)...)
+			all = append(all, stateClause(t)...)
 		case t.Not || len(marks) == 0:
-		case slices.Contains(atBirth, t.Kind):
+		case slices.Contains(acceptedKinds, t.Kind):
 			born = append(born, marks...)
 		default:
 			all = append(all, Clause{Marks: marks})
@@ -208,10 +208,10 @@ func Clauses(q words.Query) []Clause {
 }
 
 // acceptedKinds are the kinds of terms that depend only on the Accepted event.
-var atBirth = []words.Kind{words.From, words.Subject, words.HeaderID, words.Client, words.Login, words.App, words.Tag}
+var acceptedKinds = []words.Kind{words.From, words.Subject, words.HeaderID, words.Client, words.Login, words.App, words.Tag}
 
 // fieldsByKind lists the fields that each kind of term searches.
-var places = map[words.Kind][]byte{
+var fieldsByKind = map[words.Kind][]byte{
 	words.Address: {ofSender, ofRecipient, ofHeaderID}, words.Place: {ofSender, ofRecipient, ofClient, ofHost},
 	words.HeaderID: {ofHeaderID}, words.To: {ofRecipient}, words.From: {ofSender}, words.Host: {ofHost}, words.Client: {ofClient},
 	words.Login: {ofLogin}, words.App: {ofApp}, words.Tag: {ofTag},
@@ -220,14 +220,14 @@ var places = map[words.Kind][]byte{
 
 // termMarks returns the alternative marks for a term: one list for its value, or one for each word of a text
 // term.
-func demanded(t *words.Term) (lists [][]uint64) {
+func termMarks(t *words.Term) (lists [][]uint64) {
 	texts := []string{t.Text}
 	if t.Kind == words.Text || t.Kind == words.Subject || t.Kind == words.Reply {
 		texts = strings.Fields(t.Text)
 	}
 	for _, text := range texts {
 		var m marker
-		for _, of := range places[t.Kind] {
+		for _, of := range fieldsByKind[t.Kind] {
 			m.add(of, text)
 		}
 		if len(m.marks) > 0 {
@@ -238,7 +238,7 @@ func demanded(t *words.Term) (lists [][]uint64) {
 }
 
 // stateClause returns the clause for a possibly negated "is:" term, or nil if delivered messages match.
-func standing(t *words.Term) []Clause {
+func stateClause(t *words.Term) []Clause {
 	var m marker
 	c := Clause{}
 	for _, name := range words.States() {

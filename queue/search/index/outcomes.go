@@ -44,8 +44,8 @@ func hourOf(t time.Time) uint32 { return uint32(max(t.Unix(), 0) / 3600) }
 
 const (
 	// maxCachedMessages and maxCachedRecipients limit the cache of recipient domains.
-	mostDomains = 16384
-	mostKnown   = 1 << 20
+	maxCachedMessages   = 16384
+	maxCachedRecipients = 1 << 20
 )
 
 // ledger accumulates outcomes that have not been written yet. Log timestamps never decrease, so a single time
@@ -68,7 +68,7 @@ func (l *ledger) count(r *state.Record, timeline state.Timeline) bool {
 	var one Outcomes
 	switch e := r.Event.(type) {
 	case *event.Accepted, *event.Expanded, *event.Edited:
-		return l.know(r)
+		return l.cacheDomains(r)
 	case *event.Delivered:
 		numbers, one.Delivered = e.Recipients, 1
 	case *event.Deferred:
@@ -86,7 +86,7 @@ func (l *ledger) count(r *state.Record, timeline state.Timeline) bool {
 	if !r.At.After(l.after) {
 		return true
 	}
-	domains, ok := l.domains[plain(r.ID)]
+	domains, ok := l.domains[toPlainID(r.ID)]
 	if !ok {
 		return false
 	}
@@ -98,17 +98,17 @@ func (l *ledger) count(r *state.Record, timeline state.Timeline) bool {
 		l.add(Hour{Hour: hour}, one)
 	}
 	if len(domains) == 1 && one.Deferred == 0 {
-		delete(l.domains, plain(r.ID)) // the message is complete
+		delete(l.domains, toPlainID(r.ID)) // the message is complete
 	}
 	return true
 }
 
 // internDomain returns the folded domain as a shared string.
-func (l *ledger) name(domain string) string {
+func (l *ledger) internDomain(domain string) string {
 	domain = mail.Fold(domain)
 	known, ok := l.names[domain]
 	if !ok {
-		if l.names == nil || len(l.names) >= mostDomains {
+		if l.names == nil || len(l.names) >= maxCachedMessages {
 			l.names = map[string]string{}
 		}
 		known = strings.Clone(domain)
@@ -119,34 +119,34 @@ func (l *ledger) name(domain string) string {
 
 // cacheDomains caches the domains of the recipients that r adds. It returns false if the message's earlier
 // recipients are not cached.
-func (l *ledger) know(r *state.Record) bool {
-	domains, known := l.domains[plain(r.ID)]
+func (l *ledger) cacheDomains(r *state.Record) bool {
+	domains, known := l.domains[toPlainID(r.ID)]
 	switch e := r.Event.(type) {
 	case *event.Accepted:
 		if known {
 			return true
 		}
 		for i := range e.Envelope.Recipients {
-			domains = append(domains, l.name(e.Envelope.Recipients[i].Address.Domain))
+			domains = append(domains, l.internDomain(e.Envelope.Recipients[i].Address.Domain))
 		}
 	case *event.Expanded:
 		for i := range e.Into {
-			domains = append(domains, l.name(e.Into[i].Address.Domain))
+			domains = append(domains, l.internDomain(e.Into[i].Address.Domain))
 		}
 		known = !known
 	case *event.Edited:
 		for i := range e.Add {
-			domains = append(domains, l.name(e.Add[i].Address.Domain))
+			domains = append(domains, l.internDomain(e.Add[i].Address.Domain))
 		}
 		known = !known
 	}
 	if known { // the earlier recipients are missing
 		return false
 	}
-	if l.known += len(domains); l.domains == nil || len(l.domains) >= mostDomains || l.known > mostKnown {
+	if l.known += len(domains); l.domains == nil || len(l.domains) >= maxCachedMessages || l.known > maxCachedRecipients {
 		l.domains, l.known = map[plainID][]string{}, len(domains)
 	}
-	l.domains[plain(r.ID)] = domains
+	l.domains[toPlainID(r.ID)] = domains
 	return true
 }
 
@@ -164,25 +164,25 @@ func (l *ledger) add(h Hour, more Outcomes) {
 }
 
 // countHistory counts a message's records up to until.
-func (l *ledger) history(records []state.Record, until time.Time, timeline state.Timeline) {
+func (l *ledger) countHistory(records []state.Record, until time.Time, timeline state.Timeline) {
 	for i := range records {
 		if !records[i].At.After(until) {
 			l.count(&records[i], timeline)
 		}
 	}
 	if len(records) > 0 {
-		delete(l.domains, plain(records[0].ID))
+		delete(l.domains, toPlainID(records[0].ID))
 	}
 }
 
 // loadDomains caches a message's recipient domains from its stored history.
-func (l *ledger) recall(r state.Reader, id mail.MessageID) {
-	delete(l.domains, plain(id))
+func (l *ledger) loadDomains(r state.Reader, id mail.MessageID) {
+	delete(l.domains, toPlainID(id))
 	history, _ := state.History(r, id)
 	for i := range history {
 		switch history[i].Event.(type) {
 		case *event.Accepted, *event.Expanded, *event.Edited:
-			l.know(&history[i])
+			l.cacheDomains(&history[i])
 		}
 	}
 }
@@ -197,7 +197,7 @@ func (l *ledger) write(x *Index, to setter, shard uint16) error {
 	for h := range l.counts {
 		first, last = min(first, h.Hour), max(last, h.Hour)
 	}
-	err := x.hours(shard, first, last, func(h Hour, o Outcomes) {
+	err := x.scanHours(shard, first, last, func(h Hour, o Outcomes) {
 		if more := l.counts[h]; more != nil {
 			more.Add(o)
 		}
@@ -210,7 +210,7 @@ func (l *ledger) write(x *Index, to setter, shard uint16) error {
 }
 
 // scanHours calls f for each stored outcome row from the first hour to the last, inclusive.
-func (x *Index) hours(shard uint16, first, last uint32, f func(Hour, Outcomes)) error {
+func (x *Index) scanHours(shard uint16, first, last uint32, f func(Hour, Outcomes)) error {
 	it, err := dbOf(x).NewIter(&pebble.IterOptions{LowerBound: hourKey(shard, Hour{Hour: first}), UpperBound: hourKey(shard, Hour{Hour: last + 1})})
 	if err != nil {
 		return err
@@ -259,7 +259,7 @@ func (x *Index) Outcomes(id uint16, from, until time.Time, domain string, all bo
 	}
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	if x.db == nil || x.why() != nil {
+	if x.db == nil || x.failure() != nil {
 		return ErrNotReady
 	}
 	s.mu.Lock()
@@ -267,7 +267,7 @@ func (x *Index) Outcomes(id uint16, from, until time.Time, domain string, all bo
 	if !s.loaded || s.missing {
 		return ErrNotReady
 	}
-	if _, err := s.take(); err != nil || s.missing {
+	if _, err := s.indexPending(); err != nil || s.missing {
 		x.fail(err)
 		return ErrNotReady
 	}
@@ -290,5 +290,5 @@ func (x *Index) Outcomes(id uint16, from, until time.Time, domain string, all bo
 		}
 		return nil
 	}
-	return x.hours(id, first, last, f)
+	return x.scanHours(id, first, last, f)
 }

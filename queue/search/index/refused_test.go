@@ -53,7 +53,7 @@ func survives(t *testing.T, n int64) bool {
 		s.mu.Lock()
 		if x.db != nil && s.loaded {
 			for m := range 20 {
-				_ = s.takeIn([]state.Record{*born(20*i+m, 1)}, nil)
+				_ = s.indexRecords([]state.Record{*born(20*i+m, 1)}, nil)
 			}
 			x.fail(s.write(&s.live))
 		}

@@ -22,9 +22,9 @@ func (d tight) GetDiskUsage(string) (vfs.DiskUsage, error) {
 // Where the disk is nearly full, the index gives its room back: mail needs it.
 func TestTheIndexLeavesRoomForMail(t *testing.T) {
 	disk := tight{vfs.Default, new(atomic.Uint64)}
-	disk.left.Store(leastRoom)
+	disk.left.Store(minFreeToRebuild)
 	x, _ := follows(t, disk)
-	disk.left.Store(leastLeft - 1)
+	disk.left.Store(minFreeToKeep - 1)
 	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(x.o.Dir); os.IsNotExist(err) {
 			return

@@ -12,10 +12,10 @@ import (
 
 const (
 	// maxMessages limits the messages in a segment, so that their numbers fit in 16 bits.
-	mostMessages = 32768
+	maxMessages = 32768
 	// maxPostings limits the memory of a segment being built, since messages with many recipients have many
 	// marks.
-	mostPostings = 4 << 20
+	maxPostings = 4 << 20
 	// A mark shared by more than 1 in commonShare messages of a segment is stored as a bitmap, which is
 	// smaller. Its posting then has inSet as the message number.
 	inSet       = 0xffff
@@ -24,7 +24,7 @@ const (
 	idsInRow = 128
 	// A bucket holds a segment's postings whose marks share a prefix, about postingsInBucket of them.
 	postingsInBucket = 256
-	mostBucketBits   = 12
+	maxBucketBits    = 12
 	postingLength    = 6
 )
 
@@ -43,7 +43,7 @@ type segment struct {
 type plainID [keys.IDLength]byte
 
 // toPlainID copies id into a plainID.
-func plain(id mail.MessageID) (p plainID) {
+func toPlainID(id mail.MessageID) (p plainID) {
 	copy(p[:], id)
 	return p
 }
@@ -62,7 +62,7 @@ type builder struct {
 
 // full reports whether r must go into a new segment, because of size or a change of day.
 func (b *builder) full(r *state.Record) bool {
-	return b.count() == mostMessages || len(b.postings) >= mostPostings || b.count() > 0 && keys.DayOf(r.At) != b.day
+	return b.count() == maxMessages || len(b.postings) >= maxPostings || b.count() > 0 && keys.DayOf(r.At) != b.day
 }
 
 // count returns the number of messages in the segment.
@@ -70,12 +70,12 @@ func (b *builder) count() int { return len(b.ids) / keys.IDLength }
 
 // add adds the postings for r. The builder must not be full.
 func (b *builder) add(r *state.Record) {
-	marks := b.event(r.Event)
+	marks := b.eventMarks(r.Event)
 	b.last = r.At
 	if len(marks) == 0 {
 		return
 	}
-	n, ok := b.known[plain(r.ID)]
+	n, ok := b.known[toPlainID(r.ID)]
 	if !ok {
 		if b.known == nil {
 			b.known = map[plainID]uint16{}
@@ -85,10 +85,10 @@ func (b *builder) add(r *state.Record) {
 		}
 		n = uint16(b.count())
 		b.ids = append(b.ids, r.ID...)
-		b.known[plain(r.ID)] = n
+		b.known[toPlainID(r.ID)] = n
 	}
 	if len(b.postings)+len(marks) > cap(b.postings) { // append's growth would copy five times as much
-		b.postings = slices.Grow(b.postings, max(len(b.postings), len(marks), mostMessages))
+		b.postings = slices.Grow(b.postings, max(len(b.postings), len(marks), maxMessages))
 	}
 	for _, mark := range marks {
 		b.postings = append(b.postings, mark&^0xffff|uint64(n))
@@ -114,7 +114,7 @@ func (b *builder) write(to setter, shard uint16, number uint32) (segment, error)
 		id := b.id(uint16(n))
 		s.oldest, s.newest = min(s.oldest, id), max(s.newest, id)
 	}
-	for len(b.postings)>>s.bits > postingsInBucket && s.bits < mostBucketBits {
+	for len(b.postings)>>s.bits > postingsInBucket && s.bits < maxBucketBits {
 		s.bits++
 	}
 	for row, ids := 0, b.ids; len(ids) > 0; row++ {
@@ -129,7 +129,7 @@ func (b *builder) write(to setter, shard uint16, number uint32) (segment, error)
 		if len(bucket) == 0 {
 			continue
 		}
-		first, sets := bucket[0], b.common(bucket)
+		first, sets := bucket[0], b.commonMarks(bucket)
 		for mark, common := range sets {
 			if err := to.Set(setKey(shard, s, mark), common.encode(), nil); err != nil {
 				return s, err
@@ -169,7 +169,7 @@ func (b *builder) buckets(bits uint8) [][]uint64 {
 func markOf(posting uint64) uint64 { return posting &^ 0xffff }
 
 // commonMarks returns a bitmap for each mark in the bucket that many messages share.
-func (b *builder) common(bucket []uint64) map[uint64]set {
+func (b *builder) commonMarks(bucket []uint64) map[uint64]set {
 	many := max(b.count()/commonShare, postingsInBucket)
 	if len(bucket) <= many {
 		return nil
@@ -211,7 +211,7 @@ func appendBucket(row []byte, bucket []uint64, sets map[uint64]set) []byte {
 
 // addFromBucket adds the messages that have mark in an encoded bucket. It returns true if they are stored in a
 // separate bitmap instead.
-func (s set) hits(row []byte, mark uint64) (common bool) {
+func (s set) addFromBucket(row []byte, mark uint64) (common bool) {
 	want := uint32(mark >> 16)
 	for ; len(row) >= postingLength; row = row[postingLength:] {
 		if binary.BigEndian.Uint32(row) != want {

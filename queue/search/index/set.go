@@ -20,14 +20,14 @@ func (s set) add(n uint16) {
 }
 
 // union adds the members of other to s.
-func (s set) join(other set) {
+func (s set) union(other set) {
 	for i := range min(len(s), len(other)) {
 		s[i] |= other[i]
 	}
 }
 
 // intersect removes the members of s that are not in other.
-func (s set) keep(other set) {
+func (s set) intersect(other set) {
 	for i := range s {
 		if i < len(other) {
 			s[i] &= other[i]

@@ -30,13 +30,13 @@ type shard struct {
 	loaded bool // the stored metadata has been read
 	written
 	// missing is set while the history after covered still has to be read.
-	missing bool
-	reading *reading
+	missing  bool
+	backfill *backfill
 	ledger
 	// live collects newly applied records.
 	live    builder
 	records []state.Record // reusable buffer
-	looked  time.Time      // when expired segments were last deleted
+	pruned  time.Time      // when expired segments were last deleted
 	// timeline maps log timestamps to the hour in which outcomes really happened.
 	timeline state.Timeline
 }
@@ -57,12 +57,12 @@ func (s *shard) view(f func(state.Reader)) error {
 }
 
 // reset discards the in-memory state after the store has been deleted.
-func (s *shard) forget() {
+func (s *shard) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.live.reset()
 	s.live.last, s.ledger = time.Time{}, ledger{}
-	s.loaded, s.written, s.missing, s.reading = false, written{}, false, nil
+	s.loaded, s.written, s.missing, s.backfill = false, written{}, false, nil
 }
 
 // turn is the result of one indexing round.
@@ -90,18 +90,18 @@ func (s *shard) advance() (done turn, err error) {
 	if err := s.load(); err != nil || !s.loaded {
 		return done, err
 	}
-	if done.mail, err = s.take(); err != nil {
+	if done.mail, err = s.indexPending(); err != nil {
 		return done, err
 	}
 	if s.missing {
 		s.behind.Store(true)
-		if done.more, err = s.read(); err != nil {
+		if done.more, err = s.continueBackfill(); err != nil {
 			return done, err
 		}
 	}
 	s.behind.Store(s.missing)
-	if time.Since(s.looked) > time.Minute {
-		s.looked = time.Now()
+	if time.Since(s.pruned) > time.Minute {
+		s.pruned = time.Now()
 		err = s.prune()
 	}
 	return done, err
@@ -126,7 +126,7 @@ func (s *shard) load() error {
 	} else if err := s.index.clear(s.id); err != nil { // the first backfill never finished
 		return err
 	}
-	if err := s.list(); err != nil {
+	if err := s.loadSegments(); err != nil {
 		return err
 	}
 	// If the state has no newer records, nothing is missing.
@@ -135,9 +135,9 @@ func (s *shard) load() error {
 }
 
 // loadSegments reads the metadata of the shard's stored segments.
-func (s *shard) list() error {
+func (s *shard) loadSegments() error {
 	prefix := shardKey(rowSegment, s.id)
-	it, err := dbOf(s.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
+	it, err := dbOf(s.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
 	if err != nil {
 		return err
 	}
@@ -153,45 +153,45 @@ func (s *shard) list() error {
 }
 
 // indexPending indexes the records waiting in the feed, and reports whether there were any.
-func (s *shard) take() (some bool, err error) {
+func (s *shard) indexPending() (some bool, err error) {
 	records, err := s.follower.Take(s.records)
 	if s.index.o.Timeline != nil {
 		s.timeline = s.index.o.Timeline(s.id)
 	}
 	if s.missed.Swap(false) || errors.Is(err, feed.ErrBehind) {
-		if err := s.lose(); err != nil {
+		if err := s.scheduleBackfill(); err != nil {
 			return true, err
 		}
 	}
-	err = s.takeIn(records, nil)
+	err = s.indexRecords(records, nil)
 	clear(records) // release the events
 	s.records = records[:0]
 	return len(records) > 0, err
 }
 
 // scheduleBackfill arranges for the history after covered to be reread, because records were missed.
-func (s *shard) lose() error {
+func (s *shard) scheduleBackfill() error {
 	if !s.missing { // keep the counts so far
 		if s.live.last.After(s.after) {
 			s.after = s.live.last
 		}
 		batch := dbOf(s.index).NewBatch()
 		defer batch.Close()
-		if err := errors.Join(s.ledger.write(s.index, batch, s.id), s.cover(batch, s.covered), batch.Commit(pebble.NoSync)); err != nil {
+		if err := errors.Join(s.ledger.write(s.index, batch, s.id), s.checkpoint(batch, s.covered), batch.Commit(pebble.NoSync)); err != nil {
 			return err
 		}
 	}
-	s.missing, s.reading, s.counts = true, nil, nil
+	s.missing, s.backfill, s.counts = true, nil, nil
 	return nil
 }
 
 // indexRecords counts and indexes records. The first one that needs the state opens a snapshot v for all the
 // rest, because each snapshot forces buffered state to be written, which slows down mail.
-func (s *shard) takeIn(records []state.Record, v state.Reader) error {
+func (s *shard) indexRecords(records []state.Record, v state.Reader) error {
 	for i := range records {
-		if !s.counted(&records[i], v) {
+		if !s.countOutcomes(&records[i], v) {
 			var err error
-			gone := s.view(func(v state.Reader) { err = s.takeIn(records[i:], v) })
+			gone := s.view(func(v state.Reader) { err = s.indexRecords(records[i:], v) })
 			if gone != nil {
 				return nil // the replica is gone, so there are no searches
 			}
@@ -206,14 +206,14 @@ func (s *shard) takeIn(records []state.Record, v state.Reader) error {
 
 // countOutcomes counts an applied record, unless the backfill covers it. It returns false if it needs to look
 // up the message's recipients and v is nil.
-func (s *shard) counted(r *state.Record, v state.Reader) bool {
-	if s.missing && (s.reading == nil || s.reading.until.IsZero() || !r.At.After(s.reading.until)) || s.count(r, s.timeline) {
+func (s *shard) countOutcomes(r *state.Record, v state.Reader) bool {
+	if s.missing && (s.backfill == nil || s.backfill.until.IsZero() || !r.At.After(s.backfill.until)) || s.count(r, s.timeline) {
 		return true
 	}
 	if v == nil {
 		return false
 	}
-	s.recall(v, r.ID)
+	s.loadDomains(v, r.ID)
 	s.count(r, s.timeline)
 	return true
 }
@@ -247,7 +247,7 @@ func (s *shard) write(b *builder) error {
 		if last := b.last.Add(-time.Millisecond); last.After(until) { // the last millisecond may gain more records
 			until = last
 		}
-		if err := errors.Join(s.ledger.write(s.index, batch, s.id), s.cover(batch, until)); err != nil {
+		if err := errors.Join(s.ledger.write(s.index, batch, s.id), s.checkpoint(batch, until)); err != nil {
 			return err
 		}
 	}
@@ -260,7 +260,7 @@ func (s *shard) write(b *builder) error {
 }
 
 // checkpoint records that all records up to until are in segments, and that all received records are counted.
-func (s *shard) cover(to setter, until time.Time) error {
+func (s *shard) checkpoint(to setter, until time.Time) error {
 	s.covered = until
 	counted := s.after
 	if s.live.last.After(counted) {
@@ -277,13 +277,13 @@ func (s *shard) finish() error {
 	if !s.loaded {
 		return nil
 	}
-	if _, err := s.take(); err != nil {
+	if _, err := s.indexPending(); err != nil {
 		return err
 	}
 	if err := s.write(&s.live); err != nil || s.missing || !s.live.last.After(s.covered) {
 		return err
 	}
-	return s.cover(dbOf(s.index), s.live.last)
+	return s.checkpoint(dbOf(s.index), s.live.last)
 }
 
 // prune deletes the rows of days whose history has expired.
@@ -316,7 +316,7 @@ func (s *shard) prune() error {
 }
 
 // backfill is the progress of indexing the stored history.
-type reading struct {
+type backfill struct {
 	builder
 	sums ledger
 	// Messages whose last record is before since are skipped. Records after until go to the live builder.
@@ -331,18 +331,18 @@ type reading struct {
 }
 
 // backfillBatch is the number of messages read per round.
-const readAtOnce = 2000
+const backfillBatch = 2000
 
 // continueBackfill indexes the next batch of the history, and reports whether more remains.
-func (s *shard) read() (more bool, err error) {
-	if s.reading == nil {
-		s.reading = &reading{since: s.covered, day: keys.DayOf(s.covered), sums: ledger{after: s.after}}
+func (s *shard) continueBackfill() (more bool, err error) {
+	if s.backfill == nil {
+		s.backfill = &backfill{since: s.covered, day: keys.DayOf(s.covered), sums: ledger{after: s.after}}
 	}
-	p := s.reading
+	p := s.backfill
 	p.seen = 0
 	// A message's records are filed under the day on which it completed.
 	add := func(history []state.Record, day uint32) bool {
-		p.sums.history(history, p.until, s.timeline)
+		p.sums.countHistory(history, p.until, s.timeline)
 		for i := range history {
 			if keys.DayOf(history[i].At) != day {
 				history[i].At = keys.DayEnd(day).Add(-time.Millisecond)
@@ -358,9 +358,9 @@ func (s *shard) read() (more bool, err error) {
 			p.until = state.LastTime(r)
 		}
 		if !p.open {
-			p.open = !p.ended(r, add)
+			p.open = !p.readCompleted(r, add)
 		}
-		more = !p.open || p.unended(r, add)
+		more = !p.open || p.readQueued(r, add)
 	})
 	if err != nil || viewed != nil || more {
 		return more && viewed == nil, err
@@ -371,7 +371,7 @@ func (s *shard) read() (more bool, err error) {
 	for h, o := range p.sums.counts {
 		s.ledger.add(h, *o)
 	}
-	s.missing, s.reading, s.after = false, nil, p.until
+	s.missing, s.backfill, s.after = false, nil, p.until
 	if p.until.After(s.covered) {
 		s.covered = p.until
 	}
@@ -379,8 +379,8 @@ func (s *shard) read() (more bool, err error) {
 }
 
 // admit reports whether this round has room for another message, and if so advances the position to id.
-func (p *reading) turn(id mail.MessageID) bool {
-	if p.seen == readAtOnce {
+func (p *backfill) admit(id mail.MessageID) bool {
+	if p.seen == backfillBatch {
 		return false
 	}
 	p.seen++
@@ -389,7 +389,7 @@ func (p *reading) turn(id mail.MessageID) bool {
 }
 
 // readCompleted passes the next completed messages to add, and reports whether more remain.
-func (p *reading) ended(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
+func (p *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
 	for _, day := range state.Days(r) {
 		if day < p.day {
 			continue
@@ -398,7 +398,7 @@ func (p *reading) ended(r state.Reader, add func([]state.Record, uint32) bool) (
 			p.day, p.past = day, ""
 		}
 		state.Ended(r, day, p.past+"\x00", "~", func(e state.Past) bool {
-			if more = !p.turn(e.ID); more {
+			if more = !p.admit(e.ID); more {
 				return false
 			}
 			return !p.since.IsZero() && e.Last().Before(p.since) || add(e.History(), day)
@@ -412,10 +412,10 @@ func (p *reading) ended(r state.Reader, add func([]state.Record, uint32) bool) (
 }
 
 // readQueued passes the next queued messages to add, and reports whether more remain.
-func (p *reading) unended(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
+func (p *backfill) readQueued(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
 	today := keys.DayOf(state.LastTime(r))
 	state.Open(r, p.past, func(id mail.MessageID) bool {
-		if more = !p.turn(id); more {
+		if more = !p.admit(id); more {
 			return false
 		}
 		history, _ := state.History(r, id)

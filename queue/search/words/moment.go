@@ -8,7 +8,7 @@ import (
 )
 
 // timeTolerance is how far the acceptance time may be from a time of day given on its own.
-const around = 15 * time.Minute
+const timeTolerance = 15 * time.Minute
 
 // days lists the day names, starting with the weekdays from Sunday.
 var days = []string{"sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "today", "yesterday"}
@@ -134,7 +134,7 @@ func Moment(text string, now time.Time) (from, until time.Time, err error) {
 	for _, word := range strings.Fields(text) {
 		next, ok := parseMoment(word, now)
 		if !ok || m.timed() || m.dated() && next.dated() {
-			return from, until, mistake("invalid time %q: use an age (2d, 90m), a time of day (9:30), a day (wed, 12-16, 2026-12-16), or a day and time (2026-12-16T9:30)", text)
+			return from, until, syntaxErrorf("invalid time %q: use an age (2d, 90m), a time of day (9:30), a day (wed, 12-16, 2026-12-16), or a day and time (2026-12-16T9:30)", text)
 		}
 		if m.dated() {
 			next.day = m.day
@@ -142,7 +142,7 @@ func Moment(text string, now time.Time) (from, until time.Time, err error) {
 		m = next
 	}
 	if m.unit == 0 {
-		return from, until, mistake("a time is missing: use an age (2d), a time of day (9:30) or a day (wed)")
+		return from, until, syntaxErrorf("a time is missing: use an age (2d), a time of day (9:30) or a day (wed)")
 	}
 	day := today(now)
 	if !m.dated() && m.on(day).After(now) {
@@ -152,4 +152,4 @@ func Moment(text string, now time.Time) (from, until time.Time, err error) {
 }
 
 // syntaxErrorf returns an error for invalid search input.
-func mistake(format string, args ...any) error { return fmt.Errorf(format, args...) }
+func syntaxErrorf(format string, args ...any) error { return fmt.Errorf(format, args...) }

@@ -12,8 +12,8 @@ import (
 
 const (
 	// maxQueryLen limits a search in bytes, and maxWords its number of words.
-	longest = 2000
-	most    = 30
+	maxQueryLen = 2000
+	maxWords    = 30
 )
 
 // word is a token delimited by white space or quotation marks.
@@ -28,18 +28,18 @@ type word struct {
 // correct the input.
 func Parse(text string, now time.Time) (Query, error) {
 	var q Query
-	if len(text) > longest {
-		return q, mistake("a search is limited to %d characters", longest)
+	if len(text) > maxQueryLen {
+		return q, syntaxErrorf("a search is limited to %d characters", maxQueryLen)
 	}
 	list, err := split(text)
 	if err != nil {
 		return q, err
 	}
-	if len(list) > most {
-		return q, mistake("a search is limited to %d words; put a phrase in quotation marks to make it count as one", most)
+	if len(list) > maxWords {
+		return q, syntaxErrorf("a search is limited to %d words; put a phrase in quotation marks to make it count as one", maxWords)
 	}
 	for len(list) > 0 {
-		t, used, err := next(list, now)
+		t, used, err := parseTerm(list, now)
 		if err != nil {
 			return q, err
 		}
@@ -51,23 +51,23 @@ func Parse(text string, now time.Time) (Query, error) {
 }
 
 // parseTerm parses the term at the start of list, and returns it with the number of words consumed.
-func next(list []word, now time.Time) (Term, int, error) {
+func parseTerm(list []word, now time.Time) (Term, int, error) {
 	w := list[0]
 	switch {
 	case w.key != "":
-		t, err := keyed(w, now)
+		t, err := parseKeyed(w, now)
 		return t, 1, err
 	case !w.quoted:
-		if t, used, err := span(list, now); used > 0 {
+		if t, used, err := parseTimeTerm(list, now); used > 0 {
 			return t, used, err
 		}
 	}
-	t, err := bare(w)
+	t, err := parseUnkeyed(w)
 	return t, 1, err
 }
 
 // closingQuote maps each opening quotation mark to its closing one.
-var opening = map[rune]rune{'"': '"', '“': '”', '„': '“', '«': '»'}
+var closingQuote = map[rune]rune{'"': '"', '“': '”', '„': '“', '«': '»'}
 
 // split tokenizes a search string into words, each with its negation, key and quoting.
 func split(text string) ([]word, error) {
@@ -85,16 +85,16 @@ func split(text string) ([]word, error) {
 			w.not, rest = true, rest[1:]
 		}
 		end := 0
-		for end < len(rest) && !unicode.IsSpace(rest[end]) && !(opening[rest[end]] != 0 && (end == 0 || rest[end-1] == ':')) {
+		for end < len(rest) && !unicode.IsSpace(rest[end]) && !(closingQuote[rest[end]] != 0 && (end == 0 || rest[end-1] == ':')) {
 			end++
 		}
 		w.key, w.text = cutKey(string(rest[:end]))
 		rest = rest[end:]
 		if len(rest) > 0 && !unicode.IsSpace(rest[0]) {
-			last := opening[rest[0]]
+			last := closingQuote[rest[0]]
 			length := slices.IndexFunc(rest[1:], func(r rune) bool { return r == last || r == '"' || r == '”' })
 			if length < 0 {
-				return nil, mistake("missing closing quotation mark: %s", string(rest))
+				return nil, syntaxErrorf("missing closing quotation mark: %s", string(rest))
 			}
 			w.text, w.quoted = w.text+string(rest[1:1+length]), true
 			rest = rest[length+2:]
@@ -121,38 +121,38 @@ func cutKey(s string) (key, text string) {
 var keys = []string{"to", "from", "subject", "host", "reply", "client", "login", "app", "tag", "is", "since", "until"}
 
 // keySynonyms maps other programs' search keys to ours, for hints.
-var meant = map[string]string{
+var keySynonyms = map[string]string{
 	"sender": "from", "mailfrom": "from", "recipient": "to", "rcpt": "to", "state": "is", "status": "is", "server": "host", "mx": "host",
 	"ip": "client", "user": "login", "after": "since", "before": "until", "newer_than": "since", "older_than": "until", "error": "reply",
 }
 
 // parseKeyed parses a key:value word into a term.
-func keyed(w word, now time.Time) (Term, error) {
+func parseKeyed(w word, now time.Time) (Term, error) {
 	if !slices.Contains(keys, w.key) {
 		hint := ""
-		if near := nearest(w.key); near != "" {
+		if near := nearestKey(w.key); near != "" {
 			hint = "; did you mean " + near + ":?"
 		}
-		return Term{}, mistake("unknown search key %q%s The keys are %s. To search for text that contains a colon, put it in quotation marks", w.key, orPoint(hint), strings.Join(keys, ", "))
+		return Term{}, syntaxErrorf("unknown search key %q%s The keys are %s. To search for text that contains a colon, put it in quotation marks", w.key, hintOrPeriod(hint), strings.Join(keys, ", "))
 	}
 	if strings.TrimSpace(w.text) == "" {
-		return Term{}, mistake("%s: needs a value directly after the colon, as in %s", w.key, examples[w.key])
+		return Term{}, syntaxErrorf("%s: needs a value directly after the colon, as in %s", w.key, examples[w.key])
 	}
 	switch kind := Kind(w.key); kind {
 	case To, From, Host, Client:
-		return named(kind, w.text)
+		return addressTerm(kind, w.text)
 	case Subject, Reply:
-		return spoken(kind, w.text)
+		return textTerm(kind, w.text)
 	case Login, App:
 		return Term{Kind: kind, Text: mail.Fold(w.text)}, nil
 	case Tag:
 		return Term{Kind: kind, Text: strings.ToLower(w.text)}, nil
 	case Is:
-		return state(w.text)
+		return stateTerm(w.text)
 	}
 	from, until, err := Moment(w.text, now)
 	if err != nil {
-		return Term{}, mistake("%s: %w", w.key, err)
+		return Term{}, syntaxErrorf("%s: %w", w.key, err)
 	}
 	if w.key == "since" {
 		return Term{Kind: Accepted, From: from}, nil
@@ -161,7 +161,7 @@ func keyed(w word, now time.Time) (Term, error) {
 }
 
 // hintOrPeriod returns hint, or a period to end the sentence if it is empty.
-func orPoint(hint string) string {
+func hintOrPeriod(hint string) string {
 	if hint == "" {
 		return "."
 	}
@@ -176,13 +176,13 @@ var examples = map[string]string{
 }
 
 // nearestKey returns the valid key that typed is probably a synonym or misspelling of, or "".
-func nearest(typed string) string {
-	if key := meant[typed]; key != "" {
+func nearestKey(typed string) string {
+	if key := keySynonyms[typed]; key != "" {
 		return key
 	}
 	best, fewest := "", 3
 	for _, key := range keys {
-		if d := distance(typed, key); d < fewest && d < len(key) {
+		if d := editDistance(typed, key); d < fewest && d < len(key) {
 			best, fewest = key, d
 		}
 	}
@@ -191,7 +191,7 @@ func nearest(typed string) string {
 
 // editDistance returns the number of substitutions, insertions, deletions and transpositions that turn a into
 // b.
-func distance(a, b string) int {
+func editDistance(a, b string) int {
 	rows := make([][]int, len(a)+1)
 	for i := range rows {
 		rows[i] = make([]int, len(b)+1)
@@ -216,27 +216,27 @@ func distance(a, b string) int {
 }
 
 // addressTerm returns a term for an address, domain or host, after validating and folding text.
-func named(kind Kind, text string) (Term, error) {
+func addressTerm(kind Kind, text string) (Term, error) {
 	if kind == From && text == "<>" {
 		return Term{Kind: From, Text: "<>"}, nil
 	}
 	if why := mail.Misspelt(text); why != "" {
-		return Term{}, mistake("%q is not a valid address or domain: %s", text, why)
+		return Term{}, syntaxErrorf("%q is not a valid address or domain: %s", text, why)
 	}
 	return Term{Kind: kind, Text: mail.Fold(text)}, nil
 }
 
 // textTerm returns a term that matches the normalized words of text.
-func spoken(kind Kind, text string) (Term, error) {
+func textTerm(kind Kind, text string) (Term, error) {
 	plain := Plain(text)
 	if plain == "" {
-		return Term{}, mistake("cannot search for %q: it contains no letter and no digit", text)
+		return Term{}, syntaxErrorf("cannot search for %q: it contains no letter and no digit", text)
 	}
 	return Term{Kind: kind, Text: plain}, nil
 }
 
 // stateTerm parses the value of "is:", accepting synonyms.
-func state(text string) (Term, error) {
+func stateTerm(text string) (Term, error) {
 	name := strings.Join(strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return r == '_' || r == '-' || r == ' ' }), " ")
 	if name == "in flight" { // the name in queue listings
 		name = Sending
@@ -248,22 +248,22 @@ func state(text string) (Term, error) {
 		name = Refused
 	}
 	if !slices.Contains(append(States(), Open, Ended, Refused), name) {
-		return Term{}, mistake("unknown state %q. The states are %s. You can also use open (still queued), ended (completed) or refused (not accepted)", text, strings.Join(States(), ", "))
+		return Term{}, syntaxErrorf("unknown state %q. The states are %s. You can also use open (still queued), ended (completed) or refused (not accepted)", text, strings.Join(States(), ", "))
 	}
 	return Term{Kind: Is, Text: name}, nil
 }
 
 // parseUnkeyed parses a word without a key, inferring the kind of term from its form.
-func bare(w word) (Term, error) {
+func parseUnkeyed(w word) (Term, error) {
 	text := w.text
 	if w.quoted {
-		return spoken(Text, text)
+		return textTerm(Text, text)
 	}
 	if inner, ok := strings.CutPrefix(text, "<"); ok {
 		inner, ok = strings.CutSuffix(inner, ">")
 		switch {
 		case !ok:
-			return Term{}, mistake("%s is missing the closing >", text)
+			return Term{}, syntaxErrorf("%s is missing the closing >", text)
 		case inner == "":
 			return Term{Kind: From, Text: "<>"}, nil
 		}
@@ -276,14 +276,14 @@ func bare(w word) (Term, error) {
 		return Term{Kind: Place, Text: mail.Fold(text)}, nil
 	}
 	if at := strings.LastIndexByte(text, '@'); at > 0 {
-		return named(Address, text)
+		return addressTerm(Address, text)
 	} else if at == 0 {
-		return named(Place, text)
+		return addressTerm(Place, text)
 	}
 	if isDomain(text) {
-		return named(Place, text)
+		return addressTerm(Place, text)
 	}
-	return spoken(Text, text)
+	return textTerm(Text, text)
 }
 
 // isDomain reports whether text looks like a domain or host name: it has a dot, and its last label contains a

@@ -22,7 +22,7 @@ func AppendPlain(b []byte, text string) []byte {
 	for i := range len(text) {
 		switch c := text[i]; {
 		case c >= utf8.RuneSelf:
-			return appendForeign(b[:begin], text)
+			return appendUnicode(b[:begin], text)
 		case c >= 'a' && c <= 'z', isDigit(c):
 			b = append(b, c)
 		case c >= 'A' && c <= 'Z':
@@ -33,11 +33,11 @@ func AppendPlain(b []byte, text string) []byte {
 			b = append(b, ' ')
 		}
 	}
-	return ended(b, begin)
+	return trimFinalSpace(b, begin)
 }
 
 // trimFinalSpace removes a trailing space from b, if it is at or after the offset begin.
-func ended(b []byte, begin int) []byte {
+func trimFinalSpace(b []byte, begin int) []byte {
 	if len(b) > begin && b[len(b)-1] == ' ' {
 		return b[:len(b)-1]
 	}
@@ -47,7 +47,7 @@ func ended(b []byte, begin int) []byte {
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
 // appendUnicode implements AppendPlain for non-ASCII text.
-func appendForeign(b []byte, text string) []byte {
+func appendUnicode(b []byte, text string) []byte {
 	begin, runes := len(b), []rune(fold(text))
 	space := func() {
 		if len(b) > begin && b[len(b)-1] != ' ' {
@@ -71,7 +71,7 @@ func appendForeign(b []byte, text string) []byte {
 			space()
 		}
 	}
-	return ended(b, begin)
+	return trimFinalSpace(b, begin)
 }
 
 // unspaced reports whether r belongs to a script in which a word may start anywhere. Korean has spaces, but is
@@ -82,25 +82,25 @@ func unspaced(r rune) bool {
 }
 
 // baseLetters replaces the letters that Unicode normalization does not decompose.
-var struck = strings.NewReplacer("ø", "o", "ł", "l", "đ", "d", "ħ", "h", "ı", "i", "æ", "ae", "œ", "oe")
+var baseLetters = strings.NewReplacer("ø", "o", "ł", "l", "đ", "d", "ħ", "h", "ı", "i", "æ", "ae", "œ", "oe")
 
 // fold removes case, width, accents and invisible characters.
 func fold(text string) string {
 	text = strings.Map(func(r rune) rune {
-		if accent(r) || r != '\u200b' && unicode.In(r, unicode.Cf, unicode.Variation_Selector) {
+		if isAccent(r) || r != '\u200b' && unicode.In(r, unicode.Cf, unicode.Variation_Selector) {
 			return -1
 		}
 		return r
 	}, norm.NFKD.String(cases.Fold().String(norm.NFKD.String(text))))
-	return norm.NFC.String(struck.Replace(text))
+	return norm.NFC.String(baseLetters.Replace(text))
 }
 
 // isAccent reports whether r is a combining mark that users often omit: a Latin, Greek or Cyrillic accent, or
 // a Hebrew or Arabic vowel.
-func accent(r rune) bool { return r >= 0x300 && r <= 0x6ff && unicode.Is(unicode.Mn, r) }
+func isAccent(r rune) bool { return r >= 0x300 && r <= 0x6ff && unicode.Is(unicode.Mn, r) }
 
 // displayForm removes the spaces that Plain inserts between the characters of unspaced scripts.
-func joined(plain string) string {
+func displayForm(plain string) string {
 	var b strings.Builder
 	last := false
 	for i, word := range strings.Split(plain, " ") {

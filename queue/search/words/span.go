@@ -6,13 +6,13 @@ import (
 )
 
 // timeRange holds the moments before and after the ".." of a range.
-type sides struct {
-	of     [2]moment
+type timeRange struct {
+	ends   [2]moment
 	ranged bool
 }
 
 // add extends the range with one more word. If the word does not fit, it returns false and changes nothing.
-func (s *sides) add(text string, now time.Time) bool {
+func (s *timeRange) add(text string, now time.Time) bool {
 	next := *s
 	for i, piece := range strings.Split(text, "..") {
 		if i > 0 && next.ranged {
@@ -22,9 +22,9 @@ func (s *sides) add(text string, now time.Time) bool {
 		if piece == "" {
 			continue
 		}
-		side := &next.of[0]
+		side := &next.ends[0]
 		if next.ranged {
-			side = &next.of[1]
+			side = &next.ends[1]
 		}
 		m, ok := parseMoment(piece, now)
 		if !ok || m.dated() && side.dated() || m.timed() && side.timed() {
@@ -43,42 +43,42 @@ func (s *sides) add(text string, now time.Time) bool {
 
 // parseTimeTerm parses a time or time range, which may span several words: "12-16 14:00..15:00". It returns
 // the number of words consumed, which is 0 if list does not start with a time.
-func span(list []word, now time.Time) (t Term, used int, err error) {
-	var s sides
+func parseTimeTerm(list []word, now time.Time) (t Term, used int, err error) {
+	var s timeRange
 	for used < len(list) && (used == 0 || !list[used].not) && !list[used].quoted && list[used].key == "" && s.add(list[used].text, now) {
 		used++
 	}
-	if s.of[0].unit == 0 && s.of[1].unit == 0 {
+	if s.ends[0].unit == 0 && s.ends[1].unit == 0 {
 		return t, 0, nil
 	}
 	t.Kind = Accepted
 	if s.ranged {
-		t.From, t.Until = s.between(now)
+		t.From, t.Until = s.resolve(now)
 	} else {
-		t.From, t.Until = s.of[0].about(now)
+		t.From, t.Until = s.ends[0].window(now)
 	}
 	if !t.From.IsZero() && !t.Until.IsZero() && !t.From.Before(t.Until) {
-		return t, used, mistake("the time range ends before it begins")
+		return t, used, syntaxErrorf("the time range ends before it begins")
 	}
 	return t, used, nil
 }
 
 // window returns the acceptance times that m matches on its own: the whole day, or timeTolerance around a time
 // of day.
-func (m moment) about(now time.Time) (from, until time.Time) {
+func (m moment) window(now time.Time) (from, until time.Time) {
 	day := today(now)
 	if !m.timed() {
 		return m.on(day), m.end(day)
 	}
-	if !m.dated() && m.on(day).Add(-around).After(now) {
+	if !m.dated() && m.on(day).Add(-timeTolerance).After(now) {
 		day = day.AddDate(0, 0, -1)
 	}
-	return m.on(day).Add(-around), m.on(day).Add(around)
+	return m.on(day).Add(-timeTolerance), m.on(day).Add(timeTolerance)
 }
 
 // resolve returns the start and end of the range. A time without a day means its most recent occurrence.
-func (s *sides) between(now time.Time) (from, until time.Time) {
-	a, b, day := s.of[0], s.of[1], today(now)
+func (s *timeRange) resolve(now time.Time) (from, until time.Time) {
+	a, b, day := s.ends[0], s.ends[1], today(now)
 	begin := a
 	if a.unit == 0 {
 		begin = b

@@ -16,9 +16,9 @@ func (t Term) String() string {
 	var said string
 	switch t.Kind {
 	case Accepted:
-		said = "accepted " + during(t.From, t.Until)
+		said = "accepted " + formatRange(t.From, t.Until)
 	case Text, Subject, Reply:
-		said = meanings[t.Kind] + `"` + joined(t.Text) + `"`
+		said = meanings[t.Kind] + `"` + displayForm(t.Text) + `"`
 	case From:
 		said = meanings[From] + t.Text
 		if t.Text == "<>" {
@@ -34,7 +34,7 @@ func (t Term) String() string {
 }
 
 // formatRange describes a time range as briefly as possible.
-func during(from, until time.Time) string {
+func formatRange(from, until time.Time) string {
 	const minute = "2006-01-02 15:04"
 	switch {
 	case until.IsZero():
