@@ -15,7 +15,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// what a configuration becomes, and what is said of it.
+// The generated configuration and the report match the golden files.
 func TestConvertMatchesGoldenFiles(t *testing.T) {
 	for _, name := range []string{"border", "office"} {
 		t.Run(name, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestConvertMatchesGoldenFiles(t *testing.T) {
 					t.Fatal(err)
 				}
 				if text != string(want) {
-					t.Errorf("%s is not as expected (-update writes it):\n%s", file, text)
+					t.Errorf("%s differs from the golden file (run with -update to rewrite it); got:\n%s", file, text)
 				}
 			}
 			compare("quorumta.yaml", result.Print("main.cf", "node: n1\n"))
@@ -64,7 +64,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// TestPostconf: parameters have the values that Postfix itself says they have.
+// TestPostconf checks that parameters expand to the values that postconf prints.
 func TestPostconf(t *testing.T) {
 	postconf := testenv.Program(t, "postfix", "postconf")
 	for _, name := range []string{"border", "office"} {
@@ -100,7 +100,7 @@ func TestPostconf(t *testing.T) {
 		for _, name := range names {
 			want, known := theirs[name]
 			if got := strings.Join(strings.Fields(p.value(name)), " "); known && got != strings.Join(strings.Fields(want), " ") {
-				t.Errorf("%s = %q, Postfix says %q", name, got, want)
+				t.Errorf("value(%s) = %q, but postconf prints %q", name, got, want)
 			}
 		}
 	}
@@ -122,7 +122,7 @@ func TestParameterReferencesAreExpanded(t *testing.T) {
 		"${a":                     "${a",
 	} {
 		if got := p.expand(text, 0); got != want {
-			t.Errorf("%s is %q, want %q", text, got, want)
+			t.Errorf("expand(%s) = %q, want %q", text, got, want)
 		}
 	}
 }
@@ -137,12 +137,12 @@ func TestSyntaxErrorsIncludeTheLine(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Convert(Source{Main: path}); err == nil || !strings.Contains(err.Error(), path+want) {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("Convert(%q) = %v, want an error containing %q", text, err, path+want)
 		}
 	}
 }
 
-// TestUnparsableMilterIsReported: one without an address that can be read is named, since mail comes in without it.
+// A milter whose address cannot be parsed is reported as "more open", because mail is accepted without it.
 func TestUnparsableMilterIsReported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "main.cf")
 	if err := os.WriteFile(path, []byte("smtpd_milters = inet:8893, 127.0.0.1:8891\n"), 0o600); err != nil {
@@ -153,14 +153,14 @@ func TestUnparsableMilterIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(r.Filters) != 1 || r.Filters[0].Get("milter") != "127.0.0.1:8893" {
-		t.Errorf("%v", r.Filters)
+		t.Errorf("Filters = %v, want only the milter at 127.0.0.1:8893", r.Filters)
 	}
 	if r.Report.Count(migrate.Open) != 1 {
-		t.Errorf("%v", r.Report)
+		t.Errorf("Report = %v, want exactly one \"more open\" line", r.Report)
 	}
 }
 
-// TestLocalAccountsKeepTheirMailboxes: who has an account keeps the mailbox in which the command mail looks.
+// Mail for local accounts is still delivered to /var/mail, where mail(1) reads it.
 func TestLocalAccountsKeepTheirMailboxes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "main.cf")
 	if err := os.WriteFile(path, []byte("mydestination = mail.corp.example\nalias_maps =\n"), 0o600); err != nil {
@@ -173,13 +173,13 @@ func TestLocalAccountsKeepTheirMailboxes(t *testing.T) {
 	text := r.Print("", "")
 	for _, want := range []string{`mbox: {path: '"/var/mail/" + rcpt.local.lowerAscii()'}`, "accept: accounts"} {
 		if !strings.Contains(text, want) {
-			t.Errorf("no %s in\n%s", want, text)
+			t.Errorf("the generated configuration does not contain %s:\n%s", want, text)
 		}
 	}
 }
 
-// TestSQLTablesUseBindParameters: a table in a database becomes a lookup with parameters, unless the key
-// stands outside quotes.
+// An SQL table becomes a lookup with bind parameters. An unquoted placeholder or an unsupported result_format
+// is an error.
 func TestSQLTablesUseBindParameters(t *testing.T) {
 	folder := t.TempDir()
 	c := &conversion{main: &parameters{set: map[string]setting{"queue_directory": {text: folder}}}}
@@ -197,7 +197,7 @@ func TestSQLTablesUseBindParameters(t *testing.T) {
 		table, err := c.databaseTable("mysql", "table.cf")
 		if want == "" {
 			if err == nil {
-				t.Errorf("%s became a table", text)
+				t.Errorf("databaseTable(%s) succeeded, want an error", text)
 			}
 			continue
 		}
@@ -206,7 +206,7 @@ func TestSQLTablesUseBindParameters(t *testing.T) {
 		}
 		table(exactKey("rcpt.address"), emptyString())
 		if text := c.result.Print("", ""); !strings.Contains(text, want) {
-			t.Errorf("%v\n%s\nwant %s", err, text, want)
+			t.Errorf("the generated configuration does not contain %s:\n%s", want, text)
 		}
 	}
 }
