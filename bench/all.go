@@ -19,9 +19,9 @@ import (
 
 // allFlags are the flags of "bench peers --all".
 type allFlags struct {
-	All   bool   `help:"Every cell of docs/internals/measurements.md, for three nodes, with a verdict. The cells say their own sizes and times. It takes some 40 minutes."`
-	Older string `help:"With --all: another build of the program, which does every cell in turn with --binary." type:"existingfile"`
-	Kept  string `help:"With --all: the JSON of an earlier run, from --out, beside which each cell is judged." type:"existingfile"`
+	All   bool   `help:"Run every workload in docs/internals/measurements.md on three nodes and print a verdict. Each workload sets its own sizes and durations. Takes about 40 minutes."`
+	Older string `help:"With --all: another quorumta binary, which runs each workload alternately with --binary." type:"existingfile"`
+	Kept  string `help:"With --all: the JSON file of an earlier run (see --out) to compare each workload with." type:"existingfile"`
 }
 
 const (
@@ -86,7 +86,7 @@ func checkAllMeasured(plans []work.Plan, results []work.Result) error {
 	for _, p := range plans {
 		for _, c := range p.Cells {
 			if got, want := len(work.Speeds(results, c, ours, "postfix")), max(1, p.Rounds); got < want {
-				errs = append(errs, fmt.Errorf("%s: %d of %d rounds were measured beside Postfix; the lines above say who was left out", c, got, want))
+				errs = append(errs, fmt.Errorf("%s: only %d of %d rounds were measured against Postfix; see above for the servers that were skipped", c, got, want))
 			}
 		}
 	}
@@ -104,10 +104,10 @@ func readEarlierResults(path string) ([]work.Result, error) {
 		err = json.Unmarshal(text, &r)
 	}
 	if err == nil && !slices.ContainsFunc(r.Results, func(r work.Result) bool { return r.Subject == ours }) {
-		err = errors.New("it has no result of three nodes")
+		err = errors.New("the file has no result for three nodes")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("--kept %s is not what bench peers --out writes: %w", path, err)
+		return nil, fmt.Errorf("--kept %s is not a report written by bench peers --out: %w", path, err)
 	}
 	return r.Results, nil
 }
@@ -116,7 +116,7 @@ func readEarlierResults(path string) ([]work.Result, error) {
 func (c *peersCmd) allPlans(ctx context.Context, rooms string, site *checked.Site) ([]work.Plan, error) {
 	others := c.install(ctx, rooms)
 	if !slices.ContainsFunc(others, func(k subject.Kind) bool { return k.Name == "postfix" }) {
-		return nil, errors.New("--all compares with Postfix, which is left out")
+		return nil, errors.New("--all compares with Postfix, but Postfix was skipped")
 	}
 	plain := append(c.builds(nil), floor.Kind(false))
 	with := func(names ...string) []subject.Kind {

@@ -20,13 +20,13 @@ import (
 
 // backlogCmd implements "bench backlog".
 type backlogCmd struct {
-	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Count    int64         `help:"Messages, half to each host." default:"200000"`
-	Size     int           `help:"Bytes of each." default:"10000"`
-	Sessions int           `help:"Sessions, spread over all nodes." default:"50"`
-	Window   time.Duration `help:"How much of the start and of the end is compared." default:"20s"`
-	Drain    time.Duration `help:"How long draining may take." default:"30m"`
-	Share    float64       `help:"New mail for a third host while the rest drains, as a share of what relays at most." default:"0.25"`
+	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Count    int64         `help:"Number of messages, half for each host." default:"200000"`
+	Size     int           `help:"Message size in bytes." default:"10000"`
+	Sessions int           `help:"Number of SMTP sessions, spread over all nodes." default:"50"`
+	Window   time.Duration `help:"Length of the periods at the start and end of the run whose rates are compared." default:"20s"`
+	Drain    time.Duration `help:"Timeout for draining the queue." default:"30m"`
+	Share    float64       `help:"Rate of new mail for a third host while the queue drains, as a fraction of the maximum relay rate." default:"0.25"`
 }
 
 // Run queues mail for a host that refuses connections and one that never responds, restarts a node, brings
@@ -104,7 +104,7 @@ func (c *backlogCmd) fill(ctx context.Context, t *trial.Trial) error {
 		return err
 	}
 	if r.Acknowledged != c.Count {
-		return fmt.Errorf("%d of %d were acknowledged: %v", r.Acknowledged, c.Count, r.Refusals[:min(3, len(r.Refusals))])
+		return fmt.Errorf("only %d of %d messages were acknowledged: %v", r.Acknowledged, c.Count, r.Refusals[:min(3, len(r.Refusals))])
 	}
 	first, last := 0, 0
 	for _, at := range times {
@@ -144,7 +144,7 @@ func restart(ctx context.Context, n *proc.Node) error {
 	if err := n.WaitReady(ctx); err != nil {
 		return err
 	}
-	fmt.Printf("%s killed and started again: ready after %.2f s\n", n.Name, time.Since(started).Seconds())
+	fmt.Printf("%s killed and restarted: ready after %.2f s\n", n.Name, time.Since(started).Seconds())
 	return nil
 }
 
@@ -170,11 +170,11 @@ func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, beside *liveTraf
 		select {
 		case <-tick.C:
 		case <-waiting.Done():
-			return fmt.Errorf("%d of %d delivered after %v", got, c.Count, c.Drain)
+			return fmt.Errorf("only %d of %d messages were delivered after %v", got, c.Count, c.Drain)
 		}
 	}
 	took := time.Since(started).Seconds()
 	copies := t.Sink.Stats().Copies + silent.Stats().Copies - c.Count
-	fmt.Printf("drained %d in %.0f s (%.0f/s), second copies %d\n", c.Count, took, float64(c.Count)/took, copies)
+	fmt.Printf("drained %d in %.0f s (%.0f/s), duplicates %d\n", c.Count, took, float64(c.Count)/took, copies)
 	return c.printUsage(t, dir, "drained")
 }

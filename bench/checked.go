@@ -27,8 +27,8 @@ func useSite(p *work.Plan, site *checked.Site) (err error) {
 type checkedCmd struct {
 	clusterFlags
 	gridFlags
-	Rooms string `help:"Where Postfix and its helpers are installed, and stay so; not below /usr, /etc, /var or /run." type:"path"`
-	Alone bool   `help:"Measure clusters alone. Postfix beside them needs root."`
+	Rooms string `help:"Directory in which Postfix and its filters are installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
+	Alone bool   `help:"Measure only quorumta. The comparison with Postfix requires root."`
 }
 
 // Run measures clusters and Postfix with the same checks on every message. It fails if any message was relayed
@@ -60,7 +60,7 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintln(os.Stderr, "setting Postfix and its helpers up")
+		fmt.Fprintln(os.Stderr, "installing Postfix and its filters")
 		postfix, err := peers.InstallChecked(ctx, rooms, site)
 		if err != nil {
 			return err

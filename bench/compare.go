@@ -17,16 +17,16 @@ import (
 
 // gridFlags select the cells (workloads) to measure and their duration.
 type gridFlags struct {
-	Sizes    []int         `help:"Bytes of a message." default:"10000"`
-	Sessions []int         `help:"Connections used at once." default:"50"`
-	Carry    []int         `help:"Messages a connection carries; 1: a new one for each." default:"100"`
-	Rate     float64       `help:"Messages a second, whatever the relay does; 0: as fast as they go." default:"0"`
-	For      time.Duration `help:"How long clients send in each cell." default:"10s"`
-	Warm     time.Duration `help:"How long they did so before." default:"2s"`
-	Drain    time.Duration `help:"How long mail may take to arrive after that." default:"30s"`
-	Rounds   int           `help:"How often all of it is done; tables show medians." default:"3"`
-	Dir      string        `help:"Data and configurations go below this; the disk that is measured." type:"path"`
-	Out      string        `help:"JSON and plots go here, NAME.json and NAME-….svg." placeholder:"docs/internals/performance/NAME" type:"path"`
+	Sizes    []int         `help:"Message size in bytes." default:"10000"`
+	Sessions []int         `help:"Number of concurrent connections." default:"50"`
+	Carry    []int         `help:"Messages per connection; 1 opens a new connection for each message." default:"100"`
+	Rate     float64       `help:"Messages per second, regardless of the relay's speed; 0 means as fast as possible." default:"0"`
+	For      time.Duration `help:"Duration of the measured load in each workload." default:"10s"`
+	Warm     time.Duration `help:"Duration of the warm-up before each measurement." default:"2s"`
+	Drain    time.Duration `help:"Timeout for delivery after the load ends." default:"30s"`
+	Rounds   int           `help:"Number of rounds; tables show medians." default:"3"`
+	Dir      string        `help:"Directory for data and configurations, on the disk to be measured." type:"path"`
+	Out      string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." placeholder:"docs/internals/performance/NAME" type:"path"`
 }
 
 // plan returns a plan with one cell for each combination of the flags.
@@ -113,10 +113,10 @@ func writeReport(out string, v any) error {
 
 // clusterFlags select the clusters to measure.
 type clusterFlags struct {
-	Binary string   `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes  []int    `help:"Nodes of each cluster." default:"3"`
-	Config []string `help:"\"SECTION.KEY: VALUE\", cluster.shards: 6 say, for each configuration; or a line for its end. May be given again." sep:"none"`
-	Env    []string `help:"NAME=VALUE for the nodes; may be given again." sep:"none"`
+	Binary string   `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes  []int    `help:"Number of nodes in each cluster." default:"3"`
+	Config []string `help:"Setting to add to each configuration: \"SECTION.KEY: VALUE\" (such as cluster.shards: 6), or a line to append. Repeatable." sep:"none"`
+	Env    []string `help:"Environment variable for the nodes, as NAME=VALUE. Repeatable." sep:"none"`
 }
 
 // kinds returns one subject for each cluster size.

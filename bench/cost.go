@@ -19,8 +19,8 @@ import (
 type costCmd struct {
 	clusterFlags
 	gridFlags
-	Idle    time.Duration `help:"How long clusters are watched idle; 0: not at all." default:"3s"`
-	NoSyncs bool          `help:"Do not count syncs, in a second run under strace."`
+	Idle    time.Duration `help:"How long to measure each cluster while idle; 0 skips this." default:"3s"`
+	NoSyncs bool          `help:"Skip the second run under strace that counts syncs."`
 }
 
 // costReport is the JSON output of "bench cost" and "bench scale".
@@ -87,20 +87,20 @@ func (c *costCmd) drawCosts(reports []cost.Report) error {
 	medians := work.Medians(rs)
 	return errors.Join(
 		draw(c.Out, "cpu", barChart(medians, "CPU time per message, all nodes", "ms", work.Result.CPU)),
-		draw(c.Out, "written", barChart(medians, "Bytes written for each byte accepted, all nodes", "bytes", work.Result.Written)),
+		draw(c.Out, "written", barChart(medians, "Bytes written per byte accepted, all nodes", "bytes", work.Result.Written)),
 	)
 }
 
 // scaleCmd implements "bench scale".
 type scaleCmd struct {
-	Binary string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes  []int         `help:"Nodes of each cluster; the number of replicas is 3, or 1 of one node." default:"1,3,5,7,9"`
-	Rate   float64       `help:"Messages a second: the same for all." default:"200"`
-	Size   int           `help:"Bytes of a message." default:"10000"`
-	For    time.Duration `help:"How long clients send to each cluster." default:"10s"`
-	Rounds int           `help:"How often." default:"3"`
-	Dir    string        `help:"Data goes below this." type:"path"`
-	Out    string        `help:"JSON and a plot go here, NAME.json and NAME-….svg." type:"path"`
+	Binary string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes  []int         `help:"Cluster sizes to measure. Each has 3 replicas, or 1 for a single node." default:"1,3,5,7,9"`
+	Rate   float64       `help:"Messages per second, the same for every cluster." default:"200"`
+	Size   int           `help:"Message size in bytes." default:"10000"`
+	For    time.Duration `help:"Duration of the load on each cluster." default:"10s"`
+	Rounds int           `help:"Number of rounds." default:"3"`
+	Dir    string        `help:"Directory for data." type:"path"`
+	Out    string        `help:"Path prefix for the JSON report and plot: NAME.json and NAME-….svg." type:"path"`
 }
 
 // Run measures clusters of increasing size under the same load.
@@ -116,7 +116,7 @@ func (c *scaleCmd) Run(ctx context.Context) error {
 		return err
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "nodes\tround\taccept/s\tdot p50 ms\tp99\tCPU ms/message\tof it idle\tand node\twritten/byte\tsent/byte\t")
+	fmt.Fprintln(w, "nodes\tround\taccept/s\tdot p50 ms\tp99\tCPU ms/message\tidle part\tper node\twritten/byte\tsent/byte\t")
 	sum, each := plot.Series{Name: "all nodes", Dots: true}, plot.Series{Name: "each node", Dots: true}
 	for _, r := range report.Reports {
 		nodes := float64(len(r.Nodes))

@@ -19,19 +19,19 @@ import (
 
 // depthCmd implements "bench depth".
 type depthCmd struct {
-	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes    int           `help:"Nodes of the cluster." default:"3"`
-	Config   []string      `help:"\"SECTION.KEY: VALUE\", or a line for each configuration's end; may be given again." sep:"none"`
-	Levels   []int64       `help:"Messages queued, ascending." default:"1000,10000,100000,1000000"`
-	Sent     int64         `help:"Up to so many messages are sent by SMTP; larger queues are restored from a backup that is made for them." default:"5000"`
-	Deferred bool          `help:"What is restored has been tried and waits for hours; otherwise it is due, to a dead site, like what is sent."`
-	Size     int           `help:"Bytes of a queued message." default:"1000"`
-	Bulk     int           `help:"Sessions that fill the queue." default:"200"`
-	NewSize  int           `help:"Bytes of a new message." default:"10000"`
-	Sessions int           `help:"Sessions of new mail." default:"50"`
-	For      time.Duration `help:"How long new mail is sent at each level." default:"20s"`
-	Dir      string        `help:"Data goes below this." type:"path"`
-	Out      string        `help:"JSON and plots go here, NAME.json and NAME-….svg." type:"path"`
+	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes    int           `help:"Number of nodes in the cluster." default:"3"`
+	Config   []string      `help:"Setting to add to each configuration: \"SECTION.KEY: VALUE\", or a line to append. Repeatable." sep:"none"`
+	Levels   []int64       `help:"Queue sizes to measure, in ascending order." default:"1000,10000,100000,1000000"`
+	Sent     int64         `help:"Largest queue to fill by SMTP; larger queues are restored from a generated backup." default:"5000"`
+	Deferred bool          `help:"Restore messages as deferred for hours. By default they are due for an unreachable destination, like those sent by SMTP."`
+	Size     int           `help:"Size of a queued message in bytes." default:"1000"`
+	Bulk     int           `help:"Number of sessions that fill the queue." default:"200"`
+	NewSize  int           `help:"Size of a new message in bytes." default:"10000"`
+	Sessions int           `help:"Number of sessions that send new mail." default:"50"`
+	For      time.Duration `help:"Duration of the load at each queue size." default:"20s"`
+	Dir      string        `help:"Directory for data." type:"path"`
+	Out      string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." type:"path"`
 }
 
 // depthReport is the JSON output of "bench depth".
@@ -61,7 +61,7 @@ func (c *depthCmd) Run(ctx context.Context) error {
 		return err
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "queued\tway\tfilled/s\taccept/s\tof empty\trelay/s\tof empty\tdot p50 ms\tp99\tcount s\tlist s\tmemory MB\tdisk MB\t")
+	fmt.Fprintln(w, "queued\tmethod\tfilled/s\taccept/s\tvs. empty\trelay/s\tvs. empty\tdot p50 ms\tp99\tcount s\tlist s\tmemory MB\tdisk MB\t")
 	empty := report.Levels[0].Result
 	accept, relay := plot.Series{Name: "accepted/s", Dots: true}, plot.Series{Name: "relayed/s", Dots: true}
 	for _, l := range report.Levels {
@@ -75,7 +75,7 @@ func (c *depthCmd) Run(ctx context.Context) error {
 		}
 	}
 	return errors.Join(err, w.Flush(), writeReport(c.Out, report), draw(c.Out, "rate", plot.Lines{
-		Title: "New mail beside queued mail", XLabel: "messages queued", YLabel: "messages/s", LogX: true,
+		Title: "Throughput of new mail by queue size", XLabel: "messages queued", YLabel: "messages/s", LogX: true,
 		Series: []plot.Series{accept, relay},
 	}))
 }
@@ -83,15 +83,15 @@ func (c *depthCmd) Run(ctx context.Context) error {
 // recoveryCmd implements "bench recovery".
 type recoveryCmd struct {
 	clusterFlags
-	Peer     []string      `help:"A server to be compared with; may be given again." enum:"postfix,exim,exim-queue,opensmtpd,haraka,chasquid"`
-	Rooms    string        `help:"Where peers are installed; see bench peers." type:"path"`
-	Queued   int64         `help:"Messages in the queue." default:"20000"`
-	Size     int           `help:"Bytes of each." default:"10000"`
-	Sessions int           `help:"Sessions that fill the queue." default:"50"`
-	Rounds   int           `help:"How often." default:"3"`
-	Drain    time.Duration `help:"How long all may take to arrive." default:"5m"`
-	Dir      string        `help:"Data goes below this." type:"path"`
-	Out      string        `help:"JSON goes to NAME.json." type:"path"`
+	Peer     []string      `help:"Mail server to compare with. Repeatable." enum:"postfix,exim,exim-queue,opensmtpd,haraka,chasquid"`
+	Rooms    string        `help:"Directory in which the other servers are installed; see bench peers." type:"path"`
+	Queued   int64         `help:"Number of queued messages." default:"20000"`
+	Size     int           `help:"Message size in bytes." default:"10000"`
+	Sessions int           `help:"Number of sessions that fill the queue." default:"50"`
+	Rounds   int           `help:"Number of rounds." default:"3"`
+	Drain    time.Duration `help:"Timeout for delivering all messages." default:"5m"`
+	Dir      string        `help:"Directory for data." type:"path"`
+	Out      string        `help:"Path prefix for the JSON report, NAME.json." type:"path"`
 }
 
 // recoveryReport is the JSON output of "bench recovery".
@@ -115,7 +115,7 @@ func (c *recoveryCmd) Run(ctx context.Context) error {
 	}
 	report := recoveryReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "subject\tround\tqueued\taccepts again s\tready s\tfirst delivery s\tall s\tdelivered\tsecond copies\t")
+	fmt.Fprintln(w, "subject\tround\tqueued\taccepting s\tready s\tfirst delivery s\tall delivered s\tdelivered\tduplicates\t")
 	for round := range c.Rounds {
 		for _, k := range kinds {
 			r, err := depth.Recover(ctx, k, depth.RecoveryOptions{Dir: dir, Queued: c.Queued, Size: c.Size, Sessions: c.Sessions, Drain: c.Drain})
@@ -123,7 +123,7 @@ func (c *recoveryCmd) Run(ctx context.Context) error {
 				return ctx.Err()
 			}
 			if err != nil {
-				fmt.Fprintf(os.Stderr, "%s is left out: %v\n", k.Name, err)
+				fmt.Fprintf(os.Stderr, "skipping %s: %v\n", k.Name, err)
 				continue
 			}
 			r.Round = round + 1

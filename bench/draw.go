@@ -33,14 +33,14 @@ func draw(out, name string, d drawing) error {
 // drawComparison plots the medians as bar charts, and the latency distribution of the first cell.
 func drawComparison(out string, r work.Report) error {
 	return errors.Join(
-		draw(out, "rate", barChart(r.Medians, "Messages relayed a second", "messages/s", func(r work.Result) float64 {
+		draw(out, "rate", barChart(r.Medians, "Messages relayed per second", "messages/s", func(r work.Result) float64 {
 			if r.RelayRate == 0 {
 				return r.AcceptRate
 			}
 			return r.RelayRate
 		})),
-		draw(out, "accept", barChart(r.Medians, "Messages accepted a second", "messages/s", func(r work.Result) float64 { return r.AcceptRate })),
-		draw(out, "p99", barChart(r.Medians, "Final dot to its answer, 99 of 100", "ms", func(r work.Result) float64 { return r.Latency.P99 })),
+		draw(out, "accept", barChart(r.Medians, "Messages accepted per second", "messages/s", func(r work.Result) float64 { return r.AcceptRate })),
+		draw(out, "p99", barChart(r.Medians, "Latency of the reply to the final dot, p99", "ms", func(r work.Result) float64 { return r.Latency.P99 })),
 		draw(out, "cpu", barChart(r.Medians, "CPU time per message, all nodes", "ms", work.Result.CPU)),
 		drawLatencies(out, r.Results),
 	)
@@ -71,8 +71,8 @@ func barChart(medians []work.Result, title, unit string, of func(work.Result) fl
 // latency exceeded each value.
 func drawLatencies(out string, rs []work.Result) error {
 	l := plot.Lines{
-		Title:  "Final dot to its answer, " + rs[0].Cell.String(),
-		XLabel: "waited longer than, ms", YLabel: "of 100 messages", LogX: true, LogY: true,
+		Title:  "Latency of the reply to the final dot, " + rs[0].Cell.String(),
+		XLabel: "latency, ms", YLabel: "of 100 messages", LogX: true, LogY: true,
 	}
 	counts := map[string]map[float64]int64{}
 	for _, r := range rs {

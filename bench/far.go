@@ -16,14 +16,14 @@ import (
 type farCmd struct {
 	clusterFlags
 	gridFlags
-	Delays []time.Duration `help:"What a packet takes between two nodes, each way." default:"0,1ms,5ms,20ms,50ms"`
-	Share  float64         `help:"After full speed, offer this share of what was relayed at the shortest delay, 0.7 say; 0: do not." default:"0"`
+	Delays []time.Duration `help:"One-way latencies between nodes to measure." default:"0,1ms,5ms,20ms,50ms"`
+	Share  float64         `help:"After the full-speed run, offer this fraction (such as 0.7) of the relay rate at the lowest latency; 0 skips this." default:"0"`
 }
 
 // Run measures end-to-end relaying with added latency between the nodes.
 func (c *farCmd) Run(ctx context.Context) (err error) {
 	if len(c.Nodes) != 1 || len(c.Delays) == 0 {
-		return errors.New("say one number of nodes, and at least one delay: --nodes 3 --delays 0,20ms")
+		return errors.New("specify one cluster size and at least one delay, as in --nodes 3 --delays 0,20ms")
 	}
 	site, err := far.NewSite(ctx, c.Nodes[0])
 	if err != nil {

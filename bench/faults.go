@@ -17,28 +17,28 @@ import (
 
 // faultsCmd implements "bench faults".
 type faultsCmd struct {
-	Binary  string        `help:"The program: go build -o quorumta ./cmd/quorumta." type:"existingfile"`
-	Old     string        `help:"An older program, from which nodes are upgraded." type:"existingfile"`
-	All     bool          `help:"Try every fault, in random sequence."`
-	Month   bool          `help:"Try what administrators do and meet in a month, on one cluster; alarms and refusals count too. --fault chooses among its rounds."`
-	Away    time.Duration `help:"With --month: how long the smart host is away." default:"10m"`
-	Fault   []string      `help:"Try this one; may be given again."`
-	Repeat  int           `help:"Go through them so often; medians and worst are printed." default:"1"`
-	List    bool          `help:"Say what faults there are."`
-	Table   bool          `help:"Try nothing; make a Markdown table of earlier reports."`
-	Reports []string      `arg:"" optional:"" help:"With --table: what --json wrote." type:"existingfile"`
-	Seed    uint64        `help:"Repeat this sequence; 0: draw one." default:"0"`
+	Binary  string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." type:"existingfile"`
+	Old     string        `help:"Older quorumta binary from which to upgrade the nodes." type:"existingfile"`
+	All     bool          `help:"Inject every fault, in random order."`
+	Month   bool          `help:"Simulate a month of administrative tasks and incidents on one cluster, and also check alerts and rejections. --fault selects among its rounds."`
+	Away    time.Duration `help:"With --month: duration of the smarthost outage." default:"10m"`
+	Fault   []string      `help:"Fault to inject. Repeatable."`
+	Repeat  int           `help:"Number of times to run the faults; the median and worst results are printed." default:"1"`
+	List    bool          `help:"List the available faults."`
+	Table   bool          `help:"Print a Markdown table of earlier reports instead of running faults."`
+	Reports []string      `arg:"" optional:"" help:"With --table: reports written by --json." type:"existingfile"`
+	Seed    uint64        `help:"Random seed, to repeat an earlier sequence; 0 generates one." default:"0"`
 	faultsClusterFlags
-	Dir  string `help:"Keep configurations and logs here." type:"path"`
-	JSON string `help:"Write the report here." type:"path" name:"json"`
+	Dir  string `help:"Directory in which to keep configurations and logs." type:"path"`
+	JSON string `help:"File to write the JSON report to." type:"path" name:"json"`
 }
 
 // faultsClusterFlags configure the cluster under test and its load.
 type faultsClusterFlags struct {
-	Nodes int           `help:"Nodes of the cluster: 3, with --month 5."`
-	For   time.Duration `help:"Load in each round: 15s, with --month 2m."`
-	Rate  float64       `help:"Messages a second: 50, with --month 150."`
-	Plain bool          `help:"No namespaces and no file systems, and no faults that need them."`
+	Nodes int           `help:"Number of nodes (default 3, or 5 with --month)."`
+	For   time.Duration `help:"Duration of the load in each round (default 15s, or 2m with --month)."`
+	Rate  float64       `help:"Messages per second (default 50, or 150 with --month)."`
+	Plain bool          `help:"Run without network namespaces and dedicated file systems, and skip the faults that need them."`
 }
 
 // faultsReport is the output of --json.
@@ -56,7 +56,7 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 		return c.table(os.Stdout)
 	}
 	if c.Binary == "" || c.All == (c.Month || len(c.Fault) > 0) || len(c.Reports) > 0 {
-		return errors.New("say --binary FILE and one of --all, --month and --fault NAME; --list names the faults; --table REPORT... makes a table")
+		return errors.New("specify --binary FILE and one of --all, --month or --fault NAME; use --list to list the faults, or --table REPORT... to print a table")
 	}
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1
@@ -96,7 +96,7 @@ func (c *faultsCmd) list() error {
 // table merges earlier JSON reports into a Markdown table.
 func (c *faultsCmd) table(w io.Writer) error {
 	if len(c.Reports) == 0 {
-		return errors.New("name the reports that --json wrote")
+		return errors.New("--table needs one or more reports written by --json")
 	}
 	var reports []faults.Report
 	for _, path := range c.Reports {
@@ -106,7 +106,7 @@ func (c *faultsCmd) table(w io.Writer) error {
 		}
 		var r faults.Report
 		if err := json.Unmarshal(text, &r); err != nil {
-			return fmt.Errorf("%s is no report: %w", path, err)
+			return fmt.Errorf("%s is not a valid report: %w", path, err)
 		}
 		reports = append(reports, r)
 	}

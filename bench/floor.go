@@ -10,7 +10,7 @@ import (
 // floorCmd implements "bench floor".
 type floorCmd struct {
 	gridFlags
-	Held bool `help:"Nothing leaves: only acceptance is measured."`
+	Held bool `help:"Measure only acceptance, without delivery."`
 }
 
 // Run measures the minimal baseline relay of package floor.

@@ -9,10 +9,10 @@ import (
 
 // historyCmd implements "bench history".
 type historyCmd struct {
-	File     string        `arg:"" help:"The backup that is written."`
-	Messages int           `help:"Messages that have ended." default:"1000000"`
-	Shards   int           `help:"Shards that they are divided among." default:"3"`
-	For      time.Duration `help:"How long ago the first was accepted." default:"72h"`
+	File     string        `arg:"" help:"Backup file to write."`
+	Messages int           `help:"Number of completed messages." default:"1000000"`
+	Shards   int           `help:"Number of shards to spread the messages over." default:"3"`
+	For      time.Duration `help:"Age of the oldest message." default:"72h"`
 }
 
 // Run writes a backup that contains the history of the requested number of relayed messages.

@@ -15,9 +15,9 @@ import (
 
 // verdictCmd implements "bench verdict".
 type verdictCmd struct {
-	Load   []string `help:"What load wrote." required:"" type:"existingfile"`
-	Sink   []string `help:"What the sinks wrote." required:"" type:"existingfile"`
-	Events string   `help:"What quorumta events printed: its in-doubt recipients may have copies." type:"existingfile"`
+	Load   []string `help:"Records written by bench load." required:"" type:"existingfile"`
+	Sink   []string `help:"Results written by bench sink." required:"" type:"existingfile"`
+	Events string   `help:"Output of quorumta events. Recipients that it lists as in doubt may have duplicates." type:"existingfile"`
 	JSON   bool     `help:"Print the verdict as JSON."`
 }
 
@@ -44,8 +44,8 @@ func (c *verdictCmd) Run() error {
 type runCmd struct {
 	loadFlags
 	sinkFlags
-	Settle time.Duration `help:"Wait so long without progress for acknowledged mail to arrive." default:"30s"`
-	Events string        `help:"A file, or a pipe, with what quorumta events prints; read at the end." type:"path"`
+	Settle time.Duration `help:"How long to wait without progress for acknowledged mail to arrive." default:"30s"`
+	Events string        `help:"File or pipe with the output of quorumta events, read at the end." type:"path"`
 }
 
 // Run generates load, waits until all acknowledged mail has arrived or progress stops, and prints the verdict.

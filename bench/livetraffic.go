@@ -37,7 +37,7 @@ func (o *liveTraffic) relayAlone(ctx context.Context, d time.Duration, share flo
 	if err != nil {
 		return err
 	}
-	fmt.Printf("empty queue: relayed %.0f/s at most; of %.0f/s offered %.0f/s, dot p50 %.1f ms, p99 %.1f ms\n",
+	fmt.Printf("empty queue: maximum relay rate %.0f/s; offered %.0f/s, relayed %.0f/s, dot p50 %.1f ms, p99 %.1f ms\n",
 		o.relays, o.offered, rate, r.Latency.P50, r.Latency.P99)
 	return o.trial.WaitEmpty(ctx)
 }
@@ -71,7 +71,7 @@ func (o *liveTraffic) measureDrain(ctx context.Context, d time.Duration, drained
 		return err
 	}
 	with := float64(drained()-before) / time.Since(began).Seconds()
-	fmt.Printf("drains alone at %.0f/s, %.0f %% of what relays; beside new mail at %.0f/s, of which %.0f/s offered were %.0f/s relayed (%.0f %%), dot p50 %.1f ms, p99 %.1f ms\n",
+	fmt.Printf("drain rate without new mail %.0f/s (%.0f %% of the maximum relay rate), with new mail %.0f/s; new mail: offered %.0f/s, relayed %.0f/s (%.0f %%), dot p50 %.1f ms, p99 %.1f ms\n",
 		alone, 100*alone/o.relays, with, o.offered, rate, 100*rate/o.offered, r.Latency.P50, r.Latency.P99)
 	return nil
 }

@@ -16,19 +16,19 @@ import (
 
 // loadFlags are load.Options on the command line.
 type loadFlags struct {
-	Targets        []string      `help:"The nodes' SMTP addresses, host:port." required:""`
-	Sessions       int           `help:"Connections, spread over all targets." default:"50"`
-	Rate           float64       `help:"Messages a second over all sessions; 0: as fast as they go." default:"0"`
-	For            time.Duration `help:"How long." default:"0s"`
-	Count          int64         `help:"How many messages." default:"0"`
-	Size           int           `help:"Bytes of a message." default:"10000"`
-	Recipients     int           `help:"Recipients of each message." default:"1"`
-	Domains        []string      `help:"The recipients' domains, in turn." default:"sink.example"`
-	From           string        `help:"The reverse-path." default:"load@bench.example"`
-	PerConnection  int           `help:"Messages a connection carries." default:"100"`
-	ConnectTimeout time.Duration `help:"For connect, greeting and EHLO together." default:"1s"`
-	CommandTimeout time.Duration `help:"For the replies up to 354." default:"10s"`
-	DotTimeout     time.Duration `help:"For the reply to the final dot." default:"60s"`
+	Targets        []string      `help:"SMTP addresses of the nodes, as host:port." required:""`
+	Sessions       int           `help:"Number of connections, spread over all targets." default:"50"`
+	Rate           float64       `help:"Messages per second across all sessions; 0 means as fast as possible." default:"0"`
+	For            time.Duration `help:"Duration of the load." default:"0s"`
+	Count          int64         `help:"Number of messages to send." default:"0"`
+	Size           int           `help:"Message size in bytes." default:"10000"`
+	Recipients     int           `help:"Number of recipients per message." default:"1"`
+	Domains        []string      `help:"Recipient domains, used in rotation." default:"sink.example"`
+	From           string        `help:"Envelope sender." default:"load@bench.example"`
+	PerConnection  int           `help:"Messages per connection." default:"100"`
+	ConnectTimeout time.Duration `help:"Combined timeout for the connection, greeting and EHLO." default:"1s"`
+	CommandTimeout time.Duration `help:"Timeout for the replies up to 354." default:"10s"`
+	DotTimeout     time.Duration `help:"Timeout for the reply to the final dot." default:"60s"`
 	JSON           bool          `help:"Print the report as JSON."`
 }
 
@@ -45,7 +45,7 @@ func (f loadFlags) options(record func(load.Record)) load.Options {
 // loadCmd implements "bench load".
 type loadCmd struct {
 	loadFlags
-	Out string `help:"Write what became of each message here, as JSON lines." type:"path"`
+	Out string `help:"File to write the outcome of each message to, as JSON lines." type:"path"`
 }
 
 // Run generates load until it is finished or interrupted.
@@ -108,7 +108,7 @@ type jsonLinesFile struct {
 func (l *jsonLinesFile) create(path string) error {
 	f, err := os.Create(path)
 	if err != nil {
-		return fmt.Errorf("opening the records' file: %w", err)
+		return fmt.Errorf("opening the records file: %w", err)
 	}
 	l.f, l.b = f, bufio.NewWriterSize(f, 256<<10)
 	l.e = json.NewEncoder(l.b)

@@ -41,17 +41,17 @@ import (
 
 type cli struct {
 	Load    loadCmd    `cmd:"" help:"Send numbered messages to the nodes of a relay."`
-	Sink    sinkCmd    `cmd:"" help:"Take mail, count it, and misbehave on request."`
-	Verdict verdictCmd `cmd:"" help:"Compare what was sent with what arrived."`
-	Run     runCmd     `cmd:"" help:"Sink, load and verdict in one process."`
-	Faults  faultsCmd  `cmd:"" help:"Do to a cluster under load what kills clusters, and judge."`
+	Sink    sinkCmd    `cmd:"" help:"Receive and count mail, and simulate failures on request."`
+	Verdict verdictCmd `cmd:"" help:"Compare the mail that was sent with the mail that arrived."`
+	Run     runCmd     `cmd:"" help:"Run the sink, the load and the verdict in one process."`
+	Faults  faultsCmd  `cmd:"" help:"Inject faults into a cluster under load and check the result."`
 
-	Fairness fairness.Command `cmd:"" help:"Whether a dead site, a slow one, or a mailing keeps other mail from going."`
-	Limits   limits.Command   `cmd:"" help:"Whether a limit of the cluster holds while its leads move."`
-	Soak     soak.Command     `cmd:"" help:"A steady load of mixed sizes for an hour, while nodes are killed and restarted."`
-	Large    large.Command    `cmd:"" help:"Long lists, large messages, many domains after an outage, many aliases: one node, and other mail beside."`
+	Fairness fairness.Command `cmd:"" help:"Check that a dead destination, a slow destination or a bulk mailing does not delay other mail."`
+	Limits   limits.Command   `cmd:"" help:"Check that cluster-wide limits hold during leadership transfers."`
+	Soak     soak.Command     `cmd:"" help:"Send a steady load of mixed sizes for an hour while nodes are killed and restarted."`
+	Large    large.Command    `cmd:"" help:"Test one node with long lists, large messages, many domains after an outage and many aliases, alongside other mail."`
 
-	Zones far.Command `cmd:"" help:"What zones that are far from each other make of it that one dies or is cut off, or that their lines are bad."`
+	Zones far.Command `cmd:"" help:"Test distant zones while one fails or is partitioned, or while their links are degraded."`
 
 	performanceCommands
 	helperCommands
@@ -59,33 +59,33 @@ type cli struct {
 
 // performanceCommands measure speed and cost.
 type performanceCommands struct {
-	Memory   memoryCmd   `cmd:"" help:"What a large message and idle connections cost in memory."`
-	Backlog  backlogCmd  `cmd:"" help:"Queue mail for hosts that refuse or are silent, then drain."`
-	Accept   acceptCmd   `cmd:"" help:"How fast clusters accept, nothing leaving them."`
-	Relay    relayCmd    `cmd:"" help:"How fast clusters relay, end to end."`
-	Floor    floorCmd    `cmd:"" help:"The least that a relay with our promise can do: three synced logs, no more."`
-	Cost     costCmd     `cmd:"" help:"What a message costs each node: processor time, writes, syncs, network, allocations."`
-	Scale    scaleCmd    `cmd:"" help:"What a message costs clusters of 1 to 9 nodes."`
-	Depth    depthCmd    `cmd:"" help:"Rates of new mail beside 1,000 to 10 million queued messages."`
-	Recovery recoveryCmd `cmd:"" help:"Kill with a full queue, start again: how soon is it at work?"`
-	Peers    peersCmd    `cmd:"" help:"The same work for clusters and for other mail servers, in turn."`
-	Far      farCmd      `cmd:"" help:"Relay with nodes that are far from each other."`
-	Submit   submitCmd   `cmd:"" help:"Relay with TLS and a login for every session, and 200 rules with ten tables for every recipient, beside Postfix."`
+	Memory   memoryCmd   `cmd:"" help:"Measure the memory used by a large message and by idle connections."`
+	Backlog  backlogCmd  `cmd:"" help:"Queue mail for hosts that refuse connections or do not respond, then drain the queue."`
+	Accept   acceptCmd   `cmd:"" help:"Measure how fast clusters accept mail, without delivery."`
+	Relay    relayCmd    `cmd:"" help:"Measure end-to-end relay throughput."`
+	Floor    floorCmd    `cmd:"" help:"Measure a minimal relay with the same durability guarantee: three synced logs and nothing else."`
+	Cost     costCmd     `cmd:"" help:"Measure the cost of a message on each node: CPU time, writes, syncs, network traffic and allocations."`
+	Scale    scaleCmd    `cmd:"" help:"Measure the cost of a message in clusters of 1 to 9 nodes."`
+	Depth    depthCmd    `cmd:"" help:"Measure the throughput of new mail with 1,000 to 10 million queued messages."`
+	Recovery recoveryCmd `cmd:"" help:"Measure the recovery time after a server with a full queue is killed and restarted."`
+	Peers    peersCmd    `cmd:"" help:"Run the same workloads alternately on quorumta clusters and on other mail servers."`
+	Far      farCmd      `cmd:"" help:"Measure relay throughput with high latency between nodes."`
+	Submit   submitCmd   `cmd:"" help:"Compare with Postfix, with TLS and authentication for every session, and 200 rules with ten tables for every recipient."`
 
-	Checked checkedCmd `cmd:"" help:"The same with SPF, DKIM, DMARC, a milter, a signature and TLS to the next hop, beside Postfix and its helpers."`
+	Checked checkedCmd `cmd:"" help:"Run the submit workload with SPF, DKIM, DMARC, a milter, signing and outbound TLS, compared with Postfix and its filters."`
 
 	searchCommands
 }
 
 // searchCommands measure the response time of queries and generate the data for them.
 type searchCommands struct {
-	History historyCmd `cmd:"" help:"Write the backup of a cluster that has relayed millions of messages."`
-	Search  searchCmd  `cmd:"" help:"How soon searches answer beside a large history and new mail."`
-	View    viewCmd    `cmd:"" help:"How soon the pages of the view are there beside a full load."`
+	History historyCmd `cmd:"" help:"Generate the backup of a cluster that has relayed millions of messages."`
+	Search  searchCmd  `cmd:"" help:"Measure search latency with a large history, while new mail arrives."`
+	View    viewCmd    `cmd:"" help:"Measure web UI response times under full load."`
 
-	Refusals refusals.Command `cmd:"" help:"What a million refusals cost, and how soon one of them is found."`
-	Replay   replay.Command   `cmd:"" help:"How soon a day of mail is played through another configuration, and what that costs new mail."`
-	Foretold replay.Foretold  `cmd:"" help:"Whether changes of the configuration do what their forecasts say."`
+	Refusals refusals.Command `cmd:"" help:"Measure the cost of a million rejections, and the time to find one of them."`
+	Replay   replay.Command   `cmd:"" help:"Measure the time to replay a day of traffic against another configuration, and the effect on new mail."`
+	Foretold replay.Foretold  `cmd:"" help:"Check that configuration changes have the effects that their impact previews predict."`
 }
 
 // helperCommands are hidden commands that other commands run as subprocesses.
@@ -95,11 +95,11 @@ type helperCommands struct {
 }
 
 // errVerdict means that the relay violated a delivery guarantee. The printed verdict has the details.
-var errVerdict = errors.New("the verdict is: fail")
+var errVerdict = errors.New("the verdict is FAIL")
 
 func main() {
 	var c cli
-	parser := kong.Must(&c, kong.Name("bench"), kong.Description("Load, sink and verdict for a mail relay."))
+	parser := kong.Must(&c, kong.Name("bench"), kong.Description("Benchmarks and fault tests for a mail relay."))
 	k, err := parser.Parse(os.Args[1:])
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "bench: %v (see bench --help)\n", err)

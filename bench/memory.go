@@ -19,11 +19,11 @@ import (
 
 // memoryCmd implements "bench memory".
 type memoryCmd struct {
-	Binary string `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
+	Binary string `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
 	Warm   int64  `help:"Bytes of warm-up traffic, in messages of 100 KB." default:"1000000000"`
-	Size   int    `help:"The large message." default:"49000000"`
-	Idle   int    `help:"Idle connections to the first node." default:"2000"`
-	TLS    bool   `help:"The idle connections are in TLS." name:"tls"`
+	Size   int    `help:"Size of the large message in bytes." default:"49000000"`
+	Idle   int    `help:"Number of idle connections to the first node." default:"2000"`
+	TLS    bool   `help:"Use TLS for the idle connections." name:"tls"`
 }
 
 // megabyte is decimal, as in all published results.
@@ -63,7 +63,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 		return err
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "node\tpeak after warm-up\tpeak after the large one\tadded\t")
+	fmt.Fprintln(w, "node\tpeak after warm-up\tpeak after the large message\tincrease\t")
 	for i, n := range t.Cluster.Nodes {
 		fmt.Fprintf(w, "%s\t%d MB\t%d MB\t%d MB\t\n", n.Name, warm[i]/megabyte, large[i]/megabyte, (large[i]-warm[i])/megabyte)
 	}

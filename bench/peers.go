@@ -23,25 +23,25 @@ type peersCmd struct {
 	clusterFlags
 	gridFlags
 	allFlags
-	Peer    []string `help:"A server; may be given again. None: all." enum:"postfix,exim,exim-queue,opensmtpd,haraka,chasquid"`
-	Rooms   string   `help:"Where peers are installed, and stay so; not below /usr, /etc, /var or /run." type:"path"`
-	Share   float64  `help:"Offer all this share of what --of accepts at most, 0.7 say; 0: as fast as they go." default:"0"`
-	Of      string   `help:"Whose maximum that is." default:"postfix"`
-	NoTrace bool     `help:"Do not look with strace at what is synced before 250."`
-	Held    bool     `help:"The next hop refuses: only acceptance is measured."`
+	Peer    []string `help:"Mail server to compare with (default: all). Repeatable." enum:"postfix,exim,exim-queue,opensmtpd,haraka,chasquid"`
+	Rooms   string   `help:"Directory in which the other servers are installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
+	Share   float64  `help:"Offer every server this fraction (such as 0.7) of the maximum acceptance rate of --of; 0 means as fast as possible." default:"0"`
+	Of      string   `help:"Server whose maximum rate --share refers to." default:"postfix"`
+	NoTrace bool     `help:"Skip the strace check of the syncs that precede the 250 reply."`
+	Held    bool     `help:"Make the next hop refuse mail, so that only acceptance is measured."`
 }
 
 // Run installs the other MTAs, traces their syncs, measures all subjects in turn, and compares them with
 // Postfix.
 func (c *peersCmd) Run(ctx context.Context) error {
 	if !c.All && (c.Older != "" || c.Kept != "") {
-		return errors.New("--older and --kept need --all")
+		return errors.New("--older and --kept require --all")
 	}
 	if c.All && (c.Held || c.Share != 0 || c.Rate != 0) {
-		return errors.New("--all has cells of its own: leave out --held, --share and --rate")
+		return errors.New("--all defines its own workloads and cannot be combined with --held, --share or --rate")
 	}
 	if os.Geteuid() != 0 {
-		return errors.New("peers are installed in rooms of their own, which wants root")
+		return errors.New("installing the other servers in their sandboxes requires root")
 	}
 	rooms, err := installDir(c.Rooms)
 	if err != nil {
@@ -65,10 +65,10 @@ func (c *peersCmd) install(ctx context.Context, rooms string) (kinds []subject.K
 		c.Peer = peers.Names()
 	}
 	for _, name := range c.Peer {
-		fmt.Fprintf(os.Stderr, "setting %s up\n", name)
+		fmt.Fprintf(os.Stderr, "installing %s\n", name)
 		k, err := peers.Install(ctx, rooms, name)
 		if err != nil {
-			fmt.Fprintf(os.Stderr, "%s is left out: %v\n", name, err)
+			fmt.Fprintf(os.Stderr, "skipping %s: %v\n", name, err)
 			continue
 		}
 		kinds = append(kinds, k)
@@ -84,7 +84,7 @@ func installDir(dir string) (string, error) {
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("where are peers installed? say --rooms DIR: %w", err)
+		return "", fmt.Errorf("cannot determine where to install the other servers; specify --rooms DIR: %w", err)
 	}
 	return filepath.Join(cache, "quorumta-bench"), nil
 }
@@ -139,10 +139,10 @@ func traceSyncs(ctx context.Context, k subject.Kind, dir string) (s measure.Sync
 			return err
 		}
 		if r := l.Run(ctx); r.Acknowledged != 1 {
-			return fmt.Errorf("one message was not accepted: %v", r.Refusals)
+			return fmt.Errorf("the test message was not accepted: %v", r.Refusals)
 		}
 		if _, got := hop.Wait(ctx, before, 1, 20*time.Second, 20*time.Second); got != 1 {
-			return errors.New("one message was not delivered")
+			return errors.New("the test message was not delivered")
 		}
 		settled := time.NewTimer(500 * time.Millisecond) // let the subject record the delivery
 		defer settled.Stop()

@@ -11,7 +11,7 @@ import (
 type relayCmd struct {
 	clusterFlags
 	gridFlags
-	Floor bool `help:"Measure the floor too, and give shares of it."`
+	Floor bool `help:"Also measure the minimal relay (see bench floor) and show the results relative to it."`
 }
 
 // Run measures clusters end to end.
@@ -25,7 +25,7 @@ func (c *relayCmd) Run(ctx context.Context) error {
 type acceptCmd struct {
 	clusterFlags
 	gridFlags
-	Floor bool `help:"Measure the floor too, and give shares of it."`
+	Floor bool `help:"Also measure the minimal relay (see bench floor) and show the results relative to it."`
 }
 
 // Run measures how fast clusters accept mail while none is delivered.

@@ -16,16 +16,16 @@ import (
 
 // searchCmd implements "bench search".
 type searchCmd struct {
-	Binary   string  `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes    int     `help:"Nodes of the cluster." default:"3"`
-	Backup   string  `help:"What the cluster has relayed before: a backup that bench history has written." type:"existingfile"`
-	Count    int64   `help:"Messages that are relayed before anybody searches." default:"1000000"`
-	Size     int     `help:"Bytes of each." default:"1000"`
-	Sessions int     `help:"Sessions." default:"50"`
-	Share    float64 `help:"New mail beside the searches, as a share of the rate at which those messages were relayed." default:"0.5"`
-	Rounds   int     `help:"How often each search is made." default:"15"`
-	Dir      string  `help:"Data goes below this." type:"path"`
-	Running  string  `help:"Folder of a cluster that runs already, as init wrote it: searches are made there, and nothing else." type:"existingdir"`
+	Binary   string  `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes    int     `help:"Number of nodes in the cluster." default:"3"`
+	Backup   string  `help:"Backup written by bench history, restored as the cluster's history." type:"existingfile"`
+	Count    int64   `help:"Number of messages to relay before the searches start." default:"1000000"`
+	Size     int     `help:"Message size in bytes." default:"1000"`
+	Sessions int     `help:"Number of SMTP sessions." default:"50"`
+	Share    float64 `help:"Rate of new mail during the searches, as a fraction of the rate at which those messages were relayed." default:"0.5"`
+	Rounds   int     `help:"Number of times each search is run." default:"15"`
+	Dir      string  `help:"Directory for data." type:"path"`
+	Running  string  `help:"Directory of a running cluster, as written by init. Only the searches are run, against that cluster." type:"existingdir"`
 }
 
 // Run builds a message history and measures searches in it.
@@ -60,7 +60,7 @@ func (c *searchCmd) Run(ctx context.Context) error {
 	}
 	fmt.Printf("%d messages were relayed at %.0f/s\n", r.Acknowledged, r.Rate)
 	if r.Acknowledged == 0 {
-		return errors.New("none was: there is nothing to go by")
+		return errors.New("no messages were relayed, so there is no baseline rate")
 	}
 	beside, cancel := context.WithCancel(ctx)
 	var sending sync.WaitGroup
@@ -81,7 +81,7 @@ func (c *searchCmd) search(ctx context.Context, nodes []*proc.Node, send func())
 	if err := lookup.Ready(ctx, nodes); err != nil {
 		return err
 	}
-	fmt.Printf("all nodes have their indexes after %.0f s\n", time.Since(began).Seconds())
+	fmt.Printf("all nodes built their indexes after %.0f s\n", time.Since(began).Seconds())
 	known, err := lookup.Sample(ctx, nodes, c.Rounds)
 	if err != nil {
 		return err

@@ -16,13 +16,13 @@ import (
 type sinkFlags struct {
 	Listen  string        `help:"SMTP address, host:port." default:"127.0.0.1:2525"`
 	Control string        `help:"Control port, host:port: GET /stats, GET /ids, GET and POST /mode."`
-	Action  string        `help:"accept, defer, reject, close, silent or refuse." default:"accept"`
-	Percent int           `help:"Strike so many percent only; 0: all." default:"0"`
-	Stage   string        `help:"Where defer and reject strike: rcpt or dot." default:"dot"`
-	Counted bool          `help:"Count what close cuts off, as if it had been taken."`
-	Delay   time.Duration `help:"Before the reply to the final dot." default:"0s"`
-	Drop    int64         `help:"Lose one message in so many, to see the verdict fail." default:"0"`
-	Limit   int           `help:"How many pairs of message and recipient to remember; 0: 4,000,000." default:"0"`
+	Action  string        `help:"How to respond: accept, defer, reject, close, silent or refuse." default:"accept"`
+	Percent int           `help:"Apply the action to only this percentage; 0 means all." default:"0"`
+	Stage   string        `help:"Stage at which defer and reject apply: rcpt or dot." default:"dot"`
+	Counted bool          `help:"Count messages interrupted by close as delivered."`
+	Delay   time.Duration `help:"Delay before the reply to the final dot." default:"0s"`
+	Drop    int64         `help:"Drop one in this many messages, to check that the verdict fails." default:"0"`
+	Limit   int           `help:"Maximum number of message and recipient pairs to track; 0 means 4,000,000." default:"0"`
 }
 
 // options converts the flags to sink.Options.
@@ -36,7 +36,7 @@ func (f sinkFlags) options() sink.Options {
 // sinkCmd implements "bench sink".
 type sinkCmd struct {
 	sinkFlags
-	Out string `help:"Write what was seen here at the end, as JSON lines." type:"path"`
+	Out string `help:"File to write the received deliveries to on exit, as JSON lines." type:"path"`
 }
 
 // Run accepts mail until it is interrupted.
@@ -93,11 +93,11 @@ func (f sinkFlags) start(ctx context.Context) (s *sink.Sink, stop func() error, 
 func writeSink(path string, s *sink.Sink) error {
 	f, err := os.Create(path)
 	if err != nil {
-		return fmt.Errorf("opening the result's file: %w", err)
+		return fmt.Errorf("opening the results file: %w", err)
 	}
 	_, err = s.WriteTo(f)
 	if err := errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("writing what was seen: %w", err)
+		return fmt.Errorf("writing the results: %w", err)
 	}
 	return nil
 }

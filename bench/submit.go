@@ -14,8 +14,8 @@ import (
 type submitCmd struct {
 	clusterFlags
 	gridFlags
-	Rooms string `help:"Where Postfix and Dovecot are installed, and stay so; not below /usr, /etc, /var or /run." type:"path"`
-	Alone bool   `help:"Measure clusters alone. Postfix beside them needs root."`
+	Rooms string `help:"Directory in which Postfix and Dovecot are installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
+	Alone bool   `help:"Measure only quorumta. The comparison with Postfix requires root."`
 }
 
 // Run measures clusters and Postfix with the same TLS, authentication and policy setup.
@@ -41,7 +41,7 @@ func (c *submitCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(os.Stderr, "setting Postfix and Dovecot up")
+	fmt.Fprintln(os.Stderr, "installing Postfix and Dovecot")
 	postfix, err := peers.InstallSubmission(ctx, rooms, site)
 	if err != nil {
 		return err

@@ -25,14 +25,14 @@ import (
 
 // viewCmd implements "bench view".
 type viewCmd struct {
-	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes    int           `help:"Nodes of the cluster." default:"3"`
-	Size     int           `help:"Bytes of each message." default:"10000"`
-	Sessions int           `help:"Sessions that send as fast as they can; 0: no load." default:"50"`
-	Warm     time.Duration `help:"How long there is load before anybody looks." default:"10s"`
-	Rounds   int           `help:"How often each page is opened." default:"100"`
-	Pages    []string      `help:"What is opened." default:"/,/messages?q=sink.example,/sites,/cluster"`
-	Dir      string        `help:"Data goes below this." type:"path"`
+	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes    int           `help:"Number of nodes in the cluster." default:"3"`
+	Size     int           `help:"Message size in bytes." default:"10000"`
+	Sessions int           `help:"Number of sessions that send at full speed; 0 means no load." default:"50"`
+	Warm     time.Duration `help:"Duration of the load before the first page is requested." default:"10s"`
+	Rounds   int           `help:"Number of times each page is requested." default:"100"`
+	Pages    []string      `help:"Paths of the pages to request." default:"/,/messages?q=sink.example,/sites,/cluster"`
+	Dir      string        `help:"Directory for data." type:"path"`
 }
 
 // webPortOffset is added to a node's SMTP port to get its web UI port.
@@ -82,7 +82,7 @@ func (c *viewCmd) Run(ctx context.Context) error {
 	}
 	cancel()
 	sending.Wait()
-	fmt.Printf("beside %.0f messages/s\n", rate)
+	fmt.Printf("under a load of %.0f messages/s\n", rate)
 	return nil
 }
 
@@ -111,7 +111,7 @@ func (c *viewCmd) measurePages(ctx context.Context, nodes []*proc.Node) error {
 		browsers, at = append(browsers, b), append(at, "http://"+u.Host)
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "page\tbytes\tincomplete\tmedian ms\t95 % ms\tworst ms\t")
+	fmt.Fprintln(w, "page\tbytes\tincomplete\tmedian ms\tp95 ms\tworst ms\t")
 	for _, page := range c.Pages {
 		var took []time.Duration
 		size, lacking := 0, 0

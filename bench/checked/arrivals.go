@@ -57,5 +57,5 @@ func (s *Site) Verdict() error {
 	if lacks == nil {
 		return nil
 	}
-	return fmt.Errorf("of %d messages arrived %s; one of them had\n%s", s.seen.all, strings.Join(lacks, ", "), s.seen.example)
+	return fmt.Errorf("of %d messages, these lacked a required header: %s; example:\n%s", s.seen.all, strings.Join(lacks, ", "), s.seen.example)
 }

@@ -41,7 +41,7 @@ func TestVerdictDetectsUncheckedMessage(t *testing.T) {
 		t.Error(err)
 	}
 	s.Look([]byte(strings.Replace(whole, "dmarc=pass", "dmarc=none", 1)))
-	if err := s.Verdict(); err == nil || !strings.Contains(err.Error(), "of 2 messages arrived 1 without dmarc=pass;") {
+	if err := s.Verdict(); err == nil || !strings.Contains(err.Error(), "of 2 messages, these lacked a required header: 1 without dmarc=pass;") {
 		t.Errorf("Verdict() = %v, want an error about 1 of 2 messages without dmarc=pass", err)
 	}
 }

@@ -24,7 +24,7 @@ func txtRecords(relay, author string) map[string]string {
 func (s *Site) startDNS(address string, texts map[string]string) error {
 	conn, l, err := testenv.BothPorts(address)
 	if err != nil {
-		return fmt.Errorf("open the DNS's port: %w", err)
+		return fmt.Errorf("open the DNS server's port: %w", err)
 	}
 	s.close = append(s.close, conn.Close, l.Close)
 	s.DNS = conn.LocalAddr().String()

@@ -85,7 +85,7 @@ func negotiate(c net.Conn, r io.Reader, n int) error {
 		return err
 	}
 	if n < 12 || binary.BigEndian.Uint32(offer[8:])&noReplyFlags != noReplyFlags {
-		return fmt.Errorf("the relay wants an answer to each command")
+		return fmt.Errorf("the relay requires a reply to every milter command")
 	}
 	answer := []byte{0, 0, 0, 13, 'O'}
 	for _, v := range []uint32{milterVersion, addsFields, noReplyFlags} {

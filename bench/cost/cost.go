@@ -196,7 +196,7 @@ func freshPage(ctx context.Context, address string) (measure.Page, error) {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%s of %s stands still: %w", allocations, address, ctx.Err())
+			return nil, fmt.Errorf("%s of %s did not increase: %w", allocations, address, ctx.Err())
 		}
 	}
 	return nil, err

@@ -206,7 +206,7 @@ func timeQueueCount(ctx context.Context, c *subject.Cluster, queued int64) (seco
 			return seconds, nil
 		}
 		if time.Now().After(deadline) || ctx.Err() != nil {
-			return 0, errors.Join(fmt.Errorf("the queue has %d messages, %d were put there; shards not asked: %v", count.Total, queued, count.Stale), err)
+			return 0, errors.Join(fmt.Errorf("the queue has %d messages, expected %d; shards that did not respond: %v", count.Total, queued, count.Stale), err)
 		}
 	}
 }

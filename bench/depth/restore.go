@@ -26,7 +26,7 @@ func (g testbed) measureRestoredLevels(ctx context.Context, levels []int64, repo
 	}
 	small := filepath.Join(g.dir, "originals")
 	if err := g.writeSeedBackup(ctx, min(maxOriginals, levels[len(levels)-1]), small); err != nil {
-		return fmt.Errorf("make the messages that are to be copied: %w", err)
+		return fmt.Errorf("create the template messages: %w", err)
 	}
 	for _, level := range levels {
 		l := Level{Queued: level, Way: Restored}
@@ -64,7 +64,7 @@ func (g testbed) writeSeedBackup(ctx context.Context, count int64, file string) 
 		return err
 	}
 	if r.Acknowledged < (count+1)/2 {
-		return fmt.Errorf("%d of %d were queued: %v", r.Acknowledged, count, r.Refusals[:min(1, len(r.Refusals))])
+		return fmt.Errorf("only %d of %d messages were queued: %v", r.Acknowledged, count, r.Refusals[:min(1, len(r.Refusals))])
 	}
 	if err := g.waitForQueueSize(ctx, c, r.Acknowledged, count, firstAttemptTimeout); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (g testbed) waitForQueueSize(ctx context.Context, c *subject.Cluster, least
 			return nil
 		}
 		if time.Now().After(deadline) || ctx.Err() != nil {
-			return errors.Join(fmt.Errorf("the queue has %d messages, %d put off, %d in flight, and is to have %d to %d at rest; shards not asked: %v",
+			return errors.Join(fmt.Errorf("the queue has %d messages (%d deferred, %d in flight), expected %d to %d idle messages; shards that did not respond: %v",
 				count.Total, count.Deferred, count.InFlight, least, most, count.Stale), err)
 		}
 		select {
@@ -128,13 +128,13 @@ func (g testbed) waitUntilIdle(ctx context.Context, c *subject.Cluster) error {
 		}
 		var now time.Duration
 		if now, err = totalCPU(c); err == nil && (now-before).Seconds()/2 < idleCPU*float64(len(c.Nodes)) {
-			g.Say(fmt.Sprintf("the nodes are at rest after %.0f s", time.Since(began).Seconds()))
+			g.Say(fmt.Sprintf("the nodes are idle after %.0f s", time.Since(began).Seconds()))
 			return nil
 		}
 		before = now
 	}
 	if err == nil {
-		g.Say(fmt.Sprintf("the nodes are not at rest after %s", idleTimeout))
+		g.Say(fmt.Sprintf("the nodes are still busy after %s", idleTimeout))
 	}
 	return err
 }
@@ -157,7 +157,7 @@ func (g testbed) measureRestored(ctx context.Context, small string, l *Level) (e
 	began := time.Now()
 	many := filepath.Join(g.dir, "copies")
 	defer func() { err = errors.Join(err, os.RemoveAll(many)) }()
-	g.Say(fmt.Sprintf("%d queued: writing the backup of so many", l.Queued))
+	g.Say(fmt.Sprintf("%d queued: writing the backup", l.Queued))
 	if err := copies.Multiply(small, many, l.Queued); err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (g testbed) restoreOnAllNodes(ctx context.Context, c *subject.Cluster, file
 	var err error
 	for i := range c.Nodes {
 		err = errors.Join(err, <-failed)
-		g.Say(fmt.Sprintf("%d of %d nodes have it after %.0f s", i+1, len(c.Nodes), time.Since(began).Seconds()))
+		g.Say(fmt.Sprintf("%d of %d nodes restored after %.0f s", i+1, len(c.Nodes), time.Since(began).Seconds()))
 	}
 	return err
 }

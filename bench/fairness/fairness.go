@@ -24,16 +24,16 @@ import (
 // Command implements "bench fairness". Destinations are MX records in a private zone that point to port 25 on
 // loopback addresses, so it requires root.
 type Command struct {
-	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes    int           `help:"Nodes." default:"3"`
-	Sites    int           `help:"Healthy sites." default:"1000"`
-	Messages int64         `help:"Messages to healthy sites in each round." default:"60000"`
-	Beside   int64         `help:"Messages to the dead and to the slow site, each." default:"5000"`
-	Slow     time.Duration `help:"What the slow site takes for a message." default:"5s"`
-	Mailing  int           `help:"Recipients of the mailing, at one site." default:"100000"`
-	Singles  int64         `help:"Single messages to other sites meanwhile, ten a second." default:"200"`
-	Sessions int           `help:"Sessions of the load." default:"100"`
-	Address  string        `help:"The first of three addresses whose port 25 is used." default:"127.77.0.1"`
+	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes    int           `help:"Number of nodes." default:"3"`
+	Sites    int           `help:"Number of healthy destinations." default:"1000"`
+	Messages int64         `help:"Messages for the healthy destinations in each round." default:"60000"`
+	Beside   int64         `help:"Messages for each of the dead destination and the slow destination." default:"5000"`
+	Slow     time.Duration `help:"Time that the slow destination takes per message." default:"5s"`
+	Mailing  int           `help:"Number of recipients of the bulk mailing, all at one destination." default:"100000"`
+	Singles  int64         `help:"Number of single messages sent to other destinations during the mailing, at ten per second." default:"200"`
+	Sessions int           `help:"Number of SMTP sessions." default:"100"`
+	Address  string        `help:"First of three IP addresses on which port 25 is used." default:"127.77.0.1"`
 }
 
 // Report holds the results.
@@ -60,11 +60,11 @@ func (r Report) OK() bool { return r.Beside >= r.Alone*(1-mayLose) && r.Busy <= 
 // Print writes a table and the verdict.
 func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "HEALTHY SITES\tALONE\tBESIDE A DEAD AND A SLOW ONE\tLOST")
-	fmt.Fprintf(t, "messages a second\t%.0f\t%.0f\t%.1f %%\n\n", r.Alone, r.Beside, 100*(1-r.Beside/r.Alone))
-	fmt.Fprintln(t, "SINGLE MESSAGES\tALONE\tBESIDE A MAILING\tOF WHICH HAD GONE")
+	fmt.Fprintln(t, "HEALTHY DESTINATIONS\tBASELINE\tWITH A DEAD AND A SLOW ONE\tSLOWDOWN")
+	fmt.Fprintf(t, "messages per second\t%.0f\t%.0f\t%.1f %%\n\n", r.Alone, r.Beside, 100*(1-r.Beside/r.Alone))
+	fmt.Fprintln(t, "SINGLE MESSAGES\tBASELINE\tDURING A MAILING\tMAILING DELIVERED")
 	fmt.Fprintf(t, "longest delay\t%v\t%v\t%d\n", r.Quiet.Round(time.Millisecond), r.Busy.Round(time.Millisecond), r.Mailed)
-	fmt.Fprintf(t, "\nless than %.0f %% lost, no message more than %v later: %v\n", 100*mayLose, mayDelay, r.OK())
+	fmt.Fprintf(t, "\nslowdown below %.0f %%, and no message delayed by more than %v: %v\n", 100*mayLose, mayDelay, r.OK())
 	return t.Flush()
 }
 
@@ -78,7 +78,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	if !r.OK() {
-		return errors.New("some mail kept other mail from going")
+		return errors.New("mail for one destination delayed mail for others")
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func (c *Command) rate(ctx context.Context, t *trial.Trial, count int64) (float6
 	}
 	waiting, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	err := trial.Wait(waiting, "all healthy mail has gone", 20*time.Millisecond, func() (bool, error) {
+	err := trial.Wait(waiting, "delivery of all mail for healthy destinations", 20*time.Millisecond, func() (bool, error) {
 		return t.Sink.Stats().Messages >= before+count, nil
 	})
 	return float64(count) / time.Since(began).Seconds(), err
@@ -228,7 +228,7 @@ func (c *Command) maxSingleDelay(ctx context.Context, t *trial.Trial) (time.Dura
 	var delays []time.Duration
 	waiting, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	err = trial.Wait(waiting, "all single messages have arrived", 250*time.Millisecond, func() (bool, error) {
+	err = trial.Wait(waiting, "delivery of all single messages", 250*time.Millisecond, func() (bool, error) {
 		delays = delays[:0]
 		err := t.Sink.Each(func(s sink.Seen) error {
 			if at, ok := sent[s.ID]; ok {
@@ -239,7 +239,7 @@ func (c *Command) maxSingleDelay(ctx context.Context, t *trial.Trial) (time.Dura
 		return len(delays) >= len(sent), err
 	})
 	if len(delays) == 0 {
-		return 0, errors.Join(err, errors.New("no single message arrived"))
+		return 0, errors.Join(err, errors.New("none of the single messages arrived"))
 	}
 	return max(0, slices.Max(delays)), err
 }

@@ -14,18 +14,18 @@ import (
 
 // Command implements "bench zones".
 type Command struct {
-	What    string        `arg:"" help:"dies: the node of one zone of two is killed, and starts again; cut: it is cut off from the others, and not from its clients; rough: nothing but bad lines, which lose 1 % of the packets, delay them by up to 30 ms more, and carry 10 Mbit/s." enum:"dies,cut,rough"`
-	Binary  string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Delay   time.Duration `help:"What a packet takes between two zones, each way." default:"5ms"`
-	For     time.Duration `help:"How long it lasts." default:"1m"`
-	Rate    float64       `help:"Messages a second; 0: a share of what is accepted at most." default:"0"`
-	Share   float64       `help:"That share." default:"0.7"`
-	Size    int           `help:"Bytes of a message." default:"10000"`
-	Clients int           `help:"How many send at once." default:"100"`
-	Witness bool          `help:"The third zone has a witness, and no mail."`
-	Config  []string      `help:"\"SECTION.KEY: VALUE\", or a line for each configuration's end; may be given again." sep:"none"`
-	Dir     string        `help:"Keep configurations, data and logs here." type:"path"`
-	JSON    string        `help:"Write the report here." type:"path" name:"json"`
+	What    string        `arg:"" help:"Fault to inject. dies: the node in one of two zones is killed and restarted; cut: it is partitioned from the other nodes but not from its clients; rough: the links lose 1 % of packets, add up to 30 ms of jitter and carry 10 Mbit/s." enum:"dies,cut,rough"`
+	Binary  string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Delay   time.Duration `help:"One-way latency between zones." default:"5ms"`
+	For     time.Duration `help:"Duration of the fault." default:"1m"`
+	Rate    float64       `help:"Messages per second; 0 uses a fraction of the maximum acceptance rate." default:"0"`
+	Share   float64       `help:"Fraction of the maximum acceptance rate to offer if no rate is given." default:"0.7"`
+	Size    int           `help:"Message size in bytes." default:"10000"`
+	Clients int           `help:"Number of concurrent sessions." default:"100"`
+	Witness bool          `help:"Run a witness instead of a full node in the third zone."`
+	Config  []string      `help:"Setting to add to each configuration: \"SECTION.KEY: VALUE\", or a line to append. Repeatable." sep:"none"`
+	Dir     string        `help:"Directory in which to keep configurations, data and logs." type:"path"`
+	JSON    string        `help:"File to write the JSON report to." type:"path" name:"json"`
 }
 
 // Run runs the scenario and prints the report. It fails if mail was lost or duplicated, replicas differ, or an
@@ -57,7 +57,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	if !r.OK() {
-		return errors.New("mail was lost or doubled, replicas differ, or an election had no cause")
+		return errors.New("mail was lost or duplicated, replicas differ, or an election was unexplained")
 	}
 	return nil
 }

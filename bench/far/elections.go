@@ -92,11 +92,11 @@ func (w *watcher) elections(struck, healed time.Time, gone bool, victim string, 
 		e.Seconds = e.at.Sub(struck).Seconds()
 		switch {
 		case gone && e.From == victim && e.at.After(struck) && e.at.Before(healed.Add(steady)):
-			e.Cause = "its leader was gone"
+			e.Cause = "the leader was down or partitioned"
 		case slices.ContainsFunc(moves, func(m move) bool {
 			return m.Shard == e.Shard && m.To == e.To && e.at.Sub(m.Time).Abs() < transferWindow
 		}):
-			e.Cause = "the lead was moved"
+			e.Cause = "leadership was transferred"
 		}
 	}
 	return w.seen

@@ -20,7 +20,7 @@ func TestElectionsAreAttributedToCauses(t *testing.T) {
 		w.observe([]proc.Shard{{ID: 1, Leader: s.leader, Term: s.term}}, struck.Add(time.Duration(s.seconds)*time.Second))
 	}
 	got := w.elections(struck, healed, true, "n1", []move{{Time: healed.Add(time.Second), Shard: 1, To: "n1"}})
-	want := []string{"its leader was gone", "", "the lead was moved"}
+	want := []string{"the leader was down or partitioned", "", "leadership was transferred"}
 	if len(got) != len(want) {
 		t.Fatalf("elections = %v, want 3", got)
 	}

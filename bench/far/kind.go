@@ -21,7 +21,7 @@ func NewSite(ctx context.Context, nodes int) (*Site, error) {
 		return nil, err
 	}
 	if err := netns.Sweep(); err != nil {
-		return nil, fmt.Errorf("take away what an earlier run has left: %w", err)
+		return nil, fmt.Errorf("clean up after an earlier run: %w", err)
 	}
 	var names []string
 	for i := range nodes {

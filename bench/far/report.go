@@ -161,7 +161,7 @@ func (r Report) OK() bool { return r.Verdict.OK() && r.Differences == 0 && r.Gro
 // Print writes tables and the verdict.
 func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "clients of\tphase\ts\t250/s\tdot p50 ms\tp99\t4yz\tp50 ms\tmax\tother\tlongest without 250, s\t")
+	fmt.Fprintln(t, "clients of\tphase\ts\t250/s\tdot p50 ms\tp99\t4xx\tp50 ms\tmax\tother\tlongest without 250, s\t")
 	for _, p := range r.Phases {
 		fmt.Fprintf(t, "%s\t%s\t%.0f\t%.0f\t%.0f\t%.0f\t%d\t%.0f\t%.0f\t%d\t%.2f\t\n", p.Clients, p.Name, p.Seconds, float64(p.Acknowledged)/p.Seconds,
 			p.P50, p.P99, p.Refused, p.RefusedP50, p.RefusedMax, p.Other, p.Gap)
@@ -177,7 +177,7 @@ func (r Report) Print(w io.Writer) error {
 	for _, e := range r.Elections {
 		fmt.Fprintln(w, e)
 	}
-	fmt.Fprintf(w, "taken over after %.2f s, all delivered %.1f s after the load, %d replicas differ, %d elections without cause\n",
+	fmt.Fprintf(w, "failover after %.2f s, all mail delivered %.1f s after the load ended, %d replicas differ, %d unexplained elections\n",
 		r.Takeover, r.Drained, r.Differences, r.Groundless())
 	return r.Verdict.Print(w)
 }

@@ -47,7 +47,7 @@ func attributeToStalls(elections []Election, stalls []stall) {
 			after := e.at.Sub(s.Time)
 			return s.Node == e.From && after > 0 && after < stallWindow
 		}) {
-			e.Cause = "its leader had stood still for a second"
+			e.Cause = "the leader had stalled for a second"
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 // relative to the shortest delay. delays maps subject names to their delay.
 func Print(w io.Writer, medians []work.Result, delays map[string]time.Duration) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "cell\teach way\trounds\taccept/s\trelay/s\tof nearest\tdot p50 ms\tround trips\tp99\tround trips\tCPU ms\tundelivered\tcopies\trefused\t")
+	fmt.Fprintln(t, "cell\tone-way delay\trounds\taccept/s\trelay/s\tvs. nearest\tdot p50 ms\tround trips\tp99\tround trips\tCPU ms\tundelivered\tduplicates\trefused\t")
 	for len(medians) > 0 {
 		cell := medians[0].Cell
 		n := 1

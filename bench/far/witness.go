@@ -22,9 +22,9 @@ func (z *Zones) joinWitness(ctx context.Context) error {
 	if err := n.Start(); err != nil {
 		return err
 	}
-	return trial.Wait(ctx, "a witness that votes", statusInterval, func() (bool, error) {
+	return trial.Wait(ctx, "the witness to become a voter", statusInterval, func() (bool, error) {
 		if !n.Running() {
-			return false, fmt.Errorf("the witness has ended: see %s", n.LogFile)
+			return false, fmt.Errorf("the witness exited: see %s", n.LogFile)
 		}
 		var s proc.Status
 		if err := z.trial.Cluster.Nodes[0].Query(ctx, &s, "cluster", "status"); err != nil {

@@ -194,10 +194,10 @@ func (o Options) injectFault(ctx context.Context, z *Zones) error {
 	if err != nil {
 		return err
 	}
-	o.Say("the first zone is gone")
+	o.Say("the first zone is down")
 	err = proc.Sleep(ctx, o.For)
 	err = errors.Join(err, heal(context.WithoutCancel(ctx)))
-	o.Say("it is back")
+	o.Say("the first zone is back")
 	return err
 }
 
@@ -207,7 +207,7 @@ func (o Options) calibrateRate(ctx context.Context, t *trial.Trial) (float64, er
 	if err != nil {
 		return 0, err
 	}
-	o.Say(fmt.Sprintf("at most %.0f/s: the load is %.0f/s", r.Rate, r.Rate*o.Share))
+	o.Say(fmt.Sprintf("maximum rate %.0f/s; offering %.0f/s", r.Rate, r.Rate*o.Share))
 	draining, cancel := context.WithTimeout(ctx, drainWithin)
 	defer cancel()
 	return r.Rate * o.Share, t.WaitEmpty(draining)

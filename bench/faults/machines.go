@@ -32,7 +32,7 @@ func memberMoves(ctx context.Context, r *round) error {
 		return err
 	}
 	other := r.members[slices.IndexFunc(r.members, func(o *member) bool { return o != m })]
-	err := trial.Wait(ctx, "the others to find "+m.Name, 500*time.Millisecond, func() (bool, error) {
+	err := trial.Wait(ctx, "the other nodes to reach "+m.Name, 500*time.Millisecond, func() (bool, error) {
 		var s proc.Status
 		if other.Query(ctx, &s, "cluster", "status") != nil {
 			return false, nil
@@ -100,7 +100,7 @@ func (r *round) release(ctx context.Context) error {
 	if err := r.trial.Cluster.Query(ctx, &c, "queue", "count"); err != nil {
 		return err
 	}
-	r.note = fmt.Sprintf("%d messages waited", c.Total)
+	r.note = fmt.Sprintf("%d messages were queued", c.Total)
 	if err := r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)}); err != nil {
 		return err
 	}

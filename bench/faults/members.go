@@ -88,7 +88,7 @@ func (r *round) waitVoter(ctx context.Context, name string) error {
 			return nil
 		}
 		if !sleep(ctx, 100*time.Millisecond) {
-			return fmt.Errorf("%s votes in %d shards and waits in %d: %w", name, votes, waits, errors.Join(err, ctx.Err()))
+			return fmt.Errorf("%s is a voter in %d shards and is still waiting in %d: %w", name, votes, waits, errors.Join(err, ctx.Err()))
 		}
 	}
 }
@@ -160,7 +160,7 @@ func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 			break
 		}
 		if !sleep(ctx, 200*time.Millisecond) {
-			return 0, fmt.Errorf("%s does not catch up: %s: %w", m.Name, lack, errors.Join(err, ctx.Err()))
+			return 0, fmt.Errorf("%s is not catching up: %s: %w", m.Name, lack, errors.Join(err, ctx.Err()))
 		}
 	}
 	after, err := r.trial.Cluster.Snapshots(m.Name)
@@ -181,7 +181,7 @@ func (r *round) forceLogCompaction(ctx context.Context) error {
 	}
 	report := l.Run(ctx)
 	if want := missedCount * int64(shards); report.Acknowledged < want {
-		return fmt.Errorf("%s took only %d of %d large messages in %v: %v", author.Name, report.Acknowledged, want, missedWithin, report.Refusals[:min(3, len(report.Refusals))])
+		return fmt.Errorf("%s accepted only %d of %d large messages in %v: %v", author.Name, report.Acknowledged, want, missedWithin, report.Refusals[:min(3, len(report.Refusals))])
 	}
 	return nil
 }
@@ -264,7 +264,7 @@ func diskDamaged(ctx context.Context, r *round) error {
 	err = r.injectFault(ctx, func() error {
 		v.Kill()
 		path, err := r.flipRandomBit(r.dataDir(v))
-		r.note = "a bit of " + path
+		r.note = "a bit in " + path
 		return err
 	}, v)
 	if err != nil {
@@ -284,7 +284,7 @@ func diskDamaged(ctx context.Context, r *round) error {
 		return err
 	}
 	if stopped == "" {
-		r.note += " was flipped, and the node runs"
+		r.note += " was flipped, and the node is still running"
 		return nil
 	}
 	r.note += " was flipped, and " + stopped + " stopped"
@@ -342,7 +342,7 @@ func (r *round) flipRandomBit(dir string) (string, error) {
 	at := r.random.IntN(len(text))
 	text[at] ^= 1 << r.random.IntN(8)
 	name, err := filepath.Rel(dir, path)
-	return fmt.Sprintf("%s at %d of %d", name, at, len(text)), errors.Join(err, os.WriteFile(path, text, 0o600))
+	return fmt.Sprintf("%s at offset %d of %d", name, at, len(text)), errors.Join(err, os.WriteFile(path, text, 0o600))
 }
 
 // dataDir returns a member's data directory.

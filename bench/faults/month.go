@@ -53,7 +53,7 @@ func (o Options) monthSequence() []fault {
 	}
 	rand.New(rand.NewPCG(o.Seed, 0)).Shuffle(len(names), func(i, k int) { names[i], names[k] = names[k], names[i] })
 	all := append(allFaults(), fault{
-		name: outage, about: "the smart host refuses connections for long, and new mail has to reach it within five seconds of its return",
+		name: outage, about: "the smarthost refuses connections for a long time; new mail must reach it within five seconds of its recovery",
 		strike: func(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.Away) },
 	})
 	var sequence []fault
@@ -81,17 +81,17 @@ func (e expectation) unmet(r Result) (unmet []string) {
 	}
 	for _, name := range r.Alarms {
 		if !slices.Contains(e.alarms, name) && !slices.Contains(e.excused, name) {
-			unmet = append(unmet, "a false alarm: "+name)
+			unmet = append(unmet, "unexpected alert: "+name)
 		}
 	}
 	if len(e.alarms) > 0 && !slices.ContainsFunc(r.Alarms, func(name string) bool { return slices.Contains(e.alarms, name) }) {
-		unmet = append(unmet, "none of these alarms was raised: "+strings.Join(e.alarms, ", "))
+		unmet = append(unmet, "none of the expected alerts fired: "+strings.Join(e.alarms, ", "))
 	}
 	if e.noMajority {
 		return unmet
 	}
 	if r.Transient > 0 {
-		unmet = append(unmet, fmt.Sprintf("%d messages were refused though there was a majority", r.Transient))
+		unmet = append(unmet, fmt.Sprintf("%d messages were rejected although the cluster had quorum", r.Transient))
 	}
 	for _, reply := range slices.Sorted(maps.Keys(r.Refusals)) {
 		if !strings.Contains(reply, ": 421 ") { // a node that shuts down closes sessions with 421

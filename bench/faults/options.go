@@ -70,7 +70,7 @@ func (o Options) sequence() ([]fault, error) {
 	for _, name := range o.Faults {
 		i := slices.IndexFunc(all, func(f fault) bool { return f.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("there is no fault %q: choose among %s", name, strings.Join(namesOf(all), ", "))
+			return nil, fmt.Errorf("unknown fault %q; choose from %s", name, strings.Join(namesOf(all), ", "))
 		}
 		chosen = append(chosen, all[i])
 	}

@@ -28,7 +28,7 @@ func (r *round) runCommand(ctx context.Context, args ...string) error {
 			return nil
 		}
 	}
-	return errors.New("no node runs")
+	return errors.New("no node is running")
 }
 
 // pushConfiguration pushes a changed configuration to the cluster, and then the original.
@@ -66,7 +66,7 @@ func backUp(ctx context.Context, r *round) error {
 	}
 	out, err := exec.CommandContext(ctx, r.o.Binary, "cluster", "inspect", file).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("read the backup over: %w: %s", err, bytes.TrimSpace(out))
+		return fmt.Errorf("validate the backup: %w: %s", err, bytes.TrimSpace(out))
 	}
 	return os.Remove(file)
 }
@@ -109,13 +109,13 @@ func (r *round) nextHopOutage(ctx context.Context, away time.Duration) error {
 	}
 	delays := r.deliveryDelays(back)
 	if len(delays) == 0 {
-		return errors.New("no new mail was accepted after the next hop came back")
+		return errors.New("no new mail was accepted after the next hop recovered")
 	}
 	slowest := delays[len(delays)-1]
-	r.note = fmt.Sprintf("%d messages waited; of %d new ones after the next hop came back half took %.1f s, the slowest %.1f s",
+	r.note = fmt.Sprintf("%d messages were queued; for %d new messages after the next hop recovered, the median delay was %.1f s and the maximum %.1f s",
 		waiting.Total, len(delays), delays[len(delays)/2].Seconds(), slowest.Seconds())
 	if slowest > backWithin {
-		return fmt.Errorf("new mail has to be delivered within %v: %s", backWithin, r.note)
+		return fmt.Errorf("new mail must be delivered within %v: %s", backWithin, r.note)
 	}
 	return nil
 }

@@ -107,13 +107,13 @@ func (r *Result) addVerdict(v verdict.Verdict) {
 // line formats the result as one line of progress output.
 func (r Result) line() string {
 	if r.Skipped != "" {
-		return fmt.Sprintf("%s: left out: %s", r.Fault, r.Skipped)
+		return fmt.Sprintf("%s: skipped: %s", r.Fault, r.Skipped)
 	}
 	word := "ok"
 	if !r.OK() {
 		word = "NOT OK"
 	}
-	text := fmt.Sprintf("%s: %s: acknowledged %d, lost %d, copies %d (%d outside doubt), 4xx %d, 5xx %d, gap %.2f s, takeover %s, %.0f s",
+	text := fmt.Sprintf("%s: %s: acknowledged %d, lost %d, duplicates %d (%d not in doubt), 4xx %d, 5xx %d, gap %.2f s, failover %s, %.0f s",
 		r.Fault, word, r.Acknowledged, r.Lost, r.SecondCopies, r.OutsideDoubt, r.Transient, r.Permanent, r.Gap, formatSeconds(r.Takeover), r.Took)
 	for _, more := range []string{r.Note, strings.Join(r.Alarms, " "), r.Problem, strings.Join(r.Unmet, "; ")} {
 		if more != "" {
@@ -142,10 +142,10 @@ func (r Report) Print(w io.Writer) error {
 	sorted := slices.Clone(r.Results)
 	slices.SortStableFunc(sorted, func(a, b Result) int { return cmp.Compare(a.Fault, b.Fault) })
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "FAULT\tVICTIM\tACKNOWLEDGED\tLOST\t4XX\t5XX\tUNKNOWN\tCOPIES\tOUTSIDE DOUBT\tIN DOUBT\tDIFFERENCES\tGAP\tTAKEOVER")
+	fmt.Fprintln(t, "FAULT\tVICTIM\tACKNOWLEDGED\tLOST\t4XX\t5XX\tUNKNOWN\tDUPLICATES\tNOT IN DOUBT\tIN DOUBT\tDIFFERENCES\tGAP\tFAILOVER")
 	for _, f := range sorted {
 		if f.Skipped != "" {
-			fmt.Fprintf(t, "%s\tleft out: %s\n", f.Fault, strings.ReplaceAll(f.Skipped, "\n", "; "))
+			fmt.Fprintf(t, "%s\tskipped: %s\n", f.Fault, strings.ReplaceAll(f.Skipped, "\n", "; "))
 			continue
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.2f s\t%s\n", f.Fault, f.Victim, f.Acknowledged, f.Lost,

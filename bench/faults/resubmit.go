@@ -60,7 +60,7 @@ func submitAgain(ctx context.Context, r *round) error {
 		return nil
 	})
 	err := clients.Wait()
-	r.note = fmt.Sprintf("%d messages submitted again", next.Load()-resubmitClients)
+	r.note = fmt.Sprintf("%d messages resubmitted", next.Load()-resubmitClients)
 	return err
 }
 
@@ -97,13 +97,13 @@ func (r *round) submitRepeatedly(ctx context.Context, random *rand.Rand, id stri
 		switch {
 		case err != nil:
 			if !sleep(ctx, 20*time.Millisecond) {
-				return fmt.Errorf("%s was never taken: %w", id, err)
+				return fmt.Errorf("%s was never accepted: %w", id, err)
 			}
 		case first == "":
 			first = told
 			r.record(load.Record{ID: id, Class: load.Acknowledged, QueueID: told, Target: nodes[at], To: []string{resubmitRecipient}, At: time.Now()})
 		case told != first:
-			return fmt.Errorf("%s is %s, and then %s at %s", id, first, told, nodes[at])
+			return fmt.Errorf("%s was queued as %s, and again as %s at %s", id, first, told, nodes[at])
 		default:
 			return nil
 		}

@@ -19,7 +19,7 @@ func Run(ctx context.Context, o Options, logLine func(string)) (report Report, e
 		return report, err
 	}
 	if err := sweep(); err != nil {
-		logLine(fmt.Sprintf("what an earlier run has left stays: %v", err))
+		logLine(fmt.Sprintf("cannot clean up after an earlier run: %v", err))
 	}
 	dir := o.Dir
 	if dir == "" {
@@ -62,7 +62,7 @@ func (s *series) runRound(ctx context.Context, f fault, random *rand.Rand) (Resu
 		return Result{Fault: f.name, Skipped: err.Error()}, nil
 	}
 	if f.old && s.o.Old == "" {
-		return Result{Fault: f.name, Skipped: "there is no older program: --old names one"}, nil
+		return Result{Fault: f.name, Skipped: "no older binary was given; specify one with --old"}, nil
 	}
 	alone := f.needsOwnTestbed() && !s.o.Month
 	if alone {

@@ -67,7 +67,7 @@ func diskFails(ctx context.Context, r *round) error {
 		return err
 	}
 	if lives {
-		return fmt.Errorf("%s still ran %v after its disk had failed", v.Name, r.o.hold())
+		return fmt.Errorf("%s was still running %v after its disk failed", v.Name, r.o.hold())
 	}
 	return nil
 }

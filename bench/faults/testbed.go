@@ -63,7 +63,7 @@ func newTestbed(ctx context.Context, o Options, dir string) (*testbed, error) {
 	starting, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
 	if err := b.start(starting); err != nil {
-		return nil, errors.Join(fmt.Errorf("make a bed: %w", err), b.close())
+		return nil, errors.Join(fmt.Errorf("create the testbed: %w", err), b.close())
 	}
 	return b, nil
 }

@@ -177,7 +177,7 @@ func exchange(nc net.Conn, r *bufio.Reader, text []byte, codes ...string) error 
 				return err
 			}
 			if len(line) < 4 || string(line[:3]) != code {
-				return fmt.Errorf("the next hop says %q where %s is expected", line, code)
+				return fmt.Errorf("the next hop replied %q, expected %s", line, code)
 			}
 			if line[3] != '-' {
 				break

@@ -139,7 +139,7 @@ func (m *messages) applyEvents(n int, into *streamingState) error {
 	for _, group := range m.events(n) {
 		for _, result := range into.folder.Fold(into, into, uint64(n)+1, 1, event.Entry{Term: 1, Groups: []event.Group{group}}) {
 			if result != state.Applied {
-				return fmt.Errorf("message %d of shard %d is refused: %v", n, m.shard, result)
+				return fmt.Errorf("message %d of shard %d was rejected: %v", n, m.shard, result)
 			}
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // ClocksAvailable returns an error if SetClock cannot work on this machine.
 func ClocksAvailable() error {
 	if runtime.GOARCH != "amd64" || os.Geteuid() != 0 {
-		return errors.New("a process's clock is moved on amd64, by root")
+		return errors.New("shifting a process's clock requires amd64 and root")
 	}
 	return nil
 }

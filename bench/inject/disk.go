@@ -28,11 +28,11 @@ type Disk struct {
 // DisksAvailable returns an error if NewDisk cannot work on this machine.
 func DisksAvailable() error {
 	if os.Geteuid() != 0 {
-		return errors.New("mounting needs root")
+		return errors.New("mounting requires root")
 	}
 	for program, pkg := range map[string]string{"mkfs.ext4": "e2fsprogs", "mount": "mount"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("there is no %s: apt-get install %s", program, pkg)
+			return fmt.Errorf("%s not found; run apt-get install %s", program, pkg)
 		}
 	}
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
@@ -48,7 +48,7 @@ func NewDisk(ctx context.Context, image, dir string, size int64) (*Disk, error) 
 		err = errors.Join(f.Truncate(size), f.Close())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("make a disk's image: %w", err)
+		return nil, fmt.Errorf("create a disk image: %w", err)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ const fillName = "fill"
 func (d *Disk) Fill(leave int64) error {
 	var s unix.Statfs_t
 	if err := unix.Statfs(d.Dir, &s); err != nil {
-		return fmt.Errorf("how full is %s: %w", d.Dir, err)
+		return fmt.Errorf("query the free space of %s: %w", d.Dir, err)
 	}
 	f, err := os.OpenFile(filepath.Join(d.Dir, fillName), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 // until mail is routed by the new file.
 func aliasReloadScenario(lines, reloads int) scenario {
 	return scenario{
-		name: "aliases in a file that is read again", size: lines,
+		name: "aliases in a reloaded file", size: lines,
 		prepare: func(b *testbed, config []byte) ([]byte, error) {
 			router := fmt.Sprintf("{name: aliases, if: rcpt.domain == %q, redirect: {files: [%q]}}", besideDomain, b.aliasFile())
 			return subject.FirstRouter(config, router), b.writeAliases(lines, 0)

@@ -62,7 +62,7 @@ func (s *backgroundLoad) finish(ctx context.Context) (Beside, error) {
 	b := Beside{Sent: r.Acknowledged, Refused: r.Transient + r.Permanent + r.Unknown}
 	ctx, cancel := context.WithTimeout(ctx, besideWait)
 	defer cancel()
-	err := trial.Wait(ctx, "the messages beside", 50*time.Millisecond, func() (bool, error) {
+	err := trial.Wait(ctx, "the background messages", 50*time.Millisecond, func() (bool, error) {
 		return s.hop.Stats().Messages-s.before >= b.Sent, nil
 	})
 	if err != nil {
@@ -83,7 +83,7 @@ func (s *backgroundLoad) finish(ctx context.Context) (Beside, error) {
 func scheduledTime(started time.Time, id string) (time.Time, error) {
 	n, err := strconv.Atoi(id[strings.LastIndexByte(id, '-')+1:])
 	if err != nil {
-		return time.Time{}, fmt.Errorf("a message beside has the id %q: %w", id, err)
+		return time.Time{}, fmt.Errorf("a background message has the invalid ID %q: %w", id, err)
 	}
 	return started.Add(time.Duration(n) * time.Second / besideRate), nil
 }

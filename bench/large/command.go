@@ -12,15 +12,15 @@ import (
 
 // Command implements "bench large".
 type Command struct {
-	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Lists    []int         `help:"Members of mailing lists, a message to each." default:"30000,100000"`
-	Messages int           `help:"Large messages that clients send at once; 0: leave it out." default:"20"`
-	Size     int           `help:"Bytes of each." default:"49000000"`
-	Domains  int           `help:"Domains that come back after an outage, a message to each; 0: leave it out." default:"10000"`
-	Aliases  int           `help:"Lines of a file of aliases that is exchanged; 0: leave it out." default:"1000000"`
-	Reloads  int           `help:"How often it is." default:"5"`
-	Wait     time.Duration `help:"How long each of these may take." default:"5m"`
-	JSON     string        `help:"Write the report here." type:"path" name:"json"`
+	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Lists    []int         `help:"Sizes of the mailing lists; one message is sent to each list." default:"30000,100000"`
+	Messages int           `help:"Number of large messages sent concurrently; 0 skips this case." default:"20"`
+	Size     int           `help:"Size of each large message in bytes." default:"49000000"`
+	Domains  int           `help:"Number of domains that recover from an outage, with one message each; 0 skips this case." default:"10000"`
+	Aliases  int           `help:"Number of lines in an alias file that is replaced under load; 0 skips this case." default:"1000000"`
+	Reloads  int           `help:"Number of times the alias file is replaced." default:"5"`
+	Wait     time.Duration `help:"Timeout for each case." default:"5m"`
+	JSON     string        `help:"File to write the JSON report to." type:"path" name:"json"`
 }
 
 // Run measures, prints the report, and fails if a time or memory limit was exceeded.
@@ -39,7 +39,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	if !r.OK() {
-		return errors.New("something took too long or too much, or kept other mail from going")
+		return errors.New("a case exceeded its time or memory limit, or delayed other mail")
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func (r Report) OK() bool {
 // Print writes a table, followed by the errors.
 func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "CASE\tSIZE\tTOOK\tMAY TAKE\tMEMORY\tMESSAGES BESIDE\tREFUSED\tSLOWEST\tGOOD")
+	fmt.Fprintln(t, "CASE\tSIZE\tTIME\tTIME LIMIT\tMEMORY\tBACKGROUND MESSAGES\tREFUSED\tSLOWEST\tGOOD")
 	for _, row := range r {
 		may := "-"
 		if row.May > 0 {
@@ -78,6 +78,6 @@ func (r Report) Print(w io.Writer) error {
 			fmt.Fprintf(w, "%s, %d: %s\n", row.Name, row.Size, row.Fault)
 		}
 	}
-	_, err := fmt.Fprintf(w, "\ngood: in time, at most %d MB, no message beside refused or more than %v late\n", maxMemory/megabyte, maxDelay)
+	_, err := fmt.Fprintf(w, "\ngood: within the time limit, at most %d MB, and no background message refused or delayed by more than %v\n", maxMemory/megabyte, maxDelay)
 	return err
 }

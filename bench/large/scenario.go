@@ -121,7 +121,7 @@ func (b *testbed) waitDelivered(ctx context.Context, recipients int, hops ...*si
 		return fmt.Errorf("%d of %d recipients: %w", got, recipients, err)
 	}
 	if copies > got {
-		return fmt.Errorf("%d recipients had it twice", copies-got)
+		return fmt.Errorf("%d recipients received duplicates", copies-got)
 	}
 	return nil
 }

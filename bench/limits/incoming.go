@@ -35,7 +35,7 @@ func (r Incoming) OK() bool {
 
 // Print writes the result on one line.
 func (r Incoming) Print(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%s killed half-way: %d of %d messages an hour were taken (%+.1f %%), %d unknown, %d refused, in %.1f s; kept within %.0f %%: %v\n",
+	_, err := fmt.Fprintf(w, "%s killed halfway: accepted %d messages against a limit of %d per hour (%+.1f %%), %d unknown, %d refused, in %.1f s; within %.0f %% of the limit: %v\n",
 		r.Killed, r.Taken, r.Limit, 100*(float64(r.Taken)/float64(r.Limit)-1), r.Unknown, r.Refused, r.Seconds, 100*maxOvershoot, r.OK())
 	return err
 }
@@ -54,7 +54,7 @@ func (c *Command) runIncoming(ctx context.Context) error {
 		kept = kept && r.OK()
 	}
 	if !kept {
-		return fmt.Errorf("a limit was not kept, or not used")
+		return fmt.Errorf("a limit was exceeded or underused")
 	}
 	return nil
 }

@@ -22,14 +22,14 @@ import (
 
 // Command implements "bench limits".
 type Command struct {
-	Binary      string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes       int           `help:"Nodes." default:"3"`
-	Connections int           `help:"Connections of all nodes together." default:"10"`
-	PerMinute   int           `help:"Messages a minute of all nodes together." default:"100"`
-	Delay       time.Duration `help:"What the next hop takes for a message." default:"4s"`
-	For         time.Duration `help:"How long, after a first minute." default:"4m"`
-	Move        time.Duration `help:"How often a lead is handed over." default:"3s"`
-	Incoming    int64         `help:"Measure in its place how many messages come in where so many may an hour, while a node is killed."`
+	Binary      string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes       int           `help:"Number of nodes." default:"3"`
+	Connections int           `help:"Cluster-wide connection limit." default:"10"`
+	PerMinute   int           `help:"Cluster-wide limit on messages per minute." default:"100"`
+	Delay       time.Duration `help:"Time that the next hop takes per message." default:"4s"`
+	For         time.Duration `help:"Duration of the measurement, after a one-minute warm-up." default:"4m"`
+	Move        time.Duration `help:"Interval between leadership transfers." default:"3s"`
+	Incoming    int64         `help:"Test an inbound rate limit of this many messages per hour instead, while a node is killed."`
 }
 
 // Report holds the limits and what the next hop observed.
@@ -58,10 +58,10 @@ func (r Report) OK() bool {
 // Print writes a table and the verdict.
 func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "LIMIT\tALLOWED\tSEEN AT MOST\tMEAN")
-	fmt.Fprintf(t, "connections at once\t%d\t%d\t\n", r.Connections, r.Peak)
+	fmt.Fprintln(t, "LIMIT\tALLOWED\tPEAK\tMEAN")
+	fmt.Fprintf(t, "concurrent connections\t%d\t%d\t\n", r.Connections, r.Peak)
 	fmt.Fprintf(t, "messages in any minute\t%d\t%d\t%.1f\n", r.PerMinute, r.Minute, r.Mean)
-	fmt.Fprintf(t, "\nleads handed over: %d; delivered: %d; kept within %.0f %%: %v\n", r.Moves, r.Delivered, 100*slack, r.OK())
+	fmt.Fprintf(t, "\nleadership transfers: %d; delivered: %d; within %.0f %% of the limits: %v\n", r.Moves, r.Delivered, 100*slack, r.OK())
 	return t.Flush()
 }
 
@@ -78,7 +78,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	if !r.OK() {
-		return fmt.Errorf("a limit was not kept, or not used")
+		return fmt.Errorf("a limit was exceeded or underused")
 	}
 	return nil
 }

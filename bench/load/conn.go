@@ -162,7 +162,7 @@ func (c *conn) abortData(r result) result {
 	}
 	code, text, err := c.readReply()
 	if code/100 == 2 {
-		code, text = 554, "taken without recipients"
+		code, text = 554, "accepted without recipients"
 	}
 	return result{stage: stageRcpt, code: code, text: text, refused: r.refused, err: err}
 }

@@ -80,7 +80,7 @@ func (c *content) sign(by func(from, body string) (string, error)) error {
 		text := c.text[n*lineLength:][:lines*lineLength]
 		fields, err := by("From: <"+c.from+">\r\n", string(text))
 		if err != nil {
-			return fmt.Errorf("sign what is sent: %w", err)
+			return fmt.Errorf("sign the message: %w", err)
 		}
 		c.signed = append(c.signed, signedBody{fields, text[:len(text)-len("\r\n")]})
 	}

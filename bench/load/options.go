@@ -92,7 +92,7 @@ type Record struct {
 	Tries int `json:"tries"`
 }
 
-var errNoTargets = errors.New("no targets: name the nodes' SMTP addresses, host:port")
+var errNoTargets = errors.New("no targets; specify the SMTP addresses of the nodes as host:port")
 
 // withDefaults fills in the defaults. It fails if there are no targets.
 func (o Options) withDefaults() (Options, error) {

@@ -23,10 +23,10 @@ var queries = []struct {
 	{"id", 200 * time.Millisecond, func(k, _ Known) []string { return []string{"search", k.ID} }},
 	{"Message-ID", 200 * time.Millisecond, func(k, _ Known) []string { return []string{"search", k.HeaderID} }},
 	{"address", 200 * time.Millisecond, func(k, _ Known) []string { return []string{"search", k.To[0]} }},
-	{"address that nobody has", 200 * time.Millisecond, func(_, _ Known) []string { return []string{"search", unusedAddress} }},
+	{"unknown address", 200 * time.Millisecond, func(_, _ Known) []string { return []string{"search", unusedAddress} }},
 	{"address, but not delivered", 200 * time.Millisecond, func(k, _ Known) []string { return []string{"search", "to:" + k.To[0], "-is:delivered"} }},
 	{"subject, on its day", 2 * time.Second, func(k, _ Known) []string { return []string{"search", day(k), subjectTerm(k.Subject)} }},
-	{"common words that never meet, on a day", 2 * time.Second, func(k, other Known) []string {
+	{"common words that never occur together, on one day", 2 * time.Second, func(k, other Known) []string {
 		return []string{"search", day(k), subjectTerm(firstWord(k.Subject) + " " + firstWord(other.Subject))}
 	}},
 	{"failed", 2 * time.Second, func(_, _ Known) []string { return []string{"search", "is:failed"} }},
@@ -56,13 +56,13 @@ func withOtherSubject(k Known, known []Known) Known {
 }
 
 // errLate means that a search exceeded its time limit.
-var errLate = errors.New("searches take longer than they may")
+var errLate = errors.New("a search exceeded its time limit")
 
 // Measure runs each kind of search for each known message, on the nodes in turn, and prints the command's
 // duration. It fails if a median exceeds its limit.
 func Measure(ctx context.Context, nodes []*proc.Node, known []Known, to io.Writer) error {
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "search\tfound\tmedian ms\tworst ms\tmay take\t")
+	fmt.Fprintln(w, "search\tfound\tmedian ms\tworst ms\tlimit\t")
 	late := false
 	for _, sort := range queries {
 		var took []time.Duration

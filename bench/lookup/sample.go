@@ -70,7 +70,7 @@ func Sample(ctx context.Context, nodes []*proc.Node, count int) ([]Known, error)
 		return nil, err
 	}
 	if len(all.Messages) == 0 {
-		return nil, errors.New("no message is in the history")
+		return nil, errors.New("the history contains no messages")
 	}
 	newest := all.Messages[0].At
 	known := make([]Known, 0, count)
@@ -95,7 +95,7 @@ func Sample(ctx context.Context, nodes []*proc.Node, count int) ([]Known, error)
 // headerID returns the Message-ID of a message, from the first node that can report its events.
 func headerID(ctx context.Context, nodes []*proc.Node, id string) (string, error) {
 	var lines []byte
-	err := errors.New("no node is there")
+	err := errors.New("no node was found")
 	for i := 0; i < len(nodes) && err != nil; i++ {
 		lines, err = nodes[i].Command(ctx, "events", "--id", id)
 	}

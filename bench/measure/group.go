@@ -132,7 +132,7 @@ func (g *Group) Kill() error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%d processes of %s survive SIGKILL", len(pids), g.name)
+			return fmt.Errorf("%d processes of %s survived SIGKILL", len(pids), g.name)
 		}
 		if g.unified {
 			_ = os.WriteFile(filepath.Join(g.dir, "cgroup.kill"), []byte("1"), 0)

@@ -74,7 +74,7 @@ func waitTraced(ctx context.Context, tracer int, groups []*Group) error {
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-ctx.Done():
-			return errors.New("strace does not attach: is ptrace forbidden here?")
+			return errors.New("strace cannot attach; check that ptrace is permitted")
 		}
 	}
 }

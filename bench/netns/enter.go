@@ -29,17 +29,17 @@ func Within(space string, f func() error) error {
 	here, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
 		runtime.UnlockOSThread()
-		return fmt.Errorf("find the way back: %w", err)
+		return fmt.Errorf("open the original network namespace: %w", err)
 	}
 	defer here.Close()
 	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
-		return fmt.Errorf("enter it: %w", err)
+		return fmt.Errorf("enter the network namespace: %w", err)
 	}
 	err = f()
 	if back := unix.Setns(int(here.Fd()), unix.CLONE_NEWNET); back != nil {
 		// Leave the thread locked, so that no other goroutine runs in the wrong namespace.
-		return fmt.Errorf("leave it: %w", back)
+		return fmt.Errorf("leave the network namespace: %w", back)
 	}
 	runtime.UnlockOSThread()
 	return err

@@ -41,11 +41,11 @@ type Host struct {
 // Available returns an error if labs cannot be created on this machine.
 func Available() error {
 	if os.Geteuid() != 0 {
-		return errors.New("network namespaces need root")
+		return errors.New("network namespaces require root")
 	}
 	for program, pkg := range map[string]string{"ip": "iproute2", "iptables-restore": "iptables"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("there is no %s: apt-get install %s", program, pkg)
+			return fmt.Errorf("%s not found; run apt-get install %s", program, pkg)
 		}
 	}
 	return nil
@@ -61,7 +61,7 @@ func New(ctx context.Context, names []string) (*Lab, error) {
 	batch := fmt.Sprintf("link add %[1]s type bridge\naddr add %[2]s/%[3]d dev %[1]s\nlink set %[1]s up\n",
 		l.bridge, l.Gateway, network.Bits())
 	if err := ip(ctx, batch); err != nil {
-		return nil, errors.Join(fmt.Errorf("make the bridge: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("create the bridge: %w", err), l.Close())
 	}
 	for _, name := range names {
 		if _, err := l.Add(ctx, name); err != nil {
@@ -89,7 +89,7 @@ func (l *Lab) Add(ctx context.Context, name string) (*Host, error) {
 		err = ip(ctx, inside, "-n", h.space)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("make host %s: %w", name, err)
+		return nil, fmt.Errorf("create host %s: %w", name, err)
 	}
 	return h, nil
 }
@@ -169,7 +169,7 @@ func freeNetwork() (netip.Prefix, error) {
 			return p, nil
 		}
 	}
-	return netip.Prefix{}, errors.New("no network is free in 10.128.0.0/9")
+	return netip.Prefix{}, errors.New("no free subnet in 10.128.0.0/9")
 }
 
 // ip runs ip(8) with a batch of commands, one per line.

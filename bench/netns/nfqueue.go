@@ -89,13 +89,13 @@ func (q *queue) configure(setting ...attribute) error {
 	b := make([]byte, 4096)
 	n, _, err := unix.Recvfrom(q.fd, b, 0)
 	if err != nil {
-		return fmt.Errorf("answer to a setting: %w", err)
+		return fmt.Errorf("read the reply to an NFQUEUE setting: %w", err)
 	}
 	if n < 20 || binary.NativeEndian.Uint16(b[4:]) != unix.NLMSG_ERROR {
-		return errors.New("answer to a setting: not understood")
+		return errors.New("cannot parse the reply to an NFQUEUE setting")
 	}
 	if code := int32(binary.NativeEndian.Uint32(b[16:])); code != 0 {
-		return fmt.Errorf("a setting was refused: %w", unix.Errno(-code))
+		return fmt.Errorf("the kernel rejected an NFQUEUE setting: %w", unix.Errno(-code))
 	}
 	return nil
 }

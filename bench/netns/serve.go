@@ -64,7 +64,7 @@ type Lines struct {
 func (l *Lines) Run() error {
 	var s Shape
 	if err := json.Unmarshal([]byte(l.Shape), &s); err != nil {
-		return fmt.Errorf("read the shape: %w", err)
+		return fmt.Errorf("read the traffic shaping settings: %w", err)
 	}
 	ended := make(chan struct{})
 	go func() {

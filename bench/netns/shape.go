@@ -49,7 +49,7 @@ func (l *Lab) Shape(ctx context.Context, s Shape, ways ...Way) (stop func() erro
 		q.close() // the shaper process has its own copy
 	}
 	if err != nil {
-		return nil, fmt.Errorf("make lines: %w", err)
+		return nil, fmt.Errorf("set up traffic shaping: %w", err)
 	}
 	var shaped []Way
 	stop = func() error {

@@ -89,7 +89,7 @@ func Install(ctx context.Context, dir, name string) (subject.Kind, error) {
 	case "haraka":
 		return installHaraka(ctx, dir)
 	}
-	return subject.Kind{}, fmt.Errorf("no peer is called %q: there are %v", name, names)
+	return subject.Kind{}, fmt.Errorf("unknown peer %q; choose from %v", name, names)
 }
 
 // installDebian installs an MTA from a Debian package. setUp configures each instance.

@@ -32,7 +32,7 @@ const installed = "installed"
 func openSandbox(ctx context.Context, dir string, install string, packages ...string) (*sandbox, error) {
 	for _, top := range []string{"/usr/", "/etc/", "/var/", "/run/"} {
 		if strings.HasPrefix(dir, top) {
-			return nil, fmt.Errorf("%s is under %s, which the rooms are layers over: put --rooms elsewhere", dir, top)
+			return nil, fmt.Errorf("%s is under %s, which the sandboxes overlay; choose another directory for --rooms", dir, top)
 		}
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {

@@ -73,7 +73,7 @@ func (p *canvas) legend(names []string) {
 func (p *canvas) writeTo(w io.Writer) error {
 	p.add(`</svg>`)
 	if _, err := io.WriteString(w, p.b.String()); err != nil {
-		return fmt.Errorf("write a drawing: %w", err)
+		return fmt.Errorf("write the plot: %w", err)
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func Running(binary, dir string) (nodes []*Node, err error) {
 		nodes = append(nodes, &Node{Name: filepath.Base(filepath.Dir(config)), Config: config, binary: binary})
 	}
 	if err == nil && len(nodes) == 0 {
-		err = fmt.Errorf("%s has no configurations of nodes", dir)
+		err = fmt.Errorf("%s contains no node configurations", dir)
 	}
 	return nodes, err
 }
@@ -200,7 +200,7 @@ func (c *Cluster) Join(ctx context.Context, name, host string, flags ...string) 
 func (c *Cluster) Remove(ctx context.Context, leaving *Node) error {
 	asked := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n != leaving && n.Running() })
 	if asked < 0 {
-		return fmt.Errorf("remove %s: no other node runs", leaving.Name)
+		return fmt.Errorf("remove %s: no other node is running", leaving.Name)
 	}
 	if out, err := c.Nodes[asked].Command(ctx, "cluster", "remove", leaving.Name); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
@@ -332,7 +332,7 @@ func (c *Cluster) Digest(ctx context.Context) (d Digest, err error) {
 
 // tryEachNode calls a function for each running node in turn, with a timeout, until one call succeeds.
 func (c *Cluster) tryEachNode(ctx context.Context, patience time.Duration, ask func(context.Context, *Node) error) error {
-	last := errors.New("none runs")
+	last := errors.New("no node is running")
 	for _, n := range c.Nodes {
 		if !n.Running() {
 			continue
@@ -344,7 +344,7 @@ func (c *Cluster) tryEachNode(ctx context.Context, patience time.Duration, ask f
 			return nil
 		}
 	}
-	return fmt.Errorf("no node answered: %w", last)
+	return fmt.Errorf("no node responded: %w", last)
 }
 
 // Query runs a command against this node and decodes its JSON into out.

@@ -48,7 +48,7 @@ func (n *Node) Start() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.runningLocked() {
-		return fmt.Errorf("node %s runs already", n.Name)
+		return fmt.Errorf("node %s is already running", n.Name)
 	}
 	log, err := os.OpenFile(n.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -121,7 +121,7 @@ func (n *Node) Signal(s os.Signal) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.runningLocked() {
-		return fmt.Errorf("node %s does not run", n.Name)
+		return fmt.Errorf("node %s is not running", n.Name)
 	}
 	return n.cmd.Process.Signal(s)
 }
@@ -142,7 +142,7 @@ func (n *Node) wait(ctx context.Context) error {
 		defer n.mu.Unlock()
 		return n.err
 	case <-ctx.Done():
-		return fmt.Errorf("node %s does not end: %w", n.Name, ctx.Err())
+		return fmt.Errorf("node %s did not exit: %w", n.Name, ctx.Err())
 	}
 }
 
@@ -169,7 +169,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-n.exited():
-			return fmt.Errorf("node %s ended while starting: see %s", n.Name, n.LogFile)
+			return fmt.Errorf("node %s exited during startup: see %s", n.Name, n.LogFile)
 		case <-ctx.Done():
 			return fmt.Errorf("node %s is not ready: %w: see %s", n.Name, ctx.Err(), n.LogFile)
 		}
@@ -194,7 +194,7 @@ func (n *Node) ready(ctx context.Context) bool {
 func (n *Node) Memory() (now, peak int64, err error) {
 	pid := n.PID()
 	if pid == 0 {
-		return 0, 0, fmt.Errorf("node %s does not run", n.Name)
+		return 0, 0, fmt.Errorf("node %s is not running", n.Name)
 	}
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 	if err != nil {

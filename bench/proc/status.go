@@ -52,7 +52,7 @@ type Shard struct {
 // and no membership change in progress.
 func (s Status) Missing(members, replicas int) string {
 	if len(s.Nodes) != members {
-		return fmt.Sprintf("%d members, not %d", len(s.Nodes), members)
+		return fmt.Sprintf("%d members, expected %d", len(s.Nodes), members)
 	}
 	if len(s.Shards) == 0 {
 		return "no shards"

@@ -25,11 +25,11 @@ import (
 
 // Command implements "bench refusals".
 type Command struct {
-	Binary string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes  int           `help:"Nodes." default:"3"`
-	Count  int64         `help:"Refusals, each of another sender." default:"1000000"`
-	Rounds int           `help:"Rounds of relaying, each without refusals and with so many an hour." default:"80"`
-	For    time.Duration `help:"Length of each half of a round." default:"1500ms"`
+	Binary string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes  int           `help:"Number of nodes." default:"3"`
+	Count  int64         `help:"Number of rejections, each for a different sender." default:"1000000"`
+	Rounds int           `help:"Number of relay rounds. Each runs once without rejections and once with that number of rejections per hour." default:"80"`
+	For    time.Duration `help:"Duration of each half of a round." default:"1500ms"`
 }
 
 // Limits on the disk usage of the rejections, the loss of relay throughput, and the search time.
@@ -66,14 +66,14 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	size := diskUsage(t)
-	fmt.Printf("%d refusals take %.1f MB on all disks, and %v of processor time each\nthe one before them is found after %v (median of 5)\n", c.Count, float64(size)/1e6, each, found.Round(time.Millisecond))
+	fmt.Printf("%d rejections use %.1f MB on all disks, and %v of CPU time each\nfinding the rejection that preceded them takes %v (median of 5)\n", c.Count, float64(size)/1e6, each, found.Round(time.Millisecond))
 	kept, doubt, err := c.measureRelayShare(ctx, t)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("beside so many an hour the relay rate is %.1f %% of that without (standard error %.1f, %d rounds)\n", 100*kept, 100*doubt, c.Rounds)
+	fmt.Printf("with that many rejections per hour, the relay rate is %.1f %% of the baseline (standard error %.1f, %d rounds)\n", 100*kept, 100*doubt, c.Rounds)
 	if size > maxBytes || found > maxSearchTime || kept < 1-maxRateLoss {
-		return errors.New("the refusals cost too much")
+		return errors.New("the rejections exceeded a cost limit")
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func sendRejected(ctx context.Context, node string, next func() (from string, mo
 			expect(250, "")
 		}
 		if expect(221, "QUIT"); errors.Join(err, conn.Close()) != nil {
-			return fmt.Errorf("be refused by %s: %w", node, err)
+			return fmt.Errorf("trigger a rejection at %s: %w", node, err)
 		}
 	}
 	return nil
@@ -139,7 +139,7 @@ func timeSearch(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 			return 0, err
 		}
 		if times = append(times, time.Since(began)); len(found.Refused.Refusals) != 1 {
-			return 0, errors.New("the partner's refusal is not found")
+			return 0, errors.New("the search did not find the partner's rejection")
 		}
 	}
 	slices.Sort(times)

@@ -22,11 +22,11 @@ import (
 // under a base configuration and under changes to it, and compares replies and deliveries with each change's
 // preview.
 type Foretold struct {
-	Binary   string `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes    int    `help:"Nodes." default:"3"`
-	Changes  int    `help:"Changes of the configuration." default:"20"`
-	Messages int    `help:"Messages that are sent under each." default:"400"`
-	Seed     uint64 `help:"Draws mail and changes." default:"1"`
+	Binary   string `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes    int    `help:"Number of nodes." default:"3"`
+	Changes  int    `help:"Number of configuration changes." default:"20"`
+	Messages int    `help:"Number of messages sent under each configuration." default:"400"`
+	Seed     uint64 `help:"Random seed for the mail and the changes." default:"1"`
 }
 
 // Score counts all decisions, those predicted to change, those listed as unknown, and those predicted wrongly.
@@ -43,9 +43,9 @@ func (c *Foretold) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("of %d decisions %d were foretold to change, and %d were listed as unknown; %d are not as foretold\n", s.Decisions, s.Changed, s.Unknown, s.Wrong)
+	fmt.Printf("of %d decisions, %d were predicted to change and %d were listed as unknown; %d differ from the prediction\n", s.Decisions, s.Changed, s.Unknown, s.Wrong)
 	if s.Wrong > 0 {
-		return errors.New("a forecast was wrong")
+		return errors.New("an impact preview was wrong")
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func (c *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all 
 
 // waitForNewestFormat waits until every node uses the newest format version.
 func (b *testbed) waitForNewestFormat(ctx context.Context) error {
-	return trial.Wait(ctx, "the newest level", 100*time.Millisecond, func() (bool, error) {
+	return trial.Wait(ctx, "the latest format version", 100*time.Millisecond, func() (bool, error) {
 		for _, n := range b.Cluster.Nodes {
 			var u struct{ Level, Newest int }
 			if n.Query(ctx, &u, "cluster", "upgrade", "status") != nil || u.Level < u.Newest {
@@ -197,7 +197,7 @@ func score(before, after outcomes, foretold map[string]decision, out io.Writer) 
 		}
 		if was != wantWas || is != want {
 			s.Wrong++
-			fmt.Fprintf(out, "  %s: %q and then %q were foretold, and it was %q and then %q\n", mark, wantWas, want, was, is)
+			fmt.Fprintf(out, "  %s: predicted %q before and %q after, observed %q and %q\n", mark, wantWas, want, was, is)
 		}
 	}
 	return s

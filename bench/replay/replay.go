@@ -21,9 +21,9 @@ import (
 
 // Command implements "bench replay".
 type Command struct {
-	Binary   string `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes    int    `help:"Nodes." default:"3"`
-	Messages int    `help:"Messages of the day." default:"1000000"`
+	Binary   string `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes    int    `help:"Number of nodes." default:"3"`
+	Messages int    `help:"Number of messages in the replayed day." default:"1000000"`
 }
 
 // Limits on the time to replay a million messages, and on the loss of relay throughput meanwhile.
@@ -64,9 +64,9 @@ func (c *Command) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("played in %.0f s, beside %.0f messages a second of %.0f that were due (%.1f %%); full load is %.0f\n", took.Seconds(), rate, full.Rate/2, 200*rate/full.Rate, full.Rate)
+	fmt.Printf("replayed in %.0f s while relaying %.0f of the %.0f messages per second offered (%.1f %%); full load is %.0f\n", took.Seconds(), rate, full.Rate/2, 200*rate/full.Rate, full.Rate)
 	if took > mayTake*time.Duration(c.Messages)/1_000_000 || rate < (1-mayLose)*full.Rate/2 {
-		return errors.New("the forecast costs too much")
+		return errors.New("the impact preview took too long or slowed down new mail too much")
 	}
 	return nil
 }

@@ -67,10 +67,10 @@ func (m Mode) validate() error {
 	switch m.Action {
 	case "", Accept, Defer, Reject, Close, Silent, Refuse:
 	default:
-		return fmt.Errorf("action %q: accept, defer, reject, close, silent or refuse is expected", m.Action)
+		return fmt.Errorf("invalid action %q: expected accept, defer, reject, close, silent or refuse", m.Action)
 	}
 	if m.Stage != "" && m.Stage != AtRcpt && m.Stage != AtDot {
-		return fmt.Errorf("stage %q: rcpt or dot is expected", m.Stage)
+		return fmt.Errorf("invalid stage %q: expected rcpt or dot", m.Stage)
 	}
 	if m.Percent < 0 || m.Percent > 100 || m.DropEvery < 0 || m.Delay < 0 {
 		return fmt.Errorf("percent %d, drop_every %d, delay %s: out of range", m.Percent, m.DropEvery, time.Duration(m.Delay))

@@ -43,7 +43,7 @@ const (
 
 // Errors that end a session.
 var (
-	errQuit   = errors.New("the client quits")
+	errQuit   = errors.New("the client sent QUIT")
 	errSilent = errors.New("held silent")
 	errClosed = errors.New("closed after the final dot")
 )

@@ -104,7 +104,7 @@ func (s *Sink) SetMode(m Mode) error {
 	if m.Action != Refuse && s.listener == nil {
 		l, err := reopen(s.address)
 		if err != nil {
-			return fmt.Errorf("opening the sink's port again: %w", err)
+			return fmt.Errorf("reopening the sink's port: %w", err)
 		}
 		s.listener = l
 	}

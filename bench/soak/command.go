@@ -15,19 +15,19 @@ import (
 
 // Command implements "bench soak".
 type Command struct {
-	Binary    string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes     int           `help:"Nodes." default:"3"`
-	Rate      float64       `help:"Messages a second, of 2 KB to 1 MB." default:"300"`
-	Sessions  int           `help:"Sessions for each of the four sizes, at most." default:"12"`
-	For       time.Duration `help:"How long load is made." default:"1h"`
-	Every     time.Duration `help:"How often a node is killed, or ended and started again; 0: never." default:"1m"`
+	Binary    string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes     int           `help:"Number of nodes." default:"3"`
+	Rate      float64       `help:"Messages per second, with sizes from 2 KB to 1 MB." default:"300"`
+	Sessions  int           `help:"Maximum number of sessions for each of the four sizes." default:"12"`
+	For       time.Duration `help:"Duration of the load." default:"1h"`
+	Every     time.Duration `help:"Interval at which a node is killed or restarted; 0 means never." default:"1m"`
 	Down      time.Duration `help:"Keep the first node down for this long, starting a third of the way into the run."`
 	IdleShard bool          `help:"Send the last node a single message, so that its shard stays idle."`
 	LogKeep   int64         `help:"Set cluster.log_keep to this many MB (default: the node's own default)." name:"log-keep-mb"`
-	Drain     time.Duration `help:"How long the rest may take to be delivered." default:"5m"`
-	Seed      uint64        `help:"Repeat this sequence; 0: draw one." default:"0"`
-	Dir       string        `help:"Keep configurations, data and logs here." type:"path"`
-	JSON      string        `help:"Write the report here." type:"path" name:"json"`
+	Drain     time.Duration `help:"Timeout for delivering the remaining mail." default:"5m"`
+	Seed      uint64        `help:"Random seed, to repeat an earlier sequence; 0 generates one." default:"0"`
+	Dir       string        `help:"Directory in which to keep configurations, data and logs." type:"path"`
+	JSON      string        `help:"File to write the JSON report to." type:"path" name:"json"`
 }
 
 // Run runs the soak test, prints the report, and fails unless the report is OK.
@@ -61,7 +61,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	if !r.OK() {
-		return errors.New("mail was lost, refused or doubled, replicas differ, nodes grew, or disk usage was not as documented")
+		return errors.New("mail was lost, refused or duplicated, replicas differ, resource usage grew, or disk usage was not as documented")
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (r Report) Print(w io.Writer) error {
 			killed++
 		}
 	}
-	fmt.Fprintf(w, "seed %d: %d acknowledged, %d kills, %d restarts; refused but for those nodes' own sessions: %d; longest time without 250: %.2f s; replicas that differ: %d\n",
+	fmt.Fprintf(w, "seed %d: %d acknowledged, %d kills, %d restarts; refused, excluding sessions on the affected nodes: %d; longest time without 250: %.2f s; replicas that differ: %d\n",
 		r.Seed, r.Acknowledged, killed, len(r.Acts)-killed, len(r.Refused), r.Gap, r.Differences)
 	for i, refusal := range r.Refused {
 		if i == 10 {

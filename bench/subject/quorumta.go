@@ -94,7 +94,7 @@ func (c *Cluster) WaitLed(ctx context.Context) error {
 		select {
 		case <-time.After(proc.QueryEvery):
 		case <-ctx.Done():
-			return fmt.Errorf("waiting for a leader for every shard, evenly: %w", ctx.Err())
+			return fmt.Errorf("waiting for balanced leadership of all shards: %w", ctx.Err())
 		}
 	}
 	return nil

@@ -39,7 +39,7 @@ func (s *Site) logIn(ctx context.Context, conn net.Conn) (net.Conn, error) {
 			return err
 		}
 		if _, _, err := text.ReadResponse(code); err != nil {
-			return fmt.Errorf("answer to %.8s: %w", line, err)
+			return fmt.Errorf("reply to %.8s: %w", line, err)
 		}
 		return nil
 	}

@@ -40,7 +40,7 @@ const (
 func New(dir string) (*Site, error) {
 	s := &Site{Dir: dir, roots: x509.NewCertPool()}
 	if err := errors.Join(s.writeCertificate(), s.writeUsers(), s.writeTables()); err != nil {
-		return nil, fmt.Errorf("write what the relays have in common: %w", err)
+		return nil, fmt.Errorf("write the files shared by the relays: %w", err)
 	}
 	return s, nil
 }

@@ -104,7 +104,7 @@ func (t *Trial) Close() {
 
 // WaitLed waits until every shard has a leader and leadership is balanced.
 func (t *Trial) WaitLed(ctx context.Context) error {
-	return t.wait(ctx, "a leader for every shard, evenly", func() (bool, error) {
+	return t.wait(ctx, "balanced leadership of all shards", func() (bool, error) {
 		var s proc.Status
 		err := t.Cluster.Query(ctx, &s, "cluster", "status")
 		return err == nil && s.EvenlyLed(len(t.Cluster.Nodes)), nil // an error means that it is not up yet
@@ -161,7 +161,7 @@ func (t *Trial) Judge(ctx context.Context) (verdict.Verdict, error) {
 func (t *Trial) JudgeOf(ctx context.Context, records []load.Record, flags ...string) (verdict.Verdict, error) {
 	events, err := t.Cluster.Events(ctx, flags...)
 	if err != nil {
-		return verdict.Verdict{}, fmt.Errorf("ask for recipients in doubt: %w", err)
+		return verdict.Verdict{}, fmt.Errorf("query the recipients in doubt: %w", err)
 	}
 	doubts, err := verdict.ReadDoubts(bytes.NewReader(events))
 	if err != nil {
@@ -225,7 +225,7 @@ func (t *Trial) Busiest(ctx context.Context) (*proc.Node, error) {
 		}
 	}
 	if best == nil {
-		return nil, errors.New("no node runs")
+		return nil, errors.New("no node is running")
 	}
 	return best, nil
 }

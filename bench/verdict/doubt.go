@@ -77,7 +77,7 @@ func (j *Judge) ReadSink(r io.Reader) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("the sink's line %d: %w", n, err)
+			return fmt.Errorf("line %d of the sink's results: %w", n, err)
 		}
 		if l.Sink != nil {
 			j.Stats(*l.Sink)

@@ -73,13 +73,13 @@ func (v Verdict) Print(w io.Writer) error {
 		{v.Acknowledged, "recipients acknowledged"},
 		{v.Delivered, "delivered"},
 		{v.Lost, "lost"},
-		{v.Unexpected, "unexpected (refused or never sent, yet arrived)"},
-		{v.SecondCopies, "second copies"},
-		{v.OutsideDoubt, "second copies outside the in-doubt list"},
+		{v.Unexpected, "unexpected (delivered although refused or never sent)"},
+		{v.SecondCopies, "duplicates"},
+		{v.OutsideDoubt, "duplicates not listed as in doubt"},
 		{v.InDoubt, "in doubt"},
-		{v.Recovered, "arrived though the client never learnt it"},
-		{v.OtherRuns, "of other runs"},
-		{v.Overflow, "forgotten by the sink"},
+		{v.Recovered, "delivered although the client got no reply"},
+		{v.OtherRuns, "from other runs"},
+		{v.Overflow, "not tracked (sink limit reached)"},
 	}
 	for _, r := range rows {
 		fmt.Fprintf(t, "%d\t  %s\n", r.n, r.what)
@@ -154,7 +154,7 @@ func (j *Judge) checkMessage(r load.Record) {
 		}
 	}
 	for _, a := range arrived {
-		j.unexpected(r.ID, a, "was no recipient of it")
+		j.unexpected(r.ID, a, "was not one of its recipients")
 	}
 }
 
@@ -219,7 +219,7 @@ func (j *Judge) Verdict() Verdict {
 	for id, arrived := range j.seen {
 		for _, a := range arrived {
 			if j.runs[runID(id)] {
-				j.unexpected(id, a, "load has no record of")
+				j.unexpected(id, a, "the load generator has no record of")
 			} else {
 				j.v.OtherRuns++
 			}

@@ -76,7 +76,7 @@ func (p Plan) runAllKinds(ctx context.Context, round int, c Cell) []Result {
 			break
 		}
 		if err != nil {
-			p.Say(fmt.Sprintf("%s, %s: left out: %v", k.Name, c, err))
+			p.Say(fmt.Sprintf("%s, %s: skipped: %v", k.Name, c, err))
 			continue
 		}
 		r.Round = round
@@ -106,14 +106,14 @@ func (p Plan) withOfferedRate(ctx context.Context, c Cell) (Cell, error) {
 	}
 	i := slices.IndexFunc(p.Kinds, func(k subject.Kind) bool { return k.Name == p.Of })
 	if i < 0 {
-		return c, fmt.Errorf("the load is to be a share of %q, which is not measured", p.Of)
+		return c, fmt.Errorf("the load is defined as a fraction of the rate of %q, which is not being measured", p.Of)
 	}
 	r, err := p.runOnce(ctx, p.Kinds[i], c)
 	if err != nil {
-		return c, fmt.Errorf("what %s accepts at most: %w", p.Of, err)
+		return c, fmt.Errorf("measure the maximum acceptance rate of %s: %w", p.Of, err)
 	}
 	c.Rate = p.Share * r.AcceptRate
-	p.Say(fmt.Sprintf("%s accepts %.0f/s: %.0f/s are offered to all", p.Of, r.AcceptRate, c.Rate))
+	p.Say(fmt.Sprintf("%s accepts %.0f/s; offering %.0f/s to every server", p.Of, r.AcceptRate, c.Rate))
 	return c, nil
 }
 

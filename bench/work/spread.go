@@ -11,7 +11,7 @@ import (
 const (
 	Faster = "faster"
 	Slower = "slower"
-	Alike  = "not to be told apart"
+	Alike  = "no significant difference"
 )
 
 const (
@@ -89,10 +89,10 @@ func (s Standing) Print(w io.Writer, all []Result) error {
 		fmt.Fprintf(t, "\t× %s", b)
 	}
 	if s.Older != "" {
-		fmt.Fprintf(t, "\t× %s\tbeside it", s.Older)
+		fmt.Fprintf(t, "\t× %s\tverdict", s.Older)
 	}
 	if len(s.Kept) > 0 {
-		fmt.Fprintf(t, "\tkept, × %s\tbeside it", s.Bases[0])
+		fmt.Fprintf(t, "\tearlier run, × %s\tverdict", s.Bases[0])
 	}
 	fmt.Fprintln(t)
 	for _, m := range Medians(all) {
@@ -102,7 +102,7 @@ func (s Standing) Print(w io.Writer, all []Result) error {
 		of := func(base string) []float64 { return Speeds(all, m.Cell, s.Subject, base) }
 		unit := ""
 		if m.Cell.Rate > 0 {
-			unit = " for a second of CPU"
+			unit = " per CPU second"
 		}
 		fmt.Fprintf(t, "%s\t%s%s", m.Cell, formatSpread("%.0f", of("")), unit)
 		for _, b := range s.Bases {

@@ -45,8 +45,8 @@ func TestStanding(t *testing.T) {
 	}
 	words := strings.Join(strings.Fields(out.String()), " ")
 	for _, want := range []string{
-		"1 KB × 5 310 (300 to 320) 3.10 (3.00 to 3.20) 1.03 (1.00 to 1.07) not to be told apart 2.05 (2.00 to 2.10) faster",
-		"equal load 250 (250 to 250) for a second of CPU 0.50 (0.50 to 0.50) - 2.00 (2.00 to 2.00) slower",
+		"1 KB × 5 310 (300 to 320) 3.10 (3.00 to 3.20) 1.03 (1.00 to 1.07) no significant difference 2.05 (2.00 to 2.10) faster",
+		"equal load 250 (250 to 250) per CPU second 0.50 (0.50 to 0.50) - 2.00 (2.00 to 2.00) slower",
 	} {
 		if !strings.Contains(words, want) {
 			t.Errorf("the output lacks %q:\n%s", want, &out)

@@ -9,7 +9,7 @@ import (
 // Print writes a table of medians, with each result's ratio to each base in the same cell.
 func Print(w io.Writer, medians []Result, bases ...string) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprint(t, "cell\tsubject\trounds\taccept/s\trelay/s\tdot p50 ms\tp95\tp99\tmax\tCPU ms\twritten/byte\tmemory MB\tprocesses\tundelivered\tcopies\trefused\ttool ms\t")
+	fmt.Fprint(t, "cell\tsubject\trounds\taccept/s\trelay/s\tdot p50 ms\tp95\tp99\tmax\tCPU ms\twritten/byte\tmemory MB\tprocesses\tundelivered\tduplicates\trefused\ttool ms\t")
 	for _, b := range bases {
 		fmt.Fprintf(t, "× %s\t", b)
 	}

@@ -97,7 +97,7 @@ func newSectionPlan(rows []row, count int64) (*sectionPlan, error) {
 		}
 	}
 	if len(ids) == 0 {
-		return nil, errors.New("it has no open message that could be copied")
+		return nil, errors.New("the backup has no queued message to copy")
 	}
 	b.generateIDs(ids, count)
 	b.groupRows(rows)

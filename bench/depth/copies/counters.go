@@ -18,7 +18,7 @@ const (
 )
 
 // errCounters means that the counters row is missing or has an unknown format.
-var errCounters = errors.New("the row of counters cannot be read")
+var errCounters = errors.New("cannot decode the counters row")
 
 // updateCounters adjusts the counters row to match the copies.
 func (b *sectionPlan) updateCounters() error {
@@ -59,7 +59,7 @@ func recount(value []byte, messages, content int64) ([]byte, error) {
 			field = protowire.AppendVarint(protowire.AppendTag(nil, number, kind), uint64(content))
 		case countHeld, countInFlight, countUploads, countFree:
 			if n, _ := protowire.ConsumeVarint(field[width:]); n != 0 {
-				return nil, fmt.Errorf("the messages are not at rest: counter %d is %d", number, n)
+				return nil, fmt.Errorf("the queue is not idle: counter %d is %d", number, n)
 			}
 		}
 		if n, _ := protowire.ConsumeVarint(field[width:]); kind != protowire.VarintType || n != 0 { // zero values are omitted

@@ -34,7 +34,7 @@ const (
 
 // errFormat means that a backup is truncated or has an unknown format. Checksums are not verified here,
 // because the backup command has already done so.
-var errFormat = errors.New("the backup has another form than this bench knows, or is not whole")
+var errFormat = errors.New("the backup is incomplete, or in a format that this version of bench does not support")
 
 // row is a key-value pair of a shard's state.
 type row struct{ key, value []byte }

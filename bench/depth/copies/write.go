@@ -65,7 +65,7 @@ func (o *output) writeSection(header []byte, pairs, size int64, rows func(pair f
 	s.end()
 	o.sections++
 	if o.err == nil && (s.pairs != pairs || s.size != size) {
-		o.err = fmt.Errorf("%d rows of %d bytes were announced, and %d of %d came", pairs, size, s.pairs, s.size)
+		o.err = fmt.Errorf("expected %d rows of %d bytes in total, got %d rows of %d bytes", pairs, size, s.pairs, s.size)
 	}
 	return o.err
 }

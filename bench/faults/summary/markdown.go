@@ -14,7 +14,7 @@ import (
 // round.
 func Markdown(w io.Writer, reports ...faults.Report) error {
 	text := []string{heading(reports), "",
-		"| fault | what happens | rounds | not ok | acknowledged | lost | 4xx | 5xx | unknown | copies | outside doubt | differences | gap, s: median / worst | takeover, s: median / 99 of 100 / worst |",
+		"| fault | description | rounds | not ok | acknowledged | lost | 4xx | 5xx | unknown | duplicates | not in doubt | differences | gap, s: median / worst | failover, s: median / p99 / worst |",
 		"| --- | --- | --: | --: | --: | --: | --: | --: | --: | --: | --: | --: | --- | --- |"}
 	all := Row{Fault: "all"}
 	for _, r := range Of(reports...) {
@@ -55,7 +55,7 @@ func heading(reports []faults.Report) string {
 		}
 		return strings.Join(out, ", ")
 	}
-	return fmt.Sprintf("%s nodes; seeds %s; %s messages a second; rounds of %s s.", once(nodes), once(seeds), once(rates), once(lengths))
+	return fmt.Sprintf("%s nodes; seeds %s; %s messages per second; rounds of %s s.", once(nodes), once(seeds), once(rates), once(lengths))
 }
 
 // add adds the counters of another row.
@@ -103,7 +103,7 @@ func describeFailure(r faults.Result) string {
 		}
 	}
 	if len(words) == 0 {
-		return fmt.Sprintf("lost %d, 5xx %d, unexpected %d, outside doubt %d, differences %d", r.Lost, r.Permanent, r.Unexpected, r.OutsideDoubt, r.Differences)
+		return fmt.Sprintf("lost %d, 5xx %d, unexpected %d, duplicates not in doubt %d, differences %d", r.Lost, r.Permanent, r.Unexpected, r.OutsideDoubt, r.Differences)
 	}
 	return strings.ReplaceAll(strings.Join(words, "; "), "\n", "; ")
 }

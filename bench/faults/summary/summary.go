@@ -104,7 +104,7 @@ func newRow(name string, results []faults.Result) Row {
 // Print writes a table of the times for a terminal.
 func Print(w io.Writer, rows []Row) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "FAULT\tROUNDS\tNOT OK\t4XX\tGAP\t99 OF 100\tWORST\tTAKEOVER\t99 OF 100\tWORST\tSEEN")
+	fmt.Fprintln(t, "FAULT\tROUNDS\tNOT OK\t4XX\tGAP\tP99\tWORST\tFAILOVER\tP99\tWORST\tSEEN")
 	for _, r := range rows {
 		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", r.Fault, r.Rounds, r.NotOK, r.Transient,
 			r.Gap.seconds(r.Gap.Median), r.Gap.seconds(r.Gap.P99), r.Gap.seconds(r.Gap.Worst),

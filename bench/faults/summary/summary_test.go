@@ -66,7 +66,7 @@ func TestMarkdown(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"3 nodes; seeds 1, 2; 50 messages a second; rounds of 15 s.\n",
+		"3 nodes; seeds 1, 2; 50 messages per second; rounds of 15 s.\n",
 		"| `kill-leader` | SIGKILL to a node that leads a shard | 3 | 1 | 2,210 | 0 | 0 | 0 | 0 | 3 | 0 | 0 | 0.30 / 0.40 | 1.50 / 2.00 / 2.00 |\n",
 		"| 0.10 / 0.10 | – |\n",
 		"| **all** | | 4 | 1 | 3,110 |",
