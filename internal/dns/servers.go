@@ -64,7 +64,7 @@ func (s *servers) open(o Options) error {
 	}
 	info, err := os.Stat(s.path)
 	if err != nil {
-		return fmt.Errorf("cannot find the system's DNS servers (set dns.servers instead): %w", err)
+		return fmt.Errorf("cannot find the system's DNS servers (set \"dns.servers\" instead): %w", err)
 	}
 	s.changed, s.checked = info.ModTime(), time.Now()
 	s.list, s.options, err = readServers(s.path, s.trust)

@@ -147,7 +147,7 @@ func parseReply(fields []string, a Attempt) (Answer, error) {
 	case has("temp") || code == "temp_fail":
 		return Answer{}, errors.New("temporary failure in Dovecot (see its log)" + why)
 	case strings.HasPrefix(code, "mech_"):
-		return Answer{}, fmt.Errorf("Dovecot refused the PLAIN mechanism (%s); check auth_mechanisms and disable_plaintext_auth", code)
+		return Answer{}, fmt.Errorf("Dovecot refused the PLAIN mechanism (%s); check the Dovecot settings \"auth_mechanisms\" and \"disable_plaintext_auth\"", code)
 	case has("user_disabled") || code == "user_disabled":
 		return Answer{Why: "the account is disabled" + why}, nil
 	case has("pass_expired") || code == "pass_expired":

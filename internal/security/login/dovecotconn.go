@@ -87,7 +87,7 @@ func (c *dovecotConn) handshake() error {
 		case fields[0] == "MECH" && slices.Contains(fields[1:], "PLAIN"):
 			plain = true
 		case fields[0] == "DONE" && !plain:
-			return errors.New("Dovecot does not offer PLAIN; add it to auth_mechanisms")
+			return errors.New("Dovecot does not offer PLAIN; add \"plain\" to the Dovecot setting \"auth_mechanisms\"")
 		case fields[0] == "DONE":
 			return nil
 		}
@@ -95,7 +95,7 @@ func (c *dovecotConn) handshake() error {
 	if err := c.lines.Err(); err != nil {
 		return err
 	}
-	return fmt.Errorf("not a Dovecot client authentication socket (use unix_listener auth-client): %w", io.ErrUnexpectedEOF)
+	return fmt.Errorf("not a Dovecot client authentication socket (use the socket of Dovecot's \"unix_listener auth-client\"): %w", io.ErrUnexpectedEOF)
 }
 
 // readResponses passes each response to the waiting request until the connection closes.

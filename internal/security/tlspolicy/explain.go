@@ -47,7 +47,7 @@ func (p *Policy) Explain(ctx context.Context, host string, port uint16) Reason {
 	case RequireTLS:
 		out.Why = append(out.Why, "the sender requires REQUIRETLS")
 	case TLSOptional:
-		out.Why = append(out.Why, "TLS-Required: No overrides the domain's TLS policy")
+		out.Why = append(out.Why, "the header \"TLS-Required: No\" overrides the domain's TLS policy")
 	}
 	return out
 }

@@ -11,7 +11,7 @@ var (
 	ErrNone    = errors.New("no password is stored")
 	ErrLocked  = errors.New("the account is locked")
 	ErrUnknown = errors.New("the stored hash has an unknown format")
-	ErrPlain   = errors.New("the stored password is plaintext; hash it or set plain: true")
+	ErrPlain   = errors.New("the stored password is plaintext; replace it with a hash, or set \"plain: true\" for this authentication backend")
 	ErrCostly  = errors.New("the stored hash exceeds the time or memory limit for a login; rehash it with a lower cost")
 )
 
