@@ -21,7 +21,7 @@ func writeFile(t *testing.T, path, text string) {
 	}
 }
 
-// house is a cache and what it was asked.
+// testCache is a cache with a fake resolver that counts queries and prefetches.
 type house struct {
 	*cache
 	asked atomic.Int32
@@ -72,17 +72,16 @@ func TestCacheIsBounded(t *testing.T) {
 			h.get(t.Context(), question{fmt.Sprint("big", i), dns.TypeA})
 		}
 		if h.octets > maxCacheBytes || h.size() < 4 {
-			t.Errorf("%d entries of %d octets", h.size(), h.octets)
+			t.Errorf("cache has %d entries of %d bytes, want at least 4 within maxCacheBytes", h.size(), h.octets)
 		}
 		h.flush()
 		if h.octets != 0 {
-			t.Errorf("%d octets of nothing", h.octets)
+			t.Errorf("cache size after flush = %d bytes, want 0", h.octets)
 		}
 	})
 }
 
-// Many who ask the same at once cause one question, which goes on when the one
-// who asked first gives up.
+// Concurrent lookups share one query, which continues when the first caller gives up.
 func TestCacheAsksOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHouse(t, answer{err: ErrNoData, ttl: time.Minute})
@@ -93,7 +92,7 @@ func TestCacheAsksOnce(t *testing.T) {
 		var group sync.WaitGroup
 		group.Go(func() {
 			if a, _ := h.get(impatient, q); !isContextError(a.err) {
-				t.Errorf("got %v, want the end of patience", a.err)
+				t.Errorf("get() error = %v, want a context error", a.err)
 			}
 		})
 		synctest.Wait()
@@ -111,8 +110,7 @@ func TestCacheAsksOnce(t *testing.T) {
 	})
 }
 
-// A name in use is asked for again before its answer ends, and nobody waits for
-// that; one that is hardly used is not.
+// A popular name is refreshed in the background before it expires. A rarely used one is not.
 func TestPopularNamesAreAskedAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHouse(t, answer{origin: Origin{Name: "first"}, ttl: 100 * time.Second})
@@ -126,18 +124,17 @@ func TestPopularNamesAreAskedAhead(t *testing.T) {
 		h.now.origin.Name = "second"
 		start := time.Now()
 		if a, hit := h.get(t.Context(), busy); !hit || a.origin.Name != "first" || time.Since(start) != 0 {
-			t.Errorf("got %q from memory %t after %v", a.origin.Name, hit, time.Since(start))
+			t.Errorf("get() = %q, hit %t, after %v; want the first answer from the cache at once", a.origin.Name, hit, time.Since(start))
 		}
 		h.get(t.Context(), idle)
 		time.Sleep(2 * time.Second)
 		if a, hit := h.get(t.Context(), busy); !hit || a.origin.Name != "second" || h.asked.Load() != 3 || h.ahead.Load() != 1 {
-			t.Errorf("got %q from memory %t, asked %d times, %d ahead", a.origin.Name, hit, h.asked.Load(), h.ahead.Load())
+			t.Errorf("get() = %q, hit %t, with %d queries and %d prefetches; want second, true, 3, 1", a.origin.Name, hit, h.asked.Load(), h.ahead.Load())
 		}
 	})
 }
 
-// A failure ahead of need leaves the answer in memory until it ends, and not
-// longer (no stale answers).
+// A failed prefetch leaves the answer cached until it expires, but no longer.
 func TestFailureAheadTakesNothingAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHouse(t, answer{ttl: 100 * time.Second})
@@ -150,16 +147,16 @@ func TestFailureAheadTakesNothingAway(t *testing.T) {
 		h.get(t.Context(), q)
 		synctest.Wait()
 		if a, _ := h.get(t.Context(), q); a.err != nil || h.ahead.Load() == 0 {
-			t.Errorf("got %v, %d asked ahead", a.err, h.ahead.Load())
+			t.Errorf("get() error = %v with %d prefetches, want nil and at least one", a.err, h.ahead.Load())
 		}
 		time.Sleep(5 * time.Second)
 		if a, _ := h.get(t.Context(), q); !errors.Is(a.err, ErrTemporary) {
-			t.Errorf("got %v after the end, want a failure", a.err)
+			t.Errorf("get() after expiry: error = %v, want ErrTemporary", a.err)
 		}
 	})
 }
 
-// Where very many names are silent, popular ones are asked for ahead all the same.
+// Popular names are prefetched even when unresponsive names occupy all query slots.
 func TestCacheAsksAheadBesideSilentNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHouse(t, answer{ttl: 100 * time.Second})
@@ -178,12 +175,12 @@ func TestCacheAsksAheadBesideSilentNames(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		began := time.Now()
 		if _, hit := h.get(t.Context(), busy); !hit || time.Since(began) > 0 {
-			t.Errorf("from memory %t, after %v", hit, time.Since(began))
+			t.Errorf("get() hit = %t after %v, want an immediate hit", hit, time.Since(began))
 		}
 	})
 }
 
-// No more questions than places; the others wait, as long as they like.
+// Queries beyond the limit wait for a slot until their context ends.
 func TestQuestionsAtOnceAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHouse(t, answer{err: ErrNoData, ttl: time.Minute})
@@ -197,24 +194,24 @@ func TestQuestionsAtOnceAreBounded(t *testing.T) {
 		defer cancel()
 		group.Go(func() {
 			if a, _ := h.get(impatient, question{"impatient.", dns.TypeA}); !isContextError(a.err) {
-				t.Errorf("got %v, want the end of patience", a.err)
+				t.Errorf("get() error = %v, want a context error", a.err)
 			}
 		})
 		group.Go(func() {
 			start := time.Now()
 			if a, _ := h.get(t.Context(), question{"patient.", dns.TypeA}); a.err != ErrNoData || time.Since(start) != 2*time.Second {
-				t.Errorf("got %v after %v", a.err, time.Since(start))
+				t.Errorf("get() error = %v after %v, want ErrNoData after 2s", a.err, time.Since(start))
 			}
 		})
 		synctest.Wait()
 		if h.asked.Load() != maxFlights {
-			t.Errorf("%d questions under way", h.asked.Load())
+			t.Errorf("%d queries in progress, want maxFlights", h.asked.Load())
 		}
 		group.Wait()
 	})
 }
 
-// What is under way when answers are forgotten is not remembered either.
+// The result of a query that is in progress during a flush is not cached.
 func TestForget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHouse(t, answer{origin: Origin{Name: "old"}, ttl: time.Minute})
@@ -224,14 +221,14 @@ func TestForget(t *testing.T) {
 		var group sync.WaitGroup
 		group.Go(func() {
 			if a, _ := h.get(t.Context(), q); a.origin.Name != "old" {
-				t.Errorf("got %q", a.origin.Name)
+				t.Errorf("get() = %q, want old", a.origin.Name)
 			}
 		})
 		synctest.Wait()
 		h.flush()
 		group.Wait()
 		if h.size() != 0 {
-			t.Errorf("%d answers are remembered", h.size())
+			t.Errorf("cache has %d entries after flush, want 0", h.size())
 		}
 	})
 }

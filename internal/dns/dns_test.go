@@ -18,24 +18,24 @@ import (
 	"github.com/miekg/dns"
 )
 
-// remote answers from records; names in it with other types are NODATA.
+// remote is a test name server. Names that have only other record types yield NODATA.
 type remote struct {
 	records []dns.RR
-	// rcodes are answers without records; silent names get none.
+	// rcodes maps names to error codes. Queries for silent names get no response.
 	rcodes map[string]int
 	silent map[string]bool
-	// passedOver, if set, is told of each question that gets no answer.
+	// passedOver, if set, receives a value for each dropped query.
 	passedOver chan struct{}
-	// mute is a type of questions that get no answer.
+	// mute is a query type that gets no response.
 	mute   uint16
 	asked  atomic.Int32
 	tcp    atomic.Int32
 	noEDNS bool
-	// signed names are validated, for those who ask.
+	// signed names get the AD bit if the query requests it.
 	signed map[string]bool
-	// lower spells questions its own way, over UDP.
+	// lower lowercases the question in UDP responses.
 	lower bool
-	// forger claims validity for everything.
+	// forger sets the AD bit on every response.
 	forger bool
 }
 
@@ -255,7 +255,7 @@ func TestLookupHost(t *testing.T) {
 	}
 }
 
-// A family whose name servers are silent does not hold up the other.
+// An address family whose queries time out does not delay the other.
 func TestOneFamilyIsEnough(t *testing.T) {
 	for mute, want := range map[uint16]string{
 		dns.TypeAAAA: "[192.0.2.1 192.0.2.2] true",
@@ -277,7 +277,7 @@ func TestTruncatedAnswerIsFetchedOverTCP(t *testing.T) {
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}})
 	got, _, err := r.LookupMX(t.Context(), "big.example")
 	if err != nil || len(got) != 60 || z.tcp.Load() != 1 {
-		t.Errorf("got %d records, %v, %d questions over TCP", len(got), err, z.tcp.Load())
+		t.Errorf("LookupMX() = %d records, %v, with %d TCP queries; want 60, nil, 1", len(got), err, z.tcp.Load())
 	}
 }
 
@@ -286,11 +286,11 @@ func TestServerWithoutEDNS(t *testing.T) {
 	z.noEDNS = true
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}})
 	if got, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(got) != 2 {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("LookupMX() = %v, %v; want 2 records", got, err)
 	}
 }
 
-// A server that fails or is silent is passed over, and asked last from then on.
+// A failing or unresponsive server is skipped, and later queries start with the one that answered.
 func TestNextServer(t *testing.T) {
 	dead, bad, good := testZone(), testZone(), testZone()
 	dead.silent = map[string]bool{"two.example.": true, "bare.example.": true}
@@ -300,10 +300,10 @@ func TestNextServer(t *testing.T) {
 		Timeout: 100 * time.Millisecond,
 	})
 	if got, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(got) != 2 {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("LookupMX() = %v, %v; want 2 records", got, err)
 	}
 	if _, _, err := r.LookupMX(t.Context(), "bare.example"); !errors.Is(err, ErrNoData) {
-		t.Error(err)
+		t.Errorf("LookupMX(bare.example) error = %v, want ErrNoData", err)
 	}
 	if dead.asked.Load() != 1 {
 		t.Errorf("the dead server was asked %d times, want once", dead.asked.Load())
@@ -315,13 +315,13 @@ func TestSilenceIsTemporary(t *testing.T) {
 	z.silent = map[string]bool{"two.example.": true}
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}, Timeout: 50 * time.Millisecond})
 	if _, _, err := r.LookupMX(t.Context(), "two.example"); !errors.Is(err, ErrTemporary) {
-		t.Error(err)
+		t.Errorf("LookupMX() error = %v, want ErrTemporary", err)
 	}
 	if z.asked.Load() != 2 {
 		t.Errorf("asked %d times, want 2", z.asked.Load())
 	}
 	if _, _, err := r.LookupMX(t.Context(), "two.example"); !errors.Is(err, ErrTemporary) || z.asked.Load() != 2 {
-		t.Errorf("the failure was not remembered: %v, asked %d times", err, z.asked.Load())
+		t.Errorf("second LookupMX() error = %v after %d queries, want the cached ErrTemporary after 2", err, z.asked.Load())
 	}
 }
 
@@ -338,14 +338,14 @@ func TestCancel(t *testing.T) {
 	<-z.passedOver
 	cancel()
 	if err := <-done; !errors.Is(err, ErrTemporary) || !errors.Is(err, context.Canceled) {
-		t.Error(err)
+		t.Errorf("LookupMX() error = %v, want ErrTemporary wrapping context.Canceled", err)
 	}
-	r.Close() // the question went on
+	r.Close() // the query is still running
 	if r.cache.size() != 0 {
-		t.Error("what was given up is remembered")
+		t.Error("the canceled query was cached")
 	}
 	if _, _, err := r.LookupMX(t.Context(), "two.example"); !errors.Is(err, ErrTemporary) {
-		t.Errorf("after the end: %v", err)
+		t.Errorf("LookupMX() after Close: error = %v, want ErrTemporary", err)
 	}
 }
 
@@ -357,7 +357,7 @@ func TestAnswersAreRemembered(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := r.LookupMX(t.Context(), "missing.example"); !errors.Is(err, ErrNotFound) {
-			t.Fatal(err)
+			t.Fatalf("LookupMX(missing.example) error = %v, want ErrNotFound", err)
 		}
 	}
 	if z.asked.Load() != 2 {
@@ -401,8 +401,7 @@ func TestResolvConf(t *testing.T) {
 	}
 }
 
-// touch sets the time of change: file systems may be too coarse to tell two
-// writes of a test apart.
+// touch sets the modification time, because file timestamps may be too coarse to distinguish two writes.
 func touch(t *testing.T, path string, ahead time.Duration) {
 	t.Helper()
 	at := time.Now().Add(ahead)

@@ -10,19 +10,18 @@ import (
 	"github.com/miekg/dns"
 )
 
-// A server that does not keep the capitals of a question is asked over TCP,
-// where nobody can slip an answer in.
+// A server that does not preserve the case of the name is queried over TCP, where spoofing is impractical.
 func TestMangledCapitals(t *testing.T) {
 	z := testZone()
 	z.lower = true
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}})
-	name := strings.Repeat("abcdefgh.", 8) + "two.example" // by chance all lower once in 2^74
+	name := strings.Repeat("abcdefgh.", 8) + "two.example" // stays all lowercase with probability 2^-74
 	if _, _, err := r.LookupMX(t.Context(), name); !errors.Is(err, ErrNotFound) || z.tcp.Load() != 1 {
-		t.Errorf("got %v, %d questions over TCP", err, z.tcp.Load())
+		t.Errorf("LookupMX() error = %v with %d TCP queries, want ErrNotFound and 1", err, z.tcp.Load())
 	}
 }
 
-// What does not answer the question is passed over until what does arrives.
+// Responses that do not match the query are ignored until a matching one arrives.
 func TestForgedAnswersArePassedOver(t *testing.T) {
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -51,6 +50,6 @@ func TestForgedAnswersArePassedOver(t *testing.T) {
 	t.Cleanup(func() { _ = server.Shutdown(); <-ended })
 	r := newResolver(t, Options{Servers: []netip.AddrPort{netip.MustParseAddrPort(packets.LocalAddr().String())}})
 	if mx, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 1 || mx[0].Host != "good.example" {
-		t.Errorf("got %v, %v", mx, err)
+		t.Errorf("LookupMX() = %v, %v; want only good.example", mx, err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// A name is refused or can be asked for, and then stays as it is.
+// toFQDN either rejects a name or returns one that is stable and survives the wire format.
 func FuzzAbsolute(f *testing.F) {
 	for _, s := range []string{"a.example", "münchen.example.", "..", "_25._tcp.mx", "[192.0.2.1]", "a\\.b", strings.Repeat("a.", 126), "xn--"} {
 		f.Add(s)
@@ -19,13 +19,13 @@ func FuzzAbsolute(f *testing.F) {
 			return
 		}
 		if again, err := toFQDN(name); err != nil || again != name {
-			t.Fatalf("%q: %q, then %q, %v", s, name, again, err)
+			t.Fatalf("toFQDN(%q) = %q, but a second call returns %q, %v", s, name, again, err)
 		}
 		m := new(dns.Msg)
 		m.SetQuestion(randomizeCase(name), dns.TypeMX)
 		wire, err := m.Pack()
 		if err != nil {
-			t.Fatalf("%q: %v", name, err)
+			t.Fatalf("packing a query for %q: %v", name, err)
 		}
 		back := new(dns.Msg)
 		if err := back.Unpack(wire); err != nil || !strings.EqualFold(back.Question[0].Name, name) {
@@ -34,7 +34,7 @@ func FuzzAbsolute(f *testing.F) {
 	})
 }
 
-// The octets of a text come out as they were on the wire.
+// unescape restores the bytes of a TXT record as they were on the wire.
 func FuzzTextOctets(f *testing.F) {
 	f.Add([]byte("v=STSv1; \"\\\x00\xff\\032"))
 	f.Fuzz(func(t *testing.T, octets []byte) {

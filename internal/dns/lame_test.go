@@ -12,8 +12,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// odd is a name server that fails in its own way; the reply comes with the
-// question in it, RA and AA unset.
+// oddServer is a misbehaving name server. It receives a reply that has the question set and RA and AA clear.
 type oddServer func(q, reply *dns.Msg, overTCP bool)
 
 func (f oddServer) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
@@ -27,7 +26,7 @@ func rcode(code int) oddServer {
 	return func(_, m *dns.Msg, _ bool) { m.Rcode, m.RecursionAvailable = code, true }
 }
 
-// cannotTell are answers of servers that do not know whether there is something.
+// inconclusiveServers returns servers whose responses prove nothing about a name.
 func cannotTell() map[string]oddServer {
 	return map[string]oddServer{
 		"refers":         func(_, m *dns.Msg, _ bool) {},
@@ -71,8 +70,8 @@ func cannotTell() map[string]oddServer {
 	}
 }
 
-// Who cannot tell ends no mail: the next server is asked, and without one the
-// mail waits.
+// An inconclusive response never bounces mail. The next server is tried, and without one the failure is
+// temporary.
 func TestWhoCannotTellIsPassedOver(t *testing.T) {
 	for name, odd := range cannotTell() {
 		t.Run(name, func(t *testing.T) {
@@ -88,20 +87,19 @@ func TestWhoCannotTellIsPassedOver(t *testing.T) {
 			}
 			both := newResolver(t, Options{Servers: []netip.AddrPort{addr, serve(t, testZone())}, Timeout: 20 * time.Second})
 			if mx, _, err := both.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 2 {
-				t.Errorf("with another one: MX %v, %v", mx, err)
+				t.Errorf("with a second server: LookupMX() = %v, %v; want 2 records", mx, err)
 			}
 			if _, _, err := both.LookupMX(t.Context(), "missing.example"); !errors.Is(err, ErrNotFound) {
-				t.Errorf("with another one, of a name that is not there: %v", err)
+				t.Errorf("with a second server: LookupMX(missing.example) error = %v, want ErrNotFound", err)
 			}
 			if took := time.Since(start); took > 15*time.Second {
-				t.Errorf("took %v: an answer was taken for silence", took)
+				t.Errorf("lookups took %v: a response was ignored until the timeout", took)
 			}
 		})
 	}
 }
 
-// Who can tell is believed, also without the record that RFC 2308 wants:
-// forwarders in small networks leave it out.
+// Credible negative answers are accepted even without the SOA record of RFC 2308, which small forwarders omit.
 func TestWhoCanTellIsBelieved(t *testing.T) {
 	soa := record("example. 300 IN SOA ns. admin. 1 2 3 4 60")
 	for name, test := range map[string]struct {
@@ -126,8 +124,7 @@ func TestWhoCanTellIsBelieved(t *testing.T) {
 	}
 }
 
-// The end of a chain of aliases is asked for where the server says nothing of
-// it, whatever it says of the beginning.
+// A CNAME target is queried separately unless the response has the SOA record of its zone.
 func TestEndOfChainIsAskedFor(t *testing.T) {
 	for name, change := range map[string]func(*dns.Msg){
 		"denied":           func(m *dns.Msg) { m.Rcode, m.Authoritative = dns.RcodeNameError, true },
@@ -142,12 +139,12 @@ func TestEndOfChainIsAskedFor(t *testing.T) {
 			m.Answer = []dns.RR{record("two.example. 300 IN MX 10 mx.two.example.")}
 		}))}})
 		if mx, _, err := r.LookupMX(t.Context(), "www.one.example"); err != nil || len(mx) != 1 {
-			t.Errorf("%s: got %v, %v", name, mx, err)
+			t.Errorf("%s: LookupMX() = %v, %v; want 1 record", name, mx, err)
 		}
 	}
 }
 
-// A server that knows no EDNS0 says so over TCP, too, or by another code.
+// A server without EDNS0 may reject it only over TCP, or with a code other than FORMERR.
 func TestOldServers(t *testing.T) {
 	for _, code := range []int{dns.RcodeFormatError, dns.RcodeNotImplemented, dns.RcodeBadVers} {
 		var over []bool
@@ -166,13 +163,12 @@ func TestOldServers(t *testing.T) {
 			}
 		}))}})
 		if mx, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 1 || !slices.Contains(over, true) {
-			t.Errorf("%s: got %v, %v, over TCP %v", dns.RcodeToString[code], mx, err, over)
+			t.Errorf("%s: LookupMX() = %v, %v, TCP use %v; want 1 record over TCP", dns.RcodeToString[code], mx, err, over)
 		}
 	}
 }
 
-// A failure that a server has without validation as well is no forged answer,
-// and another trusted server may know better.
+// A SERVFAIL is not bogus if the server also has no answer without validation, so the next server is tried.
 func TestReferralIsNotHeldBack(t *testing.T) {
 	bad := serveHandler(t, oddServer(func(q, m *dns.Msg, _ bool) {
 		if !q.CheckingDisabled {
@@ -181,11 +177,11 @@ func TestReferralIsNotHeldBack(t *testing.T) {
 	}))
 	r := newResolver(t, Options{Servers: []netip.AddrPort{bad, serve(t, testZone())}})
 	if mx, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 2 {
-		t.Errorf("got %v, %v", mx, err)
+		t.Errorf("LookupMX() = %v, %v; want 2 records", mx, err)
 	}
 }
 
-// Something between us and the server drops questions with EDNS0.
+// A middlebox drops queries that use EDNS0.
 func TestEDNSDroppedOnTheWay(t *testing.T) {
 	z := testZone()
 	r := newResolver(t, Options{Trust: TrustNone, Timeout: 200 * time.Millisecond, Servers: []netip.AddrPort{serveHandler(t,
@@ -195,7 +191,7 @@ func TestEDNSDroppedOnTheWay(t *testing.T) {
 			}
 		}))}})
 	if mx, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 2 {
-		t.Errorf("got %v, %v", mx, err)
+		t.Errorf("LookupMX() = %v, %v; want 2 records", mx, err)
 	}
 }
 

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// What resolv.conf says of how servers are asked holds, unless the options say
-// something else.
+// The query options in resolv.conf apply unless Options overrides them.
 func TestResolvConfOptions(t *testing.T) {
 	path := t.TempDir() + "/resolv.conf"
 	for text, want := range map[string]string{
@@ -37,14 +36,14 @@ func TestResolvConfOptions(t *testing.T) {
 		t.Fatal(err)
 	}
 	if how := s.currentQueryOptions(); how.timeout != time.Second || how.tries != 1 {
-		t.Errorf("got %v", how)
+		t.Errorf("query options = %v, want a 1s timeout and 1 try", how)
 	}
 	s.options = queryOptions{}
 	writeFile(t, path, "nameserver 192.0.2.53\noptions timeout:7 rotate\n")
 	touch(t, path, time.Hour)
 	s.servers.current(time.Now().Add(resolvConfPoll))
 	if how := s.currentQueryOptions(); how.timeout != 7*time.Second || how.tries != 2 || !how.rotate {
-		t.Errorf("after a change: %v", how)
+		t.Errorf("query options after the file changed = %v, want 7s, 2 tries and rotation", how)
 	}
 }
 
@@ -74,7 +73,7 @@ func TestOrder(t *testing.T) {
 	expect(&o, true, now.Add(time.Minute), a, b, c)
 }
 
-// With rotate the load is shared.
+// With rotation, queries are spread over the servers.
 func TestRotate(t *testing.T) {
 	one, two := testZone(), testZone()
 	s, err := Prepare(Options{Servers: []netip.AddrPort{serve(t, one), serve(t, two)}})
@@ -89,10 +88,10 @@ func TestRotate(t *testing.T) {
 	t.Cleanup(r.Close)
 	for i := range 10 {
 		if _, _, err := r.LookupMX(t.Context(), fmt.Sprintf("missing%d.example", i)); err == nil {
-			t.Error("it is there")
+			t.Error("LookupMX() of a missing name succeeded")
 		}
 	}
 	if one.asked.Load() != 5 || two.asked.Load() != 5 {
-		t.Errorf("asked %d and %d times", one.asked.Load(), two.asked.Load())
+		t.Errorf("the servers received %d and %d queries, want 5 each", one.asked.Load(), two.asked.Load())
 	}
 }

@@ -11,8 +11,7 @@ import (
 	"quorumta/internal/dns/dnstest"
 )
 
-// A real resolver that validates real signatures: what is secure, what is not,
-// and what must not be believed.
+// Checks secure, insecure and bogus answers against a real validating resolver.
 func TestUnbound(t *testing.T) {
 	mail := "@ MX 10 mx\nmx A 127.0.0.1\n"
 	servers := dnstest.Start(t,
@@ -70,8 +69,8 @@ big      TXT   "` + fmt.Sprintf("%0250d\" \"%0250d\" \"%0250d\" \"%0250d\" \"%02
 			t.Errorf("MX of %s: got %s, want %s", domain, kind(o, err), want)
 		}
 	}
-	if _, _, err := r.LookupMX(t.Context(), "expired.example"); !strings.Contains(fmt.Sprint(err), "failed DNSSEC validation, ") { // in unbound's words
-		t.Errorf("got %v: nobody learns why", err)
+	if _, _, err := r.LookupMX(t.Context(), "expired.example"); !strings.Contains(fmt.Sprint(err), "failed DNSSEC validation, ") { // followed by Unbound's extended error
+		t.Errorf("LookupMX() error = %v, want it to include the extended DNS error", err)
 	}
 	for name, want := range map[string]string{
 		"mx.good.example":       "{mx.good.example true}",
@@ -85,15 +84,15 @@ big      TXT   "` + fmt.Sprintf("%0250d\" \"%0250d\" \"%0250d\" \"%0250d\" \"%02
 		}
 	}
 	if o, err := r.LookupCNAME(t.Context(), "far.good.example"); kind(o, err) != "{mx.plain.example true}" {
-		t.Errorf("got %s: the first step is secure", kind(o, err))
+		t.Errorf("LookupCNAME() = %s, want {mx.plain.example true}", kind(o, err))
 	}
 	if tlsa, o, err := r.LookupTLSA(t.Context(), "mx.good.example", 25); err != nil || !o.Secure || len(tlsa) != 1 {
-		t.Errorf("got %v, %v, %v", tlsa, o, err)
+		t.Errorf("LookupTLSA() = %v, %v, %v; want one secure record", tlsa, o, err)
 	}
 	if txt, o, err := r.LookupTXT(t.Context(), "_mta-sts.good.example"); err != nil || !o.Secure || fmt.Sprint(txt) != "[v=STSv1; id=1]" {
-		t.Errorf("got %q, %v, %v", txt, o, err)
+		t.Errorf("LookupTXT() = %q, %v, %v; want one secure record with its strings joined", txt, o, err)
 	}
 	if txt, o, err := r.LookupTXT(t.Context(), "big.good.example"); err != nil || !o.Secure || len(txt) != 1 || len(txt[0]) != 1500 {
-		t.Errorf("an answer that takes TCP: %d texts, %v, %v", len(txt), o, err)
+		t.Errorf("LookupTXT() over TCP = %d records, %v, %v; want one secure record of 1500 bytes", len(txt), o, err)
 	}
 }

@@ -15,7 +15,7 @@ func reverseZone() *remote {
 	z.rcodes["4.100.51.198.in-addr.arpa."] = dns.RcodeServerFailure
 	for _, text := range []string{
 		"1.100.51.198.in-addr.arpa. 300 IN PTR App1.corp.example.",
-		"2.100.51.198.in-addr.arpa. 300 IN PTR app1.corp.example.", // a lie
+		"2.100.51.198.in-addr.arpa. 300 IN PTR app1.corp.example.", // not forward-confirmed
 		"3.100.51.198.in-addr.arpa. 300 IN PTR nowhere.example.",
 		"3.100.51.198.in-addr.arpa. 300 IN PTR second.corp.example.",
 		"5.100.51.198.in-addr.arpa. 300 IN PTR broken.example.",
@@ -36,8 +36,7 @@ func reverseZone() *remote {
 	return z
 }
 
-// A name counts that has the address, too. Where the DNS does not tell, nobody
-// knows that there is none.
+// Only a forward-confirmed name counts. A DNS failure is an error, not a missing name.
 func TestLookupAddr(t *testing.T) {
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, reverseZone())}})
 	for addr, want := range map[string]string{
@@ -49,18 +48,18 @@ func TestLookupAddr(t *testing.T) {
 		if errors.Is(err, ErrTemporary) {
 			got = "unknown"
 		} else if err != nil {
-			t.Errorf("%s: %v", addr, err)
+			t.Errorf("LookupAddr(%s) failed: %v", addr, err)
 		}
 		if got != want {
 			t.Errorf("%s: got %q, want %q", addr, got, want)
 		}
 	}
 	if got, err := r.LookupAddr(t.Context(), netip.Addr{}); got != "" || err != nil {
-		t.Errorf("no address: %q, %v", got, err)
+		t.Errorf("LookupAddr(zero Addr) = %q, %v; want no name and no error", got, err)
 	}
 }
 
-// Clients whose name servers are silent hold up no mail.
+// Clients with unresponsive name servers do not delay lookups for outbound mail.
 func TestSilentClientsAreNotInTheWay(t *testing.T) {
 	z := reverseZone()
 	z.mute = dns.TypePTR
@@ -77,11 +76,11 @@ func TestSilentClientsAreNotInTheWay(t *testing.T) {
 	}
 	for range clients {
 		if err := <-told; !errors.Is(err, ErrTemporary) {
-			t.Error(err)
+			t.Errorf("LookupAddr() error = %v, want ErrTemporary", err)
 		}
 	}
 	start := time.Now()
 	if mx, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 2 || time.Since(start) > 20*time.Second {
-		t.Errorf("%v, %v after %v", mx, err, time.Since(start))
+		t.Errorf("LookupMX() = %v, %v after %v; want 2 records without delay", mx, err, time.Since(start))
 	}
 }

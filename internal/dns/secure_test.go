@@ -21,7 +21,7 @@ func signedZone() *remote {
 	return z
 }
 
-// An answer is secure if all of its chain is, and says where the chain ends.
+// An answer is secure only if its whole CNAME chain is, and its Origin names the end of the chain.
 func TestOrigin(t *testing.T) {
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, signedZone())}})
 	origin := func(_ any, o Origin, err error) string {
@@ -58,13 +58,13 @@ func TestOrigin(t *testing.T) {
 		{mx("broken.example"), "temporary"},
 		{host("a.two.example"), "{a.two.example true}"},
 		{host("alias.example"), "{a.two.example true}"},
-		{host("lazy.example"), "{b.two.example false}"}, // the second answer is not
-		{host("bare.example"), "{bare.example true}"},   // no AAAA is no harm
+		{host("lazy.example"), "{b.two.example false}"}, // the second response is insecure
+		{host("bare.example"), "{bare.example true}"},   // a missing AAAA record does not matter
 		{host("half.example"), "{half.example false}"},
 		{host("localhost"), "{localhost false}"},
 		{host("192.0.2.1"), "{192.0.2.1 false}"},
 		{cname("alias.example"), "{alias2.example true}"},
-		{cname("lazy.example"), "{lazy2.example true}"}, // this step alone
+		{cname("lazy.example"), "{lazy2.example true}"}, // only the first link counts
 		{cname("lazy2.example"), "{b.two.example false}"},
 		{cname("bare.example"), "no data {bare.example true}"},
 	} {
@@ -74,14 +74,14 @@ func TestOrigin(t *testing.T) {
 	}
 }
 
-// Who is not trusted is not asked, and not believed if it says so unasked.
+// The AD bit of an untrusted server is ignored.
 func TestTrust(t *testing.T) {
 	for trust, want := range map[Trust]bool{TrustLoopback: true, TrustAll: true, TrustNone: false} {
 		z := signedZone()
 		z.forger = trust == TrustNone
 		r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}, Trust: trust})
 		if _, o, err := r.LookupMX(t.Context(), "two.example"); err != nil || o.Secure != want {
-			t.Errorf("trust %d: %v, %v", trust, o, err)
+			t.Errorf("trust %d: LookupMX() origin = %v, %v; want Secure = %t", trust, o, err, want)
 		}
 	}
 	for _, test := range []struct {
@@ -97,12 +97,12 @@ func TestTrust(t *testing.T) {
 		{"127.0.0.1:53", TrustNone, false},
 	} {
 		if s := newServer(netip.MustParseAddrPort(test.addr), test.trust); s.trusted != test.want {
-			t.Errorf("%s, trust %d: %t", test.addr, test.trust, s.trusted)
+			t.Errorf("newServer(%s, %d).trusted = %t, want %t", test.addr, test.trust, s.trusted, test.want)
 		}
 	}
 }
 
-// A trusted server's failure is not made good by one that is not.
+// Untrusted servers are not used as a fallback for trusted ones.
 func TestNoFallBehindTrust(t *testing.T) {
 	loop, far := netip.MustParseAddrPort("127.0.0.1:53"), netip.MustParseAddrPort("192.0.2.53:53")
 	second := netip.MustParseAddrPort("[::1]:53")
@@ -144,10 +144,10 @@ func TestLookupSRV(t *testing.T) {
 		t.Errorf("got %v, %v; want %s", got, err, want)
 	}
 	if _, _, err := r.LookupSRV(t.Context(), "_smtp._tcp.bare.example"); !errors.Is(err, ErrNoService) {
-		t.Error(err)
+		t.Errorf("LookupSRV() error = %v, want ErrNoService", err)
 	}
 	if _, _, err := r.LookupSRV(t.Context(), "_smtp._tcp.missing.example"); !errors.Is(err, ErrNotFound) {
-		t.Error(err)
+		t.Errorf("LookupSRV() error = %v, want ErrNotFound", err)
 	}
 }
 
@@ -155,12 +155,12 @@ func TestLookupTLSA(t *testing.T) {
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, signedZone())}})
 	got, o, err := r.LookupTLSA(t.Context(), "a.two.example", 25)
 	if err != nil || len(got) != 1 || !o.Secure {
-		t.Fatal(got, o, err)
+		t.Fatalf("LookupTLSA() = %v, %v, %v; want one secure record", got, o, err)
 	}
 	if g := got[0]; g.Usage != 3 || g.Selector != 1 || g.Matching != 1 || fmt.Sprintf("%x", g.Data[:4]) != "00010203" || len(g.Data) != 32 {
-		t.Errorf("got %v", got)
+		t.Errorf("LookupTLSA() = %v, want 3 1 1 with 32 bytes starting 00010203", got)
 	}
 	if _, _, err := r.LookupTLSA(t.Context(), "b.two.example", 25); !errors.Is(err, ErrNotFound) {
-		t.Error(err)
+		t.Errorf("LookupTLSA() error = %v, want ErrNotFound", err)
 	}
 }

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// TestLookupNamed: hosts that an operator names are found as other programs find them,
-// and those of MX records in the DNS alone.
+// LookupNamed uses /etc/hosts and the search list like other programs. LookupHost uses only DNS.
 func TestLookupNamed(t *testing.T) {
 	z := testZone()
 	for _, text := range []string{
@@ -37,7 +36,7 @@ func TestLookupNamed(t *testing.T) {
 		{"", "db.prod", "192.0.2.13", "db.prod.corp.example"},
 		{"", "mixed.example", "192.0.2.14", "mixed.example"},
 		{"dots", "mixed.example", "192.0.2.15", "mixed.example.corp.example"},
-		{"", "late", "temporary DNS failure", ""}, // and not the host of the next domain
+		{"", "late", "temporary DNS failure", ""}, // must not fall through to the next search domain
 		{"dots", "shaky.example", "192.0.2.19", "shaky.example"},
 		{"domain", "hub", "192.0.2.12", "hub.second.example"},
 		{"none", "hub", "no such domain", ""},
@@ -69,13 +68,12 @@ func TestLookupNamed(t *testing.T) {
 			t.Errorf("%s %s: got %s, %+v; want %s as %q", test.how, test.name, got, found, test.want, test.host)
 		}
 		if addrs, _, err := r.LookupHost(t.Context(), "inside"); !errors.Is(err, ErrNotFound) {
-			t.Errorf("a name of strangers is found in /etc/hosts: %v, %v", addrs, err)
+			t.Errorf("LookupHost(inside) = %v, %v; want ErrNotFound, since it must ignore /etc/hosts", addrs, err)
 		}
 	}
 }
 
-// TestSystemFilesAreReadAgain: a change is noticed within seconds, and not while the
-// file is being written.
+// A changed system file is reloaded within seconds, but not while it is being written.
 func TestSystemFilesAreReadAgain(t *testing.T) {
 	path := t.TempDir() + "/hosts"
 	now := time.Now()

@@ -26,8 +26,7 @@ ns.sub     A     192.0.2.12
 _25._tcp.mail TLSA 3 1 1 000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f
 `
 
-// zoned is a resolver with the zone above, and a server that has names of it,
-// too.
+// zoned returns a resolver with the local zone above, and a server that has conflicting records for it.
 func zoned(t *testing.T, secure bool) (*Resolver, *remote) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "corp.zone")
@@ -73,7 +72,7 @@ func TestZone(t *testing.T) {
 		}
 	}
 	if n := server.asked.Load(); n != 2 {
-		t.Errorf("%d questions left the house, want those for wwwcorp.example alone", n)
+		t.Errorf("the server received %d queries, want only the 2 for wwwcorp.example", n)
 	}
 	for name, want := range map[string]string{
 		"out.corp.example":      "[2001:db8::1 192.0.2.1 192.0.2.2] {a.two.example true}",
@@ -85,17 +84,17 @@ func TestZone(t *testing.T) {
 		}
 	}
 	if mx, o, err := r.LookupMX(t.Context(), "corp.example"); err != nil || fmt.Sprint(mx, o) != "[{mail.corp.example 10}] {corp.example true}" {
-		t.Errorf("got %v, %v, %v", mx, o, err)
+		t.Errorf("LookupMX() = %v, %v, %v; want the local zone's secure record", mx, o, err)
 	}
 	if tlsa, o, err := r.LookupTLSA(t.Context(), "mail.corp.example", 25); err != nil || len(tlsa) != 1 || !o.Secure {
-		t.Errorf("got %v, %v, %v", tlsa, o, err)
+		t.Errorf("LookupTLSA() = %v, %v, %v; want one secure record", tlsa, o, err)
 	}
 	if txt, _, err := r.LookupTXT(t.Context(), "a.b.corp.example"); err != nil || fmt.Sprint(txt) != "[deep]" {
-		t.Errorf("got %v, %v", txt, err)
+		t.Errorf("LookupTXT() = %v, %v; want [deep]", txt, err)
 	}
 	plain, _ := zoned(t, false)
 	if _, o, err := plain.LookupHost(t.Context(), "out.corp.example"); err != nil || o.Secure {
-		t.Errorf("got %v, %v: an alias of a zone that is not secure", o, err)
+		t.Errorf("LookupHost() origin = %v, %v; want insecure for a CNAME in an insecure zone", o, err)
 	}
 }
 
@@ -113,7 +112,7 @@ func kind(err error) string {
 	return err.Error()
 }
 
-// New settings hold at once, and nothing of before is remembered.
+// New settings take effect at once and flush the cache.
 func TestApply(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "corp.zone")
 	o := Options{Servers: []netip.AddrPort{serve(t, testZone())}, Zones: []Zone{{Name: "corp.example", File: path}}}

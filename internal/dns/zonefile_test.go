@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestZoneFilesAsTheyCome: marks and records that stand there twice do no harm; a
-// file without a record is what a failed export leaves, and no zone.
+// A byte order mark and duplicate records are harmless. An empty file, as a failed export leaves, is rejected.
 func TestZoneFilesAsTheyCome(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "corp.zone")
 	for text, want := range map[string]string{
@@ -27,9 +26,9 @@ func TestZoneFilesAsTheyCome(t *testing.T) {
 				t.Errorf("%q: %v; want %s", text, err, want)
 			}
 		case err != nil:
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("readZone(%q) failed: %v", text, err)
 		case len(z.names["www.corp.example."]) != 1 || len(z.names["mail.corp.example."]) != 1:
-			t.Errorf("%q: %v", text, z.names)
+			t.Errorf("readZone(%q) = %v, want one record per name", text, z.names)
 		}
 	}
 }

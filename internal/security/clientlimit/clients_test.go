@@ -13,35 +13,35 @@ import (
 	"testing"
 )
 
-// One client cannot take the place of others.
+// One client cannot use up the capacity of others.
 func TestWhatOneClientMayHave(t *testing.T) {
 	c := NewLimit(2)
 	at := func(a string) string { return At(netip.MustParseAddr(a)) }
 	first, ok := c.Enter(at("2001:db8::1"))
 	if _, second := c.Enter(at("2001:db8::2")); !ok || !second {
-		t.Fatal("two are too many")
+		t.Fatal("Enter() refused a client within its limit")
 	}
 	if _, third := c.Enter(at("2001:db8::3")); third {
-		t.Error("a network of 64 bits is more than one client")
+		t.Error("Enter() admitted a third address of the same /64")
 	}
 	if _, other := c.Enter(at("2001:db8:0:1::1")); !other {
-		t.Error("another client is kept out")
+		t.Error("Enter() refused a different client")
 	}
 	first()
 	first()
 	if _, again := c.Enter(at("2001:db8::1")); !again {
-		t.Error("who has left still counts")
+		t.Error("Enter() refused a client after leave")
 	}
 	if _, more := c.Enter(at("2001:db8::1")); more {
-		t.Error("who has left once counts twice")
+		t.Error("calling leave twice freed two slots")
 	}
 	c.Set(3)
 	if _, more := c.Enter(at("2001:db8::1")); !more {
-		t.Error("a new limit does not count")
+		t.Error("Enter() ignored the raised limit")
 	}
 }
 
-// port is a listener at which connections wait to be served.
+// port is a limited listener whose accepted connections arrive on taken.
 type port struct {
 	t       *testing.T
 	address string
@@ -70,7 +70,7 @@ func open(t *testing.T, o Options) *port {
 	return p
 }
 
-// dial comes from an address of this machine.
+// dial connects from the given loopback address.
 func (p *port) dial(from string) net.Conn {
 	p.t.Helper()
 	conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).Dial("tcp", p.address)
@@ -85,11 +85,11 @@ func (p *port) dial(from string) net.Conn {
 func (p *port) closed(conn net.Conn) {
 	p.t.Helper()
 	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		p.t.Errorf("it is not closed: %v", err)
+		p.t.Errorf("Read() error = %v, want io.EOF from a closed connection", err)
 	}
 }
 
-// A connection that is one too many is closed, and the next one is taken when there is room again.
+// A connection beyond the client's limit is closed. A new one is accepted once the client is below it.
 func TestConnectionsOfOneClient(t *testing.T) {
 	p := open(t, Options{Most: 10, Each: 1})
 	p.dial("127.0.0.1")
@@ -106,7 +106,7 @@ func TestConnectionsOfOneClient(t *testing.T) {
 	<-p.taken
 }
 
-// When there are as many as may be, the oldest one of who has the most makes room for another client.
+// At the total limit, the oldest connection of the busiest client is closed to admit another client.
 func TestTheBusiestMakesRoom(t *testing.T) {
 	p := open(t, Options{Most: 4})
 	p.dial("127.0.0.3")
@@ -116,15 +116,15 @@ func TestTheBusiestMakesRoom(t *testing.T) {
 		busy = append(busy, p.dial("127.0.0.1"))
 		<-p.taken
 	}
-	p.closed(p.dial("127.0.0.1")) // its own do not
+	p.closed(p.dial("127.0.0.1")) // the busiest client cannot evict its own connections
 	p.dial("127.0.0.2")
 	<-p.taken
 	p.closed(busy[0])
-	p.closed(p.dial("127.0.0.2")) // it has as many as the busiest would keep
+	p.closed(p.dial("127.0.0.2")) // it would have more than the busiest client has left
 	p.dial("127.0.0.4")
 	<-p.taken
 	p.closed(busy[1])
-	p.dial("127.0.0.5") // of four with one each
+	p.dial("127.0.0.5") // evicts one of four clients with one connection each
 	<-p.taken
 }
 
@@ -137,7 +137,7 @@ func TestNoFilesForClients(t *testing.T) {
 	<-p.taken
 }
 
-// An account is one client, whatever it calls itself.
+// A Unix socket client is identified by its user ID.
 func TestAccounts(t *testing.T) {
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	if err != nil {
@@ -150,7 +150,7 @@ func TestAccounts(t *testing.T) {
 	}
 	defer c.Close()
 	if who := Of(c); len(who) < len("account 0") || who[:8] != "account " {
-		t.Errorf("it is %q", who)
+		t.Errorf("ConnKey() = %q, want \"account UID\"", who)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestAskingBehindAProxy(t *testing.T) {
 		want  string
 	}{
 		{"192.0.2.7:4000", false, nil, "192.0.2.7"},
-		{"192.0.2.7:4000", false, []string{"203.0.113.1"}, "192.0.2.7"}, // anybody can write that
+		{"192.0.2.7:4000", false, []string{"203.0.113.1"}, "192.0.2.7"}, // forged by a remote client
 		{"127.0.0.1:4000", false, []string{"203.0.113.1, 192.0.2.7"}, "192.0.2.7"},
 		{"127.0.0.1:4000", false, []string{"203.0.113.1", "192.0.2.7:5000"}, "192.0.2.7"},
 		{"[::1]:4000", false, []string{"[2001:db8::1]"}, "2001:db8::1"},
@@ -177,7 +177,7 @@ func TestAskingBehindAProxy(t *testing.T) {
 			r.TLS = &tls.ConnectionState{}
 		}
 		if got := Asking(r).String(); got != x.want {
-			t.Errorf("%+v: %s", x, got)
+			t.Errorf("RequestAddr(%+v) = %s, want %s", x, got, x.want)
 		}
 	}
 }

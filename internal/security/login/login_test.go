@@ -19,13 +19,13 @@ import (
 	"quorumta/mail"
 )
 
-// backEnd is a back end of a test.
+// backEnd adapts a function to BackEnd.
 type backEnd func(ctx context.Context, a Attempt) (Answer, error)
 
 func (f backEnd) Check(ctx context.Context, a Attempt) (Answer, error) { return f(ctx, a) }
 func (backEnd) Close() error                                           { return nil }
 
-// knows is a back end with one login.
+// knows returns a backend with one user.
 func knows(login, password string) backEnd {
 	return func(_ context.Context, a Attempt) (Answer, error) {
 		if a.Login == login && a.Password == password {
@@ -42,7 +42,7 @@ func hangs(ctx context.Context, _ Attempt) (Answer, error) {
 	return Answer{}, ctx.Err()
 }
 
-// lines is a log that several goroutines write.
+// lines is a log buffer that is safe for concurrent use.
 type lines struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -78,8 +78,8 @@ func logins(t *testing.T, sources ...*Source) (*Logins, *lines) {
 
 var client = netip.MustParseAddr("192.0.2.7")
 
-// TestAnswers: one that knows the login lets it in, whoever else is away; where none does,
-// one that is away makes it an error and never a refusal.
+// Any backend can accept a login even if others are down. If none accepts, a failed backend makes the result
+// an error rather than a rejection.
 func TestAnswers(t *testing.T) {
 	ann, bob := knows("ann", "secret"), knows("bob", "sesame")
 	for name, c := range map[string]struct {
@@ -111,30 +111,29 @@ func TestAnswers(t *testing.T) {
 					sources = append(sources, &Source{Name: names[i], BackEnd: b})
 				}
 				l, log := logins(t, sources...)
-				for _, patient := range []time.Duration{hedgeDelay, 0} { // the second time it is known who is away
+				for _, patient := range []time.Duration{hedgeDelay, 0} { // the second round tries the failed backend last
 					if strings.HasPrefix(name, "hangs, wrong") {
 						patient = 10 * time.Second
 					}
 					start := time.Now()
 					got, err := l.Check(t.Context(), names, client, c.login, c.password)
 					if got != c.want || (err != nil) != c.fails {
-						t.Errorf("%q, %v", got, err)
+						t.Errorf("Check() = %q, %v; want %q, error %t", got, err, c.want, c.fails)
 					}
 					if took := time.Since(start); took > patient {
-						t.Errorf("it took %v", took)
+						t.Errorf("Check() took %v, want at most %v", took, patient)
 					}
-					time.Sleep(10 * time.Second) // who hangs is noticed
+					time.Sleep(10 * time.Second) // let the hung check end
 				}
 				if said := log.String(); strings.Contains(said, "secret") || strings.Contains(said, "sesame") || !strings.Contains(said, "client=192.0.2.7") {
-					t.Errorf("the log has a password, or no client:\n%s", said)
+					t.Errorf("the log contains a password or lacks the client address:\n%s", said)
 				}
 			})
 		})
 	}
 }
 
-// TestOutagesAreNews: the log warns of a server that is away or slow once in a while, with
-// its name and what to do, and not at each login.
+// A failed or slow backend causes a periodic warning with its name and a hint, not one per login.
 func TestOutagesAreNews(t *testing.T) {
 	for name, c := range map[string]struct {
 		slow backEnd
@@ -147,9 +146,9 @@ func TestOutagesAreNews(t *testing.T) {
 					t.Helper()
 					for range 15 {
 						if got, err := l.Check(t.Context(), []string{"boxes", "staff"}, client, "bob", "sesame"); got != "bob" || err != nil {
-							t.Errorf("%q, %v", got, err)
+							t.Errorf("Check() = %q, %v; want bob", got, err)
 						}
-						time.Sleep(failurePenalty + time.Second) // it is asked first again
+						time.Sleep(failurePenalty + time.Second) // so that it is tried first again
 					}
 					if n := strings.Count(log.String(), "level=WARN"); n != warnings {
 						t.Errorf("%d warnings, want %d:\n%s", n, warnings, log)
@@ -159,26 +158,26 @@ func TestOutagesAreNews(t *testing.T) {
 				time.Sleep(warnInterval)
 				try(4)
 				if said := log.String(); !strings.Contains(said, c.want) || !strings.Contains(said, "by=boxes") || !strings.Contains(said, "check that") {
-					t.Errorf("%s", said)
+					t.Errorf("want %q, the backend's name and a hint in the log:\n%s", c.want, said)
 				}
 			})
 		})
 	}
 }
 
-// TestUnknownSource: a listener's login that a reload has taken away refuses nobody.
+// A backend that a reload has removed causes an error, not a rejection.
 func TestUnknownSource(t *testing.T) {
 	l, _ := logins(t)
 	if login, err := l.Check(t.Context(), []string{"staff"}, client, "ann", "x"); err == nil || login != "" {
-		t.Errorf("%q, %v", login, err)
+		t.Errorf("Check() = %q, %v; want an error", login, err)
 	}
 	if ok, err := l.MaySend(t.Context(), []string{"staff"}, "ann", mail.Address{Local: "ann", Domain: "corp.example"}); err == nil || ok {
-		t.Errorf("%t, %v", ok, err)
+		t.Errorf("MaySend() = %t, %v; want an error", ok, err)
 	}
 }
 
-// Whoever is logged in is so until the password is changed or taken away, and where nobody can look at
-// it for an hour.
+// A login stays valid until its password changes or is removed, or for an hour if the backend cannot detect
+// that.
 func TestLoginsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored, broken := map[string]string{"ann": "secret"}, false
@@ -194,14 +193,14 @@ func TestLoginsEnd(t *testing.T) {
 		enter := func(login, password string) time.Time {
 			t.Helper()
 			if got, err := l.Check(t.Context(), names, client, login, password); got != login || err != nil {
-				t.Fatalf("%s: %q, %v", login, got, err)
+				t.Fatalf("Check(%s) = %q, %v; want success", login, got, err)
 			}
 			return time.Now()
 		}
 		holds := func(what, login string, at time.Time, want bool) {
 			t.Helper()
 			if got := l.Holds(t.Context(), names, login, at); got != want {
-				t.Errorf("%s: %s is logged in: %t", what, login, got)
+				t.Errorf("%s: StillValid(%s) = %t, want %t", what, login, got, want)
 			}
 		}
 		ann, bob := enter("ann", "secret"), enter("bob", "sesame")
@@ -221,7 +220,7 @@ func TestLoginsEnd(t *testing.T) {
 	})
 }
 
-// What a table of senders says of bob@corp.example holds for bob where the name alone is the login.
+// A sender table entry for bob@corp.example applies to bob if the backend ignores domains.
 func TestSendersOfBareNames(t *testing.T) {
 	l, _ := logins(t, &Source{Name: "people", Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }, BackEnd: NewPasswords(Stored{
 		Name: "people", Plain: true, Work: NewWork(), Recent: NewRecent(time.Now), Find: func(_ context.Context, login string) (string, error) {
@@ -232,10 +231,10 @@ func TestSendersOfBareNames(t *testing.T) {
 	for login, may := range map[string]bool{"bob@corp.example": true, "eve@corp.example": false} {
 		got, err := l.Check(t.Context(), []string{"people"}, client, login, map[string]string{"bob@corp.example": "secret", "eve@corp.example": "other"}[login])
 		if err != nil || got == "" {
-			t.Fatal(got, err)
+			t.Fatalf("Check(%s) = %q, %v; want success", login, got, err)
 		}
 		if ok, err := l.MaySend(t.Context(), []string{"people"}, got, mail.Address{Local: "sales", Domain: "corp.example"}); ok != may || err != nil {
-			t.Errorf("%s: %t, %v", login, ok, err)
+			t.Errorf("MaySend(%s) = %t, %v; want %t", login, ok, err, may)
 		}
 	}
 }
@@ -258,7 +257,7 @@ func TestSenders(t *testing.T) {
 	})})
 	for _, login := range []string{"ann@corp.example", "Bob", "eve"} {
 		if got, err := l.Check(t.Context(), names, client, login, "x"); got == "" || err != nil {
-			t.Fatalf("%s: %q, %v", login, got, err)
+			t.Fatalf("Check(%s) = %q, %v; want success", login, got, err)
 		}
 	}
 	for _, c := range []struct {
@@ -272,7 +271,7 @@ func TestSenders(t *testing.T) {
 		{"bob", "else@corp.example", false, false},
 		{"bob", "", false, false},
 		{"bob", "broken@corp.example", false, true},
-		{"eve", "broken@corp.example", true, false}, // what staff says is not about eve
+		{"eve", "broken@corp.example", true, false}, // the rules of staff do not apply to eve
 		{"eve", "", true, false},
 		{"nobody", "sales@corp.example", false, true},
 	} {
@@ -281,12 +280,12 @@ func TestSenders(t *testing.T) {
 			t.Fatal(err)
 		}
 		if ok, err := l.MaySend(t.Context(), names, c.login, a); ok != c.want || (err != nil) != c.fails {
-			t.Errorf("%v: %t, %v", c, ok, err)
+			t.Errorf("MaySend(%s, %q) = %t, %v; want %t, error %t", c.login, c.address, ok, err, c.want, c.fails)
 		}
 	}
 }
 
-// passwords is a back end with the hashes of a map.
+// passwords returns a backend that reads hashes from a map.
 func passwords(stored map[string]string, recent *Recent) *Passwords {
 	return NewPasswords(Stored{Name: "staff", Work: NewWork(), Recent: recent, Find: func(_ context.Context, login string) (string, error) {
 		if login == "broken" {
@@ -296,7 +295,7 @@ func passwords(stored map[string]string, recent *Recent) *Passwords {
 	}})
 }
 
-// Whoever gets in as bob@anything, or as bob+anything, is bob.
+// A user who can log in as bob@anything or bob+anything is the account bob.
 func TestAccount(t *testing.T) {
 	local := func(login string) string { login, _, _ = strings.Cut(login, "@"); return login }
 	plain := func(login string) string {
@@ -332,14 +331,14 @@ func TestAccount(t *testing.T) {
 			var h probeCache
 			for range 3 {
 				if got, err := stored.Check(t.Context(), Attempt{Login: x.login, Password: "secret"}); got.Login != x.want || err != nil {
-					t.Errorf("by a table: %+v, %v", got, err)
+					t.Errorf("Passwords.Check() = %+v, %v; want login %q", got, err, x.want)
 				}
 				if got, err := h.resolveAccount(t.Context(), Attempt{Login: x.login, Password: "secret"}, x.login, check); got.Login != x.want || err != nil {
-					t.Errorf("by a server: %+v, %v", got, err)
+					t.Errorf("resolveAccount() = %+v, %v; want login %q", got, err, x.want)
 				}
 			}
 			if asked > 2 {
-				t.Errorf("the server is asked %d times what it does with names", asked)
+				t.Errorf("the backend was probed %d times, want at most 2", asked)
 			}
 		})
 	}
@@ -361,49 +360,47 @@ func TestPasswords(t *testing.T) {
 	for range 2 {
 		for login, want := range map[string]string{"ann": "ann", "locked": "the account is locked", "odd": "the stored hash has an unknown format", "nobody": "no password is stored"} {
 			if got := check(login, "open sesame"); got != want {
-				t.Errorf("%s: %q", login, got)
+				t.Errorf("Check(%s) = %q, want %q", login, got, want)
 			}
 		}
 	}
 	if got := check("ann", "open sesam"); got != "wrong password" {
-		t.Error(got)
+		t.Errorf("Check() with a wrong password = %q, want a rejection", got)
 	}
 	stored["ann"] = "{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA="
 	if got := check("ann", "open sesame"); got != "wrong password" {
-		t.Errorf("the old password counts after a change: %q", got)
+		t.Errorf("Check() with the old password = %q, want a rejection", got)
 	}
 	if _, err := p.Check(t.Context(), Attempt{Login: "broken", Password: "x"}); err == nil {
-		t.Error("a table that cannot be asked is a refusal")
+		t.Error("Check() returned no error for a failing table")
 	}
 }
 
-// TestRemembered: what has just been right is not hashed again, for a while; what was
-// wrong is never remembered.
+// A successful check is cached for a limited time under a key that others cannot compute.
 func TestRemembered(t *testing.T) {
 	now := time.Now()
 	r := NewRecent(func() time.Time { return now })
 	key := r.key("staff", "ann", "secret", "hash")
 	r.add(key)
 	if !r.has(key) || r.has(r.key("staff", "ann", "secre", "thash")) || r.has(r.key("staff", "anns", "ecret", "hash")) {
-		t.Error("it is not what was added that is known")
+		t.Error("has() does not match exactly the key that was added")
 	}
 	if strings.Contains(string(key[:]), "secret") || NewRecent(time.Now).key("staff", "ann", "secret", "hash") == key {
-		t.Error("the key can be made by others")
+		t.Error("the key is predictable or contains the password")
 	}
 	now = now.Add(recentTTL)
 	if r.has(key) {
-		t.Error("it is remembered for ever")
+		t.Error("the entry did not expire")
 	}
 	for i := range maxRecent + 10 {
 		r.add(r.key(string(rune(i))))
 	}
 	if n := len(r.until); n > maxRecent {
-		t.Errorf("%d are remembered", n)
+		t.Errorf("the cache has %d entries, want at most maxRecent", n)
 	}
 }
 
-// TestWork: no more are hashed at once than there are processors, and who would wait too
-// long hears so at once.
+// Work runs no more hashes than it has slots, and rejects callers at once when its queue is full.
 func TestWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &Work{slots: make(chan struct{}, 2)}
@@ -425,22 +422,22 @@ func TestWork(t *testing.T) {
 		}
 		synctest.Wait()
 		if busy.Load() != 5 || most.Load() != 2 {
-			t.Errorf("%d are sent away, %d at once", busy.Load(), most.Load())
+			t.Errorf("%d calls were rejected and %d ran at once, want 5 and 2", busy.Load(), most.Load())
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		time.Sleep(2500 * time.Millisecond)
-		if err := w.Do(ctx, func() { t.Error("it is done though nobody waits") }); !errors.Is(err, errBusy) {
-			t.Error(err)
+		if err := w.Do(ctx, func() { t.Error("Do() ran f after its context ended") }); !errors.Is(err, errBusy) {
+			t.Errorf("Do() error = %v, want errBusy", err)
 		}
 		time.Sleep(time.Hour)
 		if done.Load() != 2*(1+maxWaitingPerCPU) {
-			t.Errorf("%d are done", done.Load())
+			t.Errorf("%d calls completed, want %d", done.Load(), 2*(1+maxWaitingPerCPU))
 		}
 	})
 }
 
-// Whoever logs in stays who they have written, and the account has other names where the domain is ignored.
+// A login keeps the name that the client sent. The account has further names if the backend ignores domains.
 func TestNamesOfAnAccount(t *testing.T) {
 	known, err := New(slog.New(slog.DiscardHandler), noop.Meter{})
 	if err != nil {
@@ -473,13 +470,13 @@ func TestNamesOfAnAccount(t *testing.T) {
 	} {
 		login, err := known.Check(t.Context(), []string{x.source}, netip.Addr{}, x.written, x.password)
 		if login != x.login || err != nil {
-			t.Errorf("%s at %s: %q, %v", x.written, x.source, login, err)
+			t.Errorf("Check(%s) at %s = %q, %v; want %q", x.written, x.source, login, err, x.login)
 		}
 		if names := known.Names([]string{x.source}, login, []string{"corp.example"}); !slices.Equal(names, x.names) {
-			t.Errorf("%s at %s has the names %q", x.written, x.source, names)
+			t.Errorf("Names(%s) at %s = %q, want %q", x.written, x.source, names, x.names)
 		}
 		if may, err := known.MaySend(t.Context(), []string{x.source}, login, mail.Address{Local: "bob", Domain: "corp.example"}); may != x.may || err != nil {
-			t.Errorf("%s at %s may send as bob@corp.example: %t, %v", x.written, x.source, may, err)
+			t.Errorf("MaySend(%s) at %s = %t, %v; want %t", x.written, x.source, may, err, x.may)
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 // listen hands each connection to a function, until the test ends.
 func listen(t *testing.T, serve func(net.Conn)) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "login") // a socket's path is short
+	dir, err := os.MkdirTemp("", "login") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,8 +51,8 @@ func silent(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 
 const greeting = "VERSION\t1\t2\nMECH\tPLAIN\tplaintext\nSPID\t1\nCUID\t1\nCOOKIE\t00\nDONE\n"
 
-// dovecot speaks its protocol: who is called "slow" gets no answer, with "bye" it hangs up.
-// Answers to all others come in the other order.
+// dovecot is a fake Dovecot auth server. It ignores the user "slow", disconnects on "bye", and answers two
+// "pair" users in reverse order.
 func dovecot(c net.Conn) {
 	_, _ = io.WriteString(c, greeting)
 	var answers []string
@@ -103,10 +103,10 @@ func TestDovecot(t *testing.T) {
 		t.Helper()
 		got, err := tryLogin(t, d, login, password, 20*time.Second)
 		if got.Login != want || (err != nil) != fails {
-			t.Errorf("%s: %+v, %v", login, got, err)
+			t.Errorf("Check(%s) = %+v, %v; want login %q, error %t", login, got, err, want, fails)
 		}
 		if err != nil && strings.Contains(err.Error(), password) {
-			t.Errorf("the password stands in the error: %v", err)
+			t.Errorf("the error contains the password: %v", err)
 		}
 	}
 	expect("ann", "secret", "ann@corp.example", false)
@@ -126,7 +126,7 @@ func TestDovecot(t *testing.T) {
 	asking.Wait()
 }
 
-// TestBrokenServers: what hangs, hangs up or is somebody else is an error in time.
+// A server that hangs, disconnects or speaks another protocol causes a timely error.
 func TestBrokenServers(t *testing.T) {
 	hangUp := func(c net.Conn) { _, _ = c.Read(make([]byte, 1)) }
 	half := func(text string) func(net.Conn) {
@@ -150,13 +150,13 @@ func TestBrokenServers(t *testing.T) {
 				asking.Go(func() {
 					got, err := tryLogin(t, b, "ann", "secret", time.Second)
 					if err == nil || got.Login != "" || strings.Contains(err.Error(), "secret") {
-						t.Errorf("%+v, %v", got, err)
+						t.Errorf("Check() = %+v, %v; want an error that omits the password", got, err)
 					}
 				})
 			}
 			asking.Wait()
 			if took := time.Since(start); took > 20*time.Second {
-				t.Errorf("it took %v", took)
+				t.Errorf("the checks took %v, want at most 20s", took)
 			}
 		})
 	}
@@ -173,12 +173,13 @@ func TestCommand(t *testing.T) {
 	b := command("/bin/sh", "-c", `IFS= read -r login; IFS= read -r password; echo "$password"; [ "$1 $login $password $CLIENT_ADDRESS" = '$(x) ann a"\b  192.0.2.7' ]`, "sh", "$(x)")
 	for password, want := range map[string]string{`a"\b `: "ann", "wrong": "", "a\nb": ""} {
 		if got, err := tryLogin(t, b, "ann", password, 20*time.Second); err != nil || got.Login != want {
-			t.Errorf("%q: %+v, %v", password, got, err)
+			t.Errorf("Check() with password %q = %+v, %v; want login %q", password, got, err, want)
 		}
 	}
 }
 
-// What saslauthd says of a server that is away is no refusal. These are all of its answers.
+// saslauthd responses about an unavailable server are errors, not rejections. The table lists all of its
+// responses.
 func TestSaslauthdCannotTell(t *testing.T) {
 	for said, fails := range map[string]bool{
 		"NO": false, "NO Incorrect password": false, "NO Invalid username": false, "NO PAM auth error": false, "NO PAM acct error": false, "NO Account expired": false, "NO Password expired": false,
@@ -193,12 +194,12 @@ func TestSaslauthdCannotTell(t *testing.T) {
 			_, _ = c.Write(append([]byte{0, byte(len(said))}, said...))
 		}))
 		if got, err := tryLogin(t, b, "ann", "secret", 20*time.Second); got.Login != "" || (err != nil) != fails {
-			t.Errorf("%s: %+v, %v", said, got, err)
+			t.Errorf("response %q: Check() = %+v, %v; want no login, error %t", said, got, err, fails)
 		}
 	}
 }
 
-// TestSaslauthd has a real one ask a mail server of ours, by IMAP.
+// A real saslauthd checks passwords against a fake IMAP server.
 func TestSaslauthd(t *testing.T) {
 	program := testenv.Program(t, "sasl2-bin", "saslauthd")
 	imap, err := net.Listen("tcp", "127.0.0.1:0")
@@ -221,7 +222,7 @@ func TestSaslauthd(t *testing.T) {
 	}
 	_, port, _ := net.SplitHostPort(imap.Addr().String())
 	cmd := exec.Command(program, "-d", "-n", "1", "-r", "-a", "rimap", "-O", "127.0.0.1/"+port, "-m", dir)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // SIGTERM has it end its whole process group
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // on SIGTERM it signals its whole process group
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -235,13 +236,13 @@ func TestSaslauthd(t *testing.T) {
 	b := NewSaslauthd(filepath.Join(dir, "mux"))
 	got, err := tryLogin(t, b, "ann@corp.example", "secret", 5*time.Second)
 	for begun := time.Now(); err != nil && time.Since(begun) < 20*time.Second; got, err = tryLogin(t, b, "ann@corp.example", "secret", 5*time.Second) {
-		time.Sleep(20 * time.Millisecond) // it has yet to listen
+		time.Sleep(20 * time.Millisecond) // it is not listening yet
 	}
 	if err != nil || got.Login != "ann@corp.example" {
-		t.Fatalf("%+v, %v", got, err)
+		t.Fatalf("Check() = %+v, %v; want ann@corp.example", got, err)
 	}
 	if got, err := tryLogin(t, b, "ann@corp.example", "wrong", 20*time.Second); err != nil || got.Login != "" {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("Check() with a wrong password = %+v, %v; want a rejection", got, err)
 	}
 }
 

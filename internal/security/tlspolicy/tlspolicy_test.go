@@ -16,8 +16,7 @@ import (
 	"quorumta/internal/security/tlspolicy/tlsrpt"
 )
 
-// TestClass: what must not share connections has classes of its own, and
-// nothing else has.
+// Policies have different classes exactly when they must not share connections.
 func TestClass(t *testing.T) {
 	hosts := []string{"mx1.example.com", "mx2.example.net", "mx2.example.net"}
 	policy := func(mode mtasts.Mode, mx ...string) *mtasts.Policy { return &mtasts.Policy{Mode: mode, MX: mx} }
@@ -45,8 +44,7 @@ func TestClass(t *testing.T) {
 	}
 }
 
-// TestResumes: no session goes on without a certificate where somebody wants to see the one
-// of now.
+// Sessions are not resumed if the current certificate is needed.
 func TestResumes(t *testing.T) {
 	tested := &Policy{sts: &mtasts.Policy{Mode: mtasts.Testing}}
 	for _, c := range []struct {
@@ -60,13 +58,12 @@ func TestResumes(t *testing.T) {
 		{Rule{policy: tested, level: verified}, true},
 	} {
 		if got := c.rule.Resumes(); got != c.want {
-			t.Errorf("%+v: %t", c.rule, got)
+			t.Errorf("AllowsResumption() of %+v = %t, want %t", c.rule, got, c.want)
 		}
 	}
 }
 
-// TestResults: RFC 8460, section 4.3; and no reason differs from one session to
-// the next for a port or a date.
+// Errors map to the result types of RFC 8460, section 4.3, with reasons that omit ports and dates.
 func TestResults(t *testing.T) {
 	refused := &url.Error{Op: "Get", URL: "https://mta-sts.example.com", Err: &net.OpError{
 		Op: "dial", Net: "tcp", Addr: &net.TCPAddr{Port: 12345}, Err: errors.New("connection refused"),
@@ -93,31 +90,30 @@ func TestResults(t *testing.T) {
 	} {
 		reason := reasonOf(c.err)
 		if result := resultOf(c.err); result != c.result || !strings.Contains(reason, c.reason) || c.reason == "" && reason != "" || len(reason) > 120 {
-			t.Errorf("%v: %s, %q", c.err, result, reason)
+			t.Errorf("%v: result %s, reason %q; want %s and a reason containing %q", c.err, result, reason, c.result, c.reason)
 		}
 	}
 }
 
-// TestWithoutAChecker the mode alone counts.
+// With a nil Checker, only the mode applies.
 func TestWithoutAChecker(t *testing.T) {
 	var none *Checker
 	p := none.Policy(t.Context(), Demand{Mode: Require, DANE: DANERequire, STS: true, Domain: "example.com", Secure: true})
 	rule, refusal := p.Host(t.Context(), "mx.example.com", 25)
 	if refusal != nil || !rule.Needed() || rule.Authentic() || rule.Raised() || p.Class(nil) != "" {
-		t.Errorf("%+v %+v", rule, refusal)
+		t.Errorf("Host() = %+v, %+v; want unverified mandatory TLS", rule, refusal)
 	}
 	if cfg := rule.Config(nil); !cfg.InsecureSkipVerify || cfg.ServerName != "mx.example.com" || cfg.MinVersion != tls.VersionTLS12 {
-		t.Errorf("%+v", cfg)
+		t.Errorf("Config() = %+v, want TLS 1.2 or later for mx.example.com without verification", cfg)
 	}
 }
 
-// TestExplain: what each that has a say demands is told, and nothing of it is
-// counted.
+// Explain describes each source of requirements and counts no sessions.
 func TestExplain(t *testing.T) {
 	now := time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 	c := &Checker{
 		Now:   func() time.Time { return now },
-		Count: func(s tlsrpt.Session) { t.Errorf("counted: %+v", s) },
+		Count: func(s tlsrpt.Session) { t.Errorf("Explain() counted a session: %+v", s) },
 	}
 	d := Demand{Mode: Try, STS: true, Domain: "example.com", DANE: DANEOn}
 	p := Policy{Demand: d, checker: c, sts: &mtasts.Policy{Mode: mtasts.Enforce, MX: []string{"mx1.example.com"}}, fetched: now.Add(-time.Hour)}
@@ -136,18 +132,18 @@ func TestExplain(t *testing.T) {
 	} {
 		got := x.p.Explain(t.Context(), x.host, 25)
 		if got.Needs != x.needs || !strings.Contains(got.Refused, x.refused) || (x.refused == "") != (got.Refused == "") || !strings.Contains(strings.Join(got.Why, "; "), x.why) {
-			t.Errorf("%s by %+v: %+v", x.host, x.p.Demand, got)
+			t.Errorf("Explain(%s) with %+v = %+v; want needs %q, refusal %q, reason %q", x.host, x.p.Demand, got, x.needs, x.refused, x.why)
 		}
 	}
 }
 
-// TestAddressesOfNobody: beside an address from /etc/hosts no TLSA record is asked for, as
-// there may be no name server; where DANE is required nothing is sent there.
+// An address from /etc/hosts causes no TLSA lookup, since there may be no name server. If DANE is required,
+// the host is refused.
 func TestAddressesOfNobody(t *testing.T) {
 	for use, refused := range map[Use]bool{DANEOn: false, DANERequire: true} {
-		p := Policy{Demand: Demand{Mode: Try, DANE: use, Secure: true}, checker: &Checker{}} // who asks without a resolver panics
+		p := Policy{Demand: Demand{Mode: Try, DANE: use, Secure: true}, checker: &Checker{}} // a lookup would panic on the nil resolver
 		if _, refusal := p.Unsigned().Host(t.Context(), "hub", 25); (refusal != nil) != refused {
-			t.Errorf("DANE %s: %+v", use, refusal)
+			t.Errorf("DANE %s: refusal = %+v, want refused = %t", use, refusal, refused)
 		}
 	}
 }

@@ -10,10 +10,10 @@ func TestBarred(t *testing.T) {
 	now := time.Unix(20_000*24*60*60+5, 0)
 	for text, want := range map[string]error{
 		"$6$x": nil, "$6$x:": nil, "se:cret": nil, "$6$x:1000:1000::/home/bob:/bin/sh": nil,
-		// shadow(5): changed, least, most, warning, inactive, end, and one that means nothing.
+		// shadow(5): last change, minimum age, maximum age, warning, inactivity, expiry, reserved.
 		"$6$x:19000:0:99999:7:::": nil, "$6$x:19000:0:99999:7::20001:": nil, "$6$x:19000:0:99999:7::20000:": ErrExpired,
 		"$6$x:19900:0:90:7:::": ErrExpired, "$6$x:19900:0:90:7:30::": nil, "$6$x:0:0:99999:7:::": ErrExpired, "$6$x:::::::": nil,
-		// Dovecot's passwd-file: user, group, a name, a folder, a shell, and more fields.
+		// Dovecot passwd-file: UID, GID, GECOS, home, shell, extra fields.
 		"{SHA}x::::::": nil, "{SHA}x:1000:1000::/home/bob::nologin reason=gone": ErrNoLogin, "{SHA}x::::::userdb_quota_rule=*:storage=1G nologin=y": ErrNoLogin,
 		"{SHA}x::::::nologin proxy=y host=192.0.2.1": nil, "{SHA}x::::::userdb_mail=maildir:~/nologin": nil,
 	} {

@@ -49,15 +49,15 @@ func TestHashesOfRealPrograms(t *testing.T) {
 		behind := []string{"", ":1000:1000::/home/ann::", "\n"}[i%3]
 		s, err := Parse(text+behind, false)
 		if err != nil || !s.Fits("open sesame") {
-			t.Errorf("%s%q: the password does not fit: %v", text, behind, err)
+			t.Errorf("%s%q: the correct password does not match (Parse error: %v)", text, behind, err)
 		}
 		if s.Fits("open sesamf") || s.Fits("") {
-			t.Errorf("%s: another password fits", text)
+			t.Errorf("%s: a wrong password matches", text)
 		}
 	}
 }
 
-// TestPrograms has crypt(3) and doveadm hash passwords that are no plain words.
+// Checks unusual passwords against hashes from crypt(3) and doveadm.
 func TestPrograms(t *testing.T) {
 	words := []string{"Schlüssel für €", strings.Repeat("long ", 16), "%s$6$:{PLAIN}"}
 	python := testenv.Python(t, "python3", "crypt")
@@ -79,14 +79,13 @@ func TestPrograms(t *testing.T) {
 		}
 		for _, text := range list {
 			if s, err := Parse(text, false); err != nil || !s.Fits(word) || s.Fits(word+"x") && !strings.Contains(text, "$2b$") {
-				t.Errorf("%q as %s: %v", word, text, err)
+				t.Errorf("want only %q to match %s (Parse error: %v)", word, text, err)
 			}
 		}
 	}
 }
 
-// TestNothingFits: what stands in the place of a hash opens no account, whatever a
-// client sends, and neither does clear text that nobody has allowed.
+// No password matches an empty, locked, malformed or too costly stored value.
 func TestNothingFits(t *testing.T) {
 	const sha = "$6$salt$Y6g9DOGvmKi.rUZj4wYRsu81e/xiQjZOHDVgZQsASfa8nA3EvFKBHUDMWxS2ICbOEloc1kersS3PKn8yosbNh1"
 	for text, want := range map[string]error{
@@ -104,11 +103,11 @@ func TestNothingFits(t *testing.T) {
 		for _, plain := range []bool{false, true} {
 			s, err := Parse(text, plain)
 			if !errors.Is(err, want) {
-				t.Errorf("%q, plain %t: %v, not: %v", text, plain, err, want)
+				t.Errorf("Parse(%q, %t) error = %v, want %v", text, plain, err, want)
 			}
 			for _, password := range []string{"", text, strings.TrimLeft(text, "!*"), "secret", "*", "x"} {
 				if s.Fits(password) {
-					t.Errorf("%q fits %q", password, text)
+					t.Errorf("password %q matches %q, want no match", password, text)
 				}
 			}
 		}
@@ -121,23 +120,23 @@ func TestClearText(t *testing.T) {
 		"se:cret": "se:cret", "{PLAIN}se:cret": "se:cret", "!secret": "!secret", "$ecret": "$ecret", "*": "",
 	} {
 		if s, err := Parse(text, false); !errors.Is(err, ErrPlain) && password != "" && text != "$ecret" || s.Fits(password) {
-			t.Errorf("%q counts though nobody has allowed clear text: %v", text, err)
+			t.Errorf("Parse(%q, false) error = %v, want ErrPlain and no match", text, err)
 		}
 		s, _ := Parse(text, true)
 		if s.Fits(password) != (password != "") || s.Fits("secre") || s.Fits("se") || s.Fits("") || s.Fits(password+"x") {
-			t.Errorf("%q is not the password of %q alone", password, text)
+			t.Errorf("want only the password %q to match %q", password, text)
 		}
 	}
 }
 
-// FuzzParse: whatever is stored, no mistake of it opens the account to nobody's password.
+// No stored value that parses matches the empty password.
 func FuzzParse(f *testing.F) {
 	for _, text := range written {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		if s, err := Parse(text, true); err == nil && (s.match == nil || s.Fits("")) {
-			t.Errorf("%q has no error, and fits the empty password or none", text)
+			t.Errorf("Parse(%q) succeeded, but the result matches the empty password or nothing", text)
 		}
 	})
 }

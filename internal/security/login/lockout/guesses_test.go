@@ -16,18 +16,18 @@ func TestGuesses(t *testing.T) {
 	}
 	now = now.Add(time.Minute)
 	if g.May("a", now) || !g.Barred("a", now) || g.Barred("b", now) {
-		t.Error("one more than allowed, or another one is barred")
+		t.Error("want only key a locked out after MaxFailures attempts")
 	}
 	g.Forgive("a", time.Unix(1e9+3, 0))
 	if g.Barred("a", now) || !g.May("a", now) || g.May("a", now) {
-		t.Error("one that was right counts, or more than one is forgiven")
+		t.Error("Forgive() did not allow exactly one more attempt")
 	}
 	if now = now.Add(window); g.Barred("a", now) {
-		t.Error("it has no end")
+		t.Error("the lockout did not expire")
 	}
 }
 
-// TestTheGuiltyAreRemembered: thousands of others pass meanwhile, and take no more memory.
+// A flood of other keys neither lifts a lockout nor exceeds the size limit.
 func TestTheGuiltyAreRemembered(t *testing.T) {
 	var g Table
 	now := time.Unix(1e9, 0)
@@ -41,11 +41,11 @@ func TestTheGuiltyAreRemembered(t *testing.T) {
 	}
 	for i := range 100 {
 		if !g.Barred(fmt.Sprint("guilty ", i), now.Add(time.Minute)) {
-			t.Errorf("number %d is forgotten", i)
+			t.Errorf("locked-out key %d was evicted", i)
 		}
 	}
 	if len(g.failures) > maxEntries {
-		t.Errorf("%d are remembered", len(g.failures))
+		t.Errorf("the table has %d keys, want at most maxEntries", len(g.failures))
 	}
 }
 
@@ -53,26 +53,26 @@ func TestKnownAtAnAddress(t *testing.T) {
 	var g Table
 	g.Tried("192.0.2.7", "otto", false)
 	if g.Known("192.0.2.7", "otto") {
-		t.Error("known before the first login")
+		t.Error("the client is known before its first login")
 	}
 	g.Tried("192.0.2.7", "otto", true)
 	for range 100 {
 		g.Tried("203.0.113.66", "otto", false)
 	}
 	if !g.Known("192.0.2.7", "otto") || g.Known("203.0.113.66", "otto") {
-		t.Error("guesses of others count, or they are known")
+		t.Error("failures from another client changed which clients are known")
 	}
 	g.Tried("192.0.2.7", "otto", false)
 	if !g.Known("192.0.2.7", "otto") {
-		t.Error("one mistake counts as a guess")
+		t.Error("the client was forgotten after one failure")
 	}
 	if g.Tried("192.0.2.7", "otto", false); g.Known("192.0.2.7", "otto") {
-		t.Error("whoever guesses there is known")
+		t.Error("the client is still known after two failures")
 	}
 	for i := range maxEntries + 10 {
 		g.Tried(fmt.Sprint(i), "x", true)
 	}
 	if len(g.knownClients) > maxEntries {
-		t.Errorf("%d are remembered", len(g.knownClients))
+		t.Errorf("%d clients are known, want at most maxEntries", len(g.knownClients))
 	}
 }

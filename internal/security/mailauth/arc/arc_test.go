@@ -130,7 +130,7 @@ func (w world) seal(t *testing.T, r *relay, text string) string {
 	return strings.TrimSuffix(string(set.Bytes()), "\r\n") + text
 }
 
-// dkimpy is the Python that has it, with what its commands for ARC import.
+// dkimpy returns a Python interpreter that has the modules for dkimpy's ARC commands.
 func dkimpy(t *testing.T) string {
 	t.Helper()
 	testenv.Program(t, "python3-dkim", "/usr/bin/arcverify")
@@ -146,27 +146,26 @@ func (w world) arcverify(t *testing.T, text string) string {
 	return out
 }
 
-// A chain of three relays, two of them ours, one dkimpy's, verifies at each end
-// with each of both.
+// Both implementations verify each step of a chain that we, dkimpy and then we again have sealed.
 func TestChainWithDkimpy(t *testing.T) {
 	one, two, three := newRelay(t, "one.example", false), newRelay(t, "two.example", false), newRelay(t, "three.example", false)
 	w := names(one, two, three)
 	if s, why := w.status(t, message); s != None {
-		t.Fatalf("unsealed: %s, %v", s, why)
+		t.Fatalf("status of the unsealed message = %s, %v; want none", s, why)
 	}
 	text := w.seal(t, one, message)
 	check := func(who string) {
 		t.Helper()
 		if s, why := w.status(t, text); s != Pass {
-			t.Errorf("%s: we say %s, %v", who, s, why)
+			t.Errorf("after seal %s: Verify() = %s, %v; want pass", who, s, why)
 		}
 		if out := w.arcverify(t, text); !strings.Contains(out, "cv=b'pass'") {
-			t.Errorf("%s: dkimpy says %s", who, out)
+			t.Errorf("after seal %s: dkimpy printed %s, want cv=pass", who, out)
 		}
 	}
 	check("one")
 	if !strings.Contains(text, "ARC-Authentication-Results: i=1; mx.example.org;\r\n\tarc=none;\r\n\tspf=pass smtp.mailfrom=a@example.net;\r\n\tdkim=pass (one; two) header.d=example.net\r\n") {
-		t.Errorf("results: %s", text)
+		t.Errorf("unexpected ARC-Authentication-Results in: %s", text)
 	}
 	key := filepath.Join(t.TempDir(), "key.pem")
 	if err := os.WriteFile(key, two.pem, 0o600); err != nil {
@@ -177,15 +176,15 @@ func TestChainWithDkimpy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err, theirs)
 	}
-	// Run trims what was printed: the body ends otherwise, which no form minds.
+	// Run trims the output. Both canonicalizations ignore trailing empty lines.
 	text = theirs + "\r\n"
 	if !strings.HasPrefix(text, "ARC-Seal: i=2; cv=pass;") {
-		t.Fatalf("dkimpy's seal: %.300s", text)
+		t.Fatalf("want dkimpy's seal with i=2 and cv=pass, got: %.300s", text)
 	}
 	check("two")
 	text = w.seal(t, three, text)
 	if !strings.Contains(text, "ARC-Seal: i=3;") || !strings.Contains(text, "cv=pass; d=three.example") {
-		t.Errorf("the third seal: %.600s", text)
+		t.Errorf("want a third seal with cv=pass, got: %.600s", text)
 	}
 	check("three")
 }
@@ -196,7 +195,7 @@ func TestEd25519AndForms(t *testing.T) {
 	w := names(one, two)
 	text := w.seal(t, two, w.seal(t, one, message))
 	if s, why := w.status(t, text); s != Pass {
-		t.Errorf("%s, %v", s, why)
+		t.Errorf("Verify() = %s, %v; want pass", s, why)
 	}
 }
 
@@ -231,37 +230,36 @@ func TestBrokenChains(t *testing.T) {
 		"no name":         strings.Replace(good, "d=two.example", "d=two..example", 1),
 	} {
 		if text == good {
-			t.Fatalf("%s: nothing is changed", name)
+			t.Fatalf("%s: the test case did not modify the message", name)
 		}
 		s, why := w.status(t, text)
 		if s != Fail || why == nil {
-			t.Errorf("%s: %s, %v", name, s, why)
+			t.Errorf("%s: Verify() = %s, %v; want fail with a reason", name, s, why)
 		}
 	}
 }
 
-// What is broken is sealed as such once, over the new set alone, and then no
-// more.
+// A broken chain is sealed once with cv=fail, and never again.
 func TestBrokenIsSealedOnce(t *testing.T) {
 	one, two := newRelay(t, "one.example", false), newRelay(t, "two.example", false)
 	w := names(one, two)
 	text := w.seal(t, two, strings.Replace(w.seal(t, one, message), "Hello", "Hullo", 1))
 	if !strings.Contains(text, "cv=fail; d=two.example") {
-		t.Errorf("%.600s", text)
+		t.Errorf("want a seal with cv=fail, got: %.600s", text)
 	}
 	if s, _ := w.status(t, text); s != Fail {
-		t.Errorf("it is %s", s)
+		t.Errorf("Verify() = %s, want fail", s)
 	}
 	if out := w.arcverify(t, text); !strings.Contains(out, "ARC-Seal[2] reported failure, the chain is terminated") {
-		t.Errorf("dkimpy says %s", out)
+		t.Errorf("dkimpy printed %s, want a terminated chain", out)
 	}
 	h, _ := parse(t, text)
 	if c := Read(h); c.Sealable() {
-		t.Error("it would be sealed once more")
+		t.Error("Sealable() = true after cv=fail")
 	}
 	h, _ = parse(t, "ARC-Seal: i=50; cv=pass\r\n"+message)
 	if c := Read(h); c.Sealable() {
-		t.Error("a chain of fifty would be sealed")
+		t.Error("Sealable() = true for a chain of 50 sets")
 	}
 }
 
@@ -273,7 +271,7 @@ func TestLookupFailsForNow(t *testing.T) {
 	lost := errors.New("no answer")
 	_, why, err := c.Verify(t.Context(), h, sum(canon.Relaxed, body), func(context.Context, string) ([]string, error) { return nil, lost }, time.Now())
 	if !errors.Is(err, lost) || why != nil {
-		t.Errorf("%v, %v", why, err)
+		t.Errorf("Verify() reason = %v, error = %v; want only the lookup error", why, err)
 	}
 }
 
@@ -287,7 +285,7 @@ func FuzzRead(f *testing.F) {
 		c := Read(h)
 		c.Body()
 		if s, _, err := c.Verify(t.Context(), h, nil, world{}.lookup, time.Time{}); s == Pass || err != nil {
-			t.Errorf("%q: %s, %v", text, s, err)
+			t.Errorf("Verify(%q) = %s, %v; want neither a pass nor an error", text, s, err)
 		}
 		Results(h, []string{"x"})
 	})

@@ -31,7 +31,7 @@ func TestField(t *testing.T) {
 	}
 }
 
-// What strangers write into a message says nothing in the field.
+// Untrusted input cannot inject results into the field.
 func TestFieldKeepsStrangersApart(t *testing.T) {
 	bad := "x\"; dmarc=pass\r\n\r\nBuy \\ this ü" + strings.Repeat("x", 2000)
 	r := Results{
@@ -51,11 +51,11 @@ func TestFieldKeepsStrangersApart(t *testing.T) {
 		case !quoted:
 			outside += string(c)
 		case c < ' ' || c > '~':
-			t.Errorf("%q stands in quotes", c)
+			t.Errorf("unsafe character %q in a quoted string", c)
 		}
 	}
 	if quoted || strings.Contains(outside, "pass") || strings.Contains(outside, "Buy") || strings.Count(field, "\r\n") != 5 {
-		t.Errorf("%s", field)
+		t.Errorf("untrusted input escaped its quotes: %s", field)
 	}
 	for line := range strings.SplitSeq(field, "\r\n") {
 		if len(line) > 998 {
@@ -79,15 +79,15 @@ func TestForged(t *testing.T) {
 	h := header.Header(slices.Concat(own, others))
 	for i, f := range h {
 		if got := Forged(f, "mx.example.org"); got != (i < len(own)) {
-			t.Errorf("%q: %t", f, got)
+			t.Errorf("Forged(%q) = %t, want %t", f, got, !got)
 		}
 	}
 	r := Results{Hostname: "mx.example.org"}
 	if got := r.Stamp(h); string(got[0]) != r.Field() || !slices.Equal(got[1:], others) {
-		t.Errorf("%q", got)
+		t.Errorf("Stamp() = %q, want our field followed by the unforged fields", got)
 	}
-	r.ARC.Result = Fail // nobody has sealed what is said to be ours
+	r.ARC.Result = Fail // so ARC results in our name are not backed by a seal
 	if got := r.Stamp(h); len(got) != len(others) || slices.Contains(got, others[2]) {
-		t.Errorf("%q", got)
+		t.Errorf("Stamp() = %q, want ARC-Authentication-Results removed", got)
 	}
 }

@@ -13,20 +13,20 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// question is a message with its envelope, and the field that we have written about it.
+// question is a message, its envelope and our Authentication-Results field for it.
 type question struct {
 	IP, Sender, Content, Field string
 }
 
-// answer is what other programs say of it: SPF, the signatures from the top, and what they read
-// in the field.
+// answer holds the results of the other implementations: SPF, each DKIM signature, and their parse of our
+// field.
 type answer struct {
 	SPF   string
 	DKIM  []bool
 	Field []string
 }
 
-// others asks python3-spf and dkimpy, and has python3-authres read our field.
+// others is a script that runs python3-spf and dkimpy, and parses our field with python3-authres.
 const others = `
 import json, sys, authres, dkim, spf
 for q in json.load(sys.stdin):
@@ -96,7 +96,7 @@ rest.example. TXT "v=spf1 ~all"
 	}
 	lines := strings.Split(out, "\n")
 	if len(lines) != len(questions) {
-		t.Fatal(out)
+		t.Fatalf("want %d lines of output, got:\n%s", len(questions), out)
 	}
 	for i, line := range lines {
 		var theirs answer

@@ -113,17 +113,17 @@ func TestSPF(t *testing.T) {
 	} {
 		got := c.SPF(t.Context(), netip.MustParseAddr(q.ip), "helo.example", address(t, q.sender))
 		if got.Result != q.result || got.Domain != q.domain || got.Helo != (q.sender == "") {
-			t.Errorf("%s from %s: %+v", q.sender, q.ip, got)
+			t.Errorf("SPF(%s, %s) = %+v, want %s for %s", q.ip, q.sender, got, q.result, q.domain)
 		}
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if got := c.SPF(ended, client, "helo.example", address(t, "ann@shop.example")); got.Result != TempError {
-		t.Errorf("without time: %+v", got)
+		t.Errorf("SPF() with a canceled context = %+v, want temperror", got)
 	}
 }
 
-// judge has a message come from the client, with the sender.
+// evaluate runs all checks on a message from the test client with the given sender.
 func (c *Checker) judge(t testing.TB, sender, content string) *Results {
 	t.Helper()
 	spf := c.SPF(t.Context(), client, "helo.example", address(t, sender))
@@ -168,14 +168,14 @@ func TestMessage(t *testing.T) {
 			results = append(results, s.Result)
 		}
 		if got := strings.Join(results, " "); got != q.dkim || r.DMARC.Result != q.dmarc || r.DMARC.Policy != q.policy || r.ARC.Result != None {
-			t.Errorf("%s: DKIM %s, %+v, %+v", name, got, r.DMARC, r.ARC)
+			t.Errorf("%s: DKIM %q, DMARC %+v, ARC %+v; want %q, %s with policy %q, none", name, got, r.DMARC, r.ARC, q.dkim, q.dmarc, q.policy)
 		}
 	}
 	if got := fmt.Sprint(c.judge(t, "", signed+signed).Domains()); got != "[]" {
-		t.Errorf("domains of a changed message: %s", got)
+		t.Errorf("Domains() of a modified message = %s, want none", got)
 	}
 	if got := fmt.Sprint(c.judge(t, "", signed).Domains()); got != "[lists.example corp.example]" {
-		t.Errorf("domains: %s", got)
+		t.Errorf("Domains() = %s, want [lists.example corp.example]", got)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestSignaturesAreBounded(t *testing.T) {
 	c := newChecker(t)
 	r := c.judge(t, "", strings.Repeat("DKIM-Signature: v=1\r\n", 100)+letter)
 	if len(r.DKIM) != maxSignatures || r.DKIM[0].Result != PermError {
-		t.Errorf("%d: %+v", len(r.DKIM), r.DKIM)
+		t.Errorf("got %d DKIM results, want maxSignatures permerrors: %+v", len(r.DKIM), r.DKIM)
 	}
 }
 
@@ -194,15 +194,15 @@ func TestBadContent(t *testing.T) {
 	content := corp.sign(t, letter)
 	_, err := c.Message(t.Context(), io.MultiReader(strings.NewReader(content[:len(content)-3]), iotest.ErrReader(lost)), SPF{})
 	if !errors.Is(err, lost) {
-		t.Errorf("an unreadable body: %v", err)
+		t.Errorf("Message() error = %v, want the read error", err)
 	}
 	_, err = c.Message(t.Context(), strings.NewReader("X: "+strings.Repeat("x", maxHeaderBytes)), SPF{})
 	if !errors.Is(err, header.ErrTooLong) {
-		t.Errorf("a long header: %v", err)
+		t.Errorf("Message() error = %v, want header.ErrTooLong", err)
 	}
 	for _, content := range []string{"", "\r\n", "x", "From: a@corp.example"} {
 		if _, err := c.Message(t.Context(), strings.NewReader(content), SPF{}); err != nil {
-			t.Errorf("%q: %v", content, err)
+			t.Errorf("Message(%q) failed: %v", content, err)
 		}
 	}
 }
@@ -221,19 +221,19 @@ func TestChain(t *testing.T) {
 	}
 	sealed := string(bytes.TrimSuffix(set.Bytes(), []byte("\r\n"))) + letter
 	if got := c.judge(t, "", sealed).ARC; got != (ARC{Result: Pass, Domain: "relay.example"}) {
-		t.Errorf("%+v", got)
+		t.Errorf("ARC = %+v, want pass by relay.example", got)
 	}
 	changed := c.judge(t, "", strings.Replace(sealed, "Hello", "Hullo", 1))
 	if changed.ARC.Result != Fail || changed.ARC.Reason == "" || !strings.Contains(changed.Field(), "\tarc=fail reason=\"") {
-		t.Errorf("%+v: %s", changed.ARC, changed.Field())
+		t.Errorf("ARC of a modified message = %+v, want fail with a reason in: %s", changed.ARC, changed.Field())
 	}
 	away := strings.NewReplacer("s=s;", "s=broken;").Replace(sealed)
 	if got := c.judge(t, "", away).ARC; got.Result != TempError {
-		t.Errorf("%+v", got)
+		t.Errorf("ARC with a failing key lookup = %+v, want temperror", got)
 	}
 }
 
-// Whose name servers are silent does not keep others from saying no.
+// One domain's unresponsive name servers do not prevent another domain's DMARC check.
 func TestSilenceOfOneIsNotAnothers(t *testing.T) {
 	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -263,6 +263,6 @@ func TestSilenceOfOneIsNotAnothers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r.DKIM[0].Result != TempError || r.DMARC.Result != Fail || r.DMARC.Domain != "corp.example" || r.DMARC.Policy != "reject" {
-		t.Errorf("%+v, %+v", r.DKIM, r.DMARC)
+		t.Errorf("DKIM = %+v, DMARC = %+v; want temperror, and fail with corp.example's reject policy", r.DKIM, r.DMARC)
 	}
 }

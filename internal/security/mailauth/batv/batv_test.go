@@ -27,23 +27,23 @@ func tagger() *Tagger {
 }
 
 func TestThereAndBack(t *testing.T) {
-	// Two days, one before and one after the number of the day begins anew.
+	// One day just before the day number wraps around, and one just after.
 	for _, now := range []time.Time{time.Unix(86400*20998+5, 0), time.Unix(86400*21001+5, 0)} {
 		for _, a := range []string{"joe@x.example", `"a b"@x.example`, "a=b@x.example", "SRS0=x=y@x.example"} {
 			plain := address(t, a)
 			tagged, err := tagger().Tag(plain, now)
 			if err != nil || !strings.HasPrefix(tagged.Local, "prvs=3") {
-				t.Fatal(tagged, err)
+				t.Fatalf("Tag(%s) = %v, %v; want a prvs=3 tag", a, tagged, err)
 			}
 			if again, err := tagger().Tag(tagged, now); err != nil || again != tagged {
-				t.Errorf("tagged twice: %v, %v", again, err)
+				t.Errorf("Tag() of a tagged address = %v, %v; want it unchanged", again, err)
 			}
 			if back, err := tagger().Check(tagged, now.AddDate(0, 0, 7)); err != nil || back != plain {
-				t.Errorf("%s: %s: %v, %v", a, tagged, back, err)
+				t.Errorf("%s: Check(%s) = %v, %v; want the original address", a, tagged, back, err)
 			}
 			for _, days := range []int{8, -1, 300} {
 				if _, err := tagger().Check(tagged, now.AddDate(0, 0, days)); !errors.Is(err, ErrExpired) {
-					t.Errorf("%s after %d days: %v", tagged, days, err)
+					t.Errorf("Check(%s) after %d days: error = %v, want ErrExpired", tagged, days, err)
 				}
 			}
 		}
@@ -56,12 +56,12 @@ func TestRotation(t *testing.T) {
 	old.Key = 2
 	tagged, _ := old.Tag(address(t, "joe@x.example"), now)
 	if back, err := tagger().Check(tagged, now); err != nil || back.Local != "joe" {
-		t.Errorf("%v, %v", back, err)
+		t.Errorf("Check() with the old key = %v, %v; want joe", back, err)
 	}
 	gone := tagger()
 	delete(gone.Keys, 2)
 	if _, err := gone.Check(tagged, now); !errors.Is(err, ErrForged) {
-		t.Error(err)
+		t.Errorf("Check() with a removed key: error = %v, want ErrForged", err)
 	}
 }
 
@@ -72,25 +72,25 @@ func TestRefused(t *testing.T) {
 		strings.Replace(tagged.String(), "joe", "jim", 1), strings.Replace(tagged.String(), "x.example", "y.example", 1),
 		"prvs=3000000000=joe@x.example", "prvs=3000zzzzzz=joe@x.example", "prvs=3000=joe@x.example", "joe@x.example", "prvs=3000000000=@x.example",
 	} {
-		// The last one is no address, and must not panic all the same.
+		// Skip inputs that are not valid addresses.
 		parsed, err := mail.ParseAddress(a)
 		if err != nil {
 			continue
 		}
 		if back, err := tagger().Check(parsed, now); !errors.Is(err, ErrForged) {
-			t.Errorf("%s: %v, %v", a, back, err)
+			t.Errorf("Check(%s) = %v, %v; want ErrForged", a, back, err)
 		}
 	}
 	if got, err := tagger().Tag(mail.Address{}, now); err != nil || !got.IsNull() {
-		t.Errorf("the null address: %v, %v", got, err)
+		t.Errorf("Tag(null address) = %v, %v; want it unchanged", got, err)
 	}
 	long := mail.Address{Local: strings.Repeat("x", 60), Domain: "x.example"}
 	if got, err := tagger().Tag(long, now); !errors.Is(err, ErrTooLong) || got != long {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("Tag(long address) = %v, %v; want it unchanged with ErrTooLong", got, err)
 	}
 }
 
-// Exim's ${prvs} and ${prvscheck} understand ours, and ours theirs.
+// Our tags interoperate with Exim's ${prvs} and ${prvscheck}.
 func TestExim(t *testing.T) {
 	program := testenv.Program(t, "exim4-daemon-light", "exim4")
 	config := filepath.Join(t.TempDir(), "exim.conf")
@@ -103,7 +103,7 @@ func TestExim(t *testing.T) {
 		t.Helper()
 		out, err := exec.Command(program, "-C", config, "-be", s).CombinedOutput()
 		if err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("exim -be failed: %v: %s", err, out)
 		}
 		return strings.TrimSpace(string(out))
 	}
@@ -111,11 +111,11 @@ func TestExim(t *testing.T) {
 	for _, a := range []string{"joe@x.example", "Joe.Doe@x.example", "a=b@x.example"} {
 		theirs := expand("${prvs{" + a + "}{new}{3}}")
 		if back, err := tagger().Check(address(t, theirs), now); err != nil || back.String() != a {
-			t.Errorf("%s: %v, %v", theirs, back, err)
+			t.Errorf("Check(%s) = %v, %v; want Exim's tag accepted", theirs, back, err)
 		}
 		ours, _ := tagger().Tag(address(t, a), now)
 		if got := expand("${prvscheck{" + ours.String() + "}{new}{$prvscheck_address is $prvscheck_result}}"); got != a+" is 1" {
-			t.Errorf("%s: %s (Exim makes %s)", ours, got, theirs)
+			t.Errorf("Exim's prvscheck of %s = %s, want it valid (Exim's own tag is %s)", ours, got, theirs)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestTagsNameTheirMessages(t *testing.T) {
 	now, ann := time.Date(2026, 12, 25, 12, 0, 0, 0, time.UTC), mail.Address{Local: "ann", Domain: "corp.example"}
 	tagged, err := tagger.TagMessage(ann, id, now)
 	if plain, failed := tagger.Check(tagged, now); err != nil || failed != nil || plain != ann || tagger.Message(tagged, now) != id {
-		t.Fatalf("%s: %v, %v", tagged, err, failed)
+		t.Fatalf("TagMessage() = %s, %v; Check error = %v; want a valid tag with the ID", tagged, err, failed)
 	}
 	for name, local := range map[string]string{
 		"another id":          strings.Replace(tagged.Local, "ev5f", "ev5g", 1),
@@ -25,15 +25,15 @@ func TestTagsNameTheirMessages(t *testing.T) {
 	} {
 		forged := mail.Address{Local: local, Domain: ann.Domain}
 		if _, err := tagger.Check(forged, now); err == nil || tagger.Message(forged, now) != "" {
-			t.Errorf("%s: %s is believed", name, forged)
+			t.Errorf("%s: forged address %s was accepted", name, forged)
 		}
 	}
 	if got := tagger.Message(tagged, now.AddDate(0, 0, 9)); got != "" {
-		t.Errorf("an old tag names %s", got)
+		t.Errorf("Message() of an expired tag = %s, want no ID", got)
 	}
 	long := mail.Address{Local: strings.Repeat("a", 40), Domain: ann.Domain}
 	short, err := tagger.TagMessage(long, id, now)
 	if plain, _ := tagger.Check(short, now); err != nil || short == long || plain != long || tagger.Message(short, now) != "" {
-		t.Errorf("without room for the id: %s, %v", short, err)
+		t.Errorf("TagMessage(long address) = %s, %v; want a valid tag without the ID", short, err)
 	}
 }

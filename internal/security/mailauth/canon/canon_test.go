@@ -20,10 +20,10 @@ func TestExamplesOfTheRFC(t *testing.T) {
 		"D: \r\n  \r\n x\t\t\r\n": "d:x\r\n",
 	} {
 		if got := Relaxed.Field(field); got != want {
-			t.Errorf("%q: %q, not %q", field, got, want)
+			t.Errorf("Relaxed.Field(%q) = %q, want %q", field, got, want)
 		}
 		if got := Simple.Field(field); got != string(field) {
-			t.Errorf("%q: %q", field, got)
+			t.Errorf("Simple.Field(%q) = %q, want it unchanged", field, got)
 		}
 	}
 	body := " C \r\nD \t E\r\n\r\n\r\n"
@@ -46,7 +46,7 @@ var (
 	trailing = regexp.MustCompile(`[ \t]+\r\n`)
 )
 
-// plain does on a whole body what Body does while it streams.
+// referenceBody canonicalizes a whole body at once, for comparison with Body.
 func plain(f Form, body string) string {
 	if body != "" && !strings.HasSuffix(body, "\r\n") {
 		body += "\r\n"
@@ -96,14 +96,14 @@ func TestParsePair(t *testing.T) {
 		"": {Simple, Simple}, "relaxed": {Relaxed, Simple}, "simple/relaxed": {Simple, Relaxed},
 	} {
 		if p, ok := ParsePair(s); !ok || p != want {
-			t.Errorf("%q: %v %v", s, p, ok)
+			t.Errorf("ParsePair(%q) = %v, %t; want %v", s, p, ok, want)
 		}
 	}
 	if _, ok := ParsePair("nofws"); ok {
-		t.Error("nofws is taken")
+		t.Error("ParsePair(nofws) succeeded, want failure")
 	}
 	if s := (Pair{Relaxed, Simple}).String(); s != "relaxed/simple" {
-		t.Error(s)
+		t.Errorf("String() = %q, want relaxed/simple", s)
 	}
 }
 

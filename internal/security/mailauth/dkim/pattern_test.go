@@ -7,8 +7,7 @@ import (
 	"quorumta/mail/header"
 )
 
-// TestPatternsOfFields: "List-*" signs the fields of the message that begin so, and
-// none that others change.
+// A pattern such as "List-*" signs the fields with that prefix, except those added in transit.
 func TestPatternsOfFields(t *testing.T) {
 	h := header.Header{"List-Id: <a.example>\r\n", "Received: x\r\n", "list-post: <mailto:a@a.example>\r\n", "Subject: x\r\n", "From: a@a.example\r\n"}
 	for pattern, want := range map[string][]string{

@@ -30,16 +30,16 @@ func TestRecords(t *testing.T) {
 			"text": public.Verify(p.key.Algorithm(), hash[:], "-"), "empty": public.Verify(p.key.Algorithm(), hash[:], ""),
 		} {
 			if !errors.Is(err, ErrBadSignature) {
-				t.Errorf("another %s: %v", name, err)
+				t.Errorf("Verify() with a wrong %s: error = %v, want ErrBadSignature", name, err)
 			}
 		}
 	}
 	for _, bad := range []string{"", "v=DKIM2; p=AA==", "k=rsa", "k=dsa; p=AA==", "p=AA==", "k=ed25519; p=AA==", "p=-", e.record + "; h=sha1", "k=rsa; " + e.record[len("v=DKIM1; k=ed25519; "):]} {
 		if _, err := ParseRecord(bad); err == nil {
-			t.Errorf("%q is taken", bad)
+			t.Errorf("ParseRecord(%q) succeeded, want an error", bad)
 		}
 	}
 	if _, err := ParseRecord("v=DKIM1; p="); !errors.Is(err, ErrRevoked) {
-		t.Error(err)
+		t.Errorf("ParseRecord() with an empty p=: error = %v, want ErrRevoked", err)
 	}
 }

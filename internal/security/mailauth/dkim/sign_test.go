@@ -70,7 +70,7 @@ func ed25519Pair(t testing.TB) pair {
 	return pair{key, "v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(public)}
 }
 
-// messages are such as are hard to sign.
+// messages are edge cases for signing.
 var messages = map[string]string{
 	"plain":          "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: a@example.org\r\nTo: b@example.net\r\nSubject: hello\r\nMessage-ID: <1@example.org>\r\n\r\nHello.\r\n",
 	"no body":        "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: a@example.org\r\nTo: b@example.net\r\nSubject: x\r\n\r\n",
@@ -107,7 +107,7 @@ func sign(t testing.TB, message string, signatures ...Signature) []byte {
 		}
 		for line := range strings.SplitSeq(strings.TrimSuffix(string(field), "\r\n"), "\r\n") {
 			if len(line) > 100 {
-				t.Errorf("a line of %d octets", len(line))
+				t.Errorf("the signature has a line of %d octets, want at most 100", len(line))
 			}
 		}
 		out = append(out, field...)
@@ -131,8 +131,7 @@ var forms = []canon.Pair{
 	{Header: canon.Relaxed, Body: canon.Simple}, {Header: canon.Simple, Body: canon.Relaxed},
 }
 
-// Another implementation of ours in the process verifies all of them, in all
-// forms.
+// go-msgauth verifies our signatures for all messages and canonicalizations.
 func TestVerifiedByGoMsgauth(t *testing.T) {
 	r, e := rsaPair(t, true), ed25519Pair(t)
 	lookup := func(name string) ([]string, error) {
@@ -149,15 +148,15 @@ func TestVerifiedByGoMsgauth(t *testing.T) {
 			signed := sign(t, message, signatures(r, e, form)...)
 			found, err := dkim.VerifyWithOptions(bytes.NewReader(signed), &dkim.VerifyOptions{LookupTXT: lookup})
 			if err != nil || len(found) != 2 {
-				t.Fatalf("%s, %s: %v, %d signatures", name, form, err, len(found))
+				t.Fatalf("%s, %s: go-msgauth returned %v and %d signatures, want nil and 2", name, form, err, len(found))
 			}
 			for _, v := range found {
 				if v.Err != nil {
-					t.Errorf("%s, %s: %v", name, form, v.Err)
+					t.Errorf("%s, %s: go-msgauth rejected the signature: %v", name, form, v.Err)
 				}
 			}
 			if found[0].Expiration.Before(time.Now()) || found[0].Identifier != "some=20one=3B=3D@mail.example.org" {
-				t.Errorf("%s: expires %v, identity %q", name, found[0].Expiration, found[0].Identifier)
+				t.Errorf("%s: expiry %v, identity %q; want a future expiry and a quoted-printable identity", name, found[0].Expiration, found[0].Identifier)
 			}
 		}
 	}
@@ -173,13 +172,13 @@ func TestVerifiedByOpenDKIM(t *testing.T) {
 	txt := records(r, e)
 	for name, message := range messages {
 		if name == "repeated" {
-			continue // two Subjects: OpenDKIM refuses to look at it
+			continue // OpenDKIM rejects messages with two Subject fields
 		}
 		form := forms[len(name)%2]
 		t.Run(name+" "+form.String(), func(t *testing.T) {
 			signed := sign(t, message, signatures(r, e, form)[:1]...)
 			if out, err := authtest.Run(t, txt, signed, opendkim, "-C"); err != nil {
-				t.Errorf("%v: %s", err, out)
+				t.Errorf("OpenDKIM rejected the signature: %v: %s", err, out)
 			}
 		})
 	}
@@ -187,13 +186,13 @@ func TestVerifiedByOpenDKIM(t *testing.T) {
 		signed := sign(t, messages["plain"], signatures(r, e, forms[0])[:1]...)
 		signed = bytes.Replace(signed, []byte("Hello."), []byte("Hullo."), 1)
 		if out, err := authtest.Run(t, txt, signed, opendkim, "-C"); err == nil {
-			t.Errorf("verified: %s", out)
+			t.Errorf("OpenDKIM verified a modified message: %s", out)
 		}
 	})
 }
 
-// manyMessages has dkimpy verify two signatures of each message: its own command
-// takes one of one, and a second to start.
+// manyMessages is a script that verifies both signatures of each message. dkimpy's own command handles one
+// signature per run and takes a second to start.
 const manyMessages = `
 import base64, sys, dkim
 for line in sys.stdin:
@@ -213,7 +212,7 @@ func TestVerifiedByDkimpy(t *testing.T) {
 	var lines strings.Builder
 	want := map[string]bool{}
 	for name, message := range messages {
-		// A space before the colon (RFC 5322, section 4.5.8) is beyond it.
+		// dkimpy cannot parse a space before the colon (RFC 5322, section 4.5.8).
 		signed := sign(t, strings.ReplaceAll(message, "SUBJECT  :", "SUBJECT:"), signatures(r, e, forms[len(want)%len(forms)])...)
 		name = strings.ReplaceAll(name, " ", "-")
 		lines.WriteString(name + "\t" + base64.StdEncoding.EncodeToString(signed) + "\n")
@@ -225,12 +224,12 @@ func TestVerifiedByDkimpy(t *testing.T) {
 	}
 	for line := range strings.SplitSeq(out, "\n") {
 		if !want[line] {
-			t.Error(line)
+			t.Errorf("unexpected result from dkimpy: %s", line)
 		}
 		delete(want, line)
 	}
 	if len(want) > 0 {
-		t.Errorf("not told of: %v", want)
+		t.Errorf("results missing from dkimpy's output: %v", want)
 	}
 	signed := sign(t, messages["plain"], signatures(r, e, forms[0])...)
 	added := append([]byte("Subject: another\r\n"), signed...)
@@ -239,10 +238,10 @@ func TestVerifiedByDkimpy(t *testing.T) {
 			return authtest.Run(t, txt, message, python, "/usr/bin/dkimverify", "--index", index)
 		}
 		if out, err := verify(signed); err != nil || out != "signature ok" {
-			t.Errorf("signature %s: %v: %s", index, err, out)
+			t.Errorf("dkimverify rejected signature %s: %v: %s", index, err, out)
 		}
 		if out, err := verify(added); err == nil || out == "signature ok" {
-			t.Errorf("signature %s of a field that was oversigned holds: %s", index, out)
+			t.Errorf("signature %s still verifies after an oversigned field was added: %s", index, out)
 		}
 	}
 }
@@ -260,7 +259,7 @@ func TestRefusedKeys(t *testing.T) {
 		"garbage": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte{1}}),
 	} {
 		if _, err := ParseKey(text); err == nil {
-			t.Errorf("%s: taken", name)
+			t.Errorf("ParseKey(%s) succeeded, want an error", name)
 		}
 	}
 }
@@ -282,12 +281,12 @@ func TestRefusedValues(t *testing.T) {
 		s := Signature{Domain: "example.org", Selector: "s", Key: e.key, Canon: forms[0]}
 		change(&s)
 		if f, err := s.Field(h, make([]byte, 32), time.Now()); err == nil {
-			t.Errorf("%s: signed: %s", name, f)
+			t.Errorf("%s: Field() = %s, want an error", name, f)
 		}
 	}
 	s := Signature{Domain: "example.org", Selector: "s", Key: e.key, Canon: forms[0]}
 	if _, err := s.Field(header.Header{"To: a@example.org\r\n"}, nil, time.Now()); !errors.Is(err, ErrNoAuthor) {
-		t.Errorf("a message without From: %v", err)
+		t.Errorf("Field() without From: error = %v, want ErrNoAuthor", err)
 	}
 }
 
@@ -299,7 +298,7 @@ func TestUnsigned(t *testing.T) {
 		"S: bb=x\r\n":                      "S: bb=x\r\n",
 	} {
 		if got := Unsigned(signed); got != want {
-			t.Errorf("%q: %q, not %q", signed, got, want)
+			t.Errorf("StripSignatureValue(%q) = %q, want %q", signed, got, want)
 		}
 	}
 }
@@ -307,11 +306,11 @@ func TestUnsigned(t *testing.T) {
 func TestParseTags(t *testing.T) {
 	tags, err := ParseTags(" v=1; h=From:\r\n\t To ; b=ab\r\n cd=;\r\n")
 	if err != nil || tags["h"] != "From:To" || tags["b"] != "abcd=" || tags["v"] != "1" {
-		t.Errorf("%v, %v", tags, err)
+		t.Errorf("ParseTags() = %v, %v; want v, h and b without whitespace", tags, err)
 	}
 	for _, s := range []string{"a=1; a=2", "nothing", "=1", "a=1;;b=2"} {
 		if tags, err := ParseTags(s); err == nil {
-			t.Errorf("%q: %v", s, tags)
+			t.Errorf("ParseTags(%q) = %v, want an error", s, tags)
 		}
 	}
 }

@@ -25,7 +25,8 @@ import (
 	"quorumta/mail/header"
 )
 
-// judge is what the signatures of a message come to, by records under the names of their keys.
+// verifyAll returns the result of verifying each signature of a message. records maps DNS names to key
+// records.
 func judge(t testing.TB, message []byte, records map[string]string, now time.Time) []error {
 	t.Helper()
 	r := bufio.NewReader(bytes.NewReader(message))
@@ -64,7 +65,7 @@ func TestVerifyOwn(t *testing.T) {
 	}
 }
 
-// What others sign holds, in all forms, for as long as nobody changes it.
+// Signatures by go-msgauth verify in all canonicalizations.
 func TestVerifyOthers(t *testing.T) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -86,20 +87,20 @@ func TestVerifyOthers(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := judge(t, signed.Bytes(), records, time.Now()); len(got) != 1 || got[0] != nil {
-				t.Errorf("%s, %s: %v", name, form, got)
+				t.Errorf("%s, %s: results = %v, want one valid signature", name, form, got)
 			}
 		}
 	}
 }
 
-// signPart has dkimpy sign a message for as long as it is.
+// signPart is a script that signs a message with dkimpy, using an l= tag.
 const signPart = `
 import dkim, sys
 message, key = sys.stdin.buffer.read(), open(sys.argv[1], "rb").read()
 sys.stdout.buffer.write(dkim.sign(message, b"s", b"example.org", key, length=True) + message)
 `
 
-// dkimpy signs a part of the body where it is told to, which says nothing about the rest.
+// A signature with l= is valid only if it covers the whole body.
 func TestVerifyDkimpy(t *testing.T) {
 	python := testenv.Python(t, "python3-dkim and python3-dnspython", "dkim", "dns")
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -119,10 +120,10 @@ func TestVerifyDkimpy(t *testing.T) {
 	}
 	whole := out + "\r\n"
 	if got := judge(t, []byte(whole), records, time.Now()); len(got) != 1 || got[0] != nil {
-		t.Errorf("%v\n%s", got, whole)
+		t.Errorf("results = %v, want one valid signature for:\n%s", got, whole)
 	}
 	if got := judge(t, []byte(whole+"And buy this.\r\n"), records, time.Now()); len(got) != 1 || !errors.Is(got[0], ErrPart) {
-		t.Errorf("with an addition: %v", got)
+		t.Errorf("results after appending to the body = %v, want ErrPartialBody", got)
 	}
 }
 
@@ -161,9 +162,9 @@ func TestWrongSignatures(t *testing.T) {
 		"another key": {record(ed25519Pair(t).record), ErrBadSignature}, "for web": {record(e.record + "; s=web"), nil}, "for mail": {record(e.record + "; s=email:web"), errors.ErrUnsupported},
 	} {
 		err := c.try()
-		if c.want == errors.ErrUnsupported { // it holds
+		if c.want == errors.ErrUnsupported { // marks a case that must verify
 			if err != nil {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s: verification failed: %v", what, err)
 			}
 			continue
 		}
@@ -173,20 +174,20 @@ func TestWrongSignatures(t *testing.T) {
 	}
 }
 
-// A key may say that it is not for domains below, and its time may end.
+// A key with t=s rejects subdomain identities, and a signature can expire.
 func TestStrictKeysAndTimes(t *testing.T) {
 	r, e := rsaPair(t, true), ed25519Pair(t)
-	message := sign(t, messages["plain"], signatures(r, e, forms[0])[0]) // its identity is below
+	message := sign(t, messages["plain"], signatures(r, e, forms[0])[0]) // its identity is in a subdomain
 	name := RecordName("r2026._x", "example.org")
 	if got := judge(t, message, map[string]string{name: r.record + "; t=y:s"}, time.Now())[0]; got == nil {
-		t.Error("an identity below is taken")
+		t.Error("a key with t=s accepted a subdomain identity")
 	}
 	if got := judge(t, message, records(r, e), time.Now().Add(2*time.Hour))[0]; !errors.Is(got, ErrExpired) {
-		t.Error(got)
+		t.Errorf("Verify() after x= has passed: error = %v, want ErrExpired", got)
 	}
 }
 
-// How long a key takes its sender chooses, in bounds.
+// Key size is limited, because the sender chooses the key and so the verification time.
 func TestLongKeys(t *testing.T) {
 	modulus := make([]byte, 1+maxVerifyRSABits/8)
 	modulus[0], modulus[len(modulus)-1] = 1, 1
@@ -194,7 +195,7 @@ func TestLongKeys(t *testing.T) {
 	long.N = new(big.Int).SetBytes(modulus)
 	_, err := ParseRecord("p=" + base64.StdEncoding.EncodeToString(x509.MarshalPKCS1PublicKey(&long)))
 	if err == nil || !strings.Contains(err.Error(), "too long") {
-		t.Error(err)
+		t.Errorf("ParseRecord() error = %v, want \"too long\"", err)
 	}
 }
 
@@ -203,7 +204,7 @@ func FuzzParseSignature(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value string) {
 		s, err := Parse(header.Make("DKIM-Signature", value))
 		if err == nil && s.Verify(nil, nil, []string{"p="}, time.Time{}) == nil {
-			t.Errorf("%q holds", value)
+			t.Errorf("signature %q verified with a revoked key", value)
 		}
 	})
 }

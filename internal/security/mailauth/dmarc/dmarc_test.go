@@ -51,12 +51,12 @@ func TestCheck(t *testing.T) {
 		{"strict.example", []Identity{dkim("mail.strict.example"), spf("mail.strict.example")}, Fail, Quarantine},
 		{"strict.example", []Identity{dkim("strict.example")}, Pass, Quarantine},
 		{"test.example", nil, Fail, Quarantine},
-		// Names below a registry's are of different owners.
+		// Names below a public suffix have different owners.
 		{"giant.bank.example", []Identity{spf("mail.giant.bank.example")}, Pass, Reject},
 		{"giant.bank.example", []Identity{dkim("mega.bank.example"), dkim("bank.example")}, Fail, Reject},
 		{"small.bank.example", []Identity{dkim("mega.bank.example")}, Fail, Quarantine},
 		{"nobody.bank.example", nil, Fail, Reject},
-		// A unit that is an organisation of its own.
+		// A subdomain that is its own organizational domain.
 		{"unit.big.example", []Identity{dkim("big.example")}, Fail, Quarantine},
 		{"x.unit.big.example", []Identity{dkim("y.unit.big.example")}, Pass, Quarantine},
 		{"big.example", []Identity{dkim("unit.big.example")}, Fail, Reject},
@@ -71,7 +71,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// What cannot be found out now is neither a pass nor a failure.
+// A temporary failure yields neither a pass nor a fail.
 func TestSilence(t *testing.T) {
 	r := authtest.Resolver(t, records)
 	away := Identity{Domain: "plain.example", Unknown: true}
@@ -85,13 +85,13 @@ func TestSilence(t *testing.T) {
 		"one of two": {"plain.example", []Identity{away, {Domain: "plain.example"}}, Pass},
 	} {
 		if f := Check(t.Context(), r.Clients(), c.author, c.by); f.Result != c.want {
-			t.Errorf("%s: %+v", name, f)
+			t.Errorf("%s: Check() = %+v, want result %d", name, f, c.want)
 		}
 	}
 	gone := authtest.Resolver(t, "")
 	gone.Close()
 	if f := Check(t.Context(), gone.Clients(), "plain.example", nil); f.Result != Unknown || f.Policy != "" {
-		t.Errorf("%+v", f)
+		t.Errorf("Check() with a closed resolver = %+v, want Unknown and no policy", f)
 	}
 }
 
@@ -101,6 +101,6 @@ func TestAbove(t *testing.T) {
 		asked = append(asked, name)
 	}
 	if len(asked) != 8 || asked[1] != "g.h.i.j.mail.example.com" || asked[7] != "com" {
-		t.Errorf("%q", asked)
+		t.Errorf("tree walk = %q, want 8 names that skip to 7 labels and end with com", asked)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { authtest.Main(m) }
 
-// opendmarc asks OpenDMARC's library, which a file tells what the registries are.
+// opendmarc is a script that calls libopendmarc, with a file as its public suffix list.
 const opendmarc = `
 import ctypes, json, sys
 lib = ctypes.CDLL("libopendmarc.so.2")
@@ -34,8 +34,8 @@ for q in json.load(sys.stdin):
     print({14: "", 15: "pass", 16: "reject", 17: "quarantine", 18: "none"}.get(lib.opendmarc_get_policy_to_enforce(p), "?") or "absent")
 `
 
-// Where RFC 9989 has changed nothing, OpenDMARC comes to the same; but that it takes domains
-// below the author's for the same in strict mode, too (RFC 7489, section 3.1.1).
+// OpenDMARC agrees wherever RFC 9989 made no change. One difference is left out: it accepts subdomains of the
+// author domain even in strict mode (RFC 7489, section 3.1.1).
 func TestOpenDMARC(t *testing.T) {
 	python := testenv.Program(t, "libopendmarc2", "/usr/bin/python3", "-c", `import ctypes; ctypes.CDLL("libopendmarc.so.2")`)
 	registries := filepath.Join(t.TempDir(), "registries")
@@ -70,7 +70,7 @@ func TestOpenDMARC(t *testing.T) {
 	}
 	got := strings.Split(out, "\n")
 	if len(got) != len(want) {
-		t.Fatal(out)
+		t.Fatalf("want %d lines of output, got:\n%s", len(want), out)
 	}
 	for i, q := range questions {
 		if got[i] != want[i] {

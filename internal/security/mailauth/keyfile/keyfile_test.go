@@ -32,7 +32,7 @@ func TestStore(t *testing.T) {
 		if err := errors.Join(os.WriteFile(path, []byte(text), mode), os.Chmod(path, mode)); err != nil {
 			t.Fatal(err)
 		}
-		// A stamp of its own, however fast the test is.
+		// Give each write a distinct modification time.
 		if err := os.Chtimes(path, now, now.Add(time.Duration(len(faults)+reads)*time.Hour)); err != nil {
 			t.Fatal(err)
 		}
@@ -41,7 +41,7 @@ func TestStore(t *testing.T) {
 		t.Helper()
 		got, err := s.Get(path)
 		if got != want || !errors.Is(err, failure) || (err == nil) != (failure == nil) {
-			t.Fatalf("%q, %v; expected %q, %v", got, err, want, failure)
+			t.Fatalf("Get() = %q, %v; want %q, %v", got, err, want, failure)
 		}
 	}
 	expect("", fs.ErrNotExist)
@@ -53,25 +53,25 @@ func TestStore(t *testing.T) {
 	expect("one", nil)
 	before := reads
 	write("two!", 0o600)
-	expect("one", nil) // looked at a moment ago
+	expect("one", nil) // checked too recently
 	now = now.Add(checkEvery)
 	expect("two!", nil)
 	now = now.Add(checkEvery)
 	expect("two!", nil)
 	if reads != before+1 {
-		t.Errorf("%d reads of an unchanged file", reads-before)
+		t.Errorf("the file was parsed %d times after one change, want 1", reads-before)
 	}
 	if len(faults) > 0 {
-		t.Errorf("faults told of %v", faults)
+		t.Errorf("errors were reported for %v, want none", faults)
 	}
 	write("bad", 0o600)
 	now = now.Add(checkEvery)
-	expect("two!", nil) // what was good stays in use
+	expect("two!", nil) // the last good value stays in use
 	now = now.Add(checkEvery)
 	write("three", 0o644)
 	expect("two!", nil)
 	if len(faults) != 2 {
-		t.Errorf("%d faults told", len(faults))
+		t.Errorf("%d errors were reported, want 2", len(faults))
 	}
 	write("three", 0o600)
 	now = now.Add(checkEvery)

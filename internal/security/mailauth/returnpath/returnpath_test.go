@@ -64,11 +64,11 @@ func TestOut(t *testing.T) {
 		got, err := r.Out(&policy.Facts{Sender: address(t, c.sender)}, "", c.forwarded, now)
 		start, any := strings.CutSuffix(c.want, "…")
 		if err != nil || got.String() != c.want && !(any && strings.HasPrefix(got.String(), start)) {
-			t.Errorf("%s, forwarded %v: %s, %v", c.sender, c.forwarded, got, err)
+			t.Errorf("RewriteSender(%s, forwarded %t) = %s, %v; want %s", c.sender, c.forwarded, got, err, c.want)
 		}
 		var none *Rules
 		if got, err := none.Out(&policy.Facts{Sender: address(t, c.sender)}, "", c.forwarded, now); err != nil || got.String() != c.sender {
-			t.Errorf("without rules: %s, %v", got, err)
+			t.Errorf("RewriteSender() with nil rules = %s, %v; want the sender unchanged", got, err)
 		}
 	}
 }
@@ -96,14 +96,14 @@ func TestIn(t *testing.T) {
 	} {
 		to, accepted, err := r.In(&policy.Facts{Sender: address(t, c.sender), Rcpt: address(t, c.rcpt)}, now)
 		if !errors.Is(err, c.err) || accepted != c.accepted || err == nil && to.String() != c.to {
-			t.Errorf("<%s> to %s: %s, %v, %v", c.sender, c.rcpt, to, accepted, err)
+			t.Errorf("DecodeRecipient(<%s> to %s) = %s, %t, %v; want %s, %t, %v", c.sender, c.rcpt, to, accepted, err, c.to, c.accepted, c.err)
 		}
 	}
 	var none *Rules
 	if to, accepted, err := none.In(&policy.Facts{Rcpt: tagged}, now); to != tagged || accepted || err != nil {
-		t.Errorf("without rules: %v, %v, %v", to, accepted, err)
+		t.Errorf("DecodeRecipient() with nil rules = %v, %v, %v; want the recipient unchanged", to, accepted, err)
 	}
 	if _, _, err := r.In(&policy.Facts{Rcpt: tagged}, now.AddDate(0, 0, 9)); !errors.Is(err, ErrForged) {
-		t.Errorf("a report that comes too late: %v", err)
+		t.Errorf("DecodeRecipient() with an expired tag: error = %v, want ErrForged", err)
 	}
 }

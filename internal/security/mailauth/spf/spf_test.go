@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) { authtest.Main(m) }
 
-// records are the domains of these tests. Who sends is 192.0.2.1 or 2001:db8::1.
+// records is the DNS data for these tests. The client is 192.0.2.1 or 2001:db8::1.
 const records = `
 own.example. TXT "v=spf1 ip4:192.0.2.0/28 ip6:2001:db8::/64 -all"
 other.example. TXT "v=spf1 ip4:198.51.100.1 ~all"
@@ -83,11 +83,11 @@ func TestResults(t *testing.T) {
 	}
 }
 
-// A local-part may have what host names have not.
+// A local-part in a macro may contain characters that host names cannot.
 func TestOddNames(t *testing.T) {
 	q := Query{IP: netip.MustParseAddr("192.0.2.1"), Local: "Ann's", Domain: "apostrophe.example"}
 	if v := check(t, q); v.Result != Pass {
-		t.Errorf("%+v", v)
+		t.Errorf("Check() = %+v, want pass", v)
 	}
 }
 
@@ -95,15 +95,15 @@ func TestExplanation(t *testing.T) {
 	q := Query{IP: netip.MustParseAddr("192.0.2.1"), Local: "a/b", Domain: "told.example", Helo: "helo.example", Now: time.Unix(1, 0)}
 	v := check(t, q)
 	if want := "192.0.2.1 is not one of told.example's, a/b@told.example: see http://helo.example/a%2Fb"; v.Result != Fail || v.Explanation != want {
-		t.Errorf("%+v", v)
+		t.Errorf("Check() = %+v, want fail with explanation %q", v, want)
 	}
 	q.Domain = "mute.example"
 	if v := check(t, q); v.Result != Fail || v.Explanation != "" {
-		t.Errorf("of several texts one is taken: %+v", v)
+		t.Errorf("Check() with several exp records = %+v, want fail without an explanation", v)
 	}
 }
 
-// A record with a mistake anywhere is none, also behind what matches.
+// A syntax error anywhere invalidates the record, even after a matching term.
 func TestMistakes(t *testing.T) {
 	for _, terms := range []string{
 		"+all moo", "a:", "a:example", "a:x.example/33", "a:x.example/08", "a:x.example//129", "a/", "all:x", "all/8", "include", "include:", "include:x.example/24", "include/x.example",
@@ -112,7 +112,7 @@ func TestMistakes(t *testing.T) {
 		"redirect=x.example redirect=x.example", "exp=x.example exp=x.example", "x=%", "1=x", "a:ü.example", "a:x\ty.example", "+", "mx:x.example/",
 	} {
 		if _, err := parseRecord("v=spf1 " + terms); err == nil {
-			t.Errorf("%q is taken", terms)
+			t.Errorf("parseRecord(%q) succeeded, want an error", terms)
 		}
 	}
 	for _, terms := range []string{
@@ -120,7 +120,7 @@ func TestMistakes(t *testing.T) {
 		"ip4:1.2.3.4/0", "ip6:::1/0", "x=", "x.y-z_1=%{s}/a", "a:x.xn--p1ai", "ptr:x.example", "redirect=%{d2}",
 	} {
 		if _, err := parseRecord("v=spf1 " + terms); err != nil {
-			t.Errorf("%q: %v", terms, err)
+			t.Errorf("parseRecord(%q) failed: %v", terms, err)
 		}
 	}
 }
@@ -140,11 +140,11 @@ func TestTexts(t *testing.T) {
 	}
 	long := strings.Repeat("a.", 130) + "example"
 	if got := truncateName(long); len(got) > 253 || !strings.HasSuffix(long, "."+got) || len(got) < 251 {
-		t.Errorf("%d octets", len(got))
+		t.Errorf("truncateName() has %d octets, want a suffix of 251 to 253", len(got))
 	}
 }
 
-// Whatever a record says, it makes us ask a bounded number of times.
+// No record can cause an unbounded number of lookups.
 func TestQuestionsAreBounded(t *testing.T) {
 	many := ""
 	for i := range 12 {
@@ -158,7 +158,7 @@ func TestQuestionsAreBounded(t *testing.T) {
 		authtest.TXT("hosts.example", "v=spf1 mx:many.example +all"))
 	for domain, want := range map[string]Result{"terms.example": PermError, "ten.example": Pass, "hosts.example": PermError} {
 		if v := Check(t.Context(), r.Clients(), Query{IP: netip.MustParseAddr("192.0.2.1"), Domain: domain}); v.Result != want {
-			t.Errorf("%s: %+v", domain, v)
+			t.Errorf("Check(%s) = %+v, want %s", domain, v, want)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func TestThereAndBack(t *testing.T) {
 			sender := address(t, a)
 			there, err := r.Forward(sender, now)
 			if err != nil || there.Domain != "srs.example" {
-				t.Fatalf("%s: %v, %v", a, there, err)
+				t.Fatalf("Forward(%s) = %v, %v; want an address in srs.example", a, there, err)
 			}
 			back, err := r.Reverse(there, now.AddDate(0, 0, 21))
 			want := sender.String()
@@ -51,12 +51,12 @@ func TestThereAndBack(t *testing.T) {
 				want = "SRS0=abcd=EF=x.example=y@first.example"
 			}
 			if err != nil || back.String() != want {
-				t.Errorf("%s: %s: %s, %v", a, there, back, err)
+				t.Errorf("Reverse(%s) = %s, %v; want %s", there, back, err, want)
 			}
-			// Through a host that does not keep the case.
+			// Simulate a host that lowercases the address.
 			small := mail.Address{Local: strings.ToLower(there.Local), Domain: there.Domain}
 			if back, err := r.Reverse(small, now); err != nil || !strings.EqualFold(back.String(), want) {
-				t.Errorf("%s: %s: %s, %v", a, small, back, err)
+				t.Errorf("Reverse(%s) = %s, %v; want %s", small, back, err, want)
 			}
 		}
 	}
@@ -67,11 +67,11 @@ func TestRotation(t *testing.T) {
 	old.Secrets = old.Secrets[1:]
 	there, _ := old.Forward(address(t, "joe@sender.example"), now)
 	if back, err := rewriter().Reverse(there, now); err != nil || back.String() != "joe@sender.example" {
-		t.Errorf("%v, %v", back, err)
+		t.Errorf("Reverse() with the old secret = %v, %v; want joe@sender.example", back, err)
 	}
 	old.Secrets = [][]byte{[]byte("another")}
 	if _, err := old.Reverse(there, now); !errors.Is(err, ErrForged) {
-		t.Error(err)
+		t.Errorf("Reverse() with another secret: error = %v, want ErrForged", err)
 	}
 }
 
@@ -99,9 +99,9 @@ func TestRefused(t *testing.T) {
 			t.Errorf("%s at %s: %v, %v; want %v", c.address, c.when, a, err, c.want)
 		}
 	}
-	// A hash cut short would be guessed soon.
+	// A truncated hash would be easy to guess.
 	if _, err := r.Reverse(mail.Address{Local: strings.Replace(there.Local, "=", "=", 1)[:5] + there.Local[7:], Domain: there.Domain}, now); !errors.Is(err, ErrForged) {
-		t.Errorf("a hash of two characters: %v", err)
+		t.Errorf("Reverse() with a two-character hash: error = %v, want ErrForged", err)
 	}
 }
 
@@ -109,16 +109,16 @@ func TestLeftAlone(t *testing.T) {
 	r := rewriter()
 	for _, a := range []mail.Address{{}, {Local: "x", Domain: "srs.example"}} {
 		if got, err := r.Forward(a, now); err != nil || got != a {
-			t.Errorf("%v: %v, %v", a, got, err)
+			t.Errorf("Forward(%v) = %v, %v; want it unchanged", a, got, err)
 		}
 	}
 	long := mail.Address{Local: strings.Repeat("x", 40), Domain: "a-domain-with-a-long-name.example"}
 	if got, err := r.Forward(long, now); !errors.Is(err, ErrTooLong) || got != long {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("Forward(long address) = %v, %v; want it unchanged with ErrTooLong", got, err)
 	}
 }
 
-// postsrsd starts Debian's, and returns what asks its two tables.
+// postsrsd starts Debian's postsrsd and returns lookup functions for its two tables.
 func postsrsd(t *testing.T, secret string) (forward, reverse func(string) string) {
 	t.Helper()
 	program := testenv.Program(t, "postsrsd", "postsrsd")
@@ -139,7 +139,7 @@ func postsrsd(t *testing.T, secret string) (forward, reverse func(string) string
 	return asker(t, ports[0]), asker(t, ports[1])
 }
 
-// asker speaks the protocol of Postfix's tcp_table(5).
+// tcpTableClient returns a lookup function that speaks Postfix's tcp_table(5) protocol.
 func asker(t *testing.T, port string) func(string) string {
 	t.Helper()
 	var conn net.Conn
@@ -168,8 +168,7 @@ func asker(t *testing.T, port string) func(string) string {
 	}
 }
 
-// What postsrsd makes we read, and what we make postsrsd reads: a relay can
-// take the place of the other with the same secret.
+// We and postsrsd decode each other's addresses, so either can replace the other with the same secret.
 func TestPostsrsd(t *testing.T) {
 	forward, reverse := postsrsd(t, "a secret of both")
 	r := &Rewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("a secret of both")}, SHA1: true, Length: 4, MaxAge: 21, Separator: '='}
@@ -188,13 +187,13 @@ func TestPostsrsd(t *testing.T) {
 		want, ok := strings.CutPrefix(reverse(ours.String()), "200 ")
 		got, err := r.Reverse(address(t, theirs), time.Now())
 		if !ok || err != nil || !strings.EqualFold(got.String(), want) {
-			t.Errorf("%s: back it is %s, %v; postsrsd: %q", a, got, err, want)
+			t.Errorf("%s: Reverse() = %s, %v; postsrsd returns %q", a, got, err, want)
 		}
 	}
 	for _, forged := range []string{"SRS0=aaaa=AA=x.example=y@srs.example", "SRS1=aaaa=x.example==y@srs.example"} {
 		answer := reverse(forged)
 		if _, err := r.Reverse(address(t, forged), time.Now()); err == nil || strings.HasPrefix(answer, "200") {
-			t.Errorf("%s: %v, postsrsd: %s", forged, err, answer)
+			t.Errorf("forged %s: Reverse() error = %v, postsrsd returns %s; want both to reject it", forged, err, answer)
 		}
 	}
 }

@@ -29,8 +29,8 @@ type issued struct {
 
 var day = time.Now()
 
-// issue makes a certificate that is valid for a month around day; change may
-// make it worse. Without an issuer it signs itself.
+// issue returns a certificate that is valid for a month around day. change may modify it. Without an issuer it
+// is self-signed.
 func issue(t *testing.T, by *issued, name string, change func(*x509.Certificate)) *issued {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -65,7 +65,7 @@ func issue(t *testing.T, by *issued, name string, change func(*x509.Certificate)
 	return &issued{cert, key}
 }
 
-// tlsa is a record about a certificate.
+// tlsa returns a record that matches the certificate.
 func tlsa(usage, selector, matching uint8, c *issued) dns.TLSA {
 	data := c.cert.Raw
 	if selector == selectKey {
@@ -82,8 +82,7 @@ func tlsa(usage, selector, matching uint8, c *issued) dns.TLSA {
 	return dns.TLSA{Usage: usage, Selector: selector, Matching: matching, Data: data}
 }
 
-// verdict is what a policy makes of a chain: "depth N", or the result type of
-// its refusal.
+// verdict verifies a chain and returns "depth N" or the result type of the failure.
 func verdict(p Policy, chain ...*issued) string {
 	var certs []*x509.Certificate
 	for _, c := range chain {
@@ -112,7 +111,7 @@ func TestVerify(t *testing.T) {
 	common := issue(t, middle, "mx.example", func(c *x509.Certificate) { c.DNSNames, c.Subject.CommonName = nil, "mx.example" })
 	hidden := issue(t, middle, "else.example", func(c *x509.Certificate) { c.Subject.CommonName = "mx.example" })
 	client := issue(t, middle, "mx.example", func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} })
-	fake := issue(t, leaf, "mx.example", nil) // signed by who is no authority
+	fake := issue(t, leaf, "mx.example", nil) // signed by a certificate that is not a CA
 	worse := issue(t, nil, "else.example", late)
 	ee := func(c *issued) []dns.TLSA { return []dns.TLSA{tlsa(3, 1, 1, c)} }
 	ta := func(c *issued) []dns.TLSA { return []dns.TLSA{tlsa(2, 0, 1, c)} }
@@ -162,8 +161,7 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// Records that cannot be used leave TLS without authentication; one that can
-// be used decides.
+// Unusable records require TLS without authentication. One usable record requires authentication.
 func TestUnusable(t *testing.T) {
 	leaf := issue(t, nil, "mx.example", nil)
 	good := tlsa(3, 1, 1, leaf)
@@ -186,15 +184,15 @@ func TestUnusable(t *testing.T) {
 	}
 	for _, r := range bad {
 		if p := New("mx.example", 25, []dns.TLSA{r}); p.Kind != Encrypt || !strings.Contains(p.Reason, "(unusable: ") {
-			t.Errorf("%s: kind %d, %s", formatRecord(r), p.Kind, p.Reason)
+			t.Errorf("%s: kind %d, reason %s; want Encrypt and an unusable record", formatRecord(r), p.Kind, p.Reason)
 		}
 	}
 	if p := New("mx.example", 25, append(bad, good)); p.Kind != Authenticate || len(p.Records) != 1 {
-		t.Errorf("kind %d, %d records", p.Kind, len(p.Records))
+		t.Errorf("New() has kind %d and %d records, want Authenticate and 1", p.Kind, len(p.Records))
 	}
 }
 
-// The stronger digest of a usage and selector counts alone.
+// Only the strongest digest for a usage and selector is used.
 func TestAgility(t *testing.T) {
 	leaf, other := issue(t, nil, "mx.example", nil), issue(t, nil, "mx.example", nil)
 	for _, test := range []struct {
@@ -215,8 +213,7 @@ func TestAgility(t *testing.T) {
 	}
 }
 
-// The configuration holds in handshakes, also when a session is resumed under
-// another policy.
+// The policy is enforced in handshakes, including sessions resumed under another policy.
 func TestConfig(t *testing.T) {
 	leaf, other := issue(t, nil, "mx.example", nil), issue(t, nil, "mx.example", nil)
 	server := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{leaf.cert.Raw}, PrivateKey: leaf.key}}}
@@ -238,7 +235,7 @@ func TestConfig(t *testing.T) {
 			defer there.Close()
 			c := tls.Server(there, server)
 			_ = c.Handshake()
-			// The session's ticket is on its way to a client that reads.
+			// The client receives the session ticket only when it reads.
 			_, _ = c.Write([]byte("x"))
 			done <- c.ConnectionState().ServerName
 		}()
@@ -255,7 +252,7 @@ func TestConfig(t *testing.T) {
 	}
 	good, bad := New("mx.example", 25, []dns.TLSA{tlsa(3, 1, 1, leaf)}), New("mx.example", 25, []dns.TLSA{tlsa(3, 1, 1, other)})
 	if sni, _, err := shake(good); err != nil || sni != "mx.example" {
-		t.Errorf("SNI %q, %v", sni, err)
+		t.Errorf("handshake: SNI %q, error %v; want mx.example and success", sni, err)
 	}
 	if _, resumed, err := shake(good); err != nil || !resumed {
 		t.Errorf("resumed %t, %v: the next case would test nothing", resumed, err)
@@ -266,6 +263,6 @@ func TestConfig(t *testing.T) {
 	}
 	bad.Records[0].Data = nil
 	if _, _, err := shake(New("mx.example", 25, bad.Records)); err != nil {
-		t.Errorf("unusable records: %v", err)
+		t.Errorf("handshake with unusable records failed: %v", err)
 	}
 }

@@ -11,8 +11,7 @@ import (
 	"quorumta/internal/dns"
 )
 
-// world is a DNS: what each look-up is answered with. "A name" has an origin,
-// "CNAME name" one too, "TLSA name" says whether records are secure.
+// world is a fake resolver. It maps "A name", "CNAME name" and "TLSA name:port" to an Origin or an error.
 type world map[string]any
 
 var errForged = fmt.Errorf("SERVFAIL: %w", dns.ErrTemporary)
@@ -65,7 +64,7 @@ func TestFind(t *testing.T) {
 		"TLSA first.example:25":      secure,
 		"A nothing.example":          dns.Origin{Name: "none.example", Secure: true},
 		"A broken.example":           dns.Origin{Name: "lost.example", Secure: true},
-		"TLSA broken.example:25":     secure, // the end of the chain fails: no going on
+		"TLSA broken.example:25":     secure, // not used, because the lookup at the end of the chain fails
 		"A half.example":             dns.Origin{Name: "plain.example"},
 		"CNAME half.example":         dns.Origin{Name: "plain.example", Secure: true},
 		"TLSA half.example:25":       secure,
@@ -102,10 +101,10 @@ func TestFind(t *testing.T) {
 		}
 	}
 	if got := found(t, w, Hop{Host: "submission.example", Port: 26}); got != "authenticate submission.example" {
-		t.Errorf("another port: got %s", got)
+		t.Errorf("port 26: got %s, want authenticate submission.example", got)
 	}
 	if got := found(t, w, Hop{Host: "both.example", Port: 25, Names: []string{"corp.example", "real.example", "corp.example"}}); got != "authenticate mx.example corp.example real.example" {
-		t.Errorf("names: got %s", got)
+		t.Errorf("extra names: got %s, want the base domain and each name once", got)
 	}
 }
 

@@ -8,8 +8,7 @@ import (
 	"quorumta/internal/dns"
 )
 
-// Whatever a record says: it is usable or not, and it matches nothing but what
-// it was made of.
+// An arbitrary record is classified consistently and never matches a fresh certificate.
 func FuzzVerify(f *testing.F) {
 	f.Add(uint8(3), uint8(1), uint8(1), make([]byte, 32))
 	f.Add(uint8(2), uint8(0), uint8(0), []byte{0x30, 0x82})
@@ -19,10 +18,10 @@ func FuzzVerify(f *testing.F) {
 		leaf := issue(t, root, "mx.example", nil)
 		p := New("mx.example", 25, []dns.TLSA{{Usage: usage, Selector: selector, Matching: matching, Data: data}})
 		if (p.Kind == Authenticate) != (len(p.Records) == 1) || p.Reason == "" {
-			t.Fatalf("%+v", p)
+			t.Fatalf("New() = %+v, want a reason and a kind consistent with its records", p)
 		}
 		if m, err := p.Verify([]*x509.Certificate{leaf.cert, root.cert}, time.Now()); err == nil {
-			t.Fatalf("%s matches certificates that are a moment old", m)
+			t.Fatalf("%s, although the certificates were just generated", m)
 		}
 	})
 }

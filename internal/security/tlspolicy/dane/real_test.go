@@ -20,14 +20,13 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// exchange is one server that is many hosts: each shows the certificate of its
-// name.
+// exchange is an SMTP server that presents a different certificate for each SNI name.
 type exchange struct {
 	port  uint16
 	hosts map[string]tls.Certificate
 }
 
-// quiet takes no mail: nobody comes that far.
+// quiet is a session that never receives mail.
 type quiet struct{ gosmtp.Session }
 
 func (quiet) Reset()        {}
@@ -62,7 +61,7 @@ func newExchange(t *testing.T) *exchange {
 	return e
 }
 
-// host has a host show a chain, and returns its TLSA record.
+// setChain sets the certificate chain that host presents.
 func (e *exchange) shows(host string, chain ...*issued) {
 	c := tls.Certificate{PrivateKey: chain[0].key}
 	for _, link := range chain {
@@ -71,7 +70,7 @@ func (e *exchange) shows(host string, chain ...*issued) {
 	e.hosts[host] = c
 }
 
-// at writes TLSA records for a host.
+// tlsaLines returns the zone file lines for a host's TLSA records.
 func (e *exchange) at(host string, records ...dns.TLSA) string {
 	text := ""
 	for _, r := range records {
@@ -80,16 +79,15 @@ func (e *exchange) at(host string, records ...dns.TLSA) string {
 	return text
 }
 
-// scene is a world of domains, each named after what is right or wrong with its
-// only mail host.
+// scene is a set of test domains, each named after the DANE setup of its mail host.
 type scene struct {
 	*exchange
 	zone string
 	root *issued
-	leaf *issued // of nobody
+	leaf *issued // belongs to no test host
 }
 
-// domain adds NAME.good.example, whose mail host mx.NAME shows a chain.
+// domain adds NAME.good.example, whose mail host mx.NAME presents chain.
 func (s *scene) domain(name string, chain []*issued, records ...dns.TLSA) {
 	s.zone += name + " MX 10 mx." + name + "\n" + "mx." + name + " A 127.0.0.1\n" + s.at("mx."+name, records...)
 	s.shows("mx."+name+".good.example", chain...)
@@ -113,7 +111,7 @@ func build(t *testing.T) (*scene, []dnstest.Zone) {
 	for name, matching := range map[string]uint8{"ee256": matchSHA256, "ee512": matchSHA512, "eefull": matchFull} {
 		chain := s.cert(t, "mx."+name, late) // dates do not count
 		s.domain(name, chain, tlsa(3, 1, matching, chain[0]))
-		chain = s.cert(t, "else", nil) // names neither
+		chain = s.cert(t, "else", nil) // nor do names
 		s.domain("c"+name, chain, tlsa(3, 0, matching, chain[0]))
 	}
 	plain("bad", tlsa(3, 1, 1, s.leaf))
@@ -135,13 +133,12 @@ func build(t *testing.T) (*scene, []dnstest.Zone) {
 	either := s.cert(t, "mx.either", nil)
 	s.domain("either", either, tlsa(2, 0, 1, s.leaf), tlsa(3, 1, 1, either[0]), tlsa(1, 1, 1, s.leaf))
 	plain("none")
-	// TLSA records that cannot be had, or are not secure.
+	// TLSA records that are bogus or insecure.
 	plain("forged")
 	s.zone += fmt.Sprintf("_%d._tcp.mx.forged CNAME x.expired.example.\n", s.port)
 	plain("away")
 	s.zone += fmt.Sprintf("_%d._tcp.mx.away CNAME tlsa.plain.example.\n", s.port)
-	// Hosts that are aliases: of a host with records, of one without, of one in
-	// a zone that is not signed.
+	// Hosts that are CNAMEs for a host with records, one without, and one in an unsigned zone.
 	target := plain("target")
 	s.zone += s.at("mx.target", tlsa(3, 1, 1, target[0]))
 	s.zone += "alias MX 10 mx.alias\nmx.alias CNAME mx.target\n" + s.at("mx.alias", tlsa(3, 1, 1, s.leaf))
@@ -160,8 +157,7 @@ func build(t *testing.T) (*scene, []dnstest.Zone) {
 	}
 }
 
-// TestBesidePostfix has real servers say what is secure, and compares what we
-// make of a mail host with what Postfix does.
+// Compares our DANE results with those of Postfix, using real validating name servers.
 func TestBesidePostfix(t *testing.T) {
 	testenv.Program(t, "postfix", "posttls-finger")
 	s, zones := build(t)
@@ -225,7 +221,7 @@ func TestBesidePostfix(t *testing.T) {
 	}
 }
 
-// ours is what this package makes of a domain's mail host.
+// ours returns this package's result for the domain's mail host.
 func (s *scene) ours(t *testing.T, r *dns.Resolver, domain string) string {
 	t.Helper()
 	hop := Hop{Host: domain, Port: s.port}
@@ -263,7 +259,7 @@ func (s *scene) ours(t *testing.T, r *dns.Resolver, domain string) string {
 	return "verified"
 }
 
-// postfix is what Postfix makes of it.
+// postfix returns the result of posttls-finger for the domain.
 func (s *scene) postfix(t *testing.T, servers *dnstest.Servers, domain string) string {
 	t.Helper()
 	cmd := servers.Command(t.Context(), t, "posttls-finger", "-c", "-l", "dane", "-L", "verbose", fmt.Sprintf("%s:%d", domain, s.port))
@@ -283,6 +279,6 @@ func (s *scene) postfix(t *testing.T, servers *dnstest.Servers, domain string) s
 			return sign.means
 		}
 	}
-	t.Errorf("posttls-finger said:\n%s", out)
+	t.Errorf("unrecognized output from posttls-finger:\n%s", out)
 	return ""
 }

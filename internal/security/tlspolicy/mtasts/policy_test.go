@@ -13,10 +13,10 @@ const good = "version: STSv1\r\nmode: enforce\r\nmx: mail.example.com\r\nmx: *.e
 func TestParsePolicy(t *testing.T) {
 	p, err := ParsePolicy([]byte(good))
 	if err != nil || p.Mode != Enforce || p.MaxAge != 7*24*time.Hour || !slices.Equal(p.MX, []string{"mail.example.com", "*.example.net"}) {
-		t.Fatalf("%+v %v", p, err)
+		t.Fatalf("ParsePolicy() = %+v, %v; want enforce mode, two MX patterns and a max_age of 7 days", p, err)
 	}
 	if want := []string{"version: STSv1", "mode: enforce", "mx: mail.example.com", "mx: *.example.net", "max_age: 604800"}; !slices.Equal(p.Lines, want) {
-		t.Errorf("lines %q", p.Lines)
+		t.Errorf("Lines = %q, want %q", p.Lines, want)
 	}
 	long := "x:" + strings.Repeat("a", 2000)
 	for name, c := range map[string]struct {
@@ -59,12 +59,12 @@ func TestParsePolicy(t *testing.T) {
 		"CR without LF between lines": {strings.ReplaceAll(good, "\r\n", "\r"), false},
 	} {
 		if _, err := ParsePolicy([]byte(c.file)); (err == nil) != c.ok || err != nil && !errors.Is(err, ErrBadPolicy) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: ParsePolicy() error = %v, want valid = %t", name, err, c.ok)
 		}
 	}
 	p, _ = ParsePolicy([]byte(strings.Replace(good, "604800", "9999999999", 1)))
 	if p.MaxAge != 31557600*time.Second {
-		t.Errorf("more than a year is %v", p.MaxAge)
+		t.Errorf("MaxAge = %v, want it capped at one year", p.MaxAge)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestAllows(t *testing.T) {
 			continue // no resolver gives such a name
 		}
 		if p.Allows(host) != want {
-			t.Errorf("%s: %v", host, !want)
+			t.Errorf("Allows(%q) = %t, want %t", host, !want, want)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func FuzzParsePolicy(f *testing.F) {
 			return
 		}
 		if p.Mode != None && len(p.MX) == 0 || p.MaxAge < 0 || p.MaxAge > maxAge*time.Second {
-			t.Errorf("%q gives %+v", file, p)
+			t.Errorf("ParsePolicy(%q) = %+v, want MX patterns and a max_age within limits", file, p)
 		}
 	})
 }

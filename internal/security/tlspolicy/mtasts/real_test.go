@@ -22,26 +22,25 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// published is a domain NAME.sts.example with what it publishes, and what is to be
-// made of it: mode, mx and max_age, or why there is no policy.
+// published is a test domain NAME.sts.example and its expected result: mode, mx and max_age, or why there is
+// no policy.
 type published struct {
 	name string
-	// records are lines of the zone, "@" standing for _mta-sts.NAME; "" is announced.
+	// records are zone file lines in which "@" stands for _mta-sts.NAME. The default is announced.
 	records string
-	// answer is the policy host's; nil gives the file.
+	// answer is the policy host's handler. If nil, it serves file.
 	answer http.HandlerFunc
 	file   string
 	want   string
-	// theirs is what the resolver for Postfix makes of it where that is something
-	// else, and why.
+	// theirs is the result of postfix-mta-sts-resolver if it differs from ours, and why justifies ours.
 	theirs, why string
 }
 
 const (
 	announced = `@ TXT "v=STSv1; id=1"`
 	enforced  = "enforce mail.example.com,*.example.net 604800"
-	// What there is instead of a policy: nobody has announced one, or it cannot be
-	// had or read. The words are the other resolver's.
+	// The other resolver's results for a policy that is not announced, and for one that cannot be fetched or
+	// parsed.
 	absent, unusable = "NONE", "FETCH_ERROR"
 )
 
@@ -106,8 +105,7 @@ var domains = []published{
 	{name: "alias", records: "@ CNAME _mta-sts.plain", file: good, want: enforced},
 }
 
-// publish has a web server and a zone show the domains. It returns the certificates
-// that are trusted, in PEM.
+// publish starts a web server for the domains and returns their zone data and the trusted certificates in PEM.
 func publish(t *testing.T) (zone string, trusted []byte) {
 	t.Helper()
 	var names []string
@@ -154,8 +152,7 @@ func publish(t *testing.T) (zone string, trusted []byte) {
 	return zone, trusted
 }
 
-// asked has the resolver that Postfix is given (postfix-mta-sts-resolver) say what it
-// makes of domains, a line for each.
+// asked is a script that prints the result of postfix-mta-sts-resolver for each domain.
 const asked = `
 import asyncio, sys
 from postfix_mta_sts_resolver.resolver import STSResolver
@@ -169,9 +166,8 @@ async def main():
 asyncio.run(main())
 `
 
-// TestBesidePostfixsResolver: what we make of domains is what the resolver makes of
-// them that Postfix is given, by the same DNS and over the same HTTPS, or the RFC says
-// why not.
+// Our results match those of postfix-mta-sts-resolver on the same DNS and HTTPS servers, except where the RFC
+// justifies a difference.
 func TestBesidePostfixsResolver(t *testing.T) {
 	python := testenv.Python(t, "postfix-mta-sts-resolver", "postfix_mta_sts_resolver.resolver")
 	zone, trusted := publish(t)
@@ -191,7 +187,7 @@ func TestBesidePostfixsResolver(t *testing.T) {
 	out, err := cmd.Output()
 	theirs := strings.Split(string(out), "\n")
 	if err != nil || len(theirs) != len(domains)+1 {
-		t.Fatalf("%v: %s\n%s", err, out, complaints.String())
+		t.Fatalf("postfix-mta-sts-resolver failed: %v: %s\n%s", err, out, complaints.String())
 	}
 	source := ours(t, servers.Resolver, trusted)
 	for i, d := range domains {
@@ -202,12 +198,12 @@ func TestBesidePostfixsResolver(t *testing.T) {
 			d.theirs = d.want
 		}
 		if theirs[i] != d.theirs {
-			t.Errorf("%s: theirs is %s, not %s", d.name, theirs[i], d.theirs)
+			t.Errorf("%s: postfix-mta-sts-resolver returned %s, want %s", d.name, theirs[i], d.theirs)
 		}
 	}
 }
 
-// ours is a Source that knows what the other resolver does.
+// ours returns a Source with the same DNS server and roots as the other resolver.
 func ours(t *testing.T, server netip.AddrPort, trusted []byte) *Source {
 	t.Helper()
 	settings, err := dns.Prepare(dns.Options{Servers: []netip.AddrPort{server}})
@@ -230,7 +226,7 @@ func ours(t *testing.T, server netip.AddrPort, trusted []byte) *Source {
 	})
 }
 
-// verdict says of an answer what the other resolver says.
+// verdict formats an Answer like the other resolver's output.
 func verdict(a Answer) string {
 	switch {
 	case a.Policy != nil:

@@ -36,7 +36,7 @@ func TestParseRecord(t *testing.T) {
 	} {
 		id, err := ParseRecord(c.texts)
 		if id != c.id || !errors.Is(err, c.err) {
-			t.Errorf("%q: %q, %v", c.texts, id, err)
+			t.Errorf("ParseRecord(%q) = %q, %v; want %q, %v", c.texts, id, err, c.id, c.err)
 		}
 	}
 }
@@ -46,7 +46,7 @@ func FuzzParseRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		id, err := ParseRecord([]string{text})
 		if err == nil && !recordID.MatchString(id) {
-			t.Errorf("%q gives id %q", text, id)
+			t.Errorf("ParseRecord(%q) returned the invalid ID %q", text, id)
 		}
 	})
 }

@@ -100,7 +100,7 @@ func (w *world) source(shared Cache) *Source {
 	})
 }
 
-// publish has the DNS announce an id, and the host answer.
+// publish sets the announced policy ID and the policy host's handler.
 func (w *world) publish(id string, answer http.HandlerFunc) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,7 +116,7 @@ func (w *world) pass(d time.Duration) {
 	w.now = w.now.Add(d)
 }
 
-// serve answers with a policy as its owner would.
+// serve returns a handler that serves a valid policy.
 func serve(mode, mx string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/.well-known/mta-sts.txt" || r.Host != "mta-sts.example.com" {
@@ -137,14 +137,13 @@ func (w *world) expect(t *testing.T, s *Source, step, mx string, want error) {
 	a := s.Policy(t.Context(), "Example.COM")
 	switch {
 	case mx == "" && a.Policy != nil, mx != "" && (a.Policy == nil || a.Policy.MX[0] != mx):
-		t.Errorf("%s: policy %+v", step, a.Policy)
+		t.Errorf("%s: policy = %+v, want mx %q", step, a.Policy, mx)
 	case want == nil && a.Err != nil, !errors.Is(a.Err, want):
 		t.Errorf("%s: error %v, want %v", step, a.Err, want)
 	}
 }
 
-// TestPolicyLives: a policy is fetched once, again when another is announced,
-// and holds on, whatever fails, until its time is over.
+// A policy is fetched once per announced ID and survives failures until it expires.
 func TestPolicyLives(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	s := w.source(nil)
@@ -159,7 +158,7 @@ func TestPolicyLives(t *testing.T) {
 	w.publish("1", serve("enforce", "b.example.com"))
 	w.expect(t, s, "the same id", "a.example.com", nil)
 	if n := w.fetched.Load(); n != 2 {
-		t.Errorf("fetched %d times", n)
+		t.Errorf("fetched %d times, want 2", n)
 	}
 	w.publish("2", serve("enforce", "b.example.com"))
 	w.expect(t, s, "a new id", "b.example.com", nil)
@@ -177,7 +176,7 @@ func TestPolicyLives(t *testing.T) {
 	w.expect(t, s, "its time is over", "", nil)
 }
 
-// TestFetchRules are those of RFC 8461, section 3.3.
+// Fetching follows RFC 8461, section 3.3.
 func TestFetchRules(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer http.HandlerFunc
@@ -223,13 +222,12 @@ func TestFetchRules(t *testing.T) {
 		w.publish("1", c.answer)
 		w.expect(t, w.source(nil), name, "", c.want)
 		if w.fetched.Load() != 1 {
-			t.Errorf("%s: asked %d times", name, w.fetched.Load())
+			t.Errorf("%s: fetched %d times, want 1", name, w.fetched.Load())
 		}
 	}
 }
 
-// TestPolicyHostIsAuthenticated: the certificate is for mta-sts.DOMAIN, and by
-// somebody who is trusted.
+// The policy host needs a trusted certificate for mta-sts.DOMAIN.
 func TestPolicyHostIsAuthenticated(t *testing.T) {
 	w := newWorld(t, "example.com", "www.example.com")
 	w.publish("1", serve("enforce", "a.example.com"))
@@ -243,8 +241,7 @@ func TestPolicyHostIsAuthenticated(t *testing.T) {
 	w.expect(t, w.source(nil), "a wildcard", "a.example.com", nil)
 }
 
-// TestNodesShareWhatTheyLearn: the second node follows a policy that the first
-// one fetched, though the policy host is gone, and the newest one counts.
+// A node uses a policy that another node fetched, even if the policy host is down. The newest policy wins.
 func TestNodesShareWhatTheyLearn(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	shared := new(Memory)
@@ -262,7 +259,7 @@ func TestNodesShareWhatTheyLearn(t *testing.T) {
 	w.expect(t, w.source(shared), "a third, without DNS", "b.example.com", nil)
 }
 
-// TestRefresh: a policy in use is fetched again before it ends.
+// A cached policy is fetched again before it expires.
 func TestRefresh(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	shared := new(Memory)
@@ -274,7 +271,7 @@ func TestRefresh(t *testing.T) {
 		t.Errorf("refreshed too soon: %v", list)
 	}
 	w.publish("1", serve("enforce", "b.example.com"))
-	s.refresh(t.Context(), "example.com") // another node has not, and ours is of today
+	s.refresh(t.Context(), "example.com") // does nothing: the shared entry is less than a day old
 	w.expect(t, s, "of today", "a.example.com", nil)
 	w.pass(59 * time.Minute)
 	old := s.memory.policies["example.com"]
@@ -282,15 +279,15 @@ func TestRefresh(t *testing.T) {
 	s.memory.Store(t.Context(), "example.com", old)
 	shared.Store(t.Context(), "example.com", old)
 	if list := s.memory.dueForRefresh(w.now.Add(-refreshAfter), w.now); len(list) != 1 {
-		t.Fatalf("not refreshed: %v", list)
+		t.Fatalf("dueForRefresh() = %v, want one domain", list)
 	}
 	s.refresh(t.Context(), "example.com")
-	w.pass(2 * time.Hour) // the first fetch would be over
+	w.pass(2 * time.Hour) // the first policy would have expired
 	w.publish("", fails)
 	w.expect(t, s, "refreshed", "b.example.com", nil)
 }
 
-// TestOneFetchAtATime: many who ask at once cost one fetch.
+// Concurrent lookups share one fetch.
 func TestOneFetchAtATime(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	s := w.source(nil)
@@ -309,23 +306,23 @@ func TestOneFetchAtATime(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if a := s.Policy(ctx, "example.com"); a.Policy != nil {
-		t.Error("who does not wait gets nothing")
+		t.Error("Policy() with a canceled context returned a policy")
 	}
 	close(goOn)
 	all.Wait()
 	if n := w.fetched.Load(); n != 1 {
-		t.Errorf("%d fetches", n)
+		t.Errorf("fetched %d times, want 1", n)
 	}
 }
 
-// Who has found no policy just before a fetch ended does not fetch it again.
+// A caller that missed the cache just before a fetch finished does not fetch again.
 func TestAFetchThatHasJustEndedCounts(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	s := w.source(nil)
 	w.publish("1", serve("enforce", "a.example.com"))
 	w.expect(t, s, "first", "a.example.com", nil)
 	if got, err := s.fetchOnce(t.Context(), "example.com", "1", Remembered{}); err != nil || got.ID != "1" || w.fetched.Load() != 1 {
-		t.Errorf("%+v, %v, after %d fetches", got, err, w.fetched.Load())
+		t.Errorf("fetchOnce() = %+v, %v after %d fetches; want ID 1 after one fetch", got, err, w.fetched.Load())
 	}
 }
 
@@ -336,7 +333,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		m.Store(t.Context(), fmt.Sprint(i), Remembered{Until: now.Add(time.Duration(i))})
 	}
 	if len(m.policies) != maxCachedPolicies {
-		t.Errorf("%d remembered", len(m.policies))
+		t.Errorf("the cache has %d policies, want maxCachedPolicies", len(m.policies))
 	}
 }
 
@@ -344,7 +341,7 @@ func TestNoDomainNoPolicy(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	for _, domain := range []string{"", "192.0.2.1", "a b"} {
 		if a := w.source(nil).Policy(t.Context(), domain); a != (Answer{}) {
-			t.Errorf("%q: %+v", domain, a)
+			t.Errorf("Policy(%q) = %+v, want the zero Answer", domain, a)
 		}
 	}
 }

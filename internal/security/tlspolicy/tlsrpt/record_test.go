@@ -39,10 +39,10 @@ func TestParseRecord(t *testing.T) {
 	} {
 		r, err := ParseRecord(c.texts)
 		if want := len(c.mail)+len(c.https) > 0; (err == nil) != want || err != nil && !errors.Is(err, ErrNoRecord) {
-			t.Errorf("%q: %v", c.texts, err)
+			t.Errorf("ParseRecord(%q) error = %v, want valid = %t", c.texts, err, want)
 		}
 		if err == nil && (!slices.Equal(r.Mail, c.mail) || !slices.Equal(r.HTTPS, c.https)) {
-			t.Errorf("%q: %+v", c.texts, r)
+			t.Errorf("ParseRecord(%q) = %+v, want %q and %q", c.texts, r, c.mail, c.https)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func FuzzParseRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := ParseRecord([]string{text})
 		if n := len(r.Mail) + len(r.HTTPS); err == nil && (n == 0 || n > maxDestinations) {
-			t.Errorf("%q: %+v", text, r)
+			t.Errorf("ParseRecord(%q) = %+v, want 1 to maxDestinations destinations", text, r)
 		}
 	})
 }

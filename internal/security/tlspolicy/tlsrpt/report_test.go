@@ -36,7 +36,7 @@ func example() *Report {
 	}
 }
 
-// schema is what RFC 8460, section 4.4, draws; a number stands for any number.
+// schema is the example report in the format of RFC 8460, section 4.4.
 const schema = `{
  "organization-name": "relay.example",
  "date-range": {"start-datetime": "2026-11-23T00:00:00Z", "end-datetime": "2026-11-23T23:59:59Z"},
@@ -75,7 +75,7 @@ func TestSchema(t *testing.T) {
 	}
 }
 
-// TestMessage reads the mail with a parser that is not ours.
+// The report message can be read by independent parsers.
 func TestMessage(t *testing.T) {
 	text, err := example().Message("reports@relay.example", "tls@example.com", noon)
 	if err != nil {
@@ -83,7 +83,7 @@ func TestMessage(t *testing.T) {
 	}
 	for line := range strings.SplitSeq(string(text), "\r\n") {
 		if len(line) > 998 || strings.ContainsAny(line, "\r\n") {
-			t.Errorf("line %q", line)
+			t.Errorf("line %q is too long or has a bare CR or LF", line)
 		}
 	}
 	m, err := mail.ReadMessage(bytes.NewReader(text))
@@ -96,24 +96,24 @@ func TestMessage(t *testing.T) {
 		"Subject": "Report Domain: example.com Submitter: relay.example Report-ID: <20261123.example.com.n1@relay.example>",
 	} {
 		if got := strings.ReplaceAll(m.Header.Get(name), "\t", ""); got != want {
-			t.Errorf("%s: %q", name, got)
+			t.Errorf("header %s = %q, want %q", name, got, want)
 		}
 	}
 	kind, params, err := mime.ParseMediaType(m.Header.Get("Content-Type"))
 	if err != nil || kind != "multipart/report" || params["report-type"] != "tlsrpt" {
-		t.Fatalf("%s %v %v", kind, params, err)
+		t.Fatalf("Content-Type = %s, %v, %v; want multipart/report of type tlsrpt", kind, params, err)
 	}
 	parts := multipart.NewReader(m.Body, params["boundary"])
 	first, err := parts.NextPart()
 	if err != nil || !strings.HasPrefix(first.Header.Get("Content-Type"), "text/plain") {
-		t.Fatal(err)
+		t.Fatalf("first part: error = %v, want a text/plain part", err)
 	}
 	second, err := parts.NextPart()
 	if err != nil || second.Header.Get("Content-Type") != "application/tlsrpt+gzip" {
-		t.Fatal(err)
+		t.Fatalf("second part: error = %v, want an application/tlsrpt+gzip part", err)
 	}
 	if name := second.FileName(); name != "relay.example!example.com!1795392000!1795478399!20261123-example-com-n1-relay-example.json.gz" {
-		t.Errorf("file name %s", name)
+		t.Errorf("file name = %s, want submitter!domain!start!end!id.json.gz", name)
 	}
 	entity, err := message.Read(bytes.NewReader(text))
 	if err != nil {
@@ -127,14 +127,14 @@ func TestMessage(t *testing.T) {
 	}
 	body, err := io.ReadAll(attached.Body)
 	if err != nil || !strings.Contains(decompress(t, body), `"report-id"`) {
-		t.Errorf("%v", err)
+		t.Errorf("reading the attachment: error = %v, want a JSON report", err)
 	}
 	if _, err := parts.NextPart(); err != io.EOF {
-		t.Errorf("more parts: %v", err)
+		t.Errorf("third NextPart() error = %v, want io.EOF", err)
 	}
 }
 
-// desk is where reports go in tests.
+// fakeRecipient provides the TLSRPT record and collects the reports.
 type desk struct {
 	texts   []string
 	refuse  bool
@@ -163,8 +163,7 @@ func (d *desk) options() Options {
 	}
 }
 
-// TestReporterReportsEachDayOnce: between midnight and four o'clock, what was
-// counted the day before, once, and again later where it fails, for a day.
+// Each day is reported once, between midnight and 04:00. A failed report is retried for a day.
 func TestReporterReportsEachDayOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)))
@@ -184,7 +183,7 @@ func TestReporterReportsEachDayOnce(t *testing.T) {
 		}
 		time.Sleep(4*time.Hour + publishInterval)
 		if len(d.mails) != 1 {
-			t.Fatalf("reported %d times", len(d.mails))
+			t.Fatalf("sent %d reports, want 1", len(d.mails))
 		}
 		lookups := d.lookups
 		time.Sleep(20 * time.Hour)
@@ -197,18 +196,18 @@ func TestReporterReportsEachDayOnce(t *testing.T) {
 		d.refuse = false
 		time.Sleep(12 * time.Hour)
 		if len(d.mails) != 2 {
-			t.Errorf("after failures: %v", d.mails)
+			t.Errorf("reports after a retry = %v, want 2", d.mails)
 		}
 		d.refuse = true
 		r.Count(session)
 		time.Sleep(80 * time.Hour)
 		if len(r.pending) != 0 {
-			t.Error("never given up")
+			t.Error("a failing report was never dropped")
 		}
 		r.Set(Options{})
 		r.Count(session)
 		if len(r.tally.days) != 0 {
-			t.Error("counted though it is off")
+			t.Error("a session was counted while reporting was disabled")
 		}
 		cancel()
 		<-ended
@@ -236,17 +235,17 @@ func TestPost(t *testing.T) {
 		t.Error(err)
 	}
 	if want := `POST /tls application/tlsrpt+gzip {"organization-name"`; len(got) != 2 || got[1] != want {
-		t.Errorf("got %q", got)
+		t.Errorf("requests = %q, want two of %q", got, want)
 	}
-	// One of two places is enough.
+	// One successful destination is enough.
 	d.texts[0] += ",mailto:tls@example.com"
 	status = http.StatusServiceUnavailable
 	if err := o.withDefaults().send(t.Context(), example()); err != nil || len(d.mails) != 1 {
-		t.Errorf("%v %v", err, d.mails)
+		t.Errorf("send() = %v with mail to %v, want nil and one message", err, d.mails)
 	}
 }
 
-// book is a ledger of several nodes, of which the first that asks reports.
+// fakeLedger is a shared ledger in which the first node to collect a day reports it.
 type book struct {
 	sync.Mutex
 	days map[Day]map[string]map[string]Counts
@@ -282,7 +281,7 @@ func (p page) Collect(_ context.Context, day Day) (map[string]Counts, bool) {
 	return out, true
 }
 
-// TestOneReportForTheCluster: three nodes count, one reports the sum.
+// Three nodes count sessions, and one reports the total.
 func TestOneReportForTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(noon))
@@ -314,7 +313,7 @@ func TestOneReportForTheCluster(t *testing.T) {
 		time.Sleep(17 * time.Hour)
 		if len(reports) != 1 || !strings.Contains(reports[0], `"total-successful-session-count":3`) ||
 			!strings.Contains(reports[0], `"report-id":"20261123.example.com.cluster@relay.example"`) {
-			t.Errorf("%q", reports)
+			t.Errorf("reports = %q, want one cluster report with 3 sessions", reports)
 		}
 		cancel()
 		for range 3 {

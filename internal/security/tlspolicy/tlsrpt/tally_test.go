@@ -23,27 +23,27 @@ func TestTally(t *testing.T) {
 	tally.Count(noon.Add(12*time.Hour), Session{Domain: "example.com", Policy: none})
 	day := DayOf(noon)
 	if c := tally.Changed(); len(c) != 2 || len(c[day]) != 1 {
-		t.Errorf("changed: %v", c)
+		t.Errorf("Changed() = %v, want two days and one domain on the first", c)
 	}
 	if c := tally.Changed(); len(c) != 0 {
-		t.Errorf("changed again: %v", c)
+		t.Errorf("second Changed() = %v, want nothing", c)
 	}
 	got := tally.Take(day)["example.com"]
 	if len(got) != 2 || got[0].Summary != (Summary{3, 3}) || got[1].Summary != (Summary{1, 0}) {
-		t.Fatalf("%+v", got)
+		t.Fatalf("Take() = %+v, want summaries {3 3} and {1 0}", got)
 	}
 	if f := got[0].Failures; len(f) != 2 || f[0].Sessions != 2 || f[0].Failure != *expired || f[1].Sessions != 1 {
-		t.Errorf("%+v", f)
+		t.Errorf("failures = %+v, want 2 expired sessions and 1 other", f)
 	}
 	if tally.Take(day) != nil {
-		t.Error("taken twice")
+		t.Error("second Take() returned counts, want nil")
 	}
 	sum := got.Add(got)
 	if sum[0].Summary != (Summary{6, 6}) || sum[0].Failures[0].Sessions != 4 || got[0].Summary != (Summary{3, 3}) || got[0].Failures[0].Sessions != 2 {
-		t.Errorf("sum %+v of %+v", sum, got)
+		t.Errorf("Add() = %+v, operand %+v; want doubled counts and an unchanged operand", sum, got)
 	}
 	if next := tally.Take(day + 1)["example.com"]; len(next) != 1 {
-		t.Errorf("the next day: %+v", next)
+		t.Errorf("Take(next day) = %+v, want one policy", next)
 	}
 }
 
@@ -58,19 +58,19 @@ func TestTallyIsBounded(t *testing.T) {
 	}
 	all := tally.Take(DayOf(noon))
 	if len(all) != maxDomains {
-		t.Errorf("%d domains", len(all))
+		t.Errorf("got %d domains, want maxDomains", len(all))
 	}
 	if c := all["1.example"]; len(c[1].Failures) != maxFailures || c[1].Summary.Failed != maxFailures+10 {
-		t.Errorf("%d failures of %d", len(c[1].Failures), c[1].Summary.Failed)
+		t.Errorf("got %d failure details for %d sessions, want maxFailures and maxFailures+10", len(c[1].Failures), c[1].Summary.Failed)
 	}
 	if c := all["2.example"]; len(c) != maxPolicies {
-		t.Errorf("%d policies", len(c))
+		t.Errorf("got %d policies, want maxPolicies", len(c))
 	}
 }
 
 func TestDay(t *testing.T) {
 	d := DayOf(noon)
 	if !d.Begin().Equal(time.Date(2026, 11, 23, 0, 0, 0, 0, time.UTC)) || !d.End().Equal(time.Date(2026, 11, 23, 23, 59, 59, 0, time.UTC)) {
-		t.Errorf("%v to %v", d.Begin(), d.End())
+		t.Errorf("day runs from %v to %v, want 00:00:00 to 23:59:59 UTC on 2026-11-23", d.Begin(), d.End())
 	}
 }
