@@ -22,7 +22,7 @@ func writeFile(t *testing.T, path, text string) {
 }
 
 // testCache is a cache with a fake resolver that counts queries and prefetches.
-type house struct {
+type testCache struct {
 	*cache
 	asked atomic.Int32
 	ahead atomic.Int32
@@ -30,8 +30,8 @@ type house struct {
 	slow  time.Duration
 }
 
-func newHouse(t *testing.T, a answer) *house {
-	h := &house{now: a}
+func newTestCache(t *testing.T, a answer) *testCache {
+	h := &testCache{now: a}
 	h.cache = newCache(10, func(ctx context.Context, _ question) answer {
 		h.asked.Add(1)
 		select {
@@ -45,9 +45,9 @@ func newHouse(t *testing.T, a answer) *house {
 	return h
 }
 
-func TestCacheForgets(t *testing.T) {
+func TestCacheEntriesExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{err: ErrNoData, ttl: time.Minute})
+		h := newTestCache(t, answer{err: ErrNoData, ttl: time.Minute})
 		for range 5 {
 			h.get(t.Context(), question{"a.", dns.TypeA})
 			time.Sleep(25 * time.Second)
@@ -60,7 +60,7 @@ func TestCacheForgets(t *testing.T) {
 
 func TestCacheIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{ttl: time.Minute})
+		h := newTestCache(t, answer{ttl: time.Minute})
 		for i := range 100 {
 			h.get(t.Context(), question{fmt.Sprint(i), dns.TypeA})
 		}
@@ -82,9 +82,9 @@ func TestCacheIsBounded(t *testing.T) {
 }
 
 // Concurrent lookups share one query, which continues when the first caller gives up.
-func TestCacheAsksOnce(t *testing.T) {
+func TestCacheMergesConcurrentQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{err: ErrNoData, ttl: time.Minute})
+		h := newTestCache(t, answer{err: ErrNoData, ttl: time.Minute})
 		h.slow = time.Second
 		q := question{"a.", dns.TypeA}
 		impatient, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
@@ -111,9 +111,9 @@ func TestCacheAsksOnce(t *testing.T) {
 }
 
 // A popular name is refreshed in the background before it expires. A rarely used one is not.
-func TestPopularNamesAreAskedAhead(t *testing.T) {
+func TestPopularNamesArePrefetched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{origin: Origin{Name: "first"}, ttl: 100 * time.Second})
+		h := newTestCache(t, answer{origin: Origin{Name: "first"}, ttl: 100 * time.Second})
 		h.slow = time.Second
 		busy, idle := question{"busy.", dns.TypeMX}, question{"idle.", dns.TypeMX}
 		for range prefetchMinHits {
@@ -135,9 +135,9 @@ func TestPopularNamesAreAskedAhead(t *testing.T) {
 }
 
 // A failed prefetch leaves the answer cached until it expires, but no longer.
-func TestFailureAheadTakesNothingAway(t *testing.T) {
+func TestFailedPrefetchKeepsCachedAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{ttl: 100 * time.Second})
+		h := newTestCache(t, answer{ttl: 100 * time.Second})
 		q := question{"busy.", dns.TypeMX}
 		for range prefetchMinHits {
 			h.get(t.Context(), q)
@@ -157,9 +157,9 @@ func TestFailureAheadTakesNothingAway(t *testing.T) {
 }
 
 // Popular names are prefetched even when unresponsive names occupy all query slots.
-func TestCacheAsksAheadBesideSilentNames(t *testing.T) {
+func TestPrefetchWorksWhenQuerySlotsAreFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{ttl: 100 * time.Second})
+		h := newTestCache(t, answer{ttl: 100 * time.Second})
 		busy := question{"busy.", dns.TypeMX}
 		for range prefetchMinHits {
 			h.get(t.Context(), busy)
@@ -181,9 +181,9 @@ func TestCacheAsksAheadBesideSilentNames(t *testing.T) {
 }
 
 // Queries beyond the limit wait for a slot until their context ends.
-func TestQuestionsAtOnceAreBounded(t *testing.T) {
+func TestConcurrentQueriesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{err: ErrNoData, ttl: time.Minute})
+		h := newTestCache(t, answer{err: ErrNoData, ttl: time.Minute})
 		h.slow = time.Second
 		var group sync.WaitGroup
 		for i := range maxFlights {
@@ -212,9 +212,9 @@ func TestQuestionsAtOnceAreBounded(t *testing.T) {
 }
 
 // The result of a query that is in progress during a flush is not cached.
-func TestForget(t *testing.T) {
+func TestFlushDiscardsQueriesInProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, answer{origin: Origin{Name: "old"}, ttl: time.Minute})
+		h := newTestCache(t, answer{origin: Origin{Name: "old"}, ttl: time.Minute})
 		h.slow = time.Second
 		q := question{"a.", dns.TypeA}
 		h.get(t.Context(), question{"b.", dns.TypeA})

@@ -291,7 +291,7 @@ func TestServerWithoutEDNS(t *testing.T) {
 }
 
 // A failing or unresponsive server is skipped, and later queries start with the one that answered.
-func TestNextServer(t *testing.T) {
+func TestFailingServerIsSkipped(t *testing.T) {
 	dead, bad, good := testZone(), testZone(), testZone()
 	dead.silent = map[string]bool{"two.example.": true, "bare.example.": true}
 	bad.rcodes["two.example."] = dns.RcodeServerFailure
@@ -310,7 +310,7 @@ func TestNextServer(t *testing.T) {
 	}
 }
 
-func TestSilenceIsTemporary(t *testing.T) {
+func TestTimeoutIsTemporaryFailure(t *testing.T) {
 	z := testZone()
 	z.silent = map[string]bool{"two.example.": true}
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}, Timeout: 50 * time.Millisecond})
@@ -325,7 +325,7 @@ func TestSilenceIsTemporary(t *testing.T) {
 	}
 }
 
-func TestCancel(t *testing.T) {
+func TestCanceledLookupIsTemporaryFailure(t *testing.T) {
 	z := testZone()
 	z.silent, z.passedOver = map[string]bool{"two.example.": true}, make(chan struct{}, 1)
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}, Timeout: time.Minute})
@@ -349,7 +349,7 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-func TestAnswersAreRemembered(t *testing.T) {
+func TestAnswersAreCached(t *testing.T) {
 	z := testZone()
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}})
 	for range 3 {

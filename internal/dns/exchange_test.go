@@ -11,7 +11,7 @@ import (
 )
 
 // A server that does not preserve the case of the name is queried over TCP, where spoofing is impractical.
-func TestMangledCapitals(t *testing.T) {
+func TestCaseMismatchFallsBackToTCP(t *testing.T) {
 	z := testZone()
 	z.lower = true
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}})
@@ -22,7 +22,7 @@ func TestMangledCapitals(t *testing.T) {
 }
 
 // Responses that do not match the query are ignored until a matching one arrives.
-func TestForgedAnswersArePassedOver(t *testing.T) {
+func TestMismatchedResponsesAreIgnored(t *testing.T) {
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

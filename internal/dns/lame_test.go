@@ -27,7 +27,7 @@ func rcode(code int) oddServer {
 }
 
 // inconclusiveServers returns servers whose responses prove nothing about a name.
-func cannotTell() map[string]oddServer {
+func inconclusiveServers() map[string]oddServer {
 	return map[string]oddServer{
 		"refers":         func(_, m *dns.Msg, _ bool) {},
 		"refers by name": func(_, m *dns.Msg, _ bool) { m.Ns = []dns.RR{record("example. 300 IN NS ns.example.")} },
@@ -72,8 +72,8 @@ func cannotTell() map[string]oddServer {
 
 // An inconclusive response never bounces mail. The next server is tried, and without one the failure is
 // temporary.
-func TestWhoCannotTellIsPassedOver(t *testing.T) {
-	for name, odd := range cannotTell() {
+func TestInconclusiveResponseTriesNextServer(t *testing.T) {
+	for name, odd := range inconclusiveServers() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			addr := serveHandler(t, odd)
@@ -100,7 +100,7 @@ func TestWhoCannotTellIsPassedOver(t *testing.T) {
 }
 
 // Credible negative answers are accepted even without the SOA record of RFC 2308, which small forwarders omit.
-func TestWhoCanTellIsBelieved(t *testing.T) {
+func TestCredibleNegativeAnswerIsAccepted(t *testing.T) {
 	soa := record("example. 300 IN SOA ns. admin. 1 2 3 4 60")
 	for name, test := range map[string]struct {
 		odd  oddServer
@@ -125,7 +125,7 @@ func TestWhoCanTellIsBelieved(t *testing.T) {
 }
 
 // A CNAME target is queried separately unless the response has the SOA record of its zone.
-func TestEndOfChainIsAskedFor(t *testing.T) {
+func TestCNAMETargetIsQueriedSeparately(t *testing.T) {
 	for name, change := range map[string]func(*dns.Msg){
 		"denied":           func(m *dns.Msg) { m.Rcode, m.Authoritative = dns.RcodeNameError, true },
 		"zone of the name": func(m *dns.Msg) { m.Ns = []dns.RR{record("one.example. 300 IN SOA ns. admin. 1 2 3 4 60")} },
@@ -145,7 +145,7 @@ func TestEndOfChainIsAskedFor(t *testing.T) {
 }
 
 // A server without EDNS0 may reject it only over TCP, or with a code other than FORMERR.
-func TestOldServers(t *testing.T) {
+func TestEDNSRejectionIsRetriedWithoutEDNS(t *testing.T) {
 	for _, code := range []int{dns.RcodeFormatError, dns.RcodeNotImplemented, dns.RcodeBadVers} {
 		var over []bool
 		r := newResolver(t, Options{Servers: []netip.AddrPort{serveHandler(t, oddServer(func(q, m *dns.Msg, overTCP bool) {
@@ -169,7 +169,7 @@ func TestOldServers(t *testing.T) {
 }
 
 // A SERVFAIL is not bogus if the server also has no answer without validation, so the next server is tried.
-func TestReferralIsNotHeldBack(t *testing.T) {
+func TestReferralWithoutValidationIsNotBogus(t *testing.T) {
 	bad := serveHandler(t, oddServer(func(q, m *dns.Msg, _ bool) {
 		if !q.CheckingDisabled {
 			m.Rcode = dns.RcodeServerFailure
@@ -182,7 +182,7 @@ func TestReferralIsNotHeldBack(t *testing.T) {
 }
 
 // A middlebox drops queries that use EDNS0.
-func TestEDNSDroppedOnTheWay(t *testing.T) {
+func TestDroppedEDNSQueryIsRetriedWithoutEDNS(t *testing.T) {
 	z := testZone()
 	r := newResolver(t, Options{Trust: TrustNone, Timeout: 200 * time.Millisecond, Servers: []netip.AddrPort{serveHandler(t,
 		dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {

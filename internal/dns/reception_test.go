@@ -12,7 +12,7 @@ import (
 )
 
 // Where nobody can tell whether a domain takes mail, that is an error, and no "no".
-func TestTakesMail(t *testing.T) {
+func TestAcceptsMail(t *testing.T) {
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, testZone())}})
 	for domain, want := range map[string]string{
 		"two.example": "yes", "TWO.example.": "yes", "odd.example": "yes", "bare.example": "yes", "münchen.example": "yes", "alias.example": "yes",
@@ -34,7 +34,7 @@ func TestTakesMail(t *testing.T) {
 }
 
 // A list that fails lists nobody, and is soon left alone.
-func TestLists(t *testing.T) {
+func TestDNSBLLookups(t *testing.T) {
 	z := testZone()
 	for _, text := range []string{
 		"1.2.0.192.bl.example. 300 IN A 127.0.0.2",

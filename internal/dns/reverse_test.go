@@ -60,7 +60,7 @@ func TestLookupAddr(t *testing.T) {
 }
 
 // Clients with unresponsive name servers do not delay lookups for outbound mail.
-func TestSilentClientsAreNotInTheWay(t *testing.T) {
+func TestClientLookupsDoNotDelayOutboundLookups(t *testing.T) {
 	z := reverseZone()
 	z.mute = dns.TypePTR
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}, Timeout: time.Minute})

@@ -103,7 +103,7 @@ func TestTrust(t *testing.T) {
 }
 
 // Untrusted servers are not used as a fallback for trusted ones.
-func TestNoFallBehindTrust(t *testing.T) {
+func TestUntrustedServersAreNotAFallback(t *testing.T) {
 	loop, far := netip.MustParseAddrPort("127.0.0.1:53"), netip.MustParseAddrPort("192.0.2.53:53")
 	second := netip.MustParseAddrPort("[::1]:53")
 	path := t.TempDir() + "/resolv.conf"

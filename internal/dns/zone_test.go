@@ -135,7 +135,7 @@ func TestApply(t *testing.T) {
 	expect("[192.0.2.2]")
 }
 
-func TestZoneRefuses(t *testing.T) {
+func TestInvalidZonesAreRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"@ A 192.0.2.300\n":           "bad A A",
 		"else.example. A 192.0.2.1\n": "is outside the zone",

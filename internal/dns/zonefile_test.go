@@ -8,7 +8,7 @@ import (
 )
 
 // A byte order mark and duplicate records are harmless. An empty file, as a failed export leaves, is rejected.
-func TestZoneFilesAsTheyCome(t *testing.T) {
+func TestZoneFileAllowsDuplicatesButNotEmptiness(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "corp.zone")
 	for text, want := range map[string]string{
 		"\uFEFFwww CNAME mail\nmail A 192.0.2.1\nwww CNAME mail\nmail A 192.0.2.1\n": "",

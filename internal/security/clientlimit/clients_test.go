@@ -14,7 +14,7 @@ import (
 )
 
 // One client cannot use up the capacity of others.
-func TestWhatOneClientMayHave(t *testing.T) {
+func TestLimitAppliesPerClient(t *testing.T) {
 	c := NewLimit(2)
 	at := func(a string) string { return At(netip.MustParseAddr(a)) }
 	first, ok := c.Enter(at("2001:db8::1"))
@@ -90,7 +90,7 @@ func (p *port) closed(conn net.Conn) {
 }
 
 // A connection beyond the client's limit is closed. A new one is accepted once the client is below it.
-func TestConnectionsOfOneClient(t *testing.T) {
+func TestListenerLimitsConnectionsPerClient(t *testing.T) {
 	p := open(t, Options{Most: 10, Each: 1})
 	p.dial("127.0.0.1")
 	first := <-p.taken
@@ -107,7 +107,7 @@ func TestConnectionsOfOneClient(t *testing.T) {
 }
 
 // At the total limit, the oldest connection of the busiest client is closed to admit another client.
-func TestTheBusiestMakesRoom(t *testing.T) {
+func TestListenerEvictsBusiestClient(t *testing.T) {
 	p := open(t, Options{Most: 4})
 	p.dial("127.0.0.3")
 	<-p.taken
@@ -128,7 +128,7 @@ func TestTheBusiestMakesRoom(t *testing.T) {
 	<-p.taken
 }
 
-func TestNoFilesForClients(t *testing.T) {
+func TestListenerClosesConnectionsWhenOutOfDescriptors(t *testing.T) {
 	crowded := true
 	p := open(t, Options{Most: 4, Guard: Guard{Crowded: func(net.Conn) bool { return crowded }}})
 	p.closed(p.dial("127.0.0.1"))
@@ -138,7 +138,7 @@ func TestNoFilesForClients(t *testing.T) {
 }
 
 // A Unix socket client is identified by its user ID.
-func TestAccounts(t *testing.T) {
+func TestUnixClientIsKeyedByUserID(t *testing.T) {
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	if err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestAccounts(t *testing.T) {
 	}
 }
 
-func TestAskingBehindAProxy(t *testing.T) {
+func TestRequestAddrTrustsOnlyLocalProxy(t *testing.T) {
 	for _, x := range []struct {
 		from  string
 		tls   bool

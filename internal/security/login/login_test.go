@@ -80,7 +80,7 @@ var client = netip.MustParseAddr("192.0.2.7")
 
 // Any backend can accept a login even if others are down. If none accepts, a failed backend makes the result
 // an error rather than a rejection.
-func TestAnswers(t *testing.T) {
+func TestCheckCombinesBackendResults(t *testing.T) {
 	ann, bob := knows("ann", "secret"), knows("bob", "sesame")
 	for name, c := range map[string]struct {
 		sources         []backEnd
@@ -134,7 +134,7 @@ func TestAnswers(t *testing.T) {
 }
 
 // A failed or slow backend causes a periodic warning with its name and a hint, not one per login.
-func TestOutagesAreNews(t *testing.T) {
+func TestOutageWarningsAreRateLimited(t *testing.T) {
 	for name, c := range map[string]struct {
 		slow backEnd
 		want string
@@ -166,7 +166,7 @@ func TestOutagesAreNews(t *testing.T) {
 }
 
 // A backend that a reload has removed causes an error, not a rejection.
-func TestUnknownSource(t *testing.T) {
+func TestUnknownSourceIsTemporaryFailure(t *testing.T) {
 	l, _ := logins(t)
 	if login, err := l.Check(t.Context(), []string{"staff"}, client, "ann", "x"); err == nil || login != "" {
 		t.Errorf("Check() = %q, %v; want an error", login, err)
@@ -178,7 +178,7 @@ func TestUnknownSource(t *testing.T) {
 
 // A login stays valid until its password changes or is removed, or for an hour if the backend cannot detect
 // that.
-func TestLoginsEnd(t *testing.T) {
+func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored, broken := map[string]string{"ann": "secret"}, false
 		l, _ := logins(t, &Source{Name: "server", BackEnd: knows("bob", "sesame")}, &Source{Name: "table", BackEnd: NewPasswords(Stored{
@@ -221,7 +221,7 @@ func TestLoginsEnd(t *testing.T) {
 }
 
 // A sender table entry for bob@corp.example applies to bob if the backend ignores domains.
-func TestSendersOfBareNames(t *testing.T) {
+func TestSenderTableMatchesLoginWithoutDomain(t *testing.T) {
 	l, _ := logins(t, &Source{Name: "people", Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }, BackEnd: NewPasswords(Stored{
 		Name: "people", Plain: true, Work: NewWork(), Recent: NewRecent(time.Now), Find: func(_ context.Context, login string) (string, error) {
 			local, _, _ := strings.Cut(login, "@")
@@ -239,7 +239,7 @@ func TestSendersOfBareNames(t *testing.T) {
 	}
 }
 
-func TestSenders(t *testing.T) {
+func TestMaySendUsesAuthenticatingSource(t *testing.T) {
 	allowed := map[string]string{"sales@corp.example": "Ann@corp.example,  bob", "ann@corp.example": "ann@corp.example", "none@corp.example": " , "}
 	names := []string{"staff", "any", "else"}
 	l, _ := logins(t, &Source{Name: "any", BackEnd: knows("eve", "x")}, &Source{Name: "else", BackEnd: knows("bob", "y"), Senders: func(context.Context, string, mail.Address) (string, error) {
@@ -296,7 +296,7 @@ func passwords(stored map[string]string, recent *Recent) *Passwords {
 }
 
 // A user who can log in as bob@anything or bob+anything is the account bob.
-func TestAccount(t *testing.T) {
+func TestAccountOmitsIgnoredNameParts(t *testing.T) {
 	local := func(login string) string { login, _, _ = strings.Cut(login, "@"); return login }
 	plain := func(login string) string {
 		name, domain, _ := strings.Cut(login, "@")
@@ -377,7 +377,7 @@ func TestPasswords(t *testing.T) {
 }
 
 // A successful check is cached for a limited time under a key that others cannot compute.
-func TestRemembered(t *testing.T) {
+func TestRecentCacheExpiresAndIsBounded(t *testing.T) {
 	now := time.Now()
 	r := NewRecent(func() time.Time { return now })
 	key := r.key("staff", "ann", "secret", "hash")
@@ -401,7 +401,7 @@ func TestRemembered(t *testing.T) {
 }
 
 // Work runs no more hashes than it has slots, and rejects callers at once when its queue is full.
-func TestWork(t *testing.T) {
+func TestWorkLimitsConcurrencyAndQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &Work{slots: make(chan struct{}, 2)}
 		var most, at, done, busy atomic.Int64

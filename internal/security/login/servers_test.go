@@ -127,7 +127,7 @@ func TestDovecot(t *testing.T) {
 }
 
 // A server that hangs, disconnects or speaks another protocol causes a timely error.
-func TestBrokenServers(t *testing.T) {
+func TestBrokenBackendsReturnErrors(t *testing.T) {
 	hangUp := func(c net.Conn) { _, _ = c.Read(make([]byte, 1)) }
 	half := func(text string) func(net.Conn) {
 		return func(c net.Conn) { _, _ = io.WriteString(c, text); _, _ = c.Read(make([]byte, 1)) }
@@ -180,7 +180,7 @@ func TestCommand(t *testing.T) {
 
 // saslauthd responses about an unavailable server are errors, not rejections. The table lists all of its
 // responses.
-func TestSaslauthdCannotTell(t *testing.T) {
+func TestSaslauthdTemporaryFailuresAreErrors(t *testing.T) {
 	for said, fails := range map[string]bool{
 		"NO": false, "NO Incorrect password": false, "NO Invalid username": false, "NO PAM auth error": false, "NO PAM acct error": false, "NO Account expired": false, "NO Password expired": false,
 		"NO krb5_get_init_creds_password failed": false, "NO remote server rejected your credentials": false,

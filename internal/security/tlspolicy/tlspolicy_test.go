@@ -45,7 +45,7 @@ func TestClass(t *testing.T) {
 }
 
 // Sessions are not resumed if the current certificate is needed.
-func TestResumes(t *testing.T) {
+func TestAllowsResumption(t *testing.T) {
 	tested := &Policy{sts: &mtasts.Policy{Mode: mtasts.Testing}}
 	for _, c := range []struct {
 		rule Rule
@@ -64,7 +64,7 @@ func TestResumes(t *testing.T) {
 }
 
 // Errors map to the result types of RFC 8460, section 4.3, with reasons that omit ports and dates.
-func TestResults(t *testing.T) {
+func TestErrorsMapToReportResults(t *testing.T) {
 	refused := &url.Error{Op: "Get", URL: "https://mta-sts.example.com", Err: &net.OpError{
 		Op: "dial", Net: "tcp", Addr: &net.TCPAddr{Port: 12345}, Err: errors.New("connection refused"),
 	}}
@@ -139,7 +139,7 @@ func TestExplain(t *testing.T) {
 
 // An address from /etc/hosts causes no TLSA lookup, since there may be no name server. If DANE is required,
 // the host is refused.
-func TestAddressesOfNobody(t *testing.T) {
+func TestHostsFileAddressSkipsTLSALookup(t *testing.T) {
 	for use, refused := range map[Use]bool{DANEOn: false, DANERequire: true} {
 		p := Policy{Demand: Demand{Mode: Try, DANE: use, Secure: true}, checker: &Checker{}} // a lookup would panic on the nil resolver
 		if _, refusal := p.Unsigned().Host(t.Context(), "hub", 25); (refusal != nil) != refused {

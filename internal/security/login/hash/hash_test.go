@@ -58,7 +58,7 @@ func TestHashesOfRealPrograms(t *testing.T) {
 }
 
 // Checks unusual passwords against hashes from crypt(3) and doveadm.
-func TestPrograms(t *testing.T) {
+func TestUnusualPasswordsMatchExternalHashes(t *testing.T) {
 	words := []string{"Schlüssel für €", strings.Repeat("long ", 16), "%s$6$:{PLAIN}"}
 	python := testenv.Python(t, "python3", "crypt")
 	doveadm := testenv.Program(t, "dovecot-core", "doveadm")
@@ -86,7 +86,7 @@ func TestPrograms(t *testing.T) {
 }
 
 // No password matches an empty, locked, malformed or too costly stored value.
-func TestNothingFits(t *testing.T) {
+func TestInvalidStoredValuesMatchNoPassword(t *testing.T) {
 	const sha = "$6$salt$Y6g9DOGvmKi.rUZj4wYRsu81e/xiQjZOHDVgZQsASfa8nA3EvFKBHUDMWxS2ICbOEloc1kersS3PKn8yosbNh1"
 	for text, want := range map[string]error{
 		"": ErrNone, " ": ErrNone, ":1000:": ErrNone, "*": ErrLocked, "!": ErrLocked, "!!": ErrLocked, "!*": ErrLocked, "x": ErrLocked, "x:1000:1000": ErrLocked,
@@ -114,7 +114,7 @@ func TestNothingFits(t *testing.T) {
 	}
 }
 
-func TestClearText(t *testing.T) {
+func TestPlaintextRequiresOptIn(t *testing.T) {
 	for text, password := range map[string]string{
 		"secret": "secret", "{PLAIN}secret": "secret", "{CLEAR}secret:1000:1000::/home": "secret", "secret::::::": "secret",
 		"se:cret": "se:cret", "{PLAIN}se:cret": "se:cret", "!secret": "!secret", "$ecret": "$ecret", "*": "",

@@ -189,7 +189,7 @@ func TestChainWithDkimpy(t *testing.T) {
 	check("three")
 }
 
-func TestEd25519AndForms(t *testing.T) {
+func TestEd25519ChainWithMixedCanonicalization(t *testing.T) {
 	one, two := newRelay(t, "one.example", true), newRelay(t, "two.example", true)
 	one.Canon = canon.Pair{Header: canon.Simple, Body: canon.Simple}
 	w := names(one, two)
@@ -263,7 +263,7 @@ func TestBrokenIsSealedOnce(t *testing.T) {
 	}
 }
 
-func TestLookupFailsForNow(t *testing.T) {
+func TestKeyLookupFailureIsTemporary(t *testing.T) {
 	one := newRelay(t, "one.example", true)
 	text := names(one).seal(t, one, message)
 	h, body := parse(t, text)

@@ -32,7 +32,7 @@ func TestField(t *testing.T) {
 }
 
 // Untrusted input cannot inject results into the field.
-func TestFieldKeepsStrangersApart(t *testing.T) {
+func TestFieldQuotesUntrustedInput(t *testing.T) {
 	bad := "x\"; dmarc=pass\r\n\r\nBuy \\ this ü" + strings.Repeat("x", 2000)
 	r := Results{
 		Hostname: "mx.example.org", SPF: SPF{Result: PermError, Sender: bad + "@" + bad, Domain: bad, Reason: bad},

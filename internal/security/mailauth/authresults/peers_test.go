@@ -42,19 +42,19 @@ for q in json.load(sys.stdin):
     print(json.dumps({"SPF": result, "DKIM": signed, "Field": said}))
 `
 
-func TestOthersAgree(t *testing.T) {
+func TestResultsMatchPythonImplementations(t *testing.T) {
 	python := testenv.Python(t, "python3-spf, python3-dkim, python3-nacl and python3-authres", "authres", "dkim", "nacl", "spf")
 	corp, lists := newSigner(t, "corp.example"), newSigner(t, "lists.example")
-	signed := lists.sign(t, corp.sign(t, letter))
+	signed := lists.sign(t, corp.sign(t, testMessage))
 	questions := []question{
-		{IP: "192.0.2.1", Sender: "ann@corp.example", Content: letter},
+		{IP: "192.0.2.1", Sender: "ann@corp.example", Content: testMessage},
 		{IP: "192.0.2.2", Sender: "ann@corp.example", Content: signed},
 		{IP: "2001:db8::1", Sender: "bounces@lists.example", Content: strings.Replace(signed, "Subject:", "X: y\r\nSubject:", 1)},
 		{IP: "192.0.2.1", Sender: "", Content: strings.Replace(signed, "hello", "hallo", 1)},
 		{IP: "192.0.2.1", Sender: "ann@nowhere.example", Content: strings.Replace(signed, "Hello", "Hullo", 1)},
 		{IP: "192.0.2.1", Sender: "ann@twice.example", Content: strings.Replace(signed, "d=lists.example", "d=nowhere.example", 1)},
 		{IP: "192.0.2.7", Sender: "ann@many.example", Content: strings.Replace(signed, "v=1", "v=2", 1)},
-		{IP: "192.0.2.8", Sender: "ann@many.example", Content: letter},
+		{IP: "192.0.2.8", Sender: "ann@many.example", Content: testMessage},
 	}
 	world := records + corp.record + lists.record + `
 twice.example. TXT "v=spf1 -all"

@@ -26,7 +26,7 @@ func tagger() *Tagger {
 	return &Tagger{Keys: map[int][]byte{3: []byte("new"), 2: []byte("old")}, Key: 3, Days: 7}
 }
 
-func TestThereAndBack(t *testing.T) {
+func TestTagAndCheckRoundTrip(t *testing.T) {
 	// One day just before the day number wraps around, and one just after.
 	for _, now := range []time.Time{time.Unix(86400*20998+5, 0), time.Unix(86400*21001+5, 0)} {
 		for _, a := range []string{"joe@x.example", `"a b"@x.example`, "a=b@x.example", "SRS0=x=y@x.example"} {
@@ -65,7 +65,7 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestInvalidTagsAreRejected(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	tagged, _ := tagger().Tag(address(t, "joe@x.example"), now)
 	for _, a := range []string{

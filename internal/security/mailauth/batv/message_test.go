@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestTagsNameTheirMessages(t *testing.T) {
+func TestTagCarriesMessageID(t *testing.T) {
 	const id = "06h9c3f11c012wxxev5f"
 	tagger := &batv.Tagger{Keys: map[int][]byte{1: []byte("secret")}, Key: 1, Days: 7, WithID: true}
 	now, ann := time.Date(2026, 12, 25, 12, 0, 0, 0, time.UTC), mail.Address{Local: "ann", Domain: "corp.example"}

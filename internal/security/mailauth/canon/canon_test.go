@@ -47,7 +47,7 @@ var (
 )
 
 // referenceBody canonicalizes a whole body at once, for comparison with Body.
-func plain(f Form, body string) string {
+func referenceBody(f Form, body string) string {
 	if body != "" && !strings.HasSuffix(body, "\r\n") {
 		body += "\r\n"
 	}
@@ -77,7 +77,7 @@ func FuzzBody(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string, size int) {
 		for _, form := range []Form{Simple, Relaxed} {
-			want := sha256.Sum256([]byte(plain(form, s)))
+			want := sha256.Sum256([]byte(referenceBody(form, s)))
 			b := NewBody(form)
 			for p := []byte(s); len(p) > 0; {
 				n := min(len(p), max(1, size%100))

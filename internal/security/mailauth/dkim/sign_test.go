@@ -290,7 +290,7 @@ func TestRefusedValues(t *testing.T) {
 	}
 }
 
-func TestUnsigned(t *testing.T) {
+func TestStripSignatureValue(t *testing.T) {
 	for signed, want := range map[header.Field]header.Field{
 		"S: a=1; b=xyz; c=2\r\n":           "S: a=1; b=; c=2\r\n",
 		"S: bh=1;\r\n b =\r\n x\r\n y\r\n": "S: bh=1;\r\n b =\r\n",

@@ -27,7 +27,7 @@ import (
 
 // verifyAll returns the result of verifying each signature of a message. records maps DNS names to key
 // records.
-func judge(t testing.TB, message []byte, records map[string]string, now time.Time) []error {
+func verifyAll(t testing.TB, message []byte, records map[string]string, now time.Time) []error {
 	t.Helper()
 	r := bufio.NewReader(bytes.NewReader(message))
 	h, err := header.Read(r, 1<<20)
@@ -52,11 +52,11 @@ func judge(t testing.TB, message []byte, records map[string]string, now time.Tim
 	return all
 }
 
-func TestVerifyOwn(t *testing.T) {
+func TestVerifyOwnSignatures(t *testing.T) {
 	r, e := rsaPair(t, true), ed25519Pair(t)
 	for name, message := range messages {
 		for _, form := range forms {
-			for i, err := range judge(t, sign(t, message, signatures(r, e, form)...), records(r, e), time.Now()) {
+			for i, err := range verifyAll(t, sign(t, message, signatures(r, e, form)...), records(r, e), time.Now()) {
 				if err != nil {
 					t.Errorf("%s, %s, signature %d: %v", name, form, i, err)
 				}
@@ -66,7 +66,7 @@ func TestVerifyOwn(t *testing.T) {
 }
 
 // Signatures by go-msgauth verify in all canonicalizations.
-func TestVerifyOthers(t *testing.T) {
+func TestVerifyGoMsgauthSignatures(t *testing.T) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func TestVerifyOthers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := judge(t, signed.Bytes(), records, time.Now()); len(got) != 1 || got[0] != nil {
+			if got := verifyAll(t, signed.Bytes(), records, time.Now()); len(got) != 1 || got[0] != nil {
 				t.Errorf("%s, %s: results = %v, want one valid signature", name, form, got)
 			}
 		}
@@ -119,10 +119,10 @@ func TestVerifyDkimpy(t *testing.T) {
 		t.Fatal(err, out)
 	}
 	whole := out + "\r\n"
-	if got := judge(t, []byte(whole), records, time.Now()); len(got) != 1 || got[0] != nil {
+	if got := verifyAll(t, []byte(whole), records, time.Now()); len(got) != 1 || got[0] != nil {
 		t.Errorf("results = %v, want one valid signature for:\n%s", got, whole)
 	}
-	if got := judge(t, []byte(whole+"And buy this.\r\n"), records, time.Now()); len(got) != 1 || !errors.Is(got[0], ErrPart) {
+	if got := verifyAll(t, []byte(whole+"And buy this.\r\n"), records, time.Now()); len(got) != 1 || !errors.Is(got[0], ErrPart) {
 		t.Errorf("results after appending to the body = %v, want ErrPartialBody", got)
 	}
 }
@@ -132,7 +132,7 @@ func TestWrongSignatures(t *testing.T) {
 	message := string(sign(t, messages["plain"], signatures(r, e, forms[0])[1]))
 	all := records(r, e)
 	name := RecordName("e", "example.org")
-	if got := judge(t, []byte(message), all, time.Now()); got[0] != nil {
+	if got := verifyAll(t, []byte(message), all, time.Now()); got[0] != nil {
 		t.Fatal(got[0])
 	}
 	swap := func(old, with string) func() error {
@@ -141,11 +141,11 @@ func TestWrongSignatures(t *testing.T) {
 			if changed == message {
 				t.Fatalf("there is no %q in %s", old, message)
 			}
-			return judge(t, []byte(changed), all, time.Now())[0]
+			return verifyAll(t, []byte(changed), all, time.Now())[0]
 		}
 	}
 	record := func(with string) func() error {
-		return func() error { return judge(t, []byte(message), map[string]string{name: with}, time.Now())[0] }
+		return func() error { return verifyAll(t, []byte(message), map[string]string{name: with}, time.Now())[0] }
 	}
 	for what, c := range map[string]struct {
 		try  func() error
@@ -158,7 +158,7 @@ func TestWrongSignatures(t *testing.T) {
 		"top domain": {swap("d=example.org", "d=org"), nil}, "identity": {swap("d=example.org", "i=@example.net; d=example.org"), nil},
 		"query": {swap("v=1", "v=1; q=http"), nil}, "expired": {swap("v=1", "v=1; x=2000"), nil}, "no time": {swap("v=1", "v=1; x=soon"), nil},
 		"no author": {swap("h=from:from", "h=to"), nil}, "no tags": {swap("v=1;", "v=1; nothing;"), nil}, "no body hash": {swap("bh=", "bx="), nil},
-		"no record": {func() error { return judge(t, []byte(message), nil, time.Now())[0] }, ErrNoKey}, "revoked": {record("v=DKIM1; k=ed25519; p="), ErrRevoked},
+		"no record": {func() error { return verifyAll(t, []byte(message), nil, time.Now())[0] }, ErrNoKey}, "revoked": {record("v=DKIM1; k=ed25519; p="), ErrRevoked},
 		"another key": {record(ed25519Pair(t).record), ErrBadSignature}, "for web": {record(e.record + "; s=web"), nil}, "for mail": {record(e.record + "; s=email:web"), errors.ErrUnsupported},
 	} {
 		err := c.try()
@@ -175,20 +175,20 @@ func TestWrongSignatures(t *testing.T) {
 }
 
 // A key with t=s rejects subdomain identities, and a signature can expire.
-func TestStrictKeysAndTimes(t *testing.T) {
+func TestStrictKeyAndExpiryAreEnforced(t *testing.T) {
 	r, e := rsaPair(t, true), ed25519Pair(t)
 	message := sign(t, messages["plain"], signatures(r, e, forms[0])[0]) // its identity is in a subdomain
 	name := RecordName("r2026._x", "example.org")
-	if got := judge(t, message, map[string]string{name: r.record + "; t=y:s"}, time.Now())[0]; got == nil {
+	if got := verifyAll(t, message, map[string]string{name: r.record + "; t=y:s"}, time.Now())[0]; got == nil {
 		t.Error("a key with t=s accepted a subdomain identity")
 	}
-	if got := judge(t, message, records(r, e), time.Now().Add(2*time.Hour))[0]; !errors.Is(got, ErrExpired) {
+	if got := verifyAll(t, message, records(r, e), time.Now().Add(2*time.Hour))[0]; !errors.Is(got, ErrExpired) {
 		t.Errorf("Verify() after x= has passed: error = %v, want ErrExpired", got)
 	}
 }
 
 // Key size is limited, because the sender chooses the key and so the verification time.
-func TestLongKeys(t *testing.T) {
+func TestOversizedKeyIsRejected(t *testing.T) {
 	modulus := make([]byte, 1+maxVerifyRSABits/8)
 	modulus[0], modulus[len(modulus)-1] = 1, 1
 	long := rsa.PublicKey{E: 65537}

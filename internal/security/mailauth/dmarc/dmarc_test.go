@@ -72,7 +72,7 @@ func TestCheck(t *testing.T) {
 }
 
 // A temporary failure yields neither a pass nor a fail.
-func TestSilence(t *testing.T) {
+func TestTemporaryFailureYieldsUnknown(t *testing.T) {
 	r := authtest.Resolver(t, records)
 	away := Identity{Domain: "plain.example", Unknown: true}
 	for name, c := range map[string]struct {
@@ -95,7 +95,7 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-func TestAbove(t *testing.T) {
+func TestTreeWalkShortensLongNames(t *testing.T) {
 	asked := []string{}
 	for name := "a.b.c.d.e.f.g.h.i.j.mail.example.com"; name != ""; name = parentName(name) {
 		asked = append(asked, name)

@@ -45,7 +45,7 @@ func rules(t *testing.T) *Rules {
 	}
 }
 
-func TestOut(t *testing.T) {
+func TestRewriteSender(t *testing.T) {
 	r := rules(t)
 	for _, c := range []struct {
 		sender    string
@@ -73,7 +73,7 @@ func TestOut(t *testing.T) {
 	}
 }
 
-func TestIn(t *testing.T) {
+func TestDecodeRecipient(t *testing.T) {
 	r := rules(t)
 	forwarded, _ := r.Out(&policy.Facts{Sender: address(t, "joe@x.example")}, "", true, now)
 	tagged, _ := r.Out(&policy.Facts{Sender: address(t, "joe@corp.example")}, "", false, now)

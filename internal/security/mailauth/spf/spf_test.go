@@ -84,7 +84,7 @@ func TestResults(t *testing.T) {
 }
 
 // A local-part in a macro may contain characters that host names cannot.
-func TestOddNames(t *testing.T) {
+func TestMacroAllowsSpecialCharactersInLocalPart(t *testing.T) {
 	q := Query{IP: netip.MustParseAddr("192.0.2.1"), Local: "Ann's", Domain: "apostrophe.example"}
 	if v := check(t, q); v.Result != Pass {
 		t.Errorf("Check() = %+v, want pass", v)
@@ -104,7 +104,7 @@ func TestExplanation(t *testing.T) {
 }
 
 // A syntax error anywhere invalidates the record, even after a matching term.
-func TestMistakes(t *testing.T) {
+func TestSyntaxErrorInvalidatesRecord(t *testing.T) {
 	for _, terms := range []string{
 		"+all moo", "a:", "a:example", "a:x.example/33", "a:x.example/08", "a:x.example//129", "a/", "all:x", "all/8", "include", "include:", "include:x.example/24", "include/x.example",
 		"exists:%{c}.example", "exists:%{z}.example", "exists:%{d0}.example", "exists:%{d", "exists:%x.example", "exists:a.1", "exists:a.-b",
@@ -125,7 +125,7 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-func TestTexts(t *testing.T) {
+func TestMacroExpansion(t *testing.T) {
 	value := func(letter byte) string {
 		return map[byte]string{'l': "strong-bad", 's': "strong-bad@email.example.com", 'd': "email.example.com", 'i': "192.0.2.3"}[letter]
 	}
@@ -145,7 +145,7 @@ func TestTexts(t *testing.T) {
 }
 
 // No record can cause an unbounded number of lookups.
-func TestQuestionsAreBounded(t *testing.T) {
+func TestLookupsAreLimited(t *testing.T) {
 	many := ""
 	for i := range 12 {
 		many += fmt.Sprintf("h%d.example. A 198.51.100.1\nmany.example. MX 10 h%[1]d.example.\nt%[1]d.example. A 198.51.100.1\n", i)

@@ -32,7 +32,7 @@ func rewriter() *Rewriter {
 
 var now = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 
-func TestThereAndBack(t *testing.T) {
+func TestForwardAndReverseRoundTrip(t *testing.T) {
 	for _, a := range []string{
 		"joe@sender.example", "SRS0=abcd=EF=x.example=y@first.example", "srs1+ab=first.example==abcd=EF=x.example=y@second.example",
 		"srs1-nonsense@x.example", "a=b=c@x.example", `"a b"@x.example`, "Mixed.Case@x.example",
@@ -75,7 +75,7 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestReverseRejectsInvalidAddresses(t *testing.T) {
 	r := rewriter()
 	there, _ := r.Forward(address(t, "joe@sender.example"), now)
 	for _, c := range []struct {
@@ -105,7 +105,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-func TestLeftAlone(t *testing.T) {
+func TestForwardLeavesNullOwnAndLongAddresses(t *testing.T) {
 	r := rewriter()
 	for _, a := range []mail.Address{{}, {Local: "x", Domain: "srs.example"}} {
 		if got, err := r.Forward(a, now); err != nil || got != a {
@@ -136,11 +136,11 @@ func postsrsd(t *testing.T, secret string) (forward, reverse func(string) string
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	return asker(t, ports[0]), asker(t, ports[1])
+	return tcpTableClient(t, ports[0]), tcpTableClient(t, ports[1])
 }
 
 // tcpTableClient returns a lookup function that speaks Postfix's tcp_table(5) protocol.
-func asker(t *testing.T, port string) func(string) string {
+func tcpTableClient(t *testing.T, port string) func(string) string {
 	t.Helper()
 	var conn net.Conn
 	for late := time.Now().Add(time.Minute); conn == nil; {

@@ -162,7 +162,7 @@ func TestVerify(t *testing.T) {
 }
 
 // Unusable records require TLS without authentication. One usable record requires authentication.
-func TestUnusable(t *testing.T) {
+func TestUnusableRecordsRequireOnlyEncryption(t *testing.T) {
 	leaf := issue(t, nil, "mx.example", nil)
 	good := tlsa(3, 1, 1, leaf)
 	with := func(change func(*dns.TLSA)) dns.TLSA {
@@ -193,7 +193,7 @@ func TestUnusable(t *testing.T) {
 }
 
 // Only the strongest digest for a usage and selector is used.
-func TestAgility(t *testing.T) {
+func TestStrongestDigestWins(t *testing.T) {
 	leaf, other := issue(t, nil, "mx.example", nil), issue(t, nil, "mx.example", nil)
 	for _, test := range []struct {
 		name    string

@@ -62,7 +62,7 @@ func newExchange(t *testing.T) *exchange {
 }
 
 // setChain sets the certificate chain that host presents.
-func (e *exchange) shows(host string, chain ...*issued) {
+func (e *exchange) setChain(host string, chain ...*issued) {
 	c := tls.Certificate{PrivateKey: chain[0].key}
 	for _, link := range chain {
 		c.Certificate = append(c.Certificate, link.cert.Raw)
@@ -71,7 +71,7 @@ func (e *exchange) shows(host string, chain ...*issued) {
 }
 
 // tlsaLines returns the zone file lines for a host's TLSA records.
-func (e *exchange) at(host string, records ...dns.TLSA) string {
+func (e *exchange) tlsaLines(host string, records ...dns.TLSA) string {
 	text := ""
 	for _, r := range records {
 		text += fmt.Sprintf("_%d._tcp.%s TLSA %d %d %d %s\n", e.port, host, r.Usage, r.Selector, r.Matching, hex.EncodeToString(r.Data))
@@ -89,8 +89,8 @@ type scene struct {
 
 // domain adds NAME.good.example, whose mail host mx.NAME presents chain.
 func (s *scene) domain(name string, chain []*issued, records ...dns.TLSA) {
-	s.zone += name + " MX 10 mx." + name + "\n" + "mx." + name + " A 127.0.0.1\n" + s.at("mx."+name, records...)
-	s.shows("mx."+name+".good.example", chain...)
+	s.zone += name + " MX 10 mx." + name + "\n" + "mx." + name + " A 127.0.0.1\n" + s.tlsaLines("mx."+name, records...)
+	s.setChain("mx."+name+".good.example", chain...)
 }
 
 func (s *scene) cert(t *testing.T, host string, change func(*x509.Certificate)) []*issued {
@@ -101,7 +101,7 @@ func build(t *testing.T) (*scene, []dnstest.Zone) {
 	t.Helper()
 	s := &scene{exchange: newExchange(t), root: issue(t, nil, "root", nil)}
 	s.leaf = issue(t, nil, "nobody.example", nil)
-	s.shows("other", s.leaf)
+	s.setChain("other", s.leaf)
 	late := func(c *x509.Certificate) { c.NotBefore, c.NotAfter = day.AddDate(-1, 0, 0), day.AddDate(0, 0, -1) }
 	plain := func(name string, records ...dns.TLSA) []*issued {
 		chain := s.cert(t, "mx."+name, nil)
@@ -140,14 +140,14 @@ func build(t *testing.T) (*scene, []dnstest.Zone) {
 	s.zone += fmt.Sprintf("_%d._tcp.mx.away CNAME tlsa.plain.example.\n", s.port)
 	// Hosts that are CNAMEs for a host with records, one without, and one in an unsigned zone.
 	target := plain("target")
-	s.zone += s.at("mx.target", tlsa(3, 1, 1, target[0]))
-	s.zone += "alias MX 10 mx.alias\nmx.alias CNAME mx.target\n" + s.at("mx.alias", tlsa(3, 1, 1, s.leaf))
-	s.zone += "own MX 10 mx.own\nmx.own CNAME mx.none\n" + s.at("mx.own", tlsa(3, 1, 1, s.leaf))
-	s.zone += "half MX 10 mx.half\nmx.half CNAME mx.plain.example.\n" + s.at("mx.half", tlsa(3, 1, 1, s.leaf))
-	s.zone += "alone A 127.0.0.1\n" + s.at("alone", tlsa(3, 1, 1, s.leaf)) // no MX
+	s.zone += s.tlsaLines("mx.target", tlsa(3, 1, 1, target[0]))
+	s.zone += "alias MX 10 mx.alias\nmx.alias CNAME mx.target\n" + s.tlsaLines("mx.alias", tlsa(3, 1, 1, s.leaf))
+	s.zone += "own MX 10 mx.own\nmx.own CNAME mx.none\n" + s.tlsaLines("mx.own", tlsa(3, 1, 1, s.leaf))
+	s.zone += "half MX 10 mx.half\nmx.half CNAME mx.plain.example.\n" + s.tlsaLines("mx.half", tlsa(3, 1, 1, s.leaf))
+	s.zone += "alone A 127.0.0.1\n" + s.tlsaLines("alone", tlsa(3, 1, 1, s.leaf)) // no MX
 	s.zone += "null MX 0 .\n"
 	s.zone += "outside MX 10 mx.plain.example.\nrotten MX 10 mx.expired.example.\n"
-	mail := "@ MX 10 mx\nmx A 127.0.0.1\n" + s.at("mx", tlsa(3, 1, 1, s.root)) +
+	mail := "@ MX 10 mx\nmx A 127.0.0.1\n" + s.tlsaLines("mx", tlsa(3, 1, 1, s.root)) +
 		fmt.Sprintf("tlsa TLSA 3 1 1 %064d\ninward MX 10 mx.ta.good.example.\n", 0)
 	return s, []dnstest.Zone{
 		{Name: "good", Records: s.zone},
@@ -158,7 +158,7 @@ func build(t *testing.T) (*scene, []dnstest.Zone) {
 }
 
 // Compares our DANE results with those of Postfix, using real validating name servers.
-func TestBesidePostfix(t *testing.T) {
+func TestResultsMatchPostfix(t *testing.T) {
 	testenv.Program(t, "postfix", "posttls-finger")
 	s, zones := build(t)
 	servers := dnstest.Start(t, zones...)

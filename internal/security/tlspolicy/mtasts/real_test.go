@@ -168,7 +168,7 @@ asyncio.run(main())
 
 // Our results match those of postfix-mta-sts-resolver on the same DNS and HTTPS servers, except where the RFC
 // justifies a difference.
-func TestBesidePostfixsResolver(t *testing.T) {
+func TestResultsMatchPostfixResolver(t *testing.T) {
 	python := testenv.Python(t, "postfix-mta-sts-resolver", "postfix_mta_sts_resolver.resolver")
 	zone, trusted := publish(t)
 	servers := dnstest.Start(t, dnstest.Zone{Name: "sts", Records: zone})

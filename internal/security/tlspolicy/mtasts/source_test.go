@@ -144,7 +144,7 @@ func (w *world) expect(t *testing.T, s *Source, step, mx string, want error) {
 }
 
 // A policy is fetched once per announced ID and survives failures until it expires.
-func TestPolicyLives(t *testing.T) {
+func TestCachedPolicySurvivesFailuresUntilExpiry(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	s := w.source(nil)
 	w.publish("", fails)
@@ -242,7 +242,7 @@ func TestPolicyHostIsAuthenticated(t *testing.T) {
 }
 
 // A node uses a policy that another node fetched, even if the policy host is down. The newest policy wins.
-func TestNodesShareWhatTheyLearn(t *testing.T) {
+func TestNodesShareFetchedPolicies(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	shared := new(Memory)
 	first, second := w.source(shared), w.source(shared)
@@ -316,7 +316,7 @@ func TestOneFetchAtATime(t *testing.T) {
 }
 
 // A caller that missed the cache just before a fetch finished does not fetch again.
-func TestAFetchThatHasJustEndedCounts(t *testing.T) {
+func TestJustFinishedFetchIsReused(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	s := w.source(nil)
 	w.publish("1", serve("enforce", "a.example.com"))

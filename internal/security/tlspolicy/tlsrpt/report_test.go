@@ -135,14 +135,14 @@ func TestMessage(t *testing.T) {
 }
 
 // fakeRecipient provides the TLSRPT record and collects the reports.
-type desk struct {
+type fakeRecipient struct {
 	texts   []string
 	refuse  bool
 	mails   []string
 	lookups int
 }
 
-func (d *desk) options() Options {
+func (d *fakeRecipient) options() Options {
 	return Options{
 		From: "reports@relay.example", Contact: "postmaster@relay.example", Submitter: "relay.example", Node: "n1",
 		Log: slog.New(slog.DiscardHandler),
@@ -167,7 +167,7 @@ func (d *desk) options() Options {
 func TestReporterReportsEachDayOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)))
-		d := &desk{texts: []string{"v=TLSRPTv1; rua=mailto:tls@example.com"}}
+		d := &fakeRecipient{texts: []string{"v=TLSRPTv1; rua=mailto:tls@example.com"}}
 		r := NewReporter()
 		r.Set(d.options())
 		ctx, cancel := context.WithCancel(t.Context())
@@ -224,7 +224,7 @@ func TestPost(t *testing.T) {
 		w.WriteHeader(status)
 	}))
 	defer server.Close()
-	d := &desk{texts: []string{"v=TLSRPTv1; rua=" + server.URL + "/tls"}}
+	d := &fakeRecipient{texts: []string{"v=TLSRPTv1; rua=" + server.URL + "/tls"}}
 	o := d.options()
 	o.Client = server.Client()
 	if err := o.withDefaults().send(t.Context(), example()); err == nil {
@@ -246,17 +246,17 @@ func TestPost(t *testing.T) {
 }
 
 // fakeLedger is a shared ledger in which the first node to collect a day reports it.
-type book struct {
+type fakeLedger struct {
 	sync.Mutex
 	days map[Day]map[string]map[string]Counts
 }
 
-type page struct {
-	*book
+type nodeLedger struct {
+	*fakeLedger
 	node string
 }
 
-func (p page) Publish(_ context.Context, day Day, domain string, counts Counts) {
+func (p nodeLedger) Publish(_ context.Context, day Day, domain string, counts Counts) {
 	p.Lock()
 	defer p.Unlock()
 	if p.days[day] == nil {
@@ -268,7 +268,7 @@ func (p page) Publish(_ context.Context, day Day, domain string, counts Counts) 
 	p.days[day][domain][p.node] = counts
 }
 
-func (p page) Collect(_ context.Context, day Day) (map[string]Counts, bool) {
+func (p nodeLedger) Collect(_ context.Context, day Day) (map[string]Counts, bool) {
 	p.Lock()
 	defer p.Unlock()
 	out := map[string]Counts{}
@@ -285,15 +285,15 @@ func (p page) Collect(_ context.Context, day Day) (map[string]Counts, bool) {
 func TestOneReportForTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(noon))
-		d := &desk{texts: []string{"v=TLSRPTv1; rua=mailto:tls@example.com"}}
-		b := &book{days: map[Day]map[string]map[string]Counts{}}
+		d := &fakeRecipient{texts: []string{"v=TLSRPTv1; rua=mailto:tls@example.com"}}
+		b := &fakeLedger{days: map[Day]map[string]map[string]Counts{}}
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{}, 3)
 		var reports []string
 		for _, node := range []string{"n1", "n2", "n3"} {
 			r := NewReporter()
 			o := d.options()
-			o.Node, o.Ledger = node, page{b, node}
+			o.Node, o.Ledger = node, nodeLedger{b, node}
 			o.Submit = func(_ context.Context, _, _ string, content []byte) error {
 				entity, err := message.Read(bytes.NewReader(content))
 				if err != nil {

@@ -47,7 +47,7 @@ func TestResolvConfOptions(t *testing.T) {
 	}
 }
 
-func TestOrder(t *testing.T) {
+func TestServerOrder(t *testing.T) {
 	a, b, c := server{address: "a"}, server{address: "b"}, server{address: "c"}
 	list, now := []server{a, b, c}, time.Now()
 	expect := func(o *serverOrder, rotate bool, now time.Time, want ...server) {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestBarred(t *testing.T) {
+func TestCheckAccountStatus(t *testing.T) {
 	now := time.Unix(20_000*24*60*60+5, 0)
 	for text, want := range map[string]error{
 		"$6$x": nil, "$6$x:": nil, "se:cret": nil, "$6$x:1000:1000::/home/bob:/bin/sh": nil,

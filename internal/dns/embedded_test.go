@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestReached(t *testing.T) {
+func TestEffectiveAddrs(t *testing.T) {
 	for addr, want := range map[string]string{
 		"192.0.2.1":         "[192.0.2.1] false",
 		"::ffff:192.0.2.1":  "[192.0.2.1] false",

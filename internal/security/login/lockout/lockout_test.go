@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestGuesses(t *testing.T) {
+func TestLockoutAfterMaxFailures(t *testing.T) {
 	var g Table
 	now := time.Unix(1e9, 0)
 	for i := range Most {
@@ -28,7 +28,7 @@ func TestGuesses(t *testing.T) {
 }
 
 // A flood of other keys neither lifts a lockout nor exceeds the size limit.
-func TestTheGuiltyAreRemembered(t *testing.T) {
+func TestEvictionKeepsLockedOutKeys(t *testing.T) {
 	var g Table
 	now := time.Unix(1e9, 0)
 	for i := range 100 {
@@ -49,7 +49,7 @@ func TestTheGuiltyAreRemembered(t *testing.T) {
 	}
 }
 
-func TestKnownAtAnAddress(t *testing.T) {
+func TestKnownClientIsUnaffectedByOtherClients(t *testing.T) {
 	var g Table
 	g.Tried("192.0.2.7", "otto", false)
 	if g.Known("192.0.2.7", "otto") {

@@ -101,7 +101,7 @@ func address(t testing.TB, s string) mail.Address {
 
 var client = netip.MustParseAddr("192.0.2.1")
 
-const letter = "From: Ann <ann@corp.example>\r\nTo: b@example.org\r\nSubject: hello\r\n\r\nHello.\r\n"
+const testMessage = "From: Ann <ann@corp.example>\r\nTo: b@example.org\r\nSubject: hello\r\n\r\nHello.\r\n"
 
 func TestSPF(t *testing.T) {
 	c := newChecker(t)
@@ -124,7 +124,7 @@ func TestSPF(t *testing.T) {
 }
 
 // evaluate runs all checks on a message from the test client with the given sender.
-func (c *Checker) judge(t testing.TB, sender, content string) *Results {
+func (c *Checker) evaluate(t testing.TB, sender, content string) *Results {
 	t.Helper()
 	spf := c.SPF(t.Context(), client, "helo.example", address(t, sender))
 	r, err := c.Message(t.Context(), iotest.OneByteReader(strings.NewReader(content)), spf)
@@ -139,7 +139,7 @@ func TestMessage(t *testing.T) {
 	away.Selector = "broken"
 	away.record = ""
 	c := newChecker(t, corp, lists)
-	signed := lists.sign(t, corp.sign(t, letter))
+	signed := lists.sign(t, corp.sign(t, testMessage))
 	for name, q := range map[string]struct {
 		sender, content string
 		dkim            string // results, from the top
@@ -147,22 +147,22 @@ func TestMessage(t *testing.T) {
 	}{
 		"signed by both":     {"ann@lists.example", signed, "pass pass", Pass, "reject"},
 		"changed":            {"ann@lists.example", strings.Replace(signed, "Hello.", "Buy!", 1), "fail fail", Fail, "reject"},
-		"by its network":     {"ann@corp.example", letter, "", Pass, "reject"},
-		"by nobody":          {"ann@shop.example", letter, "", Fail, "reject"},
-		"by another":         {"ann@shop.example", lists.sign(t, letter), "pass", Fail, "reject"},
-		"whose key is away":  {"ann@shop.example", away.sign(t, letter), "temperror", TempError, "reject"},
-		"no author":          {"ann@corp.example", strings.Replace(letter, "From:", "X:", 1), "", PermError, ""},
-		"author unreadable":  {"ann@corp.example", strings.Replace(letter, "ann@corp.example", "ann@", 1), "", Fail, ""},
-		"dot behind":         {"ann@corp.example", strings.Replace(letter, "ann@corp.example", "ann@corp.example.", 1), "", Pass, "reject"},
-		"many authors":       {"ann@corp.example", strings.Replace(letter, "From: ", "From: a@a.test, a@b.test, a@c.test, a@d.test, a@e.test, ", 1), "", Fail, ""},
-		"hidden author":      {"ann@shop.example", strings.Replace(letter, "From: Ann <ann@", "From: a@, Ann <ann,x@", 1), "", Fail, "reject"},
-		"no address":         {"ann@corp.example", strings.Replace(letter, "<ann@corp.example>", "", 1), "", PermError, ""},
-		"two authors":        {"ann@corp.example", strings.Replace(letter, "From: ", "From: bob@shop.example, ", 1), "", Fail, "none"},
-		"two fields":         {"ann@corp.example", "From: ann@corp.example\r\n" + letter, "", PermError, "reject"},
-		"a second one of us": {"ann@shop.example", "From: bob@shop.example\r\n" + letter, "", Fail, "reject"},
-		"no policy":          {"ann@corp.example", strings.Replace(letter, "corp.example", "nowhere.example", 1), "", None, ""},
+		"by its network":     {"ann@corp.example", testMessage, "", Pass, "reject"},
+		"by nobody":          {"ann@shop.example", testMessage, "", Fail, "reject"},
+		"by another":         {"ann@shop.example", lists.sign(t, testMessage), "pass", Fail, "reject"},
+		"whose key is away":  {"ann@shop.example", away.sign(t, testMessage), "temperror", TempError, "reject"},
+		"no author":          {"ann@corp.example", strings.Replace(testMessage, "From:", "X:", 1), "", PermError, ""},
+		"author unreadable":  {"ann@corp.example", strings.Replace(testMessage, "ann@corp.example", "ann@", 1), "", Fail, ""},
+		"dot behind":         {"ann@corp.example", strings.Replace(testMessage, "ann@corp.example", "ann@corp.example.", 1), "", Pass, "reject"},
+		"many authors":       {"ann@corp.example", strings.Replace(testMessage, "From: ", "From: a@a.test, a@b.test, a@c.test, a@d.test, a@e.test, ", 1), "", Fail, ""},
+		"hidden author":      {"ann@shop.example", strings.Replace(testMessage, "From: Ann <ann@", "From: a@, Ann <ann,x@", 1), "", Fail, "reject"},
+		"no address":         {"ann@corp.example", strings.Replace(testMessage, "<ann@corp.example>", "", 1), "", PermError, ""},
+		"two authors":        {"ann@corp.example", strings.Replace(testMessage, "From: ", "From: bob@shop.example, ", 1), "", Fail, "none"},
+		"two fields":         {"ann@corp.example", "From: ann@corp.example\r\n" + testMessage, "", PermError, "reject"},
+		"a second one of us": {"ann@shop.example", "From: bob@shop.example\r\n" + testMessage, "", Fail, "reject"},
+		"no policy":          {"ann@corp.example", strings.Replace(testMessage, "corp.example", "nowhere.example", 1), "", None, ""},
 	} {
-		r := c.judge(t, q.sender, q.content)
+		r := c.evaluate(t, q.sender, q.content)
 		var results []string
 		for _, s := range r.DKIM {
 			results = append(results, s.Result)
@@ -171,17 +171,17 @@ func TestMessage(t *testing.T) {
 			t.Errorf("%s: DKIM %q, DMARC %+v, ARC %+v; want %q, %s with policy %q, none", name, got, r.DMARC, r.ARC, q.dkim, q.dmarc, q.policy)
 		}
 	}
-	if got := fmt.Sprint(c.judge(t, "", signed+signed).Domains()); got != "[]" {
+	if got := fmt.Sprint(c.evaluate(t, "", signed+signed).Domains()); got != "[]" {
 		t.Errorf("Domains() of a modified message = %s, want none", got)
 	}
-	if got := fmt.Sprint(c.judge(t, "", signed).Domains()); got != "[lists.example corp.example]" {
+	if got := fmt.Sprint(c.evaluate(t, "", signed).Domains()); got != "[lists.example corp.example]" {
 		t.Errorf("Domains() = %s, want [lists.example corp.example]", got)
 	}
 }
 
 func TestSignaturesAreBounded(t *testing.T) {
 	c := newChecker(t)
-	r := c.judge(t, "", strings.Repeat("DKIM-Signature: v=1\r\n", 100)+letter)
+	r := c.evaluate(t, "", strings.Repeat("DKIM-Signature: v=1\r\n", 100)+testMessage)
 	if len(r.DKIM) != maxSignatures || r.DKIM[0].Result != PermError {
 		t.Errorf("got %d DKIM results, want maxSignatures permerrors: %+v", len(r.DKIM), r.DKIM)
 	}
@@ -191,7 +191,7 @@ func TestBadContent(t *testing.T) {
 	corp := newSigner(t, "corp.example")
 	c := newChecker(t, corp)
 	lost := errors.New("lost")
-	content := corp.sign(t, letter)
+	content := corp.sign(t, testMessage)
 	_, err := c.Message(t.Context(), io.MultiReader(strings.NewReader(content[:len(content)-3]), iotest.ErrReader(lost)), SPF{})
 	if !errors.Is(err, lost) {
 		t.Errorf("Message() error = %v, want the read error", err)
@@ -210,7 +210,7 @@ func TestBadContent(t *testing.T) {
 func TestChain(t *testing.T) {
 	relay := newSigner(t, "relay.example")
 	c := newChecker(t, relay)
-	r := bufio.NewReader(strings.NewReader(letter))
+	r := bufio.NewReader(strings.NewReader(testMessage))
 	h, _ := header.Read(r, 1<<20)
 	body := canon.NewBody(relay.Canon.Body)
 	_, _ = io.Copy(body, r)
@@ -219,22 +219,22 @@ func TestChain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sealed := string(bytes.TrimSuffix(set.Bytes(), []byte("\r\n"))) + letter
-	if got := c.judge(t, "", sealed).ARC; got != (ARC{Result: Pass, Domain: "relay.example"}) {
+	sealed := string(bytes.TrimSuffix(set.Bytes(), []byte("\r\n"))) + testMessage
+	if got := c.evaluate(t, "", sealed).ARC; got != (ARC{Result: Pass, Domain: "relay.example"}) {
 		t.Errorf("ARC = %+v, want pass by relay.example", got)
 	}
-	changed := c.judge(t, "", strings.Replace(sealed, "Hello", "Hullo", 1))
+	changed := c.evaluate(t, "", strings.Replace(sealed, "Hello", "Hullo", 1))
 	if changed.ARC.Result != Fail || changed.ARC.Reason == "" || !strings.Contains(changed.Field(), "\tarc=fail reason=\"") {
 		t.Errorf("ARC of a modified message = %+v, want fail with a reason in: %s", changed.ARC, changed.Field())
 	}
 	away := strings.NewReplacer("s=s;", "s=broken;").Replace(sealed)
-	if got := c.judge(t, "", away).ARC; got.Result != TempError {
+	if got := c.evaluate(t, "", away).ARC; got.Result != TempError {
 		t.Errorf("ARC with a failing key lookup = %+v, want temperror", got)
 	}
 }
 
 // One domain's unresponsive name servers do not prevent another domain's DMARC check.
-func TestSilenceOfOneIsNotAnothers(t *testing.T) {
+func TestDNSTimeoutsAreIndependentPerDomain(t *testing.T) {
 	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -257,7 +257,7 @@ func TestSilenceOfOneIsNotAnothers(t *testing.T) {
 	}
 	defer resolver.Close()
 	c := New(Options{Resolver: resolver, Hostname: "mx.example.org", Time: 200 * time.Millisecond})
-	content := newSigner(t, "silent.test").sign(t, strings.Replace(letter, "From: ", "From: eve@silent.test, ", 1))
+	content := newSigner(t, "silent.test").sign(t, strings.Replace(testMessage, "From: ", "From: eve@silent.test, ", 1))
 	r, err := c.Message(t.Context(), strings.NewReader(content), SPF{Result: None})
 	if err != nil {
 		t.Fatal(err)
