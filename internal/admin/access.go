@@ -14,26 +14,27 @@ import (
 	"quorumta/internal/admin/token"
 )
 
-// How long rights last where nobody says, and at most.
+// The default and maximum validity periods of an access grant.
 const (
 	defaultAccessLife = 365 * 24 * time.Hour
 	longestAccessLife = 5 * 365 * 24 * time.Hour
 )
 
-// Authority is the cluster's CA, for the server: all fields, or none.
+// Authority gives the server access to the cluster's CA. Set all of its fields or none.
 type Authority struct {
-	// Sign has a certificate made for a person with the public key, PKIX in DER, and
-	// returns it and the CA's own, PEM.
+	// Sign issues a certificate for a user's public key (PKIX, DER). It returns the certificate and the CA
+	// certificate in PEM.
 	Sign func(ctx context.Context, name string, key []byte, expires time.Time) (cert, ca string, err error)
-	// CA is the certificate of the CA by which the admin port is known, PEM.
+	// CA returns the CA certificate, in PEM, that clients use to verify the admin port.
 	CA func() string
-	// Exchange has all members change to a new CA.
+	// Exchange rotates the CA on all members.
 	Exchange func(ctx context.Context) (*api.Exchanged, error)
-	// Renew gives a member, or with "" all of them, new certificates.
+	// Renew issues a new certificate to a member, or to all members if node is "".
 	Renew func(ctx context.Context, node string) (*api.Renewed, error)
 }
 
-// grant gives a right to the admin port.
+// grant gives a user access to the admin port. It issues a certificate if the request has a public key, and a
+// token otherwise.
 func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, error) {
 	life, kind := time.Duration(q.LifeSeconds)*time.Second, "certificate"
 	if len(q.Key) == 0 {
@@ -77,7 +78,7 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 	return out, refusable(s.node.Grant(ctx, a))
 }
 
-// accessList tells who has rights.
+// accessList returns the certificates and tokens that have been granted access to the admin port.
 func (s *Server) accessList(context.Context, *struct{}) (*api.AccessList, error) {
 	m := s.node.Map()
 	out := &api.AccessList{Access: []api.Access{}}
@@ -102,7 +103,8 @@ func (s *Server) accessList(context.Context, *struct{}) (*api.AccessList, error)
 	return out, nil
 }
 
-// trustedSince is the date of the oldest CA that members trust; zero where that is the configuration's.
+// trustedSince returns the creation time of the oldest CA in authorities. It returns the zero time if one
+// cannot be parsed, or if there are none because members trust the configured CA.
 func trustedSince(authorities [][]byte) (since time.Time) {
 	for _, der := range authorities {
 		ca, err := x509.ParseCertificate(der)
@@ -116,7 +118,7 @@ func trustedSince(authorities [][]byte) (since time.Time) {
 	return since
 }
 
-// revoke takes rights away.
+// revoke revokes all certificates and tokens issued to a name.
 func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Done, error) {
 	before := len(s.node.Map().Access)
 	if err := s.node.Revoke(ctx, q.Name, attributed(ctx, q.By)); err != nil {
@@ -125,8 +127,8 @@ func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Done, e
 	return &api.Done{Count: max(1, before-len(s.node.Map().Access))}, nil
 }
 
-// exchange has the members change to a new CA. The caller's own certificate is of the old
-// one: it gets a new one, with the right to everything that the exchange took.
+// rotateCA replaces the CA on all members. That invalidates the caller's certificate, so if the request has a
+// public key, the caller gets a new certificate with the admin role.
 func (s *Server) exchange(ctx context.Context, q *api.ExchangeRequest) (*api.Exchanged, error) {
 	if s.authority.Exchange == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
@@ -144,7 +146,8 @@ func (s *Server) exchange(ctx context.Context, q *api.ExchangeRequest) (*api.Exc
 
 var errNoAuthority = errors.New("this node cannot sign certificates; send the request to another node")
 
-// refusable is an error of a decision: it says what to do, unless nobody could decide.
+// asPreconditionError gives err the code FailedPrecondition, unless it is nil or means that the cluster could
+// not reach a decision.
 func refusable(err error) error {
 	if err == nil || errors.Is(err, cluster.ErrNotLeader) || errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, cluster.ErrUnknownOutcome) {
 		return err

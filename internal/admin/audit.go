@@ -20,10 +20,11 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// longestRecord bounds what is logged of a request, bytes.
+// maxLoggedRequest is the maximum number of bytes of a request that are logged.
 const longestRecord = 1000
 
-// record logs an act, and adds it to the audit trail: who did what to what, and what became of it.
+// auditRequest logs a request and its outcome, and adds it to the audit log. It skips procedures that need
+// only the viewer role.
 func (s *Server) record(ctx context.Context, method string, request, answer any, err error) {
 	if needed(method) == cluster.Look || s.log == nil {
 		return
@@ -31,7 +32,7 @@ func (s *Server) record(ctx context.Context, method string, request, answer any,
 	if secret, ok := request.(interface{ Redacted() any }); ok {
 		request = secret.Redacted()
 	}
-	text, _ := json.Marshal(request) // for people; what cannot be encoded stays away
+	text, _ := json.Marshal(request) // on failure the request is left out of the record
 	a := actOf(method, text)
 	a.By = attributed(ctx, a.By)
 	attributes := []any{"method", "/v1/" + method, "by", a.By, "request", string(text[:min(len(text), longestRecord)])}
@@ -39,11 +40,11 @@ func (s *Server) record(ctx context.Context, method string, request, answer any,
 		attributes = append(attributes, "error", err.Error())
 		a.Error = err.Error()
 		if told, ok := errors.AsType[*connect.Error](err); ok {
-			a.Error = told.Message() // without its code
+			a.Error = told.Message() // without the Connect code
 		}
 	}
 	s.log.InfoContext(ctx, "operator", attributes...)
-	if push, ok := request.(api.PushRequest); method == "AccessList" || ok && push.Check { // nothing is changed
+	if push, ok := request.(api.PushRequest); method == "AccessList" || ok && push.Check { // these requests change nothing
 		return
 	}
 	if err == nil {
@@ -52,14 +53,14 @@ func (s *Server) record(ctx context.Context, method string, request, answer any,
 	s.Audit(ctx, a)
 }
 
-// Audit adds an act to the trail: also one that did not come by this API.
+// Audit adds an action to the audit log, if there is one. The action need not have come through this API.
 func (s *Server) Audit(ctx context.Context, a audit.Act) {
 	if s.records.Audit != nil {
 		s.records.Audit.Add(ctx, a)
 	}
 }
 
-// commands are what people call the procedures that change something, or give something away.
+// commands maps audited procedures to the command names that appear in the audit log.
 var commands = map[string]string{
 	"ClusterDrain": "cluster drain", "ClusterTransfer": "cluster transfer", "ClusterToken": "cluster token", "ClusterRemove": "cluster remove",
 	"ClusterShards": "cluster shards", "ClusterUpgradeFinish": "cluster upgrade finish", "ClusterSkip": "cluster skip", "ClusterBackup": "cluster backup",
@@ -69,10 +70,11 @@ var commands = map[string]string{
 	"CertificateRenew": "cluster certificate renew", "ConfigurationPush": "cluster config push", "ConfigurationConfirm": "cluster config confirm", "NodeProfile": "cluster profile", "ViewLink": "view",
 }
 
-// actOf says in the words of the commands what a request asks for.
+// describeRequest converts a procedure name and its JSON request into an audit record, worded like the
+// corresponding command.
 func actOf(method string, request []byte) audit.Act {
 	var fields map[string]any
-	_ = json.Unmarshal(request, &fields) // we have encoded it
+	_ = json.Unmarshal(request, &fields) // the caller has just encoded it
 	take := func(key string) string {
 		text, _ := fields[key].(string)
 		delete(fields, key)
@@ -111,7 +113,7 @@ func actOf(method string, request []byte) audit.Act {
 	return a
 }
 
-// field is a key of a request with its value, for people.
+// formatField formats a JSON key and its value for the audit log.
 func field(key string, value any) string {
 	n, _ := value.(float64)
 	switch {
@@ -133,6 +135,7 @@ func field(key string, value any) string {
 	return strings.ReplaceAll(key, "_", " ") + " " + plain(value)
 }
 
+// formatValue formats a decoded JSON value as plain text.
 func plain(value any) string {
 	var parts []string
 	switch v := value.(type) {
@@ -152,7 +155,8 @@ func plain(value any) string {
 	return fmt.Sprint(value)
 }
 
-// addResult adds what an answer says of an act. Most are not looked at: they may have secrets.
+// addResult adds the outcome in a response to an audit record. It ignores most response types, because they
+// may contain secrets.
 func addResult(a *audit.Act, answer any) {
 	a.Count = len(a.Touched)
 	switch answer := answer.(type) {
@@ -177,6 +181,7 @@ func addResult(a *audit.Act, answer any) {
 	}
 }
 
+// auditList returns the audit records that match the request, newest first.
 func (s *Server) audit(_ context.Context, q *api.AuditRequest) (*api.Audit, error) {
 	if q.Limit < 0 || q.Limit > most {
 		return nil, invalid("the limit must be between 1 and %d", most)
@@ -196,7 +201,7 @@ func (s *Server) audit(_ context.Context, q *api.AuditRequest) (*api.Audit, erro
 				continue
 			}
 		}
-		if n := len(out.Acts); n >= cmp.Or(q.Limit, 100) && !a.At.Equal(out.Acts[n-1].At.Time) { // who goes on asks for those before the last
+		if n := len(out.Acts); n >= cmp.Or(q.Limit, 100) && !a.At.Equal(out.Acts[n-1].At.Time) { // the next page is requested by time, so never split equal times
 			out.More = true
 			break
 		}
@@ -208,7 +213,7 @@ func (s *Server) audit(_ context.Context, q *api.AuditRequest) (*api.Audit, erro
 	return out, nil
 }
 
-// timeOf is the inverse of maybe.
+// timeOrZero returns the time in t, or the zero time if t is nil. It is the inverse of optionalTime.
 func timeOf(t *api.Time) time.Time {
 	if t == nil {
 		return time.Time{}

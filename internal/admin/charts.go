@@ -12,17 +12,18 @@ import (
 	"quorumta/internal/admin/stats"
 )
 
-// Records are what a node keeps beside the history of messages. A field that is nil is not kept.
+// Records holds the stores that a node keeps in addition to the message history. Any field may be nil.
 type Records struct {
 	Stats    *stats.Keeper
 	Refusals *rejectlog.Log
 	Audit    *audit.Trail
 }
 
-// OfferRecords lets the server answer from them. It is called before Serve.
+// OfferRecords sets the stores for statistics, rejections and audit records. Call it before Serve.
 func (s *Server) OfferRecords(r Records) { s.records = r }
 
-// span finds the time that a request means.
+// chartSpan parses the period of a chart request, "day" by default. It fails if the node collects no
+// statistics.
 func (s *Server) span(last string) (stats.Span, error) {
 	span, ok := stats.SpanOf(cmp.Or(last, "day"))
 	switch {
@@ -34,6 +35,8 @@ func (s *Server) span(last string) (stats.Span, error) {
 	return span, nil
 }
 
+// chart returns mail counts over time, for all mail or for one domain, host, client, login, sender or
+// application.
 func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
 	span, err := s.span(q.Last)
 	if err != nil {
@@ -62,7 +65,7 @@ func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, er
 	return out, nil
 }
 
-// countsOf is a row as the API has it; nil is one of zeros.
+// countsOf converts a statistics row to its API form. A nil row yields zero counts.
 func countsOf(r *stats.Row) api.Counts {
 	if r == nil {
 		return api.Counts{}
@@ -74,7 +77,8 @@ func countsOf(r *stats.Row) api.Counts {
 	}
 }
 
-// orders are what a list can be sorted by. A host is given no recipients: it counts by those that were tried.
+// sortKeys maps each sort order of the top list to its value. Hosts have no count of accepted recipients, so
+// delivered and failed recipients stand in for it.
 var orders = map[string]func(*api.Counts) uint64{
 	"recipients": func(c *api.Counts) uint64 { return cmp.Or(c.Recipients, c.Delivered+c.Failed) },
 	"messages":   func(c *api.Counts) uint64 { return c.Messages },
@@ -87,6 +91,7 @@ var orders = map[string]func(*api.Counts) uint64{
 	"time":       func(c *api.Counts) uint64 { return uint64(c.HalfWithinMS) },
 }
 
+// top ranks the logins, clients, senders, applications, domains or hosts by their mail counts.
 func (s *Server) top(ctx context.Context, q *api.TopRequest) (*api.Top, error) {
 	span, err := s.span(q.Last)
 	kind, ok := stats.KindOf(q.By)
@@ -111,7 +116,7 @@ func (s *Server) top(ctx context.Context, q *api.TopRequest) (*api.Top, error) {
 		if totals.Before != nil {
 			row.Before = new(countsOf(totals.Before[name]))
 		}
-		if row.Counts != (api.Counts{}) { // else its mail has only waited
+		if row.Counts != (api.Counts{}) { // skip names that only had queued mail
 			out.Rows = append(out.Rows, row)
 		}
 	}

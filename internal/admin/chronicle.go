@@ -18,30 +18,32 @@ import (
 )
 
 const (
-	// skew is how far the clocks of nodes may be apart for events to be in order.
+	// skew is the largest clock difference between nodes for which events are still sent in order.
 	skew = 2 * time.Second
-	// readAhead is of how many messages the histories are read at a time.
+	// readAhead is the number of message histories that are read concurrently.
 	readAhead = 32
 )
 
-// chronicle tells events in the order of time.
+// chronicle is the state of one event stream in chronological order.
 type chronicle struct {
 	server *Server
 	ask    *api.EventsRequest
 	book   addressBook
-	// senders of messages that are followed, where the sender is asked for.
+	// senders caches envelope senders if the request filters by sender.
 	senders map[mail.MessageID]mail.Address
 	send    func(*api.Event) error
 	later   happened
 	refused refusalEvents
-	// told are the newest records that were told, so that following does not repeat them.
+	// sent holds the keys of the most recent history records that were sent, so that following does not repeat
+	// them.
 	told map[string]bool
-	// began is when following began, and caughtUp when the history had been told.
+	// began is when the stream started, and caughtUp when the history had been sent, plus skew.
 	began, caughtUp time.Time
 	pushed          int
 }
 
-// chronicle answers a request for events by time, recipient or sender.
+// streamChronologically sends the events that match a request's time, recipient or sender filter in
+// chronological order, together with rejections. It then follows new events if requested.
 func (s *Server) chronicle(ctx context.Context, id mail.MessageID, ask *api.EventsRequest, send func(*api.Event) error) error {
 	if ask.Follow && ask.Until != nil {
 		return invalid("follow cannot be combined with until")
@@ -92,7 +94,8 @@ func (s *Server) chronicle(ctx context.Context, id mail.MessageID, ask *api.Even
 	}
 }
 
-// past tells what is on record.
+// sendHistory sends the matching events that are already recorded. If some shards did not respond, it sends
+// what it has and returns an error.
 func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
 	ids, missing := []mail.MessageID{id}, []string(nil)
 	if id == "" {
@@ -111,7 +114,7 @@ func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
 		if err := errors.Join(errs...); err != nil {
 			return err
 		}
-		// Nothing older can come than what the next message begins with.
+		// IDs are in order of time, so no event still to be read is older than the first ID of this batch.
 		if err := c.until(ctx, some[0].Time().Add(-skew)); err != nil {
 			return err
 		}
@@ -131,8 +134,9 @@ func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
 	return nil
 }
 
-// push has the records of a history wait for their turn. Each takes the recipients along: the address book
-// holds fewer messages than a backlog has, and would ask for each of them again.
+// push adds the records of one message's history to the pending heap, unless the sender does not match. Each
+// record carries its recipients: the recipient cache is smaller than a large backlog and would have to fetch
+// each message again.
 func (c *chronicle) push(ctx context.Context, history []state.Record) {
 	if len(history) == 0 || c.ask.Sender != "" && !c.sentBy(ctx, history[0]) {
 		return
@@ -147,7 +151,8 @@ func (c *chronicle) push(ctx context.Context, history []state.Record) {
 	}
 }
 
-// messages lists those that may have such events, the oldest first.
+// findMessages returns the IDs of the messages that may have matching events, oldest first, and the reasons
+// why any may be missing.
 func (c *chronicle) messages(ctx context.Context) (ids []mail.MessageID, missing []string, err error) {
 	q := addressed(c.ask)
 	if c.ask.Since != nil {
@@ -176,7 +181,7 @@ func (c *chronicle) messages(ctx context.Context) (ids []mail.MessageID, missing
 	}
 }
 
-// addressed is a search for the sender and the recipient that a request names.
+// addressQuery builds a search query for the sender and recipient in an events request.
 func addressed(ask *api.EventsRequest) (q words.Query) {
 	for kind, text := range map[words.Kind]string{words.To: ask.Recipient, words.From: ask.Sender} {
 		if text != "" {
@@ -186,7 +191,7 @@ func addressed(ask *api.EventsRequest) (q words.Query) {
 	return q
 }
 
-// folded is an address or a domain as it is compared; "<>" is the null sender.
+// foldAddress normalizes an address or domain for comparison. It leaves the null sender "<>" unchanged.
 func folded(text string) string {
 	if text == "<>" {
 		return text
@@ -194,7 +199,8 @@ func folded(text string) string {
 	return mail.Fold(text)
 }
 
-// until tells what waits and is older than a time; zero: all.
+// sendBefore sends the pending records that are older than end, interleaved with rejections. A zero end sends
+// all of them.
 func (c *chronicle) until(ctx context.Context, end time.Time) error {
 	for len(c.later) > 0 && (end.IsZero() || c.later[0].At.Before(end)) {
 		r := heap.Pop(&c.later).(happening)
@@ -214,12 +220,12 @@ func (c *chronicle) until(ctx context.Context, end time.Time) error {
 	return nil
 }
 
-// recordName tells a record from others.
+// recordKey returns a string that identifies a record, for deduplication.
 func recordName(r state.Record) string {
 	return fmt.Sprint(r.ID, r.At.UnixMilli(), r.Event.Kind(), r.Event)
 }
 
-// sendRecord sends the events of a record that is followed.
+// sendRecord sends the events of a new record if its message matches the sender filter.
 func (c *chronicle) sendRecord(ctx context.Context, r state.Record) error {
 	if c.ask.Sender != "" && !c.sentBy(ctx, r) {
 		return nil
@@ -227,7 +233,7 @@ func (c *chronicle) sendRecord(ctx context.Context, r state.Record) error {
 	return c.sendEvents(r, c.book.of(ctx, r))
 }
 
-// sendEvents sends those of a record that were asked for. to are the recipients of its message.
+// sendEvents sends the events of r that match the recipient filter. to lists the recipients of the message.
 func (c *chronicle) sendEvents(r state.Record, to []string) error {
 	for _, e := range flatten(r, to) {
 		if c.ask.Recipient != "" && !concerns(&e, to, mail.Fold(c.ask.Recipient)) {
@@ -240,7 +246,7 @@ func (c *chronicle) sendEvents(r state.Record, to []string) error {
 	return nil
 }
 
-// sentBy reports whether the message is from the sender that was asked for.
+// matchesSender reports whether the message of r matches the request's sender filter.
 func (c *chronicle) sentBy(ctx context.Context, r state.Record) bool {
 	from, ok := c.senders[r.ID]
 	if !ok {
@@ -249,7 +255,7 @@ func (c *chronicle) sentBy(ctx context.Context, r state.Record) bool {
 		}
 		history := []state.Record{r}
 		if _, born := r.Event.(*event.Accepted); !born {
-			_, history, _ = c.server.queue.Show(ctx, r.ID) // of what is gone nobody knows the sender
+			_, history, _ = c.server.queue.Show(ctx, r.ID) // the sender is unknown if the history has expired
 		}
 		if len(history) > 0 {
 			if a, born := history[0].Event.(*event.Accepted); born {
@@ -261,8 +267,8 @@ func (c *chronicle) sentBy(ctx context.Context, r state.Record) bool {
 	return words.Names(from, folded(c.ask.Sender))
 }
 
-// concerns reports whether an event is about a recipient, by its address or its domain. to are the
-// recipients of the message: what is about the whole of it is about each.
+// concernsRecipient reports whether e concerns a recipient that matches wanted, an address or a domain. An
+// event about the whole message concerns every recipient in to.
 func concerns(e *api.Event, to []string, wanted string) bool {
 	fits := func(address string) bool {
 		a, err := mail.ParseAddress(address)
@@ -274,14 +280,15 @@ func concerns(e *api.Event, to []string, wanted string) bool {
 	return slices.ContainsFunc(to, fits)
 }
 
-// happening is a record, the recipients of its message, and its place in the order of reading.
+// pendingRecord is a record waiting to be sent, with the recipients of its message and a sequence number that
+// breaks ties.
 type happening struct {
 	state.Record
 	to []string
 	n  int
 }
 
-// happened are records, the oldest first.
+// recordHeap is a min-heap of records, ordered by time.
 type happened []happening
 
 func (h happened) Len() int { return len(h) }

@@ -9,26 +9,27 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Configurations are what the cluster keeps for all nodes to run, for the server: all fields, or
-// none.
+// Configurations gives the server access to the configurations that are pushed to all nodes. Set all of its
+// fields or none.
 type Configurations struct {
 	Push func(context.Context, api.PushRequest) (*api.PushAnswer, error)
 	Show func(ctx context.Context, number uint64) (*api.ShownConfiguration, error)
 	List func() []api.Pushed
-	// Forecast plays mail through one, and tells how far it is meanwhile.
+	// Forecast replays past mail through a configuration and reports its progress to the callback.
 	Forecast    func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
 	Confirm     func(context.Context, api.ConfirmRequest) (*api.Unconfirmed, error)
 	Unconfirmed func() *api.Unconfirmed
 }
 
-// OfferConfigurations lets the server push configurations. It is called before Serve.
+// OfferConfigurations enables the procedures for pushed configurations. Call it before Serve.
 func (s *Server) OfferConfigurations(c Configurations) { s.configurations = c }
 
-// mostToConfirm is a week, in seconds.
+// maxConfirmSeconds is the longest confirmation timeout, one week.
 const mostToConfirm = 7 * 24 * 60 * 60
 
 var errNoConfigurations = errors.New("this node does not store pushed configurations; send the request to another node")
 
+// pushConfiguration validates a push request and distributes the configuration to all members.
 func (s *Server) push(ctx context.Context, q *api.PushRequest) (*api.PushAnswer, error) {
 	if s.configurations.Push == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
@@ -45,6 +46,7 @@ func (s *Server) push(ctx context.Context, q *api.PushRequest) (*api.PushAnswer,
 	return answer, refusable(err)
 }
 
+// showConfiguration returns a pushed configuration without its secrets.
 func (s *Server) showConfiguration(ctx context.Context, q *api.ShowConfigurationRequest) (*api.ShownConfiguration, error) {
 	if s.configurations.Show == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
@@ -53,6 +55,7 @@ func (s *Server) showConfiguration(ctx context.Context, q *api.ShowConfiguration
 	return shown, refusable(err)
 }
 
+// confirmConfiguration confirms or rolls back the push that is awaiting confirmation.
 func (s *Server) confirm(ctx context.Context, q *api.ConfirmRequest) (*api.Unconfirmed, error) {
 	if s.configurations.Confirm == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
@@ -63,8 +66,8 @@ func (s *Server) confirm(ctx context.Context, q *api.ConfirmRequest) (*api.Uncon
 	return answer, refusable(err)
 }
 
-// Forecast plays the mail on record through a configuration, and tells how far it is meanwhile. It is for
-// administrators alone: the text may name any file and any database.
+// Forecast replays recorded mail through a configuration to preview its impact, and reports progress to the
+// callback. Only administrators may use it, because the configuration can name any file or database.
 func (s *Server) Forecast(ctx context.Context, q api.ForecastRequest, tell func(*api.ForecastPart) error) (*api.Forecast, error) {
 	switch {
 	case s.configurations.Forecast == nil:
@@ -75,6 +78,7 @@ func (s *Server) Forecast(ctx context.Context, q api.ForecastRequest, tell func(
 	return s.configurations.Forecast(ctx, q, tell)
 }
 
+// streamForecast streams the progress of Forecast, followed by its result.
 func (s *Server) streamForecast(ctx context.Context, q *connect.Request[api.ForecastRequest], out *connect.ServerStream[api.ForecastPart]) error {
 	s.log.InfoContext(ctx, "operator", "method", "/v1/ConfigurationForecast", "by", attributed(ctx, ""))
 	f, err := s.Forecast(ctx, *q.Msg, out.Send)

@@ -8,9 +8,10 @@ import (
 	"quorumta/mail"
 )
 
-// mostContent bounds what is given of a message, bytes.
+// maxContentBytes is the maximum amount of a message's content that is returned.
 const mostContent = 1 << 20
 
+// messageContent returns the content of a queued message, truncated to the requested size.
 func (s *Server) content(ctx context.Context, q *api.ContentRequest) (*api.Content, error) {
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {

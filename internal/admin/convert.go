@@ -13,9 +13,10 @@ import (
 	"quorumta/queue/state"
 )
 
-// phases are the names of state.Phase.
+// phases holds the API name of each state.Phase.
 var phases = []string{"pending", "in_flight", "delivered", "failed", "expired", "removed", "bounced", "expanded", "held"}
 
+// enumName returns names[v], or v in decimal if it is out of range.
 func name[T ~uint8](names []string, v T) string {
 	if int(v) < len(names) {
 		return names[v]
@@ -23,7 +24,7 @@ func name[T ~uint8](names []string, v T) string {
 	return fmt.Sprint(v)
 }
 
-// message turns an open message into its JSON form, as it is at the time now.
+// toAPIMessage converts a queued message to its API form, with its state as of now.
 func message(m *state.Message, now time.Time) api.Message {
 	out := api.Message{
 		ID: m.Accepted.ID, At: api.Time{Time: m.At}, State: queue.State(m, now), From: m.Accepted.Envelope.From.String(),
@@ -46,6 +47,7 @@ func message(m *state.Message, now time.Time) api.Message {
 	return out
 }
 
+// optionalTime converts t to its API form, or returns nil if it is zero.
 func maybe(t time.Time) *api.Time {
 	if t.IsZero() {
 		return nil
@@ -53,6 +55,7 @@ func maybe(t time.Time) *api.Time {
 	return &api.Time{Time: t}
 }
 
+// formatReply formats an SMTP reply, or returns only its text if it has no code.
 func reply(r mail.Reply) string {
 	if r.Code == 0 {
 		return r.Text
@@ -60,8 +63,8 @@ func reply(r mail.Reply) string {
 	return r.String()
 }
 
-// flatten turns a record into one Event, or one for each recipient it is
-// about, named by to.
+// toAPIEvents converts a record to one API event, or to one per recipient that it concerns. to lists the
+// message's recipients by index.
 func flatten(r state.Record, to []string) []api.Event {
 	base := api.Event{Event: r.Event.Kind().String(), At: api.Time{Time: r.At}, ID: r.ID, Term: r.Term}
 	switch e := r.Event.(type) {
@@ -111,7 +114,7 @@ func flatten(r state.Record, to []string) []api.Event {
 	return []api.Event{base}
 }
 
-// act fills in what an operator's act, or an expansion, says.
+// operatorEvent returns base with the details of an operator action or alias expansion filled in.
 func act(base api.Event, e event.Event, to []string) api.Event {
 	switch e := e.(type) {
 	case *event.Held:
@@ -142,8 +145,8 @@ func act(base api.Event, e event.Event, to []string) api.Event {
 	return base
 }
 
-// called is what a recipient in the place of another is called: its address, or
-// the command or file that an alias names.
+// childName returns the address of a recipient that results from alias expansion, or the command or file that
+// the alias names.
 func called(c event.Child) string {
 	if c.Item != "" {
 		return c.Item
@@ -151,7 +154,7 @@ func called(c event.Child) string {
 	return c.Address.String()
 }
 
-// each repeats an event for its recipients.
+// perRecipient returns a copy of base for each of the recipient indexes.
 func each(base api.Event, recipients []uint32, to []string) []api.Event {
 	out := make([]api.Event, 0, len(recipients))
 	for _, n := range recipients {
@@ -162,6 +165,7 @@ func each(base api.Event, recipients []uint32, to []string) []api.Event {
 	return out
 }
 
+// recipientAddress returns to[n], or "#n" if the index is out of range.
 func address(to []string, n uint32) string {
 	if int(n) < len(to) {
 		return to[n]
@@ -169,6 +173,7 @@ func address(to []string, n uint32) string {
 	return fmt.Sprintf("#%d", n)
 }
 
+// withAttempt returns base with the details of a delivery attempt filled in.
 func tried(base api.Event, a event.Attempt, kind event.ErrorKind) api.Event {
 	base.Node, base.Attempt = a.Node, a.Number
 	base.Attempted = &api.Attempted{
@@ -178,7 +183,7 @@ func tried(base api.Event, a event.Attempt, kind event.ErrorKind) api.Event {
 	return base
 }
 
-// digest is a digest as api.Born has it.
+// formatDigest formats a content digest in hexadecimal, with the prefix "blake3:" if it is a BLAKE3 digest.
 func digest(d event.Digest) string {
 	text := hex.EncodeToString(d.Sum[:])
 	if d.By == event.BLAKE3 {
@@ -187,6 +192,7 @@ func digest(d event.Digest) string {
 	return text
 }
 
+// acceptanceDetails converts an Accepted event to its API form.
 func born(e *event.Accepted) *api.Born {
 	b := &api.Born{
 		From: e.Envelope.From.String(), To: addresses(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
@@ -206,6 +212,7 @@ func born(e *event.Accepted) *api.Born {
 	return b
 }
 
+// envelopeRecipients returns the recipient addresses of e as strings.
 func addresses(e mail.Envelope) []string {
 	to := make([]string, 0, len(e.Recipients))
 	for _, r := range e.Recipients {

@@ -1,5 +1,8 @@
-// Package admin is how an operator's commands reach a running node: a Connect
-// API under /v1/ whose messages are plain JSON, over a Unix socket or over TCP
-// with the cluster CA's certificates on both sides. What the command line
-// prints with --json is what goes over this wire.
+// Package admin serves the admin API, through which operator commands reach a running node.
+//
+// It is a Connect API under /v1/ with plain JSON messages, served on a Unix socket and on a TCP port with TLS.
+// Clients of the port authenticate with a certificate from the cluster's CA or with a token, and each
+// procedure requires a role. The command line's --json output is the API's response.
+//
+// Configure a Server completely before calling Serve. Requests are then handled concurrently.
 package admin

@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// reroute names the hosts of messages.
+// rerouteMessages overrides the next hops of one message or of the selected messages.
 func (s *Server) reroute(ctx context.Context, q *api.RerouteRequest) (*api.Done, error) {
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err
@@ -34,8 +34,7 @@ func (s *Server) reroute(ctx context.Context, q *api.RerouteRequest) (*api.Done,
 	return &api.Done{Count: 1}, nil
 }
 
-// bounceSome returns messages to their senders. Of those that were chosen, and not
-// named, the ones without a sender are left out, and it tells why others are.
+// bounceMessages returns one message, or the selected messages, to their senders.
 func (s *Server) bounceSome(ctx context.Context, q *api.BounceRequest) (*api.Done, error) {
 	by := attributed(ctx, q.By)
 	switch {
@@ -55,6 +54,8 @@ func (s *Server) bounceSome(ctx context.Context, q *api.BounceRequest) (*api.Don
 	return &api.Done{Count: 1}, s.bounce(ctx, id, by, q.Why)
 }
 
+// bounceAll bounces the selected messages. It skips those with a null sender, and lists in Done.Left why the
+// queue refused any others.
 func (s *Server) bounceAll(ctx context.Context, q *api.BounceRequest, by string) (*api.Done, error) {
 	done := &api.Done{}
 	for cursor := ""; ; {
@@ -82,7 +83,7 @@ func (s *Server) bounceAll(ctx context.Context, q *api.BounceRequest, by string)
 	}
 }
 
-// edit changes the recipients of a message.
+// editRecipients drops, adds or replaces recipients of a queued message.
 func (s *Server) edit(ctx context.Context, q *api.EditRequest) (*api.Done, error) {
 	by := attributed(ctx, q.By)
 	if by == "" {
@@ -102,7 +103,7 @@ func (s *Server) edit(ctx context.Context, q *api.EditRequest) (*api.Done, error
 	return &api.Done{Count: 1}, nil
 }
 
-// wish reads the addresses of a request.
+// parseEdit parses the addresses in an edit request and returns the first error.
 func wish(q *api.EditRequest) (w queue.Wish, err error) {
 	read := func(text string) mail.Address {
 		a, wrong := mail.ParseAddress(text)
@@ -127,7 +128,7 @@ func wish(q *api.EditRequest) (w queue.Wish, err error) {
 	return w, err
 }
 
-// edited is an event for each recipient that was dropped, replaced or added.
+// editEvents returns one API event for each recipient that was dropped, replaced or added.
 func edited(base api.Event, e *event.Edited, to []string) []api.Event {
 	out := each(base, e.Drop, to)
 	for i := range e.Add {
@@ -141,9 +142,10 @@ func edited(base api.Event, e *event.Edited, to []string) []api.Event {
 	return out
 }
 
-// mostResent bounds the recipients that are named for a message which is sent again.
+// maxResendRecipients is the maximum number of recipients in a resend request.
 const mostResent = 1000
 
+// resend queues a completed message again and returns the ID of the new message.
 func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.Resent, error) {
 	by := attributed(ctx, q.By)
 	id, err := mail.ParseMessageID(string(q.ID))

@@ -9,20 +9,20 @@ import (
 	"quorumta/queue/state"
 )
 
-// mostHeld is how many new records wait while the history is told.
+// maxBuffered is the maximum number of new records that a follower buffers.
 const mostHeld = 100_000
 
-// follower keeps what happens until it is asked for.
+// follower buffers new records while a stream is busy, for example with sending the history.
 type follower struct {
 	mu      sync.Mutex
 	records []state.Record
-	ended   error // why nothing follows
+	ended   error // why following ended
 	over    bool
 	wake    chan struct{}
 	running sync.WaitGroup
 }
 
-// begin follows until ctx ends.
+// start begins to buffer new records in a goroutine, until ctx is done or the buffer is full.
 func (f *follower) begin(ctx context.Context, s *Server) {
 	f.wake = make(chan struct{}, 1)
 	f.running.Go(func() {
@@ -43,6 +43,7 @@ func (f *follower) begin(ctx context.Context, s *Server) {
 	})
 }
 
+// signal wakes a goroutine that is waiting in next, without blocking.
 func (f *follower) signal() {
 	select {
 	case f.wake <- struct{}{}:
@@ -50,8 +51,8 @@ func (f *follower) signal() {
 	}
 }
 
-// next waits for records, until it is time to look for refusals. There are none, and no error, once ctx
-// has ended.
+// next waits for buffered records and returns them. It returns nil, nil when it is time to poll for
+// rejections, or when ctx is done.
 func (f *follower) next(ctx context.Context) ([]state.Record, error) {
 	for {
 		f.mu.Lock()
@@ -71,5 +72,5 @@ func (f *follower) next(ctx context.Context) ([]state.Record, error) {
 	}
 }
 
-// wait waits until nothing of it is running. Its context must have ended.
+// wait waits for the follower's goroutine to exit. Cancel its context first.
 func (f *follower) wait() { f.running.Wait() }

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// gatherTime is how long what is sent on a stream waits for more.
+// flushDelay is how long a flush is delayed so that more messages can share it.
 const gatherTime = 20 * time.Millisecond
 
-// gathering has a stream's messages go out together that are sent within gatherTime. The
-// history of a million messages would else cost two wake-ups for each event.
+// batchFlushes wraps h so that stream messages written within flushDelay are flushed together. Otherwise every
+// event of a large history would cost two wake-ups.
 func gathering(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		g := &gatherer{ResponseWriter: w}
@@ -19,26 +19,28 @@ func gathering(h http.Handler) http.Handler {
 	})
 }
 
-// gatherer puts off flushes. net/http flushes once more when the handler has returned.
+// batchingWriter is a ResponseWriter that delays flushes. net/http flushes once more after the handler
+// returns.
 type gatherer struct {
 	http.ResponseWriter
 
 	mu    sync.Mutex
-	begun bool // the header is out, so that a later flush does not read it
+	begun bool // the header has been sent, so a delayed flush will not read it
 	timer *time.Timer
 	ended bool
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap returns the underlying writer for http.ResponseController.
 func (g *gatherer) Unwrap() http.ResponseWriter { return g.ResponseWriter }
 
+// Write writes to the underlying writer, excluding a concurrent delayed flush.
 func (g *gatherer) Write(b []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.ResponseWriter.Write(b)
 }
 
-// Flush implements http.Flusher.
+// Flush implements http.Flusher. The first call flushes immediately, and later calls within flushDelay.
 func (g *gatherer) Flush() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -64,7 +66,7 @@ func (g *gatherer) flushLocked() {
 	}
 }
 
-// end is called when the handler returns: its writer is not to be used any more.
+// stop cancels any pending flush. Call it when the handler returns, after which the writer must not be used.
 func (g *gatherer) end() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -18,27 +18,25 @@ import (
 	"quorumta/internal/security/clientlimit"
 )
 
-// Options says where the API listens. An empty address is not listened on.
+// Options configures the API's listeners. An empty address disables its listener.
 type Options struct {
-	// Socket is a path; it gets mode 0660 and the group quorumta where there
-	// is one.
+	// Socket is the path of the Unix socket. It gets mode 0660 and, if possible, the group quorumta.
 	Socket string
-	// Listen is host:port, TLS its configuration: the node's certificate, and
-	// client certificates of the cluster's CA required. What each may do the
-	// cluster's map says.
+	// Listen is the host:port of the admin port. TLS holds the node's certificate and requires client
+	// certificates from the cluster's CA. The cluster map assigns each client its role.
 	Listen string
 	TLS    *tls.Config
-	// Guard is what the port has in common with others; the zero Guard: nothing.
+	// Guard holds the limits shared with the node's other listeners. The zero value shares none.
 	Guard clientlimit.Guard
 	Log   *slog.Logger
-	// Authority signs for administrators.
+	// Authority issues certificates to administrators.
 	Authority Authority
 }
 
-// mostConnections is how many the socket has at once, and the port.
+// maxConnections is the connection limit of the socket and, separately, of the port.
 const mostConnections = 400
 
-// Serve answers on the socket and the port until ctx ends.
+// Serve serves the API on the socket and the port until ctx is done.
 func (s *Server) Serve(ctx context.Context, o Options) error {
 	var listeners []net.Listener
 	if o.Socket != "" {
@@ -66,7 +64,7 @@ func (s *Server) Serve(ctx context.Context, o Options) error {
 	h := &http.Server{
 		Handler: s.guarded(s.Handler(), open), ConnContext: withPeer, ConnState: open.state, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
 		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug),
-		// Requests end with the server: a stream of events would hold it.
+		// Cancel requests along with the server, or an event stream would delay shutdown.
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	ended := make(chan error, len(listeners))
@@ -88,6 +86,7 @@ func (s *Server) Serve(ctx context.Context, o Options) error {
 	return errors.Join(errs...)
 }
 
+// closeAll closes the listeners and returns their joined errors.
 func closeAll(listeners []net.Listener) error {
 	var errs []error
 	for _, l := range listeners {
@@ -96,7 +95,8 @@ func closeAll(listeners []net.Listener) error {
 	return errors.Join(errs...)
 }
 
-// listenSocket makes the socket, in place of one that a dead process left.
+// listenSocket creates the admin socket and sets its mode and group. It replaces a stale socket left by a dead
+// process.
 func listenSocket(path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("cannot create the directory for the admin socket: %w", err)
@@ -113,7 +113,7 @@ func listenSocket(path string) (net.Listener, error) {
 	}
 	if g, err := user.LookupGroup("quorumta"); err == nil {
 		if gid, err := strconv.Atoi(g.Gid); err == nil {
-			_ = os.Chown(path, -1, gid) // only root may; its own user's socket serves as well
+			_ = os.Chown(path, -1, gid) // may need root; the socket still works for its owner
 		}
 	}
 	return l, nil

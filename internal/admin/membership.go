@@ -15,13 +15,13 @@ import (
 	"quorumta/internal/admin/token"
 )
 
-// Bounds of a token's life.
+// The default validity period of all tokens, and the maximum for join tokens.
 const (
 	defaultTokenLife = 24 * time.Hour
 	longestTokenLife = 30 * 24 * time.Hour
 )
 
-// token draws a token that lets one node join.
+// createJoinToken generates a token that lets one node join the cluster.
 func (s *Server) token(ctx context.Context, q *api.TokenRequest) (*api.Token, error) {
 	life := time.Duration(q.LifeSeconds) * time.Second
 	switch {
@@ -49,8 +49,8 @@ func (s *Server) token(ctx context.Context, q *api.TokenRequest) (*api.Token, er
 	return &api.Token{Token: t.String(), Expires: api.Time{Time: expires}}, nil
 }
 
-// remove has a member leave. One that is alive ends its sessions by itself, and
-// is a member until then: no client is refused because a member left.
+// removeMember starts the removal of a member. A live node remains a member until it has finished its
+// sessions, so the removal causes no client to be rejected.
 func (s *Server) remove(ctx context.Context, q *api.RemoveRequest) (*api.Done, error) {
 	if !slices.ContainsFunc(s.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == q.Node }) {
 		return nil, invalid("%q is not a member of the cluster; run quorumta cluster status to list the nodes", q.Node)
@@ -61,6 +61,7 @@ func (s *Server) remove(ctx context.Context, q *api.RemoveRequest) (*api.Done, e
 	return &api.Done{}, nil
 }
 
+// setShards sets the number of shards that accept new mail.
 func (s *Server) shards(ctx context.Context, q *api.ShardsRequest) (*api.Done, error) {
 	if err := s.node.SetShards(ctx, q.Count); err != nil {
 		return nil, fmt.Errorf("cannot set the number of shards: %w", err)
@@ -68,7 +69,7 @@ func (s *Server) shards(ctx context.Context, q *api.ShardsRequest) (*api.Done, e
 	return &api.Done{Count: q.Count}, nil
 }
 
-// upgrade is how far the cluster's upgrade is.
+// upgradeStatus returns the cluster's format version and the version that each member supports.
 func (s *Server) upgrade(context.Context, *struct{}) (*api.Upgrade, error) {
 	m := s.node.Map()
 	out := &api.Upgrade{Level: m.Level, Members: []api.Release{}}
@@ -82,6 +83,8 @@ func (s *Server) upgrade(context.Context, *struct{}) (*api.Upgrade, error) {
 	return out, nil
 }
 
+// finishUpgrade enables the newest format version that all members support, and returns the resulting upgrade
+// status.
 func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.Upgrade, error) {
 	before, err := s.upgrade(ctx, q)
 	if err != nil {
@@ -90,7 +93,7 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.Upgrade, 
 	if err := s.node.FinishUpgrade(ctx); err != nil {
 		return nil, fmt.Errorf("cannot finish the upgrade: %w", err)
 	}
-	// The map that says so comes to this node a little later.
+	// The updated cluster map reaches this node a little later.
 	waiting, cancel := context.WithTimeout(ctx, mapBound)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -104,9 +107,10 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.Upgrade, 
 	return s.upgrade(ctx, q)
 }
 
-// mapBound is how long a change of the map may take to come here.
+// mapTimeout is how long to wait for a change of the cluster map to reach this node.
 const mapBound = 5 * time.Second
 
+// skipEntry makes all replicas of a shard skip one log entry instead of applying it.
 func (s *Server) skip(ctx context.Context, q *api.SkipRequest) (*api.Done, error) {
 	if !slices.Contains(s.node.Shards(), q.Shard) {
 		return nil, invalid("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
@@ -120,16 +124,14 @@ func (s *Server) skip(ctx context.Context, q *api.SkipRequest) (*api.Done, error
 	return &api.Done{}, nil
 }
 
-// Backup writes a backup of the cluster's queue. rate bounds it, bytes a
-// second; 0 does not. told is called when a shard is begun and has been
-// written; an error of w ends it.
+// Backup writes a backup of the cluster's queue to w, at no more than rate bytes per second (0 for no limit).
+// It reports progress when it starts and finishes a shard, and stops if a write fails.
 type Backup func(ctx context.Context, w io.Writer, rate int64, told func(api.Progress)) error
 
-// Offer gives the server what it cannot make itself; it is called before Serve.
-// ca is the SHA-256 of the certificate of the cluster's CA.
+// Offer sets the SHA-256 hash of the cluster's CA certificate and the backup function. Call it before Serve.
 func (s *Server) Offer(ca [32]byte, backup Backup) { s.ca, s.backup = ca, backup }
 
-// backUp streams a backup.
+// streamBackup streams a backup of the queue to the client, with progress reports.
 func (s *Server) backUp(ctx context.Context, q *connect.Request[api.BackupRequest], out *connect.ServerStream[api.BackupPart]) error {
 	switch {
 	case s.backup == nil:
@@ -146,12 +148,12 @@ func (s *Server) backUp(ctx context.Context, q *connect.Request[api.BackupReques
 	return nil
 }
 
-// parts is a stream of parts as a writer.
+// backupWriter adapts a stream of backup parts to io.Writer.
 type parts struct {
 	stream *connect.ServerStream[api.BackupPart]
 }
 
-// longestPart is the longest part, bytes.
+// maxPartBytes is the maximum size of one backup part.
 const longestPart = 1 << 20
 
 // Write implements io.Writer.

@@ -11,6 +11,8 @@ import (
 	"quorumta/queue"
 )
 
+// countMessages returns the number of queued messages by state, optionally restricted to a selection and
+// grouped by age.
 func (s *Server) count(ctx context.Context, q *api.CountRequest) (*api.Totals, error) {
 	if q.Limit < 0 || q.Limit > mostGroups {
 		return nil, invalid("the limit must be between 1 and %d", mostGroups)
@@ -23,8 +25,8 @@ func (s *Server) count(ctx context.Context, q *api.CountRequest) (*api.Totals, e
 	return Chosen(&c, q.By, q.Limit), err
 }
 
-// Chosen are counts as operators see them: with the ages of at most limit groups (0: 100) unless
-// by is "".
+// Chosen converts queue counts to their API form. Unless by is "", it includes the age distribution of up to
+// limit groups (0 means 100).
 func Chosen(c *queue.Chosen, by string, limit int) *api.Totals {
 	out := totals(&c.Totals)
 	if by != "" {
@@ -33,9 +35,10 @@ func Chosen(c *queue.Chosen, by string, limit int) *api.Totals {
 	return out
 }
 
-// mostGroups bounds the domains, hosts or senders of an answer.
+// maxGroups is the maximum number of domains, hosts or senders in a response.
 const mostGroups = 100_000
 
+// toAPITotals converts queue totals to their API form.
 func totals(t *queue.Totals) *api.Totals {
 	out := &api.Totals{
 		Total: t.Total, Due: t.Due, Deferred: t.Deferred, Held: t.Held, InFlight: t.InFlight, Restored: t.Restored, Stale: t.Stale,
@@ -46,6 +49,8 @@ func totals(t *queue.Totals) *api.Totals {
 	return out
 }
 
+// toAPIAges converts age groups to their API form. It lists the first limit groups, but the column totals
+// cover all of them.
 func ages(groups []queue.AgeGroup, by string, limit int) *api.Ages {
 	out := &api.Ages{By: by, Groups: []api.AgeGroup{}, Recipients: make([]uint64, len(queue.AgeBounds())+1)}
 	for _, bound := range queue.AgeBounds() {
@@ -63,6 +68,7 @@ func ages(groups []queue.AgeGroup, by string, limit int) *api.Ages {
 	return out
 }
 
+// backlog returns the recipient domains that have queued mail.
 func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backlog, error) {
 	if q.Limit < 0 || q.Limit > most {
 		return nil, invalid("the limit must be between 1 and %d", most)
@@ -81,9 +87,10 @@ func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backl
 	return out, nil
 }
 
-// longestSpan bounds the hours of an answer.
+// maxOutcomeSpan is the longest period that an outcomes request may cover.
 const longestSpan = 400 * 24 * time.Hour
 
+// outcomes returns counts of delivery outcomes per hour and, if the request has a limit, per domain.
 func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.OutcomeList, error) {
 	until := time.Now()
 	if q.Until != nil {
@@ -121,5 +128,5 @@ func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.Out
 	return out, nil
 }
 
-// all counts the outcomes together.
+// totalOutcomes returns the sum of all four outcome counts.
 func all(o api.Outcomes) uint64 { return o.Delivered + o.Deferred + o.Failed + o.Expired }

@@ -12,20 +12,21 @@ import (
 )
 
 const (
-	// callOwn asks a member what it has of its own.
+	// callOwn is the RPC that fetches a member's local status.
 	callOwn = "admin.own"
-	// ownBound is how long a status waits for members that do not answer.
+	// memberTimeout is how long a status request waits for other members.
 	ownBound = 2 * time.Second
 )
 
-// OfferOwn lets the status of the cluster tell what each member has of its own; own is this
-// node's. It is called before the node runs.
+// OfferOwn sets the function that returns this node's local status, and registers the RPC through which other
+// members fetch it. Call it before the node runs.
 func (s *Server) OfferOwn(own func() api.Own) {
 	s.own = own
 	s.node.Handle(callOwn, func(context.Context, string, []byte) ([]byte, error) { return json.Marshal(own()) })
 }
 
-// askOwn completes the members by what they say of themselves.
+// fillLocalStatus concurrently fetches the local status of each live member into nodes. Members that do not
+// respond are left unchanged.
 func (s *Server) askOwn(ctx context.Context, nodes []api.Node) {
 	if s.own == nil {
 		return
@@ -50,7 +51,7 @@ func (s *Server) askOwn(ctx context.Context, nodes []api.Node) {
 	asking.Wait()
 }
 
-// renew has members renew their certificates.
+// renewCertificates renews the certificate of one member, or of all members.
 func (s *Server) renew(ctx context.Context, q *api.RenewRequest) (*api.Renewed, error) {
 	if s.authority.Renew == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)

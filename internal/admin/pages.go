@@ -13,28 +13,31 @@ import (
 )
 
 const (
-	// mostWait bounds how long a page waits for an event, and lookEvery is how often it looks meanwhile.
+	// maxWait limits how long a page request waits for an event, and pollInterval is how often it checks
+	// meanwhile.
 	mostWait  = 30 * time.Second
 	lookEvery = 250 * time.Millisecond
-	// lagging is how far a replica is taken to be behind that has nothing new.
+	// assumedLag is how far behind a replica with no new events is assumed to be.
 	lagging = time.Minute
 )
 
-// eventCursor is how far somebody has read the history.
+// eventCursor is a client's position in the history.
 type eventCursor struct {
-	// Since is where a shard begins that has no mark, and Whole a time before which all was read; both in
-	// milliseconds since 1970.
+	// Since is the starting time for shards that have no entry in Marks. All events before Whole have been
+	// read. Both are in Unix milliseconds.
 	Since int64                 `json:"since"`
 	Whole int64                 `json:"whole"`
 	Marks map[uint16]queue.Mark `json:"marks"`
 }
 
+// String encodes the cursor as base64url JSON.
 func (c *eventCursor) String() string {
-	text, _ := json.Marshal(c) // numbers and ids can be encoded
+	text, _ := json.Marshal(c) // numbers and IDs always encode
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 
-// cursorOf is where a request begins.
+// parseCursor decodes the request's cursor, or creates an initial one. It fails if the cursor is invalid or if
+// events after it may have expired.
 func (s *Server) cursorOf(q *api.EventPageRequest) (*eventCursor, error) {
 	c := &eventCursor{Marks: map[uint16]queue.Mark{}}
 	if q.Cursor == "" {
@@ -54,7 +57,7 @@ func (s *Server) cursorOf(q *api.EventPageRequest) (*eventCursor, error) {
 	if !sound {
 		return nil, invalid("invalid event cursor; use the cursor returned with the previous page")
 	}
-	// The history goes by whole days, and none that is younger than keep.history.
+	// The history expires in whole days, and only once they are older than keep.history.
 	if begins := s.queue.HistoryBegins().Truncate(24 * time.Hour); c.Whole < begins.UnixMilli() {
 		return nil, refused("events after this cursor may have expired, because the history begins on %s; start again without a cursor and deduplicate the events by number",
 			begins.UTC().Format(time.DateOnly))
@@ -62,6 +65,8 @@ func (s *Server) cursorOf(q *api.EventPageRequest) (*eventCursor, error) {
 	return c, nil
 }
 
+// eventPage returns the events after the request's cursor. If there are none, it waits up to the requested
+// time.
 func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.EventPage, error) {
 	c, err := s.cursorOf(q)
 	if err != nil {
@@ -91,7 +96,7 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 	}
 }
 
-// numbered are the events of new records.
+// numberedEvents converts new records to API events, each with a unique number.
 func numbered(list []queue.News) []api.Numbered {
 	events := []api.Numbered{}
 	for _, n := range list {

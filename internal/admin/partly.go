@@ -2,8 +2,8 @@ package admin
 
 import "quorumta/internal/admin/api"
 
-// partly answers an act on many messages: one that was cut off says to how many it
-// was done, and why not to the others. An error alone would hide that.
+// partialResult builds the response to a bulk action that affected n messages. If the action failed after some
+// progress, the error goes into Done.Left, because returning it would hide the count.
 func partly(n int, err error) (*api.Done, error) {
 	if err != nil && n > 0 {
 		return &api.Done{Count: n, Left: []string{err.Error()}}, nil

@@ -9,12 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// peerKey is the context key of who asks: a user at the socket, or the name in
-// a certificate. What operators do goes on record, and what they say of
-// themselves is not enough for that.
+// peerKey is the context key of the authenticated caller's name: a user of the socket, or the name of a
+// certificate or token. The audit log cannot rely on the name that callers claim.
 type peerKey struct{}
 
-// attributed is who does something: as they say, and as we know.
+// actorName returns the name to record for an action. It combines the claimed and the authenticated name as
+// "claimed (authenticated)" if they differ.
 func attributed(ctx context.Context, said string) string {
 	known, _ := ctx.Value(peerKey{}).(string)
 	switch {
@@ -26,7 +26,7 @@ func attributed(ctx context.Context, said string) string {
 	return said + " (" + known + ")"
 }
 
-// withPeer notes the connection, and the user at the other end of a Unix socket.
+// withPeer stores the connection in ctx and, for a Unix socket, the name of the peer's user.
 func withPeer(ctx context.Context, c net.Conn) context.Context {
 	ctx = context.WithValue(ctx, connKey{}, c)
 	if counted, ok := c.(interface{ NetConn() net.Conn }); ok {
@@ -52,6 +52,7 @@ func withPeer(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, peerKey{}, who)
 }
 
+// userName returns the login name for uid, or "uid N" if the lookup fails.
 func login(uid string) string {
 	if u, err := user.LookupId(uid); err == nil {
 		return u.Username

@@ -10,11 +10,10 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// longestProfile bounds how long a node looks at itself.
+// maxProfileDuration is the longest CPU profile that can be requested.
 const longestProfile = 5 * time.Minute
 
-// profile has the node look where its processor time goes, which costs it about a
-// hundredth of that.
+// profile records a CPU profile of this node for the requested time. Profiling costs about 1% of CPU time.
 func (s *Server) profile(ctx context.Context, q *api.ProfileRequest) (*api.Profile, error) {
 	most := time.Duration(q.Seconds) * time.Second
 	if most <= 0 || most > longestProfile {

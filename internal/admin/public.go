@@ -18,8 +18,8 @@ import (
 	"quorumta/internal/system/panics"
 )
 
-// everybody is what each account of this machine may ask, as mailq does: what waits, from whom
-// and for whom.
+// publicHandler returns the read-only API for mailq, which any local user may call to list and count queued
+// mail.
 func (s *Server) everybody() http.Handler {
 	mux := http.NewServeMux()
 	unary(s, mux, "QueueList", s.listBriefly)
@@ -27,9 +27,10 @@ func (s *Server) everybody() http.Handler {
 	return mux
 }
 
-// listBriefly leaves out what concerns the sender alone.
+// listPublic lists queued messages without their private details: Message-ID, subject, client address and
+// policy actions.
 func (s *Server) listBriefly(ctx context.Context, q *api.ListRequest) (*api.List, error) {
-	q.Selection = api.Selection{} // by which one could ask for what is left out
+	q.Selection = api.Selection{} // a selection could be used to probe the omitted fields
 	list, err := s.list(ctx, q)
 	if err != nil {
 		return nil, err
@@ -44,7 +45,7 @@ func (s *Server) listBriefly(ctx context.Context, q *api.ListRequest) (*api.List
 	return list, nil
 }
 
-// countBriefly refuses expressions, by which one could ask for what concerns the sender alone.
+// countPublic counts queued messages. It rejects expressions, which could be used to probe private details.
 func (s *Server) countBriefly(ctx context.Context, q *api.CountRequest) (*api.Totals, error) {
 	if q.If != "" {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("expressions are not allowed on the public mailq socket; use the admin socket or the admin port"))
@@ -52,13 +53,13 @@ func (s *Server) countBriefly(ctx context.Context, q *api.CountRequest) (*api.To
 	return s.count(ctx, q)
 }
 
-// everybodys is how many connections that socket has at once, and ofAccount how many of one account.
+// The connection limits of the public socket, in total and per user.
 const (
 	everybodys = 200
 	ofAccount  = 20
 )
 
-// ServeEverybody answers on a socket that every account may use, until ctx ends.
+// ServePublic serves the mailq API on a socket that every local user can open, until ctx is done.
 func (s *Server) ServeEverybody(ctx context.Context, path string, guard clientlimit.Guard) error {
 	log := guard.Log
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

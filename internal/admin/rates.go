@@ -6,16 +6,17 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Rates are the counts of what comes in, for the server; both fields are needed.
+// Rates gives the server access to the inbound rate limit counters. Both fields are required.
 type Rates struct {
 	List func(ctx context.Context, q api.RatesRequest) (*api.Rates, error)
-	// Reset forgets, and returns how many counts.
+	// Reset clears counters and returns how many it cleared.
 	Reset func(ctx context.Context, rate, key string) (int, error)
 }
 
-// OfferRates lets the server answer about counts. It is called before Serve.
+// OfferRates enables the rate limit procedures. Call it before Serve.
 func (s *Server) OfferRates(r Rates) { s.rates = r }
 
+// rateList returns the rate limit counters that match the request.
 func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates, error) {
 	if q.Limit < 0 || q.Limit > most {
 		return nil, invalid("the limit must be between 1 and %d", most)
@@ -26,6 +27,7 @@ func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates,
 	return s.rates.List(ctx, *q)
 }
 
+// rateReset clears the rate limit counters of one key.
 func (s *Server) rateReset(ctx context.Context, q *api.RateResetRequest) (*api.Done, error) {
 	if attributed(ctx, q.By) == "" {
 		return nil, invalid("the request must name a user in the by field, for the audit log")

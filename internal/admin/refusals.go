@@ -14,6 +14,7 @@ import (
 	"quorumta/queue/search/words"
 )
 
+// searchRefusals returns one page of the rejections that match a search query, from all nodes, newest first.
 func (s *Server) searchRefusals(ctx context.Context, q *api.SearchRequest) (*api.Refusals, error) {
 	what, err := parseSearch(q)
 	if err != nil {
@@ -41,6 +42,7 @@ func (s *Server) searchRefusals(ctx context.Context, q *api.SearchRequest) (*api
 	return out, nil
 }
 
+// toAPIRefusal converts a rejection record to its API form.
 func refusalOf(r *rejectlog.Refusal) api.Refusal {
 	return api.Refusal{
 		At: api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: maybe(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
@@ -48,18 +50,19 @@ func refusalOf(r *rejectlog.Refusal) api.Refusal {
 	}
 }
 
-// refusalEvents tells refusals as events. Its zero value tells none.
+// refusalEvents sends rejections as events. Its zero value sends none.
 type refusalEvents struct {
 	reader *rejectlog.Reader
 	send   func(*api.Event) error
-	// asked is when the nodes were last asked for new ones.
+	// lastPoll is when the nodes were last polled for new rejections.
 	asked time.Time
 }
 
-// refusalsEvery is how often who follows gets new refusals.
+// refusalPollInterval is how often a following stream polls for new rejections.
 const refusalsEvery = time.Second
 
-// refusalEvents begins with those that a request for events asks for.
+// newRefusalEvents returns a source of the rejections that match an events request. It is empty if the request
+// names a message ID or the node has no rejection log.
 func (s *Server) refusalEvents(ask *api.EventsRequest, send func(*api.Event) error) refusalEvents {
 	if s.records.Refusals == nil || ask.ID != "" {
 		return refusalEvents{}
@@ -73,7 +76,7 @@ func (s *Server) refusalEvents(ask *api.EventsRequest, send func(*api.Event) err
 	return refusalEvents{reader: s.records.Refusals.Read(q), send: send, asked: time.Now()}
 }
 
-// until tells those before a time; zero: all.
+// sendBefore sends the unsent rejections that are older than end. A zero end sends all of them.
 func (r *refusalEvents) until(ctx context.Context, end time.Time) error {
 	if r.reader == nil {
 		return nil
@@ -87,7 +90,8 @@ func (r *refusalEvents) until(ctx context.Context, end time.Time) error {
 	})
 }
 
-// news tells those that have come since the last time, if that was a while ago.
+// sendNew polls the nodes and sends their new rejections, unless the last poll was less than
+// refusalPollInterval ago.
 func (r *refusalEvents) news(ctx context.Context) error {
 	if r.reader == nil || time.Since(r.asked) < refusalsEvery {
 		return nil
@@ -97,7 +101,8 @@ func (r *refusalEvents) news(ctx context.Context) error {
 	return r.until(ctx, time.Time{})
 }
 
-// alone answers a request for refusals and nothing else.
+// streamOnly serves a request for rejections only. Unless it is following, it returns an error at the end if a
+// node did not respond.
 func (r *refusalEvents) alone(ctx context.Context, follow bool) error {
 	if r.reader == nil {
 		return invalid("rejected mail has no message ID, so an ID cannot be combined with a request for rejections")

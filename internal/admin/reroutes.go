@@ -9,7 +9,7 @@ import (
 	"quorumta/queue"
 )
 
-// reroutes are the orders about a domain; about all for "".
+// reroutes returns the routing override for a domain, or all overrides if domain is "".
 func (s *Server) reroutes(domain string) (list []api.Reroute) {
 	for _, n := range s.queue.Notes(s.sites.Reroutes) {
 		if name := strings.TrimPrefix(n.Key, s.sites.Reroutes); domain == "" || name == mail.Fold(domain) {
@@ -19,7 +19,7 @@ func (s *Server) reroutes(domain string) (list []api.Reroute) {
 	return list
 }
 
-// checkHosts fails for hosts to which no mail could go.
+// checkHosts returns an error if any of the hosts is not a usable next hop.
 func (s *Server) checkHosts(hosts []string) error {
 	for _, host := range hosts {
 		if len(strings.Fields(host)) != 1 {
@@ -35,6 +35,7 @@ func (s *Server) checkHosts(hosts []string) error {
 	return nil
 }
 
+// rerouteDomain sets a domain's routing override, or removes it if the request has no hosts.
 func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Done, error) {
 	by, domain := attributed(ctx, q.By), mail.Fold(q.Domain)
 	a, err := mail.ParseAddress("postmaster@" + domain)

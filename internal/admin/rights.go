@@ -19,7 +19,7 @@ import (
 	"quorumta/internal/system/panics"
 )
 
-// rights say which role a procedure needs. What is not here needs the highest.
+// requiredRoles maps procedures to the role they require. Unlisted procedures require the admin role.
 var rights = map[string]cluster.Role{
 	"ClusterStatus": cluster.Look, "ClusterDigest": cluster.Look, "ClusterUpgradeStatus": cluster.Look,
 	"QueueList": cluster.Look, "QueueCount": cluster.Look, "QueueShow": cluster.Look, "MessageSearch": cluster.Look, "QueueBacklog": cluster.Look, "OutcomeList": cluster.Look, "SiteList": cluster.Look, "RateList": cluster.Look, "Events": cluster.Look,
@@ -30,7 +30,7 @@ var rights = map[string]cluster.Role{
 	"QueueResend": cluster.Operate, "SiteReroute": cluster.Operate,
 }
 
-// needed is the role that a path needs.
+// requiredRole returns the role required for a request path or procedure name.
 func needed(path string) cluster.Role {
 	if role, ok := rights[strings.TrimPrefix(path, "/v1/")]; ok {
 		return role
@@ -38,14 +38,15 @@ func needed(path string) cluster.Role {
 	return cluster.Administer
 }
 
-// caller is who asks, and what they may do: a user at the socket may do everything, for
-// the socket's mode says who can open it.
+// caller is an authenticated client and its role. A user of the socket is an admin, because the socket's file
+// mode controls access.
 type caller struct {
 	name string
 	role cluster.Role
 }
 
-// callerOf finds out who asks.
+// authenticate identifies the caller of r: an in-process client, a socket user, a certificate or a bearer
+// token. An unknown caller has no role.
 func (s *Server) callerOf(r *http.Request) caller {
 	if within, ok := r.Context().Value(callerKey{}).(caller); ok {
 		return within
@@ -67,8 +68,8 @@ func (s *Server) callerOf(r *http.Request) caller {
 	return caller{name: "nobody"}
 }
 
-// guarded lets those through who may do what they ask for, and notes who they are. Their
-// connections end when they lose a right.
+// authorize wraps next to reject callers that lack the required role. It puts the caller's name in the
+// context, and tracks TLS connections so that they can be closed when access is revoked.
 func (s *Server) guarded(next http.Handler, open *visitors) http.Handler {
 	refusals := connect.NewErrorWriter()
 	next = panics.Handler(func() *slog.Logger { return s.log }, api.Bounded(next))
@@ -96,14 +97,14 @@ func (s *Server) guarded(next http.Handler, open *visitors) http.Handler {
 // connKey is the context key of a request's connection.
 type connKey struct{}
 
-// visitors are the open connections over TCP, each with who asked by it.
+// connTracker tracks the open TCP connections and the callers that have used each.
 type visitors struct {
 	mu   sync.Mutex // guards open
 	open map[net.Conn]map[string]func() bool
 }
 
-// note remembers who asks by the request's connection; entitled reports whether they may
-// still do what they could.
+// add records that a caller has used the request's connection. entitled reports whether the caller still has
+// its role.
 func (v *visitors) note(r *http.Request, who caller, entitled func() bool) {
 	conn, ok := r.Context().Value(connKey{}).(net.Conn)
 	if !ok {
@@ -117,7 +118,7 @@ func (v *visitors) note(r *http.Request, who caller, entitled func() bool) {
 	v.open[conn][who.name] = entitled
 }
 
-// state is http.Server.ConnState.
+// onStateChange is the http.Server.ConnState hook. It stops tracking connections that are closed or hijacked.
 func (v *visitors) state(conn net.Conn, s http.ConnState) {
 	if s == http.StateClosed || s == http.StateHijacked {
 		v.mu.Lock()
@@ -126,7 +127,7 @@ func (v *visitors) state(conn net.Conn, s http.ConnState) {
 	}
 }
 
-// review closes the connections of those who have lost a right.
+// closeRevoked closes the connections whose callers have lost their role.
 func (v *visitors) review(log *slog.Logger) {
 	v.mu.Lock()
 	var over []net.Conn
@@ -145,10 +146,11 @@ func (v *visitors) review(log *slog.Logger) {
 	}
 }
 
-// reviewInterval is how often rights are looked at that end by themselves.
+// reviewInterval is how often connections are checked for expired access.
 const reviewInterval = 5 * time.Second
 
-// watch reviews the connections whenever the map has changed, until ctx ends.
+// watchAccess closes connections whose access has ended, whenever the cluster map changes and every
+// reviewInterval, until ctx is done.
 func (s *Server) watch(ctx context.Context, open *visitors) {
 	tick := time.NewTicker(reviewInterval)
 	defer tick.Stop()
@@ -164,9 +166,9 @@ func (s *Server) watch(ctx context.Context, open *visitors) {
 	}
 }
 
-// secured is the configuration of a connection over TCP: certificates of the CAs that
-// count now, and of those who may do something. Who has none can show a token, where the
-// cluster has given any. Sessions are not resumed: who comes back shows who they are.
+// tlsConfig returns the admin port's TLS configuration. It accepts client certificates that are signed by a
+// currently trusted CA and have a role. A certificate is optional if the cluster has issued tokens. Session
+// resumption is disabled so that every connection authenticates again.
 func (s *Server) secured(base *tls.Config) *tls.Config {
 	config := base.Clone()
 	config.SessionTicketsDisabled = true
@@ -181,7 +183,7 @@ func (s *Server) secured(base *tls.Config) *tls.Config {
 		}
 		c.VerifyConnection = func(state tls.ConnectionState) error {
 			if len(state.PeerCertificates) == 0 {
-				return nil // a token is asked for
+				return nil // each request must then carry a token
 			}
 			cert := state.PeerCertificates[0]
 			if s.node.RoleOf(cert) == "" {

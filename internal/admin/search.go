@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// zone finds the reader's.
+// parseZone parses a time zone name or a UTC offset.
 func zone(name string) (*time.Location, error) {
 	if t, err := time.Parse("Z07:00", name); err == nil {
 		_, offset := t.Zone()
@@ -22,7 +22,7 @@ func zone(name string) (*time.Location, error) {
 	return nil, invalid("unknown time zone %q; use a name such as Europe/Berlin or an offset such as +01:00", name)
 }
 
-// parseSearch reads what a search for messages or refusals asks for.
+// parseSearch validates a search request and parses its query in the client's time zone.
 func parseSearch(q *api.SearchRequest) (words.Query, error) {
 	where, err := zone(q.Zone)
 	if err != nil {
@@ -38,6 +38,7 @@ func parseSearch(q *api.SearchRequest) (words.Query, error) {
 	return what, nil
 }
 
+// searchMessages returns one page of the queued and completed messages that match a search query.
 func (s *Server) search(ctx context.Context, q *api.SearchRequest) (*api.Search, error) {
 	what, err := parseSearch(q)
 	if err != nil {

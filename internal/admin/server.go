@@ -21,13 +21,13 @@ import (
 	"quorumta/queue/state"
 )
 
-// callDrain is the call between nodes by which any node passes on a drain.
+// callDrain is the RPC that tells a node to start draining.
 const callDrain = "admin.drain"
 
-// most is the longest page of a list.
+// maxLimit is the largest page size of a list.
 const most = 1000
 
-// Server answers the API.
+// Server implements the admin API of one node.
 type Server struct {
 	node  *cluster.Node
 	queue *queue.Queue
@@ -35,7 +35,7 @@ type Server struct {
 
 	ca     [32]byte
 	backup Backup
-	// explain is nil where nobody knows.
+	// explain may be nil.
 	explain Explainer
 	// bounce returns a message to its sender.
 	bounce func(ctx context.Context, id mail.MessageID, by, why string) error
@@ -44,15 +44,15 @@ type Server struct {
 
 	authority Authority
 	people    people
-	log       *slog.Logger   // given by Logs, or by Serve
-	own       func() api.Own // nil where nobody tells
+	log       *slog.Logger   // set by SetLogger or by Serve
+	own       func() api.Own // may be nil
 
 	configurations Configurations
 	records        Records
 }
 
-// NewServer makes the server of a node that has not been run yet: it handles
-// one of the node's calls. drain begins this node's drain and returns at once.
+// NewServer returns the admin server of a node. It registers an RPC handler, so call it before the node runs.
+// drain must start draining this node and return immediately.
 func NewServer(node *cluster.Node, q *queue.Queue, drain func()) *Server {
 	s := &Server{node: node, queue: q, drain: drain}
 	node.Handle(callDrain, func(context.Context, string, []byte) ([]byte, error) {
@@ -62,27 +62,26 @@ func NewServer(node *cluster.Node, q *queue.Queue, drain func()) *Server {
 	return s
 }
 
-// Explainer says of the recipients of an open message, by their numbers, why they
-// wait, and where their mail goes if that is asked for. What it does not know it
-// leaves out.
+// Explainer reports, by recipient index, why the recipients of a queued message are waiting and, if routes is
+// set, how they would be routed. It omits what it does not know.
 type Explainer func(ctx context.Context, id mail.MessageID, routes bool) map[uint32]Explained
 
-// Explained is what an Explainer says of a recipient.
+// Explained is an Explainer's result for one recipient.
 type Explained struct {
 	Waits *api.Waits
 	Route json.RawMessage
 }
 
-// Explain has messages that are shown explained. It is called before Serve.
+// Explain sets the function that explains why recipients are waiting. Call it before Serve.
 func (s *Server) Explain(by Explainer) { s.explain = by }
 
-// Bounce has messages returned to their senders by f, which fails as queue.Operate
-// does, and with queue.ErrRefused. It is called before Serve.
+// Bounce sets the function that returns a message to its sender. f may fail like queue.Operate, or with
+// queue.ErrRefused. Call Bounce before Serve.
 func (s *Server) Bounce(f func(ctx context.Context, id mail.MessageID, by, why string) error) {
 	s.bounce = f
 }
 
-// Handler is the API, all below /v1/.
+// Handler returns a handler for all procedures under /v1/. It does not check permissions.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	unary(s, mux, "ClusterStatus", s.status)
@@ -134,7 +133,7 @@ func (s *Server) Handler() http.Handler {
 	return mux
 }
 
-// unary adds a method that answers one request with one answer.
+// unary registers f as a unary procedure. Calls are audited, and errors get a Connect code.
 func unary[Q, A any](s *Server, mux *http.ServeMux, method string, f func(context.Context, *Q) (*A, error)) {
 	procedure := "/v1/" + method
 	mux.Handle(procedure, connect.NewUnaryHandler(procedure,
@@ -148,7 +147,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, method string, f func(contex
 		}, api.ServerOptions()...))
 }
 
-// coded gives an error the code that tells a caller what to do.
+// withCode wraps err with the matching Connect code, unless it already has one.
 func coded(err error) error {
 	var already *connect.Error
 	code := connect.CodeInternal
@@ -166,14 +165,17 @@ func coded(err error) error {
 	return connect.NewError(code, err)
 }
 
+// refused formats an error with the code FailedPrecondition.
 func refused(format string, args ...any) error {
 	return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf(format, args...))
 }
 
+// invalid formats an error with the code InvalidArgument.
 func invalid(format string, args ...any) error {
 	return connect.NewError(connect.CodeInvalidArgument, fmt.Errorf(format, args...))
 }
 
+// digest returns the state digest of every replica of every shard.
 func (s *Server) digest(ctx context.Context, q *api.DigestRequest) (*api.Digest, error) {
 	digests, err := s.node.Digest(ctx, q.Deep)
 	if err != nil {
@@ -192,6 +194,7 @@ func (s *Server) digest(ctx context.Context, q *api.DigestRequest) (*api.Digest,
 	return out, nil
 }
 
+// drainNode tells a member to start draining. Unless forced, it refuses if that would delay mail.
 func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done, error) {
 	if err := s.member(q.Node); err != nil {
 		return nil, err
@@ -207,7 +210,8 @@ func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done,
 	return &api.Done{}, nil
 }
 
-// missed fails where mail would wait without a node. A node that is alone has nobody to wait for.
+// checkSafeToStop returns an error if stopping the named node would delay mail. The only node of a cluster may
+// always stop.
 func (s *Server) missed(ctx context.Context, name string) error {
 	status, err := s.status(ctx, nil)
 	if err != nil || len(status.Nodes) == 1 {
@@ -230,7 +234,7 @@ func (s *Server) missed(ctx context.Context, name string) error {
 	return refused("cannot stop %s without delaying mail, because %s; %s, or use --force", name, why, first)
 }
 
-// member tells of a node that there is not.
+// checkMember returns an error if name is not a member of the cluster.
 func (s *Server) member(name string) error {
 	if !slices.ContainsFunc(s.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name }) {
 		return invalid("%q is not a member of the cluster; run quorumta cluster status to list the nodes", name)
@@ -238,8 +242,9 @@ func (s *Server) member(name string) error {
 	return nil
 }
 
+// transferLeadership moves the leadership of a shard to the requested node.
 func (s *Server) transfer(ctx context.Context, q *api.TransferRequest) (*api.Done, error) {
-	// 0 is the cluster's own group; a node that has just joined knows no shards yet.
+	// Shard 0 is the control group. A node that has just joined does not know the shards yet.
 	if shards := s.node.Shards(); q.Shard != 0 && len(shards) > 0 && !slices.Contains(shards, q.Shard) {
 		return nil, invalid("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
 	}
@@ -252,6 +257,7 @@ func (s *Server) transfer(ctx context.Context, q *api.TransferRequest) (*api.Don
 	return &api.Done{}, nil
 }
 
+// listMessages returns one page of the selected messages in the queue, now or at a past time.
 func (s *Server) list(ctx context.Context, q *api.ListRequest) (*api.List, error) {
 	if q.Limit < 0 || q.Limit > most {
 		return nil, invalid("the limit must be between 1 and %d", most)
@@ -277,6 +283,7 @@ func (s *Server) list(ctx context.Context, q *api.ListRequest) (*api.List, error
 	return out, nil
 }
 
+// showMessage returns a message's state and history, now or at a past time.
 func (s *Server) show(ctx context.Context, q *api.ShowRequest) (*api.Show, error) {
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
@@ -310,7 +317,8 @@ func (s *Server) show(ctx context.Context, q *api.ShowRequest) (*api.Show, error
 	return out, nil
 }
 
-// recipients are a message's, as its history tells them.
+// historyRecipients returns a message's recipients by index, including those added by alias expansion and
+// edits.
 func recipients(records []state.Record) []string {
 	var to []string
 	for _, r := range records {
@@ -332,6 +340,7 @@ func recipients(records []state.Record) []string {
 	return to
 }
 
+// applyAction holds, releases, retries, removes or resumes one message or the selected messages.
 func (s *Server) act(ctx context.Context, q *api.ActRequest) (*api.Done, error) {
 	act := queue.Act(q.Act)
 	switch act {
@@ -365,6 +374,7 @@ func (s *Server) act(ctx context.Context, q *api.ActRequest) (*api.Done, error) 
 	return &api.Done{Count: 1}, nil
 }
 
+// resumeRestored releases all messages that are suspended because they were restored from a backup.
 func (s *Server) resume(ctx context.Context, q *api.ResumeRequest) (*api.Done, error) {
 	by := attributed(ctx, q.By)
 	if by == "" {
@@ -373,6 +383,7 @@ func (s *Server) resume(ctx context.Context, q *api.ResumeRequest) (*api.Done, e
 	return &api.Done{}, s.queue.Resume(ctx, by)
 }
 
+// streamEvents streams the events of one message or of all messages, and follows new ones if requested.
 func (s *Server) events(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.Event]) error {
 	id := q.Msg.ID
 	if id != "" {
@@ -404,17 +415,18 @@ func (s *Server) events(ctx context.Context, q *connect.Request[api.EventsReques
 	return nil
 }
 
-// addressBook knows the recipients of the messages that a stream is about:
-// outcomes name them by number.
+// recipientCache caches the recipients of the messages in a stream, because events refer to recipients only by
+// index.
 type addressBook struct {
 	queue *queue.Queue
 	known map[mail.MessageID][]string
 }
 
-// pages is how many messages an address book remembers; then it starts anew.
+// maxCachedMessages is the size at which a stream's recipient or sender cache is cleared.
 const pages = 10_000
 
-// of are the recipients of the record's message.
+// lookup returns the recipients of r's message. It reads the history on a cache miss, or if r changes the
+// recipients.
 func (b *addressBook) of(ctx context.Context, r state.Record) []string {
 	if to, ok := b.known[r.ID]; ok && r.Event.Kind() != event.KindExpanded && r.Event.Kind() != event.KindEdited {
 		return to

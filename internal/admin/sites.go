@@ -12,30 +12,31 @@ import (
 	"quorumta/queue"
 )
 
-// Sites is what delivery knows of sites, for the server; every field is needed but WarmUps.
+// Sites gives the server access to the delivery state of destinations. All fields except WarmUps are required.
 type Sites struct {
-	// Key is the note of an order; false where there is no such subject. Parse is
+	// Key returns the key of the shared entry for a suspension, or false if the subject is unknown. Parse is
 	// its inverse.
 	Key   func(subject, name string) (key string, ok bool)
 	Parse func(key string) (subject, name string, ok bool)
-	// Lessons is the prefix of the notes of what was learnt, Orders that of
-	// orders.
+	// Lessons and Orders are the key prefixes of the shared entries for adaptive throttling and for
+	// suspensions.
 	Lessons, Orders string
-	// Reroutes is the prefix of the notes that name hosts for a domain; CheckHost says what is wrong with one.
+	// Reroutes is the key prefix of routing overrides. CheckHost validates one of their hosts.
 	Reroutes  string
 	CheckHost func(host string) error
-	// All lists this node's sites.
+	// All lists this node's destinations.
 	All func() []api.Site
-	// WarmUps lists how far new addresses are; nil: there are none.
+	// WarmUps lists the progress of the IP addresses that are being warmed up. It may be nil.
 	WarmUps func() []api.WarmUp
-	// Retry has hosts tried at once, at all nodes, by their names or the keys of their sites
-	// in lower case.
+	// Retry makes all nodes retry hosts immediately. The keys are lowercase host names or destination keys.
 	Retry func(hosts map[string]bool)
 }
 
-// OfferSites lets the server answer about sites.
+// OfferSites enables the procedures for destinations. Call it before Serve.
 func (s *Server) OfferSites(sites Sites) { s.sites = sites }
 
+// siteList returns the destinations, suspensions, throttling entries, warm-ups and routing overrides that
+// match the requested name, or all of them.
 func (s *Server) siteList(_ context.Context, q *api.SitesRequest) (*api.Sites, error) {
 	out := &api.Sites{Orders: []api.Order{}, Lessons: []api.Lesson{}, Sites: []api.Site{}}
 	if s.sites.All == nil {
@@ -66,7 +67,8 @@ func (s *Server) siteList(_ context.Context, q *api.SitesRequest) (*api.Sites, e
 	return out, nil
 }
 
-// warmUps are those of the address or the provider with a name, or of the providers of some sites; all for "".
+// warmUps returns the warm-ups whose address or provider is name, or whose provider serves one of the sites.
+// It returns all of them if name is "".
 func (s *Server) warmUps(name string, sites []api.Site) []api.WarmUp {
 	if s.sites.WarmUps == nil {
 		return nil
@@ -77,8 +79,8 @@ func (s *Server) warmUps(name string, sites []api.Site) []api.WarmUp {
 	})
 }
 
-// hasHost reports whether the key of a site names a host. So a node finds what others have learnt
-// of a site to which it has sent nothing.
+// hasHost reports whether a destination key contains host. This lets a node find throttling entries for
+// destinations that it has not contacted itself.
 func hasHost(key, host string) bool {
 	hosts, _, _ := strings.Cut(key, " ")
 	return slices.ContainsFunc(strings.FieldsFunc(hosts, func(r rune) bool { return r == ',' || r == '|' }), func(h string) bool {
@@ -87,7 +89,7 @@ func hasHost(key, host string) bool {
 	})
 }
 
-// lessonSite is the key of the site that a lesson is about.
+// lessonSite returns the key of the destination that an adaptive throttling entry applies to.
 func lessonSite(n queue.Note) string {
 	var about struct {
 		Site string `json:"site"`
@@ -96,6 +98,8 @@ func lessonSite(n queue.Note) string {
 	return about.Site
 }
 
+// suspendOrResume suspends or resumes delivery for a destination, sender, domain or login. Resuming a
+// destination also clears its adaptive throttling and retries its hosts.
 func (s *Server) siteOrder(ctx context.Context, q *api.OrderRequest) (*api.Done, error) {
 	by := attributed(ctx, q.By)
 	if by == "" {
@@ -155,7 +159,8 @@ func (s *Server) siteOrder(ctx context.Context, q *api.OrderRequest) (*api.Done,
 	return done, nil
 }
 
-// endOrder ends an order, also one of which this node has not heard yet. It counts one that it has.
+// endOrder removes a suspension or routing override, even one that has not reached this node yet. The result's
+// count is 1 if this node knew of it.
 func (s *Server) endOrder(ctx context.Context, key, by, why string) (*api.Done, error) {
 	done := &api.Done{}
 	if _, known := s.queue.Noted(key); known {

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// ClearSocket takes a socket away that a dead process left. Whatever else has the
-// path stays, and is an error, which calls the socket by the name.
+// ClearSocket removes a stale socket that a dead process left at path. If anything else is there, it returns
+// an error that refers to the socket by name.
 func ClearSocket(path, name string) error {
 	info, err := os.Lstat(path)
 	switch {
@@ -26,7 +26,7 @@ func ClearSocket(path, name string) error {
 	case err == nil:
 		_ = c.Close()
 		return fmt.Errorf("the %s %s is in use by another process; check whether the node is already running", name, path)
-	case !errors.Is(err, syscall.ECONNREFUSED): // of another kind, or another user's
+	case !errors.Is(err, syscall.ECONNREFUSED): // another socket type, or another user's socket
 		return fmt.Errorf("the %s %s was not replaced because it may be in use: %w", name, path, err)
 	}
 	if err := os.Remove(path); err != nil {

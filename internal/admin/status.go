@@ -10,7 +10,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// status joins what the asked node sees with what the map of the cluster wants.
+// status returns the cluster's status: the state that this node observes, and the placement that the cluster
+// map prescribes.
 func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	m := s.node.Map()
 	out := &api.Status{Map: m.Version, Nodes: []api.Node{}, Shards: []api.Shard{}, Alarms: []api.Alarm{}}
@@ -34,7 +35,7 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	if s.configurations.List != nil {
 		out.Configurations, out.Unconfirmed = s.configurations.List(), s.configurations.Unconfirmed()
 	}
-	var elsewhere []int // shards of which this node has no replica
+	var elsewhere []int // indexes of shards without a local replica
 	for _, sh := range s.node.Status() {
 		shard := s.shard(sh)
 		if wanted, ok := m.Shard(sh.ID); ok {
@@ -71,8 +72,8 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	return out, nil
 }
 
-// queued asks all nodes how many messages wait in each shard. Of one that nobody answers for it has
-// nothing.
+// queuedPerShard queries the cluster for the number of queued messages in each shard. Shards that do not
+// respond are omitted.
 func (s *Server) queued(ctx context.Context) map[uint16]uint64 {
 	ctx, cancel := context.WithTimeout(ctx, ownBound)
 	defer cancel()
@@ -83,7 +84,7 @@ func (s *Server) queued(ctx context.Context) map[uint16]uint64 {
 	return t.Shards
 }
 
-// shard is what the asked node sees of a shard.
+// toAPIShard converts this node's view of a shard to its API form.
 func (s *Server) shard(sh cluster.ShardStatus) api.Shard {
 	shard := api.Shard{
 		ID: sh.ID, Leader: sh.Leader, Term: sh.Term, Commit: sh.Commit, Applied: sh.Applied,
@@ -96,7 +97,7 @@ func (s *Server) shard(sh cluster.ShardStatus) api.Shard {
 	return shard
 }
 
-// names are the names in Raft ids, in order.
+// nodeNames returns the sorted node names of the given Raft IDs.
 func names(raftIDs []string) []string {
 	out := []string{}
 	for _, id := range raftIDs {

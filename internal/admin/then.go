@@ -13,9 +13,9 @@ import (
 	"quorumta/queue/state"
 )
 
-// The queue as it was, by the history.
+// This file reconstructs past states of the queue from the history.
 
-// reached fails for a time of which the history cannot tell.
+// checkInHistory returns an error if at is in the future or before the start of the history.
 func (s *Server) reached(at time.Time) error {
 	if at.After(s.queue.Time().Add(skew)) {
 		return invalid("%s is in the future; specify a time in the past", at.UTC().Format(time.RFC3339))
@@ -26,6 +26,7 @@ func (s *Server) reached(at time.Time) error {
 	return nil
 }
 
+// listAt returns one page of the messages that were queued at the requested time.
 func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, error) {
 	at := q.At.Time
 	if err := s.reached(at); err != nil {
@@ -48,7 +49,7 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, err
 	return out, nil
 }
 
-// showAt is a message and its history up to a time.
+// showAt returns a message's state at a past time and its history up to then.
 func (s *Server) showAt(id mail.MessageID, records []state.Record, at time.Time) (*api.Show, error) {
 	if len(records) == 0 {
 		return nil, refused("no history found for %s: the ID does not belong to this cluster, or the message is older than keep.history", id)
@@ -72,7 +73,8 @@ func (s *Server) showAt(id mail.MessageID, records []state.Record, at time.Time)
 	return out, nil
 }
 
-// messageAt is a message as it was, and why its recipients waited.
+// messageAt converts a past state of a message to its API form, with the reason why each recipient was
+// waiting.
 func messageAt(was queue.Was, at time.Time) api.Message {
 	out := message(was.Message, at)
 	for i := range was.Recipients {
@@ -94,7 +96,7 @@ func messageAt(was queue.Was, at time.Time) api.Message {
 	return out
 }
 
-// putOff is why a recipient was last put off before a time.
+// lastDeferralReason returns why recipient n was last deferred at or before the given time.
 func putOff(records []state.Record, n uint32, at time.Time) (why string) {
 	for _, r := range records {
 		if r.At.After(at) {
@@ -114,7 +116,8 @@ func putOff(records []state.Record, n uint32, at time.Time) (why string) {
 	return why
 }
 
-// triedNext says when a recipient that was due had its turn. What it waited for meanwhile is on no record.
+// describeNextAttempt describes the first attempt for recipient n after the given time. The history does not
+// record why a due recipient had to wait for it.
 func triedNext(records []state.Record, n uint32, at time.Time) string {
 	for _, r := range records {
 		if !r.At.After(at) {

@@ -8,17 +8,17 @@ import (
 	"quorumta/queue/state"
 )
 
-// Recipients are those of a message, by its whole history, as Events names them.
+// Recipients returns a message's recipients by index, given its whole history.
 func Recipients(history []state.Record) []string { return recipients(history) }
 
-// Events are a record as operators see it: one event, or one for each recipient that it is about.
-// to are the message's Recipients.
+// Events converts a record to one API event, or to one per recipient that it concerns. to is the result of
+// Recipients.
 func Events(r state.Record, to []string) []api.Event { return flatten(r, to) }
 
-// Message is an open message as operators see it at the time now.
+// Message converts a queued message to its API form, with its state as of now.
 func Message(m *state.Message, now time.Time) api.Message { return message(m, now) }
 
-// Tags are an application's own words about its message; nil where it has said none.
+// Tags returns the tags that an application attached to its message, or nil if there are none.
 func Tags(a *event.Accepted) map[string]string {
 	if len(a.Application.Tags) == 0 {
 		return nil

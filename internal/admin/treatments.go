@@ -9,8 +9,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// treatment is what a rule has said, in its JSON form. What comes from strangers in its
-// texts is marked for expressions, and not for people.
+// toAPITreatment converts a per-recipient policy action to its API form. It strips the taint markers from
+// variables, since only expressions need them.
 func treatment(t *event.Treatment) api.Treatment {
 	out := api.Treatment{Rule: t.Rule, HeadersAdd: t.Handling.Add, HeadersRemove: t.Handling.Remove, Hold: t.Hold}
 	for _, v := range t.Handling.Vars {
@@ -22,7 +22,8 @@ func treatment(t *event.Treatment) api.Treatment {
 	return out
 }
 
-// treatments are those of a message that was accepted for the recipients in to.
+// toAPITreatments converts a message's per-recipient policy actions to their API form. to lists the recipients
+// by index.
 func treatments(list []event.Treatment, to []string) []api.Treatment {
 	var all []api.Treatment
 	for i := range list {
@@ -35,7 +36,7 @@ func treatments(list []event.Treatment, to []string) []api.Treatment {
 	return all
 }
 
-// release lets recipients go whom a rule holds.
+// releaseRecipients releases individual recipients that a policy rule has put on hold.
 func (s *Server) release(ctx context.Context, act queue.Act, id mail.MessageID, to []string, by string) (*api.Done, error) {
 	if act != queue.ActRelease {
 		return nil, invalid("recipients can be specified only for release, not for %q", act)

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	// mostExplained is of how many messages of a list it is said why they wait.
+	// maxExplained is how many messages of a list get wait reasons.
 	mostExplained = 100
-	// askedAtOnce is of how many the leaders of their shards are asked at a time.
+	// explainConcurrency limits the concurrent queries to shard leaders.
 	askedAtOnce = 8
 )
 
-// explainSome has messages say why they wait.
+// fillWaitReasons sets the reason why each recipient of the messages is waiting, where it is known.
 func (s *Server) explainSome(ctx context.Context, messages []api.Message) {
 	if s.explain == nil {
 		return

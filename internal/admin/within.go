@@ -13,30 +13,29 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// callerKey is the context key of who asks from within this process.
+// callerKey is the context key of an in-process caller.
 type callerKey struct{}
 
-// Logs has acts logged that are asked for before Serve, or without it.
+// SetLogger sets the logger for requests that are made before Serve, or without it.
 func (s *Server) Logs(log *slog.Logger) { s.log = log }
 
-// Views lets the server print links into the view; link makes one for somebody with a role. It
-// is called before Serve.
+// SetLinkMaker sets the function that creates a web UI login link for a user and role. Call it before Serve.
 func (s *Server) Views(link func(name, role string) string) { s.people.link = link }
 
-// Alarms has the status tell alarms. It is called before Serve.
+// Alarms sets the function that supplies the alerts in the cluster status. Call it before Serve.
 func (s *Server) Alarms(all func() []api.Alarm) { s.people.alarms = all }
 
-// people is what the server tells people beside mail and shards; nil where it does not.
+// uiHooks connects the server to the web UI and the alert watcher. link and alarms may be nil.
 type people struct {
 	link   func(name, role string) string
 	alarms func() []api.Alarm
-	// within is what As asks: made once, as the view does so for each page.
+	// handler serves the clients returned by As. It is built once, because the web UI calls As for every page.
 	made   sync.Once
 	within http.Handler
 }
 
-// viewLink lets the caller into the view, with all that it may do here: it takes the highest
-// role to ask.
+// viewLink returns a link that logs the caller in to the web UI as an admin. The procedure itself requires
+// that role.
 func (s *Server) viewLink(ctx context.Context, _ *struct{}) (*api.ViewLink, error) {
 	if s.people.link == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("the web UI is not enabled on this node; add web: {listen: 127.0.0.1:8025, tls: off} to its configuration and restart it"))
@@ -44,9 +43,8 @@ func (s *Server) viewLink(ctx context.Context, _ *struct{}) (*api.ViewLink, erro
 	return &api.ViewLink{URL: s.people.link(attributed(ctx, ""), string(cluster.Administer))}, nil
 }
 
-// As is a client in this process, for who came in by a port that is not the admin API's:
-// what it asks is allowed, logged and put on record as if it came by that. It takes Logs
-// before. It cannot follow events.
+// As returns an in-process client for a user who authenticated elsewhere, such as in the web UI. Its requests
+// are authorized, logged and audited like any others. It cannot follow events. Call SetLogger first.
 func (s *Server) As(name string, role cluster.Role) *api.Client {
 	s.people.made.Do(func() { s.people.within = s.guarded(s.Handler(), nil) })
 	return api.Within(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

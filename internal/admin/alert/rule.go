@@ -27,59 +27,58 @@ type Rule struct {
 	See string
 }
 
-// advice is Do with its number.
+// advice returns Do with its placeholder replaced by count.
 func (r Rule) advice(count uint64) string {
 	return filled(r.Do, func(string) string { return strconv.FormatUint(count, 10) })
 }
 
-// Counted are the series of a metric, of one node, that are added up.
+// Counted selects the series of a node's metric that are summed.
 type Counted struct {
 	Metric string
 	Where  []Match
 }
 
-// Condition is about one metric.
+// Condition is a test on one metric.
 type Condition struct {
-	// Metric is its name at /metrics, Where narrows it down.
+	// Metric is the name at /metrics, and Where filters its series by label.
 	Metric string
 	Where  []Match
-	// Of divides it by another: a share, or a multiple.
+	// Of optionally names a metric to divide by.
 	Of string
 	Is Test
-	// Limit is what it is compared with.
+	// Limit is the threshold.
 	Limit float64
-	// Best are labels by which the best of all nodes counts, where Prometheus knows them all.
+	// Best lists the labels by which the Prometheus query takes the maximum across nodes.
 	Best string
 }
 
-// Match is a label that is one of some values, or, with Not, none of them.
+// Match requires a label to have one of the values or, with Not, none of them.
 type Match struct {
 	Label  string
 	Values []string
 	Not    bool
 }
 
-// Test is how a metric is compared.
+// Test is the kind of comparison in a Condition.
 type Test uint8
 
-// The tests. Grew is for counters: any step in ten minutes counts, the first one too.
-// Share is for two counters: how much of what Of counts, in five minutes.
+// The comparisons. Grew matches any increase of a counter within ten minutes, including its first. Share
+// compares the increase of a counter with that of Of over five minutes.
 const (
 	Above Test = iota
 	Below
-	Beyond // its distance from 0 is above
+	Beyond // the absolute value is above the limit
 	Grew
 	Share
 )
 
-// window is how long the step of a counter is an alarm, shareWindow for how long a share is
-// measured.
+// window is the period of Grew, and shareWindow that of Share.
 const (
 	window      = 10 * time.Minute
 	shareWindow = 5 * time.Minute
 )
 
-// Query is the condition in Prometheus's language.
+// Query returns the condition as a PromQL expression.
 func (c Condition) Query() string {
 	m := c.Metric + selector(c.Where)
 	if c.Best != "" {
@@ -91,7 +90,7 @@ func (c Condition) Query() string {
 	case Beyond:
 		return fmt.Sprintf("abs(%s) > %g", m, c.Limit)
 	case Grew:
-		// A counter that appears with its first event grows by nothing.
+		// increase() misses a counter that first appears with a nonzero value.
 		return fmt.Sprintf("increase(%[1]s[10m]) > 0 or (%[1]s > 0 unless %[1]s offset 10m)", m)
 	case Share:
 		return fmt.Sprintf("sum by (job, instance) (rate(%s[5m])) / sum by (job, instance) (rate(%s[5m])) > %g", m, c.Of, c.Limit)
@@ -99,7 +98,7 @@ func (c Condition) Query() string {
 	return fmt.Sprintf("%s%s > %g", m, c.divided(), c.Limit)
 }
 
-// Words is the condition in short, for people.
+// Words returns a short, readable form of the condition in Markdown.
 func (c Condition) Words() string {
 	limit := strconv.FormatFloat(c.Limit, 'f', -1, 64)
 	m := "`" + c.Metric + selector(c.Where) + "`"
@@ -117,6 +116,7 @@ func (c Condition) Words() string {
 	return m + " > " + limit
 }
 
+// divisor returns the PromQL suffix that divides by c.Of, or "" if there is none.
 func (c Condition) divided() string {
 	if c.Of == "" {
 		return ""
@@ -124,6 +124,7 @@ func (c Condition) divided() string {
 	return " / " + c.Of
 }
 
+// selector formats label matches as a PromQL selector.
 func selector(where []Match) string {
 	if len(where) == 0 {
 		return ""
@@ -144,7 +145,7 @@ func selector(where []Match) string {
 	return "{" + strings.Join(all, ", ") + "}"
 }
 
-// filled is a sentence with the values of its labels.
+// fillPlaceholders replaces each {name} in text with label(name).
 func filled(text string, label func(name string) string) string {
 	var b strings.Builder
 	for {

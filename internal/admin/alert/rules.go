@@ -21,7 +21,7 @@ var Rules = []Rule{
 	},
 	{
 		Name: "QuorumtaMailDoesNotMove", Urgent: true, For: time.Minute,
-		// Mail for a failing site stays due for up to 15 minutes, and for 15 more after a failover.
+		// Mail for a failing destination stays due for up to 15 minutes, and for 15 more after a failover.
 		When: Condition{Metric: "quorumta_queue_oldest_due_age_seconds", Is: Above, Limit: 2100},
 		What: "Mail has been due for delivery for more than 35 minutes",
 		Do:   "Run quorumta site list to find the backlog. If no destination is failing, mail is arriving faster than it can be delivered: check the delivery limits and the load.",

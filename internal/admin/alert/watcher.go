@@ -16,30 +16,30 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Options are what a Watcher watches. All fields are needed.
+// Options configures a Watcher. All fields are required.
 type Options struct {
 	Node string
 	// Gather reads the node's metrics.
 	Gather func() ([]*dto.MetricFamily, error)
-	// Also tells of what no metric of this node says, as that another node is gone.
+	// Also returns alerts that no local metric covers, such as another node being down.
 	Also func() []api.Alarm
-	// Others asks other nodes for theirs. It ends with ctx.
+	// Others fetches the alerts of the other nodes. It must return when ctx is done.
 	Others func(ctx context.Context) []api.Alarm
 	Log    *slog.Logger
 }
 
-// every is how often a Watcher looks, asking how long it asks other nodes.
+// evalInterval is how often a Watcher evaluates the rules, and fetchTimeout how long it waits for other nodes.
 const (
 	every  = 15 * time.Second
-	missed = 3 // seconds for which somebody has to be missed, or back, before it is told early
+	missed = 3 // how long a node must be down, or back up, to trigger an early evaluation
 	asking = 3 * time.Second
 )
 
-// Watcher raises and ends alarms.
+// Watcher evaluates the rules and tracks which alerts are firing. Own and All are safe for concurrent use.
 type Watcher struct {
 	o Options
-	// seen are since when conditions hold, counted the counters of the last minutes; both
-	// are Run's.
+	// trueSince records when each condition became true, and readings the recent values of counters. The
+	// goroutine in Run owns both.
 	seen    map[string]time.Time
 	counted map[string][]reading
 
@@ -48,18 +48,18 @@ type Watcher struct {
 	others []api.Alarm
 }
 
-// reading is what a counter was at a time.
+// reading is a counter's value at one time.
 type reading struct {
 	at    time.Time
 	value float64
 }
 
-// New makes a watcher that has seen nothing yet.
+// New returns a Watcher with no alerts.
 func New(o Options) *Watcher {
 	return &Watcher{o: o, seen: map[string]time.Time{}, counted: map[string][]reading{}}
 }
 
-// Run looks again and again until ctx ends.
+// Run periodically evaluates the rules and fetches the other nodes' alerts, until ctx is done.
 func (w *Watcher) Run(ctx context.Context) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -78,10 +78,11 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 }
 
-// rest waits for the next look, and reports whether ctx goes on. So many members were away at the last
-// one. When that number has been another for some seconds the look comes early, since people look
-// then, too. A regular look waits for those seconds, so that a short silence raises no alarm. Before the
-// others had time to be met none is missed.
+// waitForNext waits until the next evaluation is due, and returns false if ctx is done first. away is the
+// number of alerts from Options.Also at the last evaluation. A change in that number that lasts for
+// debounceSeconds triggers an early evaluation, since operators will be checking then. A regular evaluation
+// waits out that period too, so that a brief outage raises no alert. Changes are ignored until met is set,
+// which gives the nodes time to connect.
 func (w *Watcher) rest(ctx context.Context, next <-chan time.Time, met bool, away int) bool {
 	soon := time.NewTicker(time.Second)
 	defer soon.Stop()
@@ -104,14 +105,14 @@ func (w *Watcher) rest(ctx context.Context, next <-chan time.Time, met bool, awa
 	return true
 }
 
-// Own are the alarms of this node, the urgent ones first.
+// Own returns this node's alerts, critical ones first.
 func (w *Watcher) Own() []api.Alarm {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.own)
 }
 
-// All are those of all nodes that answer. What several nodes say of the cluster is told once.
+// All returns the alerts of all responding nodes, critical ones first. A cluster-wide alert appears only once.
 func (w *Watcher) All() []api.Alarm {
 	w.mu.Lock()
 	all := slices.Concat(w.own, w.others)
@@ -127,8 +128,8 @@ func (w *Watcher) All() []api.Alarm {
 	return all
 }
 
-// Merge makes one alarm of those that several nodes raise about the same thing, for people to read.
-// It has the place and the time of the first, the names of all these nodes, and the sum of their counts.
+// Merge combines identical alerts from several nodes for display. A merged alert has the position and time of
+// the first, the names of all the nodes, and the sum of their counts.
 func Merge(all []api.Alarm) (merged []api.Alarm) {
 	rules := slices.Concat(Rules, Lesser)
 	for _, a := range all {
@@ -148,6 +149,7 @@ func Merge(all []api.Alarm) (merged []api.Alarm) {
 	return merged
 }
 
+// sortAlerts sorts critical alerts first, then by start time and name.
 func sort(all []api.Alarm) {
 	slices.SortStableFunc(all, func(a, b api.Alarm) int {
 		if a.Urgent != b.Urgent {
@@ -160,7 +162,7 @@ func sort(all []api.Alarm) {
 	})
 }
 
-// Look compares the metrics with the rules at a time, and logs what has begun and ended.
+// Evaluate checks the node's metrics against the rules at the time now, and logs the alerts that start or end.
 func (w *Watcher) Look(now time.Time) {
 	families, err := w.o.Gather()
 	if err != nil {
@@ -185,7 +187,7 @@ func (w *Watcher) Look(now time.Time) {
 					What: filled(r.What, s.label), Do: r.advice(count), See: r.See, Count: count,
 				}
 			} else {
-				holds[key] = api.Alarm{} // not yet
+				holds[key] = api.Alarm{} // pending: the condition has not held for long enough
 			}
 		}
 	}
@@ -193,7 +195,7 @@ func (w *Watcher) Look(now time.Time) {
 		key := a.Name + a.What
 		w.since(key, now)
 		a.Since = api.Time{Time: w.seen[key]}
-		if !w.begun(now) { // a node that has just started has met nobody yet
+		if !w.begun(now) { // a node that has just started has not reached the others yet
 			a = api.Alarm{}
 		}
 		holds[key] = a
@@ -203,13 +205,14 @@ func (w *Watcher) Look(now time.Time) {
 	w.exchange(slices.Collect(maps.Values(holds)))
 }
 
+// markTrue records now as the time at which a condition became true, unless it already has one.
 func (w *Watcher) since(key string, now time.Time) {
 	if w.seen[key].IsZero() {
 		w.seen[key] = now
 	}
 }
 
-// exchange puts new alarms in the place of the old, and tells the log.
+// replaceAlerts replaces this node's alerts, and logs those that started or ended.
 func (w *Watcher) exchange(now []api.Alarm) {
 	sort(now)
 	w.mu.Lock()
@@ -235,12 +238,13 @@ func (w *Watcher) exchange(now []api.Alarm) {
 	}
 }
 
-// series is a metric with its labels.
+// series is one time series of a metric: its labels and current value.
 type series struct {
 	labels []*dto.LabelPair
 	value  float64
 }
 
+// label returns the value of the named label, or "".
 func (s series) label(name string) string {
 	for _, l := range s.labels {
 		if l.GetName() == name {
@@ -250,6 +254,7 @@ func (s series) label(name string) string {
 	return ""
 }
 
+// key returns a string that identifies the series by its labels.
 func (s series) key() string {
 	var b strings.Builder
 	for _, l := range s.labels {
@@ -258,7 +263,7 @@ func (s series) key() string {
 	return b.String()
 }
 
-// met are the series that fulfil a condition.
+// matchingSeries returns the series that satisfy c.
 func (w *Watcher) met(c *Condition, families map[string]*dto.MetricFamily, now time.Time) []series {
 	all := find(families, c.Metric, c.Where)
 	if c.Is == Share {
@@ -288,8 +293,8 @@ func (w *Watcher) met(c *Condition, families map[string]*dto.MetricFamily, now t
 	})
 }
 
-// grown notes what a counter is, and returns by how much it has grown within the time. One
-// that is new has grown from 0, unless the watcher is as new.
+// recordIncrease records a counter's value and returns its increase within the given period. A new counter
+// starts from 0, except during the watcher's first evaluation.
 func (w *Watcher) grown(key string, value float64, now time.Time, within time.Duration) float64 {
 	past, known := w.counted[key]
 	if !known && len(w.counted) > 0 && w.begun(now) {
@@ -303,7 +308,7 @@ func (w *Watcher) grown(key string, value float64, now time.Time, within time.Du
 	return max(0, value-past[0].value)
 }
 
-// begun reports whether the watcher has looked before.
+// hasEvaluated reports whether the watcher has read a counter before now.
 func (w *Watcher) begun(now time.Time) bool {
 	for _, past := range w.counted {
 		if past[0].at.Before(now) {
@@ -313,6 +318,7 @@ func (w *Watcher) begun(now time.Time) bool {
 	return false
 }
 
+// sum returns the total value of the series.
 func sum(all []series) (total float64) {
 	for _, s := range all {
 		total += s.value
@@ -320,7 +326,8 @@ func sum(all []series) (total float64) {
 	return total
 }
 
-// find are the series of a metric that match. A histogram is found by its count.
+// findSeries returns the series of the named metric that match where. For a histogram, the value is its sample
+// count.
 func find(families map[string]*dto.MetricFamily, name string, where []Match) (found []series) {
 	f := families[name]
 	if f == nil {

@@ -1,5 +1,7 @@
-// Package audit keeps what operators have done: who, when, why, and to what. Each act is a note of
-// the cluster, so that all nodes have it, and backups too. No request changes or deletes one.
+// Package audit implements the audit log: which operator did what, when and why.
+//
+// Each record is a shared key-value entry, so it is replicated to all nodes and included in backups. No
+// request can change or delete a record. A Trail is safe for concurrent use.
 package audit
 
 import (
@@ -17,36 +19,35 @@ import (
 	"quorumta/queue/notes"
 )
 
-// Act is what somebody did, or did several times in a row.
+// Act is an audit record: one action, or a burst of the same action on several messages.
 type Act struct {
 	At time.Time `json:"at"`
-	// Node is the one that takes the request.
+	// Node is the node that handled the request.
 	Node string `json:"node"`
 	By   string `json:"by"`
-	// What is named as its command is: "queue hold". How has the rest of the request.
+	// What is the command name, such as "queue hold". How holds the rest of the request.
 	What string `json:"what"`
 	How  string `json:"how,omitempty"`
 	Why  string `json:"why,omitempty"`
-	// Touched are the first of the messages, nodes or names that it was about, and Count is how many
-	// there were.
+	// Touched lists the first affected messages, nodes or names, and Count is their total number.
 	Touched []string `json:"touched,omitempty"`
 	Count   int      `json:"count,omitempty"`
-	// Error is why it was refused, or failed.
+	// Error is why the action was rejected or failed.
 	Error string `json:"error,omitempty"`
-	// Until is when it was last done, where that was several times.
+	// Until is the time of the last action in a burst.
 	Until time.Time `json:"until,omitzero"`
 }
 
-// Notes are the cluster's, as the queue has them.
+// Notes is the queue's store of shared key-value entries.
 type Notes interface {
 	Note(ctx context.Context, key, value string, until time.Time) error
 	Unnote(ctx context.Context, key, by, why string) error
-	// EachNote goes through the notes whose keys have a prefix, by key.
+	// EachNote calls f, in key order, for each entry whose key has the prefix.
 	EachNote(prefix string, f func(key, value string, until time.Time))
 }
 
-// The prefixes of the notes' keys. Acts on mail have a room of their own, so that a script which does
-// many of them pushes no other act out.
+// Key prefixes. Actions on mail have their own size budget, so that a script that performs many of them cannot
+// evict other records.
 const (
 	prefix       = "audit/"
 	mailPrefix   = prefix + "mail/"
@@ -54,35 +55,35 @@ const (
 )
 
 const (
-	// Kept is for how long an act is kept. mostBytes bounds the notes of each room, some 5,000 acts: the
-	// oldest give way.
+	// Kept is the retention period of a record. maxBytes limits each category to about 5,000 records; the
+	// oldest are evicted first.
 	Kept      = 400 * 24 * time.Hour
 	mostBytes = 1_500_000
-	// An act keeps so many of the things that it touched, and so many octets of each text.
+	// Limits on the affected items in a record, and on the bytes of each string.
 	mostTouched = 20
 	longestText = 500
-	// recordTime is how long an operator waits for the record. Without a majority it is made later.
+	// recordTimeout is how long a request waits for its record. Without a quorum, the record is written later.
 	recordTime = time.Second
-	// The same act on another message within burstGap goes into the same record, for burstTime at most.
+	// The same action on another message within burstGap is merged into the same record, for up to burstTime.
 	burstGap  = 10 * time.Second
 	burstTime = 10 * time.Minute
 )
 
-// Trail has the acts of a cluster. Its methods are safe for concurrent use.
+// Trail is one node's access to the cluster's audit log. Its methods are safe for concurrent use.
 type Trail struct {
 	node  string
 	notes Notes
 	now   func() time.Time
 	log   *slog.Logger
 
-	mu     sync.Mutex // guards bursts, and what they have
+	mu     sync.Mutex // guards bursts and their contents
 	bursts map[same]*burst
 }
 
-// same is what acts have in common that share a record.
+// burstKey holds the fields that must match for actions to share a record.
 type same struct{ by, what, how, why, failure string }
 
-// burst is a record that may still grow. changed: it is going to be written anew.
+// burst is a record that may still grow. changed is set while a rewrite is scheduled.
 type burst struct {
 	key     string
 	act     Act
@@ -90,12 +91,12 @@ type burst struct {
 	writing sync.Mutex // keeps the writes in order
 }
 
-// New makes the trail of a node.
+// New returns the Trail of the named node.
 func New(node string, in Notes, now func() time.Time, log *slog.Logger) *Trail {
 	return &Trail{node: node, notes: in, now: now, log: log, bursts: map[same]*burst{}}
 }
 
-// Add records an act; its time and node are filled in.
+// Add records an action, filling in its time and node.
 func (t *Trail) Add(ctx context.Context, a Act) {
 	if b := t.burstOf(a); b != nil {
 		t.write(context.WithoutCancel(ctx), b)
@@ -103,23 +104,24 @@ func (t *Trail) Add(ctx context.Context, a Act) {
 	}
 }
 
-// write writes a record as it is now.
+// write stores the current state of b as a shared entry.
 func (t *Trail) write(ctx context.Context, b *burst) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	t.mu.Lock()
-	value, _ := json.Marshal(&b.act) // texts and numbers can be encoded
+	value, _ := json.Marshal(&b.act) // strings and numbers always encode
 	until := b.act.At.Add(Kept)
 	b.changed = false
 	t.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, recordTime)
 	defer cancel()
 	err := t.notes.Note(ctx, b.key, string(value), until)
-	if errors.Is(err, notes.ErrNoRoom) || errors.Is(err, notes.ErrTooLong) { // after other errors it is recorded later
+	if errors.Is(err, notes.ErrNoRoom) || errors.Is(err, notes.ErrTooLong) { // after other errors the entry is written later
 		t.log.Error("failed to write audit record; the action is recorded only in this node's log", "act", string(value), "error", err)
 	}
 }
 
+// categoryPrefix returns the key prefix for a: one for queue commands, and one for all other actions.
 func roomOf(a *Act) string {
 	if strings.HasPrefix(a.What, "queue ") {
 		return mailPrefix
@@ -127,8 +129,8 @@ func roomOf(a *Act) string {
 	return othersPrefix
 }
 
-// burstOf puts an act into its record, and returns that if it is new. One that has grown is written
-// anew in a moment.
+// mergeOrCreate truncates a and merges it into a matching burst, schedules a rewrite of that record and
+// returns nil. If no burst matches, it returns a new record for the caller to write.
 func (t *Trail) burstOf(a Act) *burst {
 	a.At, a.Node = t.now().UTC().Truncate(time.Millisecond), t.node
 	a.Touched = slices.Clone(a.Touched[:min(len(a.Touched), mostTouched)])
@@ -165,6 +167,7 @@ func (t *Trail) burstOf(a Act) *burst {
 	return nil
 }
 
+// pointers returns a pointer to each element of texts.
 func pointers(texts []string) (list []*string) {
 	for i := range texts {
 		list = append(list, &texts[i])
@@ -172,6 +175,7 @@ func pointers(texts []string) (list []*string) {
 	return list
 }
 
+// later returns the later of two times.
 func later(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
@@ -179,25 +183,25 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// makeRoom ends the oldest acts of a room that is too full.
+// evictOldest deletes the oldest records under a key prefix until they fit in maxBytes.
 func (t *Trail) makeRoom(ctx context.Context, room string) {
 	ctx, cancel := context.WithTimeout(ctx, recordTime)
 	defer cancel()
 	total := 0
 	for _, n := range slices.Backward(t.all(room)) {
 		if total += len(n.Key) + len(n.Value); total > mostBytes && t.notes.Unnote(ctx, n.Key, "", "") != nil {
-			return // the next act goes on
+			return // the next action continues the eviction
 		}
 	}
 }
 
-// all are the notes whose keys have a prefix, the oldest of each room first.
+// entries returns the shared entries under a key prefix, oldest first within each category.
 func (t *Trail) all(prefix string) (list []notes.Note) {
 	t.notes.EachNote(prefix, func(key, value string, _ time.Time) { list = append(list, notes.Note{Key: key, Value: value}) })
 	return list
 }
 
-// List lists the acts from a time on and before another one, the newest first. A zero time bounds nothing.
+// List returns the records from since up to but excluding until, newest first. A zero time means no bound.
 func (t *Trail) List(since, until time.Time) (list []Act) {
 	grown := map[string]Act{}
 	t.mu.Lock()

@@ -16,17 +16,18 @@ import (
 
 const (
 	callFind = "refusals.find"
-	// findTime is how long a node may take, and page how many refusals a Reader asks it for.
+	// findTimeout limits the search on one node, and page is how many rejections a Reader fetches at a time.
 	findTime = 5 * time.Second
 	page     = 1000
 )
 
-// Handlers answer the calls of other nodes, by their names.
+// Handlers returns the RPC handlers, by method name, that serve searches from other nodes.
 func (l *Log) Handlers() map[string]call.Handler {
 	return map[string]call.Handler{callFind: call.HandlerOf(l.here)}
 }
 
-// at has a node search. One with an older program has kept nothing.
+// searchNode runs a search on one node, locally or by RPC. An older version without the RPC counts as keeping
+// no rejections.
 func (l *Log) at(ctx context.Context, node string, alive bool, q request) (a answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, findTime)
 	defer cancel()
@@ -47,25 +48,26 @@ func (l *Log) at(ctx context.Context, node string, alive bool, q request) (a ans
 	return a, nil
 }
 
-// nodes are all members, and whether they live.
+// members returns all members, including this node, and whether each is alive.
 func (l *Log) nodes() map[string]bool {
 	all := map[string]bool{l.o.Node: true}
 	maps.Copy(all, l.o.Others())
 	return all
 }
 
-// Found is what the nodes have found, the newest first.
+// Found is the merged result of a search on all nodes, newest first.
 type Found struct {
 	Refusals []Refusal
-	// More: there may be older ones than the last of these.
+	// More means that there may be older matches.
 	More bool
-	// Since is from when on all nodes have kept all; zero where none keeps any.
+	// Since is the time from which every responding node's log is complete. It is zero if none keeps a log.
 	Since time.Time
-	// Missing says which nodes did not answer, and why.
+	// Missing lists the nodes that did not respond, and why.
 	Missing []string
 }
 
-// Find asks all nodes for their newest refusals that fit a query, before a time if that is not zero.
+// Find searches all nodes for the newest rejections that match q and, unless before is zero, are older than
+// before.
 func (l *Log) Find(ctx context.Context, q words.Query, before time.Time, limit int) (found Found) {
 	if !possible(q) {
 		return found
@@ -94,38 +96,38 @@ func (l *Log) Find(ctx context.Context, q words.Query, before time.Time, limit i
 	list := found.Refusals
 	slices.SortFunc(list, func(a, b Refusal) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Node, b.Node)) })
 	end := min(len(list), limit)
-	for end > 0 && end < len(list) && list[end].At.Equal(list[end-1].At) { // the next page begins before that time
+	for end > 0 && end < len(list) && list[end].At.Equal(list[end-1].At) { // the next page starts before this time, so include all ties
 		end++
 	}
 	found.Refusals, found.More = list[:end], len(list) > limit
 	return found
 }
 
-// Reader reads the refusals of all nodes in the order of time. One goroutine uses it.
+// Reader merges the rejections of all nodes in chronological order. It is not safe for concurrent use.
 type Reader struct {
 	log   *Log
 	query words.Query
-	// members are as they were at the beginning, or at the last Again: Until is called for each event.
+	// members is cached until the next Again, because Until is called for every event.
 	members map[string]bool
 	nodes   map[string]*place
-	// Missing says which nodes did not answer when they were last asked, by their names.
+	// Missing maps each node that failed its last query to the error.
 	Missing map[string]error
 }
 
-// place is how far a node's refusals are read.
+// nodeCursor is a Reader's position in one node's log.
 type place struct {
 	after int64
 	next  []Refusal
-	// over: the node had no more when it was last asked.
+	// exhausted means that the node had no more rejections at the last query.
 	over bool
 }
 
-// Read begins with the oldest refusal that fits a query.
+// Read returns a Reader that starts at the oldest rejection that matches q.
 func (l *Log) Read(q words.Query) *Reader {
 	return &Reader{log: l, query: q, members: l.nodes(), nodes: map[string]*place{}, Missing: map[string]error{}}
 }
 
-// Until calls f for the refusals before a time that it was not called for yet; zero: for all.
+// Until calls f, oldest first, for each unread rejection before end. A zero end means no bound.
 func (r *Reader) Until(ctx context.Context, end time.Time, f func(*Refusal) error) error {
 	for ctx.Err() == nil {
 		var first *place
@@ -145,7 +147,7 @@ func (r *Reader) Until(ctx context.Context, end time.Time, f func(*Refusal) erro
 	return ctx.Err()
 }
 
-// Again has the nodes asked once more that had nothing left.
+// Again refreshes the member list and makes the next Until query the exhausted nodes again.
 func (r *Reader) Again() {
 	r.members = r.log.nodes()
 	for _, p := range r.nodes {
@@ -153,7 +155,8 @@ func (r *Reader) Again() {
 	}
 }
 
-// fill asks a node for its next refusals, where none is at hand.
+// fill returns a node's cursor, after fetching its next page if none is buffered and the node is not
+// exhausted.
 func (r *Reader) fill(ctx context.Context, node string, alive bool) *place {
 	p := r.nodes[node]
 	if p == nil {

@@ -15,35 +15,36 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// A file is named after the time of its first refusal, in microseconds since 1970. It is a row of
-// blocks: the length of the compressed lines (4 octets), their CRC-32 (4), and these (S2).
+// A file is named after the time of its first rejection in Unix microseconds. It is a sequence of blocks, each
+// with the length of the compressed lines (4 bytes), their CRC-32 (4 bytes) and the S2-compressed lines.
 const (
 	blockHead = 8
-	// A file takes no more blocks once it is so large, or so old.
+	// A new file is started when the current one reaches this size or age.
 	fileBytes = 1 << 20
 	fileAge   = time.Hour
-	// mostBytes bounds all files together. The oldest go first.
+	// maxBytes limits the total size of the files. The oldest are deleted first.
 	mostBytes = 90_000_000
 )
 
-// files are those of a node. One goroutine writes, any number read.
+// files is the set of a node's log files. It allows one writer and any number of readers.
 type files struct {
 	dir  string
 	most int64
-	// writing is the newest file while it takes blocks. That of an earlier run takes none: it may end
-	// in half of one.
+	// writing is the file that is open for appending. A file from an earlier run is never reopened, because it
+	// may end in a partial block.
 	writing *os.File
 
 	mu   sync.Mutex // guards list
-	list []file     // the oldest first
+	list []file     // oldest first
 }
 
-// file has the refusals from first on, up to last at most.
+// file describes a log file whose rejections start at first and end no later than last.
 type file struct{ first, last, size int64 }
 
+// path returns the path of the file whose first rejection has the given time.
 func (f *files) path(first int64) string { return filepath.Join(f.dir, fmt.Sprintf("%017d", first)) }
 
-// load finds the files.
+// load creates the directory if necessary and lists the log files in it.
 func (f *files) load() error {
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
 		return err
@@ -62,14 +63,15 @@ func (f *files) load() error {
 	return err
 }
 
-// all are the files as they are now.
+// all returns a snapshot of the file list.
 func (f *files) all() []file {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.list)
 }
 
-// write adds lines as a block, without a sync. last is the time of the last one.
+// write appends lines as one block, without fsync, starting a new file if necessary. last is the time of the
+// last line.
 func (f *files) write(lines []byte, last int64) error {
 	list := f.all()
 	if n := len(list); f.writing != nil && (n == 0 || list[n-1].size >= fileBytes || last < list[n-1].last || last-list[n-1].first > fileAge.Microseconds()) {
@@ -97,14 +99,16 @@ func (f *files) write(lines []byte, last int64) error {
 	return err
 }
 
+// close closes the file that is open for appending, if any.
 func (f *files) close() {
 	if f.writing != nil {
-		_ = f.writing.Close() // nothing was promised
+		_ = f.writing.Close() // the log promises no durability
 		f.writing = nil
 	}
 }
 
-// prune deletes the files that have nothing after a time, and the oldest beyond the room.
+// prune deletes the files that end before the given time, and the oldest files while the total size exceeds
+// the limit.
 func (f *files) prune(before int64) (err error) {
 	list := f.all()
 	total := sizeOf(list)
@@ -123,7 +127,7 @@ func (f *files) prune(before int64) (err error) {
 	return err
 }
 
-// blocks are the compressed blocks of a file, as far as they are whole; none of one that is gone.
+// blocks returns a file's compressed blocks up to the first damaged one. A deleted file has none.
 func (f *files) blocks(one file) (blocks [][]byte, err error) {
 	b, err := os.ReadFile(f.path(one.first))
 	if errors.Is(err, os.ErrNotExist) {

@@ -13,49 +13,49 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// request asks one node for refusals.
+// request is a search of one node's rejections.
 type request struct {
 	Query words.Query `json:"query"`
-	// After and Before bound their times, in microseconds; 0: no bound.
+	// After and Before are exclusive time bounds in Unix microseconds. 0 means no bound.
 	After  int64 `json:"after,omitempty"`
 	Before int64 `json:"before,omitempty"`
-	// Oldest has the oldest come first, not the newest.
+	// Oldest returns the oldest matches first instead of the newest.
 	Oldest bool `json:"oldest,omitempty"`
 	Limit  int  `json:"limit"`
 }
 
-// answer is what one node has found, and from when on it has all.
+// response holds one node's matches, and the time from which its log is complete.
 type answer struct {
 	Refusals []Refusal `json:"refusals"`
 	Since    time.Time `json:"since"`
-	// Off: the node keeps none.
+	// Off means that the node keeps no rejections.
 	Off bool `json:"off,omitempty"`
-	// Through is a time up to which there are no others, where the oldest were asked for.
+	// Through is a time up to which there are no further matches. It is set only for Oldest.
 	Through int64 `json:"through,omitempty"`
 }
 
-// finding is a search through the lines of a node.
+// scanner is the state of a search through one node's log lines.
 type finding struct {
 	request
 	needle []byte
 	found  []Refusal
-	// lines and lower are memory that is used again.
+	// lines and lower are reusable buffers.
 	lines, lower []byte
 }
 
-// here answers from this node's files.
+// searchLocal searches this node's files and unwritten lines.
 func (l *Log) here(ctx context.Context, q request) (answer, error) {
 	l.mu.Lock()
 	waiting, newest := l.waiting, l.newest
 	l.mu.Unlock()
-	list := l.files.all() // they have all that does not wait
+	list := l.files.all() // the files hold everything that is not in waiting
 	a := answer{Since: l.o.Now().Add(-l.o.Keep), Off: l.o.Keep <= 0}
 	if total := sizeOf(list); total > l.files.most-2*fileBytes && list[0].first > a.Since.UnixMicro() {
-		a.Since = time.UnixMicro(list[0].first) // older ones have given way
+		a.Since = time.UnixMicro(list[0].first) // older files were deleted to save space
 	}
 	f := finding{request: q, needle: []byte(needle(q.Query))}
 	f.bound(a.Since)
-	if newest > 0 { // what comes meanwhile is for the next search
+	if newest > 0 { // leave newer rejections to the next search
 		f.Before = min(f.Before, newest+1)
 	}
 	if a.Off || !possible(q.Query) || newest > 0 && newest <= f.After {
@@ -85,6 +85,7 @@ func (l *Log) here(ctx context.Context, q request) (answer, error) {
 	return a, nil
 }
 
+// sizeOf returns the total size of the files in bytes.
 func sizeOf(list []file) (total int64) {
 	for _, one := range list {
 		total += one.size
@@ -92,7 +93,7 @@ func sizeOf(list []file) (total int64) {
 	return total
 }
 
-// bound narrows the times to those of the query, and to what is kept.
+// narrowBounds restricts the time bounds to the query's period, and to times from kept onward.
 func (f *finding) bound(kept time.Time) {
 	if f.Before == 0 {
 		f.Before = math.MaxInt64
@@ -107,8 +108,10 @@ func (f *finding) bound(kept time.Time) {
 	}
 }
 
+// full reports whether the search has reached its limit.
 func (f *finding) full() bool { return len(f.found) >= f.Limit }
 
+// searchFile decompresses and searches the blocks of one file, in the requested order.
 func (f *finding) searchFile(ctx context.Context, from *files, one file) error {
 	blocks, err := from.blocks(one)
 	if !f.Oldest {
@@ -126,8 +129,8 @@ func (f *finding) searchFile(ctx context.Context, from *files, one file) error {
 	return err
 }
 
-// search goes through lines. Each one that is found bounds the times, so that one which waited a moment
-// ago, and is in a file now, is not found twice.
+// searchLines collects the matching lines. Each match narrows the time bounds, so that a line that moves from
+// the buffer to a file during the search is not found twice.
 func (f *finding) search(lines []byte) {
 	candidates := f.candidates(lines)
 	if !f.Oldest {
@@ -151,7 +154,7 @@ func (f *finding) search(lines []byte) {
 	}
 }
 
-// candidates are the lines that have the needle, without their ends.
+// candidates returns the lines that contain the needle, without their newlines.
 func (f *finding) candidates(lines []byte) (list [][]byte) {
 	in := lines
 	if len(f.needle) > 0 {
@@ -170,8 +173,8 @@ func (f *finding) candidates(lines []byte) (list [][]byte) {
 	return list
 }
 
-// lowerASCII is a text of the same length with A to Z in lower case, in the memory of another one. It
-// takes eight octets at a time: a search spends most of its time here.
+// lowerASCII copies text into the buffer into, with A to Z in lowercase. It converts eight bytes at a time,
+// because a search spends most of its time here.
 func lowerASCII(into, text []byte) []byte {
 	const each = 0x0101010101010101
 	into = append(append(into[:0], text...), "\x00\x00\x00\x00\x00\x00\x00"...)

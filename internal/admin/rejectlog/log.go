@@ -9,65 +9,67 @@ import (
 	"quorumta/queue/call"
 )
 
-// Options say what a Log works with. All fields are needed; the functions are called from many goroutines.
+// Options configures a Log. All fields are required, and the functions must be safe for concurrent use.
 type Options struct {
-	// Dir is a folder for it alone, Node the name of its node.
+	// Dir is a directory for the Log's exclusive use, and Node the name of this node.
 	Dir, Node string
-	// Keep is for how long refusals are kept; 0: none is.
+	// Keep is the retention period. 0 disables the log.
 	Keep time.Duration
-	// Others are the other members, and whether they live. Call asks one.
+	// Others returns the other members and whether each is alive. Call sends an RPC to one.
 	Others func() map[string]bool
 	Call   call.Func
-	// Written is called each time that refusals were written to a file.
+	// Written is called after each write to a file.
 	Written func()
 	Now     func() time.Time
 	Log     *slog.Logger
 }
 
 const (
-	// writeEvery is how often refusals are written: a process that is killed loses those since.
+	// writeEvery is how often rejections are written. A crash loses those since the last write.
 	writeEvery = time.Second
-	// mostWaiting bounds the octets that wait for a disk which hangs.
+	// maxWaiting limits the bytes that are buffered while the disk is stalled.
 	mostWaiting = 8 << 20
-	// Of refusals that differ in their recipients alone, the first mostAlike of a minute are kept. The
-	// others are counted, and written as one each countEvery. mostKinds bounds what is watched so.
+	// Of similar rejections, only the first maxSimilar per minute are stored individually. The rest are
+	// summarized in one record every countEvery. maxGroups limits the groups that are tracked.
 	mostAlike  = 100
 	countEvery = 10 * time.Second
 	mostKinds  = 10_000
 )
 
-// Log has the refusals of a node. Its methods are safe for concurrent use.
+// Log is one node's log of rejections. Its methods are safe for concurrent use.
 type Log struct {
 	o     Options
 	files files
 
-	mu sync.Mutex // guards all below; not held while files are used
-	// waiting are lines that are in no file yet, and newest is the time of the last of all, in microseconds.
+	mu sync.Mutex // guards the fields below; not held during file I/O
+	// waiting holds the lines that have not been written yet. newest is the time of the latest line in Unix
+	// microseconds.
 	waiting []byte
 	newest  int64
 	alike   map[kind]*flood
-	// lost counts refusals that found no room among those that wait, until the log has said so.
+	// lost counts the rejections dropped from a full buffer since the last warning.
 	lost int
 }
 
-// kind is what refusals have in common that are counted together.
+// groupKey holds the fields that similar rejections have in common.
 type kind struct {
 	client, login, from, rule, stage string
 	code                             [3]byte
 }
 
-// flood is how many of a kind have come in this minute; counted are those that are not written.
+// flood tracks one group during the current minute: seen rejections were stored, and counted summarizes the
+// excess.
 type flood struct {
 	seen    int
 	counted *Refusal
 }
 
-// New makes a log. Run reads its files.
+// New returns a Log. Its files are not loaded until Run.
 func New(o Options) *Log {
 	return &Log{o: o, files: files{dir: o.Dir, most: mostBytes}, alike: map[kind]*flood{}}
 }
 
-// Add notes a refusal; its times, count and node are filled in. It waits for no disk.
+// Add records a rejection, filling in its time and count. It never waits for the disk.
 func (l *Log) Add(r Refusal) {
 	if l.o.Keep <= 0 {
 		return
@@ -96,6 +98,7 @@ func (l *Log) Add(r Refusal) {
 	*f.counted = r
 }
 
+// appendLocked gives r a unique timestamp and buffers its line. If the buffer is full, it counts r as lost.
 func (l *Log) appendLocked(r *Refusal) {
 	if len(l.waiting) >= mostWaiting {
 		l.lost += r.Count
@@ -110,7 +113,8 @@ func (l *Log) appendLocked(r *Refusal) {
 	l.waiting = r.appendLine(l.waiting)
 }
 
-// endFloods writes down what was counted. With anew, each kind may have its first ones kept again.
+// flushFloods buffers the summary record of each flood. With reset, it also restarts every group's allowance
+// of individual records.
 func (l *Log) endFloods(anew bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,7 +129,8 @@ func (l *Log) endFloods(anew bool) {
 	}
 }
 
-// Run writes and deletes files until ctx ends. It returns nil: mail goes on without them.
+// Run writes and prunes the log files until ctx is done. It always returns nil, because mail does not depend
+// on them.
 func (l *Log) Run(ctx context.Context) error {
 	err := l.files.load()
 	defer l.files.close()
@@ -149,7 +154,8 @@ func (l *Log) Run(ctx context.Context) error {
 	return nil
 }
 
-// write writes what waits. Lines wait until their file has them, so that a search finds them somewhere.
+// flush writes the buffered lines and prunes old files. Lines stay in the buffer until the write has returned,
+// so that a search always finds them.
 func (l *Log) write() (err error) {
 	l.mu.Lock()
 	lines, last, lost := l.waiting, l.newest, l.lost
@@ -162,7 +168,7 @@ func (l *Log) write() (err error) {
 		err = l.files.write(lines, last)
 		l.o.Written()
 		l.mu.Lock()
-		l.waiting = append([]byte(nil), l.waiting[len(lines):]...) // a search may be reading the old ones
+		l.waiting = append([]byte(nil), l.waiting[len(lines):]...) // copy, since a search may be reading the old buffer
 		l.mu.Unlock()
 	}
 	if e := l.files.prune(l.o.Now().Add(-l.o.Keep).UnixMicro()); err == nil {

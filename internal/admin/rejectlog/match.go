@@ -8,7 +8,7 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// possible reports whether any refusal can fit a query: none has an id, a subject or a host.
+// canMatch reports whether any rejection could match q. Rejections have no ID, subject, next hop or tags.
 func possible(q words.Query) bool {
 	return !slices.ContainsFunc(q.Terms, func(t words.Term) bool {
 		switch t.Kind {
@@ -21,8 +21,8 @@ func possible(q words.Query) bool {
 	})
 }
 
-// needle is a text that the line of each refusal has, in lower case, that fits a query; "" where
-// there is none. Lines without it need not be read.
+// longestLiteral returns the longest lowercase string that every line matching q must contain, or "" if there
+// is none. Lines without it need not be parsed.
 func needle(q words.Query) (longest string) {
 	for _, t := range q.Terms {
 		if t.Not || t.Kind == words.Is {
@@ -41,12 +41,12 @@ func needle(q words.Query) (longest string) {
 	return longest
 }
 
-// fits reports whether all terms hold of a refusal.
+// matches reports whether r satisfies all terms of q.
 func (r *Refusal) fits(q words.Query) bool {
 	return !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return r.has(&t) == t.Not })
 }
 
-// has reports whether a term holds, whatever its Not says.
+// matchesTerm reports whether r matches t, ignoring t.Not.
 func (r *Refusal) has(t *words.Term) bool {
 	names := func(address string) bool {
 		if address == "<>" || t.Text == "<>" {

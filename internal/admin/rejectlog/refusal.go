@@ -1,6 +1,7 @@
-// Package rejectlog keeps what a node has refused at its door, so that it can be searched. Each node
-// has its own, in files of bounded size: strangers decide how much there is, so none of it is
-// replicated. A search asks all nodes.
+// Package rejectlog keeps a searchable log of the mail and clients that a node has rejected.
+//
+// Each node has its own log, in files of bounded total size. Untrusted clients control the volume, so the log
+// is not replicated; a search queries all nodes. A Log is safe for concurrent use.
 package rejectlog
 
 import (
@@ -15,16 +16,16 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// Refusal is a reply of 4yz or 5yz to a client, or many that are alike.
+// Refusal is a 4xx or 5xx reply to a client, or a summary of many similar ones.
 type Refusal struct {
-	// At is when it was written down; no two of a node have the same.
+	// At is when the record was logged. It is unique within a node.
 	At   time.Time `json:"at"`
 	Node string    `json:"node"`
-	// Count is how many it stands for. Where these are more than one, they came between Since and At,
-	// and To is that of the last.
+	// Count is the number of rejections represented. If it is above one, they occurred between Since and At,
+	// and To is from the last.
 	Count int       `json:"count"`
 	Since time.Time `json:"since,omitzero"`
-	// Stage is what was refused: connect, ehlo, auth, mail, rcpt or data.
+	// Stage is the rejected SMTP stage: connect, ehlo, auth, mail, rcpt or data.
 	Stage string `json:"stage"`
 	Caller
 	// From is "<>" for the null sender, and "" before MAIL.
@@ -32,11 +33,12 @@ type Refusal struct {
 	To    []string `json:"to,omitempty"`
 	Rule  string   `json:"rule,omitempty"`
 	Reply string   `json:"reply"`
-	// Inputs are what rules were shown, in the form of policy.Inputs, which has no control characters.
+	// Inputs holds the inputs of the policy rules in the encoding of policy.Inputs, which has no control
+	// characters.
 	Inputs string `json:"inputs,omitempty"`
 }
 
-// Caller is who was refused, as far as that was known.
+// Caller identifies the rejected client, as far as it was known.
 type Caller struct {
 	Client   string `json:"client,omitempty"`
 	Name     string `json:"name,omitempty"`
@@ -46,22 +48,23 @@ type Caller struct {
 	Listener string `json:"listener,omitempty"`
 }
 
-// A refusal keeps so many recipients, and so many octets of each text.
+// Limits on a record's recipients, and on the bytes of each string.
 const (
 	mostRecipients = 20
 	longestText    = 320
-	// Inputs are kept whole, or not at all.
+	// Longer inputs are dropped, not truncated.
 	longestInputs = 8 << 10
 )
 
-// texts are those of a refusal in the order in which they are stored. New ones go behind the inputs.
+// stringFields returns pointers to r's string fields in storage order. New fields must be stored after the
+// inputs.
 func (r *Refusal) texts() []*string {
 	return []*string{&r.Stage, &r.Listener, &r.Rule, &r.Reply, &r.Login, &r.App, &r.Client, &r.Name, &r.Helo, &r.From}
 }
 
-// appendLine writes a refusal as a line of fields between tabs: time, count, first time, recipients,
-// spellings, the texts, and inputs. Times are microseconds since 1970. The spellings are for searches alone,
-// and only where the line is not ASCII: what is looked for stands in the line in lower case then, too.
+// appendLine appends r to b as a line of tab-separated fields: time, count, first time, recipients, folded
+// spellings, the string fields and the inputs. Times are in Unix microseconds. The spellings are present only
+// in non-ASCII lines, so that a search can find its lowercase needle there too.
 func (r *Refusal) appendLine(b []byte) []byte {
 	begin := len(b)
 	b = append(strconv.AppendInt(b, r.At.UnixMicro(), 36), '\t')
@@ -96,10 +99,10 @@ func (r *Refusal) appendLine(b []byte) []byte {
 	return append(b, '\n')
 }
 
-// listSeparator stands between recipients.
+// listSeparator separates the recipients in a line.
 const listSeparator = 0x1f
 
-// appendText appends a text without its control characters.
+// appendText appends text to b as valid UTF-8, truncated and with control characters replaced by spaces.
 func appendText(b []byte, text string) []byte {
 	begin := len(b)
 	b = append(b, strings.ToValidUTF8(text[:min(len(text), longestText)], "\ufffd")...)
@@ -111,14 +114,14 @@ func appendText(b []byte, text string) []byte {
 	return b
 }
 
-// timeOf is the time of a line, in microseconds.
+// lineTime returns the timestamp of a line in Unix microseconds.
 func timeOf(line []byte) int64 {
 	field, _, _ := bytes.Cut(line, []byte{'\t'})
-	at, _ := strconv.ParseInt(string(field), 36, 64) // a block has a checksum
+	at, _ := strconv.ParseInt(string(field), 36, 64) // the block's checksum has been verified
 	return at
 }
 
-// parseLine reads what appendLine has written, without the end of the line.
+// parseLine parses a line written by appendLine, without its newline.
 func parseLine(line []byte) (r Refusal) {
 	rest := string(line)
 	next := func() (field string) {
@@ -126,7 +129,7 @@ func parseLine(line []byte) (r Refusal) {
 		return field
 	}
 	number := func() int64 {
-		n, _ := strconv.ParseInt(next(), 36, 64) // 0 where it is left out
+		n, _ := strconv.ParseInt(next(), 36, 64) // an empty field yields 0
 		return n
 	}
 	r.At, r.Count = time.UnixMicro(number()).UTC(), max(int(number()), 1)

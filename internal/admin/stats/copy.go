@@ -9,24 +9,24 @@ import (
 	"quorumta/queue/call"
 )
 
-// The calls between nodes: which sheets one has, and some of them.
+// The RPCs that list a node's buckets with their weights, and that fetch buckets.
 const (
 	callWeights = "stats.weights"
 	callSheets  = "stats.sheets"
 )
 
 const (
-	// copyEvery is how often a node asks the others for the sheets of the last minutes. One time in
-	// allEvery it asks for all.
+	// copyEvery is how often a node compares its buckets of the last minutes with those of the other nodes.
+	// Every allEvery rounds it compares all buckets.
 	copyEvery   = 15 * time.Second
 	lastMinutes = 3
 	allEvery    = 20
-	// copyTime bounds that, and copyAtOnce the sheets of one call.
+	// copyTimeout limits the copying from one node, and copyAtOnce the buckets in one RPC.
 	copyTime   = 30 * time.Second
 	copyAtOnce = 8
 )
 
-// Handlers answer the calls of other nodes, by their names.
+// Handlers returns the RPC handlers, by method name, that serve buckets to other nodes.
 func (k *Keeper) Handlers() map[string]call.Handler {
 	return map[string]call.Handler{
 		callWeights: call.HandlerOf(func(ctx context.Context, from int64) (map[sheetID]uint64, error) {
@@ -46,7 +46,7 @@ func (k *Keeper) Handlers() map[string]call.Handler {
 	}
 }
 
-// ready waits until the files are known.
+// waitLoaded waits until the bucket files have been loaded or ctx is done.
 func (k *Keeper) ready(ctx context.Context) error {
 	select {
 	case <-k.loaded:
@@ -56,7 +56,8 @@ func (k *Keeper) ready(ctx context.Context) error {
 	}
 }
 
-// copyAll copies from the others until ctx ends. A node that was not heard the last time is asked for all.
+// copyLoop periodically copies buckets from the other nodes until ctx is done. It compares all buckets with a
+// node that failed to respond in the previous round.
 func (k *Keeper) copyAll(ctx context.Context) {
 	var heard []string
 	for turn, wait := 0, time.Second; pause(ctx, wait); turn, wait = turn+1, copyEvery {
@@ -65,7 +66,7 @@ func (k *Keeper) copyAll(ctx context.Context) {
 		}
 		before := heard
 		heard = nil
-		k.count(true) // what is counted here need not be copied
+		k.count(true) // buckets that are complete here need not be copied
 		for _, node := range k.o.Others() {
 			from := int64(0)
 			if slices.Contains(before, node) {
@@ -80,10 +81,11 @@ func (k *Keeper) copyAll(ctx context.Context) {
 	}
 }
 
-// refreshTime is how long a reader waits for the newest counts of other nodes.
+// refreshTimeout is how long a query waits for the latest counts from other nodes.
 const refreshTime = time.Second
 
-// refresh brings the store up to date for a reader, as far as the others answer soon.
+// refresh updates the store before a query, with the local counts and those of the nodes that respond within
+// refreshTimeout.
 func (k *Keeper) refresh(ctx context.Context) error {
 	if err := k.ready(ctx); err != nil {
 		return err
@@ -99,7 +101,8 @@ func (k *Keeper) refresh(ctx context.Context) error {
 	return nil
 }
 
-// copyFrom copies the sheets from a minute on in which another node has seen more.
+// copyFrom copies the buckets, starting at minute from, that have a greater weight on the other node than
+// here.
 func (k *Keeper) copyFrom(ctx context.Context, node string, from int64) error {
 	theirs, err := call.Do[int64, map[sheetID]uint64](ctx, k.o.Call, node, callWeights, from)
 	if err != nil {

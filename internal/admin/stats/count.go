@@ -10,40 +10,39 @@ import (
 	"quorumta/queue/state"
 )
 
-// entry is what an entry of a shard's log has recorded.
+// entry holds the records that one entry of a shard's log produced.
 type entry struct {
 	index   uint64
 	records []state.Record
 }
 
-// message is what the outcomes of one are counted by.
+// message holds the attributes under which a message's outcomes are counted.
 type message struct {
-	// released is when its delivery began.
+	// released is when the message became due for delivery.
 	released time.Time
-	// from are its client, login, sender and application, as far as it has them.
+	// from holds its client, login, sender and application. Any of them may be empty.
 	from [4]Name
-	// domains are those of its recipients, by their numbers; about so many are open.
+	// domains holds the recipients' domains by index. open approximates the number of unfinished recipients.
 	domains []string
 	open    int
 }
 
-// The counter remembers so many messages with so many recipients, and so many names. Of other
-// messages the state is asked.
+// Limits on the counter's caches. Messages that are not cached are read from the shard's state.
 const (
 	mostMessages   = 1 << 14
 	mostRecipients = 1 << 20
 	mostNames      = 1 << 14
 )
 
-// counter counts records in the sheets of their minutes. One goroutine at a time uses it.
+// counter counts records in per-minute buckets. It is not safe for concurrent use.
 type counter struct {
 	store *store
-	// open are the sheets that were counted in lately.
+	// open holds the recently updated buckets.
 	open map[openKey]*openSheet
 
 	messages   map[mail.MessageID]*message
 	recipients int
-	// names has each text once: a string of an event keeps its whole entry in memory.
+	// names interns strings, because a string from an event would keep its whole log entry in memory.
 	names map[string]string
 }
 
@@ -52,16 +51,16 @@ type openKey struct {
 	minute int64
 }
 
-// openSheet is a sheet that is being written. It has all entries up to the index counted, and
-// perhaps a part of the next one.
+// openBucket is a bucket that is being updated. It includes all log entries up to the index counted, and
+// possibly part of the next.
 type openSheet struct {
 	sheet
 	id      sheetID
 	counted uint64
 }
 
-// count counts the entries of a shard, from a minute on. view opens the shard's state. That is done
-// once at most: each look at the state has what is in memory written first, which costs mail.
+// count counts a shard's entries, ignoring records before minute from. It calls view to read the shard's state
+// at most once, because every read first flushes the state from memory, which slows down mail.
 func (c *counter) count(shard uint16, entries []entry, from int64, view func(func(state.Reader)) error) {
 	if rest := c.entries(shard, entries, from, nil, true); len(rest) > 0 {
 		if view(func(r state.Reader) { c.entries(shard, rest, from, r, false) }) != nil {
@@ -70,7 +69,8 @@ func (c *counter) count(shard uint16, entries []entry, from int64, view func(fun
 	}
 }
 
-// entries counts entries; with stop, up to the first about a message that is not known. It returns the rest.
+// countEntries adds entries to their buckets, skipping those that a bucket already includes. With stop, it
+// stops at the first entry about an uncached message and returns the remaining entries.
 func (c *counter) entries(shard uint16, entries []entry, from int64, r state.Reader, stop bool) []entry {
 	for i, e := range entries {
 		if stop && !c.knows(e.records) {
@@ -99,18 +99,18 @@ func (c *counter) entries(shard uint16, entries []entry, from int64, r state.Rea
 	return nil
 }
 
-// counts reports whether an event is counted.
+// isCounted reports whether an event contributes to the statistics.
 func counts(e event.Event) bool {
 	switch e := e.(type) {
 	case *event.Accepted, *event.Delivered, *event.Failed, *event.Expired, *event.BounceReceived, *event.ComplaintReceived:
 		return true
 	case *event.Deferred:
-		return e.Error != event.ErrorNone // else it merely waits
+		return e.Error != event.ErrorNone // without an error, the recipient is merely waiting
 	}
 	return false
 }
 
-// closes is how many recipients an event ends.
+// completedRecipients returns the number of recipients that e delivers, fails or expires.
 func closes(e event.Event) int {
 	switch e := e.(type) {
 	case *event.Delivered:
@@ -123,7 +123,7 @@ func closes(e event.Event) int {
 	return 0
 }
 
-// knows reports whether records can be counted without the state.
+// allCached reports whether the records can be counted without reading the shard's state.
 func (c *counter) knows(records []state.Record) bool {
 	for i := range records {
 		if e := records[i].Event; counts(e) && e.Kind() != event.KindAccepted && c.messages[records[i].ID] == nil {
@@ -133,8 +133,8 @@ func (c *counter) knows(records []state.Record) bool {
 	return true
 }
 
-// sheetOf is the sheet to count in. It goes on with the stored one where that has seen more: that of
-// an earlier run, or another node's.
+// bucketFor returns the open bucket for a shard and minute. A newly opened bucket continues from the stored
+// one, which may come from an earlier run or another node.
 func (c *counter) sheetOf(k openKey) *openSheet {
 	s := c.open[k]
 	if s == nil {
@@ -150,7 +150,7 @@ func (c *counter) sheetOf(k openKey) *openSheet {
 	return s
 }
 
-// flush gives the store what was counted.
+// flush saves the open buckets to the store, and closes those that are old or have been superseded.
 func (c *counter) flush(now int64) {
 	for k, s := range c.open {
 		weight, _ := c.store.weight(s.id)
@@ -163,7 +163,7 @@ func (c *counter) flush(now int64) {
 	}
 }
 
-// record counts a record of a message.
+// countRecord adds one record of message m to the bucket s.
 func (c *counter) record(s *sheet, r *state.Record, m *message) {
 	switch e := r.Event.(type) {
 	case *event.Accepted:
@@ -189,14 +189,15 @@ func (c *counter) record(s *sheet, r *state.Record, m *message) {
 	case *event.BounceReceived:
 		c.outcome(s, m, []uint32{e.Recipient}, "", Bounces)
 	case *event.ComplaintReceived:
-		if len(e.Recipients) == 0 { // it names nobody
+		if len(e.Recipients) == 0 { // the complaint names no recipient
 			m.each(s, func(row *Row) { row[Complaints]++ })
 		}
 		c.outcome(s, m, e.Recipients, "", Complaints)
 	}
 }
 
-// outcome counts recipients in some numbers of all their rows.
+// countOutcome adds the recipients to the given columns of the rows for all mail, the message's origin, the
+// host and each recipient's domain.
 func (c *counter) outcome(s *sheet, m *message, recipients []uint32, host string, numbers ...int) {
 	add := func(row *Row, n int) {
 		for _, i := range numbers {
@@ -214,7 +215,8 @@ func (c *counter) outcome(s *sheet, m *message, recipients []uint32, host string
 	}
 }
 
-// each calls f with the row of all mail, and with those of whom the message is from.
+// eachOriginRow calls f with the row for all mail and the rows for the message's client, login, sender and
+// application.
 func (m *message) each(s *sheet, f func(*Row)) {
 	f(s.row(Name{}))
 	for _, n := range m.from {
@@ -224,7 +226,7 @@ func (m *message) each(s *sheet, f func(*Row)) {
 	}
 }
 
-// eachDomain calls f once for each domain of the message.
+// eachDomain calls f once for each recipient domain of the message, with its number of recipients.
 func (m *message) eachDomain(f func(domain string, recipients int)) {
 	if len(m.domains) == 1 && m.domains[0] != "" {
 		f(m.domains[0], 1)
@@ -240,7 +242,8 @@ func (m *message) eachDomain(f func(domain string, recipients int)) {
 	}
 }
 
-// messageOf is what is known of a record's message. r is asked where that is not remembered; it may be nil.
+// lookupMessage returns the attributes of a record's message. On a cache miss it reads the history from r,
+// which may be nil. An unknown message has no names.
 func (c *counter) messageOf(record *state.Record, r state.Reader) *message {
 	c.learn(record)
 	if c.messages[record.ID] == nil && r != nil {
@@ -255,7 +258,7 @@ func (c *counter) messageOf(record *state.Record, r state.Reader) *message {
 	return &message{released: record.ID.Time()}
 }
 
-// learn remembers what a record says of whom a message is from and for.
+// cacheMessage updates the message cache from an Accepted, Expanded or Edited record.
 func (c *counter) learn(r *state.Record) {
 	a, ok := r.Event.(*event.Accepted)
 	if !ok {
@@ -277,8 +280,8 @@ func (c *counter) learn(r *state.Record) {
 	c.messages[mail.MessageID(strings.Clone(string(r.ID)))] = m
 }
 
-// extend adds recipients to a message that is known. One that was read from the state may have them
-// already: the event says how many there were before it.
+// addRecipients adds the new recipients of an Expanded or Edited record to a cached message. A message read
+// from the state may already have them, so the list is first cut to the length that the event records.
 func (c *counter) extend(r *state.Record) {
 	m := c.messages[r.ID]
 	if m == nil {
@@ -306,12 +309,12 @@ func (c *counter) extend(r *state.Record) {
 	c.recipients += len(more)
 }
 
-// senders are the names of whom a message is from.
+// originNames returns the client, login, sender and application of an accepted message.
 func (c *counter) senders(a *event.Accepted) [4]Name {
 	return [4]Name{c.name(Client, a.Client.IP), c.name(Login, a.Client.Login), c.name(Sender, a.Envelope.From.String()), c.name(App, a.Application.Name)}
 }
 
-// name is NameOf, in memory of its own.
+// internName is like NameOf, but returns an interned copy of the text.
 func (c *counter) name(k Kind, text string) Name {
 	if text == "" {
 		return Name{Kind: k}
@@ -328,7 +331,7 @@ func (c *counter) name(k Kind, text string) Name {
 	return Name{k, known}
 }
 
-// NameOf is a name as it is counted: in the one form of all its spellings.
+// NameOf returns the Name under which text is counted: case-folded and truncated to maxNameBytes.
 func NameOf(k Kind, text string) Name {
 	if k == All {
 		return Name{}

@@ -1,11 +1,12 @@
-// Package stats counts mail by the minute and by the hour: for the whole cluster, and by domain,
-// host, client, login, sender and application. Charts and the lists of who sent most are read here.
+// Package stats counts mail per minute and per hour for charts and top lists: for the whole cluster, and by
+// domain, host, client, login, sender and application.
 //
-// A sheet has the counts of one source for one minute. The sources are: what a shard has folded,
-// the length of a shard's queue, and what one process has refused. All replicas of a shard count the
-// same records, so two sheets of one source are never added: the one with the greater weight has
-// seen more, and replaces the other. Nodes copy such sheets from each other. So each node has all
-// of them, and none is lost with a node. The minutes of an hour are added up to one sheet.
+// A bucket holds the counts of one source for one minute. A source is the records that a shard applied, the
+// length of a shard's queue, or the rejections of one process. All replicas of a shard count the same records,
+// so two versions of a bucket are never added: the one with the greater weight is more complete and replaces
+// the other. Nodes copy buckets from each other, so losing a node loses no bucket that was copied. The minutes
+// of each hour are summed into an hourly bucket.
 //
-// Nothing here is part of the replicated state, and mail never waits for it.
+// None of this is part of the replicated state, and mail never waits for it. A Keeper is safe for concurrent
+// use.
 package stats

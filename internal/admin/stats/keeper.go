@@ -12,15 +12,15 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options say what a Keeper works with. All fields are needed; the functions are called from many goroutines.
+// Options configures a Keeper. All fields are required, and the functions must be safe for concurrent use.
 type Options struct {
-	// Dir is a folder for it alone. Process tells this run of the node from all others.
+	// Dir is a directory for the Keeper's exclusive use. Process uniquely identifies this run of the node.
 	Dir     string
 	Process uint64
-	// Shards are those that this node has replicas of; View calls f with the state of one.
+	// Shards lists the shards with a local replica. View calls f with the state of one of them.
 	Shards func() []uint16
 	View   func(shard uint16, f func(state.Reader)) error
-	// Others are the other members that live, and Call asks one.
+	// Others lists the other live members, and Call sends an RPC to one.
 	Others func() []string
 	Call   call.Func
 	Now    func() time.Time
@@ -28,21 +28,22 @@ type Options struct {
 }
 
 const (
-	// countEvery is how often what was folded is counted, saveEvery how often files are written.
+	// countEvery is how often applied records are counted, and saveEvery how often files are written.
 	countEvery = 500 * time.Millisecond
 	saveEvery  = 30 * time.Second
-	// mostWaiting bounds the records that wait to be counted. Other replicas count what is left out.
+	// maxWaiting limits the records waiting to be counted. Further records are dropped here and counted by
+	// other replicas.
 	mostWaiting = 128 << 10
 )
 
-// Keeper has the counts of a cluster at one node. Its methods are safe for concurrent use.
+// Keeper maintains one node's copy of the cluster's statistics. Its methods are safe for concurrent use.
 type Keeper struct {
 	o     Options
 	store *store
-	// loaded is closed when the files are known.
+	// loaded is closed once the files have been loaded.
 	loaded chan struct{}
 
-	// mu guards folded and waiting. It is never held for long: mail waits for it.
+	// mu guards applied and waiting. Hold it only briefly, because applying mail blocks on it.
 	mu      sync.Mutex
 	folded  map[uint16][]entry
 	waiting int
@@ -52,16 +53,16 @@ type Keeper struct {
 
 	counting sync.Mutex // guards counter
 	counter  counter
-	adding   sync.Mutex // held while hours are added up
+	adding   sync.Mutex // held while hours are summed
 }
 
-// New makes a keeper. Run reads its files.
+// New returns a Keeper. Its files are not loaded until Run.
 func New(o Options) *Keeper {
 	s := newStore(o.Dir)
 	return &Keeper{o: o, store: s, counter: counter{store: s}, loaded: make(chan struct{}), folded: map[uint16][]entry{}, refused: map[int64]*sheet{}}
 }
 
-// Folded hands in what an entry of a shard's log has recorded. The records are read later, and not changed.
+// Folded queues the records of an applied log entry for counting. They are read later, and are not modified.
 func (k *Keeper) Folded(shard uint16, index uint64, records []state.Record) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -71,7 +72,7 @@ func (k *Keeper) Folded(shard uint16, index uint64, records []state.Record) {
 	}
 }
 
-// Refused counts a refusal, for all mail and under each of the names that has a text.
+// Refused counts one rejection, for all mail and under each nonempty name.
 func (k *Keeper) Refused(names ...Name) {
 	minute := minuteOf(k.o.Now())
 	k.refusing.Lock()
@@ -90,7 +91,8 @@ func (k *Keeper) Refused(names ...Name) {
 	}
 }
 
-// Run counts, keeps and copies until ctx ends. It returns nil: without its files it goes on in memory.
+// Run counts, samples, saves and copies statistics until ctx is done. It always returns nil: if the files are
+// unusable, it continues in memory.
 func (k *Keeper) Run(ctx context.Context) error {
 	err := k.store.load()
 	close(k.loaded)
@@ -111,13 +113,14 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
+// countLoop counts the queued records every countEvery until ctx is done.
 func (k *Keeper) countAll(ctx context.Context) {
 	for pause(ctx, countEvery) {
 		k.count(false)
 	}
 }
 
-// count counts what was folded. With flush the store gets all that is counted.
+// countPending counts the records queued by Folded. With flush, it also saves all counts to the store.
 func (k *Keeper) count(flush bool) {
 	k.counting.Lock()
 	defer k.counting.Unlock()
@@ -135,17 +138,19 @@ func (k *Keeper) count(flush bool) {
 	}
 }
 
-// SaveRefused writes the counts of refusals at once. No other node has seen these happen, and a process
-// that is killed should have counted as many as it has kept.
+// SaveRefused writes the rejection counts to disk immediately. No other node observes these rejections, and
+// after a crash the counts should match the rejection log.
 func (k *Keeper) SaveRefused() {
 	select {
 	case <-k.loaded:
 		k.flushRefused(minuteOf(k.o.Now()))
-		_ = k.store.save(func(sheetID) bool { return false }, sourceRefused) // Run tells of a disk that fails
+		_ = k.store.save(func(sheetID) bool { return false }, sourceRefused) // Run logs disk errors
 	default:
 	}
 }
 
+// flushRefused saves the rejection buckets to the store, and drops those before the previous minute from
+// k.refused.
 func (k *Keeper) flushRefused(now int64) {
 	k.refusing.Lock()
 	defer k.refusing.Unlock()
@@ -160,6 +165,7 @@ func (k *Keeper) flushRefused(now int64) {
 	}
 }
 
+// saveLoop calls save every saveEvery until ctx is done. It logs only the first of consecutive failures.
 func (k *Keeper) saveAll(ctx context.Context) {
 	for failing := false; pause(ctx, saveEvery); {
 		err := k.save()
@@ -170,7 +176,7 @@ func (k *Keeper) saveAll(ctx context.Context) {
 	}
 }
 
-// save adds up the hours that are over before their minutes are deleted, and writes files.
+// save sums the completed hours, then writes the changed buckets to disk and deletes the expired ones.
 func (k *Keeper) save() error {
 	now := k.o.Now()
 	k.count(true)
@@ -178,7 +184,7 @@ func (k *Keeper) save() error {
 	return k.store.save(func(id sheetID) bool { return id.outdated(now) }, "")
 }
 
-// pause waits, and reports whether ctx goes on.
+// pause sleeps for d. It returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

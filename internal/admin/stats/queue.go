@@ -11,33 +11,33 @@ import (
 )
 
 const (
-	// sampleEvery is how often the length of each shard's queue is noted.
+	// sampleEvery is how often the length of each shard's queue is recorded.
 	sampleEvery = 10 * time.Second
-	// readAtOnce is how many open messages are read before the sampler rests, and restFactor how many
-	// times as long as that took it rests: it takes a hundredth of a processor at most.
+	// The sampler reads readAtOnce messages per shard, then pauses restFactor times as long as that took, up
+	// to a minute. This keeps it to about 1% of a CPU.
 	readAtOnce = 1000
 	restFactor = 100
 )
 
-// sampler notes how long the queues are. A shard knows its number of messages at any time. Whose they
-// are is found by going through them, again and again; where very many wait that takes minutes.
+// sampler records queue lengths. A shard's total is always available, but the counts by name require repeated
+// scans, which take minutes for a large queue.
 type sampler struct {
-	counter // for names alone
+	counter // used only to intern names
 	shards  map[uint16]*census
 }
 
-// census counts the open messages of a shard by their names.
+// census counts a shard's queued messages by name.
 type census struct {
-	// done is the last whole count. going is the next one, which has come as far as after.
+	// done is the last complete scan. inProgress is the current one, which has reached the message after.
 	done, going *sheet
 	after       mail.MessageID
 	ended       time.Time
 }
 
-// sample notes the lengths of the queues until ctx ends.
+// sampleLoop scans the queues and records their lengths until ctx is done.
 func (k *Keeper) sample(ctx context.Context) {
 	s := sampler{shards: map[uint16]*census{}}
-	var next time.Time // when messages may be read again
+	var next time.Time // earliest time of the next scan
 	for noted := (time.Time{}); ; {
 		shards := k.o.Shards()
 		if began := time.Now(); !began.Before(next) {
@@ -63,7 +63,7 @@ func (k *Keeper) sample(ctx context.Context) {
 	}
 }
 
-// read goes on with the census of a shard.
+// scanBatch advances the census of a shard by up to readAtOnce messages.
 func (s *sampler) read(k *Keeper, shard uint16) {
 	c := s.shards[shard]
 	if c == nil {
@@ -89,7 +89,7 @@ func (s *sampler) read(k *Keeper, shard uint16) {
 	})
 }
 
-// waits counts an open message once under each of its names.
+// countQueued counts a queued message once under each of its names.
 func (s *sampler) waits(to *sheet, m *state.Message) {
 	names := map[Name]bool{}
 	for _, n := range s.senders(&m.Accepted) {
@@ -107,8 +107,8 @@ func (s *sampler) waits(to *sheet, m *state.Message) {
 	}
 }
 
-// note writes the sheet of a shard's queue for the present minute. Of two replicas the one that has
-// come further in the log weighs more.
+// recordLength stores the length of a shard's queue for the current minute. The bucket's weight favors the
+// replica that is furthest along in the log.
 func (s *sampler) note(k *Keeper, shard uint16) {
 	var one sheet
 	var total uint64

@@ -7,35 +7,36 @@ import (
 	"time"
 )
 
-// Span is a time that ends now: so many steps of a minute or of an hour. The last step is not over.
+// Span is a period that ends now, divided into steps of a minute or an hour. The last step is incomplete.
 type Span struct {
 	Steps int
 	Step  time.Duration
 }
 
-// SpanOf finds a span by its name: hour, day or week.
+// SpanOf returns the span named "hour", "day" or "week".
 func SpanOf(name string) (Span, bool) {
 	s, ok := map[string]Span{"hour": {60, time.Minute}, "day": {24, time.Hour}, "week": {7 * 24, time.Hour}}[name]
 	return s, ok
 }
 
-// first is the minute at which the span begins that ends at a time.
+// firstMinute returns the Unix minute at which the span starts if it ends at now.
 func (s Span) first(now time.Time) int64 {
 	return minuteOf(now.Truncate(s.Step).Add(-time.Duration(s.Steps-1) * s.Step))
 }
 
+// stepMinutes returns the length of a step in minutes.
 func (s Span) minutes() int64 { return int64(s.Step / time.Minute) }
 
-// Series is what was counted under a name, step by step.
+// Series holds the counts of one name, one row per step.
 type Series struct {
-	// Since is when the first step begins, AsOf when the last one was read.
+	// Since is the start of the first step, and AsOf the time of the query.
 	Since, AsOf time.Time
 	Rows        []Row
-	// Partial: there were too many names to count them all, so that numbers may be too low.
+	// Partial means that there were too many names to keep them all, so counts may be too low.
 	Partial bool
 }
 
-// Series reads the counts of a name.
+// Series returns the counts of one name for each step of a span.
 func (k *Keeper) Series(ctx context.Context, n Name, span Span) (Series, error) {
 	now := k.o.Now()
 	if err := k.refresh(ctx); err != nil {
@@ -54,15 +55,15 @@ func (k *Keeper) Series(ctx context.Context, n Name, span Span) (Series, error) 
 	return out, nil
 }
 
-// Totals are the sums of a span by the names of one kind.
+// Totals holds the sums over a span for each name of one kind.
 type Totals struct {
 	Since, AsOf time.Time
-	// Now has the span's. Before has those of the span before it; nil where that is not kept.
+	// Now covers the span. Before covers the preceding span, and is nil if that is not retained.
 	Now, Before map[string]*Row
 	Partial     bool
 }
 
-// Totals adds up the counts of each name of a kind.
+// Totals sums the counts over a span for each name of a kind.
 func (k *Keeper) Totals(ctx context.Context, kind Kind, span Span) (Totals, error) {
 	now := k.o.Now()
 	if err := k.refresh(ctx); err != nil {
@@ -84,7 +85,8 @@ func (k *Keeper) Totals(ctx context.Context, kind Kind, span Span) (Totals, erro
 	return out, nil
 }
 
-// steps calls f with the wanted rows of each step of a span that begins at a minute, where there are any.
+// eachStep calls f with the wanted rows of each step of a span that starts at minute first. It may skip steps
+// that have no data.
 func (k *Keeper) steps(first int64, span Span, wanted func(Kind, []byte) bool, f func(step int, s *sheet)) {
 	if span.Step == time.Minute {
 		k.minutes(first, span.Steps, wanted, f)
@@ -98,10 +100,10 @@ func (k *Keeper) steps(first int64, span Span, wanted func(Kind, []byte) bool, f
 	}
 }
 
-// carried is for how many minutes the length of a queue counts where no newer one was noted.
+// carryMinutes is how long a queue length remains valid if no newer one was recorded.
 const carried = 2
 
-// minutes calls f for so many minutes, with the sheets of all sources added up.
+// eachMinute calls f for up to count minutes starting at first, with the sum of the buckets of all sources.
 func (k *Keeper) minutes(first int64, count int, wanted func(Kind, []byte) bool, f func(step int, s *sheet)) {
 	ids := map[int64][]sheetID{}
 	for id := range k.store.weights(first - carried) {
@@ -140,7 +142,7 @@ func (k *Keeper) minutes(first int64, count int, wanted func(Kind, []byte) bool,
 	}
 }
 
-// addHours adds up the hours before a minute of which a minute has changed.
+// sumHours recomputes the hourly buckets that start before the given minute and contain a changed minute.
 func (k *Keeper) addHours(before int64) {
 	k.adding.Lock()
 	defer k.adding.Unlock()

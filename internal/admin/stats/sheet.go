@@ -10,60 +10,60 @@ import (
 	"time"
 )
 
-// Kind is what mail is counted by.
+// Kind is a dimension by which mail is counted.
 type Kind uint8
 
-// The kinds. Their numbers are stored.
+// The kinds. Their values are stored on disk.
 const (
 	All    Kind = iota
-	Domain      // of a recipient
-	Host        // that was tried
-	Client      // by its address
+	Domain      // the recipient's domain
+	Host        // the next hop of an attempt
+	Client      // the client's IP address
 	Login
 	Sender
 	App
 	kinds
 )
 
-// kindNames are what people and the API call the kinds.
+// kindNames holds the API name of each kind.
 var kindNames = [kinds]string{"", "domain", "host", "client", "login", "sender", "app"}
 
-// KindOf finds a kind by its name; "" is All.
+// KindOf returns the kind with the given API name. The name of All is "".
 func KindOf(name string) (Kind, bool) {
 	i := slices.Index(kindNames[:], name)
 	return Kind(max(i, 0)), i >= 0
 }
 
-// Name is whose mail is counted. The zero Name is all mail.
+// Name identifies a row, such as one domain or sender. The zero Name stands for all mail.
 type Name struct {
 	Kind Kind
 	Text string
 }
 
-// The numbers of a row. Their places are stored.
+// The columns of a Row. Their indexes are stored on disk.
 const (
-	Messages   = iota // accepted
-	Recipients        // of these
-	Bytes             // of these
+	Messages   = iota // accepted messages
+	Recipients        // accepted recipients
+	Bytes             // accepted bytes
 	Delivered         // recipients
-	Deferred          // recipients, each time
-	Failed            // recipients: refused for good, or expired
-	Refused           // replies of 4yz and 5yz to clients
-	Bounces           // that came back later
+	Deferred          // recipients, once per deferral
+	Failed            // recipients that were rejected permanently or expired
+	Refused           // 4xx and 5xx replies to clients
+	Bounces           // bounces received after delivery
 	Complaints
-	Queue   // open messages; of an hour, those of its fullest minute
-	Sampled // not 0 where Queue is known
-	times   // deliveries by how long they took: within 10 ms, 20 ms, 40 ms …
+	Queue   // queued messages; for an hour, the maximum of its minutes
+	Sampled // nonzero if Queue is known
+	times   // start of the delivery latency histogram: 10 ms, 20 ms, 40 ms, ...
 	numbers = times + 26
 )
 
-// shortest is the upper bound of the first class of times.
+// shortest is the upper bound of the first latency class.
 const shortest = 10 * time.Millisecond
 
-// Row is what was counted under a name.
+// Row holds the counts of one name.
 type Row [numbers]uint64
 
-// Add adds the counts of another row. Of the queue's lengths the greater one stays.
+// Add adds the counts of other to r. For the queue length it keeps the maximum.
 func (r *Row) Add(other *Row) {
 	queue, sampled := max(r[Queue], other[Queue]), max(r[Sampled], other[Sampled])
 	for i, n := range other {
@@ -72,13 +72,13 @@ func (r *Row) Add(other *Row) {
 	r[Queue], r[Sampled] = queue, sampled
 }
 
-// timeClass is the number of a row that counts deliveries which took so long.
+// latencyColumn returns the histogram column for a delivery that took the given time.
 func timeClass(took time.Duration) int {
 	return min(times+bits.Len64(uint64(max(took-1, 0)/shortest)), numbers-1)
 }
 
-// Within is the time in which a share of the deliveries arrived, rounded up to its class; 0 where
-// there were none.
+// Within returns the latency within which the given fraction of deliveries completed, rounded up to its
+// histogram class. It returns 0 if there were no deliveries.
 func (r *Row) Within(share float64) time.Duration {
 	var all, seen uint64
 	for _, n := range r[times:] {
@@ -92,31 +92,32 @@ func (r *Row) Within(share float64) time.Duration {
 	return 0
 }
 
-// size says which names stay where there are too many.
+// activity returns the total by which names are ranked when there are too many to keep.
 func (r *Row) size() uint64 {
 	return r[Recipients] + r[Delivered] + r[Deferred] + r[Failed] + r[Refused] + r[Bounces] + r[Complaints] + r[Queue]
 }
 
-// How many names of each kind a sheet keeps: that of a minute, and that of an hour. While one is
-// written it has up to twice as many as that of an hour.
+// The number of names of each kind that a stored bucket keeps. A bucket in memory holds up to twice
+// maxNamesPerHour.
 const (
 	ofMinute = 200
 	ofHour   = 1000
 )
 
-// longestName bounds a name, octets. An address of SMTP has 254 at most.
+// maxNameBytes is the maximum length of a name, the same as that of an SMTP address.
 const longestName = 254
 
-// sheet has the rows of one source for one minute, or of all sources for an hour.
+// bucket holds the rows of one source for one minute, or of all sources for one hour.
 type sheet struct {
-	// weight grows with what the sheet has seen. index is that of the last entry of a log that it has.
+	// weight increases as the bucket becomes more complete. index is the last log entry that it includes.
 	weight, index uint64
-	// partial has a bit for each kind of which names were left out.
+	// partial has a bit set for each kind from which names were dropped.
 	partial uint64
 	rows    [kinds]map[string]*Row
 }
 
-// row is that of a name, to be counted in.
+// row returns the row for n, creating it if necessary. If the kind has too many names, it first drops the
+// least active half.
 func (s *sheet) row(n Name) *Row {
 	r := s.rows[n.Kind][n.Text]
 	if r == nil {
@@ -135,7 +136,7 @@ func (s *sheet) row(n Name) *Row {
 	return r
 }
 
-// ranked are the names of a kind, the one with most mail first.
+// rankedNames returns the names of a kind, most active first.
 func (s *sheet) ranked(k Kind) []string {
 	type sized struct {
 		text string
@@ -153,14 +154,14 @@ func (s *sheet) ranked(k Kind) []string {
 	return names
 }
 
-// format is the first octet of a stored sheet. Behind it stand weight, index and partial; then for
-// each row its kind, the length of its name, the name, a bit for each number that is not 0, and these
-// numbers. All numbers are varints. A CRC-32 of all that ends it.
+// format is the first byte of a stored bucket. It is followed by weight, index and partial. Each row then has
+// its kind, the length of its name, the name, a bitmap of its nonzero columns, and their values. All these
+// numbers are varints. A CRC-32 of everything before it ends the bucket.
 const format = 1
 
 var errDamaged = errors.New("the statistics record is corrupt or was written by a newer version")
 
-// encode writes the sheet with at most so many names of each kind.
+// encode serializes the bucket, keeping only the given number of the most active names of each kind.
 func (s *sheet) encode(most int) []byte {
 	partial := s.partial
 	for k := range kinds {
@@ -189,7 +190,7 @@ func (s *sheet) encode(most int) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
-// decode reads a sheet, with the rows for which wanted says so.
+// decode parses a stored bucket, keeping only the rows for which wanted returns true.
 func decode(b []byte, wanted func(k Kind, text []byte) bool) (*sheet, error) {
 	end := len(b) - crc32.Size
 	if end < 1 || b[0] != format || binary.BigEndian.Uint32(b[end:]) != crc32.ChecksumIEEE(b[:end]) {
@@ -226,11 +227,13 @@ func decode(b []byte, wanted func(k Kind, text []byte) bool) (*sheet, error) {
 	return s, nil
 }
 
+// allRows is a filter for decode that keeps every row.
 func everything(Kind, []byte) bool { return true }
 
+// noRows is a filter for decode that keeps only the bucket's header.
 func nothing(Kind, []byte) bool { return false }
 
-// add adds the rows of another sheet; each does that for one row.
+// add merges other into s, calling each to combine every pair of rows.
 func (s *sheet) add(other *sheet, each func(to, more *Row)) {
 	s.partial |= other.partial
 	for k := range kinds {

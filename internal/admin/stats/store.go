@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Sources of sheets. All but hours have a number behind them: that of a shard, or of a process.
+// The sources of buckets. All but sourceHour are followed by a shard or process number.
 const (
 	sourceMail    = "mail-"
 	sourceQueue   = "queue-"
@@ -20,33 +20,36 @@ const (
 	sourceHour    = "hour"
 )
 
-// sheetID names a sheet, and its file: the source, a point, and the minute since 1970 at which it begins.
+// bucketID names a bucket and its file: the source, a dot, and the Unix minute at which it starts.
 type sheetID string
 
 var validID = regexp.MustCompile(`^(hour|(mail|queue|refused)-[0-9]{1,20})\.[0-9]{1,10}$`)
 
+// makeID returns the ID of a source's bucket for a minute.
 func idOf(source string, minute int64) sheetID {
 	return sheetID(source + "." + strconv.FormatInt(minute, 10))
 }
 
+// parts splits id into its source and minute.
 func (id sheetID) parts() (source string, minute int64) {
 	source, number, _ := strings.Cut(string(id), ".")
-	minute, _ = strconv.ParseInt(number, 10, 64) // it was checked
+	minute, _ = strconv.ParseInt(number, 10, 64) // IDs have been validated
 	return source, minute
 }
 
-// minuteOf is the minute of a time, and hourOf the first minute of a minute's hour.
+// minuteOf returns t in minutes since the Unix epoch.
 func minuteOf(t time.Time) int64 { return t.Unix() / 60 }
 
+// hourOf returns the first minute of the hour that contains minute.
 func hourOf(minute int64) int64 { return minute - minute%60 }
 
-// For how many minutes before the present hour sheets are kept: those of minutes, and those of hours.
+// The retention of minute buckets and hourly buckets, in minutes before the current hour.
 const (
 	minutesKept = 2 * 60
 	hoursKept   = 8 * 24 * 60
 )
 
-// outdated reports whether a sheet is too old to be kept at a time.
+// expired reports whether the bucket is past its retention period at now.
 func (id sheetID) outdated(now time.Time) bool {
 	source, minute := id.parts()
 	if source == sourceHour {
@@ -55,18 +58,18 @@ func (id sheetID) outdated(now time.Time) bool {
 	return minute < hourOf(minuteOf(now))-minutesKept
 }
 
-// store has the sheets of a node, each in a file. It is safe for concurrent use.
+// store holds a node's buckets, one per file. It is safe for concurrent use.
 type store struct {
 	dir    string
 	saving sync.Mutex // held while files are written
 
-	mu     sync.Mutex // not held while files are used
+	mu     sync.Mutex // guards the maps; not held during file I/O
 	sheets map[sheetID]stored
-	// changed are the hours of which a minute is newer than the sum.
+	// changed holds the hours whose sums are out of date.
 	changed map[int64]bool
 }
 
-// stored is a sheet; data is nil once its file has them.
+// stored is an encoded bucket. data is nil once it has been written to its file.
 type stored struct {
 	weight uint64
 	data   []byte
@@ -76,14 +79,14 @@ func newStore(dir string) *store {
 	return &store{dir: dir, sheets: map[sheetID]stored{}, changed: map[int64]bool{}}
 }
 
-// load finds the files. It deletes what cannot be read: other nodes have it.
+// load indexes the bucket files. It deletes unreadable files, since other nodes have copies.
 func (s *store) load() error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
 	files, err := os.ReadDir(s.dir)
 	for _, f := range files {
-		data, _ := os.ReadFile(filepath.Join(s.dir, f.Name())) // then it is no sheet
+		data, _ := os.ReadFile(filepath.Join(s.dir, f.Name())) // on failure, decode fails too
 		one, unread := decode(data, nothing)
 		if unread != nil || !validID.MatchString(f.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(s.dir, f.Name())))
@@ -94,7 +97,7 @@ func (s *store) load() error {
 	return err
 }
 
-// put keeps a sheet, unless there is one that weighs as much.
+// put stores a bucket, unless the stored version has at least the same weight.
 func (s *store) put(id sheetID, one stored) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,7 +110,7 @@ func (s *store) put(id sheetID, one stored) {
 	}
 }
 
-// weight is that of a sheet.
+// weight returns the weight of a bucket, and whether it exists.
 func (s *store) weight(id sheetID) (weight uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,7 +118,7 @@ func (s *store) weight(id sheetID) (weight uint64, ok bool) {
 	return one.weight, ok
 }
 
-// weights are those of the sheets that begin at a minute or later.
+// weights returns the weights of the buckets that start at or after minute from.
 func (s *store) weights(from int64) map[sheetID]uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,7 +131,7 @@ func (s *store) weights(from int64) map[sheetID]uint64 {
 	return all
 }
 
-// data are the octets of a sheet; nil where there is none.
+// data returns an encoded bucket from memory or disk, or nil if there is none.
 func (s *store) data(id sheetID) []byte {
 	s.mu.Lock()
 	one, ok := s.sheets[id]
@@ -136,12 +139,12 @@ func (s *store) data(id sheetID) []byte {
 	if !ok || one.data != nil {
 		return one.data
 	}
-	data, _ := os.ReadFile(filepath.Join(s.dir, string(id))) // read tells of that
+	data, _ := os.ReadFile(filepath.Join(s.dir, string(id))) // read handles the missing data
 	return data
 }
 
-// read reads the wanted rows of a sheet; nil where there is none. One that is damaged is forgotten, so
-// that it is copied from another node.
+// read returns the wanted rows of a bucket, or nil if it is missing or corrupt. A corrupt file is dropped from
+// the index so that it is copied from another node.
 func (s *store) read(id sheetID, wanted func(Kind, []byte) bool) *sheet {
 	one, err := decode(s.data(id), wanted)
 	if err != nil {
@@ -154,7 +157,7 @@ func (s *store) read(id sheetID, wanted func(Kind, []byte) bool) *sheet {
 	return one
 }
 
-// takeChanged returns the hours before a minute whose sums are to be made anew.
+// takeChanged returns the hours before the given minute whose sums are out of date, and unmarks them.
 func (s *store) takeChanged(before int64) (hours []int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,8 +170,8 @@ func (s *store) takeChanged(before int64) (hours []int64) {
 	return hours
 }
 
-// save writes what is new, and deletes what is outdated, of the sources that begin so. It syncs nothing:
-// what a loss of power takes, other nodes have.
+// save writes the new buckets and deletes the outdated ones whose IDs have the prefix sources. It does not
+// fsync, because other nodes have copies.
 func (s *store) save(outdated func(sheetID) bool, sources string) (err error) {
 	s.saving.Lock()
 	defer s.saving.Unlock()
