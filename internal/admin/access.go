@@ -17,7 +17,7 @@ import (
 // The default and maximum validity periods of an access grant.
 const (
 	defaultAccessLife = 365 * 24 * time.Hour
-	longestAccessLife = 5 * 365 * 24 * time.Hour
+	maxAccessLife     = 5 * 365 * 24 * time.Hour
 )
 
 // Authority gives the server access to the cluster's CA. Set all of its fields or none.
@@ -41,8 +41,8 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 		kind = "token"
 	}
 	switch {
-	case q.LifeSeconds < 0 || life > longestAccessLife:
-		return nil, invalid("the validity period must be between 1 second and %v days", longestAccessLife.Hours()/24)
+	case q.LifeSeconds < 0 || life > maxAccessLife:
+		return nil, invalid("the validity period must be between 1 second and %v days", maxAccessLife.Hours()/24)
 	case life == 0 && kind == "token":
 		life = defaultTokenLife
 	case life == 0:
@@ -50,7 +50,7 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 	}
 	now := time.Now()
 	out := &api.Access{
-		Name: q.Name, Role: api.StoredRole(q.Role), Kind: kind, By: attributed(ctx, q.By),
+		Name: q.Name, Role: api.StoredRole(q.Role), Kind: kind, By: actorName(ctx, q.By),
 		Given: api.Time{Time: now}, Expires: api.Time{Time: now.Add(life)},
 	}
 	a := cluster.Access{Name: q.Name, Role: cluster.Role(out.Role), Expires: out.Expires.Unix(), By: out.By}
@@ -75,7 +75,7 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 			return nil, err
 		}
 	}
-	return out, refusable(s.node.Grant(ctx, a))
+	return out, asPreconditionError(s.node.Grant(ctx, a))
 }
 
 // accessList returns the certificates and tokens that have been granted access to the admin port.
@@ -121,15 +121,15 @@ func trustedSince(authorities [][]byte) (since time.Time) {
 // revoke revokes all certificates and tokens issued to a name.
 func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Done, error) {
 	before := len(s.node.Map().Access)
-	if err := s.node.Revoke(ctx, q.Name, attributed(ctx, q.By)); err != nil {
-		return nil, refusable(err)
+	if err := s.node.Revoke(ctx, q.Name, actorName(ctx, q.By)); err != nil {
+		return nil, asPreconditionError(err)
 	}
 	return &api.Done{Count: max(1, before-len(s.node.Map().Access))}, nil
 }
 
 // rotateCA replaces the CA on all members. That invalidates the caller's certificate, so if the request has a
 // public key, the caller gets a new certificate with the admin role.
-func (s *Server) exchange(ctx context.Context, q *api.ExchangeRequest) (*api.Exchanged, error) {
+func (s *Server) rotateCA(ctx context.Context, q *api.ExchangeRequest) (*api.Exchanged, error) {
 	if s.authority.Exchange == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
 	}
@@ -148,7 +148,7 @@ var errNoAuthority = errors.New("this node cannot sign certificates; send the re
 
 // asPreconditionError gives err the code FailedPrecondition, unless it is nil or means that the cluster could
 // not reach a decision.
-func refusable(err error) error {
+func asPreconditionError(err error) error {
 	if err == nil || errors.Is(err, cluster.ErrNotLeader) || errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, cluster.ErrUnknownOutcome) {
 		return err
 	}

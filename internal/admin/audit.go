@@ -21,21 +21,21 @@ import (
 )
 
 // maxLoggedRequest is the maximum number of bytes of a request that are logged.
-const longestRecord = 1000
+const maxLoggedRequest = 1000
 
 // auditRequest logs a request and its outcome, and adds it to the audit log. It skips procedures that need
 // only the viewer role.
-func (s *Server) record(ctx context.Context, method string, request, answer any, err error) {
-	if needed(method) == cluster.Look || s.log == nil {
+func (s *Server) auditRequest(ctx context.Context, method string, request, answer any, err error) {
+	if requiredRole(method) == cluster.Look || s.log == nil {
 		return
 	}
 	if secret, ok := request.(interface{ Redacted() any }); ok {
 		request = secret.Redacted()
 	}
 	text, _ := json.Marshal(request) // on failure the request is left out of the record
-	a := actOf(method, text)
-	a.By = attributed(ctx, a.By)
-	attributes := []any{"method", "/v1/" + method, "by", a.By, "request", string(text[:min(len(text), longestRecord)])}
+	a := describeRequest(method, text)
+	a.By = actorName(ctx, a.By)
+	attributes := []any{"method", "/v1/" + method, "by", a.By, "request", string(text[:min(len(text), maxLoggedRequest)])}
 	if err != nil {
 		attributes = append(attributes, "error", err.Error())
 		a.Error = err.Error()
@@ -72,7 +72,7 @@ var commands = map[string]string{
 
 // describeRequest converts a procedure name and its JSON request into an audit record, worded like the
 // corresponding command.
-func actOf(method string, request []byte) audit.Act {
+func describeRequest(method string, request []byte) audit.Act {
 	var fields map[string]any
 	_ = json.Unmarshal(request, &fields) // the caller has just encoded it
 	take := func(key string) string {
@@ -107,22 +107,22 @@ func actOf(method string, request []byte) audit.Act {
 	}
 	var rest []string
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
-		rest = append(rest, field(key, fields[key]))
+		rest = append(rest, formatField(key, fields[key]))
 	}
 	a.How = strings.Join(rest, "; ")
 	return a
 }
 
 // formatField formats a JSON key and its value for the audit log.
-func field(key string, value any) string {
+func formatField(key string, value any) string {
 	n, _ := value.(float64)
 	switch {
 	case value == true:
 		return strings.ReplaceAll(key, "_", " ")
 	case key == "subject":
-		return "type " + plain(value)
+		return "type " + formatValue(value)
 	case key == "until":
-		if t, err := time.Parse(time.RFC3339, plain(value)); err == nil {
+		if t, err := time.Parse(time.RFC3339, formatValue(value)); err == nil {
 			return "until " + t.UTC().Format("2006-01-02 15:04 UTC")
 		}
 	case key == "older_than":
@@ -132,23 +132,23 @@ func field(key string, value any) string {
 	case key == "life_seconds":
 		return "for " + (time.Duration(n) * time.Second).String()
 	}
-	return strings.ReplaceAll(key, "_", " ") + " " + plain(value)
+	return strings.ReplaceAll(key, "_", " ") + " " + formatValue(value)
 }
 
 // formatValue formats a decoded JSON value as plain text.
-func plain(value any) string {
+func formatValue(value any) string {
 	var parts []string
 	switch v := value.(type) {
 	case float64:
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	case []any:
 		for _, one := range v {
-			parts = append(parts, plain(one))
+			parts = append(parts, formatValue(one))
 		}
 		return strings.Join(parts, ", ")
 	case map[string]any:
 		for _, key := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, field(key, v[key]))
+			parts = append(parts, formatField(key, v[key]))
 		}
 		return strings.Join(parts, " ")
 	}
@@ -182,9 +182,9 @@ func addResult(a *audit.Act, answer any) {
 }
 
 // auditList returns the audit records that match the request, newest first.
-func (s *Server) audit(_ context.Context, q *api.AuditRequest) (*api.Audit, error) {
-	if q.Limit < 0 || q.Limit > most {
-		return nil, invalid("the limit must be between 1 and %d", most)
+func (s *Server) auditList(_ context.Context, q *api.AuditRequest) (*api.Audit, error) {
+	if q.Limit < 0 || q.Limit > maxLimit {
+		return nil, invalid("the limit must be between 1 and %d", maxLimit)
 	}
 	out := &api.Audit{Acts: []api.AuditedAct{}}
 	if s.records.Audit == nil {
@@ -194,7 +194,7 @@ func (s *Server) audit(_ context.Context, q *api.AuditRequest) (*api.Audit, erro
 		out.Missing = []string{"this node has not been in contact with every shard leader since it started"}
 	}
 	wanted := strings.Fields(words.Plain(q.Words))
-	for _, a := range s.records.Audit.List(timeOf(q.Since), timeOf(q.Until)) {
+	for _, a := range s.records.Audit.List(timeOrZero(q.Since), timeOrZero(q.Until)) {
 		if len(wanted) > 0 {
 			text := words.Plain(strings.Join(append([]string{a.By, a.What, a.How, a.Why, a.Error}, a.Touched...), " "))
 			if slices.ContainsFunc(wanted, func(w string) bool { return !words.Within(text, w) }) {
@@ -206,7 +206,7 @@ func (s *Server) audit(_ context.Context, q *api.AuditRequest) (*api.Audit, erro
 			break
 		}
 		out.Acts = append(out.Acts, api.AuditedAct{
-			At: api.Time{Time: a.At}, Until: maybe(a.Until), Node: a.Node, By: a.By, What: a.What, How: a.How, Why: a.Why,
+			At: api.Time{Time: a.At}, Until: optionalTime(a.Until), Node: a.Node, By: a.By, What: a.What, How: a.How, Why: a.Why,
 			Touched: a.Touched, Count: a.Count, Error: a.Error,
 		})
 	}
@@ -214,7 +214,7 @@ func (s *Server) audit(_ context.Context, q *api.AuditRequest) (*api.Audit, erro
 }
 
 // timeOrZero returns the time in t, or the zero time if t is nil. It is the inverse of optionalTime.
-func timeOf(t *api.Time) time.Time {
+func timeOrZero(t *api.Time) time.Time {
 	if t == nil {
 		return time.Time{}
 	}

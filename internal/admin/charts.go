@@ -24,7 +24,7 @@ func (s *Server) OfferRecords(r Records) { s.records = r }
 
 // chartSpan parses the period of a chart request, "day" by default. It fails if the node collects no
 // statistics.
-func (s *Server) span(last string) (stats.Span, error) {
+func (s *Server) chartSpan(last string) (stats.Span, error) {
 	span, ok := stats.SpanOf(cmp.Or(last, "day"))
 	switch {
 	case s.records.Stats == nil:
@@ -38,7 +38,7 @@ func (s *Server) span(last string) (stats.Span, error) {
 // chart returns mail counts over time, for all mail or for one domain, host, client, login, sender or
 // application.
 func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
-	span, err := s.span(q.Last)
+	span, err := s.chartSpan(q.Last)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func countsOf(r *stats.Row) api.Counts {
 
 // sortKeys maps each sort order of the top list to its value. Hosts have no count of accepted recipients, so
 // delivered and failed recipients stand in for it.
-var orders = map[string]func(*api.Counts) uint64{
+var sortKeys = map[string]func(*api.Counts) uint64{
 	"recipients": func(c *api.Counts) uint64 { return cmp.Or(c.Recipients, c.Delivered+c.Failed) },
 	"messages":   func(c *api.Counts) uint64 { return c.Messages },
 	"bytes":      func(c *api.Counts) uint64 { return c.Bytes },
@@ -93,9 +93,9 @@ var orders = map[string]func(*api.Counts) uint64{
 
 // top ranks the logins, clients, senders, applications, domains or hosts by their mail counts.
 func (s *Server) top(ctx context.Context, q *api.TopRequest) (*api.Top, error) {
-	span, err := s.span(q.Last)
+	span, err := s.chartSpan(q.Last)
 	kind, ok := stats.KindOf(q.By)
-	order := orders[cmp.Or(q.Order, "recipients")]
+	order := sortKeys[cmp.Or(q.Order, "recipients")]
 	switch {
 	case err != nil:
 		return nil, err
@@ -103,8 +103,8 @@ func (s *Server) top(ctx context.Context, q *api.TopRequest) (*api.Top, error) {
 		return nil, invalid("cannot group by %q; use login, client, sender, app, domain or host", q.By)
 	case order == nil:
 		return nil, invalid("cannot sort by %q; use recipients, messages, bytes, refused, deferred, failed, bounces, complaints or time", q.Order)
-	case q.Limit < 0 || q.Limit > most:
-		return nil, invalid("the limit must be between 1 and %d", most)
+	case q.Limit < 0 || q.Limit > maxLimit:
+		return nil, invalid("the limit must be between 1 and %d", maxLimit)
 	}
 	totals, err := s.records.Stats.Totals(ctx, kind, span)
 	if err != nil {

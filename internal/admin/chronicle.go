@@ -26,17 +26,17 @@ const (
 
 // chronicle is the state of one event stream in chronological order.
 type chronicle struct {
-	server *Server
-	ask    *api.EventsRequest
-	book   addressBook
+	server     *Server
+	request    *api.EventsRequest
+	recipients recipientCache
 	// senders caches envelope senders if the request filters by sender.
 	senders map[mail.MessageID]mail.Address
 	send    func(*api.Event) error
-	later   happened
+	pending recordHeap
 	refused refusalEvents
 	// sent holds the keys of the most recent history records that were sent, so that following does not repeat
 	// them.
-	told map[string]bool
+	sent map[string]bool
 	// began is when the stream started, and caughtUp when the history had been sent, plus skew.
 	began, caughtUp time.Time
 	pushed          int
@@ -44,28 +44,28 @@ type chronicle struct {
 
 // streamChronologically sends the events that match a request's time, recipient or sender filter in
 // chronological order, together with rejections. It then follows new events if requested.
-func (s *Server) chronicle(ctx context.Context, id mail.MessageID, ask *api.EventsRequest, send func(*api.Event) error) error {
+func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, ask *api.EventsRequest, send func(*api.Event) error) error {
 	if ask.Follow && ask.Until != nil {
 		return invalid("follow cannot be combined with until")
 	}
 	c := &chronicle{
-		server: s, ask: ask, send: send, told: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, began: time.Now(),
-		book: addressBook{queue: s.queue, known: map[mail.MessageID][]string{}},
+		server: s, request: ask, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, began: time.Now(),
+		recipients: recipientCache{queue: s.queue, known: map[mail.MessageID][]string{}},
 	}
-	if c.refused = s.refusalEvents(ask, send); ask.Refused {
-		return c.refused.alone(ctx, ask.Follow)
+	if c.refused = s.newRefusalEvents(ask, send); ask.Refused {
+		return c.refused.streamOnly(ctx, ask.Follow)
 	}
 	var follow follower
 	if ask.Follow {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		follow.begin(ctx, s)
+		follow.start(ctx, s)
 		defer follow.wait()
 		defer cancel()
 	}
 	if !ask.Follow || ask.Since != nil {
-		if err := c.past(ctx, id); err != nil {
-			return coded(err)
+		if err := c.sendHistory(ctx, id); err != nil {
+			return withCode(err)
 		}
 	}
 	if !ask.Follow {
@@ -75,16 +75,16 @@ func (s *Server) chronicle(ctx context.Context, id mail.MessageID, ask *api.Even
 	for {
 		records, err := follow.next(ctx)
 		if err != nil {
-			return coded(err)
+			return withCode(err)
 		}
-		if err := c.refused.news(ctx); err != nil && ctx.Err() == nil {
+		if err := c.refused.sendNew(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
 		if ctx.Err() != nil {
 			return nil
 		}
 		for _, r := range records {
-			if (id != "" && r.ID != id) || r.At.Before(c.caughtUp) && c.told[recordName(r)] {
+			if (id != "" && r.ID != id) || r.At.Before(c.caughtUp) && c.sent[recordKey(r)] {
 				continue
 			}
 			if err := c.sendRecord(ctx, r); err != nil {
@@ -96,11 +96,11 @@ func (s *Server) chronicle(ctx context.Context, id mail.MessageID, ask *api.Even
 
 // sendHistory sends the matching events that are already recorded. If some shards did not respond, it sends
 // what it has and returns an error.
-func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
+func (c *chronicle) sendHistory(ctx context.Context, id mail.MessageID) error {
 	ids, missing := []mail.MessageID{id}, []string(nil)
 	if id == "" {
 		var err error
-		if ids, missing, err = c.messages(ctx); err != nil {
+		if ids, missing, err = c.findMessages(ctx); err != nil {
 			return err
 		}
 	}
@@ -115,17 +115,17 @@ func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
 			return err
 		}
 		// IDs are in order of time, so no event still to be read is older than the first ID of this batch.
-		if err := c.until(ctx, some[0].Time().Add(-skew)); err != nil {
+		if err := c.sendBefore(ctx, some[0].Time().Add(-skew)); err != nil {
 			return err
 		}
 		for _, history := range histories {
 			c.push(ctx, history)
 		}
 	}
-	if err := c.until(ctx, time.Time{}); err != nil {
+	if err := c.sendBefore(ctx, time.Time{}); err != nil {
 		return err
 	}
-	if err := c.refused.until(ctx, time.Time{}); err != nil {
+	if err := c.refused.sendBefore(ctx, time.Time{}); err != nil {
 		return err
 	}
 	if len(missing) > 0 {
@@ -138,31 +138,31 @@ func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
 // record carries its recipients: the recipient cache is smaller than a large backlog and would have to fetch
 // each message again.
 func (c *chronicle) push(ctx context.Context, history []state.Record) {
-	if len(history) == 0 || c.ask.Sender != "" && !c.sentBy(ctx, history[0]) {
+	if len(history) == 0 || c.request.Sender != "" && !c.matchesSender(ctx, history[0]) {
 		return
 	}
-	to, all := recipients(history[:1]), recipients(history)
+	to, all := historyRecipients(history[:1]), historyRecipients(history)
 	for _, r := range history {
 		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
 			to = all
 		}
 		c.pushed++
-		heap.Push(&c.later, happening{r, to, c.pushed})
+		heap.Push(&c.pending, pendingRecord{r, to, c.pushed})
 	}
 }
 
 // findMessages returns the IDs of the messages that may have matching events, oldest first, and the reasons
 // why any may be missing.
-func (c *chronicle) messages(ctx context.Context) (ids []mail.MessageID, missing []string, err error) {
-	q := addressed(c.ask)
-	if c.ask.Since != nil {
-		q.Touched = c.ask.Since.Time
+func (c *chronicle) findMessages(ctx context.Context) (ids []mail.MessageID, missing []string, err error) {
+	q := addressQuery(c.request)
+	if c.request.Since != nil {
+		q.Touched = c.request.Since.Time
 	}
-	if c.ask.Until != nil {
-		q.Terms = append(q.Terms, words.Term{Kind: words.Accepted, Until: c.ask.Until.Time})
+	if c.request.Until != nil {
+		q.Terms = append(q.Terms, words.Term{Kind: words.Accepted, Until: c.request.Until.Time})
 	}
 	for cursor := ""; ; {
-		found, err := c.server.queue.Search(ctx, q, cursor, most)
+		found, err := c.server.queue.Search(ctx, q, cursor, maxLimit)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -182,17 +182,17 @@ func (c *chronicle) messages(ctx context.Context) (ids []mail.MessageID, missing
 }
 
 // addressQuery builds a search query for the sender and recipient in an events request.
-func addressed(ask *api.EventsRequest) (q words.Query) {
+func addressQuery(ask *api.EventsRequest) (q words.Query) {
 	for kind, text := range map[words.Kind]string{words.To: ask.Recipient, words.From: ask.Sender} {
 		if text != "" {
-			q.Terms = append(q.Terms, words.Term{Kind: kind, Text: folded(text)})
+			q.Terms = append(q.Terms, words.Term{Kind: kind, Text: foldAddress(text)})
 		}
 	}
 	return q
 }
 
 // foldAddress normalizes an address or domain for comparison. It leaves the null sender "<>" unchanged.
-func folded(text string) string {
+func foldAddress(text string) string {
 	if text == "<>" {
 		return text
 	}
@@ -201,17 +201,17 @@ func folded(text string) string {
 
 // sendBefore sends the pending records that are older than end, interleaved with rejections. A zero end sends
 // all of them.
-func (c *chronicle) until(ctx context.Context, end time.Time) error {
-	for len(c.later) > 0 && (end.IsZero() || c.later[0].At.Before(end)) {
-		r := heap.Pop(&c.later).(happening)
-		if since := c.ask.Since; since != nil && r.At.Before(since.Time) || c.ask.Until != nil && !r.At.Before(c.ask.Until.Time) {
+func (c *chronicle) sendBefore(ctx context.Context, end time.Time) error {
+	for len(c.pending) > 0 && (end.IsZero() || c.pending[0].At.Before(end)) {
+		r := heap.Pop(&c.pending).(pendingRecord)
+		if since := c.request.Since; since != nil && r.At.Before(since.Time) || c.request.Until != nil && !r.At.Before(c.request.Until.Time) {
 			continue
 		}
-		if err := c.refused.until(ctx, r.At); err != nil {
+		if err := c.refused.sendBefore(ctx, r.At); err != nil {
 			return err
 		}
-		if c.ask.Follow && r.At.After(c.began.Add(-skew)) {
-			c.told[recordName(r.Record)] = true
+		if c.request.Follow && r.At.After(c.began.Add(-skew)) {
+			c.sent[recordKey(r.Record)] = true
 		}
 		if err := c.sendEvents(r.Record, r.to); err != nil {
 			return err
@@ -221,22 +221,22 @@ func (c *chronicle) until(ctx context.Context, end time.Time) error {
 }
 
 // recordKey returns a string that identifies a record, for deduplication.
-func recordName(r state.Record) string {
+func recordKey(r state.Record) string {
 	return fmt.Sprint(r.ID, r.At.UnixMilli(), r.Event.Kind(), r.Event)
 }
 
 // sendRecord sends the events of a new record if its message matches the sender filter.
 func (c *chronicle) sendRecord(ctx context.Context, r state.Record) error {
-	if c.ask.Sender != "" && !c.sentBy(ctx, r) {
+	if c.request.Sender != "" && !c.matchesSender(ctx, r) {
 		return nil
 	}
-	return c.sendEvents(r, c.book.of(ctx, r))
+	return c.sendEvents(r, c.recipients.lookup(ctx, r))
 }
 
 // sendEvents sends the events of r that match the recipient filter. to lists the recipients of the message.
 func (c *chronicle) sendEvents(r state.Record, to []string) error {
-	for _, e := range flatten(r, to) {
-		if c.ask.Recipient != "" && !concerns(&e, to, mail.Fold(c.ask.Recipient)) {
+	for _, e := range toAPIEvents(r, to) {
+		if c.request.Recipient != "" && !concernsRecipient(&e, to, mail.Fold(c.request.Recipient)) {
 			continue
 		}
 		if err := c.send(&e); err != nil {
@@ -247,10 +247,10 @@ func (c *chronicle) sendEvents(r state.Record, to []string) error {
 }
 
 // matchesSender reports whether the message of r matches the request's sender filter.
-func (c *chronicle) sentBy(ctx context.Context, r state.Record) bool {
+func (c *chronicle) matchesSender(ctx context.Context, r state.Record) bool {
 	from, ok := c.senders[r.ID]
 	if !ok {
-		if len(c.senders) >= pages {
+		if len(c.senders) >= maxCachedMessages {
 			clear(c.senders)
 		}
 		history := []state.Record{r}
@@ -264,12 +264,12 @@ func (c *chronicle) sentBy(ctx context.Context, r state.Record) bool {
 			}
 		}
 	}
-	return words.Names(from, folded(c.ask.Sender))
+	return words.Names(from, foldAddress(c.request.Sender))
 }
 
 // concernsRecipient reports whether e concerns a recipient that matches wanted, an address or a domain. An
 // event about the whole message concerns every recipient in to.
-func concerns(e *api.Event, to []string, wanted string) bool {
+func concernsRecipient(e *api.Event, to []string, wanted string) bool {
 	fits := func(address string) bool {
 		a, err := mail.ParseAddress(address)
 		return err == nil && words.Names(a, wanted)
@@ -282,32 +282,32 @@ func concerns(e *api.Event, to []string, wanted string) bool {
 
 // pendingRecord is a record waiting to be sent, with the recipients of its message and a sequence number that
 // breaks ties.
-type happening struct {
+type pendingRecord struct {
 	state.Record
 	to []string
 	n  int
 }
 
 // recordHeap is a min-heap of records, ordered by time.
-type happened []happening
+type recordHeap []pendingRecord
 
-func (h happened) Len() int { return len(h) }
-func (h happened) Less(i, j int) bool {
+func (h recordHeap) Len() int { return len(h) }
+func (h recordHeap) Less(i, j int) bool {
 	if !h[i].At.Equal(h[j].At) {
 		return h[i].At.Before(h[j].At)
 	}
 	return h[i].n < h[j].n
 }
-func (h happened) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h recordHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 
 // Push implements heap.Interface.
-func (h *happened) Push(r any) { *h = append(*h, r.(happening)) }
+func (h *recordHeap) Push(r any) { *h = append(*h, r.(pendingRecord)) }
 
 // Pop implements heap.Interface.
-func (h *happened) Pop() any {
+func (h *recordHeap) Pop() any {
 	last := len(*h) - 1
 	r := (*h)[last]
-	(*h)[last] = happening{}
+	(*h)[last] = pendingRecord{}
 	*h = (*h)[:last]
 	return r
 }

@@ -25,25 +25,25 @@ type Configurations struct {
 func (s *Server) OfferConfigurations(c Configurations) { s.configurations = c }
 
 // maxConfirmSeconds is the longest confirmation timeout, one week.
-const mostToConfirm = 7 * 24 * 60 * 60
+const maxConfirmSeconds = 7 * 24 * 60 * 60
 
 var errNoConfigurations = errors.New("this node does not store pushed configurations; send the request to another node")
 
 // pushConfiguration validates a push request and distributes the configuration to all members.
-func (s *Server) push(ctx context.Context, q *api.PushRequest) (*api.PushAnswer, error) {
+func (s *Server) pushConfiguration(ctx context.Context, q *api.PushRequest) (*api.PushAnswer, error) {
 	if s.configurations.Push == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
 	}
 	if (q.Text == "") == (q.Number == 0) {
 		return nil, invalid("specify either the text of a configuration or the number of an earlier one, but not both")
 	}
-	if q.ConfirmSeconds < 0 || q.ConfirmSeconds > mostToConfirm {
+	if q.ConfirmSeconds < 0 || q.ConfirmSeconds > maxConfirmSeconds {
 		return nil, invalid("the confirmation timeout must not be negative or longer than 7 days")
 	}
 	by := *q
-	by.By = attributed(ctx, q.By)
+	by.By = actorName(ctx, q.By)
 	answer, err := s.configurations.Push(ctx, by)
-	return answer, refusable(err)
+	return answer, asPreconditionError(err)
 }
 
 // showConfiguration returns a pushed configuration without its secrets.
@@ -52,18 +52,18 @@ func (s *Server) showConfiguration(ctx context.Context, q *api.ShowConfiguration
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
 	}
 	shown, err := s.configurations.Show(ctx, q.Number)
-	return shown, refusable(err)
+	return shown, asPreconditionError(err)
 }
 
 // confirmConfiguration confirms or rolls back the push that is awaiting confirmation.
-func (s *Server) confirm(ctx context.Context, q *api.ConfirmRequest) (*api.Unconfirmed, error) {
+func (s *Server) confirmConfiguration(ctx context.Context, q *api.ConfirmRequest) (*api.Unconfirmed, error) {
 	if s.configurations.Confirm == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
 	}
 	by := *q
-	by.By = attributed(ctx, q.By)
+	by.By = actorName(ctx, q.By)
 	answer, err := s.configurations.Confirm(ctx, by)
-	return answer, refusable(err)
+	return answer, asPreconditionError(err)
 }
 
 // Forecast replays recorded mail through a configuration to preview its impact, and reports progress to the
@@ -80,10 +80,10 @@ func (s *Server) Forecast(ctx context.Context, q api.ForecastRequest, tell func(
 
 // streamForecast streams the progress of Forecast, followed by its result.
 func (s *Server) streamForecast(ctx context.Context, q *connect.Request[api.ForecastRequest], out *connect.ServerStream[api.ForecastPart]) error {
-	s.log.InfoContext(ctx, "operator", "method", "/v1/ConfigurationForecast", "by", attributed(ctx, ""))
+	s.log.InfoContext(ctx, "operator", "method", "/v1/ConfigurationForecast", "by", actorName(ctx, ""))
 	f, err := s.Forecast(ctx, *q.Msg, out.Send)
 	if err != nil {
-		return coded(refusable(err))
+		return withCode(asPreconditionError(err))
 	}
 	return out.Send(&api.ForecastPart{Forecast: f})
 }

@@ -9,18 +9,18 @@ import (
 )
 
 // maxContentBytes is the maximum amount of a message's content that is returned.
-const mostContent = 1 << 20
+const maxContentBytes = 1 << 20
 
 // messageContent returns the content of a queued message, truncated to the requested size.
-func (s *Server) content(ctx context.Context, q *api.ContentRequest) (*api.Content, error) {
+func (s *Server) messageContent(ctx context.Context, q *api.ContentRequest) (*api.Content, error) {
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
 		return nil, invalid("%q: %v", q.ID, err)
 	}
-	if q.MaxBytes < 0 || q.MaxBytes > mostContent {
-		return nil, invalid("max_bytes must be between 1 and %d", mostContent)
+	if q.MaxBytes < 0 || q.MaxBytes > maxContentBytes {
+		return nil, invalid("max_bytes must be between 1 and %d", maxContentBytes)
 	}
-	text, whole, err := s.queue.Text(ctx, id, cmp.Or(q.MaxBytes, mostContent))
+	text, whole, err := s.queue.Text(ctx, id, cmp.Or(q.MaxBytes, maxContentBytes))
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 var phases = []string{"pending", "in_flight", "delivered", "failed", "expired", "removed", "bounced", "expanded", "held"}
 
 // enumName returns names[v], or v in decimal if it is out of range.
-func name[T ~uint8](names []string, v T) string {
+func enumName[T ~uint8](names []string, v T) string {
 	if int(v) < len(names) {
 		return names[v]
 	}
@@ -25,7 +25,7 @@ func name[T ~uint8](names []string, v T) string {
 }
 
 // toAPIMessage converts a queued message to its API form, with its state as of now.
-func message(m *state.Message, now time.Time) api.Message {
+func toAPIMessage(m *state.Message, now time.Time) api.Message {
 	out := api.Message{
 		ID: m.Accepted.ID, At: api.Time{Time: m.At}, State: queue.State(m, now), From: m.Accepted.Envelope.From.String(),
 		Size: m.Accepted.Size, HeaderID: m.Accepted.HeaderID, Subject: encoded.Words(m.Accepted.Subject),
@@ -35,12 +35,12 @@ func message(m *state.Message, now time.Time) api.Message {
 	}
 	for i, r := range m.Recipients {
 		one := api.Recipient{
-			Address: r.Address.String(), State: name(phases, r.Phase), Due: maybe(r.Due),
-			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: reply(r.Reply), Doubts: r.Doubts,
-			FirstFailed: maybe(r.FirstFailed), LastFailed: maybe(r.LastFailed), Warned: r.Warned,
+			Address: r.Address.String(), State: enumName(phases, r.Phase), Due: optionalTime(r.Due),
+			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: formatReply(r.Reply), Doubts: r.Doubts,
+			FirstFailed: optionalTime(r.FirstFailed), LastFailed: optionalTime(r.LastFailed), Warned: r.Warned,
 		}
 		for _, t := range m.Treatments(uint32(i)) {
-			one.Treatments = append(one.Treatments, treatment(t))
+			one.Treatments = append(one.Treatments, toAPITreatment(t))
 		}
 		out.Recipients = append(out.Recipients, one)
 	}
@@ -48,7 +48,7 @@ func message(m *state.Message, now time.Time) api.Message {
 }
 
 // optionalTime converts t to its API form, or returns nil if it is zero.
-func maybe(t time.Time) *api.Time {
+func optionalTime(t time.Time) *api.Time {
 	if t.IsZero() {
 		return nil
 	}
@@ -56,7 +56,7 @@ func maybe(t time.Time) *api.Time {
 }
 
 // formatReply formats an SMTP reply, or returns only its text if it has no code.
-func reply(r mail.Reply) string {
+func formatReply(r mail.Reply) string {
 	if r.Code == 0 {
 		return r.Text
 	}
@@ -65,57 +65,57 @@ func reply(r mail.Reply) string {
 
 // toAPIEvents converts a record to one API event, or to one per recipient that it concerns. to lists the
 // message's recipients by index.
-func flatten(r state.Record, to []string) []api.Event {
+func toAPIEvents(r state.Record, to []string) []api.Event {
 	base := api.Event{Event: r.Event.Kind().String(), At: api.Time{Time: r.At}, ID: r.ID, Term: r.Term}
 	switch e := r.Event.(type) {
 	case *event.Accepted:
 		base.ID = e.ID
 		base.Node = e.Submitter.Node
-		base.Born = born(e)
+		base.Born = acceptanceDetails(e)
 		base.By, base.Why = e.Resent.By, e.Resent.Why
-		base.Due = maybe(e.Due)
+		base.Due = optionalTime(e.Due)
 	case *event.Claimed:
 		base.Node, base.Attempt = e.By.Node, e.Number
-		return each(base, e.Recipients, to)
+		return perRecipient(base, e.Recipients, to)
 	case *event.Returned:
-		base.Attempt, base.Why, base.Due = e.Number, e.Why, maybe(e.Due)
-		return each(base, e.Recipients, to)
+		base.Attempt, base.Why, base.Due = e.Number, e.Why, optionalTime(e.Due)
+		return perRecipient(base, e.Recipients, to)
 	case *event.Doubted:
-		base.Node, base.Attempt, base.Term, base.Due = e.By.Node, e.Number, e.Term, maybe(e.Due)
+		base.Node, base.Attempt, base.Term, base.Due = e.By.Node, e.Number, e.Term, optionalTime(e.Due)
 		if e.Recalled {
 			base.Term, base.Why = r.Term, "the client was told to send the message again"
 		}
-		return each(base, e.Recipients, to)
+		return perRecipient(base, e.Recipients, to)
 	case *event.Delivered:
-		return each(tried(base, e.Attempt, event.ErrorNone), e.Recipients, to)
+		return perRecipient(withAttempt(base, e.Attempt, event.ErrorNone), e.Recipients, to)
 	case *event.Deferred:
-		base.Due = maybe(e.Due)
-		return each(tried(base, e.Attempt, e.Error), e.Recipients, to)
+		base.Due = optionalTime(e.Due)
+		return perRecipient(withAttempt(base, e.Attempt, e.Error), e.Recipients, to)
 	case *event.Failed:
-		return each(tried(base, e.Attempt, e.Error), e.Recipients, to)
+		return perRecipient(withAttempt(base, e.Attempt, e.Error), e.Recipients, to)
 	case *event.Expired:
-		return each(tried(base, e.Attempt, e.Error), e.Recipients, to)
+		return perRecipient(withAttempt(base, e.Attempt, e.Error), e.Recipients, to)
 	case *event.Warned:
-		return each(base, e.Recipients, to)
+		return perRecipient(base, e.Recipients, to)
 	case *event.Edited:
 		base.By, base.Why = e.By, e.Why
-		return edited(base, e, to)
+		return editEvents(base, e, to)
 	case *event.BounceReceived:
-		base.Recipient = address(to, e.Recipient)
-		base.Attempted = &api.Attempted{Host: e.Source.Reporter, IP: e.Source.IP, Reply: reply(e.Reply), Status: e.Reply.Enhanced, FinalRecipient: e.Final}
+		base.Recipient = recipientAddress(to, e.Recipient)
+		base.Attempted = &api.Attempted{Host: e.Source.Reporter, IP: e.Source.IP, Reply: formatReply(e.Reply), Status: e.Reply.Enhanced, FinalRecipient: e.Final}
 	case *event.ComplaintReceived:
 		base.Attempted = &api.Attempted{Host: e.Source.Reporter, IP: e.Source.IP, FeedbackType: e.Type}
 		if len(e.Recipients) > 0 {
-			return each(base, e.Recipients, to)
+			return perRecipient(base, e.Recipients, to)
 		}
 	default:
-		return []api.Event{act(base, r.Event, to)}
+		return []api.Event{operatorEvent(base, r.Event, to)}
 	}
 	return []api.Event{base}
 }
 
 // operatorEvent returns base with the details of an operator action or alias expansion filled in.
-func act(base api.Event, e event.Event, to []string) api.Event {
+func operatorEvent(base api.Event, e event.Event, to []string) api.Event {
 	switch e := e.(type) {
 	case *event.Held:
 		base.By, base.Why = e.By, e.Why
@@ -124,11 +124,11 @@ func act(base api.Event, e event.Event, to []string) api.Event {
 	case *event.Resumed:
 		base.By = e.By
 	case *event.Noted:
-		base.By, base.Why, base.Noted = e.By, e.Why, &api.Noted{Key: e.Key, Value: e.Value, Until: maybe(e.Until)}
+		base.By, base.Why, base.Noted = e.By, e.Why, &api.Noted{Key: e.Key, Value: e.Value, Until: optionalTime(e.Until)}
 	case *event.Unnoted:
 		base.By, base.Why, base.Noted = e.By, e.Why, &api.Noted{Key: e.Key}
 	case *event.Retried:
-		base.By, base.Due = e.By, maybe(e.Due)
+		base.By, base.Due = e.By, optionalTime(e.Due)
 	case *event.Removed:
 		base.By, base.Why = e.By, e.Why
 	case *event.Bounced:
@@ -136,10 +136,10 @@ func act(base api.Event, e event.Event, to []string) api.Event {
 	case *event.Rerouted:
 		base.By, base.Why, base.Hosts = e.By, e.Why, e.Hosts
 	case *event.Expanded:
-		base.Recipient = address(to, e.Recipient)
+		base.Recipient = recipientAddress(to, e.Recipient)
 		base.Attempted = &api.Attempted{Router: e.Router}
 		for _, r := range e.Into {
-			base.Into = append(base.Into, called(r))
+			base.Into = append(base.Into, childName(r))
 		}
 	}
 	return base
@@ -147,7 +147,7 @@ func act(base api.Event, e event.Event, to []string) api.Event {
 
 // childName returns the address of a recipient that results from alias expansion, or the command or file that
 // the alias names.
-func called(c event.Child) string {
+func childName(c event.Child) string {
 	if c.Item != "" {
 		return c.Item
 	}
@@ -155,18 +155,18 @@ func called(c event.Child) string {
 }
 
 // perRecipient returns a copy of base for each of the recipient indexes.
-func each(base api.Event, recipients []uint32, to []string) []api.Event {
+func perRecipient(base api.Event, recipients []uint32, to []string) []api.Event {
 	out := make([]api.Event, 0, len(recipients))
 	for _, n := range recipients {
 		e := base
-		e.Recipient = address(to, n)
+		e.Recipient = recipientAddress(to, n)
 		out = append(out, e)
 	}
 	return out
 }
 
 // recipientAddress returns to[n], or "#n" if the index is out of range.
-func address(to []string, n uint32) string {
+func recipientAddress(to []string, n uint32) string {
 	if int(n) < len(to) {
 		return to[n]
 	}
@@ -174,17 +174,17 @@ func address(to []string, n uint32) string {
 }
 
 // withAttempt returns base with the details of a delivery attempt filled in.
-func tried(base api.Event, a event.Attempt, kind event.ErrorKind) api.Event {
+func withAttempt(base api.Event, a event.Attempt, kind event.ErrorKind) api.Event {
 	base.Node, base.Attempt = a.Node, a.Number
 	base.Attempted = &api.Attempted{
 		Router: a.Router, Transport: a.Transport, Host: a.Host, IP: a.IP, TLS: a.TLS,
-		Reply: reply(a.Reply), TookMS: a.Took.Milliseconds(), Error: kind.String(),
+		Reply: formatReply(a.Reply), TookMS: a.Took.Milliseconds(), Error: kind.String(),
 	}
 	return base
 }
 
 // formatDigest formats a content digest in hexadecimal, with the prefix "blake3:" if it is a BLAKE3 digest.
-func digest(d event.Digest) string {
+func formatDigest(d event.Digest) string {
 	text := hex.EncodeToString(d.Sum[:])
 	if d.By == event.BLAKE3 {
 		return "blake3:" + text
@@ -193,18 +193,18 @@ func digest(d event.Digest) string {
 }
 
 // acceptanceDetails converts an Accepted event to its API form.
-func born(e *event.Accepted) *api.Born {
+func acceptanceDetails(e *event.Accepted) *api.Born {
 	b := &api.Born{
-		From: e.Envelope.From.String(), To: addresses(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
-		Digest: digest(e.Digest), HeaderID: e.HeaderID, Subject: encoded.Words(e.Subject),
+		From: e.Envelope.From.String(), To: envelopeRecipients(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
+		Digest: formatDigest(e.Digest), HeaderID: e.HeaderID, Subject: encoded.Words(e.Subject),
 		Caller:  api.Caller{Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login},
 		Decided: api.Decided{Rules: e.Rules, ResentOf: e.Resent.Of}, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
-		DeliverBy: maybe(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
+		DeliverBy: optionalTime(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
 	}
 	for _, edit := range e.Header {
 		b.Header = append(b.Header, edit.Lines()...)
 	}
-	b.Treatments = treatments(e.Treatments, b.To)
+	b.Treatments = toAPITreatments(e.Treatments, b.To)
 	b.Application, b.Tags = e.Application.Name, Tags(e)
 	if e.Trace.TraceID != [16]byte{} {
 		b.Trace = hex.EncodeToString(e.Trace.TraceID[:])
@@ -213,7 +213,7 @@ func born(e *event.Accepted) *api.Born {
 }
 
 // envelopeRecipients returns the recipient addresses of e as strings.
-func addresses(e mail.Envelope) []string {
+func envelopeRecipients(e mail.Envelope) []string {
 	to := make([]string, 0, len(e.Recipients))
 	for _, r := range e.Recipients {
 		to = append(to, r.Address.String())

@@ -22,12 +22,12 @@ func TestTreatmentsAreShown(t *testing.T) {
 		{Rule: "ask", Hold: true, Handling: mail.Handling{Add: []string{"X: 1"}, Remove: []string{"Y"}}},
 	}}
 	ask := `{"rule":"ask","headers_add":["X: 1"],"headers_remove":["Y"],"hold":true}`
-	text, err := json.Marshal(flatten(state.Record{Event: e}, nil)[0])
+	text, err := json.Marshal(toAPIEvents(state.Record{Event: e}, nil)[0])
 	if err != nil || !strings.Contains(string(text), `"treatments":[{"to":["b@x"],"rule":"junk","vars":{"v":"a,b"}},`+ask+`]`) {
 		t.Errorf("%s, %v", text, err)
 	}
 	m := &state.Message{Accepted: *e, Recipients: []state.Recipient{{Recipient: to("a"), Phase: state.Held}, {Recipient: to("b")}}}
-	text, err = json.Marshal(message(m, time.Now()).Recipients)
+	text, err = json.Marshal(toAPIMessage(m, time.Now()).Recipients)
 	if err != nil || !strings.HasPrefix(string(text), `[{"address":"a@x","state":"held","treatments":[`+ask+`]},{"address":"b@x","state":"pending",`) ||
 		!strings.HasSuffix(string(text), `"treatments":[{"rule":"junk","vars":{"v":"a,b"}},`+ask+`]}]`) {
 		t.Errorf("%s, %v", text, err)
@@ -37,7 +37,7 @@ func TestTreatmentsAreShown(t *testing.T) {
 // The history says what was changed in a header when the message was accepted.
 func TestHistoryOfAHeader(t *testing.T) {
 	e := &event.Accepted{Rules: []string{"mark"}, Header: []mail.HeaderEdit{{At: 9, Cut: 9, Was: "X-Inside"}, {At: 50, Put: "X-Spam: yes\r\n"}}}
-	text, err := json.Marshal(flatten(state.Record{Event: e}, nil)[0])
+	text, err := json.Marshal(toAPIEvents(state.Record{Event: e}, nil)[0])
 	if err != nil || !strings.Contains(string(text), `"rules":["mark"],"header":["-X-Inside","+X-Spam: yes"]`) {
 		t.Errorf("%s, %v", text, err)
 	}

@@ -11,18 +11,18 @@ import (
 )
 
 // rerouteMessages overrides the next hops of one message or of the selected messages.
-func (s *Server) reroute(ctx context.Context, q *api.RerouteRequest) (*api.Done, error) {
+func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*api.Done, error) {
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err
 	}
-	by := attributed(ctx, q.By)
+	by := actorName(ctx, q.By)
 	switch {
 	case by == "":
 		return nil, invalid("the request must name a user in the by field, for the audit log")
 	case q.ID == "" && q.Selection == (api.Selection{}) && !q.All:
 		return nil, invalid("no messages selected; give a message ID or a selection, or set all")
 	case q.ID == "":
-		return partly(s.queue.RerouteAll(ctx, queue.Selection(q.Selection), q.Hosts, by, q.Why))
+		return partialResult(s.queue.RerouteAll(ctx, queue.Selection(q.Selection), q.Hosts, by, q.Why))
 	}
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
@@ -35,8 +35,8 @@ func (s *Server) reroute(ctx context.Context, q *api.RerouteRequest) (*api.Done,
 }
 
 // bounceMessages returns one message, or the selected messages, to their senders.
-func (s *Server) bounceSome(ctx context.Context, q *api.BounceRequest) (*api.Done, error) {
-	by := attributed(ctx, q.By)
+func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api.Done, error) {
+	by := actorName(ctx, q.By)
 	switch {
 	case by == "":
 		return nil, invalid("the request must name a user in the by field, for the audit log")
@@ -84,8 +84,8 @@ func (s *Server) bounceAll(ctx context.Context, q *api.BounceRequest, by string)
 }
 
 // editRecipients drops, adds or replaces recipients of a queued message.
-func (s *Server) edit(ctx context.Context, q *api.EditRequest) (*api.Done, error) {
-	by := attributed(ctx, q.By)
+func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.Done, error) {
+	by := actorName(ctx, q.By)
 	if by == "" {
 		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}
@@ -93,7 +93,7 @@ func (s *Server) edit(ctx context.Context, q *api.EditRequest) (*api.Done, error
 	if err != nil {
 		return nil, invalid("%q: %v", q.ID, err)
 	}
-	w, err := wish(q)
+	w, err := parseEdit(q)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func (s *Server) edit(ctx context.Context, q *api.EditRequest) (*api.Done, error
 }
 
 // parseEdit parses the addresses in an edit request and returns the first error.
-func wish(q *api.EditRequest) (w queue.Wish, err error) {
+func parseEdit(q *api.EditRequest) (w queue.Wish, err error) {
 	read := func(text string) mail.Address {
 		a, wrong := mail.ParseAddress(text)
 		switch {
@@ -129,12 +129,12 @@ func wish(q *api.EditRequest) (w queue.Wish, err error) {
 }
 
 // editEvents returns one API event for each recipient that was dropped, replaced or added.
-func edited(base api.Event, e *event.Edited, to []string) []api.Event {
-	out := each(base, e.Drop, to)
+func editEvents(base api.Event, e *event.Edited, to []string) []api.Event {
+	out := perRecipient(base, e.Drop, to)
 	for i := range e.Add {
 		one := base
 		if n := e.Add[i].Instead; n > 0 {
-			one.Recipient = address(to, n-1)
+			one.Recipient = recipientAddress(to, n-1)
 		}
 		one.Into = []string{e.Add[i].Address.String()}
 		out = append(out, one)
@@ -143,19 +143,19 @@ func edited(base api.Event, e *event.Edited, to []string) []api.Event {
 }
 
 // maxResendRecipients is the maximum number of recipients in a resend request.
-const mostResent = 1000
+const maxResendRecipients = 1000
 
 // resend queues a completed message again and returns the ID of the new message.
 func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.Resent, error) {
-	by := attributed(ctx, q.By)
+	by := actorName(ctx, q.By)
 	id, err := mail.ParseMessageID(string(q.ID))
 	switch {
 	case by == "":
 		return nil, invalid("the request must name a user in the by field, for the audit log")
 	case err != nil:
 		return nil, invalid("%q: %v", q.ID, err)
-	case len(q.To) > mostResent:
-		return nil, invalid("too many recipients; the maximum is %d", mostResent)
+	case len(q.To) > maxResendRecipients:
+		return nil, invalid("too many recipients; the maximum is %d", maxResendRecipients)
 	}
 	var to []mail.Address
 	for _, text := range q.To {

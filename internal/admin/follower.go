@@ -10,7 +10,7 @@ import (
 )
 
 // maxBuffered is the maximum number of new records that a follower buffers.
-const mostHeld = 100_000
+const maxBuffered = 100_000
 
 // follower buffers new records while a stream is busy, for example with sending the history.
 type follower struct {
@@ -23,7 +23,7 @@ type follower struct {
 }
 
 // start begins to buffer new records in a goroutine, until ctx is done or the buffer is full.
-func (f *follower) begin(ctx context.Context, s *Server) {
+func (f *follower) start(ctx context.Context, s *Server) {
 	f.wake = make(chan struct{}, 1)
 	f.running.Go(func() {
 		err := s.queue.Follow(ctx, func(r state.Record) bool {
@@ -31,7 +31,7 @@ func (f *follower) begin(ctx context.Context, s *Server) {
 			defer f.mu.Unlock()
 			f.records = append(f.records, r)
 			f.signal()
-			return len(f.records) < mostHeld
+			return len(f.records) < maxBuffered
 		})
 		if err == nil && ctx.Err() == nil {
 			err = feed.ErrBehind
@@ -64,7 +64,7 @@ func (f *follower) next(ctx context.Context) ([]state.Record, error) {
 		}
 		select {
 		case <-f.wake:
-		case <-time.After(refusalsEvery):
+		case <-time.After(refusalPollInterval):
 			return nil, nil
 		case <-ctx.Done():
 			return nil, nil

@@ -7,21 +7,21 @@ import (
 )
 
 // flushDelay is how long a flush is delayed so that more messages can share it.
-const gatherTime = 20 * time.Millisecond
+const flushDelay = 20 * time.Millisecond
 
 // batchFlushes wraps h so that stream messages written within flushDelay are flushed together. Otherwise every
 // event of a large history would cost two wake-ups.
-func gathering(h http.Handler) http.Handler {
+func batchFlushes(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g := &gatherer{ResponseWriter: w}
-		defer g.end()
+		g := &batchingWriter{ResponseWriter: w}
+		defer g.stop()
 		h.ServeHTTP(g, r)
 	})
 }
 
 // batchingWriter is a ResponseWriter that delays flushes. net/http flushes once more after the handler
 // returns.
-type gatherer struct {
+type batchingWriter struct {
 	http.ResponseWriter
 
 	mu    sync.Mutex
@@ -31,17 +31,17 @@ type gatherer struct {
 }
 
 // Unwrap returns the underlying writer for http.ResponseController.
-func (g *gatherer) Unwrap() http.ResponseWriter { return g.ResponseWriter }
+func (g *batchingWriter) Unwrap() http.ResponseWriter { return g.ResponseWriter }
 
 // Write writes to the underlying writer, excluding a concurrent delayed flush.
-func (g *gatherer) Write(b []byte) (int, error) {
+func (g *batchingWriter) Write(b []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.ResponseWriter.Write(b)
 }
 
 // Flush implements http.Flusher. The first call flushes immediately, and later calls within flushDelay.
-func (g *gatherer) Flush() {
+func (g *batchingWriter) Flush() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -49,7 +49,7 @@ func (g *gatherer) Flush() {
 		g.begun = true
 		g.flushLocked()
 	case g.timer == nil:
-		g.timer = time.AfterFunc(gatherTime, func() {
+		g.timer = time.AfterFunc(flushDelay, func() {
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			g.timer = nil
@@ -60,14 +60,14 @@ func (g *gatherer) Flush() {
 	}
 }
 
-func (g *gatherer) flushLocked() {
+func (g *batchingWriter) flushLocked() {
 	if f, ok := g.ResponseWriter.(http.Flusher); ok {
 		f.Flush()
 	}
 }
 
 // stop cancels any pending flush. Call it when the handler returns, after which the writer must not be used.
-func (g *gatherer) end() {
+func (g *batchingWriter) stop() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.ended = true

@@ -27,7 +27,7 @@ func TestStreamsGather(t *testing.T) {
 				t.Errorf("%s: %d flushes, want %d", when, out.times, times)
 			}
 		}
-		gathering(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		batchFlushes(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			send := func() {
 				if _, err := w.Write([]byte("event\n")); err != nil {
 					t.Error(err)
@@ -40,10 +40,10 @@ func TestStreamsGather(t *testing.T) {
 				send()
 			}
 			want("a thousand at once", 1)
-			time.Sleep(2 * gatherTime)
+			time.Sleep(2 * flushDelay)
 			want("a thousand a little later", 2)
 			send()
-			time.Sleep(2 * gatherTime)
+			time.Sleep(2 * flushDelay)
 			want("one alone", 3)
 			send()
 		})).ServeHTTP(out, nil)

@@ -34,7 +34,7 @@ type Options struct {
 }
 
 // maxConnections is the connection limit of the socket and, separately, of the port.
-const mostConnections = 400
+const maxConnections = 400
 
 // Serve serves the API on the socket and the port until ctx is done.
 func (s *Server) Serve(ctx context.Context, o Options) error {
@@ -44,25 +44,25 @@ func (s *Server) Serve(ctx context.Context, o Options) error {
 		if err != nil {
 			return err
 		}
-		listeners = append(listeners, clientlimit.Listen(l, clientlimit.Options{Name: "admin socket", Most: mostConnections, Guard: o.Guard}))
+		listeners = append(listeners, clientlimit.Listen(l, clientlimit.Options{Name: "admin socket", Most: maxConnections, Guard: o.Guard}))
 	}
 	if o.Listen != "" {
 		l, err := net.Listen("tcp", o.Listen)
 		if err != nil {
 			return fmt.Errorf("cannot listen on the admin port: %w", errors.Join(err, closeAll(listeners)))
 		}
-		listeners = append(listeners, tls.NewListener(clientlimit.Listen(l, clientlimit.Options{Name: "admin", Most: mostConnections, Each: mostConnections / 4, Guard: o.Guard}), s.secured(o.TLS)))
+		listeners = append(listeners, tls.NewListener(clientlimit.Listen(l, clientlimit.Options{Name: "admin", Most: maxConnections, Each: maxConnections / 4, Guard: o.Guard}), s.tlsConfig(o.TLS)))
 	}
 	if s.log == nil {
 		s.log = o.Log
 	}
 	s.authority = o.Authority
-	open := &visitors{open: map[net.Conn]map[string]func() bool{}}
+	open := &connTracker{open: map[net.Conn]map[string]func() bool{}}
 	var watching sync.WaitGroup
-	watching.Go(func() { s.watch(ctx, open) })
+	watching.Go(func() { s.watchAccess(ctx, open) })
 	defer watching.Wait()
 	h := &http.Server{
-		Handler: s.guarded(s.Handler(), open), ConnContext: withPeer, ConnState: open.state, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
+		Handler: s.authorize(s.Handler(), open), ConnContext: withPeer, ConnState: open.onStateChange, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
 		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug),
 		// Cancel requests along with the server, or an event stream would delay shutdown.
 		BaseContext: func(net.Listener) context.Context { return ctx },

@@ -18,17 +18,17 @@ import (
 // The default validity period of all tokens, and the maximum for join tokens.
 const (
 	defaultTokenLife = 24 * time.Hour
-	longestTokenLife = 30 * 24 * time.Hour
+	maxTokenLife     = 30 * 24 * time.Hour
 )
 
 // createJoinToken generates a token that lets one node join the cluster.
-func (s *Server) token(ctx context.Context, q *api.TokenRequest) (*api.Token, error) {
+func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api.Token, error) {
 	life := time.Duration(q.LifeSeconds) * time.Second
 	switch {
 	case q.LifeSeconds == 0:
 		life = defaultTokenLife
-	case q.LifeSeconds < 0 || life > longestTokenLife:
-		return nil, invalid("the token's validity period must be between 1s and %v", longestTokenLife)
+	case q.LifeSeconds < 0 || life > maxTokenLife:
+		return nil, invalid("the token's validity period must be between 1s and %v", maxTokenLife)
 	}
 	ca := s.ca
 	if all := s.node.Authorities(); len(all) > 0 {
@@ -51,7 +51,7 @@ func (s *Server) token(ctx context.Context, q *api.TokenRequest) (*api.Token, er
 
 // removeMember starts the removal of a member. A live node remains a member until it has finished its
 // sessions, so the removal causes no client to be rejected.
-func (s *Server) remove(ctx context.Context, q *api.RemoveRequest) (*api.Done, error) {
+func (s *Server) removeMember(ctx context.Context, q *api.RemoveRequest) (*api.Done, error) {
 	if !slices.ContainsFunc(s.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == q.Node }) {
 		return nil, invalid("%q is not a member of the cluster; run quorumta cluster status to list the nodes", q.Node)
 	}
@@ -62,7 +62,7 @@ func (s *Server) remove(ctx context.Context, q *api.RemoveRequest) (*api.Done, e
 }
 
 // setShards sets the number of shards that accept new mail.
-func (s *Server) shards(ctx context.Context, q *api.ShardsRequest) (*api.Done, error) {
+func (s *Server) setShards(ctx context.Context, q *api.ShardsRequest) (*api.Done, error) {
 	if err := s.node.SetShards(ctx, q.Count); err != nil {
 		return nil, fmt.Errorf("cannot set the number of shards: %w", err)
 	}
@@ -70,7 +70,7 @@ func (s *Server) shards(ctx context.Context, q *api.ShardsRequest) (*api.Done, e
 }
 
 // upgradeStatus returns the cluster's format version and the version that each member supports.
-func (s *Server) upgrade(context.Context, *struct{}) (*api.Upgrade, error) {
+func (s *Server) upgradeStatus(context.Context, *struct{}) (*api.Upgrade, error) {
 	m := s.node.Map()
 	out := &api.Upgrade{Level: m.Level, Members: []api.Release{}}
 	for i, x := range m.Members {
@@ -86,7 +86,7 @@ func (s *Server) upgrade(context.Context, *struct{}) (*api.Upgrade, error) {
 // finishUpgrade enables the newest format version that all members support, and returns the resulting upgrade
 // status.
 func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.Upgrade, error) {
-	before, err := s.upgrade(ctx, q)
+	before, err := s.upgradeStatus(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.Upgrade, 
 		return nil, fmt.Errorf("cannot finish the upgrade: %w", err)
 	}
 	// The updated cluster map reaches this node a little later.
-	waiting, cancel := context.WithTimeout(ctx, mapBound)
+	waiting, cancel := context.WithTimeout(ctx, mapTimeout)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -104,14 +104,14 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.Upgrade, 
 		case <-waiting.Done():
 		}
 	}
-	return s.upgrade(ctx, q)
+	return s.upgradeStatus(ctx, q)
 }
 
 // mapTimeout is how long to wait for a change of the cluster map to reach this node.
-const mapBound = 5 * time.Second
+const mapTimeout = 5 * time.Second
 
 // skipEntry makes all replicas of a shard skip one log entry instead of applying it.
-func (s *Server) skip(ctx context.Context, q *api.SkipRequest) (*api.Done, error) {
+func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Done, error) {
 	if !slices.Contains(s.node.Shards(), q.Shard) {
 		return nil, invalid("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
 	}
@@ -132,34 +132,34 @@ type Backup func(ctx context.Context, w io.Writer, rate int64, told func(api.Pro
 func (s *Server) Offer(ca [32]byte, backup Backup) { s.ca, s.backup = ca, backup }
 
 // streamBackup streams a backup of the queue to the client, with progress reports.
-func (s *Server) backUp(ctx context.Context, q *connect.Request[api.BackupRequest], out *connect.ServerStream[api.BackupPart]) error {
+func (s *Server) streamBackup(ctx context.Context, q *connect.Request[api.BackupRequest], out *connect.ServerStream[api.BackupPart]) error {
 	switch {
 	case s.backup == nil:
 		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("this node cannot create backups; send the request to another node"))
 	case q.Msg.Rate < 0:
 		return invalid("the backup rate must not be negative")
 	}
-	w := parts{out}
-	s.record(ctx, "ClusterBackup", q.Msg, nil, nil)
+	w := backupWriter{out}
+	s.auditRequest(ctx, "ClusterBackup", q.Msg, nil, nil)
 	err := s.backup(ctx, w, q.Msg.Rate, func(p api.Progress) { _ = out.Send(&api.BackupPart{Progress: &p}) })
 	if err != nil {
-		return coded(fmt.Errorf("cannot back up the queue: %w", err))
+		return withCode(fmt.Errorf("cannot back up the queue: %w", err))
 	}
 	return nil
 }
 
 // backupWriter adapts a stream of backup parts to io.Writer.
-type parts struct {
+type backupWriter struct {
 	stream *connect.ServerStream[api.BackupPart]
 }
 
 // maxPartBytes is the maximum size of one backup part.
-const longestPart = 1 << 20
+const maxPartBytes = 1 << 20
 
 // Write implements io.Writer.
-func (p parts) Write(b []byte) (int, error) {
+func (p backupWriter) Write(b []byte) (int, error) {
 	n := 0
-	for part := range slices.Chunk(b, longestPart) {
+	for part := range slices.Chunk(b, maxPartBytes) {
 		if err := p.stream.Send(&api.BackupPart{Data: part}); err != nil {
 			return n, err
 		}

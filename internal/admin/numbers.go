@@ -13,13 +13,13 @@ import (
 
 // countMessages returns the number of queued messages by state, optionally restricted to a selection and
 // grouped by age.
-func (s *Server) count(ctx context.Context, q *api.CountRequest) (*api.Totals, error) {
-	if q.Limit < 0 || q.Limit > mostGroups {
-		return nil, invalid("the limit must be between 1 and %d", mostGroups)
+func (s *Server) countMessages(ctx context.Context, q *api.CountRequest) (*api.Totals, error) {
+	if q.Limit < 0 || q.Limit > maxGroups {
+		return nil, invalid("the limit must be between 1 and %d", maxGroups)
 	}
 	if q.Selection == (api.Selection{}) && q.By == "" {
 		t, err := s.queue.Count(ctx)
-		return totals(&t), err
+		return toAPITotals(&t), err
 	}
 	c, err := s.queue.CountChosen(ctx, queue.Selection(q.Selection), q.By)
 	return Chosen(&c, q.By, q.Limit), err
@@ -28,18 +28,18 @@ func (s *Server) count(ctx context.Context, q *api.CountRequest) (*api.Totals, e
 // Chosen converts queue counts to their API form. Unless by is "", it includes the age distribution of up to
 // limit groups (0 means 100).
 func Chosen(c *queue.Chosen, by string, limit int) *api.Totals {
-	out := totals(&c.Totals)
+	out := toAPITotals(&c.Totals)
 	if by != "" {
-		out.Ages = ages(c.Groups, by, cmp.Or(limit, 100))
+		out.Ages = toAPIAges(c.Groups, by, cmp.Or(limit, 100))
 	}
 	return out
 }
 
 // maxGroups is the maximum number of domains, hosts or senders in a response.
-const mostGroups = 100_000
+const maxGroups = 100_000
 
 // toAPITotals converts queue totals to their API form.
-func totals(t *queue.Totals) *api.Totals {
+func toAPITotals(t *queue.Totals) *api.Totals {
 	out := &api.Totals{
 		Total: t.Total, Due: t.Due, Deferred: t.Deferred, Held: t.Held, InFlight: t.InFlight, Restored: t.Restored, Stale: t.Stale,
 	}
@@ -51,7 +51,7 @@ func totals(t *queue.Totals) *api.Totals {
 
 // toAPIAges converts age groups to their API form. It lists the first limit groups, but the column totals
 // cover all of them.
-func ages(groups []queue.AgeGroup, by string, limit int) *api.Ages {
+func toAPIAges(groups []queue.AgeGroup, by string, limit int) *api.Ages {
 	out := &api.Ages{By: by, Groups: []api.AgeGroup{}, Recipients: make([]uint64, len(queue.AgeBounds())+1)}
 	for _, bound := range queue.AgeBounds() {
 		out.Minutes = append(out.Minutes, int(bound/time.Minute))
@@ -70,25 +70,25 @@ func ages(groups []queue.AgeGroup, by string, limit int) *api.Ages {
 
 // backlog returns the recipient domains that have queued mail.
 func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backlog, error) {
-	if q.Limit < 0 || q.Limit > most {
-		return nil, invalid("the limit must be between 1 and %d", most)
+	if q.Limit < 0 || q.Limit > maxLimit {
+		return nil, invalid("the limit must be between 1 and %d", maxLimit)
 	}
 	domains, asOf, missing, err := s.queue.Backlog(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out := &api.Backlog{Domains: []api.Waiting{}, Count: len(domains), AsOf: maybe(asOf), Missing: missing}
+	out := &api.Backlog{Domains: []api.Waiting{}, Count: len(domains), AsOf: optionalTime(asOf), Missing: missing}
 	for _, b := range domains[:min(len(domains), cmp.Or(q.Limit, 100))] {
 		out.Domains = append(out.Domains, api.Waiting{
-			Domain: b.Domain, Recipients: b.Recipients, Held: b.Held, Oldest: api.Time{Time: b.Oldest}, Next: maybe(b.Next),
-			Host: b.Host, Reply: b.Reply, Replied: maybe(b.Replied),
+			Domain: b.Domain, Recipients: b.Recipients, Held: b.Held, Oldest: api.Time{Time: b.Oldest}, Next: optionalTime(b.Next),
+			Host: b.Host, Reply: b.Reply, Replied: optionalTime(b.Replied),
 		})
 	}
 	return out, nil
 }
 
 // maxOutcomeSpan is the longest period that an outcomes request may cover.
-const longestSpan = 400 * 24 * time.Hour
+const maxOutcomeSpan = 400 * 24 * time.Hour
 
 // outcomes returns counts of delivery outcomes per hour and, if the request has a limit, per domain.
 func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.OutcomeList, error) {
@@ -104,10 +104,10 @@ func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.Out
 	switch {
 	case until.Before(from):
 		return nil, invalid("the end time (until) is earlier than the start time (since)")
-	case until.Sub(from) > longestSpan:
-		return nil, invalid("the period between since and until must not exceed %d days", longestSpan/(24*time.Hour))
-	case q.Limit < 0 || q.Limit > most:
-		return nil, invalid("the limit must be between 0 and %d", most)
+	case until.Sub(from) > maxOutcomeSpan:
+		return nil, invalid("the period between since and until must not exceed %d days", maxOutcomeSpan/(24*time.Hour))
+	case q.Limit < 0 || q.Limit > maxLimit:
+		return nil, invalid("the limit must be between 0 and %d", maxLimit)
 	}
 	counted, err := s.queue.Outcomes(ctx, queue.Outcomes{From: from, Until: until, Domain: mail.Fold(q.Domain), Each: q.Limit > 0})
 	if err != nil {
@@ -122,11 +122,11 @@ func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.Out
 		out.Domains = append(out.Domains, api.DomainOutcomes{Domain: domain, Outcomes: api.Outcomes(sum)})
 	}
 	slices.SortFunc(out.Domains, func(a, b api.DomainOutcomes) int {
-		return cmp.Or(cmp.Compare(all(b.Outcomes), all(a.Outcomes)), cmp.Compare(a.Domain, b.Domain))
+		return cmp.Or(cmp.Compare(totalOutcomes(b.Outcomes), totalOutcomes(a.Outcomes)), cmp.Compare(a.Domain, b.Domain))
 	})
 	out.Domains = out.Domains[:min(len(out.Domains), q.Limit)]
 	return out, nil
 }
 
 // totalOutcomes returns the sum of all four outcome counts.
-func all(o api.Outcomes) uint64 { return o.Delivered + o.Deferred + o.Failed + o.Expired }
+func totalOutcomes(o api.Outcomes) uint64 { return o.Delivered + o.Deferred + o.Failed + o.Expired }

@@ -15,7 +15,7 @@ const (
 	// callOwn is the RPC that fetches a member's local status.
 	callOwn = "admin.own"
 	// memberTimeout is how long a status request waits for other members.
-	ownBound = 2 * time.Second
+	memberTimeout = 2 * time.Second
 )
 
 // OfferOwn sets the function that returns this node's local status, and registers the RPC through which other
@@ -27,11 +27,11 @@ func (s *Server) OfferOwn(own func() api.Own) {
 
 // fillLocalStatus concurrently fetches the local status of each live member into nodes. Members that do not
 // respond are left unchanged.
-func (s *Server) askOwn(ctx context.Context, nodes []api.Node) {
+func (s *Server) fillLocalStatus(ctx context.Context, nodes []api.Node) {
 	if s.own == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, ownBound)
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	var asking panics.Group
 	for i := range nodes {
@@ -52,12 +52,12 @@ func (s *Server) askOwn(ctx context.Context, nodes []api.Node) {
 }
 
 // renewCertificates renews the certificate of one member, or of all members.
-func (s *Server) renew(ctx context.Context, q *api.RenewRequest) (*api.Renewed, error) {
+func (s *Server) renewCertificates(ctx context.Context, q *api.RenewRequest) (*api.Renewed, error) {
 	if s.authority.Renew == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
 	}
 	if q.Node != "" {
-		if err := s.member(q.Node); err != nil {
+		if err := s.checkMember(q.Node); err != nil {
 			return nil, err
 		}
 	}

@@ -15,10 +15,10 @@ import (
 const (
 	// maxWait limits how long a page request waits for an event, and pollInterval is how often it checks
 	// meanwhile.
-	mostWait  = 30 * time.Second
-	lookEvery = 250 * time.Millisecond
+	maxWait      = 30 * time.Second
+	pollInterval = 250 * time.Millisecond
 	// assumedLag is how far behind a replica with no new events is assumed to be.
-	lagging = time.Minute
+	assumedLag = time.Minute
 )
 
 // eventCursor is a client's position in the history.
@@ -38,7 +38,7 @@ func (c *eventCursor) String() string {
 
 // parseCursor decodes the request's cursor, or creates an initial one. It fails if the cursor is invalid or if
 // events after it may have expired.
-func (s *Server) cursorOf(q *api.EventPageRequest) (*eventCursor, error) {
+func (s *Server) parseCursor(q *api.EventPageRequest) (*eventCursor, error) {
 	c := &eventCursor{Marks: map[uint16]queue.Mark{}}
 	if q.Cursor == "" {
 		c.Whole = s.queue.HistoryBegins().UnixMilli()
@@ -68,28 +68,28 @@ func (s *Server) cursorOf(q *api.EventPageRequest) (*eventCursor, error) {
 // eventPage returns the events after the request's cursor. If there are none, it waits up to the requested
 // time.
 func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.EventPage, error) {
-	c, err := s.cursorOf(q)
+	c, err := s.parseCursor(q)
 	if err != nil {
 		return nil, err
 	}
-	over := time.Now().Add(min(time.Duration(q.WaitSeconds)*time.Second, mostWait))
+	over := time.Now().Add(min(time.Duration(q.WaitSeconds)*time.Second, maxWait))
 	for {
 		asked := s.queue.Time()
-		page, err := s.queue.News(ctx, c.Marks, time.UnixMilli(c.Since), timeOf(q.Until))
+		page, err := s.queue.News(ctx, c.Marks, time.UnixMilli(c.Since), timeOrZero(q.Until))
 		if err != nil {
 			return nil, err
 		}
 		if !page.More && len(page.Silent) == 0 && q.Until == nil {
-			c.Whole = max(c.Whole, asked.Add(-lagging).UnixMilli())
+			c.Whole = max(c.Whole, asked.Add(-assumedLag).UnixMilli())
 		}
 		if len(page.List) > 0 || !time.Now().Before(over) {
-			return &api.EventPage{Events: numbered(page.List), Cursor: c.String(), More: page.More, Missing: page.Silent}, nil
+			return &api.EventPage{Events: numberedEvents(page.List), Cursor: c.String(), More: page.More, Missing: page.Silent}, nil
 		}
 		if page.More && q.Until == nil {
 			continue
 		}
 		select {
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -97,13 +97,13 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 }
 
 // numberedEvents converts new records to API events, each with a unique number.
-func numbered(list []queue.News) []api.Numbered {
+func numberedEvents(list []queue.News) []api.Numbered {
 	events := []api.Numbered{}
 	for _, n := range list {
 		records := n.History.Records
-		to := recipients(records)
+		to := historyRecipients(records)
 		for i := n.First; i < n.End; i++ {
-			for j, e := range flatten(records[i], to) {
+			for j, e := range toAPIEvents(records[i], to) {
 				events = append(events, api.Numbered{Number: fmt.Sprintf("%s.%d.%d", records[0].ID, i, j), Event: e})
 			}
 		}

@@ -26,9 +26,9 @@ func TestPartlyDone(t *testing.T) {
 		}
 		mux := http.NewServeMux()
 		mux.Handle("/v1/QueueAct", connect.NewUnaryHandler("/v1/QueueAct", func(context.Context, *connect.Request[api.ActRequest]) (*connect.Response[api.Done], error) {
-			done, err := partly(n, queue.ErrUnavailable)
+			done, err := partialResult(n, queue.ErrUnavailable)
 			if err != nil {
-				return nil, coded(err)
+				return nil, withCode(err)
 			}
 			return connect.NewResponse(done), nil
 		}, api.ServerOptions()...))

@@ -15,15 +15,15 @@ type peerKey struct{}
 
 // actorName returns the name to record for an action. It combines the claimed and the authenticated name as
 // "claimed (authenticated)" if they differ.
-func attributed(ctx context.Context, said string) string {
+func actorName(ctx context.Context, claimed string) string {
 	known, _ := ctx.Value(peerKey{}).(string)
 	switch {
-	case known == "" || known == said:
-		return said
-	case said == "":
+	case known == "" || known == claimed:
+		return claimed
+	case claimed == "":
 		return known
 	}
-	return said + " (" + known + ")"
+	return claimed + " (" + known + ")"
 }
 
 // withPeer stores the connection in ctx and, for a Unix socket, the name of the peer's user.
@@ -43,7 +43,7 @@ func withPeer(ctx context.Context, c net.Conn) context.Context {
 	var who string
 	err = raw.Control(func(fd uintptr) {
 		if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			who = login(strconv.FormatUint(uint64(cred.Uid), 10))
+			who = userName(strconv.FormatUint(uint64(cred.Uid), 10))
 		}
 	})
 	if err != nil {
@@ -53,7 +53,7 @@ func withPeer(ctx context.Context, c net.Conn) context.Context {
 }
 
 // userName returns the login name for uid, or "uid N" if the lookup fails.
-func login(uid string) string {
+func userName(uid string) string {
 	if u, err := user.LookupId(uid); err == nil {
 		return u.Username
 	}

@@ -11,13 +11,13 @@ import (
 )
 
 // maxProfileDuration is the longest CPU profile that can be requested.
-const longestProfile = 5 * time.Minute
+const maxProfileDuration = 5 * time.Minute
 
 // profile records a CPU profile of this node for the requested time. Profiling costs about 1% of CPU time.
 func (s *Server) profile(ctx context.Context, q *api.ProfileRequest) (*api.Profile, error) {
 	most := time.Duration(q.Seconds) * time.Second
-	if most <= 0 || most > longestProfile {
-		return nil, invalid("the profile duration must be between 1s and %v", longestProfile)
+	if most <= 0 || most > maxProfileDuration {
+		return nil, invalid("the profile duration must be between 1s and %v", maxProfileDuration)
 	}
 	var cpu bytes.Buffer
 	if err := pprof.StartCPUProfile(&cpu); err != nil {

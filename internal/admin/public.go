@@ -20,18 +20,18 @@ import (
 
 // publicHandler returns the read-only API for mailq, which any local user may call to list and count queued
 // mail.
-func (s *Server) everybody() http.Handler {
+func (s *Server) publicHandler() http.Handler {
 	mux := http.NewServeMux()
-	unary(s, mux, "QueueList", s.listBriefly)
-	unary(s, mux, "QueueCount", s.countBriefly)
+	unary(s, mux, "QueueList", s.listPublic)
+	unary(s, mux, "QueueCount", s.countPublic)
 	return mux
 }
 
 // listPublic lists queued messages without their private details: Message-ID, subject, client address and
 // policy actions.
-func (s *Server) listBriefly(ctx context.Context, q *api.ListRequest) (*api.List, error) {
+func (s *Server) listPublic(ctx context.Context, q *api.ListRequest) (*api.List, error) {
 	q.Selection = api.Selection{} // a selection could be used to probe the omitted fields
-	list, err := s.list(ctx, q)
+	list, err := s.listMessages(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -46,17 +46,17 @@ func (s *Server) listBriefly(ctx context.Context, q *api.ListRequest) (*api.List
 }
 
 // countPublic counts queued messages. It rejects expressions, which could be used to probe private details.
-func (s *Server) countBriefly(ctx context.Context, q *api.CountRequest) (*api.Totals, error) {
+func (s *Server) countPublic(ctx context.Context, q *api.CountRequest) (*api.Totals, error) {
 	if q.If != "" {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("expressions are not allowed on the public mailq socket; use the admin socket or the admin port"))
 	}
-	return s.count(ctx, q)
+	return s.countMessages(ctx, q)
 }
 
 // The connection limits of the public socket, in total and per user.
 const (
-	everybodys = 200
-	ofAccount  = 20
+	maxPublicConnections  = 200
+	maxConnectionsPerUser = 20
 )
 
 // ServePublic serves the mailq API on a socket that every local user can open, until ctx is done.
@@ -73,7 +73,7 @@ func (s *Server) ServeEverybody(ctx context.Context, path string, guard clientli
 		return fmt.Errorf("cannot listen on the mailq socket: %w", err)
 	}
 	h := &http.Server{
-		Handler: panics.Handler(func() *slog.Logger { return log }, s.everybody()), ReadTimeout: 10 * time.Second, IdleTimeout: 10 * time.Second, WriteTimeout: time.Minute,
+		Handler: panics.Handler(func() *slog.Logger { return log }, s.publicHandler()), ReadTimeout: 10 * time.Second, IdleTimeout: 10 * time.Second, WriteTimeout: time.Minute,
 		ErrorLog:    slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
@@ -82,7 +82,7 @@ func (s *Server) ServeEverybody(ctx context.Context, path string, guard clientli
 		_ = l.Close()
 		return fmt.Errorf("cannot make the mailq socket accessible to all users: %w", err)
 	}
-	if err := h.Serve(clientlimit.Listen(l, clientlimit.Options{Name: "queue", Most: everybodys, Each: ofAccount, Guard: guard})); ctx.Err() == nil {
+	if err := h.Serve(clientlimit.Listen(l, clientlimit.Options{Name: "queue", Most: maxPublicConnections, Each: maxConnectionsPerUser, Guard: guard})); ctx.Err() == nil {
 		return fmt.Errorf("cannot serve the mailq socket: %w", err)
 	}
 	return nil

@@ -18,8 +18,8 @@ func (s *Server) OfferRates(r Rates) { s.rates = r }
 
 // rateList returns the rate limit counters that match the request.
 func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates, error) {
-	if q.Limit < 0 || q.Limit > most {
-		return nil, invalid("the limit must be between 1 and %d", most)
+	if q.Limit < 0 || q.Limit > maxLimit {
+		return nil, invalid("the limit must be between 1 and %d", maxLimit)
 	}
 	if q.Limit == 0 {
 		q.Limit = 100
@@ -29,11 +29,11 @@ func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates,
 
 // rateReset clears the rate limit counters of one key.
 func (s *Server) rateReset(ctx context.Context, q *api.RateResetRequest) (*api.Done, error) {
-	if attributed(ctx, q.By) == "" {
+	if actorName(ctx, q.By) == "" {
 		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}
 	if q.Key == "" {
 		return nil, invalid("specify the key whose counters to reset; run quorumta rate list to see the current keys")
 	}
-	return partly(s.rates.Reset(ctx, q.Rate, q.Key))
+	return partialResult(s.rates.Reset(ctx, q.Rate, q.Key))
 }

@@ -34,18 +34,18 @@ func (s *Server) searchRefusals(ctx context.Context, q *api.SearchRequest) (*api
 	}
 	found := s.records.Refusals.Find(ctx, what, before, cmp.Or(q.Limit, 100))
 	for i := range found.Refusals {
-		out.Refusals = append(out.Refusals, refusalOf(&found.Refusals[i]))
+		out.Refusals = append(out.Refusals, toAPIRefusal(&found.Refusals[i]))
 	}
-	if out.Missing, out.Since = found.Missing, maybe(found.Since); found.More {
+	if out.Missing, out.Since = found.Missing, optionalTime(found.Since); found.More {
 		out.Cursor = strconv.FormatInt(found.Refusals[len(found.Refusals)-1].At.UnixMicro(), 10)
 	}
 	return out, nil
 }
 
 // toAPIRefusal converts a rejection record to its API form.
-func refusalOf(r *rejectlog.Refusal) api.Refusal {
+func toAPIRefusal(r *rejectlog.Refusal) api.Refusal {
 	return api.Refusal{
-		At: api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: maybe(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
+		At: api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: optionalTime(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
 		RefusedClient: api.RefusedClient{Client: r.Client, ClientName: r.Name, Helo: r.Helo, Login: r.Login, Application: r.App, Listener: r.Listener},
 	}
 }
@@ -55,34 +55,34 @@ type refusalEvents struct {
 	reader *rejectlog.Reader
 	send   func(*api.Event) error
 	// lastPoll is when the nodes were last polled for new rejections.
-	asked time.Time
+	lastPoll time.Time
 }
 
 // refusalPollInterval is how often a following stream polls for new rejections.
-const refusalsEvery = time.Second
+const refusalPollInterval = time.Second
 
 // newRefusalEvents returns a source of the rejections that match an events request. It is empty if the request
 // names a message ID or the node has no rejection log.
-func (s *Server) refusalEvents(ask *api.EventsRequest, send func(*api.Event) error) refusalEvents {
+func (s *Server) newRefusalEvents(ask *api.EventsRequest, send func(*api.Event) error) refusalEvents {
 	if s.records.Refusals == nil || ask.ID != "" {
 		return refusalEvents{}
 	}
-	q := addressed(ask)
-	when := words.Term{Kind: words.Accepted, From: timeOf(ask.Since), Until: timeOf(ask.Until)}
+	q := addressQuery(ask)
+	when := words.Term{Kind: words.Accepted, From: timeOrZero(ask.Since), Until: timeOrZero(ask.Until)}
 	if ask.Follow && ask.Since == nil {
 		when.From = time.Now()
 	}
 	q.Terms = append(q.Terms, when)
-	return refusalEvents{reader: s.records.Refusals.Read(q), send: send, asked: time.Now()}
+	return refusalEvents{reader: s.records.Refusals.Read(q), send: send, lastPoll: time.Now()}
 }
 
 // sendBefore sends the unsent rejections that are older than end. A zero end sends all of them.
-func (r *refusalEvents) until(ctx context.Context, end time.Time) error {
+func (r *refusalEvents) sendBefore(ctx context.Context, end time.Time) error {
 	if r.reader == nil {
 		return nil
 	}
 	return r.reader.Until(ctx, end, func(one *rejectlog.Refusal) error {
-		e := api.Event{Event: "refused", At: api.Time{Time: one.At}, Node: one.Node, Refusal: new(refusalOf(one))}
+		e := api.Event{Event: "refused", At: api.Time{Time: one.At}, Node: one.Node, Refusal: new(toAPIRefusal(one))}
 		if len(one.To) == 1 {
 			e.Recipient = one.To[0]
 		}
@@ -92,26 +92,26 @@ func (r *refusalEvents) until(ctx context.Context, end time.Time) error {
 
 // sendNew polls the nodes and sends their new rejections, unless the last poll was less than
 // refusalPollInterval ago.
-func (r *refusalEvents) news(ctx context.Context) error {
-	if r.reader == nil || time.Since(r.asked) < refusalsEvery {
+func (r *refusalEvents) sendNew(ctx context.Context) error {
+	if r.reader == nil || time.Since(r.lastPoll) < refusalPollInterval {
 		return nil
 	}
 	r.reader.Again()
-	r.asked = time.Now()
-	return r.until(ctx, time.Time{})
+	r.lastPoll = time.Now()
+	return r.sendBefore(ctx, time.Time{})
 }
 
 // streamOnly serves a request for rejections only. Unless it is following, it returns an error at the end if a
 // node did not respond.
-func (r *refusalEvents) alone(ctx context.Context, follow bool) error {
+func (r *refusalEvents) streamOnly(ctx context.Context, follow bool) error {
 	if r.reader == nil {
 		return invalid("rejected mail has no message ID, so an ID cannot be combined with a request for rejections")
 	}
-	err := r.until(ctx, time.Time{})
+	err := r.sendBefore(ctx, time.Time{})
 	for follow && err == nil {
 		select {
-		case <-time.After(refusalsEvery):
-			err = r.news(ctx)
+		case <-time.After(refusalPollInterval):
+			err = r.sendNew(ctx)
 		case <-ctx.Done():
 			err = ctx.Err()
 		}

@@ -13,7 +13,7 @@ import (
 func (s *Server) reroutes(domain string) (list []api.Reroute) {
 	for _, n := range s.queue.Notes(s.sites.Reroutes) {
 		if name := strings.TrimPrefix(n.Key, s.sites.Reroutes); domain == "" || name == mail.Fold(domain) {
-			list = append(list, api.Reroute{Domain: name, Hosts: strings.Fields(n.Value), By: n.By, Why: n.Why, At: maybe(n.At), Until: maybe(n.Until)})
+			list = append(list, api.Reroute{Domain: name, Hosts: strings.Fields(n.Value), By: n.By, Why: n.Why, At: optionalTime(n.At), Until: optionalTime(n.Until)})
 		}
 	}
 	return list
@@ -37,7 +37,7 @@ func (s *Server) checkHosts(hosts []string) error {
 
 // rerouteDomain sets a domain's routing override, or removes it if the request has no hosts.
 func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Done, error) {
-	by, domain := attributed(ctx, q.By), mail.Fold(q.Domain)
+	by, domain := actorName(ctx, q.By), mail.Fold(q.Domain)
 	a, err := mail.ParseAddress("postmaster@" + domain)
 	switch {
 	case by == "":

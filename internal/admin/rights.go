@@ -20,7 +20,7 @@ import (
 )
 
 // requiredRoles maps procedures to the role they require. Unlisted procedures require the admin role.
-var rights = map[string]cluster.Role{
+var requiredRoles = map[string]cluster.Role{
 	"ClusterStatus": cluster.Look, "ClusterDigest": cluster.Look, "ClusterUpgradeStatus": cluster.Look,
 	"QueueList": cluster.Look, "QueueCount": cluster.Look, "QueueShow": cluster.Look, "MessageSearch": cluster.Look, "QueueBacklog": cluster.Look, "OutcomeList": cluster.Look, "SiteList": cluster.Look, "RateList": cluster.Look, "Events": cluster.Look,
 	"ConfigurationShow": cluster.Look, "RefusalSearch": cluster.Look, "ChartShow": cluster.Look, "TopList": cluster.Look, "AuditList": cluster.Look, "EventPage": cluster.Look,
@@ -31,8 +31,8 @@ var rights = map[string]cluster.Role{
 }
 
 // requiredRole returns the role required for a request path or procedure name.
-func needed(path string) cluster.Role {
-	if role, ok := rights[strings.TrimPrefix(path, "/v1/")]; ok {
+func requiredRole(path string) cluster.Role {
+	if role, ok := requiredRoles[strings.TrimPrefix(path, "/v1/")]; ok {
 		return role
 	}
 	return cluster.Administer
@@ -47,7 +47,7 @@ type caller struct {
 
 // authenticate identifies the caller of r: an in-process client, a socket user, a certificate or a bearer
 // token. An unknown caller has no role.
-func (s *Server) callerOf(r *http.Request) caller {
+func (s *Server) authenticate(r *http.Request) caller {
 	if within, ok := r.Context().Value(callerKey{}).(caller); ok {
 		return within
 	}
@@ -70,11 +70,11 @@ func (s *Server) callerOf(r *http.Request) caller {
 
 // authorize wraps next to reject callers that lack the required role. It puts the caller's name in the
 // context, and tracks TLS connections so that they can be closed when access is revoked.
-func (s *Server) guarded(next http.Handler, open *visitors) http.Handler {
+func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 	refusals := connect.NewErrorWriter()
 	next = panics.Handler(func() *slog.Logger { return s.log }, api.Bounded(next))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		who, need := s.callerOf(r), needed(r.URL.Path)
+		who, need := s.authenticate(r), requiredRole(r.URL.Path)
 		if !who.role.Includes(need) {
 			s.log.WarnContext(r.Context(), "operator refused", "method", r.URL.Path, "by", who.name, "role", string(who.role), "needed", string(need), "peer", r.RemoteAddr)
 			err := connect.NewError(connect.CodePermissionDenied,
@@ -88,7 +88,7 @@ func (s *Server) guarded(next http.Handler, open *visitors) http.Handler {
 			return
 		}
 		if r.TLS != nil {
-			open.note(r, who, func() bool { return s.callerOf(r).role.Includes(who.role) })
+			open.add(r, who, func() bool { return s.authenticate(r).role.Includes(who.role) })
 		}
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), peerKey{}, who.name)))
 	})
@@ -98,14 +98,14 @@ func (s *Server) guarded(next http.Handler, open *visitors) http.Handler {
 type connKey struct{}
 
 // connTracker tracks the open TCP connections and the callers that have used each.
-type visitors struct {
+type connTracker struct {
 	mu   sync.Mutex // guards open
 	open map[net.Conn]map[string]func() bool
 }
 
 // add records that a caller has used the request's connection. entitled reports whether the caller still has
 // its role.
-func (v *visitors) note(r *http.Request, who caller, entitled func() bool) {
+func (v *connTracker) add(r *http.Request, who caller, entitled func() bool) {
 	conn, ok := r.Context().Value(connKey{}).(net.Conn)
 	if !ok {
 		return
@@ -119,7 +119,7 @@ func (v *visitors) note(r *http.Request, who caller, entitled func() bool) {
 }
 
 // onStateChange is the http.Server.ConnState hook. It stops tracking connections that are closed or hijacked.
-func (v *visitors) state(conn net.Conn, s http.ConnState) {
+func (v *connTracker) onStateChange(conn net.Conn, s http.ConnState) {
 	if s == http.StateClosed || s == http.StateHijacked {
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -128,7 +128,7 @@ func (v *visitors) state(conn net.Conn, s http.ConnState) {
 }
 
 // closeRevoked closes the connections whose callers have lost their role.
-func (v *visitors) review(log *slog.Logger) {
+func (v *connTracker) closeRevoked(log *slog.Logger) {
 	v.mu.Lock()
 	var over []net.Conn
 	for conn, all := range v.open {
@@ -151,12 +151,12 @@ const reviewInterval = 5 * time.Second
 
 // watchAccess closes connections whose access has ended, whenever the cluster map changes and every
 // reviewInterval, until ctx is done.
-func (s *Server) watch(ctx context.Context, open *visitors) {
+func (s *Server) watchAccess(ctx context.Context, open *connTracker) {
 	tick := time.NewTicker(reviewInterval)
 	defer tick.Stop()
 	for {
 		changed := s.node.MapChanged()
-		open.review(s.log)
+		open.closeRevoked(s.log)
 		select {
 		case <-changed:
 		case <-tick.C:
@@ -169,7 +169,7 @@ func (s *Server) watch(ctx context.Context, open *visitors) {
 // tlsConfig returns the admin port's TLS configuration. It accepts client certificates that are signed by a
 // currently trusted CA and have a role. A certificate is optional if the cluster has issued tokens. Session
 // resumption is disabled so that every connection authenticates again.
-func (s *Server) secured(base *tls.Config) *tls.Config {
+func (s *Server) tlsConfig(base *tls.Config) *tls.Config {
 	config := base.Clone()
 	config.SessionTicketsDisabled = true
 	config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {

@@ -73,19 +73,19 @@ func remote(t *testing.T, h *house, log *lines) (address string, ca *authority) 
 func TestEveryProcedureNeedsARole(t *testing.T) {
 	mux := (&Server{}).Handler().(*http.ServeMux)
 	for _, look := range []string{"ClusterStatus", "ClusterDigest", "ClusterUpgradeStatus", "QueueList", "QueueCount", "QueueShow", "SiteList", "Events"} {
-		if needed("/v1/"+look) != cluster.Look {
-			t.Errorf("%s needs %q", look, needed("/v1/"+look))
+		if requiredRole("/v1/"+look) != cluster.Look {
+			t.Errorf("%s needs %q", look, requiredRole("/v1/"+look))
 		}
 	}
-	for method, role := range rights {
+	for method, role := range requiredRoles {
 		r, _ := http.NewRequest(http.MethodPost, "/v1/"+method, nil)
 		if _, pattern := mux.Handler(r); pattern == "" {
 			t.Errorf("there is no procedure %s, which needs %q", method, role)
 		}
 	}
 	for _, all := range []string{"ClusterToken", "ClusterRemove", "ClusterBackup", "AccessGrant", "AuthorityExchange", "SomethingNew"} {
-		if needed("/v1/"+all) != cluster.Administer {
-			t.Errorf("%s needs %q", all, needed("/v1/"+all))
+		if requiredRole("/v1/"+all) != cluster.Administer {
+			t.Errorf("%s needs %q", all, requiredRole("/v1/"+all))
 		}
 	}
 }

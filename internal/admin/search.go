@@ -11,7 +11,7 @@ import (
 )
 
 // parseZone parses a time zone name or a UTC offset.
-func zone(name string) (*time.Location, error) {
+func parseZone(name string) (*time.Location, error) {
 	if t, err := time.Parse("Z07:00", name); err == nil {
 		_, offset := t.Zone()
 		return time.FixedZone(name, offset), nil
@@ -24,7 +24,7 @@ func zone(name string) (*time.Location, error) {
 
 // parseSearch validates a search request and parses its query in the client's time zone.
 func parseSearch(q *api.SearchRequest) (words.Query, error) {
-	where, err := zone(q.Zone)
+	where, err := parseZone(q.Zone)
 	if err != nil {
 		return words.Query{}, err
 	}
@@ -32,14 +32,14 @@ func parseSearch(q *api.SearchRequest) (words.Query, error) {
 	if err != nil {
 		return what, invalid("%v", err)
 	}
-	if q.Limit < 0 || q.Limit > most {
-		return what, invalid("the limit must be between 1 and %d", most)
+	if q.Limit < 0 || q.Limit > maxLimit {
+		return what, invalid("the limit must be between 1 and %d", maxLimit)
 	}
 	return what, nil
 }
 
 // searchMessages returns one page of the queued and completed messages that match a search query.
-func (s *Server) search(ctx context.Context, q *api.SearchRequest) (*api.Search, error) {
+func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api.Search, error) {
 	what, err := parseSearch(q)
 	if err != nil {
 		return nil, err
@@ -61,13 +61,13 @@ func (s *Server) search(ctx context.Context, q *api.SearchRequest) (*api.Search,
 	}
 	out := &api.Search{
 		Messages: make([]api.Found, 0, len(found.Messages)), Cursor: found.Cursor,
-		Missing: found.Missing, Since: maybe(found.Since), Understood: what.Says(),
+		Missing: found.Missing, Since: optionalTime(found.Since), Understood: what.Says(),
 	}
 	for i := range found.Messages {
 		m := &found.Messages[i]
 		out.Messages = append(out.Messages, api.Found{
 			ID: m.ID, At: api.Time{Time: m.At}, State: m.State, From: m.From, Subject: m.Subject, To: m.To, Recipients: m.Recipients,
-			Host: m.Host, Reply: m.Reply, Replied: maybe(m.Replied), Next: maybe(m.Next), Tags: m.Tags,
+			Host: m.Host, Reply: m.Reply, Replied: optionalTime(m.Replied), Next: optionalTime(m.Next), Tags: m.Tags,
 		})
 	}
 	return out, nil

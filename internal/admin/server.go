@@ -25,7 +25,7 @@ import (
 const callDrain = "admin.drain"
 
 // maxLimit is the largest page size of a list.
-const most = 1000
+const maxLimit = 1000
 
 // Server implements the admin API of one node.
 type Server struct {
@@ -43,7 +43,7 @@ type Server struct {
 	rates  Rates
 
 	authority Authority
-	people    people
+	ui        uiHooks
 	log       *slog.Logger   // set by SetLogger or by Serve
 	own       func() api.Own // may be nil
 
@@ -87,49 +87,49 @@ func (s *Server) Handler() http.Handler {
 	unary(s, mux, "ClusterStatus", s.status)
 	unary(s, mux, "ClusterDigest", s.digest)
 	unary(s, mux, "ClusterDrain", s.drainNode)
-	unary(s, mux, "ClusterTransfer", s.transfer)
-	unary(s, mux, "ClusterToken", s.token)
-	unary(s, mux, "ClusterRemove", s.remove)
-	unary(s, mux, "ClusterShards", s.shards)
-	unary(s, mux, "ClusterUpgradeStatus", s.upgrade)
+	unary(s, mux, "ClusterTransfer", s.transferLeadership)
+	unary(s, mux, "ClusterToken", s.createJoinToken)
+	unary(s, mux, "ClusterRemove", s.removeMember)
+	unary(s, mux, "ClusterShards", s.setShards)
+	unary(s, mux, "ClusterUpgradeStatus", s.upgradeStatus)
 	unary(s, mux, "ClusterUpgradeFinish", s.finishUpgrade)
-	unary(s, mux, "ClusterSkip", s.skip)
-	mux.Handle("/v1/ClusterBackup", connect.NewServerStreamHandler("/v1/ClusterBackup", s.backUp, api.ServerOptions()...))
-	unary(s, mux, "QueueList", s.list)
-	unary(s, mux, "QueueCount", s.count)
-	unary(s, mux, "QueueShow", s.show)
-	unary(s, mux, "QueueContent", s.content)
-	unary(s, mux, "MessageSearch", s.search)
+	unary(s, mux, "ClusterSkip", s.skipEntry)
+	mux.Handle("/v1/ClusterBackup", connect.NewServerStreamHandler("/v1/ClusterBackup", s.streamBackup, api.ServerOptions()...))
+	unary(s, mux, "QueueList", s.listMessages)
+	unary(s, mux, "QueueCount", s.countMessages)
+	unary(s, mux, "QueueShow", s.showMessage)
+	unary(s, mux, "QueueContent", s.messageContent)
+	unary(s, mux, "MessageSearch", s.searchMessages)
 	unary(s, mux, "RefusalSearch", s.searchRefusals)
 	unary(s, mux, "ChartShow", s.chart)
 	unary(s, mux, "TopList", s.top)
-	unary(s, mux, "AuditList", s.audit)
+	unary(s, mux, "AuditList", s.auditList)
 	unary(s, mux, "QueueBacklog", s.backlog)
 	unary(s, mux, "OutcomeList", s.outcomes)
-	unary(s, mux, "QueueAct", s.act)
-	unary(s, mux, "QueueBounce", s.bounceSome)
-	unary(s, mux, "QueueReroute", s.reroute)
-	unary(s, mux, "QueueEdit", s.edit)
+	unary(s, mux, "QueueAct", s.applyAction)
+	unary(s, mux, "QueueBounce", s.bounceMessages)
+	unary(s, mux, "QueueReroute", s.rerouteMessages)
+	unary(s, mux, "QueueEdit", s.editRecipients)
 	unary(s, mux, "QueueResend", s.resend)
-	unary(s, mux, "QueueResume", s.resume)
+	unary(s, mux, "QueueResume", s.resumeRestored)
 	unary(s, mux, "SiteList", s.siteList)
-	unary(s, mux, "SiteOrder", s.siteOrder)
+	unary(s, mux, "SiteOrder", s.suspendOrResume)
 	unary(s, mux, "SiteReroute", s.rerouteDomain)
 	unary(s, mux, "RateList", s.rateList)
 	unary(s, mux, "RateReset", s.rateReset)
 	unary(s, mux, "AccessGrant", s.grant)
 	unary(s, mux, "AccessList", s.accessList)
 	unary(s, mux, "AccessRevoke", s.revoke)
-	unary(s, mux, "AuthorityExchange", s.exchange)
-	unary(s, mux, "CertificateRenew", s.renew)
-	unary(s, mux, "ConfigurationPush", s.push)
+	unary(s, mux, "AuthorityExchange", s.rotateCA)
+	unary(s, mux, "CertificateRenew", s.renewCertificates)
+	unary(s, mux, "ConfigurationPush", s.pushConfiguration)
 	unary(s, mux, "ConfigurationShow", s.showConfiguration)
-	unary(s, mux, "ConfigurationConfirm", s.confirm)
+	unary(s, mux, "ConfigurationConfirm", s.confirmConfiguration)
 	mux.Handle("/v1/ConfigurationForecast", connect.NewServerStreamHandler("/v1/ConfigurationForecast", s.streamForecast, api.ServerOptions()...))
 	unary(s, mux, "EventPage", s.eventPage)
 	unary(s, mux, "NodeProfile", s.profile)
 	unary(s, mux, "ViewLink", s.viewLink)
-	mux.Handle("/v1/Events", gathering(connect.NewServerStreamHandler("/v1/Events", s.events, api.ServerOptions()...)))
+	mux.Handle("/v1/Events", batchFlushes(connect.NewServerStreamHandler("/v1/Events", s.streamEvents, api.ServerOptions()...)))
 	return mux
 }
 
@@ -139,16 +139,16 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, method string, f func(contex
 	mux.Handle(procedure, connect.NewUnaryHandler(procedure,
 		func(ctx context.Context, q *connect.Request[Q]) (*connect.Response[A], error) {
 			a, err := f(ctx, q.Msg)
-			s.record(ctx, method, q.Msg, a, err)
+			s.auditRequest(ctx, method, q.Msg, a, err)
 			if err != nil {
-				return nil, coded(err)
+				return nil, withCode(err)
 			}
 			return connect.NewResponse(a), nil
 		}, api.ServerOptions()...))
 }
 
 // withCode wraps err with the matching Connect code, unless it already has one.
-func coded(err error) error {
+func withCode(err error) error {
 	var already *connect.Error
 	code := connect.CodeInternal
 	switch {
@@ -196,11 +196,11 @@ func (s *Server) digest(ctx context.Context, q *api.DigestRequest) (*api.Digest,
 
 // drainNode tells a member to start draining. Unless forced, it refuses if that would delay mail.
 func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done, error) {
-	if err := s.member(q.Node); err != nil {
+	if err := s.checkMember(q.Node); err != nil {
 		return nil, err
 	}
 	if !q.Force {
-		if err := s.missed(ctx, q.Node); err != nil {
+		if err := s.checkSafeToStop(ctx, q.Node); err != nil {
 			return nil, err
 		}
 	}
@@ -212,7 +212,7 @@ func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done,
 
 // checkSafeToStop returns an error if stopping the named node would delay mail. The only node of a cluster may
 // always stop.
-func (s *Server) missed(ctx context.Context, name string) error {
+func (s *Server) checkSafeToStop(ctx context.Context, name string) error {
 	status, err := s.status(ctx, nil)
 	if err != nil || len(status.Nodes) == 1 {
 		return err
@@ -235,7 +235,7 @@ func (s *Server) missed(ctx context.Context, name string) error {
 }
 
 // checkMember returns an error if name is not a member of the cluster.
-func (s *Server) member(name string) error {
+func (s *Server) checkMember(name string) error {
 	if !slices.ContainsFunc(s.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name }) {
 		return invalid("%q is not a member of the cluster; run quorumta cluster status to list the nodes", name)
 	}
@@ -243,12 +243,12 @@ func (s *Server) member(name string) error {
 }
 
 // transferLeadership moves the leadership of a shard to the requested node.
-func (s *Server) transfer(ctx context.Context, q *api.TransferRequest) (*api.Done, error) {
+func (s *Server) transferLeadership(ctx context.Context, q *api.TransferRequest) (*api.Done, error) {
 	// Shard 0 is the control group. A node that has just joined does not know the shards yet.
 	if shards := s.node.Shards(); q.Shard != 0 && len(shards) > 0 && !slices.Contains(shards, q.Shard) {
 		return nil, invalid("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
 	}
-	if err := s.member(q.Node); err != nil {
+	if err := s.checkMember(q.Node); err != nil {
 		return nil, err
 	}
 	if err := s.node.Transfer(ctx, q.Shard, q.Node); err != nil {
@@ -258,9 +258,9 @@ func (s *Server) transfer(ctx context.Context, q *api.TransferRequest) (*api.Don
 }
 
 // listMessages returns one page of the selected messages in the queue, now or at a past time.
-func (s *Server) list(ctx context.Context, q *api.ListRequest) (*api.List, error) {
-	if q.Limit < 0 || q.Limit > most {
-		return nil, invalid("the limit must be between 1 and %d", most)
+func (s *Server) listMessages(ctx context.Context, q *api.ListRequest) (*api.List, error) {
+	if q.Limit < 0 || q.Limit > maxLimit {
+		return nil, invalid("the limit must be between 1 and %d", maxLimit)
 	}
 	if q.Limit == 0 {
 		q.Limit = 100
@@ -275,16 +275,16 @@ func (s *Server) list(ctx context.Context, q *api.ListRequest) (*api.List, error
 	now := time.Now()
 	out := &api.List{Messages: []api.Message{}, Cursor: page.Cursor, Stale: page.Stale}
 	for _, m := range page.Messages {
-		out.Messages = append(out.Messages, message(m, now))
+		out.Messages = append(out.Messages, toAPIMessage(m, now))
 	}
 	if q.Waits {
-		s.explainSome(ctx, out.Messages[:min(len(out.Messages), mostExplained)])
+		s.fillWaitReasons(ctx, out.Messages[:min(len(out.Messages), maxExplained)])
 	}
 	return out, nil
 }
 
 // showMessage returns a message's state and history, now or at a past time.
-func (s *Server) show(ctx context.Context, q *api.ShowRequest) (*api.Show, error) {
+func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show, error) {
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
 		return nil, invalid("%q: %v", q.ID, err)
@@ -298,7 +298,7 @@ func (s *Server) show(ctx context.Context, q *api.ShowRequest) (*api.Show, error
 	}
 	out := &api.Show{History: []api.Event{}}
 	if m != nil {
-		open := message(m, time.Now())
+		open := toAPIMessage(m, time.Now())
 		if s.explain != nil {
 			for n, x := range s.explain(ctx, id, q.Routes) {
 				if int(n) < len(open.Recipients) {
@@ -308,28 +308,28 @@ func (s *Server) show(ctx context.Context, q *api.ShowRequest) (*api.Show, error
 		}
 		out.Message = &open
 	} else {
-		out.KeptUntil = maybe(s.queue.KeptUntil(records))
+		out.KeptUntil = optionalTime(s.queue.KeptUntil(records))
 	}
-	to := recipients(records)
+	to := historyRecipients(records)
 	for _, r := range records {
-		out.History = append(out.History, flatten(r, to)...)
+		out.History = append(out.History, toAPIEvents(r, to)...)
 	}
 	return out, nil
 }
 
 // historyRecipients returns a message's recipients by index, including those added by alias expansion and
 // edits.
-func recipients(records []state.Record) []string {
+func historyRecipients(records []state.Record) []string {
 	var to []string
 	for _, r := range records {
 		switch e := r.Event.(type) {
 		case *event.Accepted:
 			if e.ID == r.ID {
-				to = addresses(e.Envelope)
+				to = envelopeRecipients(e.Envelope)
 			}
 		case *event.Expanded:
 			for _, into := range e.Into {
-				to = append(to, called(into))
+				to = append(to, childName(into))
 			}
 		case *event.Edited:
 			for i := range e.Add {
@@ -341,14 +341,14 @@ func recipients(records []state.Record) []string {
 }
 
 // applyAction holds, releases, retries, removes or resumes one message or the selected messages.
-func (s *Server) act(ctx context.Context, q *api.ActRequest) (*api.Done, error) {
+func (s *Server) applyAction(ctx context.Context, q *api.ActRequest) (*api.Done, error) {
 	act := queue.Act(q.Act)
 	switch act {
 	case queue.ActHold, queue.ActRelease, queue.ActRetry, queue.ActRemove, queue.ActResume:
 	default:
 		return nil, invalid("unknown action %q; use hold, release, retry, remove or resume", q.Act)
 	}
-	by := attributed(ctx, q.By)
+	by := actorName(ctx, q.By)
 	if by == "" {
 		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}
@@ -359,14 +359,14 @@ func (s *Server) act(ctx context.Context, q *api.ActRequest) (*api.Done, error) 
 		return nil, invalid("a message ID is required when recipients are specified")
 	}
 	if q.ID == "" {
-		return partly(s.queue.OperateAll(ctx, act, queue.Selection(q.Selection), by, q.Why))
+		return partialResult(s.queue.OperateAll(ctx, act, queue.Selection(q.Selection), by, q.Why))
 	}
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
 		return nil, invalid("%q: %v", q.ID, err)
 	}
 	if len(q.Recipients) > 0 {
-		return s.release(ctx, act, id, q.Recipients, by)
+		return s.releaseRecipients(ctx, act, id, q.Recipients, by)
 	}
 	if err := s.queue.Operate(ctx, act, id, by, q.Why); err != nil {
 		return nil, err
@@ -375,8 +375,8 @@ func (s *Server) act(ctx context.Context, q *api.ActRequest) (*api.Done, error) 
 }
 
 // resumeRestored releases all messages that are suspended because they were restored from a backup.
-func (s *Server) resume(ctx context.Context, q *api.ResumeRequest) (*api.Done, error) {
-	by := attributed(ctx, q.By)
+func (s *Server) resumeRestored(ctx context.Context, q *api.ResumeRequest) (*api.Done, error) {
+	by := actorName(ctx, q.By)
 	if by == "" {
 		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}
@@ -384,7 +384,7 @@ func (s *Server) resume(ctx context.Context, q *api.ResumeRequest) (*api.Done, e
 }
 
 // streamEvents streams the events of one message or of all messages, and follows new ones if requested.
-func (s *Server) events(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.Event]) error {
+func (s *Server) streamEvents(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.Event]) error {
 	id := q.Msg.ID
 	if id != "" {
 		parsed, err := mail.ParseMessageID(string(id))
@@ -394,12 +394,12 @@ func (s *Server) events(ctx context.Context, q *connect.Request[api.EventsReques
 		id = parsed
 	}
 	if q.Msg.Refused || q.Msg.Since != nil || q.Msg.Until != nil || q.Msg.Recipient != "" || q.Msg.Sender != "" {
-		return s.chronicle(ctx, id, q.Msg, out.Send)
+		return s.streamChronologically(ctx, id, q.Msg, out.Send)
 	}
-	book := addressBook{queue: s.queue, known: map[mail.MessageID][]string{}}
+	book := recipientCache{queue: s.queue, known: map[mail.MessageID][]string{}}
 	var broken error
 	err := s.queue.Events(ctx, id, q.Msg.Follow, func(r state.Record) bool {
-		for _, e := range flatten(r, book.of(ctx, r)) {
+		for _, e := range toAPIEvents(r, book.lookup(ctx, r)) {
 			if broken = out.Send(&e); broken != nil {
 				return false
 			}
@@ -410,34 +410,34 @@ func (s *Server) events(ctx context.Context, q *connect.Request[api.EventsReques
 		return broken
 	}
 	if err != nil && !(q.Msg.Follow && errors.Is(err, context.Canceled)) {
-		return coded(err)
+		return withCode(err)
 	}
 	return nil
 }
 
 // recipientCache caches the recipients of the messages in a stream, because events refer to recipients only by
 // index.
-type addressBook struct {
+type recipientCache struct {
 	queue *queue.Queue
 	known map[mail.MessageID][]string
 }
 
 // maxCachedMessages is the size at which a stream's recipient or sender cache is cleared.
-const pages = 10_000
+const maxCachedMessages = 10_000
 
 // lookup returns the recipients of r's message. It reads the history on a cache miss, or if r changes the
 // recipients.
-func (b *addressBook) of(ctx context.Context, r state.Record) []string {
+func (b *recipientCache) lookup(ctx context.Context, r state.Record) []string {
 	if to, ok := b.known[r.ID]; ok && r.Event.Kind() != event.KindExpanded && r.Event.Kind() != event.KindEdited {
 		return to
 	}
-	if len(b.known) >= pages {
+	if len(b.known) >= maxCachedMessages {
 		clear(b.known)
 	}
 	if e, ok := r.Event.(*event.Accepted); ok && e.ID == r.ID {
-		b.known[r.ID] = addresses(e.Envelope)
+		b.known[r.ID] = envelopeRecipients(e.Envelope)
 	} else if _, records, err := b.queue.Show(ctx, r.ID); err == nil {
-		b.known[r.ID] = recipients(records)
+		b.known[r.ID] = historyRecipients(records)
 	}
 	return b.known[r.ID]
 }

@@ -54,13 +54,13 @@ func (s *Server) siteList(_ context.Context, q *api.SitesRequest) (*api.Sites, e
 		subject, name, ok := s.sites.Parse(n.Key)
 		if ok && (q.Name == "" || strings.EqualFold(name, q.Name)) {
 			out.Orders = append(out.Orders, api.Order{
-				Subject: subject, Name: name, By: n.By, Why: n.Why, At: api.Time{Time: n.At}, Until: maybe(n.Until),
+				Subject: subject, Name: name, By: n.By, Why: n.Why, At: api.Time{Time: n.At}, Until: optionalTime(n.Until),
 			})
 		}
 	}
 	for _, n := range s.queue.Notes(s.sites.Lessons) {
 		if q.Name == "" || slices.Contains(keys, lessonSite(n)) || hasHost(lessonSite(n), q.Name) {
-			out.Lessons = append(out.Lessons, api.Lesson{Lesson: json.RawMessage(n.Value), At: api.Time{Time: n.At}, Until: maybe(n.Until)})
+			out.Lessons = append(out.Lessons, api.Lesson{Lesson: json.RawMessage(n.Value), At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
 		}
 	}
 	out.WarmUps, out.Reroutes = s.warmUps(q.Name, out.Sites), s.reroutes(q.Name)
@@ -100,8 +100,8 @@ func lessonSite(n queue.Note) string {
 
 // suspendOrResume suspends or resumes delivery for a destination, sender, domain or login. Resuming a
 // destination also clears its adaptive throttling and retries its hosts.
-func (s *Server) siteOrder(ctx context.Context, q *api.OrderRequest) (*api.Done, error) {
-	by := attributed(ctx, q.By)
+func (s *Server) suspendOrResume(ctx context.Context, q *api.OrderRequest) (*api.Done, error) {
+	by := actorName(ctx, q.By)
 	if by == "" {
 		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}

@@ -15,8 +15,8 @@ import (
 func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	m := s.node.Map()
 	out := &api.Status{Map: m.Version, Nodes: []api.Node{}, Shards: []api.Shard{}, Alarms: []api.Alarm{}}
-	if s.people.alarms != nil {
-		out.Alarms = append(out.Alarms, s.people.alarms()...)
+	if s.ui.alarms != nil {
+		out.Alarms = append(out.Alarms, s.ui.alarms()...)
 	}
 	for _, n := range s.node.Nodes() {
 		leads := n.Leads
@@ -31,15 +31,15 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 			Witness: n.Witness, Lacking: n.Lacking,
 		})
 	}
-	s.askOwn(ctx, out.Nodes)
+	s.fillLocalStatus(ctx, out.Nodes)
 	if s.configurations.List != nil {
 		out.Configurations, out.Unconfirmed = s.configurations.List(), s.configurations.Unconfirmed()
 	}
 	var elsewhere []int // indexes of shards without a local replica
 	for _, sh := range s.node.Status() {
-		shard := s.shard(sh)
+		shard := s.toAPIShard(sh)
 		if wanted, ok := m.Shard(sh.ID); ok {
-			shard.Wanted, shard.Retiring = names(wanted.Replicas), wanted.Retiring
+			shard.Wanted, shard.Retiring = nodeNames(wanted.Replicas), wanted.Retiring
 		}
 		if view, done, err := s.node.View(sh.ID); err == nil {
 			shard.Queued = state.Count(view).Messages
@@ -50,7 +50,7 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 		out.Shards = append(out.Shards, shard)
 	}
 	if len(elsewhere) > 0 {
-		queued := s.queued(ctx)
+		queued := s.queuedPerShard(ctx)
 		for _, i := range elsewhere {
 			out.Shards[i].Queued = queued[out.Shards[i].ID]
 		}
@@ -67,15 +67,15 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 		}
 		out.Differences = append(out.Differences, api.Difference{Setting: d.Setting, Nodes: nodes, Text: d.String()})
 	}
-	out.Control = s.shard(s.node.ControlStatus())
-	out.Control.Wanted = names(m.Control.Replicas)
+	out.Control = s.toAPIShard(s.node.ControlStatus())
+	out.Control.Wanted = nodeNames(m.Control.Replicas)
 	return out, nil
 }
 
 // queuedPerShard queries the cluster for the number of queued messages in each shard. Shards that do not
 // respond are omitted.
-func (s *Server) queued(ctx context.Context) map[uint16]uint64 {
-	ctx, cancel := context.WithTimeout(ctx, ownBound)
+func (s *Server) queuedPerShard(ctx context.Context) map[uint16]uint64 {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	t, err := s.queue.Count(ctx)
 	if err != nil {
@@ -85,7 +85,7 @@ func (s *Server) queued(ctx context.Context) map[uint16]uint64 {
 }
 
 // toAPIShard converts this node's view of a shard to its API form.
-func (s *Server) shard(sh cluster.ShardStatus) api.Shard {
+func (s *Server) toAPIShard(sh cluster.ShardStatus) api.Shard {
 	shard := api.Shard{
 		ID: sh.ID, Leader: sh.Leader, Term: sh.Term, Commit: sh.Commit, Applied: sh.Applied,
 		Stopped: sh.Stopped, OneZone: sh.OneZone, Replicas: []api.Replica{}, Wanted: []string{},
@@ -98,7 +98,7 @@ func (s *Server) shard(sh cluster.ShardStatus) api.Shard {
 }
 
 // nodeNames returns the sorted node names of the given Raft IDs.
-func names(raftIDs []string) []string {
+func nodeNames(raftIDs []string) []string {
 	out := []string{}
 	for _, id := range raftIDs {
 		name, _, _ := strings.Cut(id, "/")

@@ -16,7 +16,7 @@ import (
 // This file reconstructs past states of the queue from the history.
 
 // checkInHistory returns an error if at is in the future or before the start of the history.
-func (s *Server) reached(at time.Time) error {
+func (s *Server) checkInHistory(at time.Time) error {
 	if at.After(s.queue.Time().Add(skew)) {
 		return invalid("%s is in the future; specify a time in the past", at.UTC().Format(time.RFC3339))
 	}
@@ -29,7 +29,7 @@ func (s *Server) reached(at time.Time) error {
 // listAt returns one page of the messages that were queued at the requested time.
 func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, error) {
 	at := q.At.Time
-	if err := s.reached(at); err != nil {
+	if err := s.checkInHistory(at); err != nil {
 		return nil, err
 	}
 	if q.Restored {
@@ -55,7 +55,7 @@ func (s *Server) showAt(id mail.MessageID, records []state.Record, at time.Time)
 		return nil, refused("no history found for %s: the ID does not belong to this cluster, or the message is older than keep.history", id)
 	}
 	if at.After(s.queue.Time().Add(skew)) {
-		return nil, s.reached(at)
+		return nil, s.checkInHistory(at)
 	}
 	if records[0].At.After(at) {
 		return nil, refused("message %s did not exist at that time; it was accepted at %s", id, records[0].At.Format(time.RFC3339))
@@ -64,10 +64,10 @@ func (s *Server) showAt(id mail.MessageID, records []state.Record, at time.Time)
 	if m, open := state.Then(records, at); open {
 		out.Message = new(messageAt(queue.Was{Message: m, Records: records}, at))
 	}
-	to := recipients(records)
+	to := historyRecipients(records)
 	for _, r := range records {
 		if !r.At.After(at) {
-			out.History = append(out.History, flatten(r, to)...)
+			out.History = append(out.History, toAPIEvents(r, to)...)
 		}
 	}
 	return out, nil
@@ -76,7 +76,7 @@ func (s *Server) showAt(id mail.MessageID, records []state.Record, at time.Time)
 // messageAt converts a past state of a message to its API form, with the reason why each recipient was
 // waiting.
 func messageAt(was queue.Was, at time.Time) api.Message {
-	out := message(was.Message, at)
+	out := toAPIMessage(was.Message, at)
 	for i := range was.Recipients {
 		r, w := &was.Recipients[i], &api.Waits{}
 		switch {
@@ -85,11 +85,11 @@ func messageAt(was queue.Was, at time.Time) api.Message {
 		case r.Phase != state.Pending || was.Held:
 			continue
 		case r.Due.After(at) && r.Tries == 0 && r.Due.Equal(was.Accepted.Due):
-			w.For, w.Until = "date", maybe(r.Due)
+			w.For, w.Until = "date", optionalTime(r.Due)
 		case r.Due.After(at):
-			w.For, w.Until, w.Why = "time", maybe(r.Due), putOff(was.Records, uint32(i), at)
+			w.For, w.Until, w.Why = "time", optionalTime(r.Due), lastDeferralReason(was.Records, uint32(i), at)
 		default:
-			w.For, w.Why = "sweep", triedNext(was.Records, uint32(i), at)
+			w.For, w.Why = "sweep", describeNextAttempt(was.Records, uint32(i), at)
 		}
 		out.Recipients[i].Waits = w
 	}
@@ -97,7 +97,7 @@ func messageAt(was queue.Was, at time.Time) api.Message {
 }
 
 // lastDeferralReason returns why recipient n was last deferred at or before the given time.
-func putOff(records []state.Record, n uint32, at time.Time) (why string) {
+func lastDeferralReason(records []state.Record, n uint32, at time.Time) (why string) {
 	for _, r := range records {
 		if r.At.After(at) {
 			break
@@ -105,7 +105,7 @@ func putOff(records []state.Record, n uint32, at time.Time) (why string) {
 		switch e := r.Event.(type) {
 		case *event.Deferred:
 			if slices.Contains(e.Recipients, n) {
-				why = strings.TrimPrefix(e.Attempt.Host+": "+reply(e.Attempt.Reply), ": ")
+				why = strings.TrimPrefix(e.Attempt.Host+": "+formatReply(e.Attempt.Reply), ": ")
 			}
 		case *event.Returned:
 			if slices.Contains(e.Recipients, n) {
@@ -118,7 +118,7 @@ func putOff(records []state.Record, n uint32, at time.Time) (why string) {
 
 // describeNextAttempt describes the first attempt for recipient n after the given time. The history does not
 // record why a due recipient had to wait for it.
-func triedNext(records []state.Record, n uint32, at time.Time) string {
+func describeNextAttempt(records []state.Record, n uint32, at time.Time) string {
 	for _, r := range records {
 		if !r.At.After(at) {
 			continue
@@ -130,7 +130,7 @@ func triedNext(records []state.Record, n uint32, at time.Time) string {
 			}
 		case *event.Deferred:
 			if slices.Contains(e.Recipients, n) {
-				return "it was deferred " + r.At.Sub(at).Round(time.Second/10).String() + " later: " + reply(e.Attempt.Reply)
+				return "it was deferred " + r.At.Sub(at).Round(time.Second/10).String() + " later: " + formatReply(e.Attempt.Reply)
 			}
 		}
 	}

@@ -9,14 +9,14 @@ import (
 )
 
 // Recipients returns a message's recipients by index, given its whole history.
-func Recipients(history []state.Record) []string { return recipients(history) }
+func Recipients(history []state.Record) []string { return historyRecipients(history) }
 
 // Events converts a record to one API event, or to one per recipient that it concerns. to is the result of
 // Recipients.
-func Events(r state.Record, to []string) []api.Event { return flatten(r, to) }
+func Events(r state.Record, to []string) []api.Event { return toAPIEvents(r, to) }
 
 // Message converts a queued message to its API form, with its state as of now.
-func Message(m *state.Message, now time.Time) api.Message { return message(m, now) }
+func Message(m *state.Message, now time.Time) api.Message { return toAPIMessage(m, now) }
 
 // Tags returns the tags that an application attached to its message, or nil if there are none.
 func Tags(a *event.Accepted) map[string]string {

@@ -11,7 +11,7 @@ import (
 
 // toAPITreatment converts a per-recipient policy action to its API form. It strips the taint markers from
 // variables, since only expressions need them.
-func treatment(t *event.Treatment) api.Treatment {
+func toAPITreatment(t *event.Treatment) api.Treatment {
 	out := api.Treatment{Rule: t.Rule, HeadersAdd: t.Handling.Add, HeadersRemove: t.Handling.Remove, Hold: t.Hold}
 	for _, v := range t.Handling.Vars {
 		if out.Vars == nil {
@@ -24,12 +24,12 @@ func treatment(t *event.Treatment) api.Treatment {
 
 // toAPITreatments converts a message's per-recipient policy actions to their API form. to lists the recipients
 // by index.
-func treatments(list []event.Treatment, to []string) []api.Treatment {
+func toAPITreatments(list []event.Treatment, to []string) []api.Treatment {
 	var all []api.Treatment
 	for i := range list {
-		one := treatment(&list[i])
+		one := toAPITreatment(&list[i])
 		for _, n := range list[i].Recipients {
-			one.To = append(one.To, address(to, n))
+			one.To = append(one.To, recipientAddress(to, n))
 		}
 		all = append(all, one)
 	}
@@ -37,7 +37,7 @@ func treatments(list []event.Treatment, to []string) []api.Treatment {
 }
 
 // releaseRecipients releases individual recipients that a policy rule has put on hold.
-func (s *Server) release(ctx context.Context, act queue.Act, id mail.MessageID, to []string, by string) (*api.Done, error) {
+func (s *Server) releaseRecipients(ctx context.Context, act queue.Act, id mail.MessageID, to []string, by string) (*api.Done, error) {
 	if act != queue.ActRelease {
 		return nil, invalid("recipients can be specified only for release, not for %q", act)
 	}

@@ -9,17 +9,17 @@ import (
 
 const (
 	// maxExplained is how many messages of a list get wait reasons.
-	mostExplained = 100
+	maxExplained = 100
 	// explainConcurrency limits the concurrent queries to shard leaders.
-	askedAtOnce = 8
+	explainConcurrency = 8
 )
 
 // fillWaitReasons sets the reason why each recipient of the messages is waiting, where it is known.
-func (s *Server) explainSome(ctx context.Context, messages []api.Message) {
+func (s *Server) fillWaitReasons(ctx context.Context, messages []api.Message) {
 	if s.explain == nil {
 		return
 	}
-	turn := make(chan struct{}, askedAtOnce)
+	turn := make(chan struct{}, explainConcurrency)
 	var wg panics.Group
 	for i := range messages {
 		m := &messages[i]

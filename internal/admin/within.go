@@ -20,34 +20,34 @@ type callerKey struct{}
 func (s *Server) Logs(log *slog.Logger) { s.log = log }
 
 // SetLinkMaker sets the function that creates a web UI login link for a user and role. Call it before Serve.
-func (s *Server) Views(link func(name, role string) string) { s.people.link = link }
+func (s *Server) Views(link func(name, role string) string) { s.ui.link = link }
 
 // Alarms sets the function that supplies the alerts in the cluster status. Call it before Serve.
-func (s *Server) Alarms(all func() []api.Alarm) { s.people.alarms = all }
+func (s *Server) Alarms(all func() []api.Alarm) { s.ui.alarms = all }
 
 // uiHooks connects the server to the web UI and the alert watcher. link and alarms may be nil.
-type people struct {
+type uiHooks struct {
 	link   func(name, role string) string
 	alarms func() []api.Alarm
 	// handler serves the clients returned by As. It is built once, because the web UI calls As for every page.
-	made   sync.Once
-	within http.Handler
+	once    sync.Once
+	handler http.Handler
 }
 
 // viewLink returns a link that logs the caller in to the web UI as an admin. The procedure itself requires
 // that role.
 func (s *Server) viewLink(ctx context.Context, _ *struct{}) (*api.ViewLink, error) {
-	if s.people.link == nil {
+	if s.ui.link == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("the web UI is not enabled on this node; add web: {listen: 127.0.0.1:8025, tls: off} to its configuration and restart it"))
 	}
-	return &api.ViewLink{URL: s.people.link(attributed(ctx, ""), string(cluster.Administer))}, nil
+	return &api.ViewLink{URL: s.ui.link(actorName(ctx, ""), string(cluster.Administer))}, nil
 }
 
 // As returns an in-process client for a user who authenticated elsewhere, such as in the web UI. Its requests
 // are authorized, logged and audited like any others. It cannot follow events. Call SetLogger first.
 func (s *Server) As(name string, role cluster.Role) *api.Client {
-	s.people.made.Do(func() { s.people.within = s.guarded(s.Handler(), nil) })
+	s.ui.once.Do(func() { s.ui.handler = s.authorize(s.Handler(), nil) })
 	return api.Within(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.people.within.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, caller{name, role})))
+		s.ui.handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, caller{name, role})))
 	}))
 }

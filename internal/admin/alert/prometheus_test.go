@@ -51,8 +51,8 @@ func rulesFile() string {
 		if r.Urgent {
 			severity = "page"
 		}
-		what := filled(r.What, func(name string) string { return "{{ $labels." + name + " }}" })
-		do := filled(r.Do, func(string) string {
+		what := fillPlaceholders(r.What, func(name string) string { return "{{ $labels." + name + " }}" })
+		do := fillPlaceholders(r.Do, func(string) string {
 			of := append([]Match{{Label: "instance", Values: []string{"%s"}}}, r.Counted.Where...)
 			return "{{ with printf `sum(" + r.Counted.Metric + selector(of) + ")` $labels.instance | query }}{{ . | first | value | printf `%.0f` }}{{ end }}"
 		})

@@ -29,7 +29,7 @@ type Rule struct {
 
 // advice returns Do with its placeholder replaced by count.
 func (r Rule) advice(count uint64) string {
-	return filled(r.Do, func(string) string { return strconv.FormatUint(count, 10) })
+	return fillPlaceholders(r.Do, func(string) string { return strconv.FormatUint(count, 10) })
 }
 
 // Counted selects the series of a node's metric that are summed.
@@ -86,7 +86,7 @@ func (c Condition) Query() string {
 	}
 	switch c.Is {
 	case Below:
-		return fmt.Sprintf("%s%s < %g", m, c.divided(), c.Limit)
+		return fmt.Sprintf("%s%s < %g", m, c.divisor(), c.Limit)
 	case Beyond:
 		return fmt.Sprintf("abs(%s) > %g", m, c.Limit)
 	case Grew:
@@ -95,7 +95,7 @@ func (c Condition) Query() string {
 	case Share:
 		return fmt.Sprintf("sum by (job, instance) (rate(%s[5m])) / sum by (job, instance) (rate(%s[5m])) > %g", m, c.Of, c.Limit)
 	}
-	return fmt.Sprintf("%s%s > %g", m, c.divided(), c.Limit)
+	return fmt.Sprintf("%s%s > %g", m, c.divisor(), c.Limit)
 }
 
 // Words returns a short, readable form of the condition in Markdown.
@@ -117,7 +117,7 @@ func (c Condition) Words() string {
 }
 
 // divisor returns the PromQL suffix that divides by c.Of, or "" if there is none.
-func (c Condition) divided() string {
+func (c Condition) divisor() string {
 	if c.Of == "" {
 		return ""
 	}
@@ -146,7 +146,7 @@ func selector(where []Match) string {
 }
 
 // fillPlaceholders replaces each {name} in text with label(name).
-func filled(text string, label func(name string) string) string {
+func fillPlaceholders(text string, label func(name string) string) string {
 	var b strings.Builder
 	for {
 		before, rest, ok := strings.Cut(text, "{")

@@ -30,9 +30,9 @@ type Options struct {
 
 // evalInterval is how often a Watcher evaluates the rules, and fetchTimeout how long it waits for other nodes.
 const (
-	every  = 15 * time.Second
-	missed = 3 // how long a node must be down, or back up, to trigger an early evaluation
-	asking = 3 * time.Second
+	evalInterval    = 15 * time.Second
+	debounceSeconds = 3 // how long a node must be down, or back up, to trigger an early evaluation
+	fetchTimeout    = 3 * time.Second
 )
 
 // Watcher evaluates the rules and tracks which alerts are firing. Own and All are safe for concurrent use.
@@ -40,8 +40,8 @@ type Watcher struct {
 	o Options
 	// trueSince records when each condition became true, and readings the recent values of counters. The
 	// goroutine in Run owns both.
-	seen    map[string]time.Time
-	counted map[string][]reading
+	trueSince map[string]time.Time
+	readings  map[string][]reading
 
 	mu     sync.Mutex // guards all below
 	own    []api.Alarm
@@ -56,23 +56,23 @@ type reading struct {
 
 // New returns a Watcher with no alerts.
 func New(o Options) *Watcher {
-	return &Watcher{o: o, seen: map[string]time.Time{}, counted: map[string][]reading{}}
+	return &Watcher{o: o, trueSince: map[string]time.Time{}, readings: map[string][]reading{}}
 }
 
 // Run periodically evaluates the rules and fetches the other nodes' alerts, until ctx is done.
 func (w *Watcher) Run(ctx context.Context) error {
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(evalInterval)
 	defer tick.Stop()
 	for met := false; ; met = true {
 		away := len(w.o.Also())
 		w.Look(time.Now())
-		bounded, cancel := context.WithTimeout(ctx, asking)
+		bounded, cancel := context.WithTimeout(ctx, fetchTimeout)
 		others := w.o.Others(bounded)
 		cancel()
 		w.mu.Lock()
 		w.others = others
 		w.mu.Unlock()
-		if !w.rest(ctx, tick.C, met, away) {
+		if !w.waitForNext(ctx, tick.C, met, away) {
 			return nil
 		}
 	}
@@ -83,10 +83,10 @@ func (w *Watcher) Run(ctx context.Context) error {
 // debounceSeconds triggers an early evaluation, since operators will be checking then. A regular evaluation
 // waits out that period too, so that a brief outage raises no alert. Changes are ignored until met is set,
 // which gives the nodes time to connect.
-func (w *Watcher) rest(ctx context.Context, next <-chan time.Time, met bool, away int) bool {
+func (w *Watcher) waitForNext(ctx context.Context, next <-chan time.Time, met bool, away int) bool {
 	soon := time.NewTicker(time.Second)
 	defer soon.Stop()
-	for due, seconds := false, 0; seconds < missed; {
+	for due, seconds := false, 0; seconds < debounceSeconds; {
 		select {
 		case <-next:
 			due = true
@@ -124,7 +124,7 @@ func (w *Watcher) All() []api.Alarm {
 		told[key] = true
 		return was
 	})
-	sort(all)
+	sortAlerts(all)
 	return all
 }
 
@@ -150,7 +150,7 @@ func Merge(all []api.Alarm) (merged []api.Alarm) {
 }
 
 // sortAlerts sorts critical alerts first, then by start time and name.
-func sort(all []api.Alarm) {
+func sortAlerts(all []api.Alarm) {
 	slices.SortStableFunc(all, func(a, b api.Alarm) int {
 		if a.Urgent != b.Urgent {
 			if a.Urgent {
@@ -174,17 +174,17 @@ func (w *Watcher) Look(now time.Time) {
 	}
 	holds := map[string]api.Alarm{}
 	for _, r := range slices.Concat(Rules, Lesser) {
-		for _, s := range w.met(&r.When, byName, now) {
+		for _, s := range w.matchingSeries(&r.When, byName, now) {
 			key := r.Name + s.key()
-			if w.since(key, now); now.Sub(w.seen[key]) >= r.For {
+			if w.markTrue(key, now); now.Sub(w.trueSince[key]) >= r.For {
 				node := w.o.Node
 				if r.Common {
 					node = ""
 				}
-				count := uint64(sum(find(byName, r.Counted.Metric, r.Counted.Where)))
+				count := uint64(sum(findSeries(byName, r.Counted.Metric, r.Counted.Where)))
 				holds[key] = api.Alarm{
-					Name: r.Name, Urgent: r.Urgent, Node: node, Since: api.Time{Time: w.seen[key]},
-					What: filled(r.What, s.label), Do: r.advice(count), See: r.See, Count: count,
+					Name: r.Name, Urgent: r.Urgent, Node: node, Since: api.Time{Time: w.trueSince[key]},
+					What: fillPlaceholders(r.What, s.label), Do: r.advice(count), See: r.See, Count: count,
 				}
 			} else {
 				holds[key] = api.Alarm{} // pending: the condition has not held for long enough
@@ -193,28 +193,28 @@ func (w *Watcher) Look(now time.Time) {
 	}
 	for _, a := range w.o.Also() {
 		key := a.Name + a.What
-		w.since(key, now)
-		a.Since = api.Time{Time: w.seen[key]}
-		if !w.begun(now) { // a node that has just started has not reached the others yet
+		w.markTrue(key, now)
+		a.Since = api.Time{Time: w.trueSince[key]}
+		if !w.hasEvaluated(now) { // a node that has just started has not reached the others yet
 			a = api.Alarm{}
 		}
 		holds[key] = a
 	}
-	maps.DeleteFunc(w.seen, func(key string, _ time.Time) bool { _, still := holds[key]; return !still })
+	maps.DeleteFunc(w.trueSince, func(key string, _ time.Time) bool { _, still := holds[key]; return !still })
 	maps.DeleteFunc(holds, func(_ string, a api.Alarm) bool { return a.Name == "" })
-	w.exchange(slices.Collect(maps.Values(holds)))
+	w.replaceAlerts(slices.Collect(maps.Values(holds)))
 }
 
 // markTrue records now as the time at which a condition became true, unless it already has one.
-func (w *Watcher) since(key string, now time.Time) {
-	if w.seen[key].IsZero() {
-		w.seen[key] = now
+func (w *Watcher) markTrue(key string, now time.Time) {
+	if w.trueSince[key].IsZero() {
+		w.trueSince[key] = now
 	}
 }
 
 // replaceAlerts replaces this node's alerts, and logs those that started or ended.
-func (w *Watcher) exchange(now []api.Alarm) {
-	sort(now)
+func (w *Watcher) replaceAlerts(now []api.Alarm) {
+	sortAlerts(now)
 	w.mu.Lock()
 	before := w.own
 	w.own = now
@@ -264,10 +264,10 @@ func (s series) key() string {
 }
 
 // matchingSeries returns the series that satisfy c.
-func (w *Watcher) met(c *Condition, families map[string]*dto.MetricFamily, now time.Time) []series {
-	all := find(families, c.Metric, c.Where)
+func (w *Watcher) matchingSeries(c *Condition, families map[string]*dto.MetricFamily, now time.Time) []series {
+	all := findSeries(families, c.Metric, c.Where)
 	if c.Is == Share {
-		part, whole := w.grown(c.Metric+selector(c.Where), sum(all), now, shareWindow), w.grown(c.Of, sum(find(families, c.Of, nil)), now, shareWindow)
+		part, whole := w.recordIncrease(c.Metric+selector(c.Where), sum(all), now, shareWindow), w.recordIncrease(c.Of, sum(findSeries(families, c.Of, nil)), now, shareWindow)
 		if whole > 0 && part/whole > c.Limit {
 			return []series{{value: part / whole}}
 		}
@@ -275,7 +275,7 @@ func (w *Watcher) met(c *Condition, families map[string]*dto.MetricFamily, now t
 	}
 	of := 1.0
 	if c.Of != "" {
-		if of = sum(find(families, c.Of, nil)); of == 0 {
+		if of = sum(findSeries(families, c.Of, nil)); of == 0 {
 			return nil
 		}
 	}
@@ -286,7 +286,7 @@ func (w *Watcher) met(c *Condition, families map[string]*dto.MetricFamily, now t
 		case Beyond:
 			return math.Abs(v) <= c.Limit
 		case Grew:
-			return w.grown(c.Metric+s.key(), v, now, window) == 0
+			return w.recordIncrease(c.Metric+s.key(), v, now, window) == 0
 		default:
 			return v <= c.Limit
 		}
@@ -295,22 +295,22 @@ func (w *Watcher) met(c *Condition, families map[string]*dto.MetricFamily, now t
 
 // recordIncrease records a counter's value and returns its increase within the given period. A new counter
 // starts from 0, except during the watcher's first evaluation.
-func (w *Watcher) grown(key string, value float64, now time.Time, within time.Duration) float64 {
-	past, known := w.counted[key]
-	if !known && len(w.counted) > 0 && w.begun(now) {
-		past = []reading{{now.Add(-every), 0}}
+func (w *Watcher) recordIncrease(key string, value float64, now time.Time, within time.Duration) float64 {
+	past, known := w.readings[key]
+	if !known && len(w.readings) > 0 && w.hasEvaluated(now) {
+		past = []reading{{now.Add(-evalInterval), 0}}
 	}
 	for len(past) > 1 && now.Sub(past[1].at) >= within {
 		past = past[1:]
 	}
 	past = append(past, reading{now, value})
-	w.counted[key] = past
+	w.readings[key] = past
 	return max(0, value-past[0].value)
 }
 
 // hasEvaluated reports whether the watcher has read a counter before now.
-func (w *Watcher) begun(now time.Time) bool {
-	for _, past := range w.counted {
+func (w *Watcher) hasEvaluated(now time.Time) bool {
+	for _, past := range w.readings {
 		if past[0].at.Before(now) {
 			return true
 		}
@@ -328,7 +328,7 @@ func sum(all []series) (total float64) {
 
 // findSeries returns the series of the named metric that match where. For a histogram, the value is its sample
 // count.
-func find(families map[string]*dto.MetricFamily, name string, where []Match) (found []series) {
+func findSeries(families map[string]*dto.MetricFamily, name string, where []Match) (found []series) {
 	f := families[name]
 	if f == nil {
 		f = families[strings.TrimSuffix(name, "_count")]

@@ -121,7 +121,7 @@ func TestNobodyIsGoneAtTheStart(t *testing.T) {
 	if got := w.after(0, ""); got != "" {
 		t.Errorf("at the start: %s", got)
 	}
-	if got := w.after(every, ""); got != "Node n2 is gone" {
+	if got := w.after(evalInterval, ""); got != "Node n2 is gone" {
 		t.Errorf("later: %q", got)
 	}
 }
@@ -143,14 +143,14 @@ func TestAMissedNodeIsToldSoon(t *testing.T) {
 		defer synctest.Wait()
 		defer end()
 		go func() { _ = w.Run(ctx) }()
-		time.Sleep(2*every + time.Second)
+		time.Sleep(2*evalInterval + time.Second)
 		gone.Store(true)
-		time.Sleep((missed + 1) * time.Second)
+		time.Sleep((debounceSeconds + 1) * time.Second)
 		if len(w.Own()) != 1 {
-			t.Errorf("%d s later: %v", missed+1, w.Own())
+			t.Errorf("%d s later: %v", debounceSeconds+1, w.Own())
 		}
 		gone.Store(false)
-		time.Sleep((missed + 1) * time.Second)
+		time.Sleep((debounceSeconds + 1) * time.Second)
 		if len(w.Own()) != 0 {
 			t.Errorf("when it is back: %v", w.Own())
 		}
@@ -164,7 +164,7 @@ func TestAShortSilenceIsNoAlarm(t *testing.T) {
 		w, began := watch(t), time.Now()
 		w.o.Others = func(context.Context) []api.Alarm { return nil }
 		w.o.Also = func() []api.Alarm {
-			if (time.Since(began) - 3*every).Abs() < time.Second {
+			if (time.Since(began) - 3*evalInterval).Abs() < time.Second {
 				return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}}
 			}
 			return nil
@@ -173,7 +173,7 @@ func TestAShortSilenceIsNoAlarm(t *testing.T) {
 		defer synctest.Wait()
 		defer end()
 		go func() { _ = w.Run(ctx) }()
-		for range 5 * every / time.Second {
+		for range 5 * evalInterval / time.Second {
 			time.Sleep(time.Second)
 			if all := w.Own(); len(all) > 0 {
 				t.Fatalf("after %v: %v", time.Since(began), all)
@@ -199,7 +199,7 @@ func TestNobodyIsMissedWhileAClusterStarts(t *testing.T) {
 		defer synctest.Wait()
 		defer end()
 		go func() { _ = w.Run(ctx) }()
-		for range 2 * every / time.Second {
+		for range 2 * evalInterval / time.Second {
 			time.Sleep(time.Second)
 			if all := w.Own(); len(all) > 0 {
 				t.Fatalf("after %v: %v", time.Since(began), all)
@@ -246,7 +246,7 @@ func TestOneTroubleIsOneAlarm(t *testing.T) {
 func TestControlGroupIsNoShard(t *testing.T) {
 	w := watch(t)
 	for range 3 {
-		w.after(every, "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"0\"} 0\nquorumta_raft_has_leader{shard=\"1\"} 0\n")
+		w.after(evalInterval, "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"0\"} 0\nquorumta_raft_has_leader{shard=\"1\"} 0\n")
 	}
 	if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].What, "Shard 1 ") {
 		t.Errorf("%+v", all)

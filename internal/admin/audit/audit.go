@@ -57,13 +57,13 @@ const (
 const (
 	// Kept is the retention period of a record. maxBytes limits each category to about 5,000 records; the
 	// oldest are evicted first.
-	Kept      = 400 * 24 * time.Hour
-	mostBytes = 1_500_000
+	Kept     = 400 * 24 * time.Hour
+	maxBytes = 1_500_000
 	// Limits on the affected items in a record, and on the bytes of each string.
-	mostTouched = 20
-	longestText = 500
+	maxTouched   = 20
+	maxTextBytes = 500
 	// recordTimeout is how long a request waits for its record. Without a quorum, the record is written later.
-	recordTime = time.Second
+	recordTimeout = time.Second
 	// The same action on another message within burstGap is merged into the same record, for up to burstTime.
 	burstGap  = 10 * time.Second
 	burstTime = 10 * time.Minute
@@ -77,11 +77,11 @@ type Trail struct {
 	log   *slog.Logger
 
 	mu     sync.Mutex // guards bursts and their contents
-	bursts map[same]*burst
+	bursts map[burstKey]*burst
 }
 
 // burstKey holds the fields that must match for actions to share a record.
-type same struct{ by, what, how, why, failure string }
+type burstKey struct{ by, what, how, why, failure string }
 
 // burst is a record that may still grow. changed is set while a rewrite is scheduled.
 type burst struct {
@@ -93,14 +93,14 @@ type burst struct {
 
 // New returns the Trail of the named node.
 func New(node string, in Notes, now func() time.Time, log *slog.Logger) *Trail {
-	return &Trail{node: node, notes: in, now: now, log: log, bursts: map[same]*burst{}}
+	return &Trail{node: node, notes: in, now: now, log: log, bursts: map[burstKey]*burst{}}
 }
 
 // Add records an action, filling in its time and node.
 func (t *Trail) Add(ctx context.Context, a Act) {
-	if b := t.burstOf(a); b != nil {
+	if b := t.mergeOrCreate(a); b != nil {
 		t.write(context.WithoutCancel(ctx), b)
-		t.makeRoom(context.WithoutCancel(ctx), roomOf(&a))
+		t.evictOldest(context.WithoutCancel(ctx), categoryPrefix(&a))
 	}
 }
 
@@ -113,7 +113,7 @@ func (t *Trail) write(ctx context.Context, b *burst) {
 	until := b.act.At.Add(Kept)
 	b.changed = false
 	t.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, recordTime)
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	err := t.notes.Note(ctx, b.key, string(value), until)
 	if errors.Is(err, notes.ErrNoRoom) || errors.Is(err, notes.ErrTooLong) { // after other errors the entry is written later
@@ -122,7 +122,7 @@ func (t *Trail) write(ctx context.Context, b *burst) {
 }
 
 // categoryPrefix returns the key prefix for a: one for queue commands, and one for all other actions.
-func roomOf(a *Act) string {
+func categoryPrefix(a *Act) string {
 	if strings.HasPrefix(a.What, "queue ") {
 		return mailPrefix
 	}
@@ -131,15 +131,15 @@ func roomOf(a *Act) string {
 
 // mergeOrCreate truncates a and merges it into a matching burst, schedules a rewrite of that record and
 // returns nil. If no burst matches, it returns a new record for the caller to write.
-func (t *Trail) burstOf(a Act) *burst {
+func (t *Trail) mergeOrCreate(a Act) *burst {
 	a.At, a.Node = t.now().UTC().Truncate(time.Millisecond), t.node
-	a.Touched = slices.Clone(a.Touched[:min(len(a.Touched), mostTouched)])
+	a.Touched = slices.Clone(a.Touched[:min(len(a.Touched), maxTouched)])
 	for _, text := range append([]*string{&a.By, &a.How, &a.Why, &a.Error}, pointers(a.Touched)...) {
-		if len(*text) > longestText {
-			*text = strings.ToValidUTF8((*text)[:longestText], "") + "…"
+		if len(*text) > maxTextBytes {
+			*text = strings.ToValidUTF8((*text)[:maxTextBytes], "") + "…"
 		}
 	}
-	k := same{a.By, a.What, a.How, a.Why, a.Error}
+	k := burstKey{a.By, a.What, a.How, a.Why, a.Error}
 	if len(a.Touched) == 1 {
 		k.failure = strings.ReplaceAll(a.Error, a.Touched[0], "")
 	}
@@ -152,17 +152,17 @@ func (t *Trail) burstOf(a Act) *burst {
 	}
 	b := t.bursts[k]
 	if b == nil || len(a.Touched) != 1 || slices.Contains(b.act.Touched, a.Touched[0]) {
-		b = &burst{key: fmt.Sprintf("%s%013d-%.8s", roomOf(&a), a.At.UnixMilli(), rand.Text()), act: a}
-		if roomOf(&a) == mailPrefix && len(a.Touched) == 1 {
+		b = &burst{key: fmt.Sprintf("%s%013d-%.8s", categoryPrefix(&a), a.At.UnixMilli(), rand.Text()), act: a}
+		if categoryPrefix(&a) == mailPrefix && len(a.Touched) == 1 {
 			t.bursts[k] = b
 		}
 		return b
 	}
 	b.act.Until, b.act.Count = a.At, b.act.Count+a.Count
-	b.act.Touched = append(b.act.Touched, a.Touched[:min(len(a.Touched), mostTouched-len(b.act.Touched))]...)
+	b.act.Touched = append(b.act.Touched, a.Touched[:min(len(a.Touched), maxTouched-len(b.act.Touched))]...)
 	if !b.changed {
 		b.changed = true
-		time.AfterFunc(recordTime, func() { t.write(context.Background(), b) })
+		time.AfterFunc(recordTimeout, func() { t.write(context.Background(), b) })
 	}
 	return nil
 }
@@ -184,19 +184,19 @@ func later(a, b time.Time) time.Time {
 }
 
 // evictOldest deletes the oldest records under a key prefix until they fit in maxBytes.
-func (t *Trail) makeRoom(ctx context.Context, room string) {
-	ctx, cancel := context.WithTimeout(ctx, recordTime)
+func (t *Trail) evictOldest(ctx context.Context, room string) {
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	total := 0
-	for _, n := range slices.Backward(t.all(room)) {
-		if total += len(n.Key) + len(n.Value); total > mostBytes && t.notes.Unnote(ctx, n.Key, "", "") != nil {
+	for _, n := range slices.Backward(t.entries(room)) {
+		if total += len(n.Key) + len(n.Value); total > maxBytes && t.notes.Unnote(ctx, n.Key, "", "") != nil {
 			return // the next action continues the eviction
 		}
 	}
 }
 
 // entries returns the shared entries under a key prefix, oldest first within each category.
-func (t *Trail) all(prefix string) (list []notes.Note) {
+func (t *Trail) entries(prefix string) (list []notes.Note) {
 	t.notes.EachNote(prefix, func(key, value string, _ time.Time) { list = append(list, notes.Note{Key: key, Value: value}) })
 	return list
 }
@@ -209,7 +209,7 @@ func (t *Trail) List(since, until time.Time) (list []Act) {
 		grown[b.key] = b.act
 	}
 	t.mu.Unlock()
-	for _, n := range t.all(prefix) {
+	for _, n := range t.entries(prefix) {
 		a, known := grown[n.Key]
 		if (known || json.Unmarshal([]byte(n.Value), &a) == nil) && !later(a.At, a.Until).Before(since) && (until.IsZero() || a.At.Before(until)) {
 			list = append(list, a)

@@ -67,7 +67,7 @@ func TestActOnManyMessagesIsOneRecord(t *testing.T) {
 		time.Sleep(time.Minute)
 		here.Add(t.Context(), Act{By: "lena", What: "queue hold", Why: "junk", Touched: []string{"later"}, Count: 1})
 		list := there.List(time.Time{}, time.Time{})
-		if len(list) != 3 || list[2].Count != 5000 || len(list[2].Touched) != mostTouched || list[2].Node != "n1" || list[1].By != "ann" || b.writes > 10 {
+		if len(list) != 3 || list[2].Count != 5000 || len(list[2].Touched) != maxTouched || list[2].Node != "n1" || list[1].By != "ann" || b.writes > 10 {
 			t.Errorf("after %d writes: %+v", b.writes, list)
 		}
 		if since := there.List(time.Now().Add(-time.Second), time.Time{}); len(since) != 1 || len(there.List(time.Time{}, since[0].At)) != 2 {
@@ -86,11 +86,11 @@ func TestActsOnMailPushNoOthersOut(t *testing.T) {
 			here.Add(t.Context(), Act{By: long, What: "queue retry", Why: fmt.Sprint(i, long), How: long, Error: long})
 		}
 		size := 0
-		for _, n := range here.all(mailPrefix) {
+		for _, n := range here.entries(mailPrefix) {
 			size += len(n.Key) + len(n.Value)
 		}
 		list := there.List(time.Time{}, time.Time{})
-		if size > mostBytes || len(list) == 901 || list[len(list)-1].By != "eve" || !strings.HasPrefix(list[0].Why, "899ä") {
+		if size > maxBytes || len(list) == 901 || list[len(list)-1].By != "eve" || !strings.HasPrefix(list[0].Why, "899ä") {
 			t.Errorf("%d acts in %d octets, the oldest by %.10s, the newest %.10s", len(list), size, list[len(list)-1].By, list[0].Why)
 		}
 	})

@@ -17,31 +17,31 @@ import (
 const (
 	callFind = "refusals.find"
 	// findTimeout limits the search on one node, and page is how many rejections a Reader fetches at a time.
-	findTime = 5 * time.Second
-	page     = 1000
+	findTimeout = 5 * time.Second
+	page        = 1000
 )
 
 // Handlers returns the RPC handlers, by method name, that serve searches from other nodes.
 func (l *Log) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{callFind: call.HandlerOf(l.here)}
+	return map[string]call.Handler{callFind: call.HandlerOf(l.searchLocal)}
 }
 
 // searchNode runs a search on one node, locally or by RPC. An older version without the RPC counts as keeping
 // no rejections.
-func (l *Log) at(ctx context.Context, node string, alive bool, q request) (a answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, findTime)
+func (l *Log) searchNode(ctx context.Context, node string, alive bool, q request) (a response, err error) {
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	switch {
 	case node == l.o.Node:
-		a, err = l.here(ctx, q)
+		a, err = l.searchLocal(ctx, q)
 	case !alive:
 		return a, fmt.Errorf("rejections recorded by %s, which is down", node)
 	default:
-		a, err = call.Do[request, answer](ctx, l.o.Call, node, callFind, q)
+		a, err = call.Do[request, response](ctx, l.o.Call, node, callFind, q)
 	}
 	switch {
 	case errors.Is(err, call.ErrNoMethod):
-		return answer{Off: true}, nil
+		return response{Off: true}, nil
 	case err != nil:
 		return a, fmt.Errorf("rejections recorded by %s: %w", node, err)
 	}
@@ -49,7 +49,7 @@ func (l *Log) at(ctx context.Context, node string, alive bool, q request) (a ans
 }
 
 // members returns all members, including this node, and whether each is alive.
-func (l *Log) nodes() map[string]bool {
+func (l *Log) members() map[string]bool {
 	all := map[string]bool{l.o.Node: true}
 	maps.Copy(all, l.o.Others())
 	return all
@@ -69,7 +69,7 @@ type Found struct {
 // Find searches all nodes for the newest rejections that match q and, unless before is zero, are older than
 // before.
 func (l *Log) Find(ctx context.Context, q words.Query, before time.Time, limit int) (found Found) {
-	if !possible(q) {
+	if !canMatch(q) {
 		return found
 	}
 	ask := request{Query: q, Limit: limit + 1}
@@ -78,9 +78,9 @@ func (l *Log) Find(ctx context.Context, q words.Query, before time.Time, limit i
 	}
 	var mu sync.Mutex
 	var all sync.WaitGroup
-	for node, alive := range l.nodes() {
+	for node, alive := range l.members() {
 		all.Go(func() {
-			a, err := l.at(ctx, node, alive, ask)
+			a, err := l.searchNode(ctx, node, alive, ask)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -109,28 +109,28 @@ type Reader struct {
 	query words.Query
 	// members is cached until the next Again, because Until is called for every event.
 	members map[string]bool
-	nodes   map[string]*place
+	nodes   map[string]*nodeCursor
 	// Missing maps each node that failed its last query to the error.
 	Missing map[string]error
 }
 
 // nodeCursor is a Reader's position in one node's log.
-type place struct {
+type nodeCursor struct {
 	after int64
 	next  []Refusal
 	// exhausted means that the node had no more rejections at the last query.
-	over bool
+	exhausted bool
 }
 
 // Read returns a Reader that starts at the oldest rejection that matches q.
 func (l *Log) Read(q words.Query) *Reader {
-	return &Reader{log: l, query: q, members: l.nodes(), nodes: map[string]*place{}, Missing: map[string]error{}}
+	return &Reader{log: l, query: q, members: l.members(), nodes: map[string]*nodeCursor{}, Missing: map[string]error{}}
 }
 
 // Until calls f, oldest first, for each unread rejection before end. A zero end means no bound.
 func (r *Reader) Until(ctx context.Context, end time.Time, f func(*Refusal) error) error {
 	for ctx.Err() == nil {
-		var first *place
+		var first *nodeCursor
 		for node, alive := range r.members {
 			if p := r.fill(ctx, node, alive); len(p.next) > 0 && (first == nil || p.next[0].At.Before(first.next[0].At)) {
 				first = p
@@ -149,28 +149,28 @@ func (r *Reader) Until(ctx context.Context, end time.Time, f func(*Refusal) erro
 
 // Again refreshes the member list and makes the next Until query the exhausted nodes again.
 func (r *Reader) Again() {
-	r.members = r.log.nodes()
+	r.members = r.log.members()
 	for _, p := range r.nodes {
-		p.over = false
+		p.exhausted = false
 	}
 }
 
 // fill returns a node's cursor, after fetching its next page if none is buffered and the node is not
 // exhausted.
-func (r *Reader) fill(ctx context.Context, node string, alive bool) *place {
+func (r *Reader) fill(ctx context.Context, node string, alive bool) *nodeCursor {
 	p := r.nodes[node]
 	if p == nil {
-		p = new(place)
+		p = new(nodeCursor)
 		r.nodes[node] = p
 	}
-	if len(p.next) > 0 || p.over {
+	if len(p.next) > 0 || p.exhausted {
 		return p
 	}
-	a, err := r.log.at(ctx, node, alive, request{Query: r.query, After: p.after, Oldest: true, Limit: page})
+	a, err := r.log.searchNode(ctx, node, alive, request{Query: r.query, After: p.after, Oldest: true, Limit: page})
 	if delete(r.Missing, node); err != nil {
 		r.Missing[node] = err
 	}
-	p.next, p.over = a.Refusals, len(a.Refusals) < page
+	p.next, p.exhausted = a.Refusals, len(a.Refusals) < page
 	if len(p.next) > 0 {
 		p.after = p.next[len(p.next)-1].At.UnixMicro()
 	}

@@ -23,13 +23,13 @@ const (
 	fileBytes = 1 << 20
 	fileAge   = time.Hour
 	// maxBytes limits the total size of the files. The oldest are deleted first.
-	mostBytes = 90_000_000
+	maxBytes = 90_000_000
 )
 
 // files is the set of a node's log files. It allows one writer and any number of readers.
 type files struct {
-	dir  string
-	most int64
+	dir     string
+	maxSize int64
 	// writing is the file that is open for appending. A file from an earlier run is never reopened, because it
 	// may end in a partial block.
 	writing *os.File
@@ -78,7 +78,7 @@ func (f *files) write(lines []byte, last int64) error {
 		f.close()
 	}
 	if f.writing == nil {
-		first := timeOf(lines)
+		first := lineTime(lines)
 		next, err := os.OpenFile(f.path(first), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 		if err != nil {
 			return err
@@ -112,7 +112,7 @@ func (f *files) close() {
 func (f *files) prune(before int64) (err error) {
 	list := f.all()
 	total := sizeOf(list)
-	for len(list) > 0 && (total > f.most || list[0].last < before) {
+	for len(list) > 0 && (total > f.maxSize || list[0].last < before) {
 		if e := os.Remove(f.path(list[0].first)); !errors.Is(e, os.ErrNotExist) {
 			err = errors.Join(err, e)
 		}

@@ -25,7 +25,7 @@ type request struct {
 }
 
 // response holds one node's matches, and the time from which its log is complete.
-type answer struct {
+type response struct {
 	Refusals []Refusal `json:"refusals"`
 	Since    time.Time `json:"since"`
 	// Off means that the node keeps no rejections.
@@ -35,7 +35,7 @@ type answer struct {
 }
 
 // scanner is the state of a search through one node's log lines.
-type finding struct {
+type scanner struct {
 	request
 	needle []byte
 	found  []Refusal
@@ -44,25 +44,25 @@ type finding struct {
 }
 
 // searchLocal searches this node's files and unwritten lines.
-func (l *Log) here(ctx context.Context, q request) (answer, error) {
+func (l *Log) searchLocal(ctx context.Context, q request) (response, error) {
 	l.mu.Lock()
 	waiting, newest := l.waiting, l.newest
 	l.mu.Unlock()
 	list := l.files.all() // the files hold everything that is not in waiting
-	a := answer{Since: l.o.Now().Add(-l.o.Keep), Off: l.o.Keep <= 0}
-	if total := sizeOf(list); total > l.files.most-2*fileBytes && list[0].first > a.Since.UnixMicro() {
+	a := response{Since: l.o.Now().Add(-l.o.Keep), Off: l.o.Keep <= 0}
+	if total := sizeOf(list); total > l.files.maxSize-2*fileBytes && list[0].first > a.Since.UnixMicro() {
 		a.Since = time.UnixMicro(list[0].first) // older files were deleted to save space
 	}
-	f := finding{request: q, needle: []byte(needle(q.Query))}
-	f.bound(a.Since)
+	f := scanner{request: q, needle: []byte(longestLiteral(q.Query))}
+	f.narrowBounds(a.Since)
 	if newest > 0 { // leave newer rejections to the next search
 		f.Before = min(f.Before, newest+1)
 	}
-	if a.Off || !possible(q.Query) || newest > 0 && newest <= f.After {
+	if a.Off || !canMatch(q.Query) || newest > 0 && newest <= f.After {
 		return a, nil
 	}
 	if !q.Oldest {
-		f.search(waiting)
+		f.searchLines(waiting)
 		slices.Reverse(list)
 	}
 	for _, one := range list {
@@ -74,7 +74,7 @@ func (l *Log) here(ctx context.Context, q request) (answer, error) {
 		}
 	}
 	if q.Oldest {
-		if f.search(waiting); !f.full() {
+		if f.searchLines(waiting); !f.full() {
 			a.Through = newest
 		}
 	}
@@ -94,7 +94,7 @@ func sizeOf(list []file) (total int64) {
 }
 
 // narrowBounds restricts the time bounds to the query's period, and to times from kept onward.
-func (f *finding) bound(kept time.Time) {
+func (f *scanner) narrowBounds(kept time.Time) {
 	if f.Before == 0 {
 		f.Before = math.MaxInt64
 	}
@@ -109,10 +109,10 @@ func (f *finding) bound(kept time.Time) {
 }
 
 // full reports whether the search has reached its limit.
-func (f *finding) full() bool { return len(f.found) >= f.Limit }
+func (f *scanner) full() bool { return len(f.found) >= f.Limit }
 
 // searchFile decompresses and searches the blocks of one file, in the requested order.
-func (f *finding) searchFile(ctx context.Context, from *files, one file) error {
+func (f *scanner) searchFile(ctx context.Context, from *files, one file) error {
 	blocks, err := from.blocks(one)
 	if !f.Oldest {
 		slices.Reverse(blocks)
@@ -122,7 +122,7 @@ func (f *finding) searchFile(ctx context.Context, from *files, one file) error {
 			break
 		}
 		if f.lines, err = s2.Decode(f.lines[:cap(f.lines)], block); err == nil {
-			f.search(f.lines)
+			f.searchLines(f.lines)
 			err = ctx.Err()
 		}
 	}
@@ -131,18 +131,18 @@ func (f *finding) searchFile(ctx context.Context, from *files, one file) error {
 
 // searchLines collects the matching lines. Each match narrows the time bounds, so that a line that moves from
 // the buffer to a file during the search is not found twice.
-func (f *finding) search(lines []byte) {
+func (f *scanner) searchLines(lines []byte) {
 	candidates := f.candidates(lines)
 	if !f.Oldest {
 		slices.Reverse(candidates)
 	}
 	for _, line := range candidates {
-		at := timeOf(line)
+		at := lineTime(line)
 		if f.full() || at <= f.After || at >= f.Before {
 			continue
 		}
 		r := parseLine(line)
-		if !r.fits(f.Query) {
+		if !r.matches(f.Query) {
 			continue
 		}
 		f.found = append(f.found, r)
@@ -155,7 +155,7 @@ func (f *finding) search(lines []byte) {
 }
 
 // candidates returns the lines that contain the needle, without their newlines.
-func (f *finding) candidates(lines []byte) (list [][]byte) {
+func (f *scanner) candidates(lines []byte) (list [][]byte) {
 	in := lines
 	if len(f.needle) > 0 {
 		f.lower = lowerASCII(f.lower, lines)

@@ -28,12 +28,12 @@ const (
 	// writeEvery is how often rejections are written. A crash loses those since the last write.
 	writeEvery = time.Second
 	// maxWaiting limits the bytes that are buffered while the disk is stalled.
-	mostWaiting = 8 << 20
+	maxWaiting = 8 << 20
 	// Of similar rejections, only the first maxSimilar per minute are stored individually. The rest are
 	// summarized in one record every countEvery. maxGroups limits the groups that are tracked.
-	mostAlike  = 100
+	maxSimilar = 100
 	countEvery = 10 * time.Second
-	mostKinds  = 10_000
+	maxGroups  = 10_000
 )
 
 // Log is one node's log of rejections. Its methods are safe for concurrent use.
@@ -46,13 +46,13 @@ type Log struct {
 	// microseconds.
 	waiting []byte
 	newest  int64
-	alike   map[kind]*flood
+	floods  map[groupKey]*flood
 	// lost counts the rejections dropped from a full buffer since the last warning.
 	lost int
 }
 
 // groupKey holds the fields that similar rejections have in common.
-type kind struct {
+type groupKey struct {
 	client, login, from, rule, stage string
 	code                             [3]byte
 }
@@ -66,7 +66,7 @@ type flood struct {
 
 // New returns a Log. Its files are not loaded until Run.
 func New(o Options) *Log {
-	return &Log{o: o, files: files{dir: o.Dir, most: mostBytes}, alike: map[kind]*flood{}}
+	return &Log{o: o, files: files{dir: o.Dir, maxSize: maxBytes}, floods: map[groupKey]*flood{}}
 }
 
 // Add records a rejection, filling in its time and count. It never waits for the disk.
@@ -74,16 +74,16 @@ func (l *Log) Add(r Refusal) {
 	if l.o.Keep <= 0 {
 		return
 	}
-	k := kind{client: r.Client, login: r.Login, from: r.From, rule: r.Rule, stage: r.Stage}
+	k := groupKey{client: r.Client, login: r.Login, from: r.From, rule: r.Rule, stage: r.Stage}
 	copy(k.code[:], r.Reply)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	f := l.alike[k]
-	if f == nil && len(l.alike) < mostKinds {
+	f := l.floods[k]
+	if f == nil && len(l.floods) < maxGroups {
 		f = new(flood)
-		l.alike[k] = f
+		l.floods[k] = f
 	}
-	if f == nil || f.seen < mostAlike {
+	if f == nil || f.seen < maxSimilar {
 		if f != nil {
 			f.seen++
 		}
@@ -100,7 +100,7 @@ func (l *Log) Add(r Refusal) {
 
 // appendLocked gives r a unique timestamp and buffers its line. If the buffer is full, it counts r as lost.
 func (l *Log) appendLocked(r *Refusal) {
-	if len(l.waiting) >= mostWaiting {
+	if len(l.waiting) >= maxWaiting {
 		l.lost += r.Count
 		return
 	}
@@ -115,17 +115,17 @@ func (l *Log) appendLocked(r *Refusal) {
 
 // flushFloods buffers the summary record of each flood. With reset, it also restarts every group's allowance
 // of individual records.
-func (l *Log) endFloods(anew bool) {
+func (l *Log) flushFloods(reset bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, f := range l.alike {
+	for _, f := range l.floods {
 		if f.counted != nil {
 			l.appendLocked(f.counted)
 			f.counted = nil
 		}
 	}
-	if anew {
-		l.alike = map[kind]*flood{}
+	if reset {
+		l.floods = map[groupKey]*flood{}
 	}
 }
 
@@ -147,16 +147,16 @@ func (l *Log) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil || turn%int(countEvery/writeEvery) == 0 {
-			l.endFloods(turn%int(time.Minute/writeEvery) == 0)
+			l.flushFloods(turn%int(time.Minute/writeEvery) == 0)
 		}
-		err = l.write()
+		err = l.flush()
 	}
 	return nil
 }
 
 // flush writes the buffered lines and prunes old files. Lines stay in the buffer until the write has returned,
 // so that a search always finds them.
-func (l *Log) write() (err error) {
+func (l *Log) flush() (err error) {
 	l.mu.Lock()
 	lines, last, lost := l.waiting, l.newest, l.lost
 	l.lost = 0

@@ -9,7 +9,7 @@ import (
 )
 
 // canMatch reports whether any rejection could match q. Rejections have no ID, subject, next hop or tags.
-func possible(q words.Query) bool {
+func canMatch(q words.Query) bool {
 	return !slices.ContainsFunc(q.Terms, func(t words.Term) bool {
 		switch t.Kind {
 		case words.Is:
@@ -23,7 +23,7 @@ func possible(q words.Query) bool {
 
 // longestLiteral returns the longest lowercase string that every line matching q must contain, or "" if there
 // is none. Lines without it need not be parsed.
-func needle(q words.Query) (longest string) {
+func longestLiteral(q words.Query) (longest string) {
 	for _, t := range q.Terms {
 		if t.Not || t.Kind == words.Is {
 			continue
@@ -42,12 +42,12 @@ func needle(q words.Query) (longest string) {
 }
 
 // matches reports whether r satisfies all terms of q.
-func (r *Refusal) fits(q words.Query) bool {
-	return !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return r.has(&t) == t.Not })
+func (r *Refusal) matches(q words.Query) bool {
+	return !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return r.matchesTerm(&t) == t.Not })
 }
 
 // matchesTerm reports whether r matches t, ignoring t.Not.
-func (r *Refusal) has(t *words.Term) bool {
+func (r *Refusal) matchesTerm(t *words.Term) bool {
 	names := func(address string) bool {
 		if address == "<>" || t.Text == "<>" {
 			return address == t.Text

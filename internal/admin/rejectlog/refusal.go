@@ -50,15 +50,15 @@ type Caller struct {
 
 // Limits on a record's recipients, and on the bytes of each string.
 const (
-	mostRecipients = 20
-	longestText    = 320
+	maxRecipients = 20
+	maxTextBytes  = 320
 	// Longer inputs are dropped, not truncated.
-	longestInputs = 8 << 10
+	maxInputsBytes = 8 << 10
 )
 
 // stringFields returns pointers to r's string fields in storage order. New fields must be stored after the
 // inputs.
-func (r *Refusal) texts() []*string {
+func (r *Refusal) stringFields() []*string {
 	return []*string{&r.Stage, &r.Listener, &r.Rule, &r.Reply, &r.Login, &r.App, &r.Client, &r.Name, &r.Helo, &r.From}
 }
 
@@ -74,7 +74,7 @@ func (r *Refusal) appendLine(b []byte) []byte {
 		b = append(b, '\t')
 	}
 	b = append(b, '\t')
-	to := r.To[:min(len(r.To), mostRecipients)]
+	to := r.To[:min(len(r.To), maxRecipients)]
 	for i, a := range to {
 		if i > 0 {
 			b = append(b, listSeparator)
@@ -83,7 +83,7 @@ func (r *Refusal) appendLine(b []byte) []byte {
 	}
 	b = append(b, '\t')
 	spellings := len(b)
-	for _, text := range r.texts() {
+	for _, text := range r.stringFields() {
 		b = appendText(append(b, '\t'), *text)
 	}
 	if slices.ContainsFunc(b[begin:], func(c byte) bool { return c >= utf8.RuneSelf }) {
@@ -93,7 +93,7 @@ func (r *Refusal) appendLine(b []byte) []byte {
 		}
 		b = slices.Insert(b, spellings, others...)
 	}
-	if r.Inputs != "" && len(r.Inputs) <= longestInputs {
+	if r.Inputs != "" && len(r.Inputs) <= maxInputsBytes {
 		b = append(append(b, '\t'), r.Inputs...)
 	}
 	return append(b, '\n')
@@ -105,7 +105,7 @@ const listSeparator = 0x1f
 // appendText appends text to b as valid UTF-8, truncated and with control characters replaced by spaces.
 func appendText(b []byte, text string) []byte {
 	begin := len(b)
-	b = append(b, strings.ToValidUTF8(text[:min(len(text), longestText)], "\ufffd")...)
+	b = append(b, strings.ToValidUTF8(text[:min(len(text), maxTextBytes)], "\ufffd")...)
 	for i := begin; i < len(b); i++ {
 		if b[i] < ' ' {
 			b[i] = ' '
@@ -115,7 +115,7 @@ func appendText(b []byte, text string) []byte {
 }
 
 // lineTime returns the timestamp of a line in Unix microseconds.
-func timeOf(line []byte) int64 {
+func lineTime(line []byte) int64 {
 	field, _, _ := bytes.Cut(line, []byte{'\t'})
 	at, _ := strconv.ParseInt(string(field), 36, 64) // the block's checksum has been verified
 	return at
@@ -140,7 +140,7 @@ func parseLine(line []byte) (r Refusal) {
 		r.To = strings.Split(to, string(rune(listSeparator)))
 	}
 	next()
-	for _, text := range r.texts() {
+	for _, text := range r.stringFields() {
 		*text = next()
 	}
 	r.Inputs = next()

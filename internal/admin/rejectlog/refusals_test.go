@@ -94,7 +94,7 @@ func TestRefusalsAreFoundAsMessagesAre(t *testing.T) {
 				t.Errorf("%s finds %q, want %q", text, got, want)
 			}
 		}
-		w.must(l.write())
+		w.must(l.flush())
 	}
 	if r := l.Find(t.Context(), w.query("app:shop"), time.Time{}, 1).Refusals[0]; r.To[0] != "new line @us.example" || r.From != "jörg@Bücher.example" || r.Node != "n1" || r.Count != 1 {
 		t.Errorf("%+v", r)
@@ -110,12 +110,12 @@ func TestAFloodIsCounted(t *testing.T) {
 			l.Add(Refusal{Rule: "partner", From: "ann@partner.example", Reply: "550 no"})
 		}
 	}
-	l.endFloods(true)
+	l.flushFloods(true)
 	found, all := l.Find(t.Context(), w.query("bot@x.example"), time.Time{}, 1000).Refusals, 0
 	for _, r := range found {
 		all += r.Count
 	}
-	if len(found) != mostAlike+1 || all != 5000 || found[0].To[0] != "4999@us.example" || found[0].Since.IsZero() || w.rules("partner.example") != "partner" {
+	if len(found) != maxSimilar+1 || all != 5000 || found[0].To[0] != "4999@us.example" || found[0].Since.IsZero() || w.rules("partner.example") != "partner" {
 		t.Errorf("%d records of %d refusals, the last %+v; of the partner %q", len(found), all, found[0], w.rules("partner.example"))
 	}
 }
@@ -123,16 +123,16 @@ func TestAFloodIsCounted(t *testing.T) {
 func TestFilesAreBoundedInSizeAndAge(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
-	l.files.most = 3 * fileBytes
+	l.files.maxSize = 3 * fileBytes
 	l.Add(Refusal{Rule: "first"})
 	for i := range 100_000 {
 		w.now = w.now.Add(time.Millisecond)
 		if l.Add(Refusal{From: fmt.Sprintf("%x@%x.example", rand.Uint64(), rand.Uint64())}); i%1000 == 0 {
-			w.must(l.write())
+			w.must(l.flush())
 		}
 	}
 	l.Add(Refusal{Rule: "last"})
-	w.must(l.write())
+	w.must(l.flush())
 	found := l.Find(t.Context(), w.query("first"), time.Time{}, 1)
 	if size := sizeOf(w.start("n1").files.all()); size > 3*fileBytes || len(found.Refusals) > 0 || w.now.Sub(found.Since) > 100*time.Second || w.rules("last") != "last" {
 		t.Errorf("%d octets; the first: %+v; the last: %q", size, found, w.rules("last"))
@@ -141,7 +141,7 @@ func TestFilesAreBoundedInSizeAndAge(t *testing.T) {
 	if got := w.rules("last"); got != "" {
 		t.Errorf("after its time %q is found", got)
 	}
-	w.must(w.logs["n1"].write())
+	w.must(w.logs["n1"].flush())
 	if left, err := os.ReadDir(filepath.Join(w.dir, "n1")); len(left) > 0 || err != nil {
 		t.Errorf("%v are left, %v", left, err)
 	}
@@ -153,13 +153,13 @@ func TestFileThatWasCutOff(t *testing.T) {
 	l := w.logs["n1"]
 	for _, rule := range []string{"whole", "half"} {
 		l.Add(Refusal{Rule: rule})
-		w.must(l.write())
+		w.must(l.flush())
 	}
 	one := l.files.all()[0]
 	w.must(os.Truncate(l.files.path(one.first), one.size-3))
 	w.now = w.now.Add(time.Second)
 	w.start("n1").Add(Refusal{Rule: "next"})
-	w.must(w.logs["n1"].write())
+	w.must(w.logs["n1"].flush())
 	if got := w.rules(""); got != "next whole" {
 		t.Error(got)
 	}
@@ -173,7 +173,7 @@ func TestAllNodesAreReadInOrder(t *testing.T) {
 			l := w.logs[[]string{"n1", "n2"}[rand.IntN(2)]]
 			w.now, want = w.now.Add(time.Millisecond), append(want, fmt.Sprint(len(want)))
 			if l.Add(Refusal{Rule: want[len(want)-1]}); rand.IntN(300) == 0 {
-				w.must(l.write())
+				w.must(l.flush())
 			}
 		}
 	}
@@ -227,14 +227,14 @@ func TestTheLogSaysHowManyWereNotKept(t *testing.T) {
 	l, said := w.logs["n1"], &bytes.Buffer{}
 	l.o.Log = slog.New(slog.NewTextHandler(said, nil))
 	add := func(n int) { l.Add(Refusal{From: fmt.Sprint(n, "@example.net"), Reply: strings.Repeat("5", 400)}) }
-	for n := 0; len(l.waiting) < mostWaiting; n++ {
+	for n := 0; len(l.waiting) < maxWaiting; n++ {
 		add(n)
 	}
 	for n := range 3 {
 		add(-1 - n)
 	}
-	w.must(l.write())
-	w.must(l.write())
+	w.must(l.flush())
+	w.must(l.flush())
 	if text := said.String(); strings.Count(text, "\n") != 1 || !strings.HasSuffix(text, "count=3\n") {
 		t.Errorf("the log has %q", text)
 	}

@@ -12,7 +12,7 @@ import (
 // The RPCs that list a node's buckets with their weights, and that fetch buckets.
 const (
 	callWeights = "stats.weights"
-	callSheets  = "stats.sheets"
+	callBuckets = "stats.sheets"
 )
 
 const (
@@ -22,22 +22,22 @@ const (
 	lastMinutes = 3
 	allEvery    = 20
 	// copyTimeout limits the copying from one node, and copyAtOnce the buckets in one RPC.
-	copyTime   = 30 * time.Second
-	copyAtOnce = 8
+	copyTimeout = 30 * time.Second
+	copyAtOnce  = 8
 )
 
 // Handlers returns the RPC handlers, by method name, that serve buckets to other nodes.
 func (k *Keeper) Handlers() map[string]call.Handler {
 	return map[string]call.Handler{
-		callWeights: call.HandlerOf(func(ctx context.Context, from int64) (map[sheetID]uint64, error) {
-			if err := k.ready(ctx); err != nil {
+		callWeights: call.HandlerOf(func(ctx context.Context, from int64) (map[bucketID]uint64, error) {
+			if err := k.waitLoaded(ctx); err != nil {
 				return nil, err
 			}
-			k.count(true)
+			k.countPending(true)
 			return k.store.weights(from), nil
 		}),
-		callSheets: call.HandlerOf(func(_ context.Context, ids []sheetID) (map[sheetID][]byte, error) {
-			sheets := map[sheetID][]byte{}
+		callBuckets: call.HandlerOf(func(_ context.Context, ids []bucketID) (map[bucketID][]byte, error) {
+			sheets := map[bucketID][]byte{}
 			for _, id := range ids[:min(len(ids), copyAtOnce)] {
 				sheets[id] = k.store.data(id)
 			}
@@ -47,7 +47,7 @@ func (k *Keeper) Handlers() map[string]call.Handler {
 }
 
 // waitLoaded waits until the bucket files have been loaded or ctx is done.
-func (k *Keeper) ready(ctx context.Context) error {
+func (k *Keeper) waitLoaded(ctx context.Context) error {
 	select {
 	case <-k.loaded:
 		return nil
@@ -58,7 +58,7 @@ func (k *Keeper) ready(ctx context.Context) error {
 
 // copyLoop periodically copies buckets from the other nodes until ctx is done. It compares all buckets with a
 // node that failed to respond in the previous round.
-func (k *Keeper) copyAll(ctx context.Context) {
+func (k *Keeper) copyLoop(ctx context.Context) {
 	var heard []string
 	for turn, wait := 0, time.Second; pause(ctx, wait); turn, wait = turn+1, copyEvery {
 		if turn%allEvery == 0 {
@@ -66,13 +66,13 @@ func (k *Keeper) copyAll(ctx context.Context) {
 		}
 		before := heard
 		heard = nil
-		k.count(true) // buckets that are complete here need not be copied
+		k.countPending(true) // buckets that are complete here need not be copied
 		for _, node := range k.o.Others() {
 			from := int64(0)
 			if slices.Contains(before, node) {
 				from = minuteOf(k.o.Now()) - lastMinutes
 			}
-			copying, cancel := context.WithTimeout(ctx, copyTime)
+			copying, cancel := context.WithTimeout(ctx, copyTimeout)
 			if k.copyFrom(copying, node, from) == nil {
 				heard = append(heard, node)
 			}
@@ -82,16 +82,16 @@ func (k *Keeper) copyAll(ctx context.Context) {
 }
 
 // refreshTimeout is how long a query waits for the latest counts from other nodes.
-const refreshTime = time.Second
+const refreshTimeout = time.Second
 
 // refresh updates the store before a query, with the local counts and those of the nodes that respond within
 // refreshTimeout.
 func (k *Keeper) refresh(ctx context.Context) error {
-	if err := k.ready(ctx); err != nil {
+	if err := k.waitLoaded(ctx); err != nil {
 		return err
 	}
-	k.count(true)
-	ctx, cancel := context.WithTimeout(ctx, refreshTime)
+	k.countPending(true)
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, node := range k.o.Others() {
@@ -104,24 +104,24 @@ func (k *Keeper) refresh(ctx context.Context) error {
 // copyFrom copies the buckets, starting at minute from, that have a greater weight on the other node than
 // here.
 func (k *Keeper) copyFrom(ctx context.Context, node string, from int64) error {
-	theirs, err := call.Do[int64, map[sheetID]uint64](ctx, k.o.Call, node, callWeights, from)
+	theirs, err := call.Do[int64, map[bucketID]uint64](ctx, k.o.Call, node, callWeights, from)
 	if err != nil {
 		return err
 	}
-	var better []sheetID
+	var better []bucketID
 	now := k.o.Now()
 	for id, weight := range theirs {
-		if ours, _ := k.store.weight(id); weight > ours && validID.MatchString(string(id)) && !id.outdated(now) {
+		if ours, _ := k.store.weight(id); weight > ours && validID.MatchString(string(id)) && !id.expired(now) {
 			better = append(better, id)
 		}
 	}
 	for ids := range slices.Chunk(better, copyAtOnce) {
-		sheets, err := call.Do[[]sheetID, map[sheetID][]byte](ctx, k.o.Call, node, callSheets, ids)
+		sheets, err := call.Do[[]bucketID, map[bucketID][]byte](ctx, k.o.Call, node, callBuckets, ids)
 		if err != nil {
 			return err
 		}
 		for _, id := range ids {
-			if s, err := decode(sheets[id], nothing); err == nil {
+			if s, err := decode(sheets[id], noRows); err == nil {
 				k.store.put(id, stored{s.weight, sheets[id]})
 			}
 		}

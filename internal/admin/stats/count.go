@@ -29,16 +29,16 @@ type message struct {
 
 // Limits on the counter's caches. Messages that are not cached are read from the shard's state.
 const (
-	mostMessages   = 1 << 14
-	mostRecipients = 1 << 20
-	mostNames      = 1 << 14
+	maxMessages   = 1 << 14
+	maxRecipients = 1 << 20
+	maxNames      = 1 << 14
 )
 
 // counter counts records in per-minute buckets. It is not safe for concurrent use.
 type counter struct {
 	store *store
 	// open holds the recently updated buckets.
-	open map[openKey]*openSheet
+	open map[openKey]*openBucket
 
 	messages   map[mail.MessageID]*message
 	recipients int
@@ -53,45 +53,45 @@ type openKey struct {
 
 // openBucket is a bucket that is being updated. It includes all log entries up to the index counted, and
 // possibly part of the next.
-type openSheet struct {
-	sheet
-	id      sheetID
+type openBucket struct {
+	bucket
+	id      bucketID
 	counted uint64
 }
 
 // count counts a shard's entries, ignoring records before minute from. It calls view to read the shard's state
 // at most once, because every read first flushes the state from memory, which slows down mail.
 func (c *counter) count(shard uint16, entries []entry, from int64, view func(func(state.Reader)) error) {
-	if rest := c.entries(shard, entries, from, nil, true); len(rest) > 0 {
-		if view(func(r state.Reader) { c.entries(shard, rest, from, r, false) }) != nil {
-			c.entries(shard, rest, from, nil, false)
+	if rest := c.countEntries(shard, entries, from, nil, true); len(rest) > 0 {
+		if view(func(r state.Reader) { c.countEntries(shard, rest, from, r, false) }) != nil {
+			c.countEntries(shard, rest, from, nil, false)
 		}
 	}
 }
 
 // countEntries adds entries to their buckets, skipping those that a bucket already includes. With stop, it
 // stops at the first entry about an uncached message and returns the remaining entries.
-func (c *counter) entries(shard uint16, entries []entry, from int64, r state.Reader, stop bool) []entry {
+func (c *counter) countEntries(shard uint16, entries []entry, from int64, r state.Reader, stop bool) []entry {
 	for i, e := range entries {
-		if stop && !c.knows(e.records) {
+		if stop && !c.allCached(e.records) {
 			return entries[i:]
 		}
 		for j := range e.records {
 			record := &e.records[j]
-			if !counts(record.Event) || minuteOf(record.At) < from {
-				c.learn(record)
+			if !isCounted(record.Event) || minuteOf(record.At) < from {
+				c.cacheMessage(record)
 				continue
 			}
-			m := c.messageOf(record, r)
-			s := c.sheetOf(openKey{shard, minuteOf(record.At)})
+			m := c.lookupMessage(record, r)
+			s := c.bucketFor(openKey{shard, minuteOf(record.At)})
 			if s.index < e.index {
 				s.counted, s.index = s.index, e.index
 			}
 			if e.index > s.counted && e.index == s.index {
 				s.weight++
-				c.record(&s.sheet, record, m)
+				c.countRecord(&s.bucket, record, m)
 			}
-			if m.open -= closes(record.Event); m.open <= 0 {
+			if m.open -= completedRecipients(record.Event); m.open <= 0 {
 				delete(c.messages, record.ID)
 			}
 		}
@@ -100,7 +100,7 @@ func (c *counter) entries(shard uint16, entries []entry, from int64, r state.Rea
 }
 
 // isCounted reports whether an event contributes to the statistics.
-func counts(e event.Event) bool {
+func isCounted(e event.Event) bool {
 	switch e := e.(type) {
 	case *event.Accepted, *event.Delivered, *event.Failed, *event.Expired, *event.BounceReceived, *event.ComplaintReceived:
 		return true
@@ -111,7 +111,7 @@ func counts(e event.Event) bool {
 }
 
 // completedRecipients returns the number of recipients that e delivers, fails or expires.
-func closes(e event.Event) int {
+func completedRecipients(e event.Event) int {
 	switch e := e.(type) {
 	case *event.Delivered:
 		return len(e.Recipients)
@@ -124,9 +124,9 @@ func closes(e event.Event) int {
 }
 
 // allCached reports whether the records can be counted without reading the shard's state.
-func (c *counter) knows(records []state.Record) bool {
+func (c *counter) allCached(records []state.Record) bool {
 	for i := range records {
-		if e := records[i].Event; counts(e) && e.Kind() != event.KindAccepted && c.messages[records[i].ID] == nil {
+		if e := records[i].Event; isCounted(e) && e.Kind() != event.KindAccepted && c.messages[records[i].ID] == nil {
 			return false
 		}
 	}
@@ -135,15 +135,15 @@ func (c *counter) knows(records []state.Record) bool {
 
 // bucketFor returns the open bucket for a shard and minute. A newly opened bucket continues from the stored
 // one, which may come from an earlier run or another node.
-func (c *counter) sheetOf(k openKey) *openSheet {
+func (c *counter) bucketFor(k openKey) *openBucket {
 	s := c.open[k]
 	if s == nil {
-		s = &openSheet{id: idOf(sourceMail+strconv.Itoa(int(k.shard)), k.minute)}
-		if old := c.store.read(s.id, everything); old != nil {
-			s.sheet, s.counted = *old, old.index
+		s = &openBucket{id: makeID(sourceMail+strconv.Itoa(int(k.shard)), k.minute)}
+		if old := c.store.read(s.id, allRows); old != nil {
+			s.bucket, s.counted = *old, old.index
 		}
 		if c.open == nil {
-			c.open = map[openKey]*openSheet{}
+			c.open = map[openKey]*openBucket{}
 		}
 		c.open[k] = s
 	}
@@ -155,7 +155,7 @@ func (c *counter) flush(now int64) {
 	for k, s := range c.open {
 		weight, _ := c.store.weight(s.id)
 		if s.weight > weight {
-			c.store.put(s.id, stored{s.weight, s.encode(ofMinute)})
+			c.store.put(s.id, stored{s.weight, s.encode(maxNamesPerMinute)})
 		}
 		if s.weight < weight || k.minute < now-1 {
 			delete(c.open, k)
@@ -164,10 +164,10 @@ func (c *counter) flush(now int64) {
 }
 
 // countRecord adds one record of message m to the bucket s.
-func (c *counter) record(s *sheet, r *state.Record, m *message) {
+func (c *counter) countRecord(s *bucket, r *state.Record, m *message) {
 	switch e := r.Event.(type) {
 	case *event.Accepted:
-		m.each(s, func(row *Row) {
+		m.eachOriginRow(s, func(row *Row) {
 			row[Messages]++
 			row[Recipients] += uint64(len(m.domains))
 			row[Bytes] += uint64(e.Size)
@@ -179,34 +179,34 @@ func (c *counter) record(s *sheet, r *state.Record, m *message) {
 			row[Bytes] += uint64(e.Size)
 		})
 	case *event.Delivered:
-		c.outcome(s, m, e.Recipients, e.Attempt.Host, Delivered, timeClass(r.At.Sub(m.released)))
+		c.countOutcome(s, m, e.Recipients, e.Attempt.Host, Delivered, latencyColumn(r.At.Sub(m.released)))
 	case *event.Deferred:
-		c.outcome(s, m, e.Recipients, e.Attempt.Host, Deferred)
+		c.countOutcome(s, m, e.Recipients, e.Attempt.Host, Deferred)
 	case *event.Failed:
-		c.outcome(s, m, e.Recipients, e.Attempt.Host, Failed)
+		c.countOutcome(s, m, e.Recipients, e.Attempt.Host, Failed)
 	case *event.Expired:
-		c.outcome(s, m, e.Recipients, e.Attempt.Host, Failed)
+		c.countOutcome(s, m, e.Recipients, e.Attempt.Host, Failed)
 	case *event.BounceReceived:
-		c.outcome(s, m, []uint32{e.Recipient}, "", Bounces)
+		c.countOutcome(s, m, []uint32{e.Recipient}, "", Bounces)
 	case *event.ComplaintReceived:
 		if len(e.Recipients) == 0 { // the complaint names no recipient
-			m.each(s, func(row *Row) { row[Complaints]++ })
+			m.eachOriginRow(s, func(row *Row) { row[Complaints]++ })
 		}
-		c.outcome(s, m, e.Recipients, "", Complaints)
+		c.countOutcome(s, m, e.Recipients, "", Complaints)
 	}
 }
 
 // countOutcome adds the recipients to the given columns of the rows for all mail, the message's origin, the
 // host and each recipient's domain.
-func (c *counter) outcome(s *sheet, m *message, recipients []uint32, host string, numbers ...int) {
+func (c *counter) countOutcome(s *bucket, m *message, recipients []uint32, host string, numbers ...int) {
 	add := func(row *Row, n int) {
 		for _, i := range numbers {
 			row[i] += uint64(n)
 		}
 	}
-	m.each(s, func(row *Row) { add(row, len(recipients)) })
+	m.eachOriginRow(s, func(row *Row) { add(row, len(recipients)) })
 	if host != "" {
-		add(s.row(c.name(Host, host)), len(recipients))
+		add(s.row(c.internName(Host, host)), len(recipients))
 	}
 	for _, n := range recipients {
 		if int(n) < len(m.domains) && m.domains[n] != "" {
@@ -217,7 +217,7 @@ func (c *counter) outcome(s *sheet, m *message, recipients []uint32, host string
 
 // eachOriginRow calls f with the row for all mail and the rows for the message's client, login, sender and
 // application.
-func (m *message) each(s *sheet, f func(*Row)) {
+func (m *message) eachOriginRow(s *bucket, f func(*Row)) {
 	f(s.row(Name{}))
 	for _, n := range m.from {
 		if n.Text != "" {
@@ -244,12 +244,12 @@ func (m *message) eachDomain(f func(domain string, recipients int)) {
 
 // lookupMessage returns the attributes of a record's message. On a cache miss it reads the history from r,
 // which may be nil. An unknown message has no names.
-func (c *counter) messageOf(record *state.Record, r state.Reader) *message {
-	c.learn(record)
+func (c *counter) lookupMessage(record *state.Record, r state.Reader) *message {
+	c.cacheMessage(record)
 	if c.messages[record.ID] == nil && r != nil {
 		history, _ := state.History(r, record.ID)
 		for i := range history {
-			c.learn(&history[i])
+			c.cacheMessage(&history[i])
 		}
 	}
 	if m := c.messages[record.ID]; m != nil {
@@ -259,30 +259,30 @@ func (c *counter) messageOf(record *state.Record, r state.Reader) *message {
 }
 
 // cacheMessage updates the message cache from an Accepted, Expanded or Edited record.
-func (c *counter) learn(r *state.Record) {
+func (c *counter) cacheMessage(r *state.Record) {
 	a, ok := r.Event.(*event.Accepted)
 	if !ok {
 		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
-			c.extend(r)
+			c.addRecipients(r)
 		}
 		return
 	}
-	if c.recipients += len(a.Envelope.Recipients); c.messages == nil || len(c.messages) >= mostMessages || c.recipients > mostRecipients {
+	if c.recipients += len(a.Envelope.Recipients); c.messages == nil || len(c.messages) >= maxMessages || c.recipients > maxRecipients {
 		c.messages, c.recipients = map[mail.MessageID]*message{}, len(a.Envelope.Recipients)
 	}
-	m := &message{released: r.At, from: c.senders(a), open: len(a.Envelope.Recipients)}
+	m := &message{released: r.At, from: c.originNames(a), open: len(a.Envelope.Recipients)}
 	if a.Due.After(r.At) {
 		m.released = a.Due
 	}
 	for i := range a.Envelope.Recipients {
-		m.domains = append(m.domains, c.name(Domain, a.Envelope.Recipients[i].Address.Domain).Text)
+		m.domains = append(m.domains, c.internName(Domain, a.Envelope.Recipients[i].Address.Domain).Text)
 	}
 	c.messages[mail.MessageID(strings.Clone(string(r.ID)))] = m
 }
 
 // addRecipients adds the new recipients of an Expanded or Edited record to a cached message. A message read
 // from the state may already have them, so the list is first cut to the length that the event records.
-func (c *counter) extend(r *state.Record) {
+func (c *counter) addRecipients(r *state.Record) {
 	m := c.messages[r.ID]
 	if m == nil {
 		return
@@ -293,12 +293,12 @@ func (c *counter) extend(r *state.Record) {
 	case *event.Expanded:
 		before = e.Count
 		for i := range e.Into {
-			more = append(more, c.name(Domain, e.Into[i].Address.Domain).Text)
+			more = append(more, c.internName(Domain, e.Into[i].Address.Domain).Text)
 		}
 	case *event.Edited:
 		before = e.Count
 		for i := range e.Add {
-			more = append(more, c.name(Domain, e.Add[i].Address.Domain).Text)
+			more = append(more, c.internName(Domain, e.Add[i].Address.Domain).Text)
 		}
 	}
 	if before > 0 && int(before) < len(m.domains) {
@@ -310,18 +310,18 @@ func (c *counter) extend(r *state.Record) {
 }
 
 // originNames returns the client, login, sender and application of an accepted message.
-func (c *counter) senders(a *event.Accepted) [4]Name {
-	return [4]Name{c.name(Client, a.Client.IP), c.name(Login, a.Client.Login), c.name(Sender, a.Envelope.From.String()), c.name(App, a.Application.Name)}
+func (c *counter) originNames(a *event.Accepted) [4]Name {
+	return [4]Name{c.internName(Client, a.Client.IP), c.internName(Login, a.Client.Login), c.internName(Sender, a.Envelope.From.String()), c.internName(App, a.Application.Name)}
 }
 
 // internName is like NameOf, but returns an interned copy of the text.
-func (c *counter) name(k Kind, text string) Name {
+func (c *counter) internName(k Kind, text string) Name {
 	if text == "" {
 		return Name{Kind: k}
 	}
 	known, ok := c.names[text]
 	if !ok {
-		if c.names == nil || len(c.names) >= mostNames {
+		if c.names == nil || len(c.names) >= maxNames {
 			c.names = map[string]string{}
 		}
 		text = strings.Clone(text)
@@ -337,5 +337,5 @@ func NameOf(k Kind, text string) Name {
 		return Name{}
 	}
 	text = mail.Fold(text)
-	return Name{k, strings.ToValidUTF8(text[:min(len(text), longestName)], "")}
+	return Name{k, strings.ToValidUTF8(text[:min(len(text), maxNameBytes)], "")}
 }

@@ -33,7 +33,7 @@ const (
 	saveEvery  = 30 * time.Second
 	// maxWaiting limits the records waiting to be counted. Further records are dropped here and counted by
 	// other replicas.
-	mostWaiting = 128 << 10
+	maxWaiting = 128 << 10
 )
 
 // Keeper maintains one node's copy of the cluster's statistics. Its methods are safe for concurrent use.
@@ -45,11 +45,11 @@ type Keeper struct {
 
 	// mu guards applied and waiting. Hold it only briefly, because applying mail blocks on it.
 	mu      sync.Mutex
-	folded  map[uint16][]entry
+	applied map[uint16][]entry
 	waiting int
 
-	refusing sync.Mutex       // guards refused
-	refused  map[int64]*sheet // by minute
+	refusing sync.Mutex        // guards refused
+	refused  map[int64]*bucket // by minute
 
 	counting sync.Mutex // guards counter
 	counter  counter
@@ -59,16 +59,16 @@ type Keeper struct {
 // New returns a Keeper. Its files are not loaded until Run.
 func New(o Options) *Keeper {
 	s := newStore(o.Dir)
-	return &Keeper{o: o, store: s, counter: counter{store: s}, loaded: make(chan struct{}), folded: map[uint16][]entry{}, refused: map[int64]*sheet{}}
+	return &Keeper{o: o, store: s, counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, refused: map[int64]*bucket{}}
 }
 
 // Folded queues the records of an applied log entry for counting. They are read later, and are not modified.
 func (k *Keeper) Folded(shard uint16, index uint64, records []state.Record) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.waiting < mostWaiting {
+	if k.waiting < maxWaiting {
 		k.waiting += len(records)
-		k.folded[shard] = append(k.folded[shard], entry{index, records})
+		k.applied[shard] = append(k.applied[shard], entry{index, records})
 	}
 }
 
@@ -79,7 +79,7 @@ func (k *Keeper) Refused(names ...Name) {
 	defer k.refusing.Unlock()
 	s := k.refused[minute]
 	if s == nil {
-		s = new(sheet)
+		s = new(bucket)
 		k.refused[minute] = s
 	}
 	s.weight++
@@ -100,7 +100,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		k.o.Log.Warn("failed to read chart statistics; copying them from other nodes", "error", err)
 	}
 	var all sync.WaitGroup
-	for name, f := range map[string]func(context.Context){"sampling": k.sample, "copying": k.copyAll, "saving": k.saveAll, "counting": k.countAll} {
+	for name, f := range map[string]func(context.Context){"sampling": k.sampleLoop, "copying": k.copyLoop, "saving": k.saveLoop, "counting": k.countLoop} {
 		all.Go(func() {
 			for panics.Try(k.o.Log, name+" chart statistics", func() { f(ctx) }) != nil && pause(ctx, time.Minute) {
 			}
@@ -114,20 +114,20 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // countLoop counts the queued records every countEvery until ctx is done.
-func (k *Keeper) countAll(ctx context.Context) {
+func (k *Keeper) countLoop(ctx context.Context) {
 	for pause(ctx, countEvery) {
-		k.count(false)
+		k.countPending(false)
 	}
 }
 
 // countPending counts the records queued by Folded. With flush, it also saves all counts to the store.
-func (k *Keeper) count(flush bool) {
+func (k *Keeper) countPending(flush bool) {
 	k.counting.Lock()
 	defer k.counting.Unlock()
 	now := minuteOf(k.o.Now())
 	k.mu.Lock()
-	folded := k.folded
-	k.folded, k.waiting = map[uint16][]entry{}, 0
+	folded := k.applied
+	k.applied, k.waiting = map[uint16][]entry{}, 0
 	k.mu.Unlock()
 	for shard, entries := range folded {
 		k.counter.count(shard, entries, hourOf(now)-minutesKept, func(f func(state.Reader)) error { return k.o.View(shard, f) })
@@ -144,7 +144,7 @@ func (k *Keeper) SaveRefused() {
 	select {
 	case <-k.loaded:
 		k.flushRefused(minuteOf(k.o.Now()))
-		_ = k.store.save(func(sheetID) bool { return false }, sourceRefused) // Run logs disk errors
+		_ = k.store.save(func(bucketID) bool { return false }, sourceRefused) // Run logs disk errors
 	default:
 	}
 }
@@ -155,9 +155,9 @@ func (k *Keeper) flushRefused(now int64) {
 	k.refusing.Lock()
 	defer k.refusing.Unlock()
 	for minute, s := range k.refused {
-		id := idOf(sourceRefused+strconv.FormatUint(k.o.Process, 10), minute)
+		id := makeID(sourceRefused+strconv.FormatUint(k.o.Process, 10), minute)
 		if weight, _ := k.store.weight(id); s.weight > weight {
-			k.store.put(id, stored{s.weight, s.encode(ofMinute)})
+			k.store.put(id, stored{s.weight, s.encode(maxNamesPerMinute)})
 		}
 		if minute < now-1 {
 			delete(k.refused, minute)
@@ -166,7 +166,7 @@ func (k *Keeper) flushRefused(now int64) {
 }
 
 // saveLoop calls save every saveEvery until ctx is done. It logs only the first of consecutive failures.
-func (k *Keeper) saveAll(ctx context.Context) {
+func (k *Keeper) saveLoop(ctx context.Context) {
 	for failing := false; pause(ctx, saveEvery); {
 		err := k.save()
 		if err != nil && !failing {
@@ -179,9 +179,9 @@ func (k *Keeper) saveAll(ctx context.Context) {
 // save sums the completed hours, then writes the changed buckets to disk and deletes the expired ones.
 func (k *Keeper) save() error {
 	now := k.o.Now()
-	k.count(true)
-	k.addHours(hourOf(minuteOf(now)))
-	return k.store.save(func(id sheetID) bool { return id.outdated(now) }, "")
+	k.countPending(true)
+	k.sumHours(hourOf(minuteOf(now)))
+	return k.store.save(func(id bucketID) bool { return id.expired(now) }, "")
 }
 
 // pause sleeps for d. It returns false if ctx is done first.

@@ -29,27 +29,27 @@ type sampler struct {
 // census counts a shard's queued messages by name.
 type census struct {
 	// done is the last complete scan. inProgress is the current one, which has reached the message after.
-	done, going *sheet
-	after       mail.MessageID
-	ended       time.Time
+	done, inProgress *bucket
+	after            mail.MessageID
+	ended            time.Time
 }
 
 // sampleLoop scans the queues and records their lengths until ctx is done.
-func (k *Keeper) sample(ctx context.Context) {
+func (k *Keeper) sampleLoop(ctx context.Context) {
 	s := sampler{shards: map[uint16]*census{}}
 	var next time.Time // earliest time of the next scan
 	for noted := (time.Time{}); ; {
 		shards := k.o.Shards()
 		if began := time.Now(); !began.Before(next) {
 			for _, shard := range shards {
-				s.read(k, shard)
+				s.scanBatch(k, shard)
 			}
 			next = time.Now().Add(min(restFactor*time.Since(began), time.Minute))
 		}
 		if time.Since(noted) >= sampleEvery {
 			noted = time.Now()
 			for _, shard := range shards {
-				s.note(k, shard)
+				s.recordLength(k, shard)
 			}
 		}
 		for shard := range s.shards {
@@ -64,10 +64,10 @@ func (k *Keeper) sample(ctx context.Context) {
 }
 
 // scanBatch advances the census of a shard by up to readAtOnce messages.
-func (s *sampler) read(k *Keeper, shard uint16) {
+func (s *sampler) scanBatch(k *Keeper, shard uint16) {
 	c := s.shards[shard]
 	if c == nil {
-		c = &census{done: new(sheet), going: new(sheet)}
+		c = &census{done: new(bucket), inProgress: new(bucket)}
 		s.shards[shard] = c
 	}
 	if c.after == "" && time.Since(c.ended) < sampleEvery {
@@ -77,27 +77,27 @@ func (s *sampler) read(k *Keeper, shard uint16) {
 		left := readAtOnce
 		state.Open(r, c.after, func(id mail.MessageID) bool {
 			if m, ok := state.Load(r, id); ok {
-				s.waits(c.going, m)
+				s.countQueued(c.inProgress, m)
 			}
 			c.after = id
 			left--
 			return left > 0
 		})
 		if left > 0 {
-			*c = census{done: c.going, going: new(sheet), ended: time.Now()}
+			*c = census{done: c.inProgress, inProgress: new(bucket), ended: time.Now()}
 		}
 	})
 }
 
 // countQueued counts a queued message once under each of its names.
-func (s *sampler) waits(to *sheet, m *state.Message) {
+func (s *sampler) countQueued(to *bucket, m *state.Message) {
 	names := map[Name]bool{}
-	for _, n := range s.senders(&m.Accepted) {
+	for _, n := range s.originNames(&m.Accepted) {
 		names[n] = true
 	}
 	for i := range m.Recipients {
 		if r := &m.Recipients[i]; r.Phase.Open() {
-			names[s.name(Domain, r.Address.Domain)], names[s.name(Host, r.Host)] = true, true
+			names[s.internName(Domain, r.Address.Domain)], names[s.internName(Host, r.Host)] = true, true
 		}
 	}
 	for n := range names {
@@ -109,8 +109,8 @@ func (s *sampler) waits(to *sheet, m *state.Message) {
 
 // recordLength stores the length of a shard's queue for the current minute. The bucket's weight favors the
 // replica that is furthest along in the log.
-func (s *sampler) note(k *Keeper, shard uint16) {
-	var one sheet
+func (s *sampler) recordLength(k *Keeper, shard uint16) {
+	var one bucket
 	var total uint64
 	if k.o.View(shard, func(r state.Reader) {
 		total, one.weight = state.Count(r).Messages, uint64(max(state.LastTime(r).UnixMilli(), 1))
@@ -121,5 +121,5 @@ func (s *sampler) note(k *Keeper, shard uint16) {
 		one.add(c.done, func(to, counted *Row) { to[Queue] = min(counted[Queue], total) })
 	}
 	*one.row(Name{}) = Row{Queue: total, Sampled: 1}
-	k.store.put(idOf(sourceQueue+strconv.Itoa(int(shard)), minuteOf(k.o.Now())), stored{one.weight, one.encode(ofMinute)})
+	k.store.put(makeID(sourceQueue+strconv.Itoa(int(shard)), minuteOf(k.o.Now())), stored{one.weight, one.encode(maxNamesPerMinute)})
 }

@@ -20,12 +20,12 @@ func SpanOf(name string) (Span, bool) {
 }
 
 // firstMinute returns the Unix minute at which the span starts if it ends at now.
-func (s Span) first(now time.Time) int64 {
+func (s Span) firstMinute(now time.Time) int64 {
 	return minuteOf(now.Truncate(s.Step).Add(-time.Duration(s.Steps-1) * s.Step))
 }
 
 // stepMinutes returns the length of a step in minutes.
-func (s Span) minutes() int64 { return int64(s.Step / time.Minute) }
+func (s Span) stepMinutes() int64 { return int64(s.Step / time.Minute) }
 
 // Series holds the counts of one name, one row per step.
 type Series struct {
@@ -42,10 +42,10 @@ func (k *Keeper) Series(ctx context.Context, n Name, span Span) (Series, error) 
 	if err := k.refresh(ctx); err != nil {
 		return Series{}, err
 	}
-	first := span.first(now)
+	first := span.firstMinute(now)
 	out := Series{Since: time.Unix(60*first, 0), AsOf: now, Rows: make([]Row, span.Steps)}
 	wanted := func(kind Kind, text []byte) bool { return kind == All || kind == n.Kind && string(text) == n.Text }
-	k.steps(first, span, wanted, func(i int, s *sheet) {
+	k.eachStep(first, span, wanted, func(i int, s *bucket) {
 		if r := s.rows[n.Kind][n.Text]; r != nil {
 			out.Rows[i] = *r
 		}
@@ -69,14 +69,14 @@ func (k *Keeper) Totals(ctx context.Context, kind Kind, span Span) (Totals, erro
 	if err := k.refresh(ctx); err != nil {
 		return Totals{}, err
 	}
-	sum := func(first int64) (all sheet) {
-		k.steps(first, span, func(other Kind, _ []byte) bool { return other == kind }, func(_ int, s *sheet) { all.add(s, (*Row).Add) })
+	sum := func(first int64) (all bucket) {
+		k.eachStep(first, span, func(other Kind, _ []byte) bool { return other == kind }, func(_ int, s *bucket) { all.add(s, (*Row).Add) })
 		return all
 	}
-	first := span.first(now)
+	first := span.firstMinute(now)
 	present := sum(first)
 	out := Totals{Since: time.Unix(60*first, 0), AsOf: now, Now: present.rows[kind], Partial: present.partial&(1<<kind) != 0}
-	if length := int64(span.Steps) * span.minutes(); 2*length <= hoursKept {
+	if length := int64(span.Steps) * span.stepMinutes(); 2*length <= hoursKept {
 		before := sum(first - length)
 		if out.Before = before.rows[kind]; out.Before == nil {
 			out.Before = map[string]*Row{}
@@ -87,38 +87,38 @@ func (k *Keeper) Totals(ctx context.Context, kind Kind, span Span) (Totals, erro
 
 // eachStep calls f with the wanted rows of each step of a span that starts at minute first. It may skip steps
 // that have no data.
-func (k *Keeper) steps(first int64, span Span, wanted func(Kind, []byte) bool, f func(step int, s *sheet)) {
+func (k *Keeper) eachStep(first int64, span Span, wanted func(Kind, []byte) bool, f func(step int, s *bucket)) {
 	if span.Step == time.Minute {
-		k.minutes(first, span.Steps, wanted, f)
+		k.eachMinute(first, span.Steps, wanted, f)
 		return
 	}
-	k.addHours(math.MaxInt64)
+	k.sumHours(math.MaxInt64)
 	for i := range span.Steps {
-		if s := k.store.read(idOf(sourceHour, first+60*int64(i)), wanted); s != nil {
+		if s := k.store.read(makeID(sourceHour, first+60*int64(i)), wanted); s != nil {
 			f(i, s)
 		}
 	}
 }
 
 // carryMinutes is how long a queue length remains valid if no newer one was recorded.
-const carried = 2
+const carryMinutes = 2
 
 // eachMinute calls f for up to count minutes starting at first, with the sum of the buckets of all sources.
-func (k *Keeper) minutes(first int64, count int, wanted func(Kind, []byte) bool, f func(step int, s *sheet)) {
-	ids := map[int64][]sheetID{}
-	for id := range k.store.weights(first - carried) {
+func (k *Keeper) eachMinute(first int64, count int, wanted func(Kind, []byte) bool, f func(step int, s *bucket)) {
+	ids := map[int64][]bucketID{}
+	for id := range k.store.weights(first - carryMinutes) {
 		if source, minute := id.parts(); source != sourceHour {
 			ids[minute] = append(ids[minute], id)
 		}
 	}
 	type sample struct {
-		*sheet
+		*bucket
 		minute int64
 	}
 	queues := map[string]sample{}
 	end := min(first+int64(count), minuteOf(k.o.Now())+1)
-	for minute := first - carried; minute < end; minute++ {
-		var sum sheet
+	for minute := first - carryMinutes; minute < end; minute++ {
+		var sum bucket
 		for _, id := range ids[minute] {
 			switch s := k.store.read(id, wanted); {
 			case s == nil:
@@ -132,8 +132,8 @@ func (k *Keeper) minutes(first int64, count int, wanted func(Kind, []byte) bool,
 			}
 		}
 		for _, s := range queues {
-			if minute-s.minute <= carried {
-				sum.add(s.sheet, func(to, more *Row) { to[Queue], to[Sampled] = to[Queue]+more[Queue], more[Sampled] })
+			if minute-s.minute <= carryMinutes {
+				sum.add(s.bucket, func(to, more *Row) { to[Queue], to[Sampled] = to[Queue]+more[Queue], more[Sampled] })
 			}
 		}
 		if minute >= first {
@@ -143,15 +143,15 @@ func (k *Keeper) minutes(first int64, count int, wanted func(Kind, []byte) bool,
 }
 
 // sumHours recomputes the hourly buckets that start before the given minute and contain a changed minute.
-func (k *Keeper) addHours(before int64) {
+func (k *Keeper) sumHours(before int64) {
 	k.adding.Lock()
 	defer k.adding.Unlock()
 	for _, hour := range k.store.takeChanged(before) {
-		var sum sheet
-		k.minutes(hour, 60, everything, func(_ int, s *sheet) {
+		var sum bucket
+		k.eachMinute(hour, 60, allRows, func(_ int, s *bucket) {
 			sum.add(s, (*Row).Add)
 			sum.weight += s.weight
 		})
-		k.store.put(idOf(sourceHour, hour), stored{sum.weight, sum.encode(ofHour)})
+		k.store.put(makeID(sourceHour, hour), stored{sum.weight, sum.encode(maxNamesPerHour)})
 	}
 }

@@ -73,7 +73,7 @@ func (r *Row) Add(other *Row) {
 }
 
 // latencyColumn returns the histogram column for a delivery that took the given time.
-func timeClass(took time.Duration) int {
+func latencyColumn(took time.Duration) int {
 	return min(times+bits.Len64(uint64(max(took-1, 0)/shortest)), numbers-1)
 }
 
@@ -93,22 +93,22 @@ func (r *Row) Within(share float64) time.Duration {
 }
 
 // activity returns the total by which names are ranked when there are too many to keep.
-func (r *Row) size() uint64 {
+func (r *Row) activity() uint64 {
 	return r[Recipients] + r[Delivered] + r[Deferred] + r[Failed] + r[Refused] + r[Bounces] + r[Complaints] + r[Queue]
 }
 
 // The number of names of each kind that a stored bucket keeps. A bucket in memory holds up to twice
 // maxNamesPerHour.
 const (
-	ofMinute = 200
-	ofHour   = 1000
+	maxNamesPerMinute = 200
+	maxNamesPerHour   = 1000
 )
 
 // maxNameBytes is the maximum length of a name, the same as that of an SMTP address.
-const longestName = 254
+const maxNameBytes = 254
 
 // bucket holds the rows of one source for one minute, or of all sources for one hour.
-type sheet struct {
+type bucket struct {
 	// weight increases as the bucket becomes more complete. index is the last log entry that it includes.
 	weight, index uint64
 	// partial has a bit set for each kind from which names were dropped.
@@ -118,14 +118,14 @@ type sheet struct {
 
 // row returns the row for n, creating it if necessary. If the kind has too many names, it first drops the
 // least active half.
-func (s *sheet) row(n Name) *Row {
+func (s *bucket) row(n Name) *Row {
 	r := s.rows[n.Kind][n.Text]
 	if r == nil {
 		if s.rows[n.Kind] == nil {
 			s.rows[n.Kind] = map[string]*Row{}
 		}
-		if len(s.rows[n.Kind]) >= 2*ofHour {
-			for _, text := range s.ranked(n.Kind)[ofHour:] {
+		if len(s.rows[n.Kind]) >= 2*maxNamesPerHour {
+			for _, text := range s.rankedNames(n.Kind)[maxNamesPerHour:] {
 				delete(s.rows[n.Kind], text)
 			}
 			s.partial |= 1 << n.Kind
@@ -137,14 +137,14 @@ func (s *sheet) row(n Name) *Row {
 }
 
 // rankedNames returns the names of a kind, most active first.
-func (s *sheet) ranked(k Kind) []string {
+func (s *bucket) rankedNames(k Kind) []string {
 	type sized struct {
 		text string
 		size uint64
 	}
 	all := make([]sized, 0, len(s.rows[k]))
 	for text, r := range s.rows[k] {
-		all = append(all, sized{text, r.size()})
+		all = append(all, sized{text, r.activity()})
 	}
 	slices.SortFunc(all, func(a, b sized) int { return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.text, b.text)) })
 	names := make([]string, len(all))
@@ -162,7 +162,7 @@ const format = 1
 var errDamaged = errors.New("the statistics record is corrupt or was written by a newer version")
 
 // encode serializes the bucket, keeping only the given number of the most active names of each kind.
-func (s *sheet) encode(most int) []byte {
+func (s *bucket) encode(most int) []byte {
 	partial := s.partial
 	for k := range kinds {
 		if len(s.rows[k]) > most {
@@ -171,7 +171,7 @@ func (s *sheet) encode(most int) []byte {
 	}
 	b := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint([]byte{format}, s.weight), s.index), partial)
 	for k := range kinds {
-		names := s.ranked(k)
+		names := s.rankedNames(k)
 		for _, text := range names[:min(len(names), most)] {
 			b = append(binary.AppendUvarint(append(b, byte(k)), uint64(len(text))), text...)
 			var present uint64
@@ -191,7 +191,7 @@ func (s *sheet) encode(most int) []byte {
 }
 
 // decode parses a stored bucket, keeping only the rows for which wanted returns true.
-func decode(b []byte, wanted func(k Kind, text []byte) bool) (*sheet, error) {
+func decode(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, error) {
 	end := len(b) - crc32.Size
 	if end < 1 || b[0] != format || binary.BigEndian.Uint32(b[end:]) != crc32.ChecksumIEEE(b[:end]) {
 		return nil, errDamaged
@@ -203,7 +203,7 @@ func decode(b []byte, wanted func(k Kind, text []byte) bool) (*sheet, error) {
 		b = b[max(size, 0):]
 		return n
 	}
-	s := &sheet{weight: next(), index: next(), partial: next()}
+	s := &bucket{weight: next(), index: next(), partial: next()}
 	for len(b) > 0 && !broken {
 		k, length := next(), next()
 		if k >= uint64(kinds) || length > uint64(len(b)) {
@@ -228,13 +228,13 @@ func decode(b []byte, wanted func(k Kind, text []byte) bool) (*sheet, error) {
 }
 
 // allRows is a filter for decode that keeps every row.
-func everything(Kind, []byte) bool { return true }
+func allRows(Kind, []byte) bool { return true }
 
 // noRows is a filter for decode that keeps only the bucket's header.
-func nothing(Kind, []byte) bool { return false }
+func noRows(Kind, []byte) bool { return false }
 
 // add merges other into s, calling each to combine every pair of rows.
-func (s *sheet) add(other *sheet, each func(to, more *Row)) {
+func (s *bucket) add(other *bucket, each func(to, more *Row)) {
 	s.partial |= other.partial
 	for k := range kinds {
 		for text, r := range other.rows[k] {

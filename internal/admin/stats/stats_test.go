@@ -90,7 +90,7 @@ func (w *world) fold(name string, first, last int) {
 			w.keepers[name].Folded(1, e.index, e.records)
 		}
 	}
-	w.keepers[name].count(false)
+	w.keepers[name].countPending(false)
 }
 
 // total is the sum of a name's series, as a node has it.
@@ -204,10 +204,10 @@ func TestNamesAreBounded(t *testing.T) {
 	}
 	span, _ := SpanOf("hour")
 	totals, err := k.Totals(t.Context(), Sender, span)
-	if late := totals.Now["late@us.example"]; err != nil || !totals.Partial || len(totals.Now) > ofMinute || late == nil || late[Messages] != 600 {
+	if late := totals.Now["late@us.example"]; err != nil || !totals.Partial || len(totals.Now) > maxNamesPerMinute || late == nil || late[Messages] != 600 {
 		t.Errorf("%d names, partial %t, the late one %v, %v", len(totals.Now), totals.Partial, late, err)
 	}
-	if size := len(k.store.data(idOf("mail-1", minuteOf(w.now)))); size > 16<<10 || w.total("n1", Name{}, "hour")[Messages] != 12_000 {
+	if size := len(k.store.data(makeID("mail-1", minuteOf(w.now)))); size > 16<<10 || w.total("n1", Name{}, "hour")[Messages] != 12_000 {
 		t.Errorf("the sheet has %d octets, and %d messages", size, w.total("n1", Name{}, "hour")[Messages])
 	}
 }
@@ -215,9 +215,9 @@ func TestNamesAreBounded(t *testing.T) {
 func TestQueuesOfShardsAreAdded(t *testing.T) {
 	w := newWorld(t, "n1")
 	note := func(shard, ago int, length uint64) {
-		s := sheet{weight: 1}
+		s := bucket{weight: 1}
 		*s.row(Name{}) = Row{Queue: length, Sampled: 1}
-		w.keepers["n1"].store.put(idOf(fmt.Sprint(sourceQueue, shard), minuteOf(w.now)-int64(ago)), stored{1, s.encode(ofMinute)})
+		w.keepers["n1"].store.put(makeID(fmt.Sprint(sourceQueue, shard), minuteOf(w.now)-int64(ago)), stored{1, s.encode(maxNamesPerMinute)})
 	}
 	note(1, 6, 50)
 	note(1, 1, 5)
@@ -240,11 +240,11 @@ func TestDamagedSheetIsCopiedAgain(t *testing.T) {
 	w.fold("n1", 1, 3)
 	w.fold("n2", 1, 3)
 	w.must(w.keepers["n1"].save())
-	file := filepath.Join(w.dir, "n1", string(idOf("mail-1", minuteOf(w.now))))
+	file := filepath.Join(w.dir, "n1", string(makeID("mail-1", minuteOf(w.now))))
 	data, err := os.ReadFile(file)
 	w.must(err)
 	for i := range data {
-		if _, err := decode(data[:i], everything); err == nil {
+		if _, err := decode(data[:i], allRows); err == nil {
 			t.Errorf("the first %d octets pass for a sheet", i)
 		}
 	}

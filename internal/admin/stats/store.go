@@ -21,17 +21,17 @@ const (
 )
 
 // bucketID names a bucket and its file: the source, a dot, and the Unix minute at which it starts.
-type sheetID string
+type bucketID string
 
 var validID = regexp.MustCompile(`^(hour|(mail|queue|refused)-[0-9]{1,20})\.[0-9]{1,10}$`)
 
 // makeID returns the ID of a source's bucket for a minute.
-func idOf(source string, minute int64) sheetID {
-	return sheetID(source + "." + strconv.FormatInt(minute, 10))
+func makeID(source string, minute int64) bucketID {
+	return bucketID(source + "." + strconv.FormatInt(minute, 10))
 }
 
 // parts splits id into its source and minute.
-func (id sheetID) parts() (source string, minute int64) {
+func (id bucketID) parts() (source string, minute int64) {
 	source, number, _ := strings.Cut(string(id), ".")
 	minute, _ = strconv.ParseInt(number, 10, 64) // IDs have been validated
 	return source, minute
@@ -50,7 +50,7 @@ const (
 )
 
 // expired reports whether the bucket is past its retention period at now.
-func (id sheetID) outdated(now time.Time) bool {
+func (id bucketID) expired(now time.Time) bool {
 	source, minute := id.parts()
 	if source == sourceHour {
 		return minute < hourOf(minuteOf(now))-hoursKept
@@ -63,8 +63,8 @@ type store struct {
 	dir    string
 	saving sync.Mutex // held while files are written
 
-	mu     sync.Mutex // guards the maps; not held during file I/O
-	sheets map[sheetID]stored
+	mu      sync.Mutex // guards the maps; not held during file I/O
+	buckets map[bucketID]stored
 	// changed holds the hours whose sums are out of date.
 	changed map[int64]bool
 }
@@ -76,7 +76,7 @@ type stored struct {
 }
 
 func newStore(dir string) *store {
-	return &store{dir: dir, sheets: map[sheetID]stored{}, changed: map[int64]bool{}}
+	return &store{dir: dir, buckets: map[bucketID]stored{}, changed: map[int64]bool{}}
 }
 
 // load indexes the bucket files. It deletes unreadable files, since other nodes have copies.
@@ -87,43 +87,43 @@ func (s *store) load() error {
 	files, err := os.ReadDir(s.dir)
 	for _, f := range files {
 		data, _ := os.ReadFile(filepath.Join(s.dir, f.Name())) // on failure, decode fails too
-		one, unread := decode(data, nothing)
+		one, unread := decode(data, noRows)
 		if unread != nil || !validID.MatchString(f.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(s.dir, f.Name())))
 			continue
 		}
-		s.put(sheetID(f.Name()), stored{weight: one.weight})
+		s.put(bucketID(f.Name()), stored{weight: one.weight})
 	}
 	return err
 }
 
 // put stores a bucket, unless the stored version has at least the same weight.
-func (s *store) put(id sheetID, one stored) {
+func (s *store) put(id bucketID, one stored) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old, ok := s.sheets[id]; ok && old.weight >= one.weight {
+	if old, ok := s.buckets[id]; ok && old.weight >= one.weight {
 		return
 	}
-	s.sheets[id] = one
+	s.buckets[id] = one
 	if source, minute := id.parts(); source != sourceHour {
 		s.changed[hourOf(minute)] = true
 	}
 }
 
 // weight returns the weight of a bucket, and whether it exists.
-func (s *store) weight(id sheetID) (weight uint64, ok bool) {
+func (s *store) weight(id bucketID) (weight uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one, ok := s.sheets[id]
+	one, ok := s.buckets[id]
 	return one.weight, ok
 }
 
 // weights returns the weights of the buckets that start at or after minute from.
-func (s *store) weights(from int64) map[sheetID]uint64 {
+func (s *store) weights(from int64) map[bucketID]uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := map[sheetID]uint64{}
-	for id, one := range s.sheets {
+	all := map[bucketID]uint64{}
+	for id, one := range s.buckets {
 		if _, minute := id.parts(); minute >= from {
 			all[id] = one.weight
 		}
@@ -132,9 +132,9 @@ func (s *store) weights(from int64) map[sheetID]uint64 {
 }
 
 // data returns an encoded bucket from memory or disk, or nil if there is none.
-func (s *store) data(id sheetID) []byte {
+func (s *store) data(id bucketID) []byte {
 	s.mu.Lock()
-	one, ok := s.sheets[id]
+	one, ok := s.buckets[id]
 	s.mu.Unlock()
 	if !ok || one.data != nil {
 		return one.data
@@ -145,13 +145,13 @@ func (s *store) data(id sheetID) []byte {
 
 // read returns the wanted rows of a bucket, or nil if it is missing or corrupt. A corrupt file is dropped from
 // the index so that it is copied from another node.
-func (s *store) read(id sheetID, wanted func(Kind, []byte) bool) *sheet {
+func (s *store) read(id bucketID, wanted func(Kind, []byte) bool) *bucket {
 	one, err := decode(s.data(id), wanted)
 	if err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.sheets[id].data == nil {
-			delete(s.sheets, id)
+		if s.buckets[id].data == nil {
+			delete(s.buckets, id)
 		}
 	}
 	return one
@@ -172,19 +172,19 @@ func (s *store) takeChanged(before int64) (hours []int64) {
 
 // save writes the new buckets and deletes the outdated ones whose IDs have the prefix sources. It does not
 // fsync, because other nodes have copies.
-func (s *store) save(outdated func(sheetID) bool, sources string) (err error) {
+func (s *store) save(outdated func(bucketID) bool, sources string) (err error) {
 	s.saving.Lock()
 	defer s.saving.Unlock()
-	var gone []sheetID
-	fresh := map[sheetID]stored{}
+	var gone []bucketID
+	fresh := map[bucketID]stored{}
 	s.mu.Lock()
-	for id, one := range s.sheets {
+	for id, one := range s.buckets {
 		if !strings.HasPrefix(string(id), sources) {
 			continue
 		}
 		if outdated(id) {
 			gone = append(gone, id)
-			delete(s.sheets, id)
+			delete(s.buckets, id)
 		} else if one.data != nil {
 			fresh[id] = one
 		}
@@ -205,8 +205,8 @@ func (s *store) save(outdated func(sheetID) bool, sources string) (err error) {
 			return errors.Join(err, fmt.Errorf("write %s: %w", id, e))
 		}
 		s.mu.Lock()
-		if s.sheets[id].weight == one.weight {
-			s.sheets[id] = stored{weight: one.weight}
+		if s.buckets[id].weight == one.weight {
+			s.buckets[id] = stored{weight: one.weight}
 		}
 		s.mu.Unlock()
 	}
