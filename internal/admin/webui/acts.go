@@ -15,20 +15,20 @@ import (
 	"quorumta/mail"
 )
 
-// deed is what somebody can do with messages.
+// messageAction is an operation that a user can apply to messages.
 type deed struct {
-	// Verb is on buttons, done is what has happened to a message.
+	// verb is the button label, and done its past tense.
 	verb, done string
-	// means says what happens, and whether it can be undone.
+	// effect explains what the action does and whether it can be undone.
 	means string
 	grave bool
-	// why: a reason has to be given; hint says who reads it.
+	// needsReason makes a reason mandatory, and hint says who will read it.
 	why  bool
 	hint string
 	do   func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error
 }
 
-// deeds are those by their names in URLs.
+// messageActions maps the names used in URLs to actions.
 var deeds = map[string]deed{
 	"retry": {
 		verb: "Retry", done: "Retried", means: "Delivery is attempted now. Delay warning and expiry times do not change. Mail for an unreachable server is sent once the server is back, and held mail stays on hold.",
@@ -82,15 +82,17 @@ var deeds = map[string]deed{
 	},
 }
 
-// order is how they are offered.
+// actionOrder is the order in which actions are offered.
 var order = []string{"retry", "hold", "release", "reroute", "edit", "bounce", "remove"}
 
+// operate applies a queue action to one message, with the reason from the form.
 func operate(ctx context.Context, c *api.Client, act api.Act, id mail.MessageID, f url.Values) error {
 	_, err := c.Act(ctx, api.ActRequest{Act: act, ID: id, Why: f.Get("why")})
 	return err
 }
 
-// wishes reads who is to get a message, and who was before: one in a line.
+// parseRecipientEdit builds an edit request by comparing the form's original and edited recipient lists. It
+// pairs removed and added addresses as replacements.
 func wishes(id mail.MessageID, f url.Values) (q api.EditRequest, err error) {
 	q = api.EditRequest{ID: id, Why: f.Get("why")}
 	before, after := lines(f.Get("before")), lines(f.Get("recipients"))
@@ -107,7 +109,7 @@ func wishes(id mail.MessageID, f url.Values) (q api.EditRequest, err error) {
 	return q, nil
 }
 
-// lines are those of a text that say something, each once.
+// uniqueLines returns the distinct nonempty lines of text, trimmed.
 func lines(text string) (all []string) {
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" && !slices.Contains(all, line) {
@@ -117,7 +119,7 @@ func lines(text string) (all []string) {
 	return all
 }
 
-// actsOn are the acts for one message.
+// actionButtons returns the buttons for the actions that apply to a queued message.
 func actsOn(m presenter.Message) (buttons []presenter.Button) {
 	for _, name := range order {
 		d := deeds[name]
@@ -128,7 +130,7 @@ func actsOn(m presenter.Message) (buttons []presenter.Button) {
 		if name == "edit" {
 			text = "Edit recipients…"
 		}
-		if name == "retry" { // nothing is lost by it
+		if name == "retry" { // harmless, so it needs no confirmation
 			buttons = append(buttons, presenter.Button{Name: "Retry now", To: "/act/retry", ID: string(m.ID)})
 			continue
 		}
@@ -137,7 +139,7 @@ func actsOn(m presenter.Message) (buttons []presenter.Button) {
 	return buttons
 }
 
-// choose asks what is to be done with what a search has found.
+// chooseAction serves the page that offers bulk actions for the results of a search.
 func (s *Server) choose(v *visit) (page, error) {
 	query := v.FormValue("q")
 	main := notice{Headline: presenter.Of("Choose an action for ", presenter.Those(query)), Notes: []presenter.Line{presenter.Of("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
@@ -150,16 +152,16 @@ func (s *Server) choose(v *visit) (page, error) {
 	return page{name: "done", title: "Choose an action", here: "Messages", query: query, main: main}, nil
 }
 
-// mostAtOnce is how many messages an act is about: their ids stand in the form.
+// maxSelected is the maximum number of messages in one action. Their IDs are carried in the form.
 const mostAtOnce = 5000
 
-// meant are the messages that an act is about, as somebody has counted them.
+// selection is the set of messages that an action will apply to, as shown in its preview.
 type meant struct {
 	ids []string
-	// ended are those that were found and are over, more says that there are others.
+	// ended counts matches that have left the queue. more is set if the selection was cut off at maxSelected.
 	ended int
 	more  bool
-	// missing says what has not answered, and why.
+	// missing lists the shards that did not respond, and why.
 	missing []string
 	senders map[string]int
 	first   time.Time
@@ -167,7 +169,7 @@ type meant struct {
 	one     *api.Show
 }
 
-// count finds the messages of a preview.
+// selectMessages finds the queued messages named by the request's ID or search query.
 func count(v *visit) (m meant, err error) {
 	m.senders = map[string]int{}
 	if id := v.FormValue("id"); id != "" {
@@ -221,7 +223,7 @@ func count(v *visit) (m meant, err error) {
 	}
 }
 
-// form is what the page of a preview gets.
+// form is the template data of a confirmation page.
 type form struct {
 	Question        presenter.Line
 	Means, Mistake  string
@@ -239,16 +241,17 @@ func auditNotice(v *visit) presenter.Line {
 	return presenter.Of("This action is recorded in the audit log under the name ", v.who.Name, ".")
 }
 
-// field is something to be filled in, or that is known.
+// field is a visible or hidden form field.
 type field struct {
 	Name, Value, Label, Hint string
 	Needed, Long             bool
 	Choices                  []field
 }
 
-// preview says what an act would do.
+// previewAction serves the confirmation page of a message action.
 func (s *Server) preview(v *visit) (page, error) { return s.previewed(v, "") }
 
+// actionForm builds the confirmation page of a message action, with an optional error message.
 func (s *Server) previewed(v *visit, mistake string) (page, error) {
 	name := v.PathValue("act")
 	d, ok := deeds[name]
@@ -290,7 +293,7 @@ func (s *Server) previewed(v *visit, mistake string) (page, error) {
 	return page{name: "act", title: d.verb + " " + what, here: "Messages", query: v.FormValue("q"), main: f}, nil
 }
 
-// waiting are the recipients of a message that have not got it yet, one in a line.
+// pendingRecipients returns a message's pending and held recipients, one per line.
 func waiting(show *api.Show) string {
 	var all []string
 	if show != nil && show.Message != nil {
@@ -303,7 +306,7 @@ func waiting(show *api.Show) string {
 	return strings.Join(all, "\n")
 }
 
-// fields are what an act has to be told; open are the recipients that it can change.
+// actionFields returns the input fields of an action's form. open lists the recipients that can be edited.
 func fields(v *visit, name string, d deed, open string) (all []field) {
 	switch name {
 	case "reroute":
@@ -317,7 +320,7 @@ func fields(v *visit, name string, d deed, open string) (all []field) {
 	return all
 }
 
-// facts say whom an act is about, and what is left alone.
+// selectionFacts describes the selected messages, and those that were skipped or not searched.
 func facts(v *visit, d deed, m *meant) (all []presenter.Fact) {
 	if m.one != nil && m.one.Message != nil && len(m.one.Message.Recipients) > 0 {
 		to := m.one.Message.Recipients

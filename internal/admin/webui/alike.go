@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// alikeTime is how long a page looks for what somebody may have meant, alikeMessages and
-	// alikeDomains how much of what is on record it goes through.
+	// Limits on the search for spelling suggestions: its duration, and the messages and domains that it
+	// examines.
 	alikeTime     = time.Second
 	alikeMessages = 1000
 	alikeDomains  = 1000
 )
 
-// alike finds addresses on record that look like the one of a search that has found nothing. It
-// returns searches for them.
+// suggestQueries returns variants of a query that found nothing, with its first address replaced by similar
+// addresses from the history.
 func (s *Server) alike(v *visit, query string) (found []string) {
 	words := strings.Fields(query)
 	for i, word := range words {
@@ -33,7 +33,7 @@ func (s *Server) alike(v *visit, query string) (found []string) {
 		ctx, cancel := context.WithTimeout(v.Context(), alikeTime)
 		defer cancel()
 		addresses := s.addresses(ctx, v, domain, "")
-		if len(addresses) == 0 { // the domain itself may be the mistake
+		if len(addresses) == 0 { // the typo may be in the domain
 			for _, other := range presenter.Alike(domain, s.domains(ctx, v)) {
 				addresses = append(addresses, s.addresses(ctx, v, other, "")...)
 			}
@@ -47,7 +47,7 @@ func (s *Server) alike(v *visit, query string) (found []string) {
 	return nil
 }
 
-// meant finds addresses that look like one that its host does not know, and at which mail arrives.
+// suggestRecipients adds to m the addresses that resemble its unknown recipient and appear in delivered mail.
 func (s *Server) meant(v *visit, m *presenter.Message) {
 	found := later(s, v, "like "+m.Lost.Unknown, seldom, func(ctx context.Context) (*[]string, error) {
 		_, domain, _ := strings.Cut(m.Lost.Unknown, "@")
@@ -59,7 +59,8 @@ func (s *Server) meant(v *visit, m *presenter.Message) {
 	}
 }
 
-// addresses are those of a domain that the newest messages have; more narrows these.
+// recentAddresses returns the recipient addresses at a domain in the newest messages. more is appended to the
+// search query.
 func (s *Server) addresses(ctx context.Context, v *visit, domain, more string) (all []string) {
 	found, err := v.api.Search(ctx, api.SearchRequest{Query: presenter.Term("to", domain) + more, Limit: alikeMessages})
 	if err != nil {
@@ -75,7 +76,7 @@ func (s *Server) addresses(ctx context.Context, v *visit, domain, more string) (
 	return all
 }
 
-// domains are those to which mail went in a week.
+// recentDomains returns the recipient domains of the last week.
 func (s *Server) domains(ctx context.Context, v *visit) (all []string) {
 	since := api.Time{Time: v.clock.Now.AddDate(0, 0, -7)}
 	found, err := v.api.Outcomes(ctx, api.OutcomesRequest{Since: &since, Limit: alikeDomains})

@@ -9,10 +9,10 @@ import (
 	"quorumta/internal/admin/webui/presenter"
 )
 
-// mostCounted is how many applications have their mail counted on the page that lists them.
+// maxCountedApps is how many applications get mail counts on the list page.
 const mostCounted = 20
 
-// apps tells of the applications that send mail by HTTP.
+// appsPage lists the applications that send mail over HTTP.
 func (s *Server) apps(v *visit) (page, error) {
 	known, answered := s.known(v)
 	for i := range known[:min(len(known), mostCounted)] {
@@ -21,7 +21,7 @@ func (s *Server) apps(v *visit) (page, error) {
 	return page{name: "apps", title: "Applications", here: "Apps", main: presenter.AppsOf(v.clock, known, answered), live: true}, nil
 }
 
-// app tells of one.
+// appPage shows one application's mail, webhooks and suppressions.
 func (s *Server) app(v *visit) (page, error) {
 	name := v.PathValue("name")
 	known, _ := s.known(v)
@@ -30,7 +30,7 @@ func (s *Server) app(v *visit) (page, error) {
 			one.Mail = s.sent(v, name)
 			main := struct {
 				presenter.App
-				// Lift is where suppressions are lifted; "" for who may not.
+				// Lift is the URL for removing suppressions, or "" if the user lacks permission.
 				Lift string
 			}{App: presenter.AppOf(v.clock, one)}
 			if v.may() {
@@ -42,7 +42,7 @@ func (s *Server) app(v *visit) (page, error) {
 	return problem(http.StatusNotFound, "Application not found", "No API key exists for an application named "+name+"."), nil
 }
 
-// lift has a suppressed recipient get the mail of an application again.
+// liftSuppression removes an address from an application's suppression list.
 func (s *Server) lift(v *visit) (page, error) {
 	name := v.PathValue("name")
 	if err := s.o.Unsuppress(v.Context(), name, strings.TrimSpace(v.PostFormValue("address")), v.who.Name); err != nil {
@@ -51,7 +51,7 @@ func (s *Server) lift(v *visit) (page, error) {
 	return page{to: presenter.AppURL(name)}, nil
 }
 
-// known are the applications; answered: some node has a port for them.
+// listApps returns the applications, and whether any node serves the HTTP API.
 func (s *Server) known(v *visit) (all []presenter.AppKnown, answered bool) {
 	ctx, cancel := context.WithTimeout(v.Context(), nodesTime)
 	defer cancel()
@@ -62,7 +62,7 @@ func (s *Server) known(v *visit) (all []presenter.AppKnown, answered bool) {
 	return all, found != nil
 }
 
-// sent is what an application has sent in a day.
+// appMail returns the cached search for an application's mail of the last day, or nil if it is not available.
 func (s *Server) sent(v *visit, name string) *api.Search {
 	return later(s, v, "sent "+name, seldom, func(ctx context.Context) (*api.Search, error) {
 		return v.api.Search(ctx, api.SearchRequest{Query: "app:" + name + " since:1d", Limit: 1000})

@@ -16,24 +16,25 @@ import (
 )
 
 const (
-	// forecastTime bounds a forecast, and forecastKept is for how long its text can be pushed from its page.
+	// forecastTimeout limits an impact preview. forecastRetention is how long its configuration can be pushed
+	// afterward.
 	forecastTime = time.Hour
 	forecastKept = time.Hour
-	// pushTime bounds a push: the nodes read large tables over.
+	// pushTimeout limits a push, during which the nodes may validate large tables.
 	pushTime = 50 * time.Second
 )
 
-// forecasts has the last configuration that somebody has tried at this node. It is that person's alone, for
-// it has secrets.
+// forecasts holds the latest impact preview on this node. Only its author may see it, because a configuration
+// contains secrets.
 type forecasts struct {
 	mu   sync.Mutex
 	last *forecast
 }
 
-// forecast is one, as far as it is.
+// forecast is the state of one impact preview.
 type forecast struct {
 	id, by, text string
-	// base is the number of the newest configuration when it began.
+	// base is the number of the newest pushed configuration when the preview started.
 	base    uint64
 	reached time.Time
 	result  *api.Forecast
@@ -42,7 +43,7 @@ type forecast struct {
 	cancel  context.CancelFunc
 }
 
-// get is a copy of somebody's forecast; nil where it is forgotten.
+// get returns a copy of the user's preview with the given ID, or nil if there is none or it has expired.
 func (all *forecasts) get(id, by string) *forecast {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -53,12 +54,14 @@ func (all *forecasts) get(id, by string) *forecast {
 	return new(*f)
 }
 
+// withLock calls f while holding the mutex.
 func (all *forecasts) change(f func()) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	f()
 }
 
+// newestConfigNumber returns the number of the latest pushed configuration, or 0 if there is none.
 func newest(status *api.Status) uint64 {
 	if n := len(status.Configurations); n > 0 {
 		return status.Configurations[n-1].Number
@@ -66,7 +69,7 @@ func newest(status *api.Status) uint64 {
 	return 0
 }
 
-// config shows the configurations that were pushed, and asks for a new one.
+// configPage lists the pushed configurations and offers a form for a new one.
 func (s *Server) config(v *visit) (page, error) {
 	status, err := v.api.Status(v.Context())
 	if err != nil {
@@ -75,7 +78,8 @@ func (s *Server) config(v *visit) (page, error) {
 	return page{name: "config", title: "Configuration", here: "Cluster", main: presenter.ConfigurationsOf(v.clock, status)}, nil
 }
 
-// beginForecast has mail played through the text of a form. That goes on without its page.
+// beginForecast starts an impact preview of the submitted configuration in the background, and redirects to
+// its page.
 func (s *Server) beginForecast(v *visit) (page, error) {
 	back, err := time.ParseDuration(v.PostFormValue("since"))
 	text := strings.ReplaceAll(v.PostFormValue("text"), "\r\n", "\n")
@@ -114,6 +118,7 @@ func (s *Server) beginForecast(v *visit) (page, error) {
 	return page{to: "/config/try/" + f.id}, nil
 }
 
+// runForecast replays mail for the preview f, and stores its progress and result there.
 func (s *Server) runForecast(ctx context.Context, f *forecast, q api.ForecastRequest) {
 	defer f.cancel()
 	var result *api.Forecast
@@ -127,11 +132,12 @@ func (s *Server) runForecast(ctx context.Context, f *forecast, q api.ForecastReq
 	s.forecasts.change(func() { f.result, f.err, f.ended = result, err, time.Now() })
 }
 
+// forecastNotFound returns the error page for an unknown or expired preview.
 func forgottenForecast() page {
 	return problem(http.StatusNotFound, "Preview not found", "Each node keeps only its latest preview, for one hour, and shows it only to the user who started it. Submit the configuration again.")
 }
 
-// forecast shows how far one is, or the change and its effects.
+// forecastPage shows the progress of an impact preview, or its result.
 func (s *Server) forecast(v *visit) (page, error) {
 	f := s.forecasts.get(v.PathValue("id"), v.who.Name)
 	switch {
@@ -153,7 +159,7 @@ func (s *Server) forecast(v *visit) (page, error) {
 	return page{name: "forecast", title: main.Headline.String(), here: "Cluster", main: main, live: true}, nil
 }
 
-// push pushes the configuration that was tried.
+// pushConfig pushes a previewed configuration, unless another has been pushed since the preview started.
 func (s *Server) push(v *visit) (page, error) {
 	f := s.forecasts.get(v.PathValue("id"), v.who.Name)
 	if f == nil || f.result == nil {
@@ -169,7 +175,7 @@ func (s *Server) push(v *visit) (page, error) {
 		return problem(http.StatusConflict, "The configuration has changed",
 			fmt.Sprintf("Configuration %d was pushed after you started this preview.", newest(status)), "Your configuration was not pushed. Review the newer one, then preview yours again."), nil
 	}
-	within, _ := time.ParseDuration(v.PostFormValue("confirm")) // none: it stays
+	within, _ := time.ParseDuration(v.PostFormValue("confirm")) // without a duration, no confirmation is required
 	done, err := v.api.Push(ctx, api.PushRequest{Text: f.text, ConfirmSeconds: int64(within / time.Second)})
 	if err != nil {
 		return page{}, err
@@ -189,7 +195,7 @@ func (s *Server) push(v *visit) (page, error) {
 	return problem(http.StatusBadRequest, "The configuration was not pushed", said...), nil
 }
 
-// confirm has a push stay, or takes it back.
+// confirmConfig confirms or rolls back a pushed configuration.
 func (s *Server) confirm(v *visit) (page, error) {
 	q := api.ConfirmRequest{Back: v.PostFormValue("back") != ""}
 	if _, err := fmt.Sscan(v.PostFormValue("number"), &q.Number); err != nil {

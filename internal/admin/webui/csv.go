@@ -13,10 +13,11 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// mostSaved is how many messages are in a file.
+// maxExportRows is the maximum number of messages or rejections in an export.
 const mostSaved = 10_000
 
-// csv saves what was found. It ends with a row "incomplete" where that is not all.
+// exportCSV writes the results of a search as a CSV download. Rows that start with "incomplete" mark missing
+// results.
 func (s *Server) csv(v *visit) {
 	query := v.FormValue("q")
 	s.o.Log.InfoContext(v.Context(), "search", "by", v.who.Name, "query", query, "form", "csv")
@@ -35,7 +36,7 @@ func (s *Server) csv(v *visit) {
 	if found.OnlyRefused {
 		v.w.Header().Set("Content-Disposition", `attachment; filename="refusals.csv"`)
 	}
-	_, _ = io.WriteString(v.w, "\ufeff") // or Excel takes the file for one of its code page
+	_, _ = io.WriteString(v.w, "\ufeff") // without a BOM, Excel assumes the local code page
 	out := csv.NewWriter(v.w)
 	defer out.Flush()
 	if found.OnlyRefused {
@@ -65,7 +66,7 @@ func (s *Server) csv(v *visit) {
 	}
 }
 
-// saveRefusals writes the rows of refusals.
+// exportRefusals writes the rejections that match a search as CSV rows.
 func saveRefusals(v *visit, out *csv.Writer, ask api.SearchRequest) {
 	_ = out.Write([]string{"refused", "times", "node", "stage", "client", "client_name", "helo", "login", "from", "to", "rule", "reply"})
 	for rows := 0; rows < mostSaved; {
@@ -92,7 +93,7 @@ func saveRefusals(v *visit, out *csv.Writer, ask api.SearchRequest) {
 	_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d rejections", mostSaved)})
 }
 
-// record is a message as a row of a file.
+// messageRow returns the CSV row of a message.
 func record(v *visit, m *api.Found) []string {
 	next := ""
 	if m.Next != nil {
@@ -104,5 +105,6 @@ func record(v *visit, m *api.Found) []string {
 	}
 }
 
-// cell is a text that a spreadsheet does not take for a formula.
+// cell escapes text so that a spreadsheet does not interpret it as a formula, and makes hidden characters
+// visible.
 func cell(text string) string { return textfile.Cell(presenter.Visible(text)) }

@@ -1,8 +1,9 @@
-// Package webui shows people what the relay does, in a browser: is mail all right, what became
-// of a message, what is wrong at a site, may a node be stopped. Every node serves it, from the
-// program alone.
+// Package webui serves the web UI, which shows the state of the queue, messages, destinations and cluster, and
+// lets operators act on them. Every node serves it from assets embedded in the binary.
 //
-// It asks the admin API in its own process, as the person who reads: rights, the log and the
-// record are the API's. Pages are complete without script. What strangers wrote stays text:
-// package tell keeps it apart, package look escapes it.
+// It calls the admin API in process on behalf of the logged-in user, so the API's permissions, logging and
+// audit log apply. Pages work without JavaScript. Untrusted text is never treated as markup: package presenter
+// keeps it separate, and package templates escapes it.
+//
+// Requests are handled concurrently. Cached results are shared between users and must not be modified.
 package webui

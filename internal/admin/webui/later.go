@@ -8,27 +8,27 @@ import (
 	"quorumta/internal/system/panics"
 )
 
-// slow remembers answers that take too long to be had for each look at a page.
+// queryCache caches query results that are too slow to compute for every page view.
 type slow struct {
-	// asking are the questions on their way.
+	// running tracks the queries in progress.
 	asking sync.WaitGroup
 
-	mu   sync.Mutex // guards all below, and what is remembered
+	mu   sync.Mutex // guards the fields below and the entries
 	by   map[string]*remembered
 	over bool
 }
 
-// remembered is an answer, and whether a newer one is on its way.
+// cacheEntry is a cached result and the state of its refresh.
 type remembered struct {
 	at     time.Time
 	answer any
-	// next is when it is asked for anew.
+	// next is the earliest time of the next refresh.
 	next time.Time
-	// coming is closed when the newer one is there; nil: nobody has asked for it.
+	// refreshed is closed when the refresh in progress completes. It is nil if there is none.
 	coming chan struct{}
 }
 
-// ofLocked is what is remembered under a key.
+// entryLocked returns the entry for key, creating it if necessary. It clears a cache that has grown too large.
 func (s *slow) ofLocked(key string) *remembered {
 	if s.by == nil || len(s.by) > mostRemembered {
 		s.by = map[string]*remembered{}
@@ -39,14 +39,14 @@ func (s *slow) ofLocked(key string) *remembered {
 	return s.by[key]
 }
 
-// forget has everything asked anew: somebody has changed something, and looks what came of it.
+// invalidate clears the cache, so that a user who has changed something sees the effect.
 func (s *slow) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.by = nil
 }
 
-// wait has nothing more asked, and returns when nothing is being asked.
+// shutdown prevents new queries and waits for those in progress.
 func (s *slow) wait() {
 	s.mu.Lock()
 	s.over = true
@@ -54,22 +54,22 @@ func (s *slow) wait() {
 	s.asking.Wait()
 }
 
-// pace is how soon answers of a kind are asked for anew.
+// pace selects the cache policy for a kind of query.
 type pace int
 
 const (
-	// seldom is for what takes long to be found out, and changes little.
+	// seldom is for slow queries whose results rarely change.
 	seldom pace = iota
-	// often is for what the first page cannot do without. Other nodes have to be asked, and beside a
-	// full load each of them takes its time.
+	// often is for data that the overview requires. It comes from other nodes, which may be slow under full
+	// load.
 	often
-	// counts is for what a page about counts has nothing to show without.
+	// counts is for data without which a statistics page is empty.
 	counts
 )
 
-// terms are on which answers are shown. An answer that is not fresh is asked for anew; a page shows
-// the one before as long as that is good. Else it waits for the new one, at most for so long, and
-// goes without if the one before is older than kept.
+// cachePolicy controls how a cached result is used. A result older than fresh is refreshed in the background.
+// Once it is older than good, a page waits up to maxWait for the refresh. A result older than kept is not
+// shown.
 type terms struct{ fresh, good, most, kept time.Duration }
 
 var paces = map[pace]terms{
@@ -79,15 +79,15 @@ var paces = map[pace]terms{
 }
 
 const (
-	// failedFor is how long a question rests that nobody could answer.
+	// retryDelay is how long to wait before repeating a failed query.
 	failedFor = time.Second
-	// mostRemembered bounds them.
+	// maxCacheEntries is the size above which the cache is cleared.
 	mostRemembered = 1000
 )
 
-// later asks for something that a page does not wait for: what comes late stands on the next.
-// Everybody may see the same, so that nobody asks twice, and nobody may change it. nil: nobody can
-// tell, or not yet.
+// cached returns the cached result for key, refreshing it in the background according to p. It returns nil if
+// no result is available in time; a late one appears on the next page view. The result is shared by all users
+// and must not be modified.
 func later[A any](s *Server, v *visit, key string, p pace, ask func(context.Context) (*A, error)) *A {
 	t := paces[p]
 	s.slow.mu.Lock()
@@ -102,7 +102,7 @@ func later[A any](s *Server, v *visit, key string, p pace, ask func(context.Cont
 	s.slow.mu.Unlock()
 	good := t.good
 	if v.follows() {
-		good = t.fresh // the page is there already: the next one may take its time
+		good = t.fresh // the page is already displayed, so its update can afford to wait
 	}
 	if coming != nil && !v.ahead && (before == nil || age >= good) {
 		timer := time.NewTimer(t.most)
@@ -123,7 +123,7 @@ func later[A any](s *Server, v *visit, key string, p pace, ask func(context.Cont
 	return nil
 }
 
-// renew replaces what is remembered by a new answer.
+// refreshEntry runs a query and stores its result in r.
 func renew[A any](s *Server, v *visit, key string, fresh time.Duration, r *remembered, ask func(context.Context) (*A, error)) {
 	ctx, cancel := s.lasting(v, patience)
 	defer cancel()
@@ -137,7 +137,7 @@ func renew[A any](s *Server, v *visit, key string, fresh time.Duration, r *remem
 	now := time.Now()
 	s.slow.mu.Lock()
 	defer s.slow.mu.Unlock()
-	if r.next = now.Add(failedFor); answer != nil { // else the one before counts as long as it is good
+	if r.next = now.Add(failedFor); answer != nil { // on failure, keep the previous result
 		r.at, r.answer, r.next = now, answer, now.Add(fresh)
 	}
 	close(r.coming)

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// again is how often a page that is open is made anew, atMost how long one stream lasts:
-	// browsers begin another.
+	// liveInterval is how often an open page is rendered again. maxStreamAge limits one stream, after which
+	// the browser reconnects.
 	again  = 2 * time.Second
 	atMost = time.Hour
 )
 
-// live sends a page's own part when it has changed (server-sent events), and always what time
-// it is as of.
+// streamUpdates keeps an open page current with server-sent events: its main content whenever that changes,
+// and the time of each update.
 func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	at, err := url.Parse(within(r.FormValue("page")))
 	who := s.o.Door.Who(r)
@@ -42,11 +42,11 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	out := http.NewResponseController(w)
-	_ = out.SetReadDeadline(time.Time{}) // nothing more is read
+	_ = out.SetReadDeadline(time.Time{}) // nothing more is read from the client
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no")
 	tell := func(event, data string) bool {
-		_ = out.SetWriteDeadline(time.Now().Add(10 * time.Second)) // a writer without deadlines needs none
+		_ = out.SetWriteDeadline(time.Now().Add(10 * time.Second)) // not every writer supports deadlines
 		_, err := fmt.Fprintf(w, "event: %s\ndata: %s\n\n", event, data)
 		return err == nil && out.Flush() == nil
 	}
@@ -60,14 +60,14 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		if now != nil && !bytes.Equal(now, last) {
-			text, _ := json.Marshal(string(now)) // a text can be encoded
+			text, _ := json.Marshal(string(now)) // a string always encodes
 			if !tell("main", string(text)) {
 				return
 			}
 		}
 		clock := clockOf(r)
 		switch {
-		case now == nil: // nobody could tell: what is shown is as of before
+		case now == nil: // no data, so the page keeps its previous content
 			if !tell("wait", "") {
 				return
 			}
@@ -86,7 +86,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// part is a page's own part as it is now, for who has begun the stream; known is false when the
+// renderMain renders the main content of the page at the given URL for the user of r. known is false if the
 // session has ended.
 func (s *Server) part(r *http.Request, at *url.URL) (part []byte, known bool) {
 	if s.o.Door.Who(r).Role == "" {
@@ -100,7 +100,7 @@ func (s *Server) part(r *http.Request, at *url.URL) (part []byte, known bool) {
 	return part, true
 }
 
-// nowhere is where answers go that nobody reads.
+// discardWriter is a ResponseWriter that discards its output.
 type nowhere struct{ header http.Header }
 
 func (n nowhere) Header() http.Header         { return n.header }

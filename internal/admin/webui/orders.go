@@ -11,16 +11,16 @@ import (
 	"quorumta/internal/admin/webui/presenter"
 )
 
-// lasts are for how long mail can be suspended, as the form offers it.
+// durationChoices are the durations offered for a suspension or routing override.
 var lasts = []field{{Name: "Until canceled", Value: "0"}, {Name: "1 hour", Value: "1h"}, {Name: "4 hours", Value: "4h"}, {Name: "1 day", Value: "24h"}}
 
-// ordered is what an order is about.
+// orderTarget identifies the mail that a suspension applies to.
 type ordered struct{ subject, name string }
 
-// subjects are what mail can be suspended by beside its site, and how that is said.
+// subjects maps the subjects other than "site" to the words that introduce their names.
 var subjects = map[string]string{"login": "from user ", "sender": "from ", "domain": "to "}
 
-// about finds out what an order is about.
+// parseOrderTarget reads the target of a suspension from the request. ok is false if its subject is unknown.
 func about(v *visit) (o ordered, ok bool) {
 	o = ordered{v.PathValue("subject"), v.PathValue("name")}
 	if o.subject != "" {
@@ -33,17 +33,17 @@ func about(v *visit) (o ordered, ok bool) {
 	return o, true
 }
 
-// meanings are what somebody may mean who suspends the mail of a page that has a name: that of a
-// domain, and of a host by which the mail of other domains goes too. The likelier one is first.
+// scopeChoices returns the possible scopes for suspending a name, most likely first: mail addressed to that
+// domain, or all mail sent through that host.
 func (s *Server) meanings(v *visit, name string) []field {
 	host := field{Name: "All mail sent through this host", Value: "site"}
 	domain := field{Name: "All mail addressed to this domain", Value: "domain"}
 	if _, err := netip.ParseAddr(name); err == nil || strings.ContainsAny(name, " :") {
-		return []field{host} // no domain has such a name
+		return []field{host} // cannot be a domain
 	}
 	known := s.everywhere(v, name).Known()
 	if known && !strings.Contains(name, ".") {
-		return []field{host} // that of a transport, or of a host nearby
+		return []field{host} // a transport or a local host name
 	}
 	addressed := s.search(v, presenter.Term("to", name)+" since:7d")
 	if known && (addressed == nil || len(addressed.Messages) == 0) {
@@ -52,12 +52,12 @@ func (s *Server) meanings(v *visit, name string) []field {
 	return []field{domain, host}
 }
 
-// describe names the mail that an order is about.
+// describe returns a phrase such as "mail from user NAME".
 func (o ordered) describe() presenter.Line {
 	return presenter.Of("mail ", cmp.Or(subjects[o.subject], "to "), presenter.Named(o.name))
 }
 
-// page is where the order is seen.
+// pageURL returns the path of the page that shows the suspension.
 func (o ordered) page() string {
 	if o.subject == "site" || o.subject == "domain" {
 		return presenter.SiteURL(o.name)
@@ -65,7 +65,7 @@ func (o ordered) page() string {
 	return "/sites"
 }
 
-// previewOrder asks whether some mail is to wait, or to go on.
+// previewOrder serves the confirmation page for suspending or resuming mail.
 func (s *Server) previewOrder(v *visit) (page, error) {
 	o, ok := about(v)
 	ends := v.PathValue("order") == "resume"
@@ -90,7 +90,7 @@ func (s *Server) previewOrder(v *visit) (page, error) {
 	return page{name: "act", title: f.Question.String(), here: "Destinations", main: f}, nil
 }
 
-// order gives an order, or ends one.
+// submitOrder suspends or resumes mail, unless another operator has suspended it since the form was opened.
 func (s *Server) order(v *visit) (page, error) {
 	o, ok := about(v)
 	q := api.OrderRequest{Subject: o.subject, Name: o.name, Why: v.PostFormValue("why")}
@@ -102,7 +102,7 @@ func (s *Server) order(v *visit) (page, error) {
 			newer.By+" suspended "+o.describe().String()+" after you opened the form. Reason: "+newer.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
 	case v.PathValue("order") == "resume":
 		q.End = true
-		if v.PathValue("subject") == "" { // what its page shows: orders about the site, and about a domain of its name
+		if v.PathValue("subject") == "" { // the destination page shows both site and domain suspensions, so end both
 			q.Subject = "domain"
 			if _, err := v.api.Order(v.Context(), q); err != nil {
 				return page{}, err
@@ -126,7 +126,7 @@ func (s *Server) order(v *visit) (page, error) {
 	return page{to: o.page()}, nil
 }
 
-// previewStop asks whether a node is to stop.
+// previewStop serves the confirmation page for stopping a node.
 func (s *Server) previewStop(v *visit) (page, error) {
 	name := v.PathValue("name")
 	status, err := v.api.Status(v.Context())
@@ -153,7 +153,7 @@ func (s *Server) previewStop(v *visit) (page, error) {
 	return page{name: "act", title: "Stop " + name, here: "Cluster", main: f}, nil
 }
 
-// stop has a node drain and end.
+// stopNode tells a node to drain and exit.
 func (s *Server) stop(v *visit) (page, error) {
 	if err := v.api.Drain(v.Context(), v.PathValue("name"), false); err != nil {
 		return page{}, err

@@ -16,50 +16,51 @@ import (
 	"quorumta/internal/system/panics"
 )
 
-// visit is a request of somebody who has come in.
+// visit is a request from an authenticated user.
 type visit struct {
 	*http.Request
 	who   access.Person
 	api   *api.Client
 	clock presenter.Clock
 	w     http.ResponseWriter
-	// ahead: it is not the person who asks, but we, for the page that comes next.
+	// prefetch marks an internal request that warms the cache for the next page.
 	ahead bool
 }
 
-// may reports whether the person may act.
+// canOperate reports whether the user has at least the operator role.
 func (v *visit) may() bool { return v.who.May(access.Operate) }
 
-// follows reports whether this is for a page that is open already, and kept up to date.
+// isLiveUpdate reports whether the request renders an update for a page that is already open.
 func (v *visit) follows() bool { return v.Context().Value(partKey{}) != nil }
 
-// page is what a handler answers.
+// page is the result of a page handler.
 type page struct {
-	// name is its template, main what that gets.
+	// name selects the template, and main is its data.
 	name  string
 	main  any
 	title string
-	// here is the entry of the navigation that it belongs to.
+	// here is the active navigation entry.
 	here  string
 	query string
-	// ready has the search box take what is typed.
+	// ready focuses the search box.
 	ready bool
-	// live: changes are shown as they happen.
+	// live enables live updates.
 	live bool
-	// going: it changes soon, also for who has no script.
+	// going makes the page reload soon, even without JavaScript.
 	going  bool
 	status int
-	// to has the browser go on to another page instead.
+	// to, if set, redirects the browser instead.
 	to string
 }
 
-// patience is how long a page may take to find out what it shows.
+// pageTimeout limits the queries of one page.
 const patience = 10 * time.Second
 
-// handler answers somebody who may.
+// handler serves a request from an authorized user.
 type handler func(v *visit)
 
-// guarded lets those through who have the role, and asks all others to log in.
+// requireRole wraps next so that only users with the role reach it. Others get the login page or a permission
+// error.
 func (s *Server) guarded(role string, next handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		who := s.o.Door.Who(r)
@@ -78,10 +79,11 @@ func (s *Server) guarded(role string, next handler) http.Handler {
 	})
 }
 
-// partKey is the context key of who wants a page's own part alone.
+// partKey is the context key of the buffer that receives a page's main content during a live update.
 type partKey struct{}
 
-// page serves a page, or its own part.
+// pageHandler adapts f to an HTTP handler that checks the role, turns errors and panics into error pages, and
+// renders the whole page or only its main content.
 func (s *Server) page(role string, f func(*visit) (page, error)) http.Handler {
 	return s.guarded(role, func(v *visit) {
 		var p page
@@ -107,12 +109,13 @@ func (s *Server) page(role string, f func(*visit) (page, error)) http.Handler {
 	})
 }
 
-// unanswered reports whether an error says that nobody could answer, whatever was asked.
+// isUnavailable reports whether err means that the cluster did not respond, as opposed to rejecting the
+// request.
 func unanswered(v *visit, err error) bool {
 	return err != nil && (errors.Is(err, api.ErrNoMajority) || v.Context().Err() != nil)
 }
 
-// failed is the page of what could not be found out or done.
+// errorPage returns the page for a failed API call.
 func failed(v *visit, err error) page {
 	if unanswered(v, err) {
 		return problem(http.StatusServiceUnavailable, "The cluster is not responding", err.Error(), "Check the Cluster page for the cause, or try again in a moment.")
@@ -120,7 +123,7 @@ func failed(v *visit, err error) page {
 	return problem(http.StatusBadGateway, "The request failed", err.Error())
 }
 
-// problem is a page that says what is wrong.
+// problem returns an error page with the given status, headline and notes.
 func problem(status int, headline string, notes ...string) page {
 	main := notice{Headline: presenter.Of(headline), Acts: []presenter.Button{{Name: "Overview", To: "/"}, {Name: "Cluster", To: "/cluster"}}}
 	for _, n := range notes {
@@ -129,7 +132,7 @@ func problem(status int, headline string, notes ...string) page {
 	return page{name: "problem", title: headline, main: main, status: status}
 }
 
-// notice is what the pages "problem" and "done" get.
+// notice is the template data of the pages "problem" and "done".
 type notice struct {
 	Headline presenter.Line
 	Notes    []presenter.Line
@@ -137,10 +140,10 @@ type notice struct {
 	Acts     []presenter.Button
 }
 
-// does maps the stored value of a role to the name that users see.
+// roleNames maps the stored value of a role to the name that users see.
 var does = map[string]string{access.Look: "viewer", access.Operate: "operator", access.Administer: "admin"}
 
-// write writes a whole page.
+// writePage renders p with the navigation and footer, and writes it to the client.
 func (s *Server) write(v *visit, p page) {
 	f := templates.Frame{
 		Title: p.title, Who: v.who.Name, Does: does[v.who.Role], CanLeave: v.who.Leaves, Query: p.query, Ready: p.ready,
@@ -160,7 +163,7 @@ func (s *Server) write(v *visit, p page) {
 	connects := "connect-src 'self'"
 	for name, at := range s.o.Elsewhere() {
 		if u, err := url.Parse(at); err == nil && !strings.ContainsAny(u.Host, ";,'[") {
-			connects += " " + u.Scheme + "://" + u.Host // the script looks which of them answers
+			connects += " " + u.Scheme + "://" + u.Host // the script probes which nodes respond
 		}
 		f.Elsewhere = append(f.Elsewhere, templates.Page{Name: name, To: strings.TrimSuffix(at, "/") + here})
 	}
@@ -169,6 +172,7 @@ func (s *Server) write(v *visit, p page) {
 	s.send(v.w, p.name, p.status, f)
 }
 
+// render executes the named template and writes the result. A status of 0 means 200.
 func (s *Server) send(w http.ResponseWriter, name string, status int, f templates.Frame) {
 	text, err := s.book.Whole(name, f)
 	if err != nil {
@@ -180,10 +184,11 @@ func (s *Server) send(w http.ResponseWriter, name string, status int, f template
 	if status != 0 {
 		w.WriteHeader(status)
 	}
-	_, _ = w.Write(text) // who has gone needs no page
+	_, _ = w.Write(text) // the client may have disconnected
 }
 
-// clockOf is the time as the reader has it: the script names the zone in a cookie.
+// clockOf returns the current time in the user's time zone, which the script stores in a cookie. It falls back
+// to the node's zone.
 func clockOf(r *http.Request) presenter.Clock {
 	c := presenter.Clock{Now: time.Now(), Zone: time.Local}
 	if named, err := r.Cookie("zone"); err == nil {

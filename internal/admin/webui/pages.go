@@ -10,10 +10,12 @@ import (
 	"quorumta/mail"
 )
 
+// overviewPage shows whether mail is flowing and what needs attention.
 func (s *Server) overview(v *visit) (page, error) {
 	return page{name: "overview", title: "Overview", here: "Overview", main: presenter.OverviewOf(v.clock, s.first(v)), live: true, ready: true}, nil
 }
 
+// messagesPage shows the search form, and the messages and rejections that match its query.
 func (s *Server) messages(v *visit) (page, error) {
 	query := strings.TrimSpace(v.FormValue("q"))
 	if query != "" {
@@ -58,14 +60,15 @@ func (s *Server) messages(v *visit) (page, error) {
 	return p, nil
 }
 
-// fewRefusals is how many stand beside the messages that a search finds.
+// fewRefusals is how many rejections are shown alongside the messages that a search finds.
 const fewRefusals = 5
 
-// isID reports whether somebody has looked for one message by an id: it is opened at once.
+// isIDQuery reports whether query is the queue ID id or a Message-ID. Its only match is then opened directly.
 func isID(query string, id mail.MessageID) bool {
 	return strings.EqualFold(query, string(id)) || strings.HasPrefix(query, "<") && strings.HasSuffix(query, ">")
 }
 
+// messagePage shows one message's state, timeline and available actions.
 func (s *Server) message(v *visit) (page, error) {
 	id, err := mail.ParseMessageID(v.PathValue("id"))
 	if err != nil {
@@ -79,7 +82,7 @@ func (s *Server) message(v *visit) (page, error) {
 		return page{}, err
 	}
 	m := presenter.MessageOf(v.clock, id, show, v.FormValue("each") != "")
-	first, _ := strconv.Atoi(v.FormValue("recipients")) // what is no number is the beginning
+	first, _ := strconv.Atoi(v.FormValue("recipients")) // an invalid offset means the first page
 	m.ListFrom(first)
 	main := struct {
 		presenter.Message
@@ -110,6 +113,7 @@ func (s *Server) message(v *visit) (page, error) {
 	return page{name: "message", title: presenter.Visible(title), here: "Messages", main: main, live: true}, nil
 }
 
+// sitesPage lists the destinations, or redirects to the one named in the form.
 func (s *Server) sites(v *visit) (page, error) {
 	if name := strings.Trim(v.FormValue("name"), " @."); name != "" {
 		return page{to: presenter.SiteURL(mail.Fold(name))}, nil
@@ -117,12 +121,13 @@ func (s *Server) sites(v *visit) (page, error) {
 	return page{name: "sites", title: "Destinations", here: "Destinations", main: presenter.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.may()), live: true}, nil
 }
 
+// sitePage shows the state of one destination or recipient domain.
 func (s *Server) site(v *visit) (page, error) {
 	k := presenter.SiteKnown{Name: v.PathValue("name")}
 	k.Nodes = s.everywhere(v, k.Name)
 	k.Term, k.Backlog = presenter.Term("to", k.Name), s.backlog(v)
 	k.Open = s.search(v, k.Term+" is:open")
-	if k.Nodes.Known() && (k.Open == nil || len(k.Open.Messages) == 0) { // a host, and no domain of waiting mail
+	if k.Nodes.Known() && (k.Open == nil || len(k.Open.Messages) == 0) { // a host, rather than a domain with queued mail
 		k.Term = presenter.Term("host", k.Name)
 		k.Open = s.search(v, k.Term+" is:open")
 	}
@@ -131,11 +136,12 @@ func (s *Server) site(v *visit) (page, error) {
 	}
 	k.Day = s.chart(v, api.ChartRequest{Of: k.Of(), Name: k.Name}, seldom)
 	if !k.Nodes.Known() && k.Open != nil && len(k.Open.Messages) > 0 {
-		s.behind(v, &k) // a domain, whose mail shares a site with others
+		s.behind(v, &k) // a domain that shares a destination with others
 	}
 	return page{name: "site", title: presenter.Visible(k.Name), here: "Destinations", main: presenter.SiteOf(v.clock, &k, v.may()), live: true}, nil
 }
 
+// clusterPage shows the nodes, shards and alerts.
 func (s *Server) cluster(v *visit) (page, error) {
 	status, err := v.api.Status(v.Context())
 	if err != nil {

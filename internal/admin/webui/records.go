@@ -13,26 +13,27 @@ import (
 	"quorumta/internal/admin/webui/presenter"
 )
 
-// noSuchPage is the answer to a link that somebody has made up.
+// noSuchPage returns the 404 page.
 func noSuchPage() page { return problem(http.StatusNotFound, "Page not found") }
 
-// Names that a page about counts takes.
+// The valid parameter values of the statistics pages.
 var (
 	countedBy   = []string{"sender", "login", "client", "app", "domain", "host"}
 	countedLast = []string{"hour", "day", "week"}
 	countedIn   = []string{"", "recipients", "messages", "refused", "deferred", "failed", "bounces", "complaints", "time"}
 )
 
-// chart asks for counts over time.
+// chart returns cached counts over time, or nil if they are not available.
 func (s *Server) chart(v *visit, q api.ChartRequest, p pace) *api.Chart {
 	return later(s, v, fmt.Sprintf("chart %q %d", q, p), p, func(ctx context.Context) (*api.Chart, error) { return v.api.Chart(ctx, q) })
 }
 
-// notCounted is the page where counts cannot be had.
+// statsUnavailable returns the error page for when statistics cannot be read.
 func notCounted() page {
 	return problem(http.StatusServiceUnavailable, "Statistics are temporarily unavailable", "Try again in a moment, or use another node.")
 }
 
+// chartsPage shows the charts for all mail or for one name.
 func (s *Server) charts(v *visit) (page, error) {
 	q := api.ChartRequest{Of: v.FormValue("of"), Name: v.FormValue("name"), Last: cmp.Or(v.FormValue("last"), "day")}
 	if !slices.Contains(countedLast, q.Last) || (q.Of == "") != (q.Name == "") || q.Of != "" && !slices.Contains(countedBy, q.Of) {
@@ -46,6 +47,7 @@ func (s *Server) charts(v *visit) (page, error) {
 	return page{name: "charts", title: main.Headline.String(), here: "Charts", main: main, live: true}, nil
 }
 
+// sendersPage shows the top senders or destinations.
 func (s *Server) senders(v *visit) (page, error) {
 	q := api.TopRequest{By: cmp.Or(v.FormValue("by"), "sender"), Last: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: 1000}
 	if !slices.Contains(countedBy, q.By) || !slices.Contains(countedLast, q.Last) || !slices.Contains(countedIn, q.Order) {
@@ -59,6 +61,7 @@ func (s *Server) senders(v *visit) (page, error) {
 	return page{name: "senders", title: main.Headline.String(), here: "Senders", main: main, live: true}, nil
 }
 
+// auditPage shows the audit log, filtered by day and search words.
 func (s *Server) audit(v *visit) (page, error) {
 	day, q := v.FormValue("day"), api.AuditRequest{Words: strings.TrimSpace(v.FormValue("words"))}
 	y, m, d := v.clock.Now.In(v.clock.Zone).Date()

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/admin/webui/presenter"
 )
 
-// rerouted is the order that names hosts for the domain of a page; nil where there is none.
+// currentReroute returns the routing override of the domain in the request path, or nil if there is none.
 func rerouted(v *visit) (*api.Reroute, error) {
 	sites, err := v.api.Sites(v.Context(), v.PathValue("name"))
 	if err != nil || len(sites.Reroutes) == 0 {
@@ -18,7 +18,7 @@ func rerouted(v *visit) (*api.Reroute, error) {
 	return &sites.Reroutes[0], nil
 }
 
-// previewReroute asks by which hosts the mail of a domain is to go.
+// previewReroute serves the form for a domain's routing override.
 func (s *Server) previewReroute(v *visit) (page, error) {
 	name, seen := v.PathValue("name"), seenNow()
 	before, err := rerouted(v)
@@ -38,7 +38,8 @@ func (s *Server) previewReroute(v *visit) (page, error) {
 	return page{name: "act", title: f.Question.String(), here: "Destinations", main: f}, nil
 }
 
-// reroute gives that order, or ends it.
+// submitReroute sets or removes a domain's routing override, unless another operator has set one since the
+// form was opened.
 func (s *Server) reroute(v *visit) (page, error) {
 	q := api.Reroute{Domain: v.PathValue("name"), Hosts: strings.Fields(strings.ReplaceAll(v.PostFormValue("hosts"), ",", " ")), Why: v.PostFormValue("why")}
 	if strings.TrimSpace(q.Why) == "" {

@@ -10,7 +10,7 @@ import (
 	"quorumta/mail"
 )
 
-// previewResend asks whether a message that has ended is to be sent again, and to whom.
+// previewResend serves the form for resending a completed message.
 func (s *Server) previewResend(v *visit) (page, error) {
 	id, seen := mail.MessageID(v.PathValue("id")), seenNow()
 	show, err := v.api.Show(v.Context(), api.ShowRequest{ID: id})
@@ -20,7 +20,7 @@ func (s *Server) previewResend(v *visit) (page, error) {
 	if show.KeptUntil == nil {
 		return problem(http.StatusConflict, "This message cannot be resent", "It is still in the queue, or its content was not retained."), nil
 	}
-	born := show.History[0].Born // or nothing would be kept
+	born := show.History[0].Born // present whenever the content is retained
 	to, hint := presenter.MessageOf(v.clock, id, show, false).Lost.Addresses, "The recipients for which delivery failed, one per line."
 	if len(to) == 0 {
 		to, hint = born.To, "The original recipients, one per line. Recipients that already received the message get a duplicate."
@@ -39,7 +39,7 @@ func (s *Server) previewResend(v *visit) (page, error) {
 	return page{name: "act", title: "Resend", here: "Messages", main: f}, nil
 }
 
-// resent says who has sent the message of a page again, if somebody has.
+// resendFacts describes the latest resend of the requested message, if any.
 func resent(v *visit) []presenter.Fact {
 	last := resentLast(v, nil)
 	if last == nil {
@@ -49,8 +49,8 @@ func resent(v *visit) []presenter.Fact {
 	return []presenter.Fact{{Word: "Resent", Text: presenter.Of("by ", presenter.Named(last.By), " ", v.clock.In(last.At.Time), ": ", presenter.To(made, "view the new message"))}}
 }
 
-// resentLast is the last time that somebody sent the message of a page again, since a time if that is
-// not nil.
+// lastResend returns the audit record of the latest successful resend of the requested message, or nil. since
+// optionally limits the search.
 func resentLast(v *visit, since *api.Time) *api.AuditedAct {
 	id := v.PathValue("id")
 	all, err := v.api.Audit(v.Context(), api.AuditRequest{Since: since, Words: "resend " + id})
@@ -62,7 +62,8 @@ func resentLast(v *visit, since *api.Time) *api.AuditedAct {
 	return nil
 }
 
-// resend sends it again, and goes on to the new message. A form that is sent twice does so once.
+// submitResend resends a message and redirects to the new one. Submitting the same form twice resends it only
+// once.
 func (s *Server) resend(v *visit) (page, error) {
 	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: lines(v.PostFormValue("recipients")), Why: v.PostFormValue("why")}
 	if len(q.To) == 0 || strings.TrimSpace(q.Why) == "" {

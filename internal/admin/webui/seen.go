@@ -11,23 +11,23 @@ import (
 	"quorumta/mail"
 )
 
-// Two people may act at once. A form has the time at which it was made, and what somebody has changed
-// since is left alone, and named.
+// Two operators may act at the same time. Each form therefore records when it was opened, and anything that
+// has changed since then is reported instead of overwritten.
 
-// seenNow is that field of a form.
+// openedAtField returns a hidden field that records the current time.
 func seenNow() field { return field{Name: "seen", Value: time.Now().UTC().Format(time.RFC3339Nano)} }
 
-// seenAt is when the form was made that is sent; false for one that does not say.
+// formOpenedAt returns when the submitted form was opened, or false if it does not say.
 func seenAt(v *visit) (time.Time, bool) {
 	seen, err := time.Parse(time.RFC3339Nano, v.PostForm.Get("seen"))
 	return seen, err == nil
 }
 
-// decisions are the events by which somebody decides what becomes of a message.
+// decisions are the events with which an operator decides the fate of a message.
 var decisions = []string{"held", "released", "rerouted", "edited", "removed", "bounced"}
 
-// changedSince fails where somebody has decided about a message since the form was made, or nobody
-// can tell.
+// checkUnchanged returns an error if an operator has acted on the message since the form was opened, or if its
+// history cannot be read.
 func changedSince(ctx context.Context, v *visit, id mail.MessageID) error {
 	seen, ok := seenAt(v)
 	if !ok {
@@ -45,7 +45,7 @@ func changedSince(ctx context.Context, v *visit, id mail.MessageID) error {
 	return nil
 }
 
-// orderedSince is an order about the same mail that was given since the form was made; nil for none.
+// conflictingOrder returns a suspension of the same mail that was created since the form was opened, or nil.
 func (s *Server) orderedSince(v *visit, o ordered) *api.Order {
 	seen, ok := seenAt(v)
 	if !ok {

@@ -18,62 +18,64 @@ import (
 	"quorumta/internal/system/panics"
 )
 
-// Options says what is shown, where and to whom. Fields without a comment are needed.
+// Options configures a Server. Fields without a comment are required.
 type Options struct {
 	Node string
-	// Listen is host:port, TLS its configuration; nil is for a loopback address alone.
+	// Listen is the host:port to listen on. TLS may be nil only for a loopback address.
 	Listen string
 	TLS    *tls.Config
 	Door   *access.Door
 	Keys   *access.Keys
-	// As is the admin API as somebody with a role may use it.
+	// As returns an admin API client that acts as the given user and role.
 	As func(name, role string) *api.Client
-	// Elsewhere are the addresses of the view at other nodes, by their names.
+	// Elsewhere returns the web UI URLs of the other nodes, by node name.
 	Elsewhere func() map[string]string
-	// Sites are what each node knows of sites, or of the one with the name; nil for a node that
-	// does not answer before ctx ends.
+	// Sites returns each node's destinations, or only those that match name. The value is nil for a node that
+	// does not respond before ctx is done.
 	Sites func(ctx context.Context, name string) map[string]*api.Sites
-	// Apps are the applications that send mail by HTTP; nil: none can.
+	// Apps returns the applications that send mail over HTTP, or nil if no node serves that API.
 	Apps func(ctx context.Context) []api.Application
-	// Unsuppress has an address get mail of an application again, and records by whom.
+	// Unsuppress removes an address from an application's suppression list, and records who did so.
 	Unsuppress func(ctx context.Context, application, address, by string) error
-	// Work asks another node how far an act is that was begun there; nil: it has forgotten it.
+	// Work fetches the progress of an action from the node that runs it. It returns nil if that node no longer
+	// has it.
 	Work func(ctx context.Context, node, id string) (*Work, error)
-	// Forecast plays the mail on record through a configuration, and tells how far it is meanwhile.
+	// Forecast replays recorded mail through a configuration and reports its progress to the callback.
 	Forecast func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
-	// Guard is what the port has in common with others; the zero Guard: nothing.
+	// Guard holds the limits shared with the node's other listeners. The zero value shares none.
 	Guard clientlimit.Guard
 	Log   *slog.Logger
 }
 
-// Server serves the view.
+// Server serves the web UI.
 type Server struct {
 	o     Options
 	book  *templates.Book
 	pages *http.ServeMux
-	// streams are places for those that follow changes.
+	// streams is a semaphore for live update streams.
 	streams chan struct{}
-	// each bounds those of one person.
+	// perUser limits the streams of one user.
 	each      *clientlimit.Limit
 	slow      slow
 	works     works
 	forecasts forecasts
-	// resending is held while a message is sent again.
+	// resending is held while a message is being resent.
 	resending sync.Mutex
-	// over ends with Serve, and what goes on without its page with it.
+	// lifetime is canceled when Serve returns, which stops background work.
 	over context.Context
 	end  context.CancelFunc
 }
 
 const (
-	// mostStreams is how many pages are kept up to date at once, and ofPerson how many of one person.
+	// The limits on live update streams, in total and per user.
 	mostStreams = 200
 	ofPerson    = 50
-	// MostConnections leaves the process's files to mail, whoever comes here.
+	// MostConnections limits the web UI's connections, so that its clients cannot use up the file descriptors
+	// that mail needs.
 	MostConnections = 1000
 )
 
-// New makes a server.
+// New parses the templates and returns a Server.
 func New(o Options) (*Server, error) {
 	book, err := templates.Open()
 	if err != nil {
@@ -85,7 +87,7 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// Run serves until ctx ends.
+// Run listens on the configured address and serves until ctx is done.
 func (s *Server) Run(ctx context.Context) error {
 	l, err := net.Listen("tcp", s.o.Listen)
 	if err != nil {
@@ -94,9 +96,9 @@ func (s *Server) Run(ctx context.Context) error {
 	return s.Serve(ctx, l)
 }
 
-// Serve serves on a listener until ctx ends, and closes it.
+// Serve serves on l until ctx is done, and closes it.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
-	// Half of them is enough for an office behind one address, or for a proxy.
+	// One address may use half of the connections, which is enough for a NAT gateway or a proxy.
 	l = clientlimit.Listen(l, clientlimit.Options{Name: "view", Most: MostConnections, Each: MostConnections / 2, Guard: s.o.Guard})
 	if s.o.TLS != nil {
 		l = tls.NewListener(l, s.o.TLS)
@@ -132,8 +134,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// lasting is a context for what goes on when its page is gone, for some time, and until the server
-// ends.
+// backgroundContext returns a context for work that outlives its request. It ends after the timeout or when
+// the server stops.
 func (s *Server) lasting(v *visit, most time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.Context()), most)
 	forget := context.AfterFunc(s.over, cancel)
@@ -143,21 +145,21 @@ func (s *Server) lasting(v *visit, most time.Duration) (context.Context, context
 	}
 }
 
-// policy lets nothing in that is not ours, and nobody frame a page.
+// policy is the Content-Security-Policy. It allows only our own resources, and forbids framing.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 
-// mostPosted bounds a form, bytes: it may name the messages that an act is about. That of who has not
-// come in yet has no more than mostUnknown.
+// maxFormBytes limits a form, which may list the IDs of many messages. maxLoginBytes limits the form of a
+// client that has not logged in.
 const (
 	mostPosted  = 1 << 20
 	mostUnknown = 16 << 10
 )
 
-// bounded reads no more than so many bytes of a form.
+// limitBody wraps next to reject request bodies above the given size.
 func bounded(most int64, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength > most {
-			w.Header().Set("Connection", "close") // the rest is not read
+			w.Header().Set("Connection", "close") // the rest of the body is not read
 			http.Error(w, "the submitted form is too large", http.StatusRequestEntityTooLarge)
 			return
 		}
@@ -166,7 +168,7 @@ func bounded(most int64, next http.Handler) http.Handler {
 	})
 }
 
-// Handler is all of the view.
+// Handler returns the handler for the whole web UI, with security headers and cross-origin protection.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /look/", s.book)
@@ -192,7 +194,7 @@ func (s *Server) Handler() http.Handler {
 	})
 }
 
-// behindDoor are the pages for who has come in.
+// authenticatedRoutes returns the routes that require a login, each with its minimum role.
 func (s *Server) behindDoor() *http.ServeMux {
 	mux := http.NewServeMux()
 	add := func(pattern, role string, f func(*visit) (page, error)) { mux.Handle(pattern, s.page(role, f)) }

@@ -15,7 +15,7 @@ import (
 	"quorumta/mail"
 )
 
-// first asks for all that the first page shows.
+// overviewData concurrently collects everything that the overview shows.
 func (s *Server) first(v *visit) *presenter.Known {
 	k := &presenter.Known{May: v.may()}
 	var all panics.Group
@@ -32,12 +32,12 @@ func (s *Server) first(v *visit) *presenter.Known {
 	return k
 }
 
-// foresee asks for it while the browser of who comes in is still on its way there.
+// prefetchOverview warms the cache for the overview while the browser follows the redirect after a login.
 func (s *Server) foresee(r *http.Request) {
 	s.first(&visit{Request: r, api: s.o.As("the view", access.Look), ahead: true})
 }
 
-// allSites is what the nodes know of all sites.
+// allSites returns every node's destinations from the cache, or nil if they are not available.
 func (s *Server) allSites(v *visit) presenter.Everywhere {
 	all := later(s, v, "sites", often, func(ctx context.Context) (*presenter.Everywhere, error) {
 		ctx, cancel := context.WithTimeout(ctx, nodesTime)
@@ -51,28 +51,29 @@ func (s *Server) allSites(v *visit) presenter.Everywhere {
 	return *all
 }
 
-// search finds messages.
+// search returns the cached first 100 results of a query, or nil if they are not available.
 func (s *Server) search(v *visit, query string) *api.Search {
 	return later(s, v, "search "+query, seldom, func(ctx context.Context) (*api.Search, error) {
 		return v.api.Search(ctx, api.SearchRequest{Query: query, Limit: 100})
 	})
 }
 
-// backlog is where mail waits.
+// backlog returns the cached backlog by domain, or nil if it is not available.
 func (s *Server) backlog(v *visit) *api.Backlog {
 	return later(s, v, "backlog", seldom, func(ctx context.Context) (*api.Backlog, error) {
 		return v.api.Backlog(ctx, api.BacklogRequest{})
 	})
 }
 
-// outcomes are what attempts came to in a day, for the recipients of a domain.
+// outcomes returns the cached delivery outcomes of a domain for the last day, or nil if they are not
+// available.
 func (s *Server) outcomes(v *visit, domain string) *api.OutcomeList {
 	return later(s, v, "outcomes "+domain, seldom, func(ctx context.Context) (*api.OutcomeList, error) {
 		return v.api.Outcomes(ctx, api.OutcomesRequest{Domain: domain})
 	})
 }
 
-// routed is where the mail of an open message goes, as its route tells it.
+// routeTrace is the part of a recipient's route that the web UI shows.
 type routed struct {
 	Router    string `json:"router"`
 	Result    string `json:"result"`
@@ -86,7 +87,8 @@ type routed struct {
 	} `json:"hosts"`
 }
 
-// routes asks the routers about a message, and with them the DNS.
+// showWithRoutes returns a message with its recipients' routes from the cache, or nil. Routing may query the
+// DNS.
 func (s *Server) routes(v *visit, q api.ShowRequest) *api.Show {
 	return later(s, v, "routes "+string(q.ID), seldom, func(ctx context.Context) (*api.Show, error) {
 		q.Routes = true
@@ -94,7 +96,7 @@ func (s *Server) routes(v *visit, q api.ShowRequest) *api.Show {
 	})
 }
 
-// routeOf is where mail goes for the first open recipient that fits.
+// firstRoute returns the address and route of the first recipient that has a route and satisfies fits.
 func routeOf(show *api.Show, fits func(address string) bool) (address string, r *routed) {
 	if show == nil || show.Message == nil {
 		return "", nil
@@ -111,7 +113,7 @@ func routeOf(show *api.Show, fits func(address string) bool) (address string, r 
 	return "", nil
 }
 
-// behind finds the site to which the mail of a domain goes.
+// resolveDomainSite finds the destination that a domain's mail is routed to, and puts its state into k.Nodes.
 func (s *Server) behind(v *visit, k *presenter.SiteKnown) {
 	show := s.routes(v, api.ShowRequest{ID: k.Open.Messages[0].ID})
 	_, r := routeOf(show, func(a string) bool { return strings.HasSuffix(strings.ToLower(a), "@"+strings.ToLower(k.Name)) })
@@ -123,17 +125,17 @@ func (s *Server) behind(v *visit, k *presenter.SiteKnown) {
 	k.Nodes.Ordered(orders)
 }
 
-// nodesTime is how long a page waits for what other nodes know.
+// nodesTimeout is how long a page waits for data from other nodes.
 const nodesTime = 500 * time.Millisecond
 
-// everywhere is what the nodes know of sites: of all, or of one by its name.
+// sitesByNode queries all nodes for the destinations that match name, or for all if name is "".
 func (s *Server) everywhere(v *visit, name string) presenter.Everywhere {
 	ctx, cancel := context.WithTimeout(v.Context(), nodesTime)
 	defer cancel()
 	return s.o.Sites(ctx, name)
 }
 
-// route tells where the mail of a message goes.
+// addRouteFacts adds the router, hosts, TLS policy and destination of the first routed recipient to m.
 func (s *Server) route(v *visit, m *presenter.Message) {
 	address, r := routeOf(s.routes(v, api.ShowRequest{ID: m.ID}), func(string) bool { return true })
 	if r == nil {
@@ -172,13 +174,14 @@ func (s *Server) route(v *visit, m *presenter.Message) {
 	}
 }
 
-// secured says what is demanded of TLS.
+// tlsPolicyLabels describes each TLS policy.
 var secured = map[string]string{"off": "Disabled", "try": "Opportunistic (used if the host offers it)", "require": "Required", "verify": "Required, with certificate verification", "dane": "Required, verified with DANE"}
 
-// fewReports is how many reports to a sender are looked through for the one on a message.
+// fewReports is how many DSNs to a sender are examined to find the one for a message.
 const fewReports = 5
 
-// heard finds the report on a message that has failed: it came to be at the same moment.
+// findBounce looks for the DSN of a failed message among those created at the same moment, and adds the result
+// to m.
 func (s *Server) heard(v *visit, m *presenter.Message) {
 	report := later(s, v, "report "+string(m.ID), seldom, func(ctx context.Context) (*mail.MessageID, error) {
 		at := m.Lost.At.UTC().Truncate(time.Second)

@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/admin/webui/templates"
 )
 
-// entry is what the login page gets.
+// loginForm is the template data of the login page.
 type entry struct {
 	Headline, Text, Mistake string
 	Passwords               bool
@@ -20,9 +20,9 @@ type entry struct {
 	Ways                    []string
 }
 
-// stranger answers who is not known. Who follows a link from another site has a session all
-// the same: its cookie stays at home the first time, and comes with the second request, which
-// is our own.
+// serveUnauthenticated responds to a request without a valid session, normally with the login page. A
+// cross-site GET is first reloaded from our own page, because browsers withhold the SameSite=Strict session
+// cookie from it.
 func (s *Server) stranger(w http.ResponseWriter, r *http.Request, who access.Person) {
 	if part, ok := r.Context().Value(partKey{}).(*[]byte); ok {
 		*part = nil
@@ -43,7 +43,7 @@ func (s *Server) stranger(w http.ResponseWriter, r *http.Request, who access.Per
 	s.entrance(w, http.StatusUnauthorized, entry{Back: back, Mistake: mistake})
 }
 
-// entrance is the login page.
+// renderLogin writes the login page with the configured login methods.
 func (s *Server) entrance(w http.ResponseWriter, status int, e entry) {
 	e.Headline = "Log in"
 	e.Passwords, e.Provider = s.o.Door.Ways()
@@ -54,7 +54,7 @@ func (s *Server) entrance(w http.ResponseWriter, status int, e entry) {
 	s.send(w, "login", status, templates.Frame{Title: "Log in", Main: e})
 }
 
-// within is a path of the view, and nowhere else.
+// localPath returns to if it is a path within the web UI, and "/" otherwise. This prevents open redirects.
 func within(to string) string {
 	u, err := url.Parse(to)
 	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") || strings.ContainsAny(to, "\\\r\n\t") {
@@ -63,10 +63,12 @@ func within(to string) string {
 	return to
 }
 
+// showLogin serves the login page.
 func (s *Server) askLogin(w http.ResponseWriter, r *http.Request) {
 	s.entrance(w, http.StatusOK, entry{Back: within(r.FormValue("to"))})
 }
 
+// login handles a password login and redirects to the requested page.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	name, to := r.PostFormValue("name"), within(r.PostFormValue("to"))
 	if err := s.o.Door.Login(w, r, name, r.PostFormValue("password")); err != nil {
@@ -77,7 +79,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, to, http.StatusSeeOther)
 }
 
-// sentence begins with a capital and ends with a full stop.
+// sentence capitalizes text and ends it with a period.
 func sentence(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	if size == 0 {
@@ -86,6 +88,7 @@ func sentence(text string) string {
 	return string(unicode.ToUpper(first)) + strings.TrimSuffix(text[size:], ".") + "."
 }
 
+// startOpenID redirects the browser to the OpenID provider.
 func (s *Server) toProvider(w http.ResponseWriter, r *http.Request) {
 	to := within(r.FormValue("to"))
 	if _, provider := s.o.Door.Ways(); provider == "" {
@@ -98,6 +101,7 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// finishOpenID completes a login when the browser returns from the OpenID provider.
 func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request) {
 	if _, provider := s.o.Door.Ways(); provider == "" {
 		s.entrance(w, http.StatusNotFound, entry{Back: "/"})
@@ -113,12 +117,13 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request) {
 	s.goOn(w, within(to))
 }
 
-// goOn has the browser go on by itself: a redirect would still count as coming from elsewhere,
-// and the session's cookie would stay at home.
+// redirectByPage serves a page that navigates to the given path. An HTTP redirect would still count as
+// cross-site, and the browser would withhold the session cookie.
 func (s *Server) goOn(w http.ResponseWriter, to string) {
 	s.send(w, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Again: templates.Again{To: to}, Main: entry{Headline: "Redirecting…"}})
 }
 
+// loginByLink starts a session from a link printed by "quorumta web".
 func (s *Server) enter(w http.ResponseWriter, r *http.Request) {
 	if !s.o.Door.Enter(w, r) {
 		s.entrance(w, http.StatusUnauthorized, entry{Back: "/", Mistake: "This login link is invalid or has expired. Run “quorumta web” to get a new one."})
@@ -128,8 +133,9 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request) {
 	s.goOn(w, within(r.FormValue("to")))
 }
 
+// logout ends the session and shows the login page.
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
-	if r.Header.Get("Sec-Fetch-Site") != "cross-site" { // nobody else ends a session
+	if r.Header.Get("Sec-Fetch-Site") != "cross-site" { // other sites must not end a session
 		s.o.Door.Leave(w, r)
 	}
 	s.entrance(w, http.StatusOK, entry{Back: "/"})

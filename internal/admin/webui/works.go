@@ -19,48 +19,48 @@ import (
 	"quorumta/mail"
 )
 
-// Work is how far an act is. It goes on without its page, and the node that carries it out tells
-// the others.
+// Work is the progress of a bulk action. The action runs in the background on one node, which reports its
+// progress to the others on request.
 type Work struct {
-	// Act is its name in URLs, Back the page from which it was begun.
+	// Act is the action's name in URLs, and Back the page from which it was started.
 	Act, Back string
-	// All messages are acted on, Tried of them have been.
+	// All is the number of selected messages, and Tried how many have been processed.
 	All, Tried int
-	// Left counts those that stay as they were, by what was in the way.
+	// Left counts the messages for which the action failed, by reason.
 	Left map[string]int
-	// One is the message, where it is one alone.
+	// One is the message ID if only one message is selected.
 	One  string
 	Over bool
 }
 
 const (
-	// mostWorks is how many are remembered.
+	// maxWorks is how many actions are remembered.
 	mostWorks = 100
-	// workTime bounds an act, tryTime what it takes for one message.
+	// workTimeout limits a whole action, and messageTimeout the work on one message.
 	workTime, tryTime = 10 * time.Minute, 30 * time.Second
-	// atATime is how many messages are acted on beside each other.
+	// workConcurrency is how many messages are processed at once.
 	atATime = 16
-	// mostReasons is how many reasons are told, and remembered.
+	// maxReasons limits the distinct failure reasons that are kept.
 	mostReasons = 20
-	// workSoon is how long a page waits for an act to be over.
+	// workWait is how long a request waits for its action before it redirects to a progress page.
 	workSoon = 3 * time.Second
 )
 
-// errBroken is why nothing is known of a message: what acted on it has panicked.
+// errBroken is the result for a message whose action panicked.
 var errBroken = errors.New("internal error; see the node’s log, and check the state of the message before you try again")
 
-// works are the acts of this node.
+// works tracks the background actions of this node.
 type works struct {
 	going sync.WaitGroup
 
-	mu sync.Mutex // guards all below
+	mu sync.Mutex // guards the fields below
 	by map[string]*Work
-	// order is the order in which they were begun.
+	// order lists the IDs, oldest first.
 	order []string
 	over  bool
 }
 
-// wait has nothing more begun, and returns when nothing goes on.
+// shutdown prevents new actions and waits for those in progress.
 func (w *works) wait() {
 	w.mu.Lock()
 	w.over = true
@@ -68,7 +68,8 @@ func (w *works) wait() {
 	w.going.Wait()
 }
 
-// begin has f do a work, and forgets the oldest that is over. Without an id the server ends.
+// start runs f in a goroutine and registers work under a new ID, evicting the oldest finished entry if there
+// are too many. It returns "" if the server is shutting down.
 func (w *works) begin(work *Work, f func()) (id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,7 +91,7 @@ func (w *works) begin(work *Work, f func()) (id string) {
 	return id
 }
 
-// tried notes what came of a message.
+// recordResult counts one processed message and, if err is not nil, its failure reason.
 func (w *works) tried(work *Work, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -105,13 +106,14 @@ func (w *works) tried(work *Work, err error) {
 	work.Left[why]++
 }
 
+// finish marks work as complete.
 func (w *works) end(work *Work) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	work.Over = true
 }
 
-// Work is how far an act is that was begun at this node; nil for one that is forgotten.
+// Work returns a snapshot of the progress of an action on this node, or nil if the ID is unknown.
 func (s *Server) Work(id string) *Work {
 	s.works.mu.Lock()
 	defer s.works.mu.Unlock()
@@ -124,7 +126,8 @@ func (s *Server) Work(id string) *Work {
 	return &now
 }
 
-// act does what was counted. It goes on when its page is gone.
+// submitAction starts an action on the messages confirmed in the form, and redirects to its result. The action
+// continues in the background.
 func (s *Server) act(v *visit) (page, error) {
 	name := v.PathValue("act")
 	d, ok := deeds[name]
@@ -162,7 +165,8 @@ func (s *Server) act(v *visit) (page, error) {
 	return page{to: "/done/" + url.PathEscape(s.o.Node) + "/" + id}, nil
 }
 
-// work acts on messages, some beside each other.
+// runAction applies an action to the messages concurrently, skipping those that have changed since the form
+// was opened.
 func (s *Server) work(v *visit, d deed, work *Work, ids []string) {
 	ctx, cancel := s.lasting(v, workTime)
 	defer cancel()
@@ -190,7 +194,7 @@ func (s *Server) work(v *visit, d deed, work *Work, ids []string) {
 	}
 }
 
-// done tells how far an act is, or what came of it.
+// progressPage shows the progress or result of a bulk action.
 func (s *Server) done(v *visit) (page, error) {
 	node := v.PathValue("node")
 	work, err := s.Work(v.PathValue("id")), error(nil)

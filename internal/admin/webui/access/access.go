@@ -16,32 +16,32 @@ import (
 	"quorumta/internal/security/login/lockout"
 )
 
-// The roles, as the admin API has them. Who has none sees nothing.
+// The stored values of the viewer, operator and admin roles, as in the admin API. A user without a role has no
+// access.
 const (
 	Look       = "look"
 	Operate    = "operate"
 	Administer = "administer"
 )
 
-// ranks are how much a role may do.
+// ranks orders the roles by privilege.
 var ranks = map[string]int{Look: 1, Operate: 2, Administer: 3}
 
-// Person is who reads.
+// Person is a user of the web UI.
 type Person struct {
 	Name, Role string
-	// Leaves: there is a session that can be ended.
+	// Leaves is true if the user has a session to log out of.
 	Leaves bool
 }
 
-// May reports whether the person has the rights of a role.
+// May reports whether the user has at least the given role.
 func (p Person) May(role string) bool { return ranks[p.Role] >= ranks[role] }
 
-// Roles say who may do what: names of people, or of groups that a provider tells. "*" is
-// everybody who can log in. "user:" before a name says that a person is meant, and "group:"
-// that a group is.
+// Roles lists the users and OpenID groups that have each role. "*" matches everyone who can log in. The
+// prefixes "user:" and "group:" restrict an entry to one kind.
 type Roles struct{ Look, Operate, Administer []string }
 
-// of is the highest role of somebody.
+// highestRole returns the highest role that applies to t, or "".
 func (r Roles) of(t ticket) string {
 	for _, one := range []struct {
 		role string
@@ -56,9 +56,9 @@ func (r Roles) of(t ticket) string {
 
 const ofUser, ofGroup = "user:", "group:"
 
-// is reports whether roles mean this person by a name. At many providers people choose what they
-// are called, and could take a group's name: there a bare name is a group's, unless it is an
-// address, for which the provider vouches, or the number that it has given.
+// matches reports whether a role entry applies to this user. Many providers let users choose their names, so a
+// user could take the name of a group. An entry without a prefix therefore matches an OpenID user's name only
+// if that is a verified address or the subject ID.
 func (t ticket) is(entry string) bool {
 	person, named := strings.CutPrefix(entry, ofUser)
 	group, _ := strings.CutPrefix(entry, ofGroup)
@@ -71,7 +71,7 @@ func (t ticket) is(entry string) bool {
 	return t.Name != "" && login.Fold(person) == login.Fold(t.Name)
 }
 
-// named are the groups that the roles speak of.
+// relevantGroups returns the groups that appear in any role.
 func (r Roles) named(groups []string) []string {
 	all := slices.Concat(r.Look, r.Operate, r.Administer)
 	return slices.DeleteFunc(slices.Clone(groups), func(g string) bool {
@@ -79,43 +79,43 @@ func (r Roles) named(groups []string) []string {
 	})
 }
 
-// Options say how people come in. What is nil or empty is no way in.
+// Options configures the login methods. A nil or empty field disables its method.
 type Options struct {
 	Roles Roles
-	// Passwords knows a file of hashes, Check other passwords: it returns who that is, "" for
-	// nobody, and an error where it cannot tell.
+	// Passwords is a file of password hashes. Check verifies passwords against other backends: it returns the
+	// user's name, "" if the password is wrong, or an error if the result is unknown.
 	Passwords *File
 	Check     func(ctx context.Context, client netip.Addr, name, password string) (string, error)
-	// Proof tells what was stored for somebody whom Check has let in, "" where nobody can look again,
-	// and Proven whether that still holds; nil where Check is.
+	// Proof returns a fingerprint of the stored credentials of a user whom Check accepted, or "" if they
+	// cannot be checked again. Proven reports whether a fingerprint is still valid. Both are nil if Check is.
 	Proof  func(name string) string
 	Proven func(ctx context.Context, name, proof string) bool
 	OpenID *OpenID
-	// Entitled reports whether an administrator who has drawn a link at a time still has rights; nil:
-	// all have.
+	// Entitled reports whether an administrator who created a login link at the given time still has access.
+	// If it is nil, all do.
 	Entitled func(name string, since time.Time) bool
-	// RoleOf is what the owner of a certificate of the cluster's CA may do.
+	// RoleOf returns the role of a client certificate from the cluster's CA.
 	RoleOf func(*x509.Certificate) string
 	Keys   *Keys
-	// Guesses are the wrong passwords; nil: nobody else needs to know them. Bars say who may not try
-	// here; nil: all may.
+	// Guesses counts failed logins; if it is nil, a private table is used. Bars optionally supplies the
+	// cluster-wide lockouts.
 	Guesses *lockout.Table
 	Bars    func() Bars
-	// Secure: browsers come by TLS.
+	// Secure is true if browsers connect over TLS.
 	Secure bool
 	Log    *slog.Logger
 }
 
-// Door lets people in.
+// Door authenticates web UI users and manages their sessions. It is safe for concurrent use.
 type Door struct {
 	o Options
 
 	mu sync.Mutex // guards proofs
-	// proofs are those that held at a time.
+	// proofs records when each credential fingerprint was last confirmed.
 	proofs map[string]time.Time
 }
 
-// New makes a door.
+// New returns a Door with the given login methods.
 func New(o Options) *Door {
 	if o.Guesses == nil {
 		o.Guesses = new(lockout.Table)
@@ -126,33 +126,33 @@ func New(o Options) *Door {
 	return &Door{o: o}
 }
 
-// ticket is what a session's cookie says.
+// ticket is the content of a session cookie or login link.
 type ticket struct {
-	// ID tells sessions apart that the same person has begun.
+	// ID distinguishes the sessions of one user.
 	ID     string   `json:"i,omitempty"`
 	Name   string   `json:"n"`
 	Groups []string `json:"g,omitempty"`
-	// Chosen: people can choose this name at the provider, so that it proves nothing.
+	// Chosen means that users can choose this name at the provider, so it does not prove their identity.
 	Chosen bool `json:"c,omitempty"`
-	// Unproven: nobody can look again whether they may still log in.
+	// Unproven means that the credentials cannot be checked again, which shortens the session.
 	Unproven bool      `json:"-"`
 	Until    time.Time `json:"u"`
-	// Proof is that of who was let in by Check. Older programs pass it over.
+	// Proof is the fingerprint from Options.Proof. Older versions ignore it.
 	Proof string `json:"p,omitempty"`
-	// Mark is that of the password with which it began, Role that of a link.
+	// Mark is the fingerprint of the password file entry used to log in. Role is set for login links.
 	Mark string `json:"m,omitempty"`
 	Role string `json:"r,omitempty"`
 }
 
 const (
 	cookie = "quorumta"
-	// purposes of what is signed.
+	// Signing purposes.
 	forSession, forLink = "session", "link"
-	// linkLife is how long a printed link can be opened.
+	// linkLife is how long a login link is valid.
 	linkLife = 5 * time.Minute
 )
 
-// Who finds out who asks; a Person without a role for somebody unknown.
+// Who authenticates r by its client certificate or session cookie. An unknown user has no role.
 func (d *Door) Who(r *http.Request) Person {
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && d.o.RoleOf != nil {
 		cert := r.TLS.PeerCertificates[0]
@@ -169,7 +169,7 @@ func (d *Door) Who(r *http.Request) Person {
 		return Person{}
 	}
 	if t.Mark != "" && (d.o.Passwords == nil || d.o.Passwords.mark(t.Name) != t.Mark) {
-		return Person{} // the password was changed, or the person has left
+		return Person{} // the password was changed or the user was removed
 	}
 	if t.Proof != "" && !d.proven(r.Context(), t) {
 		return Person{}
@@ -184,13 +184,14 @@ func (d *Door) Who(r *http.Request) Person {
 }
 
 const (
-	// proofLasts is how long nobody looks again whether somebody may still log in.
+	// proofTTL is how long a confirmed credential fingerprint is cached.
 	proofLasts = 30 * time.Second
-	// mostProofs bounds how many are remembered.
+	// maxProofs is the size at which that cache is cleared.
 	mostProofs = 10_000
 )
 
-// proven reports whether somebody could still log in with the password of their session.
+// credentialsValid reports whether the credentials that started the session are still valid. It caches
+// positive results for proofTTL.
 func (d *Door) proven(ctx context.Context, t ticket) bool {
 	if d.o.Proven == nil {
 		return false
@@ -214,12 +215,12 @@ func (d *Door) proven(ctx context.Context, t ticket) bool {
 	return holds
 }
 
-// Link is a path that lets somebody in with a role for some minutes.
+// Link returns a path that logs a user in with the given role. It is valid for linkLife.
 func (d *Door) Link(name, role string) string {
 	return "/enter?key=" + d.o.Keys.seal(forLink, ticket{Name: name, Role: role, Until: time.Now().Add(linkLife)})
 }
 
-// Enter begins the session of a link; it reports whether the link holds.
+// Enter starts a session from a login link, and reports whether the link was valid.
 func (d *Door) Enter(w http.ResponseWriter, r *http.Request) bool {
 	var t ticket
 	if d.o.Keys.open(r.Context(), forLink, r.FormValue("key"), &t) != nil || time.Now().After(t.Until) {
@@ -229,7 +230,7 @@ func (d *Door) Enter(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// admit begins a session.
+// startSession logs the login and sets a signed session cookie.
 func (d *Door) admit(w http.ResponseWriter, r *http.Request, t ticket) {
 	t.ID, t.Until = rand.Text(), time.Now().Add(session).Truncate(time.Second)
 	if t.Unproven {
@@ -239,7 +240,7 @@ func (d *Door) admit(w http.ResponseWriter, r *http.Request, t ticket) {
 	http.SetCookie(w, d.cookie(cookie, d.o.Keys.seal(forSession, t), session, http.SameSiteStrictMode))
 }
 
-// Leave ends the session, in the browser and at all nodes.
+// Leave ends the session in the browser and revokes it on all nodes.
 func (d *Door) Leave(w http.ResponseWriter, r *http.Request) {
 	var t ticket
 	if c, err := r.Cookie(cookie); err == nil && d.o.Keys.open(r.Context(), forSession, c.Value, &t) == nil {
@@ -248,6 +249,7 @@ func (d *Door) Leave(w http.ResponseWriter, r *http.Request) {
 	http.SetCookie(w, d.cookie(cookie, "", -1, http.SameSiteStrictMode))
 }
 
+// cookie builds an HttpOnly cookie. A negative life deletes it.
 func (d *Door) cookie(name, value string, life time.Duration, site http.SameSite) *http.Cookie {
 	c := &http.Cookie{Name: name, Value: value, Path: "/", HttpOnly: true, Secure: d.o.Secure, SameSite: site, MaxAge: int(life / time.Second)}
 	if life < 0 {
@@ -256,7 +258,7 @@ func (d *Door) cookie(name, value string, life time.Duration, site http.SameSite
 	return c
 }
 
-// Ways are how somebody can log in: by a password here, and by a provider with this name.
+// Ways reports whether password login is enabled, and the name of the OpenID provider, if any.
 func (d *Door) Ways() (passwords bool, provider string) {
 	if d.o.OpenID != nil {
 		provider = d.o.OpenID.Name()

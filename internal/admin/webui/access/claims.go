@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// claims are what a provider says of somebody.
+// claims are the OpenID claims about a user.
 type claims map[string]any
 
 const emailClaim, verifiedClaim = "email", "email_verified"
 
-// find finds a claim by its name, or by its path below others, as in "realm_access.roles". Names
-// may have points themselves.
+// find returns a claim by name or by a dotted path such as "realm_access.roles". Names may themselves contain
+// dots.
 func (c claims) find(name string) any {
 	if v, ok := c[name]; ok {
 		return v
@@ -28,14 +28,14 @@ func (c claims) find(name string) any {
 	return nil
 }
 
-// text is a claim that is one text.
+// text returns a string claim, trimmed, or "" if it is missing or not a string.
 func (c claims) text(name string) string {
 	text, _ := c.find(name).(string)
 	return strings.TrimSpace(text)
 }
 
-// list is a claim with groups. Providers tell them as a list, as one text with commas, or as the
-// names in an object.
+// list returns the groups in a claim. Providers send them as an array, a comma-separated string or the keys of
+// an object.
 func (c claims) list(name string) (all []string) {
 	switch said := c.find(name).(type) {
 	case string:
@@ -55,12 +55,14 @@ func (c claims) list(name string) (all []string) {
 	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
 }
 
-// lacks reports whether one has to ask for more, to know name and groups of somebody.
+// incomplete reports whether the name claim, the groups claim or the email address's verification status is
+// missing.
 func (c claims) lacks(name, groups string) bool {
 	return c.text(name) == "" || c.find(groups) == nil || c.text(emailClaim) != "" && c[verifiedClaim] == nil
 }
 
-// add takes what is new. Whether an address is verified is said of that address alone.
+// add copies the claims that c lacks from more. It ignores an email_verified claim that refers to a different
+// address.
 func (c claims) add(more claims) {
 	if own := c.text(emailClaim); own != "" && own != more.text(emailClaim) {
 		delete(more, verifiedClaim)
@@ -72,8 +74,8 @@ func (c claims) add(more claims) {
 	}
 }
 
-// verified reports whether the provider vouches for the address: not where it says that it does
-// not. Some say so as a text or a number.
+// verified reports whether the email address counts as verified, which it does if the claim is absent. Some
+// providers send the claim as a string or number.
 func (c claims) verified() bool {
 	said, ok := c[verifiedClaim]
 	return !ok || slices.Contains([]string{"true", "1", "yes"}, strings.ToLower(fmt.Sprint(said)))

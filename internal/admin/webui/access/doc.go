@@ -1,7 +1,6 @@
-// Package access says who reads the view and what they may do: people with a certificate of
-// the cluster's CA, with a password, with an account at an OpenID provider, or with a link
-// that "quorumta view" has printed.
+// Package access authenticates web UI users and determines their roles. Users log in with a certificate from
+// the cluster's CA, a password, an OpenID account or a link from "quorumta web".
 //
-// A session is a signed cookie, which every node can read: the nodes tell each other their
-// keys. What somebody may do is looked up anew at each request.
+// A session is a signed cookie. Nodes exchange their public keys, so every node can verify it. Permissions are
+// checked again on every request. Door, Keys and File are safe for concurrent use.
 package access

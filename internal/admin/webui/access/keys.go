@@ -14,58 +14,57 @@ import (
 	"time"
 )
 
-// Key is what the nodes tell each other, so that each can read the sessions of all. What signs
-// stays in the memory of the node that has drawn it: a node that was removed from the cluster
-// cannot sign in the name of another.
+// Key is a session signing key, as exchanged between nodes. The private key never leaves the memory of the
+// node that generated it, so a removed node cannot sign as another.
 type Key struct {
 	ID string `json:"id"`
-	// Node is whose it is; "" for the node that tells it.
+	// Node is the key's owner, or "" for the node that sends it.
 	Node   string    `json:"node,omitempty"`
 	Public []byte    `json:"public"`
 	Until  time.Time `json:"until"`
-	// Ended are sessions that it has signed and that somebody has logged out of, with the time at
-	// which they would end by themselves. The map is replaced, and never changed.
+	// Ended maps the revoked sessions signed with this key to their expiry times. The map is replaced, never
+	// modified.
 	Ended map[string]time.Time `json:"ended,omitempty"`
 
-	private ed25519.PrivateKey // nil for those of others
+	private ed25519.PrivateKey // nil for other nodes' keys
 }
 
 const (
-	// session is how long one lasts, unproven that of somebody whose password cannot be looked at
-	// again, and renewal how long a key signs new ones.
+	// sessionLife is the lifetime of a session, and unprovenLife that of one whose credentials cannot be
+	// checked again. renewal is how long a key signs new sessions.
 	session  = 12 * time.Hour
 	unproven = time.Hour
 	renewal  = 24 * time.Hour
-	// mostKeys bounds what other nodes can tell, mostEnded what one key has to remember before
-	// another takes its place.
+	// maxKeys limits the keys accepted from other nodes. A key is rotated once it has maxRevoked revoked
+	// sessions.
 	mostKeys  = 1000
 	mostEnded = 1000
-	// telling is how often nodes tell each other their keys: who dies later than that after it
-	// has let somebody in leaves a session that holds.
+	// exchangeInterval is how often nodes exchange keys. A session survives the failure of its node if that
+	// comes at least this long after the login.
 	telling = 5 * time.Second
-	// pause is how long nobody is asked again for a key that no node knows.
+	// fetchInterval is the minimum time between exchanges triggered by unknown keys, and the timeout of an
+	// exchange.
 	pause = 2 * time.Second
 )
 
-// Keys are those of all nodes, as far as they are known here; safe for concurrent use.
+// Keys holds the signing keys of all nodes, as far as this node knows them. It is safe for concurrent use.
 type Keys struct {
-	// others asks the other nodes for theirs and tells them ours.
+	// others exchanges keys with the other nodes.
 	others func(context.Context, []Key) []Key
 
-	mu    sync.Mutex // guards all below
+	mu    sync.Mutex // guards the fields below
 	own   Key
 	known map[string]Key
 	asked time.Time
 }
 
-// NewKeys makes keys of this node. others tells all other nodes what is known here, and
-// returns the keys that count: those of all members, also of members that do not answer. It
-// ends with its context.
+// NewKeys returns this node's key set. others must send the given keys to all other nodes and return the valid
+// keys of all members, including unresponsive ones. It must return when its context is done.
 func NewKeys(others func(context.Context, []Key) []Key) *Keys {
 	return &Keys{others: others, known: map[string]Key{}}
 }
 
-// Run tells the other nodes each new key, until ctx ends.
+// Run periodically exchanges keys with the other nodes until ctx is done.
 func (k *Keys) Run(ctx context.Context) {
 	tick := time.NewTicker(telling)
 	defer tick.Stop()
@@ -79,7 +78,7 @@ func (k *Keys) Run(ctx context.Context) {
 	}
 }
 
-// Hear takes what another node knows, and returns what is known here.
+// Merge adds the keys received from another node, and returns all unexpired keys that are known here.
 func (k *Keys) Hear(theirs []Key) []Key {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -96,7 +95,7 @@ func (k *Keys) Hear(theirs []Key) []Key {
 	return all
 }
 
-// learnLocked takes one key, or what is new about one that is known.
+// learnLocked adds a new key if it is valid, or merges the revocations of a known one.
 func (k *Keys) learnLocked(one Key, now time.Time) {
 	known, ok := k.known[one.ID]
 	if !ok {
@@ -112,7 +111,7 @@ func (k *Keys) learnLocked(one Key, now time.Time) {
 	}
 }
 
-// endLocked adds sessions that have ended to a key.
+// revokeLocked adds revoked sessions to a key, and drops the expired ones.
 func (k *Keys) endLocked(key Key, more map[string]time.Time, now time.Time) {
 	ended := map[string]time.Time{}
 	for _, some := range []map[string]time.Time{key.Ended, more} {
@@ -123,8 +122,8 @@ func (k *Keys) endLocked(key Key, more map[string]time.Time, now time.Time) {
 	k.known[key.ID] = key
 }
 
-// exchange tells the others what is known here, and takes what they know. A key that does not
-// count any more is forgotten: its node is no member.
+// exchange sends the known keys to the other nodes and merges theirs. It drops the keys of nodes that are no
+// longer members.
 func (k *Keys) exchange(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
@@ -144,10 +143,10 @@ func (k *Keys) exchange(ctx context.Context) {
 	k.Hear(theirs)
 }
 
-// ownLocked is the key that signs now.
+// signingKeyLocked returns this node's current signing key, generating a new one when rotation is due.
 func (k *Keys) ownLocked(now time.Time) Key {
 	if k.own.Until.Before(now.Add(session)) || len(k.known[k.own.ID].Ended) >= mostEnded {
-		public, private, _ := ed25519.GenerateKey(nil) // it does not fail
+		public, private, _ := ed25519.GenerateKey(nil) // cannot fail
 		id := sha256.Sum256(append([]byte("id"), public...))
 		k.own = Key{ID: base64.RawURLEncoding.EncodeToString(id[:6]), Public: public, Until: now.Add(renewal + session), private: private}
 		k.known[k.own.ID] = k.own
@@ -157,20 +156,21 @@ func (k *Keys) ownLocked(now time.Time) Key {
 
 var errUnsigned = errors.New("the token has expired or was not signed by a node of this cluster")
 
-// seal signs a value for a purpose; it cannot be opened for another one.
+// seal returns v as a signed token that is valid only for the given purpose.
 func (k *Keys) seal(purpose string, v any) string {
 	k.mu.Lock()
 	key := k.ownLocked(time.Now())
 	k.mu.Unlock()
-	text, _ := json.Marshal(v) // of texts and times
+	text, _ := json.Marshal(v) // strings and times always encode
 	body := key.ID + "." + base64.RawURLEncoding.EncodeToString(text)
 	return body + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(key.private, signed(purpose, body)))
 }
 
-// signed is what a signature is about.
+// signedBytes returns the bytes that a token's signature covers.
 func signed(purpose, body string) []byte { return []byte(purpose + "\x00" + body) }
 
-// open reads what some node has sealed. It asks the others once for a key that is not known.
+// open verifies a token sealed by any node and decodes it into v. If its key is unknown, it tries one exchange
+// with the other nodes.
 func (k *Keys) open(ctx context.Context, purpose, sealed string, v any) error {
 	i := strings.LastIndexByte(sealed, '.')
 	id, _, ok := strings.Cut(sealed, ".")
@@ -197,14 +197,13 @@ func (k *Keys) open(ctx context.Context, purpose, sealed string, v any) error {
 	return json.Unmarshal(text, v)
 }
 
-// mark is a short name for what was signed.
+// fingerprint returns a short hash that identifies a token's body.
 func mark(body string) string {
 	sum := sha256.Sum256([]byte(body))
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
-// end has what was sealed count nowhere any more. The other nodes hear it at once, and those that
-// do not answer now when they do.
+// revoke invalidates a token on all nodes. Nodes that do not respond now learn of it in a later exchange.
 func (k *Keys) end(ctx context.Context, sealed string, until time.Time) {
 	id, _, _ := strings.Cut(sealed, ".")
 	body := sealed[:max(0, strings.LastIndexByte(sealed, '.'))]
@@ -216,6 +215,7 @@ func (k *Keys) end(ctx context.Context, sealed string, until time.Time) {
 	k.exchange(ctx)
 }
 
+// find returns the key with the given ID, and whether it is known and unexpired.
 func (k *Keys) find(id string) (Key, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -223,6 +223,7 @@ func (k *Keys) find(id string) (Key, bool) {
 	return key, ok && key.Until.After(time.Now())
 }
 
+// allowFetch rate-limits the exchanges triggered by unknown keys to one per fetchInterval.
 func (k *Keys) mayAsk() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

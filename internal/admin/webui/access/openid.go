@@ -16,21 +16,21 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// OpenID is a provider of accounts (OpenID Connect). The exported fields are set before use.
+// OpenID is an OpenID Connect provider. Set its exported fields before use.
 type OpenID struct {
 	Issuer, ClientID, Secret string
-	// URL is where browsers find the view: the provider sends them back there.
+	// URL is the web UI's public URL, to which the provider redirects browsers.
 	URL string
-	// NameClaim is the claim that says who somebody is, GroupClaim the one with groups.
+	// NameClaim and GroupClaim are the claims that hold the user's name and groups.
 	NameClaim, GroupClaim string
-	// Client asks the provider.
+	// Client makes the requests to the provider.
 	Client *http.Client
 
-	mu       sync.Mutex // guards provider: it is asked when the first one logs in
+	mu       sync.Mutex // guards provider, which is discovered at the first login
 	provider *oidc.Provider
 }
 
-// Name is what the provider is called on the login page.
+// Name returns the provider's name for the login page.
 func (o *OpenID) Name() string {
 	u, err := url.Parse(o.Issuer)
 	if err != nil || u.Host == "" {
@@ -39,7 +39,7 @@ func (o *OpenID) Name() string {
 	return u.Hostname()
 }
 
-// errand is what is remembered while somebody is at the provider.
+// authState is stored in a cookie while the user is at the provider.
 type errand struct {
 	State    string    `json:"s"`
 	Nonce    string    `json:"n"`
@@ -52,15 +52,16 @@ const (
 	errandCookie = "quorumta-openid"
 	forErrand    = "openid"
 	errandLife   = 10 * time.Minute
-	// providerTime is how long the provider may take for an answer.
+	// providerTimeout limits the requests to the provider that complete a login.
 	providerTime = 10 * time.Second
 )
 
+// config returns the OAuth 2 configuration and the provider, running discovery on first use.
 func (o *OpenID) config(ctx context.Context) (*oauth2.Config, *oidc.Provider, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.provider == nil {
-		// The provider keeps its context for later questions.
+		// The provider keeps this context for later requests.
 		p, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), o.Client), o.Issuer)
 		if err != nil {
 			return nil, nil, fmt.Errorf("cannot discover OpenID provider %s: %w", o.Issuer, err)
@@ -73,21 +74,20 @@ func (o *OpenID) config(ctx context.Context) (*oauth2.Config, *oidc.Provider, er
 	}, o.provider, nil
 }
 
-// Send sends somebody to the provider, and later back to the page to.
+// Send redirects the browser to the provider. After the login, Back returns the path to.
 func (d *Door) Send(w http.ResponseWriter, r *http.Request, to string) error {
 	config, _, err := d.o.OpenID.config(r.Context())
 	if err != nil {
 		return err
 	}
 	e := errand{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), To: to, Until: time.Now().Add(errandLife)}
-	// The way back begins elsewhere: a strict cookie would stay at home.
+	// The return from the provider is cross-site, so a Strict cookie would be withheld.
 	http.SetCookie(w, d.cookie(errandCookie, d.o.Keys.seal(forErrand, e), errandLife, http.SameSiteLaxMode))
 	http.Redirect(w, r, config.AuthCodeURL(e.State, oidc.Nonce(e.Nonce), oauth2.S256ChallengeOption(e.Verifier)), http.StatusSeeOther)
 	return nil
 }
 
-// Back begins the session of somebody who comes from the provider, and returns the page they
-// wanted.
+// Back completes an OpenID login, starts the session and returns the page that the user requested.
 func (d *Door) Back(w http.ResponseWriter, r *http.Request) (to string, err error) {
 	var e errand
 	c, err := r.Cookie(errandCookie)
@@ -118,8 +118,8 @@ func (d *Door) Back(w http.ResponseWriter, r *http.Request) (to string, err erro
 	return e.To, nil
 }
 
-// identify asks the provider who somebody is. unsure says why not all is known of them: their
-// groups may be missing.
+// identify exchanges the authorization code and returns the user's identity. unsure is set if the UserInfo
+// request failed, in which case groups may be missing.
 func (o *OpenID) identify(ctx context.Context, code string, e *errand) (t ticket, unsure, err error) {
 	config, provider, err := o.config(ctx)
 	if err != nil {
@@ -163,14 +163,14 @@ func (o *OpenID) identify(ctx context.Context, code string, e *errand) (t ticket
 	return t, unsure, nil
 }
 
-// more asks for what is not in the token (OpenID Connect Core 1.0, section 5.3): many providers
-// have no more there than a number.
+// fetchUserInfo fetches claims from the UserInfo endpoint (OpenID Connect Core 1.0, section 5.3). Many
+// providers put only the subject ID in the ID token.
 func (o *OpenID) more(ctx context.Context, provider *oidc.Provider, token *oauth2.Token, subject string) (claims, error) {
 	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(token))
 	if err != nil {
 		return nil, err
 	}
-	if info.Subject != subject { // section 5.3.2: it must not be used
+	if info.Subject != subject { // section 5.3.2: such a response must not be used
 		return nil, errors.New("the UserInfo response is for a different user than the ID token")
 	}
 	more := claims{}

@@ -20,21 +20,21 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// File is a file with a name and a hash on each line, "lena:$6$…", as htpasswd and
-// "openssl passwd" write them. It is read again when it has changed.
+// File is a password file with one NAME:HASH per line, as written by htpasswd or with "openssl passwd". It is
+// reloaded when it changes.
 type File struct {
 	path  string
 	check *login.Passwords
-	log   *slog.Logger // nil: nobody is told of mistakes
+	log   *slog.Logger // nil disables logging of invalid lines
 
-	mu     sync.Mutex // guards all below
+	mu     sync.Mutex // guards the fields below
 	stamp  time.Time
 	size   int64
 	hashes map[string]string
-	wrong  error // the lines that are left out
+	wrong  error // describes the invalid lines
 }
 
-// OpenFile reads a file of passwords. Lines with mistakes are left out, and told by Mistakes.
+// OpenFile loads a password file. Invalid lines are skipped, and reported by Mistakes.
 func OpenFile(path string) (*File, error) {
 	f := &File{path: path}
 	f.check = login.NewPasswords(login.Stored{
@@ -45,14 +45,14 @@ func OpenFile(path string) (*File, error) {
 	return f, err
 }
 
-// Mistakes are the lines that are left out, nil for none.
+// Mistakes returns an error that describes the skipped lines, or nil.
 func (f *File) Mistakes() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.wrong
 }
 
-// reports has a log hear of mistakes, first of those that are there.
+// setLogger sets the logger for invalid lines, and logs the current ones.
 func (f *File) reports(log *slog.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -60,14 +60,15 @@ func (f *File) reports(log *slog.Logger) {
 	f.reportLocked()
 }
 
+// reportLocked logs the invalid lines, if there are any and a logger is set.
 func (f *File) reportLocked() {
 	if f.wrong != nil && f.log != nil {
 		f.log.Error("ignoring invalid lines in the web UI password file", "file", f.path, "error", f.wrong)
 	}
 }
 
-// ReadHashes reads lines of a name, a colon or blanks, and a hash. A line with a mistake is left
-// out, and so is a name that stands there twice; the error tells of all of them.
+// ReadHashes parses lines of a name, a colon or space, and a hash. It skips invalid lines and names that occur
+// more than once, and returns an error that lists them all.
 func ReadHashes(text []byte) (map[string]string, error) {
 	hashes, seen := map[string]string{}, map[string]bool{}
 	var wrong []error
@@ -86,7 +87,7 @@ func ReadHashes(text []byte) (map[string]string, error) {
 		case !ok || name == "" || hash == "":
 			wrong = append(wrong, fmt.Errorf("line %d: expected NAME:HASH; generate a hash with openssl passwd -6", n))
 			continue
-		case seen[name]: // one of them may be a password that was to end
+		case seen[name]: // one of them may be a password that was meant to be revoked
 			delete(hashes, name)
 			wrong = append(wrong, fmt.Errorf("line %d: duplicate user %s", n, name))
 			continue
@@ -96,6 +97,8 @@ func ReadHashes(text []byte) (map[string]string, error) {
 	return hashes, errors.Join(wrong...)
 }
 
+// lookupHash returns a user's password hash, or "" if there is none. It first reloads the file if that has
+// changed.
 func (f *File) find(name string) (string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -115,7 +118,7 @@ func (f *File) find(name string) (string, error) {
 	return f.hashes[login.Fold(name)], nil
 }
 
-// mark tells passwords apart without telling them.
+// fingerprint returns a short value that changes with the user's password hash without revealing it.
 func (f *File) mark(name string) string {
 	hash, err := f.find(name)
 	if err != nil || hash == "" {
@@ -125,7 +128,7 @@ func (f *File) mark(name string) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// What a login by password can fail with; they are for people.
+// Errors from Login. Their text is shown to the user.
 var (
 	ErrWrong  = errors.New("incorrect user name or password")
 	ErrOften  = errors.New("too many failed login attempts; try again in ten minutes")
@@ -133,9 +136,9 @@ var (
 	ErrNoRole = errors.New("your account has no role in the web UI; ask an administrator to add it to web.roles")
 )
 
-// Login begins a session by name and password.
+// Login verifies a name and password, subject to lockouts, and starts a session.
 func (d *Door) Login(w http.ResponseWriter, r *http.Request, name, password string) error {
-	if !login.Possible(name, password) { // a long password costs as much time as many
+	if !login.Possible(name, password) { // hashing a very long password costs as much as many attempts
 		return ErrWrong
 	}
 	client, began := clientlimit.Asking(r), time.Now()
@@ -163,7 +166,8 @@ func (d *Door) Login(w http.ResponseWriter, r *http.Request, name, password stri
 	return nil
 }
 
-// known asks the file first, and then whoever else knows passwords.
+// checkPassword verifies a password against the file, and then against the other backends. The ticket has no
+// name if the password is wrong.
 func (d *Door) known(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
 	if f := d.o.Passwords; f != nil {
 		answer, err := f.check.Check(ctx, login.Attempt{Login: login.Fold(name), Password: password, Client: client})
@@ -181,13 +185,14 @@ func (d *Door) known(ctx context.Context, client netip.Addr, name, password stri
 	return t, err
 }
 
-// Bars know who is barred everywhere for wrong passwords, and hear of those that are tried here.
+// Bars tracks cluster-wide lockouts after failed logins.
 type Bars interface {
 	Barred(ctx context.Context, client netip.Addr, name string) (bool, error)
 	Tried(ctx context.Context, client netip.Addr, name string, right bool)
 }
 
-// allowed is known for those who are not barred elsewhere.
+// checkUnlessBarred calls checkPassword unless the client is locked out cluster-wide, and reports the attempt
+// to Bars.
 func (d *Door) allowed(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
 	if d.o.Bars == nil {
 		return d.known(ctx, client, name, password)
@@ -202,8 +207,8 @@ func (d *Door) allowed(ctx context.Context, client netip.Addr, name, password st
 	return t, err
 }
 
-// guesser is by whom guesses count: the client, or the name where a proxy does not say who that is.
-// There nobody shuts out all others.
+// lockoutKey returns the key under which failed logins are counted: the client's address, or the user name if
+// a proxy hides the address. That way one client behind the proxy cannot lock out all others.
 func guesser(client netip.Addr, name string) string {
 	if !client.IsValid() {
 		return "name " + login.Fold(name)

@@ -6,7 +6,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// act tells how a message came, and what people and rules did with it.
+// addActionRow adds the timeline row for an acceptance, alias expansion or operator action.
 func (t *telling) act(e *api.Event, about Line) {
 	switch e.Event {
 	case "accepted":
@@ -34,7 +34,8 @@ func (t *telling) act(e *api.Event, about Line) {
 	}
 }
 
-// accepted tells how the message came, or that the sender was told what became of it.
+// addAccepted adds the row for the message's acceptance. If e is the acceptance of a DSN about it, it extends
+// the previous row instead.
 func (t *telling) accepted(e *api.Event) {
 	b := e.Born
 	if b == nil {
@@ -61,7 +62,7 @@ func (t *telling) accepted(e *api.Event) {
 	t.row(e, accepted, Of(text, ", ", Size(b.Size)))
 }
 
-// client is who sent a message.
+// describeClient describes the submitting client by HELO name, address and login.
 func client(b *api.Born) Line {
 	l := Of(Named(b.Client))
 	if b.Helo != "" && b.Helo != b.Client && b.Helo != "["+b.Client+"]" {
@@ -73,6 +74,7 @@ func client(b *api.Born) Line {
 	return l
 }
 
+// addEdited adds the row for a recipient that was added, removed or replaced.
 func (t *telling) edited(e *api.Event, about Line) {
 	switch {
 	case e.Recipient == "":
@@ -84,6 +86,7 @@ func (t *telling) edited(e *api.Event, about Line) {
 	}
 }
 
+// newRecipients lists the recipients that an expansion or edit added.
 func into(e *api.Event) Line {
 	var all []Piece
 	for _, to := range e.Into {
@@ -92,7 +95,7 @@ func into(e *api.Event) Line {
 	return list(10, all)
 }
 
-// by is who did something, and why.
+// byWhom returns "By NAME", followed by the reason if there is one.
 func by(e *api.Event) Line {
 	if e.Why == "" {
 		return Of("By ", Named(e.By))
@@ -100,7 +103,7 @@ func by(e *api.Event) Line {
 	return Of("By ", Named(e.By), ": ", Quoted(e.Why))
 }
 
-// lower begins a line with a small letter.
+// lowerFirst lowercases the first letter of l in place, unless it is untrusted text or a link.
 func lower(l Line) Line {
 	if len(l) > 0 && l[0].Kind == Words {
 		l[0].Text = strings.ToLower(l[0].Text[:1]) + l[0].Text[1:]

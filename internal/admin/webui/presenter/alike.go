@@ -7,16 +7,15 @@ import (
 	"unicode/utf8"
 )
 
-// mostAlike is how many names are proposed, mostSlips how many letters may differ.
+// maxSuggestions limits the suggested names, and maxEdits their edit distance.
 const (
 	mostAlike = 3
 	mostSlips = 2
-	// longestTyped bounds what names are compared with, letters.
+	// maxTypedRunes is the longest input for which suggestions are computed.
 	longestTyped = 100
 )
 
-// Alike are those names that somebody may have meant who has typed another one: the nearest first,
-// and of these the most frequent.
+// Alike returns spelling suggestions for typed from names, closest first and then most frequent.
 func Alike(typed string, names []string) []string {
 	typed = strings.ToLower(typed)
 	if utf8.RuneCountInString(typed) > longestTyped {
@@ -32,7 +31,7 @@ func Alike(typed string, names []string) []string {
 	}
 	var all []string
 	for name, n := range far {
-		// In a short name two letters make another one.
+		// Allow fewer edits in a short name, where two would make it a different one.
 		if n > 0 && n <= min(mostSlips, len(typed)/4) {
 			all = append(all, name)
 		}
@@ -43,8 +42,8 @@ func Alike(typed string, names []string) []string {
 	return all[:min(len(all), mostAlike)]
 }
 
-// slips is how many letters were missed, doubled, mistaken or exchanged with their neighbour (the
-// restricted distance of Damerau and Levenshtein); more than mostSlips where it is many.
+// editDistance returns the restricted Damerau-Levenshtein distance between a and b. If their lengths differ by
+// more than maxEdits, it returns maxEdits+1.
 func slips(a, b []rune) int {
 	if len(a)-len(b) > mostSlips || len(b)-len(a) > mostSlips {
 		return mostSlips + 1

@@ -9,11 +9,11 @@ import (
 	"quorumta/mail"
 )
 
-// mostAnswered is how many recipients an answer is about.
+// maxSummarized is the maximum number of recipients in a customer summary.
 const mostAnswered = 5
 
-// summary is plain text for a customer who asks after a message: what became of it, who said that,
-// when. It names only addresses that the sender has written, and neither our nodes nor our people.
+// customerSummary returns a plain-text account of a message's delivery that can be sent to a customer. It
+// names only addresses that the sender used, and no nodes or operators.
 func summary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
 	var b strings.Builder
 	if e := birth(id, show); e != nil {
@@ -52,9 +52,9 @@ func summary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
 	return b.String()
 }
 
-// written is the address of the envelope for which a recipient gets the message.
+// originalAddress returns the envelope recipient from which a recipient was derived.
 func (f *fates) written(one *fate) string {
-	for range f.all { // aliases may lead in a circle
+	for range f.all { // bounded, because aliases may form a cycle
 		if f.by[one.instead] == nil {
 			break
 		}
@@ -63,18 +63,20 @@ func (f *fates) written(one *fate) string {
 	return one.address
 }
 
-// partly reports whether others behind the same address have the message, which this one has not.
+// partlyDelivered reports whether one is undelivered while another recipient derived from the same original
+// address was delivered.
 func (f *fates) partly(one *fate, written string) bool {
 	return one.state != "delivered" && slices.ContainsFunc(f.all, func(other *fate) bool {
 		return other.state == "delivered" && f.written(other) == written
 	})
 }
 
+// fullDate formats t as "on 2 January 2006 at 9:31".
 func (c Clock) dated(t api.Time) string {
 	return "on " + t.In(c.Zone).Format("2 January 2006") + " at " + c.at(t.Time)
 }
 
-// became is a sentence or two on one recipient.
+// describeFate describes one recipient's delivery status for the customer summary.
 func (c Clock) became(f *fate, open *api.Recipient, held, partly bool) string {
 	text := "not delivered yet, delivery is in progress"
 	switch {
@@ -94,7 +96,8 @@ func (c Clock) became(f *fate, open *api.Recipient, held, partly bool) string {
 	if partly {
 		text = "delivered to some of the recipients behind this address; for the others: " + text
 	}
-	// What is no reply is an error of our network. A reply about an alias may name who is behind it.
+	// Quote only real SMTP replies: other text is an error from our network. A reply about an alias could
+	// reveal its members.
 	if f.last != nil && f.last.Attempted != nil && code.MatchString(f.last.Reply) && f.instead == "" {
 		text += fmt.Sprintf(". The receiving server replied %s: “%s”", c.dated(f.last.At), Visible(f.last.Reply))
 	}

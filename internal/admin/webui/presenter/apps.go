@@ -6,58 +6,58 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// AppKnown is an application, and its mail of a day as a search finds it; nil: not known yet.
+// AppKnown is an application with its mail of the last day. Mail is nil if that is not available yet.
 type AppKnown struct {
 	api.Application
 	Mail *api.Search
 }
 
-// Apps is what their page says.
+// Apps is the data of the applications page.
 type Apps struct {
 	Headline, More Line
 	Todo           []Todo
 	Rows           []AppRow
 }
 
-// AppRow is an application in a list.
+// AppRow is one application in the list.
 type AppRow struct {
 	Name, Sent, Failed, Webhooks Line
 	Suppressed                   string
 	Keys                         int
 }
 
-// App is what the page of one says.
+// App is the data of one application's page.
 type App struct {
 	Headline, More Line
 	Acts           []Button
 	Facts          []Fact
 	Webhooks       []WebhookRow
 	Suppressions   []SuppressionRow
-	// Others is how many suppressions are not listed.
+	// Others is the number of suppressions that are not listed.
 	Others int
 }
 
-// WebhookRow is where events are posted to.
+// WebhookRow is one webhook of an application.
 type WebhookRow struct {
 	Name, Host, Events, At string
 	Answer                 Line
 	State                  State
 }
 
-// SuppressionRow is a recipient who gets nothing.
+// SuppressionRow is one suppressed recipient.
 type SuppressionRow struct {
-	// Plain is the address as a form sends it.
+	// Plain is the raw address, for use in forms.
 	Plain        string
 	Address      Line
 	Why          Line
 	Since, Until string
 }
 
-// AppURL is the page of an application.
+// AppURL returns the path of an application's page.
 func AppURL(name string) string { return "/app/" + escape(name) }
 
-// AppsOf tells which applications hear nothing, and what each sends. answered: a node was found that
-// knows them.
+// AppsOf builds the applications page, with failing webhooks and mail counts. answered is whether any node
+// serves the HTTP API.
 func AppsOf(c Clock, all []AppKnown, answered bool) Apps {
 	out := Apps{Headline: Of("Applications that use the HTTP API")}
 	for i := range all {
@@ -90,7 +90,7 @@ func AppsOf(c Clock, all []AppKnown, answered bool) Apps {
 	return out
 }
 
-// AppOf tells what an application sends, and why it hears nothing.
+// AppOf builds an application's page, with its webhooks, mail counts and suppressions.
 func AppOf(c Clock, a *AppKnown) App {
 	out := App{Headline: Of(Named(a.Name), " receives delivery events by webhook"), Others: a.Suppressed - len(a.Suppressions)}
 	if len(a.Webhooks) == 0 {
@@ -129,8 +129,8 @@ func AppOf(c Clock, a *AppKnown) App {
 	return out
 }
 
-// mail counts what was sent in a day, and what of it failed. Where there is more than a search gives
-// at once it says so.
+// mailCounts returns the numbers of sent and failed messages of the last day, prefixed with "more than" if the
+// search was incomplete.
 func (a *AppKnown) mail() (sent, failed Line) {
 	if a.Mail == nil {
 		return Of("…"), Of("…")
@@ -153,7 +153,7 @@ func (a *AppKnown) mail() (sent, failed Line) {
 	return sent, failed
 }
 
-// hears says how the webhooks of an application are.
+// webhookStatus summarizes an application's webhooks, naming the first that is failing.
 func (a *AppKnown) hears() Line {
 	if len(a.Webhooks) == 0 {
 		return Of("none")
@@ -166,10 +166,10 @@ func (a *AppKnown) hears() Line {
 	return Of(Some(uint64(len(a.Webhooks)), "webhook, OK", "webhooks, OK"))
 }
 
-// refusesEvents reports whether a webhook did not take what was posted last.
+// webhookFailing reports whether the latest delivery to a webhook failed.
 func refusesEvents(w *api.ApplicationWebhook) bool { return w.At != nil && !w.Taken }
 
-// lastAnswer is what a webhook's server said last, or what happened instead.
+// lastResponse returns a webhook's latest response, or the error that occurred instead.
 func lastAnswer(w *api.ApplicationWebhook) Line {
 	if said, silent := strings.CutPrefix(w.Answered, "no answer: "); silent {
 		return Of(replyText("", said))

@@ -5,24 +5,25 @@ import (
 	"strings"
 )
 
-// kind is how a headline has messages in some state: "3 failed messages", "3 messages in doubt".
+// kind holds the words around "messages" that describe a state, as in "3 failed messages" or "3 messages in
+// doubt".
 type kind struct{ before, after string }
 
-// kinds are those by the state in a search.
+// kinds maps the states in a search to their wording.
 var kinds = map[string]kind{
 	"open": {"", " in the queue"}, "ended": {"completed ", ""}, "due": {"", " due now"}, "sending": {"", " being sent"}, "deferred": {"deferred ", ""},
 	"in-doubt": {"", " in doubt"}, "held": {"held ", ""}, "delivered": {"delivered ", ""}, "failed": {"failed ", ""}, "expired": {"expired ", ""},
 	"bounced": {"bounced ", ""}, "removed": {"removed ", ""},
 }
 
-// prepositions are how keys of a search stand in a sentence. Those without a word are told elsewhere
-// on the page.
+// prepositions maps search keys to their wording in a headline. Keys with no wording are shown elsewhere on
+// the page.
 var prepositions = map[string]string{"to": " to ", "from": " from ", "login": " from user ", "app": " from application ", "since": "", "until": ""}
 
 var clock = regexp.MustCompile(`^\d{1,2}:\d\d$`)
 
-// describeSearch is a search as a headline has it: which kind of messages, and about what. What is not plain
-// stays as it was typed.
+// describeSearch returns the headline wording of a query: the kind of messages and a phrase for the other
+// terms. Terms that it cannot word are quoted as typed.
 func describeSearch(query string) (k kind, about Line) {
 	if strings.Contains(query, `"`) {
 		return k, Of(" matching ", Named(query))
@@ -48,13 +49,13 @@ func describeSearch(query string) (k kind, about Line) {
 	return k, about
 }
 
-// Those names the messages that a search is about.
+// Those returns a phrase for the messages that a query matches, such as "the held messages to example.com".
 func Those(query string) Line {
 	k, about := describeSearch(query)
 	return Of("the ", k.before, "messages", k.after, about)
 }
 
-// these counts them.
+// countPhrase is like Those, but with the count n, as in "3 held messages".
 func these(n uint64, query string) Line {
 	k, about := describeSearch(query)
 	number, noun := Count(n), "messages"

@@ -8,29 +8,30 @@ import (
 	"quorumta/mail"
 )
 
-// Audit is the page of what operators did.
+// Audit is the data of the audit log page.
 type Audit struct {
 	Headline Line
 	Days     []Filter
-	// Day and Words are what was chosen.
+	// Day and Words are the active filters.
 	Day, Words string
 	Rows       []AuditRow
 	On         []Button
 	Note       Line
 }
 
-// AuditRow is an act. Day is a heading before it, or "".
+// AuditRow is one audit record. Day is a heading to show before it, or "".
 type AuditRow struct {
 	Day, Time, Node string
 	Who, What, More Line
-	// Failed says why it was not done.
+	// Failed is the error, if the action failed.
 	Failed Line
 }
 
-// auditDays are the times that can be chosen: their names in URLs, on buttons, and in the headline.
+// auditDays lists the day filters with their URL values, button labels and headline wording.
 var auditDays = []struct{ day, button, words string }{{"", "All", ""}, {"today", "Today", " for today"}, {"yesterday", "Yesterday", " for yesterday"}}
 
-// AuditOf lists acts. day is "", "today" or "yesterday"; words have narrowed them.
+// AuditOf builds the audit log page. day ("", "today" or "yesterday") and words are the filters that were
+// applied.
 func AuditOf(c Clock, day, words string, all *api.Audit) Audit {
 	out := Audit{Day: day, Words: words}
 	page := func(day string) string { return "/audit?" + url.Values{"day": {day}, "words": {words}}.Encode() }
@@ -58,10 +59,10 @@ func AuditOf(c Clock, day, words string, all *api.Audit) Audit {
 	return out
 }
 
-// TimeInURL is the form of a time there.
+// TimeInURL is the layout of times in URLs.
 const TimeInURL = "2006-01-02T15:04:05.000Z07:00"
 
-// done are what commands do, as it is said afterwards.
+// pastTense maps audited commands to their wording in the audit log.
 var done = map[string]string{
 	"queue hold": "Held", "queue release": "Released", "queue retry": "Retried", "queue remove": "Removed", "queue resume": "Released from restore hold",
 	"queue bounce": "Bounced", "queue reroute": "Rerouted", "queue edit": "Edited the recipients of", "queue resend": "Resent",
@@ -71,6 +72,7 @@ var done = map[string]string{
 	"cluster access revoke": "Revoked access for", "view": "Created a web UI login link", "lift": "Removed the suppression of",
 }
 
+// auditRow formats one audit record.
 func auditRow(c Clock, a *api.AuditedAct) AuditRow {
 	row := AuditRow{Time: c.Exactly(a.At.Time), Node: a.Node, Who: Of(Named(a.By)), What: Of(Quoted(a.What))}
 	switch verb := done[a.What]; {

@@ -11,26 +11,26 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Chart is one number over time as bars, and perhaps a second one as a line. It is drawn in a box that
-// is Width wide and 100 high, and stretched to its place: all of its words stand outside of that.
+// Chart shows one series over time as bars, and optionally a second as a line. It is drawn in a box of Width
+// by 100 that is stretched to fit, so all labels are outside it.
 type Chart struct {
 	Title, Sentence string
-	// Scale are the values at its top, in its middle and at its foot.
+	// Scale holds the labels at the top, middle and bottom of the y axis.
 	Scale [3]string
-	// Axis are times from its left edge to its right one; with Days, the days that divide it evenly.
+	// Axis holds the x axis labels: times from edge to edge or, if Days is set, one label per day.
 	Axis  []string
 	Days  bool
 	Width int
-	// Bars, Open and Line are paths. Open is the last bar, whose time is not over.
+	// Bars, Open and Line are SVG paths. Open is the last bar, whose interval is incomplete.
 	Bars, Open, Line string
-	// Midnights is the path that divides days.
+	// Midnights is the SVG path of the day separators.
 	Midnights string
-	// Names say what the bars are, and the line.
+	// Names holds the legend for the bars and the line.
 	Names []string
 	Steps []Step
 }
 
-// Step is a minute or an hour with its numbers, for the table and for who points at it.
+// Step is one minute or hour with its values, for the table and the tooltip.
 type Step struct {
 	X      int
 	At     string
@@ -38,10 +38,10 @@ type Step struct {
 	Tip    string
 }
 
-// pace is the width of a step.
+// stepWidth is the width of one step in chart units.
 const pace = 10
 
-// series is a number that each point has, by its name.
+// series names one value of each chart point.
 type series string
 
 const (
@@ -55,7 +55,7 @@ const (
 	mostTime  series = "p95"
 )
 
-// value is that of a point; known is false where it has none.
+// value returns the series' value at p, and whether it is known.
 func (s series) value(p *api.Point) (n uint64, known bool) {
 	switch s {
 	case queued:
@@ -79,14 +79,14 @@ func (s series) value(p *api.Point) (n uint64, known bool) {
 	return uint64(p.MostWithinMS), p.MostWithinMS > 0
 }
 
-// scale says how high a value stands, from 0 to 1, and how it is written.
+// scale maps values to heights between 0 and 1, and formats them.
 type scale struct {
 	marks  [3]string
 	height func(uint64) float64
 	text   func(uint64) string
 }
 
-// linear is a scale from 0 to a round number whose half is round, too.
+// linearScale returns a scale from 0 to a round number whose half is also round.
 func linear(_, most uint64) scale {
 	unit := uint64(1)
 	for most > 30*unit {
@@ -96,7 +96,7 @@ func linear(_, most uint64) scale {
 	return scale{[3]string{Count(top), Count(top / 2), "0"}, func(n uint64) float64 { return float64(n) / float64(top) }, Count}
 }
 
-// doubling is a scale of milliseconds on which each step up is twice as long.
+// logScale returns a base-2 logarithmic scale for milliseconds.
 func doubling(least, most uint64) scale {
 	foot := max(least, 10) / 2
 	steps := max(2, (bits.Len64(most/foot))/2*2)
@@ -106,7 +106,7 @@ func doubling(least, most uint64) scale {
 	}
 }
 
-// Took is a time in milliseconds within which something happened. It is rounded up.
+// Took formats a latency given in milliseconds, rounding up.
 func Took(ms uint64) string {
 	up := func(unit uint64) string { return strconv.FormatUint((ms+unit-1)/unit, 10) }
 	switch {
@@ -122,17 +122,17 @@ func Took(ms uint64) string {
 	return up(3_600_000) + " h"
 }
 
-// frame is the time that charts show.
+// frame is the time range and data that a set of charts shares.
 type frame struct {
 	clock  Clock
 	points []api.Point
 	step   time.Duration
-	// slots is how many steps there is room for: a week goes on until midnight.
+	// slots is the number of steps on the x axis. A week extends to the coming midnight.
 	slots int
 	days  bool
 }
 
-// frameOf has a week begin at midnight, so that its days can be told apart.
+// frameOf returns the frame for data. A week starts at midnight so that its days line up with their labels.
 func frameOf(c Clock, data *api.Chart) frame {
 	f := frame{clock: c, points: data.Points, step: time.Duration(data.StepSeconds) * time.Second, slots: len(data.Points)}
 	if f.days = f.step*time.Duration(f.slots) > 2*24*time.Hour; f.days {
@@ -141,6 +141,7 @@ func frameOf(c Clock, data *api.Chart) frame {
 	return f
 }
 
+// axis returns the x axis labels: seven weekdays, or five evenly spaced times.
 func (f *frame) axis() (list []string) {
 	if f.days {
 		for day := -6; day <= 0; day++ {
@@ -154,7 +155,7 @@ func (f *frame) axis() (list []string) {
 	return list
 }
 
-// draw draws one series as bars, and a second one as a line.
+// draw builds a chart with the first series as bars and the second, if any, as a line.
 func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ...series) *Chart {
 	var least, most uint64
 	chart := &Chart{Title: title, Axis: f.axis(), Days: f.days, Width: f.slots * pace}
@@ -185,7 +186,7 @@ func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ..
 			}
 			step.Values, step.Tip = append(step.Values, text), step.Tip+"\n"+string(s)+": "+text
 			switch {
-			case k == 0 && n > 0: // what is not nothing is seen
+			case k == 0 && n > 0: // keep every nonzero value visible
 				fmt.Fprintf(&bars, "M%d 100V%.1fh%dV100z", step.X+1, min(y, 99), pace-2)
 			case k == 1 && n > 0 && drawing:
 				fmt.Fprintf(&line, "V%.1fh%d", min(y, 99), pace)
@@ -206,7 +207,7 @@ func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ..
 	return chart
 }
 
-// sum adds up a series, and says when it was highest.
+// sum returns the total of a series, its peak value and the time of the peak.
 func (f *frame) sum(s series) (total, most uint64, at time.Time) {
 	for i := range f.points {
 		n, _ := s.value(&f.points[i])
@@ -217,7 +218,7 @@ func (f *frame) sum(s series) (total, most uint64, at time.Time) {
 	return total, most, at
 }
 
-// totals is a sentence about counts: all of them, and the most of the first in one step.
+// describeTotals returns a sentence with the total of each series and the peak of the first.
 func (f *frame) totals(all ...series) string {
 	var parts []string
 	for _, s := range all {
@@ -231,6 +232,7 @@ func (f *frame) totals(all ...series) string {
 	return text
 }
 
+// countChart builds a chart of counts per step on a linear scale.
 func (f *frame) counts(title string, all ...series) *Chart {
 	unit := " per hour"
 	if f.step == time.Minute {
@@ -241,8 +243,8 @@ func (f *frame) counts(title string, all ...series) *Chart {
 	return chart
 }
 
-// queue is the chart of the queue's length. It says since when a queue has grown that is three times as
-// long as it was.
+// queueChart builds the chart of the queue length. If the queue has tripled, its caption says when the growth
+// began.
 func (f *frame) queue() *Chart {
 	const long = 20
 	title := "Messages in the queue"
@@ -258,7 +260,7 @@ func (f *frame) queue() *Chart {
 	length := func(i int) (uint64, bool) { return queued.value(&f.points[i]) }
 	for i := len(f.points) - 2; i >= 0 && now >= long; i-- {
 		if n, known := length(i); known && n <= now/3 {
-			for ; i > 0; i-- { // back to the foot of the rise
+			for ; i > 0; i-- { // go back to the start of the rise
 				if before, known := length(i - 1); !known || before >= n {
 					break
 				}
@@ -271,7 +273,7 @@ func (f *frame) queue() *Chart {
 	return chart
 }
 
-// flow is the chart of what came and went. A host is given nothing before it is tried.
+// flowChart builds the chart of accepted and delivered recipients. A host has only deliveries.
 func (f *frame) flow(of string) *Chart {
 	if of == "host" {
 		return f.counts("Recipients", sentOut)
@@ -279,6 +281,7 @@ func (f *frame) flow(of string) *Chart {
 	return f.counts("Recipients", takenIn, sentOut)
 }
 
+// latencyChart builds the chart of median and p95 delivery latency.
 func (f *frame) times(total *api.Counts) *Chart {
 	chart := f.draw("Delivery latency", doubling, halfTime, mostTime)
 	chart.Sentence = "Nothing was delivered."

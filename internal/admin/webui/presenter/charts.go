@@ -6,7 +6,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Charts is the page that has all of them, about all mail or about that of a name.
+// Charts is the data of the charts page, for all mail or for one name.
 type Charts struct {
 	Headline Line
 	Spans    []Filter
@@ -15,10 +15,10 @@ type Charts struct {
 	Note     Line
 }
 
-// spans are the times that are counted, with what they are called on buttons and in sentences.
+// spans lists the periods with their button labels and wording in sentences.
 var spans = []struct{ last, button, words string }{{"hour", "Hour", "the last hour"}, {"day", "Day", "the last 24 hours"}, {"week", "Week", "the last week"}}
 
-// spansOf are the buttons that choose a time, and the words for the one that is chosen.
+// spanFilters returns the buttons for choosing a period, and the wording of the chosen one.
 func spansOf(last string, to func(last string) string) (list []Filter, words string) {
 	for _, s := range spans {
 		list = append(list, Filter{Name: s.button, To: to(s.last), Here: s.last == last})
@@ -29,13 +29,13 @@ func spansOf(last string, to func(last string) string) (list []Filter, words str
 	return list, words
 }
 
-// whose say whose mail it is, and by which key a search finds it.
+// subjectLabels maps each chart subject to its headline wording and search key.
 var whose = map[string]struct{ words, key string }{
 	"domain": {"Mail to ", "to"}, "host": {"Mail through host ", "host"}, "client": {"Mail from client ", "client"},
 	"login": {"Mail from user ", "login"}, "sender": {"Mail from ", "from"}, "app": {"Mail from application ", "app"},
 }
 
-// ChartsURL is the page with the charts of a name; of all mail without one.
+// ChartsURL returns the path of the charts for a name, or for all mail if of is "".
 func ChartsURL(of, name, last string) string {
 	if of == "" {
 		return "/charts?last=" + last
@@ -43,7 +43,7 @@ func ChartsURL(of, name, last string) string {
 	return "/charts?" + url.Values{"of": {of}, "name": {name}, "last": {last}}.Encode()
 }
 
-// ChartsOf draws what was asked for. may: the reader may act.
+// ChartsOf builds the charts page. may is whether the user can perform actions.
 func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
 	var out Charts
 	var during string
@@ -72,6 +72,7 @@ func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
 	return out
 }
 
+// partialNote returns a warning about incomplete counts if is is true, and "" otherwise.
 func partial(is bool) string {
 	if is {
 		return " Some intervals had too many distinct names to track, so small counts may be too low."
@@ -79,8 +80,8 @@ func partial(is bool) string {
 	return ""
 }
 
-// day is the chart of what came and went in the last 24 hours, for a page about something else; nil
-// where that is not known, or nothing.
+// dayChart builds the mail flow chart of the last 24 hours for use on other pages. It returns nil if there is
+// no data or no mail.
 func day(c Clock, of string, data *api.Chart) *Chart {
 	if data == nil || len(data.Points) == 0 || data.Total.Recipients+data.Total.Delivered == 0 {
 		return nil
@@ -91,7 +92,7 @@ func day(c Clock, of string, data *api.Chart) *Chart {
 	return chart
 }
 
-// outcomes are sentences about how fast mail went in the last 24 hours, and how much did not.
+// dayOutcomes summarizes the latency, failures and rejections of the last 24 hours.
 func outcomes(data *api.Chart) (all []Outcome) {
 	if data == nil {
 		return nil

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// Clock tells times as the reader has them.
+// Clock formats times relative to Now, in the user's time zone.
 type Clock struct {
 	Now  time.Time
 	Zone *time.Location
 }
 
-// At is when something was or will be: "9:31", "Wed 9:31", "10 Dec 9:31".
+// At formats t briefly: "9:31", "Wed 9:31" or "10 Dec 9:31".
 func (c Clock) At(t time.Time) string { return c.on(t) + c.at(t) }
 
-// In is At as it stands in a sentence: "at 9:31", "on Wednesday at 9:31".
+// In formats t for use in a sentence: "at 9:31" or "on Wednesday at 9:31".
 func (c Clock) In(t time.Time) string { return c.sentence(t, "at ") }
 
-// Since is a beginning as it stands in a sentence: "since 9:31", "since Wednesday, 9:31".
+// Since formats a start time for use in a sentence: "since 9:31" or "since Wednesday, 9:31".
 func (c Clock) Since(t time.Time) string {
 	switch day := c.day(t); {
 	case day == 0:
@@ -32,6 +32,7 @@ func (c Clock) Since(t time.Time) string {
 	return "since " + t.In(c.Zone).Format("2 January, ") + c.at(t)
 }
 
+// withDay formats t as its day, if that is not today, followed by the preposition at and the time.
 func (c Clock) sentence(t time.Time, at string) string {
 	switch day := c.day(t); {
 	case day == 0:
@@ -46,19 +47,20 @@ func (c Clock) sentence(t time.Time, at string) string {
 	return "on " + t.In(c.Zone).Format("2 January ") + at + c.at(t)
 }
 
-// Exactly is the time of day with its seconds.
+// Exactly formats the time of day with seconds.
 func (c Clock) Exactly(t time.Time) string {
 	return c.at(t) + t.In(c.Zone).Format(":05")
 }
 
+// timeOfDay formats t as hours and minutes.
 func (c Clock) at(t time.Time) string {
 	if t = t.In(c.Zone); t.Hour() == 0 {
-		return t.Format("15:04") // 0:09 reads like a length of time
+		return t.Format("15:04") // 0:09 would look like a duration
 	}
 	return strconv.Itoa(t.Hour()) + t.Format(":04")
 }
 
-// on names the day where it is not today.
+// dayPrefix returns the weekday or date of t followed by a space, or "" for today.
 func (c Clock) on(t time.Time) string {
 	local := t.In(c.Zone)
 	switch d := c.day(t); {
@@ -72,7 +74,7 @@ func (c Clock) on(t time.Time) string {
 	return local.Format("2 Jan 2006 ")
 }
 
-// day is how many days from today a time is.
+// daysFromToday returns the number of calendar days from today to t, negative for the past.
 func (c Clock) day(t time.Time) int {
 	midnight := func(t time.Time) time.Time {
 		y, m, d := t.In(c.Zone).Date()
@@ -81,7 +83,7 @@ func (c Clock) day(t time.Time) int {
 	return int(midnight(t).Sub(midnight(c.Now)) / (24 * time.Hour))
 }
 
-// Day is the day of a time, for a heading: "Today, 17 December".
+// Day formats the date of t for a heading: "Today, 17 December".
 func (c Clock) Day(t time.Time) string {
 	local := t.In(c.Zone)
 	switch c.day(t) {
@@ -93,7 +95,7 @@ func (c Clock) Day(t time.Time) string {
 	return local.Format("Monday, 2 January 2006")
 }
 
-// Called is what the zone is called: "Times are Berlin’s, UTC+1."
+// Called returns a sentence that names the time zone: "Times are in Berlin time, UTC+1."
 func (c Clock) Called() string {
 	name := c.Zone.String()
 	if i := strings.LastIndexByte(name, '/'); i >= 0 {
@@ -111,10 +113,10 @@ func (c Clock) Called() string {
 	return "Times are in " + strings.ReplaceAll(name, "_", " ") + " time, UTC" + offset + "."
 }
 
-// Ago is how long something has lasted, as "2 h 51 min".
+// Ago formats the time elapsed since t, such as "2 h 51 min".
 func (c Clock) Ago(t time.Time) string { return For(c.Now.Sub(t)) }
 
-// For is a length of time in its two largest units.
+// For formats a duration in at most two units.
 func For(d time.Duration) string {
 	switch {
 	case d < 10*time.Second:
@@ -129,6 +131,7 @@ func For(d time.Duration) string {
 	return two(int(d.Hours())/24, "d", int(d.Hours())%24, "h")
 }
 
+// twoUnits formats two amounts with their units, omitting the second if it is zero.
 func two(a int, ua string, b int, ub string) string {
 	if b == 0 {
 		return fmt.Sprintf("%d %s", a, ua)
@@ -136,7 +139,7 @@ func two(a int, ua string, b int, ub string) string {
 	return fmt.Sprintf("%d %s %d %s", a, ua, b, ub)
 }
 
-// Count is a number with commas: "1,204".
+// Count formats n with thousands separators: "1,204".
 func Count(n uint64) string {
 	s := strconv.FormatUint(n, 10)
 	for i := len(s) - 3; i > 0; i -= 3 {
@@ -145,7 +148,7 @@ func Count(n uint64) string {
 	return s
 }
 
-// Some is a number of things: "1 message", "1,204 messages".
+// Some formats n with a singular or plural noun: "1 message", "1,204 messages".
 func Some(n uint64, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -153,10 +156,10 @@ func Some(n uint64, one, many string) string {
 	return Count(n) + " " + many
 }
 
-// Messages counts messages.
+// Messages formats n as a number of messages.
 func Messages(n uint64) string { return Some(n, "message", "messages") }
 
-// Size is a length in bytes: "18 KB".
+// Size formats a size in bytes with a decimal unit: "18 KB".
 func Size(n int64) string {
 	units := []string{"B", "KB", "MB", "GB", "TB"}
 	v, i := float64(n), 0

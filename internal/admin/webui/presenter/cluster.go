@@ -10,47 +10,47 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Node is a row about a node.
+// Node is one row of the node table.
 type Node struct {
 	Name  string
 	State State
-	// Since says since when, where that is known; Stop, whether it may be stopped.
+	// Since says since when the node has been down, if known. Stop says whether it can be stopped safely.
 	Since, Stop          string
 	Leads, Free, Version string
-	// Act leads to the page that stops it, where somebody may.
+	// Act is the URL of the page that stops the node, if the user may do so.
 	Act string
 }
 
-// Shard is a row about a shard.
+// Shard is one row of the shard table.
 type Shard struct {
 	ID                                 uint16
 	Leader, Messages, Replicas, Behind string
 }
 
-// Cluster is what its page says.
+// Cluster is the data of the cluster page.
 type Cluster struct {
 	Headline, More Line
 	Alarms         []Todo
 	Nodes          []Node
 	Shards         []Shard
-	Zones          []Line // what the loss of each would cost
+	Zones          []Line // the effect of losing each zone
 }
 
-// Todo is something that needs somebody.
+// Todo is an issue that needs attention.
 type Todo struct {
 	Class      string
 	What, Text Line
-	// Do says what to do, Link leads to where it can be done.
+	// Do is the suggested action, and Link leads to the relevant page.
 	Do, Link Line
 }
 
-// NodeGone is the name of the alarm that a member does not answer.
+// NodeGone is the name of the alert for an unresponsive member.
 const NodeGone = "QuorumtaNodeDown"
 
-// troubles sort nodes: those first that need somebody.
+// severityRank sorts nodes by state class, worst first.
 var troubles = map[string]int{"failed": 0, "deferred": 1, "delivered": 2}
 
-// NodesOf are the rows of all nodes, troubled ones first.
+// NodesOf returns the rows of the node table, unhealthy nodes first.
 func NodesOf(c Clock, s *api.Status) []Node {
 	var rows []Node
 	for _, n := range s.Nodes {
@@ -84,7 +84,7 @@ func NodesOf(c Clock, s *api.Status) []Node {
 	return rows
 }
 
-// leads lists shards by ID. It includes the noun, so that the IDs cannot be mistaken for counts.
+// formatShards lists shards by ID. It includes the noun, so that the IDs cannot be mistaken for counts.
 func leads(shards []uint16) string {
 	switch len(shards) {
 	case 0:
@@ -95,7 +95,7 @@ func leads(shards []uint16) string {
 	return "shards " + strings.Trim(strings.ReplaceAll(fmt.Sprint(shards), " ", ", "), "[]")
 }
 
-// mayStop says whether a node can be missed now.
+// stopVerdict returns "Yes" if n can be stopped safely, and otherwise the reason why not.
 func mayStop(s *api.Status, n api.Node) string {
 	if !n.Alive {
 		return "Already down"
@@ -106,7 +106,8 @@ func mayStop(s *api.Status, n api.Node) string {
 	return "Yes"
 }
 
-// ClusterOf tells whether a node may be restarted, and what else there is to know.
+// ClusterOf builds the cluster page, whose headline says which nodes can be stopped safely. may is whether the
+// user can perform actions.
 func ClusterOf(c Clock, s *api.Status, may bool) Cluster {
 	out := Cluster{Nodes: NodesOf(c, s)}
 	var yes, no, gone []Piece
@@ -153,7 +154,7 @@ func ClusterOf(c Clock, s *api.Status, may bool) Cluster {
 	return out
 }
 
-// alarmed is an alarm as something to do.
+// alertTodo converts an alert to an issue.
 func alarmed(c Clock, s *api.Status, a *api.Alarm) Todo {
 	t := Todo{Class: "deferred", What: Of(Named(siteKey.ReplaceAllString(a.What, "$1"))), Do: Of(a.Do)}
 	if a.Urgent || a.Name == NodeGone {
@@ -167,6 +168,7 @@ func alarmed(c Clock, s *api.Status, a *api.Alarm) Todo {
 	return t
 }
 
+// shardRow returns the table row of a shard, naming the replicas that are down or lagging.
 func shardOf(s *api.Status, sh *api.Shard) Shard {
 	row := Shard{ID: sh.ID, Leader: sh.Leader, Messages: Count(sh.Queued)}
 	gone := map[string]bool{}
@@ -187,5 +189,5 @@ func shardOf(s *api.Status, sh *api.Shard) Shard {
 	return row
 }
 
-// siteKey finds what the key of a site says behind its hosts: how mail goes there.
+// siteKey matches the transport and TLS policy after the port in a destination key.
 var siteKey = regexp.MustCompile(`(:\d+) \S+ (?:off|try|require|verify)(?: dane)?\b`)

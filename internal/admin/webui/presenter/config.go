@@ -8,21 +8,21 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Configurations is the page of those that were pushed.
+// Configurations is the data of the page that lists pushed configurations.
 type Configurations struct {
 	Headline, More Line
-	// Waits is the number of the one that is to be confirmed; 0: none is.
+	// Waits is the number of the configuration that awaits confirmation, or 0.
 	Waits uint64
 	Rows  []PushedRow
 }
 
-// PushedRow is one of them.
+// PushedRow is one pushed configuration.
 type PushedRow struct {
 	Number        uint64
 	At, By, Nodes string
 }
 
-// ConfigurationsOf lists them, the newest first.
+// ConfigurationsOf builds the list of pushed configurations, newest first.
 func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 	out := Configurations{Headline: Of("Configuration")}
 	switch u := status.Unconfirmed; {
@@ -45,34 +45,34 @@ func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 	return out
 }
 
-// Forecast is the page of what a configuration would change.
+// Forecast is the data of the impact preview page.
 type Forecast struct {
 	Headline Line
 	Summary  string
 	Sections []Effects
 	Notes    []string
 	Diff     []DiffLine
-	// Push is where the button leads; "" while there is none.
+	// Push is the URL that pushes the configuration, or "" if it cannot be pushed yet.
 	Push string
 }
 
-// Effects are some under a heading.
+// Effects is a titled list of effects.
 type Effects struct {
 	Title string
 	List  []Effect
 }
 
-// Effect is a sentence, and mail to look at.
+// Effect describes one predicted effect, with example messages.
 type Effect struct {
 	Class    string
 	Text     Line
 	Examples []Line
 }
 
-// DiffLine is a line of the text, of the class "in", "out" or "".
+// DiffLine is one line of the diff. Its class is "in" (added), "out" (removed) or "".
 type DiffLine struct{ Class, Text string }
 
-// ForecastOf tells a forecast.
+// ForecastOf builds the page for a completed impact preview.
 func ForecastOf(c Clock, f *api.Forecast) Forecast {
 	out := Forecast{Summary: "Replayed the mail recorded " + c.Since(f.Since.Time) + ": " + f.Summary, Notes: f.Notes}
 	switch {
@@ -98,13 +98,14 @@ func ForecastOf(c Clock, f *api.Forecast) Forecast {
 		}
 	}
 	for i, line := range slices.Collect(strings.Lines(f.Diff)) {
-		if i >= 2 { // behind the names of the texts
+		if i >= 2 { // skip the two header lines of the diff
 			out.Diff = append(out.Diff, DiffLine{map[byte]string{'+': "in", '-': "out"}[line[0]], Visible(strings.TrimSuffix(line, "\n"))})
 		}
 	}
 	return out
 }
 
+// effectOf formats one effect, with links to its examples.
 func effectOf(c Clock, e *api.Effect, class string) Effect {
 	out := Effect{Class: class, Text: Of(Named(e.Text))}
 	for i := range e.Examples {

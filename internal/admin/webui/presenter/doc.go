@@ -1,6 +1,6 @@
-// Package presenter makes sentences of what the admin API answers: headlines, timelines,
-// reasons. It asks nobody and looks at no clock.
+// Package presenter turns admin API responses into the text of the web UI: headlines, timelines and
+// explanations.
 //
-// What strangers wrote never mixes with our own words: a Line keeps them apart, so that
-// a page can mark one and escape both.
+// It performs no I/O and reads no clock. Untrusted text is never concatenated with our own: a Line keeps them
+// in separate pieces, so that a page can mark the former and escape both.
 package presenter

@@ -8,19 +8,19 @@ import (
 	"quorumta/mail"
 )
 
-// fate is what has become of one recipient, as the history tells it.
+// fate is one recipient's delivery state, derived from the history.
 type fate struct {
 	address string
 	state   string
-	// instead is the recipient in whose place it came; "" for who was in the envelope.
+	// instead is the recipient that this one replaced, or "" for an envelope recipient.
 	instead string
-	// last is the attempt that was told last: where, and what was answered.
+	// last is the latest event with the details of an attempt.
 	last *api.Event
-	// report is the message that told the sender of it.
+	// report is the DSN that notified the sender.
 	report mail.MessageID
 }
 
-// open reports whether something will still be done.
+// open reports whether the recipient is still queued.
 func (f *fate) open() bool {
 	switch f.state {
 	case "pending", "deferred", "sending", "in_doubt", "held":
@@ -29,15 +29,15 @@ func (f *fate) open() bool {
 	return false
 }
 
-// fates are those of a message's recipients, in the order in which they came.
+// fates holds the fates of a message's recipients, in order of appearance.
 type fates struct {
 	all []*fate
 	by  map[string]*fate
-	// held and why are a hold that lasts.
+	// held is the event of the current hold, if any.
 	held *api.Event
 }
 
-// fatesOf goes through a history.
+// fatesOf replays a message's history to find the state of each recipient.
 func fatesOf(id mail.MessageID, history []api.Event) *fates {
 	f := &fates{by: map[string]*fate{}}
 	var reported []*fate
@@ -65,6 +65,7 @@ func fatesOf(id mail.MessageID, history []api.Event) *fates {
 	return f
 }
 
+// add adds a pending recipient, unless it is already known.
 func (f *fates) add(address, instead string) {
 	if f.by[address] != nil {
 		return
@@ -73,13 +74,13 @@ func (f *fates) add(address, instead string) {
 	f.all, f.by[address] = append(f.all, one), one
 }
 
-// became are the states that events leave recipients in.
+// stateAfter maps events to the recipient state that they produce.
 var became = map[string]string{
 	"claimed": "sending", "returned": "pending", "in_doubt": "in_doubt", "delivered": "delivered",
 	"deferred": "deferred", "failed": "failed", "expired": "expired", "bounce_received": "bounce_received",
 }
 
-// outcome notes what an event says of recipients, and returns whom it is about.
+// apply updates the fates from one event, and returns the recipients whose delivery outcome it changed.
 func (f *fates) outcome(e *api.Event) []*fate {
 	switch e.Event {
 	case "held":
@@ -95,10 +96,10 @@ func (f *fates) outcome(e *api.Event) []*fate {
 	default:
 		one := f.by[e.Recipient]
 		if one == nil || became[e.Event] == "" || e.Event == "in_doubt" && !one.open() {
-			return nil // that a client sends it again takes nothing from who has it
+			return nil // a client's resubmission does not undo a completed recipient
 		}
 		if one.state == "bounce_received" && e.Event == "delivered" {
-			return nil // the bounce was on record first
+			return nil // the bounce was recorded before the delivery
 		}
 		one.state = became[e.Event]
 		if e.Attempted != nil {
@@ -109,7 +110,7 @@ func (f *fates) outcome(e *api.Event) []*fate {
 	return nil
 }
 
-// end is for what ends all that is open.
+// endAll gives every queued recipient the state named by e, and returns those recipients.
 func (f *fates) end(e *api.Event) (ended []*fate) {
 	for _, one := range f.all {
 		if one.open() {
@@ -121,6 +122,7 @@ func (f *fates) end(e *api.Event) (ended []*fate) {
 	return ended
 }
 
+// replace sets the state of e's recipient, and adds the recipients that replace it.
 func (f *fates) instead(e *api.Event, state string) {
 	if one := f.by[e.Recipient]; one != nil {
 		one.state = state
@@ -130,6 +132,7 @@ func (f *fates) instead(e *api.Event, state string) {
 	}
 }
 
+// applyEdit applies the addition, removal or replacement of a recipient.
 func (f *fates) edit(e *api.Event) {
 	switch {
 	case e.Recipient == "":
@@ -143,7 +146,7 @@ func (f *fates) edit(e *api.Event) {
 	}
 }
 
-// some are the recipients in one of the states.
+// inState returns the recipients that are in any of the given states.
 func (f *fates) some(states ...string) (some []*fate) {
 	for _, one := range f.all {
 		for _, s := range states {
@@ -155,7 +158,7 @@ func (f *fates) some(states ...string) (some []*fate) {
 	return some
 }
 
-// worstFirst are all recipients: those who will not get the message, those who have not yet, the rest.
+// worstFirst returns all recipients: undeliverable ones first, then queued ones, then the rest.
 func (f *fates) worstFirst() []*fate {
 	rank := func(one *fate) int {
 		switch {
@@ -169,5 +172,5 @@ func (f *fates) worstFirst() []*fate {
 	return slices.SortedStableFunc(slices.Values(f.all), func(a, b *fate) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
-// final are all but those in whose place others came.
+// finalCount returns the number of recipients, excluding those that were replaced by others.
 func (f *fates) final() int { return len(f.all) - len(f.some("expanded")) }

@@ -2,7 +2,7 @@ package presenter
 
 import "quorumta/internal/admin/api"
 
-// feedback makes the row of a bounce or a complaint that came after the delivery.
+// addFeedback adds the row for a bounce or complaint that arrived after delivery.
 func (t *telling) feedback(e *api.Event, about Line) {
 	if e.Attempted == nil {
 		return
@@ -23,7 +23,7 @@ func (t *telling) feedback(e *api.Event, about Line) {
 	}
 }
 
-// bouncedHead is the headline of a message for which bounces came after the delivery.
+// bouncedHeadline returns the headline and details for a message that bounced after delivery.
 func bouncedHead(back []*fate, delivered int) (head, more Line) {
 	head = Of("Bounced after delivery for ", Some(uint64(len(back)), "recipient", "recipients"))
 	if len(back) == 1 {

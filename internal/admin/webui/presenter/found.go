@@ -7,49 +7,49 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Found is what a search has found, for its page.
+// Found is the data of the search results page.
 type Found struct {
 	Headline Line
-	// Mistake says what in the query cannot be understood, or was meant.
+	// Mistake holds a query error or a spelling suggestion.
 	Mistake Line
 	Notes   []Line
 	Filters []Filter
 	Rows    []FoundRow
 	Acts    []Button
-	// On leads to older ones.
+	// On links to older results.
 	On       []Button
 	Complete Line
 	Help     []Hint
 	Refused  Refused
 }
 
-// Filter narrows what was found by its state.
+// Filter is a link that narrows a list. Here marks the active one.
 type Filter struct {
 	Name, To string
 	Here     bool
 }
 
-// FoundRow is a message in a list.
+// FoundRow is one message or rejection in a list.
 type FoundRow struct {
 	State              State
 	At                 string
 	Subject, Who, Last Line
-	// Why stands below the last answer.
+	// Why is shown below the last reply.
 	Why Line
 }
 
-// Button leads to an act, or to another page.
+// Button links to an action or another page.
 type Button struct {
 	Name, To    string
 	Main, Grave bool
-	// ID is the message that is acted on at once, without a page before.
+	// ID, if set, is a message that the button acts on without confirmation.
 	ID string
 }
 
-// Hint is something that can be typed.
+// Hint is an example query.
 type Hint struct{ Typed, To, Finds string }
 
-// hints are for who has typed nothing yet.
+// hints are shown on the empty search page.
 var hints = []Hint{
 	{"maria@campus.example", "", "Sender or recipient address, including the address before alias expansion"},
 	{"campus.example", "", "Domain or host name"},
@@ -61,13 +61,13 @@ var hints = []Hint{
 	{"from:shop.example -is:delivered since:2d", "", "Filters: to, from, subject, host, reply, client, login, app, tag, is, since, until. A leading “-” excludes matches"},
 }
 
-// found are the states as searches and their answers have them, in the order of filters.
+// searchStates lists the states by their names in queries and in results, in the order of the filters.
 var found = []struct{ is, name string }{
 	{"due", "due"}, {"sending", "sending"}, {"deferred", "deferred"}, {"in-doubt", "in doubt"}, {"held", "held"}, {"delivered", "delivered"},
 	{"failed", "failed"}, {"expired", "expired"}, {"bounced", "bounced"}, {"removed", "removed"},
 }
 
-// stateFound is a state as a search says it.
+// resultState returns the State for a state name in a search result.
 func stateFound(name string) State {
 	if name == "in doubt" {
 		return doubtful
@@ -75,7 +75,7 @@ func stateFound(name string) State {
 	return StateOf(name)
 }
 
-// FoundOf tells what was found by a query. may: the reader may act.
+// FoundOf builds the results page of a search. may is whether the user can perform actions.
 func FoundOf(c Clock, query string, s *api.Search, may bool) Found {
 	n := uint64(len(s.Messages))
 	out := Found{Headline: these(n, query)}
@@ -114,14 +114,14 @@ func FoundOf(c Clock, query string, s *api.Search, may bool) Found {
 	return out
 }
 
-// suspends leads to having all mail of a login or a sender wait that was looked for: what comes later,
-// too.
+// suspendButtons returns a button to suspend all mail, including future mail, of each login, application or
+// sender in the query.
 func suspends(query string) (acts []Button) {
 	for _, word := range strings.Fields(query) {
 		for key, subject := range map[string]string{"login:": "login", "app:": "login", "from:": "sender"} {
 			name, ok := strings.CutPrefix(word, key)
 			if ok && subject == "sender" {
-				ok = strings.ContainsAny(name, "@.") // the null sender, and what stands before an @, cannot be suspended
+				ok = strings.ContainsAny(name, "@.") // the null sender and bare local parts cannot be suspended
 			}
 			if ok && name != "" && !strings.Contains(name, `"`) {
 				acts = append(acts, Button{Name: "Suspend all mail from " + Visible(name) + "…", To: OrderURL(subject, name, "suspend")})
@@ -131,7 +131,7 @@ func suspends(query string) (acts []Button) {
 	return acts
 }
 
-// Meant proposes other searches.
+// Meant adds "Did you mean" links for the given queries.
 func (f *Found) Meant(queries []string) {
 	var all []Piece
 	for _, q := range queries {
@@ -142,7 +142,7 @@ func (f *Found) Meant(queries []string) {
 	}
 }
 
-// Unsearched is the page before anything was typed, and after a mistake.
+// Unsearched builds the search page for an empty or invalid query.
 func Unsearched(headline, mistake string) Found {
 	out := Found{Headline: Of(headline), Help: make([]Hint, len(hints)), Acts: []Button{
 		{Name: "Last hour", To: SearchURL("since:1h")}, {Name: "In the queue", To: SearchURL("is:open")}, {Name: "Failed in the last 24 hours", To: SearchURL("is:failed since:1d")},
@@ -158,7 +158,7 @@ func Unsearched(headline, mistake string) Found {
 	return out
 }
 
-// filters are links to the states that occur. Where more is to come their numbers say little.
+// stateFilters returns a filter for each state in the results. It omits the counts if there are more results.
 func filters(query string, counts map[string]int, all int, more bool) []Filter {
 	narrowed := strings.Contains(query, "is:")
 	if len(counts) < 2 && !narrowed {
@@ -183,7 +183,7 @@ func filters(query string, counts map[string]int, all int, more bool) []Filter {
 	return list
 }
 
-// without is a query but for what it says of states.
+// withoutStates returns query without its "is:" terms.
 func without(query string) string {
 	words := strings.Fields(query)
 	kept := words[:0]
@@ -195,6 +195,7 @@ func without(query string) string {
 	return strings.Join(kept, " ")
 }
 
+// foundRow formats one search result.
 func row(c Clock, m *api.Found) FoundRow {
 	subject := cmp.Or(strings.TrimSpace(m.Subject), "(no subject)")
 	r := FoundRow{State: stateFound(m.State), At: c.At(m.At.Time), Subject: Of(Leading(MessageURL(string(m.ID)), subject))}
@@ -226,7 +227,7 @@ func row(c Clock, m *api.Found) FoundRow {
 	return r
 }
 
-// complete says whether that is all there is.
+// completenessNote says whether the results are complete and how far back the history goes.
 func complete(c Clock, s *api.Search) Line {
 	var l Line
 	switch {

@@ -6,31 +6,31 @@ import (
 	"unicode"
 )
 
-// Line is a sentence in pieces.
+// Line is a sentence made of trusted and untrusted pieces.
 type Line []Piece
 
-// Piece is a part of a sentence that is of one kind.
+// Piece is a part of a Line that is of one kind.
 type Piece struct {
 	Text string
 	Kind Kind
-	// To is where a Link leads.
+	// To is the target of a Link or Anchor.
 	To string
 }
 
-// Kind says whose words a piece has.
+// Kind says where a piece's text comes from and how it is displayed.
 type Kind uint8
 
-// The kinds. Only Words and Link have our own words.
+// The kinds. Only Words and Link hold our own text.
 const (
 	Words  Kind = iota
-	Name        // what strangers call themselves: addresses, hosts
-	Strong      // the same, where the sentence is about it
-	Reply       // what a server or a person has written
-	Link        // our own words that lead elsewhere
-	Anchor      // a stranger's name that leads elsewhere
+	Name        // an untrusted name, such as an address or host
+	Strong      // an untrusted name, emphasized
+	Reply       // quoted text from a server or a person
+	Link        // our own text as a link
+	Anchor      // an untrusted name as a link
 )
 
-// Of joins words with pieces. A string is our own words.
+// Of concatenates strings, pieces and lines into a Line. Strings and other values count as trusted text.
 func Of(parts ...any) Line {
 	var l Line
 	for _, p := range parts {
@@ -48,22 +48,22 @@ func Of(parts ...any) Line {
 	return l
 }
 
-// Named is a name that somebody else chose.
+// Named returns a piece for an untrusted name.
 func Named(text string) Piece { return Piece{Text: text, Kind: Name} }
 
-// About is a name that the sentence is about.
+// About returns a piece for an untrusted name that is emphasized.
 func About(text string) Piece { return Piece{Text: text, Kind: Strong} }
 
-// Quoted is what somebody else wrote.
+// Quoted returns a piece for untrusted text that is shown as a quotation.
 func Quoted(text string) Piece { return Piece{Text: text, Kind: Reply} }
 
-// To is our own words that lead to a page.
+// To returns a link with trusted text.
 func To(url, text string) Piece { return Piece{Text: text, Kind: Link, To: url} }
 
-// Leading is somebody else's name that leads to a page.
+// Leading returns a link whose text is an untrusted name.
 func Leading(url, text string) Piece { return Piece{Text: text, Kind: Anchor, To: url} }
 
-// String is the line as plain text.
+// String returns the line as plain text.
 func (l Line) String() string {
 	var b strings.Builder
 	for _, p := range l {
@@ -72,11 +72,11 @@ func (l Line) String() string {
 	return b.String()
 }
 
-// Empty reports whether nothing is said.
+// Empty reports whether the line has no pieces.
 func (l Line) Empty() bool { return len(l) == 0 }
 
-// Visible has characters that are not seen, or that turn others around, written as their
-// numbers: a subject must not look like something else.
+// Visible replaces invisible and bidirectional control characters with their code points, so that untrusted
+// text cannot disguise itself. Tabs and line breaks become spaces.
 func Visible(text string) string {
 	if !strings.ContainsFunc(text, hidden) {
 		return text
@@ -95,8 +95,8 @@ func Visible(text string) string {
 	return b.String()
 }
 
-// hidden reports whether a character is not to be seen as it is. Joiners make up letters
-// and pictures in many scripts, and stay.
+// isHidden reports whether r is an invisible, control or private-use character. Joiners are allowed, because
+// many scripts and emoji need them.
 func hidden(r rune) bool {
 	const nonJoiner, joiner = '\u200c', '\u200d'
 	if r == nonJoiner || r == joiner {
@@ -106,7 +106,7 @@ func hidden(r rune) bool {
 		r == '\u2028' || r == '\u2029' || r == '\u115f' || r == '\u1160' || r == '\u3164' || r == '\uffa0'
 }
 
-// list joins few with commas and "and", and counts the rest.
+// joinList joins pieces with commas and "and". Those beyond the limit are summarized as "and N more".
 func list(most int, all []Piece) Line {
 	var l Line
 	for i, p := range all {

@@ -11,52 +11,52 @@ import (
 	"quorumta/mail"
 )
 
-// Message is what a page says of one.
+// Message is the data of a message's page.
 type Message struct {
 	ID             mail.MessageID
 	Subject        string
 	Headline, More Line
 	Rows, Next     []Row
 	Recipients     []Recipient
-	// Others says which recipients are listed, and leads to the others.
+	// Others says which recipients are listed, and links to the other pages.
 	Others       Line
 	Facts, Route []Fact
-	// RouteOf is whose mail takes the Route.
+	// RouteOf is the recipient that Route describes.
 	RouteOf string
-	// Open: something will still be done. Held: not before somebody says so.
+	// Open means that the message is still queued, and Held that it must be released first.
 	Open, Held bool
-	// Answer is what somebody can be told who asks after the message.
+	// Answer is a summary that can be sent to a customer.
 	Answer string
 	Lost   Lost
 }
 
-// Lost is what can still be found out about a message that has failed.
+// Lost holds the details of a failed message that the page can investigate further.
 type Lost struct {
-	// Sender is whose message it is, as long as no report to them is known; At is when it failed.
+	// Sender is set while no DSN to the sender is known. At is the time of the failure.
 	Sender string
 	At     time.Time
-	// Unknown is a recipient whose host knows no such mailbox.
+	// Unknown is a recipient that was rejected because its mailbox does not exist.
 	Unknown string
-	// Addresses are all for whom it has failed.
+	// Addresses lists all failed recipients.
 	Addresses []string
 }
 
-// Recipient is who gets a message, and how far that is.
+// Recipient is one recipient and its state.
 type Recipient struct {
 	Address, For string
 	State        State
 }
 
-// Fact is a word and what it is.
+// Fact is a labeled value.
 type Fact struct {
 	Word string
 	Text Line
 }
 
-// mostListed is how many recipients a page lists.
+// maxListed is the number of recipients per page.
 const mostListed = 50
 
-// MessageOf tells what has become of a message. each tells every attempt.
+// MessageOf builds a message's page. each lists every attempt instead of collapsing repeated ones.
 func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
 	f := fatesOf(id, show.History)
 	m := Message{ID: id, Open: show.Message != nil, Held: show.Message != nil && (show.Message.Held || show.Message.Restored)}
@@ -86,7 +86,7 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
 	return m
 }
 
-// closed is a line behind which another sentence can begin.
+// endSentence makes a nonempty line end in ". ", so that another sentence can follow.
 func closed(l Line) Line {
 	switch text := l.String(); {
 	case text == "", strings.HasSuffix(text, ". "):
@@ -97,7 +97,7 @@ func closed(l Line) Line {
 	return Of(l, ". ")
 }
 
-// ListFrom keeps one page of the recipients, which begins behind so many.
+// ListFrom trims the recipients to the page that starts at offset first, and adds paging links.
 func (m *Message) ListFrom(first int) {
 	all := len(m.Recipients)
 	if all <= mostListed {
@@ -118,7 +118,7 @@ func (m *Message) ListFrom(first int) {
 	}
 }
 
-// unheard notes whose message has failed, and for whom.
+// fillLost sets m.Lost from the failed recipients, unless the message has a null sender.
 func (m *Message) unheard(f *fates, b *api.Event) {
 	lost := f.some("failed", "expired")
 	if len(lost) == 0 || b == nil || b.From == "" || b.From == "<>" {
@@ -136,7 +136,7 @@ func (m *Message) unheard(f *fates, b *api.Event) {
 	}
 }
 
-// Meant proposes addresses that somebody may have meant instead of the one that is unknown.
+// Meant adds suggestions for a recipient address that does not exist.
 func (m *Message) Meant(addresses []string) {
 	var all []Piece
 	for _, a := range addresses {
@@ -147,7 +147,7 @@ func (m *Message) Meant(addresses []string) {
 	}
 }
 
-// Heard says what is known of the report to the sender; "" is for none.
+// Heard adds a link to the DSN that notified the sender or, if report is "", a note that there was none.
 func (m *Message) Heard(report mail.MessageID) {
 	if report == "" {
 		m.More = Of("The sender was not notified. ", m.More)
@@ -156,7 +156,7 @@ func (m *Message) Heard(report mail.MessageID) {
 	m.More = Of(Named(m.Lost.Sender), " was notified with a ", To(MessageURL(string(report)), "bounce message"), ". ", m.More)
 }
 
-// birth is how the message came; nil where its history has begun later.
+// acceptedEvent returns the event that accepted the message, or nil if the history lacks it.
 func birth(id mail.MessageID, show *api.Show) *api.Event {
 	for i := range show.History {
 		if e := &show.History[i]; e.Event == "accepted" && e.ID == id && e.Born != nil {
@@ -166,6 +166,7 @@ func birth(id mail.MessageID, show *api.Show) *api.Event {
 	return nil
 }
 
+// messageFacts lists a message's subject, sender, IDs, size, client and rules.
 func facts(id mail.MessageID, e *api.Event) []Fact {
 	b := e.Born
 	all := []Fact{{"Subject", Of(Named(b.Subject))}, {"From", Of(Named(sender(b.From)))}, {"Queue ID", Of(Quoted(string(id)))}}
@@ -189,7 +190,7 @@ func facts(id mail.MessageID, e *api.Event) []Fact {
 	return all
 }
 
-// sender is a reverse-path as people know it.
+// formatSender formats an envelope sender, spelling out the null sender.
 func sender(from string) string {
 	if from == "" || from == "<>" {
 		return "<> (null sender)"
@@ -197,8 +198,8 @@ func sender(from string) string {
 	return from
 }
 
-// correct has the state of an open message go before its history, of which a part may be
-// forgotten.
+// applyQueueState overrides the fates with the state of the queued message, because part of its history may
+// have expired.
 func (f *fates) correct(m *api.Message) {
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
@@ -217,7 +218,7 @@ func (f *fates) correct(m *api.Message) {
 	}
 }
 
-// comes is what happens next to an open message: the earliest of each kind.
+// upcomingRows returns timeline rows for a queued message's next retry, delay warning and expiry.
 func comes(c Clock, m *api.Message) []Row {
 	var attempt, warning, failure *api.Time
 	var who []Piece
@@ -249,6 +250,7 @@ func comes(c Clock, m *api.Message) []Row {
 	return rows
 }
 
+// earlier returns the earlier of two optional times.
 func earlier(a, b *api.Time) *api.Time {
 	if a == nil || b != nil && b.Before(a.Time) {
 		return b
@@ -256,7 +258,7 @@ func earlier(a, b *api.Time) *api.Time {
 	return a
 }
 
-// openHead is the headline of a message that is not over.
+// queuedHeadline returns the headline and details for a message that is still queued.
 func openHead(c Clock, m *api.Message, f *fates) (head, more Line) {
 	if m.Held {
 		return Of("Held by ", Named(cmp.Or(m.HeldBy, "a rule"))), reason(m.HeldWhy)
@@ -282,7 +284,8 @@ func openHead(c Clock, m *api.Message, f *fates) (head, more Line) {
 	return waits(c, first, who), Of(others(f), coming(c, open))
 }
 
-// again says what came of it that somebody had a message tried a moment ago.
+// recentRetryNote says that a manual retry in the last two minutes was deferred again. Otherwise it returns
+// nil.
 func again(c Clock, history []api.Event) Line {
 	const moment = 2 * time.Minute
 	var tried, came *api.Event
@@ -300,7 +303,7 @@ func again(c Clock, history []api.Event) Line {
 	return Of("It was retried at ", c.Exactly(came.At.Time), " and deferred again. ")
 }
 
-// reason is why something is as it is, as a sentence of its own.
+// reasonSentence returns "Reason: ...", or nil if why is empty.
 func reason(why string) Line {
 	if why == "" {
 		return nil
@@ -308,7 +311,7 @@ func reason(why string) Line {
 	return Of("Reason: ", Quoted(why), ".")
 }
 
-// waits says what an open recipient waits for.
+// waitHeadline says why a queued recipient has not been delivered yet.
 func waits(c Clock, r *api.Recipient, who Line) Line {
 	what := ""
 	if r.Waits != nil {
@@ -333,7 +336,7 @@ func waits(c Clock, r *api.Recipient, who Line) Line {
 	return Of("Queued for delivery to ", who)
 }
 
-// resting is why a site gets nothing for now, or one attempt alone, by its last failure.
+// backoffReason explains why a destination is backing off, given its last error.
 func resting(why string) string {
 	why = strings.TrimPrefix(why, "a connection attempt is in progress; last error: ")
 	if _, reply, _ := strings.Cut(why, ": "); code.MatchString(reply) {
@@ -342,7 +345,7 @@ func resting(why string) string {
 	return "the server " + refuses(why)
 }
 
-// others says what became of those that nothing waits for.
+// otherOutcomes says how many other recipients were delivered or failed.
 func others(f *fates) Line {
 	if lost := len(f.some("failed", "expired")); lost > 0 {
 		return Of(delivery(len(f.some("delivered"))), "Delivery failed for ", Some(uint64(lost), "other recipient", "other recipients"), ". ")
@@ -350,7 +353,7 @@ func others(f *fates) Line {
 	return delivery(len(f.some("delivered")))
 }
 
-// delivery says how many others have the message.
+// deliveredNote says how many other recipients were delivered, or returns nil if none were.
 func delivery(have int) Line {
 	switch have {
 	case 0:
@@ -361,7 +364,7 @@ func delivery(have int) Line {
 	return Of("Delivered to ", Count(uint64(have)), " other recipients. ")
 }
 
-// coming says when it goes on.
+// nextAttemptNote says when the next attempt is due and when the message expires.
 func coming(c Clock, open []*api.Recipient) Line {
 	var next, last *api.Time
 	for _, r := range open {
@@ -382,7 +385,7 @@ func coming(c Clock, open []*api.Recipient) Line {
 	return Of("The next attempt is ", c.In(next.Time), ". The message expires ", c.In(last.Time), ".")
 }
 
-// endedHead is the headline of a message that is over.
+// completedHeadline returns the headline and details for a message that has left the queue.
 func endedHead(c Clock, f *fates, history []api.Event) (head, more Line) {
 	have, lost := f.some("delivered"), f.some("failed", "expired")
 	all := f.final()
@@ -414,7 +417,7 @@ func endedHead(c Clock, f *fates, history []api.Event) (head, more Line) {
 	return Of("No longer in the queue"), nil
 }
 
-// endedBy is the headline of a message that a person has ended.
+// operatorHeadline returns the headline and details for a message that an operator removed or bounced.
 func endedBy(history []api.Event) (head, more Line) {
 	for i := len(history) - 1; i >= 0; i-- {
 		switch e := &history[i]; e.Event {
@@ -427,6 +430,7 @@ func endedBy(history []api.Event) (head, more Line) {
 	return Of("No longer in the queue"), nil
 }
 
+// failureReason returns a short reason for the recipient's last failure.
 func (f *fate) why() string {
 	if f.last == nil || f.last.Attempted == nil {
 		return "delivery failed"
@@ -434,7 +438,7 @@ func (f *fate) why() string {
 	return Why(f.last.Error, f.last.Reply)
 }
 
-// senderStatus says whether the sender knows.
+// senderStatus links to the DSN that notified the sender, or returns nil if there is none.
 func (f *fate) senderStatus() Line {
 	if f.report == "" {
 		return nil

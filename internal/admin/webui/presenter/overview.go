@@ -9,57 +9,57 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Known is what an overview is made of. A part that could not be had is nil.
+// Known is the input of the overview. Parts that are not available are nil.
 type Known struct {
-	// May: the reader may act.
+	// May is whether the user can perform actions.
 	May    bool
 	Status *api.Status
 	Totals *api.Totals
 	Sites  Everywhere
-	// Backlog is where mail waits, Day what came and went in the last 24 hours.
+	// Backlog is the queued mail by domain, and Day the statistics of the last 24 hours.
 	Backlog *api.Backlog
 	Day     *api.Chart
-	// Held are some of the messages that somebody holds, Doubts those in doubt.
+	// Held and Doubts are search results for held and in-doubt messages.
 	Held, Doubts *api.Search
 }
 
-// Overview is what its page says.
+// Overview is the data of the overview page.
 type Overview struct {
 	Headline Line
 	Todo     []Todo
-	// Notes say what is missing.
+	// Notes say which data is missing.
 	Notes   []Line
 	Figures []Figure
 	Waiting []WaitingRow
-	// Nowhere stands in the place of rows where there are none.
+	// Nowhere is a note on the backlog table, such as that it is empty or incomplete.
 	Nowhere  string
 	Day      *Chart
 	Outcomes []Outcome
 	Nodes    []Node
-	// Stop says whether a node may be stopped.
+	// Stop says whether a node can be stopped safely.
 	Stop Line
 }
 
-// Figure is a number with its word.
+// Figure is a labeled number with a link.
 type Figure struct{ Word, Number, Small, To string }
 
-// WaitingRow is a row of where mail waits.
+// WaitingRow is one row of the backlog table.
 type WaitingRow struct {
 	Name                     Line
 	Recipients, Oldest, Next string
 	Reply                    Line
 }
 
-// Outcome is a sentence about how much went well, or not.
+// Outcome is a sentence about one kind of delivery outcome.
 type Outcome struct {
 	State State
 	Text  Line
 }
 
-// fewSites are how many rows there are of where mail waits, and of sites that need somebody.
+// fewSites limits the rows of the backlog table and the failing destinations that are listed.
 const fewSites = 5
 
-// OverviewOf tells whether mail is all right.
+// OverviewOf builds the overview, which says whether mail is flowing and what needs attention.
 func OverviewOf(c Clock, k *Known) Overview {
 	o := Overview{Todo: todo(c, k)}
 	o.Headline = headline(k, len(o.Todo))
@@ -79,7 +79,7 @@ func OverviewOf(c Clock, k *Known) Overview {
 	return o
 }
 
-// waitingAt are rows of where mail waits, or a sentence in their place.
+// backlogRows returns the rows of the backlog table and a note about it.
 func waitingAt(c Clock, b *api.Backlog) (rows []WaitingRow, nowhere string) {
 	if b == nil {
 		return nil, "Counting queued mail…"
@@ -102,7 +102,7 @@ func waitingAt(c Clock, b *api.Backlog) (rows []WaitingRow, nowhere string) {
 	return rows, strings.TrimSpace(nowhere + counted(c, b).String())
 }
 
-// rest is a row for all domains that have none of their own.
+// remainingDomainsRow sums the domains beyond the first fewSites into one row.
 func rest(c Clock, b *api.Backlog) WaitingRow {
 	n, oldest := 0, c.Now
 	var next *api.Time
@@ -119,7 +119,7 @@ func rest(c Clock, b *api.Backlog) WaitingRow {
 	}
 }
 
-// when is a time that may be missing, or over.
+// formatDue formats an optional due time: a dash if it is nil, and "now" if it has passed.
 func (c Clock) when(t *api.Time) string {
 	switch {
 	case t == nil:
@@ -130,6 +130,7 @@ func (c Clock) when(t *api.Time) string {
 	return c.In(t.Time)
 }
 
+// replyLine formats a reply or error, or returns nil if it is empty.
 func replied(reply string) Line {
 	if reply == "" {
 		return nil
@@ -137,8 +138,8 @@ func replied(reply string) Line {
 	return Of(replyText("", reply))
 }
 
-// headline answers: is mail all right? It flows where each shard has a leader and nothing is
-// due for long.
+// overviewHeadline says whether mail is flowing. It is if every shard has a leader, some shard accepts mail
+// and no mail has been due for long.
 func headline(k *Known, todo int) Line {
 	if k.Status == nil {
 		return Of("Mail status is unknown: the cluster is not responding")
@@ -180,6 +181,7 @@ func headline(k *Known, todo int) Line {
 	return Of("Mail is flowing. ", todo, " issues need attention.")
 }
 
+// downNodesSuffix returns a clause such as ": n1 is down", or nil if no node is.
 func causes(gone []Piece) Line {
 	switch len(gone) {
 	case 0:
@@ -190,12 +192,12 @@ func causes(gone []Piece) Line {
 	return Of(": ", list(9, gone), " are down")
 }
 
-// todo is what needs somebody: lost safety, sites that fail, what is in doubt, what is held.
+// issues lists what needs attention: alerts, failing or suspended destinations, and in-doubt or held messages.
 func todo(c Clock, k *Known) (all []Todo) {
 	if k.Status != nil {
 		for _, a := range k.Status.Alarms {
 			if slices.Contains([]string{"QuorumtaNextHostAway", "QuorumtaSiteFails", "QuorumtaMailIsOld"}, a.Name) {
-				continue // its site is told below
+				continue // its destination is reported below
 			}
 			t := alarmed(c, k.Status, &a)
 			t.Text, t.Link = Of(t.Text, " ", t.Do), Of(To("/cluster", "View cluster"))
@@ -213,7 +215,7 @@ func todo(c Clock, k *Known) (all []Todo) {
 		t := Todo{Class: "held", What: Of(some(h), " on hold"), Text: Of("."), Link: Of(To(SearchURL("is:held"), "View messages"))}
 		if h.Cursor == "" {
 			t.Text = Of(". ", heldSince(c, h))
-		} else if k.Totals != nil && k.Totals.Held > 1 { // the search has not seen all
+		} else if k.Totals != nil && k.Totals.Held > 1 { // the search results are incomplete
 			t.What = Of(Messages(k.Totals.Held), " are on hold")
 		}
 		all = append(all, t)
@@ -221,7 +223,7 @@ func todo(c Clock, k *Known) (all []Todo) {
 	return all
 }
 
-// heldSince says how old what is held is.
+// heldSince says when the oldest held message was accepted.
 func heldSince(c Clock, h *api.Search) string {
 	came := h.Messages[len(h.Messages)-1].At.Time
 	if len(h.Messages) == 1 {
@@ -230,7 +232,7 @@ func heldSince(c Clock, h *api.Search) string {
 	return "The oldest was accepted " + c.In(came) + "."
 }
 
-// some counts what was found: "2 messages are", "more than 100 messages are".
+// resultCount words the number of results as "2 messages are" or "More than 100 messages are".
 func some(s *api.Search) string {
 	n := uint64(len(s.Messages))
 	switch {
@@ -242,8 +244,8 @@ func some(s *api.Search) string {
 	return Messages(n) + " are"
 }
 
-// calledBy is the domain whose mail a site fails to take, where it is one alone: people know it, and
-// not its hosts.
+// soleDomain returns the recipient domain that a destination is failing for, or "" unless there is exactly
+// one. Users know the domain better than its hosts.
 func calledBy(s *api.Site, b *api.Backlog) (domain string) {
 	if b == nil {
 		return ""
@@ -260,7 +262,8 @@ func calledBy(s *api.Site, b *api.Backlog) (domain string) {
 	return domain
 }
 
-// failing are sites that take nothing, those with most mail first. may: the reader may act.
+// siteIssues lists the failing destinations, largest backlog first, followed by suspensions and routing
+// overrides. may is whether the user can perform actions.
 func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 	known := s.Sites
 	sites := slices.DeleteFunc(slices.Clone(known), func(s api.Site) bool { return !fails(&s) })
@@ -285,7 +288,7 @@ func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 		case s.Waiting == 1:
 			t.Text = Of(t.Text, "1 message is queued. ")
 		case s.Waiting > 1:
-			t.Text = Of(t.Text, "At least ", Messages(uint64(s.Waiting)), " are queued. ") // a node knows just those that are next in line
+			t.Text = Of(t.Text, "At least ", Messages(uint64(s.Waiting)), " are queued. ") // a node counts only its active queue
 		}
 		if s.Suspended != nil {
 			t.Text = Of(t.Text, "Next attempt ", c.In(s.Suspended.Time), ".")
@@ -309,7 +312,7 @@ func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 	return append(all, reroutes(c, s)...)
 }
 
-// reroutes are the domains whose mail goes where somebody has said.
+// rerouteIssues returns an issue for each routing override.
 func reroutes(c Clock, s *api.Sites) (all []Todo) {
 	for i := range s.Reroutes {
 		r := &s.Reroutes[i]
@@ -320,7 +323,7 @@ func reroutes(c Clock, s *api.Sites) (all []Todo) {
 	return all
 }
 
-// rerouting says where to, by whom and why.
+// describeReroute describes a routing override: its hosts, author, period and reason.
 func rerouting(c Clock, r *api.Reroute) Line {
 	l := Of("to ", Named(strings.Join(r.Hosts, ", ")), " by ", Named(r.By))
 	if r.At != nil {
@@ -335,7 +338,7 @@ func rerouting(c Clock, r *api.Reroute) Line {
 	return l
 }
 
-// refuses says in two words what a site does, by its last failure, "host: reply".
+// describeFailure turns a destination's last error, "host: reply", into a phrase such as "is not responding".
 func refuses(why string) string {
 	_, reply, _ := strings.Cut(why, ": ")
 	switch {
@@ -349,7 +352,8 @@ func refuses(why string) string {
 	return "is unreachable"
 }
 
-// missing says who has not answered: a number that lacks something is not taken for the whole.
+// missingDataNotes says which shards or nodes did not respond, so that partial numbers are not mistaken for
+// totals.
 func missing(k *Known) (notes []Line) {
 	if k.Totals == nil {
 		notes = append(notes, Of("The queue size is unknown because the shards are not responding."))

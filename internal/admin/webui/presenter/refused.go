@@ -7,19 +7,19 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Refused are the refusals that a search has found.
+// Refused is the list of rejections in a search result.
 type Refused struct {
 	Rows []FoundRow
 	On   []Button
 	Note Line
 }
 
-// stages say what was refused.
+// stages names what was rejected at each SMTP stage.
 var stages = map[string]string{
 	"connect": "The connection", "ehlo": "The EHLO command", "auth": "The login attempt", "mail": "The sender", "rcpt": "The recipient", "data": "The message",
 }
 
-// RefusalsOf is the page of a search for refusals alone.
+// RefusalsOf builds the results page of a search for rejections only.
 func RefusalsOf(c Clock, query string, understood []string, r *api.Refusals) Found {
 	out := Found{Refused: refusedOf(c, r), Notes: []Line{Of("Searched for: ", Named(strings.Join(understood, "; ")))}}
 	n := uint64(0)
@@ -47,7 +47,7 @@ func RefusalsOf(c Clock, query string, understood []string, r *api.Refusals) Fou
 	return out
 }
 
-// Beside adds the newest refusals that fit to the messages that a search has found.
+// Beside adds the newest matching rejections to the results of a message search.
 func (f *Found) Beside(c Clock, query string, r *api.Refusals) {
 	if f.Refused = refusedOf(c, r); r.Cursor != "" {
 		f.Refused.On = []Button{{Name: "View all rejections", To: SearchURL(query + " is:refused")}}
@@ -57,6 +57,7 @@ func (f *Found) Beside(c Clock, query string, r *api.Refusals) {
 	}
 }
 
+// refusalList formats rejections as rows, with a note if some nodes did not respond.
 func refusedOf(c Clock, r *api.Refusals) (out Refused) {
 	for i := range r.Refusals {
 		out.Rows = append(out.Rows, refusalRow(c, &r.Refusals[i]))
@@ -67,6 +68,7 @@ func refusedOf(c Clock, r *api.Refusals) (out Refused) {
 	return out
 }
 
+// refusalRow formats one rejection.
 func refusalRow(c Clock, r *api.Refusal) FoundRow {
 	row := FoundRow{State: refused, At: c.At(r.At.Time)}
 	if strings.HasPrefix(r.Reply, "4") {

@@ -14,7 +14,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Sites is the page that lists them.
+// Sites is the data of the destinations page.
 type Sites struct {
 	Headline Line
 	Todo     []Todo
@@ -22,15 +22,15 @@ type Sites struct {
 	Note     Line
 }
 
-// SiteRow is a site in a list.
+// SiteRow is one destination in the list.
 type SiteRow struct {
 	Name, Why                   Line
 	State                       State
 	Waiting, Connections, Rules string
 }
 
-// SitesOf lists the sites that the nodes have to do with, those that fail first. b is where mail
-// waits, if that is known; may: the reader may act.
+// SitesOf builds the list of active destinations, failing ones first. b may be nil. may is whether the user
+// can perform actions.
 func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 	s := all.together()
 	out := Sites{Todo: failing(c, s, b, may)}
@@ -56,7 +56,7 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 		waits := Messages(uint64(x.Waiting))
 		if n := waitsAt(x, s.Sites, b); n > 0 {
 			waits = Some(n, "recipient", "recipients")
-		} else if x.Waiting > 1 { // a node knows just those that are next in line
+		} else if x.Waiting > 1 { // a node counts only its active queue
 			waits = "at least " + waits
 		}
 		out.Rows = append(out.Rows, SiteRow{
@@ -68,6 +68,7 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 	return out
 }
 
+// siteState returns a destination's state and, if it is failing, a phrase with the relevant time.
 func siteState(c Clock, x *api.Site) (State, Line) {
 	switch {
 	case x.Ordered:
@@ -80,12 +81,12 @@ func siteState(c Clock, x *api.Site) (State, Line) {
 	return State("Works/delivered"), nil
 }
 
+// formatConnections formats a destination's connections as "N of LIMIT".
 func connections(x *api.Site) string {
 	return Count(uint64(x.Connections)) + " of " + Count(uint64(x.Limit))
 }
 
-// SiteName is what people call a site: its first hosts. Its key says beside them how mail goes
-// there.
+// SiteName returns a display name for a destination: its first two hosts, without the rest of its key.
 func SiteName(key string, hosts []string) string {
 	if first, _, _ := strings.Cut(key, " "); len(hosts) < 2 && first != "accept" {
 		hosts = strings.FieldsFunc(first, func(r rune) bool { return r == ',' || r == '|' })
@@ -99,14 +100,14 @@ func SiteName(key string, hosts []string) string {
 	return strings.Join(hosts, ", ")
 }
 
-// Site is what the page of one says.
+// Site is the data of one destination's page.
 type Site struct {
 	Headline, More Line
 	Acts           []Button
 	Replies        []Replies
-	// Sample says of which messages they are, if not of all.
+	// Sample says which messages Replies is based on, if not all of them.
 	Sample string
-	// Silent stands in the place of replies where there are none.
+	// Silent is shown if there are no replies.
 	Silent Line
 	Day    *Chart
 	Hosts  []Host
@@ -115,7 +116,7 @@ type Site struct {
 	Orders []Line
 }
 
-// Replies are messages whose last answer was the same.
+// Replies is a group of messages with the same last reply.
 type Replies struct {
 	State       State
 	Text, Hosts Line
@@ -123,31 +124,31 @@ type Replies struct {
 	Last        string
 }
 
-// Host is a host of a site.
+// Host is one host of a destination.
 type Host struct {
 	Name  string
 	State State
 }
 
-// Limit is what a node may do with a site.
+// Limit is one node's connections and queued mail for a destination.
 type Limit struct{ Node, Connections, Waiting, Gone string }
 
-// SiteKnown is what the page of a site is made of.
+// SiteKnown is the input of a destination's page.
 type SiteKnown struct {
 	Name string
-	// Term finds its mail in a search: by the recipients' domain, or by the host that was tried.
+	// Term is the search term for its mail, by recipient domain or by next hop.
 	Term string
-	// Nodes are what they know of it, Open what of its mail waits, as a search finds it.
+	// Nodes is each node's state for it, and Open the search result for its queued mail.
 	Nodes Everywhere
 	Open  *api.Search
-	// Outcomes are those of the domain, where the name is one. Backlog is what waits for all domains.
+	// Outcomes is set if the name is a domain. Backlog covers all domains.
 	Outcomes *api.OutcomeList
 	Backlog  *api.Backlog
-	// Day is what came and went in the last 24 hours.
+	// Day holds the statistics of the last 24 hours.
 	Day *api.Chart
 }
 
-// Of says whether the name is taken for a "domain" or for a "host".
+// Of returns "domain" or "host", depending on how the name is interpreted.
 func (k *SiteKnown) Of() string {
 	if strings.HasPrefix(k.Term, "host:") {
 		return "host"
@@ -155,7 +156,7 @@ func (k *SiteKnown) Of() string {
 	return "domain"
 }
 
-// waiting is what waits for the domain, or for the domains that were last tried at the host.
+// backlogTotal sums the backlog of the domain, or of the domains that were last attempted at the host.
 func (k *SiteKnown) waiting() (sum api.Waiting) {
 	if k.Backlog == nil {
 		return sum
@@ -172,8 +173,8 @@ func (k *SiteKnown) waiting() (sum api.Waiting) {
 	return sum
 }
 
-// quiet is the headline of a site for which no waiting mail was found. It takes mail only if the last
-// hour in which it was tried shows that.
+// idleHeadline returns the headline for a destination without queued mail. It says that mail is accepted only
+// if the latest hour with attempts had deliveries.
 func quiet(k *SiteKnown) Line {
 	if k.Open == nil || len(k.Open.Missing) > 0 {
 		return Of("Information about ", Named(k.Name), " is currently incomplete")
@@ -193,7 +194,7 @@ func quiet(k *SiteKnown) Line {
 	return Of("No mail is queued for ", Named(k.Name))
 }
 
-// SiteOf tells what is wrong at a site. may: the reader may act.
+// SiteOf builds a destination's page. may is whether the user can perform actions.
 func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 	out := Site{Headline: quiet(k)}
 	n := uint64(0)
@@ -251,7 +252,7 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 	return out
 }
 
-// limits are a row for each node that has to do with the site, or does not answer.
+// limitRows returns a row for each node that uses the destination or did not respond.
 func limits(nodes Everywhere) (rows []Limit) {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		if nodes[node] == nil {
@@ -266,6 +267,7 @@ func limits(nodes Everywhere) (rows []Limit) {
 	return rows
 }
 
+// siteDetails says how much mail is queued for a destination and when it is tried next.
 func siteMore(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site) Line {
 	l := Of("No messages are queued for this destination.")
 	if n > 0 {
@@ -294,6 +296,7 @@ func siteMore(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site
 	return l
 }
 
+// siteButtons returns the actions and links of a destination's page.
 func siteActs(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
 	name := k.Name
 	query := escape(k.Term + " is:open")
@@ -321,7 +324,7 @@ func siteActs(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
 	return append(acts, Button{Name: "Charts", To: ChartsURL(k.Of(), name, "day")})
 }
 
-// grouped counts the last answers about the mail that waits.
+// groupReplies groups the queued messages by their last reply, ignoring addresses in it, largest group first.
 func grouped(c Clock, k *SiteKnown) (rows []Replies) {
 	if k.Open == nil {
 		return nil
@@ -370,10 +373,11 @@ func grouped(c Clock, k *SiteKnown) (rows []Replies) {
 	return rows
 }
 
-// address finds addresses in a reply.
+// address matches email addresses in a reply.
 var address = regexp.MustCompile(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
 
-// replyTerms are enough of a reply to find it again: the first words before its addresses, and behind.
+// replyTerms returns search terms that find a reply again: the first words before and after its first masked
+// address.
 func replyTerms(reply string) (terms string) {
 	parts := strings.Split(reply, "…@…")
 	for _, part := range parts[:min(len(parts), 2)] {
@@ -385,7 +389,7 @@ func replyTerms(reply string) (terms string) {
 	return terms
 }
 
-// orders are what people and answers have ordered.
+// describeOrders describes a destination's suspensions, routing overrides and adaptive throttling.
 func orders(c Clock, s *api.Sites) (all []Line) {
 	for _, o := range s.Orders {
 		l := Of("Suspended by ", Named(o.By), " ", c.Since(o.At.Time))

@@ -10,11 +10,10 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Everywhere is what each node knows of sites, by its name. A node that has not answered is
-// there with nil.
+// Everywhere maps node names to their destination state. The value is nil for a node that did not respond.
 type Everywhere map[string]*api.Sites
 
-// together is what all nodes know: a site's connections and waiting mail are those of all.
+// merged combines the state of all nodes, summing the connections and queued mail of each destination.
 func (e Everywhere) together() *api.Sites {
 	out := &api.Sites{}
 	places, works := map[string]int{}, map[string]bool{}
@@ -24,7 +23,7 @@ func (e Everywhere) together() *api.Sites {
 			continue
 		}
 		if len(out.Orders) == 0 {
-			out.Orders = s.Orders // all nodes know them
+			out.Orders = s.Orders // the same on all nodes
 		}
 		if len(out.Reroutes) == 0 {
 			out.Reroutes = s.Reroutes
@@ -51,16 +50,16 @@ func (e Everywhere) together() *api.Sites {
 	}
 	for i := range out.Sites {
 		if x := &out.Sites[i]; works[x.Key] && x.Suspended == nil {
-			x.Failing, x.Why = nil, "" // a node that has had no mail for it since remembers that
+			x.Failing, x.Why = nil, "" // stale state of a node that has not tried it since
 		}
 	}
 	return out
 }
 
-// fails reports whether a site rests, or has not been reached since its rest.
+// isFailing reports whether a destination is backing off or has not been reached since it did.
 func fails(x *api.Site) bool { return x.Suspended != nil || x.Failing != nil }
 
-// sitePage leads to the page of a site, by the name of its first host.
+// sitePage returns the path of a destination's page, named after its first host.
 func sitePage(key string, hosts []string) string {
 	if len(hosts) > 0 && hosts[0] != "" {
 		return SiteURL(hosts[0])
@@ -68,9 +67,9 @@ func sitePage(key string, hosts []string) string {
 	return SiteURL(key)
 }
 
-// waitsAt is for how many recipients mail waits whose domain was last tried at a site; 0 where that is
-// not known, or less than the nodes have in memory for it. A host may belong to several of all sites, by
-// its ports: the mail is that of the one which fails with the same answer, or else of the one that works.
+// queuedRecipients returns the number of queued recipients whose domain was last attempted at x. It returns 0
+// if that is unknown or less than x's active queue. If several destinations share a host, the mail belongs to
+// the one that fails with the same reply, or else to the one that works.
 func waitsAt(x *api.Site, all []api.Site, b *api.Backlog) (recipients uint64) {
 	if b == nil {
 		return 0
@@ -95,7 +94,7 @@ func waitsAt(x *api.Site, all []api.Site, b *api.Backlog) (recipients uint64) {
 	return recipients
 }
 
-// counted says when a backlog was counted, if that was not just now.
+// backlogAgeNote says when a backlog was counted, or returns nil if that was less than five seconds ago.
 func counted(c Clock, b *api.Backlog) Line {
 	const fresh = 5 * time.Second
 	if b == nil || b.AsOf == nil || c.Now.Sub(b.AsOf.Time) < fresh {
@@ -104,7 +103,7 @@ func counted(c Clock, b *api.Backlog) Line {
 	return Of(" Recipients were counted at ", c.Exactly(b.AsOf.Time), ".")
 }
 
-// silent are the nodes that have not answered.
+// unresponsiveNote names the nodes that did not respond, or returns nil if all did.
 func (e Everywhere) silent() Line {
 	var all []Piece
 	for _, node := range slices.Sorted(maps.Keys(e)) {
@@ -121,10 +120,11 @@ func (e Everywhere) silent() Line {
 	return Of(list(9, all), " are not responding, so their data is missing.")
 }
 
-// Known reports whether some node knows a site.
+// Known reports whether any node has a matching destination.
 func (e Everywhere) Known() bool { return len(e.together().Sites) > 0 }
 
-// Ordered adds the orders of others.
+// Ordered adds the suspensions from others to each node's state, and replaces its routing overrides with
+// theirs.
 func (e Everywhere) Ordered(others Everywhere) {
 	more := others.together()
 	for _, s := range e {

@@ -2,14 +2,13 @@ package presenter
 
 import "strings"
 
-// State is what has become of a message or a recipient: a word and, behind a slash, the class
-// that gives it a shape and a colour.
+// State is the displayed state of a message or recipient: a label, a slash and a CSS class.
 type State string
 
-// Word is what people read.
+// Word returns the label.
 func (s State) Word() string { word, _, _ := strings.Cut(string(s), "/"); return word }
 
-// Class is what the style sheet knows it by.
+// Class returns the CSS class.
 func (s State) Class() string { _, class, _ := strings.Cut(string(s), "/"); return class }
 
 // The states.
@@ -39,14 +38,14 @@ const (
 	next      State = "Attempt/next"
 )
 
-// states are those of recipients and messages, by their names in the API.
+// states maps the API's state names to display states.
 var states = map[string]State{
 	"pending": waiting, "due": waiting, "deferred": deferred, "in_flight": sending, "sending": sending, "delivered": delivered, "failed": hasFailed,
 	"expired": expired, "removed": removed, "bounced": bounced, "expanded": expanded, "held": held, "in_doubt": doubtful,
 	"bounce_received": cameBack,
 }
 
-// StateOf is the state with this name in the API.
+// StateOf returns the display state for an API state name.
 func StateOf(name string) State {
 	if s, ok := states[name]; ok {
 		return s

@@ -9,38 +9,38 @@ import (
 	"quorumta/mail"
 )
 
-// Row is a line of a timeline.
+// Row is one entry of a timeline.
 type Row struct {
 	At time.Time
-	// Time is At as it is shown, Day a heading before the row, or "".
+	// Time is At formatted. Day is a heading to show before the row, or "".
 	Time, Day string
 	State     State
 	Text      Line
 	Node      string
 }
 
-// telling makes rows of a history.
+// timelineBuilder turns a history into rows.
 type telling struct {
 	clock Clock
 	id    mail.MessageID
 	each  bool
 	rows  []Row
-	// same finds the last row about the same recipients, to fold what repeats itself.
+	// same holds the last deferral of each set of recipients, to collapse repeats.
 	same map[string]*repeated
-	// leads is the node that tried last.
+	// lastNode is the node that made the latest attempt.
 	leads string
 }
 
-// repeated is an outcome that comes again and again.
+// repeated tracks a deferral that recurs with the same reply.
 type repeated struct {
 	key   string
-	row   int // of those that repeat it; -1 for none yet
+	row   int // index of the row for the repeats, or -1
 	times uint64
 	since time.Time
 }
 
-// Timeline tells a message's history, oldest first; each tells every attempt, where equal
-// ones are folded otherwise.
+// Timeline returns a message's history as rows, oldest first. Repeated deferrals are collapsed unless each is
+// set.
 func Timeline(c Clock, id mail.MessageID, history []api.Event, each bool) []Row {
 	t := &telling{clock: c, id: id, each: each, same: map[string]*repeated{}}
 	for i := 0; i < len(history); {
@@ -60,7 +60,7 @@ func Timeline(c Clock, id mail.MessageID, history []api.Event, each bool) []Row 
 	return t.rows
 }
 
-// alike is how many events say the same of one recipient each.
+// groupLength returns how many leading events differ only in their recipient.
 func alike(events []api.Event) int {
 	first := &events[0]
 	n := 1
@@ -74,7 +74,7 @@ func alike(events []api.Event) int {
 	return n
 }
 
-// replyOf is what came back, and from where.
+// replyKey returns a string for comparing the host and result of attempts.
 func replyOf(e *api.Event) string {
 	if e.Attempted == nil {
 		return ""
@@ -82,10 +82,10 @@ func replyOf(e *api.Event) string {
 	return e.Host + " " + e.Reply + " " + e.Error + e.FinalRecipient
 }
 
-// fewNames is how many recipients a row names.
+// fewNames is the maximum number of recipients that a row names.
 const fewNames = 3
 
-// addRow makes a row of events that say the same of several recipients.
+// addRow adds the row for a group of events that differ only in their recipient.
 func (t *telling) addRow(group []api.Event) {
 	e := &group[0]
 	var who []Piece
@@ -109,7 +109,7 @@ func (t *telling) addRow(group []api.Event) {
 	case "expired":
 		t.row(e, expired, Of(about, ": gave up after ", For(e.At.Sub(t.born())), ". Last error: ", replyText(e.Error, e.Reply)))
 	case "in_doubt":
-		if e.Node == "" { // no attempt was cut off
+		if e.Node == "" { // no attempt was interrupted
 			t.row(e, doubtful, Of(about, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
 			return
 		}
@@ -123,6 +123,7 @@ func (t *telling) addRow(group []api.Event) {
 	}
 }
 
+// startTime returns the time of the first row, or now if there is none.
 func (t *telling) born() time.Time {
 	if len(t.rows) > 0 {
 		return t.rows[0].At
@@ -130,6 +131,7 @@ func (t *telling) born() time.Time {
 	return t.clock.Now
 }
 
+// attemptHost returns the host, IP address or transport of an attempt, or "" if e has none.
 func host(e *api.Event) string {
 	if e.Attempted == nil {
 		return ""
@@ -137,6 +139,7 @@ func host(e *api.Event) string {
 	return cmp.Or(e.Host, e.IP, e.Transport)
 }
 
+// durationSuffix returns " in DURATION" for an attempt that took at least 50 ms.
 func took(e *api.Event) string {
 	if e.TookMS < 50 {
 		return ""
@@ -144,6 +147,7 @@ func took(e *api.Event) string {
 	return " in " + For(time.Duration(e.TookMS)*time.Millisecond)
 }
 
+// describeAttempt describes a failed attempt: its recipients, host and reply.
 func (t *telling) failure(about Line, e *api.Event) Line {
 	if e.Attempted == nil {
 		return about
@@ -154,8 +158,8 @@ func (t *telling) failure(about Line, e *api.Event) Line {
 	return Of(about, ": ", replyText(e.Error, e.Reply))
 }
 
-// again folds a deferral that says what the last one of the same recipients said, and
-// reports whether it did.
+// collapseRepeat merges a deferral into a summary row if it repeats the previous one for the same recipients,
+// and reports whether it did.
 func (t *telling) again(who string, e *api.Event) bool {
 	key := replyOf(e)
 	last := t.same[who]
@@ -178,7 +182,7 @@ func (t *telling) again(who string, e *api.Event) bool {
 	return true
 }
 
-// claimed tells when another node goes on: after its death, or because shards were moved.
+// addClaim adds a row if a different node has taken over delivery, after a failover or a leadership transfer.
 func (t *telling) claimed(e *api.Event) {
 	if t.leads != "" && e.Node != t.leads {
 		t.row(e, moved, Of(Named(e.Node), " took over delivery from ", Named(t.leads)))
@@ -186,6 +190,7 @@ func (t *telling) claimed(e *api.Event) {
 	t.leads = e.Node
 }
 
+// appendRow appends a row with the time and node of e.
 func (t *telling) row(e *api.Event, s State, text Line) {
 	t.rows = append(t.rows, Row{At: e.At.Time, State: s, Text: text, Node: e.Node})
 }

@@ -11,13 +11,13 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Top is the page of who had most mail.
+// Top is the data of the top senders page.
 type Top struct {
 	Headline     Line
 	Kinds, Spans []Filter
-	// Todo are the names whose mail is not as it was before.
+	// Todo lists the names whose traffic differs markedly from the previous period.
 	Todo []Todo
-	// Kind heads the names.
+	// Kind is the heading of the name column.
 	Kind    string
 	Legend  string
 	Columns []Column
@@ -25,38 +25,38 @@ type Top struct {
 	Note    Line
 }
 
-// Column heads numbers, and leads to the list in their order. Wide ones are left out on a phone.
+// Column is a column heading, which links to the list sorted by it. Wide columns are hidden on phones.
 type Column struct {
 	Name, To   string
 	Here, Wide bool
 }
 
-// TopRow is a name with its numbers.
+// TopRow is one name and its counts.
 type TopRow struct {
 	Name  Line
 	Cells []Cell
 }
 
-// Cell is a number, perhaps with the one of the time before.
+// Cell is a count and, optionally, that of the previous period.
 type Cell struct {
 	Text, Before string
 	Wide         bool
 }
 
-// countedKinds are what mail is counted by: the names in requests, on buttons, and over the table.
+// countedKinds lists the groupings with their request values, button labels and column headings.
 var countedKinds = []struct{ by, button, head string }{
 	{"sender", "Senders", "Sender"}, {"login", "Users", "Authenticated user"}, {"client", "Clients", "Client"}, {"app", "Applications", "Application"},
 	{"domain", "Domains", "Recipient domain"}, {"host", "Hosts", "Host"},
 }
 
-// column is a number of a name. compared: that of the time before stands below it.
+// column defines a numeric column. compared shows the previous period's value below it.
 type column struct {
 	name, order string
 	value       func(*api.Counts) uint64
 	compared    bool
 }
 
-// columns are all of them; each kind has those that say something of it.
+// columns lists all numeric columns.
 var columns = []column{
 	{"Recipients", "recipients", func(c *api.Counts) uint64 { return c.Recipients }, true},
 	{"Messages", "messages", func(c *api.Counts) uint64 { return c.Messages }, false},
@@ -69,6 +69,7 @@ var columns = []column{
 	{"Complaints", "complaints", func(c *api.Counts) uint64 { return c.Complaints }, false},
 }
 
+// columnsOf returns the columns that are meaningful for a grouping.
 func columnsOf(by string) []column {
 	left := []string{"Delivered", "Median latency"}
 	switch by {
@@ -80,6 +81,7 @@ func columnsOf(by string) []column {
 	return slices.DeleteFunc(slices.Clone(columns), func(c column) bool { return slices.Contains(left, c.name) })
 }
 
+// text formats the column's value as a count or a latency.
 func (c *column) text(counts *api.Counts) string {
 	switch n := c.value(counts); {
 	case c.order != "time":
@@ -90,7 +92,7 @@ func (c *column) text(counts *api.Counts) string {
 	return "–"
 }
 
-// TopURL is the page of who had most mail.
+// TopURL returns the path of the top senders page for q.
 func TopURL(q api.TopRequest) string {
 	values := url.Values{"by": {q.By}, "last": {q.Last}}
 	if q.Order != "" {
@@ -99,10 +101,10 @@ func TopURL(q api.TopRequest) string {
 	return "/senders?" + values.Encode()
 }
 
-// mostTop is how many names the page lists.
+// maxTopRows is the number of names that the page lists.
 const mostTop = 100
 
-// TopOf lists them.
+// TopOf builds the page of top senders or destinations.
 func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 	var out Top
 	var during string
@@ -122,7 +124,7 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 		here := cmp.Or(col.order, "recipients") == cmp.Or(q.Order, "recipients")
 		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{By: q.By, Last: q.Last, Order: col.order}), Here: here, Wide: i > 0 && !here && !col.compared || i > 1 && !here && q.Order != ""})
 	}
-	// Where nothing was counted before, the cluster may not have been there.
+	// If the previous period is empty, the cluster may not have existed then, so do not compare.
 	earlier := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Before != nil && *r.Before != api.Counts{} })
 	for i := range top.Rows[:min(len(top.Rows), mostTop)] {
 		r := &top.Rows[i]
@@ -147,8 +149,8 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 	return out
 }
 
-// unusual are the names that send twice as much as before, and those whose mail takes four times as long.
-// Small numbers say nothing.
+// anomalies lists senders whose volume has doubled, or destinations whose latency has quadrupled. It ignores
+// small values.
 func unusual(q api.TopRequest, top *api.Top) (all []Todo) {
 	const some, noticed, most = 20, 1000, 5
 	goes, total := q.By == "domain" || q.By == "host", uint64(0)
@@ -175,7 +177,7 @@ func unusual(q api.TopRequest, top *api.Top) (all []Todo) {
 	return all
 }
 
-// spelt is a name with its domain as people write it. Names are counted as the DNS has them.
+// displayName converts a Punycode domain in name to Unicode. Statistics store domains in their ASCII form.
 func spelt(name string) string {
 	at := strings.LastIndexByte(name, '@') + 1
 	if domain, err := idna.Display.ToUnicode(name[at:]); err == nil && strings.Contains(name[at:], "xn--") {

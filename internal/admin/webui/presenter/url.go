@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// MessageURL is the page of a message.
+// MessageURL returns the path of a message's page.
 func MessageURL(id string) string { return "/message/" + url.PathEscape(id) }
 
-// SiteURL is the page of a site.
+// SiteURL returns the path of a destination's page.
 func SiteURL(name string) string { return "/site/" + url.PathEscape(name) }
 
-// OrderURL is the page that has some mail wait, or go on: order is suspend or resume, subject
-// login, sender or domain.
+// OrderURL returns the path of the page that suspends or resumes mail. order is suspend or resume, and subject
+// is login, sender or domain.
 func OrderURL(subject, name, order string) string {
 	return "/of/" + subject + "/" + url.PathEscape(name) + "/" + order
 }
 
-// SearchURL is the page with what a search finds.
+// SearchURL returns the path of the results page for a query.
 func SearchURL(query string) string { return "/messages?q=" + url.QueryEscape(query) }
 
-// Term writes a value into a search so that it is one word there.
+// Term formats a key:value search term, quoting the value if necessary.
 func Term(key, value string) string {
 	if strings.ContainsAny(value, " \t\"") {
 		value = `"` + strings.ReplaceAll(value, `"`, "") + `"`
@@ -28,5 +28,5 @@ func Term(key, value string) string {
 	return key + ":" + value
 }
 
-// escape writes a value into the query of a URL.
+// escape escapes a value for a URL query.
 func escape(value string) string { return url.QueryEscape(value) }

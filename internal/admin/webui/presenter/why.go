@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// because are reasons by the subject and detail of an enhanced status code (RFC 3463).
-// They stand behind the name of a recipient: "maria@campus.example: mailbox is full".
+// statusReasons maps the subject and detail of an enhanced status code (RFC 3463) to a reason. It follows a
+// recipient, as in "maria@campus.example: the mailbox is full".
 var because = map[string]string{
 	"1.0": "the address is not accepted", "1.1": "no such mailbox", "1.2": "no such domain", "1.3": "the address is not valid",
 	"1.6": "the mailbox has moved", "1.7": "the sender’s address is not valid", "1.8": "the sender’s domain is not accepted", "1.10": "the domain does not accept mail",
@@ -18,7 +18,7 @@ var because = map[string]string{
 	"7.23": "SPF does not allow this sender", "7.26": "the message is not authenticated", "7.28": "the server is rate limiting mail",
 }
 
-// failed are reasons by the kind of an error, where no server has given one.
+// errorReasons maps error kinds to reasons, for failures without a usable reply.
 var failed = map[string]string{
 	"refused": "connection refused", "timeout_connect": "connection timed out", "connect": "the server is unreachable", "timeout": "the server stopped responding",
 	"lost": "the server closed the connection", "tls": "TLS failed", "tls_required": "the server does not offer TLS", "routing": "no route was found",
@@ -27,8 +27,7 @@ var failed = map[string]string{
 
 var enhanced = regexp.MustCompile(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
 
-// Why is the reason for a failure in a few words; reply is the server's, kind that of the
-// error as the API has it.
+// Why returns a short reason for a failure, given the API's error kind and the server's reply.
 func Why(kind, reply string) string {
 	if m := enhanced.FindStringSubmatch(reply); m != nil {
 		if why := because[m[1]]; why != "" {
@@ -49,13 +48,13 @@ func Why(kind, reply string) string {
 
 var code = regexp.MustCompile(`^[2-5]\d\d\b`)
 
-// broken are ends of what a network says, and what they mean.
+// networkErrors maps the suffixes of network errors to their descriptions.
 var broken = map[string]string{
 	"connection refused": "connection refused", "i/o timeout": "connection timed out", "no route to host": "no route to host",
 	"network is unreachable": "network is unreachable", "connection reset by peer": "the connection was lost", "EOF": "the connection was lost",
 }
 
-// replyText is what came back: a server's reply as it stands, or what happened instead.
+// replyText returns a server's reply as a quotation, or a description of the error that occurred instead.
 func replyText(kind, reply string) any {
 	if code.MatchString(reply) {
 		return Quoted(reply)

@@ -1,5 +1,7 @@
-// Package templates makes the pages of the view: templates, a style sheet and a script, all in
-// the program.
+// Package templates renders the pages of the web UI from templates, a style sheet and a script that are
+// embedded in the binary.
+//
+// All untrusted text is escaped here. A Book is safe for concurrent use.
 package templates
 
 import (
@@ -22,53 +24,53 @@ import (
 //go:embed *.html view.css view.js icon.svg
 var files embed.FS
 
-// Frame is what all pages have around their own.
+// Frame is the template data of the layout that all pages share.
 type Frame struct {
 	Title string
-	// Who reads, and what they may do; "" for who has not logged in.
+	// Who and Does are the user's name and role, or "" before login.
 	Who, Does string
 	CanLeave  bool
 	Pages     []Page
-	// Query stands in the search box; Ready has the box be typed in at once.
+	// Query is the text in the search box, and Ready focuses the box.
 	Query string
 	Ready bool
-	// Live is where the page's changes come from.
+	// Live is the URL of the page's update stream.
 	Live string
 	Zone string
-	// AsOf is the time of what is shown, Zoned names the zone, Node who tells it.
+	// AsOf is the time of the data, Zoned describes the time zone, and Node is the serving node.
 	AsOf, Zoned, Node string
-	// Elsewhere is the same page at other nodes.
+	// Elsewhere links to the same page on other nodes.
 	Elsewhere []Page
-	// Again has the browser load a page by itself.
+	// Again makes the browser load a page automatically.
 	Again Again
-	// Main is what the page's own template gets.
+	// Main is the data for the page's own template.
 	Main any
 }
 
-// Again is a page that a browser loads by itself: another one at once, or the same again Soon where
-// no script runs.
+// Again describes automatic navigation: immediately to the page To, or, with Soon, a reload for browsers
+// without JavaScript.
 type Again struct {
 	To   string
 	Soon bool
 }
 
-// Page is a link to one; Here: it is this one.
+// Page is a navigation link. Here marks the current page.
 type Page struct {
 	Name, To string
 	Here     bool
 }
 
-// Book has all pages, parsed once; for many goroutines.
+// Book holds the parsed templates of all pages. It is safe for concurrent use.
 type Book struct {
 	pages map[string]*template.Template
-	// stamps tell versions of files, so that browsers keep them.
+	// stamps holds a content hash for each asset, so that browsers can cache it indefinitely.
 	stamps map[string]string
 }
 
-// mimes are the types of what is served as it is.
+// mimes maps the extensions of static assets to their media types.
 var mimes = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
-// Open parses the pages.
+// Open parses the embedded templates.
 func Open() (*Book, error) {
 	b := &Book{pages: map[string]*template.Template{}, stamps: map[string]string{}}
 	entries, err := files.ReadDir(".")
@@ -110,14 +112,15 @@ func Open() (*Book, error) {
 	return b, nil
 }
 
-// Whole is a page with all around it.
+// Whole renders a complete page, including its frame.
 func (b *Book) Whole(name string, f Frame) ([]byte, error) {
 	return b.execute(name, "frame.html", f)
 }
 
-// Main is a page's own part.
+// Main renders only the main content of a page.
 func (b *Book) Main(name string, data any) ([]byte, error) { return b.execute(name, "main", data) }
 
+// execute renders the template named part of the given page.
 func (b *Book) execute(page, part string, data any) ([]byte, error) {
 	t := b.pages[page]
 	if t == nil {
@@ -130,7 +133,7 @@ func (b *Book) execute(page, part string, data any) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// ServeHTTP serves the style sheet, the script and the icon, below /look/.
+// ServeHTTP serves the style sheet, script and icon under /look/.
 func (b *Book) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimPrefix(r.URL.Path, "/look/")
 	stamp, ok := b.stamps[name]
@@ -145,13 +148,13 @@ func (b *Book) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	http.ServeFileFS(w, r, files, name)
 }
 
-// tags are what stands around a piece of a line. What others wrote is kept from turning
-// our own words around it (bdi).
+// tags holds the HTML tags around each kind of piece. bdi keeps untrusted right-to-left text from reordering
+// ours.
 var tags = map[presenter.Kind][2]string{
 	presenter.Name: {"<bdi>", "</bdi>"}, presenter.Strong: {"<b><bdi>", "</bdi></b>"}, presenter.Reply: {"<q><bdi>", "</bdi></q>"}, presenter.Anchor: {"<bdi>", "</bdi>"},
 }
 
-// markup is a line as HTML: all of its texts are escaped here.
+// markup renders a line as HTML, escaping all of its text.
 func markup(l presenter.Line) template.HTML {
 	var b strings.Builder
 	for _, p := range l {
@@ -169,17 +172,17 @@ func markup(l presenter.Line) template.HTML {
 	return template.HTML(b.String()) //nolint:gosec // escaped above
 }
 
-// longestUnbroken is how many letters stay together in a line: a column on a phone has room for them.
+// maxUnbroken is the longest run of characters without a break opportunity. It fits a column on a phone.
 const longestUnbroken = 24
 
-// firstRightToLeft is where the scripts begin that are written from right to left.
+// firstRightToLeft is the first code point of the right-to-left scripts.
 const firstRightToLeft = 0x590
 
-// breakable is a name as HTML. A long one may be broken before its dots and its @, and only a long
-// part of it elsewhere.
+// breakable escapes a name as HTML. Long words get break opportunities before dots and @, and within long runs
+// of ASCII.
 func breakable(name string) template.HTML {
 	var b strings.Builder
-	// The domain of an address stands to the right, in any script: else it would pass for the local part.
+	// Keep the domain on the right in any script, or it could be mistaken for the local part.
 	address := strings.Contains(name, "@") && !strings.Contains(name, " ") && strings.ContainsFunc(name, func(r rune) bool { return r >= firstRightToLeft })
 	if address {
 		b.WriteString(`<span dir="ltr">`)
@@ -203,7 +206,7 @@ func breakable(name string) template.HTML {
 	return template.HTML(b.String()) //nolint:gosec // escaped above
 }
 
-// own reports whether a link leads to a page of the view.
+// isLocalLink reports whether a URL points into the web UI.
 func own(to string) bool {
 	return strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "//") || strings.HasPrefix(to, "?") || strings.HasPrefix(to, "#")
 }
