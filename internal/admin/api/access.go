@@ -29,21 +29,19 @@ func RoleName(stored string) string {
 	return stored
 }
 
-// AccessRequest asks for a right to the admin port.
+// AccessRequest requests access to the admin port.
 type AccessRequest struct {
 	Name string `json:"name"`
 	// Role is viewer, operator or admin, or the stored value of one of them.
 	Role string `json:"role"`
-	// LifeSeconds is how long the right lasts; 0 means a year for a certificate, and a
-	// day for a token.
+	// LifeSeconds is the validity period. 0 means a year for a certificate and a day for a token.
 	LifeSeconds int64 `json:"life_seconds,omitempty"`
-	// Key is the public key, PKIX in DER, that gets a certificate; without one a token
-	// is drawn.
+	// Key is the public key (PKIX, DER) to certify. If it is empty, a token is generated.
 	Key []byte `json:"key,omitempty"`
 	By  string `json:"by,omitempty"`
 }
 
-// Access is a right to the admin port. The token and the certificate are told once.
+// Access is a grant of access to the admin port. The token or certificate is returned only when it is issued.
 type Access struct {
 	Name    string `json:"name"`
 	Role    string `json:"role"`
@@ -51,7 +49,7 @@ type Access struct {
 	By      string `json:"by,omitempty"`
 	Given   Time   `json:"given"`
 	Expires Time   `json:"expires"`
-	// Void: the certificate is of a CA that members do not trust, and opens nothing.
+	// Void means that the certificate's CA is no longer trusted, so it grants no access.
 	Void bool `json:"void,omitempty"`
 
 	Token string `json:"token,omitempty"`
@@ -60,54 +58,54 @@ type Access struct {
 	CA          string `json:"ca,omitempty"`
 }
 
-// AccessList is who has rights to the admin port, beside the members.
+// AccessList lists the grants of access to the admin port, excluding cluster members.
 type AccessList struct {
 	Access []Access `json:"access"`
-	// InitialSince is from when on a certificate of the name admin, which init writes, must
-	// have been issued; absent: it was never revoked.
+	// InitialSince is when the "admin" certificate written by init was revoked. Only certificates of that name
+	// issued since then are valid. It is absent if it was never revoked.
 	InitialSince *Time `json:"initial_since,omitempty"`
-	// CASince is the date of the oldest CA that members trust: certificates that are older open
-	// nothing. Absent: they trust the configuration's.
+	// CASince is the creation time of the oldest trusted CA; older certificates are void. It is absent if
+	// members trust the configured CA.
 	CASince *Time `json:"ca_since,omitempty"`
 }
 
-// RevokeRequest asks that all certificates and tokens of a name lose their rights.
+// RevokeRequest revokes all certificates and tokens issued to a name.
 type RevokeRequest struct {
 	Name string `json:"name"`
 	By   string `json:"by,omitempty"`
 }
 
-// ExchangeRequest asks for the cluster's CA to be exchanged. Key gets a certificate with
-// which the caller can go on, as in AccessRequest; without one there is none.
+// ExchangeRequest rotates the cluster's CA. If Key is set, as in AccessRequest, the caller gets a certificate
+// from the new CA.
 type ExchangeRequest struct {
 	Name string `json:"name,omitempty"`
 	Key  []byte `json:"key,omitempty"`
 	By   string `json:"by,omitempty"`
 }
 
-// Exchanged is the CA that signs now.
+// Exchanged describes the new CA after a rotation.
 type Exchanged struct {
-	// CA is PEM, SHA256 that of the certificate in hexadecimal digits.
+	// CA is the certificate in PEM, and SHA256 its hash in hexadecimal.
 	CA     string `json:"ca"`
 	SHA256 string `json:"sha256"`
-	// Members have new certificates, Signers of them the CA's key.
+	// Members lists the nodes with new certificates, and Signers those that hold the CA's key.
 	Members []string `json:"members"`
 	Signers []string `json:"signers"`
-	// Access is the caller's new right.
+	// Access is the caller's new grant.
 	Access *Access `json:"access,omitempty"`
 }
 
-// Grant gives a right to the admin port.
+// Grant issues a certificate or token for the admin port.
 func (c *Client) Grant(ctx context.Context, q AccessRequest) (*Access, error) {
 	return call[Access](ctx, c, "AccessGrant", &q)
 }
 
-// AccessList tells who has rights to the admin port.
+// AccessList lists the grants of access to the admin port.
 func (c *Client) AccessList(ctx context.Context) (*AccessList, error) {
 	return call[AccessList](ctx, c, "AccessList", &struct{}{})
 }
 
-// Revoke takes all rights away that a name has.
+// Revoke revokes all access granted to a name.
 func (c *Client) Revoke(ctx context.Context, q RevokeRequest) (Done, error) {
 	done, err := call[Done](ctx, c, "AccessRevoke", &q)
 	if err != nil {
@@ -116,12 +114,12 @@ func (c *Client) Revoke(ctx context.Context, q RevokeRequest) (Done, error) {
 	return *done, nil
 }
 
-// ExchangeAuthority has the members change to a new CA.
+// ExchangeAuthority rotates the cluster's CA.
 func (c *Client) ExchangeAuthority(ctx context.Context, q ExchangeRequest) (*Exchanged, error) {
 	return call[Exchanged](ctx, c, "AuthorityExchange", &q)
 }
 
-// Bearer has the client show a token with every request.
+// Bearer makes the client send token with every request.
 func (c *Client) Bearer(token string) {
 	c.http.Transport = bearer{c.http.Transport, token}
 }
@@ -139,12 +137,12 @@ func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return b.RoundTripper.RoundTrip(r)
 }
 
-// CloseIdleConnections is for http.Client.
+// CloseIdleConnections forwards the call from http.Client to the wrapped transport.
 func (b bearer) CloseIdleConnections() {
 	if t, ok := b.RoundTripper.(interface{ CloseIdleConnections() }); ok {
 		t.CloseIdleConnections()
 	}
 }
 
-// Life is a duration in the seconds of a request.
+// Life converts d to whole seconds, for the LifeSeconds field of a request.
 func Life(d time.Duration) int64 { return int64(d / time.Second) }

@@ -1,33 +1,33 @@
 package api
 
-// Application is a program that sends mail by HTTP, and what it has set.
+// Application is a program that sends mail over HTTP, with its settings.
 type Application struct {
 	Name string `json:"name"`
-	// Keys is how many keys let it in.
+	// Keys is the number of its API keys.
 	Keys     int                  `json:"keys"`
 	Webhooks []ApplicationWebhook `json:"webhooks"`
-	// Suppressed counts the recipients who get nothing of it, Suppressions are the newest of them.
+	// Suppressed is the number of suppressed recipients, and Suppressions lists the newest.
 	Suppressed   int           `json:"suppressed"`
 	Suppressions []Suppression `json:"suppressions"`
 }
 
-// ApplicationWebhook is where events are posted to. Of the address the host alone is told, for the
-// rest may have a secret in it.
+// ApplicationWebhook is an endpoint to which events are posted. Only the URL's host is included, because the
+// rest may contain a secret.
 type ApplicationWebhook struct {
 	Name   string   `json:"name"`
 	Host   string   `json:"host"`
 	Events []string `json:"events"`
-	// Answered is the last answer, At when it came; Taken: it has taken what was posted.
+	// Answered is the latest response, At its time, and Taken whether it accepted the events.
 	Answered string `json:"answered,omitempty"`
 	At       *Time  `json:"at,omitempty"`
 	Taken    bool   `json:"taken,omitempty"`
 }
 
-// Suppression is a recipient who gets nothing of an application.
+// Suppression is a recipient to which an application's mail is not sent.
 type Suppression struct {
 	Address string `json:"address"`
 	Why     string `json:"why,omitempty"`
 	Since   Time   `json:"since"`
-	// Until is when it ends by itself; absent: never.
+	// Until is when the suppression expires, if ever.
 	Until *Time `json:"until,omitempty"`
 }

@@ -19,17 +19,17 @@ import (
 	"connectrpc.com/connect"
 )
 
-// Client asks a running node.
+// Client calls the admin API of a running node.
 type Client struct {
 	http *http.Client
 	base string
 }
 
-// ErrNoMajority is wrapped by what fails because the cluster cannot decide
-// now; the same request may work later.
+// ErrNoMajority is wrapped by errors that occur because the cluster cannot currently reach a decision. The
+// same request may succeed later.
 var ErrNoMajority = errors.New("the cluster has no quorum or is still electing a leader")
 
-// DialSocket makes a client of the node with the Unix socket.
+// DialSocket returns a client for the admin socket at path. It connects on first use.
 func DialSocket(path string) *Client {
 	var d net.Dialer
 	return &Client{base: "http://node", http: &http.Client{Transport: &http.Transport{
@@ -39,8 +39,8 @@ func DialSocket(path string) *Client {
 	}}}
 }
 
-// DialTLS makes a client of the node at host:port. config has the client's
-// certificate and the cluster's CA.
+// DialTLS returns a client for the admin port at host:port. config holds the client's certificate and the
+// cluster's CA.
 func DialTLS(address string, config *tls.Config) *Client {
 	return &Client{base: "https://" + address, http: &http.Client{Transport: &http.Transport{
 		TLSClientConfig: config, TLSHandshakeTimeout: 10 * time.Second, ForceAttemptHTTP2: true,
@@ -50,64 +50,64 @@ func DialTLS(address string, config *tls.Config) *Client {
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Status asks for nodes and shards.
+// Status returns the state of the cluster's nodes and shards.
 func (c *Client) Status(ctx context.Context) (*Status, error) {
 	return call[Status](ctx, c, "ClusterStatus", &struct{}{})
 }
 
-// Digest asks for the replicas' digests.
+// Digest returns the digests of all replicas. With deep, they also cover the whole state.
 func (c *Client) Digest(ctx context.Context, deep bool) (*Digest, error) {
 	return call[Digest](ctx, c, "ClusterDigest", &DigestRequest{Deep: deep})
 }
 
-// Drain begins a node's drain.
+// Drain tells a node to start draining.
 func (c *Client) Drain(ctx context.Context, node string, force bool) error {
 	_, err := call[Done](ctx, c, "ClusterDrain", &DrainRequest{Node: node, Force: force})
 	return err
 }
 
-// Transfer hands a shard's lead to a node.
+// Transfer moves the leadership of a shard to a node.
 func (c *Client) Transfer(ctx context.Context, shard uint16, node string) error {
 	_, err := call[Done](ctx, c, "ClusterTransfer", &TransferRequest{Shard: shard, Node: node})
 	return err
 }
 
-// Token draws a token that lets one node join.
+// Token generates a token that lets one node join the cluster.
 func (c *Client) Token(ctx context.Context, life time.Duration) (*Token, error) {
 	return call[Token](ctx, c, "ClusterToken", &TokenRequest{LifeSeconds: int64(life / time.Second)})
 }
 
-// Remove has a member leave; it goes on after the answer.
+// Remove starts the removal of a member, which continues after the call returns.
 func (c *Client) Remove(ctx context.Context, node string, force bool) error {
 	_, err := call[Done](ctx, c, "ClusterRemove", &RemoveRequest{Node: node, Force: force})
 	return err
 }
 
-// SetShards sets how many shards take new mail; 0 means one per member.
+// SetShards sets how many shards accept new mail; 0 means one per member.
 func (c *Client) SetShards(ctx context.Context, count int) error {
 	_, err := call[Done](ctx, c, "ClusterShards", &ShardsRequest{Count: count})
 	return err
 }
 
-// Upgrade tells how far the cluster's upgrade is.
+// Upgrade returns the status of the cluster's upgrade.
 func (c *Client) Upgrade(ctx context.Context) (*Upgrade, error) {
 	return call[Upgrade](ctx, c, "ClusterUpgradeStatus", &struct{}{})
 }
 
-// FinishUpgrade lets events be written of the newest level that all know.
+// FinishUpgrade enables the newest format version that all members support.
 func (c *Client) FinishUpgrade(ctx context.Context) (*Upgrade, error) {
 	return call[Upgrade](ctx, c, "ClusterUpgradeFinish", &struct{}{})
 }
 
-// Skip has no replica fold the entry. A replica must have stopped there, or it is
-// forced.
+// Skip makes all replicas of a shard skip a log entry. Unless force is set, a replica must have stopped at
+// that entry.
 func (c *Client) Skip(ctx context.Context, shard uint16, index uint64, force bool) error {
 	_, err := call[Done](ctx, c, "ClusterSkip", &SkipRequest{Shard: shard, Index: index, Force: force})
 	return err
 }
 
-// Backup writes a backup to w, at most rate bytes a second (0: unbounded), and
-// tells how far it is. What was written is whole only if the error is nil.
+// Backup writes a backup to w at no more than rate bytes per second (0 for no limit), and reports its
+// progress. The backup is complete only if the error is nil.
 func (c *Client) Backup(ctx context.Context, w io.Writer, rate int64, told func(Progress)) error {
 	return stream(ctx, c, "ClusterBackup", &BackupRequest{Rate: rate}, func(p *BackupPart) error {
 		if p.Progress != nil {
@@ -118,17 +118,18 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, rate int64, told func(
 	})
 }
 
-// List asks for a page of messages.
+// List returns a page of queued messages.
 func (c *Client) List(ctx context.Context, q ListRequest) (*List, error) {
 	return call[List](ctx, c, "QueueList", &q)
 }
 
-// Show asks for one message.
+// Show returns one message and its history.
 func (c *Client) Show(ctx context.Context, q ShowRequest) (*Show, error) {
 	return call[Show](ctx, c, "QueueShow", &q)
 }
 
-// count is to how many messages an act was done, beside why not to others.
+// affectedCount returns the number of messages that an action affected. A partial failure yields both the
+// count and an error that wraps ErrNoMajority.
 func count(done *Done, err error) (int, error) {
 	switch {
 	case err != nil:
@@ -139,7 +140,7 @@ func count(done *Done, err error) (int, error) {
 	return done.Count, nil
 }
 
-// Act does an operator's act and returns to how many messages, with an error too.
+// Act applies an action to messages and returns how many it affected, which may be nonzero even on error.
 func (c *Client) Act(ctx context.Context, q ActRequest) (int, error) {
 	return count(call[Done](ctx, c, "QueueAct", &q))
 }
@@ -153,7 +154,7 @@ func (c *Client) Bounce(ctx context.Context, q BounceRequest) (Done, error) {
 	return *done, nil
 }
 
-// Reroute names the hosts of messages and returns of how many.
+// Reroute overrides the next hops of messages and returns how many it affected.
 func (c *Client) Reroute(ctx context.Context, q RerouteRequest) (int, error) {
 	return count(call[Done](ctx, c, "QueueReroute", &q))
 }
@@ -164,29 +165,30 @@ func (c *Client) Edit(ctx context.Context, q EditRequest) error {
 	return err
 }
 
-// Resume lets everything go on that waits because it was restored.
+// Resume releases all messages that are suspended because they were restored from a backup.
 func (c *Client) Resume(ctx context.Context, by string) error {
 	_, err := call[Done](ctx, c, "QueueResume", &ResumeRequest{By: by})
 	return err
 }
 
-// Events calls f for each event until the stream, ctx or f's patience ends.
+// Events calls f for each event until the stream ends, ctx is done or f returns an error.
 func (c *Client) Events(ctx context.Context, q EventsRequest, f func(*Event) error) error {
 	return stream(ctx, c, "Events", &q, f)
 }
 
-// rawAnswer is JSON that is not decoded yet. Connect sees no other type of answer, since all its code is
-// compiled once for each.
+// rawResponse is undecoded JSON. It is the only response type passed to Connect, whose generic code would
+// otherwise be compiled once per type.
 type rawAnswer []byte
 
 // ReadJSON implements JSONReader.
 func (a *rawAnswer) ReadJSON(text []byte) { *a = bytes.Clone(text) }
 
+// procedureClient returns a Connect client for the named procedure.
 func methodOf(c *Client, name string) *connect.Client[any, rawAnswer] {
 	return connect.NewClient[any, rawAnswer](c.http, c.base+"/v1/"+name, clientOptions()...)
 }
 
-// stream calls f for each message of a stream of answers.
+// stream calls a streaming procedure and passes each decoded response to f.
 func stream[A any](ctx context.Context, c *Client, method string, q any, f func(*A) error) error {
 	return c.stream(ctx, method, q, func(text rawAnswer) error {
 		a, err := decoded[A](text)
@@ -197,8 +199,9 @@ func stream[A any](ctx context.Context, c *Client, method string, q any, f func(
 	})
 }
 
+// stream calls a streaming procedure and passes each raw response to f.
 func (c *Client) stream(ctx context.Context, method string, q any, f func(rawAnswer) error) error {
-	// A stream that follows has no end of its own: Close would wait for it.
+	// A stream that follows new events never ends, so cancel it or Close would block.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := methodOf(c, method).CallServerStream(ctx, connect.NewRequest(&q))
@@ -208,13 +211,14 @@ func (c *Client) stream(ctx context.Context, method string, q any, f func(rawAns
 	for stream.Receive() {
 		if err := f(*stream.Msg()); err != nil {
 			cancel()
-			_ = stream.Close() // it was we who broke it off
+			_ = stream.Close() // we aborted the stream ourselves
 			return err
 		}
 	}
 	return errors.Join(explained(stream.Err()), stream.Close())
 }
 
+// call calls a unary procedure and decodes its response.
 func call[A any](ctx context.Context, c *Client, method string, q any) (*A, error) {
 	text, err := c.call(ctx, method, q)
 	if err != nil {
@@ -223,6 +227,7 @@ func call[A any](ctx context.Context, c *Client, method string, q any) (*A, erro
 	return decoded[A](text)
 }
 
+// call calls a unary procedure and returns its raw response.
 func (c *Client) call(ctx context.Context, method string, q any) (rawAnswer, error) {
 	a, err := methodOf(c, method).CallUnary(ctx, connect.NewRequest(&q))
 	if err != nil {
@@ -231,6 +236,7 @@ func (c *Client) call(ctx context.Context, method string, q any) (rawAnswer, err
 	return *a.Msg, nil
 }
 
+// decodeResponse parses a JSON response into a new A.
 func decoded[A any](text rawAnswer) (*A, error) {
 	a := new(A)
 	if err := json.Unmarshal(text, a); err != nil {
@@ -239,7 +245,8 @@ func decoded[A any](text rawAnswer) (*A, error) {
 	return a, nil
 }
 
-// explained tells a node that is not there from a cluster that cannot decide.
+// explainError converts a Connect error into a message for operators. It distinguishes an unreachable node
+// from a cluster without quorum.
 func explained(err error) error {
 	var remote *connect.Error
 	if !errors.As(err, &remote) {
@@ -256,8 +263,8 @@ func explained(err error) error {
 	return unreached(remote)
 }
 
-// unreached says why there is no answer: where a node is there, and one of the two does
-// not trust the other, that is no matter of the network.
+// explainConnectError explains why a node could not be reached, distinguishing permission and certificate
+// problems from network failures.
 func unreached(err *connect.Error) error {
 	var foreign x509.UnknownAuthorityError
 	var shown *tls.CertificateVerificationError

@@ -13,50 +13,47 @@ import (
 )
 
 const (
-	// mostAsked bounds a request, mostAnswered an answer or one message of a
-	// stream, bytes.
+	// maxRequestBytes limits a request, and maxResponseBytes a response or one message of a stream.
 	mostAsked    = 1 << 20
 	mostAnswered = 64 << 20
 )
 
-// codec carries plain Go structs as JSON where Connect would want protobuf
-// messages. Its name stands in the content type, and makes it go before
-// Connect's own codec of that name.
+// codec makes Connect carry plain Go structs as JSON instead of protobuf messages. Its name appears in the
+// content type, and overrides Connect's codec of that name.
 type codec struct {
 	name string
-	// strict refuses keys that are not known: a mistyped selection must not
-	// select everything. A client is not strict: a newer node may say more.
+	// strict rejects unknown keys, so that a mistyped selection cannot select everything. Clients are not
+	// strict, because a newer node may send more fields.
 	strict bool
 }
 
-// ServerOptions make a handler speak plain JSON, and take requests of the usual length. Bounded stands
-// before it.
+// ServerOptions returns the options for a handler that uses plain JSON and the default request size limit.
+// Wrap the handler with Bounded.
 func ServerOptions() []connect.HandlerOption { return OptionsFor(mostAsked) }
 
-// OptionsFor are ServerOptions for requests of another length.
+// OptionsFor is like ServerOptions with a custom request size limit.
 func OptionsFor(most int64) []connect.HandlerOption {
 	return []connect.HandlerOption{
 		connect.WithCodec(codec{name: "json", strict: true}),
 		connect.WithCodec(codec{name: "json; charset=utf-8", strict: true}),
 		connect.WithReadMaxBytes(int(most)),
 		connect.WithCompression("gzip", func() connect.Decompressor { return &unpacker{most: most} }, func() connect.Compressor { return gzip.NewWriter(io.Discard) }),
-		// One event is smaller than what begins a compressed one.
+		// Compressing a single event would make it larger.
 		connect.WithCompressMinBytes(4096),
 	}
 }
 
-// Bounded reads no more of a request than a handler takes: Connect would go on to its end, to tell how
-// long it is.
+// Bounded stops reading a request at the default size limit. Connect would otherwise read to the end to report
+// its length.
 func Bounded(h http.Handler) http.Handler { return BoundedBy(mostAsked, h) }
 
-// BoundedBy is Bounded for requests of another length.
+// BoundedBy is like Bounded with a custom size limit.
 func BoundedBy(most int64, h http.Handler) http.Handler { return http.MaxBytesHandler(h, most+1) }
 
-// errTooLong ends what becomes too long when it is unpacked.
+// errTooLong is returned when a request decompresses to more than the limit.
 var errTooLong = errors.New("the decompressed request exceeds the size limit")
 
-// unpacker reads gzip, and no more than most octets and one of what that holds: a thousand times as much
-// may be in it.
+// limitedGzipReader decompresses at most limit+1 bytes, because gzip can expand its input a thousandfold.
 type unpacker struct {
 	gzip.Reader
 	most, left int64
@@ -78,7 +75,7 @@ func (u *unpacker) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// clientOptions make a client speak plain JSON.
+// clientOptions returns the options for a client that uses plain JSON.
 func clientOptions() []connect.ClientOption {
 	return []connect.ClientOption{
 		connect.WithCodec(codec{name: "json"}),
@@ -92,7 +89,7 @@ func (c codec) Name() string { return c.name }
 // Marshal implements connect.Codec.
 func (codec) Marshal(v any) ([]byte, error) { return json.Marshal(v) }
 
-// JSONReader is a request that reads its JSON itself, and keeps what is wrong with it for its handler.
+// JSONReader is a message that parses its own JSON, and keeps any errors for its handler.
 type JSONReader interface{ ReadJSON([]byte) }
 
 // Unmarshal implements connect.Codec.

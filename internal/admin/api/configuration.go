@@ -2,21 +2,21 @@ package api
 
 import "context"
 
-// Configuration is what a member says of the part of its configuration that all share.
+// Configuration is a member's report on the shared part of its configuration.
 type Configuration struct {
-	// Digest is the same for nodes that run the same, and Number that of the pushed
-	// configuration which it is; 0 where it is none of those that are kept.
+	// Digest is equal on nodes that run the same configuration. Number identifies the matching pushed
+	// configuration, or is 0 if no retained one matches.
 	Digest string `json:"digest"`
 	Number uint64 `json:"number,omitempty"`
-	// Unread: the node's file says something else than what it runs, and was not reloaded.
+	// Unread means that the node's file has changed but has not been reloaded.
 	Unread bool `json:"unread,omitempty"`
-	// Restart are keys whose change takes effect with a restart.
+	// Restart lists the changed keys that take effect only after a restart.
 	Restart []string `json:"restart,omitempty"`
-	// Error is why the node does not run the newest one that was pushed.
+	// Error is why the node is not running the latest pushed configuration.
 	Error string `json:"error,omitempty"`
 }
 
-// Pushed is a configuration that the cluster keeps.
+// Pushed describes a configuration stored in the cluster.
 type Pushed struct {
 	Number uint64 `json:"number"`
 	Digest string `json:"digest"`
@@ -24,77 +24,77 @@ type Pushed struct {
 	At     Time   `json:"at"`
 }
 
-// PushRequest asks that all members run a configuration: the Text, or the one that was pushed
-// with that Number.
+// PushRequest makes all members run a configuration: either Text, or the earlier one with that Number.
 type PushRequest struct {
 	Text   string `json:"text,omitempty"`
 	Number uint64 `json:"number,omitempty"`
-	// Check: it is read over, and nothing more.
+	// Check only validates the configuration.
 	Check bool `json:"check,omitempty"`
-	// Force: even if all mail would be refused.
+	// Force pushes it even if it would reject all mail.
 	Force bool   `json:"force,omitempty"`
 	By    string `json:"by,omitempty"`
-	// ConfirmSeconds, unless 0, has the push take itself back where it is not confirmed in that time, and at
-	// once where more mail is refused or deferred than the last hour's foretells.
+	// ConfirmSeconds, if not 0, rolls the push back unless it is confirmed within that time. It is rolled back
+	// immediately if more mail is rejected or deferred than the last hour's traffic predicts.
 	ConfirmSeconds int64 `json:"confirm_seconds,omitempty"`
 }
 
-// Unconfirmed is a push that waits to be confirmed, or that was taken back.
+// Unconfirmed is a push that awaits confirmation or has been rolled back.
 type Unconfirmed struct {
 	Number uint64 `json:"number"`
-	// Until is by when it has to be confirmed. Beyond Most it is taken back before.
+	// Until is the confirmation deadline. Exceeding the shares in Most triggers an earlier rollback.
 	Until Time   `json:"until"`
 	Most  Shares `json:"most"`
-	// TakenBack says why it was; "" while it waits.
+	// TakenBack is the reason for the rollback, or "" while the push is pending.
 	TakenBack string `json:"taken_back,omitempty"`
 }
 
-// ConfirmRequest asks that the push stay which waits for that or, with Back, that it be taken back.
+// ConfirmRequest confirms the pending push or, with Back, rolls it back.
 type ConfirmRequest struct {
-	// Number, unless 0, is the one that is meant.
+	// Number, if not 0, identifies the intended push.
 	Number uint64 `json:"number,omitempty"`
 	Back   bool   `json:"back,omitempty"`
 	By     string `json:"by,omitempty"`
 }
 
-// Confirm has a push stay, or takes it back.
+// Confirm confirms or rolls back the pending push.
 func (c *Client) Confirm(ctx context.Context, q ConfirmRequest) (*Unconfirmed, error) {
 	return call[Unconfirmed](ctx, c, "ConfigurationConfirm", &q)
 }
 
-// Redacted is the request as the log may have it: there are secrets in a configuration.
+// Redacted returns the request without the configuration text, which contains secrets, for logging.
 func (q PushRequest) Redacted() any {
 	q.Text = ""
 	return q
 }
 
-// PushAnswer says what the members have made of it.
+// PushAnswer is the result of a push on each member.
 type PushAnswer struct {
-	// Pushed is of number 0 where nothing was changed, for a member found mistakes.
+	// Pushed has the number 0 if nothing was pushed, as when a member found errors.
 	Pushed Pushed `json:"pushed,omitzero"`
-	// Nodes are the members, by name.
+	// Nodes lists the members, sorted by name.
 	Nodes []PushedNode `json:"nodes"`
-	// Unconfirmed is set where the push is to be confirmed.
+	// Unconfirmed is set if the push must be confirmed.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
-// PushedNode is a member that was asked to run a configuration.
+// PushedNode is the result of a push on one member.
 type PushedNode struct {
 	Name string `json:"name"`
-	// Runs: it runs the configuration. Away: it did not answer, and takes it when it is back.
+	// Runs means that the node runs the configuration. Away means that it did not respond, and will apply it
+	// when it returns.
 	Runs bool `json:"runs,omitempty"`
 	Away bool `json:"away,omitempty"`
-	// Said is what the command check says there, a line each. A place in the text stands as
-	// pushed:LINE:COLUMN. With Wrong nothing was pushed.
+	// Said holds the lines of "quorumta check" on that node, with locations as pushed:LINE:COLUMN. If Wrong is
+	// set, nothing was pushed.
 	Said  []string `json:"said,omitempty"`
 	Wrong bool     `json:"wrong,omitempty"`
-	// Stops says why all mail would stop with the configuration. Without Force nothing was pushed then.
+	// Stops says why the configuration would stop all mail. It is then pushed only with Force.
 	Stops string `json:"stops,omitempty"`
 	Error string `json:"error,omitempty"`
 }
 
-// ShowConfigurationRequest asks for a configuration that was pushed; 0: the newest or, where
-// there is none, that of the asked node.
+// ShowConfigurationRequest requests a pushed configuration by number. 0 means the newest or, if none has been
+// pushed, the node's own.
 type ShowConfigurationRequest struct {
 	Number uint64 `json:"number,omitempty"`
 }
@@ -105,12 +105,12 @@ type ShownConfiguration struct {
 	Text   string `json:"text"`
 }
 
-// Push has all members run a configuration.
+// Push makes all members run a configuration.
 func (c *Client) Push(ctx context.Context, q PushRequest) (*PushAnswer, error) {
 	return call[PushAnswer](ctx, c, "ConfigurationPush", &q)
 }
 
-// ShowConfiguration asks for a configuration that was pushed.
+// ShowConfiguration returns a pushed configuration without its secrets.
 func (c *Client) ShowConfiguration(ctx context.Context, number uint64) (*ShownConfiguration, error) {
 	return call[ShownConfiguration](ctx, c, "ConfigurationShow", &ShowConfigurationRequest{number})
 }

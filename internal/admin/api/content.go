@@ -6,10 +6,10 @@ import (
 	"quorumta/mail"
 )
 
-// ContentRequest asks for what an open message says. It takes the role administer, and is logged.
+// ContentRequest requests the content of a queued message. It requires the admin role and is audited.
 type ContentRequest struct {
 	ID mail.MessageID `json:"id"`
-	// MaxBytes is how much of it; 0 means a mebibyte, which is the most that is given.
+	// MaxBytes limits the returned content. 0 means the maximum, 1 MiB.
 	MaxBytes int    `json:"max_bytes,omitempty"`
 	By       string `json:"by,omitempty"`
 }
@@ -17,11 +17,11 @@ type ContentRequest struct {
 // Content is the beginning of a message: header, empty line, body.
 type Content struct {
 	Text []byte `json:"text"`
-	// Whole: that is all of it.
+	// Whole means that Text is the complete message.
 	Whole bool `json:"whole"`
 }
 
-// Content asks for what an open message says.
+// Content returns the content of a queued message.
 func (c *Client) Content(ctx context.Context, q ContentRequest) (*Content, error) {
 	return call[Content](ctx, c, "QueueContent", &q)
 }

@@ -2,27 +2,26 @@ package api
 
 import "quorumta/mail"
 
-// Decided is what became of a message when it came: which rules have decided, and how
-// its header was changed, "-Name" for a field that was taken out, and "+Name: value" for
-// one that was put in.
+// Decided records the policy decisions made when a message was accepted: the rules that applied and the header
+// changes, as "-Name" for a removed field and "+Name: value" for an added one.
 type Decided struct {
 	Rules  []string `json:"rules,omitempty"`
 	Header []string `json:"header,omitempty"`
-	// Treatments are what rules have said of single recipients.
+	// Treatments are the policy actions for individual recipients.
 	Treatments []Treatment `json:"treatments,omitempty"`
-	// ResentOf is the message that an operator has sent again as this one. The event says by whom.
+	// ResentOf is the original message if an operator resent it as this one. The event names the operator.
 	ResentOf mail.MessageID `json:"resent_of,omitempty"`
 }
 
-// Treatment is what a rule has said of recipients when the message came.
+// Treatment is a policy action that a rule applied to recipients when the message was accepted.
 type Treatment struct {
-	// To are the recipients, in the history; none: all.
+	// To lists the affected recipients in a history event. Empty means all.
 	To   []string `json:"to,omitempty"`
 	Rule string   `json:"rule,omitempty"`
 	// Vars are the variables that were set, by name.
 	Vars          map[string]string `json:"vars,omitempty"`
 	HeadersAdd    []string          `json:"headers_add,omitempty"`
 	HeadersRemove []string          `json:"headers_remove,omitempty"`
-	// Hold: an operator decides.
+	// Hold means that the recipients are held until an operator releases them.
 	Hold bool `json:"hold,omitempty"`
 }

@@ -1,4 +1,6 @@
-// Package api is what goes over the wire between an operator's command and a
-// node: requests and answers of the Connect API under /v1/, plain JSON, and the
-// client. What the command line prints with --json are the answers.
+// Package api defines the requests and responses of the admin API, a Connect API under /v1/ with plain JSON
+// messages, and provides its client.
+//
+// The command line's --json output is these responses, so JSON field names must not change. A configured
+// Client is safe for concurrent use.
 package api

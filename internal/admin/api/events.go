@@ -2,17 +2,17 @@ package api
 
 import "quorumta/mail"
 
-// EventsRequest asks for histories.
+// EventsRequest requests a stream of message events.
 type EventsRequest struct {
 	ID     mail.MessageID `json:"id,omitempty"`
 	Follow bool           `json:"follow,omitempty"`
-	// Since and Until bound when it happened, Recipient and Sender to whom and whose mail. With any
-	// of them events come in the order of time, and Follow without Since begins now.
+	// Since, Until, Recipient and Sender filter the events. If any is set, events are in chronological order,
+	// and Follow without Since starts now.
 	Since     *Time  `json:"since,omitempty"`
 	Until     *Time  `json:"until,omitempty"`
 	Recipient string `json:"recipient,omitempty"`
 	Sender    string `json:"sender,omitempty"`
-	// In the order of time, what nodes in reach have refused is among the events. Refused asks for that
-	// alone, and fails at its end where a node did not answer.
+	// Chronological streams include the rejections of all reachable nodes. Refused requests only rejections,
+	// and ends with an error if a node did not respond.
 	Refused bool `json:"refused,omitempty"`
 }

@@ -6,87 +6,88 @@ import (
 	"strings"
 )
 
-// ForecastRequest asks what a configuration would have made of the mail since a time, beside the one that
-// the asked node has.
+// ForecastRequest requests an impact preview: how a configuration would have handled past mail, compared with
+// the node's current one.
 type ForecastRequest struct {
 	Text  string `json:"text"`
 	Since Time   `json:"since"`
-	// Until is nil for now.
+	// Until defaults to now.
 	Until *Time `json:"until,omitempty"`
-	// Details asks for each decision that changes, or that nobody can tell.
+	// Details requests every decision that changes or cannot be predicted.
 	Details bool `json:"details,omitempty"`
 }
 
-// ForecastPart is one message of the answer. The last one has the Forecast.
+// ForecastPart is one message of the response stream. The last one holds the Forecast.
 type ForecastPart struct {
-	// Reached is the time up to which mail is played.
+	// Reached is the time up to which mail has been replayed.
 	Reached   *Time      `json:"reached,omitempty"`
 	Decisions []Decision `json:"decisions,omitempty"`
 	Forecast  *Forecast  `json:"forecast,omitempty"`
 }
 
-// Forecast says what would change. A decision is about one recipient, or about a client that was refused
-// before it named one.
+// Forecast is the result of an impact preview. A decision concerns one recipient, or a client that was
+// rejected before it named one.
 type Forecast struct {
 	Since Time `json:"since"`
 	Until Time `json:"until"`
-	// Messages and Refusals were on record, and had so many Decisions, of which some change, and some are
-	// unknown.
+	// Messages and Refusals count the replayed records. They involved Decisions decisions, of which Changed
+	// would change and Unknown cannot be predicted.
 	Messages  int `json:"messages"`
 	Refusals  int `json:"refusals"`
 	Decisions int `json:"decisions"`
 	Changed   int `json:"changed"`
 	Unknown   int `json:"unknown"`
-	// Summary says that in a sentence.
+	// Summary states those numbers in a sentence.
 	Summary string `json:"summary"`
-	// Changes are by cause, Unknowns by what the record lacks; the largest first.
+	// Changes is grouped by cause, and Unknowns by the missing information, largest group first.
 	Changes  []Effect `json:"changes"`
 	Unknowns []Effect `json:"unknowns"`
-	// Notes say what was not played, a sentence each.
+	// Notes say what was not replayed, one sentence each.
 	Notes []string `json:"notes,omitempty"`
-	// Before are the shares on record, After those that are to be expected.
+	// Before holds the recorded shares, and After the predicted ones.
 	Before Shares `json:"before"`
 	After  Shares `json:"after"`
-	// Diff is how the texts differ, without their secrets.
+	// Diff is the difference between the configurations, without secrets.
 	Diff string `json:"diff"`
 }
 
-// Shares are parts of 1: the recipients that are refused, and the first attempts that are deferred or fail.
+// Shares holds two fractions: of recipients that are rejected, and of first attempts that are deferred or
+// fail.
 type Shares struct {
 	Refused     float64 `json:"refused"`
 	Undelivered float64 `json:"undelivered"`
 }
 
-// Effect is decisions that change in one way for one cause, or that are unknown for one.
+// Effect is a group of decisions that change in the same way, or are unpredictable, for the same reason.
 type Effect struct {
 	// Kind is verdict, recipients, route, sender, priority, header or unknown.
 	Kind string `json:"kind"`
-	// Text says all of it in a sentence.
+	// Text describes the effect in a sentence.
 	Text      string `json:"text"`
 	Decisions int    `json:"decisions"`
 	Messages  int    `json:"messages"`
-	// Before and After are the rules or routers on both sides.
+	// Before and After name the deciding rules or routers in each configuration.
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`
-	// Examples are the first few.
+	// Examples holds the first few decisions.
 	Examples []Decision `json:"examples"`
 }
 
-// Decision is what becomes of a recipient on both sides.
+// Decision is the outcome for one recipient under both configurations.
 type Decision struct {
 	At Time `json:"at"`
-	// ID is "" for a refusal.
+	// ID is "" for a rejection.
 	ID        string `json:"id,omitempty"`
 	Client    string `json:"client,omitempty"`
 	From      string `json:"from"`
 	Recipient string `json:"recipient,omitempty"`
-	// Unknown is what the record lacks. Then a side is nil that hangs on it.
+	// Unknown names information that was not recorded. A side that depends on it is nil.
 	Unknown string `json:"unknown,omitempty"`
 	Before  *Fate  `json:"before,omitempty"`
 	After   *Fate  `json:"after,omitempty"`
 }
 
-// Words say whose decision it is and, for some kinds of effects, what it comes to.
+// Words describes the decision's sender, client and recipient and, for some kinds of effect, its new outcome.
 func (d *Decision) Words(kind string) string {
 	text := "<" + d.From + "> from " + cmp.Or(d.Client, "this relay")
 	if d.Recipient != "" {
@@ -118,10 +119,10 @@ type Fate struct {
 	Do    string `json:"do"`
 	Rule  string `json:"rule,omitempty"`
 	Reply string `json:"reply,omitempty"`
-	// Unseen: it gets further than it came, and may be refused there.
+	// Unseen means that the mail would get further than it actually did, and could still be rejected there.
 	Unseen bool `json:"unseen,omitempty"`
-	// The rest is of mail that is taken. Rules have decided or rewritten something of its message. Header
-	// are fields that rules and routers add, and "-Name" for those that they take out.
+	// The remaining fields describe accepted mail. Rules lists the rules that decided on or rewrote the
+	// message. Header lists the fields that rules and routers add, and "-Name" for those they remove.
 	Sender   string   `json:"sender,omitempty"`
 	Priority int      `json:"priority,omitempty"`
 	Rules    []string `json:"rules,omitempty"`
@@ -129,16 +130,16 @@ type Fate struct {
 	To       []Way    `json:"to,omitempty"`
 }
 
-// Way is who gets a recipient's mail in the end, and how.
+// Way is a final recipient and its route.
 type Way struct {
 	Address string `json:"address"`
 	Router  string `json:"router,omitempty"`
-	// Via are the hosts, or the transport. Reply is set instead where routers defer the mail or fail it.
+	// Via names the hosts or the transport. Reply is set instead if routing defers or fails the mail.
 	Via   string `json:"via,omitempty"`
 	Reply string `json:"reply,omitempty"`
 }
 
-// Forecast has past mail played through a configuration, and calls f for each part of the answer.
+// Forecast replays past mail through a configuration, and calls f for each part of the response.
 func (c *Client) Forecast(ctx context.Context, q ForecastRequest, f func(*ForecastPart) error) error {
 	return stream(ctx, c, "ConfigurationForecast", &q, f)
 }

@@ -5,15 +5,14 @@ import (
 	"slices"
 )
 
-// behind is how many entries a replica may lack and still take over at once.
+// maxLag is how many entries a replica may lack and still count as up to date.
 const behind = 1000
 
-// Follows reports whether the replica has what it takes to lead the shard at once.
+// Follows reports whether the replica is current enough to take over the shard immediately.
 func (r Replica) Follows(sh *Shard) bool { return r.Applied+behind >= sh.Applied }
 
-// Needs says why mail would wait without a node, or "" where the others can do its work: each
-// shard keeps a majority of replicas that live and are up to date, and a second zone where new
-// mail has to be in two.
+// Needs returns why stopping node would delay mail, or "" if it would not. Each shard must keep a quorum of
+// live, up-to-date replicas, and a second zone if new mail must be stored in two.
 func (s *Status) Needs(node string) string {
 	alive := map[string]bool{}
 	for _, other := range s.Nodes {
@@ -47,8 +46,7 @@ func (s *Status) Needs(node string) string {
 	return ""
 }
 
-// lastOfZone reports whether the shard takes no new mail without a node, since no other replica of the
-// node's zone lives.
+// lastOfZone reports whether the shard needs node's zone to accept mail and has no other live replica there.
 func (s *Status) lastOfZone(node string, shard *Shard, alive map[string]bool) bool {
 	i := slices.IndexFunc(s.Zones, func(z Zone) bool { return slices.Contains(z.Nodes, node) })
 	return i >= 0 && slices.Contains(s.Zones[i].Refusing, shard.ID) &&

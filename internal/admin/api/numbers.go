@@ -2,59 +2,59 @@ package api
 
 import "context"
 
-// BacklogRequest asks where mail waits.
+// BacklogRequest requests the queued mail by recipient domain.
 type BacklogRequest struct {
-	// Limit is how many domains are told, those with the most first; 0 means 100.
+	// Limit is the number of domains returned, largest first; 0 means 100.
 	Limit int `json:"limit,omitempty"`
 }
 
-// Backlog is where mail waits.
+// Backlog is the queued mail by recipient domain.
 type Backlog struct {
 	Domains []Waiting `json:"domains"`
-	// Count is how many domains there are.
+	// Count is the total number of domains.
 	Count int `json:"count"`
-	// AsOf is as of when; it may be a while ago where very much waits.
+	// AsOf is when the backlog was counted, which may be a while ago for a very large queue.
 	AsOf *Time `json:"as_of,omitempty"`
-	// Missing says what did not answer, and why.
+	// Missing lists the shards that did not respond, and why.
 	Missing []string `json:"missing,omitempty"`
 }
 
-// Waiting is what waits for the recipients of a domain.
+// Waiting is the backlog of one recipient domain.
 type Waiting struct {
 	Domain string `json:"domain"`
-	// Recipients are open; Held of them wait for somebody to release them.
+	// Recipients counts the queued recipients, and Held those among them that await release.
 	Recipients int `json:"recipients"`
 	Held       int `json:"held,omitempty"`
-	// Oldest is when the oldest message came, Next when one is tried next.
+	// Oldest is when the oldest message was accepted, and Next the time of the next attempt.
 	Oldest Time  `json:"oldest"`
 	Next   *Time `json:"next,omitempty"`
-	// Host, Reply and Replied are the last answer: whose, what, and when.
+	// Host, Reply and Replied are the source, text and time of the last reply.
 	Host    string `json:"host,omitempty"`
 	Reply   string `json:"reply,omitempty"`
 	Replied *Time  `json:"replied,omitempty"`
 }
 
-// OutcomesRequest asks what attempts came to.
+// OutcomesRequest requests counts of delivery outcomes.
 type OutcomesRequest struct {
-	// Since and Until are rounded to hours; without them it is the last day.
+	// Since and Until are rounded down to hours. The default period is the last day.
 	Since *Time `json:"since,omitempty"`
 	Until *Time `json:"until,omitempty"`
-	// Domain is that of the recipients; "" for all.
+	// Domain restricts the counts to one recipient domain.
 	Domain string `json:"domain,omitempty"`
-	// Limit is of how many domains the sums are told, those with the most first; 0: none.
+	// Limit is the number of per-domain totals returned, largest first; 0 means none.
 	Limit int `json:"limit,omitempty"`
 }
 
-// OutcomeList is what attempts came to, counted by recipients. It goes back as far as the history.
+// OutcomeList holds delivery outcomes, counted by recipient. It goes back as far as the history.
 type OutcomeList struct {
-	// Hours has each hour, also one in which nothing happened.
+	// Hours has an entry for every hour, even an empty one.
 	Hours   []HourOutcomes   `json:"hours"`
 	Domains []DomainOutcomes `json:"domains,omitempty"`
-	// Missing says what did not answer, and why.
+	// Missing lists the shards that did not respond, and why.
 	Missing []string `json:"missing,omitempty"`
 }
 
-// Outcomes count recipients. Deferred counts each time that one was put off.
+// Outcomes counts recipients by outcome. Deferred counts every deferral.
 type Outcomes struct {
 	Delivered uint64 `json:"delivered"`
 	Deferred  uint64 `json:"deferred"`
@@ -62,24 +62,24 @@ type Outcomes struct {
 	Expired   uint64 `json:"expired"`
 }
 
-// HourOutcomes are those of the hour that begins then.
+// HourOutcomes holds the outcomes of the hour that starts at Hour.
 type HourOutcomes struct {
 	Hour Time `json:"hour"`
 	Outcomes
 }
 
-// DomainOutcomes are those of a domain.
+// DomainOutcomes holds the outcomes of one recipient domain.
 type DomainOutcomes struct {
 	Domain string `json:"domain"`
 	Outcomes
 }
 
-// Backlog asks where mail waits.
+// Backlog returns the queued mail by recipient domain.
 func (c *Client) Backlog(ctx context.Context, q BacklogRequest) (*Backlog, error) {
 	return call[Backlog](ctx, c, "QueueBacklog", &q)
 }
 
-// Outcomes asks what attempts came to.
+// Outcomes returns counts of delivery outcomes per hour and domain.
 func (c *Client) Outcomes(ctx context.Context, q OutcomesRequest) (*OutcomeList, error) {
 	return call[OutcomeList](ctx, c, "OutcomeList", &q)
 }

@@ -5,35 +5,35 @@ import (
 	"time"
 )
 
-// Own is what a member has of its own and tells by itself.
+// Own is the local status that each member reports about itself.
 type Own struct {
-	// Certificates are that of the cluster's CA, named "cluster", and those of the
-	// listeners, by their files or names.
+	// Certificates lists the node's cluster certificate, named "cluster", and its listeners' certificates, by
+	// file or name.
 	Certificates []Certificate `json:"certificates,omitempty"`
-	// Tokens are those with which it logs in at next hosts.
+	// Tokens lists the OAuth tokens with which it authenticates to next hops.
 	Tokens []OAuthToken `json:"tokens,omitempty"`
-	// Configuration is nil where the member does not tell.
+	// Configuration is nil if the member does not report it.
 	Configuration *Configuration `json:"configuration,omitempty"`
 }
 
-// Certificate says how long one lasts.
+// Certificate is the expiry status of a certificate.
 type Certificate struct {
 	Name    string `json:"name"`
 	Expires Time   `json:"expires,omitzero"`
-	// Error is why it is not renewed.
+	// Error is why renewal is failing.
 	Error string `json:"error,omitempty"`
 }
 
-// OAuthToken says how long one lasts. Its name is that of its transport.
+// OAuthToken is the expiry status of an OAuth token. It is named after its transport.
 type OAuthToken struct {
 	Name string `json:"name"`
-	// Expires is zero where there has been none yet.
+	// Expires is zero if no token has been obtained yet.
 	Expires Time `json:"expires,omitzero"`
-	// Error is why it is not renewed.
+	// Error is why renewal is failing.
 	Error string `json:"error,omitempty"`
 }
 
-// Summary is a line about the token for people.
+// Summary returns a one-line description of the token's status.
 func (t OAuthToken) Summary(now time.Time) string {
 	text := "the OAuth token for " + t.Name
 	switch end := t.Expires.UTC().Format(time.RFC3339); {
@@ -52,21 +52,21 @@ func (t OAuthToken) Summary(now time.Time) string {
 	return text
 }
 
-// ClusterCertificate is the name of a member's certificate of the cluster's CA.
+// ClusterCertificate is the name of a member's certificate from the cluster's CA.
 const ClusterCertificate = "cluster"
 
-// RenewRequest asks for new certificates of a member or, without Node, of all.
+// RenewRequest renews the certificate of a member, or of all members if Node is empty.
 type RenewRequest struct {
 	Node string `json:"node,omitempty"`
 	By   string `json:"by,omitempty"`
 }
 
-// Renewed has a certificate for each member, by whose name it goes.
+// Renewed lists the new certificates, each named after its member.
 type Renewed struct {
 	Members []Certificate `json:"members"`
 }
 
-// Renew has members renew their certificates.
+// Renew renews the certificates of members.
 func (c *Client) Renew(ctx context.Context, q RenewRequest) (*Renewed, error) {
 	return call[Renewed](ctx, c, "CertificateRenew", &q)
 }

@@ -2,37 +2,37 @@ package api
 
 import "context"
 
-// EventPageRequest asks for the next events of the history: each once, and those of a message in their
-// order. Refusals are not among them.
+// EventPageRequest requests the next page of the history. Each event is returned once, and those of a message
+// in order. Rejections are not included.
 type EventPageRequest struct {
-	// Cursor is that of the page before, of whichever node. The first request has Since instead; without both
-	// it begins where the history does.
+	// Cursor comes from the previous page, from any node. The first request may set Since instead; by default
+	// it starts at the beginning of the history.
 	Cursor string `json:"cursor,omitempty"`
 	Since  *Time  `json:"since,omitempty"`
-	// Until, unless nil, leaves out the events from then on.
+	// Until, if set, excludes events at or after that time.
 	Until *Time `json:"until,omitempty"`
-	// WaitSeconds is how long the answer may wait for an event; 30 at most.
+	// WaitSeconds is how long to wait for an event, at most 30.
 	WaitSeconds int `json:"wait_seconds,omitempty"`
 }
 
-// EventPage has some events, and the place behind them.
+// EventPage holds a page of events and the cursor that follows it.
 type EventPage struct {
 	Events []Numbered `json:"events"`
 	Cursor string     `json:"cursor"`
-	// More: there may be more at once.
+	// More means that further events may be available immediately.
 	More bool `json:"more"`
-	// Missing says which shards did not answer. The cursor keeps their places.
+	// Missing lists the shards that did not respond. The cursor keeps their positions.
 	Missing []string `json:"missing,omitempty"`
 }
 
-// Numbered is an event with its number, which no other has, and which is the same at every node: the
-// message's id, the place in its history, and that among the recipients whom a record is about.
+// Numbered is an event with a unique number that is the same on every node. It consists of the message ID, the
+// record's index in the history, and the event's index within the record.
 type Numbered struct {
 	Number string `json:"number,omitempty"`
 	Event
 }
 
-// EventPage asks for the next events.
+// EventPage returns the next page of events.
 func (c *Client) EventPage(ctx context.Context, q EventPageRequest) (*EventPage, error) {
 	return call[EventPage](ctx, c, "EventPage", &q)
 }

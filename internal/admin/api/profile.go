@@ -2,17 +2,17 @@ package api
 
 import "context"
 
-// ProfileRequest asks where the processor time of the node that answers goes.
+// ProfileRequest requests a CPU profile of the responding node.
 type ProfileRequest struct {
 	Seconds int `json:"seconds"`
 }
 
-// Profile is what go tool pprof reads.
+// Profile is a CPU profile in the format of "go tool pprof".
 type Profile struct {
 	CPU []byte `json:"cpu"`
 }
 
-// Profile returns after the time that is asked for.
+// Profile records a CPU profile, and returns after the requested duration.
 func (c *Client) Profile(ctx context.Context, q ProfileRequest) (*Profile, error) {
 	return call[Profile](ctx, c, "NodeProfile", &q)
 }

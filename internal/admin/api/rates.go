@@ -2,52 +2,51 @@ package api
 
 import "context"
 
-// Rates is what is counted of what comes in.
+// Rates lists the inbound rate limit counters.
 type Rates struct {
 	Counts []RateCount `json:"counts"`
-	// Silent says which members did not tell what they have counted.
+	// Silent names the members that did not report their counters.
 	Silent string `json:"silent,omitempty"`
 }
 
-// RateCount is what is counted under a key: by a rate of the configuration, or by what is
-// remembered beside them, as greylisting is.
+// RateCount is the state of one key: a counter of a configured rate limit, or an entry that is only
+// remembered, as for greylisting.
 type RateCount struct {
 	Rate string `json:"rate"`
-	// What is messages, recipients, bytes, connections or failed_logins; "" for what is only
-	// remembered.
+	// What is messages, recipients, bytes, connections or failed_logins, or "" for a remembered entry.
 	What string `json:"what,omitempty"`
 	Key  string `json:"key"`
 	Used int64  `json:"used"`
-	// Limit is absent where there is none; it holds for PerSeconds.
+	// Limit applies per PerSeconds, and is absent if there is none.
 	Limit      *int64 `json:"limit,omitempty"`
 	PerSeconds int64  `json:"per_seconds,omitempty"`
-	// First is when it was first seen, if it is only remembered.
+	// First is when a remembered entry was first seen.
 	First *Time `json:"first,omitempty"`
-	// Until is when all of it is forgotten.
+	// Until is when the entry expires.
 	Until Time `json:"until"`
 }
 
-// RatesRequest asks for counts: of one rate, under one key, or all for "". Limit is how many at
-// most; 0 means 100.
+// RatesRequest requests counters, optionally only those of one rate limit or key. Limit is the maximum number;
+// 0 means 100.
 type RatesRequest struct {
 	Rate  string `json:"rate,omitempty"`
 	Key   string `json:"key,omitempty"`
 	Limit int    `json:"limit,omitempty"`
 }
 
-// RateResetRequest has counts forgotten: all under a key, or those of one rate.
+// RateResetRequest clears the counters of a key, optionally for only one rate limit.
 type RateResetRequest struct {
 	Rate string `json:"rate,omitempty"`
 	Key  string `json:"key"`
 	By   string `json:"by"`
 }
 
-// Rates asks for counts, those that have used most of their limit first.
+// Rates returns rate limit counters, those closest to their limit first.
 func (c *Client) Rates(ctx context.Context, q RatesRequest) (*Rates, error) {
 	return call[Rates](ctx, c, "RateList", &q)
 }
 
-// ResetRate has counts forgotten, and says how many.
+// ResetRate clears rate limit counters and returns how many it cleared.
 func (c *Client) ResetRate(ctx context.Context, q RateResetRequest) (int, error) {
 	return count(call[Done](ctx, c, "RateReset", &q))
 }

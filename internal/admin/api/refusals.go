@@ -2,26 +2,26 @@ package api
 
 import "context"
 
-// Refusals are what nodes have refused, the newest first.
+// Refusals is a page of rejections from all nodes, newest first.
 type Refusals struct {
 	Refusals []Refusal `json:"refusals"`
-	// Cursor goes on with older ones; "" says that there are no more.
+	// Cursor continues with older rejections. It is "" if there are no more.
 	Cursor string `json:"cursor,omitempty"`
-	// Missing says which nodes did not answer: each keeps its own refusals.
+	// Missing lists the nodes that did not respond. Each node stores only its own rejections.
 	Missing []string `json:"missing,omitempty"`
-	// Since is from when on all are kept; nil where no node keeps any.
+	// Since is the time from which the log is complete, or nil if no node keeps one.
 	Since *Time `json:"since,omitempty"`
 }
 
-// Refusal is a reply of 4yz or 5yz to a client, or many that differ in their recipients alone.
+// Refusal is a 4xx or 5xx reply to a client, or a summary of many that differ only in their recipients.
 type Refusal struct {
 	At   Time   `json:"at"`
 	Node string `json:"node"`
-	// Count is how many it stands for. Where these are more than one, they came between Since and At,
-	// and To is that of the last.
+	// Count is the number of rejections represented. If it is above one, they occurred between Since and At,
+	// and To is from the last.
 	Count int   `json:"count"`
 	Since *Time `json:"since,omitempty"`
-	// Stage is what was refused: connect, ehlo, auth, mail, rcpt or data.
+	// Stage is the rejected SMTP stage: connect, ehlo, auth, mail, rcpt or data.
 	Stage string `json:"stage"`
 	RefusedClient
 	// From is "<>" for the null sender, and "" before MAIL. To has 20 recipients at most.
@@ -31,8 +31,8 @@ type Refusal struct {
 	Reply string   `json:"reply"`
 }
 
-// RefusedClient is who was refused, as far as that was known. ClientName is there where a rule has asked
-// the DNS for it.
+// RefusedClient identifies a rejected client, as far as it was known. ClientName is set only if a rule looked
+// it up in the DNS.
 type RefusedClient struct {
 	Client      string `json:"client,omitempty"`
 	ClientName  string `json:"client_name,omitempty"`
@@ -42,7 +42,7 @@ type RefusedClient struct {
 	Listener    string `json:"listener,omitempty"`
 }
 
-// Refusals looks for what was refused, by the words of a search for messages.
+// Refusals searches for rejections, with the same query language as Search.
 func (c *Client) Refusals(ctx context.Context, q SearchRequest) (*Refusals, error) {
 	return call[Refusals](ctx, c, "RefusalSearch", &q)
 }

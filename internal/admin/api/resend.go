@@ -6,10 +6,10 @@ import (
 	"quorumta/mail"
 )
 
-// ResendRequest has a message sent again that has ended, and whose content is kept.
+// ResendRequest resends a completed message whose content has been retained.
 type ResendRequest struct {
 	ID mail.MessageID `json:"id"`
-	// To are who gets it; none: the recipients that it came with.
+	// To lists the recipients. It defaults to the original ones.
 	To  []string `json:"to,omitempty"`
 	By  string   `json:"by"`
 	Why string   `json:"why,omitempty"`
@@ -20,7 +20,7 @@ type Resent struct {
 	ID mail.MessageID `json:"id"`
 }
 
-// Resend has a message sent again, as a new one.
+// Resend queues a completed message again as a new message.
 func (c *Client) Resend(ctx context.Context, q ResendRequest) (*Resent, error) {
 	return call[Resent](ctx, c, "QueueResend", &q)
 }

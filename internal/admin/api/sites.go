@@ -5,39 +5,40 @@ import (
 	"encoding/json"
 )
 
-// Sites is what is known of sites: by all nodes, and by the one asked.
+// Sites is the state of destinations, both cluster-wide and on the responding node.
 type Sites struct {
-	// Orders are what operators have ordered to wait, Lessons what was learnt
-	// from servers' answers; all nodes know them.
+	// Orders lists operators' suspensions, and Lessons the adaptive throttling learned from replies. Both are
+	// cluster-wide.
 	Orders  []Order  `json:"orders"`
 	Lessons []Lesson `json:"lessons"`
-	// Sites are those of the node asked that have mail or connections, or that
-	// were asked for.
+	// Sites lists the responding node's destinations that have mail or connections, or that were requested by
+	// name.
 	Sites []Site `json:"sites"`
-	// Reroutes are the domains whose mail goes to hosts that an operator has named.
+	// Reroutes lists the routing overrides for domains.
 	Reroutes []Reroute `json:"reroutes,omitempty"`
-	// WarmUps say how far new addresses are; all nodes know them.
+	// WarmUps is the cluster-wide progress of IP addresses being warmed up.
 	WarmUps []WarmUp `json:"warm_ups,omitempty"`
 }
 
-// WarmUp is the latest day on which a new address had mail for a provider. The counts are of
-// recipients, and of all nodes together.
+// WarmUp describes the latest day on which an IP address being warmed up had mail for a provider. It counts
+// recipients across all nodes.
 type WarmUp struct {
 	Address  string `json:"address"`
 	Provider string `json:"provider"`
 	Date     string `json:"date"`
 	// State is growing, held (replies are worse), stopped (for the rest of the day) or warm.
 	State string `json:"state"`
-	// Assigned were given to the address, of Limit. Blamed were refused for our speed, reputation or mail.
+	// Assigned recipients were given to the address, out of Limit. Blamed ones were rejected because of our
+	// sending rate, reputation or content.
 	Limit     int `json:"limit"`
 	Assigned  int `json:"assigned"`
 	Delivered int `json:"delivered"`
 	Blamed    int `json:"blamed"`
 }
 
-// Order has mail wait.
+// Order is an operator's suspension of mail.
 type Order struct {
-	// Subject is site, sender, domain or login; Name which one.
+	// Subject is site, sender, domain or login, and Name selects one.
 	Subject string `json:"subject"`
 	Name    string `json:"name"`
 	By      string `json:"by"`
@@ -46,8 +47,8 @@ type Order struct {
 	Until   *Time  `json:"until,omitempty"`
 }
 
-// Reroute has the mail of a domain go to hosts, whatever the routers say. As a request without hosts it
-// ends that.
+// Reroute is a routing override that sends a domain's mail to Hosts regardless of the routers. A request
+// without hosts removes it.
 type Reroute struct {
 	Domain string   `json:"domain"`
 	Hosts  []string `json:"hosts,omitempty"`
@@ -57,65 +58,65 @@ type Reroute struct {
 	Until  *Time    `json:"until,omitempty"`
 }
 
-// Lesson is what was learnt about a site: site, rule, pattern, reply, and one of
-// suspend, connections and factor.
+// Lesson is an adaptive throttling entry for a destination. Its JSON has site, rule, pattern, reply, and one
+// of suspend, connections and factor.
 type Lesson struct {
 	Lesson json.RawMessage `json:"lesson"`
 	At     Time            `json:"at"`
 	Until  *Time           `json:"until,omitempty"`
 }
 
-// Site is where mail goes, as one node knows it.
+// Site is one node's state for a destination.
 type Site struct {
 	Key string `json:"key"`
-	// Place is the key but for what its mail leaves from, where that is another.
+	// Place is the key without its source, if that differs from Key.
 	Place string   `json:"place,omitempty"`
 	Hosts []string `json:"hosts"`
-	// Provider is whose hosts they are, by the table of known sites.
+	// Provider is the provider profile that matches the hosts.
 	Provider string `json:"provider,omitempty"`
-	// Limits are those of its rules as they are now, with what was learnt: "10 connections".
+	// Limits describes the current limits, including adaptive throttling, such as "10 connections".
 	Limits []string `json:"limits,omitempty"`
-	// Connections are open or being opened, of Limit that it would get now.
+	// Connections counts those that are open or opening, and Limit is the current maximum.
 	Connections int `json:"connections"`
 	Limit       int `json:"limit"`
-	// Waiting are jobs of this node that wait for a connection.
+	// Waiting counts this node's jobs that are waiting for a connection.
 	Waiting int `json:"waiting"`
-	// Rules name those that hold for it; Share is this node's part of their
-	// rates, 0 to 1, absent where none is shared.
+	// Rules names the rules that apply. Share is this node's fraction of their rate limits, absent if none is
+	// shared.
 	Rules []string `json:"rules,omitempty"`
 	Share *float64 `json:"share,omitempty"`
-	// Suspended is until when it rests because its hosts refuse, and Why.
+	// Suspended is the end of the backoff after its hosts failed, and Why the last error.
 	Suspended *Time  `json:"suspended,omitempty"`
 	Why       string `json:"why,omitempty"`
-	// Failing is since when they do. It stays when the rest has ended, until a connection gets through.
+	// Failing is when the failures began. It remains set after the backoff until a connection succeeds.
 	Failing *Time `json:"failing,omitempty"`
-	// Ordered: its mail waits by an order or a lesson.
+	// Ordered means that its mail is suspended by an operator or by adaptive throttling.
 	Ordered bool `json:"ordered,omitempty"`
 }
 
-// SitesRequest asks for all sites, or those with a name: a key, a host's or a provider's.
+// SitesRequest requests all destinations, or those whose key, host or provider is Name.
 type SitesRequest struct {
 	Name string `json:"name,omitempty"`
 }
 
-// OrderRequest gives an order, or ends one.
+// OrderRequest suspends or resumes mail.
 type OrderRequest struct {
 	Subject string `json:"subject"`
 	Name    string `json:"name"`
-	// End ends the order; for a site its lessons and its rest after failures too.
+	// End resumes mail. For a destination it also ends adaptive throttling and backoff.
 	End   bool   `json:"end,omitempty"`
 	Until *Time  `json:"until,omitempty"`
 	By    string `json:"by"`
 	Why   string `json:"why,omitempty"`
 }
 
-// Sites asks what is known of sites.
+// Sites returns the state of the destinations that match name, or of all if name is "".
 func (c *Client) Sites(ctx context.Context, name string) (*Sites, error) {
 	return call[Sites](ctx, c, "SiteList", &SitesRequest{Name: name})
 }
 
-// Order gives or ends an order, and says how many notes that changed, and how many sites
-// of the node rested no more.
+// Order suspends or resumes mail. It returns the number of shared entries that changed plus the number of the
+// node's destinations whose backoff ended.
 func (c *Client) Order(ctx context.Context, q OrderRequest) (int, error) {
 	done, err := call[Done](ctx, c, "SiteOrder", &q)
 	if err != nil {
@@ -124,7 +125,7 @@ func (c *Client) Order(ctx context.Context, q OrderRequest) (int, error) {
 	return done.Count, nil
 }
 
-// RerouteDomain gives such an order, or ends it.
+// RerouteDomain sets or removes a domain's routing override.
 func (c *Client) RerouteDomain(ctx context.Context, q Reroute) error {
 	_, err := call[Done](ctx, c, "SiteReroute", &q)
 	return err

@@ -1,35 +1,34 @@
 package api
 
-// Status is the answer of "cluster status".
+// Status is the response to "cluster status".
 type Status struct {
-	// Map is the version of the cluster's map that the asked node has.
+	// Map is the version of the responding node's cluster map.
 	Map    uint64  `json:"map"`
 	Nodes  []Node  `json:"nodes"`
 	Shards []Shard `json:"shards"`
-	// Control is the group that has the map, with the id 0. Mail does without
-	// it.
+	// Control is the Raft group, with ID 0, that stores the cluster map. Mail does not depend on it.
 	Control Shard `json:"control"`
-	// Alarms are those of all nodes, the urgent ones first.
+	// Alarms lists the alerts of all nodes, critical ones first.
 	Alarms []Alarm `json:"alarms"`
-	// Configurations are those that were pushed and are kept, the newest last.
+	// Configurations lists the retained pushed configurations, newest last.
 	Configurations []Pushed `json:"configurations,omitempty"`
-	// Unconfirmed is the push that waits to be confirmed, or the last one if it was taken back.
+	// Unconfirmed is the push that awaits confirmation, or the last push if it was rolled back.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
-	// Zones are where the members say that they are.
+	// Zones lists the zones that members report.
 	Zones []Zone `json:"zones,omitempty"`
-	// Differences are settings that all members have to have alike, and do not.
+	// Differences lists the settings that must be the same on all members but are not.
 	Differences []Difference `json:"differences,omitempty"`
 }
 
-// Difference is a setting by its key in the configuration, and who has which value.
+// Difference is a configuration key and the nodes that have each of its values.
 type Difference struct {
 	Setting string              `json:"setting"`
 	Nodes   map[string][]string `json:"nodes"`
-	// Text says the same: "zones (n1, n2), majority (n3)".
+	// Text is the same in readable form: "zones (n1, n2), majority (n3)".
 	Text string `json:"text"`
 }
 
-// Node is a member as the asked node knows it.
+// Node is a member as seen by the responding node.
 type Node struct {
 	Name    string   `json:"name"`
 	Address string   `json:"address"`
@@ -38,32 +37,31 @@ type Node struct {
 	Version string   `json:"version,omitempty"`
 	Disk
 	Draining bool `json:"draining,omitempty"`
-	// Incarnation is a part of its Raft id, Level the newest event level that it
-	// knows.
+	// Incarnation is part of its Raft ID, and Level the newest format version that it supports.
 	Incarnation string `json:"incarnation,omitempty"`
 	Level       int    `json:"level,omitempty"`
-	// Leaving: it was removed, and its replicas are moving away.
+	// Leaving means that it has been removed and its replicas are being moved.
 	Leaving bool `json:"leaving,omitempty"`
-	// Zone is where it is; "" where it does not say.
+	// Zone is its zone, or "" if it has none.
 	Zone string `json:"zone,omitempty"`
-	// Witness: it votes, keeps the end of the logs and has no mail. Lacking are the members
-	// that lack something which its logs have no more.
+	// Witness means that it votes and stores recent log entries but holds no queue. Lacking lists the members
+	// that need entries which its logs no longer have.
 	Witness bool     `json:"witness,omitempty"`
 	Lacking []string `json:"lacking,omitempty"`
-	// Own is empty where the member did not answer.
+	// Own is empty if the member did not respond.
 	Own
 }
 
-// Disk is how the disk of a member's data is.
+// Disk is the state of a member's data disk.
 type Disk struct {
 	Free uint64 `json:"free_disk,omitempty"`
-	// Low: less is free than the node's free_disk. SlowDisk: the disk hangs, or is much slower
-	// than those of the others. The node leads nothing then.
+	// Low means that free space is below free_disk. SlowDisk means that the disk is stalled or much slower
+	// than the others. Either way the node leads no shards.
 	Low      bool `json:"low_disk,omitempty"`
 	SlowDisk bool `json:"slow_disk,omitempty"`
 }
 
-// Shard is a shard as the asked node knows it.
+// Shard is a shard as seen by the responding node.
 type Shard struct {
 	ID       uint16    `json:"id"`
 	Leader   string    `json:"leader"`
@@ -71,18 +69,17 @@ type Shard struct {
 	Commit   uint64    `json:"commit"`
 	Applied  uint64    `json:"applied"`
 	Replicas []Replica `json:"replicas"`
-	// Wanted are the nodes that are to have the replicas.
+	// Wanted lists the nodes to which the cluster map assigns replicas.
 	Wanted []string `json:"wanted"`
-	// Retiring: it takes no new mail, and goes when it holds none any more.
+	// Retiring means that it accepts no new mail and will be removed once it is empty.
 	Retiring bool `json:"retiring,omitempty"`
-	// HeartbeatMS is for how long its replicas wait for a silent leader before they elect
-	// another, in milliseconds; 0: not known.
+	// HeartbeatMS is the heartbeat timeout, after which replicas elect a new leader, or 0 if it is unknown.
 	HeartbeatMS int64 `json:"heartbeat_ms,omitempty"`
-	// Queued counts the open messages of this node's replica.
+	// Queued is the number of queued messages, from the local replica if there is one.
 	Queued uint64 `json:"queued"`
 	// Stopped says why this node's replica stopped.
 	Stopped string `json:"stopped,omitempty"`
-	// OneZone: it takes no new mail, since no replica in another zone keeps up.
+	// OneZone means that it accepts no new mail because no replica in another zone is up to date.
 	OneZone bool `json:"one_zone,omitempty"`
 }
 

@@ -7,8 +7,8 @@ import (
 	"quorumta/mail"
 )
 
-// Time is a point in time as RFC 3339 in UTC with milliseconds; the zero time
-// is left out where the field says so.
+// Time is a time that is formatted as RFC 3339 in UTC with milliseconds. Fields tagged omitzero omit the zero
+// time.
 type Time struct{ time.Time }
 
 const timeFormat = "2006-01-02T15:04:05.000Z"
@@ -23,12 +23,12 @@ func (t *Time) UnmarshalText(b []byte) error {
 	return err
 }
 
-// DigestRequest asks for digests; Deep for that of the whole state too.
+// DigestRequest requests replica digests. Deep adds a hash of the whole state.
 type DigestRequest struct {
 	Deep bool `json:"deep,omitempty"`
 }
 
-// Digest is the answer of "cluster digest".
+// Digest is the response to "cluster digest".
 type Digest struct {
 	Shards []ShardDigest `json:"shards"`
 }
@@ -48,7 +48,8 @@ type ReplicaDigest struct {
 	Error   string `json:"error,omitempty"`
 }
 
-// Equal reports whether replicas that are comparable agree, and all answered.
+// Equal reports whether all replicas responded, and those at the same log index as their shard's first replica
+// agree with it.
 func (d Digest) Equal() bool {
 	for _, s := range d.Shards {
 		for i, r := range s.Replicas {
@@ -61,21 +62,21 @@ func (d Digest) Equal() bool {
 	return true
 }
 
-// DrainRequest asks for a node to be drained; Force even where mail would wait without it.
+// DrainRequest drains a node. Force does so even if that would delay mail.
 type DrainRequest struct {
 	Node  string `json:"node"`
 	Force bool   `json:"force,omitempty"`
 }
 
-// TransferRequest asks for a shard's lead to be handed to a node.
+// TransferRequest moves the leadership of a shard to a node.
 type TransferRequest struct {
 	Shard uint16 `json:"shard"`
 	Node  string `json:"node"`
 }
 
-// TokenRequest asks for a token that lets one node join.
+// TokenRequest requests a token that lets one node join.
 type TokenRequest struct {
-	// LifeSeconds is how long it is good for; 0 means a day.
+	// LifeSeconds is the validity period; 0 means a day.
 	LifeSeconds int64 `json:"life_seconds,omitempty"`
 }
 
@@ -85,65 +86,62 @@ type Token struct {
 	Expires Time   `json:"expires"`
 }
 
-// RemoveRequest asks for a member to be removed; Force even where no majority
-// of the others is alive.
+// RemoveRequest removes a member. Force does so even if a majority of the others is not alive.
 type RemoveRequest struct {
 	Node  string `json:"node"`
 	Force bool   `json:"force,omitempty"`
 }
 
-// ShardsRequest asks for so many shards that take new mail; 0 means one per
-// member.
+// ShardsRequest sets the number of shards that accept new mail; 0 means one per member.
 type ShardsRequest struct {
 	Count int `json:"count"`
 }
 
-// Done is the answer of what has no other; Count is how many messages an act
-// was done to.
+// Done is the generic response to an action. Count is the number of affected messages or other items.
 type Done struct {
 	Count int `json:"count,omitempty"`
-	// Left is why it was not done to some that were chosen, and could be later.
+	// Left says why some selected messages were skipped. Retrying later may succeed.
 	Left []string `json:"left,omitempty"`
 }
 
-// Selection chooses open messages. Zero fields do not narrow it.
+// Selection selects queued messages. Zero fields match everything.
 type Selection struct {
 	// State is "due", "deferred", "held" or "in_flight".
 	State string `json:"state,omitempty"`
-	// Domain of a recipient that is open; Sender is the whole reverse-path, "<>"
-	// the null one.
+	// Domain matches a queued recipient's domain. Sender is the full envelope sender, or "<>" for the null
+	// sender.
 	Domain string `json:"domain,omitempty"`
 	Sender string `json:"sender,omitempty"`
-	// OlderThan is the age at least.
+	// OlderThan is the minimum age.
 	OlderThan time.Duration `json:"older_than,omitempty"`
-	// Restored: it comes from a backup, and waits to be let go.
+	// Restored selects messages from a backup that await release.
 	Restored bool `json:"restored,omitempty"`
 	// If is a CEL expression.
 	If string `json:"if,omitempty"`
 }
 
-// Act is what an operator does to messages.
+// Act is an operator's action on messages.
 type Act string
 
-// The acts.
+// The actions.
 const (
 	ActHold    Act = "hold"
 	ActRelease Act = "release"
 	ActRetry   Act = "retry"
 	ActRemove  Act = "remove"
-	// ActResume lets a message go on that waits because it was restored.
+	// ActResume releases a message that is suspended because it was restored.
 	ActResume Act = "resume"
 )
 
-// ListRequest asks for a page of messages.
+// ListRequest requests a page of queued messages.
 type ListRequest struct {
 	Selection
 	Cursor string `json:"cursor,omitempty"`
 	// Limit is at most 1,000; 0 means 100.
 	Limit int `json:"limit,omitempty"`
-	// Waits has the first 100 messages say why each recipient waits.
+	// Waits adds wait reasons to the recipients of the first 100 messages.
 	Waits bool `json:"waits,omitempty"`
-	// At, unless nil, asks for the queue as it was then. All its messages say why they waited.
+	// At, if set, requests the queue as it was at that time. All messages then have wait reasons.
 	At *Time `json:"at,omitempty"`
 }
 
@@ -151,11 +149,11 @@ type ListRequest struct {
 type List struct {
 	Messages []Message `json:"messages"`
 	Cursor   string    `json:"cursor,omitempty"`
-	// Stale names shards that answered without their leader.
+	// Stale lists shards that responded without a leader.
 	Stale []uint16 `json:"stale,omitempty"`
 }
 
-// Message is an open message.
+// Message is a queued message.
 type Message struct {
 	ID mail.MessageID `json:"id"`
 	At Time           `json:"at"`
@@ -170,88 +168,86 @@ type Message struct {
 	Held     bool           `json:"held,omitempty"`
 	HeldBy   string         `json:"held_by,omitempty"`
 	HeldWhy  string         `json:"held_why,omitempty"`
-	// Restored: it comes from a backup, and waits to be released.
+	// Restored means that it comes from a backup and awaits release.
 	Restored   bool        `json:"restored,omitempty"`
 	Attempts   uint32      `json:"attempts"`
 	Recipients []Recipient `json:"recipients"`
 }
 
-// Recipient is a recipient and how far it is.
+// Recipient is a recipient and its delivery state.
 type Recipient struct {
 	Address string `json:"address"`
-	// State is pending, in_flight, delivered, failed, expired, removed, bounced
-	// or expanded; held: a rule has an operator decide.
+	// State is pending, in_flight, delivered, failed, expired, removed, bounced, expanded, or held (by a rule,
+	// until an operator releases it).
 	State string `json:"state"`
 	Due   *Time  `json:"due,omitempty"`
 	Tries uint32 `json:"tries,omitempty"`
-	// Error is the kind of the last failure, Host and Reply where and how it
-	// failed; FirstFailed and LastFailed are when it first and last did.
+	// Error, Host and Reply describe the last failure. FirstFailed and LastFailed are the times of the first
+	// and last failure.
 	Error       string `json:"error,omitempty"`
 	Host        string `json:"host,omitempty"`
 	Reply       string `json:"reply,omitempty"`
 	FirstFailed *Time  `json:"first_failed,omitempty"`
 	LastFailed  *Time  `json:"last_failed,omitempty"`
-	// Warned counts the warnings of the delay.
+	// Warned counts the delay warnings.
 	Warned uint32 `json:"warned,omitempty"`
-	// Waits is why it waits, where that was asked for.
+	// Waits is why the recipient is waiting, if requested.
 	Waits *Waits `json:"waits,omitempty"`
-	// Route is where its mail goes now and why, where that was asked for: a Trace
-	// of package delivery/explain.
+	// Route is its current route, if requested, as a Trace of package delivery/explain.
 	Route json.RawMessage `json:"route,omitempty"`
 	// Doubts counts the attempts that ended in doubt.
 	Doubts uint32 `json:"doubts,omitempty"`
-	// Treatments are what rules have said of it.
+	// Treatments are the policy actions that apply to it.
 	Treatments []Treatment `json:"treatments,omitempty"`
 }
 
 // Waits is why a recipient has not been delivered, and what comes next.
 type Waits struct {
-	// For is release, answer, routing, site, connection, host, time or sweep;
-	// Until is when that ends, where it is known.
+	// For is the kind of reason, such as release, answer, routing, site, connection, host, time or sweep.
+	// Until is when it ends, if known.
 	For   string `json:"for"`
 	Until *Time  `json:"until,omitempty"`
 	Why   string `json:"why,omitempty"`
-	// Rule and Step are the retry rule's that decided about the last failure,
-	// Expires is when a failure is final.
+	// Rule and Step identify the retry rule applied to the last failure. Expires is when a failure becomes
+	// permanent.
 	Rule    string `json:"rule,omitempty"`
 	Step    string `json:"step,omitempty"`
 	Expires *Time  `json:"expires,omitempty"`
-	// Warns is when the sender will be told of the delay.
+	// Warns is when the sender will get a delay warning.
 	Warns *Time `json:"warns,omitempty"`
 }
 
-// ShowRequest asks for one message; Routes: where its mail goes, too.
+// ShowRequest requests one message. Routes adds its recipients' routes.
 type ShowRequest struct {
 	ID     mail.MessageID `json:"id"`
 	Routes bool           `json:"routes,omitempty"`
-	// At, unless nil, asks for it as it was then.
+	// At, if set, requests the message as it was at that time.
 	At *Time `json:"at,omitempty"`
 }
 
-// Show is a message and its history. Message is nil once it has ended.
+// Show is a message and its history. Message is nil once the message has been completed.
 type Show struct {
 	Message *Message `json:"message,omitempty"`
 	History []Event  `json:"history"`
-	// KeptUntil is until when a message that has ended can be sent again.
+	// KeptUntil is how long a completed message can be resent.
 	KeptUntil *Time `json:"kept_until,omitempty"`
 }
 
-// ActRequest asks for an act on one message or, without ID, on the chosen.
+// ActRequest applies an action to one message or, without ID, to the selected messages.
 type ActRequest struct {
 	Act Act            `json:"act"`
 	ID  mail.MessageID `json:"id,omitempty"`
-	// Recipients are those of the message whom a rule holds; a release concerns them
-	// alone. Other acts have none.
+	// Recipients restricts a release to these recipients, which a rule has held. Other actions do not accept
+	// it.
 	Recipients []string `json:"recipients,omitempty"`
 	Selection
-	// All must be said where neither ID nor a selection narrows the act.
+	// All must be set if there is neither an ID nor a selection.
 	All bool   `json:"all,omitempty"`
 	By  string `json:"by"`
 	Why string `json:"why,omitempty"`
 }
 
-// BounceRequest asks that one message or, without ID, the chosen go back to their
-// senders.
+// BounceRequest returns one message or, without ID, the selected messages to their senders.
 type BounceRequest struct {
 	ID mail.MessageID `json:"id,omitempty"`
 	Selection
@@ -260,9 +256,8 @@ type BounceRequest struct {
 	Why string `json:"why,omitempty"`
 }
 
-// RerouteRequest asks that one message or, without ID, the chosen go to hosts
-// instead of where the routers send them; without hosts that the routers have
-// their say again.
+// RerouteRequest overrides the next hops of one message or, without ID, of the selected messages. Empty Hosts
+// restores normal routing.
 type RerouteRequest struct {
 	ID mail.MessageID `json:"id,omitempty"`
 	Selection
@@ -272,11 +267,10 @@ type RerouteRequest struct {
 	Why   string   `json:"why,omitempty"`
 }
 
-// EditRequest asks for other recipients of a message.
+// EditRequest changes the recipients of a message.
 type EditRequest struct {
 	ID mail.MessageID `json:"id"`
-	// Drop are recipients that get nothing any more, Add those that get the
-	// message as well.
+	// Drop lists the recipients to remove, and Add those to add.
 	Drop    []string      `json:"drop,omitempty"`
 	Add     []string      `json:"add,omitempty"`
 	Replace []Replacement `json:"replace,omitempty"`
@@ -284,19 +278,18 @@ type EditRequest struct {
 	Why     string        `json:"why,omitempty"`
 }
 
-// Replacement is an address in the place of another.
+// Replacement replaces one recipient address with another.
 type Replacement struct {
 	Old string `json:"old"`
 	New string `json:"new"`
 }
 
-// ResumeRequest asks that everything goes on that waits because it was
-// restored.
+// ResumeRequest releases all messages that are suspended because they were restored.
 type ResumeRequest struct {
 	By string `json:"by"`
 }
 
-// Event is one event, for one recipient where it is about recipients.
+// Event is one event in a message's history. An event about several recipients appears once for each.
 type Event struct {
 	Event     string         `json:"event"`
 	At        Time           `json:"at"`
@@ -305,36 +298,36 @@ type Event struct {
 	Term      uint64         `json:"term,omitempty"`
 	Node      string         `json:"node,omitempty"`
 	Attempt   uint32         `json:"attempt,omitempty"`
-	// What an attempt says.
+	// The details of a delivery attempt.
 	*Attempted
 	Due *Time `json:"due,omitempty"`
-	// What an operator's act says.
+	// The author of an operator's action, and the reason.
 	By  string `json:"by,omitempty"`
 	Why string `json:"why,omitempty"`
-	// What the birth of a message says.
+	// The details of a message's acceptance.
 	*Born
 	Redirection
-	// Noted is what was noted, or is not any more.
+	// Noted is the shared entry that was set or removed.
 	Noted *Noted `json:"note,omitempty"`
-	// Refusal is what the event "refused" says. That is about no message.
+	// Refusal holds the details of a "refused" event, which belongs to no message.
 	Refusal *Refusal `json:"refusal,omitempty"`
 }
 
-// Redirection says where mail goes instead.
+// Redirection says where mail is sent instead.
 type Redirection struct {
-	// Into are the recipients of an expansion, Hosts those of a rerouting.
+	// Into lists the recipients from an expansion or edit, and Hosts the next hops from a reroute.
 	Into  []string `json:"into,omitempty"`
 	Hosts []string `json:"hosts,omitempty"`
 }
 
-// Noted is a note that somebody ordered, as that a site is suspended.
+// Noted is a shared key-value entry set by an operator, such as a suspension.
 type Noted struct {
 	Key   string `json:"key"`
 	Value string `json:"value,omitempty"`
 	Until *Time  `json:"until,omitempty"`
 }
 
-// Attempted is how a recipient was tried.
+// Attempted describes a delivery attempt.
 type Attempted struct {
 	Router    string `json:"router,omitempty"`
 	Transport string `json:"transport,omitempty"`
@@ -342,44 +335,43 @@ type Attempted struct {
 	IP        string `json:"ip,omitempty"`
 	TLS       string `json:"tls,omitempty"`
 	Reply     string `json:"reply,omitempty"`
-	// TookMS is from the claim to the outcome, milliseconds.
+	// TookMS is the time from claim to outcome in milliseconds.
 	TookMS int64 `json:"took_ms,omitempty"`
-	// Error is the kind of error, as "connect".
+	// Error is the kind of error, such as "connect".
 	Error string `json:"error,omitempty"`
-	// Status is that of a bounce that was received, as "5.1.1". Host is who has written it, IP who
-	// has brought it, and Reply its reason.
+	// Status is the status of a received bounce, such as "5.1.1". Host is then its reporter, IP the client
+	// that submitted it, and Reply its reason.
 	Status string `json:"status,omitempty"`
-	// FinalRecipient is the address that has bounced, where the recipient's mail was forwarded.
+	// FinalRecipient is the address that bounced, if the mail was forwarded.
 	FinalRecipient string `json:"final_recipient,omitempty"`
-	// FeedbackType is that of a complaint that was received, as "abuse".
+	// FeedbackType is the type of a received complaint, such as "abuse".
 	FeedbackType string `json:"feedback_type,omitempty"`
 }
 
-// Born is how a message came to be.
+// Born describes a message as it was accepted.
 type Born struct {
 	From     string   `json:"from"`
 	To       []string `json:"to"`
 	Size     int64    `json:"size"`
-	Digest   string   `json:"digest"` // SHA-256, or "blake3:" and that, in hexadecimal
+	Digest   string   `json:"digest"` // in hexadecimal: SHA-256, or BLAKE3 with the prefix "blake3:"
 	HeaderID string   `json:"header_id,omitempty"`
 	Subject  string   `json:"subject,omitempty"`
 	Caller
 	Priority int `json:"priority,omitempty"`
-	// DeliverBy is by when it is to be delivered (RFC 2852): what is not, goes back
-	// where Return says so.
+	// DeliverBy is the delivery deadline (RFC 2852). If Return is set, mail that misses it is bounced.
 	DeliverBy *Time `json:"deliver_by,omitempty"`
 	Return    bool  `json:"return,omitempty"`
 	Decided
 	Trace string         `json:"trace,omitempty"`
 	Cause mail.MessageID `json:"cause,omitempty"`
-	// JournalReport is the report on this message to an archive. Journal says that this is the
-	// one on Cause.
+	// JournalReport is this message's journal report to an archive. Journal means that this message is the
+	// journal report for Cause.
 	JournalReport mail.MessageID `json:"journal_report,omitempty"`
 	Journal       bool           `json:"journal,omitempty"`
 }
 
-// Caller is who has sent a message: its address, how it was called, how it spoke, and
-// whom it had logged in as. Application is one that sends by the API, Tags are its words.
+// Caller identifies the submitting client: its address, HELO name, protocol and login. Application and Tags
+// are set for mail sent through the HTTP API.
 type Caller struct {
 	Client   string `json:"client,omitempty"`
 	Helo     string `json:"helo,omitempty"`

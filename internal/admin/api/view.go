@@ -2,12 +2,12 @@ package api
 
 import "context"
 
-// ViewLink lets its reader into the view, for some minutes.
+// ViewLink is a login link for the web UI, valid for a few minutes.
 type ViewLink struct {
 	URL string `json:"url"`
 }
 
-// View asks for a link into the view.
+// View returns a login link for the web UI.
 func (c *Client) View(ctx context.Context) (*ViewLink, error) {
 	return call[ViewLink](ctx, c, "ViewLink", &struct{}{})
 }

@@ -6,17 +6,17 @@ import (
 	"net/http"
 )
 
-// Within makes a client of a node in the same process: the handler answers what it asks.
-// Answers come as a whole, so that it cannot follow events.
+// Within returns a client that calls h in the same process. Responses are buffered, so it cannot follow
+// events.
 func Within(h http.Handler) *Client {
 	return &Client{base: "http://node", http: &http.Client{Transport: within{h}}}
 }
 
-// within is an http.RoundTripper without a network.
+// handlerTransport is an http.RoundTripper that calls a handler directly.
 type within struct{ http.Handler }
 
-// brokenOff is the answer of a handler that has panicked: a server that listens would end the
-// connection, and here the process would end with all its mail.
+// panicResponse is the response if the handler panics. A real server would close the connection, but here an
+// unrecovered panic would crash the node.
 const brokenOff = `{"code":"internal","message":"internal error; see the node's log for details"}`
 
 // RoundTrip implements http.RoundTripper.
@@ -27,7 +27,7 @@ func (w within) RoundTrip(r *http.Request) (*http.Response, error) {
 	a := answer{header: http.Header{}, status: http.StatusOK}
 	func() {
 		defer func() {
-			if recover() != nil { // whoever guards the handler has logged it
+			if recover() != nil { // the handler's own wrapper has logged the panic
 				a = answer{header: http.Header{"Content-Type": {"application/json"}}, status: http.StatusInternalServerError}
 				a.body.WriteString(brokenOff)
 			}
@@ -41,7 +41,7 @@ func (w within) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// answer keeps what a handler writes.
+// responseBuffer is a ResponseWriter that records the response.
 type answer struct {
 	header http.Header
 	status int

@@ -2,17 +2,17 @@ package api
 
 import "fmt"
 
-// Zone is one of cluster.zone, and what its loss would cost as things are.
+// Zone is a value of cluster.zone, with the current impact of losing that zone.
 type Zone struct {
 	Name  string   `json:"name"`
 	Nodes []string `json:"nodes"`
-	// Stopped are the shards that would have no majority, Refusing those that would take
-	// nothing new, because it has to be in two zones.
+	// Stopped lists the shards that would lose quorum. Refusing lists those that would accept no new mail
+	// because it must be stored in two zones.
 	Stopped  []uint16 `json:"stopped"`
 	Refusing []uint16 `json:"refusing"`
 }
 
-// Without says what becomes of mail when the zone is lost, in a cluster of so many shards.
+// Without describes the effect on mail of losing the zone, in a cluster with the given number of shards.
 func (z Zone) Without(shards int) string {
 	stopped, refusing := len(z.Stopped), len(z.Refusing)
 	switch {
