@@ -18,7 +18,7 @@ type endless struct{ octets int }
 
 func (e *endless) Read(b []byte) (int, error) {
 	e.octets += len(b)
-	if e.octets > 100*mostAsked {
+	if e.octets > 100*maxRequestBytes {
 		return 0, io.EOF
 	}
 	return len(bytes.Map(func(rune) rune { return 'a' }, b)), nil
@@ -40,7 +40,7 @@ func TestLongRequestsAreNotRead(t *testing.T) {
 		return w
 	}
 	e := &endless{}
-	if w := ask(e, false); w.Code != http.StatusTooManyRequests || e.octets > 2*mostAsked {
+	if w := ask(e, false); w.Code != http.StatusTooManyRequests || e.octets > 2*maxRequestBytes {
 		t.Errorf("%d octets are read: %d %s", e.octets, w.Code, w.Body)
 	}
 	pack := func(text string) *bytes.Buffer {
@@ -54,7 +54,7 @@ func TestLongRequestsAreNotRead(t *testing.T) {
 	if w := ask(pack("{}"), true); w.Code != http.StatusOK {
 		t.Errorf("a packed request: %d %s", w.Code, w.Body)
 	}
-	if w := ask(pack(strings.Repeat(" ", 20*mostAsked)), true); w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), errTooLong.Error()) {
+	if w := ask(pack(strings.Repeat(" ", 20*maxRequestBytes)), true); w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), errTooLong.Error()) {
 		t.Errorf("a packed request that is long: %d %s", w.Code, w.Body)
 	}
 }

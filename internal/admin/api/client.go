@@ -130,7 +130,7 @@ func (c *Client) Show(ctx context.Context, q ShowRequest) (*Show, error) {
 
 // affectedCount returns the number of messages that an action affected. A partial failure yields both the
 // count and an error that wraps ErrNoMajority.
-func count(done *Done, err error) (int, error) {
+func affectedCount(done *Done, err error) (int, error) {
 	switch {
 	case err != nil:
 		return 0, err
@@ -142,7 +142,7 @@ func count(done *Done, err error) (int, error) {
 
 // Act applies an action to messages and returns how many it affected, which may be nonzero even on error.
 func (c *Client) Act(ctx context.Context, q ActRequest) (int, error) {
-	return count(call[Done](ctx, c, "QueueAct", &q))
+	return affectedCount(call[Done](ctx, c, "QueueAct", &q))
 }
 
 // Bounce returns messages to their senders.
@@ -156,7 +156,7 @@ func (c *Client) Bounce(ctx context.Context, q BounceRequest) (Done, error) {
 
 // Reroute overrides the next hops of messages and returns how many it affected.
 func (c *Client) Reroute(ctx context.Context, q RerouteRequest) (int, error) {
-	return count(call[Done](ctx, c, "QueueReroute", &q))
+	return affectedCount(call[Done](ctx, c, "QueueReroute", &q))
 }
 
 // Edit changes the recipients of a message.
@@ -178,20 +178,20 @@ func (c *Client) Events(ctx context.Context, q EventsRequest, f func(*Event) err
 
 // rawResponse is undecoded JSON. It is the only response type passed to Connect, whose generic code would
 // otherwise be compiled once per type.
-type rawAnswer []byte
+type rawResponse []byte
 
 // ReadJSON implements JSONReader.
-func (a *rawAnswer) ReadJSON(text []byte) { *a = bytes.Clone(text) }
+func (a *rawResponse) ReadJSON(text []byte) { *a = bytes.Clone(text) }
 
 // procedureClient returns a Connect client for the named procedure.
-func methodOf(c *Client, name string) *connect.Client[any, rawAnswer] {
-	return connect.NewClient[any, rawAnswer](c.http, c.base+"/v1/"+name, clientOptions()...)
+func procedureClient(c *Client, name string) *connect.Client[any, rawResponse] {
+	return connect.NewClient[any, rawResponse](c.http, c.base+"/v1/"+name, clientOptions()...)
 }
 
 // stream calls a streaming procedure and passes each decoded response to f.
 func stream[A any](ctx context.Context, c *Client, method string, q any, f func(*A) error) error {
-	return c.stream(ctx, method, q, func(text rawAnswer) error {
-		a, err := decoded[A](text)
+	return c.stream(ctx, method, q, func(text rawResponse) error {
+		a, err := decodeResponse[A](text)
 		if err != nil {
 			return err
 		}
@@ -200,13 +200,13 @@ func stream[A any](ctx context.Context, c *Client, method string, q any, f func(
 }
 
 // stream calls a streaming procedure and passes each raw response to f.
-func (c *Client) stream(ctx context.Context, method string, q any, f func(rawAnswer) error) error {
+func (c *Client) stream(ctx context.Context, method string, q any, f func(rawResponse) error) error {
 	// A stream that follows new events never ends, so cancel it or Close would block.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := methodOf(c, method).CallServerStream(ctx, connect.NewRequest(&q))
+	stream, err := procedureClient(c, method).CallServerStream(ctx, connect.NewRequest(&q))
 	if err != nil {
-		return explained(err)
+		return explainError(err)
 	}
 	for stream.Receive() {
 		if err := f(*stream.Msg()); err != nil {
@@ -215,7 +215,7 @@ func (c *Client) stream(ctx context.Context, method string, q any, f func(rawAns
 			return err
 		}
 	}
-	return errors.Join(explained(stream.Err()), stream.Close())
+	return errors.Join(explainError(stream.Err()), stream.Close())
 }
 
 // call calls a unary procedure and decodes its response.
@@ -224,20 +224,20 @@ func call[A any](ctx context.Context, c *Client, method string, q any) (*A, erro
 	if err != nil {
 		return nil, err
 	}
-	return decoded[A](text)
+	return decodeResponse[A](text)
 }
 
 // call calls a unary procedure and returns its raw response.
-func (c *Client) call(ctx context.Context, method string, q any) (rawAnswer, error) {
-	a, err := methodOf(c, method).CallUnary(ctx, connect.NewRequest(&q))
+func (c *Client) call(ctx context.Context, method string, q any) (rawResponse, error) {
+	a, err := procedureClient(c, method).CallUnary(ctx, connect.NewRequest(&q))
 	if err != nil {
-		return nil, explained(err)
+		return nil, explainError(err)
 	}
 	return *a.Msg, nil
 }
 
 // decodeResponse parses a JSON response into a new A.
-func decoded[A any](text rawAnswer) (*A, error) {
+func decodeResponse[A any](text rawResponse) (*A, error) {
 	a := new(A)
 	if err := json.Unmarshal(text, a); err != nil {
 		return nil, fmt.Errorf("cannot read the node's response: %w", err)
@@ -247,7 +247,7 @@ func decoded[A any](text rawAnswer) (*A, error) {
 
 // explainError converts a Connect error into a message for operators. It distinguishes an unreachable node
 // from a cluster without quorum.
-func explained(err error) error {
+func explainError(err error) error {
 	var remote *connect.Error
 	if !errors.As(err, &remote) {
 		return err
@@ -260,12 +260,12 @@ func explained(err error) error {
 	case connect.IsWireError(err):
 		return fmt.Errorf("%w (%s)", ErrNoMajority, remote.Message())
 	}
-	return unreached(remote)
+	return explainConnectError(remote)
 }
 
 // explainConnectError explains why a node could not be reached, distinguishing permission and certificate
 // problems from network failures.
-func unreached(err *connect.Error) error {
+func explainConnectError(err *connect.Error) error {
 	var foreign x509.UnknownAuthorityError
 	var shown *tls.CertificateVerificationError
 	var said *net.OpError

@@ -47,7 +47,7 @@ func TestWhoDoesNotTrustWhom(t *testing.T) {
 func TestConnectionThatEndsUnderTheRequest(t *testing.T) {
 	for _, err := range []error{syscall.EPIPE, syscall.ECONNRESET, net.ErrClosed} {
 		for _, code := range []connect.Code{connect.CodeUnknown, connect.CodeUnavailable} {
-			got := explained(connect.NewError(code, &net.OpError{Op: "write", Net: "tcp", Err: err})).Error()
+			got := explainError(connect.NewError(code, &net.OpError{Op: "write", Net: "tcp", Err: err})).Error()
 			if !strings.Contains(got, "the node closed the connection") || !strings.Contains(got, "a cluster administrator") || strings.Contains(got, "quorumta cluster") {
 				t.Errorf("%v, %v: %s", err, code, got)
 			}

@@ -14,8 +14,8 @@ import (
 
 const (
 	// maxRequestBytes limits a request, and maxResponseBytes a response or one message of a stream.
-	mostAsked    = 1 << 20
-	mostAnswered = 64 << 20
+	maxRequestBytes  = 1 << 20
+	maxResponseBytes = 64 << 20
 )
 
 // codec makes Connect carry plain Go structs as JSON instead of protobuf messages. Its name appears in the
@@ -29,15 +29,15 @@ type codec struct {
 
 // ServerOptions returns the options for a handler that uses plain JSON and the default request size limit.
 // Wrap the handler with Bounded.
-func ServerOptions() []connect.HandlerOption { return OptionsFor(mostAsked) }
+func ServerOptions() []connect.HandlerOption { return OptionsFor(maxRequestBytes) }
 
 // OptionsFor is like ServerOptions with a custom request size limit.
-func OptionsFor(most int64) []connect.HandlerOption {
+func OptionsFor(limit int64) []connect.HandlerOption {
 	return []connect.HandlerOption{
 		connect.WithCodec(codec{name: "json", strict: true}),
 		connect.WithCodec(codec{name: "json; charset=utf-8", strict: true}),
-		connect.WithReadMaxBytes(int(most)),
-		connect.WithCompression("gzip", func() connect.Decompressor { return &unpacker{most: most} }, func() connect.Compressor { return gzip.NewWriter(io.Discard) }),
+		connect.WithReadMaxBytes(int(limit)),
+		connect.WithCompression("gzip", func() connect.Decompressor { return &limitedGzipReader{limit: limit} }, func() connect.Compressor { return gzip.NewWriter(io.Discard) }),
 		// Compressing a single event would make it larger.
 		connect.WithCompressMinBytes(4096),
 	}
@@ -45,28 +45,28 @@ func OptionsFor(most int64) []connect.HandlerOption {
 
 // Bounded stops reading a request at the default size limit. Connect would otherwise read to the end to report
 // its length.
-func Bounded(h http.Handler) http.Handler { return BoundedBy(mostAsked, h) }
+func Bounded(h http.Handler) http.Handler { return BoundedBy(maxRequestBytes, h) }
 
 // BoundedBy is like Bounded with a custom size limit.
-func BoundedBy(most int64, h http.Handler) http.Handler { return http.MaxBytesHandler(h, most+1) }
+func BoundedBy(limit int64, h http.Handler) http.Handler { return http.MaxBytesHandler(h, limit+1) }
 
 // errTooLong is returned when a request decompresses to more than the limit.
 var errTooLong = errors.New("the decompressed request exceeds the size limit")
 
 // limitedGzipReader decompresses at most limit+1 bytes, because gzip can expand its input a thousandfold.
-type unpacker struct {
+type limitedGzipReader struct {
 	gzip.Reader
-	most, left int64
+	limit, left int64
 }
 
 // Reset implements connect.Decompressor.
-func (u *unpacker) Reset(r io.Reader) error {
-	u.left = u.most + 1
+func (u *limitedGzipReader) Reset(r io.Reader) error {
+	u.left = u.limit + 1
 	return u.Reader.Reset(r)
 }
 
 // Read implements io.Reader.
-func (u *unpacker) Read(b []byte) (int, error) {
+func (u *limitedGzipReader) Read(b []byte) (int, error) {
 	if u.left <= 0 {
 		return 0, errTooLong
 	}
@@ -79,7 +79,7 @@ func (u *unpacker) Read(b []byte) (int, error) {
 func clientOptions() []connect.ClientOption {
 	return []connect.ClientOption{
 		connect.WithCodec(codec{name: "json"}),
-		connect.WithReadMaxBytes(mostAnswered),
+		connect.WithReadMaxBytes(maxResponseBytes),
 	}
 }
 

@@ -6,10 +6,10 @@ import (
 )
 
 // maxLag is how many entries a replica may lack and still count as up to date.
-const behind = 1000
+const maxLag = 1000
 
 // Follows reports whether the replica is current enough to take over the shard immediately.
-func (r Replica) Follows(sh *Shard) bool { return r.Applied+behind >= sh.Applied }
+func (r Replica) Follows(sh *Shard) bool { return r.Applied+maxLag >= sh.Applied }
 
 // Needs returns why stopping node would delay mail, or "" if it would not. Each shard must keep a quorum of
 // live, up-to-date replicas, and a second zone if new mail must be stored in two.

@@ -48,5 +48,5 @@ func (c *Client) Rates(ctx context.Context, q RatesRequest) (*Rates, error) {
 
 // ResetRate clears rate limit counters and returns how many it cleared.
 func (c *Client) ResetRate(ctx context.Context, q RateResetRequest) (int, error) {
-	return count(call[Done](ctx, c, "RateReset", &q))
+	return affectedCount(call[Done](ctx, c, "RateReset", &q))
 }

@@ -9,27 +9,27 @@ import (
 // Within returns a client that calls h in the same process. Responses are buffered, so it cannot follow
 // events.
 func Within(h http.Handler) *Client {
-	return &Client{base: "http://node", http: &http.Client{Transport: within{h}}}
+	return &Client{base: "http://node", http: &http.Client{Transport: handlerTransport{h}}}
 }
 
 // handlerTransport is an http.RoundTripper that calls a handler directly.
-type within struct{ http.Handler }
+type handlerTransport struct{ http.Handler }
 
 // panicResponse is the response if the handler panics. A real server would close the connection, but here an
 // unrecovered panic would crash the node.
-const brokenOff = `{"code":"internal","message":"internal error; see the node's log for details"}`
+const panicResponse = `{"code":"internal","message":"internal error; see the node's log for details"}`
 
 // RoundTrip implements http.RoundTripper.
-func (w within) RoundTrip(r *http.Request) (*http.Response, error) {
+func (w handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}
-	a := answer{header: http.Header{}, status: http.StatusOK}
+	a := responseBuffer{header: http.Header{}, status: http.StatusOK}
 	func() {
 		defer func() {
 			if recover() != nil { // the handler's own wrapper has logged the panic
-				a = answer{header: http.Header{"Content-Type": {"application/json"}}, status: http.StatusInternalServerError}
-				a.body.WriteString(brokenOff)
+				a = responseBuffer{header: http.Header{"Content-Type": {"application/json"}}, status: http.StatusInternalServerError}
+				a.body.WriteString(panicResponse)
 			}
 		}()
 		w.ServeHTTP(&a, r)
@@ -42,12 +42,12 @@ func (w within) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // responseBuffer is a ResponseWriter that records the response.
-type answer struct {
+type responseBuffer struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
 }
 
-func (a *answer) Header() http.Header         { return a.header }
-func (a *answer) WriteHeader(status int)      { a.status = status }
-func (a *answer) Write(b []byte) (int, error) { return a.body.Write(b) }
+func (a *responseBuffer) Header() http.Header         { return a.header }
+func (a *responseBuffer) WriteHeader(status int)      { a.status = status }
+func (a *responseBuffer) Write(b []byte) (int, error) { return a.body.Write(b) }

@@ -16,40 +16,40 @@ import (
 )
 
 // messageAction is an operation that a user can apply to messages.
-type deed struct {
+type messageAction struct {
 	// verb is the button label, and done its past tense.
 	verb, done string
 	// effect explains what the action does and whether it can be undone.
-	means string
-	grave bool
+	effect      string
+	destructive bool
 	// needsReason makes a reason mandatory, and hint says who will read it.
-	why  bool
-	hint string
-	do   func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error
+	needsReason bool
+	hint        string
+	do          func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error
 }
 
 // messageActions maps the names used in URLs to actions.
-var deeds = map[string]deed{
+var messageActions = map[string]messageAction{
 	"retry": {
-		verb: "Retry", done: "Retried", means: "Delivery is attempted now. Delay warning and expiry times do not change. Mail for an unreachable server is sent once the server is back, and held mail stays on hold.",
+		verb: "Retry", done: "Retried", effect: "Delivery is attempted now. Delay warning and expiry times do not change. Mail for an unreachable server is sent once the server is back, and held mail stays on hold.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActRetry, id, f)
 		},
 	},
 	"hold": {
-		verb: "Hold", done: "Held", means: "Held mail stays in the queue until it is released. A delivery that is already in progress may still complete.", why: true, hint: "Other operators can read this later.",
+		verb: "Hold", done: "Held", effect: "Held mail stays in the queue until it is released. A delivery that is already in progress may still complete.", needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActHold, id, f)
 		},
 	},
 	"release": {
-		verb: "Release", done: "Released", means: "Delivery resumes. A message that was in doubt may be delivered twice.",
+		verb: "Release", done: "Released", effect: "Delivery resumes. A message that was in doubt may be delivered twice.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActRelease, id, f)
 		},
 	},
 	"reroute": {
-		verb: "Reroute", done: "Rerouted", means: "All remaining recipients are delivered through the hosts that you enter, regardless of the configured routers.", why: true, hint: "Other operators can read this later.",
+		verb: "Reroute", done: "Rerouted", effect: "All remaining recipients are delivered through the hosts that you enter, regardless of the configured routers.", needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			if _, err := c.Reroute(ctx, api.RerouteRequest{ID: id, Hosts: strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " ")), Why: f.Get("why")}); err != nil {
 				return err
@@ -58,9 +58,9 @@ var deeds = map[string]deed{
 		},
 	},
 	"edit": {
-		verb: "Edit recipients of", done: "Edited", means: "A replacement recipient is attempted immediately. Either all changes are applied or none is.", why: true, hint: "Other operators can read this later.",
+		verb: "Edit recipients of", done: "Edited", effect: "A replacement recipient is attempted immediately. Either all changes are applied or none is.", needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
-			q, err := wishes(id, f)
+			q, err := parseRecipientEdit(id, f)
 			if err != nil {
 				return err
 			}
@@ -68,14 +68,14 @@ var deeds = map[string]deed{
 		},
 	},
 	"bounce": {
-		verb: "Bounce", done: "Bounced", means: "The mail is returned to its sender with a bounce message. This cannot be undone.", grave: true, why: true, hint: "Senders see this text in the bounce message.",
+		verb: "Bounce", done: "Bounced", effect: "The mail is returned to its sender with a bounce message. This cannot be undone.", destructive: true, needsReason: true, hint: "Senders see this text in the bounce message.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			_, err := c.Bounce(ctx, api.BounceRequest{ID: id, Why: f.Get("why")})
 			return err
 		},
 	},
 	"remove": {
-		verb: "Remove", done: "Removed", means: "The mail is deleted from the queue without notifying its sender. This cannot be undone.", grave: true, why: true, hint: "Other operators can read this later.",
+		verb: "Remove", done: "Removed", effect: "The mail is deleted from the queue without notifying its sender. This cannot be undone.", destructive: true, needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActRemove, id, f)
 		},
@@ -83,7 +83,7 @@ var deeds = map[string]deed{
 }
 
 // actionOrder is the order in which actions are offered.
-var order = []string{"retry", "hold", "release", "reroute", "edit", "bounce", "remove"}
+var actionOrder = []string{"retry", "hold", "release", "reroute", "edit", "bounce", "remove"}
 
 // operate applies a queue action to one message, with the reason from the form.
 func operate(ctx context.Context, c *api.Client, act api.Act, id mail.MessageID, f url.Values) error {
@@ -93,9 +93,9 @@ func operate(ctx context.Context, c *api.Client, act api.Act, id mail.MessageID,
 
 // parseRecipientEdit builds an edit request by comparing the form's original and edited recipient lists. It
 // pairs removed and added addresses as replacements.
-func wishes(id mail.MessageID, f url.Values) (q api.EditRequest, err error) {
+func parseRecipientEdit(id mail.MessageID, f url.Values) (q api.EditRequest, err error) {
 	q = api.EditRequest{ID: id, Why: f.Get("why")}
-	before, after := lines(f.Get("before")), lines(f.Get("recipients"))
+	before, after := uniqueLines(f.Get("before")), uniqueLines(f.Get("recipients"))
 	q.Drop = slices.DeleteFunc(slices.Clone(before), func(a string) bool { return slices.Contains(after, a) })
 	q.Add = slices.DeleteFunc(after, func(a string) bool { return slices.Contains(before, a) })
 	both := min(len(q.Drop), len(q.Add))
@@ -110,7 +110,7 @@ func wishes(id mail.MessageID, f url.Values) (q api.EditRequest, err error) {
 }
 
 // uniqueLines returns the distinct nonempty lines of text, trimmed.
-func lines(text string) (all []string) {
+func uniqueLines(text string) (all []string) {
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" && !slices.Contains(all, line) {
 			all = append(all, line)
@@ -120,9 +120,9 @@ func lines(text string) (all []string) {
 }
 
 // actionButtons returns the buttons for the actions that apply to a queued message.
-func actsOn(m presenter.Message) (buttons []presenter.Button) {
-	for _, name := range order {
-		d := deeds[name]
+func actionButtons(m presenter.Message) (buttons []presenter.Button) {
+	for _, name := range actionOrder {
+		d := messageActions[name]
 		if m.Held && (name == "hold" || name == "retry") || !m.Held && name == "release" {
 			continue
 		}
@@ -134,18 +134,18 @@ func actsOn(m presenter.Message) (buttons []presenter.Button) {
 			buttons = append(buttons, presenter.Button{Name: "Retry now", To: "/act/retry", ID: string(m.ID)})
 			continue
 		}
-		buttons = append(buttons, presenter.Button{Name: text, Grave: d.grave, To: "/act/" + name + "?id=" + url.QueryEscape(string(m.ID))})
+		buttons = append(buttons, presenter.Button{Name: text, Grave: d.destructive, To: "/act/" + name + "?id=" + url.QueryEscape(string(m.ID))})
 	}
 	return buttons
 }
 
 // chooseAction serves the page that offers bulk actions for the results of a search.
-func (s *Server) choose(v *visit) (page, error) {
+func (s *Server) chooseAction(v *visit) (page, error) {
 	query := v.FormValue("q")
 	main := notice{Headline: presenter.Of("Choose an action for ", presenter.Those(query)), Notes: []presenter.Line{presenter.Of("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
-	for _, name := range order {
+	for _, name := range actionOrder {
 		if name != "edit" {
-			main.Acts = append(main.Acts, presenter.Button{Name: deeds[name].verb + "…", Grave: deeds[name].grave, To: "/act/" + name + "?q=" + url.QueryEscape(query)})
+			main.Acts = append(main.Acts, presenter.Button{Name: messageActions[name].verb + "…", Grave: messageActions[name].destructive, To: "/act/" + name + "?q=" + url.QueryEscape(query)})
 		}
 	}
 	main.Acts = append(main.Acts, presenter.Button{Name: "Back", To: presenter.SearchURL(query)})
@@ -153,10 +153,10 @@ func (s *Server) choose(v *visit) (page, error) {
 }
 
 // maxSelected is the maximum number of messages in one action. Their IDs are carried in the form.
-const mostAtOnce = 5000
+const maxSelected = 5000
 
 // selection is the set of messages that an action will apply to, as shown in its preview.
-type meant struct {
+type selection struct {
 	ids []string
 	// ended counts matches that have left the queue. more is set if the selection was cut off at maxSelected.
 	ended int
@@ -170,7 +170,7 @@ type meant struct {
 }
 
 // selectMessages finds the queued messages named by the request's ID or search query.
-func count(v *visit) (m meant, err error) {
+func selectMessages(v *visit) (m selection, err error) {
 	m.senders = map[string]int{}
 	if id := v.FormValue("id"); id != "" {
 		show, err := v.api.Show(v.Context(), api.ShowRequest{ID: mail.MessageID(id)})
@@ -201,7 +201,7 @@ func count(v *visit) (m meant, err error) {
 			case slices.Contains([]string{"delivered", "failed", "expired", "bounced", "removed"}, f.State):
 				m.ended++
 				continue
-			case len(m.ids) == mostAtOnce:
+			case len(m.ids) == maxSelected:
 				m.more = true
 				return m, nil
 			}
@@ -249,32 +249,32 @@ type field struct {
 }
 
 // previewAction serves the confirmation page of a message action.
-func (s *Server) preview(v *visit) (page, error) { return s.previewed(v, "") }
+func (s *Server) previewAction(v *visit) (page, error) { return s.actionForm(v, "") }
 
 // actionForm builds the confirmation page of a message action, with an optional error message.
-func (s *Server) previewed(v *visit, mistake string) (page, error) {
+func (s *Server) actionForm(v *visit, mistake string) (page, error) {
 	name := v.PathValue("act")
-	d, ok := deeds[name]
+	d, ok := messageActions[name]
 	if !ok {
 		return problem(http.StatusNotFound, "Unknown action"), nil
 	}
-	seen := seenNow()
-	m, err := count(v)
+	seen := openedAtField()
+	m, err := selectMessages(v)
 	switch {
-	case unanswered(v, err):
+	case isUnavailable(v, err):
 		return page{}, err
 	case err != nil:
 		return problem(http.StatusBadRequest, "Cannot select these messages", sentence(err.Error())), nil
 	}
 	n := uint64(len(m.ids))
-	back := within(cmp.Or(v.FormValue("back"), presenter.SearchURL(v.FormValue("q"))))
+	back := localPath(cmp.Or(v.FormValue("back"), presenter.SearchURL(v.FormValue("q"))))
 	if m.one != nil {
 		back = presenter.MessageURL(v.FormValue("id"))
 	}
 	what := presenter.Messages(n)
 	f := form{
-		Question: presenter.Of(d.verb, " ", what, "?"), Means: d.means, Mistake: mistake, To: "/act/" + name, Back: back, Leave: "Cancel", Grave: d.grave,
-		Button: d.verb + " " + what, Facts: facts(v, d, &m),
+		Question: presenter.Of(d.verb, " ", what, "?"), Means: d.effect, Mistake: mistake, To: "/act/" + name, Back: back, Leave: "Cancel", Grave: d.destructive,
+		Button: d.verb + " " + what, Facts: selectionFacts(v, d, &m),
 		Hidden: []field{{Name: "ids", Value: strings.Join(m.ids, " ")}, {Name: "back", Value: back}, seen},
 		Record: auditNotice(v),
 	}
@@ -286,15 +286,15 @@ func (s *Server) previewed(v *visit, mistake string) (page, error) {
 		}
 		return page{name: "act", title: d.verb, here: "Messages", main: f}, nil
 	}
-	f.Fields = fields(v, name, d, waiting(m.one))
+	f.Fields = actionFields(v, name, d, pendingRecipients(m.one))
 	if name == "edit" {
-		f.Hidden = append(f.Hidden, field{Name: "before", Value: waiting(m.one)})
+		f.Hidden = append(f.Hidden, field{Name: "before", Value: pendingRecipients(m.one)})
 	}
 	return page{name: "act", title: d.verb + " " + what, here: "Messages", query: v.FormValue("q"), main: f}, nil
 }
 
 // pendingRecipients returns a message's pending and held recipients, one per line.
-func waiting(show *api.Show) string {
+func pendingRecipients(show *api.Show) string {
 	var all []string
 	if show != nil && show.Message != nil {
 		for i := range show.Message.Recipients {
@@ -307,21 +307,21 @@ func waiting(show *api.Show) string {
 }
 
 // actionFields returns the input fields of an action's form. open lists the recipients that can be edited.
-func fields(v *visit, name string, d deed, open string) (all []field) {
+func actionFields(v *visit, name string, d messageAction, open string) (all []field) {
 	switch name {
 	case "reroute":
 		all = append(all, field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Leave this empty to restore normal routing.", Value: v.FormValue("hosts")})
 	case "edit":
 		all = append(all, field{Name: "recipients", Label: "Recipients", Hint: "The recipients that are still queued, one per line. You can change, add or remove addresses.", Long: true, Needed: true, Value: open})
 	}
-	if d.why {
+	if d.needsReason {
 		all = append(all, field{Name: "why", Label: "Reason", Hint: d.hint, Needed: true, Value: v.FormValue("why")})
 	}
 	return all
 }
 
 // selectionFacts describes the selected messages, and those that were skipped or not searched.
-func facts(v *visit, d deed, m *meant) (all []presenter.Fact) {
+func selectionFacts(v *visit, d messageAction, m *selection) (all []presenter.Fact) {
 	if m.one != nil && m.one.Message != nil && len(m.one.Message.Recipients) > 0 {
 		to := m.one.Message.Recipients
 		who := presenter.Of(presenter.Named(to[0].Address))

@@ -12,14 +12,14 @@ import (
 const (
 	// Limits on the search for spelling suggestions: its duration, and the messages and domains that it
 	// examines.
-	alikeTime     = time.Second
-	alikeMessages = 1000
-	alikeDomains  = 1000
+	suggestTimeout  = time.Second
+	suggestMessages = 1000
+	suggestDomains  = 1000
 )
 
 // suggestQueries returns variants of a query that found nothing, with its first address replaced by similar
 // addresses from the history.
-func (s *Server) alike(v *visit, query string) (found []string) {
+func (s *Server) suggestQueries(v *visit, query string) (found []string) {
 	words := strings.Fields(query)
 	for i, word := range words {
 		key, typed := "", word
@@ -30,12 +30,12 @@ func (s *Server) alike(v *visit, query string) (found []string) {
 		if !ok || name == "" || domain == "" {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(v.Context(), alikeTime)
+		ctx, cancel := context.WithTimeout(v.Context(), suggestTimeout)
 		defer cancel()
-		addresses := s.addresses(ctx, v, domain, "")
+		addresses := s.recentAddresses(ctx, v, domain, "")
 		if len(addresses) == 0 { // the typo may be in the domain
-			for _, other := range presenter.Alike(domain, s.domains(ctx, v)) {
-				addresses = append(addresses, s.addresses(ctx, v, other, "")...)
+			for _, other := range presenter.Alike(domain, s.recentDomains(ctx, v)) {
+				addresses = append(addresses, s.recentAddresses(ctx, v, other, "")...)
 			}
 		}
 		for _, other := range presenter.Alike(typed, addresses) {
@@ -48,10 +48,10 @@ func (s *Server) alike(v *visit, query string) (found []string) {
 }
 
 // suggestRecipients adds to m the addresses that resemble its unknown recipient and appear in delivered mail.
-func (s *Server) meant(v *visit, m *presenter.Message) {
-	found := later(s, v, "like "+m.Lost.Unknown, seldom, func(ctx context.Context) (*[]string, error) {
+func (s *Server) suggestRecipients(v *visit, m *presenter.Message) {
+	found := cached(s, v, "like "+m.Lost.Unknown, seldom, func(ctx context.Context) (*[]string, error) {
 		_, domain, _ := strings.Cut(m.Lost.Unknown, "@")
-		all := presenter.Alike(m.Lost.Unknown, s.addresses(ctx, v, domain, " is:delivered"))
+		all := presenter.Alike(m.Lost.Unknown, s.recentAddresses(ctx, v, domain, " is:delivered"))
 		return &all, nil
 	})
 	if found != nil {
@@ -61,8 +61,8 @@ func (s *Server) meant(v *visit, m *presenter.Message) {
 
 // recentAddresses returns the recipient addresses at a domain in the newest messages. more is appended to the
 // search query.
-func (s *Server) addresses(ctx context.Context, v *visit, domain, more string) (all []string) {
-	found, err := v.api.Search(ctx, api.SearchRequest{Query: presenter.Term("to", domain) + more, Limit: alikeMessages})
+func (s *Server) recentAddresses(ctx context.Context, v *visit, domain, more string) (all []string) {
+	found, err := v.api.Search(ctx, api.SearchRequest{Query: presenter.Term("to", domain) + more, Limit: suggestMessages})
 	if err != nil {
 		return nil
 	}
@@ -77,9 +77,9 @@ func (s *Server) addresses(ctx context.Context, v *visit, domain, more string) (
 }
 
 // recentDomains returns the recipient domains of the last week.
-func (s *Server) domains(ctx context.Context, v *visit) (all []string) {
+func (s *Server) recentDomains(ctx context.Context, v *visit) (all []string) {
 	since := api.Time{Time: v.clock.Now.AddDate(0, 0, -7)}
-	found, err := v.api.Outcomes(ctx, api.OutcomesRequest{Since: &since, Limit: alikeDomains})
+	found, err := v.api.Outcomes(ctx, api.OutcomesRequest{Since: &since, Limit: suggestDomains})
 	if err != nil {
 		return nil
 	}

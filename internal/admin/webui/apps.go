@@ -10,30 +10,30 @@ import (
 )
 
 // maxCountedApps is how many applications get mail counts on the list page.
-const mostCounted = 20
+const maxCountedApps = 20
 
 // appsPage lists the applications that send mail over HTTP.
-func (s *Server) apps(v *visit) (page, error) {
-	known, answered := s.known(v)
-	for i := range known[:min(len(known), mostCounted)] {
-		known[i].Mail = s.sent(v, known[i].Name)
+func (s *Server) appsPage(v *visit) (page, error) {
+	known, answered := s.listApps(v)
+	for i := range known[:min(len(known), maxCountedApps)] {
+		known[i].Mail = s.appMail(v, known[i].Name)
 	}
 	return page{name: "apps", title: "Applications", here: "Apps", main: presenter.AppsOf(v.clock, known, answered), live: true}, nil
 }
 
 // appPage shows one application's mail, webhooks and suppressions.
-func (s *Server) app(v *visit) (page, error) {
+func (s *Server) appPage(v *visit) (page, error) {
 	name := v.PathValue("name")
-	known, _ := s.known(v)
+	known, _ := s.listApps(v)
 	for i := range known {
 		if one := &known[i]; one.Name == name {
-			one.Mail = s.sent(v, name)
+			one.Mail = s.appMail(v, name)
 			main := struct {
 				presenter.App
 				// Lift is the URL for removing suppressions, or "" if the user lacks permission.
 				Lift string
 			}{App: presenter.AppOf(v.clock, one)}
-			if v.may() {
+			if v.canOperate() {
 				main.Lift = presenter.AppURL(name) + "/lift"
 			}
 			return page{name: "app", title: name, here: "Apps", main: main, live: true}, nil
@@ -43,7 +43,7 @@ func (s *Server) app(v *visit) (page, error) {
 }
 
 // liftSuppression removes an address from an application's suppression list.
-func (s *Server) lift(v *visit) (page, error) {
+func (s *Server) liftSuppression(v *visit) (page, error) {
 	name := v.PathValue("name")
 	if err := s.o.Unsuppress(v.Context(), name, strings.TrimSpace(v.PostFormValue("address")), v.who.Name); err != nil {
 		return page{}, err
@@ -52,8 +52,8 @@ func (s *Server) lift(v *visit) (page, error) {
 }
 
 // listApps returns the applications, and whether any node serves the HTTP API.
-func (s *Server) known(v *visit) (all []presenter.AppKnown, answered bool) {
-	ctx, cancel := context.WithTimeout(v.Context(), nodesTime)
+func (s *Server) listApps(v *visit) (all []presenter.AppKnown, answered bool) {
+	ctx, cancel := context.WithTimeout(v.Context(), nodesTimeout)
 	defer cancel()
 	found := s.o.Apps(ctx)
 	for _, a := range found {
@@ -63,8 +63,8 @@ func (s *Server) known(v *visit) (all []presenter.AppKnown, answered bool) {
 }
 
 // appMail returns the cached search for an application's mail of the last day, or nil if it is not available.
-func (s *Server) sent(v *visit, name string) *api.Search {
-	return later(s, v, "sent "+name, seldom, func(ctx context.Context) (*api.Search, error) {
+func (s *Server) appMail(v *visit, name string) *api.Search {
+	return cached(s, v, "sent "+name, seldom, func(ctx context.Context) (*api.Search, error) {
 		return v.api.Search(ctx, api.SearchRequest{Query: "app:" + name + " since:1d", Limit: 1000})
 	})
 }

@@ -18,10 +18,10 @@ import (
 const (
 	// forecastTimeout limits an impact preview. forecastRetention is how long its configuration can be pushed
 	// afterward.
-	forecastTime = time.Hour
-	forecastKept = time.Hour
+	forecastTimeout   = time.Hour
+	forecastRetention = time.Hour
 	// pushTimeout limits a push, during which the nodes may validate large tables.
-	pushTime = 50 * time.Second
+	pushTimeout = 50 * time.Second
 )
 
 // forecasts holds the latest impact preview on this node. Only its author may see it, because a configuration
@@ -48,21 +48,21 @@ func (all *forecasts) get(id, by string) *forecast {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	f := all.last
-	if f == nil || f.id != id || f.by != by || !f.ended.IsZero() && time.Since(f.ended) > forecastKept {
+	if f == nil || f.id != id || f.by != by || !f.ended.IsZero() && time.Since(f.ended) > forecastRetention {
 		return nil
 	}
 	return new(*f)
 }
 
 // withLock calls f while holding the mutex.
-func (all *forecasts) change(f func()) {
+func (all *forecasts) withLock(f func()) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	f()
 }
 
 // newestConfigNumber returns the number of the latest pushed configuration, or 0 if there is none.
-func newest(status *api.Status) uint64 {
+func newestConfigNumber(status *api.Status) uint64 {
 	if n := len(status.Configurations); n > 0 {
 		return status.Configurations[n-1].Number
 	}
@@ -70,7 +70,7 @@ func newest(status *api.Status) uint64 {
 }
 
 // configPage lists the pushed configurations and offers a form for a new one.
-func (s *Server) config(v *visit) (page, error) {
+func (s *Server) configPage(v *visit) (page, error) {
 	status, err := v.api.Status(v.Context())
 	if err != nil {
 		return page{}, err
@@ -90,10 +90,10 @@ func (s *Server) beginForecast(v *visit) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	ctx, cancel := s.lasting(v, forecastTime)
-	f := &forecast{id: strings.ToLower(rand.Text()), by: v.who.Name, text: text, base: newest(status), cancel: cancel}
+	ctx, cancel := s.backgroundContext(v, forecastTimeout)
+	f := &forecast{id: strings.ToLower(rand.Text()), by: v.who.Name, text: text, base: newestConfigNumber(status), cancel: cancel}
 	var other *forecast
-	s.forecasts.change(func() {
+	s.forecasts.withLock(func() {
 		if other = s.forecasts.last; other == nil || !other.ended.IsZero() {
 			s.forecasts.last, other = f, nil
 		}
@@ -107,13 +107,13 @@ func (s *Server) beginForecast(v *visit) (page, error) {
 	}
 	s.o.Log.Info("operator", "method", "/v1/ConfigurationForecast", "by", v.who.Name)
 	q, over := api.ForecastRequest{Text: text, Since: api.Time{Time: v.clock.Now.Add(-back)}}, make(chan struct{})
-	if s.works.begin(&Work{Act: "forecast", Over: true}, func() { defer close(over); s.runForecast(ctx, f, q) }) == "" {
+	if s.works.start(&Work{Act: "forecast", Over: true}, func() { defer close(over); s.runForecast(ctx, f, q) }) == "" {
 		cancel()
 		return problem(http.StatusServiceUnavailable, "This node is shutting down", "Open this page on another node."), nil
 	}
 	select {
 	case <-over:
-	case <-time.After(workSoon):
+	case <-time.After(workWait):
 	}
 	return page{to: "/config/try/" + f.id}, nil
 }
@@ -125,24 +125,24 @@ func (s *Server) runForecast(ctx context.Context, f *forecast, q api.ForecastReq
 	err := errors.New("internal error; see the node’s log for details")
 	_ = panics.Try(s.o.Log, "configuration preview", func() {
 		result, err = s.o.Forecast(ctx, q, func(p *api.ForecastPart) error {
-			s.forecasts.change(func() { f.reached = p.Reached.Time })
+			s.forecasts.withLock(func() { f.reached = p.Reached.Time })
 			return nil
 		})
 	})
-	s.forecasts.change(func() { f.result, f.err, f.ended = result, err, time.Now() })
+	s.forecasts.withLock(func() { f.result, f.err, f.ended = result, err, time.Now() })
 }
 
 // forecastNotFound returns the error page for an unknown or expired preview.
-func forgottenForecast() page {
+func forecastNotFound() page {
 	return problem(http.StatusNotFound, "Preview not found", "Each node keeps only its latest preview, for one hour, and shows it only to the user who started it. Submit the configuration again.")
 }
 
 // forecastPage shows the progress of an impact preview, or its result.
-func (s *Server) forecast(v *visit) (page, error) {
+func (s *Server) forecastPage(v *visit) (page, error) {
 	f := s.forecasts.get(v.PathValue("id"), v.who.Name)
 	switch {
 	case f == nil:
-		return forgottenForecast(), nil
+		return forecastNotFound(), nil
 	case f.err != nil:
 		lines := strings.Split(strings.ReplaceAll(f.err.Error(), "pushed:", "line "), "\n")
 		main := presenter.Forecast{Headline: presenter.Of("Cannot preview this configuration"), Notes: append(lines, "Go back, correct the configuration and submit it again.")}
@@ -160,20 +160,20 @@ func (s *Server) forecast(v *visit) (page, error) {
 }
 
 // pushConfig pushes a previewed configuration, unless another has been pushed since the preview started.
-func (s *Server) push(v *visit) (page, error) {
+func (s *Server) pushConfig(v *visit) (page, error) {
 	f := s.forecasts.get(v.PathValue("id"), v.who.Name)
 	if f == nil || f.result == nil {
-		return forgottenForecast(), nil
+		return forecastNotFound(), nil
 	}
-	ctx, cancel := s.lasting(v, pushTime)
+	ctx, cancel := s.backgroundContext(v, pushTimeout)
 	defer cancel()
 	status, err := v.api.Status(ctx)
 	if err != nil {
 		return page{}, err
 	}
-	if newest(status) != f.base {
+	if newestConfigNumber(status) != f.base {
 		return problem(http.StatusConflict, "The configuration has changed",
-			fmt.Sprintf("Configuration %d was pushed after you started this preview.", newest(status)), "Your configuration was not pushed. Review the newer one, then preview yours again."), nil
+			fmt.Sprintf("Configuration %d was pushed after you started this preview.", newestConfigNumber(status)), "Your configuration was not pushed. Review the newer one, then preview yours again."), nil
 	}
 	within, _ := time.ParseDuration(v.PostFormValue("confirm")) // without a duration, no confirmation is required
 	done, err := v.api.Push(ctx, api.PushRequest{Text: f.text, ConfirmSeconds: int64(within / time.Second)})
@@ -181,7 +181,7 @@ func (s *Server) push(v *visit) (page, error) {
 		return page{}, err
 	}
 	if done.Pushed.Number != 0 {
-		s.slow.forget()
+		s.cache.invalidate()
 		return page{to: "/config"}, nil
 	}
 	var said []string
@@ -196,7 +196,7 @@ func (s *Server) push(v *visit) (page, error) {
 }
 
 // confirmConfig confirms or rolls back a pushed configuration.
-func (s *Server) confirm(v *visit) (page, error) {
+func (s *Server) confirmConfig(v *visit) (page, error) {
 	q := api.ConfirmRequest{Back: v.PostFormValue("back") != ""}
 	if _, err := fmt.Sscan(v.PostFormValue("number"), &q.Number); err != nil {
 		return noSuchPage(), nil
@@ -204,6 +204,6 @@ func (s *Server) confirm(v *visit) (page, error) {
 	if _, err := v.api.Confirm(v.Context(), q); err != nil {
 		return page{}, err
 	}
-	s.slow.forget()
+	s.cache.invalidate()
 	return page{to: "/config"}, nil
 }

@@ -14,18 +14,18 @@ import (
 )
 
 // maxExportRows is the maximum number of messages or rejections in an export.
-const mostSaved = 10_000
+const maxExportRows = 10_000
 
 // exportCSV writes the results of a search as a CSV download. Rows that start with "incomplete" mark missing
 // results.
-func (s *Server) csv(v *visit) {
+func (s *Server) exportCSV(v *visit) {
 	query := v.FormValue("q")
 	s.o.Log.InfoContext(v.Context(), "search", "by", v.who.Name, "query", query, "form", "csv")
 	ask := api.SearchRequest{Query: query, Limit: 1000, Zone: v.clock.Zone.String()}
 	found, err := v.api.Search(v.Context(), ask)
 	switch {
-	case unanswered(v, err):
-		s.write(v, failed(v, err))
+	case isUnavailable(v, err):
+		s.writePage(v, errorPage(v, err))
 		return
 	case err != nil:
 		http.Error(v.w, sentence(err.Error()), http.StatusBadRequest)
@@ -40,13 +40,13 @@ func (s *Server) csv(v *visit) {
 	out := csv.NewWriter(v.w)
 	defer out.Flush()
 	if found.OnlyRefused {
-		saveRefusals(v, out, ask)
+		exportRefusals(v, out, ask)
 		return
 	}
 	_ = out.Write([]string{"id", "accepted", "state", "from", "to", "recipients", "subject", "host", "reply", "next"})
 	for rows := 0; ; {
 		for i := range found.Messages {
-			_ = out.Write(record(v, &found.Messages[i]))
+			_ = out.Write(messageRow(v, &found.Messages[i]))
 		}
 		for _, missing := range found.Missing {
 			_ = out.Write([]string{"incomplete", cell(missing)})
@@ -55,8 +55,8 @@ func (s *Server) csv(v *visit) {
 		switch {
 		case ask.Cursor == "":
 			return
-		case rows >= mostSaved:
-			_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d messages", mostSaved)})
+		case rows >= maxExportRows:
+			_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d messages", maxExportRows)})
 			return
 		}
 		if found, err = v.api.Search(v.Context(), ask); err != nil {
@@ -67,9 +67,9 @@ func (s *Server) csv(v *visit) {
 }
 
 // exportRefusals writes the rejections that match a search as CSV rows.
-func saveRefusals(v *visit, out *csv.Writer, ask api.SearchRequest) {
+func exportRefusals(v *visit, out *csv.Writer, ask api.SearchRequest) {
 	_ = out.Write([]string{"refused", "times", "node", "stage", "client", "client_name", "helo", "login", "from", "to", "rule", "reply"})
-	for rows := 0; rows < mostSaved; {
+	for rows := 0; rows < maxExportRows; {
 		found, err := v.api.Refusals(v.Context(), ask)
 		if err != nil {
 			_ = out.Write([]string{"incomplete", cell(err.Error())})
@@ -90,11 +90,11 @@ func saveRefusals(v *visit, out *csv.Writer, ask api.SearchRequest) {
 			return
 		}
 	}
-	_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d rejections", mostSaved)})
+	_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d rejections", maxExportRows)})
 }
 
 // messageRow returns the CSV row of a message.
-func record(v *visit, m *api.Found) []string {
+func messageRow(v *visit, m *api.Found) []string {
 	next := ""
 	if m.Next != nil {
 		next = m.Next.In(v.clock.Zone).Format(time.RFC3339)

@@ -64,7 +64,7 @@ func TestTheFirstPageDoesNotWaitForOthers(t *testing.T) {
 			w.Header().Set("Content-Type", "application/json")
 			_, _ = w.Write([]byte(`{"nodes":[{"name":"n1","alive":true,"version":"v` + strconv.FormatInt(version.Add(1), 10) + `"}]}`))
 		}, nil)
-		defer v.slow.wait()
+		defer v.cache.shutdown()
 		open := func(least, most time.Duration) string {
 			t.Helper()
 			began := time.Now()
@@ -94,17 +94,17 @@ func TestNothingOldIsShownAfterAStop(t *testing.T) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
 	}, nil)
-	defer v.slow.wait()
+	defer v.cache.shutdown()
 	v.open("/")
 	r := httptest.NewRequest(http.MethodPost, "/node/n1/stop", nil)
 	r.SetPathValue("name", "n1")
-	if _, err := v.stop(&visit{Request: r, api: v.o.As("lena", access.Operate)}); err != nil {
+	if _, err := v.stopNode(&visit{Request: r, api: v.o.As("lena", access.Operate)}); err != nil {
 		t.Fatal(err)
 	}
-	v.slow.mu.Lock()
-	defer v.slow.mu.Unlock()
-	if len(v.slow.by) > 0 {
-		t.Errorf("%d answers are remembered", len(v.slow.by))
+	v.cache.mu.Lock()
+	defer v.cache.mu.Unlock()
+	if len(v.cache.entries) > 0 {
+		t.Errorf("%d answers are remembered", len(v.cache.entries))
 	}
 }
 
@@ -112,11 +112,11 @@ func TestNothingOldIsShownAfterAStop(t *testing.T) {
 func TestAnAnswerOutlivesAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := visiting(t, access.Look, func(http.ResponseWriter, *http.Request) {}, nil)
-		defer v.slow.wait()
+		defer v.cache.shutdown()
 		visit := &visit{Request: httptest.NewRequest(http.MethodGet, "/", nil)}
 		fails := false
 		ask := func() *int {
-			return later(v.Server, visit, "x", often, func(context.Context) (*int, error) {
+			return cached(v.Server, visit, "x", often, func(context.Context) (*int, error) {
 				if fails {
 					return nil, errors.New("no leader")
 				}
@@ -143,17 +143,17 @@ func TestAnAnswerOutlivesAFailure(t *testing.T) {
 // A fault of the program on a page, in what it asks, or in an act ends that alone.
 func TestAPanicEndsItsPageAlone(t *testing.T) {
 	v := visiting(t, access.Operate, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
-	defer v.slow.wait()
-	defer v.works.wait()
+	defer v.cache.shutdown()
+	defer v.works.shutdown()
 	for path, want := range map[string]string{"/apps": "Internal error", "/cluster": "internal error", "/": "is not responding"} {
 		if w := v.open(path); !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)
 		}
 	}
 	work, over := &Work{Act: "retry", Left: map[string]int{}}, make(chan struct{})
-	v.works.begin(work, func() {
+	v.works.start(work, func() {
 		defer close(over)
-		v.work(&visit{Request: httptest.NewRequest(http.MethodPost, "/", nil)}, deeds["retry"], work, []string{"06h9agcppr01frnsjry9"})
+		v.runAction(&visit{Request: httptest.NewRequest(http.MethodPost, "/", nil)}, messageActions["retry"], work, []string{"06h9agcppr01frnsjry9"})
 	})
 	<-over
 	if work.Left[errBroken.Error()] != 1 || !work.Over {
@@ -171,7 +171,7 @@ func TestWhichMailIsSuspended(t *testing.T) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
 	}, host)
-	defer v.slow.wait()
+	defer v.cache.shutdown()
 	for name, want := range map[string]string{
 		"campus.example": "domain site", "mx1.campus.example": "site domain", "192.0.2.14": "", "mx1.campus.example:25%20smtp%20try": "", "discard": "", "corp": "domain site",
 	} {

@@ -13,20 +13,20 @@ import (
 const (
 	// liveInterval is how often an open page is rendered again. maxStreamAge limits one stream, after which
 	// the browser reconnects.
-	again  = 2 * time.Second
-	atMost = time.Hour
+	liveInterval = 2 * time.Second
+	maxStreamAge = time.Hour
 )
 
 // streamUpdates keeps an open page current with server-sent events: its main content whenever that changes,
 // and the time of each update.
-func (s *Server) live(w http.ResponseWriter, r *http.Request) {
-	at, err := url.Parse(within(r.FormValue("page")))
+func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
+	at, err := url.Parse(localPath(r.FormValue("page")))
 	who := s.o.Door.Who(r)
 	if err != nil || who.Role == "" {
 		http.Error(w, "not logged in", http.StatusUnauthorized)
 		return
 	}
-	leave, ok := s.each.Enter(who.Name)
+	leave, ok := s.perUser.Enter(who.Name)
 	if !ok {
 		w.Header().Set("Retry-After", "60")
 		http.Error(w, "live updates are unavailable because you have too many pages open", http.StatusServiceUnavailable)
@@ -50,11 +50,11 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 		_, err := fmt.Fprintf(w, "event: %s\ndata: %s\n\n", event, data)
 		return err == nil && out.Flush() == nil
 	}
-	tick := time.NewTicker(again)
+	tick := time.NewTicker(liveInterval)
 	defer tick.Stop()
-	over := time.After(atMost)
+	over := time.After(maxStreamAge)
 	for last := []byte(nil); ; {
-		now, known := s.part(r, at)
+		now, known := s.renderMain(r, at)
 		if !known {
 			tell("over", "")
 			return
@@ -88,7 +88,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 
 // renderMain renders the main content of the page at the given URL for the user of r. known is false if the
 // session has ended.
-func (s *Server) part(r *http.Request, at *url.URL) (part []byte, known bool) {
+func (s *Server) renderMain(r *http.Request, at *url.URL) (part []byte, known bool) {
 	if s.o.Door.Who(r).Role == "" {
 		return nil, false
 	}
@@ -96,13 +96,13 @@ func (s *Server) part(r *http.Request, at *url.URL) (part []byte, known bool) {
 	inner := r.Clone(ctx)
 	inner.Method, inner.URL, inner.RequestURI, inner.Form, inner.PostForm = http.MethodGet, at, at.RequestURI(), nil, nil
 	inner.Header.Del("Sec-Fetch-Site")
-	s.pages.ServeHTTP(nowhere{http.Header{}}, inner)
+	s.pages.ServeHTTP(discardWriter{http.Header{}}, inner)
 	return part, true
 }
 
 // discardWriter is a ResponseWriter that discards its output.
-type nowhere struct{ header http.Header }
+type discardWriter struct{ header http.Header }
 
-func (n nowhere) Header() http.Header         { return n.header }
-func (n nowhere) WriteHeader(int)             {}
-func (n nowhere) Write(b []byte) (int, error) { return len(b), nil }
+func (n discardWriter) Header() http.Header         { return n.header }
+func (n discardWriter) WriteHeader(int)             {}
+func (n discardWriter) Write(b []byte) (int, error) { return len(b), nil }

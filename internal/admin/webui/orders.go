@@ -12,17 +12,17 @@ import (
 )
 
 // durationChoices are the durations offered for a suspension or routing override.
-var lasts = []field{{Name: "Until canceled", Value: "0"}, {Name: "1 hour", Value: "1h"}, {Name: "4 hours", Value: "4h"}, {Name: "1 day", Value: "24h"}}
+var durationChoices = []field{{Name: "Until canceled", Value: "0"}, {Name: "1 hour", Value: "1h"}, {Name: "4 hours", Value: "4h"}, {Name: "1 day", Value: "24h"}}
 
 // orderTarget identifies the mail that a suspension applies to.
-type ordered struct{ subject, name string }
+type orderTarget struct{ subject, name string }
 
 // subjects maps the subjects other than "site" to the words that introduce their names.
 var subjects = map[string]string{"login": "from user ", "sender": "from ", "domain": "to "}
 
 // parseOrderTarget reads the target of a suspension from the request. ok is false if its subject is unknown.
-func about(v *visit) (o ordered, ok bool) {
-	o = ordered{v.PathValue("subject"), v.PathValue("name")}
+func parseOrderTarget(v *visit) (o orderTarget, ok bool) {
+	o = orderTarget{v.PathValue("subject"), v.PathValue("name")}
 	if o.subject != "" {
 		return o, subjects[o.subject] != ""
 	}
@@ -35,13 +35,13 @@ func about(v *visit) (o ordered, ok bool) {
 
 // scopeChoices returns the possible scopes for suspending a name, most likely first: mail addressed to that
 // domain, or all mail sent through that host.
-func (s *Server) meanings(v *visit, name string) []field {
+func (s *Server) scopeChoices(v *visit, name string) []field {
 	host := field{Name: "All mail sent through this host", Value: "site"}
 	domain := field{Name: "All mail addressed to this domain", Value: "domain"}
 	if _, err := netip.ParseAddr(name); err == nil || strings.ContainsAny(name, " :") {
 		return []field{host} // cannot be a domain
 	}
-	known := s.everywhere(v, name).Known()
+	known := s.sitesByNode(v, name).Known()
 	if known && !strings.Contains(name, ".") {
 		return []field{host} // a transport or a local host name
 	}
@@ -53,12 +53,12 @@ func (s *Server) meanings(v *visit, name string) []field {
 }
 
 // describe returns a phrase such as "mail from user NAME".
-func (o ordered) describe() presenter.Line {
+func (o orderTarget) describe() presenter.Line {
 	return presenter.Of("mail ", cmp.Or(subjects[o.subject], "to "), presenter.Named(o.name))
 }
 
 // pageURL returns the path of the page that shows the suspension.
-func (o ordered) page() string {
+func (o orderTarget) pageURL() string {
 	if o.subject == "site" || o.subject == "domain" {
 		return presenter.SiteURL(o.name)
 	}
@@ -67,19 +67,19 @@ func (o ordered) page() string {
 
 // previewOrder serves the confirmation page for suspending or resuming mail.
 func (s *Server) previewOrder(v *visit) (page, error) {
-	o, ok := about(v)
+	o, ok := parseOrderTarget(v)
 	ends := v.PathValue("order") == "resume"
 	if !ok || !ends && v.PathValue("order") != "suspend" {
 		return noSuchPage(), nil
 	}
 	f := form{
 		Question: presenter.Of("Suspend ", o.describe(), "?"), Means: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
-		Hidden: []field{seenNow()}, To: v.URL.EscapedPath(), Back: o.page(), Leave: "Cancel", Button: "Suspend " + o.describe().String(),
-		Fields: []field{{Name: "for", Label: "Duration", Choices: lasts}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true}},
+		Hidden: []field{openedAtField()}, To: v.URL.EscapedPath(), Back: o.pageURL(), Leave: "Cancel", Button: "Suspend " + o.describe().String(),
+		Fields: []field{{Name: "for", Label: "Duration", Choices: durationChoices}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true}},
 		Record: auditNotice(v),
 	}
 	if choices := []field(nil); o.subject == "site" && !ends {
-		if choices = s.meanings(v, o.name); len(choices) > 1 {
+		if choices = s.scopeChoices(v, o.name); len(choices) > 1 {
 			f.Fields = append([]field{{Name: "of", Label: "Scope", Choices: choices}}, f.Fields...)
 		}
 	}
@@ -91,10 +91,10 @@ func (s *Server) previewOrder(v *visit) (page, error) {
 }
 
 // submitOrder suspends or resumes mail, unless another operator has suspended it since the form was opened.
-func (s *Server) order(v *visit) (page, error) {
-	o, ok := about(v)
+func (s *Server) submitOrder(v *visit) (page, error) {
+	o, ok := parseOrderTarget(v)
 	q := api.OrderRequest{Subject: o.subject, Name: o.name, Why: v.PostFormValue("why")}
-	switch newer := s.orderedSince(v, o); {
+	switch newer := s.conflictingOrder(v, o); {
 	case !ok:
 		return noSuchPage(), nil
 	case newer != nil:
@@ -122,8 +122,8 @@ func (s *Server) order(v *visit) (page, error) {
 	if _, err := v.api.Order(v.Context(), q); err != nil {
 		return page{}, err
 	}
-	s.slow.forget()
-	return page{to: o.page()}, nil
+	s.cache.invalidate()
+	return page{to: o.pageURL()}, nil
 }
 
 // previewStop serves the confirmation page for stopping a node.
@@ -154,10 +154,10 @@ func (s *Server) previewStop(v *visit) (page, error) {
 }
 
 // stopNode tells a node to drain and exit.
-func (s *Server) stop(v *visit) (page, error) {
+func (s *Server) stopNode(v *visit) (page, error) {
 	if err := v.api.Drain(v.Context(), v.PathValue("name"), false); err != nil {
 		return page{}, err
 	}
-	s.slow.forget()
+	s.cache.invalidate()
 	return page{to: "/cluster"}, nil
 }

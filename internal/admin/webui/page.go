@@ -24,14 +24,14 @@ type visit struct {
 	clock presenter.Clock
 	w     http.ResponseWriter
 	// prefetch marks an internal request that warms the cache for the next page.
-	ahead bool
+	prefetch bool
 }
 
 // canOperate reports whether the user has at least the operator role.
-func (v *visit) may() bool { return v.who.May(access.Operate) }
+func (v *visit) canOperate() bool { return v.who.May(access.Operate) }
 
 // isLiveUpdate reports whether the request renders an update for a page that is already open.
-func (v *visit) follows() bool { return v.Context().Value(partKey{}) != nil }
+func (v *visit) isLiveUpdate() bool { return v.Context().Value(partKey{}) != nil }
 
 // page is the result of a page handler.
 type page struct {
@@ -54,26 +54,26 @@ type page struct {
 }
 
 // pageTimeout limits the queries of one page.
-const patience = 10 * time.Second
+const pageTimeout = 10 * time.Second
 
 // handler serves a request from an authorized user.
 type handler func(v *visit)
 
 // requireRole wraps next so that only users with the role reach it. Others get the login page or a permission
 // error.
-func (s *Server) guarded(role string, next handler) http.Handler {
+func (s *Server) requireRole(role string, next handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		who := s.o.Door.Who(r)
 		switch {
 		case who.Role == "":
-			s.stranger(w, r, who)
+			s.serveUnauthenticated(w, r, who)
 			return
 		case !who.May(role):
 			v := &visit{Request: r, who: who, clock: clockOf(r), w: w}
-			s.write(v, problem(http.StatusForbidden, "Permission denied", "This page requires the "+does[role]+" role. Your role is "+does[who.Role]+"."))
+			s.writePage(v, problem(http.StatusForbidden, "Permission denied", "This page requires the "+roleNames[role]+" role. Your role is "+roleNames[who.Role]+"."))
 			return
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), patience)
+		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 		defer cancel()
 		next(&visit{Request: r.WithContext(ctx), who: who, api: s.o.As(who.Name, who.Role), clock: clockOf(r), w: w})
 	})
@@ -84,13 +84,13 @@ type partKey struct{}
 
 // pageHandler adapts f to an HTTP handler that checks the role, turns errors and panics into error pages, and
 // renders the whole page or only its main content.
-func (s *Server) page(role string, f func(*visit) (page, error)) http.Handler {
-	return s.guarded(role, func(v *visit) {
+func (s *Server) pageHandler(role string, f func(*visit) (page, error)) http.Handler {
+	return s.requireRole(role, func(v *visit) {
 		var p page
 		if panics.Try(s.o.Log, v.URL.Path, func() {
 			var err error
 			if p, err = f(v); err != nil {
-				p = failed(v, err)
+				p = errorPage(v, err)
 			}
 		}) != nil {
 			p = problem(http.StatusInternalServerError, "Internal error", "This page failed because of a bug. See the log of "+s.o.Node+" for details. Mail delivery is not affected.")
@@ -105,19 +105,19 @@ func (s *Server) page(role string, f func(*visit) (page, error)) http.Handler {
 			http.Redirect(v.w, v.Request, p.to, http.StatusSeeOther)
 			return
 		}
-		s.write(v, p)
+		s.writePage(v, p)
 	})
 }
 
 // isUnavailable reports whether err means that the cluster did not respond, as opposed to rejecting the
 // request.
-func unanswered(v *visit, err error) bool {
+func isUnavailable(v *visit, err error) bool {
 	return err != nil && (errors.Is(err, api.ErrNoMajority) || v.Context().Err() != nil)
 }
 
 // errorPage returns the page for a failed API call.
-func failed(v *visit, err error) page {
-	if unanswered(v, err) {
+func errorPage(v *visit, err error) page {
+	if isUnavailable(v, err) {
 		return problem(http.StatusServiceUnavailable, "The cluster is not responding", err.Error(), "Check the Cluster page for the cause, or try again in a moment.")
 	}
 	return problem(http.StatusBadGateway, "The request failed", err.Error())
@@ -141,12 +141,12 @@ type notice struct {
 }
 
 // roleNames maps the stored value of a role to the name that users see.
-var does = map[string]string{access.Look: "viewer", access.Operate: "operator", access.Administer: "admin"}
+var roleNames = map[string]string{access.Look: "viewer", access.Operate: "operator", access.Administer: "admin"}
 
 // writePage renders p with the navigation and footer, and writes it to the client.
-func (s *Server) write(v *visit, p page) {
+func (s *Server) writePage(v *visit, p page) {
 	f := templates.Frame{
-		Title: p.title, Who: v.who.Name, Does: does[v.who.Role], CanLeave: v.who.Leaves, Query: p.query, Ready: p.ready,
+		Title: p.title, Who: v.who.Name, Does: roleNames[v.who.Role], CanLeave: v.who.Leaves, Query: p.query, Ready: p.ready,
 		Zone: v.clock.Zone.String(), AsOf: v.clock.Exactly(v.clock.Now), Zoned: v.clock.Called(), Node: s.o.Node, Main: p.main, Again: templates.Again{Soon: p.going},
 	}
 	f.Pages = []templates.Page{
@@ -169,11 +169,11 @@ func (s *Server) write(v *visit, p page) {
 	}
 	slices.SortFunc(f.Elsewhere, func(a, b templates.Page) int { return strings.Compare(a.Name, b.Name) })
 	v.w.Header().Set("Content-Security-Policy", strings.Replace(policy, "connect-src 'self'", connects, 1))
-	s.send(v.w, p.name, p.status, f)
+	s.render(v.w, p.name, p.status, f)
 }
 
 // render executes the named template and writes the result. A status of 0 means 200.
-func (s *Server) send(w http.ResponseWriter, name string, status int, f templates.Frame) {
+func (s *Server) render(w http.ResponseWriter, name string, status int, f templates.Frame) {
 	text, err := s.book.Whole(name, f)
 	if err != nil {
 		s.o.Log.Error("failed to render web UI page", "page", name, "error", err)

@@ -11,12 +11,12 @@ import (
 )
 
 // overviewPage shows whether mail is flowing and what needs attention.
-func (s *Server) overview(v *visit) (page, error) {
-	return page{name: "overview", title: "Overview", here: "Overview", main: presenter.OverviewOf(v.clock, s.first(v)), live: true, ready: true}, nil
+func (s *Server) overviewPage(v *visit) (page, error) {
+	return page{name: "overview", title: "Overview", here: "Overview", main: presenter.OverviewOf(v.clock, s.overviewData(v)), live: true, ready: true}, nil
 }
 
 // messagesPage shows the search form, and the messages and rejections that match its query.
-func (s *Server) messages(v *visit) (page, error) {
+func (s *Server) messagesPage(v *visit) (page, error) {
 	query := strings.TrimSpace(v.FormValue("q"))
 	if query != "" {
 		s.o.Log.InfoContext(v.Context(), "search", "by", v.who.Name, "query", query)
@@ -29,7 +29,7 @@ func (s *Server) messages(v *visit) (page, error) {
 	ask := api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: 100, Zone: v.clock.Zone.String()}
 	found, err := v.api.Search(v.Context(), ask)
 	switch {
-	case unanswered(v, err):
+	case isUnavailable(v, err):
 		return p, err
 	case err != nil:
 		p.status, p.main = http.StatusBadRequest, presenter.Unsearched("Invalid search", sentence(err.Error()))
@@ -42,10 +42,10 @@ func (s *Server) messages(v *visit) (page, error) {
 		}
 		return p, err
 	}
-	if len(found.Messages) == 1 && found.Cursor == "" && isID(query, found.Messages[0].ID) {
+	if len(found.Messages) == 1 && found.Cursor == "" && isIDQuery(query, found.Messages[0].ID) {
 		return page{to: presenter.MessageURL(string(found.Messages[0].ID))}, nil
 	}
-	main := presenter.FoundOf(v.clock, query, found, v.may())
+	main := presenter.FoundOf(v.clock, query, found, v.canOperate())
 	if ask.Limit = fewRefusals; ask.Cursor == "" {
 		refused, err := v.api.Refusals(v.Context(), ask)
 		if err != nil {
@@ -54,7 +54,7 @@ func (s *Server) messages(v *visit) (page, error) {
 		main.Beside(v.clock, query, refused)
 	}
 	if len(found.Messages)+len(main.Refused.Rows) == 0 && found.Cursor == "" {
-		main.Meant(s.alike(v, query))
+		main.Meant(s.suggestQueries(v, query))
 	}
 	p.main = main
 	return p, nil
@@ -64,12 +64,12 @@ func (s *Server) messages(v *visit) (page, error) {
 const fewRefusals = 5
 
 // isIDQuery reports whether query is the queue ID id or a Message-ID. Its only match is then opened directly.
-func isID(query string, id mail.MessageID) bool {
+func isIDQuery(query string, id mail.MessageID) bool {
 	return strings.EqualFold(query, string(id)) || strings.HasPrefix(query, "<") && strings.HasSuffix(query, ">")
 }
 
 // messagePage shows one message's state, timeline and available actions.
-func (s *Server) message(v *visit) (page, error) {
+func (s *Server) messagePage(v *visit) (page, error) {
 	id, err := mail.ParseMessageID(v.PathValue("id"))
 	if err != nil {
 		return problem(http.StatusNotFound, "Invalid queue ID", err.Error()), nil
@@ -89,22 +89,22 @@ func (s *Server) message(v *visit) (page, error) {
 		Acts []presenter.Button
 	}{Message: m}
 	if m.Open {
-		s.route(v, &main.Message)
+		s.addRouteFacts(v, &main.Message)
 	}
-	if m.Open && v.may() {
-		main.Acts = actsOn(m)
+	if m.Open && v.canOperate() {
+		main.Acts = actionButtons(m)
 	}
-	if show.KeptUntil != nil && v.may() {
+	if show.KeptUntil != nil && v.canOperate() {
 		main.Acts = []presenter.Button{{Name: "Resend…", To: presenter.MessageURL(string(id)) + "/resend"}}
 	}
 	if !m.Open {
-		main.Facts = append(main.Facts, resent(v)...)
+		main.Facts = append(main.Facts, resendFacts(v)...)
 	}
 	if m.Lost.Sender != "" {
-		s.heard(v, &main.Message)
+		s.findBounce(v, &main.Message)
 	}
 	if m.Lost.Unknown != "" {
-		s.meant(v, &main.Message)
+		s.suggestRecipients(v, &main.Message)
 	}
 	title := m.Subject
 	if title == "" {
@@ -114,17 +114,17 @@ func (s *Server) message(v *visit) (page, error) {
 }
 
 // sitesPage lists the destinations, or redirects to the one named in the form.
-func (s *Server) sites(v *visit) (page, error) {
+func (s *Server) sitesPage(v *visit) (page, error) {
 	if name := strings.Trim(v.FormValue("name"), " @."); name != "" {
 		return page{to: presenter.SiteURL(mail.Fold(name))}, nil
 	}
-	return page{name: "sites", title: "Destinations", here: "Destinations", main: presenter.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.may()), live: true}, nil
+	return page{name: "sites", title: "Destinations", here: "Destinations", main: presenter.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.canOperate()), live: true}, nil
 }
 
 // sitePage shows the state of one destination or recipient domain.
-func (s *Server) site(v *visit) (page, error) {
+func (s *Server) sitePage(v *visit) (page, error) {
 	k := presenter.SiteKnown{Name: v.PathValue("name")}
-	k.Nodes = s.everywhere(v, k.Name)
+	k.Nodes = s.sitesByNode(v, k.Name)
 	k.Term, k.Backlog = presenter.Term("to", k.Name), s.backlog(v)
 	k.Open = s.search(v, k.Term+" is:open")
 	if k.Nodes.Known() && (k.Open == nil || len(k.Open.Messages) == 0) { // a host, rather than a domain with queued mail
@@ -136,16 +136,16 @@ func (s *Server) site(v *visit) (page, error) {
 	}
 	k.Day = s.chart(v, api.ChartRequest{Of: k.Of(), Name: k.Name}, seldom)
 	if !k.Nodes.Known() && k.Open != nil && len(k.Open.Messages) > 0 {
-		s.behind(v, &k) // a domain that shares a destination with others
+		s.resolveDomainSite(v, &k) // a domain that shares a destination with others
 	}
-	return page{name: "site", title: presenter.Visible(k.Name), here: "Destinations", main: presenter.SiteOf(v.clock, &k, v.may()), live: true}, nil
+	return page{name: "site", title: presenter.Visible(k.Name), here: "Destinations", main: presenter.SiteOf(v.clock, &k, v.canOperate()), live: true}, nil
 }
 
 // clusterPage shows the nodes, shards and alerts.
-func (s *Server) cluster(v *visit) (page, error) {
+func (s *Server) clusterPage(v *visit) (page, error) {
 	status, err := v.api.Status(v.Context())
 	if err != nil {
 		return page{}, err
 	}
-	return page{name: "cluster", title: "Cluster", here: "Cluster", main: presenter.ClusterOf(v.clock, status, v.may()), live: true}, nil
+	return page{name: "cluster", title: "Cluster", here: "Cluster", main: presenter.ClusterOf(v.clock, status, v.canOperate()), live: true}, nil
 }

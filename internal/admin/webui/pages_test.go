@@ -22,7 +22,7 @@ func TestWhereALoginLeads(t *testing.T) {
 	for to, want := range map[string]string{
 		"/message/1?each=1": "/message/1?each=1", "": "/", "https://evil.example/": "/", "//evil.example/": "/", "/\\evil.example": "/", "/\t/evil.example": "/", "messages": "/",
 	} {
-		if got := within(to); got != want {
+		if got := localPath(to); got != want {
 			t.Errorf("%q leads to %q, want %q", to, got, want)
 		}
 	}
@@ -33,7 +33,7 @@ func TestRecipientsAreEditedAsAList(t *testing.T) {
 	for _, x := range []struct{ before, after, want string }{
 		{"a@x\nb@x", "a@x\nc@x\n\n", "b@x>c@x"}, {"a@x\nb@x", "b@x", "-a@x"}, {"a@x", "a@x\r\nb@x\r\nb@x", "+b@x"}, {"a@x", " a@x ", "the recipient list is unchanged"},
 	} {
-		q, err := wishes("", url.Values{"before": {x.before}, "recipients": {x.after}})
+		q, err := parseRecipientEdit("", url.Values{"before": {x.before}, "recipients": {x.after}})
 		got := ""
 		for _, r := range q.Replace {
 			got += r.Old + ">" + r.New

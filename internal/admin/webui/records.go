@@ -25,44 +25,44 @@ var (
 
 // chart returns cached counts over time, or nil if they are not available.
 func (s *Server) chart(v *visit, q api.ChartRequest, p pace) *api.Chart {
-	return later(s, v, fmt.Sprintf("chart %q %d", q, p), p, func(ctx context.Context) (*api.Chart, error) { return v.api.Chart(ctx, q) })
+	return cached(s, v, fmt.Sprintf("chart %q %d", q, p), p, func(ctx context.Context) (*api.Chart, error) { return v.api.Chart(ctx, q) })
 }
 
 // statsUnavailable returns the error page for when statistics cannot be read.
-func notCounted() page {
+func statsUnavailable() page {
 	return problem(http.StatusServiceUnavailable, "Statistics are temporarily unavailable", "Try again in a moment, or use another node.")
 }
 
 // chartsPage shows the charts for all mail or for one name.
-func (s *Server) charts(v *visit) (page, error) {
+func (s *Server) chartsPage(v *visit) (page, error) {
 	q := api.ChartRequest{Of: v.FormValue("of"), Name: v.FormValue("name"), Last: cmp.Or(v.FormValue("last"), "day")}
 	if !slices.Contains(countedLast, q.Last) || (q.Of == "") != (q.Name == "") || q.Of != "" && !slices.Contains(countedBy, q.Of) {
 		return noSuchPage(), nil
 	}
 	data := s.chart(v, q, counts)
 	if data == nil {
-		return notCounted(), nil
+		return statsUnavailable(), nil
 	}
-	main := presenter.ChartsOf(v.clock, q, data, v.may())
+	main := presenter.ChartsOf(v.clock, q, data, v.canOperate())
 	return page{name: "charts", title: main.Headline.String(), here: "Charts", main: main, live: true}, nil
 }
 
 // sendersPage shows the top senders or destinations.
-func (s *Server) senders(v *visit) (page, error) {
+func (s *Server) sendersPage(v *visit) (page, error) {
 	q := api.TopRequest{By: cmp.Or(v.FormValue("by"), "sender"), Last: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: 1000}
 	if !slices.Contains(countedBy, q.By) || !slices.Contains(countedLast, q.Last) || !slices.Contains(countedIn, q.Order) {
 		return noSuchPage(), nil
 	}
-	top := later(s, v, fmt.Sprint("top ", q), counts, func(ctx context.Context) (*api.Top, error) { return v.api.Top(ctx, q) })
+	top := cached(s, v, fmt.Sprint("top ", q), counts, func(ctx context.Context) (*api.Top, error) { return v.api.Top(ctx, q) })
 	if top == nil {
-		return notCounted(), nil
+		return statsUnavailable(), nil
 	}
 	main := presenter.TopOf(v.clock, q, top)
 	return page{name: "senders", title: main.Headline.String(), here: "Senders", main: main, live: true}, nil
 }
 
 // auditPage shows the audit log, filtered by day and search words.
-func (s *Server) audit(v *visit) (page, error) {
+func (s *Server) auditPage(v *visit) (page, error) {
 	day, q := v.FormValue("day"), api.AuditRequest{Words: strings.TrimSpace(v.FormValue("words"))}
 	y, m, d := v.clock.Now.In(v.clock.Zone).Date()
 	midnight := func(days int) *api.Time { return &api.Time{Time: time.Date(y, m, d+days, 0, 0, 0, 0, v.clock.Zone)} }

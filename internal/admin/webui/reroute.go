@@ -10,7 +10,7 @@ import (
 )
 
 // currentReroute returns the routing override of the domain in the request path, or nil if there is none.
-func rerouted(v *visit) (*api.Reroute, error) {
+func currentReroute(v *visit) (*api.Reroute, error) {
 	sites, err := v.api.Sites(v.Context(), v.PathValue("name"))
 	if err != nil || len(sites.Reroutes) == 0 {
 		return nil, err
@@ -20,8 +20,8 @@ func rerouted(v *visit) (*api.Reroute, error) {
 
 // previewReroute serves the form for a domain's routing override.
 func (s *Server) previewReroute(v *visit) (page, error) {
-	name, seen := v.PathValue("name"), seenNow()
-	before, err := rerouted(v)
+	name, seen := v.PathValue("name"), openedAtField()
+	before, err := currentReroute(v)
 	if err != nil {
 		return page{}, err
 	}
@@ -32,7 +32,7 @@ func (s *Server) previewReroute(v *visit) (page, error) {
 	f := form{
 		Question: presenter.Of("Reroute mail to ", presenter.Named(name), "?"), To: v.URL.EscapedPath(), Back: presenter.SiteURL(name), Leave: "Cancel", Button: "Reroute mail",
 		Means:  "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt.",
-		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: lasts}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true}},
+		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: durationChoices}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true}},
 		Hidden: []field{seen}, Record: auditNotice(v),
 	}
 	return page{name: "act", title: f.Question.String(), here: "Destinations", main: f}, nil
@@ -40,16 +40,16 @@ func (s *Server) previewReroute(v *visit) (page, error) {
 
 // submitReroute sets or removes a domain's routing override, unless another operator has set one since the
 // form was opened.
-func (s *Server) reroute(v *visit) (page, error) {
+func (s *Server) submitReroute(v *visit) (page, error) {
 	q := api.Reroute{Domain: v.PathValue("name"), Hosts: strings.Fields(strings.ReplaceAll(v.PostFormValue("hosts"), ",", " ")), Why: v.PostFormValue("why")}
 	if strings.TrimSpace(q.Why) == "" {
 		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
 	}
-	other, err := rerouted(v)
+	other, err := currentReroute(v)
 	if err != nil {
 		return page{}, err
 	}
-	if seen, ok := seenAt(v); ok && other != nil && other.At != nil && other.At.After(seen) {
+	if seen, ok := formOpenedAt(v); ok && other != nil && other.At != nil && other.At.After(seen) {
 		return problem(http.StatusConflict, "Another operator made a change first",
 			other.By+" rerouted this domain after you opened the form. Reason: "+other.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
 	}
@@ -59,6 +59,6 @@ func (s *Server) reroute(v *visit) (page, error) {
 	if err := v.api.RerouteDomain(v.Context(), q); err != nil {
 		return page{}, err
 	}
-	s.slow.forget()
+	s.cache.invalidate()
 	return page{to: presenter.SiteURL(q.Domain)}, nil
 }

@@ -12,7 +12,7 @@ import (
 
 // previewResend serves the form for resending a completed message.
 func (s *Server) previewResend(v *visit) (page, error) {
-	id, seen := mail.MessageID(v.PathValue("id")), seenNow()
+	id, seen := mail.MessageID(v.PathValue("id")), openedAtField()
 	show, err := v.api.Show(v.Context(), api.ShowRequest{ID: id})
 	if err != nil {
 		return page{}, err
@@ -35,13 +35,13 @@ func (s *Server) previewResend(v *visit) (page, error) {
 		},
 		Record: auditNotice(v),
 	}
-	f.Facts = append(f.Facts, resent(v)...)
+	f.Facts = append(f.Facts, resendFacts(v)...)
 	return page{name: "act", title: "Resend", here: "Messages", main: f}, nil
 }
 
 // resendFacts describes the latest resend of the requested message, if any.
-func resent(v *visit) []presenter.Fact {
-	last := resentLast(v, nil)
+func resendFacts(v *visit) []presenter.Fact {
+	last := lastResend(v, nil)
 	if last == nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func resent(v *visit) []presenter.Fact {
 
 // lastResend returns the audit record of the latest successful resend of the requested message, or nil. since
 // optionally limits the search.
-func resentLast(v *visit, since *api.Time) *api.AuditedAct {
+func lastResend(v *visit, since *api.Time) *api.AuditedAct {
 	id := v.PathValue("id")
 	all, err := v.api.Audit(v.Context(), api.AuditRequest{Since: since, Words: "resend " + id})
 	for i := 0; err == nil && i < len(all.Acts); i++ {
@@ -64,15 +64,15 @@ func resentLast(v *visit, since *api.Time) *api.AuditedAct {
 
 // submitResend resends a message and redirects to the new one. Submitting the same form twice resends it only
 // once.
-func (s *Server) resend(v *visit) (page, error) {
-	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: lines(v.PostFormValue("recipients")), Why: v.PostFormValue("why")}
+func (s *Server) submitResend(v *visit) (page, error) {
+	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: uniqueLines(v.PostFormValue("recipients")), Why: v.PostFormValue("why")}
 	if len(q.To) == 0 || strings.TrimSpace(q.Why) == "" {
 		return problem(http.StatusBadRequest, "Recipients and a reason are required", "Go back and fill in both fields."), nil
 	}
 	s.resending.Lock()
 	defer s.resending.Unlock()
-	if seen, ok := seenAt(v); ok {
-		if other := resentLast(v, &api.Time{Time: seen}); other != nil {
+	if seen, ok := formOpenedAt(v); ok {
+		if other := lastResend(v, &api.Time{Time: seen}); other != nil {
 			return problem(http.StatusConflict, "This message has already been resent", other.By+" resent it after you opened the form. Reason: "+other.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
 		}
 	}

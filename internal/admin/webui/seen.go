@@ -15,10 +15,12 @@ import (
 // has changed since then is reported instead of overwritten.
 
 // openedAtField returns a hidden field that records the current time.
-func seenNow() field { return field{Name: "seen", Value: time.Now().UTC().Format(time.RFC3339Nano)} }
+func openedAtField() field {
+	return field{Name: "seen", Value: time.Now().UTC().Format(time.RFC3339Nano)}
+}
 
 // formOpenedAt returns when the submitted form was opened, or false if it does not say.
-func seenAt(v *visit) (time.Time, bool) {
+func formOpenedAt(v *visit) (time.Time, bool) {
 	seen, err := time.Parse(time.RFC3339Nano, v.PostForm.Get("seen"))
 	return seen, err == nil
 }
@@ -28,8 +30,8 @@ var decisions = []string{"held", "released", "rerouted", "edited", "removed", "b
 
 // checkUnchanged returns an error if an operator has acted on the message since the form was opened, or if its
 // history cannot be read.
-func changedSince(ctx context.Context, v *visit, id mail.MessageID) error {
-	seen, ok := seenAt(v)
+func checkUnchanged(ctx context.Context, v *visit, id mail.MessageID) error {
+	seen, ok := formOpenedAt(v)
 	if !ok {
 		return nil
 	}
@@ -46,12 +48,12 @@ func changedSince(ctx context.Context, v *visit, id mail.MessageID) error {
 }
 
 // conflictingOrder returns a suspension of the same mail that was created since the form was opened, or nil.
-func (s *Server) orderedSince(v *visit, o ordered) *api.Order {
-	seen, ok := seenAt(v)
+func (s *Server) conflictingOrder(v *visit, o orderTarget) *api.Order {
+	seen, ok := formOpenedAt(v)
 	if !ok {
 		return nil
 	}
-	for _, sites := range s.everywhere(v, o.name) {
+	for _, sites := range s.sitesByNode(v, o.name) {
 		if sites == nil {
 			continue
 		}

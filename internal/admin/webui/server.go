@@ -55,21 +55,21 @@ type Server struct {
 	// streams is a semaphore for live update streams.
 	streams chan struct{}
 	// perUser limits the streams of one user.
-	each      *clientlimit.Limit
-	slow      slow
+	perUser   *clientlimit.Limit
+	cache     queryCache
 	works     works
 	forecasts forecasts
 	// resending is held while a message is being resent.
 	resending sync.Mutex
 	// lifetime is canceled when Serve returns, which stops background work.
-	over context.Context
-	end  context.CancelFunc
+	lifetime context.Context
+	end      context.CancelFunc
 }
 
 const (
 	// The limits on live update streams, in total and per user.
-	mostStreams = 200
-	ofPerson    = 50
+	maxStreams        = 200
+	maxStreamsPerUser = 50
 	// MostConnections limits the web UI's connections, so that its clients cannot use up the file descriptors
 	// that mail needs.
 	MostConnections = 1000
@@ -81,9 +81,9 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{o: o, book: book, streams: make(chan struct{}, mostStreams), each: clientlimit.NewLimit(ofPerson)}
-	s.over, s.end = context.WithCancel(context.Background())
-	s.pages = s.behindDoor()
+	s := &Server{o: o, book: book, streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser)}
+	s.lifetime, s.end = context.WithCancel(context.Background())
+	s.pages = s.authenticatedRoutes()
 	return s, nil
 }
 
@@ -113,8 +113,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	keys.Go(func() { s.o.Keys.Run(telling) })
 	defer keys.Wait()
 	defer silence()
-	defer s.slow.wait()
-	defer s.works.wait()
+	defer s.cache.shutdown()
+	defer s.works.shutdown()
 	defer s.end()
 	ended := make(chan error, 1)
 	go func() { ended <- h.Serve(l) }()
@@ -136,9 +136,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 
 // backgroundContext returns a context for work that outlives its request. It ends after the timeout or when
 // the server stops.
-func (s *Server) lasting(v *visit, most time.Duration) (context.Context, context.CancelFunc) {
+func (s *Server) backgroundContext(v *visit, most time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.Context()), most)
-	forget := context.AfterFunc(s.over, cancel)
+	forget := context.AfterFunc(s.lifetime, cancel)
 	return ctx, func() {
 		forget()
 		cancel()
@@ -151,19 +151,19 @@ const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src
 // maxFormBytes limits a form, which may list the IDs of many messages. maxLoginBytes limits the form of a
 // client that has not logged in.
 const (
-	mostPosted  = 1 << 20
-	mostUnknown = 16 << 10
+	maxFormBytes  = 1 << 20
+	maxLoginBytes = 16 << 10
 )
 
 // limitBody wraps next to reject request bodies above the given size.
-func bounded(most int64, next http.Handler) http.Handler {
+func limitBody(limit int64, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.ContentLength > most {
+		if r.ContentLength > limit {
 			w.Header().Set("Connection", "close") // the rest of the body is not read
 			http.Error(w, "the submitted form is too large", http.StatusRequestEntityTooLarge)
 			return
 		}
-		r.Body = http.MaxBytesReader(w, r.Body, most)
+		r.Body = http.MaxBytesReader(w, r.Body, limit)
 		next.ServeHTTP(w, r)
 	})
 }
@@ -172,14 +172,14 @@ func bounded(most int64, next http.Handler) http.Handler {
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /look/", s.book)
-	mux.HandleFunc("GET /live", s.live)
-	mux.HandleFunc("GET /login", s.askLogin)
-	mux.Handle("POST /login", bounded(mostUnknown, http.HandlerFunc(s.login)))
-	mux.HandleFunc("GET /login/openid", s.toProvider)
-	mux.HandleFunc("GET /login/openid/back", s.fromProvider)
-	mux.HandleFunc("GET /enter", s.enter)
-	mux.HandleFunc("GET /leave", s.leave)
-	mux.Handle("/", bounded(mostPosted, s.pages))
+	mux.HandleFunc("GET /live", s.streamUpdates)
+	mux.HandleFunc("GET /login", s.showLogin)
+	mux.Handle("POST /login", limitBody(maxLoginBytes, http.HandlerFunc(s.login)))
+	mux.HandleFunc("GET /login/openid", s.startOpenID)
+	mux.HandleFunc("GET /login/openid/back", s.finishOpenID)
+	mux.HandleFunc("GET /enter", s.loginByLink)
+	mux.HandleFunc("GET /leave", s.logout)
+	mux.Handle("/", limitBody(maxFormBytes, s.pages))
 	own := http.NewCrossOriginProtection()
 	guarded := panics.Handler(func() *slog.Logger { return s.o.Log }, own.Handler(mux))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -195,41 +195,41 @@ func (s *Server) Handler() http.Handler {
 }
 
 // authenticatedRoutes returns the routes that require a login, each with its minimum role.
-func (s *Server) behindDoor() *http.ServeMux {
+func (s *Server) authenticatedRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
-	add := func(pattern, role string, f func(*visit) (page, error)) { mux.Handle(pattern, s.page(role, f)) }
-	add("GET /{$}", access.Look, s.overview)
-	add("GET /messages", access.Look, s.messages)
-	mux.Handle("GET /messages.csv", s.guarded(access.Look, s.csv))
-	add("GET /message/{id}", access.Look, s.message)
+	add := func(pattern, role string, f func(*visit) (page, error)) { mux.Handle(pattern, s.pageHandler(role, f)) }
+	add("GET /{$}", access.Look, s.overviewPage)
+	add("GET /messages", access.Look, s.messagesPage)
+	mux.Handle("GET /messages.csv", s.requireRole(access.Look, s.exportCSV))
+	add("GET /message/{id}", access.Look, s.messagePage)
 	add("GET /message/{id}/resend", access.Operate, s.previewResend)
-	add("POST /message/{id}/resend", access.Operate, s.resend)
-	add("GET /charts", access.Look, s.charts)
-	add("GET /senders", access.Look, s.senders)
-	add("GET /audit", access.Look, s.audit)
-	add("GET /sites", access.Look, s.sites)
-	add("GET /site/{name}", access.Look, s.site)
-	add("GET /cluster", access.Look, s.cluster)
-	add("GET /config", access.Administer, s.config)
+	add("POST /message/{id}/resend", access.Operate, s.submitResend)
+	add("GET /charts", access.Look, s.chartsPage)
+	add("GET /senders", access.Look, s.sendersPage)
+	add("GET /audit", access.Look, s.auditPage)
+	add("GET /sites", access.Look, s.sitesPage)
+	add("GET /site/{name}", access.Look, s.sitePage)
+	add("GET /cluster", access.Look, s.clusterPage)
+	add("GET /config", access.Administer, s.configPage)
 	add("POST /config/try", access.Administer, s.beginForecast)
-	add("GET /config/try/{id}", access.Administer, s.forecast)
-	add("POST /config/try/{id}", access.Administer, s.push)
-	add("POST /config/confirm", access.Administer, s.confirm)
-	add("GET /apps", access.Look, s.apps)
-	add("GET /app/{name}", access.Look, s.app)
-	add("POST /app/{name}/lift", access.Operate, s.lift)
-	add("GET /act", access.Operate, s.choose)
-	add("GET /act/{act}", access.Operate, s.preview)
-	add("POST /act/{act}", access.Operate, s.act)
-	add("GET /done/{node}/{id}", access.Operate, s.done)
+	add("GET /config/try/{id}", access.Administer, s.forecastPage)
+	add("POST /config/try/{id}", access.Administer, s.pushConfig)
+	add("POST /config/confirm", access.Administer, s.confirmConfig)
+	add("GET /apps", access.Look, s.appsPage)
+	add("GET /app/{name}", access.Look, s.appPage)
+	add("POST /app/{name}/lift", access.Operate, s.liftSuppression)
+	add("GET /act", access.Operate, s.chooseAction)
+	add("GET /act/{act}", access.Operate, s.previewAction)
+	add("POST /act/{act}", access.Operate, s.submitAction)
+	add("GET /done/{node}/{id}", access.Operate, s.progressPage)
 	add("GET /site/{name}/reroute", access.Operate, s.previewReroute)
-	add("POST /site/{name}/reroute", access.Operate, s.reroute)
+	add("POST /site/{name}/reroute", access.Operate, s.submitReroute)
 	add("GET /site/{name}/{order}", access.Operate, s.previewOrder)
-	add("POST /site/{name}/{order}", access.Operate, s.order)
+	add("POST /site/{name}/{order}", access.Operate, s.submitOrder)
 	add("GET /of/{subject}/{name}/{order}", access.Operate, s.previewOrder)
-	add("POST /of/{subject}/{name}/{order}", access.Operate, s.order)
+	add("POST /of/{subject}/{name}/{order}", access.Operate, s.submitOrder)
 	add("GET /node/{name}/stop", access.Operate, s.previewStop)
-	add("POST /node/{name}/stop", access.Operate, s.stop)
+	add("POST /node/{name}/stop", access.Operate, s.stopNode)
 	add("/", access.Look, func(*visit) (page, error) { return noSuchPage(), nil })
 	return mux
 }

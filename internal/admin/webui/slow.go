@@ -16,12 +16,12 @@ import (
 )
 
 // overviewData concurrently collects everything that the overview shows.
-func (s *Server) first(v *visit) *presenter.Known {
-	k := &presenter.Known{May: v.may()}
+func (s *Server) overviewData(v *visit) *presenter.Known {
+	k := &presenter.Known{May: v.canOperate()}
 	var all panics.Group
-	all.Go(func() { k.Status = later(s, v, "status", often, v.api.Status) })
+	all.Go(func() { k.Status = cached(s, v, "status", often, v.api.Status) })
 	all.Go(func() {
-		k.Totals = later(s, v, "totals", often, func(ctx context.Context) (*api.Totals, error) { return v.api.Count(ctx, api.CountRequest{}) })
+		k.Totals = cached(s, v, "totals", often, func(ctx context.Context) (*api.Totals, error) { return v.api.Count(ctx, api.CountRequest{}) })
 	})
 	all.Go(func() { k.Sites = s.allSites(v) })
 	all.Go(func() { k.Doubts = s.search(v, "is:in-doubt") })
@@ -33,14 +33,14 @@ func (s *Server) first(v *visit) *presenter.Known {
 }
 
 // prefetchOverview warms the cache for the overview while the browser follows the redirect after a login.
-func (s *Server) foresee(r *http.Request) {
-	s.first(&visit{Request: r, api: s.o.As("the view", access.Look), ahead: true})
+func (s *Server) prefetchOverview(r *http.Request) {
+	s.overviewData(&visit{Request: r, api: s.o.As("the view", access.Look), prefetch: true})
 }
 
 // allSites returns every node's destinations from the cache, or nil if they are not available.
 func (s *Server) allSites(v *visit) presenter.Everywhere {
-	all := later(s, v, "sites", often, func(ctx context.Context) (*presenter.Everywhere, error) {
-		ctx, cancel := context.WithTimeout(ctx, nodesTime)
+	all := cached(s, v, "sites", often, func(ctx context.Context) (*presenter.Everywhere, error) {
+		ctx, cancel := context.WithTimeout(ctx, nodesTimeout)
 		defer cancel()
 		all := presenter.Everywhere(s.o.Sites(ctx, ""))
 		return &all, nil
@@ -53,14 +53,14 @@ func (s *Server) allSites(v *visit) presenter.Everywhere {
 
 // search returns the cached first 100 results of a query, or nil if they are not available.
 func (s *Server) search(v *visit, query string) *api.Search {
-	return later(s, v, "search "+query, seldom, func(ctx context.Context) (*api.Search, error) {
+	return cached(s, v, "search "+query, seldom, func(ctx context.Context) (*api.Search, error) {
 		return v.api.Search(ctx, api.SearchRequest{Query: query, Limit: 100})
 	})
 }
 
 // backlog returns the cached backlog by domain, or nil if it is not available.
 func (s *Server) backlog(v *visit) *api.Backlog {
-	return later(s, v, "backlog", seldom, func(ctx context.Context) (*api.Backlog, error) {
+	return cached(s, v, "backlog", seldom, func(ctx context.Context) (*api.Backlog, error) {
 		return v.api.Backlog(ctx, api.BacklogRequest{})
 	})
 }
@@ -68,13 +68,13 @@ func (s *Server) backlog(v *visit) *api.Backlog {
 // outcomes returns the cached delivery outcomes of a domain for the last day, or nil if they are not
 // available.
 func (s *Server) outcomes(v *visit, domain string) *api.OutcomeList {
-	return later(s, v, "outcomes "+domain, seldom, func(ctx context.Context) (*api.OutcomeList, error) {
+	return cached(s, v, "outcomes "+domain, seldom, func(ctx context.Context) (*api.OutcomeList, error) {
 		return v.api.Outcomes(ctx, api.OutcomesRequest{Domain: domain})
 	})
 }
 
 // routeTrace is the part of a recipient's route that the web UI shows.
-type routed struct {
+type routeTrace struct {
 	Router    string `json:"router"`
 	Result    string `json:"result"`
 	Transport string `json:"transport"`
@@ -89,22 +89,22 @@ type routed struct {
 
 // showWithRoutes returns a message with its recipients' routes from the cache, or nil. Routing may query the
 // DNS.
-func (s *Server) routes(v *visit, q api.ShowRequest) *api.Show {
-	return later(s, v, "routes "+string(q.ID), seldom, func(ctx context.Context) (*api.Show, error) {
+func (s *Server) showWithRoutes(v *visit, q api.ShowRequest) *api.Show {
+	return cached(s, v, "routes "+string(q.ID), seldom, func(ctx context.Context) (*api.Show, error) {
 		q.Routes = true
 		return v.api.Show(ctx, q)
 	})
 }
 
 // firstRoute returns the address and route of the first recipient that has a route and satisfies fits.
-func routeOf(show *api.Show, fits func(address string) bool) (address string, r *routed) {
+func firstRoute(show *api.Show, fits func(address string) bool) (address string, r *routeTrace) {
 	if show == nil || show.Message == nil {
 		return "", nil
 	}
 	for i := range show.Message.Recipients {
 		one := &show.Message.Recipients[i]
 		if len(one.Route) > 0 && fits(one.Address) {
-			r = new(routed)
+			r = new(routeTrace)
 			if json.Unmarshal(one.Route, r) == nil {
 				return one.Address, r
 			}
@@ -114,30 +114,30 @@ func routeOf(show *api.Show, fits func(address string) bool) (address string, r 
 }
 
 // resolveDomainSite finds the destination that a domain's mail is routed to, and puts its state into k.Nodes.
-func (s *Server) behind(v *visit, k *presenter.SiteKnown) {
-	show := s.routes(v, api.ShowRequest{ID: k.Open.Messages[0].ID})
-	_, r := routeOf(show, func(a string) bool { return strings.HasSuffix(strings.ToLower(a), "@"+strings.ToLower(k.Name)) })
+func (s *Server) resolveDomainSite(v *visit, k *presenter.SiteKnown) {
+	show := s.showWithRoutes(v, api.ShowRequest{ID: k.Open.Messages[0].ID})
+	_, r := firstRoute(show, func(a string) bool { return strings.HasSuffix(strings.ToLower(a), "@"+strings.ToLower(k.Name)) })
 	if r == nil || r.Site == "" {
 		return
 	}
 	orders := k.Nodes
-	k.Nodes = s.everywhere(v, r.Site)
+	k.Nodes = s.sitesByNode(v, r.Site)
 	k.Nodes.Ordered(orders)
 }
 
 // nodesTimeout is how long a page waits for data from other nodes.
-const nodesTime = 500 * time.Millisecond
+const nodesTimeout = 500 * time.Millisecond
 
 // sitesByNode queries all nodes for the destinations that match name, or for all if name is "".
-func (s *Server) everywhere(v *visit, name string) presenter.Everywhere {
-	ctx, cancel := context.WithTimeout(v.Context(), nodesTime)
+func (s *Server) sitesByNode(v *visit, name string) presenter.Everywhere {
+	ctx, cancel := context.WithTimeout(v.Context(), nodesTimeout)
 	defer cancel()
 	return s.o.Sites(ctx, name)
 }
 
 // addRouteFacts adds the router, hosts, TLS policy and destination of the first routed recipient to m.
-func (s *Server) route(v *visit, m *presenter.Message) {
-	address, r := routeOf(s.routes(v, api.ShowRequest{ID: m.ID}), func(string) bool { return true })
+func (s *Server) addRouteFacts(v *visit, m *presenter.Message) {
+	address, r := firstRoute(s.showWithRoutes(v, api.ShowRequest{ID: m.ID}), func(string) bool { return true })
 	if r == nil {
 		return
 	}
@@ -163,7 +163,7 @@ func (s *Server) route(v *visit, m *presenter.Message) {
 	if len(hosts) > 0 {
 		m.Route = append(m.Route, presenter.Fact{Word: "Hosts", Text: hosts})
 	}
-	if words := secured[r.TLS]; words != "" {
+	if words := tlsPolicyLabels[r.TLS]; words != "" {
 		m.Route = append(m.Route, presenter.Fact{Word: "TLS", Text: presenter.Of(words)})
 	}
 	if name := r.Site; name != "" {
@@ -175,15 +175,15 @@ func (s *Server) route(v *visit, m *presenter.Message) {
 }
 
 // tlsPolicyLabels describes each TLS policy.
-var secured = map[string]string{"off": "Disabled", "try": "Opportunistic (used if the host offers it)", "require": "Required", "verify": "Required, with certificate verification", "dane": "Required, verified with DANE"}
+var tlsPolicyLabels = map[string]string{"off": "Disabled", "try": "Opportunistic (used if the host offers it)", "require": "Required", "verify": "Required, with certificate verification", "dane": "Required, verified with DANE"}
 
 // fewReports is how many DSNs to a sender are examined to find the one for a message.
 const fewReports = 5
 
 // findBounce looks for the DSN of a failed message among those created at the same moment, and adds the result
 // to m.
-func (s *Server) heard(v *visit, m *presenter.Message) {
-	report := later(s, v, "report "+string(m.ID), seldom, func(ctx context.Context) (*mail.MessageID, error) {
+func (s *Server) findBounce(v *visit, m *presenter.Message) {
+	report := cached(s, v, "report "+string(m.ID), seldom, func(ctx context.Context) (*mail.MessageID, error) {
 		at := m.Lost.At.UTC().Truncate(time.Second)
 		found, err := v.api.Search(ctx, api.SearchRequest{Limit: fewReports, Query: fmt.Sprintf(`from:"<>" %s since:%s until:%s`,
 			presenter.Term("to", m.Lost.Sender), at.Add(-time.Second).Format(time.RFC3339), at.Add(time.Second).Format(time.RFC3339))})

@@ -125,13 +125,13 @@ func TestLongFormsOfStrangers(t *testing.T) {
 	h := server(t, nil).Handler()
 	for _, announced := range []bool{true, false} {
 		read := 0
-		r := httptest.NewRequest(http.MethodPost, "/login", io.TeeReader(strings.NewReader("password="+strings.Repeat("x", mostPosted)), writer(func(b []byte) { read += len(b) })))
+		r := httptest.NewRequest(http.MethodPost, "/login", io.TeeReader(strings.NewReader("password="+strings.Repeat("x", maxFormBytes)), writer(func(b []byte) { read += len(b) })))
 		if announced {
-			r.ContentLength = mostPosted
+			r.ContentLength = maxFormBytes
 		}
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		w := httptest.NewRecorder()
-		if h.ServeHTTP(w, r); w.Code == http.StatusOK || read > 2*mostUnknown {
+		if h.ServeHTTP(w, r); w.Code == http.StatusOK || read > 2*maxLoginBytes {
 			t.Errorf("announced %t: %d, and %d octets are read", announced, w.Code, read)
 		}
 	}
@@ -208,7 +208,7 @@ func TestConnectionsHaveALimit(t *testing.T) {
 func TestNothingIsAskedAfterTheEnd(t *testing.T) {
 	s, asked, ended := server(t, nil), make(chan struct{}), false
 	v := &visit{Request: httptest.NewRequest(http.MethodGet, "/", nil)}
-	later(s, v, "slow", seldom, func(ctx context.Context) (*int, error) {
+	cached(s, v, "slow", seldom, func(ctx context.Context) (*int, error) {
 		close(asked)
 		<-ctx.Done()
 		ended = true
@@ -224,7 +224,7 @@ func TestNothingIsAskedAfterTheEnd(t *testing.T) {
 	if err := s.Serve(ctx, l); err != nil || !ended {
 		t.Errorf("a question outlives the server, %v", err)
 	}
-	later(s, v, "new", seldom, func(context.Context) (*int, error) {
+	cached(s, v, "new", seldom, func(context.Context) (*int, error) {
 		t.Error("it asks on")
 		return nil, nil
 	})

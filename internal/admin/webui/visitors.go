@@ -12,7 +12,7 @@ import (
 )
 
 // loginForm is the template data of the login page.
-type entry struct {
+type loginForm struct {
 	Headline, Text, Mistake string
 	Passwords               bool
 	Provider                string
@@ -23,13 +23,13 @@ type entry struct {
 // serveUnauthenticated responds to a request without a valid session, normally with the login page. A
 // cross-site GET is first reloaded from our own page, because browsers withhold the SameSite=Strict session
 // cookie from it.
-func (s *Server) stranger(w http.ResponseWriter, r *http.Request, who access.Person) {
+func (s *Server) serveUnauthenticated(w http.ResponseWriter, r *http.Request, who access.Person) {
 	if part, ok := r.Context().Value(partKey{}).(*[]byte); ok {
 		*part = nil
 		return
 	}
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Method == http.MethodGet {
-		s.send(w, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Again: templates.Again{To: r.URL.RequestURI()}, Main: entry{Headline: "Redirecting…"}})
+		s.render(w, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Again: templates.Again{To: r.URL.RequestURI()}, Main: loginForm{Headline: "Redirecting…"}})
 		return
 	}
 	mistake := ""
@@ -40,22 +40,22 @@ func (s *Server) stranger(w http.ResponseWriter, r *http.Request, who access.Per
 	if r.Method == http.MethodGet {
 		back = r.URL.RequestURI()
 	}
-	s.entrance(w, http.StatusUnauthorized, entry{Back: back, Mistake: mistake})
+	s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: back, Mistake: mistake})
 }
 
 // renderLogin writes the login page with the configured login methods.
-func (s *Server) entrance(w http.ResponseWriter, status int, e entry) {
+func (s *Server) renderLogin(w http.ResponseWriter, status int, e loginForm) {
 	e.Headline = "Log in"
 	e.Passwords, e.Provider = s.o.Door.Ways()
 	if !e.Passwords && e.Provider == "" {
 		e.Text = "Password login is not configured."
 	}
 	e.Ways = append(e.Ways, "To log in without a password, import an administrator certificate into your browser, or run “quorumta web” on a node to get a login link.")
-	s.send(w, "login", status, templates.Frame{Title: "Log in", Main: e})
+	s.render(w, "login", status, templates.Frame{Title: "Log in", Main: e})
 }
 
 // localPath returns to if it is a path within the web UI, and "/" otherwise. This prevents open redirects.
-func within(to string) string {
+func localPath(to string) string {
 	u, err := url.Parse(to)
 	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") || strings.ContainsAny(to, "\\\r\n\t") {
 		return "/"
@@ -64,18 +64,18 @@ func within(to string) string {
 }
 
 // showLogin serves the login page.
-func (s *Server) askLogin(w http.ResponseWriter, r *http.Request) {
-	s.entrance(w, http.StatusOK, entry{Back: within(r.FormValue("to"))})
+func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
+	s.renderLogin(w, http.StatusOK, loginForm{Back: localPath(r.FormValue("to"))})
 }
 
 // login handles a password login and redirects to the requested page.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
-	name, to := r.PostFormValue("name"), within(r.PostFormValue("to"))
+	name, to := r.PostFormValue("name"), localPath(r.PostFormValue("to"))
 	if err := s.o.Door.Login(w, r, name, r.PostFormValue("password")); err != nil {
-		s.entrance(w, http.StatusUnauthorized, entry{Back: to, Name: name, Mistake: sentence(err.Error())})
+		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: to, Name: name, Mistake: sentence(err.Error())})
 		return
 	}
-	s.foresee(r)
+	s.prefetchOverview(r)
 	http.Redirect(w, r, to, http.StatusSeeOther)
 }
 
@@ -89,54 +89,54 @@ func sentence(text string) string {
 }
 
 // startOpenID redirects the browser to the OpenID provider.
-func (s *Server) toProvider(w http.ResponseWriter, r *http.Request) {
-	to := within(r.FormValue("to"))
+func (s *Server) startOpenID(w http.ResponseWriter, r *http.Request) {
+	to := localPath(r.FormValue("to"))
 	if _, provider := s.o.Door.Ways(); provider == "" {
-		s.entrance(w, http.StatusNotFound, entry{Back: to})
+		s.renderLogin(w, http.StatusNotFound, loginForm{Back: to})
 		return
 	}
 	if err := s.o.Door.Send(w, r, to); err != nil {
 		s.o.Log.WarnContext(r.Context(), "OpenID login to the web UI is unavailable", "error", err)
-		s.entrance(w, http.StatusBadGateway, entry{Back: to, Mistake: "The OpenID provider is not responding. Try again in a moment, or use another login method."})
+		s.renderLogin(w, http.StatusBadGateway, loginForm{Back: to, Mistake: "The OpenID provider is not responding. Try again in a moment, or use another login method."})
 	}
 }
 
 // finishOpenID completes a login when the browser returns from the OpenID provider.
-func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request) {
+func (s *Server) finishOpenID(w http.ResponseWriter, r *http.Request) {
 	if _, provider := s.o.Door.Ways(); provider == "" {
-		s.entrance(w, http.StatusNotFound, entry{Back: "/"})
+		s.renderLogin(w, http.StatusNotFound, loginForm{Back: "/"})
 		return
 	}
 	to, err := s.o.Door.Back(w, r)
 	if err != nil {
 		s.o.Log.WarnContext(r.Context(), "OpenID login to the web UI refused", "error", err)
-		s.entrance(w, http.StatusUnauthorized, entry{Back: "/", Mistake: sentence(err.Error())})
+		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: "/", Mistake: sentence(err.Error())})
 		return
 	}
-	s.foresee(r)
-	s.goOn(w, within(to))
+	s.prefetchOverview(r)
+	s.redirectByPage(w, localPath(to))
 }
 
 // redirectByPage serves a page that navigates to the given path. An HTTP redirect would still count as
 // cross-site, and the browser would withhold the session cookie.
-func (s *Server) goOn(w http.ResponseWriter, to string) {
-	s.send(w, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Again: templates.Again{To: to}, Main: entry{Headline: "Redirecting…"}})
+func (s *Server) redirectByPage(w http.ResponseWriter, to string) {
+	s.render(w, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Again: templates.Again{To: to}, Main: loginForm{Headline: "Redirecting…"}})
 }
 
 // loginByLink starts a session from a link printed by "quorumta web".
-func (s *Server) enter(w http.ResponseWriter, r *http.Request) {
+func (s *Server) loginByLink(w http.ResponseWriter, r *http.Request) {
 	if !s.o.Door.Enter(w, r) {
-		s.entrance(w, http.StatusUnauthorized, entry{Back: "/", Mistake: "This login link is invalid or has expired. Run “quorumta web” to get a new one."})
+		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: "/", Mistake: "This login link is invalid or has expired. Run “quorumta web” to get a new one."})
 		return
 	}
-	s.foresee(r)
-	s.goOn(w, within(r.FormValue("to")))
+	s.prefetchOverview(r)
+	s.redirectByPage(w, localPath(r.FormValue("to")))
 }
 
 // logout ends the session and shows the login page.
-func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
+func (s *Server) logout(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Sec-Fetch-Site") != "cross-site" { // other sites must not end a session
 		s.o.Door.Leave(w, r)
 	}
-	s.entrance(w, http.StatusOK, entry{Back: "/"})
+	s.renderLogin(w, http.StatusOK, loginForm{Back: "/"})
 }

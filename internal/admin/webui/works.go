@@ -35,15 +35,15 @@ type Work struct {
 
 const (
 	// maxWorks is how many actions are remembered.
-	mostWorks = 100
+	maxWorks = 100
 	// workTimeout limits a whole action, and messageTimeout the work on one message.
-	workTime, tryTime = 10 * time.Minute, 30 * time.Second
+	workTimeout, messageTimeout = 10 * time.Minute, 30 * time.Second
 	// workConcurrency is how many messages are processed at once.
-	atATime = 16
+	workConcurrency = 16
 	// maxReasons limits the distinct failure reasons that are kept.
-	mostReasons = 20
+	maxReasons = 20
 	// workWait is how long a request waits for its action before it redirects to a progress page.
-	workSoon = 3 * time.Second
+	workWait = 3 * time.Second
 )
 
 // errBroken is the result for a message whose action panicked.
@@ -61,7 +61,7 @@ type works struct {
 }
 
 // shutdown prevents new actions and waits for those in progress.
-func (w *works) wait() {
+func (w *works) shutdown() {
 	w.mu.Lock()
 	w.over = true
 	w.mu.Unlock()
@@ -70,7 +70,7 @@ func (w *works) wait() {
 
 // start runs f in a goroutine and registers work under a new ID, evicting the oldest finished entry if there
 // are too many. It returns "" if the server is shutting down.
-func (w *works) begin(work *Work, f func()) (id string) {
+func (w *works) start(work *Work, f func()) (id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.over {
@@ -80,7 +80,7 @@ func (w *works) begin(work *Work, f func()) (id string) {
 	if w.by == nil {
 		w.by = map[string]*Work{}
 	}
-	if len(w.order) >= mostWorks {
+	if len(w.order) >= maxWorks {
 		if i := slices.IndexFunc(w.order, func(id string) bool { return w.by[id].Over }); i >= 0 {
 			delete(w.by, w.order[i])
 			w.order = slices.Delete(w.order, i, i+1)
@@ -92,7 +92,7 @@ func (w *works) begin(work *Work, f func()) (id string) {
 }
 
 // recordResult counts one processed message and, if err is not nil, its failure reason.
-func (w *works) tried(work *Work, err error) {
+func (w *works) recordResult(work *Work, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	work.Tried++
@@ -100,14 +100,14 @@ func (w *works) tried(work *Work, err error) {
 		return
 	}
 	why := err.Error()
-	if _, known := work.Left[why]; !known && len(work.Left) >= mostReasons {
+	if _, known := work.Left[why]; !known && len(work.Left) >= maxReasons {
 		why = "other errors; see the node’s log"
 	}
 	work.Left[why]++
 }
 
 // finish marks work as complete.
-func (w *works) end(work *Work) {
+func (w *works) finish(work *Work) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	work.Over = true
@@ -128,32 +128,32 @@ func (s *Server) Work(id string) *Work {
 
 // submitAction starts an action on the messages confirmed in the form, and redirects to its result. The action
 // continues in the background.
-func (s *Server) act(v *visit) (page, error) {
+func (s *Server) submitAction(v *visit) (page, error) {
 	name := v.PathValue("act")
-	d, ok := deeds[name]
+	d, ok := messageActions[name]
 	if !ok {
 		return problem(http.StatusNotFound, "Unknown action"), nil
 	}
 	ids := strings.Fields(v.PostFormValue("ids"))
-	if len(ids) == 0 || len(ids) > mostAtOnce {
+	if len(ids) == 0 || len(ids) > maxSelected {
 		return problem(http.StatusBadRequest, "Invalid message selection", "Go back and select between 1 and 5,000 messages."), nil
 	}
-	if d.why && strings.TrimSpace(v.PostFormValue("why")) == "" {
+	if d.needsReason && strings.TrimSpace(v.PostFormValue("why")) == "" {
 		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
 	}
-	work := &Work{Act: name, Back: within(v.PostFormValue("back")), All: len(ids), Left: map[string]int{}}
+	work := &Work{Act: name, Back: localPath(v.PostFormValue("back")), All: len(ids), Left: map[string]int{}}
 	if len(ids) == 1 {
 		work.One = ids[0]
 	}
 	over := make(chan struct{})
-	id := s.works.begin(work, func() {
+	id := s.works.start(work, func() {
 		defer close(over)
-		s.work(v, d, work, ids)
+		s.runAction(v, d, work, ids)
 	})
 	if id == "" {
 		return problem(http.StatusServiceUnavailable, "This node is shutting down", "Nothing was changed. Open this page on another node."), nil
 	}
-	timer := time.NewTimer(workSoon)
+	timer := time.NewTimer(workWait)
 	defer timer.Stop()
 	select {
 	case <-over:
@@ -167,35 +167,35 @@ func (s *Server) act(v *visit) (page, error) {
 
 // runAction applies an action to the messages concurrently, skipping those that have changed since the form
 // was opened.
-func (s *Server) work(v *visit, d deed, work *Work, ids []string) {
-	ctx, cancel := s.lasting(v, workTime)
+func (s *Server) runAction(v *visit, d messageAction, work *Work, ids []string) {
+	ctx, cancel := s.backgroundContext(v, workTimeout)
 	defer cancel()
-	defer s.works.end(work)
-	defer s.slow.forget()
+	defer s.works.finish(work)
+	defer s.cache.invalidate()
 	var all sync.WaitGroup
 	defer all.Wait()
-	places := make(chan struct{}, atATime)
+	places := make(chan struct{}, workConcurrency)
 	for _, id := range ids {
 		places <- struct{}{}
 		all.Go(func() {
 			defer func() { <-places }()
-			trying, cancel := context.WithTimeout(ctx, tryTime)
+			trying, cancel := context.WithTimeout(ctx, messageTimeout)
 			defer cancel()
 			err := errBroken
 			_ = panics.Try(s.o.Log, "action "+work.Act+" on "+id, func() {
-				if changed := changedSince(trying, v, mail.MessageID(id)); changed != nil {
+				if changed := checkUnchanged(trying, v, mail.MessageID(id)); changed != nil {
 					err = changed
 					return
 				}
 				err = d.do(trying, v.api, mail.MessageID(id), v.PostForm)
 			})
-			s.works.tried(work, err)
+			s.works.recordResult(work, err)
 		})
 	}
 }
 
 // progressPage shows the progress or result of a bulk action.
-func (s *Server) done(v *visit) (page, error) {
+func (s *Server) progressPage(v *visit) (page, error) {
 	node := v.PathValue("node")
 	work, err := s.Work(v.PathValue("id")), error(nil)
 	if node != s.o.Node {
@@ -207,7 +207,7 @@ func (s *Server) done(v *visit) (page, error) {
 	case work == nil:
 		return problem(http.StatusNotFound, "The result of this action is no longer available", "The history of each message shows whether the action was applied."), nil
 	}
-	d := deeds[work.Act]
+	d := messageActions[work.Act]
 	main := notice{Acts: []presenter.Button{{Name: "Back", To: cmp.Or(work.Back, "/"), Main: work.Over}, {Name: "Overview", To: "/"}}}
 	if strings.HasPrefix(work.Back, "/messages") {
 		main.Acts[0].Name = "View messages"

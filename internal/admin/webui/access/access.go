@@ -42,26 +42,26 @@ func (p Person) May(role string) bool { return ranks[p.Role] >= ranks[role] }
 type Roles struct{ Look, Operate, Administer []string }
 
 // highestRole returns the highest role that applies to t, or "".
-func (r Roles) of(t ticket) string {
+func (r Roles) highestRole(t ticket) string {
 	for _, one := range []struct {
 		role string
 		who  []string
 	}{{Administer, r.Administer}, {Operate, r.Operate}, {Look, r.Look}} {
-		if slices.ContainsFunc(one.who, t.is) {
+		if slices.ContainsFunc(one.who, t.matches) {
 			return one.role
 		}
 	}
 	return ""
 }
 
-const ofUser, ofGroup = "user:", "group:"
+const userPrefix, groupPrefix = "user:", "group:"
 
 // matches reports whether a role entry applies to this user. Many providers let users choose their names, so a
 // user could take the name of a group. An entry without a prefix therefore matches an OpenID user's name only
 // if that is a verified address or the subject ID.
-func (t ticket) is(entry string) bool {
-	person, named := strings.CutPrefix(entry, ofUser)
-	group, _ := strings.CutPrefix(entry, ofGroup)
+func (t ticket) matches(entry string) bool {
+	person, named := strings.CutPrefix(entry, userPrefix)
+	group, _ := strings.CutPrefix(entry, groupPrefix)
 	switch {
 	case entry == "*" || slices.Contains(t.Groups, entry) || !named && slices.Contains(t.Groups, group):
 		return true
@@ -72,10 +72,10 @@ func (t ticket) is(entry string) bool {
 }
 
 // relevantGroups returns the groups that appear in any role.
-func (r Roles) named(groups []string) []string {
+func (r Roles) relevantGroups(groups []string) []string {
 	all := slices.Concat(r.Look, r.Operate, r.Administer)
 	return slices.DeleteFunc(slices.Clone(groups), func(g string) bool {
-		return !slices.Contains(all, g) && !slices.Contains(all, ofGroup+g)
+		return !slices.Contains(all, g) && !slices.Contains(all, groupPrefix+g)
 	})
 }
 
@@ -121,7 +121,7 @@ func New(o Options) *Door {
 		o.Guesses = new(lockout.Table)
 	}
 	if o.Passwords != nil {
-		o.Passwords.reports(o.Log)
+		o.Passwords.setLogger(o.Log)
 	}
 	return &Door{o: o}
 }
@@ -168,31 +168,31 @@ func (d *Door) Who(r *http.Request) Person {
 	if d.o.Keys.open(r.Context(), forSession, c.Value, &t) != nil || time.Now().After(t.Until) {
 		return Person{}
 	}
-	if t.Mark != "" && (d.o.Passwords == nil || d.o.Passwords.mark(t.Name) != t.Mark) {
+	if t.Mark != "" && (d.o.Passwords == nil || d.o.Passwords.fingerprint(t.Name) != t.Mark) {
 		return Person{} // the password was changed or the user was removed
 	}
-	if t.Proof != "" && !d.proven(r.Context(), t) {
+	if t.Proof != "" && !d.credentialsValid(r.Context(), t) {
 		return Person{}
 	}
-	if t.Role != "" && d.o.Entitled != nil && !d.o.Entitled(t.Name, t.Until.Add(-session)) {
+	if t.Role != "" && d.o.Entitled != nil && !d.o.Entitled(t.Name, t.Until.Add(-sessionLife)) {
 		return Person{}
 	}
 	if t.Role == "" {
-		t.Role = d.o.Roles.of(t)
+		t.Role = d.o.Roles.highestRole(t)
 	}
 	return Person{Name: t.Name, Role: t.Role, Leaves: true}
 }
 
 const (
 	// proofTTL is how long a confirmed credential fingerprint is cached.
-	proofLasts = 30 * time.Second
+	proofTTL = 30 * time.Second
 	// maxProofs is the size at which that cache is cleared.
-	mostProofs = 10_000
+	maxProofs = 10_000
 )
 
 // credentialsValid reports whether the credentials that started the session are still valid. It caches
 // positive results for proofTTL.
-func (d *Door) proven(ctx context.Context, t ticket) bool {
+func (d *Door) credentialsValid(ctx context.Context, t ticket) bool {
 	if d.o.Proven == nil {
 		return false
 	}
@@ -200,13 +200,13 @@ func (d *Door) proven(ctx context.Context, t ticket) bool {
 	d.mu.Lock()
 	at, known := d.proofs[key]
 	d.mu.Unlock()
-	if known && now.Sub(at) < proofLasts {
+	if known && now.Sub(at) < proofTTL {
 		return true
 	}
 	holds := d.o.Proven(ctx, t.Name, t.Proof)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.proofs == nil || len(d.proofs) >= mostProofs {
+	if d.proofs == nil || len(d.proofs) >= maxProofs {
 		d.proofs = map[string]time.Time{}
 	}
 	if delete(d.proofs, key); holds {
@@ -226,25 +226,25 @@ func (d *Door) Enter(w http.ResponseWriter, r *http.Request) bool {
 	if d.o.Keys.open(r.Context(), forLink, r.FormValue("key"), &t) != nil || time.Now().After(t.Until) {
 		return false
 	}
-	d.admit(w, r, t)
+	d.startSession(w, r, t)
 	return true
 }
 
 // startSession logs the login and sets a signed session cookie.
-func (d *Door) admit(w http.ResponseWriter, r *http.Request, t ticket) {
-	t.ID, t.Until = rand.Text(), time.Now().Add(session).Truncate(time.Second)
+func (d *Door) startSession(w http.ResponseWriter, r *http.Request, t ticket) {
+	t.ID, t.Until = rand.Text(), time.Now().Add(sessionLife).Truncate(time.Second)
 	if t.Unproven {
-		t.Until = time.Now().Add(unproven).Truncate(time.Second)
+		t.Until = time.Now().Add(unprovenLife).Truncate(time.Second)
 	}
 	d.o.Log.InfoContext(r.Context(), "web UI login succeeded", "by", t.Name, "peer", r.RemoteAddr)
-	http.SetCookie(w, d.cookie(cookie, d.o.Keys.seal(forSession, t), session, http.SameSiteStrictMode))
+	http.SetCookie(w, d.cookie(cookie, d.o.Keys.seal(forSession, t), sessionLife, http.SameSiteStrictMode))
 }
 
 // Leave ends the session in the browser and revokes it on all nodes.
 func (d *Door) Leave(w http.ResponseWriter, r *http.Request) {
 	var t ticket
 	if c, err := r.Cookie(cookie); err == nil && d.o.Keys.open(r.Context(), forSession, c.Value, &t) == nil {
-		d.o.Keys.end(context.WithoutCancel(r.Context()), c.Value, t.Until)
+		d.o.Keys.revoke(context.WithoutCancel(r.Context()), c.Value, t.Until)
 	}
 	http.SetCookie(w, d.cookie(cookie, "", -1, http.SameSiteStrictMode))
 }

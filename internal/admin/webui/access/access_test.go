@@ -133,7 +133,7 @@ func TestWhoGuesses(t *testing.T) {
 		who := func(text string) string {
 			address, name, _ := strings.Cut(text, " ")
 			client, _ := netip.ParseAddr(address)
-			return guesser(client, name)
+			return lockoutKey(client, name)
 		}
 		now := time.Now()
 		for range lockout.Most {
@@ -279,7 +279,7 @@ func TestSessionsOfRemovedMembers(t *testing.T) {
 	n1, n2 := all.add("n1"), all.add("n2")
 	begin := func(d *Door) *visitor {
 		v, w := &visitor{}, httptest.NewRecorder()
-		d.admit(w, v.request(), ticket{Name: "nobody", Role: Administer})
+		d.startSession(w, v.request(), ticket{Name: "nobody", Role: Administer})
 		v.keep(w)
 		return v
 	}
@@ -309,7 +309,7 @@ func TestLeave(t *testing.T) {
 	var sessions []*visitor
 	for range 2 {
 		v, w := &visitor{}, httptest.NewRecorder()
-		n1.admit(w, v.request(), ticket{Name: "lena"})
+		n1.startSession(w, v.request(), ticket{Name: "lena"})
 		v.keep(w)
 		if who := n2.Who(v.request()); who.Role != Look {
 			t.Fatalf("%+v", who)

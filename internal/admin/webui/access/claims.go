@@ -57,7 +57,7 @@ func (c claims) list(name string) (all []string) {
 
 // incomplete reports whether the name claim, the groups claim or the email address's verification status is
 // missing.
-func (c claims) lacks(name, groups string) bool {
+func (c claims) incomplete(name, groups string) bool {
 	return c.text(name) == "" || c.find(groups) == nil || c.text(emailClaim) != "" && c[verifiedClaim] == nil
 }
 

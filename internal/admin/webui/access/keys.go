@@ -32,19 +32,19 @@ type Key struct {
 const (
 	// sessionLife is the lifetime of a session, and unprovenLife that of one whose credentials cannot be
 	// checked again. renewal is how long a key signs new sessions.
-	session  = 12 * time.Hour
-	unproven = time.Hour
-	renewal  = 24 * time.Hour
+	sessionLife  = 12 * time.Hour
+	unprovenLife = time.Hour
+	renewal      = 24 * time.Hour
 	// maxKeys limits the keys accepted from other nodes. A key is rotated once it has maxRevoked revoked
 	// sessions.
-	mostKeys  = 1000
-	mostEnded = 1000
+	maxKeys    = 1000
+	maxRevoked = 1000
 	// exchangeInterval is how often nodes exchange keys. A session survives the failure of its node if that
 	// comes at least this long after the login.
-	telling = 5 * time.Second
+	exchangeInterval = 5 * time.Second
 	// fetchInterval is the minimum time between exchanges triggered by unknown keys, and the timeout of an
 	// exchange.
-	pause = 2 * time.Second
+	fetchInterval = 2 * time.Second
 )
 
 // Keys holds the signing keys of all nodes, as far as this node knows them. It is safe for concurrent use.
@@ -66,7 +66,7 @@ func NewKeys(others func(context.Context, []Key) []Key) *Keys {
 
 // Run periodically exchanges keys with the other nodes until ctx is done.
 func (k *Keys) Run(ctx context.Context) {
-	tick := time.NewTicker(telling)
+	tick := time.NewTicker(exchangeInterval)
 	defer tick.Stop()
 	for {
 		k.exchange(ctx)
@@ -83,7 +83,7 @@ func (k *Keys) Hear(theirs []Key) []Key {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	k.ownLocked(now)
+	k.signingKeyLocked(now)
 	for _, one := range theirs {
 		k.learnLocked(one, now)
 	}
@@ -99,7 +99,7 @@ func (k *Keys) Hear(theirs []Key) []Key {
 func (k *Keys) learnLocked(one Key, now time.Time) {
 	known, ok := k.known[one.ID]
 	if !ok {
-		if len(k.known) >= mostKeys || len(one.Public) != ed25519.PublicKeySize || !one.Until.After(now) || !one.Until.Before(now.Add(2*(renewal+session))) {
+		if len(k.known) >= maxKeys || len(one.Public) != ed25519.PublicKeySize || !one.Until.After(now) || !one.Until.Before(now.Add(2*(renewal+sessionLife))) {
 			return
 		}
 		one.private = nil
@@ -107,12 +107,12 @@ func (k *Keys) learnLocked(one Key, now time.Time) {
 		return
 	}
 	if bytes.Equal(known.Public, one.Public) {
-		k.endLocked(known, one.Ended, now)
+		k.revokeLocked(known, one.Ended, now)
 	}
 }
 
 // revokeLocked adds revoked sessions to a key, and drops the expired ones.
-func (k *Keys) endLocked(key Key, more map[string]time.Time, now time.Time) {
+func (k *Keys) revokeLocked(key Key, more map[string]time.Time, now time.Time) {
 	ended := map[string]time.Time{}
 	for _, some := range []map[string]time.Time{key.Ended, more} {
 		maps.Copy(ended, some)
@@ -125,7 +125,7 @@ func (k *Keys) endLocked(key Key, more map[string]time.Time, now time.Time) {
 // exchange sends the known keys to the other nodes and merges theirs. It drops the keys of nodes that are no
 // longer members.
 func (k *Keys) exchange(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, pause)
+	ctx, cancel := context.WithTimeout(ctx, fetchInterval)
 	defer cancel()
 	ours := k.Hear(nil)
 	theirs := k.others(ctx, ours)
@@ -144,11 +144,11 @@ func (k *Keys) exchange(ctx context.Context) {
 }
 
 // signingKeyLocked returns this node's current signing key, generating a new one when rotation is due.
-func (k *Keys) ownLocked(now time.Time) Key {
-	if k.own.Until.Before(now.Add(session)) || len(k.known[k.own.ID].Ended) >= mostEnded {
+func (k *Keys) signingKeyLocked(now time.Time) Key {
+	if k.own.Until.Before(now.Add(sessionLife)) || len(k.known[k.own.ID].Ended) >= maxRevoked {
 		public, private, _ := ed25519.GenerateKey(nil) // cannot fail
 		id := sha256.Sum256(append([]byte("id"), public...))
-		k.own = Key{ID: base64.RawURLEncoding.EncodeToString(id[:6]), Public: public, Until: now.Add(renewal + session), private: private}
+		k.own = Key{ID: base64.RawURLEncoding.EncodeToString(id[:6]), Public: public, Until: now.Add(renewal + sessionLife), private: private}
 		k.known[k.own.ID] = k.own
 	}
 	return k.own
@@ -159,15 +159,15 @@ var errUnsigned = errors.New("the token has expired or was not signed by a node 
 // seal returns v as a signed token that is valid only for the given purpose.
 func (k *Keys) seal(purpose string, v any) string {
 	k.mu.Lock()
-	key := k.ownLocked(time.Now())
+	key := k.signingKeyLocked(time.Now())
 	k.mu.Unlock()
 	text, _ := json.Marshal(v) // strings and times always encode
 	body := key.ID + "." + base64.RawURLEncoding.EncodeToString(text)
-	return body + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(key.private, signed(purpose, body)))
+	return body + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(key.private, signedBytes(purpose, body)))
 }
 
 // signedBytes returns the bytes that a token's signature covers.
-func signed(purpose, body string) []byte { return []byte(purpose + "\x00" + body) }
+func signedBytes(purpose, body string) []byte { return []byte(purpose + "\x00" + body) }
 
 // open verifies a token sealed by any node and decodes it into v. If its key is unknown, it tries one exchange
 // with the other nodes.
@@ -178,16 +178,16 @@ func (k *Keys) open(ctx context.Context, purpose, sealed string, v any) error {
 		return errUnsigned
 	}
 	key, known := k.find(id)
-	if !known && k.mayAsk() {
+	if !known && k.allowFetch() {
 		k.exchange(ctx)
 		key, known = k.find(id)
 	}
 	body := sealed[:i]
 	signature, err := base64.RawURLEncoding.DecodeString(sealed[i+1:])
-	if err != nil || !known || !ed25519.Verify(key.Public, signed(purpose, body), signature) {
+	if err != nil || !known || !ed25519.Verify(key.Public, signedBytes(purpose, body), signature) {
 		return errUnsigned
 	}
-	if _, ended := key.Ended[mark(body)]; ended {
+	if _, ended := key.Ended[fingerprint(body)]; ended {
 		return errUnsigned
 	}
 	text, err := base64.RawURLEncoding.DecodeString(body[len(id)+1:])
@@ -198,18 +198,18 @@ func (k *Keys) open(ctx context.Context, purpose, sealed string, v any) error {
 }
 
 // fingerprint returns a short hash that identifies a token's body.
-func mark(body string) string {
+func fingerprint(body string) string {
 	sum := sha256.Sum256([]byte(body))
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
 // revoke invalidates a token on all nodes. Nodes that do not respond now learn of it in a later exchange.
-func (k *Keys) end(ctx context.Context, sealed string, until time.Time) {
+func (k *Keys) revoke(ctx context.Context, sealed string, until time.Time) {
 	id, _, _ := strings.Cut(sealed, ".")
 	body := sealed[:max(0, strings.LastIndexByte(sealed, '.'))]
 	k.mu.Lock()
 	if key, known := k.known[id]; known {
-		k.endLocked(key, map[string]time.Time{mark(body): until}, time.Now())
+		k.revokeLocked(key, map[string]time.Time{fingerprint(body): until}, time.Now())
 	}
 	k.mu.Unlock()
 	k.exchange(ctx)
@@ -224,11 +224,11 @@ func (k *Keys) find(id string) (Key, bool) {
 }
 
 // allowFetch rate-limits the exchanges triggered by unknown keys to one per fetchInterval.
-func (k *Keys) mayAsk() bool {
+func (k *Keys) allowFetch() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	if now.Sub(k.asked) < pause {
+	if now.Sub(k.asked) < fetchInterval {
 		return false
 	}
 	k.asked = now

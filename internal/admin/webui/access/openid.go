@@ -40,7 +40,7 @@ func (o *OpenID) Name() string {
 }
 
 // authState is stored in a cookie while the user is at the provider.
-type errand struct {
+type authState struct {
 	State    string    `json:"s"`
 	Nonce    string    `json:"n"`
 	Verifier string    `json:"v"`
@@ -49,11 +49,11 @@ type errand struct {
 }
 
 const (
-	errandCookie = "quorumta-openid"
-	forErrand    = "openid"
-	errandLife   = 10 * time.Minute
+	authStateCookie = "quorumta-openid"
+	forAuthState    = "openid"
+	authStateLife   = 10 * time.Minute
 	// providerTimeout limits the requests to the provider that complete a login.
-	providerTime = 10 * time.Second
+	providerTimeout = 10 * time.Second
 )
 
 // config returns the OAuth 2 configuration and the provider, running discovery on first use.
@@ -80,47 +80,47 @@ func (d *Door) Send(w http.ResponseWriter, r *http.Request, to string) error {
 	if err != nil {
 		return err
 	}
-	e := errand{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), To: to, Until: time.Now().Add(errandLife)}
+	e := authState{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), To: to, Until: time.Now().Add(authStateLife)}
 	// The return from the provider is cross-site, so a Strict cookie would be withheld.
-	http.SetCookie(w, d.cookie(errandCookie, d.o.Keys.seal(forErrand, e), errandLife, http.SameSiteLaxMode))
+	http.SetCookie(w, d.cookie(authStateCookie, d.o.Keys.seal(forAuthState, e), authStateLife, http.SameSiteLaxMode))
 	http.Redirect(w, r, config.AuthCodeURL(e.State, oidc.Nonce(e.Nonce), oauth2.S256ChallengeOption(e.Verifier)), http.StatusSeeOther)
 	return nil
 }
 
 // Back completes an OpenID login, starts the session and returns the page that the user requested.
 func (d *Door) Back(w http.ResponseWriter, r *http.Request) (to string, err error) {
-	var e errand
-	c, err := r.Cookie(errandCookie)
-	if err != nil || d.o.Keys.open(r.Context(), forErrand, c.Value, &e) != nil || time.Now().After(e.Until) || e.State != r.FormValue("state") {
+	var e authState
+	c, err := r.Cookie(authStateCookie)
+	if err != nil || d.o.Keys.open(r.Context(), forAuthState, c.Value, &e) != nil || time.Now().After(e.Until) || e.State != r.FormValue("state") {
 		return "", errors.New("this login timed out or was started in another browser; log in again")
 	}
-	http.SetCookie(w, d.cookie(errandCookie, "", -1, http.SameSiteLaxMode))
+	http.SetCookie(w, d.cookie(authStateCookie, "", -1, http.SameSiteLaxMode))
 	if said := cmp.Or(r.FormValue("error_description"), r.FormValue("error")); said != "" {
 		return "", fmt.Errorf("OpenID provider %s returned an error: %s", d.o.OpenID.Name(), said)
 	}
-	ctx, cancel := context.WithTimeout(oidc.ClientContext(r.Context(), d.o.OpenID.Client), providerTime)
+	ctx, cancel := context.WithTimeout(oidc.ClientContext(r.Context(), d.o.OpenID.Client), providerTimeout)
 	defer cancel()
 	t, unsure, err := d.o.OpenID.identify(ctx, r.FormValue("code"), &e)
 	if err != nil {
 		return "", err
 	}
-	t.Groups = d.o.Roles.named(t.Groups)
+	t.Groups = d.o.Roles.relevantGroups(t.Groups)
 	switch {
-	case d.o.Roles.of(t) != "":
+	case d.o.Roles.highestRole(t) != "":
 	case unsure != nil:
 		return "", unsure
 	case t.Chosen:
-		return "", fmt.Errorf("%s: %w; because users can choose this name at the OpenID provider, web.roles must list it as %s%s", t.Name, ErrNoRole, ofUser, t.Name)
+		return "", fmt.Errorf("%s: %w; because users can choose this name at the OpenID provider, web.roles must list it as %s%s", t.Name, ErrNoRole, userPrefix, t.Name)
 	default:
 		return "", fmt.Errorf("%s: %w", t.Name, ErrNoRole)
 	}
-	d.admit(w, r, t)
+	d.startSession(w, r, t)
 	return e.To, nil
 }
 
 // identify exchanges the authorization code and returns the user's identity. unsure is set if the UserInfo
 // request failed, in which case groups may be missing.
-func (o *OpenID) identify(ctx context.Context, code string, e *errand) (t ticket, unsure, err error) {
+func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t ticket, unsure, err error) {
 	config, provider, err := o.config(ctx)
 	if err != nil {
 		return t, nil, err
@@ -142,8 +142,8 @@ func (o *OpenID) identify(ctx context.Context, code string, e *errand) (t ticket
 		return t, nil, fmt.Errorf("parse the claims from OpenID provider %s: %w", o.Name(), err)
 	}
 	name, groups := cmp.Or(o.NameClaim, emailClaim), cmp.Or(o.GroupClaim, "groups")
-	if said.lacks(name, groups) && provider.UserInfoEndpoint() != "" {
-		more, err := o.more(ctx, provider, token, id.Subject)
+	if said.incomplete(name, groups) && provider.UserInfoEndpoint() != "" {
+		more, err := o.fetchUserInfo(ctx, provider, token, id.Subject)
 		if err != nil && (said.text(name) == "" || said.find(groups) == nil) {
 			unsure = fmt.Errorf("cannot fetch missing user or group claims from OpenID provider %s: %w", o.Name(), err)
 		}
@@ -165,7 +165,7 @@ func (o *OpenID) identify(ctx context.Context, code string, e *errand) (t ticket
 
 // fetchUserInfo fetches claims from the UserInfo endpoint (OpenID Connect Core 1.0, section 5.3). Many
 // providers put only the subject ID in the ID token.
-func (o *OpenID) more(ctx context.Context, provider *oidc.Provider, token *oauth2.Token, subject string) (claims, error) {
+func (o *OpenID) fetchUserInfo(ctx context.Context, provider *oidc.Provider, token *oauth2.Token, subject string) (claims, error) {
 	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(token))
 	if err != nil {
 		return nil, err

@@ -39,9 +39,9 @@ func OpenFile(path string) (*File, error) {
 	f := &File{path: path}
 	f.check = login.NewPasswords(login.Stored{
 		Name: "view", Work: login.NewWork(), Recent: login.NewRecent(time.Now),
-		Find: func(_ context.Context, name string) (string, error) { return f.find(name) },
+		Find: func(_ context.Context, name string) (string, error) { return f.lookupHash(name) },
 	})
-	_, err := f.find("")
+	_, err := f.lookupHash("")
 	return f, err
 }
 
@@ -53,7 +53,7 @@ func (f *File) Mistakes() error {
 }
 
 // setLogger sets the logger for invalid lines, and logs the current ones.
-func (f *File) reports(log *slog.Logger) {
+func (f *File) setLogger(log *slog.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.log = log
@@ -99,7 +99,7 @@ func ReadHashes(text []byte) (map[string]string, error) {
 
 // lookupHash returns a user's password hash, or "" if there is none. It first reloads the file if that has
 // changed.
-func (f *File) find(name string) (string, error) {
+func (f *File) lookupHash(name string) (string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	info, err := os.Stat(f.path)
@@ -119,8 +119,8 @@ func (f *File) find(name string) (string, error) {
 }
 
 // fingerprint returns a short value that changes with the user's password hash without revealing it.
-func (f *File) mark(name string) string {
-	hash, err := f.find(name)
+func (f *File) fingerprint(name string) string {
+	hash, err := f.lookupHash(name)
 	if err != nil || hash == "" {
 		return "none"
 	}
@@ -142,11 +142,11 @@ func (d *Door) Login(w http.ResponseWriter, r *http.Request, name, password stri
 		return ErrWrong
 	}
 	client, began := clientlimit.Asking(r), time.Now()
-	who := guesser(client, name)
+	who := lockoutKey(client, name)
 	if !d.o.Guesses.May(who, began) {
 		return ErrOften
 	}
-	t, err := d.allowed(r.Context(), client, name, password)
+	t, err := d.checkUnlessBarred(r.Context(), client, name, password)
 	if err != nil || t.Name != "" {
 		d.o.Guesses.Forgive(who, began)
 	}
@@ -159,20 +159,20 @@ func (d *Door) Login(w http.ResponseWriter, r *http.Request, name, password stri
 	case t.Name == "":
 		d.o.Log.WarnContext(r.Context(), "web UI login refused", "by", name, "peer", r.RemoteAddr)
 		return ErrWrong
-	case d.o.Roles.of(t) == "":
+	case d.o.Roles.highestRole(t) == "":
 		return ErrNoRole
 	}
-	d.admit(w, r, t)
+	d.startSession(w, r, t)
 	return nil
 }
 
 // checkPassword verifies a password against the file, and then against the other backends. The ticket has no
 // name if the password is wrong.
-func (d *Door) known(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
+func (d *Door) checkPassword(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
 	if f := d.o.Passwords; f != nil {
 		answer, err := f.check.Check(ctx, login.Attempt{Login: login.Fold(name), Password: password, Client: client})
 		if err != nil || answer.Login != "" {
-			return ticket{Name: answer.Login, Mark: f.mark(answer.Login)}, err
+			return ticket{Name: answer.Login, Mark: f.fingerprint(answer.Login)}, err
 		}
 	}
 	if d.o.Check != nil {
@@ -193,15 +193,15 @@ type Bars interface {
 
 // checkUnlessBarred calls checkPassword unless the client is locked out cluster-wide, and reports the attempt
 // to Bars.
-func (d *Door) allowed(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
+func (d *Door) checkUnlessBarred(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
 	if d.o.Bars == nil {
-		return d.known(ctx, client, name, password)
+		return d.checkPassword(ctx, client, name, password)
 	}
 	bars := d.o.Bars()
 	if barred, err := bars.Barred(ctx, client, name); barred || err != nil {
 		return t, cmp.Or(err, ErrOften)
 	}
-	if t, err = d.known(ctx, client, name, password); err == nil {
+	if t, err = d.checkPassword(ctx, client, name, password); err == nil {
 		bars.Tried(ctx, client, name, t.Name != "")
 	}
 	return t, err
@@ -209,7 +209,7 @@ func (d *Door) allowed(ctx context.Context, client netip.Addr, name, password st
 
 // lockoutKey returns the key under which failed logins are counted: the client's address, or the user name if
 // a proxy hides the address. That way one client behind the proxy cannot lock out all others.
-func guesser(client netip.Addr, name string) string {
+func lockoutKey(client netip.Addr, name string) string {
 	if !client.IsValid() {
 		return "name " + login.Fold(name)
 	}

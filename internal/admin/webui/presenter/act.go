@@ -7,36 +7,36 @@ import (
 )
 
 // addActionRow adds the timeline row for an acceptance, alias expansion or operator action.
-func (t *telling) act(e *api.Event, about Line) {
+func (t *timelineBuilder) addActionRow(e *api.Event, about Line) {
 	switch e.Event {
 	case "accepted":
-		t.accepted(e)
+		t.addAccepted(e)
 	case "expanded":
-		t.row(e, expanded, Of(about, " is an alias for ", into(e)))
+		t.appendRow(e, expanded, Of(about, " is an alias for ", newRecipients(e)))
 	case "held":
-		t.row(e, held, by(e))
+		t.appendRow(e, held, byWhom(e))
 	case "released", "resumed":
-		t.row(e, released, by(e))
+		t.appendRow(e, released, byWhom(e))
 	case "removed":
-		t.row(e, removed, Of(by(e), ". The sender was not notified"))
+		t.appendRow(e, removed, Of(byWhom(e), ". The sender was not notified"))
 	case "bounced":
-		t.row(e, bounced, Of(by(e), ". The sender was notified"))
+		t.appendRow(e, bounced, Of(byWhom(e), ". The sender was notified"))
 	case "retried":
-		t.row(e, retried, Of("Requested ", lower(by(e))))
+		t.appendRow(e, retried, Of("Requested ", lowerFirst(byWhom(e))))
 	case "rerouted":
 		if len(e.Hosts) == 0 {
-			t.row(e, rerouted, Of("Normal routing restored ", lower(by(e))))
+			t.appendRow(e, rerouted, Of("Normal routing restored ", lowerFirst(byWhom(e))))
 			return
 		}
-		t.row(e, rerouted, Of("To ", Named(strings.Join(e.Hosts, ", ")), ", ", lower(by(e))))
+		t.appendRow(e, rerouted, Of("To ", Named(strings.Join(e.Hosts, ", ")), ", ", lowerFirst(byWhom(e))))
 	case "edited":
-		t.edited(e, about)
+		t.addEdited(e, about)
 	}
 }
 
 // addAccepted adds the row for the message's acceptance. If e is the acceptance of a DSN about it, it extends
 // the previous row instead.
-func (t *telling) accepted(e *api.Event) {
+func (t *timelineBuilder) addAccepted(e *api.Event) {
 	b := e.Born
 	if b == nil {
 		return
@@ -51,19 +51,19 @@ func (t *telling) accepted(e *api.Event) {
 	text := Of("For ", Some(uint64(len(b.To)), "recipient", "recipients"))
 	switch {
 	case b.ResentOf != "":
-		text = Of(text, ", ", To(MessageURL(string(b.ResentOf)), "another message"), " resent ", lower(by(e)))
+		text = Of(text, ", ", To(MessageURL(string(b.ResentOf)), "another message"), " resent ", lowerFirst(byWhom(e)))
 	case b.Journal:
 		text = Of(text, ", as the journal report for ", To(MessageURL(string(e.Cause)), "another message"))
 	case e.Cause != "":
 		text = Of(text, ", as a notification about ", To(MessageURL(string(e.Cause)), "another message"))
 	case b.Client != "":
-		text = Of(text, ", from ", client(b))
+		text = Of(text, ", from ", describeClient(b))
 	}
-	t.row(e, accepted, Of(text, ", ", Size(b.Size)))
+	t.appendRow(e, accepted, Of(text, ", ", Size(b.Size)))
 }
 
 // describeClient describes the submitting client by HELO name, address and login.
-func client(b *api.Born) Line {
+func describeClient(b *api.Born) Line {
 	l := Of(Named(b.Client))
 	if b.Helo != "" && b.Helo != b.Client && b.Helo != "["+b.Client+"]" {
 		l = Of(Named(b.Helo), " [", Named(b.Client), "]")
@@ -75,28 +75,28 @@ func client(b *api.Born) Line {
 }
 
 // addEdited adds the row for a recipient that was added, removed or replaced.
-func (t *telling) edited(e *api.Event, about Line) {
+func (t *timelineBuilder) addEdited(e *api.Event, about Line) {
 	switch {
 	case e.Recipient == "":
-		t.row(e, edited, Of(into(e), " added ", lower(by(e))))
+		t.appendRow(e, edited, Of(newRecipients(e), " added ", lowerFirst(byWhom(e))))
 	case len(e.Into) == 0:
-		t.row(e, edited, Of(about, " removed ", lower(by(e))))
+		t.appendRow(e, edited, Of(about, " removed ", lowerFirst(byWhom(e))))
 	default:
-		t.row(e, edited, Of(into(e), " substituted for ", about, " ", lower(by(e))))
+		t.appendRow(e, edited, Of(newRecipients(e), " substituted for ", about, " ", lowerFirst(byWhom(e))))
 	}
 }
 
 // newRecipients lists the recipients that an expansion or edit added.
-func into(e *api.Event) Line {
+func newRecipients(e *api.Event) Line {
 	var all []Piece
 	for _, to := range e.Into {
 		all = append(all, Named(to))
 	}
-	return list(10, all)
+	return joinList(10, all)
 }
 
 // byWhom returns "By NAME", followed by the reason if there is one.
-func by(e *api.Event) Line {
+func byWhom(e *api.Event) Line {
 	if e.Why == "" {
 		return Of("By ", Named(e.By))
 	}
@@ -104,7 +104,7 @@ func by(e *api.Event) Line {
 }
 
 // lowerFirst lowercases the first letter of l in place, unless it is untrusted text or a link.
-func lower(l Line) Line {
+func lowerFirst(l Line) Line {
 	if len(l) > 0 && l[0].Kind == Words {
 		l[0].Text = strings.ToLower(l[0].Text[:1]) + l[0].Text[1:]
 	}

@@ -9,16 +9,16 @@ import (
 
 // maxSuggestions limits the suggested names, and maxEdits their edit distance.
 const (
-	mostAlike = 3
-	mostSlips = 2
+	maxSuggestions = 3
+	maxEdits       = 2
 	// maxTypedRunes is the longest input for which suggestions are computed.
-	longestTyped = 100
+	maxTypedRunes = 100
 )
 
 // Alike returns spelling suggestions for typed from names, closest first and then most frequent.
 func Alike(typed string, names []string) []string {
 	typed = strings.ToLower(typed)
-	if utf8.RuneCountInString(typed) > longestTyped {
+	if utf8.RuneCountInString(typed) > maxTypedRunes {
 		return nil
 	}
 	times, far := map[string]int{}, map[string]int{}
@@ -27,26 +27,26 @@ func Alike(typed string, names []string) []string {
 		if times[name]++; times[name] > 1 {
 			continue
 		}
-		far[name] = slips([]rune(typed), []rune(name))
+		far[name] = editDistance([]rune(typed), []rune(name))
 	}
 	var all []string
 	for name, n := range far {
 		// Allow fewer edits in a short name, where two would make it a different one.
-		if n > 0 && n <= min(mostSlips, len(typed)/4) {
+		if n > 0 && n <= min(maxEdits, len(typed)/4) {
 			all = append(all, name)
 		}
 	}
 	slices.SortFunc(all, func(a, b string) int {
 		return cmp.Or(cmp.Compare(far[a], far[b]), cmp.Compare(times[b], times[a]), strings.Compare(a, b))
 	})
-	return all[:min(len(all), mostAlike)]
+	return all[:min(len(all), maxSuggestions)]
 }
 
 // editDistance returns the restricted Damerau-Levenshtein distance between a and b. If their lengths differ by
 // more than maxEdits, it returns maxEdits+1.
-func slips(a, b []rune) int {
-	if len(a)-len(b) > mostSlips || len(b)-len(a) > mostSlips {
-		return mostSlips + 1
+func editDistance(a, b []rune) int {
+	if len(a)-len(b) > maxEdits || len(b)-len(a) > maxEdits {
+		return maxEdits + 1
 	}
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range last {

@@ -10,13 +10,13 @@ import (
 )
 
 // maxSummarized is the maximum number of recipients in a customer summary.
-const mostAnswered = 5
+const maxSummarized = 5
 
 // customerSummary returns a plain-text account of a message's delivery that can be sent to a customer. It
 // names only addresses that the sender used, and no nodes or operators.
-func summary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
+func customerSummary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
 	var b strings.Builder
-	if e := birth(id, show); e != nil {
+	if e := acceptedEvent(id, show); e != nil {
 		b.WriteString("We received the message ")
 		if e.Subject != "" {
 			fmt.Fprintf(&b, "“%s” ", Visible(e.Subject))
@@ -24,7 +24,7 @@ func summary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
 		if e.From != "" && e.From != "<>" {
 			fmt.Fprintf(&b, "from %s ", Visible(e.From))
 		}
-		fmt.Fprintf(&b, "%s.\n\n", c.dated(e.At))
+		fmt.Fprintf(&b, "%s.\n\n", c.fullDate(e.At))
 	}
 	open, held := map[string]*api.Recipient{}, false
 	if m := show.Message; m != nil {
@@ -35,15 +35,15 @@ func summary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
 	}
 	named, others := map[string]bool{}, 0
 	for _, one := range f.worstFirst() {
-		written := f.written(one)
+		written := f.originalAddress(one)
 		if one.state == "expanded" || named[written] {
 			continue
 		}
-		if named[written] = true; len(named) > mostAnswered {
+		if named[written] = true; len(named) > maxSummarized {
 			others++
 			continue
 		}
-		fmt.Fprintf(&b, "%s: %s\n", Visible(written), c.became(one, open[one.address], held, f.partly(one, written)))
+		fmt.Fprintf(&b, "%s: %s\n", Visible(written), c.describeFate(one, open[one.address], held, f.partlyDelivered(one, written)))
 	}
 	if others > 0 {
 		fmt.Fprintf(&b, "Not listed: %s.\n", Some(uint64(others), "more recipient", "more recipients"))
@@ -53,7 +53,7 @@ func summary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
 }
 
 // originalAddress returns the envelope recipient from which a recipient was derived.
-func (f *fates) written(one *fate) string {
+func (f *fates) originalAddress(one *fate) string {
 	for range f.all { // bounded, because aliases may form a cycle
 		if f.by[one.instead] == nil {
 			break
@@ -65,31 +65,31 @@ func (f *fates) written(one *fate) string {
 
 // partlyDelivered reports whether one is undelivered while another recipient derived from the same original
 // address was delivered.
-func (f *fates) partly(one *fate, written string) bool {
+func (f *fates) partlyDelivered(one *fate, written string) bool {
 	return one.state != "delivered" && slices.ContainsFunc(f.all, func(other *fate) bool {
-		return other.state == "delivered" && f.written(other) == written
+		return other.state == "delivered" && f.originalAddress(other) == written
 	})
 }
 
 // fullDate formats t as "on 2 January 2006 at 9:31".
-func (c Clock) dated(t api.Time) string {
-	return "on " + t.In(c.Zone).Format("2 January 2006") + " at " + c.at(t.Time)
+func (c Clock) fullDate(t api.Time) string {
+	return "on " + t.In(c.Zone).Format("2 January 2006") + " at " + c.timeOfDay(t.Time)
 }
 
 // describeFate describes one recipient's delivery status for the customer summary.
-func (c Clock) became(f *fate, open *api.Recipient, held, partly bool) string {
+func (c Clock) describeFate(f *fate, open *api.Recipient, held, partly bool) string {
 	text := "not delivered yet, delivery is in progress"
 	switch {
 	case f.state == "delivered":
 		text = "delivered"
 	case f.state == "failed", f.state == "expired", f.state == "bounce_received":
-		text = "not delivered, " + f.why()
+		text = "not delivered, " + f.failureReason()
 	case !f.open():
 		text = "not delivered, we canceled the delivery"
 	case held, f.state == "held":
 		text = "not delivered yet, we are holding it for review"
 	case f.state == "deferred":
-		text = "not delivered yet, " + f.why()
+		text = "not delivered yet, " + f.failureReason()
 	case f.state == "in_doubt":
 		text = "it may have been delivered, and we are sending it again to be sure"
 	}
@@ -99,10 +99,10 @@ func (c Clock) became(f *fate, open *api.Recipient, held, partly bool) string {
 	// Quote only real SMTP replies: other text is an error from our network. A reply about an alias could
 	// reveal its members.
 	if f.last != nil && f.last.Attempted != nil && code.MatchString(f.last.Reply) && f.instead == "" {
-		text += fmt.Sprintf(". The receiving server replied %s: “%s”", c.dated(f.last.At), Visible(f.last.Reply))
+		text += fmt.Sprintf(". The receiving server replied %s: “%s”", c.fullDate(f.last.At), Visible(f.last.Reply))
 	}
 	if open != nil && open.Due != nil && open.Due.After(c.Now) && f.state == "deferred" && !held {
-		text += ". We will try again " + c.dated(*open.Due)
+		text += ". We will try again " + c.fullDate(*open.Due)
 	}
 	return text + "."
 }

@@ -63,16 +63,16 @@ func AppsOf(c Clock, all []AppKnown, answered bool) Apps {
 	for i := range all {
 		a := &all[i]
 		for j := range a.Webhooks {
-			if w := &a.Webhooks[j]; refusesEvents(w) {
+			if w := &a.Webhooks[j]; webhookFailing(w) {
 				out.Todo = append(out.Todo, Todo{
 					Class: "failed", What: Of("Webhook ", Named(w.Name), " of ", Named(a.Name), " is failing"),
-					Text: Of(": ", lastAnswer(w), ". Events are retried, and none are skipped."), Link: Of(To(AppURL(a.Name), "View application")),
+					Text: Of(": ", lastResponse(w), ". Events are retried, and none are skipped."), Link: Of(To(AppURL(a.Name), "View application")),
 				})
 			}
 		}
-		sent, failed := a.mail()
+		sent, failed := a.mailCounts()
 		out.Rows = append(out.Rows, AppRow{
-			Name: Of(Leading(AppURL(a.Name), a.Name)), Sent: sent, Failed: failed, Webhooks: a.hears(),
+			Name: Of(Leading(AppURL(a.Name), a.Name)), Sent: sent, Failed: failed, Webhooks: a.webhookStatus(),
 			Suppressed: Count(uint64(a.Suppressed)), Keys: a.Keys,
 		})
 	}
@@ -98,21 +98,21 @@ func AppOf(c Clock, a *AppKnown) App {
 	}
 	for i := range a.Webhooks {
 		w := &a.Webhooks[i]
-		row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Answer: lastAnswer(w), State: State("OK/delivered")}
+		row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Answer: lastResponse(w), State: State("OK/delivered")}
 		switch {
 		case w.At == nil:
 			row.State, row.At = State("No events yet/next"), "–"
-		case refusesEvents(w):
+		case webhookFailing(w):
 			row.State = State("Failing/failed")
 			out.Headline = Of("Webhook ", Named(w.Name), " of ", Named(a.Name), " is failing")
-			out.More = Of(Named(w.Host), ": ", lastAnswer(w), ". Events are retried, and none are skipped.")
+			out.More = Of(Named(w.Host), ": ", lastResponse(w), ". Events are retried, and none are skipped.")
 		}
 		if w.At != nil {
 			row.At = c.At(w.At.Time)
 		}
 		out.Webhooks = append(out.Webhooks, row)
 	}
-	sent, failed := a.mail()
+	sent, failed := a.mailCounts()
 	out.Facts = []Fact{{"Sent in the last 24 hours", sent}, {"Failed", failed}, {"API keys", Of(a.Keys)}}
 	out.Acts = []Button{{Name: "View messages", To: SearchURL("app:" + a.Name)}, {Name: "View failed messages", To: SearchURL("app:" + a.Name + " is:failed")}, {Name: "Charts", To: ChartsURL("app", a.Name, "day")}}
 	for i := range a.Suppressions {
@@ -131,7 +131,7 @@ func AppOf(c Clock, a *AppKnown) App {
 
 // mailCounts returns the numbers of sent and failed messages of the last day, prefixed with "more than" if the
 // search was incomplete.
-func (a *AppKnown) mail() (sent, failed Line) {
+func (a *AppKnown) mailCounts() (sent, failed Line) {
 	if a.Mail == nil {
 		return Of("…"), Of("…")
 	}
@@ -154,23 +154,23 @@ func (a *AppKnown) mail() (sent, failed Line) {
 }
 
 // webhookStatus summarizes an application's webhooks, naming the first that is failing.
-func (a *AppKnown) hears() Line {
+func (a *AppKnown) webhookStatus() Line {
 	if len(a.Webhooks) == 0 {
 		return Of("none")
 	}
 	for i := range a.Webhooks {
-		if w := &a.Webhooks[i]; refusesEvents(w) {
-			return Of(Named(w.Name), ": ", lastAnswer(w))
+		if w := &a.Webhooks[i]; webhookFailing(w) {
+			return Of(Named(w.Name), ": ", lastResponse(w))
 		}
 	}
 	return Of(Some(uint64(len(a.Webhooks)), "webhook, OK", "webhooks, OK"))
 }
 
 // webhookFailing reports whether the latest delivery to a webhook failed.
-func refusesEvents(w *api.ApplicationWebhook) bool { return w.At != nil && !w.Taken }
+func webhookFailing(w *api.ApplicationWebhook) bool { return w.At != nil && !w.Taken }
 
 // lastResponse returns a webhook's latest response, or the error that occurred instead.
-func lastAnswer(w *api.ApplicationWebhook) Line {
+func lastResponse(w *api.ApplicationWebhook) Line {
 	if said, silent := strings.CutPrefix(w.Answered, "no answer: "); silent {
 		return Of(replyText("", said))
 	}

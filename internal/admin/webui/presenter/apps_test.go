@@ -37,7 +37,7 @@ func TestApplications(t *testing.T) {
 	}
 	busy := app()
 	busy.Mail = &api.Search{Messages: []api.Found{{State: "failed"}, {State: "delivered"}}, Cursor: "x"}
-	if sent, failed := busy.mail(); sent.String() != "more than 2" || failed.String() != "more than 1" {
+	if sent, failed := busy.mailCounts(); sent.String() != "more than 2" || failed.String() != "more than 1" {
 		t.Errorf("%q sent, %q failed", sent, failed)
 	}
 }

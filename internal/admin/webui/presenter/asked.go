@@ -56,7 +56,7 @@ func Those(query string) Line {
 }
 
 // countPhrase is like Those, but with the count n, as in "3 held messages".
-func these(n uint64, query string) Line {
+func countPhrase(n uint64, query string) Line {
 	k, about := describeSearch(query)
 	number, noun := Count(n), "messages"
 	switch n {

@@ -8,11 +8,11 @@ func TestASearchIsASentence(t *testing.T) {
 		"maria@x.example": "No messages matching maria@x.example", "9:30 from:a@x.example": "No messages around 9:30 from a@x.example", `"mailbox is full" is:open`: `No messages matching "mailbox is full" is:open`,
 		"-is:delivered": "No messages matching -is:delivered", "login:lena host:mx": "No messages matching host:mx from user lena", "to:": "No messages matching to:", "is:held is:due": "No held messages matching is:due",
 	} {
-		if got := these(0, query).String(); got != want {
+		if got := countPhrase(0, query).String(); got != want {
 			t.Errorf("%s: %q, want %q", query, got, want)
 		}
 	}
-	if got := these(1, "is:failed").String() + "; " + these(2, "is:sending").String() + "; " + Those("is:due").String(); got != "1 failed message; 2 messages being sent; the messages due now" {
+	if got := countPhrase(1, "is:failed").String() + "; " + countPhrase(2, "is:sending").String() + "; " + Those("is:due").String(); got != "1 failed message; 2 messages being sent; the messages due now" {
 		t.Errorf("%q", got)
 	}
 }

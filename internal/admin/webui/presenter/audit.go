@@ -63,7 +63,7 @@ func AuditOf(c Clock, day, words string, all *api.Audit) Audit {
 const TimeInURL = "2006-01-02T15:04:05.000Z07:00"
 
 // pastTense maps audited commands to their wording in the audit log.
-var done = map[string]string{
+var pastTense = map[string]string{
 	"queue hold": "Held", "queue release": "Released", "queue retry": "Retried", "queue remove": "Removed", "queue resume": "Released from restore hold",
 	"queue bounce": "Bounced", "queue reroute": "Rerouted", "queue edit": "Edited the recipients of", "queue resend": "Resent",
 	"site suspend": "Suspended", "site resume": "Resumed", "site reroute": "Rerouted the domain", "read content": "Read the content of",
@@ -75,7 +75,7 @@ var done = map[string]string{
 // auditRow formats one audit record.
 func auditRow(c Clock, a *api.AuditedAct) AuditRow {
 	row := AuditRow{Time: c.Exactly(a.At.Time), Node: a.Node, Who: Of(Named(a.By)), What: Of(Quoted(a.What))}
-	switch verb := done[a.What]; {
+	switch verb := pastTense[a.What]; {
 	case a.What == "site reroute" && a.How == "" && a.Error == "":
 		row.What = Of("Restored normal routing for")
 	case verb != "" && (a.Error == "" || a.Count > 0):
@@ -95,12 +95,12 @@ func auditRow(c Clock, a *api.AuditedAct) AuditRow {
 	case strings.HasPrefix(a.What, "queue ") && a.What != "queue release --restored" && (a.Count > 1 || len(touched) == 0 && a.Error == ""):
 		row.What = Of(row.What, " ", Messages(uint64(a.Count)))
 		if shown := touched[:min(len(touched), fewNames)]; len(shown) == a.Count && a.Count > 0 {
-			row.What = Of(row.What, ": ", list(fewNames, shown))
+			row.What = Of(row.What, ": ", joinList(fewNames, shown))
 		} else if len(shown) > 0 {
-			row.What = Of(row.What, ", including ", list(fewNames, shown))
+			row.What = Of(row.What, ", including ", joinList(fewNames, shown))
 		}
 	case len(touched) > 0:
-		row.What = Of(row.What, " ", list(fewNames, touched))
+		row.What = Of(row.What, " ", joinList(fewNames, touched))
 	}
 	if a.Why != "" {
 		row.What = Of(row.What, ": ", Quoted(a.Why))

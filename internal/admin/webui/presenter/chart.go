@@ -39,20 +39,20 @@ type Step struct {
 }
 
 // stepWidth is the width of one step in chart units.
-const pace = 10
+const stepWidth = 10
 
 // series names one value of each chart point.
 type series string
 
 const (
-	queued    series = "Messages"
-	takenIn   series = "Accepted"
-	sentOut   series = "Delivered"
-	deferrals series = "Deferred"
-	failures  series = "Failed"
-	refusals  series = "Rejected"
-	halfTime  series = "Median"
-	mostTime  series = "p95"
+	queued        series = "Messages"
+	takenIn       series = "Accepted"
+	sentOut       series = "Delivered"
+	deferrals     series = "Deferred"
+	failures      series = "Failed"
+	refusals      series = "Rejected"
+	medianLatency series = "Median"
+	p95Latency    series = "p95"
 )
 
 // value returns the series' value at p, and whether it is known.
@@ -73,7 +73,7 @@ func (s series) value(p *api.Point) (n uint64, known bool) {
 		return p.Failed, true
 	case refusals:
 		return p.Refused, true
-	case halfTime:
+	case medianLatency:
 		return uint64(p.HalfWithinMS), p.HalfWithinMS > 0
 	}
 	return uint64(p.MostWithinMS), p.MostWithinMS > 0
@@ -87,7 +87,7 @@ type scale struct {
 }
 
 // linearScale returns a scale from 0 to a round number whose half is also round.
-func linear(_, most uint64) scale {
+func linearScale(_, most uint64) scale {
 	unit := uint64(1)
 	for most > 30*unit {
 		unit *= 10
@@ -97,7 +97,7 @@ func linear(_, most uint64) scale {
 }
 
 // logScale returns a base-2 logarithmic scale for milliseconds.
-func doubling(least, most uint64) scale {
+func logScale(least, most uint64) scale {
 	foot := max(least, 10) / 2
 	steps := max(2, (bits.Len64(most/foot))/2*2)
 	return scale{
@@ -136,7 +136,7 @@ type frame struct {
 func frameOf(c Clock, data *api.Chart) frame {
 	f := frame{clock: c, points: data.Points, step: time.Duration(data.StepSeconds) * time.Second, slots: len(data.Points)}
 	if f.days = f.step*time.Duration(f.slots) > 2*24*time.Hour; f.days {
-		f.points = f.points[max(0, slices.IndexFunc(f.points, func(p api.Point) bool { return c.day(p.At.Time) > -7 })):]
+		f.points = f.points[max(0, slices.IndexFunc(f.points, func(p api.Point) bool { return c.daysFromToday(p.At.Time) > -7 })):]
 	}
 	return f
 }
@@ -150,7 +150,7 @@ func (f *frame) axis() (list []string) {
 		return list
 	}
 	for i := range 5 {
-		list = append(list, f.clock.at(f.points[0].At.Add(f.step*time.Duration(i*f.slots/4))))
+		list = append(list, f.clock.timeOfDay(f.points[0].At.Add(f.step*time.Duration(i*f.slots/4))))
 	}
 	return list
 }
@@ -158,7 +158,7 @@ func (f *frame) axis() (list []string) {
 // draw builds a chart with the first series as bars and the second, if any, as a line.
 func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ...series) *Chart {
 	var least, most uint64
-	chart := &Chart{Title: title, Axis: f.axis(), Days: f.days, Width: f.slots * pace}
+	chart := &Chart{Title: title, Axis: f.axis(), Days: f.days, Width: f.slots * stepWidth}
 	for _, s := range all {
 		chart.Names = append(chart.Names, string(s))
 		for i := range f.points {
@@ -173,7 +173,7 @@ func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ..
 	chart.Scale = sc.marks
 	var bars, line strings.Builder
 	for i, drawing := 0, false; i < len(f.points); i++ {
-		step := Step{X: i * pace, At: f.clock.At(f.points[i].At.Time)}
+		step := Step{X: i * stepWidth, At: f.clock.At(f.points[i].At.Time)}
 		if i == len(f.points)-1 {
 			step.At, chart.Bars = step.At+", so far", bars.String()
 		}
@@ -187,11 +187,11 @@ func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ..
 			step.Values, step.Tip = append(step.Values, text), step.Tip+"\n"+string(s)+": "+text
 			switch {
 			case k == 0 && n > 0: // keep every nonzero value visible
-				fmt.Fprintf(&bars, "M%d 100V%.1fh%dV100z", step.X+1, min(y, 99), pace-2)
+				fmt.Fprintf(&bars, "M%d 100V%.1fh%dV100z", step.X+1, min(y, 99), stepWidth-2)
 			case k == 1 && n > 0 && drawing:
-				fmt.Fprintf(&line, "V%.1fh%d", min(y, 99), pace)
+				fmt.Fprintf(&line, "V%.1fh%d", min(y, 99), stepWidth)
 			case k == 1 && n > 0:
-				fmt.Fprintf(&line, "M%d %.1fh%d", step.X, min(y, 99), pace)
+				fmt.Fprintf(&line, "M%d %.1fh%d", step.X, min(y, 99), stepWidth)
 			}
 			if k == 1 {
 				drawing = n > 0
@@ -219,7 +219,7 @@ func (f *frame) sum(s series) (total, most uint64, at time.Time) {
 }
 
 // describeTotals returns a sentence with the total of each series and the peak of the first.
-func (f *frame) totals(all ...series) string {
+func (f *frame) describeTotals(all ...series) string {
 	var parts []string
 	for _, s := range all {
 		total, _, _ := f.sum(s)
@@ -233,25 +233,25 @@ func (f *frame) totals(all ...series) string {
 }
 
 // countChart builds a chart of counts per step on a linear scale.
-func (f *frame) counts(title string, all ...series) *Chart {
+func (f *frame) countChart(title string, all ...series) *Chart {
 	unit := " per hour"
 	if f.step == time.Minute {
 		unit = " per minute"
 	}
-	chart := f.draw(title+unit, linear, all...)
-	chart.Sentence = f.totals(all...)
+	chart := f.draw(title+unit, linearScale, all...)
+	chart.Sentence = f.describeTotals(all...)
 	return chart
 }
 
 // queueChart builds the chart of the queue length. If the queue has tripled, its caption says when the growth
 // began.
-func (f *frame) queue() *Chart {
+func (f *frame) queueChart() *Chart {
 	const long = 20
 	title := "Messages in the queue"
 	if f.step > time.Minute {
 		title += " (hourly maximum)"
 	}
-	chart := f.draw(title, linear, queued)
+	chart := f.draw(title, linearScale, queued)
 	chart.Sentence = "The queue was empty in every sample."
 	if _, most, at := f.sum(queued); most > 0 {
 		chart.Sentence = "Peak: " + Count(most) + " " + f.clock.In(at) + "."
@@ -274,18 +274,18 @@ func (f *frame) queue() *Chart {
 }
 
 // flowChart builds the chart of accepted and delivered recipients. A host has only deliveries.
-func (f *frame) flow(of string) *Chart {
+func (f *frame) flowChart(of string) *Chart {
 	if of == "host" {
-		return f.counts("Recipients", sentOut)
+		return f.countChart("Recipients", sentOut)
 	}
-	return f.counts("Recipients", takenIn, sentOut)
+	return f.countChart("Recipients", takenIn, sentOut)
 }
 
 // latencyChart builds the chart of median and p95 delivery latency.
-func (f *frame) times(total *api.Counts) *Chart {
-	chart := f.draw("Delivery latency", doubling, halfTime, mostTime)
+func (f *frame) latencyChart(total *api.Counts) *Chart {
+	chart := f.draw("Delivery latency", logScale, medianLatency, p95Latency)
 	chart.Sentence = "Nothing was delivered."
-	if _, most, at := f.sum(halfTime); most > 0 {
+	if _, most, at := f.sum(medianLatency); most > 0 {
 		chart.Sentence = "Median " + Took(uint64(total.HalfWithinMS)) + ", p95 " + Took(uint64(total.MostWithinMS)) + "."
 		if most > uint64(total.HalfWithinMS) {
 			chart.Sentence += " Slowest " + f.clock.In(at) + "."

@@ -19,7 +19,7 @@ type Charts struct {
 var spans = []struct{ last, button, words string }{{"hour", "Hour", "the last hour"}, {"day", "Day", "the last 24 hours"}, {"week", "Week", "the last week"}}
 
 // spanFilters returns the buttons for choosing a period, and the wording of the chosen one.
-func spansOf(last string, to func(last string) string) (list []Filter, words string) {
+func spanFilters(last string, to func(last string) string) (list []Filter, words string) {
 	for _, s := range spans {
 		list = append(list, Filter{Name: s.button, To: to(s.last), Here: s.last == last})
 		if s.last == last {
@@ -30,7 +30,7 @@ func spansOf(last string, to func(last string) string) (list []Filter, words str
 }
 
 // subjectLabels maps each chart subject to its headline wording and search key.
-var whose = map[string]struct{ words, key string }{
+var subjectLabels = map[string]struct{ words, key string }{
 	"domain": {"Mail to ", "to"}, "host": {"Mail through host ", "host"}, "client": {"Mail from client ", "client"},
 	"login": {"Mail from user ", "login"}, "sender": {"Mail from ", "from"}, "app": {"Mail from application ", "app"},
 }
@@ -47,12 +47,12 @@ func ChartsURL(of, name, last string) string {
 func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
 	var out Charts
 	var during string
-	out.Spans, during = spansOf(q.Last, func(last string) string { return ChartsURL(q.Of, q.Name, last) })
+	out.Spans, during = spanFilters(q.Last, func(last string) string { return ChartsURL(q.Of, q.Name, last) })
 	out.Headline = Of("All mail in ", during)
 	out.Acts = []Button{{Name: "Top senders", To: TopURL(api.TopRequest{By: "sender", Last: q.Last})}, {Name: "Rejected mail", To: SearchURL("is:refused")}}
-	if w, named := whose[q.Of]; named {
+	if w, named := subjectLabels[q.Of]; named {
 		term := Term(w.key, q.Name)
-		out.Headline = Of(w.words, Named(spelt(q.Name)), " in ", during)
+		out.Headline = Of(w.words, Named(displayName(q.Name)), " in ", during)
 		out.Acts = []Button{{Name: "View messages", To: SearchURL(term)}}
 		if q.Of != "host" {
 			out.Acts = append(out.Acts, Button{Name: "Rejected mail", To: SearchURL(term + " is:refused")})
@@ -60,20 +60,20 @@ func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
 		if q.Of == "domain" || q.Of == "host" {
 			out.Acts = append(out.Acts, Button{Name: "View destination", To: SiteURL(q.Name)})
 		} else if may {
-			out.Acts = append(out.Acts, suspends(term)...)
+			out.Acts = append(out.Acts, suspendButtons(term)...)
 		}
 	}
 	f := frameOf(c, data)
-	out.Charts = []*Chart{f.queue(), f.flow(q.Of), f.counts("Deferred and failed recipients", deferrals, failures), f.times(&data.Total)}
+	out.Charts = []*Chart{f.queueChart(), f.flowChart(q.Of), f.countChart("Deferred and failed recipients", deferrals, failures), f.latencyChart(&data.Total)}
 	if q.Of != "host" {
-		out.Charts = append(out.Charts, f.counts("Rejections", refusals))
+		out.Charts = append(out.Charts, f.countChart("Rejections", refusals))
 	}
-	out.Note = Of("Data as of ", c.Exactly(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress. Latencies are rounded up, by at most a factor of two.", partial(data.Partial))
+	out.Note = Of("Data as of ", c.Exactly(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress. Latencies are rounded up, by at most a factor of two.", partialNote(data.Partial))
 	return out
 }
 
 // partialNote returns a warning about incomplete counts if is is true, and "" otherwise.
-func partial(is bool) string {
+func partialNote(is bool) string {
 	if is {
 		return " Some intervals had too many distinct names to track, so small counts may be too low."
 	}
@@ -82,18 +82,18 @@ func partial(is bool) string {
 
 // dayChart builds the mail flow chart of the last 24 hours for use on other pages. It returns nil if there is
 // no data or no mail.
-func day(c Clock, of string, data *api.Chart) *Chart {
+func dayChart(c Clock, of string, data *api.Chart) *Chart {
 	if data == nil || len(data.Points) == 0 || data.Total.Recipients+data.Total.Delivered == 0 {
 		return nil
 	}
 	f := frameOf(c, data)
-	chart := f.flow(of)
+	chart := f.flowChart(of)
 	chart.Sentence += " Data as of " + c.Exactly(data.AsOf.Time) + "."
 	return chart
 }
 
 // dayOutcomes summarizes the latency, failures and rejections of the last 24 hours.
-func outcomes(data *api.Chart) (all []Outcome) {
+func dayOutcomes(data *api.Chart) (all []Outcome) {
 	if data == nil {
 		return nil
 	}

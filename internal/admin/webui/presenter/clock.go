@@ -14,46 +14,46 @@ type Clock struct {
 }
 
 // At formats t briefly: "9:31", "Wed 9:31" or "10 Dec 9:31".
-func (c Clock) At(t time.Time) string { return c.on(t) + c.at(t) }
+func (c Clock) At(t time.Time) string { return c.dayPrefix(t) + c.timeOfDay(t) }
 
 // In formats t for use in a sentence: "at 9:31" or "on Wednesday at 9:31".
-func (c Clock) In(t time.Time) string { return c.sentence(t, "at ") }
+func (c Clock) In(t time.Time) string { return c.withDay(t, "at ") }
 
 // Since formats a start time for use in a sentence: "since 9:31" or "since Wednesday, 9:31".
 func (c Clock) Since(t time.Time) string {
-	switch day := c.day(t); {
+	switch day := c.daysFromToday(t); {
 	case day == 0:
-		return "since " + c.at(t)
+		return "since " + c.timeOfDay(t)
 	case day == -1:
-		return "since yesterday, " + c.at(t)
+		return "since yesterday, " + c.timeOfDay(t)
 	case day < 0 && day > -7:
-		return "since " + t.In(c.Zone).Format("Monday, ") + c.at(t)
+		return "since " + t.In(c.Zone).Format("Monday, ") + c.timeOfDay(t)
 	}
-	return "since " + t.In(c.Zone).Format("2 January, ") + c.at(t)
+	return "since " + t.In(c.Zone).Format("2 January, ") + c.timeOfDay(t)
 }
 
 // withDay formats t as its day, if that is not today, followed by the preposition at and the time.
-func (c Clock) sentence(t time.Time, at string) string {
-	switch day := c.day(t); {
+func (c Clock) withDay(t time.Time, at string) string {
+	switch day := c.daysFromToday(t); {
 	case day == 0:
-		return at + c.at(t)
+		return at + c.timeOfDay(t)
 	case day == -1:
-		return "yesterday " + at + c.at(t)
+		return "yesterday " + at + c.timeOfDay(t)
 	case day == 1:
-		return "tomorrow " + at + c.at(t)
+		return "tomorrow " + at + c.timeOfDay(t)
 	case day > -7 && day < 7:
-		return "on " + t.In(c.Zone).Format("Monday ") + at + c.at(t)
+		return "on " + t.In(c.Zone).Format("Monday ") + at + c.timeOfDay(t)
 	}
-	return "on " + t.In(c.Zone).Format("2 January ") + at + c.at(t)
+	return "on " + t.In(c.Zone).Format("2 January ") + at + c.timeOfDay(t)
 }
 
 // Exactly formats the time of day with seconds.
 func (c Clock) Exactly(t time.Time) string {
-	return c.at(t) + t.In(c.Zone).Format(":05")
+	return c.timeOfDay(t) + t.In(c.Zone).Format(":05")
 }
 
 // timeOfDay formats t as hours and minutes.
-func (c Clock) at(t time.Time) string {
+func (c Clock) timeOfDay(t time.Time) string {
 	if t = t.In(c.Zone); t.Hour() == 0 {
 		return t.Format("15:04") // 0:09 would look like a duration
 	}
@@ -61,9 +61,9 @@ func (c Clock) at(t time.Time) string {
 }
 
 // dayPrefix returns the weekday or date of t followed by a space, or "" for today.
-func (c Clock) on(t time.Time) string {
+func (c Clock) dayPrefix(t time.Time) string {
 	local := t.In(c.Zone)
-	switch d := c.day(t); {
+	switch d := c.daysFromToday(t); {
 	case d == 0:
 		return ""
 	case d > -7 && d < 7:
@@ -75,7 +75,7 @@ func (c Clock) on(t time.Time) string {
 }
 
 // daysFromToday returns the number of calendar days from today to t, negative for the past.
-func (c Clock) day(t time.Time) int {
+func (c Clock) daysFromToday(t time.Time) int {
 	midnight := func(t time.Time) time.Time {
 		y, m, d := t.In(c.Zone).Date()
 		return time.Date(y, m, d, 0, 0, 0, 0, time.UTC)
@@ -86,7 +86,7 @@ func (c Clock) day(t time.Time) int {
 // Day formats the date of t for a heading: "Today, 17 December".
 func (c Clock) Day(t time.Time) string {
 	local := t.In(c.Zone)
-	switch c.day(t) {
+	switch c.daysFromToday(t) {
 	case 0:
 		return local.Format("Today, 2 January")
 	case -1:
@@ -126,13 +126,13 @@ func For(d time.Duration) string {
 	case d < time.Hour:
 		return fmt.Sprintf("%d min", int(d.Minutes()))
 	case d < 24*time.Hour:
-		return two(int(d.Hours()), "h", int(d.Minutes())%60, "min")
+		return twoUnits(int(d.Hours()), "h", int(d.Minutes())%60, "min")
 	}
-	return two(int(d.Hours())/24, "d", int(d.Hours())%24, "h")
+	return twoUnits(int(d.Hours())/24, "d", int(d.Hours())%24, "h")
 }
 
 // twoUnits formats two amounts with their units, omitting the second if it is zero.
-func two(a int, ua string, b int, ub string) string {
+func twoUnits(a int, ua string, b int, ub string) string {
 	if b == 0 {
 		return fmt.Sprintf("%d %s", a, ua)
 	}

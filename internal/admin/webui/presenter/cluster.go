@@ -48,13 +48,13 @@ type Todo struct {
 const NodeGone = "QuorumtaNodeDown"
 
 // severityRank sorts nodes by state class, worst first.
-var troubles = map[string]int{"failed": 0, "deferred": 1, "delivered": 2}
+var severityRank = map[string]int{"failed": 0, "deferred": 1, "delivered": 2}
 
 // NodesOf returns the rows of the node table, unhealthy nodes first.
 func NodesOf(c Clock, s *api.Status) []Node {
 	var rows []Node
 	for _, n := range s.Nodes {
-		row := Node{Name: n.Name, State: State("Up/delivered"), Leads: leads(n.Leads), Free: "–", Version: cmp.Or(n.Version, "–")}
+		row := Node{Name: n.Name, State: State("Up/delivered"), Leads: formatShards(n.Leads), Free: "–", Version: cmp.Or(n.Version, "–")}
 		if n.Free > 0 {
 			row.Free = Size(int64(n.Free))
 		}
@@ -75,17 +75,17 @@ func NodesOf(c Clock, s *api.Status) []Node {
 		case n.SlowDisk:
 			row.State = State("Slow disk/deferred")
 		}
-		row.Stop = mayStop(s, n)
+		row.Stop = stopVerdict(s, n)
 		rows = append(rows, row)
 	}
 	slices.SortStableFunc(rows, func(a, b Node) int {
-		return cmp.Or(cmp.Compare(troubles[a.State.Class()], troubles[b.State.Class()]), strings.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(severityRank[a.State.Class()], severityRank[b.State.Class()]), strings.Compare(a.Name, b.Name))
 	})
 	return rows
 }
 
 // formatShards lists shards by ID. It includes the noun, so that the IDs cannot be mistaken for counts.
-func leads(shards []uint16) string {
+func formatShards(shards []uint16) string {
 	switch len(shards) {
 	case 0:
 		return "no shards"
@@ -96,7 +96,7 @@ func leads(shards []uint16) string {
 }
 
 // stopVerdict returns "Yes" if n can be stopped safely, and otherwise the reason why not.
-func mayStop(s *api.Status, n api.Node) string {
+func stopVerdict(s *api.Status, n api.Node) string {
 	if !n.Alive {
 		return "Already down"
 	}
@@ -131,31 +131,31 @@ func ClusterOf(c Clock, s *api.Status, may bool) Cluster {
 		out.Headline = Of("Any one node can be stopped safely")
 		out.More = Of("The other nodes take over its work. Wait until it has restarted and caught up before you stop the next one.")
 	case len(yes) > 0:
-		out.Headline = Of(list(9, yes), " can be stopped safely, but ", list(9, no), " cannot")
+		out.Headline = Of(joinList(9, yes), " can be stopped safely, but ", joinList(9, no), " cannot")
 		out.More = Of("Stopping a required node would interrupt mail flow: ", why, ".")
 	case len(no) > 0:
 		out.Headline = Of("No node can be stopped safely")
 		out.More = Of("Stopping a node would interrupt mail flow: ", why, ".")
 		if len(gone) > 0 {
-			out.More = Of("Start ", list(9, gone), " first. Stopping another node would interrupt mail flow: ", why, ".")
+			out.More = Of("Start ", joinList(9, gone), " first. Stopping another node would interrupt mail flow: ", why, ".")
 		}
 	default:
 		out.Headline = Of("No node is responding")
 	}
 	for _, a := range s.Alarms {
-		out.Alarms = append(out.Alarms, alarmed(c, s, &a))
+		out.Alarms = append(out.Alarms, alertTodo(c, s, &a))
 	}
 	for _, z := range s.Zones {
 		out.Zones = append(out.Zones, Of("If zone ", z.Name, " fails: "+z.Without(len(s.Shards))+"."))
 	}
 	for _, sh := range s.Shards {
-		out.Shards = append(out.Shards, shardOf(s, &sh))
+		out.Shards = append(out.Shards, shardRow(s, &sh))
 	}
 	return out
 }
 
 // alertTodo converts an alert to an issue.
-func alarmed(c Clock, s *api.Status, a *api.Alarm) Todo {
+func alertTodo(c Clock, s *api.Status, a *api.Alarm) Todo {
 	t := Todo{Class: "deferred", What: Of(Named(siteKey.ReplaceAllString(a.What, "$1"))), Do: Of(a.Do)}
 	if a.Urgent || a.Name == NodeGone {
 		t.Class = "failed"
@@ -169,7 +169,7 @@ func alarmed(c Clock, s *api.Status, a *api.Alarm) Todo {
 }
 
 // shardRow returns the table row of a shard, naming the replicas that are down or lagging.
-func shardOf(s *api.Status, sh *api.Shard) Shard {
+func shardRow(s *api.Status, sh *api.Shard) Shard {
 	row := Shard{ID: sh.ID, Leader: sh.Leader, Messages: Count(sh.Queued)}
 	gone := map[string]bool{}
 	for _, n := range s.Nodes {

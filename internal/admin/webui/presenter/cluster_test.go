@@ -98,7 +98,7 @@ func TestWhoseMailCanBeSuspended(t *testing.T) {
 		"from:<>": "", "from:lena": "", "lena@x.example": "", `login:"a b"`: "",
 	} {
 		got := ""
-		for _, b := range suspends(query) {
+		for _, b := range suspendButtons(query) {
 			got += b.To
 		}
 		if got != want {

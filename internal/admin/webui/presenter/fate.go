@@ -57,10 +57,10 @@ func fatesOf(id mail.MessageID, history []api.Event) *fates {
 			reported = nil
 			continue
 		case "failed", "expired", "bounced":
-			reported = append(reported, f.outcome(e)...)
+			reported = append(reported, f.apply(e)...)
 			continue
 		}
-		f.outcome(e)
+		f.apply(e)
 	}
 	return f
 }
@@ -75,33 +75,33 @@ func (f *fates) add(address, instead string) {
 }
 
 // stateAfter maps events to the recipient state that they produce.
-var became = map[string]string{
+var stateAfter = map[string]string{
 	"claimed": "sending", "returned": "pending", "in_doubt": "in_doubt", "delivered": "delivered",
 	"deferred": "deferred", "failed": "failed", "expired": "expired", "bounce_received": "bounce_received",
 }
 
 // apply updates the fates from one event, and returns the recipients whose delivery outcome it changed.
-func (f *fates) outcome(e *api.Event) []*fate {
+func (f *fates) apply(e *api.Event) []*fate {
 	switch e.Event {
 	case "held":
 		f.held = e
 	case "released", "resumed":
 		f.held = nil
 	case "removed", "bounced":
-		return f.end(e)
+		return f.endAll(e)
 	case "expanded":
-		f.instead(e, "expanded")
+		f.replace(e, "expanded")
 	case "edited":
-		f.edit(e)
+		f.applyEdit(e)
 	default:
 		one := f.by[e.Recipient]
-		if one == nil || became[e.Event] == "" || e.Event == "in_doubt" && !one.open() {
+		if one == nil || stateAfter[e.Event] == "" || e.Event == "in_doubt" && !one.open() {
 			return nil // a client's resubmission does not undo a completed recipient
 		}
 		if one.state == "bounce_received" && e.Event == "delivered" {
 			return nil // the bounce was recorded before the delivery
 		}
-		one.state = became[e.Event]
+		one.state = stateAfter[e.Event]
 		if e.Attempted != nil {
 			one.last = e
 		}
@@ -111,7 +111,7 @@ func (f *fates) outcome(e *api.Event) []*fate {
 }
 
 // endAll gives every queued recipient the state named by e, and returns those recipients.
-func (f *fates) end(e *api.Event) (ended []*fate) {
+func (f *fates) endAll(e *api.Event) (ended []*fate) {
 	for _, one := range f.all {
 		if one.open() {
 			one.state = e.Event
@@ -123,7 +123,7 @@ func (f *fates) end(e *api.Event) (ended []*fate) {
 }
 
 // replace sets the state of e's recipient, and adds the recipients that replace it.
-func (f *fates) instead(e *api.Event, state string) {
+func (f *fates) replace(e *api.Event, state string) {
 	if one := f.by[e.Recipient]; one != nil {
 		one.state = state
 	}
@@ -133,21 +133,21 @@ func (f *fates) instead(e *api.Event, state string) {
 }
 
 // applyEdit applies the addition, removal or replacement of a recipient.
-func (f *fates) edit(e *api.Event) {
+func (f *fates) applyEdit(e *api.Event) {
 	switch {
 	case e.Recipient == "":
 		for _, to := range e.Into {
 			f.add(to, "")
 		}
 	case len(e.Into) == 0:
-		f.instead(e, "removed")
+		f.replace(e, "removed")
 	default:
-		f.instead(e, "expanded")
+		f.replace(e, "expanded")
 	}
 }
 
 // inState returns the recipients that are in any of the given states.
-func (f *fates) some(states ...string) (some []*fate) {
+func (f *fates) inState(states ...string) (some []*fate) {
 	for _, one := range f.all {
 		for _, s := range states {
 			if one.state == s {
@@ -173,4 +173,4 @@ func (f *fates) worstFirst() []*fate {
 }
 
 // finalCount returns the number of recipients, excluding those that were replaced by others.
-func (f *fates) final() int { return len(f.all) - len(f.some("expanded")) }
+func (f *fates) finalCount() int { return len(f.all) - len(f.inState("expanded")) }

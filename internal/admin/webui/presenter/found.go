@@ -62,13 +62,13 @@ var hints = []Hint{
 }
 
 // searchStates lists the states by their names in queries and in results, in the order of the filters.
-var found = []struct{ is, name string }{
+var searchStates = []struct{ is, name string }{
 	{"due", "due"}, {"sending", "sending"}, {"deferred", "deferred"}, {"in-doubt", "in doubt"}, {"held", "held"}, {"delivered", "delivered"},
 	{"failed", "failed"}, {"expired", "expired"}, {"bounced", "bounced"}, {"removed", "removed"},
 }
 
 // resultState returns the State for a state name in a search result.
-func stateFound(name string) State {
+func resultState(name string) State {
 	if name == "in doubt" {
 		return doubtful
 	}
@@ -78,45 +78,45 @@ func stateFound(name string) State {
 // FoundOf builds the results page of a search. may is whether the user can perform actions.
 func FoundOf(c Clock, query string, s *api.Search, may bool) Found {
 	n := uint64(len(s.Messages))
-	out := Found{Headline: these(n, query)}
+	out := Found{Headline: countPhrase(n, query)}
 	switch {
 	case n == 0 && s.Cursor == "":
 		if len(s.Missing) > 0 {
 			out.Headline = Of(out.Headline, " so far: some shards did not respond")
 		}
 	case s.Cursor != "":
-		out.Headline = Of("The latest ", these(n, query))
+		out.Headline = Of("The latest ", countPhrase(n, query))
 		if n == 0 {
-			out.Headline = Of(these(n, query), " so far")
+			out.Headline = Of(countPhrase(n, query), " so far")
 		}
 	}
 	counts := map[string]int{}
 	for i := range s.Messages {
 		m := &s.Messages[i]
 		counts[m.State]++
-		out.Rows = append(out.Rows, row(c, m))
+		out.Rows = append(out.Rows, foundRow(c, m))
 	}
 	if len(s.Understood) > 0 {
 		out.Notes = append(out.Notes, Of("Searched for: ", Named(strings.Join(s.Understood, "; "))))
 	}
-	out.Filters = filters(query, counts, int(n), s.Cursor != "")
+	out.Filters = stateFilters(query, counts, int(n), s.Cursor != "")
 	if n > 0 {
 		if may {
 			out.Acts = append(out.Acts, Button{Name: "Bulk actions…", To: "/act?q=" + escape(query)})
-			out.Acts = append(out.Acts, suspends(query)...)
+			out.Acts = append(out.Acts, suspendButtons(query)...)
 		}
 		out.Acts = append(out.Acts, Button{Name: "Export CSV", To: "/messages.csv?q=" + escape(query)})
 	}
 	if s.Cursor != "" {
 		out.On = append(out.On, Button{Name: "Show older", To: SearchURL(query) + "&cursor=" + escape(s.Cursor), Main: n == 0})
 	}
-	out.Complete = complete(c, s)
+	out.Complete = completenessNote(c, s)
 	return out
 }
 
 // suspendButtons returns a button to suspend all mail, including future mail, of each login, application or
 // sender in the query.
-func suspends(query string) (acts []Button) {
+func suspendButtons(query string) (acts []Button) {
 	for _, word := range strings.Fields(query) {
 		for key, subject := range map[string]string{"login:": "login", "app:": "login", "from:": "sender"} {
 			name, ok := strings.CutPrefix(word, key)
@@ -138,7 +138,7 @@ func (f *Found) Meant(queries []string) {
 		all = append(all, Leading(SearchURL(q), q))
 	}
 	if len(all) > 0 {
-		f.Mistake = Of("Did you mean ", list(len(all), all), "?")
+		f.Mistake = Of("Did you mean ", joinList(len(all), all), "?")
 	}
 }
 
@@ -159,22 +159,22 @@ func Unsearched(headline, mistake string) Found {
 }
 
 // stateFilters returns a filter for each state in the results. It omits the counts if there are more results.
-func filters(query string, counts map[string]int, all int, more bool) []Filter {
+func stateFilters(query string, counts map[string]int, all int, more bool) []Filter {
 	narrowed := strings.Contains(query, "is:")
 	if len(counts) < 2 && !narrowed {
 		return nil
 	}
-	bare := strings.Join(strings.Fields(without(query)), " ")
+	bare := strings.Join(strings.Fields(withoutStates(query)), " ")
 	list := []Filter{{Name: "All", To: SearchURL(bare), Here: !narrowed}}
 	if !narrowed && !more {
 		list[0].Name = "All " + Count(uint64(all))
 	}
-	for _, state := range found {
+	for _, state := range searchStates {
 		n := counts[state.name]
 		if n == 0 {
 			continue
 		}
-		f := Filter{Name: stateFound(state.name).Word(), To: SearchURL(strings.TrimSpace(bare + " is:" + state.is)), Here: narrowed}
+		f := Filter{Name: resultState(state.name).Word(), To: SearchURL(strings.TrimSpace(bare + " is:" + state.is)), Here: narrowed}
 		if !more {
 			f.Name += " " + Count(uint64(n))
 		}
@@ -184,7 +184,7 @@ func filters(query string, counts map[string]int, all int, more bool) []Filter {
 }
 
 // withoutStates returns query without its "is:" terms.
-func without(query string) string {
+func withoutStates(query string) string {
 	words := strings.Fields(query)
 	kept := words[:0]
 	for _, w := range words {
@@ -196,14 +196,14 @@ func without(query string) string {
 }
 
 // foundRow formats one search result.
-func row(c Clock, m *api.Found) FoundRow {
+func foundRow(c Clock, m *api.Found) FoundRow {
 	subject := cmp.Or(strings.TrimSpace(m.Subject), "(no subject)")
-	r := FoundRow{State: stateFound(m.State), At: c.At(m.At.Time), Subject: Of(Leading(MessageURL(string(m.ID)), subject))}
+	r := FoundRow{State: resultState(m.State), At: c.At(m.At.Time), Subject: Of(Leading(MessageURL(string(m.ID)), subject))}
 	var to []Piece
 	for _, a := range m.To {
 		to = append(to, Named(a))
 	}
-	who := list(len(to), to)
+	who := joinList(len(to), to)
 	if others := m.Recipients - len(to); others > 0 {
 		who = Of(who, " and ", Count(uint64(others)), " more")
 	}
@@ -228,7 +228,7 @@ func row(c Clock, m *api.Found) FoundRow {
 }
 
 // completenessNote says whether the results are complete and how far back the history goes.
-func complete(c Clock, s *api.Search) Line {
+func completenessNote(c Clock, s *api.Search) Line {
 	var l Line
 	switch {
 	case len(s.Missing) > 0:

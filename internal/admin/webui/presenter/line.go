@@ -78,7 +78,7 @@ func (l Line) Empty() bool { return len(l) == 0 }
 // Visible replaces invisible and bidirectional control characters with their code points, so that untrusted
 // text cannot disguise itself. Tabs and line breaks become spaces.
 func Visible(text string) string {
-	if !strings.ContainsFunc(text, hidden) {
+	if !strings.ContainsFunc(text, isHidden) {
 		return text
 	}
 	var b strings.Builder
@@ -86,7 +86,7 @@ func Visible(text string) string {
 		switch {
 		case r == '\n' || r == '\t' || r == '\r':
 			b.WriteByte(' ')
-		case hidden(r):
+		case isHidden(r):
 			fmt.Fprintf(&b, "‹%04X›", r)
 		default:
 			b.WriteRune(r)
@@ -97,7 +97,7 @@ func Visible(text string) string {
 
 // isHidden reports whether r is an invisible, control or private-use character. Joiners are allowed, because
 // many scripts and emoji need them.
-func hidden(r rune) bool {
+func isHidden(r rune) bool {
 	const nonJoiner, joiner = '\u200c', '\u200d'
 	if r == nonJoiner || r == joiner {
 		return false
@@ -107,12 +107,12 @@ func hidden(r rune) bool {
 }
 
 // joinList joins pieces with commas and "and". Those beyond the limit are summarized as "and N more".
-func list(most int, all []Piece) Line {
+func joinList(limit int, all []Piece) Line {
 	var l Line
 	for i, p := range all {
 		switch {
-		case i == most:
-			return append(l, Piece{Text: " and " + Count(uint64(len(all)-most)) + " more"})
+		case i == limit:
+			return append(l, Piece{Text: " and " + Count(uint64(len(all)-limit)) + " more"})
 		case i > 0 && i == len(all)-1:
 			l = append(l, Piece{Text: " and "})
 		case i > 0:

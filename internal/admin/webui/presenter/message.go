@@ -54,7 +54,7 @@ type Fact struct {
 }
 
 // maxListed is the number of recipients per page.
-const mostListed = 50
+const maxListed = 50
 
 // MessageOf builds a message's page. each lists every attempt instead of collapsing repeated ones.
 func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
@@ -62,32 +62,32 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
 	m := Message{ID: id, Open: show.Message != nil, Held: show.Message != nil && (show.Message.Held || show.Message.Restored)}
 	m.Rows = Timeline(c, id, show.History, each)
 	if show.Message != nil {
-		f.correct(show.Message)
-		m.Next = comes(c, show.Message)
-		m.Headline, m.More = openHead(c, show.Message, f)
-		m.More = Of(again(c, show.History), m.More)
+		f.applyQueueState(show.Message)
+		m.Next = upcomingRows(c, show.Message)
+		m.Headline, m.More = queuedHeadline(c, show.Message, f)
+		m.More = Of(recentRetryNote(c, show.History), m.More)
 	} else {
-		m.Headline, m.More = endedHead(c, f, show.History)
-		m.unheard(f, birth(id, show))
+		m.Headline, m.More = completedHeadline(c, f, show.History)
+		m.fillLost(f, acceptedEvent(id, show))
 		switch {
 		case show.KeptUntil != nil:
-			m.More = Of(closed(m.More), "It can be resent until ", c.At(show.KeptUntil.Time), ".")
+			m.More = Of(endSentence(m.More), "It can be resent until ", c.At(show.KeptUntil.Time), ".")
 		case len(m.Lost.Addresses) > 0:
-			m.More = Of(closed(m.More), "Only the sender, ", Named(birth(id, show).From), ", can resend it, because its content was not retained.")
+			m.More = Of(endSentence(m.More), "Only the sender, ", Named(acceptedEvent(id, show).From), ", can resend it, because its content was not retained.")
 		}
 	}
 	for _, one := range f.worstFirst() {
 		m.Recipients = append(m.Recipients, Recipient{Address: one.address, For: one.instead, State: StateOf(one.state)})
 	}
-	if b := birth(id, show); b != nil {
-		m.Subject, m.Facts = b.Subject, facts(id, b)
+	if b := acceptedEvent(id, show); b != nil {
+		m.Subject, m.Facts = b.Subject, messageFacts(id, b)
 	}
-	m.Answer = summary(c, id, show, f)
+	m.Answer = customerSummary(c, id, show, f)
 	return m
 }
 
 // endSentence makes a nonempty line end in ". ", so that another sentence can follow.
-func closed(l Line) Line {
+func endSentence(l Line) Line {
 	switch text := l.String(); {
 	case text == "", strings.HasSuffix(text, ". "):
 		return l
@@ -100,18 +100,18 @@ func closed(l Line) Line {
 // ListFrom trims the recipients to the page that starts at offset first, and adds paging links.
 func (m *Message) ListFrom(first int) {
 	all := len(m.Recipients)
-	if all <= mostListed {
+	if all <= maxListed {
 		return
 	}
 	first = min(max(first, 0), all-1)
-	end := min(first+mostListed, all)
+	end := min(first+maxListed, all)
 	page := func(first int) string {
 		return MessageURL(string(m.ID)) + "?recipients=" + strconv.Itoa(first) + "#recipients"
 	}
 	m.Recipients = m.Recipients[first:end]
 	m.Others = Of(Count(uint64(first+1)), " to ", Count(uint64(end)), " of ", Count(uint64(all)), ", failed recipients first.")
 	if first > 0 {
-		m.Others = Of(m.Others, " ", To(page(max(first-mostListed, 0)), "Previous"))
+		m.Others = Of(m.Others, " ", To(page(max(first-maxListed, 0)), "Previous"))
 	}
 	if end < all {
 		m.Others = Of(m.Others, " ", To(page(end), "Next"))
@@ -119,12 +119,12 @@ func (m *Message) ListFrom(first int) {
 }
 
 // fillLost sets m.Lost from the failed recipients, unless the message has a null sender.
-func (m *Message) unheard(f *fates, b *api.Event) {
-	lost := f.some("failed", "expired")
+func (m *Message) fillLost(f *fates, b *api.Event) {
+	lost := f.inState("failed", "expired")
 	if len(lost) == 0 || b == nil || b.From == "" || b.From == "<>" {
 		return
 	}
-	if i := slices.IndexFunc(lost, func(one *fate) bool { return one.why() == because["1.1"] }); i >= 0 {
+	if i := slices.IndexFunc(lost, func(one *fate) bool { return one.failureReason() == statusReasons["1.1"] }); i >= 0 {
 		m.Lost.Unknown = lost[i].address
 	}
 	last := lost[len(lost)-1]
@@ -143,7 +143,7 @@ func (m *Message) Meant(addresses []string) {
 		all = append(all, Leading(SearchURL(a), a))
 	}
 	if len(all) > 0 {
-		m.More = Of("Mail has been delivered to a similar address: ", list(len(all), all), ". ", m.More)
+		m.More = Of("Mail has been delivered to a similar address: ", joinList(len(all), all), ". ", m.More)
 	}
 }
 
@@ -157,7 +157,7 @@ func (m *Message) Heard(report mail.MessageID) {
 }
 
 // acceptedEvent returns the event that accepted the message, or nil if the history lacks it.
-func birth(id mail.MessageID, show *api.Show) *api.Event {
+func acceptedEvent(id mail.MessageID, show *api.Show) *api.Event {
 	for i := range show.History {
 		if e := &show.History[i]; e.Event == "accepted" && e.ID == id && e.Born != nil {
 			return e
@@ -167,15 +167,15 @@ func birth(id mail.MessageID, show *api.Show) *api.Event {
 }
 
 // messageFacts lists a message's subject, sender, IDs, size, client and rules.
-func facts(id mail.MessageID, e *api.Event) []Fact {
+func messageFacts(id mail.MessageID, e *api.Event) []Fact {
 	b := e.Born
-	all := []Fact{{"Subject", Of(Named(b.Subject))}, {"From", Of(Named(sender(b.From)))}, {"Queue ID", Of(Quoted(string(id)))}}
+	all := []Fact{{"Subject", Of(Named(b.Subject))}, {"From", Of(Named(formatSender(b.From)))}, {"Queue ID", Of(Quoted(string(id)))}}
 	if b.HeaderID != "" {
 		all = append(all, Fact{"Message-ID", Of(Quoted(b.HeaderID))})
 	}
 	all = append(all, Fact{"Size", Of(Size(b.Size))})
 	if b.Client != "" {
-		l := client(b)
+		l := describeClient(b)
 		if b.Protocol != "" {
 			l = Of(l, ", ", Named(b.Protocol))
 		}
@@ -191,7 +191,7 @@ func facts(id mail.MessageID, e *api.Event) []Fact {
 }
 
 // formatSender formats an envelope sender, spelling out the null sender.
-func sender(from string) string {
+func formatSender(from string) string {
 	if from == "" || from == "<>" {
 		return "<> (null sender)"
 	}
@@ -200,7 +200,7 @@ func sender(from string) string {
 
 // applyQueueState overrides the fates with the state of the queued message, because part of its history may
 // have expired.
-func (f *fates) correct(m *api.Message) {
+func (f *fates) applyQueueState(m *api.Message) {
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		f.add(r.Address, "")
@@ -219,7 +219,7 @@ func (f *fates) correct(m *api.Message) {
 }
 
 // upcomingRows returns timeline rows for a queued message's next retry, delay warning and expiry.
-func comes(c Clock, m *api.Message) []Row {
+func upcomingRows(c Clock, m *api.Message) []Row {
 	var attempt, warning, failure *api.Time
 	var who []Piece
 	for i := range m.Recipients {
@@ -240,7 +240,7 @@ func comes(c Clock, m *api.Message) []Row {
 			rows = append(rows, Row{At: t.Time, Time: c.At(t.Time), State: State(word + "/next"), Text: text})
 		}
 	}
-	add(attempt, "Retry", Of("For ", list(fewNames, who)))
+	add(attempt, "Retry", Of("For ", joinList(fewNames, who)))
 	if m.From != "" && m.From != "<>" {
 		add(warning, "Warning", Of(Named(m.From), " is sent a delay warning"))
 		add(failure, "Expiry", Of("If still undelivered, the message is returned to ", Named(m.From)))
@@ -259,9 +259,9 @@ func earlier(a, b *api.Time) *api.Time {
 }
 
 // queuedHeadline returns the headline and details for a message that is still queued.
-func openHead(c Clock, m *api.Message, f *fates) (head, more Line) {
+func queuedHeadline(c Clock, m *api.Message, f *fates) (head, more Line) {
 	if m.Held {
-		return Of("Held by ", Named(cmp.Or(m.HeldBy, "a rule"))), reason(m.HeldWhy)
+		return Of("Held by ", Named(cmp.Or(m.HeldBy, "a rule"))), reasonSentence(m.HeldWhy)
 	}
 	if m.Restored {
 		return Of("Held because it was restored from a backup"), Of("It may already have been delivered after the backup was taken. Release it to send it.")
@@ -281,12 +281,12 @@ func openHead(c Clock, m *api.Message, f *fates) (head, more Line) {
 	if len(open) > 1 {
 		who = Of(Some(uint64(len(open)), "recipient", "recipients"))
 	}
-	return waits(c, first, who), Of(others(f), coming(c, open))
+	return waitHeadline(c, first, who), Of(otherOutcomes(f), nextAttemptNote(c, open))
 }
 
 // recentRetryNote says that a manual retry in the last two minutes was deferred again. Otherwise it returns
 // nil.
-func again(c Clock, history []api.Event) Line {
+func recentRetryNote(c Clock, history []api.Event) Line {
 	const moment = 2 * time.Minute
 	var tried, came *api.Event
 	for i := range history {
@@ -304,7 +304,7 @@ func again(c Clock, history []api.Event) Line {
 }
 
 // reasonSentence returns "Reason: ...", or nil if why is empty.
-func reason(why string) Line {
+func reasonSentence(why string) Line {
 	if why == "" {
 		return nil
 	}
@@ -312,7 +312,7 @@ func reason(why string) Line {
 }
 
 // waitHeadline says why a queued recipient has not been delivered yet.
-func waits(c Clock, r *api.Recipient, who Line) Line {
+func waitHeadline(c Clock, r *api.Recipient, who Line) Line {
 	what := ""
 	if r.Waits != nil {
 		what = r.Waits.For
@@ -327,7 +327,7 @@ func waits(c Clock, r *api.Recipient, who Line) Line {
 	case what == "date" && r.Waits.Until != nil:
 		return Of("Scheduled for ", c.At(r.Waits.Until.Time), " at the sender’s request")
 	case what == "site":
-		return Of("Queued for ", who, ": ", resting(r.Waits.Why))
+		return Of("Queued for ", who, ": ", backoffReason(r.Waits.Why))
 	case r.Error != "" || r.Reply != "":
 		return Of("Deferred for ", who, ": ", Why(r.Error, r.Reply))
 	case r.Doubts > 0:
@@ -337,24 +337,24 @@ func waits(c Clock, r *api.Recipient, who Line) Line {
 }
 
 // backoffReason explains why a destination is backing off, given its last error.
-func resting(why string) string {
+func backoffReason(why string) string {
 	why = strings.TrimPrefix(why, "a connection attempt is in progress; last error: ")
 	if _, reply, _ := strings.Cut(why, ": "); code.MatchString(reply) {
 		return Why("", reply)
 	}
-	return "the server " + refuses(why)
+	return "the server " + describeFailure(why)
 }
 
 // otherOutcomes says how many other recipients were delivered or failed.
-func others(f *fates) Line {
-	if lost := len(f.some("failed", "expired")); lost > 0 {
-		return Of(delivery(len(f.some("delivered"))), "Delivery failed for ", Some(uint64(lost), "other recipient", "other recipients"), ". ")
+func otherOutcomes(f *fates) Line {
+	if lost := len(f.inState("failed", "expired")); lost > 0 {
+		return Of(deliveredNote(len(f.inState("delivered"))), "Delivery failed for ", Some(uint64(lost), "other recipient", "other recipients"), ". ")
 	}
-	return delivery(len(f.some("delivered")))
+	return deliveredNote(len(f.inState("delivered")))
 }
 
 // deliveredNote says how many other recipients were delivered, or returns nil if none were.
-func delivery(have int) Line {
+func deliveredNote(have int) Line {
 	switch have {
 	case 0:
 		return nil
@@ -365,7 +365,7 @@ func delivery(have int) Line {
 }
 
 // nextAttemptNote says when the next attempt is due and when the message expires.
-func coming(c Clock, open []*api.Recipient) Line {
+func nextAttemptNote(c Clock, open []*api.Recipient) Line {
 	var next, last *api.Time
 	for _, r := range open {
 		if r.Waits == nil {
@@ -386,31 +386,31 @@ func coming(c Clock, open []*api.Recipient) Line {
 }
 
 // completedHeadline returns the headline and details for a message that has left the queue.
-func endedHead(c Clock, f *fates, history []api.Event) (head, more Line) {
-	have, lost := f.some("delivered"), f.some("failed", "expired")
-	all := f.final()
+func completedHeadline(c Clock, f *fates, history []api.Event) (head, more Line) {
+	have, lost := f.inState("delivered"), f.inState("failed", "expired")
+	all := f.finalCount()
 	var end time.Time
 	for i := range history {
 		if history[i].Event != "complaint_received" {
 			end = history[i].At.Time
 		}
 	}
-	switch acts := f.some("removed", "bounced"); {
+	switch acts := f.inState("removed", "bounced"); {
 	case len(history) == 0:
 		return Of("Message not found"), nil
 	case len(lost) > 0:
 		head = Of("Failed for ", Some(uint64(len(lost)), "recipient", "recipients"))
 		if len(lost) == 1 {
-			head = Of("Failed for ", Named(lost[0].address), ": ", lost[0].why())
+			head = Of("Failed for ", Named(lost[0].address), ": ", lost[0].failureReason())
 		}
-		return head, Of(delivery(len(have)), lost[0].senderStatus())
-	case len(f.some("bounce_received")) > 0:
-		return bouncedHead(f.some("bounce_received"), len(have))
+		return head, Of(deliveredNote(len(have)), lost[0].senderStatus())
+	case len(f.inState("bounce_received")) > 0:
+		return bouncedHeadline(f.inState("bounce_received"), len(have))
 	case len(acts) > 0:
-		return endedBy(history)
+		return operatorHeadline(history)
 	case len(have) == 1 && all == 1:
 		return Of("Delivered to ", Named(have[0].address), " ", c.In(have[0].last.At.Time)),
-			Of(Named(cmp.Or(host(have[0].last), "The local mailbox")), " accepted it: ", replyText("", have[0].last.Reply))
+			Of(Named(cmp.Or(attemptHost(have[0].last), "The local mailbox")), " accepted it: ", replyText("", have[0].last.Reply))
 	case len(have) == all && all > 0:
 		return Of("Delivered to all ", Count(uint64(all)), " recipients"), Of("The last delivery was ", c.In(end), ".")
 	}
@@ -418,20 +418,20 @@ func endedHead(c Clock, f *fates, history []api.Event) (head, more Line) {
 }
 
 // operatorHeadline returns the headline and details for a message that an operator removed or bounced.
-func endedBy(history []api.Event) (head, more Line) {
+func operatorHeadline(history []api.Event) (head, more Line) {
 	for i := len(history) - 1; i >= 0; i-- {
 		switch e := &history[i]; e.Event {
 		case "removed":
-			return Of("Removed by ", Named(e.By)), Of(reason(e.Why), " The sender was not notified.")
+			return Of("Removed by ", Named(e.By)), Of(reasonSentence(e.Why), " The sender was not notified.")
 		case "bounced":
-			return Of("Bounced by ", Named(e.By)), Of(reason(e.Why), " The sender was notified.")
+			return Of("Bounced by ", Named(e.By)), Of(reasonSentence(e.Why), " The sender was notified.")
 		}
 	}
 	return Of("No longer in the queue"), nil
 }
 
 // failureReason returns a short reason for the recipient's last failure.
-func (f *fate) why() string {
+func (f *fate) failureReason() string {
 	if f.last == nil || f.last.Attempted == nil {
 		return "delivery failed"
 	}

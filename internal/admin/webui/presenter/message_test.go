@@ -114,7 +114,7 @@ func TestWhyASiteRests(t *testing.T) {
 		"a connection attempt is in progress; last error: mx.x.example: 421 4.3.2 Not now":    "the server is not accepting mail",
 		"a connection attempt is in progress; last error: mx.x.example: dial tcp: no address": "the server is unreachable",
 	} {
-		if got := resting(why); got != want {
+		if got := backoffReason(why); got != want {
 			t.Errorf("%s: %q, want %q", why, got, want)
 		}
 	}

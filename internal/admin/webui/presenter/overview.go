@@ -61,8 +61,8 @@ const fewSites = 5
 
 // OverviewOf builds the overview, which says whether mail is flowing and what needs attention.
 func OverviewOf(c Clock, k *Known) Overview {
-	o := Overview{Todo: todo(c, k)}
-	o.Headline = headline(k, len(o.Todo))
+	o := Overview{Todo: issues(c, k)}
+	o.Headline = overviewHeadline(k, len(o.Todo))
 	if k.Status != nil {
 		o.Nodes = NodesOf(c, k.Status)
 		o.Stop = Of(ClusterOf(c, k.Status, false).Headline, ". ", To("/cluster", "View cluster"))
@@ -73,24 +73,24 @@ func OverviewOf(c Clock, k *Known) Overview {
 			{"Being sent", Count(t.InFlight), "", SearchURL("is:sending")}, {"Due now", Count(t.Due), "", SearchURL("is:due")}, {"Held", Count(t.Held), "", SearchURL("is:held")},
 		}
 	}
-	o.Notes = missing(k)
-	o.Waiting, o.Nowhere = waitingAt(c, k.Backlog)
-	o.Day, o.Outcomes = day(c, "", k.Day), outcomes(k.Day)
+	o.Notes = missingDataNotes(k)
+	o.Waiting, o.Nowhere = backlogRows(c, k.Backlog)
+	o.Day, o.Outcomes = dayChart(c, "", k.Day), dayOutcomes(k.Day)
 	return o
 }
 
 // backlogRows returns the rows of the backlog table and a note about it.
-func waitingAt(c Clock, b *api.Backlog) (rows []WaitingRow, nowhere string) {
+func backlogRows(c Clock, b *api.Backlog) (rows []WaitingRow, nowhere string) {
 	if b == nil {
 		return nil, "Counting queued mail…"
 	}
 	for i, w := range b.Domains {
 		if i == fewSites && len(b.Domains) > fewSites+1 {
-			rows = append(rows, rest(c, b))
+			rows = append(rows, remainingDomainsRow(c, b))
 			break
 		}
 		rows = append(rows, WaitingRow{
-			Name: Of(Leading(SiteURL(w.Domain), w.Domain)), Recipients: Count(uint64(w.Recipients)), Oldest: c.Ago(w.Oldest.Time), Next: c.when(w.Next), Reply: replied(w.Reply),
+			Name: Of(Leading(SiteURL(w.Domain), w.Domain)), Recipients: Count(uint64(w.Recipients)), Oldest: c.Ago(w.Oldest.Time), Next: c.formatDue(w.Next), Reply: replyLine(w.Reply),
 		})
 	}
 	switch {
@@ -99,11 +99,11 @@ func waitingAt(c Clock, b *api.Backlog) (rows []WaitingRow, nowhere string) {
 	case len(rows) == 0:
 		nowhere = "No mail is waiting."
 	}
-	return rows, strings.TrimSpace(nowhere + counted(c, b).String())
+	return rows, strings.TrimSpace(nowhere + backlogAgeNote(c, b).String())
 }
 
 // remainingDomainsRow sums the domains beyond the first fewSites into one row.
-func rest(c Clock, b *api.Backlog) WaitingRow {
+func remainingDomainsRow(c Clock, b *api.Backlog) WaitingRow {
 	n, oldest := 0, c.Now
 	var next *api.Time
 	for _, w := range b.Domains[fewSites:] {
@@ -115,12 +115,12 @@ func rest(c Clock, b *api.Backlog) WaitingRow {
 	}
 	return WaitingRow{
 		Name:       Of(To(SearchURL("is:open"), fmt.Sprintf("%d more domains", max(b.Count, len(b.Domains))-fewSites))),
-		Recipients: Count(uint64(n)), Oldest: c.Ago(oldest), Next: c.when(next),
+		Recipients: Count(uint64(n)), Oldest: c.Ago(oldest), Next: c.formatDue(next),
 	}
 }
 
 // formatDue formats an optional due time: a dash if it is nil, and "now" if it has passed.
-func (c Clock) when(t *api.Time) string {
+func (c Clock) formatDue(t *api.Time) string {
 	switch {
 	case t == nil:
 		return "–"
@@ -131,7 +131,7 @@ func (c Clock) when(t *api.Time) string {
 }
 
 // replyLine formats a reply or error, or returns nil if it is empty.
-func replied(reply string) Line {
+func replyLine(reply string) Line {
 	if reply == "" {
 		return nil
 	}
@@ -140,7 +140,7 @@ func replied(reply string) Line {
 
 // overviewHeadline says whether mail is flowing. It is if every shard has a leader, some shard accepts mail
 // and no mail has been due for long.
-func headline(k *Known, todo int) Line {
+func overviewHeadline(k *Known, todo int) Line {
 	if k.Status == nil {
 		return Of("Mail status is unknown: the cluster is not responding")
 	}
@@ -164,11 +164,11 @@ func headline(k *Known, todo int) Line {
 	late := slices.ContainsFunc(k.Status.Alarms, func(a api.Alarm) bool { return a.Name == "QuorumtaMailDoesNotMove" })
 	switch {
 	case led == 0:
-		return Of("The cluster is not accepting mail", causes(gone))
+		return Of("The cluster is not accepting mail", downNodesSuffix(gone))
 	case len(stuck) == 1:
-		return Of("Mail in shard ", stuck[0], " is delayed", causes(gone))
+		return Of("Mail in shard ", stuck[0], " is delayed", downNodesSuffix(gone))
 	case len(stuck) > 1:
-		return Of("Mail in shards ", list(9, stuck), " is delayed", causes(gone))
+		return Of("Mail in shards ", joinList(9, stuck), " is delayed", downNodesSuffix(gone))
 	case alone == led:
 		return Of("The cluster is not accepting new mail: it cannot replicate to a second zone")
 	case late:
@@ -182,37 +182,37 @@ func headline(k *Known, todo int) Line {
 }
 
 // downNodesSuffix returns a clause such as ": n1 is down", or nil if no node is.
-func causes(gone []Piece) Line {
+func downNodesSuffix(gone []Piece) Line {
 	switch len(gone) {
 	case 0:
 		return nil
 	case 1:
 		return Of(": ", gone[0], " is down")
 	}
-	return Of(": ", list(9, gone), " are down")
+	return Of(": ", joinList(9, gone), " are down")
 }
 
 // issues lists what needs attention: alerts, failing or suspended destinations, and in-doubt or held messages.
-func todo(c Clock, k *Known) (all []Todo) {
+func issues(c Clock, k *Known) (all []Todo) {
 	if k.Status != nil {
 		for _, a := range k.Status.Alarms {
 			if slices.Contains([]string{"QuorumtaNextHostAway", "QuorumtaSiteFails", "QuorumtaMailIsOld"}, a.Name) {
 				continue // its destination is reported below
 			}
-			t := alarmed(c, k.Status, &a)
+			t := alertTodo(c, k.Status, &a)
 			t.Text, t.Link = Of(t.Text, " ", t.Do), Of(To("/cluster", "View cluster"))
 			all = append(all, t)
 		}
 	}
-	all = append(all, failing(c, k.Sites.together(), k.Backlog, k.May)...)
+	all = append(all, siteIssues(c, k.Sites.merged(), k.Backlog, k.May)...)
 	if d := k.Doubts; d != nil && len(d.Messages) > 0 {
 		all = append(all, Todo{
-			Class: "doubt", What: Of(some(d), " in doubt"), Text: Of(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),
+			Class: "doubt", What: Of(resultCount(d), " in doubt"), Text: Of(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),
 			Link: Of(To(SearchURL("is:in-doubt"), "Review messages")),
 		})
 	}
 	if h := k.Held; h != nil && len(h.Messages) > 0 {
-		t := Todo{Class: "held", What: Of(some(h), " on hold"), Text: Of("."), Link: Of(To(SearchURL("is:held"), "View messages"))}
+		t := Todo{Class: "held", What: Of(resultCount(h), " on hold"), Text: Of("."), Link: Of(To(SearchURL("is:held"), "View messages"))}
 		if h.Cursor == "" {
 			t.Text = Of(". ", heldSince(c, h))
 		} else if k.Totals != nil && k.Totals.Held > 1 { // the search results are incomplete
@@ -233,7 +233,7 @@ func heldSince(c Clock, h *api.Search) string {
 }
 
 // resultCount words the number of results as "2 messages are" or "More than 100 messages are".
-func some(s *api.Search) string {
+func resultCount(s *api.Search) string {
 	n := uint64(len(s.Messages))
 	switch {
 	case s.Cursor != "":
@@ -246,7 +246,7 @@ func some(s *api.Search) string {
 
 // soleDomain returns the recipient domain that a destination is failing for, or "" unless there is exactly
 // one. Users know the domain better than its hosts.
-func calledBy(s *api.Site, b *api.Backlog) (domain string) {
+func soleDomain(s *api.Site, b *api.Backlog) (domain string) {
 	if b == nil {
 		return ""
 	}
@@ -264,9 +264,9 @@ func calledBy(s *api.Site, b *api.Backlog) (domain string) {
 
 // siteIssues lists the failing destinations, largest backlog first, followed by suspensions and routing
 // overrides. may is whether the user can perform actions.
-func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
+func siteIssues(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 	known := s.Sites
-	sites := slices.DeleteFunc(slices.Clone(known), func(s api.Site) bool { return !fails(&s) })
+	sites := slices.DeleteFunc(slices.Clone(known), func(s api.Site) bool { return !isFailing(&s) })
 	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
 	for i, s := range sites {
 		if i == fewSites {
@@ -274,15 +274,15 @@ func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 			break
 		}
 		name, page := SiteName(s.Key, s.Hosts), sitePage(s.Key, s.Hosts)
-		if domain := calledBy(&s, b); domain != "" {
+		if domain := soleDomain(&s, b); domain != "" {
 			name, page = domain, SiteURL(domain)
 		}
-		t := Todo{Class: "deferred", What: Of(Named(name), " ", refuses(s.Why)), Link: Of(To(page, "View destination"))}
+		t := Todo{Class: "deferred", What: Of(Named(name), " ", describeFailure(s.Why)), Link: Of(To(page, "View destination"))}
 		if s.Failing != nil {
 			t.Text = Of(" (", c.Since(s.Failing.Time), ")")
 		}
 		t.Text = Of(t.Text, ". ")
-		switch n := waitsAt(&s, known, b); {
+		switch n := queuedRecipients(&s, known, b); {
 		case n > 0:
 			t.Text = Of(t.Text, "Mail for ", Some(n, "recipient", "recipients"), " is queued. ")
 		case s.Waiting == 1:
@@ -296,7 +296,7 @@ func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 		all = append(all, t)
 	}
 	for _, o := range s.Orders {
-		t := Todo{Class: "held", What: Of(cmp.Or(whose[o.Subject].words, "Mail to destination "), Named(o.Name), " has been suspended"), Text: Of(" by ", Named(o.By), " ", c.Since(o.At.Time), "."), Link: Of(To(SiteURL(o.Name), "View destination"))}
+		t := Todo{Class: "held", What: Of(cmp.Or(subjectLabels[o.Subject].words, "Mail to destination "), Named(o.Name), " has been suspended"), Text: Of(" by ", Named(o.By), " ", c.Since(o.At.Time), "."), Link: Of(To(SiteURL(o.Name), "View destination"))}
 		switch {
 		case o.Subject == "site" || o.Subject == "domain" && !may:
 		case may:
@@ -309,22 +309,22 @@ func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 		}
 		all = append(all, t)
 	}
-	return append(all, reroutes(c, s)...)
+	return append(all, rerouteIssues(c, s)...)
 }
 
 // rerouteIssues returns an issue for each routing override.
-func reroutes(c Clock, s *api.Sites) (all []Todo) {
+func rerouteIssues(c Clock, s *api.Sites) (all []Todo) {
 	for i := range s.Reroutes {
 		r := &s.Reroutes[i]
 		all = append(all, Todo{
-			Class: "held", What: Of("Mail to ", Named(r.Domain), " has been rerouted"), Text: Of(" ", rerouting(c, r)), Link: Of(To(SiteURL(r.Domain), "View destination")),
+			Class: "held", What: Of("Mail to ", Named(r.Domain), " has been rerouted"), Text: Of(" ", describeReroute(c, r)), Link: Of(To(SiteURL(r.Domain), "View destination")),
 		})
 	}
 	return all
 }
 
 // describeReroute describes a routing override: its hosts, author, period and reason.
-func rerouting(c Clock, r *api.Reroute) Line {
+func describeReroute(c Clock, r *api.Reroute) Line {
 	l := Of("to ", Named(strings.Join(r.Hosts, ", ")), " by ", Named(r.By))
 	if r.At != nil {
 		l = Of(l, " ", c.Since(r.At.Time))
@@ -339,7 +339,7 @@ func rerouting(c Clock, r *api.Reroute) Line {
 }
 
 // describeFailure turns a destination's last error, "host: reply", into a phrase such as "is not responding".
-func refuses(why string) string {
+func describeFailure(why string) string {
 	_, reply, _ := strings.Cut(why, ": ")
 	switch {
 	case strings.Contains(reply, "refused"):
@@ -354,13 +354,13 @@ func refuses(why string) string {
 
 // missingDataNotes says which shards or nodes did not respond, so that partial numbers are not mistaken for
 // totals.
-func missing(k *Known) (notes []Line) {
+func missingDataNotes(k *Known) (notes []Line) {
 	if k.Totals == nil {
 		notes = append(notes, Of("The queue size is unknown because the shards are not responding."))
 	} else if n := len(k.Totals.Stale); n > 0 {
 		notes = append(notes, Of("These counts may omit recent mail in ", Some(uint64(n), "shard", "shards"), " without a leader."))
 	}
-	if l := k.Sites.silent(); len(l) > 0 {
+	if l := k.Sites.unresponsiveNote(); len(l) > 0 {
 		notes = append(notes, l)
 	}
 	return notes

@@ -21,7 +21,7 @@ var stages = map[string]string{
 
 // RefusalsOf builds the results page of a search for rejections only.
 func RefusalsOf(c Clock, query string, understood []string, r *api.Refusals) Found {
-	out := Found{Refused: refusedOf(c, r), Notes: []Line{Of("Searched for: ", Named(strings.Join(understood, "; ")))}}
+	out := Found{Refused: refusalList(c, r), Notes: []Line{Of("Searched for: ", Named(strings.Join(understood, "; ")))}}
 	n := uint64(0)
 	for i := range r.Refusals {
 		n += uint64(r.Refusals[i].Count)
@@ -49,7 +49,7 @@ func RefusalsOf(c Clock, query string, understood []string, r *api.Refusals) Fou
 
 // Beside adds the newest matching rejections to the results of a message search.
 func (f *Found) Beside(c Clock, query string, r *api.Refusals) {
-	if f.Refused = refusedOf(c, r); r.Cursor != "" {
+	if f.Refused = refusalList(c, r); r.Cursor != "" {
 		f.Refused.On = []Button{{Name: "View all rejections", To: SearchURL(query + " is:refused")}}
 	}
 	if len(f.Rows) == 0 && len(r.Refusals) > 0 {
@@ -58,7 +58,7 @@ func (f *Found) Beside(c Clock, query string, r *api.Refusals) {
 }
 
 // refusalList formats rejections as rows, with a note if some nodes did not respond.
-func refusedOf(c Clock, r *api.Refusals) (out Refused) {
+func refusalList(c Clock, r *api.Refusals) (out Refused) {
 	for i := range r.Refusals {
 		out.Rows = append(out.Rows, refusalRow(c, &r.Refusals[i]))
 	}
@@ -87,9 +87,9 @@ func refusalRow(c Clock, r *api.Refusal) FoundRow {
 		row.Subject = Of(Named(r.From))
 	}
 	if len(to) > 0 {
-		row.Subject = Of(row.Subject, " to ", list(fewNames, to))
+		row.Subject = Of(row.Subject, " to ", joinList(fewNames, to))
 	}
-	row.Who = Of("From ", client(&api.Born{Caller: api.Caller{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}}), " on node ", r.Node)
+	row.Who = Of("From ", describeClient(&api.Born{Caller: api.Caller{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}}), " on node ", r.Node)
 	row.Last = Of(Quoted(r.Reply))
 	if row.Why = Of(cmp.Or(stages[r.Stage], "The command"), " was rejected"); r.Rule != "" {
 		row.Why = Of(row.Why, " by the rule “", Named(r.Rule), "”")

@@ -32,8 +32,8 @@ type SiteRow struct {
 // SitesOf builds the list of active destinations, failing ones first. b may be nil. may is whether the user
 // can perform actions.
 func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
-	s := all.together()
-	out := Sites{Todo: failing(c, s, b, may)}
+	s := all.merged()
+	out := Sites{Todo: siteIssues(c, s, b, may)}
 	out.Headline = Of("All destinations are reachable")
 	if n := len(out.Todo); n == 1 {
 		out.Headline = Of("1 issue needs attention")
@@ -42,8 +42,8 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 	}
 	sites := slices.Clone(s.Sites)
 	slices.SortStableFunc(sites, func(a, b api.Site) int {
-		if fails(&a) != fails(&b) {
-			if fails(&a) {
+		if isFailing(&a) != isFailing(&b) {
+			if isFailing(&a) {
 				return -1
 			}
 			return 1
@@ -54,17 +54,17 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 		x := &sites[i]
 		state, why := siteState(c, x)
 		waits := Messages(uint64(x.Waiting))
-		if n := waitsAt(x, s.Sites, b); n > 0 {
+		if n := queuedRecipients(x, s.Sites, b); n > 0 {
 			waits = Some(n, "recipient", "recipients")
 		} else if x.Waiting > 1 { // a node counts only its active queue
 			waits = "at least " + waits
 		}
 		out.Rows = append(out.Rows, SiteRow{
 			Name: Of(Leading(sitePage(x.Key, x.Hosts), SiteName(x.Key, x.Hosts))), State: state, Why: why, Waiting: waits,
-			Connections: connections(x), Rules: strings.Join(x.Rules, ", "),
+			Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", "),
 		})
 	}
-	out.Note = Of(all.silent(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Only destinations with queued mail or open connections are listed.", counted(c, b))
+	out.Note = Of(all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Only destinations with queued mail or open connections are listed.", backlogAgeNote(c, b))
 	return out
 }
 
@@ -75,14 +75,14 @@ func siteState(c Clock, x *api.Site) (State, Line) {
 		return State("Suspended/held"), nil
 	case x.Suspended != nil:
 		return State("Failing/failed"), Of(", next attempt ", c.In(x.Suspended.Time))
-	case fails(x):
+	case isFailing(x):
 		return State("Failing/failed"), Of(" ", c.Since(x.Failing.Time))
 	}
 	return State("Works/delivered"), nil
 }
 
 // formatConnections formats a destination's connections as "N of LIMIT".
-func connections(x *api.Site) string {
+func formatConnections(x *api.Site) string {
 	return Count(uint64(x.Connections)) + " of " + Count(uint64(x.Limit))
 }
 
@@ -157,7 +157,7 @@ func (k *SiteKnown) Of() string {
 }
 
 // backlogTotal sums the backlog of the domain, or of the domains that were last attempted at the host.
-func (k *SiteKnown) waiting() (sum api.Waiting) {
+func (k *SiteKnown) backlogTotal() (sum api.Waiting) {
 	if k.Backlog == nil {
 		return sum
 	}
@@ -175,7 +175,7 @@ func (k *SiteKnown) waiting() (sum api.Waiting) {
 
 // idleHeadline returns the headline for a destination without queued mail. It says that mail is accepted only
 // if the latest hour with attempts had deliveries.
-func quiet(k *SiteKnown) Line {
+func idleHeadline(k *SiteKnown) Line {
 	if k.Open == nil || len(k.Open.Missing) > 0 {
 		return Of("Information about ", Named(k.Name), " is currently incomplete")
 	}
@@ -196,7 +196,7 @@ func quiet(k *SiteKnown) Line {
 
 // SiteOf builds a destination's page. may is whether the user can perform actions.
 func SiteOf(c Clock, k *SiteKnown, may bool) Site {
-	out := Site{Headline: quiet(k)}
+	out := Site{Headline: idleHeadline(k)}
 	n := uint64(0)
 	var oldest time.Time
 	if k.Open != nil {
@@ -206,12 +206,12 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 		}
 	}
 	var rests *api.Site
-	all := k.Nodes.together()
+	all := k.Nodes.merged()
 	all.Orders = slices.DeleteFunc(slices.Clone(all.Orders), func(o api.Order) bool { return o.Subject != "site" && o.Subject != "domain" })
-	out.Limits = limits(k.Nodes)
+	out.Limits = limitRows(k.Nodes)
 	for i := range all.Sites {
 		x := &all.Sites[i]
-		if fails(x) && rests == nil {
+		if isFailing(x) && rests == nil {
 			rests = x
 		}
 		for _, h := range x.Hosts {
@@ -222,7 +222,7 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 			out.Rules = Of("Limits set by rules: ", Named(strings.Join(x.Rules, ", ")), ".")
 		}
 	}
-	out.Replies, out.Silent = grouped(c, k), Of("No queued mail has been deferred by this destination.")
+	out.Replies, out.Silent = groupReplies(c, k), Of("No queued mail has been deferred by this destination.")
 	if k.Open != nil && k.Open.Cursor != "" {
 		out.Sample = "Based on the latest " + Messages(n) + "."
 	}
@@ -232,7 +232,7 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 	case len(all.Reroutes) > 0 && rests == nil:
 		out.Headline = Of("Mail to ", Named(k.Name), " is rerouted")
 	case rests != nil:
-		out.Headline = Of(Named(k.Name), " ", refuses(rests.Why))
+		out.Headline = Of(Named(k.Name), " ", describeFailure(rests.Why))
 		if rests.Failing != nil {
 			out.Headline = Of(out.Headline, " (", c.Since(rests.Failing.Time), ")")
 		}
@@ -245,15 +245,15 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 		host, reply, _ := strings.Cut(rests.Why, ": ")
 		out.Silent = Of("No host is available. The last attempt, at ", Named(host), ", failed: ", replyText("", reply), ".")
 	}
-	out.More = siteMore(c, k, n, oldest, rests)
-	out.Acts = siteActs(k, len(all.Orders) > 0, n, may)
-	out.Day = day(c, k.Of(), k.Day)
-	out.Orders = orders(c, all)
+	out.More = siteDetails(c, k, n, oldest, rests)
+	out.Acts = siteButtons(k, len(all.Orders) > 0, n, may)
+	out.Day = dayChart(c, k.Of(), k.Day)
+	out.Orders = describeOrders(c, all)
 	return out
 }
 
 // limitRows returns a row for each node that uses the destination or did not respond.
-func limits(nodes Everywhere) (rows []Limit) {
+func limitRows(nodes Everywhere) (rows []Limit) {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		if nodes[node] == nil {
 			rows = append(rows, Limit{Node: node, Gone: "not responding"})
@@ -261,14 +261,14 @@ func limits(nodes Everywhere) (rows []Limit) {
 		}
 		for i := range nodes[node].Sites {
 			x := &nodes[node].Sites[i]
-			rows = append(rows, Limit{Node: node, Connections: connections(x), Waiting: Count(uint64(x.Waiting))})
+			rows = append(rows, Limit{Node: node, Connections: formatConnections(x), Waiting: Count(uint64(x.Waiting))})
 		}
 	}
 	return rows
 }
 
 // siteDetails says how much mail is queued for a destination and when it is tried next.
-func siteMore(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site) Line {
+func siteDetails(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site) Line {
 	l := Of("No messages are queued for this destination.")
 	if n > 0 {
 		waits := " waits"
@@ -276,9 +276,9 @@ func siteMore(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site
 			waits = " wait"
 		}
 		l = Of(Messages(n), waits, ", the oldest for ", c.Ago(oldest), ".")
-		switch w := k.waiting(); {
+		switch w := k.backlogTotal(); {
 		case k.Open.Cursor != "" && w.Recipients > 0:
-			l = Of("Mail for ", Some(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", counted(c, k.Backlog))
+			l = Of("Mail for ", Some(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, k.Backlog))
 		case k.Open.Cursor != "":
 			l = Of("More than ", Messages(n), " are queued.")
 		}
@@ -297,7 +297,7 @@ func siteMore(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site
 }
 
 // siteButtons returns the actions and links of a destination's page.
-func siteActs(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
+func siteButtons(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
 	name := k.Name
 	query := escape(k.Term + " is:open")
 	if may {
@@ -325,7 +325,7 @@ func siteActs(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
 }
 
 // groupReplies groups the queued messages by their last reply, ignoring addresses in it, largest group first.
-func grouped(c Clock, k *SiteKnown) (rows []Replies) {
+func groupReplies(c Clock, k *SiteKnown) (rows []Replies) {
 	if k.Open == nil {
 		return nil
 	}
@@ -368,7 +368,7 @@ func grouped(c Clock, k *SiteKnown) (rows []Replies) {
 			hosts = append(hosts, Named(h))
 		}
 		query := SearchURL(k.Term + " is:open" + replyTerms(g.reply))
-		rows = append(rows, Replies{State: deferred, Text: Of(replyText("", g.reply)), Hosts: list(fewNames, hosts), Times: Of(To(query, Count(g.n))), Last: c.At(g.last)})
+		rows = append(rows, Replies{State: deferred, Text: Of(replyText("", g.reply)), Hosts: joinList(fewNames, hosts), Times: Of(To(query, Count(g.n))), Last: c.At(g.last)})
 	}
 	return rows
 }
@@ -390,7 +390,7 @@ func replyTerms(reply string) (terms string) {
 }
 
 // describeOrders describes a destination's suspensions, routing overrides and adaptive throttling.
-func orders(c Clock, s *api.Sites) (all []Line) {
+func describeOrders(c Clock, s *api.Sites) (all []Line) {
 	for _, o := range s.Orders {
 		l := Of("Suspended by ", Named(o.By), " ", c.Since(o.At.Time))
 		if o.Until != nil {
@@ -402,7 +402,7 @@ func orders(c Clock, s *api.Sites) (all []Line) {
 		all = append(all, l)
 	}
 	for i := range s.Reroutes {
-		all = append(all, Of("Rerouted ", rerouting(c, &s.Reroutes[i])))
+		all = append(all, Of("Rerouted ", describeReroute(c, &s.Reroutes[i])))
 	}
 	for _, x := range s.Lessons {
 		var about struct {

@@ -14,7 +14,7 @@ import (
 type Everywhere map[string]*api.Sites
 
 // merged combines the state of all nodes, summing the connections and queued mail of each destination.
-func (e Everywhere) together() *api.Sites {
+func (e Everywhere) merged() *api.Sites {
 	out := &api.Sites{}
 	places, works := map[string]int{}, map[string]bool{}
 	for _, node := range slices.Sorted(maps.Keys(e)) {
@@ -32,7 +32,7 @@ func (e Everywhere) together() *api.Sites {
 			out.Lessons = s.Lessons
 		}
 		for _, x := range s.Sites {
-			works[x.Key] = works[x.Key] || !fails(&x) && x.Connections > 0
+			works[x.Key] = works[x.Key] || !isFailing(&x) && x.Connections > 0
 			i, known := places[x.Key]
 			if !known {
 				places[x.Key] = len(out.Sites)
@@ -57,7 +57,7 @@ func (e Everywhere) together() *api.Sites {
 }
 
 // isFailing reports whether a destination is backing off or has not been reached since it did.
-func fails(x *api.Site) bool { return x.Suspended != nil || x.Failing != nil }
+func isFailing(x *api.Site) bool { return x.Suspended != nil || x.Failing != nil }
 
 // sitePage returns the path of a destination's page, named after its first host.
 func sitePage(key string, hosts []string) string {
@@ -70,7 +70,7 @@ func sitePage(key string, hosts []string) string {
 // queuedRecipients returns the number of queued recipients whose domain was last attempted at x. It returns 0
 // if that is unknown or less than x's active queue. If several destinations share a host, the mail belongs to
 // the one that fails with the same reply, or else to the one that works.
-func waitsAt(x *api.Site, all []api.Site, b *api.Backlog) (recipients uint64) {
+func queuedRecipients(x *api.Site, all []api.Site, b *api.Backlog) (recipients uint64) {
 	if b == nil {
 		return 0
 	}
@@ -80,9 +80,9 @@ func waitsAt(x *api.Site, all []api.Site, b *api.Backlog) (recipients uint64) {
 		}
 		there := slices.DeleteFunc(slices.Clone(all), func(s api.Site) bool { return !slices.Contains(s.Hosts, w.Host) })
 		if len(there) > 1 {
-			explains := func(s api.Site) bool { return fails(&s) && strings.HasSuffix(s.Why, w.Reply) }
+			explains := func(s api.Site) bool { return isFailing(&s) && strings.HasSuffix(s.Why, w.Reply) }
 			failing := slices.ContainsFunc(there, explains)
-			there = slices.DeleteFunc(there, func(s api.Site) bool { return failing && !explains(s) || !failing && fails(&s) })
+			there = slices.DeleteFunc(there, func(s api.Site) bool { return failing && !explains(s) || !failing && isFailing(&s) })
 		}
 		if len(there) == 1 && there[0].Key == x.Key {
 			recipients += uint64(w.Recipients)
@@ -95,7 +95,7 @@ func waitsAt(x *api.Site, all []api.Site, b *api.Backlog) (recipients uint64) {
 }
 
 // backlogAgeNote says when a backlog was counted, or returns nil if that was less than five seconds ago.
-func counted(c Clock, b *api.Backlog) Line {
+func backlogAgeNote(c Clock, b *api.Backlog) Line {
 	const fresh = 5 * time.Second
 	if b == nil || b.AsOf == nil || c.Now.Sub(b.AsOf.Time) < fresh {
 		return nil
@@ -104,7 +104,7 @@ func counted(c Clock, b *api.Backlog) Line {
 }
 
 // unresponsiveNote names the nodes that did not respond, or returns nil if all did.
-func (e Everywhere) silent() Line {
+func (e Everywhere) unresponsiveNote() Line {
 	var all []Piece
 	for _, node := range slices.Sorted(maps.Keys(e)) {
 		if e[node] == nil {
@@ -117,16 +117,16 @@ func (e Everywhere) silent() Line {
 	case 1:
 		return Of(all[0], " is not responding, so its data is missing.")
 	}
-	return Of(list(9, all), " are not responding, so their data is missing.")
+	return Of(joinList(9, all), " are not responding, so their data is missing.")
 }
 
 // Known reports whether any node has a matching destination.
-func (e Everywhere) Known() bool { return len(e.together().Sites) > 0 }
+func (e Everywhere) Known() bool { return len(e.merged().Sites) > 0 }
 
 // Ordered adds the suspensions from others to each node's state, and replaces its routing overrides with
 // theirs.
 func (e Everywhere) Ordered(others Everywhere) {
-	more := others.together()
+	more := others.merged()
 	for _, s := range e {
 		if s != nil {
 			s.Orders, s.Reroutes = append(s.Orders, more.Orders...), more.Reroutes

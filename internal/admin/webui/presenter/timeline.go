@@ -20,7 +20,7 @@ type Row struct {
 }
 
 // timelineBuilder turns a history into rows.
-type telling struct {
+type timelineBuilder struct {
 	clock Clock
 	id    mail.MessageID
 	each  bool
@@ -28,7 +28,7 @@ type telling struct {
 	// same holds the last deferral of each set of recipients, to collapse repeats.
 	same map[string]*repeated
 	// lastNode is the node that made the latest attempt.
-	leads string
+	lastNode string
 }
 
 // repeated tracks a deferral that recurs with the same reply.
@@ -42,9 +42,9 @@ type repeated struct {
 // Timeline returns a message's history as rows, oldest first. Repeated deferrals are collapsed unless each is
 // set.
 func Timeline(c Clock, id mail.MessageID, history []api.Event, each bool) []Row {
-	t := &telling{clock: c, id: id, each: each, same: map[string]*repeated{}}
+	t := &timelineBuilder{clock: c, id: id, each: each, same: map[string]*repeated{}}
 	for i := 0; i < len(history); {
-		n := alike(history[i:])
+		n := groupLength(history[i:])
 		t.addRow(history[i : i+n])
 		i += n
 	}
@@ -61,12 +61,12 @@ func Timeline(c Clock, id mail.MessageID, history []api.Event, each bool) []Row 
 }
 
 // groupLength returns how many leading events differ only in their recipient.
-func alike(events []api.Event) int {
+func groupLength(events []api.Event) int {
 	first := &events[0]
 	n := 1
 	for first.Recipient != "" && n < len(events) {
 		e := &events[n]
-		if e.Event != first.Event || !e.At.Equal(first.At.Time) || e.Attempt != first.Attempt || e.Recipient == "" || len(e.Into) > 0 || replyOf(e) != replyOf(first) {
+		if e.Event != first.Event || !e.At.Equal(first.At.Time) || e.Attempt != first.Attempt || e.Recipient == "" || len(e.Into) > 0 || replyKey(e) != replyKey(first) {
 			break
 		}
 		n++
@@ -75,7 +75,7 @@ func alike(events []api.Event) int {
 }
 
 // replyKey returns a string for comparing the host and result of attempts.
-func replyOf(e *api.Event) string {
+func replyKey(e *api.Event) string {
 	if e.Attempted == nil {
 		return ""
 	}
@@ -86,7 +86,7 @@ func replyOf(e *api.Event) string {
 const fewNames = 3
 
 // addRow adds the row for a group of events that differ only in their recipient.
-func (t *telling) addRow(group []api.Event) {
+func (t *timelineBuilder) addRow(group []api.Event) {
 	e := &group[0]
 	var who []Piece
 	key := ""
@@ -94,37 +94,37 @@ func (t *telling) addRow(group []api.Event) {
 		who = append(who, About(group[i].Recipient))
 		key += group[i].Recipient + " "
 	}
-	about := list(fewNames, who)
+	about := joinList(fewNames, who)
 	switch e.Event {
 	case "claimed":
-		t.claimed(e)
+		t.addClaim(e)
 	case "delivered":
-		t.row(e, delivered, Of(about, " via ", Named(cmp.Or(host(e), "the local mailbox")), took(e), ": ", replyText(e.Error, e.Reply)))
+		t.appendRow(e, delivered, Of(about, " via ", Named(cmp.Or(attemptHost(e), "the local mailbox")), durationSuffix(e), ": ", replyText(e.Error, e.Reply)))
 	case "deferred":
-		if !t.again(key, e) {
-			t.row(e, deferred, t.failure(about, e))
+		if !t.collapseRepeat(key, e) {
+			t.appendRow(e, deferred, t.describeAttempt(about, e))
 		}
 	case "failed":
-		t.row(e, hasFailed, t.failure(about, e))
+		t.appendRow(e, hasFailed, t.describeAttempt(about, e))
 	case "expired":
-		t.row(e, expired, Of(about, ": gave up after ", For(e.At.Sub(t.born())), ". Last error: ", replyText(e.Error, e.Reply)))
+		t.appendRow(e, expired, Of(about, ": gave up after ", For(e.At.Sub(t.startTime())), ". Last error: ", replyText(e.Error, e.Reply)))
 	case "in_doubt":
 		if e.Node == "" { // no attempt was interrupted
-			t.row(e, doubtful, Of(about, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
+			t.appendRow(e, doubtful, Of(about, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
 			return
 		}
-		t.row(e, doubtful, Of(about, ": ", Named(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
+		t.appendRow(e, doubtful, Of(about, ": ", Named(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
 	case "bounce_received", "complaint_received":
-		t.feedback(e, about)
+		t.addFeedback(e, about)
 	case "warned":
-		t.row(e, warned, Of("The sender was notified that delivery to ", about, " is delayed"))
+		t.appendRow(e, warned, Of("The sender was notified that delivery to ", about, " is delayed"))
 	default:
-		t.act(e, about)
+		t.addActionRow(e, about)
 	}
 }
 
 // startTime returns the time of the first row, or now if there is none.
-func (t *telling) born() time.Time {
+func (t *timelineBuilder) startTime() time.Time {
 	if len(t.rows) > 0 {
 		return t.rows[0].At
 	}
@@ -132,7 +132,7 @@ func (t *telling) born() time.Time {
 }
 
 // attemptHost returns the host, IP address or transport of an attempt, or "" if e has none.
-func host(e *api.Event) string {
+func attemptHost(e *api.Event) string {
 	if e.Attempted == nil {
 		return ""
 	}
@@ -140,7 +140,7 @@ func host(e *api.Event) string {
 }
 
 // durationSuffix returns " in DURATION" for an attempt that took at least 50 ms.
-func took(e *api.Event) string {
+func durationSuffix(e *api.Event) string {
 	if e.TookMS < 50 {
 		return ""
 	}
@@ -148,11 +148,11 @@ func took(e *api.Event) string {
 }
 
 // describeAttempt describes a failed attempt: its recipients, host and reply.
-func (t *telling) failure(about Line, e *api.Event) Line {
+func (t *timelineBuilder) describeAttempt(about Line, e *api.Event) Line {
 	if e.Attempted == nil {
 		return about
 	}
-	if h := host(e); h != "" {
+	if h := attemptHost(e); h != "" {
 		return Of(about, " at ", Named(h), ": ", replyText(e.Error, e.Reply))
 	}
 	return Of(about, ": ", replyText(e.Error, e.Reply))
@@ -160,8 +160,8 @@ func (t *telling) failure(about Line, e *api.Event) Line {
 
 // collapseRepeat merges a deferral into a summary row if it repeats the previous one for the same recipients,
 // and reports whether it did.
-func (t *telling) again(who string, e *api.Event) bool {
-	key := replyOf(e)
+func (t *timelineBuilder) collapseRepeat(who string, e *api.Event) bool {
+	key := replyKey(e)
 	last := t.same[who]
 	if t.each || last == nil || last.key != key {
 		t.same[who] = &repeated{key: key, row: -1}
@@ -169,7 +169,7 @@ func (t *telling) again(who string, e *api.Event) bool {
 	}
 	if last.row < 0 {
 		last.row, last.since = len(t.rows), e.At.Time
-		t.row(e, deferred, nil)
+		t.appendRow(e, deferred, nil)
 	}
 	last.times++
 	row := &t.rows[last.row]
@@ -183,14 +183,14 @@ func (t *telling) again(who string, e *api.Event) bool {
 }
 
 // addClaim adds a row if a different node has taken over delivery, after a failover or a leadership transfer.
-func (t *telling) claimed(e *api.Event) {
-	if t.leads != "" && e.Node != t.leads {
-		t.row(e, moved, Of(Named(e.Node), " took over delivery from ", Named(t.leads)))
+func (t *timelineBuilder) addClaim(e *api.Event) {
+	if t.lastNode != "" && e.Node != t.lastNode {
+		t.appendRow(e, moved, Of(Named(e.Node), " took over delivery from ", Named(t.lastNode)))
 	}
-	t.leads = e.Node
+	t.lastNode = e.Node
 }
 
 // appendRow appends a row with the time and node of e.
-func (t *telling) row(e *api.Event, s State, text Line) {
+func (t *timelineBuilder) appendRow(e *api.Event, s State, text Line) {
 	t.rows = append(t.rows, Row{At: e.At.Time, State: s, Text: text, Node: e.Node})
 }

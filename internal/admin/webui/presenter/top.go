@@ -102,13 +102,13 @@ func TopURL(q api.TopRequest) string {
 }
 
 // maxTopRows is the number of names that the page lists.
-const mostTop = 100
+const maxTopRows = 100
 
 // TopOf builds the page of top senders or destinations.
 func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 	var out Top
 	var during string
-	out.Spans, during = spansOf(q.Last, func(last string) string { return TopURL(api.TopRequest{By: q.By, Last: last, Order: q.Order}) })
+	out.Spans, during = spanFilters(q.Last, func(last string) string { return TopURL(api.TopRequest{By: q.By, Last: last, Order: q.Order}) })
 	for _, k := range countedKinds {
 		out.Kinds = append(out.Kinds, Filter{Name: k.button, To: TopURL(api.TopRequest{By: k.by, Last: q.Last}), Here: k.by == q.By})
 		if k.by == q.By {
@@ -126,9 +126,9 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 	}
 	// If the previous period is empty, the cluster may not have existed then, so do not compare.
 	earlier := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Before != nil && *r.Before != api.Counts{} })
-	for i := range top.Rows[:min(len(top.Rows), mostTop)] {
+	for i := range top.Rows[:min(len(top.Rows), maxTopRows)] {
 		r := &top.Rows[i]
-		row := TopRow{Name: Of(Leading(ChartsURL(q.By, r.Name, q.Last), spelt(r.Name)))}
+		row := TopRow{Name: Of(Leading(ChartsURL(q.By, r.Name, q.Last), displayName(r.Name)))}
 		for j, col := range list {
 			cell := Cell{Text: col.text(&r.Counts), Wide: out.Columns[j].Wide}
 			if earlier && col.compared && r.Before != nil {
@@ -140,18 +140,18 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 	}
 	out.Note = Of("Counted from ", c.At(top.Since.Time), " to ", c.Exactly(top.AsOf.Time), ".")
 	if earlier {
-		out.Todo, out.Legend = unusual(q, top), "The smaller figures are for the previous "+q.Last+"."
+		out.Todo, out.Legend = anomalies(q, top), "The smaller figures are for the previous "+q.Last+"."
 	}
-	if top.Names > mostTop {
-		out.Note = Of(out.Note, " Showing the top ", mostTop, " of ", Count(uint64(top.Names)), ".")
+	if top.Names > maxTopRows {
+		out.Note = Of(out.Note, " Showing the top ", maxTopRows, " of ", Count(uint64(top.Names)), ".")
 	}
-	out.Note = Of(out.Note, partial(top.Partial))
+	out.Note = Of(out.Note, partialNote(top.Partial))
 	return out
 }
 
 // anomalies lists senders whose volume has doubled, or destinations whose latency has quadrupled. It ignores
 // small values.
-func unusual(q api.TopRequest, top *api.Top) (all []Todo) {
+func anomalies(q api.TopRequest, top *api.Top) (all []Todo) {
 	const some, noticed, most = 20, 1000, 5
 	goes, total := q.By == "domain" || q.By == "host", uint64(0)
 	for i := range top.Rows {
@@ -164,10 +164,10 @@ func unusual(q api.TopRequest, top *api.Top) (all []Todo) {
 		case b == nil || len(all) == most:
 			continue
 		case goes && b.HalfWithinMS > 0 && r.HalfWithinMS >= max(4*b.HalfWithinMS, noticed):
-			t.What = Of(Named(spelt(r.Name)), " is slower than in the previous ", q.Last)
+			t.What = Of(Named(displayName(r.Name)), " is slower than in the previous ", q.Last)
 			t.Text = Of(": median latency is ", Took(uint64(r.HalfWithinMS)), ", up from ", Took(uint64(b.HalfWithinMS)), ".")
 		case !goes && r.Recipients >= 2*b.Recipients+max(some, total/100):
-			t.What = Of(Named(spelt(r.Name)), " sent more than in the previous ", q.Last)
+			t.What = Of(Named(displayName(r.Name)), " sent more than in the previous ", q.Last)
 			t.Text = Of(": ", Count(r.Recipients), " recipients, up from ", Count(b.Recipients), ".")
 		default:
 			continue
@@ -178,7 +178,7 @@ func unusual(q api.TopRequest, top *api.Top) (all []Todo) {
 }
 
 // displayName converts a Punycode domain in name to Unicode. Statistics store domains in their ASCII form.
-func spelt(name string) string {
+func displayName(name string) string {
 	at := strings.LastIndexByte(name, '@') + 1
 	if domain, err := idna.Display.ToUnicode(name[at:]); err == nil && strings.Contains(name[at:], "xn--") {
 		return name[:at] + domain

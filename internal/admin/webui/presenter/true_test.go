@@ -45,7 +45,7 @@ func TestRepliesThatDifferByAnAddressAreOneRow(t *testing.T) {
 	for _, reply := range []string{"450 4.2.0 <ann@x.example>: Greylisted", "450 4.2.0 <bob@x.example>: Greylisted", "452 4.2.2 <eve@x.example>: Full"} {
 		k.Open.Messages = append(k.Open.Messages, api.Found{Reply: reply})
 	}
-	rows := grouped(noon(), k)
+	rows := groupReplies(noon(), k)
 	if len(rows) != 2 || rows[0].Text.String() != "450 4.2.0 <…@…>: Greylisted" || rows[1].Text.String() != "452 4.2.2 <eve@x.example>: Full" {
 		t.Fatalf("%+v", rows)
 	}
@@ -74,7 +74,7 @@ func long() *api.Show {
 
 func TestAllRecipientsCanBeReachedFailedOnesFirst(t *testing.T) {
 	var seen []Recipient
-	for first, more := 0, true; more; first += mostListed {
+	for first, more := 0, true; more; first += maxListed {
 		m := MessageOf(noon(), id, long(), false)
 		m.ListFrom(first)
 		seen, more = append(seen, m.Recipients...), m.Others[len(m.Others)-1].Text == "Next"
@@ -105,7 +105,7 @@ func TestMailWaitsAtOneSite(t *testing.T) {
 		{Key: "mx:25", Hosts: []string{"mx"}, Failing: &api.Time{}, Why: "mx: connection refused"}, {Key: "mx:26", Hosts: []string{"mx"}},
 	}
 	b := &api.Backlog{Domains: []api.Waiting{{Host: "mx", Reply: "connection refused", Recipients: 900}, {Host: "mx", Reply: "452 full", Recipients: 7}}}
-	if failing, working, alone := waitsAt(&all[0], all, b), waitsAt(&all[1], all, b), waitsAt(&all[0], all[:1], b); failing != 900 || working != 7 || alone != 907 {
+	if failing, working, alone := queuedRecipients(&all[0], all, b), queuedRecipients(&all[1], all, b), queuedRecipients(&all[0], all[:1], b); failing != 900 || working != 7 || alone != 907 {
 		t.Errorf("%d wait at the one that fails, %d at the other, %d where it is alone", failing, working, alone)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // statusReasons maps the subject and detail of an enhanced status code (RFC 3463) to a reason. It follows a
 // recipient, as in "maria@campus.example: the mailbox is full".
-var because = map[string]string{
+var statusReasons = map[string]string{
 	"1.0": "the address is not accepted", "1.1": "no such mailbox", "1.2": "no such domain", "1.3": "the address is not valid",
 	"1.6": "the mailbox has moved", "1.7": "the sender’s address is not valid", "1.8": "the sender’s domain is not accepted", "1.10": "the domain does not accept mail",
 	"2.0": "the mailbox is not accepting mail", "2.1": "the mailbox is disabled", "2.2": "the mailbox is full", "2.3": "the message is too big for the mailbox",
@@ -19,7 +19,7 @@ var because = map[string]string{
 }
 
 // errorReasons maps error kinds to reasons, for failures without a usable reply.
-var failed = map[string]string{
+var errorReasons = map[string]string{
 	"refused": "connection refused", "timeout_connect": "connection timed out", "connect": "the server is unreachable", "timeout": "the server stopped responding",
 	"lost": "the server closed the connection", "tls": "TLS failed", "tls_required": "the server does not offer TLS", "routing": "no route was found",
 	"auth_failed": "the server does not know our login", "the server rejected the relay credentials": "internal error", "quota": "the mailbox is full",
@@ -30,11 +30,11 @@ var enhanced = regexp.MustCompile(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
 // Why returns a short reason for a failure, given the API's error kind and the server's reply.
 func Why(kind, reply string) string {
 	if m := enhanced.FindStringSubmatch(reply); m != nil {
-		if why := because[m[1]]; why != "" {
+		if why := statusReasons[m[1]]; why != "" {
 			return why
 		}
 	}
-	if why := failed[kind]; why != "" {
+	if why := errorReasons[kind]; why != "" {
 		return why
 	}
 	switch {
@@ -49,7 +49,7 @@ func Why(kind, reply string) string {
 var code = regexp.MustCompile(`^[2-5]\d\d\b`)
 
 // networkErrors maps the suffixes of network errors to their descriptions.
-var broken = map[string]string{
+var networkErrors = map[string]string{
 	"connection refused": "connection refused", "i/o timeout": "connection timed out", "no route to host": "no route to host",
 	"network is unreachable": "network is unreachable", "connection reset by peer": "the connection was lost", "EOF": "the connection was lost",
 }
@@ -59,10 +59,10 @@ func replyText(kind, reply string) any {
 	if code.MatchString(reply) {
 		return Quoted(reply)
 	}
-	if why := failed[kind]; why != "" {
+	if why := errorReasons[kind]; why != "" {
 		return why
 	}
-	for end, means := range broken {
+	for end, means := range networkErrors {
 		if strings.HasSuffix(reply, end) {
 			return means
 		}

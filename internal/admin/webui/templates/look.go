@@ -164,7 +164,7 @@ func markup(l presenter.Line) template.HTML {
 			text = string(breakable(p.Text))
 		}
 		text = tag[0] + text + tag[1]
-		if own(p.To) {
+		if isLocalLink(p.To) {
 			text = `<a href="` + html.EscapeString(p.To) + `">` + text + `</a>`
 		}
 		b.WriteString(text)
@@ -173,7 +173,7 @@ func markup(l presenter.Line) template.HTML {
 }
 
 // maxUnbroken is the longest run of characters without a break opportunity. It fits a column on a phone.
-const longestUnbroken = 24
+const maxUnbroken = 24
 
 // firstRightToLeft is the first code point of the right-to-left scripts.
 const firstRightToLeft = 0x590
@@ -188,9 +188,9 @@ func breakable(name string) template.HTML {
 		b.WriteString(`<span dir="ltr">`)
 	}
 	for word := range strings.SplitAfterSeq(presenter.Visible(name), " ") {
-		long, run := utf8.RuneCountInString(word) > longestUnbroken, 0
+		long, run := utf8.RuneCountInString(word) > maxUnbroken, 0
 		for _, r := range word {
-			if run++; long && (r == '.' || r == '@' || run > longestUnbroken && r < utf8.RuneSelf) {
+			if run++; long && (r == '.' || r == '@' || run > maxUnbroken && r < utf8.RuneSelf) {
 				b.WriteString("<wbr>")
 				run = 1
 			}
@@ -207,6 +207,6 @@ func breakable(name string) template.HTML {
 }
 
 // isLocalLink reports whether a URL points into the web UI.
-func own(to string) bool {
+func isLocalLink(to string) bool {
 	return strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "//") || strings.HasPrefix(to, "?") || strings.HasPrefix(to, "#")
 }
