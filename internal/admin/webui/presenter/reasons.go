@@ -22,7 +22,7 @@ var statusReasons = map[string]string{
 var errorReasons = map[string]string{
 	"refused": "connection refused", "timeout_connect": "connection timed out", "connect": "the server is unreachable", "timeout": "the server stopped responding",
 	"lost": "the server closed the connection", "tls": "TLS failed", "tls_required": "the server does not offer TLS", "routing": "no route was found",
-	"auth_failed": "the server does not know our login", "the server rejected the relay credentials": "internal error", "quota": "the mailbox is full",
+	"auth_failed": "the server rejected the relay credentials", "internal": "internal error", "quota": "the mailbox is full",
 }
 
 var enhanced = regexp.MustCompile(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
