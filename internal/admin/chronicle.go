@@ -46,7 +46,7 @@ type chronicle struct {
 // chronological order, together with rejections. It then follows new events if requested.
 func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, ask *api.EventsRequest, send func(*api.Event) error) error {
 	if ask.Follow && ask.Until != nil {
-		return invalid("follow cannot be combined with until")
+		return invalid("cannot follow events when an end time (\"until\") is set; omit one of the two")
 	}
 	c := &chronicle{
 		server: s, request: ask, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, began: time.Now(),

@@ -18,9 +18,9 @@ func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*a
 	by := actorName(ctx, q.By)
 	switch {
 	case by == "":
-		return nil, invalid("the request must name a user in the by field, for the audit log")
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	case q.ID == "" && q.Selection == (api.Selection{}) && !q.All:
-		return nil, invalid("no messages selected; give a message ID or a selection, or set all")
+		return nil, invalid("no messages selected; give a message ID or a selection, or set \"all\" to select every message")
 	case q.ID == "":
 		return partialResult(s.queue.RerouteAll(ctx, queue.Selection(q.Selection), q.Hosts, by, q.Why))
 	}
@@ -39,11 +39,11 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 	by := actorName(ctx, q.By)
 	switch {
 	case by == "":
-		return nil, invalid("the request must name a user in the by field, for the audit log")
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	case s.bounce == nil:
 		return nil, invalid("this node does not deliver mail; send the request to another node")
 	case q.ID == "" && q.Selection == (api.Selection{}) && !q.All:
-		return nil, invalid("no messages selected; give a message ID or a selection, or set all")
+		return nil, invalid("no messages selected; give a message ID or a selection, or set \"all\" to select every message")
 	case q.ID == "":
 		return s.bounceAll(ctx, q, by)
 	}
@@ -87,7 +87,7 @@ func (s *Server) bounceAll(ctx context.Context, q *api.BounceRequest, by string)
 func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.Done, error) {
 	by := actorName(ctx, q.By)
 	if by == "" {
-		return nil, invalid("the request must name a user in the by field, for the audit log")
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	}
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
@@ -151,7 +151,7 @@ func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.Resent,
 	id, err := mail.ParseMessageID(string(q.ID))
 	switch {
 	case by == "":
-		return nil, invalid("the request must name a user in the by field, for the audit log")
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	case err != nil:
 		return nil, invalid("%q: %v", q.ID, err)
 	case len(q.To) > maxResendRecipients:

@@ -30,7 +30,7 @@ func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates,
 // rateReset clears the rate limit counters of one key.
 func (s *Server) rateReset(ctx context.Context, q *api.RateResetRequest) (*api.Done, error) {
 	if actorName(ctx, q.By) == "" {
-		return nil, invalid("the request must name a user in the by field, for the audit log")
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	}
 	if q.Key == "" {
 		return nil, invalid("specify the key whose counters to reset; run quorumta rate list to see the current keys")

@@ -41,7 +41,7 @@ func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Done, 
 	a, err := mail.ParseAddress("postmaster@" + domain)
 	switch {
 	case by == "":
-		return nil, invalid("the request must name a user in the by field, for the audit log")
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	case s.sites.Reroutes == "":
 		return nil, invalid("this node does not deliver mail; send the request to another node")
 	case err != nil || a.Domain == "" || strings.Contains(domain, "@"):

@@ -350,10 +350,10 @@ func (s *Server) applyAction(ctx context.Context, q *api.ActRequest) (*api.Done,
 	}
 	by := actorName(ctx, q.By)
 	if by == "" {
-		return nil, invalid("the request must name a user in the by field, for the audit log")
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	}
 	if q.ID == "" && q.Selection == (api.Selection{}) && !q.All {
-		return nil, invalid("no messages selected; give a message ID or a selection, or set all")
+		return nil, invalid("no messages selected; give a message ID or a selection, or set \"all\" to select every message")
 	}
 	if q.ID == "" && len(q.Recipients) > 0 {
 		return nil, invalid("a message ID is required when recipients are specified")
@@ -378,7 +378,7 @@ func (s *Server) applyAction(ctx context.Context, q *api.ActRequest) (*api.Done,
 func (s *Server) resumeRestored(ctx context.Context, q *api.ResumeRequest) (*api.Done, error) {
 	by := actorName(ctx, q.By)
 	if by == "" {
-		return nil, invalid("the request must name a user in the by field, for the audit log")
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	}
 	return &api.Done{}, s.queue.Resume(ctx, by)
 }

@@ -103,7 +103,7 @@ func lessonSite(n queue.Note) string {
 func (s *Server) suspendOrResume(ctx context.Context, q *api.OrderRequest) (*api.Done, error) {
 	by := actorName(ctx, q.By)
 	if by == "" {
-		return nil, invalid("the request must name a user in the by field, for the audit log")
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	}
 	if s.sites.Key == nil {
 		return nil, invalid("this node does not deliver mail; send the request to another node")

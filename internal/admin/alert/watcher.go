@@ -166,7 +166,7 @@ func sortAlerts(all []api.Alarm) {
 func (w *Watcher) Look(now time.Time) {
 	families, err := w.o.Gather()
 	if err != nil {
-		w.o.Log.Warn("the node cannot read its own metrics: alarms may be missing", "error", err)
+		w.o.Log.Warn("failed to read the metrics of this node; alerts may be missing", "error", err)
 	}
 	byName := map[string]*dto.MetricFamily{}
 	for _, f := range families {
