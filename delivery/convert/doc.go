@@ -1,12 +1,11 @@
-// Package convert changes a message for a server that cannot take it as it is.
-// That is so with octets above 127 where 8BITMIME is not offered (RFC 6152,
-// section 3), and with lines longer than 998 octets (RFC 5321, section
-// 4.5.3.1.6).
+// Package convert re-encodes a message for a server that cannot accept it unchanged. This applies to 8-bit
+// content when the server does not offer 8BITMIME (RFC 6152, section 3), and to lines longer than 998 octets
+// (RFC 5321, section 4.5.3.1.6).
 //
-// What is in the way is encoded as quoted-printable where it is text and as
-// base64 where it is not, part by part (RFC 2045, section 6); all else stays as
-// it is. What is signed as a MIME part (RFC 1847) is never touched.
+// Each affected MIME part is encoded as quoted-printable if it is text and as base64 otherwise (RFC 2045,
+// section 6). Other parts keep their content, and signed MIME parts (RFC 1847) are never modified.
 //
-// A message is read twice, and never held in memory: a Survey finds what its
-// parts have, a Plan says what is done to each, and a reader does it.
+// A message is streamed twice and never held in memory: Look builds a Survey of its parts, Survey.Plan chooses
+// the change for each part, and Plan.Reader applies the changes. A Survey and a Plan are immutable; a reader
+// belongs to one goroutine.
 package convert

@@ -9,7 +9,7 @@ import (
 	"quorumta/mail/header"
 )
 
-// asciiHeader is a header without octets above 127.
+// asciiHeader returns raw with every 8-bit header field encoded in ASCII.
 func asciiHeader(raw []byte) []byte {
 	if !eightBit(raw) {
 		return raw
@@ -19,7 +19,7 @@ func asciiHeader(raw []byte) []byte {
 		n := fieldEnd(raw)
 		f := header.Field(raw[:n])
 		raw = raw[n:]
-		if f.Name() == "" && eightBit([]byte(f)) { // a line that is no field
+		if f.Name() == "" && eightBit([]byte(f)) { // not a valid header field
 			f = header.Make("X-Unreadable", strings.TrimSpace(string(f)))
 		}
 		f, _ = f.ASCII()
@@ -28,8 +28,8 @@ func asciiHeader(raw []byte) []byte {
 	return out.Bytes()
 }
 
-// asciiStatus is a field of a report (RFC 3464, section 2; RFC 8098, section 3.1) without such
-// octets. It has one address, behind its type.
+// asciiStatusField encodes a field of a DSN or disposition notification in ASCII (RFC 3464, section 2; RFC
+// 8098, section 3.1). A *-Recipient field has the form "type; address", and its address is encoded as xtext.
 func asciiStatus(f header.Field) string {
 	if !eightBit([]byte(f)) {
 		return string(f)
@@ -43,8 +43,7 @@ func asciiStatus(f header.Field) string {
 	return string(asciiHeader([]byte(f)))
 }
 
-// fieldEnd is where the first field of a header ends, with the lines that belong to
-// it.
+// fieldEnd returns the offset just past the first header field in raw, including its continuation lines.
 func fieldEnd(raw []byte) int {
 	for at := 0; ; {
 		i := bytes.IndexByte(raw[at:], '\n')
@@ -57,7 +56,7 @@ func fieldEnd(raw []byte) int {
 	}
 }
 
-// eightBit reports whether there are octets above 127.
+// eightBit reports whether text contains an octet above 127.
 func eightBit(text []byte) bool {
 	for _, c := range text {
 		if c >= utf8.RuneSelf {

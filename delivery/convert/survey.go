@@ -7,44 +7,43 @@ import (
 	"strings"
 )
 
-// MaxLine is the longest line of content, without its end (RFC 5321, section
-// 4.5.3.1.6).
+// MaxLine is the maximum length of a line of content, excluding CRLF (RFC 5321, section 4.5.3.1.6).
 const MaxLine = 998
 
-// Survey is what the parts of a message have.
+// Survey records which MIME parts of a message have 8-bit content or overlong lines.
 type Survey struct {
 	parts []part
-	// size is the message's, in octets.
+	// size is the message size in octets.
 	size int64
-	// EightBit and LongLines say whether the message has octets above 127 behind its
-	// header, and lines that are too long anywhere.
+	// EightBit reports 8-bit content after the top-level header. LongLines reports a line longer than MaxLine
+	// anywhere in the message.
 	EightBit, LongLines bool
-	// header: so has the message's own header; sealed: so has what stands around parts
-	// within something that is signed.
+	// header reports 8-bit content in the top-level header. signed reports 8-bit content in a preamble or
+	// epilogue inside a signed part.
 	header, sealed bool
-	// complex: its structure is beyond what is looked at, and EightBit is also about
-	// the header.
+	// complex is set if the MIME structure exceeds the walker's limits. EightBit then covers the top-level
+	// header too.
 	complex bool
 }
 
-// part is an entity and what was found in it.
+// part holds the survey results for one MIME entity.
 type part struct {
 	media, encoding string
 	leaf, sealed    bool
-	// eight: its body has octets above 127; eightHeader: so has the header of one
-	// that is not the message itself; long and longHeader: lines that are too long.
+	// eight reports 8-bit content in the body, and eightHeader in the header (unless that is the top-level
+	// header). long and longHeader report overlong lines.
 	eight, eightHeader, long, longHeader bool
-	// octets are the body's, odd those that quoted-printable makes three of.
+	// octets is the body size. escaped counts the octets that quoted-printable expands to three.
 	octets, odd int64
 }
 
-// surveyor makes a Survey.
+// surveyor is the visitor that builds a Survey.
 type surveyor struct {
 	s    *Survey
 	line int
 }
 
-// Look reads a message to its end. The error is the reader's.
+// Look reads a whole message from r and returns its Survey. It fails only if r does.
 func Look(r io.Reader) (*Survey, error) {
 	s := &Survey{}
 	count := &counter{r: r}
@@ -56,7 +55,7 @@ func Look(r io.Reader) (*Survey, error) {
 			return s, nil
 		}
 		if errors.Is(err, ErrTooComplex) {
-			// What needs no conversion may have any structure.
+			// A message that needs no conversion may have any structure.
 			_, err = io.Copy(io.Discard, count)
 			s.complex, s.EightBit, s.LongLines = true, count.eight, count.long
 			return s, err
@@ -67,7 +66,7 @@ func Look(r io.Reader) (*Survey, error) {
 	}
 }
 
-// counter notes what passes by.
+// statsReader counts the bytes read through it and detects 8-bit content and overlong lines.
 type counter struct {
 	r           io.Reader
 	n           int64
@@ -87,12 +86,13 @@ func (c *counter) Read(p []byte) (int, error) {
 			c.long = c.line > MaxLine+1
 			break
 		}
-		c.long = c.line+i > MaxLine+1 // with its CR
+		c.long = c.line+i > MaxLine+1 // allow for the CR
 		c.line, rest = 0, rest[i+1:]
 	}
 	return n, err
 }
 
+// entity starts a new part and checks its header.
 func (v *surveyor) entity(e *entity) {
 	p := part{media: e.media, encoding: e.encoding, leaf: e.leaf, sealed: e.sealed}
 	for line := range bytes.Lines(e.raw) {
@@ -105,6 +105,7 @@ func (v *surveyor) entity(e *entity) {
 	v.s.parts = append(v.s.parts, p)
 }
 
+// text checks a piece of the current part's body.
 func (v *surveyor) text(piece []byte, first, _ bool) {
 	p := &v.s.parts[len(v.s.parts)-1]
 	if first {
@@ -124,6 +125,7 @@ func (v *surveyor) text(piece []byte, first, _ bool) {
 	v.s.LongLines = v.s.LongLines || p.long
 }
 
+// between checks a piece of a delimiter, preamble or epilogue.
 func (v *surveyor) around(piece []byte, first, _, sealed bool) {
 	if first {
 		v.line = 0
@@ -138,47 +140,47 @@ func (v *surveyor) around(piece []byte, first, _, sealed bool) {
 
 func (v *surveyor) end(bool) {}
 
-// Want is what a server does not take, or what is to be repaired.
+// Want specifies the conversions that are required.
 type Want struct {
-	// SevenBit: no octets above 127 in bodies. Header: none in the message's own header.
+	// SevenBit requires 7-bit content in bodies and part headers. Header requires it in the top-level header.
 	SevenBit, Header bool
-	// Lines: none that is too long, but where it is signed.
+	// Lines requires breaking overlong lines, except in signed parts.
 	Lines bool
 }
 
-// Why a message stays as it is.
+// Reasons why a message cannot be converted.
 var (
-	// ErrSealed: what would have to be changed is signed.
+	// ErrSealed means that a part that needs conversion is signed.
 	ErrSealed = errors.New("the MIME part that needs conversion to 7-bit is signed, and converting it would break the signature")
-	// ErrFixed: a part has octets above 127, and a type or an encoding for which there is no
-	// other form.
+	// ErrFixed means that a part has 8-bit content, but its media type or transfer encoding does not allow
+	// re-encoding.
 	ErrFixed = errors.New("a part has 8-bit content that cannot be encoded")
 )
 
-// change is what is done to an entity.
+// change is the conversion applied to one MIME entity.
 type change uint8
 
 const (
 	asItIs change = iota
 	toQuoted
 	toBase64
-	// wrapQuoted and wrapBase64 break the lines of what is encoded already, and encode octets
-	// that it should not have.
+	// wrapQuoted and wrapBase64 rewrap a body that is already encoded, and escape or replace stray 8-bit
+	// octets.
 	wrapQuoted
 	wrapBase64
-	// toFields encodes the fields of which a body consists, one by one.
+	// toFields encodes a body that consists of header-like fields, one field at a time.
 	toFields
 )
 
-// Plan is what is done to each part of a message.
+// Plan lists the conversion for each part of a message.
 type Plan struct {
 	want    Want
 	changes []change
 	size    int64
 }
 
-// Plan says what is to be done; nil where there is nothing. The error says why
-// it cannot be done.
+// Plan returns the conversions needed to satisfy w, or nil if the message already does. It returns ErrSealed,
+// ErrFixed or ErrTooComplex if conversion is impossible.
 func (s *Survey) Plan(w Want) (*Plan, error) {
 	if !(w.SevenBit && s.EightBit) && !(w.Header && s.header) && !(w.Lines && s.LongLines) {
 		return nil, nil
@@ -210,7 +212,7 @@ func (s *Survey) Plan(w Want) (*Plan, error) {
 	return p, nil
 }
 
-// change is how a body is made fit; asItIs where that cannot be done.
+// change returns the conversion that suits the part's media type and encoding, or unchanged if there is none.
 func (x *part) change() change {
 	switch {
 	case x.encoding == "base64":
@@ -226,7 +228,7 @@ func (x *part) change() change {
 	case !strings.HasPrefix(x.media, "message/"):
 		return toBase64
 	}
-	// No program decodes other messages (RFC 2046, section 5.2).
+	// Other message/* types must not be encoded (RFC 2046, section 5.2).
 	switch strings.TrimPrefix(x.media, "message/") {
 	case "delivery-status", "disposition-notification", "feedback-report", "tracking-status", "external-body":
 		return toFields
@@ -234,7 +236,7 @@ func (x *part) change() change {
 	return asItIs
 }
 
-// grown is about how many octets a change adds.
+// growth estimates how many octets c adds to the part.
 func (x *part) grown(c change) int64 {
 	switch c {
 	case asItIs:
@@ -247,6 +249,6 @@ func (x *part) grown(c change) int64 {
 	return 2*x.odd + (x.octets+2*x.odd)/20 + 100
 }
 
-// Size is about how long the converted message is, rather more than less, as
-// MAIL announces it (RFC 1870, section 5).
+// Size returns a generous estimate of the converted message's size, for the SIZE parameter of MAIL (RFC 1870,
+// section 5).
 func (p *Plan) Size() int64 { return p.size }

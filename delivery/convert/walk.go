@@ -11,70 +11,68 @@ import (
 )
 
 const (
-	// maxHeader is the longest header of a part, pieceSize how much of a line is
-	// looked at at once, maxParts the most parts of a message.
+	// maxHeader limits the size of a part's header, pieceSize how much of a line is processed at once, and
+	// maxParts the number of parts in a message.
 	maxHeader = 1 << 20
 	pieceSize = 32 << 10
 	maxParts  = 10_000
-	// maxDepth is how deep multiparts nest.
+	// maxDepth limits the nesting of multiparts.
 	maxDepth = 100
 )
 
-// ErrTooComplex: the message's structure is beyond what is looked at.
+// ErrTooComplex means that a message exceeds the limit on header size, number of parts or nesting depth.
 var ErrTooComplex = errors.New("the message has too many MIME parts or its headers are too long")
 
-// entity is a MIME part with its header (RFC 2045, section 2.4), the message
-// itself being the first.
+// entity is a MIME entity (RFC 2045, section 2.4). The first entity is the message itself.
 type entity struct {
-	// raw is the header with the empty line behind it, as it was read; an
-	// entity that breaks off before that has none.
+	// raw is the header as read, including the empty line after it unless the entity is truncated before that
+	// line.
 	raw []byte
-	// media is the type in lower case, encoding the Content-Transfer-Encoding.
+	// media is the lowercase media type, and encoding the Content-Transfer-Encoding.
 	media, encoding string
-	// top: the header of a message, not of a part of one.
+	// top is set for the header of a message (top-level or embedded), as opposed to a body part.
 	top bool
-	// leaf: it has a body, not parts or a message.
+	// leaf is set if the entity has a plain body, not subparts or an embedded message.
 	leaf bool
-	// sealed: it is in something that is signed.
+	// signed is set if the entity is, or is inside, a signed part.
 	sealed bool
 }
 
-// visitor is told what a walker finds, in order. Pieces are of one line each and
-// without its end; first and last say whether the line begins and ends there.
+// visitor receives the elements that a walker finds, in order. A piece is all or part of one line, without the
+// line ending; first and last report whether it starts and ends the line.
 type visitor interface {
 	entity(e *entity)
-	// text is a piece of a leaf's body; end is that of the body, whose last line
-	// end belongs to what follows if delimited.
+	// text receives a piece of a leaf's body, and end is called after the body. If delimited is true, the
+	// final line ending belongs to the delimiter that follows.
 	text(piece []byte, first, last bool)
 	end(delimited bool)
-	// around is a piece of what stands around parts: delimiters, and what is
-	// before the first and after the last.
+	// between receives a piece of the text between parts: a delimiter, preamble or epilogue.
 	around(piece []byte, first, last, sealed bool)
 }
 
-// frame is a multipart that is open.
+// frame is an open multipart on the walker's stack.
 type frame struct {
 	delimiter string // "--" and the boundary
-	sealed    bool   // it is in something that is signed
+	sealed    bool   // it is inside a signed part
 	signs     bool   // its first part is signed (RFC 1847, section 2.1)
-	digest    bool   // its parts are messages if they do not say otherwise
+	digest    bool   // its parts default to message/rfc822
 	parts     int
 }
 
-// walker goes through a message.
+// walker parses the MIME structure of a message as a stream and calls a visitor.
 type walker struct {
 	in     *bufio.Reader
 	v      visitor
 	frames []frame
 	header []byte
 	parts  int
-	// where the next line belongs.
+	// where is the section that the next line belongs to.
 	where place
-	// top: the header is that of a message.
+	// top is set if the current header is that of a message.
 	top bool
-	// sealed: what is read now is signed.
+	// signed is set while the input is inside a signed part.
 	sealed bool
-	// inLine: the last piece did not end its line.
+	// inLine is set if the last piece did not end its line.
 	inLine bool
 }
 
@@ -90,7 +88,7 @@ func newWalker(r io.Reader, v visitor) *walker {
 	return &walker{in: bufio.NewReaderSize(r, pieceSize), v: v, top: true}
 }
 
-// step reads one piece; io.EOF at the end.
+// step reads and processes one piece of a line. It returns io.EOF at the end of the message.
 func (w *walker) step() error {
 	line, err := w.in.ReadSlice('\n')
 	ended := err == nil
@@ -128,8 +126,8 @@ func (w *walker) step() error {
 	return nil
 }
 
-// delimiter finds the multipart that a line divides, -1 where it is none, and
-// whether it ends that (RFC 2046, section 5.1.1).
+// matchDelimiter returns the index of the open multipart that line delimits, or -1, and whether line is its
+// closing delimiter (RFC 2046, section 5.1.1).
 func (w *walker) delimiter(line []byte) (frame int, closing bool) {
 	if len(w.frames) == 0 || !bytes.HasPrefix(line, []byte("--")) {
 		return -1, false
@@ -144,9 +142,10 @@ func (w *walker) delimiter(line []byte) (frame int, closing bool) {
 	return -1, false
 }
 
-// cross goes over a delimiter.
+// handleDelimiter ends the current entity at a delimiter of frame i, and prepares for the next part or the
+// epilogue.
 func (w *walker) cross(i int, closing bool, line []byte, ended bool) error {
-	if w.where == inHeader { // a header that breaks off
+	if w.where == inHeader { // truncated header
 		if err := w.begin(); err != nil {
 			return err
 		}
@@ -166,7 +165,7 @@ func (w *walker) cross(i int, closing bool, line []byte, ended bool) error {
 	return nil
 }
 
-// begin reads the header of an entity, which is complete, and goes on behind it.
+// beginEntity parses the header just read, passes the entity to the visitor and prepares to read its content.
 func (w *walker) begin() error {
 	if w.parts++; w.parts > maxParts {
 		return ErrTooComplex
@@ -184,7 +183,7 @@ func (w *walker) begin() error {
 	boundary := e.read()
 	plain := e.encoding != "base64" && e.encoding != "quoted-printable"
 	inside := plain && (e.media == "message/rfc822" || e.media == "message/news")
-	multi := boundary != "" // whatever its encoding is said to be (RFC 2045, section 6.4)
+	multi := boundary != "" // regardless of the declared encoding (RFC 2045, section 6.4)
 	e.leaf = !inside && !multi
 	w.v.entity(&e)
 	w.header = w.header[:0]
@@ -205,8 +204,8 @@ func (w *walker) begin() error {
 	return nil
 }
 
-// read reads the fields that say what an entity is, and returns the boundary of a multipart. Of
-// several types the first counts that has one, as mail programs have it.
+// parseHeader sets the entity's media type and encoding from its header, and returns the boundary if it is a
+// multipart. If there are several Content-Type fields, the first with a boundary wins, as in mail clients.
 func (e *entity) read() (boundary string) {
 	known := false
 	for rest := e.raw; boundary == ""; {
@@ -229,7 +228,7 @@ func (e *entity) read() (boundary string) {
 	return boundary
 }
 
-// finish ends what is open at the end of the message.
+// finish ends the entity that is still open at the end of the message.
 func (w *walker) finish() {
 	if w.where == inHeader && len(w.header) > 0 && w.begin() != nil {
 		return
@@ -240,7 +239,7 @@ func (w *walker) finish() {
 	w.where = inBetween
 }
 
-// field is the unfolded value of the first field with a name.
+// fieldValue returns the unfolded value of the first header field with the given name.
 func field(header []byte, name string) (string, bool) {
 	start, end := find(header, name)
 	if start == end {
@@ -250,8 +249,8 @@ func field(header []byte, name string) (string, bool) {
 	return strings.TrimSpace(strings.NewReplacer("\r", "", "\n", "").Replace(string(value))), true
 }
 
-// find is where the first field with a name stands, with its line end; an empty
-// range where there is none.
+// findField returns the byte range of the first header field with the given name, including its line ending.
+// The range is empty if there is no such field.
 func find(header []byte, name string) (start, end int) {
 	for at := 0; at < len(header); {
 		next := at

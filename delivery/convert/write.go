@@ -11,28 +11,26 @@ import (
 	"quorumta/mail/header"
 )
 
-// encodedLine is how long lines of what we encode are (RFC 2045, sections 6.7
-// and 6.8).
+// encodedLine is the maximum length of an encoded line (RFC 2045, sections 6.7 and 6.8).
 const encodedLine = 76
 
-// reader is a message being converted while it is read.
+// reader converts a message as it is read. It is the visitor of its own walker.
 type reader struct {
 	w    *walker
 	out  bytes.Buffer
 	plan *Plan
-	n    int // of the entity
+	n    int // index of the next entity
 	err  error
 
-	body io.WriteCloser // encodes the body; nil where it stays
-	// held: a line has ended, and its end has not been written yet.
+	body io.WriteCloser // encodes the body; nil if it is not re-encoded
+	// pendingEOL is set if an input line has ended and its CRLF has not been written yet.
 	held   bool
 	change change
-	column int    // of what is not encoded, or wrapped
-	field  []byte // of a body that consists of fields
+	column int    // output column, for rewrapped bodies and text between parts
+	field  []byte // the field being collected, for toFields
 }
 
-// Reader converts a message while it is read from r, which has what was
-// surveyed.
+// Reader returns a reader of the converted message. r must supply the content that was surveyed.
 func (p *Plan) Reader(r io.Reader) io.Reader {
 	c := &reader{plan: p}
 	c.w = newWalker(r, c)
@@ -50,6 +48,7 @@ func (c *reader) Read(p []byte) (int, error) {
 	return 0, c.err
 }
 
+// entity writes the header of e and sets up the encoder for its body.
 func (c *reader) entity(e *entity) {
 	c.change = asItIs
 	if c.n < len(c.plan.changes) {
@@ -66,7 +65,7 @@ func (c *reader) entity(e *entity) {
 	}
 }
 
-// header writes an entity's header with the encoding that its body will have.
+// writeHeader writes the header of e, labeled with the transfer encoding that its body will have.
 func (c *reader) header(e *entity) {
 	raw := e.raw
 	encoding := ""
@@ -76,7 +75,7 @@ func (c *reader) header(e *entity) {
 	case c.change == toBase64:
 		encoding = "base64"
 	case c.plan.want.SevenBit && !e.sealed && (e.encoding == "8bit" || e.encoding == "binary"):
-		encoding = "7bit" // now that what is in it is
+		encoding = "7bit" // the content is 7-bit after conversion
 	}
 	if encoding != "" {
 		raw = relabel(e, encoding)
@@ -93,8 +92,8 @@ func (c *reader) header(e *entity) {
 	}
 }
 
-// relabel gives a header another Content-Transfer-Encoding. A message without
-// MIME gets that, and the character set that nobody knows (RFC 1428).
+// withTransferEncoding returns the header of e with its Content-Transfer-Encoding replaced. A non-MIME message
+// also gets MIME-Version and, if it has no Content-Type, the charset unknown-8bit (RFC 1428).
 func relabel(e *entity, encoding string) []byte {
 	var out []byte
 	label := []byte("Content-Transfer-Encoding: " + encoding + "\r\n")
@@ -102,7 +101,7 @@ func relabel(e *entity, encoding string) []byte {
 		out = append(append(out, e.raw[:start]...), label...)
 		rest := e.raw[end:]
 		for start, end = find(rest, "Content-Transfer-Encoding"); start < end; start, end = find(rest, "Content-Transfer-Encoding") {
-			out, rest = append(out, rest[:start]...), rest[end:] // another one
+			out, rest = append(out, rest[:start]...), rest[end:] // drop duplicates
 		}
 		out = append(out, rest...)
 	} else {
@@ -121,8 +120,8 @@ func relabel(e *entity, encoding string) []byte {
 	return append(append(append([]byte{}, out[:at]...), more...), out[at:]...)
 }
 
-// fold breaks a header line that is too long at white space (RFC 5322, section
-// 2.2.3). Where there is none it stays as it is.
+// writeFolded writes a header line, folding it at white space if it is too long (RFC 5322, section 2.2.3). A
+// line without white space is written unchanged.
 func (c *reader) fold(line []byte) {
 	for len(bytes.TrimRight(line, "\r\n")) > MaxLine {
 		at := bytes.LastIndexAny(line[1:MaxLine], " \t") + 1
@@ -136,6 +135,7 @@ func (c *reader) fold(line []byte) {
 	c.out.Write(line)
 }
 
+// text writes a piece of a body with the current conversion applied.
 func (c *reader) text(piece []byte, first, last bool) {
 	if c.change == toFields {
 		if c.held {
@@ -161,7 +161,7 @@ func (c *reader) text(piece []byte, first, last bool) {
 	}
 }
 
-// endField writes the field that was read, without the end of its line if that has not come.
+// flushField writes the collected field in ASCII. It omits the final CRLF if that has not been collected yet.
 func (c *reader) endField() {
 	text := asciiStatus(header.Field(c.field))
 	if !bytes.HasSuffix(c.field, []byte("\n")) {
@@ -171,6 +171,7 @@ func (c *reader) endField() {
 	c.field = c.field[:0]
 }
 
+// writeLineEnd writes the pending CRLF, through the body encoder if there is one.
 func (c *reader) lineEnd() {
 	c.held, c.column = false, 0
 	if c.body != nil {
@@ -180,12 +181,12 @@ func (c *reader) lineEnd() {
 	c.out.WriteString("\r\n")
 }
 
-// wrapped writes what is encoded in lines that are short enough: soft line
-// breaks change nothing in quoted-printable, line ends nothing in base64.
+// writeWrapped writes already encoded content in lines of at most encodedLine octets. Soft line breaks in
+// quoted-printable and line breaks in base64 do not change the decoded content.
 func (c *reader) wrapped(piece []byte) {
 	quoted := c.change == wrapQuoted
 	for _, b := range piece {
-		// Not within =XX, which has three octets at most.
+		// Do not break inside a three-octet =XX escape.
 		if c.column >= encodedLine-1 || quoted && (b == '=' || b >= 0x80) && c.column >= encodedLine-3 {
 			if quoted {
 				c.out.WriteByte('=')
@@ -200,12 +201,13 @@ func (c *reader) wrapped(piece []byte) {
 			fmt.Fprintf(&c.out, "=%02X", b)
 			c.column += 2
 		default:
-			c.out.WriteByte('?') // it means as little
+			c.out.WriteByte('?') // equally invalid in base64, but 7-bit
 		}
 		c.column++
 	}
 }
 
+// end finishes the current body and flushes its encoder.
 func (c *reader) end(delimited bool) {
 	if c.change == toFields {
 		c.endField()
@@ -216,7 +218,7 @@ func (c *reader) end(delimited bool) {
 	if c.body != nil {
 		_ = c.body.Close()
 		c.body = nil
-		// Base64 needs the end of its last line, which means nothing in it.
+		// Terminate the last base64 line; decoders ignore the CRLF.
 		c.held = c.held || c.change == toBase64
 	}
 	if c.held {
@@ -225,7 +227,8 @@ func (c *reader) end(delimited bool) {
 	c.held = false
 }
 
-// around writes what no reader of mail shows, in ASCII and short lines.
+// between writes a delimiter, preamble or epilogue. Mail clients do not show this text, so outside signed
+// parts it simply replaces 8-bit octets and breaks long lines as the plan requires.
 func (c *reader) around(piece []byte, first, last, sealed bool) {
 	if first {
 		c.column = 0
@@ -246,7 +249,7 @@ func (c *reader) around(piece []byte, first, last, sealed bool) {
 	}
 }
 
-// wrapper writes in lines of encodedLine.
+// lineWrapper inserts CRLF after every encodedLine octets.
 type wrapper struct {
 	w      *bytes.Buffer
 	column int

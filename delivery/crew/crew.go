@@ -1,16 +1,16 @@
-// Package crew runs short tasks in goroutines that are kept for the next ones,
-// so that each need not grow a stack of its own.
+// Package crew is a goroutine pool (task pool) for short tasks. Reusing goroutines saves each task the cost of
+// growing a new stack. The number of concurrent tasks is not limited.
 package crew
 
 import "sync"
 
-// mostIdle is how many goroutines are kept that have nothing to do.
+// maxIdle is the maximum number of idle goroutines in the pool.
 const mostIdle = 64
 
-// Crew runs any number of tasks at once; it is safe for concurrent use. Its
-// zero value has nothing to do.
+// Crew is a pool that runs any number of tasks concurrently. The zero value is ready to use. It is safe for
+// concurrent use.
 type Crew struct {
-	// tasks are under way; running are the goroutines, idle or not.
+	// tasks counts unfinished tasks, and running counts goroutines, including idle ones.
 	tasks, running sync.WaitGroup
 
 	mu     sync.Mutex
@@ -18,20 +18,20 @@ type Crew struct {
 	closed bool
 }
 
-// Go runs f at once, in a goroutine of the crew.
+// Go runs f immediately, in an idle goroutine or a new one.
 func (c *Crew) Go(f func()) {
 	c.tasks.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if n := len(c.idle); n > 0 {
-		c.idle[n-1] <- f // it has room for one
+		c.idle[n-1] <- f // buffered, so this does not block
 		c.idle = c.idle[:n-1]
 		return
 	}
 	c.running.Go(func() { c.work(f) })
 }
 
-// work runs f, and then whatever comes.
+// work runs f and then further tasks, until the pool is closed or has enough idle goroutines.
 func (c *Crew) work(f func()) {
 	next := make(chan func(), 1)
 	for ; f != nil; f = <-next {
@@ -43,7 +43,8 @@ func (c *Crew) work(f func()) {
 	}
 }
 
-// rest lets a goroutine wait for its next task; false where there are enough.
+// markIdle registers a goroutine's task channel as idle. It returns false if the pool is closed or full, and
+// the goroutine should exit.
 func (c *Crew) rest(next chan func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -54,8 +55,8 @@ func (c *Crew) rest(next chan func()) bool {
 	return true
 }
 
-// Wait waits until no task is under way, and ends the goroutines that were
-// kept. What Go is given later runs, and nobody waits for it.
+// Wait waits for all tasks to finish and stops the idle goroutines. Tasks passed to Go afterward still run,
+// but their goroutines are not reused.
 func (c *Crew) Wait() {
 	c.tasks.Wait()
 	c.mu.Lock()

@@ -1,10 +1,11 @@
-// Package dsn writes delivery status notifications: multipart/report messages
-// (RFC 6522) with a message/delivery-status part (RFC 3464), under the wishes
-// that the sender gave with the message (RFC 3461). Where a mail address or the
-// message itself needs SMTPUTF8, the parts are those of RFC 6533.
+// Package dsn builds delivery status notifications (DSNs): bounces, delay warnings and success notifications.
+// A DSN is a multipart/report message (RFC 6522) with a message/delivery-status part (RFC 3464), and honors
+// the sender's DSN parameters (RFC 3461). If an address or the message requires SMTPUTF8, the formats of RFC
+// 6533 are used.
 //
-// A report fits one event: it returns headers only above a size, and of very
-// many recipients it gives fewer words. Texts of other servers and of the
-// sender go through clean before they are written: they can break no line and
-// forge no field.
+// A DSN must fit into one event: above a size limit only the original headers are returned, and with very many
+// recipients the detail is reduced. Text from remote servers and senders passes through sanitize, so it cannot
+// break a line or forge a header field.
+//
+// Builder and Templates are safe for concurrent use.
 package dsn

@@ -17,10 +17,10 @@ import (
 	"quorumta/queue/state"
 )
 
-// Kind is what a report is about.
+// Kind is the type of a DSN.
 type Kind uint8
 
-// The kinds of reports; each goes out only to those who want it by NOTIFY.
+// The kinds of DSN. Each is sent only if the recipient's NOTIFY parameter allows it.
 const (
 	Failure Kind = 1
 	Delay   Kind = 2
@@ -39,61 +39,60 @@ const (
 	Expanded  Action = "expanded"
 )
 
-// Status is what became of one recipient.
+// Status is the delivery result of one recipient.
 type Status struct {
 	// N is the recipient's index in the message.
 	N int
-	// Action is "" for that of the report's kind: failed, delayed, relayed.
+	// Action defaults to the action of the DSN's kind: failed, delayed or relayed.
 	Action Action
-	// Reply is the last one; Code 0 where no server answered.
+	// Reply is the last reply. Its Code is 0 if no server replied.
 	Reply mail.Reply
-	// Host is the server that replied or was tried; "" if it was ourselves.
+	// Host is the server that replied or was tried, or "" for a local result.
 	Host string
-	// Error is what failed.
+	// Error classifies the failure.
 	Error event.ErrorKind
-	// Expired says that the retry time has ended.
+	// Expired is set if the retry period has ended.
 	Expired bool
-	// Overdue says that the time has passed by which its sender wanted it delivered
-	// (RFC 2852).
+	// Overdue is set if the sender's DELIVERBY deadline has passed (RFC 2852).
 	Overdue bool
-	// Traced: its sender is told whatever NOTIFY says of success.
+	// Traced makes the sender get this DSN regardless of NOTIFY.
 	Traced bool
 	// LastAttempt is zero if there was none.
 	LastAttempt time.Time
 	// RetryUntil is when a delayed recipient will fail; zero if unknown.
 	RetryUntil time.Time
-	// Code is the status code of RFC 3463, for what a report has said before; "":
-	// it follows from the rest.
+	// Code is the RFC 3463 status code taken from an earlier DSN. If empty, it is derived from the other
+	// fields.
 	Code string
 }
 
-// String is the kind's name in conditions.
+// String returns the kind's name as used in policy conditions.
 func (k Kind) String() string {
 	return map[Kind]string{Failure: "failure", Delay: "delay", Success: "success"}[k]
 }
 
-// Builder writes the reports of one node; safe for concurrent use.
+// Builder builds the DSNs of one node. It is safe for concurrent use.
 type Builder struct {
-	// Hostname is in From (MAILER-DAEMON@hostname) and Reporting-MTA.
+	// Hostname appears in From (MAILER-DAEMON@hostname) and Reporting-MTA.
 	Hostname string
-	// Postmaster is named as whom to ask; null: postmaster@hostname.
+	// Postmaster is the contact address in the text (default postmaster@hostname) and the recipient of double
+	// bounces.
 	Postmaster mail.Address
-	// MaxBody is the largest content returned whole, of at most half of
-	// event.MaxPart; 0 means 50 KB.
+	// MaxBody is the size of the largest message that is returned in full, capped at half of event.MaxPart. 0
+	// means 50 KB.
 	MaxBody int64
-	// Return is for senders that gave no RET; unset: headers.
+	// Return applies if the sender gave no RET parameter. The default is headers only.
 	Return mail.Return
-	// Rules say which reports are made; Templates have the words, nil means
-	// those that come with the program.
+	// Rules decide which DSNs are sent. Templates supply the text; nil means the built-in templates.
 	Rules     Rules
 	Templates *Templates
 	// Copy, unless it is null, receives a copy of every bounce except double bounces.
 	Copy mail.Address
-	// DoubleBounces has the postmaster told of what fails and has no sender.
+	// DoubleBounces notifies the postmaster when a message with a null sender fails.
 	DoubleBounces bool
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
-	// Log is told of rules and templates that fail; nil means slog.Default.
+	// Log receives failures of rules and templates; nil means slog.Default.
 	Log *slog.Logger
 }
 
@@ -104,7 +103,7 @@ func (b *Builder) log() *slog.Logger {
 	return b.Log
 }
 
-// report is one report being written.
+// report is a DSN under construction.
 type report struct {
 	*Builder
 	kind  Kind
@@ -112,42 +111,43 @@ type report struct {
 	to    mail.Address
 	rcpts []Status
 	now   time.Time
-	// header has the fields of the message that it is about.
+	// header holds the header fields of the original message.
 	header   map[string]string
 	returned returned
-	// utf8 says that the report is an SMTPUTF8 message (RFC 6533).
+	// utf8 is set if the DSN is an SMTPUTF8 message (RFC 6533).
 	utf8 bool
-	// set are the templates in use, tongue is the name of some of them; subject is
-	// what they say.
+	// templates are the templates in use, lang selects a language among them, and subject is the rendered
+	// subject.
 	set             *Templates
 	tongue, subject string
 	messageID       string
 }
 
-// double: it goes to the postmaster, for want of a sender.
+// isDoubleBounce reports whether the original message has a null sender, so that the DSN goes to the
+// postmaster.
 func (r *report) double() bool { return r.m.Accepted.Envelope.From.IsNull() }
 
-// detail is how much is said of each recipient.
+// detail is a level of detail for the per-recipient information.
 type detail struct {
-	// diagnostic is the longest remote text, in bytes.
+	// diagnostic is the maximum length of a remote server's text, in bytes.
 	diagnostic int
-	// described is how many recipients the words name.
+	// described is how many recipients the human-readable part lists.
 	described int
-	// fields says that optional fields are written.
+	// fields enables the optional status fields.
 	fields bool
 }
 
-// details go from what people want to what fits with thousands of recipients.
+// details lists the levels from the most informative to one that fits thousands of recipients.
 var details = []detail{{800, 100, true}, {160, 30, true}, {0, 10, false}}
 
-// errTooLarge means that a report of so many recipients fits no event.
+// errTooLarge means that the DSN does not fit into one event even at the lowest level of detail.
 var errTooLarge = errors.New("build DSN: too many recipients for one DSN")
 
-// Build writes the report to the Addressee that the recipients have in common, to
-// be put into queue.Outcome.Report; content is the message's, read only as far as
-// it is returned, and left out where it is empty. The report is nil, without an
-// error, where nobody wants one: there is no addressee, NOTIFY of none of the
-// recipients asks for it, a rule is against it, or the message is a double bounce.
+// Build returns a DSN about rcpts, for use in queue.Outcome.Report. to is the Addressee that the recipients
+// share. content is the original message; it is read only as far as it is returned, and may be empty.
+//
+// Build returns nil and no error if no DSN is due: to is null, NOTIFY or a rule excludes every recipient, or
+// the message is itself a double bounce.
 func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []Status, content io.Reader) (written *event.Accepted, err error) {
 	defer func() {
 		if fault := panics.Caught(b.log(), "building a DSN for "+string(m.Accepted.ID), recover()); fault != nil {
@@ -162,7 +162,7 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 		r.now = b.Now()
 	}
 	if !slices.ContainsFunc(rcpts, r.isWanted) {
-		return nil, nil // most deliveries: the content is not read
+		return nil, nil // the common case; avoid reading the content
 	}
 	if r.returned, err = r.read(content); err != nil {
 		return nil, fmt.Errorf("build DSN for %s: %w", m.Accepted.ID, err)
@@ -179,8 +179,7 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 	return r.compose()
 }
 
-// compose writes the report on the recipients that it has. It returns nil for a report on a
-// double bounce.
+// compose builds the DSN message for r.rcpts. It returns nil if the original message is a double bounce.
 func (r *report) compose() (*event.Accepted, error) {
 	if r.set == nil {
 		var err error
@@ -206,7 +205,7 @@ func (r *report) compose() (*event.Accepted, error) {
 	return derived, nil
 }
 
-// recipients are those of the report.
+// recipients returns the envelope recipients of the DSN: the addressee and, for a bounce, the Copy address.
 func (r *report) recipients() []mail.Recipient {
 	list := []mail.Recipient{{Address: r.to, Notify: mail.NotifyNever}}
 	if r.kind == Failure && !r.double() && !r.Copy.IsNull() && r.Copy != r.to {
@@ -215,6 +214,7 @@ func (r *report) recipients() []mail.Recipient {
 	return list
 }
 
+// notify returns the NOTIFY flag that requests this kind of DSN.
 func (k Kind) notify() mail.Notify {
 	switch k {
 	case Delay:
@@ -225,7 +225,7 @@ func (k Kind) notify() mail.Notify {
 	return mail.NotifyFailure
 }
 
-// complete fills in the action of the report's kind.
+// withDefaultAction returns s with an empty Action replaced by that of the DSN's kind.
 func (r *report) complete(s Status) Status {
 	if s.Action == "" {
 		s.Action = map[Kind]Action{Failure: Failed, Delay: Delayed, Success: Relayed}[r.kind]
@@ -233,9 +233,8 @@ func (r *report) complete(s Status) Status {
 	return s
 }
 
-// needsUTF8 reports whether an address of the report, or the message that it
-// returns, cannot be written without SMTPUTF8: who sent from a server without it
-// could not be told.
+// needsUTF8 reports whether an address in the DSN, or the returned content, requires SMTPUTF8. Otherwise the
+// DSN avoids it, because the sender's server may not support it.
 func (r *report) needsUTF8() bool {
 	if r.m.Accepted.Envelope.UTF8 && !isASCII(r.returned.text) || !r.to.InASCII().ASCII() {
 		return true
@@ -248,7 +247,7 @@ func (r *report) needsUTF8() bool {
 	return false
 }
 
-// named is an address as the report's fields have it.
+// encodeAddress returns a as it appears in the DSN's fields: converted to ASCII unless the DSN uses SMTPUTF8.
 func (r *report) named(a mail.Address) mail.Address {
 	if r.utf8 {
 		return a
@@ -256,8 +255,8 @@ func (r *report) named(a mail.Address) mail.Address {
 	return a.InASCII()
 }
 
-// fit writes the report with as much detail as one event holds, and at last
-// without what is returned.
+// renderToFit renders the DSN at the highest level of detail that fits into one event. As a last resort it
+// omits the returned content.
 func (r *report) fit() ([]byte, error) {
 	for _, d := range details {
 		if text := r.write(d); len(text) <= event.MaxPart {
@@ -271,7 +270,7 @@ func (r *report) fit() ([]byte, error) {
 	return nil, errTooLarge
 }
 
-// write composes the message.
+// render returns the complete DSN message at level of detail d.
 func (r *report) write(d detail) []byte {
 	w := &writer{ascii: !r.utf8}
 	words, status := r.people(d), r.status(d)
@@ -290,7 +289,7 @@ func (r *report) write(d detail) []byte {
 	w.line(`Content-Type: multipart/report; report-type=delivery-status;`)
 	w.line("\t" + `boundary="` + boundary + `"`)
 	if !isASCII(status) || !isASCII(r.returned.text) {
-		w.line("Content-Transfer-Encoding: 8bit") // as of a part of it (RFC 2045, section 6.4)
+		w.line("Content-Transfer-Encoding: 8bit") // a part is 8-bit (RFC 2045, section 6.4)
 	}
 	w.line("")
 	w.line("This is a delivery status notification in MIME format (RFC 3464).")
@@ -308,7 +307,7 @@ func (r *report) write(d detail) []byte {
 	return w.Bytes()
 }
 
-// people is the part for them; it sets the subject.
+// humanReadablePart renders the text part of the DSN and sets r.subject.
 func (r *report) people(d detail) []byte {
 	kind := r.kind.String()
 	if r.double() {
@@ -322,8 +321,7 @@ func (r *report) people(d detail) []byte {
 	return text
 }
 
-// subjectField is the subject as a header field has it: without SMTPUTF8 in
-// ASCII (RFC 2047).
+// subjectField returns the value of the Subject field, encoded as in RFC 2047 unless the DSN uses SMTPUTF8.
 func (r *report) subjectField() string {
 	if r.utf8 {
 		return r.subject
@@ -331,12 +329,13 @@ func (r *report) subjectField() string {
 	return mime.QEncoding.Encode("utf-8", r.subject)
 }
 
-// newMessageID returns a unique Message-ID: a message has at most one report of a kind at a time.
+// newMessageID returns a Message-ID for the DSN. It is unique because a message gets at most one DSN of each
+// kind at a time.
 func (r *report) newMessageID() string {
 	return fmt.Sprintf("<%s.%d.%d@%s>", r.m.Accepted.ID, r.kind, r.now.UnixMicro(), clean(r.Hostname, true, 255))
 }
 
-// boundary occurs in no part.
+// boundary returns a MIME boundary that occurs in none of the parts.
 func (r *report) boundary(words, status []byte) string {
 	for n := 0; ; n++ {
 		boundary := fmt.Sprintf("=_%s.%d.%d", r.m.Accepted.ID, r.now.Unix(), n)

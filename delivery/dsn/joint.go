@@ -22,11 +22,10 @@ import (
 	"quorumta/queue/state"
 )
 
-// mostJoined is how many recipients reports on one message are put together for:
-// as many fit one event.
+// maxMerged limits the recipients of a merged DSN, so that it fits into one event.
 const mostJoined = 1000
 
-// kind is the kind of report that an action belongs to.
+// kind returns the kind of DSN that reports this action.
 func (a Action) kind() Kind {
 	switch a {
 	case Failed:
@@ -37,10 +36,9 @@ func (a Action) kind() Kind {
 	return Success
 }
 
-// Join writes one report in the place of several that this program has written
-// about a message, all to the same address, and says how many of them, from the
-// first, it stands for. The rules have had their say on each. It fails where the
-// first cannot be read.
+// Join merges DSNs that this package built about one message, all to the same address, into one. n is the
+// number of DSNs merged, counted from the first. Suppression rules are not evaluated again. Join fails if the
+// first DSN cannot be parsed.
 func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, reports [][]byte) (joint *event.Accepted, n int, err error) {
 	defer func() {
 		if fault := panics.Caught(b.log(), "merging the DSNs for "+string(about.ID), recover()); fault != nil {
@@ -63,7 +61,7 @@ func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, rep
 			break
 		}
 		r.take(told)
-		r.m.Accepted.Envelope.EnvID = told.envID // the owner of a list hears nothing of it
+		r.m.Accepted.Envelope.EnvID = told.envID // a DSN to a list owner must not gain the sender's ENVID
 	}
 	slices.SortStableFunc(r.rcpts, func(a, b Status) int { return int(a.Action.kind()) - int(b.Action.kind()) })
 	r.kind = r.rcpts[0].Action.kind()
@@ -72,7 +70,7 @@ func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, rep
 	return joint, n, err
 }
 
-// take adds what another report has told.
+// merge adds the recipients of a parsed DSN to r, and adopts its returned content if that is more complete.
 func (r *report) take(t told) {
 	for i, s := range t.rcpts {
 		s.N = len(r.m.Recipients)
@@ -84,7 +82,7 @@ func (r *report) take(t told) {
 	}
 }
 
-// told is what a report says: of each of the recipients to, and of the message.
+// parsedDSN is the content of an existing DSN. rcpts[i] is the status of to[i].
 type told struct {
 	envID    string
 	to       []mail.Recipient
@@ -92,10 +90,10 @@ type told struct {
 	returned returned
 }
 
-// errNoReport is returned for what is no report of ours.
+// errNotDSN is returned for a message that is not a DSN built by this package.
 var errNoReport = errors.New("not a delivery status notification")
 
-// read reads a report that Build or Join has written.
+// parseDSN parses a DSN that Build or Join produced.
 func read(text []byte) (told, error) {
 	var t told
 	m, err := netmail.ReadMessage(bytes.NewReader(text))
@@ -133,7 +131,7 @@ func read(text []byte) (told, error) {
 	return t, nil
 }
 
-// statuses reads the fields of the message and of all recipients (RFC 3464,
+// parseStatusPart parses the per-message and per-recipient fields of a delivery-status part into t (RFC 3464,
 // section 2.1).
 func (t *told) statuses(part []byte) error {
 	for i, group := range bytes.Split(part, []byte("\r\n\r\n")) {
@@ -145,7 +143,7 @@ func (t *told) statuses(part []byte) error {
 		if err != nil {
 			return fmt.Errorf("parse status fields: %w", err)
 		}
-		if i == 0 { // about the message
+		if i == 0 { // per-message fields
 			t.envID = fields.Get("Original-Envelope-Id")
 			continue
 		}
@@ -162,13 +160,13 @@ func (t *told) statuses(part []byte) error {
 	return nil
 }
 
-// typed is what follows the type in "type; value".
+// typedValue returns the value of a "type; value" field.
 func typed(field string) string {
 	_, value, _ := strings.Cut(field, ";")
 	return strings.TrimSpace(value)
 }
 
-// statusOf is what the fields of a recipient say.
+// parseStatus converts the per-recipient fields of a DSN to a Status.
 func statusOf(fields textproto.MIMEHeader) Status {
 	s := Status{Action: Action(fields.Get("Action")), Code: fields.Get("Status")}
 	s.Host = strings.Trim(typed(fields.Get("Remote-MTA")), "[]")
@@ -177,12 +175,12 @@ func statusOf(fields textproto.MIMEHeader) Status {
 		s.Reply = replyOf(s.Reply.Text)
 	}
 	s.Expired, s.Overdue = s.Action == Failed && s.Code == "4.4.7", s.Code == "5.4.7"
-	s.LastAttempt, _ = time.Parse(dateFormat, fields.Get("Last-Attempt-Date")) // zero where there is none
+	s.LastAttempt, _ = time.Parse(dateFormat, fields.Get("Last-Attempt-Date")) // zero if absent
 	s.RetryUntil, _ = time.Parse(dateFormat, fields.Get("Will-Retry-Until"))
 	return s
 }
 
-// replyOf reads a reply on one line.
+// parseReply parses a single-line SMTP reply. Text without a reply code yields Code 0.
 func replyOf(text string) mail.Reply {
 	first, rest, _ := strings.Cut(text, " ")
 	code, err := strconv.Atoi(first)

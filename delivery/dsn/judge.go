@@ -9,31 +9,29 @@ import (
 	"quorumta/queue/state"
 )
 
-// Rules are the operator's word on which reports are made, and in which words.
+// Rules configure which DSNs are sent, and in which language.
 type Rules struct {
-	// Suppress are reasons not to make a report: the first that holds. It keeps
-	// reports from people whose address was forged (RFC 5321, section 6.2).
+	// Suppress omits a recipient from the DSN if any rule matches. This prevents backscatter to forged senders
+	// (RFC 5321, section 6.2).
 	Suppress []Rule
-	// WarnIf is when a sender is told of a delay; nil: of what is not bulk mail.
+	// WarnIf is the condition for sending a delay warning. If nil, all mail except bulk mail gets one.
 	WarnIf *policy.ReportCondition
-	// Languages choose the words: the first that holds. Without one it is the
-	// message's own language, if there are words for it.
+	// Languages select the templates; the first matching rule wins. If none matches, the message's
+	// Content-Language is used if it has templates.
 	Languages []Rule
 }
 
-// Rule is a condition with a name.
+// Rule is a named condition.
 type Rule struct {
 	Name string
 	If   *policy.ReportCondition
-	// Use names the words, for Languages.
+	// Use names the template language, for rules in Languages.
 	Use string
 }
 
-// Addressee is who is told about the n-th recipient, of which routers have said
-// something: the reverse-path that its mail goes out with, or, where the message
-// has no sender, the postmaster. It is the null Address where nobody is: a report
-// never goes to a null reverse-path (RFC 5321, section 6.1), and what fails at the
-// postmaster ends there.
+// Addressee returns the address that receives the DSN about recipient n: the reverse-path used for that
+// recipient, or the postmaster for a double bounce. It returns the null Address if there is none. A DSN never
+// goes to a null reverse-path (RFC 5321, section 6.1), and a failed double bounce causes no further one.
 func (b *Builder) Addressee(kind Kind, m *state.Message, n int, said mail.Handling) mail.Address {
 	sender := m.Accepted.Envelope.From
 	if !sender.IsNull() {
@@ -45,8 +43,8 @@ func (b *Builder) Addressee(kind Kind, m *state.Message, n int, said mail.Handli
 	return mail.Address{}
 }
 
-// wanted reports whether a recipient stands in the report: by NOTIFY, and by the
-// operator's rules. Where these cannot tell, it does.
+// shouldReport reports whether a recipient belongs in the DSN, according to NOTIFY and the configured rules. A
+// rule that fails to evaluate does not suppress it.
 func (r *report) wanted(s Status) bool {
 	if !r.isWanted(s) {
 		return false
@@ -64,7 +62,7 @@ func (r *report) wanted(s Status) bool {
 	if r.kind != Delay {
 		return true
 	}
-	if s.Overdue { // its sender has asked for this one
+	if s.Overdue { // the sender requested this warning with DELIVERBY
 		return true
 	}
 	if r.Rules.WarnIf == nil {
@@ -77,17 +75,18 @@ func (r *report) wanted(s Status) bool {
 	return holds || err != nil
 }
 
-// isWanted reports whether NOTIFY wants a recipient in the report.
+// notifyRequested reports whether the recipient's NOTIFY parameter requests this kind of DSN. It is always
+// true for double bounces and traced recipients.
 func (r *report) isWanted(s Status) bool {
 	return r.double() || s.Traced || r.m.Recipients[s.N].Notify.Wants(r.kind.notify())
 }
 
-// facts are what conditions see of a recipient.
+// facts returns the policy variables for evaluating DSN rules on a recipient.
 func (r *report) facts(s Status) *policy.ReportFacts {
 	a := &r.m.Accepted
 	ip, err := netip.ParseAddr(a.Client.IP)
 	if err != nil {
-		ip = netip.Addr{} // our own reports have no client
+		ip = netip.Addr{} // locally generated DSNs have no client
 	}
 	return &policy.ReportFacts{
 		Facts: policy.Facts{
@@ -99,7 +98,7 @@ func (r *report) facts(s Status) *policy.ReportFacts {
 	}
 }
 
-// language names the words for the report.
+// language selects the template language: by rule, then by the Content-Language header, then English.
 func (r *report) language() string {
 	facts := r.facts(r.rcpts[0])
 	for _, rule := range r.Rules.Languages {
@@ -110,7 +109,7 @@ func (r *report) language() string {
 			return rule.Use
 		}
 	}
-	// Language tags, as "de-AT, en" (RFC 3282, section 2).
+	// Language tags, such as "de-AT, en" (RFC 3282, section 2).
 	for tag := range strings.SplitSeq(r.header["content-language"], ",") {
 		primary, _, _ := strings.Cut(strings.TrimSpace(tag), "-")
 		if r.set.Has(primary) {

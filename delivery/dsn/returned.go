@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// defaultMaxBody is Builder.MaxBody where it is 0.
+	// defaultMaxBody is the default for Builder.MaxBody.
 	defaultMaxBody = 50_000
-	// maxHeaders is how much of a header is returned.
+	// maxHeaders is the maximum number of header bytes returned.
 	maxHeaders = 64 << 10
 )
 
-// returned is what a report gives back of the message.
+// returned is the portion of the original message that a DSN includes.
 type returned struct {
 	text []byte
-	// whole says that it is all of the message, not its header alone.
+	// whole is set if text is the entire message, not only its header.
 	whole bool
 }
 
@@ -44,9 +44,9 @@ func (t returned) description() string {
 	return "Headers of your message"
 }
 
-// read takes from the content what is to be returned: RET speaks of failures
-// alone, all else returns headers (RFC 3461, section 4.3). So do those about
-// messages under REQUIRETLS, whatever RET says (RFC 8689, section 5).
+// readReturned reads the portion of content that the DSN returns. RET applies only to failures; other DSNs
+// return the header (RFC 3461, section 4.3). So do DSNs about REQUIRETLS messages, regardless of RET (RFC
+// 8689, section 5).
 func (r *report) read(content io.Reader) (returned, error) {
 	limit := r.MaxBody
 	if limit <= 0 {
@@ -71,11 +71,10 @@ func (r *report) read(content io.Reader) (returned, error) {
 	return returned{text: folded(text)}, err
 }
 
-// maxLine is the longest line of mail, without its end (RFC 5322, section
-// 2.1.1).
+// maxLine is the maximum line length, excluding CRLF (RFC 5322, section 2.1.1).
 const maxLine = 998
 
-// overlong: a line is longer than a report may have, and stays whole nowhere.
+// hasLongLine reports whether text has a line longer than maxLine.
 func overlong(text []byte) bool {
 	for line := range bytes.SplitSeq(text, []byte("\r\n")) {
 		if len(line) > maxLine {
@@ -85,7 +84,7 @@ func overlong(text []byte) bool {
 	return false
 }
 
-// folded is a header without overlong lines.
+// foldLongLines returns header with every line longer than maxLine folded.
 func folded(header []byte) []byte {
 	if !overlong(header) {
 		return header
@@ -102,8 +101,7 @@ func folded(header []byte) []byte {
 	return out
 }
 
-// readHeader reads up to the empty line, or as many whole lines as are
-// returned.
+// readHeader returns the message header up to the empty line, or as many whole lines as fit into maxHeaders.
 func readHeader(content io.Reader) ([]byte, error) {
 	lines := bufio.NewReader(io.LimitReader(content, maxHeaders))
 	var text []byte
@@ -111,7 +109,7 @@ func readHeader(content io.Reader) ([]byte, error) {
 		line, err := lines.ReadSlice('\n')
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
-			// A longer line than the reader's buffer is kept, in pieces.
+			// A line longer than the buffer is appended in pieces.
 		case errors.Is(err, io.EOF):
 			return wholeLines(text, line), nil
 		case err != nil:
@@ -123,7 +121,7 @@ func readHeader(content io.Reader) ([]byte, error) {
 	}
 }
 
-// wholeLines leaves out a line that was cut, unless there is no other.
+// wholeLines appends rest to text and drops a trailing partial line, unless it is the only line.
 func wholeLines(text, rest []byte) []byte {
 	text = append(text, rest...)
 	if end := bytes.LastIndexByte(text, '\n'); end >= 0 {

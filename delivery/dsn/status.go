@@ -11,8 +11,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// status is the content of the message/delivery-status part (RFC 3464,
-// section 2.1).
+// statusPart returns the content of the message/delivery-status part (RFC 3464, section 2.1).
 func (r *report) status(d detail) []byte {
 	w := &writer{ascii: !r.utf8}
 	w.field("Original-Envelope-Id", r.m.Accepted.Envelope.EnvID)
@@ -32,6 +31,7 @@ func (r *report) status(d detail) []byte {
 	return w.Bytes()
 }
 
+// writeRecipientFields writes the per-recipient status fields for s.
 func (r *report) recipient(w *writer, s Status, d detail) {
 	to := &r.m.Recipients[s.N]
 	if d.fields {
@@ -48,7 +48,7 @@ func (r *report) recipient(w *writer, s Status, d detail) {
 		w.field("Remote-MTA", "dns; "+bracketed(s.Host))
 	}
 	if text := s.diagnostic(); text != "" && d.diagnostic > 0 {
-		// Only what a remote server said is of type smtp (section 2.3.6).
+		// Only a remote server's reply has the type smtp (section 2.3.6).
 		kind := "X-Quorumta; "
 		if s.Host != "" && s.Reply.Code != 0 {
 			kind = "smtp; "
@@ -61,14 +61,15 @@ func (r *report) recipient(w *writer, s Status, d detail) {
 	}
 }
 
+// date writes a date field, unless t is zero.
 func (w *writer) date(name string, t time.Time) {
 	if !t.IsZero() {
 		w.field(name, t.UTC().Format(dateFormat))
 	}
 }
 
-// original is ORCPT's "type;address", with the space that the examples of RFC
-// 3464 have. Without SMTPUTF8 it is in ASCII (RFC 6533, section 4).
+// originalRecipient formats an ORCPT value ("type;address") for the Original-Recipient field, with the space
+// used in the examples of RFC 3464. Without SMTPUTF8 the address is encoded in ASCII (RFC 6533, section 4).
 func (r *report) original(orcpt string) string {
 	kind, address, ok := strings.Cut(orcpt, ";")
 	if !ok {
@@ -80,8 +81,7 @@ func (r *report) original(orcpt string) string {
 	return kind + "; " + address
 }
 
-// addressType is rfc822, or utf-8 for what that cannot hold (RFC 6533,
-// section 3).
+// addressType returns "rfc822" for an ASCII address and "utf-8" otherwise (RFC 6533, section 3).
 func addressType(a mail.Address) string {
 	if a.ASCII() {
 		return "rfc822"
@@ -89,6 +89,7 @@ func addressType(a mail.Address) string {
 	return "utf-8"
 }
 
+// bracketIP returns host in brackets if it is an IP address, and unchanged otherwise.
 func bracketed(host string) string {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return "[" + host + "]"
@@ -96,7 +97,7 @@ func bracketed(host string) string {
 	return host
 }
 
-// diagnostic is the reply on one line, or why there was none.
+// diagnostic returns the reply on one line, or the local error text if there was no reply.
 func (s Status) diagnostic() string {
 	if s.Reply.Code == 0 {
 		return s.Reply.Text
@@ -106,8 +107,8 @@ func (s Status) diagnostic() string {
 
 var enhancedPattern = regexp.MustCompile(`^[245]\.\d{1,3}\.\d{1,3}$`)
 
-// code is the status code of RFC 3463: the server's own where it has the class
-// of its reply, else one that says what failed.
+// code returns the RFC 3463 status code: the server's enhanced code if its class matches the reply, or else
+// one derived from the result.
 func (s Status) code() string {
 	if s.Code != "" {
 		return s.Code
@@ -143,8 +144,8 @@ func (s Status) code() string {
 	return fmt.Sprintf("%d.%s", class, detailOf(s.Error))
 }
 
-// detailOf is the rest of a status code without a reply (RFC 3463, sections
-// 3.5 and 3.8).
+// statusSubcode returns the "subject.detail" part of the status code for a failure without a reply (RFC 3463,
+// sections 3.5 and 3.8).
 func detailOf(kind event.ErrorKind) string {
 	switch kind {
 	case event.ErrorConnect, event.ErrorRefused, event.ErrorConnectTimeout:

@@ -16,30 +16,29 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// shipped are the words that come with the program, a directory for each
+// builtinTemplates holds the default DSN templates, in one directory per
 // language.
 //
 //go:embed words
 var shipped embed.FS
 
-// fallback is the language that is always there.
+// defaultLanguage always has a complete set of templates.
 const fallback = "en"
 
-// templateNames are the files of a language.
+// templateNames are the base names of the template files of each language.
 var templateNames = []string{"failure", "delay", "success", "double"}
 
-// Templates are the words of reports by language, or by another name that rules
-// choose; safe for concurrent use.
+// Templates holds DSN templates by language, or by any other name that a rule selects. It is safe for
+// concurrent use.
 type Templates struct {
 	sets map[string]map[string]*template.Template
-	// safe are the program's own in English, for when others fail.
+	// safe holds the built-in English templates, which are used when another template fails.
 	safe map[string]*template.Template
 }
 
-// NewTemplates reads LANGUAGE/failure.txt, delay.txt, success.txt and double.txt
-// from a directory; what is not there comes with the program, of the language or
-// in English. A nil directory has nothing. Each template is tried out: one that
-// fails is an error here, not when a report is due.
+// NewTemplates loads LANGUAGE/failure.txt, delay.txt, success.txt and double.txt from dir, which may be nil. A
+// missing file falls back to the built-in template for that language, or to English. Each template is executed
+// on sample data, so that errors surface here and not when a DSN is due.
 func NewTemplates(dir fs.FS) (*Templates, error) {
 	t := &Templates{sets: map[string]map[string]*template.Template{}}
 	own, err := fs.Sub(shipped, "words")
@@ -56,7 +55,7 @@ func NewTemplates(dir fs.FS) (*Templates, error) {
 	return t, err
 }
 
-// read takes over what a directory has.
+// loadDir adds the templates in dir, replacing those with the same language and kind.
 func (t *Templates) read(dir fs.FS) error {
 	languages, err := fs.ReadDir(dir, ".")
 	if err != nil {
@@ -85,7 +84,7 @@ func (t *Templates) read(dir fs.FS) error {
 	return errors.Join(faults...)
 }
 
-// add parses a template and tries it out.
+// add parses a template, checks it against sample data and stores it.
 func (t *Templates) add(language, kind, text string) error {
 	functions := template.FuncMap{"wrap": func(text string) string {
 		var b strings.Builder
@@ -116,12 +115,11 @@ func (t *Templates) add(language, kind, text string) error {
 	return nil
 }
 
-// Has reports whether there are words under that name.
+// Has reports whether there are templates for language.
 func (t *Templates) Has(language string) bool { return t.sets[strings.ToLower(language)] != nil }
 
-// render is the subject and the text of a kind of report, in the language if it has
-// them. The error says why it could not be in that language: the words are then
-// English ones, which do not fail.
+// render returns the subject and text for a kind of DSN, in language if that has a template and otherwise in
+// English. If the template fails, render returns the built-in English text together with the error.
 func (t *Templates) render(language, kind string, data *words) (subject string, text []byte, err error) {
 	own := t.sets[strings.ToLower(language)][kind]
 	if own == nil {
@@ -138,10 +136,10 @@ func (t *Templates) render(language, kind string, data *words) (subject string, 
 	return subject, text, errors.Join(err, broken)
 }
 
-// maxWords bounds what a template writes.
+// maxTemplateOutput limits the output of a template, in bytes.
 const maxWords = 64 << 10
 
-// limited is a buffer that ends a template which writes too much.
+// limitedBuffer is a buffer whose writes fail beyond maxTemplateOutput, which aborts the template.
 type limited struct{ bytes.Buffer }
 
 // Write implements io.Writer.
@@ -152,8 +150,8 @@ func (b *limited) Write(p []byte) (int, error) {
 	return b.Buffer.Write(p)
 }
 
-// execute runs a template: its first line is the subject, its text follows after an
-// empty one.
+// execute runs a template and splits its output into the subject (the first line) and the text after the
+// following empty line.
 func execute(t *template.Template, data *words) (subject string, text []byte, err error) {
 	var out limited
 	if err := t.Execute(&out, data); err != nil {
@@ -172,12 +170,12 @@ func execute(t *template.Template, data *words) (subject string, text []byte, er
 	return subject, w.Bytes(), nil
 }
 
-// joiners are signs without a shape of their own that words need: the soft hyphen,
-// those that join letters and emoji or part them, and marks of a text's direction.
+// joiners are the invisible characters that ordinary text needs: the soft hyphen, the joiners and non-joiner,
+// and the direction marks.
 const joiners = "\u00AD\u200C\u200D\u200E\u200F\u2060"
 
-// printable keeps the spaces of a line, and nothing that is not to be seen; a
-// line that is too long for mail is cut (RFC 5322, section 2.1.1).
+// printable replaces invisible and invalid characters in line with "?" and tabs with spaces, and truncates it
+// to fit the line length limit (RFC 5322, section 2.1.1).
 func printable(line string) string {
 	line = strings.Map(func(c rune) rune {
 		if c == '\t' {

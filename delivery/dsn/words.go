@@ -6,40 +6,39 @@ import (
 	"quorumta/mail/encoded"
 )
 
-// words are what a template may use. All texts are clean: one line each, without
-// control characters.
+// words is the data available to a DSN template. Every string is sanitized: a single line without control
+// characters.
 type words struct {
 	Hostname, Postmaster string
-	// Sender is who gets the report.
+	// Sender is the address that receives the DSN.
 	Sender string
-	// ID is the message's with us; Received is when we got it.
+	// ID is the original message's queue ID, and Received its arrival time.
 	ID, Received string
-	// Subject and MessageID are the original's; "" where it has none.
+	// Subject and MessageID come from the original message, and may be empty.
 	Subject, MessageID string
 	Recipients         []wordsRecipient
-	// Done and Waiting are the others in a report that is about several things:
-	// those who have the message, and those for whom it is tried again.
+	// Done and Waiting list the delivered and the delayed recipients of a merged DSN whose main kind is a
+	// different one.
 	Done, Waiting []wordsRecipient
-	// More counts recipients beyond those, which only the report lists.
+	// More counts further recipients that appear only in the status part.
 	More int
 }
 
-// wordsRecipient is one recipient's story.
+// wordsRecipient is the template data for one recipient.
 type wordsRecipient struct {
 	Address string
-	// Host is who answered or was tried, Text what was said or happened; both may
-	// be "". Replied tells an answer of the host from our own words.
+	// Host is the server that replied or was tried, and Text the reply or error; both may be empty. Replied is
+	// set if Text is an SMTP reply.
 	Host, Text string
 	Replied    bool
-	// Expired: it was tried for long enough. Until is when that will be so, for
-	// one that is delayed; else "".
+	// Expired is set if the retry period has ended. For a delayed recipient, Until is when it will end.
 	Expired bool
-	// Overdue: the time has passed by which its sender wanted it delivered.
+	// Overdue is set if the sender's DELIVERBY deadline has passed.
 	Overdue bool
 	Until   string
 }
 
-// words collects what templates may say.
+// templateData collects the data for the DSN's template.
 func (r *report) words(d detail) *words {
 	w := &words{
 		Hostname: clean(r.Hostname, false, 255), Postmaster: clean(r.postmaster(), false, 320), Sender: clean(r.to.String(), false, 400),
@@ -64,7 +63,7 @@ func (r *report) words(d detail) *words {
 	return w
 }
 
-// story is why: what a server said, or what happened to us.
+// recipientData returns the template data for one recipient.
 func (r *report) story(s Status, d detail) wordsRecipient {
 	w := wordsRecipient{
 		Address: clean(r.m.Recipients[s.N].Address.String(), false, 400),
@@ -79,6 +78,7 @@ func (r *report) story(s Status, d detail) wordsRecipient {
 	return w
 }
 
+// postmaster returns the contact address to show in the DSN.
 func (r *report) postmaster() string {
 	if r.Postmaster.IsNull() {
 		return "postmaster@" + r.Hostname
@@ -86,12 +86,12 @@ func (r *report) postmaster() string {
 	return r.Postmaster.String()
 }
 
-// decoded is a header field's text without the encoding of RFC 2047.
+// decodeField decodes the RFC 2047 encoded words in a header value and sanitizes the result.
 func decoded(field string) string {
 	return clean(encoded.Words(field), false, 256)
 }
 
-// wrap breaks a clean text at spaces.
+// wrap splits text at spaces into lines of at most width bytes. A longer word gets a line of its own.
 func wrap(text string, width int) []string {
 	var lines []string
 	for _, word := range strings.Fields(text) {

@@ -12,23 +12,23 @@ import (
 // dateFormat is that of RFC 5322, section 3.3.
 const dateFormat = "Mon, 02 Jan 2006 15:04:05 -0700"
 
-// lineLength is where fields are folded (RFC 5322, section 2.1.1).
+// lineLength is the column at which fields are folded (RFC 5322, section 2.1.1).
 const lineLength = 78
 
 // writer writes lines that end in CRLF.
 type writer struct {
 	bytes.Buffer
-	// ascii replaces what is not ASCII.
+	// ascii makes field replace non-ASCII characters with "?".
 	ascii bool
 }
 
+// line writes text followed by CRLF.
 func (w *writer) line(text string) {
 	w.WriteString(text)
 	w.WriteString("\r\n")
 }
 
-// field writes a header or status field, cleaned and folded; an empty value
-// writes none.
+// field writes a header or status field, sanitized and folded. It writes nothing if the value is empty.
 func (w *writer) field(name, value string) {
 	value = clean(value, w.ascii, 2000)
 	if value == "" {
@@ -37,7 +37,7 @@ func (w *writer) field(name, value string) {
 	width := len(name) + 1
 	w.WriteString(name + ":")
 	for i, word := range strings.Split(value, " ") {
-		for len(word) > 900 { // no line may pass 998 octets
+		for len(word) > 900 { // no line may exceed 998 octets
 			cut := runeStart(word, 900)
 			w.WriteString("\r\n " + word[:cut])
 			word, width = word[cut:], lineLength
@@ -52,9 +52,8 @@ func (w *writer) field(name, value string) {
 	w.WriteString("\r\n")
 }
 
-// part writes a part of the multipart with its content. Text is encoded where
-// it is not ASCII; what is returned, and what RFC 6533 forbids to encode, makes
-// the report need 8BITMIME.
+// part writes one MIME part. Non-ASCII plain text is encoded as quoted-printable. Other non-ASCII parts
+// (returned content, and the status part of RFC 6533) stay 8-bit, so the DSN then requires 8BITMIME.
 func (w *writer) part(boundary, contentType, description string, content []byte) {
 	w.line("")
 	w.line("--" + boundary)
@@ -78,14 +77,14 @@ func (w *writer) part(boundary, contentType, description string, content []byte)
 func quoted(content []byte) []byte {
 	var b bytes.Buffer
 	w := quotedprintable.NewWriter(&b)
-	_, _ = w.Write(content) // a Buffer takes everything
+	_, _ = w.Write(content) // writing to a Buffer cannot fail
 	_ = w.Close()
 	return b.Bytes()
 }
 
-// clean makes one line of printable text: controls and other white space
-// become single spaces, what is not UTF-8 (or, with ascii, not ASCII) becomes
-// "?", and the rest beyond limit bytes is cut.
+// sanitize turns s into one line of printable text. Runs of control characters and white space become one
+// space; invalid UTF-8, format characters and, if ascii is set, non-ASCII characters become "?". Text beyond
+// about limit bytes is replaced by "...".
 func clean(s string, ascii bool, limit int) string {
 	var b strings.Builder
 	space := false
@@ -110,7 +109,7 @@ func clean(s string, ascii bool, limit int) string {
 	return b.String()
 }
 
-// runeStart is the last start of a character at or before n.
+// runeStart returns the last UTF-8 character boundary in s at or before offset n.
 func runeStart(s string, n int) int {
 	for n > 1 && !utf8.RuneStart(s[n]) {
 		n--

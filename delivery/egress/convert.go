@@ -1,40 +1,37 @@
 package egress
 
-// Convert says what is done with messages that have more than a server takes, or
-// than they may have.
+// Convert configures the handling of messages with 8-bit content or overlong lines.
 type Convert struct {
 	EightBit  EightBit
 	LongLines Lines
 }
 
-// EightBit is what is done with octets above 127 for a server without 8BITMIME
-// (RFC 6152, section 3).
+// EightBit is the policy for sending 8-bit content to a server without 8BITMIME (RFC 6152, section 3).
 type EightBit string
 
-// What is done; "" is EightBitConvert.
+// The EightBit policies. The default, "", is EightBitConvert.
 const (
-	// EightBitConvert converts; what is signed or encrypted fails.
+	// EightBitConvert converts the message to 7-bit, and fails it if that is impossible, as for signed parts.
 	EightBitConvert EightBit = "convert"
-	// EightBitTry converts; what is signed or encrypted goes as it is.
+	// EightBitTry converts the message if possible, and otherwise sends it unchanged.
 	EightBitTry EightBit = "try"
-	// EightBitLeave sends them as they are.
+	// EightBitLeave sends the message unchanged.
 	EightBitLeave EightBit = "leave"
 	// EightBitRefuse fails the message.
 	EightBitRefuse EightBit = "refuse"
 )
 
-// Lines is what is done with lines of more than 998 octets (RFC 5321, section
-// 4.5.3.1.6).
+// Lines is the policy for lines longer than 998 octets (RFC 5321, section 4.5.3.1.6).
 type Lines string
 
-// What is done; "" is LinesLeave.
+// The Lines policies. The default, "", is LinesLeave.
 const (
 	LinesLeave  Lines = "leave"
 	LinesRepair Lines = "repair"
 	LinesRefuse Lines = "refuse"
 )
 
-// Conversion is what is done in the way; a nil Way has the usual.
+// Conversion returns the conversion settings, or the defaults if w is nil.
 func (w *Way) Conversion() Convert {
 	if w == nil {
 		return Convert{}

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// Dialer makes a connection to an address.
+// Dialer opens a connection to an address.
 type Dialer func(ctx context.Context, to netip.AddrPort) (net.Conn, error)
 
-// Dial makes a connection to an address in the way; a nil Way leaves it to
-// system, as does one that asks for nothing else.
+// Dial connects to an address using the source address, SOCKS servers and PROXY protocol settings of w. It
+// uses the system dialer if w is nil or needs no socket options.
 func (w *Way) Dial(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
 	if w == nil {
 		return system(ctx, to)
@@ -32,7 +32,8 @@ func (w *Way) Dial(ctx context.Context, to netip.AddrPort, system Dialer) (net.C
 	return nc, nil
 }
 
-// through connects directly, or by one of the SOCKS servers.
+// dialViaSocks connects to an address through the first SOCKS server that succeeds, or directly if none is
+// configured.
 func (w *Way) through(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
 	if len(w.Socks) == 0 {
 		return w.straight(ctx, to, system)
@@ -57,10 +58,10 @@ func (w *Way) through(ctx context.Context, to netip.AddrPort, system Dialer) (ne
 	return nil, last
 }
 
-// straight connects from the way's own address, where it has one.
+// dialDirect opens a TCP connection, bound to the configured source address if there is one.
 func (w *Way) straight(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
 	source := w.source(to.Addr())
-	if w.Proxy.Server.IsValid() { // the address is the proxy's
+	if w.Proxy.Server.IsValid() { // the source address belongs to the proxy
 		source = netip.Addr{}
 	}
 	if !source.IsValid() && !w.Silent {
@@ -76,11 +77,11 @@ func (w *Way) straight(ctx context.Context, to netip.AddrPort, system Dialer) (n
 	return d.DialContext(ctx, "tcp", to.String())
 }
 
-// bounded does something with a connection until ctx ends.
+// withContext runs do, and interrupts its I/O on nc if ctx is canceled.
 func bounded(ctx context.Context, nc net.Conn, do func() error) error {
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	err := do()
-	if !stop() && err == nil { // the deadline is there, or about to be
+	if !stop() && err == nil { // the deadline has been set, or is about to be
 		err = context.Cause(ctx)
 	}
 	return err

@@ -1,9 +1,9 @@
-// Package egress says how mail leaves this node for a server: from which
-// address and under which name, over which address family, through which proxy,
-// with whose login, and what TLS it shows and accepts.
+// Package egress defines how outbound connections are made: source address, EHLO name, address family, proxy,
+// relay credentials and TLS settings.
 //
-// Settings are those of a transport. Where they are expressions, or a pool of
-// addresses, a Way is what they come to for one recipient of one message. Ways
-// with the same Key share connections and limits: so a limit holds for each
-// address of a pool.
+// Settings belong to a transport and may contain expressions and address pools. A Way is the result of
+// evaluating them for one recipient of one message. Ways with the same Key share connections and limits, so a
+// limit applies separately to each address of a pool.
+//
+// A Way is immutable, and Settings must not change once in use. Both are then safe for concurrent use.
 package egress

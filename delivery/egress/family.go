@@ -2,22 +2,22 @@ package egress
 
 import "net/netip"
 
-// Family is which of the two Internet protocols are used.
+// Family selects IPv4, IPv6 or both.
 type Family string
 
-// The families; "" is FamilyAny.
+// The address family settings. The default, "", is FamilyAny.
 const (
 	// FamilyAny tries both at nearly the same time, IPv6 first (RFC 8305).
 	FamilyAny Family = "any"
 	Family4   Family = "4"
 	Family6   Family = "6"
-	// FamilyPrefer4 and FamilyPrefer6 use the other one only where all of a
-	// host's addresses have failed.
+	// FamilyPrefer4 and FamilyPrefer6 use the other family only after all of a host's preferred addresses have
+	// failed.
 	FamilyPrefer4 Family = "prefer4"
 	FamilyPrefer6 Family = "prefer6"
 )
 
-// Reaches reports whether a host's address may be connected to.
+// Reaches reports whether the address family and source address settings allow a connection to addr.
 func (w *Way) Reaches(addr netip.Addr) bool {
 	if w == nil {
 		return true
@@ -29,8 +29,8 @@ func (w *Way) Reaches(addr netip.Addr) bool {
 	return !w.From4.IsValid() && !w.From6.IsValid() || w.source(addr).IsValid()
 }
 
-// Before says in which order two addresses of a host are tried: negative where
-// the first one comes first, 0 where they are tried together.
+// Before compares two addresses of a host by family preference. It returns a negative number if a is tried
+// first, a positive number if b is, and 0 if they are tried together.
 func (w *Way) Before(a, b netip.Addr) int {
 	if w == nil || w.Family != FamilyPrefer4 && w.Family != FamilyPrefer6 {
 		return 0

@@ -12,52 +12,52 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Login is who logs in at a server.
+// Login holds the credentials for SMTP AUTH at a next hop.
 type Login struct {
-	// If is nil or the condition under which a recipient's mail goes with it.
+	// If, unless nil, is the condition under which the login is used for a recipient.
 	If   *policy.Condition
 	User string
-	// PasswordFile or TokenFile holds what proves it, on its first line; it is
-	// read for every login. Neither: the client certificate does.
+	// PasswordFile and TokenFile hold the secret on their first line and are read for every login. Without any
+	// secret, the client certificate authenticates.
 	PasswordFile, TokenFile string
-	// OAuth names a token that the relay gets itself, in the place of the files.
+	// OAuth names an access token that the relay obtains itself, instead of reading a file.
 	OAuth string
-	// Mechanisms are those of SASL that may be used, the best first; nil: all
-	// that fit.
+	// Mechanisms lists the allowed SASL mechanisms in order of preference; nil allows all that apply.
 	Mechanisms []string
-	// Over is how sure it must be whom we talk to.
+	// Over is the connection security required for sending the credentials.
 	Over Trust
-	// Optional has mail go without the login where the server offers none, or Over forbids it.
+	// Optional sends mail unauthenticated if the server offers no AUTH or Over is not satisfied.
 	Optional bool
-	// PerHost has the logins of its transport chosen for each host, with that one alone in the facts.
+	// PerHost evaluates the transport's logins separately for each host, with only that host in the policy
+	// variables.
 	PerHost bool
-	// Texts are User and a password where they are said by expressions or in the
-	// configuration itself; nil: they are not.
+	// Texts, unless nil, supplies the user and password from expressions or literal configuration values.
 	Texts *Texts
-	// password is what Texts gave.
+	// password is the result of evaluating Texts.Password.
 	password string
 }
 
-// Trust is how sure we are of a server.
+// Trust is a level of connection security.
 type Trust string
 
-// What a login may be said over.
+// The levels that Login.Over can require.
 const (
-	// OverVerified: over TLS, to a server whose certificate has been verified.
+	// OverVerified requires TLS with a verified server certificate.
 	OverVerified Trust = "verified"
-	// OverTLS: over TLS; who answers may be anybody.
+	// OverTLS requires TLS, but does not authenticate the server.
 	OverTLS Trust = "tls"
-	// OverClear: everybody on the way may listen.
+	// OverClear allows sending credentials unencrypted.
 	OverClear Trust = "clear"
 )
 
-// Why a login is not even tried.
+// Reasons for not attempting authentication.
 var (
 	errClear      = errors.New("credentials were not sent because the connection is unencrypted; use TLS with a verified certificate, or change auth.over")
 	errUnverified = errors.New("credentials were not sent because the server's certificate was not verified; set tls: verify, or change auth.over")
 )
 
-// May tells why the login must not be said over a session.
+// May returns an error if Over forbids sending the credentials on a connection that is encrypted and verified
+// as given.
 func (l *Login) May(secret, verified bool) error {
 	switch {
 	case l.Over == OverClear:
@@ -69,7 +69,7 @@ func (l *Login) May(secret, verified bool) error {
 	return nil
 }
 
-// Credentials reads what proves the login.
+// Credentials returns the SASL credentials, reading the password and token files if they are configured.
 func (l *Login) Credentials() (sasl.Login, error) {
 	who := sasl.Login{User: l.User, Password: l.password, Mechanisms: l.Mechanisms}
 	var err error
@@ -84,11 +84,11 @@ func (l *Login) Credentials() (sasl.Login, error) {
 	return who, err
 }
 
-// mostSecret bounds a file of a secret.
+// maxSecretBytes limits how much of a secret file is read.
 const mostSecret = 16 << 10
 
-// ReadSecret reads the first line of a file that nobody but its owner may read.
-// The secret is never part of the error.
+// ReadSecret returns the first line of a file, and fails if other users can read the file. Errors never
+// contain the secret.
 func ReadSecret(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -14,28 +14,29 @@ import (
 	"quorumta/mail"
 )
 
-// Pool is a set of addresses that share the mail.
+// Pool is a set of source addresses across which outbound mail is distributed.
 type Pool struct {
 	Addresses []Address
 }
 
-// Address is one of a pool: what servers see as one sender.
+// Address is one member of a Pool. Remote servers see it as one sending host.
 type Address struct {
-	// Name is its own in the pool; it stands in the keys of sites.
+	// Name is unique within the pool and appears in destination keys.
 	Name string
-	// Addrs are one of a family, or one of each.
+	// Addrs holds one IP address, or one of each family.
 	Addrs []netip.Addr
-	// Helo is what we say in EHLO; "" means the node's host name.
+	// Helo is the EHLO name; "" means the node's host name.
 	Helo string
-	// Weight is its share beside the others'; 0 means 1.
+	// Weight is the address's relative share of the mail; 0 means 1.
 	Weight int
-	// Nodes have it; nil: whichever finds it on an interface.
+	// Nodes lists the nodes that may use the address; nil means any node that has it on an interface.
 	Nodes []string
-	// WarmUp is how a new address gets more mail day by day; nil: it is not new.
+	// WarmUp is the schedule of daily volumes for a new address, or nil.
 	WarmUp *warmup.Plan
 }
 
-// ID names the address in what nodes remember of it. It stays when the address gets another name.
+// ID identifies the address in shared state. It is the lowest IP address, so it survives renaming, or Name if
+// there is none.
 func (a *Address) ID() string {
 	if len(a.Addrs) == 0 {
 		return a.Name
@@ -43,18 +44,19 @@ func (a *Address) ID() string {
 	return slices.MinFunc(a.Addrs, netip.Addr.Compare).String()
 }
 
-// Choice is what decides, beside the settings, from which address mail leaves for a site.
+// Choice holds the runtime state that affects the choice of source address for a destination.
 type Choice struct {
-	// Pool is used instead of the transport's if the node has an address of it; "": none is.
+	// Pool, unless empty, overrides the transport's pool if this node has an address in it.
 	Pool string
-	// Avoid are the IDs of addresses that the site has on a block list.
+	// Avoid lists the IDs of addresses that the destination has blocklisted.
 	Avoid []string
-	// HasRoom reports whether an address that is being warmed up may take the recipient; nil: it may.
+	// HasRoom reports whether an address being warmed up has quota left for the recipient. If nil, it always
+	// has.
 	HasRoom func(*Address) bool
 }
 
-// pick is choose, and passes over addresses that are to be avoided or have had their share. If
-// that leaves none it takes one of these, an older one first: mail does not wait for them.
+// pick is like choose, but skips addresses that are in c.Avoid or have used up their warm-up quota. If none
+// remains, it ignores c.Avoid first and then the quotas too, so that mail is never delayed for these reasons.
 func (p *Pool) pick(id mail.MessageID, c Choice, usable func(*Address) bool) *Address {
 	var full []*Address
 	for {
@@ -74,11 +76,11 @@ func (p *Pool) pick(id mail.MessageID, c Choice, usable func(*Address) bool) *Ad
 	}
 }
 
+// allowedOn reports whether the given node may use the address.
 func (a *Address) on(node string) bool { return len(a.Nodes) == 0 || slices.Contains(a.Nodes, node) }
 
-// choose is an address for a message among those that are usable, in the
-// proportion of their weights; nil where none is. When one is lost, only its
-// messages move.
+// choose selects a usable address for a message, in proportion to the weights, or returns nil if none is
+// usable. The choice is stable: when an address becomes unusable, only its own messages move.
 func (p *Pool) choose(id mail.MessageID, usable func(*Address) bool) *Address {
 	var chosen *Address
 	most := math.Inf(-1)
@@ -87,8 +89,8 @@ func (p *Pool) choose(id mail.MessageID, usable func(*Address) bool) *Address {
 		if !usable(a) {
 			continue
 		}
-		// Weighted rendezvous hashing: of -w/ln(u) the largest wins with a
-		// probability in proportion to w, u being even between 0 and 1.
+		// Weighted rendezvous hashing: for u uniform in (0, 1), the largest -w/ln(u) wins with probability
+		// proportional to w.
 		u := (float64(xxhash.Sum64String(string(id)+" "+a.Name)>>11) + 0.5) / (1 << 53)
 		if score := -float64(max(1, a.Weight)) / math.Log(u); score > most {
 			chosen, most = a, score
@@ -97,19 +99,19 @@ func (p *Pool) choose(id mail.MessageID, usable func(*Address) bool) *Address {
 	return chosen
 }
 
-// Interfaces knows the addresses of this machine; safe for concurrent use. They
-// are read again after a while: a shared address moves from node to node.
+// Interfaces caches the IP addresses of this machine. The cache expires quickly because a floating address can
+// move between nodes. It is safe for concurrent use.
 type Interfaces struct {
 	mu    sync.Mutex
 	read  time.Time
 	known map[netip.Addr]bool
 }
 
-// freshFor is how long what was read of interfaces counts.
+// interfaceCacheTTL is how long the list of interface addresses is cached.
 const freshFor = 5 * time.Second
 
-// Has reports whether the machine has an address. The whole of 127.0.0.0/8 is
-// its own. Where interfaces cannot be read it has all: connecting will tell.
+// Has reports whether addr belongs to this machine, which includes all of 127.0.0.0/8. If the interfaces
+// cannot be listed it returns true, and connecting will reveal any error.
 func (i *Interfaces) Has(addr netip.Addr) bool {
 	if addr = addr.Unmap().WithZone(""); addr.Is4() && addr.IsLoopback() {
 		return true

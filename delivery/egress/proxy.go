@@ -9,17 +9,16 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// Proxy is the PROXY protocol of HAProxy on connections that leave.
+// Proxy configures HAProxy's PROXY protocol on outbound connections.
 type Proxy struct {
-	// Version is 1 or 2; 0: none.
+	// Version is 1 or 2; 0 disables the protocol.
 	Version int
-	// Server gets the connections in the host's place, and connects to the
-	// host from the address that the header names; unset where the host itself
-	// reads the header.
+	// Server is a proxy that receives the connection and connects to the host from the source address in the
+	// header. It is unset if the host reads the header itself.
 	Server netip.AddrPort
 }
 
-// introduce writes the header of a new connection.
+// writeProxyHeader sends the PROXY header on a new connection.
 func (w *Way) introduce(ctx context.Context, nc net.Conn, to netip.AddrPort) error {
 	h, err := w.header(nc, to)
 	if err != nil {
@@ -31,7 +30,7 @@ func (w *Way) introduce(ctx context.Context, nc net.Conn, to netip.AddrPort) err
 	})
 }
 
-// header names who connects and to whom.
+// proxyHeader builds the PROXY header with the connection's source and destination addresses.
 func (w *Way) header(nc net.Conn, to netip.AddrPort) (*proxyproto.Header, error) {
 	h := &proxyproto.Header{
 		Version: byte(w.Proxy.Version), Command: proxyproto.PROXY, TransportProtocol: proxyproto.TCPv4,

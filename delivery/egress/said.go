@@ -12,28 +12,29 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Texts say who logs in with which password, for each recipient. They are not to be
-// copied.
+// Texts holds the expressions that yield a user and password for each recipient. It must not be copied.
 type Texts struct {
-	// User and Password are evaluated; a nil Password is in a file.
+	// User and Password are evaluated per recipient. Password is nil if the secret comes from elsewhere, such
+	// as a file.
 	User, Password *policy.Template
 
 	mu sync.Mutex
-	// key is this process's own, so that nothing of a password can be told from what
-	// tells two apart.
+	// key is a random HMAC key private to this process, so that a fingerprint reveals nothing about the
+	// password.
 	key []byte
-	// first is the first password of each user, under that key.
+	// first holds the HMAC of the first password seen for each user.
 	first map[string][sha256.Size]byte
 }
 
-// mostUsers bounds those whose passwords are told apart without a mark in the site's name.
+// maxUsers limits the size of Texts.first. Further users always get a password fingerprint in their
+// destination key.
 const mostUsers = 100_000
 
-// errNoPassword leaves out what was asked: it may be a secret.
+// errNoPassword omits the lookup key, which may be a secret.
 var errNoPassword = errors.New("no password is configured")
 
-// resolve is the login as its texts have it for a recipient; nil where they name nobody.
-// Mail with another password of the same user goes apart.
+// resolve evaluates Texts for a recipient and returns the resulting login, or nil if the user is empty. The
+// second result is a suffix for the destination key that separates different passwords of the same user.
 func (l *Login) resolve(f *policy.Facts) (who *Login, apart string, err error) {
 	if l.Texts == nil {
 		return l, "", nil
@@ -57,8 +58,8 @@ func (l *Login) resolve(f *policy.Facts) (who *Login, apart string, err error) {
 	return &made, l.Texts.apart(made.User, made.password), nil
 }
 
-// apart marks a password that is not the first one of its user. The first has no mark, so
-// that nodes have one name for a site.
+// passwordSuffix returns a fingerprint of password for the destination key. It returns "" for the first
+// password seen for user, so that all nodes normally agree on the key.
 func (t *Texts) apart(user, password string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

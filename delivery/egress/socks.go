@@ -12,20 +12,20 @@ import (
 	"slices"
 )
 
-// Socks is a SOCKS5 server (RFC 1928) that connects for us.
+// Socks is a SOCKS5 proxy (RFC 1928) for outbound connections.
 type Socks struct {
 	Server netip.AddrPort
-	// Weight is its share beside the others'; 0 means 1. When it does not
-	// answer, or cannot reach a host, the others are asked.
+	// Weight is the server's relative share of connections; 0 means 1. If it is down or cannot reach a host,
+	// the other servers are tried.
 	Weight int
-	// User and Password log in (RFC 1929); "" where the server asks for nothing.
+	// User enables password authentication (RFC 1929) unless it is empty.
 	User string
 	// PasswordFile is read for every connection.
 	PasswordFile string
 }
 
-// order is a random order of the servers in which the heavier ones come first
-// more often, in proportion.
+// weightedShuffle returns the indexes of servers in random order. A server comes first with probability
+// proportional to its weight.
 func order(servers []Socks) []int {
 	score := make([]float64, len(servers))
 	list := make([]int, len(servers))
@@ -42,7 +42,7 @@ func order(servers []Socks) []int {
 	return list
 }
 
-// The bytes of the protocol that are used.
+// Constants of the SOCKS5 protocol.
 const (
 	socksVersion  = 5
 	socksConnect  = 1
@@ -53,7 +53,7 @@ const (
 	socksPassword = 2
 )
 
-// connect has the server connect to an address.
+// connect performs the SOCKS5 handshake on nc and requests a connection to the given address.
 func (s *Socks) connect(nc net.Conn, to netip.AddrPort) error {
 	method := byte(socksOpen)
 	if s.User != "" {
@@ -86,7 +86,7 @@ func (s *Socks) connect(nc net.Conn, to netip.AddrPort) error {
 	return socksReply(nc)
 }
 
-// login gives user and password (RFC 1929, section 2).
+// login authenticates to the SOCKS server with user name and password (RFC 1929, section 2).
 func (s *Socks) login(nc net.Conn) error {
 	password, err := ReadSecret(s.PasswordFile)
 	if err != nil {
@@ -110,8 +110,8 @@ func (s *Socks) login(nc net.Conn) error {
 	return nil
 }
 
-// socksReply reads what came of a request (RFC 1928, section 6), with the
-// address behind it: the host's words follow.
+// readSocksReply reads the reply to a SOCKS request (RFC 1928, section 6) and returns an error if it reports
+// failure. It consumes the bound address too, so the next byte on nc comes from the remote host.
 func socksReply(nc net.Conn) error {
 	var head [4]byte
 	if _, err := io.ReadFull(nc, head[:]); err != nil {

@@ -7,22 +7,21 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// TLS is what a transport shows and accepts in TLS sessions. Files are read for
-// every session: who renews them need not tell us.
+// TLS holds a transport's client-side TLS settings. The files are read for every session, so renewing them
+// requires no reload.
 type TLS struct {
-	// Cert and Key are the client certificate; "" for none.
+	// Cert and Key are the files of the client certificate; "" for none.
 	Cert, Key string
-	// CA holds the roots that servers' certificates are verified with, in the
-	// place of the system's; "" for those.
+	// CA is a file of root certificates that replace the system roots; "" uses the system roots.
 	CA string
 	// Min is the lowest version; 0 means TLS 1.2.
 	Min uint16
-	// Ciphers are the suites of TLS 1.2 that may be used; nil means Go's. Those
-	// of TLS 1.3 are all good, and cannot be chosen.
+	// Ciphers lists the allowed TLS 1.2 cipher suites; nil means Go's defaults. TLS 1.3 suites are not
+	// configurable.
 	Ciphers []uint16
 }
 
-// Apply puts it into the configuration of a session.
+// Apply reads the configured files and applies the settings to cfg.
 func (t *TLS) Apply(cfg *tls.Config) error {
 	cfg.MinVersion = max(cfg.MinVersion, t.Min)
 	if len(t.Ciphers) > 0 {
@@ -33,7 +32,7 @@ func (t *TLS) Apply(cfg *tls.Config) error {
 		if err != nil {
 			return fmt.Errorf("cannot read the client certificate: %w", err)
 		}
-		// Whatever authorities the server names: it is the operator who chose.
+		// Present the configured certificate regardless of which CAs the server lists.
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
 	}
 	if t.CA == "" {

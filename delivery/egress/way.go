@@ -13,72 +13,68 @@ import (
 	"quorumta/mail"
 )
 
-// Settings are how mail leaves by a transport. The zero Settings leave it to the
-// system.
+// Settings are the egress settings of a transport. The zero value uses the system defaults.
 type Settings struct {
-	// Helo is what we say in EHLO; nil, or an empty result, means the node's
-	// host name, or that of the pool's address.
+	// Helo yields the EHLO name. If it is nil or yields "", the name of the pool address or of the node is
+	// used.
 	Helo *policy.Text
-	// Source is the address that connections come from; nil, or an empty
-	// result, means the system's choice.
+	// Source yields the source IP address. If it is nil or yields "", the system chooses.
 	Source *policy.Text
-	// Pool names one of Pools, which gives address and name; nil, or an empty
-	// result, means none.
+	// Pool yields the name of one of Pools, which supplies the source address and EHLO name. If it is nil or
+	// yields "", no pool is used.
 	Pool  *policy.Text
 	Pools map[string]Pool
-	// Logins are tried in order: the first whose condition holds is used.
+	// Logins are checked in order, and the first whose condition matches is used.
 	Logins []Login
 	Family Family
 	Socks  []Socks
 	Proxy  Proxy
 	TLS    TLS
-	// Connect is how long a connection may take; 0 means the site's.
+	// Connect is the connection timeout; 0 means the destination's default.
 	Connect time.Duration
 	Limits  Limits
 	Convert Convert
-	// Silent leaves out TCP's own keep-alive.
+	// Silent disables TCP keep-alive.
 	Silent bool
-	// Node is our name, as pools know it; Local tells which addresses it has,
-	// nil: all.
+	// Node is this node's name, as used in Address.Nodes. Local reports whether the node has an IP address;
+	// nil means it has all.
 	Node  string
 	Local func(netip.Addr) bool
 }
 
-// Limits are what connections are used for.
+// Limits restrict the use of each connection.
 type Limits struct {
-	// Messages is the most that a connection carries, Recipients the most in a
-	// transaction; 0 leaves it to the server and to the limits of delivery.
+	// Messages is the maximum number of messages per connection, and Recipients of recipients per transaction.
+	// With 0, only the server's limits and the delivery limits apply.
 	Messages, Recipients int
-	// OneDomain has a transaction name recipients of one domain only.
+	// OneDomain restricts each transaction to recipients of one domain.
 	OneDomain bool
 }
 
-// Way is how the mail of one recipient leaves. It is not to be changed.
+// Way is a transport's Settings evaluated for one recipient. It must not be modified.
 type Way struct {
 	*Settings
-	// Key tells ways apart, but for the transport: "" where nothing depends on
-	// the recipient.
+	// Key distinguishes the Ways of one transport. It is "" if no source address, EHLO name or login was
+	// selected.
 	Key string
-	// Name is what we say in EHLO; "" means the node's host name.
+	// Name is the EHLO name; "" means the node's host name.
 	Name string
-	// From4 and From6 are the addresses that connections come from, by family;
-	// both unset: whichever the system chooses. Where only one is set, only
-	// hosts of that family are reached.
+	// From4 and From6 are the source addresses for each family. If both are unset, the system chooses. If only
+	// one is set, only hosts of that family are reachable.
 	From4, From6 netip.Addr
-	// Pooled is the pool's address that they are of; nil without a pool.
+	// Pooled is the chosen pool address, or nil without a pool.
 	Pooled *Address
-	// Login is who logs in, at the first host that has a login; nil: nobody.
+	// Login is the login for the first host that has one, or nil.
 	Login *Login
-	// byHost has the logins where they are not the same at all hosts.
+	// byHost holds the login for each host if they differ between hosts.
 	byHost map[string]*Login
 }
 
-// ErrNoAddress: the node has no address of a pool, or not the one asked for.
+// ErrNoAddress means that this node has neither the configured source address nor any address of the pool.
 var ErrNoAddress = errors.New("no source IP address is available for the outbound connection")
 
-// Way is what the settings come to for a recipient. What hangs on chance hangs
-// on the message alone, so that each attempt of it comes from the same address
-// as long as that is there: servers that greylist look at it.
+// Way evaluates the settings for a recipient. The choice of pool address is a hash of the message ID, so every
+// attempt uses the same source address while it is available, which greylisting servers require.
 func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, error) {
 	w := &Way{Settings: s}
 	if c.Pool == "" || s.fromPool(w, c.Pool, id, c) != nil {
@@ -103,8 +99,8 @@ func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, erro
 	return w, nil
 }
 
-// logins finds who logs in at the hosts of the facts. Where that is the same at all of them, the
-// key does not name the hosts, so that a site stays one while they change.
+// selectLogins sets the logins of w for the hosts in f and extends w.Key. If all hosts use the same login, the
+// key omits the host names, so that the destination stays the same when its hosts change.
 func (s *Settings) logins(w *Way, f *policy.Facts) (err error) {
 	var key string
 	if len(f.Hosts) < 2 || !slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost }) {
@@ -135,7 +131,8 @@ func (s *Settings) logins(w *Way, f *policy.Facts) (err error) {
 	return nil
 }
 
-// login is the first one whose condition holds, and its part of a way's key; nil where nobody logs in.
+// matchLogin returns the first login whose condition matches f, and its contribution to Way.Key. The login is
+// nil if no authentication applies.
 func (s *Settings) login(f *policy.Facts) (*Login, string, error) {
 	for i := range s.Logins {
 		takes, err := s.Logins[i].If.Eval(f)
@@ -154,7 +151,7 @@ func (s *Settings) login(f *policy.Facts) (*Login, string, error) {
 	return nil, "", nil
 }
 
-// LoginAt is who logs in at a host; nil: nobody. The way may be nil.
+// LoginAt returns the login to use at host, or nil. w may be nil.
 func (w *Way) LoginAt(host string) *Login {
 	switch {
 	case w == nil:
@@ -165,7 +162,8 @@ func (w *Way) LoginAt(host string) *Login {
 	return w.Login
 }
 
-// from finds the addresses to send from.
+// selectSource sets the source addresses of w from the Pool expression or, failing that, the Source
+// expression.
 func (s *Settings) from(w *Way, f *policy.Facts, id mail.MessageID, c Choice) error {
 	name, err := s.Pool.Eval(f)
 	if err != nil {
@@ -190,6 +188,7 @@ func (s *Settings) from(w *Way, f *policy.Facts, id mail.MessageID, c Choice) er
 	return nil
 }
 
+// selectFromPool sets the source addresses, EHLO name and key of w from an address of the named pool.
 func (s *Settings) fromPool(w *Way, name string, id mail.MessageID, c Choice) error {
 	pool, ok := s.Pools[name]
 	if !ok {
@@ -214,6 +213,7 @@ func (s *Settings) fromPool(w *Way, name string, id mail.MessageID, c Choice) er
 	return nil
 }
 
+// setSource sets addr as the source address for its family.
 func (w *Way) comesFrom(addr netip.Addr) {
 	if addr = addr.Unmap(); addr.Is4() {
 		w.From4 = addr
@@ -222,13 +222,12 @@ func (w *Way) comesFrom(addr netip.Addr) {
 	}
 }
 
-// has reports whether connections can come from an address: behind a proxy that
-// makes them it need not be ours.
+// canSendFrom reports whether addr is usable as a source address. With a PROXY server it need not be local.
 func (s *Settings) has(addr netip.Addr) bool {
 	return s.Local == nil || s.Proxy.Server.IsValid() || s.Local(addr)
 }
 
-// source is the address that connections to another come from.
+// source returns the source address for connections to the given address, or the zero Addr if there is none.
 func (w *Way) source(to netip.Addr) netip.Addr {
 	if to.Unmap().Is4() {
 		return w.From4
@@ -236,8 +235,8 @@ func (w *Way) source(to netip.Addr) netip.Addr {
 	return w.From6
 }
 
-// Heloable reports whether a name can stand in EHLO: a host name or an address
-// literal (RFC 5321, section 4.1.1.1).
+// Heloable reports whether name is valid in EHLO: a host name or an address literal (RFC 5321, section
+// 4.1.1.1).
 func Heloable(name string) bool {
 	if literal, ok := strings.CutPrefix(name, "["); ok {
 		literal = strings.TrimPrefix(strings.TrimSuffix(literal, "]"), "IPv6:")

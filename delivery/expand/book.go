@@ -8,19 +8,19 @@ import (
 	"quorumta/queue/state"
 )
 
-// Book is a message of which many recipients are expanded one after the other: what
-// each costs does not grow with what the message has. It belongs to one goroutine.
+// Book indexes the recipients of a message for a series of expansions, so that the cost of each does not grow
+// with the number of recipients. It is not safe for concurrent use.
 type Book struct {
 	m *state.Message
-	// own: the recipients are the book's, and may be changed.
+	// own is set once m is a private copy that may be modified.
 	own bool
-	// present counts the recipients that get the message, have got it or have failed,
-	// by who they are; children are those in the place of each.
+	// present counts the recipients that are not expanded (queued, delivered or failed), by key. children maps
+	// each recipient to those that its expansion added.
 	present  map[who]int
 	children map[uint32][]uint32
 }
 
-// NewBook begins with a message as it is on record. It is not changed.
+// NewBook returns a Book for the committed state of a message. It never modifies m.
 func NewBook(m *state.Message) *Book {
 	b := &Book{m: m, present: make(map[who]int, len(m.Recipients)), children: map[uint32][]uint32{}}
 	for i := range m.Recipients {
@@ -29,6 +29,7 @@ func NewBook(m *state.Message) *Book {
 	return b
 }
 
+// index adds recipient n to the present and children maps.
 func (b *Book) note(n uint32) {
 	r := &b.m.Recipients[n]
 	if r.Phase != state.Expanded {
@@ -39,7 +40,7 @@ func (b *Book) note(n uint32) {
 	}
 }
 
-// Take notes that the facts on a recipient are put on record.
+// Take applies expansion events to the Book's copy of the message, as if they were committed.
 func (b *Book) Take(parts []*event.Expanded) {
 	if !b.own {
 		m := *b.m
@@ -62,10 +63,9 @@ func (b *Book) Take(parts []*event.Expanded) {
 	}
 }
 
-// known tells who need not come in the place of the n-th recipient: those that get
-// the message, have got it or have failed. Of those that stand for others, and of
-// those in whose place it is, the address may come again, but for what an earlier
-// part of its expansion has brought.
+// duplicateFilter returns a function that reports whether a recipient must be omitted from the expansion of
+// recipient n, because the message already has it. Expanded recipients, n itself and its ancestors do not
+// count, unless an earlier part of this expansion added the same address.
 func (b *Book) known(n uint32) func(who) bool {
 	line := map[who]int{}
 	for _, i := range append(b.m.Ancestors(n), n) {
@@ -81,18 +81,18 @@ func (b *Book) known(n uint32) func(who) bool {
 	return func(w who) bool { return brought[w] || b.present[w] > line[w] }
 }
 
-// who tells recipients apart: an address has the mail once, whatever stands for
-// it.
+// recipientKey identifies a recipient for deduplication. An address gets one copy, however many aliases lead
+// to it.
 type who struct{ local, domain, item string }
 
-// Key is one text for addresses and items that are the same recipient of a message.
+// Key returns a string that is equal for address and item pairs that denote the same recipient.
 func Key(a mail.Address, item string) string {
 	w := whoIs(a, item)
 	return w.local + "@" + w.domain + "\n" + w.item
 }
 
-// whoIs heeds the case of a local-part, for the mailboxes of Smith and smith may be
-// two (RFC 5321, section 2.4); a domain is the same in all its spellings.
+// newRecipientKey returns the key for an address and item. The local part is case-sensitive, since Smith and
+// smith may be different mailboxes (RFC 5321, section 2.4). An internationalized domain is converted to ASCII.
 func whoIs(a mail.Address, item string) who {
 	if !a.ASCII() {
 		if name, err := a.HostName(); err == nil {

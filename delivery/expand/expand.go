@@ -1,12 +1,10 @@
-// Package expand turns a router's word that others come in a recipient's place
-// into facts to put on record. They say who comes, and with what wishes for
-// reports (RFC 3461, section 5.2.7), in parts that are small enough for an
-// entry. This package has no clock and asks nobody.
+// Package expand turns a router's alias or list expansion into Expanded events. The events name the new
+// recipients and their DSN parameters (RFC 3461, section 5.2.7), in parts small enough for one log entry each.
+// The package is pure: it has no clock and does no I/O.
 //
-// Nobody is lost when a node ends between two parts: the recipient stays pending
-// until the last part is on record, and whoever expands it again leaves out those
-// that came before. Two who do so at once do not add anybody twice, since each
-// part says how many recipients the message has.
+// No recipient is lost if a node crashes between two parts. The original recipient stays pending until the
+// last part is committed, and a repeated expansion omits the recipients already added. Concurrent expansions
+// add no duplicates, because each part states the recipient count that it expects.
 package expand
 
 import (
@@ -19,32 +17,31 @@ import (
 )
 
 const (
-	// Most is how many recipients a message may come to.
+	// Most is the maximum number of recipients of a message after expansion.
 	Most = 250_000
-	// partSize and partBytes bound what one part adds.
+	// partSize and partBytes limit the recipients and bytes in one event.
 	partSize  = 500
 	partBytes = 64 << 10
 )
 
-// Facts are what to put on record, part by part.
+// Facts holds the events of one expansion, to be committed in order.
 type Facts struct {
 	Parts []*event.Expanded
-	// Report is the action of the report of success that the sender is owed with
-	// the last part; "" for none.
+	// Report is the action of the success DSN to send with the last part, or "" for none.
 	Report Report
 }
 
-// Report is what a sender is told who wants to know of success (RFC 3464, section
-// 2.3.3).
+// Report is the Action of a success DSN (RFC 3464, section 2.3.3).
 type Report string
 
-// The reports: delivered, to a list or to nobody, or expanded.
+// Delivered is reported for a mailing list or an empty expansion, and Expanded for an alias with several
+// targets.
 const (
 	Delivered Report = "delivered"
 	Expanded  Report = "expanded"
 )
 
-// Count is how many recipients come.
+// Count returns the number of recipients that the expansion adds.
 func (f *Facts) Count() int {
 	n := 0
 	for _, part := range f.Parts {
@@ -53,13 +50,12 @@ func (f *Facts) Count() int {
 	return n
 }
 
-// Of makes the facts of a decision to expand the n-th recipient. It fails where
-// there would be too many.
+// Of returns the events that expand recipient n of m according to d. It fails if the message would exceed Most
+// recipients.
 func Of(m *state.Message, n uint32, d *route.Decision) (Facts, error) { return NewBook(m).Of(n, d) }
 
-// Of makes the facts of a decision to expand the n-th recipient, as the message is
-// when all that Take has noted is on record. It fails where there would be too
-// many.
+// Of returns the events that expand recipient n according to d, assuming that all events passed to Take are
+// committed. It fails if the message would exceed Most recipients.
 func (b *Book) Of(n uint32, d *route.Decision) (Facts, error) {
 	x := expansion{book: b, m: b.m, n: n, d: d}
 	for i := range d.Into {
@@ -77,19 +73,19 @@ func (b *Book) Of(n uint32, d *route.Decision) (Facts, error) {
 	return Facts{Parts: x.parts(children), Report: x.report()}, nil
 }
 
-// expansion is one being put into facts.
+// expansion is the working state for expanding one recipient.
 type expansion struct {
 	book *Book
 	m    *state.Message
 	n    uint32
 	d    *route.Decision
-	// others counts those that come beside the recipient itself, copied says that
-	// it goes on.
+	// others counts the targets other than the recipient itself. copied is set if the recipient also keeps a
+	// copy.
 	others int
 	copied bool
 }
 
-// children are those that come, without those that the message has already.
+// children returns the new recipients, omitting duplicates and those that the message already has.
 func (x *expansion) children() []event.Child {
 	known := x.book.known(x.n)
 	coming := make(map[who]bool, len(x.d.Into))
@@ -108,33 +104,32 @@ func (x *expansion) children() []event.Child {
 	return list
 }
 
-// wishes are the address of one that comes, and what reports are wanted of it.
+// childRecipient returns the envelope recipient for c, with the DSN parameters that it inherits.
 func (x *expansion) wishes(c *route.Child) mail.Recipient {
 	of := x.m.Recipients[x.n].Recipient
 	switch {
 	case c.Self:
 		return of
 	case x.list() && !x.copied:
-		// A list's own matter: nothing of what the sender wished (section 5.2.7.1).
+		// A mailing list does not inherit the sender's DSN parameters (section 5.2.7.1).
 		return mail.Recipient{Address: c.Address}
 	case x.copied && x.d.Handling.Errors != nil:
 		return mail.Recipient{Address: c.Address}
 	case x.copied:
-		// The sender knows nothing of the copy, and is told nothing.
+		// The sender does not know about the copy and gets no DSN for it.
 		return mail.Recipient{Address: c.Address, Notify: mail.NotifyNever}
 	case x.others > 1:
 		of.Notify = withoutSuccess(of.Notify) // section 5.2.7.3 (c)
 	}
 	if of.Original == "" && of.Address.ASCII() {
-		// What the sender knows the recipient as (section 5.2.1).
+		// Preserve the address that the sender used (section 5.2.1).
 		of.Original = "rfc822;" + of.Address.String()
 	}
 	of.Address = c.Address
 	return of
 }
 
-// withoutSuccess takes out SUCCESS: what is left when that was all is that no
-// report is wanted.
+// withoutSuccess removes SUCCESS from n, and returns NotifyNever if nothing remains.
 func withoutSuccess(n mail.Notify) mail.Notify {
 	if n&mail.NotifySuccess == 0 {
 		return n
@@ -145,11 +140,11 @@ func withoutSuccess(n mail.Notify) mail.Notify {
 	return n
 }
 
-// list reports whether errors are a list's own matter.
+// isList reports whether the expansion is a mailing list, that is, it has its own address for bounces.
 func (x *expansion) list() bool { return x.d.Handling.Errors != nil }
 
-// report is what a sender is told who wants to know of success. One who is in
-// the place of another will have it told of that one (section 5.2.7.2).
+// successAction returns the action of the success DSN for the expanded recipient, or "" for none. An alias
+// with a single target passes the request on to that target (section 5.2.7.2).
 func (x *expansion) report() Report {
 	switch {
 	case x.copied || x.m.Recipients[x.n].Notify&mail.NotifySuccess == 0:
@@ -162,7 +157,7 @@ func (x *expansion) report() Report {
 	return ""
 }
 
-// parts are the children in groups of bounded size.
+// splitIntoEvents distributes children over one or more Expanded events of limited size.
 func (x *expansion) parts(children []event.Child) []*event.Expanded {
 	count := uint32(len(x.m.Recipients))
 	next := func() *event.Expanded {

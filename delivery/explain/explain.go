@@ -1,4 +1,5 @@
-// Package explain says why recipients of messages wait, and what comes next.
+// Package explain tells operators why a queued recipient is waiting, what happens next, and how its mail would
+// be routed. It only reads the state of other packages and has none of its own.
 package explain
 
 import (
@@ -16,20 +17,18 @@ import (
 	"quorumta/queue/state"
 )
 
-// Waiting is why an open recipient has not been delivered, and what comes next,
-// as the node knows it that leads the message's shard.
+// Waiting explains why a queued recipient has not been delivered and what happens next, as seen by the leader
+// of the message's shard.
 type Waiting struct {
 	Recipient uint32
-	// Rule and Step are the retry rule's that put the recipient off; "" where
-	// nothing has failed yet, or, of Rule, where none fits. Expires is when a
-	// failure will be final, or the message is to be back (RFC 2852); zero where
-	// nothing has failed yet, and no such time was said.
+	// Rule and Step identify the retry rule that deferred the recipient. Both are "" before the first failure,
+	// and Rule is also "" if no rule matches. Expires is when a failure becomes permanent or the DELIVERBY
+	// deadline returns the message (RFC 2852); it is zero if neither is known.
 	Rule, Step string
 	Expires    time.Time
-	// Warns is when its sender will be told of the delay, zero if not.
+	// Warns is when the sender gets the next delay warning, or zero for never.
 	Warns time.Time
-	// For is what it waits for, one of the constants below, until a time, if that
-	// is known, and Why.
+	// For is one of the constants below. Until is the end of the wait, if known, and Why gives details.
 	For   string
 	Until time.Time
 	Why   string
@@ -37,53 +36,52 @@ type Waiting struct {
 
 // What a recipient waits for.
 const (
-	ForRelease = "release"    // somebody holds the message, or it was restored
-	ForOrder   = "order"      // an operator, or what a server has answered, has its mail wait
-	ForAnswer  = "answer"     // an attempt is under way
-	ForRouting = "routing"    // the routers are asked
-	ForSite    = "site"       // its site rests, or is being probed
-	ForTurn    = "connection" // other mail is before it, or the site's limit is reached
-	ForHost    = "host"       // its host is known to be bad
-	ForTime    = "time"       // the retry rule's next attempt
-	ForDate    = "date"       // its sender wants it released later (RFC 4865)
-	ForSweep   = "sweep"      // the scheduler will find it
+	ForRelease = "release"    // the message is held, or was restored from a backup
+	ForOrder   = "order"      // an operator or adaptive throttling has suspended delivery
+	ForAnswer  = "answer"     // a delivery attempt is in progress
+	ForRouting = "routing"    // routing is in progress
+	ForSite    = "site"       // the destination is backing off or being probed
+	ForTurn    = "connection" // other mail is ahead, or the destination's limit is reached
+	ForHost    = "host"       // the host is known to be failing
+	ForTime    = "time"       // the next attempt under the retry rule
+	ForDate    = "date"       // the sender requested future release (RFC 4865)
+	ForSweep   = "sweep"      // the next scan for due messages
 )
 
-// Case is a message whose recipients wait, and what a node knows of it.
+// Case is a queued message together with the node's delivery state for it.
 type Case struct {
 	Message *state.Message
-	// Now is its shard's time.
+	// Now is the shard's time.
 	Now time.Time
-	// Jobs are recipients that wait at sites, or are being sent to; Routing: the
-	// routers are asked about others.
+	// Jobs are the recipients queued for a destination or being delivered. Routing is set if others are being
+	// routed.
 	Jobs    []Job
 	Routing bool
-	// Parked is the site about which an order has the message wait; nil: none.
+	// Parked is the suspended destination that the message is waiting for, or nil.
 	Parked      *site.Site
 	Suspensions *suspension.Watcher
 	Failures    *failures.Table
-	// Plan is what the retry rules say of a recipient's last failure; Warnings are
-	// those for mail about which the rules say nothing else.
+	// Plan returns the retry plan for the last failure of recipient n. Warnings is the default schedule of
+	// delay warnings.
 	Plan     func(n uint32) retry.Plan
 	Warnings retry.Warnings
-	// Order is the note under a key.
+	// Order returns the suspension stored under key.
 	Order func(key string) Order
 }
 
-// Job is recipients of the message that wait at a site together.
+// Job is a group of recipients queued for the same destination.
 type Job struct {
 	Recipients []uint32
 	Site       *site.Site
 }
 
-// Order is a note by which mail waits: who wrote it and why, and until when it
-// holds.
+// Order describes a suspension: its stored value, author, reason and expiry.
 type Order struct {
 	Value, By, Why string
 	Until          time.Time
 }
 
-// Waiting says of each open recipient why it waits.
+// Waiting returns an explanation for each recipient that is still queued.
 func (c *Case) Waiting() (all []Waiting) {
 	for i := range c.Message.Recipients {
 		if c.Message.Recipients[i].Phase.Open() {
@@ -93,6 +91,7 @@ func (c *Case) Waiting() (all []Waiting) {
 	return all
 }
 
+// explainRecipient determines why recipient n is waiting.
 func (c *Case) of(n uint32) Waiting {
 	w := Waiting{Recipient: n}
 	r := &c.Message.Recipients[n]
@@ -124,7 +123,8 @@ func (c *Case) of(n uint32) Waiting {
 	return w
 }
 
-// ordered says by what order a recipient waits, if it does.
+// explainSuspension fills in w and returns true if a suspension blocks the recipient. job is its index in
+// c.Jobs, or -1.
 func (c *Case) ordered(w *Waiting, job int) bool {
 	var s suspension.Site
 	switch {
@@ -142,7 +142,7 @@ func (c *Case) ordered(w *Waiting, job int) bool {
 	return true
 }
 
-// Words say who has mail wait by the order under a key, and why.
+// Words describes the suspension stored under key: what is suspended, by whom and why.
 func (o Order) Words(key string) string {
 	if subject, name, ok := suspension.Parse(key); ok {
 		return fmt.Sprintf("%s %s is suspended by %s: %s", subject, name, o.By, o.Why)
@@ -154,13 +154,13 @@ func (o Order) Words(key string) string {
 	return key
 }
 
-// planned fills in what the retry rules said of the last failure.
+// addRetryPlan fills in the retry rule, expiry and next delay warning of a recipient that has failed before.
 func (c *Case) planned(w *Waiting, r *state.Recipient) {
 	if r.FirstFailed.IsZero() {
 		return
 	}
 	plan := c.Plan(w.Recipient)
-	if w.Rule = plan.Rule; !c.Message.Accepted.Journal { // a journal report is never given up
+	if w.Rule = plan.Rule; !c.Message.Accepted.Journal { // a journal report never expires
 		w.Expires = plan.Until
 	}
 	if plan.Step < len(plan.Steps) {
@@ -175,8 +175,8 @@ func (c *Case) planned(w *Waiting, r *state.Recipient) {
 	}
 }
 
-// wanted has a recipient expire, or its sender told, by the time that the sender has
-// said (RFC 2852).
+// addDeliverBy moves the expiry or the delay warning forward to the sender's DELIVERBY deadline, if that is
+// earlier (RFC 2852).
 func (c *Case) wanted(w *Waiting) {
 	by := c.Message.Accepted.Envelope.DeliverBy
 	at := &w.Warns
@@ -188,7 +188,7 @@ func (c *Case) wanted(w *Waiting) {
 	}
 }
 
-// inLane says why a job of a site waits.
+// explainDestination fills in why a job queued for destination s is waiting.
 func (c *Case) inLane(w *Waiting, s *site.Site) {
 	if until, why, ok := s.Suspended(); ok {
 		w.For, w.Until, w.Why = ForSite, until, Failure(why.Host, why.Reply)
@@ -201,7 +201,7 @@ func (c *Case) inLane(w *Waiting, s *site.Site) {
 	w.For, w.Why = ForTurn, "other mail is ahead of it, or the connection limit has been reached"
 }
 
-// bad says so where the host that failed is known to be bad.
+// explainFailingHost updates w if the recipient's last host is known to be failing.
 func (c *Case) bad(w *Waiting, r *state.Recipient) {
 	if retry.ClassOf(r.Error) != retry.Host {
 		return
@@ -214,10 +214,10 @@ func (c *Case) bad(w *Waiting, r *state.Recipient) {
 	w.Why = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, reply(f.Reply))
 }
 
-// Failure is a host with its reply, or with our own words where it gave none.
+// Failure formats a host with its reply, or with the local error text if it did not reply.
 func Failure(host string, r mail.Reply) string { return host + ": " + reply(r) }
 
-// reply is a server's answer, or our own words.
+// formatReply returns the full SMTP reply, or only the text for a local error.
 func reply(r mail.Reply) string {
 	if r.Code == 0 {
 		return r.Text

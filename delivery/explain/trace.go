@@ -20,10 +20,10 @@ import (
 	"quorumta/mail"
 )
 
-// Trace is where a recipient's mail goes now, and by which rules, in its stable
-// form.
+// Trace describes how a recipient would be routed now, and which rules apply. Its JSON form is a stable
+// interface.
 type Trace struct {
-	// Steps are what the routers say, in order.
+	// Steps are the routers' results, in order.
 	Steps []route.Step `json:"steps"`
 	// Result is deliver, expand, discard, fail or defer.
 	Result    string `json:"result"`
@@ -31,18 +31,17 @@ type Trace struct {
 	Reply     string `json:"reply,omitempty"`
 	Transport string `json:"transport,omitempty"`
 	TLS       string `json:"tls,omitempty"`
-	// Site is the key by which the mail shares connections and limits.
+	// Site is the destination key. Mail with the same key shares connections and limits.
 	Site  string `json:"site,omitempty"`
 	Hosts []Host `json:"hosts,omitempty"`
-	// Leaves says how the mail leaves: pool, addresses, EHLO name, login, proxies.
+	// Leaves describes the egress settings: pool, source addresses, EHLO name, login and proxies.
 	Leaves []string `json:"leaves,omitempty"`
-	// Order is the order by which the site's mail waits, Rests until when and why
-	// the site rests; "" if it does not.
+	// Order describes the destination's suspension and Rests its backoff; each is "" if there is none.
 	Order string `json:"order,omitempty"`
 	Rests string `json:"rests,omitempty"`
-	// Limits are what rules and servers' answers allow, and what is used of it.
+	// Limits describes the configured and adaptive limits, and their current usage.
 	Limits []string `json:"limits,omitempty"`
-	// Otherwise are the router's other ways out, in its order.
+	// Otherwise lists the router's alternative upstreams, in order.
 	Otherwise []Trace `json:"otherwise,omitempty"`
 }
 
@@ -52,39 +51,39 @@ type Traced struct {
 	Trace     Trace
 }
 
-// Host is an address of a host, in the order to be tried.
+// Host is one address of a next hop. Hosts are listed in the order in which they are tried.
 type Host struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
 	Port    uint16 `json:"port"`
 	Group   int    `json:"group"`
-	// TLS is what a connection must be like.
+	// TLS is the TLS policy for the host, with its reasons.
 	TLS *tlspolicy.Reason `json:"tls,omitempty"`
-	// Bad says since when the host is known to fail, when it is tried again, and by
-	// which retry rule; "" where it is not.
+	// Bad describes a known failure of the host: its start, the next attempt and the retry rule. It is "" if
+	// there is none.
 	Bad string `json:"bad,omitempty"`
 }
 
-// Tracer is what a trace is made with. What is nil is not told.
+// Tracer holds the sources of a Trace. If Failures, Limits, Known or Site is nil, that information is omitted.
 type Tracer struct {
 	Router *route.Table
 	TLS    *tlspolicy.Checker
-	// Leaving adds to a target how mail leaves for it.
+	// Leaving adds the egress settings to a target.
 	Leaving func(t route.Target, f *policy.Facts) (route.Target, error)
-	// Failures is what is known of hosts, and Retry the rules that it is judged by.
+	// Failures records failing hosts, and Retry holds the rules that apply to them.
 	Failures *failures.Table
 	Retry    *retry.Rules
-	// Limits and Known have the rules for a place that nobody has been to.
+	// Limits and Known supply the limits for a destination that is not in use yet.
 	Limits limit.Rules
 	Known  *providers.Table
-	// Site finds a site that is known; Order is the order by which its mail waits.
+	// Site returns the destination with the given key, or nil. Order describes its suspension.
 	Site  func(key string) *site.Site
 	Order func(s *site.Site) string
 	Now   func() time.Time
 }
 
-// Trace asks the routers about a recipient of a message with the envelope, and
-// finds what holds where its mail goes. It asks the DNS, and changes nothing.
+// Trace routes a recipient of a message with envelope e, and collects the settings and limits that apply at
+// the destination. It queries DNS but changes nothing.
 func (t *Tracer) Trace(ctx context.Context, q route.Request, e *mail.Envelope) (Trace, route.Decision) {
 	q.Explain = true
 	d := t.Router.Route(ctx, q)
@@ -113,7 +112,7 @@ func (t *Tracer) Trace(ctx context.Context, q route.Request, e *mail.Envelope) (
 	return first, d
 }
 
-// site completes a trace by what holds at a target.
+// traceTarget returns out with the egress settings, hosts, TLS policy and limits of target added.
 func (t *Tracer) site(ctx context.Context, out Trace, target route.Target, q *route.Request, e *mail.Envelope) Trace {
 	target, err := t.Leaving(target, q.Facts)
 	if err != nil {
@@ -144,10 +143,10 @@ func (t *Tracer) site(ctx context.Context, out Trace, target route.Target, q *ro
 	return out
 }
 
-// results are the words for decisions.
+// results maps each kind of routing decision to its name in Trace.Result.
 var results = map[route.Kind]string{route.Deliver: "deliver", route.Expand: "expand", route.Fail: "fail", route.Defer: "defer"}
 
-// bad is what is known against a host.
+// describeHostFailure describes the known failure of h and its retry rule, or returns "" if h is not failing.
 func (t *Tracer) bad(h route.Host, q *route.Request, target *route.Target) string {
 	if t.Failures == nil {
 		return ""
@@ -174,6 +173,7 @@ func (t *Tracer) bad(h route.Host, q *route.Request, target *route.Target) strin
 	return text + "; retry rule " + named(plan.Rule) + ", past its last cutoff"
 }
 
+// ruleName returns rule, or "(default)" if it is empty.
 func named(rule string) string {
 	if rule == "" {
 		return "(default)"
@@ -183,7 +183,7 @@ func named(rule string) string {
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// limits tells what holds for the site.
+// addLimits adds the destination's limits to out, with its usage, suspension and backoff if it is in use.
 func (t *Tracer) limits(out *Trace, target route.Target, domain string) {
 	var reached *site.Site
 	if t.Site != nil {
@@ -228,7 +228,7 @@ func (t *Tracer) limits(out *Trace, target route.Target, domain string) {
 	}
 }
 
-// allows is a rule in words.
+// describeRule returns the name and limits of r as one line of text.
 func allows(r *limit.Rule) string {
 	words := r.Words()
 	for i := range r.Patterns {
@@ -244,7 +244,7 @@ func allows(r *limit.Rule) string {
 	return name + ": " + strings.Join(words, ", ")
 }
 
-// leaves is how mail leaves, in words.
+// describeEgress returns one phrase for each egress setting in w.
 func leaves(w *egress.Way) (words []string) {
 	if w == nil {
 		return nil

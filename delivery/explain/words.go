@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Lines are the trace for people. What belongs to a line is indented behind it.
+// Lines formats the trace for display, with details indented under the line that they belong to.
 func (t *Trace) Lines() []string {
 	var lines []string
 	add := func(format string, args ...any) {
@@ -34,7 +34,7 @@ func (t *Trace) Lines() []string {
 		if h.Bad != "" {
 			add("        %s", h.Bad)
 		}
-		// Addresses of one host have the same said of them.
+		// Show the TLS policy once per host, not for each address.
 		if h.TLS != nil && (i == 0 || t.Hosts[i-1].Name != h.Name || t.Hosts[i-1].Port != h.Port) {
 			verdict := "TLS is " + h.TLS.Needs
 			if h.TLS.Refused != "" {
@@ -58,7 +58,7 @@ func (t *Trace) Lines() []string {
 	return lines
 }
 
-// siteLines are what holds for the site.
+// siteLines returns the lines about the destination: egress settings, suspension, backoff and limits.
 func (t *Trace) siteLines() (lines []string) {
 	for _, x := range []struct{ name, text string }{
 		{"outbound:", strings.Join(t.Leaves, ", ")}, {"waiting:", t.Order}, {"backing off", t.Rests},

@@ -2,17 +2,18 @@ package failures
 
 import "time"
 
-// leapt is from how much on the clock has leapt.
+// minClockJump is the smallest step that counts as a clock jump.
 const leapt = time.Minute
 
-// clock notices where Options.Now leaps, as it does when a node's clock is put right.
+// clock detects jumps in Options.Now, such as when a node's clock is corrected.
 type clock struct {
-	began  time.Time     // the monotonic clock counts from here
-	steady time.Duration // and showed this
-	now    time.Time     // when the time was this; zero before it was asked for
+	began  time.Time     // origin of the monotonic clock
+	steady time.Duration // monotonic time at the last reading
+	now    time.Time     // wall time at the last reading; zero before the first
 }
 
-// leap takes a reading, and returns by how much the time has leapt since the last one.
+// measureJump records a clock reading and returns how far the wall clock has jumped since the previous one, or
+// 0 if less than minClockJump.
 func (c *clock) leap(now time.Time) time.Duration {
 	steady := time.Since(c.began)
 	by := now.Sub(c.now) - (steady - c.steady)
@@ -23,9 +24,9 @@ func (c *clock) leap(now time.Time) time.Duration {
 	return by
 }
 
-// nowLocked is the time. Where it has leapt, what was noted by the time before moves with it:
-// nothing fails for days because a clock was put right. What other nodes have told by the
-// new time stays.
+// nowLocked returns the current time. After a clock jump it shifts the entries recorded under the old time, so
+// that a correction cannot block a host for days. Entries from other nodes that already use the new time are
+// unchanged.
 func (b *Table) nowLocked() time.Time {
 	now := b.o.Now().Round(0)
 	leap := b.clock.leap(now)
@@ -42,15 +43,15 @@ func (b *Table) nowLocked() time.Time {
 	return now
 }
 
-// Behind is by how much the memory's clock is behind a shard's time: what it tells is moved by
-// that before it is compared with the shard's, which may stand still, or be ahead.
+// Behind returns how far the table's clock is behind a shard's time, which may be stalled or ahead. Shift a
+// Failure by this amount before comparing it with the shard's times.
 func (b *Table) Behind(shard time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return shard.Sub(b.nowLocked())
 }
 
-// By is the failure by another clock, which is ahead by d.
+// By returns f with its non-zero times shifted by d.
 func (f Failure) By(d time.Duration) Failure {
 	for _, t := range []*time.Time{&f.First, &f.Last, &f.Next} {
 		if !t.IsZero() {

@@ -1,9 +1,7 @@
-// Package failures is what the nodes of a cluster know of hosts and addresses that
-// fail: since when, why, and when they are tried again. All mail for a host that
-// is known to be bad waits for it, whatever node delivers it, and the first
-// success of any node ends that.
+// Package failures is the cluster-wide table of failing hosts and recipient addresses: since when they fail,
+// why, and when they are retried. All nodes defer mail for a failing host, until any node succeeds.
 //
-// It is soft state (PROTOCOL 35). Each node tells the others what it has learnt,
-// and asks them for all they know when it starts. Nothing depends on it but when
-// something is tried: what is lost is learnt again, by one failure more.
+// The table is soft state (PROTOCOL 35). Each node broadcasts its updates, and fetches the table from a peer
+// at startup. Only the timing of attempts depends on it: a lost entry costs one more failed attempt. A Table
+// is safe for concurrent use.
 package failures

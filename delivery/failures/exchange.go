@@ -6,42 +6,40 @@ import (
 	"time"
 )
 
-// Options say who is told. Zero means a default only where it is said.
+// Options configure a Table and its exchange with other nodes. Zero values have defaults only where noted.
 type Options struct {
-	// Name is this node's.
+	// Name is this node's name.
 	Name string
-	// Others are the names of the other members; nil: there are none. Tell sends
-	// one of them a batch and gives its answer. They are called from several
-	// goroutines.
+	// Others returns the names of the other members; nil means there are none. Tell sends a batch to one of
+	// them and returns its response. Both are called concurrently.
 	Others func() []string
 	Tell   func(ctx context.Context, member string, b Batch) (Batch, error)
-	// Now is the time, on which all nodes agree; nil means time.Now.
+	// Now returns the cluster-wide time; nil means time.Now.
 	Now func() time.Time
 }
 
-// Batch is what one node tells another at once.
+// Batch is the request and the response of an exchange between nodes.
 type Batch struct {
 	Entries []Entry `json:"entries,omitempty"`
-	// All asks for everything that is known.
+	// All requests the receiver's whole table.
 	All bool `json:"all,omitempty"`
 }
 
 const (
-	// pause is how long news wait for company.
+	// batchDelay is how long updates are collected before a broadcast.
 	pause = 100 * time.Millisecond
-	// mostTold is how many entries go in one batch.
+	// maxBatchEntries limits the entries in one broadcast.
 	mostTold = 1000
-	// mostAnswered is how many are told to one that starts: hosts before
-	// addresses.
+	// maxSyncEntries limits the entries sent to a starting node. Hosts take precedence over addresses.
 	mostAnswered = 10_000
-	// tellTime bounds one call.
+	// rpcTimeout limits one call to another member.
 	tellTime = 2 * time.Second
-	// again is how soon a member is asked once more for what it knows.
+	// syncRetryDelay is the wait after no member has responded to the initial fetch.
 	again = 5 * time.Second
 )
 
-// Run tells the others what is new until ctx ends, after it has asked them for
-// what they know.
+// Run broadcasts updates to the other members until ctx is canceled. It also fetches a peer's table in the
+// background.
 func (b *Table) Run(ctx context.Context) {
 	if b.o.Others == nil {
 		return
@@ -64,7 +62,8 @@ func (b *Table) Run(ctx context.Context) {
 	}
 }
 
-// learn asks the others until one has answered, or there are none.
+// fetchFromPeer merges the table of the first member that responds. It retries until one does, none is left or
+// ctx is canceled.
 func (b *Table) learn(ctx context.Context) {
 	for others := b.o.Others(); len(others) > 0; others = b.o.Others() {
 		for _, member := range others {
@@ -82,8 +81,8 @@ func (b *Table) learn(ctx context.Context) {
 	}
 }
 
-// broadcast sends a batch to everybody at once. Who does not answer does without: it
-// learns what it needs by a failure of its own, or asks when it starts.
+// broadcast sends batch to all other members concurrently and ignores errors. A member that misses it learns
+// from its own failed attempt, or at its next start.
 func (b *Table) broadcast(ctx context.Context, batch Batch) {
 	var calls sync.WaitGroup
 	for _, member := range b.o.Others() {
@@ -96,7 +95,7 @@ func (b *Table) broadcast(ctx context.Context, batch Batch) {
 	calls.Wait()
 }
 
-// unsaid are news that nobody was told yet.
+// nextBatch dequeues up to maxBatchEntries updates that have not been broadcast yet.
 func (b *Table) unsaid() Batch {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -113,14 +112,15 @@ func (b *Table) unsaid() Batch {
 	return batch
 }
 
-// Hear takes what another node tells, and answers what it asks.
+// Hear handles a batch from another node. It merges the entries and, if batch.All is set, returns this node's
+// table.
 func (b *Table) Hear(_ context.Context, batch Batch) (Batch, error) {
 	b.take(batch.Entries)
 	var answer Batch
 	if batch.All {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		for _, hosts := range []bool{true, false} { // hosts matter more
+		for _, hosts := range []bool{true, false} { // hosts first
 			for key, e := range b.entries {
 				if _, host := key.HostName(); host == hosts && len(answer.Entries) < mostAnswered {
 					answer.Entries = append(answer.Entries, e)
@@ -131,7 +131,8 @@ func (b *Table) Hear(_ context.Context, batch Batch) (Batch, error) {
 	return answer, nil
 }
 
-// take takes over what is newer than what is known here.
+// merge adopts the entries that are newer than the local ones, and calls the OnRetry and OnBack callbacks as
+// needed.
 func (b *Table) take(entries []Entry) {
 	var good []Entry
 	hosts := map[string]bool{}
@@ -164,7 +165,7 @@ func (b *Table) take(entries []Entry) {
 	}
 }
 
-// sleep is false where ctx has ended.
+// sleep waits for d, and returns false if ctx is canceled first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -6,7 +6,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Hosts are the keys of a site's hosts.
+// Hosts returns the key of each host.
 func Hosts(hosts []route.Host) []Key {
 	keys := make([]Key, 0, len(hosts))
 	for _, h := range hosts {
@@ -15,8 +15,8 @@ func Hosts(hosts []route.Host) []Key {
 	return keys
 }
 
-// Recipient is the key of a message's recipient, with the sender where the rules tell
-// them apart.
+// Recipient returns the key of recipient n of m. It includes the sender unless the retry options set
+// AnySender.
 func Recipient(r *retry.Rules, m *state.Message, n uint32) Key {
 	sender := ""
 	if !r.Options().AnySender {

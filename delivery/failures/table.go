@@ -12,78 +12,76 @@ import (
 	"quorumta/queue/event"
 )
 
-// Key names what fails.
+// Key identifies a host or a recipient address in the Table.
 type Key string
 
-// Host is the key of a host's address, "192.0.2.1:25" or "[2001:db8::1]:25".
+// Host returns the key for one address of a host, such as "192.0.2.1:25" or "[2001:db8::1]:25".
 func Host(name, address string) Key { return Key("host " + strings.ToLower(name) + " " + address) }
 
-// Name is the key of a host whatever its address is: it may come back at another one.
+// Name returns the key for a host regardless of its address, since it may recover at a different one.
 func Name(host string) Key { return Host(host, "") }
 
-// named reports whether the key is one of Name.
+// isNameOnly reports whether k was made by Name.
 func (k Key) named() bool {
 	return strings.HasPrefix(string(k), "host ") && strings.HasSuffix(string(k), " ")
 }
 
-// Address is the key of a recipient, or of one with a sender.
+// Address returns the key for a recipient, combined with a sender unless that is empty.
 func Address(rcpt, sender string) Key { return Key("rcpt " + rcpt + " " + sender) }
 
-// HostName is the host's name in the key of one.
+// HostName returns the host name in k. ok is false if k is not a host key.
 func (k Key) HostName() (name string, ok bool) {
 	rest, ok := strings.CutPrefix(string(k), "host ")
 	name, _, _ = strings.Cut(rest, " ")
 	return name, ok
 }
 
-// Failure is what is known of something that fails.
+// Failure describes the ongoing failure of a host or recipient address.
 type Failure struct {
-	// First and Last are its first failure since it last worked, and its newest.
+	// First is the first failure since the last success, and Last the most recent.
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
-	// Next is when it may be tried again by the retry rules; zero where none has
-	// been asked.
+	// Next is when the retry rules allow the next attempt, or zero if they have not been applied.
 	Next time.Time `json:"next"`
-	// Past says that the rule's last cut-off has passed: what is for it fails,
-	// but for a probe now and then.
+	// Past is set once the rule's last cutoff has passed. Mail then fails permanently, except for occasional
+	// probes.
 	Past  bool            `json:"past,omitempty"`
 	Kind  event.ErrorKind `json:"kind"`
 	Reply mail.Reply      `json:"reply"`
-	// Node is who told.
+	// Node is the node that reported the failure.
 	Node string `json:"node,omitempty"`
 }
 
-// Entry is what one node tells another.
+// Entry is a record of the Table, as exchanged between nodes.
 type Entry struct {
 	Key Key `json:"key"`
 	Failure
-	// Gone says that it worked, at Last.
+	// Gone marks a tombstone: an attempt succeeded at time Last.
 	Gone bool `json:"gone,omitempty"`
-	// With are other keys that are good again with it: the hosts of its site.
+	// With lists the keys that recover together with this one: the hosts of its destination.
 	With []Key `json:"with,omitempty"`
-	// Retry says that somebody wants it tried at once.
+	// Retry is set if an operator requested an immediate retry.
 	Retry bool `json:"retry,omitempty"`
 }
 
 const (
-	// mostEntries bounds the memory.
+	// maxEntries limits the size of the table.
 	mostEntries = 50_000
-	// maxText is how much is kept of a reply.
+	// maxText limits the stored text of a reply, in bytes.
 	maxText = 200
-	// mourning is how long it is remembered that something works again, so that
-	// older news of its failure do not bring that back.
+	// tombstoneTTL is how long a success is kept at least, so that a late update cannot bring back the
+	// failure.
 	mourning = 5 * time.Minute
 )
 
-// Table is the memory of one node; safe for concurrent use.
+// Table is one node's copy of the failure table. It is safe for concurrent use.
 type Table struct {
 	o Options
 
 	mu      sync.Mutex
 	clock   clock
 	entries map[Key]Entry
-	// news are keys that the others are to be told of; stirred has a value when
-	// there are some.
+	// dirty holds the keys awaiting broadcast, and wake signals Run that there are some.
 	news    map[Key]bool
 	stirred chan struct{}
 	expiry  time.Duration
@@ -91,7 +89,7 @@ type Table struct {
 	retry   func(hosts map[string]bool)
 }
 
-// New makes an empty memory.
+// New returns an empty Table.
 func New(o Options) *Table {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -102,31 +100,30 @@ func New(o Options) *Table {
 	}
 }
 
-// Expire sets after what time without news something is forgotten; 7 days.
+// Expire sets how long an entry lasts without an update. The default is 7 days.
 func (b *Table) Expire(after time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.expiry = after
 }
 
-// OnBack sets what is called when something works again, here or at another node:
-// with its key, and those that are good with it. It returns at once.
+// OnBack sets the function called when a failing key recovers on any node. f receives the keys that recover
+// together, and must not block.
 func (b *Table) OnBack(f func(keys []Key)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.back = f
 }
 
-// OnRetry sets what is called when an operator at another node wants hosts tried at once, with
-// their names. It returns at once.
+// OnRetry sets the function called when an operator requests an immediate retry of hosts on another node. f
+// must not block.
 func (b *Table) OnRetry(f func(hosts map[string]bool)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.retry = f
 }
 
-// Retry has hosts tried at once that are known to fail, by their names in lower case: here and at all
-// nodes.
+// Retry makes failing hosts due immediately on all nodes. The host names must be lowercase.
 func (b *Table) Retry(hosts map[string]bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -140,7 +137,7 @@ func (b *Table) Retry(hosts map[string]bool) {
 	}
 }
 
-// Failed notes a failure.
+// Failed records a failure of key and queues it for broadcast.
 func (b *Table) Failed(key Key, kind event.ErrorKind, reply mail.Reply) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -156,8 +153,8 @@ func (b *Table) Failed(key Key, kind event.ErrorKind, reply mail.Reply) {
 	b.setLocked(e, true)
 }
 
-// Learn notes that a host fails since a time, whatever its address is, as mail on record says that waits
-// for it. What is known already stays.
+// Learn records that a host has been failing since the given time, as derived from queued mail. It does not
+// replace an existing entry and is not broadcast.
 func (b *Table) Learn(host string, since time.Time, kind event.ErrorKind, reply mail.Reply) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -167,8 +164,7 @@ func (b *Table) Learn(host string, since time.Time, kind event.ErrorKind, reply 
 	}
 }
 
-// Wait notes what the retry rules say of things that fail: when they are due,
-// and whether their last cut-off has passed.
+// Wait sets the next retry time, and whether the last cutoff has passed, for those keys that are failing.
 func (b *Table) Wait(keys []Key, next time.Time, past bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -181,9 +177,8 @@ func (b *Table) Wait(keys []Key, next time.Time, past bool) {
 	}
 }
 
-// Worked notes that something works; with are the keys that are good with it,
-// itself among them. It costs little where nothing is known against it, and reports false
-// then.
+// Worked records a success and reports whether key was failing. with lists the keys that recover together,
+// including key itself. The call is cheap if key was not failing.
 func (b *Table) Worked(key Key, with []Key) (failed bool) {
 	b.mu.Lock()
 	now := b.nowLocked()
@@ -199,7 +194,7 @@ func (b *Table) Worked(key Key, with []Key) (failed bool) {
 	return known
 }
 
-// Get is what is known against something.
+// Get returns the failure recorded for key, and whether key is failing.
 func (b *Table) Get(key Key) (Failure, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -207,8 +202,8 @@ func (b *Table) Get(key Key) (Failure, bool) {
 	return e.Failure, ok
 }
 
-// Together is what is known against things of which each would do: it fails when
-// all of them do, since the last of them began to, until the first is due.
+// Together combines the failures of interchangeable keys, such as the hosts of a destination. ok is true only
+// if all are failing. The result has the latest First and the earliest Next.
 func (b *Table) Together(keys []Key) (f Failure, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -233,13 +228,13 @@ func (b *Table) Together(keys []Key) (f Failure, ok bool) {
 	return f, len(keys) > 0
 }
 
-// Named is what is known against a host by its name: of its addresses and ports, that whose last
-// failure had the same reply, or else that which failed last.
+// Named returns the failure of a host by name, and the host name with its address. Among the host's addresses
+// it prefers those whose last reply matches reply, and then the most recent failure.
 func (b *Table) Named(host string, reply mail.Reply) (f Failure, address string, ok bool) {
 	prefix := "host " + strings.ToLower(host) + " "
 	rank := func(e Entry) int {
 		switch {
-		case e.Key.named(): // it says nothing of an address
+		case e.Key.named(): // has no address
 			return 1
 		case e.Reply.Text != reply.Text[:min(len(reply.Text), maxText)]:
 			return 2
@@ -261,7 +256,7 @@ func (b *Table) Named(host string, reply mail.Reply) (f Failure, address string,
 	return best.Failure, strings.TrimSpace(strings.TrimPrefix(string(best.Key), "host ")), ok
 }
 
-// Len counts what is known to fail.
+// Len returns the number of failing host addresses and recipients, including expired entries not yet evicted.
 func (b *Table) Len() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -274,12 +269,13 @@ func (b *Table) Len() int {
 	return n
 }
 
-// getLocked is an entry that speaks of a failure and is not too old.
+// getLocked returns the entry for key, and whether it is an unexpired failure.
 func (b *Table) getLocked(key Key, now time.Time) (Entry, bool) {
 	e, ok := b.entries[key]
 	return e, ok && !e.Gone && now.Sub(e.Last) < b.expiry
 }
 
+// setLocked stores e, evicting entries if the table is full, and optionally queues it for broadcast.
 func (b *Table) setLocked(e Entry, tell bool) {
 	if _, known := b.entries[e.Key]; !known && len(b.entries) >= mostEntries {
 		b.forgetLocked()
@@ -291,12 +287,12 @@ func (b *Table) setLocked(e Entry, tell bool) {
 	b.news[e.Key] = true
 	select {
 	case b.stirred <- struct{}{}:
-	default: // somebody looks already
+	default: // already signaled
 	}
 }
 
-// forgetLocked drops what has passed, and where that is not enough the oldest
-// half.
+// evictLocked deletes expired entries and old tombstones. If the table is still three quarters full, it also
+// deletes the older half.
 func (b *Table) forgetLocked() {
 	now := b.nowLocked()
 	maps.DeleteFunc(b.entries, func(_ Key, e Entry) bool {

@@ -1,10 +1,9 @@
-// Package limit says what a site may be given: connections, messages and
-// recipients, for this node and for the whole cluster. A Rule is the operator's;
-// a Pace is how this node keeps its part of the rates.
+// Package limit defines per-destination limits on connections, messages and recipients, for one node and for
+// the cluster. A Rule holds the configured limits, and a Pace enforces this node's share of the rates.
 //
-// A rate of so many in a period is kept in every stretch of that length, and not
-// only in the mean: three in a hundred may come at once, the rest evenly. So the
-// nodes' parts may change hands at any time, and together stay below the whole.
+// A rate applies to every window of its period, not only on average: about 3% may be sent as a burst, and the
+// rest is spread evenly. Shares can therefore move between nodes at any time without the total exceeding the
+// limit.
 package limit
 
 import (
@@ -13,22 +12,22 @@ import (
 	"time"
 )
 
-// Rule is what the operator allows the sites that it is about. Zero: no limit.
+// Rule holds the configured limits for matching destinations. Zero means no limit.
 type Rule struct {
 	Name string
-	// Connections are those of all nodes together, PerNode those of each.
+	// Connections is the cluster-wide limit, and PerNode the limit on each node.
 	Connections, PerNode int
-	// The rates are those of all nodes together.
+	// The rates are cluster-wide.
 	MessagesPerMinute, MessagesPerHour, RecipientsPerMinute int
-	// MessagesPerConnection and RecipientsPerMessage are the most of each.
+	// MessagesPerConnection and RecipientsPerMessage limit each connection and each transaction.
 	MessagesPerConnection, RecipientsPerMessage int
-	// Patterns say what follows from servers' answers.
+	// Patterns configure adaptive throttling based on server replies.
 	Patterns []Pattern
 }
 
-// Eased is the rule for a site of which it was learnt that it takes no more than
-// so many connections, or only a part of what it is allowed; 0: nothing was.
-// usual is how many connections a node opens to a site without a rule.
+// Eased returns a copy of r with adaptive throttling applied: limits are multiplied by factor if it is between
+// 0 and 1, and Connections is capped at connections unless that is 0. usual is the default connection limit,
+// which is scaled if r has no cluster-wide limit.
 func (r Rule) Eased(connections int, factor float64, usual int) *Rule {
 	if factor > 0 && factor < 1 {
 		part := func(n int) int {
@@ -50,7 +49,7 @@ func (r Rule) Eased(connections int, factor float64, usual int) *Rule {
 	return &r
 }
 
-// Words are the limits that the rule sets, as "10 connections".
+// Words returns a phrase for each limit that r sets, such as "10 connections".
 func (r *Rule) Words() (words []string) {
 	for _, x := range []struct {
 		n    int
@@ -67,52 +66,49 @@ func (r *Rule) Words() (words []string) {
 	return words
 }
 
-// Shared reports whether the nodes have to share something.
+// Shared reports whether r has a cluster-wide limit that the nodes must share.
 func (r *Rule) Shared() bool { return r.Connections > 0 || r.Rated() }
 
-// Rated reports whether there is a rate.
+// Rated reports whether r sets a rate limit.
 func (r *Rule) Rated() bool {
 	return r.MessagesPerMinute > 0 || r.MessagesPerHour > 0 || r.RecipientsPerMinute > 0
 }
 
-// Place is a site as rules see it.
+// Place describes a destination for matching against rules.
 type Place struct {
-	// Key names the site; Hosts are its hosts' names.
+	// Key is the destination key, and Hosts are its host names.
 	Key   string
 	Hosts []string
-	// Router and Domain are those of the mail that first went there.
+	// Router and Domain come from the first message routed to the destination.
 	Router, Domain string
-	// Address is what the mail leaves from; "" where the system chooses.
+	// Address is the source address, or "" if the system chooses.
 	Address string
 }
 
-// Rules finds the rule for a place, and that for the address that mail leaves
-// from there; nil: there is none.
+// Rules returns the rule for a destination and the rule for its source address. Either may be nil.
 type Rules func(Place) (site, address *Rule)
 
-// Part is this node's part of the rates: a share of the whole, which is divided
-// among so many nodes at most.
+// Part is this node's share of the cluster-wide rates: the fraction Share, with at most Nodes nodes sharing.
 type Part struct {
 	Share float64
 	Nodes int
 }
 
-// Pace keeps the rates of one site; safe for concurrent use.
+// Pace enforces the rate limits of one destination. It is safe for concurrent use.
 type Pace struct {
 	mu                         sync.Mutex
 	minute, hour, perRecipient bucket
 }
 
-// bucket is a part of a rate: tokens, of which each message takes one, or one
-// for each recipient. What was promised for later is taken already.
+// bucket is a token bucket. A message takes one token, or one per recipient. Reservations are deducted
+// immediately, so tokens may be negative.
 type bucket struct {
 	tokens        float64
 	filled, taken time.Time
 }
 
-// Take takes the right to a message of so many recipients. It says how long the
-// message has to wait for it; where that is longer than patience it takes
-// nothing, and says no.
+// Take reserves capacity for a message with the given number of recipients, and returns how long it must wait.
+// It reserves nothing and returns false if the wait would exceed maxWait or the node has no share.
 func (p *Pace) Take(r *Rule, part Part, recipients int, now time.Time, patience time.Duration) (time.Duration, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,7 +130,7 @@ func (p *Pace) Take(r *Rule, part Part, recipients int, now time.Time, patience 
 	return wait, true
 }
 
-// Return gives back what Take gave for a message that was not sent.
+// Return releases the capacity that Take reserved for a message that was not sent.
 func (p *Pace) Return(r *Rule, recipients int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -143,8 +139,8 @@ func (p *Pace) Return(r *Rule, recipients int) {
 	}
 }
 
-// Wait is how long a message to one recipient would have to wait now; ok is false
-// where the node has no part of the rates.
+// Wait returns how long a message with one recipient would have to wait. ok is false if the node has no share
+// of the rates.
 func (p *Pace) Wait(r *Rule, part Part, now time.Time) (wait time.Duration, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -158,21 +154,22 @@ func (p *Pace) Wait(r *Rule, part Part, now time.Time) (wait time.Duration, ok b
 	return wait, true
 }
 
-// Ready reports whether a message could go within the time.
+// Ready reports whether a message with one recipient could be sent within the given time.
 func (p *Pace) Ready(r *Rule, part Part, now time.Time, within time.Duration) bool {
 	wait, ok := p.Wait(r, part, now)
 	return ok && wait <= within
 }
 
-// rate is a limit with its bucket.
+// rate is one rate limit with its token bucket.
 type rate struct {
 	bucket *bucket
 	whole  int
 	period time.Duration
-	// each: every recipient counts.
+	// perRecipient is set if the limit counts recipients instead of messages.
 	each bool
 }
 
+// ratesLocked returns the rate limits that r sets, each with its bucket.
 func (p *Pace) ratesLocked(r *Rule) []rate {
 	all := [3]rate{
 		{&p.minute, r.MessagesPerMinute, time.Minute, false},
@@ -188,25 +185,26 @@ func (p *Pace) ratesLocked(r *Rule) []rate {
 	return some
 }
 
-// burst is the part of a rate, of all nodes together, that may come at once.
+// burst returns the cluster-wide burst size: 3% of the limit or one per node, but at most half the limit.
 func (x rate) burst(nodes int) float64 {
 	whole := float64(x.whole)
 	return min(max(whole*0.03, float64(nodes)), whole/2)
 }
 
-// own is how much of that each node may have saved, whatever its share is: the message
-// that it was about to earn when its share went to others.
+// reservedTokens returns how much of the burst each node may keep regardless of its share. This preserves the
+// message that a node had almost earned when its share moved to another node.
 func (x rate) own(nodes int) float64 { return min(1, x.burst(nodes)/float64(nodes)) }
 
-// wait is how long the bucket has to be filled for one more message.
+// wait refills the bucket and returns the time until it has enough tokens for a message. It returns false if
+// the node has no share.
 func (x rate) wait(part Part, recipients int, now time.Time) (time.Duration, bool) {
 	b, own := x.bucket, x.own(part.Nodes)
-	// Who has used nothing for a period has saved that, also without a part; but one
-	// message may have taken what many periods give to recipients.
+	// A node that was idle for a whole period regains its reserve, even without a share. The exception is a
+	// recipient debt, since one message may have used the tokens of many periods.
 	if now.Sub(b.taken) >= x.period && (b.tokens >= 0 || !x.each) {
 		b.tokens = max(b.tokens, own)
 	}
-	if part.Share <= 0 { // what was saved beyond that belongs to others now
+	if part.Share <= 0 { // tokens beyond the reserve now belong to other nodes
 		b.tokens, b.filled = min(b.tokens, own), now
 		return 0, false
 	}
@@ -220,7 +218,7 @@ func (x rate) wait(part Part, recipients int, now time.Time) (time.Duration, boo
 	}
 	b.filled = now
 	need := 1.0
-	if x.each { // more than can ever be there goes when it is full
+	if x.each { // a message that exceeds the bucket's capacity is sent when the bucket is full
 		need = min(float64(recipients), most)
 	}
 	if b.tokens >= need {
@@ -229,12 +227,11 @@ func (x rate) wait(part Part, recipients int, now time.Time) (time.Duration, boo
 	return time.Duration((need - b.tokens) / perSecond * float64(time.Second)), true
 }
 
-// take takes the right to one message of so many recipients; less than none give
-// it back.
+// take deducts the tokens for one message with the given number of recipients. A negative number refunds them.
 func (x rate) take(recipients int) {
 	b := x.bucket
 	if recipients > 0 {
-		b.taken = b.filled // when it was asked
+		b.taken = b.filled // the time of the preceding call to wait
 	}
 	switch {
 	case x.each:

@@ -7,23 +7,21 @@ import (
 	"quorumta/mail"
 )
 
-// Pattern says what follows from a server's answer: one of Suspend, Connections,
-// Factor and Pool, for a time.
+// Pattern is an adaptive throttling rule. A matching reply applies one of Suspend, Connections, Factor and
+// Pool for the duration For.
 type Pattern struct {
-	// Match is tried on the reply as one line: code, enhanced code, text.
+	// Match is applied to the reply as one line: code, enhanced code and text.
 	Match *regexp.Regexp
 	For   time.Duration
-	// Suspend has all mail of the site wait; Connections is the most that it
-	// gets; Factor, below 1, is what rates and connections are multiplied with; Pool
-	// is what mail for the site's hosts leaves from instead.
+	// Suspend pauses all mail to the destination. Connections caps its connections. Factor, below 1, scales
+	// its rates and connections. Pool switches its hosts to another source address pool.
 	Suspend     bool
 	Connections int
 	Factor      float64
 	Pool        string
 }
 
-// Heard is the first pattern that a reply matches; nil: none does. A positive
-// reply matches none.
+// Heard returns the first pattern that matches a 4xx or 5xx reply, or nil.
 func Heard(patterns []Pattern, r mail.Reply) *Pattern {
 	if r.Code < 400 {
 		return nil
@@ -37,14 +35,13 @@ func Heard(patterns []Pattern, r mail.Reply) *Pattern {
 	return nil
 }
 
-// Learnt is what was learnt of a site from such answers: the most connections that
-// it takes, and the part of what it is allowed; of a place, the pool that its mail
-// leaves from, and the addresses that it avoids. 0 and "": nothing of that.
+// Learnt is the adaptive throttling state of a destination: a connection cap, a factor for its limits, a
+// replacement pool and the source addresses to avoid. Zero values have no effect.
 type Learnt struct {
 	Connections int
 	Factor      float64
 	Pool        string
 	Avoid       []string
-	// Scale is what the limits of a provider's site are multiplied with.
+	// Scale multiplies the limits of a provider profile.
 	Scale float64
 }

@@ -1,10 +1,8 @@
-// Package loopguard knows where this relay itself takes mail: at its own listeners
-// and at those of the other members. Mail that is sent there comes back, fifty
-// times, until the count of its Received fields ends it; so nothing is.
+// Package loopguard detects next hops that are listeners of this cluster, so that mail is not sent to them.
+// Such mail would loop until the limit on Received headers stops it.
 //
-// A listener is known by the addresses and the port that it answers at. Each
-// node tells the others of its own, and keeps what it heard last of a member
-// that does not answer.
+// A listener is identified by its IP addresses and port. Each node polls the other members for their
+// listeners, and keeps the last response of a member that is unreachable. A Guard is safe for concurrent use.
 package loopguard
 
 import (
@@ -21,52 +19,48 @@ import (
 )
 
 const (
-	// interval is how often addresses are looked up again, here and at the
-	// other members.
+	// refreshInterval is how often the listeners of all members are polled.
 	interval = 30 * time.Second
-	// first is how soon members are asked again that have never answered; it
-	// doubles up to interval.
+	// initialRetryDelay is the wait before polling again while a member has never responded. It doubles up to
+	// refreshInterval.
 	first = time.Second
-	// askTime bounds one question to a member.
+	// rpcTimeout limits one query to a member.
 	askTime = 2 * time.Second
-	// mostPlaces bounds what one member may claim as its own.
+	// maxListenerAddrs limits how many addresses a member may report.
 	mostPlaces = 1000
 )
 
-// Options say who is asked. Zero means a default only where it is said.
+// Options configure a Guard. Zero values have defaults only where noted.
 type Options struct {
-	// Name is this node's.
+	// Name is this node's name.
 	Name string
-	// Listeners are the addresses that this node's listeners are bound to.
+	// Listeners returns the addresses that this node's listeners are bound to.
 	Listeners func() []net.Addr
-	// Interfaces are the machine's addresses; nil asks the system.
+	// Interfaces returns the machine's IP addresses; nil queries the system.
 	Interfaces func() ([]netip.Addr, error)
-	// Local reports whether the machine takes connections to an address, of its
-	// interfaces or not: a route can lead a whole network to it. Nil asks the
-	// system.
+	// Local reports whether the machine accepts connections to an address, even one that is on no interface: a
+	// route can make a whole network local. Nil queries the system.
 	Local func(netip.Addr) bool
-	// Members are the names of the members, and the addresses of their ports
-	// for each other.
+	// Members maps member names to their cluster addresses.
 	Members func() map[string]string
-	// Ask asks another member for its Here; called from one goroutine at a
-	// time.
+	// Ask returns the result of Here on another member. It is not called concurrently.
 	Ask func(ctx context.Context, member string) ([]netip.AddrPort, error)
 }
 
-// Guard are where the relay listens; safe for concurrent use.
+// Guard tracks the listener addresses of all members. It is safe for concurrent use.
 type Guard struct {
 	o Options
 
 	mu sync.Mutex
-	// by is whose place it is.
+	// owners maps each listener address to its member.
 	by map[netip.AddrPort]string
-	// open are the ports of this node's listeners on all addresses.
+	// wildcardPorts are the ports on which this node listens on all addresses.
 	open map[uint16]bool
-	// heard is what each member said last.
+	// reported holds each member's last response.
 	heard map[string][]netip.AddrPort
 }
 
-// New makes the places of a relay, of which nothing is known until Run.
+// New returns a Guard, which knows no listeners until Run is called.
 func New(o Options) *Guard {
 	if o.Interfaces == nil {
 		o.Interfaces = interfaces
@@ -77,9 +71,9 @@ func New(o Options) *Guard {
 	return &Guard{o: o, heard: map[string][]netip.AddrPort{}}
 }
 
-// Whose is the member that listens there; ok is false where none of us does.
-// An address counts that leads to a listener in any way: as IPv4 in IPv6, by a
-// gateway that translates, or as the unspecified one, which is this machine.
+// Whose returns the member that listens at a, and whether there is one. It recognizes equivalent forms of an
+// address: IPv4 mapped into IPv6, addresses of a translating gateway, and the unspecified address, which means
+// this machine.
 func (p *Guard) Whose(a netip.AddrPort) (member string, ok bool) {
 	for _, addr := range dns.Reached(a.Addr()) {
 		if member, ok = p.whose(netip.AddrPortFrom(addr, a.Port())); ok {
@@ -89,6 +83,7 @@ func (p *Guard) Whose(a netip.AddrPort) (member string, ok bool) {
 	return "", false
 }
 
+// lookupOwner returns the member that listens at a, without considering translated addresses.
 func (p *Guard) whose(a netip.AddrPort) (member string, ok bool) {
 	p.mu.Lock()
 	member, ok = p.by[a]
@@ -103,10 +98,10 @@ func (p *Guard) whose(a netip.AddrPort) (member string, ok bool) {
 	return member, ok
 }
 
-// anyLoopback stands for the whole network of the machine itself.
+// anyLoopback returns the address that represents all of 127.0.0.0/8 in listener lists.
 func anyLoopback() netip.Addr { return netip.AddrFrom4([4]byte{127, 0, 0, 0}) }
 
-// Here is where this node listens, each address that reaches its listeners.
+// Here returns every address and port at which this node's listeners can be reached.
 func (p *Guard) Here() ([]netip.AddrPort, error) {
 	var all []netip.AddrPort
 	for _, l := range p.o.Listeners() {
@@ -130,7 +125,7 @@ func (p *Guard) Here() ([]netip.AddrPort, error) {
 	return all, nil
 }
 
-// Run keeps the places known until ctx ends.
+// Run refreshes the listener addresses periodically until ctx is canceled.
 func (p *Guard) Run(ctx context.Context) {
 	again := first
 	for {
@@ -148,7 +143,8 @@ func (p *Guard) Run(ctx context.Context) {
 	}
 }
 
-// look asks everybody once; false while a member has never answered.
+// refresh polls every member once and updates the Guard. It returns false if the listeners of some member are
+// still unknown.
 func (p *Guard) look(ctx context.Context) (all bool) {
 	all = true
 	members := p.o.Members()
@@ -182,8 +178,8 @@ func (p *Guard) look(ctx context.Context) (all bool) {
 	return all
 }
 
-// listenersOf is where a member listens, as seen from here: another machine's loopback
-// is not ours.
+// listenersOf returns the listener addresses of a member. It omits loopback addresses if the member is on
+// another machine.
 func (p *Guard) listenersOf(ctx context.Context, name, address string) ([]netip.AddrPort, error) {
 	if name == p.o.Name {
 		return p.Here()
@@ -201,7 +197,7 @@ func (p *Guard) listenersOf(ctx context.Context, name, address string) ([]netip.
 	return slices.DeleteFunc(places, func(a netip.AddrPort) bool { return a.Addr().IsLoopback() }), nil
 }
 
-// interfaces are the machine's addresses.
+// interfaces returns the IP addresses of the machine's network interfaces.
 func interfaces() ([]netip.Addr, error) {
 	list, err := net.InterfaceAddrs()
 	if err != nil {
@@ -218,8 +214,8 @@ func interfaces() ([]netip.Addr, error) {
 	return addrs, nil
 }
 
-// local asks the system by trying to take the address: only one of its own can
-// be had, unless it is told to give out any (ip_nonlocal_bind).
+// isLocalAddr reports whether addr belongs to this machine, by trying to bind to it. It returns false if the
+// system allows binding to any address (ip_nonlocal_bind).
 func local(addr netip.Addr) bool {
 	strange := netip.AddrFrom4([4]byte{240, 0, 0, 1}) // reserved, RFC 1112, section 4
 	if addr.Is6() {
@@ -228,6 +224,7 @@ func local(addr netip.Addr) bool {
 	return bindable(addr) && !bindable(strange)
 }
 
+// bindable reports whether a UDP socket can be bound to addr.
 func bindable(addr netip.Addr) bool {
 	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 0)))
 	if err != nil {

@@ -11,21 +11,21 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// Failing is a site that cannot be reached, for how long, and how many jobs wait
+// Failing describes an unreachable destination: how long it has been failing, and how many jobs are waiting
 // for it.
 type Failing struct {
 	Site string
-	// Named: a router names its hosts, so that they are likely to be ours.
+	// Named is set if a router lists the hosts explicitly, which suggests that they are the operator's own.
 	Named   bool
 	Since   time.Duration
 	Waiting int
 }
 
-// mostFailing is how many sites are named: there may be as many as domains.
+// maxFailing limits the destinations reported, since there can be one per domain.
 const mostFailing = 10
 
-// ObserveFailing names the sites that fail whenever metrics are read: those for which
-// most waits, and of these the ones that have failed for longest.
+// ObserveFailing registers gauges for the worst failing destinations, ranked by waiting jobs and then by
+// duration. failing is called whenever metrics are collected.
 func ObserveFailing(m metric.Meter, failing func() []Failing) error {
 	since, err1 := m.Float64ObservableGauge("quorumta_delivery_site_failing", metric.WithUnit("s"),
 		metric.WithDescription("How long a site has been failing, for the ten worst sites known to this node; by site, named"))

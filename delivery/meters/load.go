@@ -6,18 +6,18 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// Load is what there is now.
+// Load is a snapshot of the node's delivery activity.
 type Load struct {
-	// Jobs are those in the window; Waiting have no connection.
+	// Jobs counts the jobs in the active queue, and Waiting those without a connection.
 	Jobs, Waiting int
-	// Connections are open or being opened; Suspended sites rest.
+	// Connections counts connections that are open or being opened, and Suspended the destinations in backoff.
 	Connections, Suspended int
-	// Paused are shards that this node leads and may not deliver for; Failures are
-	// hosts and addresses that are known to fail.
+	// Paused counts the shards that this node leads but may not deliver for. Failures counts the hosts and
+	// addresses known to be failing.
 	Paused, Failures int
 }
 
-// Observe reports the load whenever metrics are read.
+// Observe registers a gauge for each field of Load. load is called whenever metrics are collected.
 func Observe(m metric.Meter, load func() Load) error {
 	gauges := []struct {
 		name, text string

@@ -1,4 +1,4 @@
-// Package meters has the metrics of delivery.
+// Package meters defines the delivery metrics. Meters is safe for concurrent use.
 package meters
 
 import (
@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/policy/providers"
 )
 
-// Meters are the instruments of delivery; safe for concurrent use.
+// Meters holds the delivery counters and histograms. It is safe for concurrent use.
 type Meters struct {
 	Recipients  metric.Int64Counter
 	Doubts      metric.Int64Counter
@@ -26,20 +26,21 @@ type Meters struct {
 
 	JournalRefused metric.Int64Counter
 
-	// outcomes are the words for what becomes of a recipient.
+	// outcomes lists the values of the outcome label.
 	outcomes []string
 
 	mu sync.Mutex
-	// settled are the attributes of recipients.
+	// settled caches the attribute sets of the Recipients counter.
 	settled map[By]metric.MeasurementOption
 }
 
-// By is what recipients are counted by.
+// By holds the labels of the Recipients counter.
 type By struct{ Outcome, Transport string }
 
-// Settled counts a recipient.
+// Settled counts the outcome of a delivery attempt for one recipient.
 func (x *Meters) Settled(ctx context.Context, by By) { x.count(ctx, 1, by) }
 
+// addRecipients adds n to the Recipients counter with the given labels.
 func (x *Meters) count(ctx context.Context, n int64, by By) {
 	x.mu.Lock()
 	o := x.settled[by]
@@ -52,7 +53,7 @@ func (x *Meters) count(ctx context.Context, n int64, by By) {
 	x.Recipients.Add(ctx, n, o)
 }
 
-// New makes the instruments. outcomes are the words for what becomes of a recipient.
+// New creates the delivery metrics. outcomes lists the values of the outcome label.
 func New(m metric.Meter, outcomes []string) (*Meters, error) {
 	x := Meters{outcomes: outcomes, settled: map[By]metric.MeasurementOption{}}
 	var errs [8]error
@@ -83,14 +84,13 @@ func New(m metric.Meter, outcomes []string) (*Meters, error) {
 	return &x, err
 }
 
-// delays are the buckets of the delay in seconds: from what is at once to what has
-// been tried for days.
+// delayBuckets are the boundaries of the Delay histogram, in seconds, from 50 ms to 7 days.
 var delays = []float64{
 	.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 900, 1800, 3600, 2 * 3600, 4 * 3600, 8 * 3600, 24 * 3600, 2 * 24 * 3600, 4 * 24 * 3600, 7 * 24 * 3600,
 }
 
-// begin puts counters on the page before they count: an alarm on the increase of one
-// that appears with its first event would miss that.
+// initCounters exports counters with the value 0. An alert on the increase of a counter would otherwise miss
+// its first event.
 func (x *Meters) begin() {
 	ctx := context.Background()
 	x.Doubts.Add(ctx, 0)
@@ -102,7 +102,7 @@ func (x *Meters) begin() {
 	x.Expect("", "smtp")
 }
 
-// Expect puts the counters of recipients on the page for transports that there are.
+// Expect exports the Recipients counter with the value 0 for every outcome of the given transports.
 func (x *Meters) Expect(transports ...string) {
 	for _, transport := range transports {
 		for _, word := range x.outcomes {
@@ -111,20 +111,21 @@ func (x *Meters) Expect(transports ...string) {
 	}
 }
 
-// Refused counts a recipient by what the table of known sites makes of the host and its reply.
+// Refused counts a deferred or rejected recipient, by provider profile and by the profile's classification of
+// the reply.
 func (x *Meters) Refused(provider string, means providers.Meaning) {
 	x.Refusals.Add(context.Background(), 1, metric.WithAttributes(
 		attribute.String("provider", cmp.Or(provider, providers.Others)), attribute.String("means", cmp.Or(string(means), "unknown"))))
 }
 
-// Signed counts signatures.
+// Signed counts n DKIM signatures.
 func (x *Meters) Signed(n int) {
 	if n > 0 {
 		x.Signatures.Add(context.Background(), int64(n))
 	}
 }
 
-// Connected counts a connection that was made, or was not.
+// Connected counts a successful or failed connection attempt.
 func (x *Meters) Connected(ok bool) {
 	x.Connections.Add(context.Background(), 1, metric.WithAttributes(attribute.Bool("ok", ok)))
 }

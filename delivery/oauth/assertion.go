@@ -22,18 +22,18 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// An assertion is valid from before it is made until after it, for the server's clock may be
-// a minute off. Microsoft allows ten minutes in all, Google an hour.
+// An assertion's validity starts before it is created, to allow for clock skew. Microsoft accepts a total of
+// ten minutes, and Google an hour.
 const (
 	validBefore = 2 * time.Minute
 	validAfter  = 5 * time.Minute
 )
 
-// key signs assertions.
+// key is a private key that signs JWT assertions.
 type key struct {
 	signer  jose.Signer
-	account string // of a Google key file
-	// certificate is nil where the server knows the key without one.
+	account string // service account from a Google key file
+	// certificate is nil if the key is registered without one.
 	certificate *x509.Certificate
 }
 
@@ -83,7 +83,7 @@ func readKey(c Client) (*key, error) {
 	return k, nil
 }
 
-// parseKey finds the first private key in PEM text, and the algorithm that it signs with.
+// parseKey returns the first RSA or P-256 private key in PEM text, and its signature algorithm.
 func parseKey(text []byte) (crypto.PrivateKey, jose.SignatureAlgorithm, error) {
 	for block, rest := pem.Decode(textfile.DecodePEM(text)); block != nil; block, rest = pem.Decode(rest) {
 		if private, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
@@ -106,7 +106,7 @@ func parseKey(text []byte) (crypto.PrivateKey, jose.SignatureAlgorithm, error) {
 	return nil, "", errors.New("contains no usable private key; expected an unencrypted RSA or P-256 key in PEM format")
 }
 
-// CertificateEnd is when the certificate of the client expires; the zero time where it has none.
+// CertificateEnd returns the expiry of the client's certificate, or the zero time if it has none.
 func (c *Credentials) CertificateEnd() time.Time {
 	if c.key == nil || c.key.certificate == nil {
 		return time.Time{}
@@ -114,8 +114,8 @@ func (c *Credentials) CertificateEnd() time.Time {
 	return c.key.certificate.NotAfter
 }
 
-// assertion is a signed JWT of RFC 7523, section 3: about the user for the grant JWTBearer,
-// else about the client itself.
+// assertion returns a signed JWT (RFC 7523, section 3). Its subject is the user for the JWTBearer grant, and
+// otherwise the client.
 func (c *Credentials) assertion(now time.Time) (string, error) {
 	from := now.Add(-validBefore).Unix()
 	claims := map[string]any{"iss": c.ID, "sub": c.ID, "aud": c.URL, "iat": from, "exp": now.Add(validAfter).Unix()}
@@ -138,7 +138,7 @@ func (c *Credentials) assertion(now time.Time) (string, error) {
 	return signed.CompactSerialize()
 }
 
-// newGUID is a random UUID (RFC 9562, section 5.4).
+// newGUID returns a random UUID (RFC 9562, section 5.4).
 func newGUID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // it never fails

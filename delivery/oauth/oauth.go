@@ -1,8 +1,8 @@
-// Package oauth requests access tokens for logins at next hosts from a token server: by client
-// credentials, by a refresh token (RFC 6749, sections 4.4 and 6), or by a signed assertion
-// (RFC 7523). It keeps nothing: node/keys/tokens decides when to request one, and shares it.
+// Package oauth requests OAuth 2.0 access tokens for SMTP AUTH at next hops. It supports client credentials,
+// refresh tokens (RFC 6749, sections 4.4 and 6) and signed assertions (RFC 7523). The package is stateless:
+// node/keys/tokens schedules the requests and shares the tokens.
 //
-// No error of this package has a secret in it.
+// Errors from this package never contain a secret.
 package oauth
 
 import (
@@ -18,50 +18,50 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Providers that are known by name.
+// Providers with built-in defaults.
 const (
 	Microsoft = "microsoft"
 	Google    = "google"
 )
 
-// Grants are what a token is requested with.
+// The supported grant types.
 const (
 	ClientCredentials = "client_credentials"
 	RefreshToken      = "refresh_token"
 	JWTBearer         = "jwt_bearer"
 )
 
-// Client is the relay as a token server knows it. Equal clients get the same tokens.
+// Client is the configuration of an OAuth client. Equal Clients can share tokens.
 type Client struct {
-	// Provider is Microsoft, Google or "". It gives URL and Scope their defaults; Tenant is a
-	// part of Microsoft's URL.
+	// Provider is Microsoft, Google or "", and selects the defaults for URL and Scope. Tenant is part of
+	// Microsoft's URL.
 	Provider, Tenant string
 	URL, Scope       string
 	Grant            string
-	// ID is the client's; a Google key file has its own.
+	// ID is the client ID. It defaults to the account in a Google key file.
 	ID string
-	// User is whom an assertion of JWTBearer is about.
+	// User is the subject of a JWTBearer assertion.
 	User string
-	// The files are read for every request; "" for those that it does not have. KeyID names the key
-	// to the server.
+	// These files are read by Load, before every request; unused ones are "". KeyID identifies the key to the
+	// server.
 	SecretFile, RefreshFile string
 	KeyFile, CertFile       string
 	KeyID                   string
-	// CAFile has the roots that the server is verified with; "" means the system's.
+	// CAFile holds the root certificates for verifying the server; "" means the system roots.
 	CAFile string
 }
 
-// Credentials are a client with the content of its files.
+// Credentials is a Client with its secrets and keys loaded.
 type Credentials struct {
 	Client
-	// Transport makes the requests.
+	// Transport sends the HTTP requests.
 	Transport http.RoundTripper
 
 	secret, refresh string
 	key             *key
 }
 
-// Load reads the client's files.
+// Load reads the client's secret, key and CA files and applies the provider's defaults.
 func (c Client) Load() (*Credentials, error) {
 	x := &Credentials{Client: c.withDefaults()}
 	var err error
@@ -95,7 +95,7 @@ func (c Client) Load() (*Credentials, error) {
 	return x, nil
 }
 
-// withDefaults fills in what the provider's documents say:
+// withDefaults returns c with the URL and scope that its provider documents:
 //
 //	https://learn.microsoft.com/exchange/client-developer/legacy-protocols/how-to-authenticate-an-imap-pop-smtp-application-by-using-oauth
 //	https://learn.microsoft.com/entra/identity-platform/v2-oauth2-client-creds-grant-flow
@@ -110,16 +110,16 @@ func (c Client) withDefaults() Client {
 		c.Scope = cmp.Or(c.Scope, "https://outlook.office365.com/.default")
 	case Google:
 		c.URL = cmp.Or(c.URL, "https://oauth2.googleapis.com/token")
-		if c.Grant != RefreshToken { // that has the scope which its user has granted
+		if c.Grant != RefreshToken { // a refresh token carries the scope that the user granted
 			c.Scope = cmp.Or(c.Scope, "https://mail.google.com/")
 		}
 	}
 	return c
 }
 
-// Name is the same at all nodes for credentials that share their tokens, and tells no secret.
-// All refresh tokens that descend from the one in the file have one name, whatever else is
-// changed: the newest of them is the only one that works.
+// Name returns a hash that identifies, on all nodes, the credentials that share tokens. It reveals no secret.
+// For the RefreshToken grant it ignores URL, scope and user: only the newest token derived from the one in the
+// file is valid, so it must survive configuration changes.
 func (c *Credentials) Name() string {
 	parts := []string{c.Grant, c.ID, c.URL, c.Scope, c.User}
 	if c.Grant == RefreshToken {

@@ -16,42 +16,43 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 )
 
-// Timeout bounds a request.
+// Timeout limits a token request.
 const Timeout = 30 * time.Second
 
 const (
-	// usualLife is that of a token whose server does not say; mostLife bounds what it says.
+	// defaultLifetime applies if the server specifies no expiry, and maxLifetime caps the one that it
+	// specifies.
 	usualLife = 30 * time.Minute
 	mostLife  = 24 * time.Hour
-	// mostToken bounds a token, mostReason what is repeated of a server's refusal; bytes.
+	// maxTokenBytes limits the size of a token, and maxErrorBytes the text of an Error.
 	mostToken  = 16 << 10
 	mostReason = 300
-	// mostRetryAfter bounds for how long a server can ask to be left alone.
+	// maxRetryAfter caps the server's Retry-After header.
 	mostRetryAfter = 10 * time.Minute
 )
 
-// Token is what a server has granted.
+// Token is the result of a token request.
 type Token struct {
 	Access string
-	// Life counts from the request.
+	// Life is the access token's lifetime, counted from the request.
 	Life time.Duration
-	// Refresh is the refresh token for the next request; "" while that of the file holds.
+	// Refresh is the refresh token for the next request, or "" while the one in the file is still current.
 	Refresh string
 }
 
-// Error is a request that has failed.
+// Error describes a failed token request.
 type Error struct {
 	text string
-	// RetryAfter is how long the server asks to be left alone; 0 where it does not.
+	// RetryAfter is the delay that the server requested, or 0.
 	RetryAfter time.Duration
 }
 
 // Error implements error.
 func (e *Error) Error() string { return e.text }
 
-// Request gets a new token. refresh is the newest refresh token; "" means that of the file. The
-// error is an *Error, and Refresh is valid beside it: a server may have replaced the refresh
-// token in a response that is of no use otherwise.
+// Request obtains a new access token. refresh is the newest refresh token, or "" to use the one in the file.
+// Any error is an *Error. Token.Refresh is valid even then, because a server may rotate the refresh token in
+// an otherwise unusable response.
 func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time) (Token, error) {
 	out := Token{Refresh: refresh}
 	refresh = cmp.Or(refresh, c.refresh)
@@ -61,7 +62,7 @@ func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	// A redirect would send the secret to whoever it names.
+	// Following a redirect would disclose the secret to its target.
 	client := &http.Client{Transport: c.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	began := time.Now()
 	got, err := config.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
@@ -88,8 +89,8 @@ func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time
 	return out, nil
 }
 
-// config is a request. That of client credentials serves all grants, since it lets grant_type be
-// replaced.
+// requestConfig builds the token request. A clientcredentials.Config works for every grant, because it allows
+// overriding grant_type.
 func (c *Credentials) config(refresh string, now time.Time) (*clientcredentials.Config, error) {
 	form := url.Values{}
 	config := &clientcredentials.Config{
@@ -120,13 +121,14 @@ func (c *Credentials) config(refresh string, now time.Time) (*clientcredentials.
 	return config, err
 }
 
-// wellFormed reports whether a token can stand in a login (RFC 6749, appendix A.12).
+// wellFormed reports whether token is non-empty printable ASCII of acceptable length (RFC 6749, appendix
+// A.12).
 func wellFormed(token string) bool {
 	return token != "" && len(token) <= mostToken && !strings.ContainsFunc(token, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// failure says in one short line why a request has failed. Of a response it repeats only the
-// error and its description, without our secrets.
+// newRequestError summarizes a failed request in one short line. From a response it quotes only the status,
+// error code and description, with secrets redacted.
 func failure(err error, secrets ...string) *Error {
 	var refusal *oauth2.RetrieveError
 	var network *url.Error

@@ -9,8 +9,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// Bounce are the reports that all open recipients of a message get nothing, by an
-// operator's will: one to each who is to be told, for so many recipients at most.
+// Bounce builds the DSNs for an operator's bounce of all queued recipients of a message. There is one DSN per
+// addressee and per batch of at most maxRecipients recipients.
 func (r Rules) Bounce(a *Attempt, why string, most int, now time.Time) ([]*event.Accepted, error) {
 	text := "the postmaster returned the message"
 	if why != "" {

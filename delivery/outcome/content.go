@@ -32,7 +32,7 @@ func (c *lazyContent) close() {
 	}
 }
 
-// emptyReader is content that is not there.
+// emptyReader stands in for content that cannot be read.
 type emptyReader struct{}
 
 func (emptyReader) Read([]byte) (int, error) { return 0, io.EOF }

@@ -11,8 +11,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// keep has a failed recipient come back no later than its sender wants to know of
-// it (RFC 2852, section 4.1): what is to be returned then fails then.
+// applyDeliverBy schedules a deferred recipient no later than the sender's DELIVERBY deadline (RFC 2852,
+// section 4.1). In return mode, it expires the recipient once the deadline has passed.
 func (a *Attempt) keep(v *Verdict, now time.Time) {
 	by := a.Message.Accepted.Envelope.DeliverBy
 	switch {
@@ -27,9 +27,8 @@ func (a *Attempt) keep(v *Verdict, now time.Time) {
 	}
 }
 
-// warn counts the warnings that the sender of a recipient that waits should have had
-// by now. The time by which it was to be delivered is one more age among the
-// others, for which its sender has asked.
+// countWarnings sets v.warnings to the number of delay warnings due by now. A passed DELIVERBY deadline in
+// notify mode counts as one more, and sets v.Overdue if that warning has not been sent.
 func (a *Attempt) warn(v *Verdict, ages retry.Warnings, now time.Time) {
 	released := a.Message.Released()
 	v.warnings = ages.Passed(released, now)
@@ -46,8 +45,8 @@ func earlier(a, b time.Time) time.Time {
 	return b
 }
 
-// Overdue are the verdicts on recipients of a message that is to be back by now,
-// with what has last become of them.
+// Overdue returns failure verdicts for recipients whose DELIVERBY deadline has passed. Each carries the
+// recipient's last error.
 func Overdue(m *state.Message, recipients []uint32) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
 	for i, n := range recipients {
@@ -61,8 +60,8 @@ func Overdue(m *state.Message, recipients []uint32) []Verdict {
 	return verdicts
 }
 
-// Remind is what to record of recipients that wait when the time has passed by
-// which they were to be delivered: their sender is told, once.
+// Remind returns the events and delay warnings for waiting recipients whose DELIVERBY deadline has passed.
+// Each recipient is reported once.
 func (r Rules) Remind(a *Attempt, recipients []uint32, now time.Time) []Facts {
 	s := settlement{Rules: r, a: a, now: now}
 	for _, v := range Overdue(a.Message, recipients) {
@@ -81,11 +80,10 @@ func (r Rules) Remind(a *Attempt, recipients []uint32, now time.Time) []Facts {
 	return all
 }
 
-// relayed are those of the delivered whose sender is told of it, if NOTIFY asks for
-// that and the next host will not report it (RFC 3461, section 5.2.2), and those of
-// a message with a time by which to deliver: all of them where that is to be
-// traced, and those who would hear of a delay where the host will not tell of one
-// (RFC 2852, section 4.1.4).
+// successDSNCandidates filters delivered recipients for the success DSN. If the next hop supports DSN,
+// reporting is left to it (RFC 3461, section 5.2.2). Recipients of a DELIVERBY message are kept and marked
+// Traced if tracing was requested, or if they want delay warnings that the next hop will not send (RFC 2852,
+// section 4.1.4).
 func (a *Attempt) relayed(list []dsn.Status) []dsn.Status {
 	by := a.Message.Accepted.Envelope.DeliverBy
 	for i := range list {

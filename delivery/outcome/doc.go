@@ -1,6 +1,4 @@
-// Package outcome decides what follows an attempt for each recipient:
-// delivered, tried again, or failed with a report. It reads a transaction's
-// replies as verdicts, asks the retry rules when those that wait are due again,
-// and turns all of it into the facts that go on record. It has no clock and
-// sends nothing.
+// Package outcome decides the result of a delivery attempt for each recipient: delivered, deferred, or failed
+// with a DSN. Judge turns a transaction's replies into verdicts, Rules.Schedule applies the retry rules, and
+// Rules.Settle produces the events to commit. The package has no clock or shared state, and sends nothing.
 package outcome

@@ -6,16 +6,15 @@ import (
 	"quorumta/queue/state"
 )
 
-// freezes reports whether recipients that fail keep the message, for an operator
-// to look at. A message that is held fails only because that was for too long.
+// shouldFreeze reports whether a failure should freeze the message for an operator to inspect. A message that
+// is already held fails only because its hold has expired, and is not frozen again.
 func (s *settlement) freezes() bool {
 	m := s.a.Message
 	return s.Freeze.Reports && !m.Held && m.Accepted.Envelope.From.IsNull() && s.now.Sub(m.At) < s.Freeze.IgnoreAfter
 }
 
-// frozen is what is recorded in place of a failure that nobody would hear of. The
-// message is to be held then, which is a group of its own: somebody may hold it
-// already.
+// freezeFacts defers the recipients and requests a hold, in place of a failure that would be reported to
+// nobody. The hold is committed separately, because the message may already be held.
 func (s *settlement) frozen(verdicts []Verdict) Facts {
 	var o Facts
 	for _, g := range collect(verdicts) {
@@ -36,7 +35,7 @@ func (s *settlement) frozen(verdicts []Verdict) Facts {
 	return o
 }
 
-// Late are the verdicts on what is open of a message that was held for too long.
+// Late returns failure verdicts for the pending recipients of a message that has been held for too long.
 func Late(m *state.Message) []Verdict {
 	var verdicts []Verdict
 	for i := range m.Recipients {

@@ -2,21 +2,21 @@ package outcome
 
 import "time"
 
-// A journal report that would fail is tried again after half of its age, within these times.
+// A journal report that would fail is retried after half its age, within these limits.
 const (
 	leastJournalRest = 5 * time.Minute
 	mostJournalRest  = 4 * time.Hour
 )
 
-// journalRule stands in the place of a retry rule's name then.
+// journalRule is the retry rule name shown for such a retry.
 const journalRule = "(journal report)"
 
-// Kept reports whether the recipient would have failed or expired, and waits since its message is
-// a journal report.
+// Kept reports whether the recipient would have failed or expired, but was deferred because its message is a
+// journal report.
 func (v *Verdict) Kept() bool { return v.Rule == journalRule }
 
-// keepJournal turns the end of a journal report into a wait: the archive has no other copy, and no
-// sender could send it again (PROTOCOL 53). Only an operator gives one up.
+// keepJournal turns the failure or expiry of a journal report into a deferral. The archive has no other copy
+// and no sender can resend it (PROTOCOL 53), so only an operator can remove it.
 func (a *Attempt) keepJournal(v *Verdict, now time.Time) {
 	if !a.Message.Accepted.Journal {
 		return

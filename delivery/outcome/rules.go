@@ -15,55 +15,52 @@ import (
 	"quorumta/queue/state"
 )
 
-// RestAfterFault is how long recipients rest after a fault of our own.
+// RestAfterFault is the retry delay after an internal error.
 const RestAfterFault = time.Minute
 
-// Rules are the operator's word on what follows a verdict.
+// Rules holds the configuration that determines what follows a verdict.
 type Rules struct {
 	Retry    *retry.Rules
 	Warnings retry.Warnings
 	DSN      *dsn.Builder
 	Freeze   thaw.Freeze
-	// Tried is told of each recipient once, when a host has taken or refused it: for those who
-	// count by senders how much fails. Nil: nobody wants to know.
+	// Tried, unless nil, is called once per recipient when a host has accepted or rejected it. It feeds the
+	// per-sender failure rates.
 	Tried func(ctx context.Context, f *policy.Facts, failed bool)
 }
 
-// Attempt is an attempt as events tell of it, or the handling of recipients
-// that were not tried.
+// Attempt describes a delivery attempt, or the handling of recipients that were not attempted, with the
+// details that events record.
 type Attempt struct {
 	Message *state.Message
-	// By and Term say who made it.
+	// By and Term identify the process and the Raft term of the attempt.
 	By   event.Process
 	Term uint64
-	// Router and Transport are "" where none was found.
+	// Router and Transport are "" if routing found none.
 	Router, Transport string
-	// Handling is what routers have said of the recipients, the same of all.
+	// Handling holds the routers' settings, which are the same for all recipients.
 	Handling mail.Handling
-	// Peer is where it last went; of one that gave no connection, its name and
-	// address are known.
+	// Peer is the last host tried. If the connection failed, only its name and address are set.
 	transport.Peer
-	// MX: the host was found by MX records.
+	// MX is set if the host was found through MX records.
 	MX bool
-	// Took is how long it took.
+	// Took is the duration of the attempt.
 	Took time.Duration
 	// Pause is how long Returned recipients wait before they are due again.
 	Pause time.Duration
-	// Since is the first failure that any mail has met of what an error of the
-	// class speaks of; the zero time where nothing is known. Nil: nothing is.
+	// Since returns when the host, message or address that a class of error refers to first failed, for any
+	// message, or the zero time if unknown. It may be nil.
 	Since func(retry.Class, uint32) time.Time
-	// Content opens the message's content, for a report.
+	// Content opens the message's content, for inclusion in a DSN.
 	Content func() (io.ReadCloser, error)
 }
 
-// Envelope is the message's as it goes on and as errors are reported: where
-// routers have named an address for errors, it is that one's, and what the sender
-// wished of reports is not passed on (RFC 3461, section 5.2.7.1).
+// Envelope returns the envelope to use for delivery and for DSNs. If a router set an address for bounces, that
+// becomes the sender, and the original RET and ENVID are dropped (RFC 3461, section 5.2.7.1).
 func (a *Attempt) Envelope() *mail.Envelope { return a.envelope(a.Handling) }
 
-// handlingOf is what routers have said of a recipient, the one that delivers last: what
-// fails without having been routed knows of those alone that have put it in the
-// place of others.
+// handlingOf returns the router settings for recipient n: those of the attempt or, if it has none, those
+// inherited through expansion.
 func (a *Attempt) handlingOf(n uint32) mail.Handling {
 	if a.Handling.IsZero() {
 		return a.Message.Handling(n)
@@ -71,6 +68,8 @@ func (a *Attempt) handlingOf(n uint32) mail.Handling {
 	return a.Handling
 }
 
+// envelope returns the message's envelope with the reverse-path that handling selects. It returns the
+// original, not a copy, if that is unchanged.
 func (a *Attempt) envelope(said mail.Handling) *mail.Envelope {
 	e := &a.Message.Accepted.Envelope
 	path := said.ReturnPath(e.From)
@@ -82,8 +81,8 @@ func (a *Attempt) envelope(said mail.Handling) *mail.Envelope {
 	return &own
 }
 
-// Schedule asks the retry rules about what is to be tried again. It returns
-// when the first of it is due; the zero time if nothing is.
+// Schedule applies the retry rules to the verdicts, in place. It returns the earliest due time, or the zero
+// time if nothing will be retried.
 func (r Rules) Schedule(a *Attempt, verdicts []Verdict, now time.Time) (first time.Time) {
 	for i := range verdicts {
 		v := &verdicts[i]
@@ -96,6 +95,7 @@ func (r Rules) Schedule(a *Attempt, verdicts []Verdict, now time.Time) (first ti
 	return first
 }
 
+// schedule sets the due time, expiry and warning count of a returned, deferred or in-doubt verdict.
 func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 	switch v.What {
 	case Returned:
@@ -125,6 +125,7 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 	}
 }
 
+// warnings returns the delay warning schedule of p, or the default.
 func (r Rules) warnings(p retry.Plan) retry.Warnings {
 	if p.Warnings != nil {
 		return p.Warnings
@@ -132,9 +133,8 @@ func (r Rules) warnings(p retry.Plan) retry.Warnings {
 	return r.Warnings
 }
 
-// Error is a verdict as the retry rules see it. What failed is the host, the
-// message, or the address: the clock of each begins when the other one's errors
-// end.
+// Error converts a verdict to the input of the retry rules. Hosts, messages and addresses have separate retry
+// clocks, so the clock restarts when the class of error changes.
 func (a *Attempt) Error(v *Verdict, now time.Time) retry.Error {
 	rcpt := &a.Message.Recipients[v.Recipient]
 	e := retry.Error{
@@ -144,7 +144,7 @@ func (a *Attempt) Error(v *Verdict, now time.Time) retry.Error {
 	}
 	class := retry.ClassOf(v.Kind)
 	if v.What == Doubted {
-		class = retry.Message // its answer to the dot: others may get through
+		class = retry.Message // the host may still accept other messages
 	}
 	if retry.ClassOf(rcpt.Error) == class {
 		e.Since = rcpt.FirstFailed

@@ -12,36 +12,37 @@ import (
 	"quorumta/queue/state"
 )
 
-// Facts are events about one message that belong together, with the report
-// that they cause, if any.
+// Facts is a group of events about one message that are committed together, with the DSN that they cause, if
+// any.
 type Facts struct {
 	Events []event.Event
 	Report *event.Accepted
-	// Hold is why the message is to be held once this is on record; "": it is not.
+	// Hold, unless empty, is the reason for holding the message after the events are committed.
 	Hold string
 }
 
-// Settle is what to record of the verdicts, which have been scheduled: what
-// went well, what is over, what goes on. claim is the number of the attempt's
-// claim, 0 for one without. Facts have one report at most; without a need for
-// more there is one of them. The error says why a report cannot be made:
-// without it nothing ends, the recipients go back.
+// Settle returns the events and DSNs for verdicts that have been through Schedule. claim is the attempt's
+// claim number, or 0 without a claim. Each Facts has at most one DSN, and they are merged where possible. An
+// error means that a required DSN could not be built; the Facts are still valid, and return the affected
+// recipients to the queue.
 func (r Rules) Settle(a *Attempt, claim uint32, verdicts []Verdict, now time.Time) ([]Facts, error) {
 	s := settlement{Rules: r, a: a, claim: claim, verdicts: verdicts, now: now}
 	return s.facts(), s.fault
 }
 
-// settlement turns verdicts into events and reports.
+// settlement turns verdicts into events and DSNs.
 type settlement struct {
 	Rules
 	a        *Attempt
 	claim    uint32
 	verdicts []Verdict
 	now      time.Time
-	// fault is why a report that is owed cannot be made.
+	// fault is the error from building a required DSN.
 	fault error
 }
 
+// facts returns the Facts for all verdicts, merged into one if they have at most one DSN and that is not a
+// success DSN.
 func (s *settlement) facts() []Facts {
 	var all []Facts
 	var merged Facts
@@ -59,8 +60,7 @@ func (s *settlement) facts() []Facts {
 			reports++
 		}
 	}
-	// A report of success stands alone: a failure's may be put off with it
-	// where the clock is not trusted.
+	// Keep a success DSN separate: the failures may be postponed if the clock is not trusted.
 	success := slices.ContainsFunc(good, func(o Facts) bool { return o.Report != nil })
 	if len(all) > 1 && reports <= 1 && !success {
 		return []Facts{merged}
@@ -68,8 +68,8 @@ func (s *settlement) facts() []Facts {
 	return all
 }
 
-// good is what was delivered, with a report that it was relayed where the next
-// host will not send one (RFC 3461, section 5.2.2).
+// deliveredFacts returns the Delivered events, with a success DSN if the next hop will not send one (RFC 3461,
+// section 5.2.2).
 func (s *settlement) good() []Facts {
 	var all []Facts
 	for _, verdicts := range s.addressed(dsn.Success, func(v *Verdict) bool { return v.What == Delivered }) {
@@ -92,8 +92,7 @@ func (s *settlement) good() []Facts {
 	return all
 }
 
-// bad is what failed or expired, with a report to each who is to be told.
-// Without the report that is wanted nothing may end: the recipients go back.
+// failedFacts returns the Facts for failed and expired recipients, one per DSN addressee.
 func (s *settlement) bad() []Facts {
 	var all []Facts
 	for _, verdicts := range s.addressed(dsn.Failure, func(v *Verdict) bool { return v.What == Failed || v.Expired }) {
@@ -106,6 +105,8 @@ func (s *settlement) bad() []Facts {
 	return all
 }
 
+// bounceFacts returns the Failed and Expired events for verdicts, with their DSN. If the DSN cannot be built,
+// no recipient may fail: it sets s.fault and returns them to the queue.
 func (s *settlement) ended(verdicts []Verdict) Facts {
 	var o Facts
 	var list []dsn.Status
@@ -131,8 +132,8 @@ func (s *settlement) ended(verdicts []Verdict) Facts {
 	return s.back(list)
 }
 
-// back returns the recipients of a claim; without a claim they are as they
-// were.
+// requeueFacts returns an event that releases the claim on the listed recipients, or no event if there is no
+// claim.
 func (s *settlement) back(list []dsn.Status) Facts {
 	if s.claim == 0 {
 		return Facts{}
@@ -144,8 +145,7 @@ func (s *settlement) back(list []dsn.Status) Facts {
 	return Facts{Events: []event.Event{e}}
 }
 
-// later is what is to be tried again, with a warning of the delay where it is
-// time for one and somebody wants it.
+// deferredFacts returns the events for recipients that will be retried, and any delay warnings that are due.
 func (s *settlement) later() []Facts {
 	var o Facts
 	for _, g := range s.alike(func(v *Verdict) bool { return !v.Due.IsZero() }) {
@@ -173,13 +173,13 @@ func (s *settlement) later() []Facts {
 	return all
 }
 
-// late: the sender should have heard of the delay by now, and has not.
+// warningDue reports whether a deferred recipient is due for a delay warning that has not been sent.
 func (s *settlement) late(v *Verdict) bool {
 	return v.What == Deferred && !v.Expired && v.warnings > s.a.Message.Recipients[v.Recipient].Warned
 }
 
-// warned is a warning of the delay. One stands for all ages that have passed
-// since the last one.
+// warningFacts returns the Warned events and the delay warning for verdicts. One DSN covers all warnings that
+// have become due since the last.
 func (s *settlement) warned(verdicts []Verdict) Facts {
 	var o Facts
 	steps := map[uint32]*event.Warned{}
@@ -201,6 +201,7 @@ func (s *settlement) warned(verdicts []Verdict) Facts {
 	return o
 }
 
+// doubtedEvent returns the event that marks the recipients of g as in doubt.
 func (s *settlement) doubt(g alike) *event.Doubted {
 	due := g.Due
 	if due.IsZero() {
@@ -212,8 +213,8 @@ func (s *settlement) doubt(g alike) *event.Doubted {
 	}
 }
 
-// attempt describes the attempt; unclaimed for an event that comes after the
-// claim has ended.
+// attempt returns the attempt details for an event. claimed is false if the event follows the end of the
+// claim.
 func (s *settlement) attempt(v Verdict, claimed bool) event.Attempt {
 	a := event.Attempt{
 		Node:      s.a.By.Node,
@@ -234,13 +235,13 @@ func (s *settlement) attempt(v Verdict, claimed bool) event.Attempt {
 	return a
 }
 
-// alike is recipients with the same verdict.
+// verdictGroup is a set of recipients with the same verdict.
 type alike struct {
 	Verdict
 	recipients []uint32
 }
 
-// choose are the verdicts of a kind.
+// filterVerdicts returns the verdicts for which match is true.
 func (s *settlement) choose(which func(*Verdict) bool) []Verdict {
 	var list []Verdict
 	for i := range s.verdicts {
@@ -251,7 +252,7 @@ func (s *settlement) choose(which func(*Verdict) bool) []Verdict {
 	return list
 }
 
-// addressed are the verdicts of a kind by who is told of them.
+// groupByAddressee returns the matching verdicts, grouped by the address that receives their DSN.
 func (s *settlement) addressed(kind dsn.Kind, which func(*Verdict) bool) [][]Verdict {
 	var lists [][]Verdict
 	index := map[mail.Address]int{}
@@ -268,9 +269,10 @@ func (s *settlement) addressed(kind dsn.Kind, which func(*Verdict) bool) [][]Ver
 	return lists
 }
 
+// groupMatching returns the matching verdicts, with identical ones grouped.
 func (s *settlement) alike(which func(*Verdict) bool) []alike { return collect(s.choose(which)) }
 
-// collect puts verdicts together that say the same.
+// groupVerdicts groups verdicts that differ only in their recipient.
 func collect(verdicts []Verdict) []alike {
 	var groups []alike
 	index := map[Verdict]int{}
@@ -288,6 +290,7 @@ func collect(verdicts []Verdict) []alike {
 	return groups
 }
 
+// statuses returns the DSN status of each recipient in g.
 func (s *settlement) statuses(g alike) []dsn.Status {
 	list := make([]dsn.Status, len(g.recipients))
 	for i, n := range g.recipients {
@@ -298,25 +301,26 @@ func (s *settlement) statuses(g alike) []dsn.Status {
 	return list
 }
 
+// status converts a verdict to a DSN status.
 func (s *settlement) status(v *Verdict) dsn.Status {
 	status := dsn.Status{
 		N: int(v.Recipient), Reply: v.Reply, Host: s.a.Host, Error: v.Kind,
 		Expired: v.Expired, Overdue: v.Overdue, LastAttempt: s.now, RetryUntil: v.Until,
 	}
-	if v.Overdue && s.a.Host == "" { // it was not tried now
+	if v.Overdue && s.a.Host == "" { // no attempt was made now, so report the last one
 		r := &s.a.Message.Recipients[v.Recipient]
 		status.Host, status.LastAttempt = r.Host, r.LastFailed
 	}
 	return status
 }
 
-// addressee is who is told of a recipient: the one place where that is decided.
+// addressee returns the address that receives DSNs about recipient n. Every DSN's addressee is decided here.
 func (s *settlement) addressee(kind dsn.Kind, n uint32) mail.Address {
 	return s.DSN.Addressee(kind, s.a.Message, int(n), s.a.handlingOf(n))
 }
 
-// report builds the report to the addressee that the listed have in common; nil
-// where nobody wants one. Content that cannot be read is left out.
+// buildDSN builds the DSN for recipients that share an addressee, or returns nil if none is due. If the
+// message cannot be read, its content is omitted.
 func (s *settlement) report(kind dsn.Kind, list []dsn.Status) (*event.Accepted, error) {
 	n := uint32(list[0].N)
 	to, m := s.addressee(kind, n), s.a.reported(n)
@@ -329,8 +333,7 @@ func (s *settlement) report(kind dsn.Kind, list []dsn.Status) (*event.Accepted, 
 	return s.DSN.Build(kind, to, m, list, emptyReader{})
 }
 
-// reported is the message as reports are made of it: whoever is to be told is its
-// sender.
+// messageForDSN returns the message with the envelope that applies to DSNs about recipient n.
 func (a *Attempt) reported(n uint32) *state.Message {
 	e := a.envelope(a.handlingOf(n))
 	if e == &a.Message.Accepted.Envelope {
@@ -341,8 +344,8 @@ func (a *Attempt) reported(n uint32) *state.Message {
 	return &m
 }
 
-// Expand is what to record of a recipient that others come in the place of, part
-// by part, with the report of success that is owed with the last one.
+// Expand returns one Facts for each part of recipient n's expansion. The last includes the success DSN, if one
+// is due.
 func (r Rules) Expand(a *Attempt, n uint32, facts expand.Facts, now time.Time) ([]Facts, error) {
 	all := make([]Facts, len(facts.Parts))
 	for i, part := range facts.Parts {

@@ -11,51 +11,50 @@ import (
 	"quorumta/queue/event"
 )
 
-// What is what became of a recipient in an attempt.
+// What is the result of an attempt for one recipient.
 type What uint8
 
-// What may become of it.
+// The possible results.
 const (
 	Delivered What = iota + 1
 	Deferred
 	Failed
-	// Returned: no dot was sent, and nobody refused anything.
+	// Returned means that the message was neither sent nor rejected, and goes back to the queue.
 	Returned
-	// Doubted: the dot was sent, and its answer is unknown.
+	// Doubted means that the final dot was sent, but its reply is unknown.
 	Doubted
 )
 
-// Verdict is what became of one recipient, and why.
+// Verdict is the result for one recipient, with its reason and retry schedule.
 type Verdict struct {
 	Recipient uint32
 	What      What
 	Kind      event.ErrorKind
 	Reply     mail.Reply
-	// Router is set where none took the recipient to a site.
+	// Router is set if routing ended without a destination.
 	Router string
-	// Expired and Due are the retry rule's word on what is deferred or
-	// doubted.
+	// Expired and Due are set by the retry rules for deferred and in-doubt recipients.
 	Expired bool
 	Due     time.Time
-	// Until is when a further failure would be final, Rule the retry rule's name.
+	// Until is when a further failure becomes permanent. Rule names the retry rule.
 	Until time.Time
 	Rule  string
-	// Wait is when a host that is known to be bad is tried again: the recipient
-	// has not been tried. Zero: it has.
+	// Wait, unless zero, means that the recipient was not attempted because its host is known to be failing.
+	// It is the host's next retry time.
 	Wait time.Time
-	// Next is when the rules want what failed to be tried again, for all who wait
-	// for it; zero where that is not known. Past: its last cut-off has passed.
+	// Next is the next retry time of the failing host or address, for all mail that waits for it, or zero if
+	// unknown. Past is set once its last cutoff has passed.
 	Next time.Time
 	Past bool
-	// Overdue: the time has passed by which its sender wanted it delivered.
+	// Overdue is set if the sender's DELIVERBY deadline has passed.
 	Overdue bool
-	// Unread is for how long the mailbox was not read, where it is full.
+	// Unread is how long a full mailbox has not been read.
 	Unread time.Duration
-	// warnings is how many of a delay the sender should have had by now.
+	// warnings is the number of delay warnings due by now.
 	warnings uint32
 }
 
-// Word is what logs and metrics call a verdict.
+// Word returns the verdict's name in logs and metrics.
 func (v *Verdict) Word() string {
 	switch {
 	case v.Expired:
@@ -70,17 +69,17 @@ func (v *Verdict) Word() string {
 	return "deferred"
 }
 
-// Words are those that Word gives.
+// Words returns all values of Verdict.Word.
 func Words() []string { return []string{"expired", "delivered", "failed", "returned", "deferred"} }
 
-// Cause is why a session ended.
+// Cause classifies the error that ended a session.
 type Cause struct {
 	Kind  event.ErrorKind
 	Reply mail.Reply
 }
 
-// Judge reads a transaction: res and err are those of a Conn's Send, cause is err
-// in terms of events. Of an error of ours, ErrorNone says that nothing is wrong.
+// Judge returns a verdict for each recipient of a transaction. res and err are the results of Conn.Send, and
+// cause classifies err. For a local interruption, ErrorNone means that nothing went wrong.
 func Judge(recipients []uint32, res transport.Result, err error, cause Cause) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
 	taken := 0
@@ -100,8 +99,8 @@ func Judge(recipients []uint32, res transport.Result, err error, cause Cause) []
 	return verdicts
 }
 
-// judgeOne finds the reply that decided for a recipient: the first refusal on
-// its way, or the last word of all.
+// judgeOne returns the verdict for recipient i, based on the first rejection that applies to it or else on the
+// final reply. taken is the number of accepted RCPT commands.
 func judgeOne(res *transport.Result, i, taken int, err error, cause Cause) Verdict {
 	var e *transport.Error
 	ours := errors.As(err, &e) && e.Ours
@@ -110,8 +109,8 @@ func judgeOne(res *transport.Result, i, taken int, err error, cause Cause) Verdi
 	case refuses(res.Mail):
 		return refused(res.Mail, event.ErrorSender)
 	case refuses(rcpt) && wantsFewer(rcpt) && taken > 0 && res.Worked():
-		// The server has taken the message for others and wants fewer at a
-		// time (RFC 5321, section 4.5.3.1.10): the rest goes again at once.
+		// The server accepted the message for others but wants fewer recipients per transaction (RFC 5321,
+		// section 4.5.3.1.10). Retry the rest immediately.
 		return Verdict{What: Returned, Reply: rcpt}
 	case refuses(rcpt):
 		return refused(rcpt, event.ErrorRecipient)
@@ -133,25 +132,24 @@ func judgeOne(res *transport.Result, i, taken int, err error, cause Cause) Verdi
 	return refused(rcpt, event.ErrorRecipient)
 }
 
-// refuses reports whether a reply to a command was given and says no. A 421
-// speaks of the session, not of the command (RFC 5321, section 3.8): it comes
-// with an error.
+// isRejection reports whether r is a negative reply to a command. 421 does not count: it concerns the session
+// (RFC 5321, section 3.8) and is accompanied by an error.
 func refuses(r mail.Reply) bool {
 	return r.Code != 0 && r.Code != 421 && r.Code != 354 && !r.Positive()
 }
 
-// tooMany is 452, or 552 which is to be read as 452 (RFC 5321, section
-// 4.5.3.1.10), to RCPT.
+// isTooManyCode reports whether a reply to RCPT is 452, or a 552 that must be treated as 452 (RFC 5321,
+// section 4.5.3.1.10).
 func tooMany(r mail.Reply) bool {
 	return r.Code == 452 || r.Code == 552 && (r.Enhanced == "" || r.Enhanced == "5.5.3")
 }
 
-// full are the words of hosts that have no room in a mailbox, in lower case.
+// mailboxFullPattern matches the lowercase text of replies about a full mailbox.
 var full = regexp.MustCompile(`full|quota|space|storage|mailbox`)
 
-// wantsFewer reports whether a reply to RCPT asks for fewer recipients at a time: 4.5.3 in all that
-// speaks for now (RFC 3463, section 3.6), and 452 without such a code, unless its words are those
-// of a full mailbox.
+// wantsFewerRecipients reports whether a reply to RCPT means "too many recipients": a temporary failure with
+// enhanced code X.5.3 (RFC 3463, section 3.6), or a 452 without an enhanced code whose text does not suggest a
+// full mailbox.
 func wantsFewer(r mail.Reply) bool {
 	if _, detail, _ := strings.Cut(r.Enhanced, "."); detail != "" {
 		return detail == "5.3" && (r.Code/100 == 4 || tooMany(r))
@@ -159,8 +157,8 @@ func wantsFewer(r mail.Reply) bool {
 	return tooMany(r) && !full.MatchString(strings.ToLower(r.Text))
 }
 
-// refused is the verdict of a reply that is not 2yz: 5yz is for good, all else
-// for now.
+// rejectionVerdict returns the verdict for a negative reply: Failed for 5xx, except a 552 that means too many
+// recipients, and otherwise Deferred.
 func refused(r mail.Reply, kind event.ErrorKind) Verdict {
 	v := Verdict{What: Deferred, Kind: kind, Reply: r}
 	if r.Permanent() && !(kind == event.ErrorRecipient && tooMany(r)) {
@@ -169,9 +167,8 @@ func refused(r mail.Reply, kind event.ErrorKind) Verdict {
 	return v
 }
 
-// refusedLate is the verdict of a refusal after the content that speaks of one
-// recipient (RFC 2033, section 4.2): a mailbox is full, say. It is read as one
-// to RCPT, but that 552 never asks for fewer recipients.
+// lmtpRejectionVerdict returns the verdict for a per-recipient rejection after the content (RFC 2033, section
+// 4.2), such as a full mailbox. It is treated like a reply to RCPT, except that 552 is always permanent.
 func refusedLate(r mail.Reply) Verdict {
 	v := Verdict{What: Deferred, Kind: event.ErrorRecipient, Reply: r}
 	if r.Permanent() {

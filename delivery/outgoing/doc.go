@@ -1,9 +1,9 @@
-// Package outgoing makes of a stored message what goes out: it takes fields out
-// of the header and puts others in, and then signs the whole. What nobody has
-// asked to be changed leaves octet by octet as it came, without being looked at.
+// Package outgoing finalizes a stored message for delivery: it edits the header, converts the content, and
+// signs the result. If no change is configured, the message is sent byte for byte without being parsed.
 //
-// The order is fixed: the changes that the message was accepted with are made, then
-// fields are removed, then added, then the result is signed by DKIM, and sealed by ARC.
-// Signatures go before the header, and need the body's hash first. So a message
-// that is signed is read twice; one that is small is held in between.
+// The order is fixed: apply the edits recorded at acceptance, convert, rewrite addresses, remove and add
+// header fields, sign with DKIM, and seal with ARC. Signatures precede the header but depend on the body hash,
+// so a signed message is read twice unless it is small enough to buffer.
+//
+// Rules is safe for concurrent use. A Letter or a Form belongs to one goroutine.
 package outgoing

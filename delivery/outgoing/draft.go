@@ -15,24 +15,23 @@ import (
 	"quorumta/mail/header"
 )
 
-// draft is one letter being prepared.
+// draft is the working state for preparing one Letter.
 type draft struct {
 	Letter
-	// source has the content behind the header, which was skip octets, once
-	// load has been called.
+	// After loadHeader, source is positioned at the body, and skip is the length of the original header in
+	// octets.
 	source *bufio.Reader
 	header header.Header
 	skip   int64
 	err    error
-	// arrived is the header as it came, where rewrite was asked, and changed says
-	// that it did.
+	// arrived is the header before address rewriting, if that ran. changed is set if it modified the header.
 	arrived header.Header
 	changed bool
-	// broken is why the ARC chain that came with it does not hold.
+	// broken is the reason why the message's ARC chain failed validation.
 	broken error
 }
 
-// counter counts what is read.
+// countingReader counts the bytes read through it.
 type counter struct {
 	io.Reader
 	n int64
@@ -45,7 +44,7 @@ func (c *counter) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// load reads the header, once.
+// loadHeader reads and parses the header on its first call, and returns the same error on later calls.
 func (d *draft) load() error {
 	if d.source != nil {
 		return d.err
@@ -60,8 +59,8 @@ func (d *draft) load() error {
 	return d.err
 }
 
-// rewrite has the addresses in the header rewritten, and names the rules in the
-// attempt's span. A rule that cannot be used has the message wait.
+// rewriteHeader rewrites the addresses in the header, and records the applied rules in the trace span. A rule
+// that fails defers the message.
 func (d *draft) rewrite(ctx context.Context, rules rewrite.Rules) error {
 	if !rules.In(rewrite.Headers) {
 		return nil
@@ -81,8 +80,8 @@ func (d *draft) rewrite(ctx context.Context, rules rewrite.Rules) error {
 	return nil
 }
 
-// sender is the envelope's as the rules for the letter's transport have it. Those for all
-// mail have changed it when it came.
+// rewriteSender returns the envelope sender after the rewrite rules of the letter's transport. The global
+// rules were already applied at acceptance.
 func (r *Rules) sender(l *Letter) (mail.Address, error) {
 	rules := r.Rewrites.Leaving(l.Transport, false)
 	if !rules.In(rewrite.EnvelopeFrom) {
@@ -98,7 +97,7 @@ func (r *Rules) sender(l *Letter) (mail.Address, error) {
 	return steps[len(steps)-1].Address, nil
 }
 
-// facts are what expressions see: the letter's, and the header's author.
+// facts returns the letter's policy variables, with the author read from the header on demand.
 func (d *draft) facts() *policy.Facts {
 	f := *d.Facts
 	f.Author = func() mail.Address {
@@ -110,8 +109,7 @@ func (d *draft) facts() *policy.Facts {
 	return &f
 }
 
-// author is the first address of From that can be read (RFC 5322, section
-// 3.6.2); the null Address if there is none.
+// author returns the first valid address in the From header (RFC 5322, section 3.6.2), or the null Address.
 func author(h header.Header) mail.Address {
 	for _, f := range h.All("From") {
 		value := f.Value()
@@ -124,8 +122,8 @@ func author(h header.Header) mail.Address {
 	return mail.Address{}
 }
 
-// edit takes fields out and puts others in, at the end as Exim does. Neither
-// can end a field or the header early.
+// editHeader removes the fields in d.Remove and appends those in d.Add, as Exim does. An added value cannot
+// terminate a field or the header early.
 func (d *draft) edit() {
 	kept, removed := make(header.Header, 0, len(d.header)+len(d.Add)), header.Select(d.Remove)
 	for _, f := range d.header {

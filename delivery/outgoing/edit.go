@@ -7,9 +7,8 @@ import (
 	"quorumta/mail/header"
 )
 
-// Edit makes the changes to the header that the message was accepted with. It comes
-// before Fit and Prepare: what these convert, take out and sign is the changed
-// message. Reports return the stored one, which is what its sender knows.
+// Edit applies the header edits recorded when the message was accepted. Call it before Fit and Prepare, which
+// work on the edited message. DSNs still return the stored message, which is the one that the sender knows.
 func (l *Letter) Edit(edits []mail.HeaderEdit) {
 	if len(edits) == 0 {
 		return

@@ -10,10 +10,9 @@ import (
 	"quorumta/mail"
 )
 
-// Fit converts what a server does not take, or says why it cannot have it, a
-// *Refusal: before anything is signed, so that our signatures are of what goes
-// out. It reads the content once more where that may be needed. sevenBit says
-// that the server takes no octets above 127.
+// Fit converts 8-bit content and overlong lines as how specifies, or returns a *Refusal if the message cannot
+// be sent. sevenBit is set if the server lacks 8BITMIME. Call Fit before Prepare, so that signatures cover the
+// converted message. It may read the content one extra time.
 func (l *Letter) Fit(sevenBit bool, how egress.Convert) error {
 	eight := sevenBit && how.EightBit != egress.EightBitLeave
 	long := how.LongLines == egress.LinesRepair || how.LongLines == egress.LinesRefuse
@@ -42,7 +41,7 @@ func (l *Letter) Fit(sevenBit bool, how egress.Convert) error {
 	return nil
 }
 
-// survey looks through the stored content.
+// survey scans the content for 8-bit data and overlong lines.
 func (l *Letter) survey() (*convert.Survey, error) {
 	content, err := l.Open()
 	if err != nil {
@@ -52,8 +51,8 @@ func (l *Letter) survey() (*convert.Survey, error) {
 	return convert.Look(content)
 }
 
-// unfit is what follows where a message cannot be converted (RFC 6152, section
-// 3): it goes as it is where that is wanted, else not at all.
+// conversionFailure handles a message that cannot be converted (RFC 6152, section 3). It returns nil under
+// EightBitTry, which sends it unchanged, and otherwise a permanent Refusal.
 func unfit(how egress.Convert, err error) error {
 	if how.EightBit == egress.EightBitTry {
 		return nil
@@ -61,11 +60,12 @@ func unfit(how egress.Convert, err error) error {
 	return unsendable("5.6.3", "the message cannot be converted to a format that the server accepts: "+err.Error())
 }
 
+// permanentRefusal returns a Refusal with reply code 554.
 func unsendable(enhanced, text string) error {
 	return &Refusal{Reply: mail.Reply{Code: 554, Enhanced: enhanced, Text: text}, Err: errors.New(text)}
 }
 
-// reopen opens the converted content from its beginning.
+// convertedOpener wraps open so that it returns the content converted by plan.
 func reopen(plan *convert.Plan, open func() (io.ReadCloser, error)) func() (io.ReadCloser, error) {
 	return func() (io.ReadCloser, error) {
 		content, err := open()

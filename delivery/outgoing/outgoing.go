@@ -14,81 +14,76 @@ import (
 	"quorumta/mail"
 )
 
-// Rules say what is done to messages on their way out; safe for concurrent use.
-// Nil changes nothing.
+// Rules configure the changes to outbound messages. A nil *Rules rewrites and signs nothing. It is safe for
+// concurrent use.
 type Rules struct {
-	// Rewrites change addresses in the header, before all else.
+	// Rewrites rewrite addresses, before the other rules apply.
 	Rewrites rewrite.Rules
-	// Sign are the signatures; each whose condition holds is made.
+	// Sign lists the DKIM signers. Every one whose condition matches adds a signature.
 	Sign []Signer
-	// Seal are the seals; the first whose condition holds is made.
+	// Seal lists the ARC sealers. Only the first whose condition matches is used.
 	Seal []Sealer
-	// Returns are the rules for reverse-paths; nil leaves them as they are.
+	// Returns holds the reverse-path rules; nil leaves reverse-paths unchanged.
 	Returns *returnpath.Rules
 }
 
-// Letter is a stored message, and what was decided about it for the recipients
-// that it goes to.
+// Letter is a stored message with the delivery settings for one group of recipients.
 type Letter struct {
-	// ID is the message's.
+	// ID is the message's queue ID.
 	ID mail.MessageID
-	// Content is the stored content from its beginning, to be closed by who
-	// prepared the letter, and Open opens it once more.
+	// Content reads the stored content from the start, and is closed by the caller. Open opens it again.
 	Content io.Reader
 	Open    func() (io.ReadCloser, error)
-	// Size is the content's, in octets.
+	// Size is the length of the content in octets.
 	Size int64
-	// Facts are what expressions may use.
+	// Facts are the policy variables for expressions.
 	Facts *policy.Facts
-	// From is the reverse-path that was decided on. Forwarded says that the
-	// recipients stand in the place of others.
+	// From is the reverse-path chosen by routing. Forwarded is set if the recipients result from alias
+	// expansion.
 	From      mail.Address
 	Forwarded bool
-	// Delivers: the message is delivered where it goes, so that nobody will judge
-	// its reverse-path by SPF, or answer to it; it stays as it is.
+	// Delivers is set for final delivery, where nobody checks SPF or bounces to the reverse-path. The Returns
+	// rules are then skipped.
 	Delivers bool
-	// Top are fields that go before all others, signed by nobody.
+	// Top holds header fields that precede all others and are not signed.
 	Top string
-	// Add are fields for the header, "Name: value" each, and Remove the names
-	// of those of the stored one that are taken out; a * at the end stands for
-	// any rest.
+	// Add lists header fields to append, as "Name: value". Remove lists the names of fields to delete; a
+	// trailing * matches any suffix.
 	Add, Remove []string
-	// UTF8: the message may have UTF-8 in its header (RFC 6531).
+	// UTF8 is set if the header may contain UTF-8 (RFC 6531).
 	UTF8 bool
 	Now  time.Time
-	// Transport is the one that it leaves by: rules may be for some.
+	// Transport names the transport, since rules can be restricted to some.
 	Transport string
 
-	// stored opens the content as it is stored, where Edit or Fit has changed it;
-	// else it is nil.
+	// stored opens the original content if Edit or Fit has changed it. Otherwise it is nil.
 	stored func() (io.ReadCloser, error)
 }
 
-// Form is the form in which a message goes out.
+// Form is the final form of a message, ready to send.
 type Form struct {
 	// From is the reverse-path.
 	From mail.Address
-	// Content is to be read once, and Size is how long it is.
+	// Content can be read once. Size is its length in octets.
 	Content io.Reader
 	Size    int64
-	// Signatures is how many of DKIM were made.
+	// Signatures is the number of DKIM signatures added.
 	Signatures int
-	// BrokenChain is why the chain of ARC, which was sealed, does not hold; nil
-	// where it does.
+	// BrokenChain is the reason why the sealed ARC chain failed validation, or nil.
 	BrokenChain error
 
-	// head goes before the body: the present header, or Top alone.
+	// head is the new header, or only Top if the header was not parsed.
 	head []byte
 	// skip is how much of the stored content head replaces.
 	skip int64
-	// body is the body where it was kept; whole says that it was.
+	// body holds the body if whole is set.
 	body  []byte
 	whole bool
 	open  func() (io.ReadCloser, error)
 }
 
-// Refusal means that a message cannot go out in the form that was asked for,
-// now or at all, as Reply says. It is our own word.
+// Refusal is a local error: the message cannot be prepared as configured. Reply says whether the failure is
+// temporary or permanent.
 type Refusal struct {
 	Reply mail.Reply
 	Err   error
@@ -97,25 +92,25 @@ type Refusal struct {
 // Error implements error.
 func (r *Refusal) Error() string { return fmt.Sprintf("%s: %v", r.Reply.Text, r.Err) }
 
-// Unwrap gives the cause.
+// Unwrap returns the underlying error.
 func (r *Refusal) Unwrap() error { return r.Err }
 
-// unusable is a fault of the configuration, or of what it names: the message
-// waits until somebody has mended it.
+// configRefusal wraps an error in the configuration or in a file that it names. The message is deferred until
+// that is fixed.
 func unusable(err error) error {
 	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "temporary failure preparing the message for delivery"}, err}
 }
 
-// maxHeader is the longest header that is looked at.
+// maxHeader is the size of the largest header that can be modified or signed.
 const maxHeader = 1 << 20
 
-// tooLong is for a header beyond that.
+// headerTooLong returns the permanent Refusal for a header larger than maxHeader.
 func tooLong(err error) error {
 	return &Refusal{mail.Reply{Code: 554, Enhanced: "5.6.0", Text: "the message header is too long to sign or modify"}, err}
 }
 
-// Prepare makes the form of a letter. The error may be a *Refusal; all others
-// are failures to read the content.
+// Prepare applies the rules to l and returns its final form. An error is either a *Refusal or a failure to
+// read the content.
 func (r *Rules) Prepare(ctx context.Context, l Letter) (Form, error) {
 	from, err := r.returnPath(&l)
 	if err != nil {
@@ -126,11 +121,10 @@ func (r *Rules) Prepare(ctx context.Context, l Letter) (Form, error) {
 	return f, err
 }
 
-// Forwards reports whether forwarded mail goes out with another reverse-path
-// than mail of the same sender that is not.
+// Forwards reports whether forwarded mail gets a different reverse-path than other mail from the same sender.
 func (r *Rules) Forwards() bool { return r != nil && r.Returns.Rewrites() }
 
-// returnPath is the reverse-path that a letter goes out with.
+// returnPath returns the reverse-path for l after rewriting and the Returns rules.
 func (r *Rules) returnPath(l *Letter) (mail.Address, error) {
 	if r == nil {
 		return l.From, nil
@@ -148,7 +142,7 @@ func (r *Rules) returnPath(l *Letter) (mail.Address, error) {
 	return from, nil
 }
 
-// content makes the form of a letter's content.
+// prepareContent rewrites, edits, signs and seals the content of l.
 func (r *Rules) content(ctx context.Context, l Letter) (Form, error) {
 	d := draft{Letter: l}
 	var list []chosen
@@ -176,7 +170,7 @@ func (r *Rules) content(ctx context.Context, l Letter) (Form, error) {
 		d.edit()
 	}
 	if d.header.Get("From") == "" {
-		list = nil // it was taken out
+		list = nil // From was removed, so the message cannot be signed
 	}
 	f := Form{open: l.Open, skip: d.skip, head: []byte(l.Top)}
 	signed := len(list) > 0 || last != nil
@@ -192,7 +186,7 @@ func (r *Rules) content(ctx context.Context, l Letter) (Form, error) {
 	}
 	head := d.header.Bytes()
 	if !edited && !signed && !d.changed {
-		head = head[:min(int64(len(head)), d.skip)] // without the empty line, if there was none
+		head = head[:min(int64(len(head)), d.skip)] // omit the empty line if the original had none
 	}
 	f.head = append(f.head, head...)
 	f.Size = int64(len(f.head)) + l.Size - f.skip
@@ -205,7 +199,7 @@ func (r *Rules) content(ctx context.Context, l Letter) (Form, error) {
 	return f, err
 }
 
-// plain is a letter as it is stored.
+// unmodifiedForm returns the content of l unchanged, preceded by l.Top.
 func plain(l Letter) Form {
 	f := Form{Content: l.Content, Size: l.Size + int64(len(l.Top)), open: l.Open}
 	if l.Top != "" {
@@ -215,7 +209,7 @@ func plain(l Letter) Form {
 	return f
 }
 
-// Open opens the form from its beginning once more.
+// Open returns a new reader of the final content.
 func (f *Form) Open() (io.ReadCloser, error) {
 	if f.whole {
 		return io.NopCloser(io.MultiReader(bytes.NewReader(f.head), bytes.NewReader(f.body))), nil
@@ -234,7 +228,7 @@ func (f *Form) Open() (io.ReadCloser, error) {
 	}{io.MultiReader(bytes.NewReader(f.head), content), content}, nil
 }
 
-// Close ends the use of the form: Content is read no more.
+// Close closes f.Content if it needs closing.
 func (f *Form) Close() {
 	if c, ok := f.Content.(io.Closer); ok {
 		_ = c.Close()

@@ -12,31 +12,29 @@ import (
 	"quorumta/mail/header"
 )
 
-// Sealer is a seal of ARC: a Signer's key, and what it says.
+// Sealer configures an ARC seal. The embedded Signer supplies the condition and the key.
 type Sealer struct {
 	Signer
-	// Servers are those whose Authentication-Results are believed; the first is
-	// ourselves, in whose name the seal speaks.
+	// Servers lists the authserv-ids whose Authentication-Results are trusted. The first is our own, and
+	// appears in the seal.
 	Servers []string
-	// Lookup finds the keys of earlier seals.
+	// Lookup fetches the public keys of earlier seals.
 	Lookup arc.Lookup
 }
 
-// seal is a seal to be made, and the chain that the message came with.
+// seal is an ARC seal to be added, with the chain that the message arrived with.
 type seal struct {
 	chosen
 	*Sealer
 	chain arc.Chain
-	// arrived is the header as it was before anything was changed: what earlier
-	// seals are over.
+	// arrived is the header before our changes, which earlier seals cover.
 	arrived header.Header
-	// body is the hash of the body as it was then, in the form that the chain has;
-	// nil where that is the body that goes out.
+	// body is the hash of the original body in the chain's canonicalization, or nil if the body is unchanged.
 	body []byte
 }
 
-// sealing finds the seal that a letter gets, nil if it gets none: the first rule
-// that holds decides.
+// selectSeal returns the seal of the first matching Sealer. It returns nil if none matches or the chain cannot
+// be extended.
 func (r *Rules) sealing(d *draft) (*seal, error) {
 	for i := range r.Seal {
 		s := &r.Seal[i]
@@ -59,9 +57,9 @@ func (r *Rules) sealing(d *draft) (*seal, error) {
 	return nil, nil
 }
 
-// arrive reads the chain that a letter came with. What was converted since is
-// read once more, as it is stored: the seal says whether earlier ones held when
-// the message arrived (RFC 8617, section 5.1), not whether we have broken them.
+// readArrivedChain reads the ARC chain that the message arrived with. If the message was edited or converted,
+// it rereads the stored original: a seal attests to the chain's validity on arrival (RFC 8617, section 5.1),
+// before our changes.
 func (s *seal) arrive(d *draft) error {
 	if d.stored == nil {
 		if d.arrived != nil {
@@ -92,7 +90,7 @@ func (s *seal) arrive(d *draft) error {
 	return nil
 }
 
-// forms are those in which the body is hashed for the seal.
+// bodyForms returns the canonicalizations in which the seal needs the hash of the outgoing body.
 func (s *seal) forms() []canon.Form {
 	forms := []canon.Form{s.Signature.Canon.Body}
 	if form, ok := s.chain.Body(); ok && s.body == nil {
@@ -101,7 +99,8 @@ func (s *seal) forms() []canon.Form {
 	return forms
 }
 
-// fields makes the set of a header, of which sums are the body's.
+// buildSet verifies the existing chain and returns the new ARC set for header h. sums holds the hashes of the
+// outgoing body.
 func (s *seal) fields(ctx context.Context, h header.Header, sums map[canon.Form][]byte, d *draft) (header.Header, error) {
 	body := s.body
 	if form, ok := s.chain.Body(); ok && body == nil {
@@ -111,14 +110,14 @@ func (s *seal) fields(ctx context.Context, h header.Header, sums map[canon.Form]
 	if err != nil {
 		return nil, &Refusal{mail.Reply{Code: 451, Enhanced: "4.4.3", Text: "temporary failure looking up a key of the message's ARC chain"}, err}
 	}
-	// It goes on the chain that goes out, of which fields may have been taken out.
+	// Extend the outgoing chain, from which fields may have been removed.
 	out := arc.Read(h)
 	if left, broken := out.Shape(); left != arc.Pass {
 		found, why = left, broken
 	}
 	set, err := out.Seal(h, found, sums[s.Signature.Canon.Body], s.Servers[0], arc.Results(s.arrived, s.Servers), s.Signature, d.Now)
 	switch {
-	case errors.Is(err, dkim.ErrNoAuthor): // From was taken out
+	case errors.Is(err, dkim.ErrNoAuthor): // From was removed
 		return nil, nil
 	case err != nil:
 		return nil, unusable(fmt.Errorf("arc %s: %w", s.chosen.name, err))

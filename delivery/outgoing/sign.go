@@ -19,37 +19,37 @@ import (
 	"quorumta/mail/header"
 )
 
-// Keys are the private keys by their files.
+// Keys caches DKIM private keys by file name.
 type Keys = keyfile.Store[*dkim.Key]
 
-// Groups are what the expressions of a Signer may look at: what is the same for
-// all recipients of a message.
+// Groups returns the groups of policy variables that a Signer's expressions may use: those that are the same
+// for all recipients of a message.
 func Groups() []string { return []string{"client", "sender", "message", "from"} }
 
-// Signer is one signature of DKIM.
+// Signer configures one DKIM signature.
 type Signer struct {
 	Name string
-	// If is nil or the condition under which it is made.
+	// If, unless nil, is the condition for signing.
 	If *policy.Condition
-	// Domain is nil for that of the author, Identity for none. Key names the
-	// file, relative to Folder.
+	// A nil Domain means the author's domain, and a nil Identity omits the i= tag. Key yields the key file's
+	// path, relative to Folder.
 	Domain, Selector, Identity, Key *policy.Text
 	Keys                            *Keys
 	Folder                          string
-	// Optional: without a key at that place the signature is left out.
+	// Optional skips the signature if the key file does not exist.
 	Optional       bool
 	Canon          canon.Pair
 	Sign, Oversign []string
 	Expire         time.Duration
 }
 
-// chosen is a signature to be made.
+// plannedSignature is a Signer evaluated for one message.
 type chosen struct {
 	dkim.Signature
 	name string
 }
 
-// signing finds the signatures that a letter gets.
+// selectSignatures returns the DKIM signatures to add to d.
 func (r *Rules) signing(d *draft) ([]chosen, error) {
 	var list []chosen
 	for i := range r.Sign {
@@ -64,18 +64,18 @@ func (r *Rules) signing(d *draft) ([]chosen, error) {
 	return list, nil
 }
 
-// choose decides whether the signature is made, and how.
+// planSignature returns the signature for d, or false if the signer does not apply.
 func (s *Signer) choose(d *draft) (chosen, bool, error) {
 	facts := d.facts()
 	var c chosen
 	holds, err := s.If.Eval(facts)
 	if err == nil && holds && d.load() == nil {
 		if d.header.Get("From") == "" {
-			return c, false, nil // nothing says who would sign it (RFC 6376, section 5.4)
+			return c, false, nil // From is required for signing (RFC 6376, section 5.4)
 		}
 		c, holds, err = s.choice(facts)
 	}
-	if d.err != nil { // the header could not be read for it
+	if d.err != nil { // the header could not be read
 		return c, false, d.err
 	}
 	if err != nil {
@@ -84,7 +84,8 @@ func (s *Signer) choose(d *draft) (chosen, bool, error) {
 	return c, holds, nil
 }
 
-// choice evaluates the signer's texts; false where it has no key.
+// evaluate evaluates the signer's expressions and loads its key. It returns false if an optional key is
+// missing or the domain is empty.
 func (s *Signer) choice(f *policy.Facts) (chosen, bool, error) {
 	c := chosen{name: s.Name, Signature: dkim.Signature{Canon: s.Canon, Sign: s.Sign, Oversign: s.Oversign, Expire: s.Expire}}
 	path, err := s.Key.Marked(f)
@@ -108,9 +109,9 @@ func (s *Signer) choice(f *policy.Facts) (chosen, bool, error) {
 		return c, false, err
 	}
 	if domain == "" {
-		return c, false, nil // a message without an author has nobody to sign for it
+		return c, false, nil // no domain to sign for, as in a message without an author
 	}
-	// d= is in ASCII, as the name in DNS is (RFC 6376, section 3.5).
+	// d= must be in ASCII, like the DNS name (RFC 6376, section 3.5).
 	if c.Domain, err = (mail.Address{Local: "x", Domain: strings.ToLower(domain)}).HostName(); err != nil {
 		return c, false, fmt.Errorf("domain %q: %w", domain, err)
 	}
@@ -122,8 +123,8 @@ func (s *Signer) choice(f *policy.Facts) (chosen, bool, error) {
 	return c, true, err
 }
 
-// ReadKey reads the key at a path that an expression has made: it never leads
-// out of its folder by way of "..".
+// ReadKey loads the key at a path that an expression produced. It rejects ".." elements, so that the path
+// cannot escape its directory.
 func (s *Signer) ReadKey(path string) (*dkim.Key, error) {
 	if path == "" {
 		return nil, fmt.Errorf("the key file name is empty: %w", fs.ErrNotExist)
@@ -139,11 +140,11 @@ func (s *Signer) ReadKey(path string) (*dkim.Key, error) {
 	return s.Keys.Get(path)
 }
 
-// held is the longest body that is kept between the two passes.
+// maxBufferedBody is the size of the largest body that is kept in memory between hashing and sending.
 const held = 64 << 10
 
-// sign makes the signatures and the seal of the header, to be put before it. The
-// body is read for them once, and kept in the form if it is small.
+// sign returns the ARC set and DKIM signatures to prepend to the header. It reads the body once, and buffers
+// it in f if it is small.
 func (d *draft) sign(ctx context.Context, list []chosen, s *seal, f *Form) (header.Header, error) {
 	var forms []canon.Form
 	for i := range list {
@@ -167,12 +168,12 @@ func (d *draft) sign(ctx context.Context, list []chosen, s *seal, f *Form) (head
 	if s == nil {
 		return fields, nil
 	}
-	// A seal is over the signatures, too (RFC 8617, section 4.1.2).
+	// The seal also covers the DKIM signatures (RFC 8617, section 4.1.2).
 	set, err := s.fields(ctx, append(fields[:len(fields):len(fields)], d.header...), sums, d)
 	return append(set, fields...), err
 }
 
-// hash reads the body once and hashes it in every form that is needed.
+// hashBody reads the body once and returns its hash in each canonicalization. It buffers a small body in f.
 func (d *draft) hash(forms []canon.Form, f *Form) (map[canon.Form][]byte, error) {
 	bodies := map[canon.Form]*canon.Body{}
 	var writers []io.Writer

@@ -6,7 +6,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Due reports whether a recipient waits to be tried, and its time has come.
+// Due reports whether recipient n of m is pending and due for an attempt at now.
 func Due(m *state.Message, n uint32, now time.Time) bool {
 	r := &m.Recipients[n]
 	return r.Phase == state.Pending && !r.Due.After(now)

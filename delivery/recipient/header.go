@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// maxHeader is how much of a message the routers' conditions see, in octets.
+// maxHeader limits how much of a message is read for router conditions, in octets.
 const maxHeader = 64 << 10
 
 // Opener opens the content of messages.
@@ -18,9 +18,8 @@ type Opener interface {
 	Open(a *event.Accepted) (io.ReadCloser, error)
 }
 
-// Header finds the fields of a message's header, with the changes that it was
-// accepted with. It is read when they are first asked for, and no more of it than the
-// first 64 KB.
+// Header returns a function that yields the message's header fields, including the edits made at acceptance.
+// The function reads the message once, on its first call, and at most 64 KB of it.
 func Header(from Opener, a *event.Accepted) func() (map[string]string, error) {
 	return sync.OnceValues(func() (map[string]string, error) {
 		content, err := from.Open(a)
@@ -32,7 +31,7 @@ func Header(from Opener, a *event.Accepted) func() (map[string]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the message's header: %w", err)
 		}
-		if len(text) == maxHeader { // not half a line
+		if len(text) == maxHeader { // drop a partial last line
 			text = text[:bytes.LastIndexByte(text, '\n')+1]
 		}
 		return header.Texts(text), nil

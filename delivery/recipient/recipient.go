@@ -1,5 +1,5 @@
-// Package recipient tells routers and expressions what is known of a message's
-// recipients.
+// Package recipient builds the policy variables and routing requests for the recipients of a queued message.
+// It has no state.
 package recipient
 
 import (
@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Request asks for a recipient's route. fields is what Header gives.
+// Request returns the routing request for recipient n of m. fields is the result of Header.
 func Request(m *state.Message, n uint32, fields func() (map[string]string, error)) route.Request {
 	r := &m.Recipients[n]
 	q := route.Request{Facts: Facts(m, n), Hosts: m.Hosts, Item: r.Item}
@@ -25,12 +25,12 @@ func Request(m *state.Message, n uint32, fields func() (map[string]string, error
 	return q
 }
 
-// Facts is a recipient as the routers' conditions see it.
+// Facts returns the policy variables for recipient n of m.
 func Facts(m *state.Message, n uint32) *policy.Facts {
 	a, said := &m.Accepted, m.Handling(n)
 	ip, err := netip.ParseAddr(a.Client.IP)
 	if err != nil {
-		ip = netip.Addr{} // our own reports have no client
+		ip = netip.Addr{} // locally generated DSNs have no client
 	}
 	return &policy.Facts{
 		ClientIP:   ip,

@@ -2,25 +2,23 @@ package retry
 
 import "quorumta/queue/event"
 
-// Class is what an error speaks of. Each has a memory of its own: that of a host
-// makes all mail for it wait, that of a message this one alone, that of an
-// address all messages to it.
+// Class is the scope of an error. Each has its own retry state: a host error delays all mail for the host, a
+// message error only that message, and an address error all messages to that address.
 type Class uint8
 
-// The classes, as Exim has them.
+// The classes follow Exim's.
 const (
-	// Host: it could not be reached, did not greet, or went away before the
-	// final dot.
+	// Host means that the host was unreachable, did not greet, or disconnected before the final dot.
 	Host Class = iota + 1
-	// Message: 4yz to MAIL, DATA or the dot.
+	// Message means a 4xx reply to MAIL, DATA or the final dot.
 	Message
-	// Address: 4yz to RCPT, no route, no room in the mailbox.
+	// Address means a 4xx reply to RCPT, a routing failure or a full mailbox.
 	Address
-	// Ours: a fault of our own.
+	// Ours means an internal error.
 	Ours
 )
 
-// ClassOf is the class of a kind of error; 0 for none.
+// ClassOf returns the class of an error kind, or 0 for ErrorNone.
 func ClassOf(kind event.ErrorKind) Class {
 	switch kind {
 	case event.ErrorNone:

@@ -11,21 +11,19 @@ import (
 	"quorumta/queue/event"
 )
 
-// Pattern is an error as a rule names it, by one of Exim's names (auth_failed,
-// rcpt_452, timeout_connect_MX, …) or by one of our kinds. The zero Pattern is
-// every error.
+// Pattern matches errors by one of Exim's names (auth_failed, rcpt_452, timeout_connect_MX, …) or by one of
+// our error kinds. The zero Pattern matches every error.
 type Pattern struct {
 	name  string
 	kinds []event.ErrorKind
-	// digits are those of the reply code, with x for any; "" where the code does
-	// not matter.
+	// digits is the reply code to match, with x for any digit, or "" for any code.
 	digits string
 	way    way
-	// unread is the least time since the mailbox was read, for quota_<time>.
+	// unread is the minimum time since the mailbox was read, for quota_<time>.
 	unread time.Duration
 }
 
-// way is how the host was found.
+// hostLookup restricts a pattern by how the host was found.
 type way uint8
 
 const (
@@ -34,7 +32,7 @@ const (
 	byMX
 )
 
-// String is the pattern as ParsePattern reads it.
+// String returns the pattern in the syntax of ParsePattern.
 func (p Pattern) String() string {
 	if p.name == "" {
 		return "*"
@@ -42,7 +40,7 @@ func (p Pattern) String() string {
 	return p.name
 }
 
-// named are the names that stand for kinds of errors, Exim's and ours.
+// kindsByName maps error names, Exim's and ours, to the kinds that they match.
 var named = map[string][]event.ErrorKind{
 	"auth_failed":     {event.ErrorAuth},
 	"lost_connection": {event.ErrorLost},
@@ -62,7 +60,7 @@ var named = map[string][]event.ErrorKind{
 	"internal":  {event.ErrorInternal},
 }
 
-// commands are the names that end in digits of a reply to a command.
+// commands maps the prefix of names such as rcpt_4xx to the error kind.
 var commands = map[string]event.ErrorKind{
 	"mail": event.ErrorSender, "rcpt": event.ErrorRecipient, "data": event.ErrorContent,
 }
@@ -72,7 +70,7 @@ var (
 	found   = regexp.MustCompile(`^(refused|timeout_connect|timeout)_(A|MX)$`)
 )
 
-// ParsePattern reads the name of an error.
+// ParsePattern parses the name of an error in a retry rule.
 func ParsePattern(s string) (Pattern, error) {
 	if s == "*" {
 		return Pattern{}, nil
@@ -105,7 +103,7 @@ func ParsePattern(s string) (Pattern, error) {
 	return Pattern{}, fmt.Errorf("unknown retry error %q; expected one of %s", s, strings.Join(PatternNames(), ", "))
 }
 
-// PatternNames are the names that patterns may have.
+// PatternNames returns the valid error names, sorted.
 func PatternNames() []string {
 	names := append(slices.Collect(maps.Keys(named)), "mail_4xx", "rcpt_4xx", "data_4xx", "lookup", "quota", "quota_<time>",
 		"refused_A", "refused_MX", "timeout_A", "timeout_MX", "timeout_connect_A", "timeout_connect_MX", "*")
@@ -113,14 +111,14 @@ func PatternNames() []string {
 	return names
 }
 
-// matches reports whether the error is one that the pattern names.
+// matches reports whether p matches e.
 func (p Pattern) matches(e *Error) bool {
 	if p.name == "" {
 		return true
 	}
 	switch {
 	case p.name == "lookup":
-		// What name servers do not answer is 4.4.3 (RFC 3463, section 3.5).
+		// A DNS failure has the code 4.4.3 (RFC 3463, section 3.5).
 		return e.Kind == event.ErrorRouting && e.Reply.Enhanced == "4.4.3"
 	case p.kinds[0] == event.ErrorQuota:
 		return e.full() && e.Unread >= p.unread
@@ -130,15 +128,15 @@ func (p Pattern) matches(e *Error) bool {
 	return (p.way == anyWay || e.MX == (p.way == byMX)) && (p.digits == "" || sameDigits(p.digits, e.code()))
 }
 
-// full: there is no room in the mailbox, as a transport of ours or a server says
-// (RFC 3463, section 3.3: X.2.2).
+// isMailboxFull reports whether e is a local quota error or has the enhanced code X.2.2 (RFC 3463, section
+// 3.3).
 func (e *Error) full() bool {
 	_, detail, _ := strings.Cut(e.Reply.Enhanced, ".")
 	return e.Kind == event.ErrorQuota || detail == "2.2"
 }
 
-// code is the reply's; what is for now in spite of its 5yz counts as 4yz, as
-// 552 does for 452 (RFC 5321, section 4.5.3.1.10).
+// code returns the reply code as three digits. A 5xx reply that was treated as temporary counts as 4xx, as 552
+// does for 452 (RFC 5321, section 4.5.3.1.10).
 func (e *Error) code() string {
 	code := e.Reply.Code
 	if code/100 == 5 {
@@ -147,6 +145,7 @@ func (e *Error) code() string {
 	return fmt.Sprintf("%03d", code)
 }
 
+// codeMatches reports whether a reply code matches pattern, in which x stands for any digit.
 func sameDigits(pattern, code string) bool {
 	for i := range pattern {
 		if pattern[i] != 'x' && pattern[i] != code[i] {
@@ -156,8 +155,8 @@ func sameDigits(pattern, code string) bool {
 	return len(pattern) == len(code)
 }
 
-// Example is an error that the pattern named so matches, for questions about
-// rules; ok is false where there is no such name.
+// Example returns a sample error that the named pattern matches, for testing rules. ok is false if the name is
+// invalid.
 func Example(name string) (e Error, ok bool) {
 	p, err := ParsePattern(name)
 	if err != nil {

@@ -7,23 +7,22 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Said is what a rule says of an error.
+// Said is the result of matching one rule against an error.
 type Said struct {
 	Rule    string `json:"rule"`
 	Verdict string `json:"verdict"`
 	Why     string `json:"why,omitempty"`
 }
 
-// What a rule says.
+// The values of Said.Verdict. Fits is a match, and Passes is no match.
 const (
 	Fits   = "fits"
 	Passes = "passes"
-	// Broken: nobody can tell whether it fits; the usual steps hold.
+	// Broken means that the condition failed to evaluate, so the default schedule applies.
 	Broken = "fails"
 )
 
-// Explain is what each rule says of an error, as far as they are asked: the first
-// that fits decides, or one that cannot tell.
+// Explain returns the result of each rule for e, up to the first that matches or fails to evaluate.
 func (r *Rules) Explain(e Error) (all []Said) {
 	for i := range r.rules {
 		said := r.rules[i].match(&e)
@@ -34,7 +33,7 @@ func (r *Rules) Explain(e Error) (all []Said) {
 	return all
 }
 
-// match asks the rule.
+// match checks the rule's error patterns and condition against e.
 func (rule *Rule) match(e *Error) Said {
 	if len(rule.Errors) > 0 && !slices.ContainsFunc(rule.Errors, func(p Pattern) bool { return p.matches(e) }) {
 		return Said{rule.Name, Passes, rule.otherErrors()}
@@ -49,7 +48,7 @@ func (rule *Rule) match(e *Error) Said {
 	return Said{rule.Name, Passes, "if: " + rule.If.String() + " is false"}
 }
 
-// otherErrors says which errors the rule is for.
+// errorMismatchReason returns an explanation that lists the errors the rule applies to.
 func (rule *Rule) otherErrors() string {
 	var names []string
 	for _, p := range rule.Errors {

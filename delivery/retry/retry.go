@@ -12,53 +12,50 @@ import (
 	"quorumta/queue/event"
 )
 
-// Rule is a schedule for some recipients and errors.
+// Rule is a retry schedule for matching recipients and errors.
 type Rule struct {
 	Name string
 	// If is nil or a condition over sender and rcpt.
 	If *policy.Condition
-	// Errors are those that the rule is for; empty means all.
+	// Errors lists the errors that the rule applies to; empty means all.
 	Errors []Pattern
-	// Steps have ascending cut-offs; without any the first failure is final.
+	// Steps have ascending cutoffs. Without steps, the first failure is final.
 	Steps []Step
-	// Warnings are the rule's own ages to tell senders of a delay at; nil leaves
-	// that to what is said for all mail.
+	// Warnings is the rule's delay warning schedule; nil uses the global one.
 	Warnings Warnings
 }
 
-// Options bound what rules say, and say what they count. Zero means the default.
+// Options are the settings common to all rules. Zero values select the defaults.
 type Options struct {
-	// AnySender: failures of an address count for all senders together, not for
-	// each.
+	// AnySender tracks failures of a recipient address across all senders, instead of per sender.
 	AnySender bool
-	// TryAfterCutoff: what is for hosts that have failed past the last cut-off is
-	// tried once, each message; otherwise one is tried for all in each interval
-	// (Exim's delay_after_cutoff, which is the default there as well).
+	// TryAfterCutoff gives every message one attempt at hosts that have been failing past the last cutoff.
+	// Otherwise there is one probe per interval for all messages (Exim's delay_after_cutoff, also the default
+	// there).
 	TryAfterCutoff bool
-	// Remember is after what time without news a failure is forgotten; 7 d.
+	// Remember is how long a failure is kept without an update. The default is 7 days.
 	Remember time.Duration
-	// IntervalMost is the longest interval; 24 h.
+	// IntervalMost caps the retry interval. The default is 24 hours.
 	IntervalMost time.Duration
 	// Random returns a number in [0, n); nil means math/rand/v2.
 	Random func(n int64) int64
 }
 
-// Rules are rules in order, the first that fits decides; safe for concurrent
-// use. Where none fits, or a condition fails to tell, the schedule is
-// F 2h 15m, G 16h 1h 1.5, F 4d 6h.
+// Rules is an ordered list of retry rules, of which the first match applies. If none matches or a condition
+// fails to evaluate, the schedule is F 2h 15m, G 16h 1h 1.5, F 4d 6h. It is safe for concurrent use.
 type Rules struct {
 	rules []Rule
 	o     Options
 }
 
-// ordinary is the schedule where no rule fits.
+// defaultSteps is the schedule if no rule matches.
 var ordinary = []Step{
 	{'F', 2 * time.Hour, 15 * time.Minute, 1},
 	{'G', 16 * time.Hour, time.Hour, 1.5},
 	{'F', 4 * day, 6 * time.Hour, 1},
 }
 
-// New checks the rules.
+// New validates rules and returns them as Rules, with defaults applied to o.
 func New(rules []Rule, o Options) (*Rules, error) {
 	if o.Random == nil {
 		o.Random = rand.Int64N
@@ -89,53 +86,50 @@ func New(rules []Rule, o Options) (*Rules, error) {
 	return &Rules{rules: slices.Clone(rules), o: o}, errors.Join(faults...)
 }
 
-// Options are those that the rules were made with.
+// Options returns the options in effect, including defaults.
 func (r *Rules) Options() Options { return r.o }
 
-// Error is a recipient's newest unsuccessful attempt and those before it.
+// Error describes a recipient's latest failed attempt, and when its failures began.
 type Error struct {
 	Recipient, Sender mail.Address
 	Kind              event.ErrorKind
-	// Reply is the server's, or our own words with Code 0.
+	// Reply is the server's reply, or a local error text with Code 0.
 	Reply mail.Reply
-	// MX says that the host was found by MX records.
+	// MX is set if the host was found through MX records.
 	MX bool
-	// Unread is for how long the mailbox was not read, where it is full.
+	// Unread is how long a full mailbox has not been read.
 	Unread time.Duration
-	// Since is the first failure of what failed: the host, the message at it, or
-	// the address, whatever mail met it; zero at the first.
+	// Since is when the host, message or address first failed, even if for other mail. It is zero on the first
+	// failure.
 	Since time.Time
-	// FirstFailed is the recipient's own first failure; zero at the first.
+	// FirstFailed is when this recipient first failed. It is zero on the first failure.
 	FirstFailed time.Time
 	Now         time.Time
 }
 
-// Plan is what the rules say of an error.
+// Plan is the result of applying the retry rules to an error.
 type Plan struct {
-	// Rule is the name of the rule, "" of the one that fits where no other does.
+	// Rule is the name of the matching rule, or "" for the default schedule.
 	Rule  string
 	Steps []Step
-	// Step is the index of the step that decides, len(Steps) once the last has
-	// ended.
+	// Step is the index of the current step, or len(Steps) after the last.
 	Step int
-	// Due is the time of the next attempt; the zero time where this failure was
-	// the last.
+	// Due is the time of the next attempt, or zero if Expired is set.
 	Due     time.Time
 	Expired bool
-	// Past says that it is what failed that has come to the last cut-off, and not
-	// this recipient alone.
+	// Past is set if the host, message or address has been failing beyond the last cutoff, and not only this
+	// recipient.
 	Past bool
-	// Until is when a failure will be the last.
+	// Until is the time from which a failure is final.
 	Until time.Time
-	// Warnings are the rule's own; nil: those for all mail.
+	// Warnings is the rule's delay warning schedule; nil means the global one.
 	Warnings Warnings
 }
 
-// Plan says when the recipient is due again, or that its last step has ended.
+// Plan returns when the recipient is due again, or that it has expired.
 //
-// The steps count from the first failure of what failed. A recipient whose own
-// failures have gone on for longer than the last cut-off is at its end as well:
-// what works for others and not for it would be tried for ever.
+// The steps count from e.Since. A recipient whose own failures have lasted beyond the last cutoff expires too;
+// otherwise it would be retried forever at a host that works for others.
 func (r *Rules) Plan(e Error) Plan {
 	rule := r.rule(&e)
 	p := Plan{Rule: rule.Name, Steps: rule.Steps, Warnings: rule.Warnings}
@@ -161,8 +155,8 @@ func (r *Rules) Plan(e Error) Plan {
 	return p
 }
 
-// Probe is when something may be tried again that has failed past the last
-// cut-off: once in each interval of the last step.
+// Probe returns the next time to try a host or address that has been failing past the last cutoff: one
+// interval of the last step from now.
 func (r *Rules) Probe(e Error) time.Time {
 	steps := r.rule(&e).Steps
 	if len(steps) == 0 {
@@ -177,11 +171,12 @@ func (r *Rules) Probe(e Error) time.Time {
 	return e.Now.Add(r.interval(last, elapsed-began))
 }
 
+// interval returns the retry interval of s at the given time into the step, capped at IntervalMost.
 func (r *Rules) interval(s Step, since time.Duration) time.Duration {
 	return min(s.interval(since, r.o.Random), r.o.IntervalMost)
 }
 
-// rule is the one for the error.
+// findRule returns the first rule that matches e, or the default schedule.
 func (r *Rules) rule(e *Error) *Rule {
 	for i := range r.rules {
 		switch r.rules[i].match(e).Verdict {
@@ -194,6 +189,7 @@ func (r *Rules) rule(e *Error) *Rule {
 	return &Rule{Steps: ordinary}
 }
 
+// orNow returns t, or now if t is zero.
 func orNow(t, now time.Time) time.Time {
 	if t.IsZero() {
 		return now

@@ -8,11 +8,10 @@ import (
 	"time"
 )
 
-// Step is one stretch of a rule.
+// Step is one phase of a retry schedule.
 type Step struct {
-	// Letter is 'F' (fixed interval), 'G' (the interval grows by Factor from
-	// one try to the next) or 'H' (drawn at random between Interval and what
-	// the next interval of G would be).
+	// Letter is 'F' (fixed interval), 'G' (the interval grows by Factor with each attempt) or 'H' (random,
+	// between Interval and the next interval of G).
 	Letter byte
 	// Cutoff is the end of the step, counted from the first failure.
 	Cutoff   time.Duration
@@ -21,8 +20,8 @@ type Step struct {
 	Factor float64
 }
 
-// ParseStep reads "F 2h 15m", "G 16h 1h 1.5" or "H 16h 1h 1.5". Times are
-// numbers with s, m, h, d or w, as in "1d12h".
+// ParseStep parses "F 2h 15m", "G 16h 1h 1.5" or "H 16h 1h 1.5". Durations use the units s, m, h, d and w, as
+// in "1d12h".
 func ParseStep(s string) (Step, error) {
 	fields := strings.Fields(strings.ReplaceAll(s, ",", " "))
 	form := map[string]int{"F": 3, "G": 4, "H": 4}
@@ -53,6 +52,7 @@ func ParseStep(s string) (Step, error) {
 
 var example = map[string]string{"F": "F 2h 15m", "G": "G 16h 1h 1.5", "H": "H 16h 1h 1.5"}
 
+// validate checks that the step's type, interval, cutoff and factor are in range.
 func (s Step) check() error {
 	switch {
 	case s.Letter != 'F' && s.Letter != 'G' && s.Letter != 'H':
@@ -67,7 +67,7 @@ func (s Step) check() error {
 	return nil
 }
 
-// String is the step as ParseStep reads it.
+// String returns the step in the syntax of ParseStep.
 func (s Step) String() string {
 	text := fmt.Sprintf("%c %s %s", s.Letter, formatDuration(s.Cutoff), formatDuration(s.Interval))
 	if s.Letter != 'F' {
@@ -76,7 +76,7 @@ func (s Step) String() string {
 	return text
 }
 
-// interval is how long to wait at a time after the step began.
+// interval returns the wait before the next attempt, given the time since the step began.
 func (s Step) interval(since time.Duration, random func(n int64) int64) time.Duration {
 	if s.Letter == 'F' {
 		return s.Interval
@@ -89,20 +89,20 @@ func (s Step) interval(since time.Duration, random func(n int64) int64) time.Dur
 	return s.Interval + time.Duration(random(int64(widest-s.Interval)+1))
 }
 
-// planned is the interval of a G step that the time falls into: intervals
-// i, i·f, i·f² … begin after i·(fᵏ−1)/(f−1).
+// geometricInterval returns the interval of a G step at the given time into the step. The interval i·fᵏ starts
+// after i·(fᵏ−1)/(f−1).
 func (s Step) planned(since time.Duration) time.Duration {
 	if s.Factor == 1 {
 		return s.Interval
 	}
-	// Attempts take time and clocks are read to the millisecond: a try counts
-	// as the one it is nearest after.
+	// Allow a second for rounding, so that an attempt made on schedule counts toward the interval that it
+	// starts.
 	x := float64(max(since, 0)+time.Second) / float64(s.Interval)
 	k := math.Floor(math.Log1p(x*(s.Factor-1)) / math.Log(s.Factor))
 	return s.capped(float64(s.Interval) * math.Pow(s.Factor, k))
 }
 
-// capped keeps a grown interval within the step's cut-off.
+// clampInterval limits interval to the range from s.Interval to s.Cutoff.
 func (s Step) capped(interval float64) time.Duration {
 	return max(s.Interval, time.Duration(min(interval, float64(s.Cutoff))))
 }
@@ -112,9 +112,10 @@ const (
 	week = 7 * day
 )
 
-// maxDuration keeps sums of times from overflowing.
+// maxDuration keeps sums of durations from overflowing.
 const maxDuration = 520 * week
 
+// parseDuration parses a duration such as "15m" or "1d12h", up to maxDuration.
 func parseDuration(s string) (time.Duration, error) {
 	units := map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': day, 'w': week}
 	var total time.Duration
@@ -138,6 +139,7 @@ func parseDuration(s string) (time.Duration, error) {
 	}
 }
 
+// formatDuration formats d in days, hours, minutes and seconds, such as "1d12h".
 func formatDuration(d time.Duration) string {
 	text := ""
 	for _, unit := range []struct {

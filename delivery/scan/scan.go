@@ -1,7 +1,9 @@
-// Package scan reads a shard's due index for as long as an office lasts: the
-// newest rows whenever some may have appeared, and in between a sweep of the
-// whole index, which finds what was there before and what found no room. New
-// mail it is told of by name, and need not read.
+// Package scan finds due messages in a shard's due index while this node is the shard's active leader. It
+// reads the newest rows (the tail) whenever the index changes, and periodically sweeps the whole index for
+// older rows and for messages that did not fit into the active queue. New messages are announced directly and
+// need no index read.
+//
+// All state belongs to the goroutine that calls Run.
 package scan
 
 import (
@@ -16,120 +18,111 @@ import (
 const (
 	// pageRows is how many rows of the index are read at once.
 	pageRows = 500
-	// fewRows is how many are read to find the next one that is due.
+	// peekRows is how many rows are read at once to find the next due time.
 	fewRows = 16
-	// overlap is how far behind the newest rows new ones may still appear:
-	// entries under way together may overtake each other.
+	// overlap is how far behind the newest row another can still appear, because concurrent log entries may be
+	// reordered.
 	overlap = 250 * time.Millisecond
-	// recentRows is how many of the newest rows are remembered: an operator may
-	// make a million due at once.
+	// recentRows limits how many tail rows are remembered. An operator can make a million due at once.
 	recentRows = 10_000
-	// sweepRest is the shortest time between two sweeps of the whole index,
-	// and sweepShare how many times its own duration a sweep rests. sweepLongest
-	// bounds that: the sweep of a backlog lasts as long as the backlog drains.
+	// sweepRest is the normal minimum pause between sweeps. The pause is sweepShare times the duration of the
+	// sweep, but at most sweepLongest, because sweeping a backlog takes as long as draining it.
 	sweepRest    = 5 * time.Second
 	sweepShare   = 20
 	sweepLongest = 5 * time.Minute
-	// pageShare is how many times its own duration a page of a later sweep rests
-	// when half of what the one before it showed found no room: as with a site
-	// that is dead, what follows is likely to find none either. The first sweep
-	// of an office goes on at once, since nobody knows yet what there is.
+	// pageShare throttles a sweep: if half a page did not fit into the active queue, the sweep pauses for
+	// pageShare times the duration of a page. The following rows are unlikely to fit either, as when a
+	// destination is down. The first sweep of a term never pauses, since the queue's contents are still
+	// unknown.
 	pageShare = 19
-	// sweepSoon is the shortest time between two sweeps where something appeared
-	// that is not among the newest rows.
+	// sweepSoon is the minimum pause between sweeps when the index has changed outside the tail.
 	sweepSoon = 250 * time.Millisecond
-	// tailShare is how many times its own duration reading the newest rows
-	// rests, so that it stays a small part of what the processor does; it
-	// rests tailRest at most, and tailLeast at least, so that what comes
-	// together is read together.
+	// After reading the tail, the scanner pauses for tailShare times the duration of the read, to limit CPU
+	// use. The pause is at most tailRest, and at least tailLeast so that rows are read in batches.
 	tailShare = 10
 	tailRest  = 25 * time.Millisecond
 	tailLeast = 10 * time.Millisecond
 )
 
-// Index is a shard's due index, as its office sees it; asked by one goroutine.
+// Index is a shard's due index, as seen by its active leader. It is not called concurrently.
 type Index interface {
-	// Due returns at most limit rows after a row, due until a time, in order.
+	// Due returns, in order, up to limit rows that follow after and are due by until.
 	Due(after state.DueRow, until time.Time, limit int) []state.DueRow
-	// Changed is closed when rows may have appeared since the call.
+	// Changed returns a channel that is closed when rows may have been added.
 	Changed() <-chan struct{}
-	// Arrivals takes rows that have appeared since the last call, and of which
-	// Changed says nothing; Arrived is sent to when there are some. They go into
-	// the slice given, which is one that was returned before.
+	// Arrivals returns the rows of messages accepted since the last call, which do not trigger Changed. It
+	// reuses into, a slice that it returned earlier. Arrived signals that there are such rows.
 	Arrivals(into []state.DueRow) []state.DueRow
 	Arrived() <-chan struct{}
 }
 
-// Window is where messages go that were found; asked by one goroutine.
+// Window is the active queue that receives the due messages. It is not called concurrently.
 type Window interface {
-	// Sweeps tells how many sweeps were asked for so far, and what is closed with the
-	// next.
+	// Sweeps returns the number of sweeps requested so far, and a channel that is closed by the next request.
 	Sweeps() (asked uint64, next <-chan struct{})
-	// Dropped counts what found no room so far.
+	// Dropped returns how many messages so far did not fit.
 	Dropped() uint64
 }
 
-// Options say what is scanned, and for whom; all are needed.
+// Options configure Run. All fields are required.
 type Options struct {
 	Index  Index
 	Window Window
-	// Take gets each message that a row was found of; it may have got it
-	// before. It may wait.
+	// Take is called for each due message, possibly more than once. It may block.
 	Take func(context.Context, mail.MessageID)
-	// Now is the shard's clock, that due times are read by. It may stand still or go back.
+	// Now is the shard's clock, against which due times are compared. It may stall or go backward.
 	Now func() time.Time
-	// Pace is the clock that sweeps go by.
+	// Pace is the clock that times sweeps and pauses.
 	Pace func() time.Time
 }
 
-// scanner belongs to one goroutine.
+// scanner is the state of Run. It belongs to one goroutine.
 type scanner struct {
 	Options
 
-	// tail is up to where the newest rows were read, recent when those were
-	// taken that are still overlapped: a row that found no room must not be
-	// routed again with each reading. What a row stands for may have changed
-	// after that, as by a hold and its release: it is remembered for overlap.
+	// tail is the due time of the newest row seen. recent records when rows in the overlap were dispatched, so
+	// that a row that did not fit is not routed again on every read. Entries last only for overlap, because
+	// the message may change meanwhile, as by a hold and release.
 	tail   time.Time
 	recent map[state.DueRow]time.Time
-	// read is until when the newest rows were read.
+	// read is the shard time of the last tail read.
 	read time.Time
-	// arrivals are the last ones taken, arrived is when there were some. newest is
-	// the highest due time of all.
+	// arrivals is the last batch of new messages, arrived the time of the last non-empty batch, and newest the
+	// latest due time among all batches.
 	arrivals []state.DueRow
 	arrived  time.Time
 	newest   time.Time
-	// timer is what listen waits by.
+	// timer is reused by waitForChange.
 	timer *time.Timer
 	sweep sweep
 }
 
-// sweep is the reading of the whole index, page by page.
+// sweep tracks the page-by-page scan of the whole index.
 type sweep struct {
-	// at is the place in the one under way.
+	// running is set during a sweep, and at is its position.
 	under bool
 	at    state.DueRow
-	// next is when the next page is read, or the next sweep begins; answered is how
-	// many were asked for when the last one did.
+	// next is when to read the next page or start the next sweep. answered is the number of sweep requests
+	// when the last sweep started.
 	next     time.Time
 	answered uint64
-	// dropped is what had found no room before the last page.
+	// dropped is the value of Window.Dropped before the last page.
 	dropped uint64
-	// ended is when the last sweep did, cost how long its pages took.
+	// ended is when the last sweep ended, and cost the total duration of its pages.
 	ended time.Time
 	cost  time.Duration
-	// look is when a long rest is checked: it ends if little is due by then.
+	// recheck is when to check whether a long pause can end early.
 	look time.Time
 }
 
-// Run scans until ctx ends.
+// Run passes due messages to o.Take until ctx is canceled.
 func Run(ctx context.Context, o Options) {
 	s := scanner{
 		Options: o, tail: o.Now(), recent: map[state.DueRow]time.Time{},
 		timer: time.NewTimer(time.Hour), sweep: sweep{next: o.Pace()},
 	}
 	defer s.timer.Stop()
-	told := false // that the index has changed
+	told := false // whether the index has changed
 	for ctx.Err() == nil {
 		changed := s.Index.Changed()
 		_, asked := s.Window.Sweeps()
@@ -146,7 +139,7 @@ func Run(ctx context.Context, o Options) {
 		}
 		s.listen(ctx, min(max(took*tailShare, tailLeast), tailRest), nil, nil)
 		if told = isClosed(changed); told {
-			continue // what is due next is asked for when nothing happens
+			continue // look up the next due time only when idle
 		}
 		s.listen(ctx, s.untilNext(), changed, asked)
 		told = isClosed(changed)
@@ -162,8 +155,7 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// listen takes what arrives for d, or until one of the channels is closed, or
-// ctx ends.
+// waitForChange dispatches new arrivals until d has passed, either channel is closed or ctx is canceled.
 func (s *scanner) listen(ctx context.Context, d time.Duration, changed, asked <-chan struct{}) {
 	s.timer.Reset(d)
 	for {
@@ -180,7 +172,7 @@ func (s *scanner) listen(ctx context.Context, d time.Duration, changed, asked <-
 	}
 }
 
-// takeArrivals takes the messages that have been accepted just now.
+// takeArrivals passes newly accepted messages to Take.
 func (s *scanner) takeArrivals(ctx context.Context) {
 	s.arrivals = s.Index.Arrivals(s.arrivals)
 	pace := s.Pace()
@@ -196,8 +188,8 @@ func (s *scanner) takeArrivals(ctx context.Context) {
 	}
 }
 
-// take hands a message of the index on, after those that have come in meanwhile:
-// when hosts are back after an outage, new mail does not wait for thousands.
+// dispatch passes a message from the index to Take, after any new arrivals. This keeps new mail from waiting
+// behind the backlog after an outage.
 func (s *scanner) take(ctx context.Context, id mail.MessageID) {
 	select {
 	case <-s.Index.Arrived():
@@ -207,22 +199,21 @@ func (s *scanner) take(ctx context.Context, id mail.MessageID) {
 	s.Take(ctx, id)
 }
 
-// remember keeps a row from being taken again.
+// remember records when row was dispatched, so that readTail skips it.
 func (s *scanner) remember(row state.DueRow, taken time.Time) {
 	if _, known := s.recent[row]; known || len(s.recent) < recentRows {
 		s.recent[row] = taken
 	}
 }
 
-// untilNext is how long nothing happens by itself: until the next row is due,
-// or the next sweep.
+// untilNext returns the time until the next row is due or the next sweep step.
 func (s *scanner) untilNext() time.Duration {
 	now := s.Now()
 	wait := s.sweep.next.Sub(s.Pace())
 	if !s.sweep.under {
 		wait = min(wait, s.sweep.look.Sub(s.Pace()))
 	}
-	// From where the newest rows end: something may have become due meanwhile.
+	// Start where the last tail read ended, since rows may have become due after it.
 	after := state.DueRow{Due: s.read.Add(time.Millisecond)}
 	for {
 		rows := s.Index.Due(after, now.Add(wait), fewRows)
@@ -238,10 +229,9 @@ func (s *scanner) untilNext() time.Duration {
 	}
 }
 
-// readTail takes the rows that became due since the last time. It goes by the
-// rows that it has seen, not by the clock: a row appears when its entry is
-// committed, which may be long after it was stamped, but in the order of the
-// stamps. It reports whether there were any, or messages have arrived lately.
+// readTail dispatches the rows that have become due since the last call. It advances by the rows seen and not
+// by the clock, because a row appears only when its entry commits, which may be long after its timestamp. It
+// reports whether it found rows or messages have arrived recently.
 func (s *scanner) readTail(ctx context.Context) (news bool) {
 	now, pace := s.Now(), s.Pace()
 	if s.tail.After(now) { // a clock that was ahead has been corrected
@@ -277,8 +267,8 @@ func (s *scanner) readTail(ctx context.Context) (news bool) {
 	return news
 }
 
-// sweepEarly has the next sweep begin soon: what has appeared is due since long,
-// as what an operator releases.
+// sweepEarly moves the next sweep forward. It is for index changes before the tail, such as a message that an
+// operator released.
 func (s *scanner) sweepEarly() {
 	w := &s.sweep
 	soon := w.ended.Add(max(sweepSoon, w.cost*sweepShare))
@@ -287,8 +277,8 @@ func (s *scanner) sweepEarly() {
 	}
 }
 
-// endLongRest has the next sweep begin at once if less than a page is due: what the last one has cost
-// says nothing about it, and what that one passed over is waiting.
+// endLongPause starts the next sweep immediately if less than a page is due. The cost of the last sweep is
+// then irrelevant, and the rows that it skipped are waiting.
 func (s *scanner) endLongRest(pace time.Time) {
 	w := &s.sweep
 	if w.under || pace.Before(w.look) || !pace.Before(w.next) {
@@ -300,7 +290,8 @@ func (s *scanner) endLongRest(pace time.Time) {
 	}
 }
 
-// sweepPage reads a page of the whole index; false where the next one has time.
+// sweepPage dispatches the next page of the sweep if it is due, starting a sweep if necessary. It reports
+// whether another page should follow immediately.
 func (s *scanner) sweepPage(ctx context.Context) bool {
 	w, began := &s.sweep, s.Pace()
 	asked, _ := s.Window.Sweeps()

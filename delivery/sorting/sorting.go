@@ -1,5 +1,5 @@
-// Package sorting sorts the recipients of a message by where its mail goes, as
-// the routers say.
+// Package sorting routes the recipients of a message and groups them by destination. It has no state of its
+// own.
 package sorting
 
 import (
@@ -13,29 +13,27 @@ import (
 	"quorumta/queue/state"
 )
 
-// Places are what the routers made of recipients.
+// Places is the result of routing the recipients of a message.
 type Places struct {
-	// Groups are recipients by site, in the order of the first of each.
+	// Groups holds the deliverable recipients by destination, in order of first appearance.
 	Groups []Group
-	// Ended are those that go nowhere, or not now, by what is said of them.
+	// Ended holds the recipients that routing failed or deferred, grouped by their handling.
 	Ended []Ended
-	// Expanded are those that others come in the place of.
+	// Expanded holds the recipients that are aliases or lists.
 	Expanded []One
 }
 
-// Group is the recipients that go to one site by one router, and of which the
-// same is said.
+// Group is a set of recipients with the same router, destination and handling.
 type Group struct {
 	Target route.Target
-	// WaysOut are nil, or all sites that may take the mail, in the order for this message.
-	// Target is one of them.
+	// WaysOut, unless nil, lists all upstreams in the order for this message. Target is one of them.
 	WaysOut    *route.WaysOut
 	Router     string
 	Handling   mail.Handling
 	Recipients []uint32
 }
 
-// Targets are all sites that may take the group's mail, the best first.
+// Targets returns all destinations for the group, in order of preference.
 func (g *Group) Targets() []route.Target {
 	if g.WaysOut == nil {
 		return []route.Target{g.Target}
@@ -43,43 +41,42 @@ func (g *Group) Targets() []route.Target {
 	return g.WaysOut.Targets
 }
 
-// Ended is recipients whose errors are told to the same address.
+// Ended is a set of failed or deferred recipients whose DSNs go to the same address.
 type Ended struct {
 	Handling mail.Handling
 	List     []One
 }
 
-// One is a recipient and what the routers decided for it.
+// One is a recipient's index with its routing decision.
 type One struct {
 	N        uint32
 	Decision route.Decision
 }
 
-// Rules are what recipients are sorted by.
+// Rules holds the configuration for routing and grouping recipients.
 type Rules struct {
 	Router *route.Table
-	// TLS finds out what domains demand of connections; nil: nobody asks them.
+	// TLS looks up the TLS policies of domains; nil disables the lookups.
 	TLS *tlspolicy.Checker
-	// Forwards says that what is forwarded goes out with another reverse-path.
+	// Forwards is set if forwarded mail gets a different reverse-path.
 	Forwards bool
-	// Vars reports whether expressions look at variables when mail leaves by a
-	// transport. Otherwise recipients go together that differ in these alone; nil: they
-	// always do.
+	// Vars reports whether a transport's expressions use variables. If they do not, or Vars is nil, recipients
+	// that differ only in variables share a group.
 	Vars func(transport string) bool
-	// Hosts are those that an operator has named for a recipient; nil: only those of the message count.
+	// Hosts returns the operator's routing override for a recipient. If nil, only the message's own override
+	// applies.
 	Hosts func(m *state.Message, n uint32) []string
-	// Leaving adds to a target how a recipient's mail leaves for it; an error says
-	// that it cannot leave now.
+	// Leaving adds a recipient's egress settings to a target. An error makes the target unusable for now.
 	Leaving func(ctx context.Context, t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error)
 }
 
-// place is what the recipients of a group have in common.
+// groupKey is what the recipients of a group have in common.
 type place struct {
 	router, target, handling, domain string
-	forwarded                        bool // which may go out with another reverse-path
+	forwarded                        bool // may need a different reverse-path
 }
 
-// Sort asks the routers about recipients of a message.
+// Sort routes the given recipients of m and groups the results.
 func (r *Rules) Sort(ctx context.Context, office recipient.Opener, m *state.Message, recipients []uint32) (all Places) {
 	groups, endings := map[place]int{}, map[string]int{}
 	fields := recipient.Header(office, &m.Accepted)
@@ -106,7 +103,7 @@ func (r *Rules) Sort(ctx context.Context, office recipient.Opener, m *state.Mess
 			all.Expanded = append(all.Expanded, One{n, decision})
 		default:
 			r.TLS.Bogus(decision.Bogus)
-			handling.Vars = nil // reports do not look at them
+			handling.Vars = nil // DSNs do not use variables
 			i, ok := endings[handling.Key()]
 			if !ok {
 				i = len(all.Ended)
@@ -119,8 +116,8 @@ func (r *Rules) Sort(ctx context.Context, office recipient.Opener, m *state.Mess
 	return all
 }
 
-// place completes the targets of a group by what TLS must be like, and returns what a recipient in
-// the domain has in common with the others of the group.
+// prepareGroup applies the TLS policy to the targets of g, and returns the group key for a recipient in
+// domain. It clears the group's variables if no transport uses them.
 func (r *Rules) place(ctx context.Context, g *Group, e *mail.Envelope, domain string) place {
 	key, vars := place{router: g.Router}, false
 	targets := g.Targets()
@@ -143,8 +140,7 @@ func (r *Rules) place(ctx context.Context, g *Group, e *mail.Envelope, domain st
 	return key
 }
 
-// leaving adds to where a recipient's mail goes how it leaves for it; it waits
-// where it cannot.
+// applyEgress adds the egress settings to a Deliver decision. If that fails, it returns a Defer decision.
 func (r *Rules) leaving(ctx context.Context, x route.Decision, facts *policy.Facts, id mail.MessageID) route.Decision {
 	if x.Kind != route.Deliver {
 		return x
@@ -160,8 +156,8 @@ func (r *Rules) leaving(ctx context.Context, x route.Decision, facts *policy.Fac
 	return x
 }
 
-// leavingByAny is leaving for several ways out, which it puts in the order for the message. The
-// mail waits only where it can leave by none.
+// applyEgressToUpstreams is applyEgress for several upstreams. It orders them for the message and drops
+// unusable ones, and defers only if none remains.
 func (r *Rules) leavingByAny(ctx context.Context, x route.Decision, facts *policy.Facts, id mail.MessageID) route.Decision {
 	ways := route.WaysOut{Incomplete: x.WaysOut.Incomplete}
 	var last route.Decision
@@ -180,9 +176,8 @@ func (r *Rules) leavingByAny(ctx context.Context, x route.Decision, facts *polic
 	return x
 }
 
-// Forwarded reports whether a recipient stands in the place of another address:
-// its mail goes on from here, though its sender did not send it there. One in its
-// own place, as beside a copy, does not.
+// Forwarded reports whether recipient n results from expansion to an address other than the one that the
+// sender used. A recipient that expands to itself, as when a copy is added, is not forwarded.
 func Forwarded(m *state.Message, n uint32) bool {
 	if m.Recipients[n].Parent == 0 {
 		return false

@@ -1,7 +1,7 @@
-// Package suspension says whose mail has to wait: by what an operator has ordered, and by
-// what was learnt from servers' answers. Both are notes that all nodes share. An order is
-// about a site, a sender, a recipient's domain or a login.
+// Package suspension decides which mail must wait because of an operator's suspension or adaptive throttling.
+// Both are stored as shared key-value entries (notes), as are routing overrides. A suspension applies to a
+// destination, a sender, a recipient domain or an authenticated user.
 //
-// Mail that an order is about is not claimed, uses up no retry step, and stays due. A List
-// has the orders of one moment; the Watcher of a process keeps one up to date.
+// Suspended mail is not claimed, uses no retry step and stays due. A List holds a snapshot of these entries,
+// and each process has a Watcher that keeps one current. Both are safe for concurrent use.
 package suspension

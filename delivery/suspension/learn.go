@@ -19,22 +19,24 @@ const (
 	pauseFor = 10 * time.Minute
 	avoidFor = time.Hour
 
-	// A provider's limits for a site are halved once in lowerEvery at most, down to leastScale. They
-	// grow by raiseBy after raiseEvery without such a reply. After scaleFor without a change they
-	// are those of the table again.
+	// A destination's provider limits are halved at most once per lowerEvery, down to minScale. They grow by
+	// the factor raiseBy after raiseEvery without a throttling reply, and return to the profile's values after
+	// scaleFor without a change.
 	lowerEvery = time.Minute
 	leastScale = 1.0 / 32
 	raiseEvery = 5 * time.Minute
 	raiseBy    = 1.5
 	scaleFor   = 12 * time.Hour
 
-	// mostTaught bounds the sites about which the table of known sites writes notes. Anybody can set
-	// up a host that refuses, and operators need room for their notes. Providers may have twice as many.
+	// maxThrottledSites limits the destinations for which provider profiles write shared entries. Anyone can
+	// set up a host that rejects mail, and operators need capacity for their own entries. For known providers
+	// the limit is doubled.
 	mostTaught = 1000
 )
 
-// Heed draws conclusions from what servers of a site have replied: all nodes learn of them. The
-// patterns of the operator's rules come first. Where one matches, the table of known sites is not asked.
+// Heed applies adaptive throttling to a destination's replies, and shares the result with all nodes. The
+// operator's patterns take precedence over the provider profiles, and the first reply that matches one ends
+// the processing.
 func (w *Watcher) Heed(s *site.Site, replies ...mail.Reply) {
 	var last mail.Reply
 	for _, r := range replies {
@@ -49,7 +51,7 @@ func (w *Watcher) Heed(s *site.Site, replies ...mail.Reply) {
 	}
 }
 
-// heedRule reports whether a pattern of the operator matches the reply.
+// applyRulePattern applies the configured pattern that matches r, and reports whether there is one.
 func (w *Watcher) heedRule(s *site.Site, r mail.Reply) bool {
 	p, rule := s.Heard(r)
 	if p == nil {
@@ -66,6 +68,8 @@ func (w *Watcher) heedRule(s *site.Site, r mail.Reply) bool {
 	return true
 }
 
+// applyProviderProfile applies the action that the provider profiles specify for r: pause, lower the limits,
+// or avoid the source address.
 func (w *Watcher) heedTable(s *site.Site, r mail.Reply) {
 	row := s.Match(r)
 	if row.Do == "" || !w.hasRoom(s) {
@@ -89,8 +93,8 @@ func (w *Watcher) heedTable(s *site.Site, r mail.Reply) {
 	}
 }
 
-// Delivered notes that a site has taken mail. If that goes on, a provider's limits for it grow:
-// back to those of the table, and beyond them while mail waits for them.
+// Delivered records that a destination accepted mail. Sustained success raises its provider limits back to the
+// profile's values, and beyond them while the limits are delaying mail.
 func (w *Watcher) Delivered(s *site.Site) {
 	most := float64(s.GrowsTo())
 	if most == 0 {
@@ -105,22 +109,24 @@ func (w *Watcher) Delivered(s *site.Site) {
 	}
 }
 
-// scale is what a provider's limits for the site are multiplied with now.
+// scale returns the current multiplier of the destination's provider limits.
 func (w *Watcher) scale(s *site.Site) float64 {
 	return min(cmp.Or(w.Learnt(s.Key()).Scale, 1), float64(s.GrowsTo()))
 }
 
+// canThrottle reports whether maxThrottledSites allows writing an entry for s.
 func (w *Watcher) hasRoom(s *site.Site) bool {
 	n := w.known.taught()
 	return n < mostTaught || s.Provider() != "" && (n < 2*mostTaught || len(w.known.Lessons(s.Key(), w.o.Now())) > 0)
 }
 
-// learn notes a lesson that lasts for a time, unless one of its sort is younger than fresh.
+// publishLesson shares l with all nodes in the background, valid for the duration lasts. It does nothing if an
+// entry with the same key is younger than fresh or is being written.
 func (w *Watcher) learn(l Lesson, lasts, fresh time.Duration) {
 	now := w.o.Now()
 	l.Until = now.Add(lasts)
 	for _, old := range w.known.Lessons(l.Site, now) {
-		// Limits that have just grown may be lowered at once.
+		// Limits that were just raised may be lowered immediately.
 		overtaken := old.Reply == "" && l.Reply != ""
 		if old.Key() == l.Key() && old.Until.Sub(now) > lasts-fresh && !overtaken {
 			return

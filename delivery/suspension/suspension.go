@@ -9,35 +9,35 @@ import (
 	"quorumta/mail"
 )
 
-// Subject is what an order is about.
+// Subject is the kind of thing that a suspension applies to.
 type Subject string
 
 // The subjects.
 const (
-	OfSite   Subject = "site"   // by its key, or a host's name
-	OfSender Subject = "sender" // an address, or all of a domain
-	OfDomain Subject = "domain" // the recipient's
+	OfSite   Subject = "site"   // by destination key or host name
+	OfSender Subject = "sender" // an address or a whole domain
+	OfDomain Subject = "domain" // the recipient's domain
 	OfLogin  Subject = "login"
 )
 
-// Subjects are all of them.
+// Subjects lists all subjects.
 var Subjects = []Subject{OfSite, OfSender, OfDomain, OfLogin}
 
-// The prefixes of the notes' keys.
+// The key prefixes of the shared entries.
 const (
 	Suspensions = "suspend/"
 	Lessons     = "learnt/"
-	// Reroutes have a domain behind them, and hosts as their value, with blanks between.
+	// Reroutes is followed by a domain. The value is a space-separated list of hosts.
 	Reroutes = "reroute/"
 )
 
-// Key is the key of the note that suspends.
+// Key returns the key of the shared entry that suspends name.
 func Key(s Subject, name string) string {
 	return Suspensions + string(s) + "/" + Name(s, name)
 }
 
-// Name is a name as orders have it: that of a sender, a domain or a login in the one form
-// of all its spellings, the others in lower case.
+// Name returns the canonical form of name: normalized for a sender, domain or login, and otherwise lowercase
+// without a trailing dot.
 func Name(s Subject, name string) string {
 	switch s {
 	case OfSender, OfDomain:
@@ -60,41 +60,39 @@ func Parse(key string) (s Subject, name string, ok bool) {
 	return "", "", false
 }
 
-// Lesson is what was learnt about a site.
+// Lesson is an adaptive throttling action for a destination.
 type Lesson struct {
 	Site string `json:"site"`
-	// Rule and Pattern say by what, Reply what was answered.
+	// Rule and Pattern identify the rule that matched Reply.
 	Rule    string `json:"rule"`
 	Pattern string `json:"pattern"`
 	Reply   string `json:"reply"`
-	// Suspend has its mail wait; Connections is the most that it gets, Factor
-	// what its rates are multiplied with, Pool what its mail leaves from. 0 and "":
-	// it says nothing of that.
+	// Suspend pauses the destination, Connections caps its connections, Factor scales its rates, and Pool
+	// replaces its source address pool. Zero values have no effect.
 	Suspend     bool    `json:"suspend,omitempty"`
 	Connections int     `json:"connections,omitempty"`
 	Factor      float64 `json:"factor,omitempty"`
 	Pool        string  `json:"pool,omitempty"`
-	// Scale is what the limits of its provider are multiplied with. Avoid is the address of a
-	// pool that its mail is not to leave from.
+	// Scale multiplies the provider's limits. Avoid is a pool address not to send from.
 	Scale float64 `json:"scale,omitempty"`
 	Avoid string  `json:"avoid,omitempty"`
-	// Until is when it is over.
+	// Until is when the action expires.
 	Until time.Time `json:"-"`
 }
 
-// Key is the note's: a later lesson of the same sort replaces an earlier one.
+// Key returns the key of the lesson's shared entry. A later lesson of the same kind replaces an earlier one.
 func (l *Lesson) Key() string {
 	site := l.Site
-	if len(site) > 400 { // what a note's key has room for
+	if len(site) > 400 { // keys are limited in length
 		site = site[:400]
 	}
-	if l.Avoid != "" { // there may be several
+	if l.Avoid != "" { // several addresses can be avoided at once
 		site = l.Avoid + "/" + site
 	}
 	return Lessons + l.Sort() + "/" + site
 }
 
-// Sort is suspend, connections, pool, scale, avoid or slow.
+// Sort returns the kind of lesson: suspend, connections, pool, scale, avoid or slow.
 func (l *Lesson) Sort() string {
 	switch {
 	case l.Suspend:
@@ -111,40 +109,41 @@ func (l *Lesson) Sort() string {
 	return "slow"
 }
 
-// Value is the note's.
+// Value returns the lesson as JSON, the value of its shared entry.
 func (l *Lesson) Value() string {
-	b, _ := json.Marshal(l) // of plain fields
+	b, _ := json.Marshal(l) // plain fields cannot fail
 	return string(b)
 }
 
-// Note is a note, as far as orders look at it.
+// Note is a shared key-value entry with its expiry.
 type Note struct {
 	Key, Value string
 	Until      time.Time
 }
 
-// table are the notes, by what they are about. The value is when they end; the
-// zero time: never.
+// table is an immutable index of the shared entries. about holds the expiry of each suspension, which is zero
+// for never.
 type table struct {
 	about map[Subject]map[string]time.Time
-	// lessons are those about a site.
+	// lessons holds the adaptive throttling actions by destination key.
 	lessons map[string][]Lesson
-	// reroutes are the notes by the domains whose mail goes to other hosts.
+	// reroutes holds the routing overrides by domain.
 	reroutes map[string]Note
 }
 
-// List is the orders that are known; safe for concurrent use. While there are
-// none, asking costs one atomic load.
+// List holds the current suspensions, lessons and routing overrides. While it is empty, a query costs one
+// atomic load. It is safe for concurrent use.
 type List struct {
 	now atomic.Pointer[table]
-	// domains are the relay's: a login there is the same as without them. They are set before the first use.
+	// domains are the relay's own domains, in which user@domain and user are the same login. It is set before
+	// first use.
 	domains []string
-	// accounts are all names of a login's account, as far as is known; nil: none is.
+	// accounts, unless nil, returns all known names of a login's account.
 	accounts func(login string) []string
 }
 
-// Set replaces all orders by those in the notes, and says when the first of them
-// ends; the zero time: none does.
+// Set replaces the contents of the list with notes. It returns the earliest expiry, or the zero time if none
+// expires.
 func (b *List) Set(notes []Note) (ends time.Time) {
 	o := &table{about: map[Subject]map[string]time.Time{}, lessons: map[string][]Lesson{}, reroutes: map[string]Note{}}
 	for _, n := range notes {
@@ -157,7 +156,7 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 		case strings.HasPrefix(n.Key, Lessons):
 			var l Lesson
 			if json.Unmarshal([]byte(n.Value), &l) != nil || l.Site == "" {
-				continue // of another version
+				continue // written by another version
 			}
 			l.Until = n.Until
 			o.lessons[l.Site] = append(o.lessons[l.Site], l)
@@ -177,10 +176,10 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 	return ends
 }
 
-// None reports whether there are no orders at all.
+// None reports whether the list is empty.
 func (b *List) None() bool { return b.now.Load() == nil }
 
-// taught counts the sites of which something was learnt.
+// throttledSites returns the number of destinations that have lessons.
 func (b *List) taught() int {
 	if o := b.now.Load(); o != nil {
 		return len(o.lessons)
@@ -188,6 +187,7 @@ func (b *List) taught() int {
 	return 0
 }
 
+// suspends reports whether name has an unexpired suspension.
 func (o *table) suspends(s Subject, name string, now time.Time) bool {
 	if len(o.about[s]) == 0 {
 		return false
@@ -196,8 +196,7 @@ func (o *table) suspends(s Subject, name string, now time.Time) bool {
 	return ok && (until.IsZero() || now.Before(until))
 }
 
-// Mail is the key of the order by which mail of the sender and login to a domain
-// is to wait; "": by none.
+// Mail returns the key of a suspension of the sender, login or recipient domain, or "" if there is none.
 func (b *List) Mail(sender mail.Address, login, domain string, now time.Time) (key string) {
 	o := b.now.Load()
 	if o == nil {
@@ -220,7 +219,7 @@ func (b *List) Mail(sender mail.Address, login, domain string, now time.Time) (k
 	return key
 }
 
-// login is the name under which a login is suspended; "" where it is not.
+// suspendedLogin returns the name under which login is suspended, checking its equivalent names too, or "".
 func (b *List) login(o *table, login string, now time.Time) string {
 	if o.suspends(OfLogin, login, now) {
 		return login
@@ -245,8 +244,8 @@ func (b *List) login(o *table, login string, now time.Time) string {
 	return ""
 }
 
-// Site is the key of the order, or of the lesson, by which the mail of a site is
-// to wait, by its key or the name of one of its hosts; "": by none.
+// Site returns the key of the suspension or lesson that pauses a destination, matched by its key or host
+// names, or "" if there is none.
 func (b *List) Site(key string, hosts []string, now time.Time) (by string) {
 	o := b.now.Load()
 	if o == nil {
@@ -268,7 +267,7 @@ func (b *List) Site(key string, hosts []string, now time.Time) (by string) {
 	return ""
 }
 
-// Lessons are what was learnt about a site and is not over.
+// Lessons returns the unexpired lessons for a destination key.
 func (b *List) Lessons(key string, now time.Time) []Lesson {
 	o := b.now.Load()
 	if o == nil {
@@ -283,7 +282,7 @@ func (b *List) Lessons(key string, now time.Time) []Lesson {
 	return list
 }
 
-// Hosts are those by which an operator wants the mail of a domain to go; nil: the routers say.
+// Hosts returns the hosts of the routing override for domain, or nil if there is none.
 func (b *List) Hosts(domain string, now time.Time) []string {
 	o := b.now.Load()
 	if o == nil || len(o.reroutes) == 0 {

@@ -13,58 +13,57 @@ import (
 	"quorumta/queue/state"
 )
 
-// Notes are those that all nodes know, as the queue has them. They are asked from many
-// goroutines.
+// Notes is the queue's store of shared key-value entries. It is called concurrently.
 type Notes interface {
-	// EachNote calls f for the notes whose keys have a prefix.
+	// EachNote calls f for each entry whose key starts with prefix.
 	EachNote(prefix string, f func(key, value string, until time.Time))
-	// NotesChanged returns what is closed when notes have changed since the call.
+	// NotesChanged returns a channel that is closed at the next change.
 	NotesChanged() <-chan struct{}
-	// NotesKnown reports whether all notes are known that were written before.
+	// NotesKnown reports whether this node has loaded all existing entries.
 	NotesKnown() bool
-	// Note puts one on record, and returns when it is.
+	// Note writes an entry and waits until it is committed.
 	Note(ctx context.Context, key, value string, until time.Time) error
 }
 
-// Options say what a Watcher works with; every field is needed but Domains and Accounts. The functions are
-// called from many goroutines.
+// Options configure a Watcher. All fields except Domains and Accounts are required. The functions are called
+// concurrently.
 type Options struct {
 	Notes Notes
-	// Domains are the relay's, in which a login is the same as without one; nil: there are none.
+	// Domains are the relay's own domains, in which user@domain and user are the same login.
 	Domains []string
-	// Accounts are all names of a login's account, as far as is known; nil: none is.
+	// Accounts returns all known names of a login's account.
 	Accounts func(login string) []string
-	// Changes is called when orders have changed.
+	// Changes is called when the entries have changed.
 	Changes func()
-	// Spawn runs f, with a context that ends with the recording of outcomes.
+	// Spawn runs f in the background, with a context that lasts as long as delivery results are being
+	// recorded.
 	Spawn func(f func(context.Context))
 	Now   func() time.Time
 	Log   *slog.Logger
-	// Lessons counts what was learnt.
+	// Lessons counts adaptive throttling actions.
 	Lessons metric.Int64Counter
 }
 
-// Watcher is the one of a process; safe for concurrent use.
+// Watcher keeps a process's List current and applies adaptive throttling. It is safe for concurrent use.
 type Watcher struct {
 	o        Options
 	known    List
-	learning sync.Map // keys of what is being learnt
+	learning sync.Map // keys of the lessons being written
 	informed chan struct{}
 }
 
-// Site is a site of a process.
+// Site is a destination that can be suspended.
 type Site interface {
-	// Names are its key and the names of its hosts.
+	// Names returns the destination's key and host names.
 	Names() (key string, hosts []string)
 }
 
-// NewWatcher makes a watcher that knows no orders before Run.
+// NewWatcher returns a Watcher, which is empty until Run is called.
 func NewWatcher(o Options) *Watcher {
 	return &Watcher{o: o, known: List{domains: o.Domains, accounts: o.Accounts}, informed: make(chan struct{})}
 }
 
-// Wait waits until the watcher knows the orders that were given before it began, or
-// has waited for long enough to hear of them; or until ctx ends.
+// Wait blocks until the existing suspensions are loaded, initialLoadTimeout has passed or ctx is canceled.
 func (w *Watcher) Wait(ctx context.Context) {
 	select {
 	case <-w.informed:
@@ -72,14 +71,14 @@ func (w *Watcher) Wait(ctx context.Context) {
 	}
 }
 
-// obeyPause is the shortest time between two looks at the orders.
+// minReloadInterval is the minimum time between two reads of the entries.
 const obeyPause = 100 * time.Millisecond
 
-// patience is how long delivery waits, after a start, until all orders are known
-// that may have been given before: a shard without a leader must not stop it.
+// initialLoadTimeout limits how long delivery waits at startup for the existing suspensions. A shard without a
+// leader must not block it.
 const patience = 5 * time.Second
 
-// Run keeps the orders up to date until ctx ends.
+// Run keeps the Watcher's list current until ctx is canceled.
 func (w *Watcher) Run(ctx context.Context) {
 	var known []Note
 	began, informed := w.o.Now(), false
@@ -115,7 +114,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// idle waits for a time, or until the channel is closed, or ctx ends.
+// sleepOrChange waits until d has passed, changed is closed or ctx is canceled.
 func idle(ctx context.Context, d time.Duration, changed <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -126,7 +125,7 @@ func idle(ctx context.Context, d time.Duration, changed <-chan struct{}) {
 	}
 }
 
-// Learnt is what was learnt of a site by its key, or of a place.
+// Learnt returns the combined effect of the lessons for a destination key or a Site.Place key.
 func (w *Watcher) Learnt(key string) (l limit.Learnt) {
 	if w.known.None() {
 		return l
@@ -145,8 +144,8 @@ func (w *Watcher) Learnt(key string) (l limit.Learnt) {
 	return l
 }
 
-// Free are those of the recipients whose mail need not wait by an order about
-// sender, login or domain. The list given stays as it is.
+// Free returns the recipients that are not suspended by sender, login or domain. It does not modify its
+// argument.
 func (w *Watcher) Free(m *state.Message, recipients []uint32) []uint32 {
 	if w.known.None() {
 		return recipients
@@ -157,8 +156,8 @@ func (w *Watcher) Free(m *state.Message, recipients []uint32) []uint32 {
 	})
 }
 
-// Hosts are those by which an operator wants a recipient's mail to go: that of the message, or else that
-// of its domain. nil: the routers say. A command or a file of an alias has no domain.
+// Hosts returns the routing override for recipient n: that of the message, or else that of the recipient's
+// domain, or nil. Domain overrides do not apply to the commands and files of an alias.
 func (w *Watcher) Hosts(m *state.Message, n uint32) []string {
 	if r := &m.Recipients[n]; len(m.Hosts) == 0 && r.Item == "" && !w.known.None() {
 		return w.known.Hosts(r.Address.Domain, w.o.Now())
@@ -166,7 +165,7 @@ func (w *Watcher) Hosts(m *state.Message, n uint32) []string {
 	return m.Hosts
 }
 
-// Waits reports whether the mail of a site is to wait by an order.
+// Waits reports whether the destination is suspended.
 func (w *Watcher) Waits(s Site) bool {
 	if w.known.None() {
 		return false
@@ -175,8 +174,7 @@ func (w *Watcher) Waits(s Site) bool {
 	return w.known.Site(key, hosts, w.o.Now()) != ""
 }
 
-// By is the key of the note by which a recipient's mail waits; "": of none. s is
-// its site, nil where that is not known.
+// By returns the key of the entry that suspends recipient n, or "". s is its destination, or nil if unknown.
 func (w *Watcher) By(m *state.Message, n uint32, s Site) (key string) {
 	now := w.o.Now()
 	key = w.known.Mail(m.Accepted.Envelope.From, m.Accepted.Client.Login, m.Recipients[n].Address.Domain, now)

@@ -1,6 +1,5 @@
-// Package thaw looks after messages that the relay itself holds: it has them
-// tried again, or ends them, when their time has come. What a person holds is
-// his.
+// Package thaw releases or expires frozen messages, which the relay itself has put on hold, after a configured
+// time. It never touches messages that an operator holds. Run uses one goroutine per shard.
 package thaw
 
 import (
@@ -12,55 +11,52 @@ import (
 )
 
 const (
-	// pace is how often held messages are looked at.
+	// scanInterval is how often held messages are checked.
 	pace = time.Minute
-	// page is how many messages are read together, and pause how long the next
-	// ones wait: a large queue must not be read in one go.
+	// Held messages are read pageSize at a time, with pageDelay between pages, so that a large queue is not
+	// read in one burst.
 	page, pause = 500, 50 * time.Millisecond
 )
 
-// Holder is who holds what is damaged; it must never bounce (PROTOCOL 13).
+// Holder is the HeldBy value for damaged messages, which must never bounce (PROTOCOL 13).
 const Holder = "quorumta"
 
-// Freezer is who holds a message that the relay itself cannot deliver: by an
-// operator's hold it is never confused with.
+// Freezer is the HeldBy value for undeliverable messages that the relay froze. It distinguishes them from an
+// operator's hold.
 const Freezer = "quorumta freeze"
 
-// Freeze says what becomes of messages that are held by the relay itself, as
-// Exim freezes them. What a person holds stays as it is.
+// Freeze configures the handling of frozen messages, modeled on Exim. It does not apply to an operator's hold.
 type Freeze struct {
-	// Reports: a message that fails and has no sender is held, not forgotten,
-	// until it is older than IgnoreAfter.
+	// Reports freezes a failed message with a null sender instead of discarding it, unless it is older than
+	// IgnoreAfter.
 	Reports     bool
 	IgnoreAfter time.Duration
-	// ThawAfter is after what time a held message with a sender is tried again,
-	// EndAfter at what age a held one ends, with a report if it has a sender; 0:
-	// never.
+	// ThawAfter is how long a frozen message with a sender is held before it is retried. EndAfter is the age
+	// at which a frozen message fails, with a DSN if it has a sender. 0 means never.
 	ThawAfter, EndAfter time.Duration
 }
 
-// Office is the part of a shard's leadership that is needed; it is called from
-// one goroutine at a time.
+// Office is the part of the shard's active leader that this package uses. It is not called concurrently.
 type Office interface {
-	// Held lists held messages after an id, as the queue's office does.
+	// Held returns a page of held messages after the given ID, and the cursor for the next page.
 	Held(after mail.MessageID, most int) (held []state.HeldMessage, next mail.MessageID)
-	// Now is the shard's time.
+	// Now returns the shard's time.
 	Now() time.Time
 }
 
-// Options say what is looked after.
+// Options configure Run.
 type Options struct {
 	Office Office
-	// Rules are those of now. With none that names a time nothing is read.
+	// Rules returns the current settings. If neither ThawAfter nor EndAfter is set, no messages are read.
 	Rules func() Freeze
-	// Trusted reports whether the clock may decide that time is up.
+	// Trusted reports whether the clock is reliable enough to expire messages.
 	Trusted func() bool
-	// Release has a message tried again, End ends what is open of one.
+	// Release retries a message. End fails its remaining recipients.
 	Release func(mail.MessageID)
 	End     func(*state.Message)
 }
 
-// Run looks after an office's messages until ctx ends.
+// Run periodically thaws or expires the shard's frozen messages until ctx is canceled.
 func Run(ctx context.Context, o Options) {
 	for sleep(ctx, pace) {
 		f := o.Rules()
@@ -77,7 +73,7 @@ func Run(ctx context.Context, o Options) {
 	}
 }
 
-// look ends a held message whose time has come, or has it tried again.
+// thawOrExpire fails or releases a held message if it has reached the corresponding time limit in f.
 func (o *Options) look(h state.HeldMessage, f Freeze) {
 	m, now := h.Message, o.Office.Now()
 	frozen := m.HeldBy == Freezer
@@ -89,7 +85,7 @@ func (o *Options) look(h state.HeldMessage, f Freeze) {
 	}
 }
 
-// sleep is false where ctx has ended.
+// sleep waits for t, and returns false if ctx is canceled first.
 func sleep(ctx context.Context, t time.Duration) bool {
 	timer := time.NewTimer(t)
 	defer timer.Stop()

@@ -1,17 +1,14 @@
-// Package transport says what all ways of delivery have in common: SMTP, LMTP, a
-// Maildir, a command, HTTP. A Conn carries messages one after the other; what it
-// was told of each is a Result, with a word for each recipient where the
-// transport has one.
+// Package transport defines the interface common to all delivery transports: SMTP, LMTP, Maildir, mbox, pipe
+// and HTTP. A Conn sends messages one at a time, from one goroutine, and returns a Result for each, with
+// per-recipient replies if the transport has them.
 //
-// Every transport has a point of no return, after which the message may have
-// been delivered whatever is heard of it: the final dot, the rename of a file,
-// the start of a command. Three rules hold for all of them, and with them
-// the promise that the record names everybody who may get a second copy:
+// Every transport has a point of no return, after which the message may have been delivered regardless of the
+// response: the final dot, the rename of a file, the start of a command. All transports follow three rules,
+// which guarantee that every possible duplicate is recorded:
 //
-//   - Message.BeforeDot is asked right before that point, once for a message;
-//     what it refuses is not sent.
-//   - Result.Dot is set when that point may have been passed. Without it nobody
-//     has the message.
-//   - A recipient whose outcome is not known after that point has a final reply
-//     with Code 0: that is doubt. A transport that knows better says so.
+//   - Message.BeforeDot is called once per message, just before that point. If it fails, the message is not
+//     sent.
+//   - Result.Dot is set if that point may have been passed. Otherwise the message was not delivered.
+//   - After that point, a recipient whose outcome is unknown has a final reply with Code 0, and is in doubt. A
+//     transport that knows the outcome reports it.
 package transport

@@ -8,7 +8,7 @@ import (
 	"quorumta/mail"
 )
 
-// Phase is how far a session has come; 0 is before it, while connecting.
+// Phase is the stage of a session. It is 0 while connecting.
 type Phase uint8
 
 // The phases, in order.
@@ -24,7 +24,7 @@ const (
 	PhaseDot
 )
 
-// String is the phase's name as errors show it.
+// String returns the phase's name for error messages.
 func (p Phase) String() string {
 	names := [...]string{"connection", "greeting", "EHLO", "STARTTLS", "AUTH", "MAIL", "RCPT", "DATA", "content", "final dot"}
 	if int(p) < len(names) {
@@ -33,24 +33,22 @@ func (p Phase) String() string {
 	return "session"
 }
 
-// What an *Error can wrap, beside errors of the network.
+// Errors that an *Error can wrap, besides network errors.
 var (
-	// ErrProtocol: the server did not speak SMTP.
+	// ErrProtocol means that the server's response was not valid SMTP.
 	ErrProtocol = errors.New("server violated the SMTP protocol")
-	// ErrNoTLS: the server does not offer STARTTLS.
+	// ErrNoTLS means that the server does not offer STARTTLS.
 	ErrNoTLS = errors.New("server does not offer STARTTLS")
 )
 
-// Error is the end of a connection. The connection is closed.
+// Error is a failure that ended a connection. The connection is already closed.
 type Error struct {
 	Phase Phase
-	// Reply is the server's last word: a refusal of the session, a 421; the
-	// zero Reply if there was none.
+	// Reply is the server's last reply, such as a rejected greeting or a 421. It is zero if there was none.
 	Reply mail.Reply
-	// Err is nil where Reply says it all.
+	// Err is nil if Reply alone describes the failure.
 	Err error
-	// Ours says that the server is not to blame: the content could not be
-	// read, BeforeDot said no, or the context ended.
+	// Ours is set for a local cause: the content was unreadable, BeforeDot failed, or the context ended.
 	Ours bool
 }
 
@@ -65,10 +63,10 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s: %v", e.Phase, e.Err)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the underlying error.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Timeout reports whether the server fell silent.
+// Timeout reports whether the error is a network timeout.
 func (e *Error) Timeout() bool {
 	var ne net.Error
 	return errors.As(e.Err, &ne) && ne.Timeout()

@@ -9,53 +9,48 @@ import (
 	"quorumta/mail"
 )
 
-// Opener is a transport of the configuration that needs no hosts.
+// Opener is a configured transport that needs no next-hop hosts.
 type Opener interface {
-	// Open opens what carries messages. It is called from many goroutines at
-	// once; each uses what it gets alone. An error says that nothing can be
-	// delivered now by this transport, whatever the message: an *Error, with the
-	// words of who refused where there are some.
+	// Open returns a Conn for the caller's exclusive use. It is called concurrently. An error means that the
+	// transport cannot deliver any message now; it is an *Error, with the peer's reply if there was one.
 	Open(ctx context.Context) (Conn, error)
 }
 
-// Conn carries messages, one after the other. One goroutine at a time uses it.
+// Conn sends messages one at a time. It is not safe for concurrent use.
 type Conn interface {
-	// Peer is where messages go by it.
+	// Peer describes the other end of the connection.
 	Peer() Peer
-	// Send carries out one delivery. The Result holds what was said until then
-	// also when it fails, with an *Error; the Conn is of no use then. Nothing of
-	// it goes on when it returns. The end of ctx interrupts it.
+	// Send delivers one message. On failure it returns an *Error along with the replies received so far, and
+	// the Conn is unusable. Canceling ctx interrupts it. No work continues after it returns.
 	Send(ctx context.Context, m *Message) (Result, error)
-	// Closed reports whether it can carry no further message.
+	// Closed reports whether the Conn can send no more messages.
 	Closed() bool
-	// Leave ends it, politely if it is still open. It is called once.
+	// Leave closes the Conn, gracefully if it is still open. It is called once.
 	Leave(ctx context.Context)
 }
 
-// Peer is the other side of a Conn, as the record and the log name it.
+// Peer describes the other end of a Conn, for events and logs, and its capabilities.
 type Peer struct {
-	// Host is a host's name, or what stands for one: a socket, a directory, a
-	// command. IP is "" for what is on this machine.
+	// Host is a host name, socket, directory or command. IP is "" for local transports.
 	Host, IP string
-	// TLS is version, cipher suite and how the peer was verified; "" in the
-	// clear.
+	// TLS gives the version, cipher suite and verification method, or is "" without TLS.
 	TLS string
-	// Delivers: what is taken is delivered and not relayed, which a report of
-	// success says (RFC 3464, section 2.3.3).
+	// Delivers is set for final delivery, as opposed to relaying. It determines the action of a success DSN
+	// (RFC 3464, section 2.3.3).
 	Delivers bool
-	// RelaysDSN: the peer promises to report success itself (RFC 3461).
+	// RelaysDSN is set if the peer takes over sending success DSNs (RFC 3461).
 	RelaysDSN bool
-	// Recipients is the most that a message may have; 0: no bound.
+	// Recipients is the maximum number of recipients per message; 0 means no limit.
 	Recipients int
-	// SevenBit: it takes no octets above 127 in content (RFC 6152).
+	// SevenBit is set if the peer does not accept 8-bit content (RFC 6152).
 	SevenBit bool
-	// DeliversBy: the peer keeps a time by which to deliver (RFC 2852).
+	// DeliversBy is set if the peer supports DELIVERBY (RFC 2852).
 	DeliversBy bool
-	// Messages is how many the Conn is to carry; 0: as many as any other.
+	// Messages is the maximum number of messages on this Conn; 0 means the default.
 	Messages int
 }
 
-// Message is what one delivery sends.
+// Message is the envelope and content of one delivery.
 type Message struct {
 	ID         mail.MessageID
 	From       mail.Address
@@ -64,36 +59,34 @@ type Message struct {
 	EnvID      string
 	EightBit   bool
 	UTF8       bool
-	// RequireTLS has it go to a server alone that promises the same (RFC 8689).
+	// RequireTLS restricts delivery to servers that support REQUIRETLS (RFC 8689).
 	RequireTLS bool
-	// Priority is told to servers that understand it (RFC 6710).
+	// Priority is passed to servers that support MT-PRIORITY (RFC 6710).
 	Priority mail.Priority
-	// DeliverBy is told to servers that understand it (RFC 2852); what is to be back
-	// by then goes to no others. Nil: there is no such time.
+	// DeliverBy, unless nil, is passed to servers that support DELIVERBY (RFC 2852). A message in return mode
+	// is sent only to such servers.
 	DeliverBy *Deadline
 	// Size is the content's length in bytes.
 	Size    int64
 	Content io.Reader
-	// Again has what a transport may ask for that needs more than this.
+	// Again lets a transport reopen the content and get policy variables.
 	Again Source
-	// Plain has the content go by DATA whatever the server offers: for a
-	// further attempt, where BDAT may have been what went wrong.
+	// Plain forces DATA even if the server offers CHUNKING. It is for a retry after BDAT may have caused a
+	// failure.
 	Plain bool
-	// BeforeDot is called once, after all content has been written and before
-	// the final dot: the last look. If it fails there is no dot, and the Conn is
-	// of no use any more. Nil agrees.
+	// BeforeDot, unless nil, is the fencing check. It is called once, after the content is written and before
+	// the final dot. If it fails, no dot is sent and the Conn is unusable.
 	BeforeDot func() error
 }
 
-// Deadline is what is left of the time by which a message is to be delivered, and
-// what its sender wants then, as mail.DeliverBy has it.
+// Deadline is the time remaining until a DELIVERBY deadline, with the modes of mail.DeliverBy.
 type Deadline struct {
 	Left          time.Duration
 	Return, Trace bool
 }
 
-// Look is the last look, for a transport that has nothing to close if it fails.
-// The error is an *Error.
+// Look runs the fencing check BeforeDot and wraps its failure in an *Error. It is for transports that have
+// nothing to close on failure.
 func (m *Message) Look() error {
 	if m.BeforeDot == nil {
 		return nil
@@ -104,43 +97,38 @@ func (m *Message) Look() error {
 	return nil
 }
 
-// Source is where a Message comes from. Only who sends the message asks, and
-// only until Send returns.
+// Source gives access to the stored message behind a Message. Only the sending transport may use it, until
+// Send returns.
 type Source interface {
 	// Open opens the content from its beginning.
 	Open() (io.ReadCloser, error)
-	// Facts are what expressions may use of the i-th of the message's
-	// recipients. They are not to be changed.
+	// Facts returns the policy variables for recipient i. They must not be modified.
 	Facts(i int) *policy.Facts
 }
 
-// Result is what was said to a message. A reply with Code 0 was never given.
+// Result holds the replies to one message. A reply with Code 0 was not received.
 type Result struct {
-	// Mail, Rcpts (one for each recipient) and Data are the replies to the
-	// commands of SMTP; Data is 354 where the content went out by DATA, and was
-	// never given where it went by BDAT. A transport without such commands gives
-	// none, but Rcpts has its length.
+	// Mail, Rcpts (one per recipient) and Data are the replies to the SMTP commands. Data is 354 if the
+	// content was sent with DATA, and zero with BDAT. Other transports leave them zero, but Rcpts still has
+	// one element per recipient.
 	Mail  mail.Reply
 	Rcpts []mail.Reply
 	Data  mail.Reply
-	// Final is the reply to the final dot, or to BDAT 0 LAST in its place; or
-	// that to the first chunk which was refused. It is for all recipients.
+	// Final is the reply to the final dot, to BDAT 0 LAST, or to the first rejected chunk. It applies to all
+	// recipients.
 	Final mail.Reply
-	// Finals are the last words to each recipient, where a transport has those
-	// (RFC 2033, section 4.2); nil where Final is for all.
+	// Finals holds per-recipient final replies (RFC 2033, section 4.2), or is nil if Final applies.
 	Finals []mail.Reply
-	// Unread is for how long each recipient's mailbox was not read, where it is full; nil
-	// where a transport does not know.
+	// Unread is, per recipient, how long a full mailbox has not been read. It is nil if unknown.
 	Unread []time.Duration
-	// Dot says that the point of no return may have been passed: the final dot,
-	// or BDAT 0 LAST, may have reached the server.
+	// Dot is set if the point of no return may have been passed: the final dot, or BDAT 0 LAST, may have
+	// reached the server.
 	Dot bool
-	// Sent counts the bytes of content written, as they were before
-	// dot-stuffing.
+	// Sent counts the content bytes written, before dot-stuffing.
 	Sent int64
 }
 
-// FinalOf is the last word to the i-th recipient.
+// FinalOf returns the final reply for recipient i.
 func (r *Result) FinalOf(i int) mail.Reply {
 	if r.Finals != nil {
 		return r.Finals[i]
@@ -148,7 +136,7 @@ func (r *Result) FinalOf(i int) mail.Reply {
 	return r.Final
 }
 
-// Worked reports whether the message was taken for somebody.
+// Worked reports whether the message was delivered to at least one recipient.
 func (r *Result) Worked() bool {
 	for _, reply := range r.Finals {
 		if reply.Positive() {
@@ -158,7 +146,7 @@ func (r *Result) Worked() bool {
 	return r.Final.Positive()
 }
 
-// Accepted reports whether a recipient was.
+// Accepted reports whether at least one RCPT command was accepted.
 func (r *Result) Accepted() bool {
 	for _, reply := range r.Rcpts {
 		if reply.Positive() {

@@ -1,6 +1,7 @@
-// Package verify finds out about a recipient whose message is still on its way in, so that
-// nobody unknown is accepted, and no report goes to a sender that was forged.
+// Package verify checks addresses while a message is being received, so that unknown recipients are rejected
+// and no DSN goes to a forged sender.
 //
-// Refusal asks the routers: nobody is connected to. Hops ask the host that the mail would go
-// to, as delivery would, up to RCPT, and remember what it said. Nothing is put on record.
+// Refusal consults only the routers and opens no connection. Hops performs callouts: it runs an SMTP
+// transaction with the next hop up to RCPT, and caches the result. Nothing is written to the queue. Both are
+// safe for concurrent use.
 package verify

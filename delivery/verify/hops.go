@@ -15,43 +15,43 @@ import (
 )
 
 const (
-	// takenTime is how long a host's yes is remembered, and refusedTime its no: somebody
-	// may be there an hour later.
+	// positiveTTL and negativeTTL are how long results are cached. The latter is short, since the mailbox may
+	// be created soon.
 	takenTime   = 24 * time.Hour
 	refusedTime = 15 * time.Minute
-	// restTime is how long a host is left alone that could not be asked.
+	// failureBackoff is how long a destination is not queried after a failed callout.
 	restTime = 30 * time.Second
-	// mostAsked is how many connections ask one site at a time, and mostKnown how many
-	// answers are remembered.
+	// maxCalloutsPerSite limits concurrent callouts to one destination, and maxCacheEntries the size of the
+	// cache.
 	mostAsked = 5
 	mostKnown = 100_000
 )
 
-// HopsOptions say what Hops work with.
+// HopsOptions configure Hops.
 type HopsOptions struct {
-	// Sites have the connections.
+	// Sites provides the connections.
 	Sites *site.Set
-	// Router and TLS are the routers, and what connections must be like, as they are now.
-	// Of TLS, or what it gives, nil asks nobody.
+	// Router and TLS return the current routers and TLS policy checker. If TLS is nil or returns nil, no
+	// policies are looked up.
 	Router func() *route.Table
 	TLS    func() *tlspolicy.Checker
-	// Exchangers route to the mail exchangers of any domain, for senders.
+	// Exchangers routes any domain to its MX hosts, for sender verification.
 	Exchangers *route.Table
-	// Others is what other nodes have heard; nil: there are none.
+	// Others shares results with other nodes; nil means there are none.
 	Others Memory
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
 
-// Memory is what all nodes remember for a while. It may forget sooner. It is used by many
-// sessions at once, and answers soon.
+// Memory is a cluster-wide cache of names, which may evict them early. It is called concurrently and must
+// respond quickly.
 type Memory interface {
-	// Noted reports whether a name was noted within the time that it was to be kept.
+	// Noted reports whether Note was called for name within the last keep.
 	Noted(ctx context.Context, name string, keep time.Duration) bool
 	Note(ctx context.Context, name string, keep time.Duration)
 }
 
-// Hops ask hosts whether they take mail for somebody. They serve many sessions at once.
+// Hops verifies addresses by callouts to their next hops. It is safe for concurrent use.
 type Hops struct {
 	o     HopsOptions
 	mu    sync.Mutex
@@ -59,21 +59,21 @@ type Hops struct {
 	sites map[string]*asked
 }
 
-// known is what a host has said of an address.
+// cachedResult is a host's cached verdict on an address.
 type known struct {
 	takes bool
 	until time.Time
 }
 
-// asked is a site that is being asked, or cannot be.
+// calloutSite tracks the callouts to one destination and its backoff.
 type asked struct {
-	// turns has a place for each connection.
+	// slots is a semaphore for the connections.
 	turns chan struct{}
 	rests time.Time
 	why   error
 }
 
-// NewHops makes them.
+// NewHops returns a Hops with an empty cache.
 func NewHops(o HopsOptions) *Hops {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -84,9 +84,9 @@ func NewHops(o HopsOptions) *Hops {
 	return &Hops{o: o, known: map[string]known{}, sites: map[string]*asked{}}
 }
 
-// Recipient reports whether the next hop takes the recipient of the facts. Whom the routers do
-// not know it does not, and for whom no other host is asked on delivery it does. An error means
-// that nobody can tell now, as where the host defers.
+// Recipient reports whether the next hop accepts facts.Rcpt. It returns false if the routers reject the
+// address, and true if its transport does not allow a callout. An error is a temporary failure, such as a 4xx
+// reply.
 func (h *Hops) Recipient(ctx context.Context, facts *policy.Facts) (bool, error) {
 	d, f, err := follow(ctx, h.o.Router(), facts)
 	if err != nil {
@@ -95,9 +95,8 @@ func (h *Hops) Recipient(ctx context.Context, facts *policy.Facts) (bool, error)
 	return h.verify(ctx, d, f)
 }
 
-// Sender reports whether the host that reports to the sender of the facts would go to takes
-// them. Where the routers have no way for its domain, its mail exchangers are asked. There is
-// always somebody to take what the null sender gets.
+// Sender reports whether the next hop for facts.Sender would accept a DSN to it. If no router matches its
+// domain, the MX hosts are queried. The null sender is always valid.
 func (h *Hops) Sender(ctx context.Context, facts *policy.Facts) (bool, error) {
 	if facts.Sender.IsNull() {
 		return true, nil
@@ -114,7 +113,8 @@ func (h *Hops) Sender(ctx context.Context, facts *policy.Facts) (bool, error) {
 	return h.verify(ctx, d, f)
 }
 
-// verify asks the host that the routers have decided on.
+// callout reports whether the target of d accepts f.Rcpt, using the cache if possible. If there is no host to
+// query, only a Fail decision yields false.
 func (h *Hops) verify(ctx context.Context, d route.Decision, f *policy.Facts) (bool, error) {
 	if d.Kind != route.Deliver || !h.o.Sites.Verifies(d.Target) {
 		return d.Kind != route.Fail, nil
@@ -150,7 +150,7 @@ func (h *Hops) verify(ctx context.Context, d route.Decision, f *policy.Facts) (b
 	return takes, nil
 }
 
-// kept is how long an answer is remembered.
+// cacheTTL returns how long a positive or negative result is cached.
 func kept(takes bool) time.Duration {
 	if takes {
 		return takenTime
@@ -158,7 +158,7 @@ func kept(takes bool) time.Duration {
 	return refusedTime
 }
 
-// noted is how an answer is called among nodes.
+// sharedCacheKey returns the name of a result in the cluster-wide cache.
 func noted(key string, takes bool) string {
 	if takes {
 		return "takes " + key
@@ -166,7 +166,7 @@ func noted(key string, takes bool) string {
 	return "refuses " + key
 }
 
-// remembered is what this node has heard, or another.
+// lookupCache returns the result for key from the local or the cluster-wide cache.
 func (h *Hops) remembered(ctx context.Context, key string) (takes, ok bool) {
 	h.mu.Lock()
 	k, ok := h.known[key]
@@ -175,7 +175,7 @@ func (h *Hops) remembered(ctx context.Context, key string) (takes, ok bool) {
 		return k.takes, true
 	}
 	if h.o.Others != nil {
-		for _, takes := range []bool{false, true} { // the newer one where both are known
+		for _, takes := range []bool{false, true} { // if both are cached, the negative one is newer
 			if h.o.Others.Noted(ctx, noted(key, takes), kept(takes)) {
 				return takes, true
 			}
@@ -184,12 +184,13 @@ func (h *Hops) remembered(ctx context.Context, key string) (takes, ok bool) {
 	return false, false
 }
 
+// storeResult adds a result to the local cache, evicting entries if it is full.
 func (h *Hops) remember(key string, takes bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.o.Now()
 	if len(h.known) >= mostKnown {
-		left := mostKnown / 10 // it is looked at seldom, and then for what can go
+		left := mostKnown / 10 // evict in bulk, so that this scan is rare
 		for key, k := range h.known {
 			if now.After(k.until) || left > 0 {
 				delete(h.known, key)
@@ -200,16 +201,17 @@ func (h *Hops) remember(key string, takes bool) {
 	h.known[key] = known{takes, now.Add(kept(takes))}
 }
 
-// errBusy: others ask the site, and it is slow.
+// errBusy means that no callout slot became free in time.
 var errBusy = errors.New("too many address verifications are in progress at the next hop")
 
-// turn waits until the site may be asked. The caller gives the turn back.
+// acquireSlot waits for a callout slot at a destination, and fails if that is in backoff. The caller releases
+// the slot by receiving from slots.
 func (h *Hops) turn(ctx context.Context, key string) (*asked, error) {
 	h.mu.Lock()
 	s := h.sites[key]
 	now := h.o.Now()
 	if s == nil {
-		for key, x := range h.sites { // few are asked at a time
+		for key, x := range h.sites { // drop idle destinations; the map is small
 			if len(x.turns) == 0 && now.After(x.rests) {
 				delete(h.sites, key)
 			}
@@ -230,7 +232,7 @@ func (h *Hops) turn(ctx context.Context, key string) (*asked, error) {
 	}
 }
 
-// rest leaves a site alone that could not be asked, unless it was the client who did not wait.
+// startBackoff suspends callouts to s after a failure, unless the client canceled the request.
 func (h *Hops) rest(ctx context.Context, s *asked, why error) {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return

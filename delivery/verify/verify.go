@@ -11,12 +11,12 @@ import (
 	"quorumta/mail"
 )
 
-// mostSteps is how many aliases of aliases are followed. Who is behind more is known.
+// maxAliasDepth limits how many nested aliases are followed. An address beyond it counts as valid.
 const mostSteps = 30
 
-// Refusal is the reply with which the routers refuse the recipient of the facts; "" where they
-// know it. What they can only say when they see the message counts as known, and so does an
-// alias for several: some of them may be there. An error means that nobody can tell now.
+// Refusal returns the reply with which the routers reject facts.Rcpt, or "" if they accept it. An address
+// counts as valid if routing depends on the message content, or if it is an alias with several targets. An
+// error is a temporary failure.
 func Refusal(ctx context.Context, table *route.Table, facts *policy.Facts) (string, error) {
 	d, _, err := follow(ctx, table, facts)
 	if err != nil || d.Kind != route.Fail {
@@ -25,16 +25,16 @@ func Refusal(ctx context.Context, table *route.Table, facts *policy.Facts) (stri
 	return d.Reply.String(), nil
 }
 
-// follow asks the routers about the recipient of the facts, and those in its place, until one
-// fails or is delivered: then the facts are that one's. The decision is the zero one where there
-// is more to know than that.
+// resolveRecipient routes facts.Rcpt, following single-target aliases until an address fails or is
+// deliverable. It returns that decision and that address's variables. The decision is zero if the result
+// cannot be determined this way.
 func follow(ctx context.Context, table *route.Table, facts *policy.Facts) (route.Decision, *policy.Facts, error) {
 	if table == nil {
 		return route.Decision{}, nil, errors.New("the routers have not been loaded yet")
 	}
-	asked := false // the message, which is not here
+	asked := false // whether a router used the content, which is not available yet
 	f := *facts
-	if f.Vars.Get(policy.FilterVar) != "" { // a filter takes everybody: the routers behind it know who is there
+	if f.Vars.Get(policy.FilterVar) != "" { // a content filter accepts everyone, so skip to the routers after it
 		f.Vars = f.Vars.With(policy.FilterVar, "")
 	}
 	f.Field = nil
@@ -69,14 +69,14 @@ func follow(ctx context.Context, table *route.Table, facts *policy.Facts) (route
 		}
 		f.Rcpt = next.Address
 		if slices.ContainsFunc(q.Ancestors, func(a route.Ancestor) bool { return a.Address.Key() == f.Rcpt.Key() }) {
-			break // aliases that lead to each other are no fault of the client's
+			break // an alias loop is not the client's fault
 		}
 	}
 	return route.Decision{}, &f, nil
 }
 
-// alone is who comes in a recipient's place where that is one address; nil for several, for none,
-// and for commands and files. Copies for others do not count beside the recipient itself.
+// singleTarget returns the recipient itself if the expansion keeps it, or else the only target address. It
+// returns nil for several targets, none, a command or a file.
 func alone(into []route.Child) *route.Child {
 	for i := range into {
 		if into[i].Self {

@@ -1,8 +1,8 @@
-// Package waiting knows what put-off mail waits for: hosts that cannot be reached, and domains
-// without a route for now. Of each cause it has one recipient as an example, with whom somebody
-// can find out whether the cause is gone. It says when to look.
+// Package waiting tracks what deferred mail is blocked on: unreachable hosts, and domains that temporarily
+// have no route. For each cause it keeps one sample recipient with which to check for recovery, and it
+// schedules these checks.
 //
-// It is soft state of one process, for the shards that it leads.
+// This is soft state of one process, for the shards that it leads. A List is safe for concurrent use.
 package waiting
 
 import (
@@ -12,58 +12,58 @@ import (
 	"quorumta/mail"
 )
 
-// Cause is what recipients wait for: the name of a host in lower case, or their domain where no
-// host is known.
+// Cause is what recipients are blocked on: a lowercase host name, or their domain if no host is known.
 type Cause struct{ Host, Domain string }
 
-// Example is a recipient who waits.
+// Example is a sample recipient that is blocked on a Cause.
 type Example struct {
 	ID        mail.MessageID
 	Recipient uint32
 }
 
 const (
-	// first is how soon after the first failure somebody looks.
+	// firstCheckDelay is the time from the first failure to the first check.
 	first = time.Second
-	// rested is how long a cause is let alone at first that was thought to be gone and was
-	// not, and longest how long at most.
+	// minBackoff and maxBackoff limit the delay for a cause that seemed resolved but failed again.
 	rested, longest = 10 * time.Second, 15 * time.Minute
-	// remembered is how long a cause is known after it was found gone.
+	// resolvedTTL is how long a resolved cause is remembered.
 	remembered = time.Hour
-	// most bounds the memory.
+	// maxCauses limits the size of a List.
 	most = 10_000
 )
 
-// cause is what is known of a Cause.
+// cause is the check schedule of a Cause.
 type cause struct {
 	Example
-	// next is when somebody is to look; wait is how long that was put off the last time.
+	// next is when the next check is due, and wait the last interval between checks.
 	next time.Time
 	wait time.Duration
-	// rest is the least that it is put off, since it was found gone in vain.
+	// backoff is the minimum interval, set when the cause seemed resolved but failed again.
 	rest time.Duration
-	// gone is when it was found gone; zero while it is not.
+	// gone is when the cause was found resolved, or zero.
 	gone time.Time
 	busy bool
-	// asked: an operator wants to know.
+	// asked is set if an operator requested the check.
 	asked bool
 }
 
-// List has the causes of a process; safe for concurrent use.
+// List holds the causes known to a process. It is safe for concurrent use.
 type List struct {
-	// stirred is sent to when one may be due earlier than Rest has said.
+	// wake is the channel that Stirred returns.
 	stirred chan struct{}
 
 	mu     sync.Mutex
 	causes map[Cause]*cause
 }
 
-// New makes an empty list.
+// New returns an empty List.
 func New() *List { return &List{stirred: make(chan struct{}, 1), causes: map[Cause]*cause{}} }
 
-// Stirred is sent to when a cause may be due earlier than Rest has said. It has one reader.
+// Stirred returns a channel that signals when a check may be due earlier than Rest reported. It must have only
+// one reader.
 func (l *List) Stirred() <-chan struct{} { return l.stirred }
 
+// notify signals the Stirred channel without blocking.
 func (l *List) stir() {
 	select {
 	case l.stirred <- struct{}{}:
@@ -71,7 +71,7 @@ func (l *List) stir() {
 	}
 }
 
-// Rest is how long nothing is due, an hour at most.
+// Rest returns the time until the next check is due, at most an hour.
 func (l *List) Rest(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,7 +84,8 @@ func (l *List) Rest(now time.Time) time.Duration {
 	return rest
 }
 
-// Add notes a recipient who waits. tried says that this was found by an attempt.
+// Add records that recipient x is blocked on c. tried is set if an actual delivery attempt failed. New causes
+// are ignored while the list is full.
 func (l *List) Add(c Cause, x Example, tried bool, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,16 +107,16 @@ func (l *List) Add(c Cause, x Example, tried bool, now time.Time) {
 	}
 }
 
-// Due is a cause that somebody is to look at now.
+// Due is a cause whose check is due.
 type Due struct {
 	Cause
 	Example
-	// Asked: an operator wants to know.
+	// Asked is set if an operator requested the check.
 	Asked bool
 }
 
-// Take returns causes that are to be looked at, at most n. Each is kept from being taken again until
-// Found, Still or Forget says what came of it.
+// Take returns up to n causes whose check is due. Each is not returned again until Gone, Still, Later or
+// Forget reports the result.
 func (l *List) Take(n int, now time.Time) []Due {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,8 +137,8 @@ func (l *List) Take(n int, now time.Time) []Due {
 	return list
 }
 
-// Still notes that a cause is not gone. The next look is after least at first, each time later, and
-// after longest at most.
+// Still records that c persists. The interval to the next check starts at least and doubles up to longest, but
+// is never below the cause's backoff.
 func (l *List) Still(c Cause, least, longest time.Duration, now time.Time) {
 	l.end(c, func(x *cause) {
 		x.wait = min(max(2*x.wait, least), longest)
@@ -145,15 +146,16 @@ func (l *List) Still(c Cause, least, longest time.Duration, now time.Time) {
 	})
 }
 
-// Later has a cause looked at again after a time, with the same question: nobody could look.
+// Later reschedules a check that could not be performed.
 func (l *List) Later(d Due, after time.Duration, now time.Time) {
 	l.end(d.Cause, func(x *cause) { x.next, x.asked = now.Add(after), d.Asked })
 }
 
-// Gone notes that a cause is gone.
+// Gone records that c is resolved.
 func (l *List) Gone(c Cause, now time.Time) { l.end(c, func(x *cause) { x.gone = now }) }
 
-// Forget notes that the example waits no more. The cause stays if it has got another one meanwhile.
+// Forget removes the cause of d because its sample recipient is no longer waiting. The cause stays if it has
+// received a new sample meanwhile.
 func (l *List) Forget(d Due) {
 	l.end(d.Cause, func(x *cause) {
 		if x.Example == d.Example {
@@ -162,6 +164,7 @@ func (l *List) Forget(d Due) {
 	})
 }
 
+// finishCheck ends the running check of c and calls change to record its result.
 func (l *List) end(c Cause, change func(*cause)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

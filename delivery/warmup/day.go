@@ -2,42 +2,42 @@ package warmup
 
 import "math"
 
-// Plan is how the limit of a new address grows, in recipients a day at one provider.
+// Plan is the warm-up schedule of a new IP address, in recipients per day and provider.
 type Plan struct {
-	// FirstDay is the limit to begin with. At Until the address is warm, and has none.
+	// FirstDay is the initial limit. Once the limit reaches Until, the address is warm and unlimited.
 	FirstDay, Until int
-	// Growth is what the limit is multiplied with after a good day.
+	// Growth multiplies the limit after each good day.
 	Growth float64
 }
 
-// Share is the mail of one address to one provider.
+// Share identifies the traffic from one source address to one provider.
 type Share struct {
 	Address, Provider string
 	Plan              Plan
 }
 
-// Day is what is known of a share on one day: of one node, or of all together.
+// Day holds one day's limit and counters for a Share, for one node or for the cluster.
 type Day struct {
-	// Date is as 2026-12-24.
+	// Date has the form 2026-12-24.
 	Date string `json:"date"`
-	// Limit is how many recipients the address may get. Warm: it has reached the plan's end.
+	// Limit is the number of recipients allowed that day. Warm is set once the plan is complete.
 	Limit int  `json:"limit"`
 	Warm  bool `json:"warm,omitempty"`
-	// Assigned counts the recipients that it was given within the limit. Delivered counts those
-	// that the provider took, and Blamed those for whom it objected to us or our mail.
+	// Assigned counts the recipients assigned within the limit. Delivered counts those that the provider
+	// accepted, and Blamed those that it refused because of our address or content.
 	Assigned  int `json:"assigned"`
 	Delivered int `json:"delivered"`
 	Blamed    int `json:"blamed"`
 }
 
-// Worse reports whether more than one reply in twenty has blamed us: the limit does not grow.
+// Worse reports whether more than 5% of the replies were Blamed, which keeps the limit from growing.
 func (d Day) Worse() bool { return 20*d.Blamed > d.Delivered+d.Blamed }
 
-// Stopped reports whether ten replies, and more than one in five, have blamed us: the address
-// gets no more today.
+// Stopped reports whether at least 10 replies, and more than 20%, were Blamed during warm-up. The address then
+// gets no more mail that day.
 func (d Day) Stopped() bool { return !d.Warm && d.Blamed >= 10 && 5*d.Blamed > d.Delivered+d.Blamed }
 
-// State is warm, stopped, held or growing.
+// State returns "warm", "stopped", "held" or "growing".
 func (d Day) State() string {
 	switch {
 	case d.Warm:
@@ -50,7 +50,7 @@ func (d Day) State() string {
 	return "growing"
 }
 
-// plus adds the counts of another node. Of two days the later one counts.
+// merge returns the sum of two nodes' counters. If the dates differ, it returns the later Day.
 func (d Day) plus(o Day) Day {
 	switch {
 	case o.Date < d.Date:
@@ -64,8 +64,8 @@ func (d Day) plus(o Day) Day {
 	}
 }
 
-// on is the state on a date, where d is the latest that is known. The limit grows only after a
-// day on which half of it was delivered: a provider learns nothing from mail that was not sent.
+// advanceTo returns the state on date, given that d is the latest known. The limit grows only after a day on
+// which at least half of it was delivered, because unsent mail builds no reputation.
 func (d Day) on(date string, p Plan) Day {
 	if d.Date < date {
 		limit := d.Limit

@@ -1,11 +1,11 @@
-// Package warmup bounds how much mail leaves from a new address: so many recipients a day at each
-// provider, and more after each day on which the provider took them. Days are those of UTC.
+// Package warmup limits the mail sent from a new IP address to a number of recipients per day and provider,
+// and raises the limit after each good day. Days are in UTC.
 //
-// Each node keeps a note for each address and provider, with the day's limit and its own counts.
-// No two nodes write one note, and each adds up the notes of all. So the counts of a dead node
-// stay, and a restart costs those of the last seconds at most. The first node that sees a new day
-// finds its limit from the counts of the last one, and the others take the limit from its note.
+// Each node writes its own shared key-value entry (note) per address and provider, with the day's limit and
+// its counters, and sums the entries of all nodes. A dead node's counts therefore persist, and a restart loses
+// only the last few seconds. The first node to see a new day derives its limit from the previous day's
+// counters, and the others adopt it from that node's entry.
 //
-// Notes take a moment to travel. So that nodes do not pass the limit together in that moment, each
-// recipient is also reserved at a counter of the cluster.
+// Entries take a moment to propagate. So that the nodes cannot exceed the limit meanwhile, each recipient is
+// also reserved at a cluster-wide counter. A Tracker is safe for concurrent use.
 package warmup

@@ -13,73 +13,75 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Notes are those that all nodes know, as the queue has them. They are asked from many goroutines.
+// Notes is the queue's store of shared key-value entries. It is called concurrently.
 type Notes interface {
-	// EachNote calls f for the notes whose keys have a prefix.
+	// EachNote calls f for each entry whose key starts with prefix.
 	EachNote(prefix string, f func(key, value string, until time.Time))
-	// NotesChanged returns what is closed when notes have changed since the call.
+	// NotesChanged returns a channel that is closed at the next change.
 	NotesChanged() <-chan struct{}
-	// NotesKnown reports whether all notes are known that were written before.
+	// NotesKnown reports whether this node has loaded all existing entries.
 	NotesKnown() bool
-	// Note puts one on record, and returns when it is.
+	// Note writes an entry and waits until it is committed.
 	Note(ctx context.Context, key, value string, until time.Time) error
 }
 
-// Options say what a Tracker works with; every field is needed but Reserve.
+// Options configure a Tracker. All fields except Reserve are required.
 type Options struct {
 	// Node is this node's name.
 	Node  string
 	Notes Notes
-	// Reserve counts one under a key for the whole cluster, and reports whether there were fewer than
-	// most. It remembers a key for a day at least, and is called from many goroutines. nil: this node is alone.
+	// Reserve increments a cluster-wide counter and reports whether it was below the given limit. It must keep
+	// a key for at least a day, and is called concurrently. It is nil on a single node.
 	Reserve func(ctx context.Context, key string, most int) bool
 	Now     func() time.Time
 	Log     *slog.Logger
 }
 
 const (
-	// prefix is that of the notes, whose keys go on with address, provider and node.
+	// prefix starts the key of every entry, followed by address/provider/node.
 	prefix = "warm-up/"
-	// keepFor is how long a note lasts. An address that has sent a provider nothing for so long is new again.
+	// noteTTL is the lifetime of an entry. After this long without mail to a provider, the warm-up starts
+	// over.
 	keepFor = 30 * 24 * time.Hour
-	// writeEvery is the shortest time between two writes of a note, lastWrite the time for those at the end.
+	// writeEvery is the minimum time between writes of an entry, and finalWriteTimeout limits the writes at
+	// shutdown.
 	writeEvery = 2 * time.Second
 	lastWrite  = 2 * time.Second
 )
 
-// Tracker counts for the new addresses of a node; safe for concurrent use.
+// Tracker enforces the warm-up limits on one node. It is safe for concurrent use.
 type Tracker struct {
 	o     Options
-	dirty chan struct{} // sent to when there is something to write
+	dirty chan struct{} // signals that there are counters to write
 
 	mu sync.Mutex
-	// shares are by address and provider. stale is closed when the notes are newer than they; it is
-	// nil until all notes are known.
+	// shares is keyed by address and provider. stale is closed when the shared entries have changed since they
+	// were read, and is nil until the first read.
 	shares map[string]*state
 	stale  <-chan struct{}
 }
 
-// state is what this node knows of a share.
+// state is this node's view of a Share.
 type state struct {
-	// own is this node's note, others the sum of the other nodes' notes.
+	// own holds this node's counters, and others the sum of the other nodes'.
 	own, others Day
-	// unwritten: own is newer than its note.
+	// unwritten is set if own has changed since it was last written.
 	unwritten bool
-	// taken are hashes of the recipients in own.Assigned, as far as this process has assigned them.
+	// taken holds the hashes of the recipients that this process assigned today.
 	taken map[uint64]bool
-	// fullAt is the limit of which the cluster's counter had nothing left today; 0: it had.
+	// fullAt is the limit at which the cluster-wide counter ran out today, or 0.
 	fullAt int
 }
 
-// New makes a tracker. Without Run, other nodes do not learn what it counts.
+// New returns a Tracker. Its counters are shared with other nodes only while Run is running.
 func New(o Options) *Tracker {
 	return &Tracker{o: o, dirty: make(chan struct{}, 1), shares: map[string]*state{}}
 }
 
 func (s Share) key() string { return s.Address + "/" + s.Provider }
 
-// HasRoom reports whether the address has a recipient today, or could take it. Until the notes
-// are known, after a start, it has no room.
+// HasRoom reports whether recipient is already assigned to the address today, or could be. It returns false
+// after startup until the shared entries are loaded.
 func (t *Tracker) HasRoom(s Share, recipient string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -87,8 +89,8 @@ func (t *Tracker) HasRoom(s Share, recipient string) bool {
 	return x != nil && (x.has(day, recipient) || x.hasRoom(day))
 }
 
-// Take gives a recipient to the address if that has room, and reports whether it has the recipient
-// now. Asking again on the same day counts nothing. It may wait for another node.
+// Take assigns recipient to the address if the limit allows, and reports whether it is now assigned. A
+// recipient counts only once per day. Take may block on a call to another node.
 func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	t.mu.Lock()
 	x, day := t.todayLocked(s)
@@ -114,21 +116,25 @@ func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	return true
 }
 
+// alreadyAllowed reports whether recipient needs no new reservation: the address is warm, or it was assigned
+// today and warm-up has not been stopped.
 func (x *state) has(day Day, recipient string) bool {
 	return day.Warm || x.taken[xxhash.Sum64String(recipient)] && !day.Stopped()
 }
 
+// hasRoom reports whether another recipient can be assigned on day.
 func (x *state) hasRoom(day Day) bool {
 	return day.Assigned < day.Limit && x.fullAt != day.Limit && !day.Stopped()
 }
 
-// Count counts the recipients that the provider took from the address, and those for whom it blamed us.
+// Count adds to today's numbers of recipients that the provider accepted, or refused because of our address or
+// content.
 func (t *Tracker) Count(s Share, delivered, blamed int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	x, day := t.todayLocked(s)
 	if x == nil || day.Warm && x.own.Delivered+x.own.Blamed > 0 {
-		return // one note a day keeps it warm
+		return // one write per day keeps the address warm
 	}
 	x.own.Delivered += delivered
 	x.own.Blamed += blamed
@@ -139,7 +145,8 @@ func (t *Tracker) Count(s Share, delivered, blamed int) {
 	}
 }
 
-// todayLocked is the state of a share, and the day of all nodes together; nil until the notes are known.
+// todayLocked returns the state of s and today's cluster-wide counters, starting a new day if necessary. The
+// state is nil until the shared entries are loaded.
 func (t *Tracker) todayLocked(s Share) (*state, Day) {
 	if !t.readLocked() {
 		return nil, Day{}
@@ -161,12 +168,13 @@ func (t *Tracker) todayLocked(s Share) (*state, Day) {
 	return x, day
 }
 
-// inFuture reports whether a day was recorded by a clock that was ahead. Such a day would not end
-// until the right time has reached it. Around midnight, clocks may differ by a minute.
+// inFuture reports whether d was recorded by a clock that was ahead. Such a day would not end until real time
+// caught up. A minute of skew around midnight is tolerated.
 func (t *Tracker) inFuture(d Day) bool {
 	return d.Date > t.o.Now().Add(time.Minute).UTC().Format(time.DateOnly)
 }
 
+// stateLocked returns the state for a share key, creating it if necessary.
 func (t *Tracker) stateLocked(key string) *state {
 	if t.shares[key] == nil {
 		t.shares[key] = &state{taken: map[uint64]bool{}}
@@ -174,7 +182,7 @@ func (t *Tracker) stateLocked(key string) *state {
 	return t.shares[key]
 }
 
-// readLocked reads the notes if they have changed, and reports whether they are known.
+// refreshLocked rereads the shared entries if they have changed, and reports whether they have been loaded.
 func (t *Tracker) readLocked() bool {
 	select {
 	case <-t.stale:
@@ -197,6 +205,7 @@ func (t *Tracker) readLocked() bool {
 	return true
 }
 
+// eachNote calls f for every valid warm-up entry, with its share key and node.
 func (t *Tracker) eachNote(f func(share, node string, day Day)) {
 	t.o.Notes.EachNote(prefix, func(key, value string, _ time.Time) {
 		var day Day
@@ -206,6 +215,7 @@ func (t *Tracker) eachNote(f func(share, node string, day Day)) {
 	})
 }
 
+// markDirtyLocked marks x as unwritten and wakes Run.
 func (t *Tracker) changedLocked(x *state) {
 	x.unwritten = true
 	select {
@@ -214,7 +224,7 @@ func (t *Tracker) changedLocked(x *state) {
 	}
 }
 
-// Run writes this node's notes until ctx ends, and once more then.
+// Run writes this node's counters to the shared entries until ctx is canceled, and once more before returning.
 func (t *Tracker) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
@@ -233,7 +243,7 @@ func (t *Tracker) Run(ctx context.Context) {
 	t.write(last)
 }
 
-// write records the notes that have changed. Those that fail are tried again.
+// flush writes the changed counters. Failed writes are retried by the next flush.
 func (t *Tracker) write(ctx context.Context) {
 	days := map[string]Day{}
 	t.mu.Lock()
@@ -244,7 +254,7 @@ func (t *Tracker) write(ctx context.Context) {
 	}
 	t.mu.Unlock()
 	for key, day := range days {
-		value, _ := json.Marshal(day) // of plain fields
+		value, _ := json.Marshal(day) // plain fields cannot fail
 		if err := t.o.Notes.Note(ctx, prefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(keepFor)); err != nil {
 			t.o.Log.WarnContext(ctx, "failed to record IP warm-up counters", "share", key, "error", err)
 			t.mu.Lock()
@@ -254,13 +264,13 @@ func (t *Tracker) write(ctx context.Context) {
 	}
 }
 
-// Status is the latest day on which an address had mail for a provider, of all nodes together.
+// Status holds the cluster-wide counters of the last day on which an address sent mail to a provider.
 type Status struct {
 	Address, Provider string
 	Day
 }
 
-// Status lists what is on record, by address and provider.
+// Status returns the committed counters, sorted by address and provider.
 func (t *Tracker) Status() (list []Status) {
 	days := map[string]Day{}
 	t.eachNote(func(share, _ string, day Day) { days[share] = days[share].plus(day) })

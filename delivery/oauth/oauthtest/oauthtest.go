@@ -1,5 +1,5 @@
-// Package oauthtest is a token server for the tests of several packages. It is strict: a refresh
-// token and an assertion's jti are good for one use, and times get no allowance.
+// Package oauthtest provides an OAuth token server for tests. It is strict: refresh tokens and assertion IDs
+// (jti) are single-use, and no clock skew is tolerated.
 package oauthtest
 
 import (
@@ -20,13 +20,14 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-// Server grants tokens. Its exported fields are set before the first request; its methods are safe
-// for concurrent use.
+// Server issues tokens. Set its exported fields before the first request. Its methods are safe for concurrent
+// use.
 type Server struct {
-	// ClientID with Secret, or with an assertion by Key, gets tokens; so does Refresh, once.
+	// A client authenticates with ClientID and Secret, or with an assertion that Key verifies. Refresh is the
+	// current single-use refresh token.
 	ClientID, Secret, Refresh string
 	Key                       crypto.PublicKey
-	// Life is that of tokens; Skew is by how much the server's clock is ahead.
+	// Life is the lifetime of access tokens. Skew is how far the server's clock is ahead.
 	Life, Skew time.Duration
 
 	mu       sync.Mutex // guards the rest, and Refresh
@@ -37,28 +38,28 @@ type Server struct {
 	fault    http.HandlerFunc
 }
 
-// Break has requests answered by a handler; nil mends the server.
+// Break makes fault handle all requests. Passing nil restores normal operation.
 func (s *Server) Break(fault http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fault = fault
 }
 
-// Revoke ends all access tokens.
+// Revoke invalidates all access tokens.
 func (s *Server) Revoke() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.tokens)
 }
 
-// Valid reports whether an access token was granted and has not ended.
+// Valid reports whether token was issued and is neither expired nor revoked.
 func (s *Server) Valid(token string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Now().Before(s.tokens[token])
 }
 
-// Requests are the forms of all requests so far; granted counts those that got a token.
+// Requests returns the forms of all requests so far, and the number of tokens issued.
 func (s *Server) Requests() (forms []url.Values, granted int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,7 +83,7 @@ func (s *Server) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	_ = r.ParseForm() // what cannot be read is refused
+	_ = r.ParseForm() // a malformed request is rejected later
 	s.mu.Lock()
 	s.requests = append(s.requests, r.PostForm)
 	fault := s.fault
@@ -93,7 +94,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fault(w, r)
 }
 
-// Grant answers a request as the server does when it is not broken.
+// Grant is the default handler: it validates a token request and issues a token.
 func (s *Server) Grant(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +107,7 @@ func (s *Server) Grant(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(map[string]string{"error": "invalid_grant", "error_description": err.Error()})
 		return
 	}
-	// As long as Microsoft's, which do not fit into the AUTH command.
+	// Like Microsoft's tokens, this is too long to fit into the AUTH command.
 	token := "access-" + rand.Text() + strings.Repeat("x", 1400)
 	s.tokens[token] = time.Now().Add(s.Life)
 	s.granted++
@@ -118,6 +119,7 @@ func (s *Server) Grant(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(response)
 }
 
+// checkLocked validates the grant type and credentials of a request.
 func (s *Server) checkLocked(r *http.Request) error {
 	form := r.PostForm
 	id, secret, basic := r.BasicAuth()
@@ -139,7 +141,7 @@ func (s *Server) checkLocked(r *http.Request) error {
 	return nil
 }
 
-// verifyLocked checks an assertion as RFC 7523, section 3, demands.
+// verifyLocked validates a JWT assertion (RFC 7523, section 3).
 func (s *Server) verifyLocked(r *http.Request, assertion string) error {
 	token, err := jwt.ParseSigned(assertion, []jose.SignatureAlgorithm{jose.RS256, jose.PS256, jose.ES256})
 	if err != nil {

@@ -1,8 +1,7 @@
-// Package discard delivers to nobody: the message is recorded as delivered and
-// is gone. Senders who asked to be told of success are told nothing, since
-// nothing was delivered.
+// Package discard is a transport that drops messages and records them as delivered. No success DSN is sent,
+// since nothing was actually delivered.
 //
-// The point of no return is the last look itself; nothing is ever in doubt.
+// The point of no return is the fencing check itself, so no delivery is ever in doubt.
 package discard
 
 import (

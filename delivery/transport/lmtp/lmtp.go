@@ -1,10 +1,8 @@
-// Package lmtp delivers to a server on this machine by LMTP over a Unix socket
-// (RFC 2033), as Dovecot, Cyrus and others offer it. To a server that listens at
-// a TCP port go the sites of routers with hosts.
+// Package lmtp delivers to a local server, such as Dovecot or Cyrus, by LMTP over a Unix socket (RFC 2033).
+// LMTP over TCP is handled like SMTP, through routers with hosts.
 //
-// The point of no return is that of SMTP, the final dot. The server has a word
-// for each recipient after it; those whose word was not heard are in doubt, the
-// others are settled.
+// The point of no return is the final dot. The server then replies for each recipient, and only those whose
+// reply is missing are in doubt.
 package lmtp
 
 import (
@@ -16,20 +14,20 @@ import (
 	"quorumta/delivery/transport"
 )
 
-// Options say where the server is. All are needed but where it is said.
+// Options configure a Server. Fields are required unless noted.
 type Options struct {
 	// Socket is the path of the server's Unix socket.
 	Socket string
-	// SMTP is how sessions speak; LMTP is set anyway.
+	// SMTP holds the session options. New always sets its LMTP field.
 	SMTP smtpc.Options
-	// ConnectTimeout is how long connecting may take; 0: 30 s.
+	// ConnectTimeout limits connecting; 0 means 30 s.
 	ConnectTimeout time.Duration
 }
 
 // Server is an LMTP server at a Unix socket; it implements transport.Opener.
 type Server struct{ o Options }
 
-// New makes a Server; it does not connect yet.
+// New returns a Server. It does not connect.
 func New(o Options) *Server {
 	o.SMTP.LMTP = true
 	if o.ConnectTimeout == 0 {

@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// Clean is what another program has said, without what must not reach a log or a
-// report: control characters but the ends of lines, and what is no UTF-8.
+// Clean sanitizes another program's output for logs and DSNs. It replaces invalid UTF-8 and ASCII control
+// characters other than line endings with "?", and trims trailing newlines.
 func Clean(s string) string {
 	clean := strings.Map(func(r rune) rune {
 		if r != '\n' && r < ' ' || r == 0x7f || r == utf8.RuneError {

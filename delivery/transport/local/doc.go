@@ -1,3 +1,3 @@
-// Package local has what transports on this machine share: how a message reads
-// there, and what other programs have said.
+// Package local holds helpers shared by the local transports: formatting messages, resolving mailbox paths and
+// sanitizing program output. It has no state.
 package local

@@ -8,10 +8,9 @@ import (
 	"quorumta/delivery/transport"
 )
 
-// Letter writes the message for its i-th recipient as programs on this machine
-// expect it: lines end with LF, and Return-Path and Delivered-To stand on top (RFC
-// 5321, section 4.4). It counts what it wrote, and what that would be with CRLF.
-// An error of the content is an *transport.Error of ours; others are the writer's.
+// Letter writes the message for recipient i in the local format: LF line endings, with Return-Path and
+// Delivered-To prepended (RFC 5321, section 4.4). It returns the size written and the size with CRLF. A
+// failure to read content is a *transport.Error; any other error comes from w.
 func Letter(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
 	u := unixLines{w: w}
 	head := "Return-Path: <" + m.From.String() + ">\r\nDelivered-To: " + m.Recipients[i].Address.String() + "\r\n"
@@ -22,18 +21,17 @@ func Letter(w io.Writer, m *transport.Message, i int, content io.Reader) (size, 
 	return u.out, u.in, err
 }
 
-// unixLines writes what it is given with LF in the place of CRLF, and counts.
+// lfWriter converts CRLF to LF and counts the bytes.
 type unixLines struct {
 	w io.Writer
 	// in and out count octets.
 	in, out int64
-	// cr: a CR was given that has not been written yet.
+	// cr is set while a CR is held back.
 	cr  bool
 	buf []byte
 }
 
-// Write implements io.Writer. A CR at the very end is never written: content ends
-// with CRLF.
+// Write implements io.Writer. A CR at the very end is never written, but content always ends with CRLF.
 func (u *unixLines) Write(p []byte) (int, error) {
 	u.in += int64(len(p))
 	rest := p
@@ -58,7 +56,7 @@ func (u *unixLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// source tells errors of the content from those of who takes it.
+// contentReader wraps read errors in a *transport.Error, to distinguish them from write errors.
 type source struct{ r io.Reader }
 
 // Read implements io.Reader.

@@ -13,15 +13,14 @@ import (
 )
 
 var (
-	// ErrAddress: the address does not make the name of a mailbox.
+	// ErrAddress means that the address does not yield a valid mailbox name.
 	ErrAddress = errors.New("the address is not a valid mailbox name")
-	// ErrSetup: the configuration is at fault.
+	// ErrSetup means that the transport is misconfigured.
 	ErrSetup = errors.New("transport is misconfigured")
 )
 
-// Place is the mailbox of the i-th recipient: an absolute path, as the expression has it, or an
-// alias where path is nil. What comes with an address must not lead out of the place that the
-// operator has meant.
+// Place returns the absolute path of the mailbox for recipient i, from the path expression or, if that is nil,
+// from the alias. It rejects addresses that could escape the intended directory.
 func Place(path *policy.Text, m *transport.Message, i int) (string, error) {
 	facts := m.Again.Facts(i)
 	if path == nil {
@@ -40,7 +39,7 @@ func Place(path *policy.Text, m *transport.Message, i int) (string, error) {
 	return parsePath(text)
 }
 
-// parsePath reads the path that an expression or an alias says.
+// parsePath validates a path from an expression or alias, which must be clean and absolute.
 func parsePath(marked string) (string, error) {
 	text, err := policy.Path(marked)
 	if err != nil {
@@ -52,8 +51,8 @@ func parsePath(marked string) (string, error) {
 	return filepath.Clean(text), nil
 }
 
-// FromLine is the first line of a message in mbox's form (RFC 4155, appendix A, in
-// local time, as programs on the same machine write it).
+// FromLine returns the mbox "From " line (RFC 4155, appendix A). It uses local time, as other local programs
+// do.
 func FromLine(from mail.Address, now time.Time) string {
 	who := from.String()
 	if from.IsNull() {

@@ -1,17 +1,13 @@
-// Package maildir delivers into Maildirs on this machine, with the rights of the
-// user who owns them.
+// Package maildir delivers to local Maildirs, with the permissions of their owner.
 //
-// A message is written into tmp and synced, linked into new under a name that no
-// other delivery on any machine uses, and new is synced: a delivery that was
-// recorded survives the loss of power, and no reader ever sees half a message.
-// Lines end with LF, as programs on this machine expect; Return-Path and
-// Delivered-To stand on top (RFC 5321, section 4.4).
+// A message is written to tmp and synced, then linked into new under a globally unique name, and new is
+// synced. A recorded delivery therefore survives power loss, and readers never see a partial message. Lines
+// end with LF, and Return-Path and Delivered-To are prepended (RFC 5321, section 4.4).
 //
-// The point of no return is the link. All recipients' files are written and
-// synced before the last look; then each is linked by itself. A link that fails
-// is a failure of its recipient and no doubt: the file is not there. Only where
-// new cannot be synced after the link is the outcome unknown.
+// The point of no return is the link. The files of all recipients are written and synced before the fencing
+// check, and then linked one by one. A failed link is a definite failure for its recipient. The outcome is in
+// doubt only if new cannot be synced after the link.
 //
-// Quota is that of Maildir++ (maildirsize): a mailbox that is full is answered
-// 452 4.2.2, and the retry rules decide for how long, also by when it was last read.
+// Quotas follow Maildir++ (maildirsize). A full mailbox yields 452 4.2.2, and the retry rules can take into
+// account when it was last read. A Transport is safe for concurrent use.
 package maildir

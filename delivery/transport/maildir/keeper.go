@@ -15,13 +15,12 @@ import (
 	"quorumta/delivery/transport/owner"
 )
 
-// nobody writes the mailboxes that would else be root's.
+// nobody is the user that writes mailboxes that would otherwise belong to root.
 const nobody = "nobody"
 
-// asKeeper runs f with a recipient's Maildir open where a node runs as root and the
-// configuration names no user: as who has the mailbox, or the nearest folder above one
-// that is to be made, and as nobody where that is root. Root only opens folders, and
-// gives those away that are its own.
+// asMailboxOwner opens a Maildir and runs f on it, for a node that runs as root with no user configured. f
+// runs as the owner of the mailbox or, if that is missing, of its nearest existing ancestor; or as nobody if
+// that owner is root. As root it only opens directories, and creates or chowns root's own.
 func asKeeper(box string, f func(*os.Root) error) error {
 	at, uid, err := nearest(box)
 	if err != nil {
@@ -67,7 +66,7 @@ func asKeeper(box string, f func(*os.Root) error) error {
 	return who.Do(func() error { return f(root) })
 }
 
-// nearest is the mailbox, or the nearest folder above it that is there, and whose it is.
+// nearestExisting returns box or its nearest existing ancestor, and the UID of its owner.
 func nearest(box string) (at string, uid int, err error) {
 	for at = box; ; at = filepath.Dir(at) {
 		err := rootsLink(at)
@@ -85,7 +84,7 @@ func nearest(box string) (at string, uid int, err error) {
 	}
 }
 
-// makeBelow makes a folder and those above it, so that they survive the loss of power.
+// mkdirAllIn creates a directory and its parents under root, and syncs them so that they survive power loss.
 func makeBelow(root *os.Root, name string) error {
 	if above := path.Dir(name); above != "." {
 		if err := makeBelow(root, above); err != nil {
@@ -98,7 +97,7 @@ func makeBelow(root *os.Root, name string) error {
 	return syncFolder(root, path.Dir(name))
 }
 
-// giveAway gives a folder of root's to another user.
+// chownRootDir changes the owner of a directory to who if it belongs to root.
 func giveAway(root *os.Root, name string, who owner.Owner) error {
 	d, err := root.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
 	if err != nil {

@@ -18,17 +18,16 @@ import (
 	"quorumta/mail"
 )
 
-// Options say where mailboxes are. Hostname is needed.
+// Options configure a Transport. Hostname is required.
 type Options struct {
-	// Path is a recipient's Maildir; nil: the file that an alias names in the place
-	// of an address. It and folders above it are made where they are missing, for
-	// the owner alone.
+	// Path yields a recipient's Maildir; nil uses the path that an alias names. Missing directories are
+	// created with mode 0700.
 	Path *policy.Text
 	// Owner owns the mailboxes.
 	Owner owner.Owner
-	// Quota bounds each mailbox; the zero Quota does not.
+	// Quota limits each mailbox; the zero value means no limit.
 	Quota Quota
-	// Hostname is this machine's: names of messages hold it.
+	// Hostname is this machine's name, used in message file names.
 	Hostname string
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
@@ -37,11 +36,11 @@ type Options struct {
 // Transport implements transport.Opener.
 type Transport struct {
 	o Options
-	// count tells apart the deliveries of one process.
+	// count makes the file names of one process unique.
 	count atomic.Uint64
 }
 
-// New makes a Transport.
+// New returns a Maildir transport.
 func New(o Options) *Transport {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -64,11 +63,11 @@ func (c *conn) Closed() bool { return false }
 // Leave implements transport.Conn.
 func (c *conn) Leave(context.Context) {}
 
-// letter is a message on its way into one Maildir.
+// pendingFile is a message being delivered to one Maildir.
 type letter struct {
 	box string
-	// name is that in tmp; size and virtual count its octets with LF and with
-	// CRLF for line ends.
+	// name is the file name in tmp, or "" if there is none. size and virtual are its sizes with LF and with
+	// CRLF line endings.
 	name          string
 	size, virtual int64
 }
@@ -125,14 +124,14 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	return res, nil
 }
 
-// unsaid is a result of which nothing counts: the whole is to be done again.
+// withoutFinals clears the per-recipient replies, so that the whole delivery is retried.
 func unsaid(res transport.Result) transport.Result {
 	clear(res.Finals)
 	return res
 }
 
-// write puts the message into tmp of one recipient, synced. fault is a failure of
-// that recipient's mailbox, err one of the message or the node.
+// writeTemp writes and syncs the message in tmp of recipient i's Maildir. fault is a failure of that mailbox,
+// and err a failure that aborts the whole delivery.
 func (c *conn) write(ctx context.Context, m *transport.Message, i int, l *letter) (fault, err error) {
 	if ctx.Err() != nil {
 		return nil, &transport.Error{Phase: transport.PhaseContent, Err: context.Cause(ctx), Ours: true}
@@ -141,7 +140,7 @@ func (c *conn) write(ctx context.Context, m *transport.Message, i int, l *letter
 		return fault, nil
 	}
 	content := m.Content
-	if i > 0 { // the first one has read it
+	if i > 0 { // the first recipient has consumed m.Content
 		again, err := m.Again.Open()
 		if err != nil {
 			return nil, &transport.Error{Phase: transport.PhaseContent, Err: err, Ours: true}
@@ -180,8 +179,8 @@ func (c *conn) write(ctx context.Context, m *transport.Message, i int, l *letter
 	return fault, nil
 }
 
-// room makes the Maildir's folders where they are missing, and asks whether so much
-// fits.
+// prepareMailbox creates missing tmp, new and cur directories, and checks that a message of the given size
+// fits the quota.
 func (c *conn) room(root *os.Root, size int64) error {
 	for _, folder := range []string{"tmp", "new", "cur"} {
 		_, err := root.Stat(folder)
@@ -198,14 +197,15 @@ func (c *conn) room(root *os.Root, size int64) error {
 	return c.o.Quota.fits(root, size, c.o.Now())
 }
 
-// link makes the message visible, and syncs that. linked tells whether it is.
+// linkIntoNew moves the message from tmp to new and syncs that directory. linked reports whether the message
+// became visible, even on error.
 func (c *conn) link(l *letter) (linked bool, err error) {
 	err = c.within(l.box, func(root *os.Root) error {
 		from := "tmp/" + l.name
-		// S and W spare readers a look at the file (Maildir++ and Dovecot).
+		// S and W give the sizes, which saves readers a stat (Maildir++ and Dovecot).
 		to := fmt.Sprintf("new/%s,S=%d,W=%d", l.name, l.size, l.virtual)
 		err := root.Link(from, to)
-		if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EOPNOTSUPP) { // a file system without links
+		if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EOPNOTSUPP) { // no hard links on this file system
 			err = root.Rename(from, to)
 		}
 		if err != nil {
@@ -223,13 +223,14 @@ func (c *conn) link(l *letter) (linked bool, err error) {
 	return linked, err
 }
 
-// tidy removes what was not linked.
+// removeTemps removes the temporary files that were not linked.
 func (c *conn) tidy(letters []letter) {
 	for i := range letters {
 		c.drop(&letters[i])
 	}
 }
 
+// removeTemp removes the file of l from tmp, if there is one.
 func (c *conn) drop(l *letter) {
 	if l.name == "" {
 		return
@@ -238,21 +239,20 @@ func (c *conn) drop(l *letter) {
 	l.name = ""
 }
 
-// unique is a name as the Maildir specification wants it: seconds, what tells
-// deliveries of the second apart on this machine, and the machine, in which "/"
-// and ":" may not stand.
+// uniqueName returns a file name as the Maildir specification requires: the time in seconds, a part unique on
+// this machine, and the host name with "/" and ":" escaped.
 func (c *conn) unique() string {
 	now := c.o.Now()
 	host := strings.NewReplacer("/", `\057`, ":", `\072`).Replace(c.o.Hostname)
 	return fmt.Sprintf("%d.M%06dP%dQ%d.%s", now.Unix(), now.Nanosecond()/1000, os.Getpid(), c.count.Add(1), host)
 }
 
-// unread is for how long nobody has read a mailbox that is full: no message comes into
-// new then, so that it changes only when a reader takes one out.
+// timeSinceRead estimates how long a full mailbox has not been read. No mail is added to it then, so new
+// changes only when a reader removes a message.
 func (c *conn) unread(box string) time.Duration {
 	now := c.o.Now()
 	changed := now
-	_ = c.within(box, func(root *os.Root) error { // who cannot tell says that it was read
+	_ = c.within(box, func(root *os.Root) error { // on error, assume that it was just read
 		info, err := root.Stat("new")
 		if err == nil {
 			changed = info.ModTime()
@@ -262,10 +262,10 @@ func (c *conn) unread(box string) time.Duration {
 	return max(now.Sub(changed), 0)
 }
 
-// full is the enhanced code of a full mailbox.
+// mailboxFullCode is the enhanced status code for a full mailbox.
 const full = "4.2.2"
 
-// reply says what is wrong in terms of mail.
+// errorReply converts a delivery error to an SMTP reply.
 func reply(err error) mail.Reply {
 	r := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: err.Error()}
 	switch {

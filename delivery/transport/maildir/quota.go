@@ -16,33 +16,33 @@ import (
 	"time"
 )
 
-// Quota bounds a mailbox, with its folders and without Trash; 0: no bound.
+// Quota limits a mailbox, including its folders except Trash. 0 means no limit.
 type Quota struct {
-	// Bytes counts files as they are, Messages how many.
+	// Bytes limits the total file size, and Messages the number of messages.
 	Bytes, Messages int64
 }
 
-// errFull: the message does not fit.
+// errFull means that the message would exceed the quota.
 var errFull = errors.New("mailbox is full")
 
-// The file maildirsize, by the specification of Maildir++:
+// The Maildir++ file maildirsize has this format:
 //
-//	1000000S,500C            the quota by which it was counted
-//	     4711 3              octets and messages, negative where some went
+//	1000000S,500C       the quota in effect when it was written
+//	4711 3              bytes and messages, negative for removals
 //
-// Each delivery appends a line in one write. Who finds it long, or over quota and
-// not fresh, counts anew and replaces it.
+// Each delivery appends one line in a single write. The file is recalculated if it is too long, or shows the
+// mailbox over quota and is not fresh.
 const (
 	sizeFile = "maildirsize"
-	// mostSizes is how long the file may be.
+	// maxSizeFileBytes is the size above which the file is recalculated.
 	mostSizes = 5120
-	// stale is the age from which a count that says full is not believed.
+	// staleAfter is the age after which a file that shows a full mailbox is recalculated.
 	stale = 15 * time.Minute
 )
 
 func (q Quota) zero() bool { return q.Bytes == 0 && q.Messages == 0 }
 
-// line is the first one of the file.
+// definitionLine returns the first line of maildirsize for q.
 func (q Quota) line() string {
 	var words []string
 	if q.Bytes > 0 {
@@ -54,14 +54,16 @@ func (q Quota) line() string {
 	return strings.Join(words, ",")
 }
 
-// usage is what a mailbox holds.
+// usage is the total size and number of messages in a mailbox.
 type usage struct{ bytes, messages int64 }
 
+// exceededBy reports whether adding a message of the given size to u would exceed q.
 func (q Quota) over(u usage, size int64) bool {
 	return q.Bytes > 0 && u.bytes+size > q.Bytes || q.Messages > 0 && u.messages+1 > q.Messages
 }
 
-// fits asks whether a message of the size may be added.
+// checkSpace returns errFull if a message of the given size would exceed the quota. It recalculates
+// maildirsize if necessary.
 func (q Quota) fits(root *os.Root, size int64, now time.Time) error {
 	if q.zero() {
 		return nil
@@ -79,8 +81,8 @@ func (q Quota) fits(root *os.Root, size int64, now time.Time) error {
 	return nil
 }
 
-// read sums up the file; ok is false where it is missing, too long, or of another
-// quota, or holds what it should not.
+// readSizeFile sums up maildirsize. ok is false if the file is missing, too long, malformed or written for
+// another quota.
 func (q Quota) read(root *os.Root, now time.Time) (u usage, lines int, age time.Duration, ok bool) {
 	f, err := openFile(root, sizeFile, os.O_RDONLY)
 	if err != nil {
@@ -109,7 +111,7 @@ func (q Quota) read(root *os.Root, now time.Time) (u usage, lines int, age time.
 	return u, lines, now.Sub(info.ModTime()), lines > 0 && in.Err() == nil
 }
 
-// recount looks at every message and replaces the file.
+// recount measures every message in the mailbox and replaces maildirsize.
 func (q Quota) recount(root *os.Root) (usage, error) {
 	var u usage
 	files := root.FS()
@@ -141,15 +143,15 @@ func (q Quota) recount(root *os.Root) (usage, error) {
 	return u, err
 }
 
-// sized finds the size in a message's name.
+// sizeInName matches the size in a message's file name.
 var sized = regexp.MustCompile(`,S=([0-9]+)`)
 
-// add counts the messages of one folder.
+// addFolder adds the messages of one folder to u.
 func (u *usage) add(files fs.FS, folder string) {
 	for _, part := range []string{"new", "cur"} {
 		names, err := fs.ReadDir(files, path.Join(folder, part))
 		if err != nil {
-			continue // no Maildir, or one without mail
+			continue // not a Maildir, or an empty one
 		}
 		for _, name := range names {
 			if strings.HasPrefix(name.Name(), ".") {
@@ -164,6 +166,7 @@ func (u *usage) add(files fs.FS, folder string) {
 	}
 }
 
+// sizeOf returns a message's size from its file name if that has one, and otherwise from the file system.
 func sizeOf(name fs.DirEntry) (int64, error) {
 	if m := sized.FindStringSubmatch(name.Name()); m != nil {
 		return strconv.ParseInt(m[1], 10, 64)
@@ -175,8 +178,8 @@ func sizeOf(name fs.DirEntry) (int64, error) {
 	return info.Size(), nil
 }
 
-// count notes a message that was added. A note that is lost is found by the next
-// recount.
+// recordDelivery appends a delivered message to maildirsize. It ignores errors, since the next recount
+// corrects them.
 func (q Quota) count(root *os.Root, size int64) {
 	if q.zero() {
 		return

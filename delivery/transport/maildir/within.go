@@ -11,9 +11,9 @@ import (
 	"quorumta/delivery/transport/local"
 )
 
-// within runs f with a recipient's Maildir open, with the rights of the mailboxes'
-// owner, and never with root's. It is made where it is missing. Whoever reads mail there
-// may have put links into it: those that lead out of it are not followed.
+// withMailbox opens a Maildir, creating it if necessary, and runs f on it as the mailbox owner. With no user
+// configured, it never runs f as root. The mailbox's user may have planted symbolic links; those that lead
+// outside it are not followed.
 func (c *conn) within(box string, f func(*os.Root) error) error {
 	if c.o.Owner.Name == "" && c.o.Owner.UID() == 0 {
 		return asKeeper(box, f)
@@ -34,8 +34,8 @@ func (c *conn) within(box string, f func(*os.Root) error) error {
 	})
 }
 
-// rootsLink fails where a link has the mailbox's place that another user than root
-// has put there: only an administrator has mail go elsewhere.
+// checkSymlinkOwner fails if box is a symbolic link that root does not own. Only an administrator may redirect
+// mail.
 func rootsLink(box string) error {
 	info, err := os.Lstat(box)
 	if err != nil || info.Mode().Type() != fs.ModeSymlink {
@@ -47,8 +47,8 @@ func rootsLink(box string) error {
 	return fmt.Errorf("%w: %s is a symbolic link that root does not own, so it is not followed; run chown -h root on it if it is trusted", local.ErrSetup, box)
 }
 
-// makeFolder makes a folder where it is missing, and those above it, so that they
-// survive the loss of power.
+// mkdirAllSynced creates a directory and its parents if they are missing, and syncs them so that they survive
+// power loss.
 func makeFolder(path string) error {
 	_, err := os.Stat(path)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -64,9 +64,10 @@ func makeFolder(path string) error {
 	return syncNames(os.Open(above))
 }
 
-// syncFolder has the names in a folder of a mailbox survive the loss of power.
+// syncDir syncs a directory of a mailbox, so that its entries survive power loss.
 func syncFolder(root *os.Root, name string) error { return syncNames(root.Open(name)) }
 
+// syncAndClose syncs and closes d. It takes the results of an Open call, and returns err if that failed.
 func syncNames(d *os.File, err error) error {
 	if err != nil {
 		return err
@@ -75,8 +76,8 @@ func syncNames(d *os.File, err error) error {
 	return errors.Join(err, d.Close())
 }
 
-// openFile opens a file of a mailbox that is one: whatever else has its name, such as
-// a pipe that nobody reads, holds nobody up.
+// openRegularFile opens a file in a mailbox and fails unless it is a regular file. It does not block on a FIFO
+// of that name.
 func openFile(root *os.Root, name string, flag int) (*os.File, error) {
 	f, err := root.OpenFile(name, flag|syscall.O_NONBLOCK, 0)
 	if err != nil {

@@ -1,11 +1,10 @@
-// Package mbox delivers into mailboxes of one file, like /var/mail/ann, where the command mail and
-// other readers of a machine find them.
+// Package mbox delivers to single-file mailboxes such as /var/mail/ann, for mail(1) and other local readers.
 //
-// A mailbox is locked as Debian's policy (section 11.6) has all programs do it: by fcntl(2), then by
-// a file NAME.lock beside it. The message is appended with the rights of who owns the mailbox, and
-// synced. Lines that begin with "From ", or with some ">" and that, get one more ">" in front, since
-// "From " begins the next message.
+// A mailbox is locked as Debian Policy (section 11.6) requires: first with fcntl(2), then with a NAME.lock
+// file. These locks also serialize concurrent deliveries. The message is appended with the permissions of the
+// mailbox owner, and synced. Since "From " starts a new message, lines that begin with it, after any number of
+// ">", get another ">" prepended.
 //
-// The point of no return is the first octet that is appended. What cannot be appended whole is cut
-// off again, and was not delivered; only where that fails is the outcome unknown.
+// The point of no return is the first byte appended. After a failed write the file is truncated and the
+// message counts as not delivered. The outcome is in doubt only if the truncation fails too.
 package mbox

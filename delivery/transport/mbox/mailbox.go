@@ -18,24 +18,24 @@ import (
 	"quorumta/delivery/transport/owner"
 )
 
-// errLocked: another program has the mailbox.
+// errLocked means that another program has locked the mailbox.
 var errLocked = errors.New("the mailbox is locked by another program")
 
-// stale is when a file that locks a mailbox counts no more, as in Debian's liblockfile.
+// staleLockAge is the age at which a lock file is considered stale, as in Debian's liblockfile.
 const stale = 5 * time.Minute
 
-// mailbox is one that is open and locked.
+// mailbox is an open, locked mbox file.
 type mailbox struct {
 	path string
 	who  owner.Owner
-	mode fs.FileMode // where it is made
+	mode fs.FileMode // used if the file is created
 	f    *os.File
-	// made: it was not there, and its name has to survive the loss of power.
+	// created is set if the file is new, so that its directory must be synced.
 	made bool
 }
 
-// keeper finds with whose rights a mailbox is written, and with which mode one is made. Where the
-// folder's group may write, as that of /var/mail, it is the group, whose programs read all mailboxes.
+// mailboxOwner returns the user that writes a mailbox, and the mode for creating it. If the directory is
+// group-writable, like /var/mail, that group is used and gets access too.
 func (c *conn) keeper(path string) (who owner.Owner, mode fs.FileMode, err error) {
 	if c.o.Owner != nil {
 		return *c.o.Owner, 0o600, nil
@@ -53,7 +53,7 @@ func (c *conn) keeper(path string) (who owner.Owner, mode fs.FileMode, err error
 		return who, mode, err
 	}
 	if info, err := os.Lstat(path); err == nil {
-		if uid := int(info.Sys().(*syscall.Stat_t).Uid); uid != 0 { // root's files are no mailboxes, but for its own
+		if uid := int(info.Sys().(*syscall.Stat_t).Uid); uid != 0 { // a root-owned file is a mailbox only for root itself
 			who, err = owner.Lookup(strconv.Itoa(uid) + group)
 			return who, mode, err
 		}
@@ -62,8 +62,7 @@ func (c *conn) keeper(path string) (who owner.Owner, mode fs.FileMode, err error
 	return who, mode, err
 }
 
-// open opens the mailbox and locks it, or fails at once with errLocked. It runs with the owner's
-// rights.
+// open opens and locks the mailbox, or fails immediately with errLocked. It must run as the owner.
 func (b *mailbox) open() (err error) {
 	const flags = os.O_RDWR | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
 	b.f, err = os.OpenFile(b.path, flags, 0)
@@ -74,7 +73,7 @@ func (b *mailbox) open() (err error) {
 			err = b.f.Chmod(b.mode)
 		}
 		if errors.Is(err, fs.ErrExist) {
-			return errLocked // another program has just made it
+			return errLocked // another program has just created it
 		}
 	}
 	if err == nil {
@@ -86,7 +85,8 @@ func (b *mailbox) open() (err error) {
 	return err
 }
 
-// lock locks the open file, if it is the owner's mailbox and nothing that others have put there.
+// lock takes the fcntl lock and the lock file, after checking that the mailbox is a regular file without extra
+// hard links that belongs to the owner.
 func (b *mailbox) lock() error {
 	info, err := b.f.Stat()
 	if err != nil {
@@ -95,7 +95,7 @@ func (b *mailbox) lock() error {
 	if s := info.Sys().(*syscall.Stat_t); !info.Mode().IsRegular() || s.Nlink > 1 || int(s.Uid) != b.who.UID() {
 		return fmt.Errorf("%w: %s must be a regular file without hard links that is owned by %s; check it and fix the owner with chown", local.ErrSetup, b.path, b.who)
 	}
-	// A lock of the open file, and not of the process, which may have it open twice.
+	// Use an open file description lock, since this process may have the file open twice.
 	whole := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
 	err = unix.FcntlFlock(b.f.Fd(), unix.F_OFD_SETLK, &whole)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
@@ -109,7 +109,8 @@ func (b *mailbox) lock() error {
 
 func (b *mailbox) lockFile() string { return b.path + ".lock" }
 
-// lockName makes the file that locks the mailbox.
+// createLockFile creates NAME.lock, or returns errLocked if it exists. It removes a stale one, so that the
+// next try succeeds.
 func (b *mailbox) lockName() error {
 	f, err := os.OpenFile(b.lockFile(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if errors.Is(err, fs.ErrExist) {
@@ -125,7 +126,8 @@ func (b *mailbox) lockName() error {
 	return errors.Join(err, f.Close())
 }
 
-// add appends a message. After an error undone says whether the mailbox is as it was.
+// appendMessage appends text to the mailbox and syncs it. After an error, undone reports whether the mailbox
+// was restored.
 func (b *mailbox) add(text io.Reader) (undone bool, err error) {
 	end, err := b.f.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -151,8 +153,8 @@ func (b *mailbox) add(text io.Reader) (undone bool, err error) {
 	return cut == nil, errors.Join(err, cut)
 }
 
-// gap is what lacks before the next message: another program may have been cut off, even within a
-// header, which a first empty line ends.
+// missingSeparator returns the newlines needed before the next message. Another program may have been
+// interrupted, even within a header, which takes an extra empty line to end.
 func (b *mailbox) gap(end int64) (string, error) {
 	last := make([]byte, min(end, 2))
 	if _, err := b.f.ReadAt(last, end-int64(len(last))); err != nil {
@@ -175,7 +177,7 @@ func syncFolder(path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// close gives the mailbox free.
+// close unlocks and closes the mailbox.
 func (b *mailbox) close() {
 	_ = b.who.Do(func() error { return os.Remove(b.lockFile()) })
 	_ = b.f.Close()

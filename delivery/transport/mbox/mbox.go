@@ -16,21 +16,21 @@ import (
 	"quorumta/mail"
 )
 
-// Options say where mailboxes are. Spool is needed.
+// Options configure a Transport. Spool is required.
 type Options struct {
-	// Path is a recipient's mailbox; nil: the file that an alias names in the place of an address.
+	// Path yields a recipient's mailbox; nil uses the file that an alias names.
 	Path *policy.Text
-	// Owner owns all mailboxes. Nil: each belongs to the account of the machine that has its name,
-	// or else to who owns it already, or to the node.
+	// Owner owns all mailboxes. If nil, each is written as the system account of the same name, or else as its
+	// current owner, or else as the node's user.
 	Owner *owner.Owner
-	// Spool is a folder for a message while its mailbox is locked by others.
+	// Spool is a directory for the temporary copy of a message while waiting for the lock.
 	Spool string
 }
 
 // Transport implements transport.Opener.
 type Transport struct{ o Options }
 
-// New makes a Transport.
+// New returns an mbox transport.
 func New(o Options) *Transport { return &Transport{o} }
 
 // Open implements transport.Opener.
@@ -87,7 +87,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	return res, nil
 }
 
-// letter is the message as it is appended, in a file without a name.
+// spoolMessage writes the message in mbox format to an unlinked temporary file, and returns it rewound.
 func (c *conn) letter(m *transport.Message) (*os.File, error) {
 	f, err := os.CreateTemp(c.o.Spool, "mbox")
 	if err != nil {
@@ -112,10 +112,10 @@ func (c *conn) letter(m *transport.Message) (*os.File, error) {
 	return f, nil
 }
 
-// patience is how long a mailbox may be locked by others before its mail is put off.
+// lockTimeout is how long to wait for a locked mailbox before deferring the message.
 const patience = 30 * time.Second
 
-// open opens and locks a mailbox.
+// openMailbox opens and locks a mailbox, retrying for up to lockTimeout while it is locked.
 func (c *conn) open(ctx context.Context, path string) (*mailbox, error) {
 	who, mode, err := c.keeper(path)
 	if err != nil {
@@ -140,7 +140,7 @@ func (c *conn) open(ctx context.Context, path string) (*mailbox, error) {
 	}
 }
 
-// reply says what is wrong in terms of mail.
+// errorReply converts a delivery error to an SMTP reply.
 func reply(err error) mail.Reply {
 	r := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: err.Error()}
 	switch {

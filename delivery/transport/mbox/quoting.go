@@ -5,21 +5,21 @@ import (
 	"io"
 )
 
-// from begins a message in a mailbox.
+// fromPrefix starts each message in an mbox file.
 const from = "From "
 
-// quoting writes lines that begin with "From " with a ">" in front, and so those that have some
-// already: readers take one away.
+// fromQuoter is a writer that prepends ">" to lines that begin with "From " after any number of ">". Readers
+// remove one ">" again.
 type quoting struct {
 	w io.Writer
-	// begins: what comes next belongs to the beginning of a line, where only ">" has been so far. Of
-	// from, held octets have been given, and are not written yet.
+	// begins is set while the current line consists only of ">" and a partial fromPrefix. held is the length
+	// of that partial match, which has not been written yet.
 	begins bool
 	held   int
 }
 
-// Write implements io.Writer. What is held back at the end is the writer's to lose: content ends
-// with the end of a line.
+// Write implements io.Writer. A partial match at the very end is never written, but content always ends with a
+// newline.
 func (q *quoting) Write(p []byte) (int, error) {
 	var out []byte
 	for rest := p; len(rest) > 0; {

@@ -8,12 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Exec replaces this process by a program that runs as the owner for good, with the
-// capabilities named and no way to gain others, unless gain is set. It returns only
-// if that fails; then the process must end, since it may have given up rights.
+// Exec replaces this process with a program that runs permanently as the owner, with the capabilities in keep.
+// The program cannot gain privileges unless gain is set. Exec returns only on failure, and the process must
+// then exit, since it may have dropped some privileges.
 func (o Owner) Exec(program string, args, env []string, keep []uintptr, gain bool) error {
-	// Rights are a thread's. The one that begins the program stands for the process
-	// from then on.
+	// Credentials are per thread, and the new program inherits those of the calling thread.
 	runtime.LockOSThread()
 	if err := o.settle(keep, gain); err != nil {
 		return fmt.Errorf("cannot switch to user %s: %w", o, err)
@@ -21,8 +20,8 @@ func (o Owner) Exec(program string, args, env []string, keep []uintptr, gain boo
 	return fmt.Errorf("cannot execute %s as user %s: %w", program, o, syscall.Exec(program, args, env))
 }
 
-// settle makes this thread the owner's, with the capabilities that the next program
-// is to inherit.
+// switchPermanently sets this thread's user and groups to the owner's, and prepares the capabilities in keep
+// for inheritance across exec.
 func (o Owner) settle(keep []uintptr, gain bool) error {
 	var sets [2]unix.CapUserData
 	for _, c := range keep {
@@ -36,7 +35,7 @@ func (o Owner) settle(keep []uintptr, gain bool) error {
 			continue
 		}
 		if unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0) != nil {
-			break // there are no more; or it may not, and the bound is its starter's
+			break // no more capabilities, or not permitted to change the bounding set
 		}
 	}
 	if err := unix.Prctl(unix.PR_SET_KEEPCAPS, 1, 0, 0, 0); err != nil {
@@ -45,7 +44,7 @@ func (o Owner) settle(keep []uintptr, gain bool) error {
 	if err := setGroups(o.memberships()); err != nil {
 		return err
 	}
-	// The user comes last: it gives up the right to change groups.
+	// Set the user last, because that drops the permission to change groups.
 	if _, _, failed := unix.RawSyscall(unix.SYS_SETRESGID, uintptr(o.gid), uintptr(o.gid), uintptr(o.gid)); failed != 0 {
 		return failed
 	}

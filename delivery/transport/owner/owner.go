@@ -1,5 +1,7 @@
-// Package owner does what a transport does on this machine with the rights of a
-// user of the system, never with those of the node. It is for Linux.
+// Package owner runs file operations and commands as a system user (run-as), without the node's own
+// privileges. It works only on Linux.
+//
+// Credentials are changed on a single locked thread, so concurrent calls do not affect each other.
 package owner
 
 import (
@@ -18,7 +20,7 @@ import (
 
 // Owner is a user and a group.
 type Owner struct {
-	// Name is how the configuration calls it.
+	// Name is the name given in the configuration.
 	Name   string
 	uid    int
 	gid    int
@@ -26,14 +28,14 @@ type Owner struct {
 	home   string
 }
 
-// Owns reports whether a file belongs to the user; who is root owns nothing here.
+// Owns reports whether a file belongs to the user. It is always false for root.
 func (o Owner) Owns(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return ok && o.uid != 0 && int(stat.Uid) == o.uid
 }
 
-// Lookup finds "user" or "user:group", by names or by numbers. "" is who runs
-// the node. Whether it may act for the user Permitted tells.
+// Lookup resolves "user" or "user:group", given as names or numbers. "" means the node's own user. Use
+// Permitted to check whether the node may act as the result.
 func Lookup(name string) (Owner, error) {
 	if name == "" {
 		return node(), nil
@@ -64,7 +66,7 @@ func Lookup(name string) (Owner, error) {
 	return o, nil
 }
 
-// Permitted fails where this process may not act for the owner, and says what to do.
+// Permitted returns an error with advice if this process cannot act as the owner.
 func (o Owner) Permitted() error {
 	if o.Self() || maySwitch() {
 		return nil
@@ -72,8 +74,8 @@ func (o Owner) Permitted() error {
 	return fmt.Errorf("the node lacks permission to deliver as %s; if the top-level user key is set, restart the node, otherwise grant it CAP_SETUID and CAP_SETGID", o.Name)
 }
 
-// node is who runs the node, with the groups that the system gives that user: the
-// node may have been started with others. Who has no entry keeps those.
+// nodeUser returns the user that runs the node, with its groups from the system database, which may differ
+// from those of the process. A user without an entry keeps the process's groups.
 func node() Owner {
 	o := Owner{uid: os.Geteuid(), gid: os.Getegid()}
 	if u, err := user.LookupId(strconv.Itoa(o.uid)); err == nil {
@@ -86,7 +88,7 @@ func node() Owner {
 	return o
 }
 
-// groupsOf are the numbers of a user's groups.
+// groupsOf returns the IDs of a user's groups.
 func groupsOf(u *user.User) (groups []int, err error) {
 	ids, err := u.GroupIds()
 	for _, id := range ids {
@@ -97,7 +99,7 @@ func groupsOf(u *user.User) (groups []int, err error) {
 	return groups, err
 }
 
-// maySwitch reports whether this process may act for other users.
+// canSwitchUser reports whether this process has CAP_SETUID and CAP_SETGID.
 func maySwitch() bool {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var data [2]unix.CapUserData
@@ -108,23 +110,23 @@ func maySwitch() bool {
 	return data[0].Effective&needed == needed
 }
 
-// Self reports whether the owner is who runs this process.
+// Self reports whether the owner is this process's effective user and group.
 func (o Owner) Self() bool { return o.uid == os.Geteuid() && o.gid == os.Getegid() }
 
 // Is reports whether both are the same user and group.
 func (o Owner) Is(other Owner) bool { return o.uid == other.uid && o.gid == other.gid }
 
-// UID is the number of the user.
+// UID returns the user ID.
 func (o Owner) UID() int { return o.uid }
 
-// GID is the number of the group.
+// GID returns the group ID.
 func (o Owner) GID() int { return o.gid }
 
-// Home is the user's home; "" for who runs the node.
+// Home returns the user's home directory, or "" for the node's own user.
 func (o Owner) Home() string { return o.home }
 
-// Credential has a command run as the owner, with the owner's groups; nil where
-// the node may not change them, and runs as the owner.
+// Credential returns the credentials for running a command as the owner, or nil if this process cannot switch
+// users.
 func (o Owner) Credential() *syscall.Credential {
 	if !maySwitch() {
 		return nil
@@ -132,7 +134,7 @@ func (o Owner) Credential() *syscall.Credential {
 	return &syscall.Credential{Uid: uint32(o.uid), Gid: uint32(o.gid), Groups: o.memberships()}
 }
 
-// memberships are the owner's groups as the kernel takes them.
+// groupIDs returns the owner's groups in the form that system calls take.
 func (o Owner) memberships() []uint32 {
 	groups := make([]uint32, len(o.groups))
 	for i, g := range o.groups {
@@ -141,17 +143,16 @@ func (o Owner) memberships() []uint32 {
 	return groups
 }
 
-// Do runs f with the owner's rights on files: what f opens, makes and renames is
-// done by the owner. f must not start a goroutine, nor read what belongs to the
-// node.
+// Do runs f with the owner's file system permissions. f must not start goroutines or read the node's own
+// files.
 func (o Owner) Do(f func() error) error {
 	if o.Self() {
 		return f()
 	}
 	done := make(chan error, 1)
 	go func() {
-		// The rights are the thread's. Where they cannot be given back it ends
-		// with the goroutine.
+		// Credentials are per thread. If they cannot be restored, the thread stays locked and exits with the
+		// goroutine.
 		runtime.LockOSThread()
 		err, restored := o.switched(f)
 		if restored {
@@ -162,7 +163,8 @@ func (o Owner) Do(f func() error) error {
 	return <-done
 }
 
-// switched runs f as the owner on this thread.
+// runSwitched runs f as the owner on this thread, and reports whether the original credentials were restored
+// afterward.
 func (o Owner) switched(f func() error) (err error, restored bool) {
 	own, err := unix.Getgroups()
 	if err != nil {
@@ -176,13 +178,13 @@ func (o Owner) switched(f func() error) (err error, restored bool) {
 	return f(), false
 }
 
-// become gives this thread the owner's rights on files. The user comes last when
-// they are taken: it gives up the right to change groups where it matters.
+// setFileCredentials sets this thread's groups and file system IDs to the owner's. It sets the user last,
+// since that can drop privileges.
 func (o Owner) become() error {
 	if err := setGroups(o.memberships()); err != nil {
 		return fmt.Errorf("cannot switch to the groups of user %s: %w", o.Name, err)
 	}
-	// setfsuid(2) tells nothing: what it was is what a second call says.
+	// setfsuid(2) reports no errors, so check the result with a second call.
 	_, _ = unix.SetfsgidRetGid(o.gid)
 	_, _ = unix.SetfsuidRetUid(o.uid)
 	gid, _ := unix.SetfsgidRetGid(-1)
@@ -193,7 +195,7 @@ func (o Owner) become() error {
 	return nil
 }
 
-// String is the name, as errors show it.
+// String describes the owner for error messages.
 func (o Owner) String() string {
 	if o.Name == "" {
 		return "the node's user"

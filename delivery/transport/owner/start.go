@@ -14,13 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usualSlack is how late the kernel may wake a process that has said nothing.
+// defaultTimerSlack is the kernel's default timer slack.
 const usualSlack = 50 * time.Microsecond
 
-// Start starts a command as the owner, in a session of its own, with nothing that
-// the node has beside: no capability, no open file but those of cmd, and no way to
-// gain rights. gain leaves that way open, by programs with the set-user-ID bit or
-// with capabilities of their own.
+// Start starts cmd as the owner in a new session. The command inherits no capabilities and no open files
+// except those in cmd. It cannot gain privileges through set-user-ID programs or file capabilities unless gain
+// is set.
 func (o Owner) Start(cmd *exec.Cmd, gain bool) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: o.Credential()}
 	return onOwnThread(func() error {
@@ -31,9 +30,8 @@ func (o Owner) Start(cmd *exec.Cmd, gain bool) error {
 	})
 }
 
-// onOwnThread runs f on a thread that ends with it, and with it what f has given
-// up. The process's first thread is left alone: it cannot end, and stands for the
-// process in ps and /proc.
+// onOwnThread runs f on a thread that exits afterward, so that f can drop privileges without affecting the
+// process. It avoids the main thread, which cannot exit and represents the process in ps and /proc.
 func onOwnThread(f func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -48,9 +46,8 @@ func onOwnThread(f func() error) error {
 	return <-done
 }
 
-// bare takes from this thread what a command must not inherit. The right to become
-// the owner stays until the command begins: it ends there, since nothing says that
-// it is handed on.
+// dropInheritable removes from this thread everything that a command must not inherit. The capabilities for
+// switching to the owner remain until exec, which clears them because they are not inheritable.
 func (o Owner) bare(gain bool) error {
 	if err := closeOnExec(); err != nil {
 		return err
@@ -59,8 +56,7 @@ func (o Owner) bare(gain bool) error {
 		if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 			return err
 		}
-		// Without CAP_SETPCAP the bounding set stays. It bounds what can be gained,
-		// and nothing can.
+		// Without CAP_SETPCAP the bounding set stays, which is harmless because no privileges can be gained.
 		for c := uintptr(0); unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0) == nil; c++ {
 		}
 	}
@@ -79,8 +75,8 @@ func (o Owner) bare(gain bool) error {
 	return unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(usualSlack), 0, 0, 0)
 }
 
-// closeOnExec has no file of the node's be open in a command: Go opens none that
-// would, but libraries in C do, and some were open when the node began.
+// closeOnExec marks all file descriptors from 3 upward as close-on-exec. Go already does so for its own, but
+// not for those opened by C libraries or inherited at startup.
 func closeOnExec() error {
 	const first = 3
 	if unix.CloseRange(first, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC) == nil {
@@ -98,7 +94,7 @@ func closeOnExec() error {
 	return nil
 }
 
-// setGroups gives this thread its groups.
+// setGroups sets the supplementary groups of the calling thread only.
 func setGroups(groups []uint32) error {
 	_, _, failed := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(unsafe.SliceData(groups))), 0)
 	if failed != 0 {

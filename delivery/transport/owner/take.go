@@ -9,13 +9,12 @@ import (
 	"syscall"
 )
 
-// Take gives the owner a folder of root's with all of root's in it. A folder that is
-// another's, or that others may write to, stays as it is with everything below it:
-// what stands there may be a link to anything.
+// Take recursively changes the owner of a root-owned directory and of root's files in it. It skips directories
+// that belong to another user or that others can write to, since they may contain links to anything.
 func (o Owner) Take(dir string) error { return o.TakeIn(dir, ".") }
 
-// TakeIn gives the owner what is in a folder by these names, as Take does. The folder may
-// be another's: nothing outside of it is given away.
+// TakeIn is like Take for the named entries of dir. dir may belong to another user; nothing outside it is
+// changed.
 func (o Owner) TakeIn(dir string, names ...string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -30,7 +29,7 @@ func (o Owner) TakeIn(dir string, names ...string) error {
 	return nil
 }
 
-// Of is whose a file or a folder is.
+// Of returns the owner of a file or directory.
 func Of(path string) (Owner, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -43,6 +42,7 @@ func Of(path string) (Owner, error) {
 	return Owner{uid: int(s.Uid), gid: int(s.Gid), groups: []int{int(s.Gid)}}, nil
 }
 
+// chownTree changes the owner of name and its contents, under the conditions described at Take.
 func (o Owner) take(root *os.Root, name string) error {
 	const others = 0o022
 	info, err := root.Lstat(name)
@@ -66,6 +66,6 @@ func (o Owner) take(root *os.Root, name string) error {
 	for _, e := range entries {
 		errs = append(errs, o.take(root, filepath.Join(name, e.Name())))
 	}
-	// The folder comes last: until then nobody else writes there.
+	// Change the directory last, so that nobody else can write to it until then.
 	return errors.Join(append(errs, root.Lchown(name, o.uid, o.gid))...)
 }

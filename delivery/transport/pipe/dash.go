@@ -9,15 +9,14 @@ import (
 	"quorumta/internal/policy"
 )
 
-// errDash is wrapped where what a stranger has written would be read as an option.
+// errDash means that untrusted input would be parsed as a command-line option.
 var errDash = errors.New("an address that begins with a dash is not passed to a command, which could mistake it for an option")
 
-// options finds the texts in an expression that are an option, or begin one.
+// optionLiteral matches string literals in an expression that look like a command-line option.
 var options = regexp.MustCompile(`"(--?[A-Za-z0-9][^"]*)"|'(--?[A-Za-z0-9][^']*)'`)
 
-// argument is an argument of a command for a recipient. It may begin with a dash where
-// that is the operator's own, or free is set; errDash is wrapped where it comes from
-// elsewhere.
+// expandArgument expands an argument template for a recipient. It returns errDash if the argument would start
+// with a dash that the operator did not write, unless free is set.
 func argument(t *policy.Template, f *policy.Facts, free bool) (string, error) {
 	return t.Fill(f, func(before, expr, value string) (string, error) {
 		if !free && before == "" && strings.HasPrefix(value, "-") && !offers(expr, value) {
@@ -27,8 +26,8 @@ func argument(t *policy.Template, f *policy.Facts, free bool) (string, error) {
 	})
 }
 
-// offers reports whether an expression itself has the option with which its value
-// begins: ${size > 1000000 ? "--large" : "--small"}.
+// isOptionFromLiteral reports whether value starts with an option that is a literal in expr, as in ${size >
+// 1000000 ? "--large" : "--small"}.
 func offers(expr, value string) bool {
 	for _, m := range options.FindAllStringSubmatch(expr, -1) {
 		if strings.HasPrefix(value, m[1]+m[2]) {

@@ -1,11 +1,10 @@
-// Package pipe delivers to a command: one process for each recipient, without a
-// shell, as a user of its own, in a session of its own, with no right of the node's.
-// It reads the message from its standard input.
+// Package pipe delivers a message to a command's standard input. It starts one process per recipient, without
+// a shell, in a new session, as the configured user and without the node's privileges.
 //
-// The message is written to a file without a name first, and the command gets
-// that: so the content has been read to its end, and nothing of ours is needed any
-// more, before anything happens. The point of no return is the start of the
-// command, since one may act on its arguments alone. What it comes to is its exit
-// status (sysexits.h). A command that was killed, because its time was over or the
-// node ends, may have done its work: that is doubt.
+// The message is first copied to an unlinked file, so the content is fully read before the command starts. The
+// point of no return is the start of the command, since it may act on its arguments alone. The exit status
+// determines the result (sysexits.h). A command that is killed on timeout or shutdown may have done its work,
+// so its delivery is in doubt.
+//
+// A Transport is safe for concurrent use, and limits the number of running commands.
 package pipe

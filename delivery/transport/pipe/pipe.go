@@ -20,34 +20,33 @@ import (
 	"quorumta/mail"
 )
 
-// Options say what is run. Zero means a default only where it is said.
+// Options configure a Transport. Zero values have defaults only where noted.
 type Options struct {
-	// Command is the path of a program, Arguments are what it is given. Without it
-	// they are what an alias names in the place of an address.
+	// Command is the path of the program, and Arguments are its arguments. If Command is empty, both come from
+	// the alias.
 	Command   string
 	Arguments []*policy.Template
-	// Environment is set beside what every command has.
+	// Environment holds additional environment variables.
 	Environment map[string]*policy.Template
 	Owner       owner.Owner
-	// Account names the owner for each recipient; nil: Owner runs all commands.
+	// Account yields the user for each recipient. If nil, Owner runs all commands.
 	Account *policy.Text
-	// Dashes lets what strangers write begin an argument with a dash, as options do.
+	// Dashes allows untrusted input to start an argument with a dash.
 	Dashes bool
-	// Gain lets the command gain rights, by programs with the set-user-ID bit.
+	// Gain allows the command to gain privileges through set-user-ID programs.
 	Gain bool
-	// FromLine has the message begin with a line "From sender date", as in a
-	// mailbox of mbox's form.
+	// FromLine prepends an mbox-style "From sender date" line.
 	FromLine bool
-	// Timeout is how long it may run; 1 h.
+	// Timeout limits the command's run time. The default is 1 hour.
 	Timeout time.Duration
-	// Output is how much of what it prints is kept, octets; 4,000.
+	// Output is how many bytes of the command's output are kept. The default is 4,000.
 	Output int
-	// Temporary are exit statuses that mean later; nil: those of sysexits.h from 71
-	// (EX_OSERR) to 75 (EX_TEMPFAIL).
+	// Temporary lists the exit statuses that defer the message. The default is 71 (EX_OSERR) to 75
+	// (EX_TEMPFAIL).
 	Temporary []int
-	// Processes is how many run at once; 10.
+	// Processes limits concurrent commands. The default is 10.
 	Processes int
-	// Spool is a folder for messages on their way; "" for the system's.
+	// Spool is the directory for temporary files; "" means the system default.
 	Spool string
 }
 
@@ -57,7 +56,7 @@ type Transport struct {
 	slots *semaphore.Weighted
 }
 
-// New makes a Transport.
+// New returns a pipe transport, with defaults applied to o.
 func New(o Options) *Transport {
 	if o.Timeout == 0 {
 		o.Timeout = time.Hour
@@ -74,7 +73,7 @@ func New(o Options) *Transport {
 	return &Transport{o: o, slots: semaphore.NewWeighted(int64(o.Processes))}
 }
 
-// Open implements transport.Opener: it waits until one more may run.
+// Open implements transport.Opener. It waits for a free process slot.
 func (t *Transport) Open(ctx context.Context) (transport.Conn, error) {
 	if err := t.slots.Acquire(ctx, 1); err != nil {
 		return nil, &transport.Error{Err: err, Ours: true}
@@ -82,7 +81,7 @@ func (t *Transport) Open(ctx context.Context) (transport.Conn, error) {
 	return &conn{t}, nil
 }
 
-// conn is the right to run a command.
+// conn holds one process slot.
 type conn struct{ *Transport }
 
 // Peer implements transport.Conn.
@@ -104,7 +103,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	case errors.Is(err, errDash):
 		res.Finals[0] = mail.Reply{Code: 553, Enhanced: "5.1.3", Text: err.Error()}
 		if !strings.HasPrefix(m.Recipients[0].Address.Local, "-") && strings.HasPrefix(m.From.Local, "-") {
-			res.Finals[0].Enhanced = "5.1.7" // it is the sender's
+			res.Finals[0].Enhanced = "5.1.7" // the sender address is at fault
 		}
 		return res, nil
 	case err != nil:
@@ -139,7 +138,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	return res, nil
 }
 
-// command is what is to be run for the recipient, and by whom.
+// buildCommand returns the command for the message's recipient, and the user to run it as.
 func (c *conn) command(m *transport.Message) (cmd *exec.Cmd, who owner.Owner, err error) {
 	facts := m.Again.Facts(0)
 	line, err := c.line(facts)
@@ -158,12 +157,12 @@ func (c *conn) command(m *transport.Message) (cmd *exec.Cmd, who owner.Owner, er
 		}
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
-	cmd.WaitDelay = grace // who inherited the output does not keep us
+	cmd.WaitDelay = grace // do not wait for children that inherited the output
 	return cmd, who, nil
 }
 
-// owner is who runs the command for a recipient. A stranger may have written the name, so it
-// cannot be a number or name a group.
+// runAsUser returns the user that runs the command for a recipient. An account name may be untrusted input, so
+// it must not be numeric, include a group or resolve to root.
 func (c *conn) owner(f *policy.Facts) (owner.Owner, error) {
 	if c.o.Account == nil {
 		return c.o.Owner, nil
@@ -185,8 +184,8 @@ func (c *conn) owner(f *policy.Facts) (owner.Owner, error) {
 	return who, who.Permitted()
 }
 
-// line is the program's path and its arguments. Behind an argument "--" that the
-// operator wrote there are no options any more.
+// commandLine returns the program's path and arguments. After a configured "--", arguments may start with a
+// dash.
 func (c *conn) line(f *policy.Facts) ([]string, error) {
 	if c.o.Command == "" {
 		return c.aliased(f)
@@ -202,8 +201,8 @@ func (c *conn) line(f *policy.Facts) ([]string, error) {
 	return line, nil
 }
 
-// aliased is the command of an alias. Its words are the operator's, but for
-// addresses that a router's expression has put there.
+// aliasCommandLine splits the command that an alias names. A router may have inserted untrusted addresses into
+// it, so it rejects those that would look like options.
 func (c *conn) aliased(f *policy.Facts) ([]string, error) {
 	line, err := split(policy.Command(f.Data))
 	if err != nil || c.o.Dashes {
@@ -222,8 +221,8 @@ func (c *conn) aliased(f *policy.Facts) ([]string, error) {
 	return line, nil
 }
 
-// environment is what every command has, by the names of Exim's pipe transport.
-// Nothing of the node's own is in it.
+// baseEnvironment returns the variables that every command gets, named as in Exim's pipe transport. Nothing is
+// inherited from the node.
 func environment(m *transport.Message, f *policy.Facts, o owner.Owner) []string {
 	env := []string{
 		"PATH=/usr/local/bin:/usr/bin:/bin", "SHELL=/bin/sh",
@@ -236,8 +235,8 @@ func environment(m *transport.Message, f *policy.Facts, o owner.Owner) []string 
 	return env
 }
 
-// input is the message in a file that has no name, synced nowhere: it is needed
-// for as long as the command runs.
+// spoolMessage writes the message to an unlinked temporary file and returns it rewound. The file is not
+// synced, since it is needed only while the command runs.
 func (c *conn) input(m *transport.Message) (*os.File, error) {
 	f, err := os.CreateTemp(c.o.Spool, "pipe")
 	if err != nil {
@@ -260,10 +259,11 @@ func (c *conn) input(m *transport.Message) (*os.File, error) {
 	return f, nil
 }
 
-// grace is how long a process group has to end when it was asked to.
+// killGrace is the time between SIGTERM and SIGKILL.
 const grace = 5 * time.Second
 
-// wait waits for the command, and ends its process group when the time is over.
+// wait waits for the command to exit. On timeout or cancellation it kills the process group and returns an
+// *Error.
 func (c *conn) wait(ctx context.Context, cmd *exec.Cmd) (*os.ProcessState, error) {
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
@@ -284,6 +284,6 @@ func (c *conn) wait(ctx context.Context, cmd *exec.Cmd) (*os.ProcessState, error
 	last := time.AfterFunc(grace, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
 	<-ended
 	last.Stop()
-	_ = syscall.Kill(group, syscall.SIGKILL) // what it has left behind
+	_ = syscall.Kill(group, syscall.SIGKILL) // kill any remaining children
 	return nil, &transport.Error{Phase: transport.PhaseDot, Err: why, Ours: ours}
 }

@@ -5,10 +5,9 @@ import (
 	"strings"
 )
 
-// split takes the command of an alias apart as Exim does: words between white
-// space, of which one in single quotes is as it stands, and in double quotes a
-// backslash takes the meaning of what follows. Nothing else means anything: there
-// is no shell.
+// splitCommand splits an alias command into words as Exim does. Words are separated by white space, single
+// quotes are literal, and within double quotes a backslash escapes the next character. There is no other shell
+// syntax.
 func split(line string) ([]string, error) {
 	var words []string
 	s := line
@@ -29,7 +28,7 @@ func split(line string) ([]string, error) {
 	return words, nil
 }
 
-// word takes the first one off.
+// nextWord returns the first word of s, unquoted, and the remainder.
 func word(s string) (first, rest string, err error) {
 	switch s[0] {
 	case '\'':

@@ -10,8 +10,7 @@ import (
 	"quorumta/mail"
 )
 
-// words are what sysexits.h calls a status, and its code (RFC 3463) without the
-// class.
+// sysexits maps exit statuses to their names in sysexits.h and to RFC 3463 codes without the class.
 var words = map[int]struct{ name, code string }{
 	64: {"EX_USAGE", "3.5"}, 65: {"EX_DATAERR", "6.0"}, 66: {"EX_NOINPUT", "3.0"},
 	67: {"EX_NOUSER", "1.1"}, 68: {"EX_NOHOST", "1.2"}, 69: {"EX_UNAVAILABLE", "3.0"},
@@ -20,8 +19,8 @@ var words = map[int]struct{ name, code string }{
 	76: {"EX_PROTOCOL", "5.0"}, 77: {"EX_NOPERM", "7.0"}, 78: {"EX_CONFIG", "3.5"},
 }
 
-// verdict reads an exit status. What a shell or a loader says, 126 and 127, and
-// the end by a signal are faults of this machine and never fail a recipient.
+// exitReply converts an exit status and the command's output to an SMTP reply. Statuses 126 and 127 (from a
+// shell or loader) and death by signal are local problems, and always temporary.
 func (t *Transport) verdict(state *os.ProcessState, said string) mail.Reply {
 	status := state.ExitCode()
 	what := fmt.Sprintf("the command exited with status %d", status)
@@ -44,7 +43,7 @@ func (t *Transport) verdict(state *os.ProcessState, said string) mail.Reply {
 	return r
 }
 
-// with adds what the command has printed.
+// withOutput appends the command's output, if any, to a description.
 func with(what, said string) string {
 	if said == "" {
 		return what
@@ -52,17 +51,17 @@ func with(what, said string) string {
 	return what + ":\n" + said
 }
 
-// output keeps the beginning of what a command prints.
+// outputBuffer keeps the first limit bytes of a command's output.
 type output struct {
 	most int
 	buf  []byte
 }
 
-// Write implements io.Writer; it takes everything.
+// Write implements io.Writer. It discards bytes beyond the limit and never fails.
 func (o *output) Write(p []byte) (int, error) {
 	o.buf = append(o.buf, p[:min(len(p), o.most-len(o.buf))]...)
 	return len(p), nil
 }
 
-// String is what was kept, fit for a log and a report.
+// String returns the output, sanitized for logs and DSNs.
 func (o *output) String() string { return local.Clean(string(o.buf)) }

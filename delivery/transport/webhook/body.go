@@ -9,14 +9,14 @@ import (
 	"quorumta/delivery/transport"
 )
 
-// body is the content with the last look before its last block. The client reads
-// it from a goroutine of its own, perhaps beyond the end of the request.
+// body is a request body that runs the fencing check before releasing its last block. The HTTP client reads it
+// from its own goroutine, possibly after the request has returned.
 type body struct {
 	mu sync.Mutex
 	r  *bufio.Reader
 	m  *transport.Message
-	// begun: something was read. looked: the last look was had, and agreed unless
-	// there is a fault, which is ours.
+	// begun is set by the first Read, and checked once the fencing check has run. fault is the error from that
+	// check or from reading the content.
 	begun, looked bool
 	fault         error
 	ended         bool
@@ -41,7 +41,7 @@ func (b *body) Read(p []byte) (int, error) {
 	b.begun = true
 	n, err := b.r.Read(p)
 	if err == nil {
-		_, err = b.r.Peek(1) // is this the last of it?
+		_, err = b.r.Peek(1) // detect the last block
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		b.fault = err
@@ -62,10 +62,10 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Close implements io.Closer: the content is the worker's.
+// Close implements io.Closer. It does nothing, because the worker owns the content.
 func (b *body) Close() error { return nil }
 
-// end keeps the client from reading more.
+// stopReads makes all further calls to Read fail.
 func (b *body) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"quorumta/mail"
 )
 
-// verdict reads an answer.
+// responseReply converts an HTTP response to an SMTP reply. For 429 and 503 it also applies Retry-After.
 func (c *conn) verdict(answer *http.Response, said string) mail.Reply {
 	status := answer.StatusCode
 	text := "HTTP " + answer.Status
@@ -37,8 +37,8 @@ func (c *conn) verdict(answer *http.Response, said string) mail.Reply {
 	return later
 }
 
-// restFor heeds Retry-After (RFC 9110, section 10.2.3), which is a number of
-// seconds or a date.
+// applyRetryAfter pauses the transport as the Retry-After header requests, in seconds or as a date (RFC 9110,
+// section 10.2.3), for at most maxRetryAfter.
 func (c *conn) restFor(answer *http.Response) {
 	after := answer.Header.Get("Retry-After")
 	now := c.o.Now()

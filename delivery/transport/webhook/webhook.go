@@ -20,18 +20,17 @@ import (
 	"quorumta/mail"
 )
 
-// Options say where messages are posted. Zero means a default only where it is
-// said.
+// Options configure a Transport. Zero values have defaults only where noted.
 type Options struct {
 	URL *policy.Template
-	// Host is what the record calls the server.
+	// Host is the server's name in events and logs.
 	Host string
-	// Headers are fields beside our own.
+	// Headers holds additional request headers.
 	Headers map[string]*policy.Template
-	// Timeout is for connecting, for the TLS handshake, and for the answer when the
-	// body has left; 30 s.
+	// Timeout applies separately to connecting, the TLS handshake, and waiting for the response after the body
+	// is sent. The default is 30 s.
 	Timeout time.Duration
-	// TLS holds the roots that are trusted; nil means the system's.
+	// TLS holds the trusted roots; nil means the system roots.
 	TLS *tls.Config
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
@@ -43,20 +42,20 @@ type Transport struct {
 	client *http.Client
 
 	mu sync.Mutex
-	// rest is until when the server wants to be left alone.
+	// pausedUntil is the end of the pause that the server requested.
 	rest time.Time
 }
 
 const (
-	// mostTime is how long one request may take: a server that reads slowly.
+	// maxRequestTime limits a whole request, in case the server reads slowly.
 	mostTime = 10 * time.Minute
-	// mostRest is how long a server's Retry-After is heeded.
+	// maxRetryAfter caps the server's Retry-After header.
 	mostRest = time.Hour
-	// mostSaid is how much of an answer is read for the record.
+	// maxResponseBytes limits how much of a response body is recorded.
 	mostSaid = 1000
 )
 
-// New makes a Transport.
+// New returns a webhook transport, with defaults applied to o.
 func New(o Options) *Transport {
 	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
 	if o.Now == nil {
@@ -72,14 +71,13 @@ func New(o Options) *Transport {
 			MaxIdleConnsPerHost:   60,
 			IdleConnTimeout:       90 * time.Second,
 		},
-		// A POST that is redirected becomes something else: the operator shall say
-		// where it goes.
+		// A redirect would turn the POST into a GET. The operator must configure the final URL.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 }
 
-// Open implements transport.Opener. Connections are the client's, which keeps them
-// for others; while the server wants to be left alone there is none.
+// Open implements transport.Opener. It fails during a pause that the server requested. The HTTP client pools
+// the actual connections.
 func (t *Transport) Open(context.Context) (transport.Conn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,10 +88,10 @@ func (t *Transport) Open(context.Context) (transport.Conn, error) {
 	return &conn{Transport: t}, nil
 }
 
-// conn is the right to post.
+// conn is a handle for posting messages. It holds no network connection.
 type conn struct {
 	*Transport
-	// resting: the server has asked to be left alone.
+	// paused is set once the server has requested a pause.
 	resting bool
 }
 
@@ -137,15 +135,15 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	}
 	res.Finals[0] = c.verdict(answer, said)
 	if res.Finals[0].Positive() && !body.looked {
-		// It has answered before it had everything: the claim must be on record
-		// before that counts.
+		// The server responded before reading the whole body. The claim must still be committed before the
+		// result counts.
 		_ = m.Look()
 	}
 	res.Dot = body.looked || res.Finals[0].Positive()
 	return res, nil
 }
 
-// request is what is posted.
+// newRequest builds the POST request for m.
 func (c *conn) request(ctx context.Context, m *transport.Message, body *body) (*http.Request, error) {
 	f := m.Again.Facts(0)
 	to, err := where(c.o.URL, f)
@@ -170,7 +168,7 @@ func (c *conn) request(ctx context.Context, m *transport.Message, body *body) (*
 	return r, nil
 }
 
-// metadata are the fields that say what the message is.
+// metadataHeaders returns the request headers that describe the message.
 func metadata(m *transport.Message, f *policy.Facts) map[string]string {
 	kind := "message/rfc822"
 	if m.UTF8 {
@@ -193,11 +191,11 @@ func metadata(m *transport.Message, f *policy.Facts) map[string]string {
 	return fields
 }
 
-// field makes a text fit for a field: what is not ASCII is encoded as in mail (RFC
-// 2047).
+// encodeHeaderValue encodes non-ASCII text for an HTTP header, as in mail (RFC 2047).
 func field(s string) string { return mime.QEncoding.Encode("utf-8", s) }
 
-// failure says why there is no answer.
+// requestError wraps the error of a request that got no response in a *transport.Error, with the phase that it
+// reached.
 func (c *conn) failure(ctx context.Context, b *body, err error) error {
 	e := &transport.Error{Err: err}
 	switch {

@@ -9,19 +9,18 @@ import (
 	"quorumta/internal/policy"
 )
 
-// errPlace: what comes with the message makes no URL.
+// errUnsafeURL means that a value from the message cannot be inserted into the URL safely.
 var errPlace = errors.New("the address cannot be used in the webhook URL")
 
-// where is the URL for a recipient. A value is one segment of its path, or a part
-// of one, one value in its query, or a part of the server's name, by where it
-// stands; it never is more than that (RFC 3986, section 2.4).
+// expandURL returns the URL for a recipient. Each value is escaped or validated for its position, so that it
+// cannot extend beyond a path segment, a query value or the host name (RFC 3986, section 2.4).
 func where(t *policy.Template, f *policy.Facts) (string, error) {
-	filled := map[int]bool{} // the segments that have a value
+	filled := map[int]bool{} // the path segments that contain a value
 	text, err := t.Fill(f, func(before, _, value string) (string, error) {
 		_, rest, _ := strings.Cut(before, "://")
 		switch {
 		case strings.Contains(rest, "#"), strings.Contains(rest, "?"):
-			// A plus sign means itself to some servers, and a space to others.
+			// Servers disagree on whether a plus sign means a space.
 			return strings.ReplaceAll(url.QueryEscape(value), "+", "%20"), nil
 		case strings.Contains(rest, "/"):
 			filled[strings.Count(rest, "/")] = true
@@ -39,14 +38,14 @@ func where(t *policy.Template, f *policy.Facts) (string, error) {
 	path, _, _ := strings.Cut(rest, "#")
 	path, _, _ = strings.Cut(path, "?")
 	for i, segment := range strings.Split(path, "/") {
-		if filled[i] && (segment == "." || segment == "..") { // it would climb (section 5.2.4)
+		if filled[i] && (segment == "." || segment == "..") { // path traversal (section 5.2.4)
 			return "", errPlace
 		}
 	}
 	return text, nil
 }
 
-// notOfHost reports whether no host name has a letter.
+// invalidInHost reports whether r is an ASCII character that is not allowed in a host name.
 func notOfHost(r rune) bool {
 	return r < utf8.RuneSelf && r != '.' && r != '-' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
 }
