@@ -30,7 +30,7 @@ func asciiHeader(raw []byte) []byte {
 
 // asciiStatusField encodes a field of a DSN or disposition notification in ASCII (RFC 3464, section 2; RFC
 // 8098, section 3.1). A *-Recipient field has the form "type; address", and its address is encoded as xtext.
-func asciiStatus(f header.Field) string {
+func asciiStatusField(f header.Field) string {
 	if !eightBit([]byte(f)) {
 		return string(f)
 	}

@@ -20,7 +20,7 @@ type Survey struct {
 	EightBit, LongLines bool
 	// header reports 8-bit content in the top-level header. signed reports 8-bit content in a preamble or
 	// epilogue inside a signed part.
-	header, sealed bool
+	header, signed bool
 	// complex is set if the MIME structure exceeds the walker's limits. EightBit then covers the top-level
 	// header too.
 	complex bool
@@ -29,12 +29,12 @@ type Survey struct {
 // part holds the survey results for one MIME entity.
 type part struct {
 	media, encoding string
-	leaf, sealed    bool
+	leaf, signed    bool
 	// eight reports 8-bit content in the body, and eightHeader in the header (unless that is the top-level
 	// header). long and longHeader report overlong lines.
 	eight, eightHeader, long, longHeader bool
 	// octets is the body size. escaped counts the octets that quoted-printable expands to three.
-	octets, odd int64
+	octets, escaped int64
 }
 
 // surveyor is the visitor that builds a Survey.
@@ -46,7 +46,7 @@ type surveyor struct {
 // Look reads a whole message from r and returns its Survey. It fails only if r does.
 func Look(r io.Reader) (*Survey, error) {
 	s := &Survey{}
-	count := &counter{r: r}
+	count := &statsReader{r: r}
 	w := newWalker(count, &surveyor{s: s})
 	for {
 		err := w.step()
@@ -67,7 +67,7 @@ func Look(r io.Reader) (*Survey, error) {
 }
 
 // statsReader counts the bytes read through it and detects 8-bit content and overlong lines.
-type counter struct {
+type statsReader struct {
 	r           io.Reader
 	n           int64
 	eight, long bool
@@ -75,7 +75,7 @@ type counter struct {
 }
 
 // Read implements io.Reader.
-func (c *counter) Read(p []byte) (int, error) {
+func (c *statsReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.n += int64(n)
 	c.eight = c.eight || eightBit(p[:n])
@@ -94,7 +94,7 @@ func (c *counter) Read(p []byte) (int, error) {
 
 // entity starts a new part and checks its header.
 func (v *surveyor) entity(e *entity) {
-	p := part{media: e.media, encoding: e.encoding, leaf: e.leaf, sealed: e.sealed}
+	p := part{media: e.media, encoding: e.encoding, leaf: e.leaf, signed: e.signed}
 	for line := range bytes.Lines(e.raw) {
 		p.longHeader = p.longHeader || len(bytes.TrimRight(line, "\r\n")) > MaxLine
 	}
@@ -117,7 +117,7 @@ func (v *surveyor) text(piece []byte, first, _ bool) {
 	for _, c := range piece {
 		p.eight = p.eight || c >= 0x80
 		if c >= 0x7f || c == '=' || c < ' ' {
-			p.odd++
+			p.escaped++
 		}
 	}
 	p.long = p.long || v.line > MaxLine
@@ -126,7 +126,7 @@ func (v *surveyor) text(piece []byte, first, _ bool) {
 }
 
 // between checks a piece of a delimiter, preamble or epilogue.
-func (v *surveyor) around(piece []byte, first, _, sealed bool) {
+func (v *surveyor) between(piece []byte, first, _, sealed bool) {
 	if first {
 		v.line = 0
 	}
@@ -135,7 +135,7 @@ func (v *surveyor) around(piece []byte, first, _, sealed bool) {
 	long := v.line > MaxLine
 	v.s.EightBit = v.s.EightBit || eight
 	v.s.LongLines = v.s.LongLines || long
-	v.s.sealed = v.s.sealed || sealed && eight
+	v.s.signed = v.s.signed || sealed && eight
 }
 
 func (v *surveyor) end(bool) {}
@@ -161,7 +161,7 @@ var (
 type change uint8
 
 const (
-	asItIs change = iota
+	unchanged change = iota
 	toQuoted
 	toBase64
 	// wrapQuoted and wrapBase64 rewrap a body that is already encoded, and escape or replace stray 8-bit
@@ -188,14 +188,14 @@ func (s *Survey) Plan(w Want) (*Plan, error) {
 	if s.complex {
 		return nil, ErrTooComplex
 	}
-	if w.SevenBit && s.sealed {
+	if w.SevenBit && s.signed {
 		return nil, ErrSealed
 	}
 	p := &Plan{want: w, changes: make([]change, len(s.parts)), size: s.size}
 	for i := range s.parts {
 		x := &s.parts[i]
 		eight, long := w.SevenBit && x.eight, w.Lines && x.long
-		if x.sealed {
+		if x.signed {
 			if eight || w.SevenBit && x.eightHeader {
 				return nil, ErrSealed
 			}
@@ -204,10 +204,10 @@ func (s *Survey) Plan(w Want) (*Plan, error) {
 		if !eight && !long || !x.leaf {
 			continue
 		}
-		if p.changes[i] = x.change(); p.changes[i] == asItIs && eight {
+		if p.changes[i] = x.change(); p.changes[i] == unchanged && eight {
 			return nil, ErrFixed
 		}
-		p.size += x.grown(p.changes[i])
+		p.size += x.growth(p.changes[i])
 	}
 	return p, nil
 }
@@ -220,11 +220,11 @@ func (x *part) change() change {
 	case x.encoding == "quoted-printable":
 		return wrapQuoted
 	case strings.HasPrefix(x.encoding, "x-") || strings.Contains(x.encoding, "uue"):
-		return asItIs
+		return unchanged
 	case strings.HasPrefix(x.media, "text/") || strings.HasPrefix(x.media, "message/global"):
 		return toQuoted // RFC 6532, section 3.7
 	case strings.HasPrefix(x.media, "multipart/"):
-		return asItIs
+		return unchanged
 	case !strings.HasPrefix(x.media, "message/"):
 		return toBase64
 	}
@@ -233,20 +233,20 @@ func (x *part) change() change {
 	case "delivery-status", "disposition-notification", "feedback-report", "tracking-status", "external-body":
 		return toFields
 	}
-	return asItIs
+	return unchanged
 }
 
 // growth estimates how many octets c adds to the part.
-func (x *part) grown(c change) int64 {
+func (x *part) growth(c change) int64 {
 	switch c {
-	case asItIs:
+	case unchanged:
 		return 0
 	case wrapBase64:
 		return x.octets / 20
 	case toBase64:
 		return x.octets/3*4 + x.octets/28 - x.octets + 100
 	}
-	return 2*x.odd + (x.octets+2*x.odd)/20 + 100
+	return 2*x.escaped + (x.octets+2*x.escaped)/20 + 100
 }
 
 // Size returns a generous estimate of the converted message's size, for the SIZE parameter of MAIL (RFC 1870,

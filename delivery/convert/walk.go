@@ -35,7 +35,7 @@ type entity struct {
 	// leaf is set if the entity has a plain body, not subparts or an embedded message.
 	leaf bool
 	// signed is set if the entity is, or is inside, a signed part.
-	sealed bool
+	signed bool
 }
 
 // visitor receives the elements that a walker finds, in order. A piece is all or part of one line, without the
@@ -47,13 +47,13 @@ type visitor interface {
 	text(piece []byte, first, last bool)
 	end(delimited bool)
 	// between receives a piece of the text between parts: a delimiter, preamble or epilogue.
-	around(piece []byte, first, last, sealed bool)
+	between(piece []byte, first, last, sealed bool)
 }
 
 // frame is an open multipart on the walker's stack.
 type frame struct {
 	delimiter string // "--" and the boundary
-	sealed    bool   // it is inside a signed part
+	signed    bool   // it is inside a signed part
 	signs     bool   // its first part is signed (RFC 1847, section 2.1)
 	digest    bool   // its parts default to message/rfc822
 	parts     int
@@ -71,7 +71,7 @@ type walker struct {
 	// top is set if the current header is that of a message.
 	top bool
 	// signed is set while the input is inside a signed part.
-	sealed bool
+	signed bool
 	// inLine is set if the last piece did not end its line.
 	inLine bool
 }
@@ -105,8 +105,8 @@ func (w *walker) step() error {
 		text = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
 	}
 	if first {
-		if i, closing := w.delimiter(text); i >= 0 {
-			return w.cross(i, closing, text, ended)
+		if i, closing := w.matchDelimiter(text); i >= 0 {
+			return w.handleDelimiter(i, closing, text, ended)
 		}
 	}
 	switch w.where {
@@ -116,19 +116,19 @@ func (w *walker) step() error {
 		}
 		w.header = append(w.header, line...)
 		if first && ended && len(text) == 0 {
-			return w.begin()
+			return w.beginEntity()
 		}
 	case inBody:
 		w.v.text(text, first, ended)
 	default:
-		w.v.around(text, first, ended, w.sealed)
+		w.v.between(text, first, ended, w.signed)
 	}
 	return nil
 }
 
 // matchDelimiter returns the index of the open multipart that line delimits, or -1, and whether line is its
 // closing delimiter (RFC 2046, section 5.1.1).
-func (w *walker) delimiter(line []byte) (frame int, closing bool) {
+func (w *walker) matchDelimiter(line []byte) (frame int, closing bool) {
 	if len(w.frames) == 0 || !bytes.HasPrefix(line, []byte("--")) {
 		return -1, false
 	}
@@ -144,20 +144,20 @@ func (w *walker) delimiter(line []byte) (frame int, closing bool) {
 
 // handleDelimiter ends the current entity at a delimiter of frame i, and prepares for the next part or the
 // epilogue.
-func (w *walker) cross(i int, closing bool, line []byte, ended bool) error {
+func (w *walker) handleDelimiter(i int, closing bool, line []byte, ended bool) error {
 	if w.where == inHeader { // truncated header
-		if err := w.begin(); err != nil {
+		if err := w.beginEntity(); err != nil {
 			return err
 		}
 	}
 	if w.where == inBody {
 		w.v.end(true)
 	}
-	w.v.around(line, true, ended, false)
+	w.v.between(line, true, ended, false)
 	w.frames = w.frames[:i+1]
 	w.where = inHeader
 	if closing {
-		w.sealed = w.frames[i].sealed
+		w.signed = w.frames[i].signed
 		w.frames = w.frames[:i]
 		w.where = inBetween
 	}
@@ -166,7 +166,7 @@ func (w *walker) cross(i int, closing bool, line []byte, ended bool) error {
 }
 
 // beginEntity parses the header just read, passes the entity to the visitor and prepares to read its content.
-func (w *walker) begin() error {
+func (w *walker) beginEntity() error {
 	if w.parts++; w.parts > maxParts {
 		return ErrTooComplex
 	}
@@ -174,13 +174,13 @@ func (w *walker) begin() error {
 	if n := len(w.frames); n > 0 && !w.top {
 		f := &w.frames[n-1]
 		f.parts++
-		w.sealed = f.sealed || f.signs && f.parts == 1
+		w.signed = f.signed || f.signs && f.parts == 1
 		if f.digest {
 			e.media = "message/rfc822" // RFC 2046, section 5.1.5
 		}
 	}
-	e.sealed = w.sealed
-	boundary := e.read()
+	e.signed = w.signed
+	boundary := e.parseHeader()
 	plain := e.encoding != "base64" && e.encoding != "quoted-printable"
 	inside := plain && (e.media == "message/rfc822" || e.media == "message/news")
 	multi := boundary != "" // regardless of the declared encoding (RFC 2045, section 6.4)
@@ -195,7 +195,7 @@ func (w *walker) begin() error {
 			return ErrTooComplex
 		}
 		w.frames = append(w.frames, frame{
-			delimiter: "--" + boundary, digest: e.media == "multipart/digest", signs: e.media == "multipart/signed", sealed: e.sealed,
+			delimiter: "--" + boundary, digest: e.media == "multipart/digest", signs: e.media == "multipart/signed", signed: e.signed,
 		})
 		w.where = inBetween
 	default:
@@ -206,10 +206,10 @@ func (w *walker) begin() error {
 
 // parseHeader sets the entity's media type and encoding from its header, and returns the boundary if it is a
 // multipart. If there are several Content-Type fields, the first with a boundary wins, as in mail clients.
-func (e *entity) read() (boundary string) {
+func (e *entity) parseHeader() (boundary string) {
 	known := false
 	for rest := e.raw; boundary == ""; {
-		start, end := find(rest, "Content-Type")
+		start, end := findField(rest, "Content-Type")
 		if start == end {
 			break
 		}
@@ -222,7 +222,7 @@ func (e *entity) read() (boundary string) {
 		}
 		rest = rest[end:]
 	}
-	if value, ok := field(e.raw, "Content-Transfer-Encoding"); ok {
+	if value, ok := fieldValue(e.raw, "Content-Transfer-Encoding"); ok {
 		e.encoding, _ = header.Parameters(value)
 	}
 	return boundary
@@ -230,7 +230,7 @@ func (e *entity) read() (boundary string) {
 
 // finish ends the entity that is still open at the end of the message.
 func (w *walker) finish() {
-	if w.where == inHeader && len(w.header) > 0 && w.begin() != nil {
+	if w.where == inHeader && len(w.header) > 0 && w.beginEntity() != nil {
 		return
 	}
 	if w.where == inBody {
@@ -240,8 +240,8 @@ func (w *walker) finish() {
 }
 
 // fieldValue returns the unfolded value of the first header field with the given name.
-func field(header []byte, name string) (string, bool) {
-	start, end := find(header, name)
+func fieldValue(header []byte, name string) (string, bool) {
+	start, end := findField(header, name)
 	if start == end {
 		return "", false
 	}
@@ -251,7 +251,7 @@ func field(header []byte, name string) (string, bool) {
 
 // findField returns the byte range of the first header field with the given name, including its line ending.
 // The range is empty if there is no such field.
-func find(header []byte, name string) (start, end int) {
+func findField(header []byte, name string) (start, end int) {
 	for at := 0; at < len(header); {
 		next := at
 		for {

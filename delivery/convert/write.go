@@ -24,10 +24,10 @@ type reader struct {
 
 	body io.WriteCloser // encodes the body; nil if it is not re-encoded
 	// pendingEOL is set if an input line has ended and its CRLF has not been written yet.
-	held   bool
-	change change
-	column int    // output column, for rewrapped bodies and text between parts
-	field  []byte // the field being collected, for toFields
+	pendingEOL bool
+	change     change
+	column     int    // output column, for rewrapped bodies and text between parts
+	field      []byte // the field being collected, for toFields
 }
 
 // Reader returns a reader of the converted message. r must supply the content that was surveyed.
@@ -50,23 +50,23 @@ func (c *reader) Read(p []byte) (int, error) {
 
 // entity writes the header of e and sets up the encoder for its body.
 func (c *reader) entity(e *entity) {
-	c.change = asItIs
+	c.change = unchanged
 	if c.n < len(c.plan.changes) {
 		c.change = c.plan.changes[c.n]
 	}
 	c.n++
-	c.held, c.body = false, nil
-	c.header(e)
+	c.pendingEOL, c.body = false, nil
+	c.writeHeader(e)
 	switch c.change {
 	case toQuoted:
 		c.body = quotedprintable.NewWriter(&c.out)
 	case toBase64:
-		c.body = base64.NewEncoder(base64.StdEncoding, &wrapper{w: &c.out})
+		c.body = base64.NewEncoder(base64.StdEncoding, &lineWrapper{w: &c.out})
 	}
 }
 
 // writeHeader writes the header of e, labeled with the transfer encoding that its body will have.
-func (c *reader) header(e *entity) {
+func (c *reader) writeHeader(e *entity) {
 	raw := e.raw
 	encoding := ""
 	switch {
@@ -74,33 +74,33 @@ func (c *reader) header(e *entity) {
 		encoding = "quoted-printable"
 	case c.change == toBase64:
 		encoding = "base64"
-	case c.plan.want.SevenBit && !e.sealed && (e.encoding == "8bit" || e.encoding == "binary"):
+	case c.plan.want.SevenBit && !e.signed && (e.encoding == "8bit" || e.encoding == "binary"):
 		encoding = "7bit" // the content is 7-bit after conversion
 	}
 	if encoding != "" {
-		raw = relabel(e, encoding)
+		raw = withTransferEncoding(e, encoding)
 	}
-	if !e.sealed && (c.plan.want.SevenBit && c.n > 1 || c.plan.want.Header && c.n == 1) {
+	if !e.signed && (c.plan.want.SevenBit && c.n > 1 || c.plan.want.Header && c.n == 1) {
 		raw = asciiHeader(raw)
 	}
-	if !c.plan.want.Lines || e.sealed {
+	if !c.plan.want.Lines || e.signed {
 		c.out.Write(raw)
 		return
 	}
 	for line := range bytes.Lines(raw) {
-		c.fold(line)
+		c.writeFolded(line)
 	}
 }
 
 // withTransferEncoding returns the header of e with its Content-Transfer-Encoding replaced. A non-MIME message
 // also gets MIME-Version and, if it has no Content-Type, the charset unknown-8bit (RFC 1428).
-func relabel(e *entity, encoding string) []byte {
+func withTransferEncoding(e *entity, encoding string) []byte {
 	var out []byte
 	label := []byte("Content-Transfer-Encoding: " + encoding + "\r\n")
-	if start, end := find(e.raw, "Content-Transfer-Encoding"); start < end {
+	if start, end := findField(e.raw, "Content-Transfer-Encoding"); start < end {
 		out = append(append(out, e.raw[:start]...), label...)
 		rest := e.raw[end:]
-		for start, end = find(rest, "Content-Transfer-Encoding"); start < end; start, end = find(rest, "Content-Transfer-Encoding") {
+		for start, end = findField(rest, "Content-Transfer-Encoding"); start < end; start, end = findField(rest, "Content-Transfer-Encoding") {
 			out, rest = append(out, rest[:start]...), rest[end:] // drop duplicates
 		}
 		out = append(out, rest...)
@@ -109,11 +109,11 @@ func relabel(e *entity, encoding string) []byte {
 		out = append(append(out, fields...), label...)
 		out = append(out, e.raw[len(fields):]...)
 	}
-	if _, ok := field(e.raw, "MIME-Version"); ok || !e.top {
+	if _, ok := fieldValue(e.raw, "MIME-Version"); ok || !e.top {
 		return out
 	}
 	more := []byte("MIME-Version: 1.0\r\n")
-	if _, ok := field(e.raw, "Content-Type"); !ok {
+	if _, ok := fieldValue(e.raw, "Content-Type"); !ok {
 		more = append(more, "Content-Type: text/plain; charset=unknown-8bit\r\n"...)
 	}
 	at := bytes.Index(out, label)
@@ -122,7 +122,7 @@ func relabel(e *entity, encoding string) []byte {
 
 // writeFolded writes a header line, folding it at white space if it is too long (RFC 5322, section 2.2.3). A
 // line without white space is written unchanged.
-func (c *reader) fold(line []byte) {
+func (c *reader) writeFolded(line []byte) {
 	for len(bytes.TrimRight(line, "\r\n")) > MaxLine {
 		at := bytes.LastIndexAny(line[1:MaxLine], " \t") + 1
 		if at <= 0 || len(bytes.Trim(line[:at], " \t")) == 0 {
@@ -138,32 +138,32 @@ func (c *reader) fold(line []byte) {
 // text writes a piece of a body with the current conversion applied.
 func (c *reader) text(piece []byte, first, last bool) {
 	if c.change == toFields {
-		if c.held {
+		if c.pendingEOL {
 			c.field = append(c.field, "\r\n"...)
 		}
 		if first && (len(piece) == 0 || piece[0] != ' ' && piece[0] != '\t') || len(c.field) > maxHeader {
-			c.endField()
+			c.flushField()
 		}
-		c.field, c.held = append(c.field, piece...), last
+		c.field, c.pendingEOL = append(c.field, piece...), last
 		return
 	}
-	if c.held {
-		c.lineEnd()
+	if c.pendingEOL {
+		c.writeLineEnd()
 	}
-	c.held = last
+	c.pendingEOL = last
 	switch {
 	case c.body != nil:
 		_, _ = c.body.Write(piece)
 	case c.change == wrapQuoted || c.change == wrapBase64:
-		c.wrapped(piece)
+		c.writeWrapped(piece)
 	default:
 		c.out.Write(piece)
 	}
 }
 
 // flushField writes the collected field in ASCII. It omits the final CRLF if that has not been collected yet.
-func (c *reader) endField() {
-	text := asciiStatus(header.Field(c.field))
+func (c *reader) flushField() {
+	text := asciiStatusField(header.Field(c.field))
 	if !bytes.HasSuffix(c.field, []byte("\n")) {
 		text = strings.TrimSuffix(text, "\r\n")
 	}
@@ -172,8 +172,8 @@ func (c *reader) endField() {
 }
 
 // writeLineEnd writes the pending CRLF, through the body encoder if there is one.
-func (c *reader) lineEnd() {
-	c.held, c.column = false, 0
+func (c *reader) writeLineEnd() {
+	c.pendingEOL, c.column = false, 0
 	if c.body != nil {
 		_, _ = c.body.Write([]byte("\r\n"))
 		return
@@ -183,7 +183,7 @@ func (c *reader) lineEnd() {
 
 // writeWrapped writes already encoded content in lines of at most encodedLine octets. Soft line breaks in
 // quoted-printable and line breaks in base64 do not change the decoded content.
-func (c *reader) wrapped(piece []byte) {
+func (c *reader) writeWrapped(piece []byte) {
 	quoted := c.change == wrapQuoted
 	for _, b := range piece {
 		// Do not break inside a three-octet =XX escape.
@@ -210,26 +210,26 @@ func (c *reader) wrapped(piece []byte) {
 // end finishes the current body and flushes its encoder.
 func (c *reader) end(delimited bool) {
 	if c.change == toFields {
-		c.endField()
+		c.flushField()
 	}
-	if c.held && !delimited {
-		c.lineEnd()
+	if c.pendingEOL && !delimited {
+		c.writeLineEnd()
 	}
 	if c.body != nil {
 		_ = c.body.Close()
 		c.body = nil
 		// Terminate the last base64 line; decoders ignore the CRLF.
-		c.held = c.held || c.change == toBase64
+		c.pendingEOL = c.pendingEOL || c.change == toBase64
 	}
-	if c.held {
+	if c.pendingEOL {
 		c.out.WriteString("\r\n")
 	}
-	c.held = false
+	c.pendingEOL = false
 }
 
 // between writes a delimiter, preamble or epilogue. Mail clients do not show this text, so outside signed
 // parts it simply replaces 8-bit octets and breaks long lines as the plan requires.
-func (c *reader) around(piece []byte, first, last, sealed bool) {
+func (c *reader) between(piece []byte, first, last, sealed bool) {
 	if first {
 		c.column = 0
 	}
@@ -250,13 +250,13 @@ func (c *reader) around(piece []byte, first, last, sealed bool) {
 }
 
 // lineWrapper inserts CRLF after every encodedLine octets.
-type wrapper struct {
+type lineWrapper struct {
 	w      *bytes.Buffer
 	column int
 }
 
 // Write implements io.Writer.
-func (w *wrapper) Write(p []byte) (int, error) {
+func (w *lineWrapper) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
 		if w.column == encodedLine {

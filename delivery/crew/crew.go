@@ -5,7 +5,7 @@ package crew
 import "sync"
 
 // maxIdle is the maximum number of idle goroutines in the pool.
-const mostIdle = 64
+const maxIdle = 64
 
 // Crew is a pool that runs any number of tasks concurrently. The zero value is ready to use. It is safe for
 // concurrent use.
@@ -37,7 +37,7 @@ func (c *Crew) work(f func()) {
 	for ; f != nil; f = <-next {
 		f()
 		c.tasks.Done()
-		if !c.rest(next) {
+		if !c.markIdle(next) {
 			return
 		}
 	}
@@ -45,10 +45,10 @@ func (c *Crew) work(f func()) {
 
 // markIdle registers a goroutine's task channel as idle. It returns false if the pool is closed or full, and
 // the goroutine should exit.
-func (c *Crew) rest(next chan func()) bool {
+func (c *Crew) markIdle(next chan func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed || len(c.idle) == mostIdle {
+	if c.closed || len(c.idle) == maxIdle {
 		return false
 	}
 	c.idle = append(c.idle, next)

@@ -118,14 +118,14 @@ type report struct {
 	utf8 bool
 	// templates are the templates in use, lang selects a language among them, and subject is the rendered
 	// subject.
-	set             *Templates
-	tongue, subject string
-	messageID       string
+	templates     *Templates
+	lang, subject string
+	messageID     string
 }
 
 // isDoubleBounce reports whether the original message has a null sender, so that the DSN goes to the
 // postmaster.
-func (r *report) double() bool { return r.m.Accepted.Envelope.From.IsNull() }
+func (r *report) isDoubleBounce() bool { return r.m.Accepted.Envelope.From.IsNull() }
 
 // detail is a level of detail for the per-recipient information.
 type detail struct {
@@ -157,20 +157,20 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 	if to.IsNull() {
 		return nil, nil
 	}
-	r := report{Builder: b, kind: kind, m: m, to: to, now: time.Now(), set: b.Templates}
+	r := report{Builder: b, kind: kind, m: m, to: to, now: time.Now(), templates: b.Templates}
 	if b.Now != nil {
 		r.now = b.Now()
 	}
-	if !slices.ContainsFunc(rcpts, r.isWanted) {
+	if !slices.ContainsFunc(rcpts, r.notifyRequested) {
 		return nil, nil // the common case; avoid reading the content
 	}
-	if r.returned, err = r.read(content); err != nil {
+	if r.returned, err = r.readReturned(content); err != nil {
 		return nil, fmt.Errorf("build DSN for %s: %w", m.Accepted.ID, err)
 	}
 	r.header = header.Texts(r.returned.text)
 	for _, status := range rcpts {
-		if r.wanted(status) {
-			r.rcpts = append(r.rcpts, r.complete(status))
+		if r.shouldReport(status) {
+			r.rcpts = append(r.rcpts, r.withDefaultAction(status))
 		}
 	}
 	if len(r.rcpts) == 0 {
@@ -181,9 +181,9 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 
 // compose builds the DSN message for r.rcpts. It returns nil if the original message is a double bounce.
 func (r *report) compose() (*event.Accepted, error) {
-	if r.set == nil {
+	if r.templates == nil {
 		var err error
-		if r.set, err = NewTemplates(nil); err != nil {
+		if r.templates, err = NewTemplates(nil); err != nil {
 			return nil, err
 		}
 	}
@@ -195,8 +195,8 @@ func (r *report) compose() (*event.Accepted, error) {
 			"id", r.m.Accepted.ID, "to", r.m.Recipients[r.rcpts[0].N].Address.String())
 		return nil, nil
 	}
-	r.messageID, r.tongue, r.utf8 = derived.HeaderID, r.language(), r.needsUTF8()
-	text, err := r.fit()
+	r.messageID, r.lang, r.utf8 = derived.HeaderID, r.language(), r.needsUTF8()
+	text, err := r.renderToFit()
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func (r *report) compose() (*event.Accepted, error) {
 // recipients returns the envelope recipients of the DSN: the addressee and, for a bounce, the Copy address.
 func (r *report) recipients() []mail.Recipient {
 	list := []mail.Recipient{{Address: r.to, Notify: mail.NotifyNever}}
-	if r.kind == Failure && !r.double() && !r.Copy.IsNull() && r.Copy != r.to {
+	if r.kind == Failure && !r.isDoubleBounce() && !r.Copy.IsNull() && r.Copy != r.to {
 		list = append(list, mail.Recipient{Address: r.Copy, Notify: mail.NotifyNever})
 	}
 	return list
@@ -226,7 +226,7 @@ func (k Kind) notify() mail.Notify {
 }
 
 // withDefaultAction returns s with an empty Action replaced by that of the DSN's kind.
-func (r *report) complete(s Status) Status {
+func (r *report) withDefaultAction(s Status) Status {
 	if s.Action == "" {
 		s.Action = map[Kind]Action{Failure: Failed, Delay: Delayed, Success: Relayed}[r.kind]
 	}
@@ -248,7 +248,7 @@ func (r *report) needsUTF8() bool {
 }
 
 // encodeAddress returns a as it appears in the DSN's fields: converted to ASCII unless the DSN uses SMTPUTF8.
-func (r *report) named(a mail.Address) mail.Address {
+func (r *report) encodeAddress(a mail.Address) mail.Address {
 	if r.utf8 {
 		return a
 	}
@@ -257,30 +257,30 @@ func (r *report) named(a mail.Address) mail.Address {
 
 // renderToFit renders the DSN at the highest level of detail that fits into one event. As a last resort it
 // omits the returned content.
-func (r *report) fit() ([]byte, error) {
+func (r *report) renderToFit() ([]byte, error) {
 	for _, d := range details {
-		if text := r.write(d); len(text) <= event.MaxPart {
+		if text := r.render(d); len(text) <= event.MaxPart {
 			return text, nil
 		}
 	}
 	r.returned = returned{}
-	if text := r.write(details[len(details)-1]); len(text) <= event.MaxPart {
+	if text := r.render(details[len(details)-1]); len(text) <= event.MaxPart {
 		return text, nil
 	}
 	return nil, errTooLarge
 }
 
 // render returns the complete DSN message at level of detail d.
-func (r *report) write(d detail) []byte {
+func (r *report) render(d detail) []byte {
 	w := &writer{ascii: !r.utf8}
-	words, status := r.people(d), r.status(d)
+	words, status := r.humanReadablePart(d), r.statusPart(d)
 	boundary := r.boundary(words, status)
 	w.field("Date", r.now.UTC().Format(dateFormat))
 	w.field("From", "Mail Delivery System <MAILER-DAEMON@"+r.Hostname+">")
-	w.field("To", "<"+r.named(r.to).String()+">")
+	w.field("To", "<"+r.encodeAddress(r.to).String()+">")
 	w.field("Subject", r.subjectField())
 	w.field("Message-ID", r.messageID)
-	if original := clean(r.m.Accepted.HeaderID, true, 250); validMessageID(original) {
+	if original := sanitize(r.m.Accepted.HeaderID, true, 250); validMessageID(original) {
 		w.field("In-Reply-To", original)
 		w.field("References", original)
 	}
@@ -308,12 +308,12 @@ func (r *report) write(d detail) []byte {
 }
 
 // humanReadablePart renders the text part of the DSN and sets r.subject.
-func (r *report) people(d detail) []byte {
+func (r *report) humanReadablePart(d detail) []byte {
 	kind := r.kind.String()
-	if r.double() {
+	if r.isDoubleBounce() {
 		kind = "double"
 	}
-	subject, text, err := r.set.render(r.tongue, kind, r.words(d))
+	subject, text, err := r.templates.render(r.lang, kind, r.templateData(d))
 	if err != nil {
 		r.log().Warn("DSN template failed; using the built-in English text", "id", r.m.Accepted.ID, "error", err)
 	}
@@ -332,7 +332,7 @@ func (r *report) subjectField() string {
 // newMessageID returns a Message-ID for the DSN. It is unique because a message gets at most one DSN of each
 // kind at a time.
 func (r *report) newMessageID() string {
-	return fmt.Sprintf("<%s.%d.%d@%s>", r.m.Accepted.ID, r.kind, r.now.UnixMicro(), clean(r.Hostname, true, 255))
+	return fmt.Sprintf("<%s.%d.%d@%s>", r.m.Accepted.ID, r.kind, r.now.UnixMicro(), sanitize(r.Hostname, true, 255))
 }
 
 // boundary returns a MIME boundary that occurs in none of the parts.

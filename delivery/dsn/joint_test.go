@@ -55,7 +55,7 @@ func TestJoin(t *testing.T) {
 	if _, _, err := b.Join(&m.Accepted, m.At, address("s@corp.example"), nil); err == nil {
 		t.Error("no reports were joined")
 	}
-	if _, err := read([]byte("Content-Type: multipart/report; boundary=x\r\n\r\n--x--\r\n")); !errors.Is(err, errNoReport) {
+	if _, err := parseDSN([]byte("Content-Type: multipart/report; boundary=x\r\n\r\n--x--\r\n")); !errors.Is(err, errNotDSN) {
 		t.Error(err)
 	}
 }

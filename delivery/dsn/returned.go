@@ -47,7 +47,7 @@ func (t returned) description() string {
 // readReturned reads the portion of content that the DSN returns. RET applies only to failures; other DSNs
 // return the header (RFC 3461, section 4.3). So do DSNs about REQUIRETLS messages, regardless of RET (RFC
 // 8689, section 5).
-func (r *report) read(content io.Reader) (returned, error) {
+func (r *report) readReturned(content io.Reader) (returned, error) {
 	limit := r.MaxBody
 	if limit <= 0 {
 		limit = defaultMaxBody
@@ -62,20 +62,20 @@ func (r *report) read(content io.Reader) (returned, error) {
 		if err != nil {
 			return returned{}, fmt.Errorf("cannot read the message: %w", err)
 		}
-		if int64(len(text)) <= limit && !overlong(text) {
+		if int64(len(text)) <= limit && !hasLongLine(text) {
 			return returned{text: text, whole: true}, nil
 		}
 		content = bytes.NewReader(text)
 	}
 	text, err := readHeader(content)
-	return returned{text: folded(text)}, err
+	return returned{text: foldLongLines(text)}, err
 }
 
 // maxLine is the maximum line length, excluding CRLF (RFC 5322, section 2.1.1).
 const maxLine = 998
 
 // hasLongLine reports whether text has a line longer than maxLine.
-func overlong(text []byte) bool {
+func hasLongLine(text []byte) bool {
 	for line := range bytes.SplitSeq(text, []byte("\r\n")) {
 		if len(line) > maxLine {
 			return true
@@ -85,8 +85,8 @@ func overlong(text []byte) bool {
 }
 
 // foldLongLines returns header with every line longer than maxLine folded.
-func folded(header []byte) []byte {
-	if !overlong(header) {
+func foldLongLines(header []byte) []byte {
+	if !hasLongLine(header) {
 		return header
 	}
 	var out []byte

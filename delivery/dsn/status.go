@@ -12,7 +12,7 @@ import (
 )
 
 // statusPart returns the content of the message/delivery-status part (RFC 3464, section 2.1).
-func (r *report) status(d detail) []byte {
+func (r *report) statusPart(d detail) []byte {
 	w := &writer{ascii: !r.utf8}
 	w.field("Original-Envelope-Id", r.m.Accepted.Envelope.EnvID)
 	w.field("Reporting-MTA", "dns; "+r.Hostname)
@@ -26,18 +26,18 @@ func (r *report) status(d detail) []byte {
 	w.field("X-Quorumta-Id", string(r.m.Accepted.ID))
 	for _, s := range r.rcpts {
 		w.line("")
-		r.recipient(w, s, d)
+		r.writeRecipientFields(w, s, d)
 	}
 	return w.Bytes()
 }
 
 // writeRecipientFields writes the per-recipient status fields for s.
-func (r *report) recipient(w *writer, s Status, d detail) {
+func (r *report) writeRecipientFields(w *writer, s Status, d detail) {
 	to := &r.m.Recipients[s.N]
 	if d.fields {
-		w.field("Original-Recipient", r.original(to.Original))
+		w.field("Original-Recipient", r.originalRecipient(to.Original))
 	}
-	final := r.named(to.Address)
+	final := r.encodeAddress(to.Address)
 	w.field("Final-Recipient", addressType(final)+"; "+final.String())
 	w.field("Action", string(s.Action))
 	w.field("Status", s.code())
@@ -45,7 +45,7 @@ func (r *report) recipient(w *writer, s Status, d detail) {
 		return
 	}
 	if s.Host != "" && s.Reply.Code != 0 {
-		w.field("Remote-MTA", "dns; "+bracketed(s.Host))
+		w.field("Remote-MTA", "dns; "+bracketIP(s.Host))
 	}
 	if text := s.diagnostic(); text != "" && d.diagnostic > 0 {
 		// Only a remote server's reply has the type smtp (section 2.3.6).
@@ -53,7 +53,7 @@ func (r *report) recipient(w *writer, s Status, d detail) {
 		if s.Host != "" && s.Reply.Code != 0 {
 			kind = "smtp; "
 		}
-		w.field("Diagnostic-Code", kind+clean(text, w.ascii, d.diagnostic))
+		w.field("Diagnostic-Code", kind+sanitize(text, w.ascii, d.diagnostic))
 	}
 	w.date("Last-Attempt-Date", s.LastAttempt)
 	if s.Action == Delayed {
@@ -70,7 +70,7 @@ func (w *writer) date(name string, t time.Time) {
 
 // originalRecipient formats an ORCPT value ("type;address") for the Original-Recipient field, with the space
 // used in the examples of RFC 3464. Without SMTPUTF8 the address is encoded in ASCII (RFC 6533, section 4).
-func (r *report) original(orcpt string) string {
+func (r *report) originalRecipient(orcpt string) string {
 	kind, address, ok := strings.Cut(orcpt, ";")
 	if !ok {
 		return ""
@@ -90,7 +90,7 @@ func addressType(a mail.Address) string {
 }
 
 // bracketIP returns host in brackets if it is an IP address, and unchanged otherwise.
-func bracketed(host string) string {
+func bracketIP(host string) string {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return "[" + host + "]"
 	}
@@ -141,12 +141,12 @@ func (s Status) code() string {
 	if s.Action == Delayed {
 		class = 4
 	}
-	return fmt.Sprintf("%d.%s", class, detailOf(s.Error))
+	return fmt.Sprintf("%d.%s", class, statusSubcode(s.Error))
 }
 
 // statusSubcode returns the "subject.detail" part of the status code for a failure without a reply (RFC 3463,
 // sections 3.5 and 3.8).
-func detailOf(kind event.ErrorKind) string {
+func statusSubcode(kind event.ErrorKind) string {
 	switch kind {
 	case event.ErrorConnect, event.ErrorRefused, event.ErrorConnectTimeout:
 		return "4.1" // no answer from host

@@ -20,10 +20,10 @@ import (
 // language.
 //
 //go:embed words
-var shipped embed.FS
+var builtinTemplates embed.FS
 
 // defaultLanguage always has a complete set of templates.
-const fallback = "en"
+const defaultLanguage = "en"
 
 // templateNames are the base names of the template files of each language.
 var templateNames = []string{"failure", "delay", "success", "double"}
@@ -41,22 +41,22 @@ type Templates struct {
 // on sample data, so that errors surface here and not when a DSN is due.
 func NewTemplates(dir fs.FS) (*Templates, error) {
 	t := &Templates{sets: map[string]map[string]*template.Template{}}
-	own, err := fs.Sub(shipped, "words")
+	own, err := fs.Sub(builtinTemplates, "words")
 	if err != nil {
 		return nil, fmt.Errorf("read built-in DSN templates: %w", err)
 	}
-	if err := t.read(own); err != nil {
+	if err := t.loadDir(own); err != nil {
 		return nil, err
 	}
-	t.safe = maps.Clone(t.sets[fallback])
+	t.safe = maps.Clone(t.sets[defaultLanguage])
 	if dir != nil {
-		err = t.read(dir)
+		err = t.loadDir(dir)
 	}
 	return t, err
 }
 
 // loadDir adds the templates in dir, replacing those with the same language and kind.
-func (t *Templates) read(dir fs.FS) error {
+func (t *Templates) loadDir(dir fs.FS) error {
 	languages, err := fs.ReadDir(dir, ".")
 	if err != nil {
 		return fmt.Errorf("read DSN templates: %w", err)
@@ -123,7 +123,7 @@ func (t *Templates) Has(language string) bool { return t.sets[strings.ToLower(la
 func (t *Templates) render(language, kind string, data *words) (subject string, text []byte, err error) {
 	own := t.sets[strings.ToLower(language)][kind]
 	if own == nil {
-		language, own = fallback, t.sets[fallback][kind]
+		language, own = defaultLanguage, t.sets[defaultLanguage][kind]
 	}
 	if subject, text, err = execute(own, data); err == nil {
 		return subject, text, nil
@@ -137,15 +137,15 @@ func (t *Templates) render(language, kind string, data *words) (subject string, 
 }
 
 // maxTemplateOutput limits the output of a template, in bytes.
-const maxWords = 64 << 10
+const maxTemplateOutput = 64 << 10
 
 // limitedBuffer is a buffer whose writes fail beyond maxTemplateOutput, which aborts the template.
-type limited struct{ bytes.Buffer }
+type limitedBuffer struct{ bytes.Buffer }
 
 // Write implements io.Writer.
-func (b *limited) Write(p []byte) (int, error) {
-	if b.Len()+len(p) > maxWords {
-		return 0, fmt.Errorf("the DSN template's output exceeds %d bytes", maxWords)
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	if b.Len()+len(p) > maxTemplateOutput {
+		return 0, fmt.Errorf("the DSN template's output exceeds %d bytes", maxTemplateOutput)
 	}
 	return b.Buffer.Write(p)
 }
@@ -153,13 +153,13 @@ func (b *limited) Write(p []byte) (int, error) {
 // execute runs a template and splits its output into the subject (the first line) and the text after the
 // following empty line.
 func execute(t *template.Template, data *words) (subject string, text []byte, err error) {
-	var out limited
+	var out limitedBuffer
 	if err := t.Execute(&out, data); err != nil {
 		return "", nil, err
 	}
 	head, body, ok := strings.Cut(out.String(), "\n\n")
 	subject, named := strings.CutPrefix(head, "Subject:")
-	subject = clean(subject, false, 250)
+	subject = sanitize(subject, false, 250)
 	if !ok || !named || strings.Contains(head, "\n") || subject == "" {
 		return "", nil, errors.New(`the template must begin with "Subject: …" and an empty line`)
 	}

@@ -30,7 +30,7 @@ func (w *writer) line(text string) {
 
 // field writes a header or status field, sanitized and folded. It writes nothing if the value is empty.
 func (w *writer) field(name, value string) {
-	value = clean(value, w.ascii, 2000)
+	value = sanitize(value, w.ascii, 2000)
 	if value == "" {
 		return
 	}
@@ -63,7 +63,7 @@ func (w *writer) part(boundary, contentType, description string, content []byte)
 	case isASCII(content):
 	case strings.HasPrefix(contentType, "text/plain"):
 		w.line("Content-Transfer-Encoding: quoted-printable")
-		content = quoted(content)
+		content = encodeQuotedPrintable(content)
 	default:
 		w.line("Content-Transfer-Encoding: 8bit")
 	}
@@ -74,7 +74,7 @@ func (w *writer) part(boundary, contentType, description string, content []byte)
 	}
 }
 
-func quoted(content []byte) []byte {
+func encodeQuotedPrintable(content []byte) []byte {
 	var b bytes.Buffer
 	w := quotedprintable.NewWriter(&b)
 	_, _ = w.Write(content) // writing to a Buffer cannot fail
@@ -85,7 +85,7 @@ func quoted(content []byte) []byte {
 // sanitize turns s into one line of printable text. Runs of control characters and white space become one
 // space; invalid UTF-8, format characters and, if ascii is set, non-ASCII characters become "?". Text beyond
 // about limit bytes is replaced by "...".
-func clean(s string, ascii bool, limit int) string {
+func sanitize(s string, ascii bool, limit int) string {
 	var b strings.Builder
 	space := false
 	for _, c := range s {

@@ -21,11 +21,11 @@ func (w *Way) Dial(ctx context.Context, to netip.AddrPort, system Dialer) (net.C
 	if w.Proxy.Server.IsValid() {
 		target = w.Proxy.Server
 	}
-	nc, err := w.through(ctx, target, system)
+	nc, err := w.dialViaSocks(ctx, target, system)
 	if err != nil || w.Proxy.Version == 0 {
 		return nc, err
 	}
-	if err := w.introduce(ctx, nc, to); err != nil {
+	if err := w.writeProxyHeader(ctx, nc, to); err != nil {
 		_ = nc.Close()
 		return nil, err
 	}
@@ -34,19 +34,19 @@ func (w *Way) Dial(ctx context.Context, to netip.AddrPort, system Dialer) (net.C
 
 // dialViaSocks connects to an address through the first SOCKS server that succeeds, or directly if none is
 // configured.
-func (w *Way) through(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
+func (w *Way) dialViaSocks(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
 	if len(w.Socks) == 0 {
-		return w.straight(ctx, to, system)
+		return w.dialDirect(ctx, to, system)
 	}
 	var last error
-	for _, i := range order(w.Socks) {
+	for _, i := range weightedShuffle(w.Socks) {
 		server := &w.Socks[i]
-		nc, err := w.straight(ctx, server.Server, system)
+		nc, err := w.dialDirect(ctx, server.Server, system)
 		if err != nil {
 			last = fmt.Errorf("SOCKS server %s: %w", server.Server, err)
 			continue
 		}
-		if err = bounded(ctx, nc, func() error { return server.connect(nc, to) }); err == nil {
+		if err = withContext(ctx, nc, func() error { return server.connect(nc, to) }); err == nil {
 			return nc, nil
 		}
 		_ = nc.Close()
@@ -59,7 +59,7 @@ func (w *Way) through(ctx context.Context, to netip.AddrPort, system Dialer) (ne
 }
 
 // dialDirect opens a TCP connection, bound to the configured source address if there is one.
-func (w *Way) straight(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
+func (w *Way) dialDirect(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
 	source := w.source(to.Addr())
 	if w.Proxy.Server.IsValid() { // the source address belongs to the proxy
 		source = netip.Addr{}
@@ -78,7 +78,7 @@ func (w *Way) straight(ctx context.Context, to netip.AddrPort, system Dialer) (n
 }
 
 // withContext runs do, and interrupts its I/O on nc if ctx is canceled.
-func bounded(ctx context.Context, nc net.Conn, do func() error) error {
+func withContext(ctx context.Context, nc net.Conn, do func() error) error {
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	err := do()
 	if !stop() && err == nil { // the deadline has been set, or is about to be

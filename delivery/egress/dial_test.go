@@ -241,7 +241,7 @@ func TestSocksServersThatLie(t *testing.T) {
 	defer func() { _ = server.Close() }()
 	cancel()
 	s := Socks{}
-	if err := bounded(ctx, client, func() error { return s.connect(client, netip.MustParseAddrPort("192.0.2.1:25")) }); err == nil {
+	if err := withContext(ctx, client, func() error { return s.connect(client, netip.MustParseAddrPort("192.0.2.1:25")) }); err == nil {
 		t.Error("a silent server holds us for ever")
 	}
 }

@@ -58,10 +58,10 @@ var (
 
 // May returns an error if Over forbids sending the credentials on a connection that is encrypted and verified
 // as given.
-func (l *Login) May(secret, verified bool) error {
+func (l *Login) May(encrypted, verified bool) error {
 	switch {
 	case l.Over == OverClear:
-	case !secret:
+	case !encrypted:
 		return errClear
 	case l.Over != OverTLS && !verified:
 		return errUnverified
@@ -85,7 +85,7 @@ func (l *Login) Credentials() (sasl.Login, error) {
 }
 
 // maxSecretBytes limits how much of a secret file is read.
-const mostSecret = 16 << 10
+const maxSecretBytes = 16 << 10
 
 // ReadSecret returns the first line of a file, and fails if other users can read the file. Errors never
 // contain the secret.
@@ -102,7 +102,7 @@ func ReadSecret(path string) (string, error) {
 	if textfile.Shared(info) {
 		return "", fmt.Errorf("cannot read the secret: %s is readable by other users (mode %o); run chmod 600 on it", path, info.Mode().Perm())
 	}
-	text, err := io.ReadAll(io.LimitReader(f, mostSecret))
+	text, err := io.ReadAll(io.LimitReader(f, maxSecretBytes))
 	if err != nil {
 		return "", fmt.Errorf("cannot read the secret: %w", err)
 	}

@@ -77,7 +77,9 @@ func (p *Pool) pick(id mail.MessageID, c Choice, usable func(*Address) bool) *Ad
 }
 
 // allowedOn reports whether the given node may use the address.
-func (a *Address) on(node string) bool { return len(a.Nodes) == 0 || slices.Contains(a.Nodes, node) }
+func (a *Address) allowedOn(node string) bool {
+	return len(a.Nodes) == 0 || slices.Contains(a.Nodes, node)
+}
 
 // choose selects a usable address for a message, in proportion to the weights, or returns nil if none is
 // usable. The choice is stable: when an address becomes unusable, only its own messages move.
@@ -108,7 +110,7 @@ type Interfaces struct {
 }
 
 // interfaceCacheTTL is how long the list of interface addresses is cached.
-const freshFor = 5 * time.Second
+const interfaceCacheTTL = 5 * time.Second
 
 // Has reports whether addr belongs to this machine, which includes all of 127.0.0.0/8. If the interfaces
 // cannot be listed it returns true, and connecting will reveal any error.
@@ -118,7 +120,7 @@ func (i *Interfaces) Has(addr netip.Addr) bool {
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if now := time.Now(); i.known == nil || now.Sub(i.read) > freshFor {
+	if now := time.Now(); i.known == nil || now.Sub(i.read) > interfaceCacheTTL {
 		list, err := net.InterfaceAddrs()
 		if err != nil {
 			return true

@@ -19,19 +19,19 @@ type Proxy struct {
 }
 
 // writeProxyHeader sends the PROXY header on a new connection.
-func (w *Way) introduce(ctx context.Context, nc net.Conn, to netip.AddrPort) error {
-	h, err := w.header(nc, to)
+func (w *Way) writeProxyHeader(ctx context.Context, nc net.Conn, to netip.AddrPort) error {
+	h, err := w.proxyHeader(nc, to)
 	if err != nil {
 		return err
 	}
-	return bounded(ctx, nc, func() error {
+	return withContext(ctx, nc, func() error {
 		_, err := h.WriteTo(nc)
 		return err
 	})
 }
 
 // proxyHeader builds the PROXY header with the connection's source and destination addresses.
-func (w *Way) header(nc net.Conn, to netip.AddrPort) (*proxyproto.Header, error) {
+func (w *Way) proxyHeader(nc net.Conn, to netip.AddrPort) (*proxyproto.Header, error) {
 	h := &proxyproto.Header{
 		Version: byte(w.Proxy.Version), Command: proxyproto.PROXY, TransportProtocol: proxyproto.TCPv4,
 		DestinationAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(to.Addr().Unmap(), to.Port())),

@@ -26,7 +26,7 @@ type Socks struct {
 
 // weightedShuffle returns the indexes of servers in random order. A server comes first with probability
 // proportional to its weight.
-func order(servers []Socks) []int {
+func weightedShuffle(servers []Socks) []int {
 	score := make([]float64, len(servers))
 	list := make([]int, len(servers))
 	for i := range servers {
@@ -83,7 +83,7 @@ func (s *Socks) connect(nc net.Conn, to netip.AddrPort) error {
 	if _, err := nc.Write(binary.BigEndian.AppendUint16(request, to.Port())); err != nil {
 		return err
 	}
-	return socksReply(nc)
+	return readSocksReply(nc)
 }
 
 // login authenticates to the SOCKS server with user name and password (RFC 1929, section 2).
@@ -95,16 +95,16 @@ func (s *Socks) login(nc net.Conn) error {
 	if len(s.User) > math.MaxUint8 || len(password) > math.MaxUint8 {
 		return errors.New("the user name or password is longer than 255 bytes")
 	}
-	said := append([]byte{1, byte(len(s.User))}, s.User...)
-	said = append(append(said, byte(len(password))), password...)
-	if _, err := nc.Write(said); err != nil {
+	request := append([]byte{1, byte(len(s.User))}, s.User...)
+	request = append(append(request, byte(len(password))), password...)
+	if _, err := nc.Write(request); err != nil {
 		return err
 	}
-	var heard [2]byte
-	if _, err := io.ReadFull(nc, heard[:]); err != nil {
+	var response [2]byte
+	if _, err := io.ReadFull(nc, response[:]); err != nil {
 		return err
 	}
-	if heard[1] != 0 {
+	if response[1] != 0 {
 		return errors.New("the proxy rejected the credentials")
 	}
 	return nil
@@ -112,7 +112,7 @@ func (s *Socks) login(nc net.Conn) error {
 
 // readSocksReply reads the reply to a SOCKS request (RFC 1928, section 6) and returns an error if it reports
 // failure. It consumes the bound address too, so the next byte on nc comes from the remote host.
-func socksReply(nc net.Conn) error {
+func readSocksReply(nc net.Conn) error {
 	var head [4]byte
 	if _, err := io.ReadFull(nc, head[:]); err != nil {
 		return err

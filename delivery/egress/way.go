@@ -77,8 +77,8 @@ var ErrNoAddress = errors.New("no source IP address is available for the outboun
 // attempt uses the same source address while it is available, which greylisting servers require.
 func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, error) {
 	w := &Way{Settings: s}
-	if c.Pool == "" || s.fromPool(w, c.Pool, id, c) != nil {
-		if err := s.from(w, f, id, c); err != nil {
+	if c.Pool == "" || s.selectFromPool(w, c.Pool, id, c) != nil {
+		if err := s.selectSource(w, f, id, c); err != nil {
 			return nil, err
 		}
 	}
@@ -93,7 +93,7 @@ func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, erro
 		w.Name = helo
 		w.Key += " helo=" + helo
 	}
-	if err := s.logins(w, f); err != nil {
+	if err := s.selectLogins(w, f); err != nil {
 		return nil, fmt.Errorf("auth: %w", err)
 	}
 	return w, nil
@@ -101,10 +101,10 @@ func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, erro
 
 // selectLogins sets the logins of w for the hosts in f and extends w.Key. If all hosts use the same login, the
 // key omits the host names, so that the destination stays the same when its hosts change.
-func (s *Settings) logins(w *Way, f *policy.Facts) (err error) {
+func (s *Settings) selectLogins(w *Way, f *policy.Facts) (err error) {
 	var key string
 	if len(f.Hosts) < 2 || !slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost }) {
-		w.Login, key, err = s.login(f)
+		w.Login, key, err = s.matchLogin(f)
 		w.Key += key
 		return err
 	}
@@ -112,7 +112,7 @@ func (s *Settings) logins(w *Way, f *policy.Facts) (err error) {
 	for i, host := range slices.Sorted(slices.Values(f.Hosts)) {
 		alone := *f
 		alone.Hosts = []string{host}
-		l, own, err := s.login(&alone)
+		l, own, err := s.matchLogin(&alone)
 		if err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (s *Settings) logins(w *Way, f *policy.Facts) (err error) {
 
 // matchLogin returns the first login whose condition matches f, and its contribution to Way.Key. The login is
 // nil if no authentication applies.
-func (s *Settings) login(f *policy.Facts) (*Login, string, error) {
+func (s *Settings) matchLogin(f *policy.Facts) (*Login, string, error) {
 	for i := range s.Logins {
 		takes, err := s.Logins[i].If.Eval(f)
 		if err != nil {
@@ -164,13 +164,13 @@ func (w *Way) LoginAt(host string) *Login {
 
 // selectSource sets the source addresses of w from the Pool expression or, failing that, the Source
 // expression.
-func (s *Settings) from(w *Way, f *policy.Facts, id mail.MessageID, c Choice) error {
+func (s *Settings) selectSource(w *Way, f *policy.Facts, id mail.MessageID, c Choice) error {
 	name, err := s.Pool.Eval(f)
 	if err != nil {
 		return fmt.Errorf("pool: %w", err)
 	}
 	if name != "" {
-		return s.fromPool(w, name, id, c)
+		return s.selectFromPool(w, name, id, c)
 	}
 	text, err := s.Source.Eval(f)
 	if err != nil || text == "" {
@@ -180,33 +180,33 @@ func (s *Settings) from(w *Way, f *policy.Facts, id mail.MessageID, c Choice) er
 	if err != nil {
 		return fmt.Errorf("source: %q is not an address", text)
 	}
-	if !s.has(addr) {
+	if !s.canSendFrom(addr) {
 		return fmt.Errorf("%w: %s is not an address of node %s", ErrNoAddress, addr, s.Node)
 	}
-	w.comesFrom(addr)
+	w.setSource(addr)
 	w.Key = " from=" + addr.String()
 	return nil
 }
 
 // selectFromPool sets the source addresses, EHLO name and key of w from an address of the named pool.
-func (s *Settings) fromPool(w *Way, name string, id mail.MessageID, c Choice) error {
+func (s *Settings) selectFromPool(w *Way, name string, id mail.MessageID, c Choice) error {
 	pool, ok := s.Pools[name]
 	if !ok {
 		return fmt.Errorf("unknown pool %s", name)
 	}
 	chosen := pool.pick(id, c, func(a *Address) bool {
 		for _, addr := range a.Addrs {
-			if !s.has(addr) {
+			if !s.canSendFrom(addr) {
 				return false
 			}
 		}
-		return a.on(s.Node)
+		return a.allowedOn(s.Node)
 	})
 	if chosen == nil {
 		return fmt.Errorf("%w: node %s has no address in pool %s", ErrNoAddress, s.Node, name)
 	}
 	for _, addr := range chosen.Addrs {
-		w.comesFrom(addr)
+		w.setSource(addr)
 	}
 	w.Name, w.Pooled = chosen.Helo, chosen
 	w.Key = " pool=" + name + "/" + chosen.Name
@@ -214,7 +214,7 @@ func (s *Settings) fromPool(w *Way, name string, id mail.MessageID, c Choice) er
 }
 
 // setSource sets addr as the source address for its family.
-func (w *Way) comesFrom(addr netip.Addr) {
+func (w *Way) setSource(addr netip.Addr) {
 	if addr = addr.Unmap(); addr.Is4() {
 		w.From4 = addr
 	} else {
@@ -223,7 +223,7 @@ func (w *Way) comesFrom(addr netip.Addr) {
 }
 
 // canSendFrom reports whether addr is usable as a source address. With a PROXY server it need not be local.
-func (s *Settings) has(addr netip.Addr) bool {
+func (s *Settings) canSendFrom(addr netip.Addr) bool {
 	return s.Local == nil || s.Proxy.Server.IsValid() || s.Local(addr)
 }
 

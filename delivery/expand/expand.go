@@ -70,7 +70,7 @@ func (b *Book) Of(n uint32, d *route.Decision) (Facts, error) {
 		return Facts{}, fmt.Errorf("too many recipients (%d) in the expansion of <%s>: the limit is %d per message",
 			len(children), x.m.Recipients[n].Address, Most)
 	}
-	return Facts{Parts: x.parts(children), Report: x.report()}, nil
+	return Facts{Parts: x.splitIntoEvents(children), Report: x.successAction()}, nil
 }
 
 // expansion is the working state for expanding one recipient.
@@ -87,30 +87,30 @@ type expansion struct {
 
 // children returns the new recipients, omitting duplicates and those that the message already has.
 func (x *expansion) children() []event.Child {
-	known := x.book.known(x.n)
-	coming := make(map[who]bool, len(x.d.Into))
+	known := x.book.duplicateFilter(x.n)
+	coming := make(map[recipientKey]bool, len(x.d.Into))
 	var list []event.Child
 	for i := range x.d.Into {
 		c := &x.d.Into[i]
-		key := whoIs(c.Address, c.Item)
+		key := newRecipientKey(c.Address, c.Item)
 		if coming[key] || known(key) {
 			continue
 		}
 		coming[key] = true
 		child := event.Child{Item: c.Item, Apart: c.Self}
-		child.Recipient = x.wishes(c)
+		child.Recipient = x.childRecipient(c)
 		list = append(list, child)
 	}
 	return list
 }
 
 // childRecipient returns the envelope recipient for c, with the DSN parameters that it inherits.
-func (x *expansion) wishes(c *route.Child) mail.Recipient {
+func (x *expansion) childRecipient(c *route.Child) mail.Recipient {
 	of := x.m.Recipients[x.n].Recipient
 	switch {
 	case c.Self:
 		return of
-	case x.list() && !x.copied:
+	case x.isList() && !x.copied:
 		// A mailing list does not inherit the sender's DSN parameters (section 5.2.7.1).
 		return mail.Recipient{Address: c.Address}
 	case x.copied && x.d.Handling.Errors != nil:
@@ -141,15 +141,15 @@ func withoutSuccess(n mail.Notify) mail.Notify {
 }
 
 // isList reports whether the expansion is a mailing list, that is, it has its own address for bounces.
-func (x *expansion) list() bool { return x.d.Handling.Errors != nil }
+func (x *expansion) isList() bool { return x.d.Handling.Errors != nil }
 
 // successAction returns the action of the success DSN for the expanded recipient, or "" for none. An alias
 // with a single target passes the request on to that target (section 5.2.7.2).
-func (x *expansion) report() Report {
+func (x *expansion) successAction() Report {
 	switch {
 	case x.copied || x.m.Recipients[x.n].Notify&mail.NotifySuccess == 0:
 		return ""
-	case x.list() || x.others == 0:
+	case x.isList() || x.others == 0:
 		return Delivered
 	case x.others > 1:
 		return Expanded
@@ -158,7 +158,7 @@ func (x *expansion) report() Report {
 }
 
 // splitIntoEvents distributes children over one or more Expanded events of limited size.
-func (x *expansion) parts(children []event.Child) []*event.Expanded {
+func (x *expansion) splitIntoEvents(children []event.Child) []*event.Expanded {
 	count := uint32(len(x.m.Recipients))
 	next := func() *event.Expanded {
 		return &event.Expanded{Recipient: x.n, Router: x.d.Router, Count: count, Handling: x.d.Handling}

@@ -85,18 +85,18 @@ type Order struct {
 func (c *Case) Waiting() (all []Waiting) {
 	for i := range c.Message.Recipients {
 		if c.Message.Recipients[i].Phase.Open() {
-			all = append(all, c.of(uint32(i)))
+			all = append(all, c.explainRecipient(uint32(i)))
 		}
 	}
 	return all
 }
 
 // explainRecipient determines why recipient n is waiting.
-func (c *Case) of(n uint32) Waiting {
+func (c *Case) explainRecipient(n uint32) Waiting {
 	w := Waiting{Recipient: n}
 	r := &c.Message.Recipients[n]
-	c.planned(&w, r)
-	c.wanted(&w)
+	c.addRetryPlan(&w, r)
+	c.addDeliverBy(&w)
 	job := slices.IndexFunc(c.Jobs, func(j Job) bool { return slices.Contains(j.Recipients, n) })
 	switch now := c.Now; {
 	case r.Phase == state.Held:
@@ -107,14 +107,14 @@ func (c *Case) of(n uint32) Waiting {
 		w.For, w.Why = ForRelease, "restored from a backup"
 	case r.Phase == state.InFlight:
 		w.For = ForAnswer
-	case c.ordered(&w, job):
+	case c.explainSuspension(&w, job):
 	case job >= 0:
-		c.inLane(&w, c.Jobs[job].Site)
+		c.explainDestination(&w, c.Jobs[job].Site)
 	case r.FirstFailed.IsZero() && r.Due.After(now) && r.Due.Equal(c.Message.Accepted.Due):
 		w.For, w.Until = ForDate, r.Due
 	case r.Due.After(now):
 		w.For, w.Until = ForTime, r.Due
-		c.bad(&w, r)
+		c.explainFailingHost(&w, r)
 	case c.Routing:
 		w.For = ForRouting
 	default:
@@ -125,7 +125,7 @@ func (c *Case) of(n uint32) Waiting {
 
 // explainSuspension fills in w and returns true if a suspension blocks the recipient. job is its index in
 // c.Jobs, or -1.
-func (c *Case) ordered(w *Waiting, job int) bool {
+func (c *Case) explainSuspension(w *Waiting, job int) bool {
 	var s suspension.Site
 	switch {
 	case job >= 0:
@@ -155,7 +155,7 @@ func (o Order) Words(key string) string {
 }
 
 // addRetryPlan fills in the retry rule, expiry and next delay warning of a recipient that has failed before.
-func (c *Case) planned(w *Waiting, r *state.Recipient) {
+func (c *Case) addRetryPlan(w *Waiting, r *state.Recipient) {
 	if r.FirstFailed.IsZero() {
 		return
 	}
@@ -177,7 +177,7 @@ func (c *Case) planned(w *Waiting, r *state.Recipient) {
 
 // addDeliverBy moves the expiry or the delay warning forward to the sender's DELIVERBY deadline, if that is
 // earlier (RFC 2852).
-func (c *Case) wanted(w *Waiting) {
+func (c *Case) addDeliverBy(w *Waiting) {
 	by := c.Message.Accepted.Envelope.DeliverBy
 	at := &w.Warns
 	if by.Return {
@@ -189,7 +189,7 @@ func (c *Case) wanted(w *Waiting) {
 }
 
 // explainDestination fills in why a job queued for destination s is waiting.
-func (c *Case) inLane(w *Waiting, s *site.Site) {
+func (c *Case) explainDestination(w *Waiting, s *site.Site) {
 	if until, why, ok := s.Suspended(); ok {
 		w.For, w.Until, w.Why = ForSite, until, Failure(why.Host, why.Reply)
 		return
@@ -202,7 +202,7 @@ func (c *Case) inLane(w *Waiting, s *site.Site) {
 }
 
 // explainFailingHost updates w if the recipient's last host is known to be failing.
-func (c *Case) bad(w *Waiting, r *state.Recipient) {
+func (c *Case) explainFailingHost(w *Waiting, r *state.Recipient) {
 	if retry.ClassOf(r.Error) != retry.Host {
 		return
 	}
@@ -211,14 +211,14 @@ func (c *Case) bad(w *Waiting, r *state.Recipient) {
 		return
 	}
 	w.For = ForHost
-	w.Why = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, reply(f.Reply))
+	w.Why = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, formatReply(f.Reply))
 }
 
 // Failure formats a host with its reply, or with the local error text if it did not reply.
-func Failure(host string, r mail.Reply) string { return host + ": " + reply(r) }
+func Failure(host string, r mail.Reply) string { return host + ": " + formatReply(r) }
 
 // formatReply returns the full SMTP reply, or only the text for a local error.
-func reply(r mail.Reply) string {
+func formatReply(r mail.Reply) string {
 	if r.Code == 0 {
 		return r.Text
 	}

@@ -99,12 +99,12 @@ func (t *Tracer) Trace(ctx context.Context, q route.Request, e *mail.Envelope) (
 	}
 	out.Reply = ""
 	if d.WaysOut == nil {
-		return t.site(ctx, out, d.Target, &q, e), d
+		return t.traceTarget(ctx, out, d.Target, &q, e), d
 	}
 	var ways []Trace
 	for _, target := range d.WaysOut.Targets {
 		target.Data = d.Target.Data
-		ways = append(ways, t.site(ctx, Trace{Steps: []route.Step{}, Router: out.Router, Result: out.Result}, target, &q, e))
+		ways = append(ways, t.traceTarget(ctx, Trace{Steps: []route.Step{}, Router: out.Router, Result: out.Result}, target, &q, e))
 	}
 	i := max(0, slices.IndexFunc(ways, func(way Trace) bool { return way.Result == out.Result }))
 	first := ways[i]
@@ -113,7 +113,7 @@ func (t *Tracer) Trace(ctx context.Context, q route.Request, e *mail.Envelope) (
 }
 
 // traceTarget returns out with the egress settings, hosts, TLS policy and limits of target added.
-func (t *Tracer) site(ctx context.Context, out Trace, target route.Target, q *route.Request, e *mail.Envelope) Trace {
+func (t *Tracer) traceTarget(ctx context.Context, out Trace, target route.Target, q *route.Request, e *mail.Envelope) Trace {
 	target, err := t.Leaving(target, q.Facts)
 	if err != nil {
 		out.Result, out.Reply = results[route.Defer], "451 4.3.5 "+err.Error()
@@ -127,19 +127,19 @@ func (t *Tracer) site(ctx context.Context, out Trace, target route.Target, q *ro
 	}
 	target.Secure(ctx, t.TLS, e)
 	out.Transport, out.Site = target.Transport, target.Key
-	out.Leaves = leaves(target.Way)
+	out.Leaves = describeEgress(target.Way)
 	if len(target.Hosts) > 0 {
 		out.TLS = string(target.TLS)
 	}
 	for _, h := range target.Hosts {
-		x := Host{Name: h.Name, Address: h.Addr.String(), Port: h.Port, Group: h.Group, Bad: t.bad(h, q, &target)}
+		x := Host{Name: h.Name, Address: h.Addr.String(), Port: h.Port, Group: h.Group, Bad: t.describeHostFailure(h, q, &target)}
 		if target.Policy != nil {
 			reason := h.Policy(target.Policy).Explain(ctx, h.Name, h.Port)
 			x.TLS = &reason
 		}
 		out.Hosts = append(out.Hosts, x)
 	}
-	t.limits(&out, target, q.Facts.Rcpt.Domain)
+	t.addLimits(&out, target, q.Facts.Rcpt.Domain)
 	return out
 }
 
@@ -147,7 +147,7 @@ func (t *Tracer) site(ctx context.Context, out Trace, target route.Target, q *ro
 var results = map[route.Kind]string{route.Deliver: "deliver", route.Expand: "expand", route.Fail: "fail", route.Defer: "defer"}
 
 // describeHostFailure describes the known failure of h and its retry rule, or returns "" if h is not failing.
-func (t *Tracer) bad(h route.Host, q *route.Request, target *route.Target) string {
+func (t *Tracer) describeHostFailure(h route.Host, q *route.Request, target *route.Target) string {
 	if t.Failures == nil {
 		return ""
 	}
@@ -156,9 +156,9 @@ func (t *Tracer) bad(h route.Host, q *route.Request, target *route.Target) strin
 		return ""
 	}
 	now := t.Now()
-	text := fmt.Sprintf("failing since %s, most recently on node %s: %s", stamp(f.First), f.Node, reply(f.Reply))
+	text := fmt.Sprintf("failing since %s, most recently on node %s: %s", formatTime(f.First), f.Node, formatReply(f.Reply))
 	if !f.Next.IsZero() {
-		text += "; next attempt " + stamp(f.Next)
+		text += "; next attempt " + formatTime(f.Next)
 	}
 	plan := t.Retry.Plan(retry.Error{
 		Recipient: q.Facts.Rcpt, Sender: q.Facts.Sender, Kind: f.Kind, Reply: f.Reply, MX: !target.Named,
@@ -166,25 +166,25 @@ func (t *Tracer) bad(h route.Host, q *route.Request, target *route.Target) strin
 	})
 	switch {
 	case len(plan.Steps) == 0:
-		return text + "; retry rule " + named(plan.Rule) + ", the first failure is final"
+		return text + "; retry rule " + ruleName(plan.Rule) + ", the first failure is final"
 	case plan.Step < len(plan.Steps):
-		return text + "; retry rule " + named(plan.Rule) + ", step " + plan.Steps[plan.Step].String()
+		return text + "; retry rule " + ruleName(plan.Rule) + ", step " + plan.Steps[plan.Step].String()
 	}
-	return text + "; retry rule " + named(plan.Rule) + ", past its last cutoff"
+	return text + "; retry rule " + ruleName(plan.Rule) + ", past its last cutoff"
 }
 
 // ruleName returns rule, or "(default)" if it is empty.
-func named(rule string) string {
+func ruleName(rule string) string {
 	if rule == "" {
 		return "(default)"
 	}
 	return rule
 }
 
-func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // addLimits adds the destination's limits to out, with its usage, suspension and backoff if it is in use.
-func (t *Tracer) limits(out *Trace, target route.Target, domain string) {
+func (t *Tracer) addLimits(out *Trace, target route.Target, domain string) {
 	var reached *site.Site
 	if t.Site != nil {
 		reached = t.Site(target.Key)
@@ -199,22 +199,22 @@ func (t *Tracer) limits(out *Trace, target route.Target, domain string) {
 			one = site.ProviderRule(t.Known.ProviderOf(p.Hosts...), target, 1)
 		}
 		if one != nil {
-			out.Limits = append(out.Limits, allows(one))
+			out.Limits = append(out.Limits, describeRule(one))
 		}
 		if address != nil && p.Address != "" {
-			out.Limits = append(out.Limits, allows(address)+", for all mail from "+p.Address)
+			out.Limits = append(out.Limits, describeRule(address)+", for all mail from "+p.Address)
 		}
 		return
 	}
 	s := reached.Status()
 	out.Order = t.Order(reached)
 	if !s.Suspended.IsZero() {
-		out.Rests = "until " + stamp(s.Suspended) + " after " + Failure(s.Why.Host, s.Why.Reply)
+		out.Rests = "until " + formatTime(s.Suspended) + " after " + Failure(s.Why.Host, s.Why.Reply)
 	}
 	out.Limits = append(out.Limits, fmt.Sprintf("%d of %d connections in use on this node", s.Connections, s.Limit))
 	for i := range s.Used {
 		u := &s.Used[i]
-		text := allows(&u.Rule) + fmt.Sprintf("; %d connections on this node", u.Connections)
+		text := describeRule(&u.Rule) + fmt.Sprintf("; %d connections on this node", u.Connections)
 		switch {
 		case u.None:
 			text += ", this node currently has no share of the rate limits"
@@ -229,7 +229,7 @@ func (t *Tracer) limits(out *Trace, target route.Target, domain string) {
 }
 
 // describeRule returns the name and limits of r as one line of text.
-func allows(r *limit.Rule) string {
+func describeRule(r *limit.Rule) string {
 	words := r.Words()
 	for i := range r.Patterns {
 		words = append(words, "replies matching "+r.Patterns[i].Match.String())
@@ -245,7 +245,7 @@ func allows(r *limit.Rule) string {
 }
 
 // describeEgress returns one phrase for each egress setting in w.
-func leaves(w *egress.Way) (words []string) {
+func describeEgress(w *egress.Way) (words []string) {
 	if w == nil {
 		return nil
 	}

@@ -3,7 +3,7 @@ package failures
 import "time"
 
 // minClockJump is the smallest step that counts as a clock jump.
-const leapt = time.Minute
+const minClockJump = time.Minute
 
 // clock detects jumps in Options.Now, such as when a node's clock is corrected.
 type clock struct {
@@ -14,10 +14,10 @@ type clock struct {
 
 // measureJump records a clock reading and returns how far the wall clock has jumped since the previous one, or
 // 0 if less than minClockJump.
-func (c *clock) leap(now time.Time) time.Duration {
+func (c *clock) measureJump(now time.Time) time.Duration {
 	steady := time.Since(c.began)
 	by := now.Sub(c.now) - (steady - c.steady)
-	if c.now.IsZero() || by.Abs() < leapt {
+	if c.now.IsZero() || by.Abs() < minClockJump {
 		by = 0
 	}
 	c.steady, c.now = steady, now
@@ -29,7 +29,7 @@ func (c *clock) leap(now time.Time) time.Duration {
 // unchanged.
 func (b *Table) nowLocked() time.Time {
 	now := b.o.Now().Round(0)
-	leap := b.clock.leap(now)
+	leap := b.clock.measureJump(now)
 	if leap == 0 {
 		return now
 	}

@@ -27,15 +27,15 @@ type Batch struct {
 
 const (
 	// batchDelay is how long updates are collected before a broadcast.
-	pause = 100 * time.Millisecond
+	batchDelay = 100 * time.Millisecond
 	// maxBatchEntries limits the entries in one broadcast.
-	mostTold = 1000
+	maxBatchEntries = 1000
 	// maxSyncEntries limits the entries sent to a starting node. Hosts take precedence over addresses.
-	mostAnswered = 10_000
+	maxSyncEntries = 10_000
 	// rpcTimeout limits one call to another member.
-	tellTime = 2 * time.Second
+	rpcTimeout = 2 * time.Second
 	// syncRetryDelay is the wait after no member has responded to the initial fetch.
-	again = 5 * time.Second
+	syncRetryDelay = 5 * time.Second
 )
 
 // Run broadcasts updates to the other members until ctx is canceled. It also fetches a peer's table in the
@@ -46,17 +46,17 @@ func (b *Table) Run(ctx context.Context) {
 	}
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	asking.Go(func() { b.learn(ctx) })
+	asking.Go(func() { b.fetchFromPeer(ctx) })
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-b.stirred:
+		case <-b.wake:
 		}
-		if !sleep(ctx, pause) {
+		if !sleep(ctx, batchDelay) {
 			return
 		}
-		for batch := b.unsaid(); len(batch.Entries) > 0; batch = b.unsaid() {
+		for batch := b.nextBatch(); len(batch.Entries) > 0; batch = b.nextBatch() {
 			b.broadcast(ctx, batch)
 		}
 	}
@@ -64,18 +64,18 @@ func (b *Table) Run(ctx context.Context) {
 
 // fetchFromPeer merges the table of the first member that responds. It retries until one does, none is left or
 // ctx is canceled.
-func (b *Table) learn(ctx context.Context) {
+func (b *Table) fetchFromPeer(ctx context.Context) {
 	for others := b.o.Others(); len(others) > 0; others = b.o.Others() {
 		for _, member := range others {
-			call, cancel := context.WithTimeout(ctx, tellTime)
+			call, cancel := context.WithTimeout(ctx, rpcTimeout)
 			answer, err := b.o.Tell(call, member, Batch{All: true})
 			cancel()
 			if err == nil {
-				b.take(answer.Entries)
+				b.merge(answer.Entries)
 				return
 			}
 		}
-		if !sleep(ctx, again) {
+		if !sleep(ctx, syncRetryDelay) {
 			return
 		}
 	}
@@ -87,7 +87,7 @@ func (b *Table) broadcast(ctx context.Context, batch Batch) {
 	var calls sync.WaitGroup
 	for _, member := range b.o.Others() {
 		calls.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, tellTime)
+			ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 			defer cancel()
 			_, _ = b.o.Tell(ctx, member, batch)
 		})
@@ -96,15 +96,15 @@ func (b *Table) broadcast(ctx context.Context, batch Batch) {
 }
 
 // nextBatch dequeues up to maxBatchEntries updates that have not been broadcast yet.
-func (b *Table) unsaid() Batch {
+func (b *Table) nextBatch() Batch {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var batch Batch
-	for key := range b.news {
-		if len(batch.Entries) == mostTold {
+	for key := range b.dirty {
+		if len(batch.Entries) == maxBatchEntries {
 			break
 		}
-		delete(b.news, key)
+		delete(b.dirty, key)
 		if e, ok := b.entries[key]; ok {
 			batch.Entries = append(batch.Entries, e)
 		}
@@ -115,14 +115,14 @@ func (b *Table) unsaid() Batch {
 // Hear handles a batch from another node. It merges the entries and, if batch.All is set, returns this node's
 // table.
 func (b *Table) Hear(_ context.Context, batch Batch) (Batch, error) {
-	b.take(batch.Entries)
+	b.merge(batch.Entries)
 	var answer Batch
 	if batch.All {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		for _, hosts := range []bool{true, false} { // hosts first
 			for key, e := range b.entries {
-				if _, host := key.HostName(); host == hosts && len(answer.Entries) < mostAnswered {
+				if _, host := key.HostName(); host == hosts && len(answer.Entries) < maxSyncEntries {
 					answer.Entries = append(answer.Entries, e)
 				}
 			}
@@ -133,7 +133,7 @@ func (b *Table) Hear(_ context.Context, batch Batch) (Batch, error) {
 
 // merge adopts the entries that are newer than the local ones, and calls the OnRetry and OnBack callbacks as
 // needed.
-func (b *Table) take(entries []Entry) {
+func (b *Table) merge(entries []Entry) {
 	var good []Entry
 	hosts := map[string]bool{}
 	b.mu.Lock()
@@ -155,7 +155,7 @@ func (b *Table) take(entries []Entry) {
 		}
 		b.setLocked(e, false)
 	}
-	back, retry := b.back, b.retry
+	back, retry := b.onRecover, b.onRetry
 	b.mu.Unlock()
 	if len(hosts) > 0 {
 		retry(hosts)

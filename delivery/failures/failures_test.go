@@ -149,7 +149,7 @@ func TestUnreachable(t *testing.T) {
 		c.mu.Lock()
 		c.cut["b"] = false
 		c.mu.Unlock()
-		time.Sleep(again)
+		time.Sleep(syncRetryDelay)
 		if _, ok := b.Get(h); !ok {
 			t.Error("has not asked again")
 		}
@@ -197,16 +197,16 @@ func TestBounds(t *testing.T) {
 		if _, ok := b.Get(first); ok {
 			t.Error("not forgotten")
 		}
-		for i := range mostEntries + 10 {
+		for i := range maxEntries + 10 {
 			b.Failed(Host(fmt.Sprint(i), "192.0.2.1:25"), event.ErrorRefused, bad)
 			if i%1000 == 0 {
 				time.Sleep(time.Millisecond)
 			}
 		}
-		if n := b.Len(); n > mostEntries || n < mostEntries/4 {
+		if n := b.Len(); n > maxEntries || n < maxEntries/4 {
 			t.Errorf("%d entries", n)
 		}
-		if _, ok := b.Get(Host(fmt.Sprint(mostEntries+9), "192.0.2.1:25")); !ok {
+		if _, ok := b.Get(Host(fmt.Sprint(maxEntries+9), "192.0.2.1:25")); !ok {
 			t.Error("the newest is forgotten")
 		}
 	})

@@ -22,7 +22,7 @@ func Host(name, address string) Key { return Key("host " + strings.ToLower(name)
 func Name(host string) Key { return Host(host, "") }
 
 // isNameOnly reports whether k was made by Name.
-func (k Key) named() bool {
+func (k Key) isNameOnly() bool {
 	return strings.HasPrefix(string(k), "host ") && strings.HasSuffix(string(k), " ")
 }
 
@@ -66,12 +66,12 @@ type Entry struct {
 
 const (
 	// maxEntries limits the size of the table.
-	mostEntries = 50_000
+	maxEntries = 50_000
 	// maxText limits the stored text of a reply, in bytes.
 	maxText = 200
 	// tombstoneTTL is how long a success is kept at least, so that a late update cannot bring back the
 	// failure.
-	mourning = 5 * time.Minute
+	tombstoneTTL = 5 * time.Minute
 )
 
 // Table is one node's copy of the failure table. It is safe for concurrent use.
@@ -82,11 +82,11 @@ type Table struct {
 	clock   clock
 	entries map[Key]Entry
 	// dirty holds the keys awaiting broadcast, and wake signals Run that there are some.
-	news    map[Key]bool
-	stirred chan struct{}
-	expiry  time.Duration
-	back    func(keys []Key)
-	retry   func(hosts map[string]bool)
+	dirty     map[Key]bool
+	wake      chan struct{}
+	expiry    time.Duration
+	onRecover func(keys []Key)
+	onRetry   func(hosts map[string]bool)
 }
 
 // New returns an empty Table.
@@ -95,8 +95,8 @@ func New(o Options) *Table {
 		o.Now = time.Now
 	}
 	return &Table{
-		o: o, entries: map[Key]Entry{}, news: map[Key]bool{}, stirred: make(chan struct{}, 1),
-		clock: clock{began: time.Now()}, expiry: 7 * 24 * time.Hour, back: func([]Key) {}, retry: func(map[string]bool) {},
+		o: o, entries: map[Key]Entry{}, dirty: map[Key]bool{}, wake: make(chan struct{}, 1),
+		clock: clock{began: time.Now()}, expiry: 7 * 24 * time.Hour, onRecover: func([]Key) {}, onRetry: func(map[string]bool) {},
 	}
 }
 
@@ -112,7 +112,7 @@ func (b *Table) Expire(after time.Duration) {
 func (b *Table) OnBack(f func(keys []Key)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.back = f
+	b.onRecover = f
 }
 
 // OnRetry sets the function called when an operator requests an immediate retry of hosts on another node. f
@@ -120,7 +120,7 @@ func (b *Table) OnBack(f func(keys []Key)) {
 func (b *Table) OnRetry(f func(hosts map[string]bool)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.retry = f
+	b.onRetry = f
 }
 
 // Retry makes failing hosts due immediately on all nodes. The host names must be lowercase.
@@ -183,7 +183,7 @@ func (b *Table) Worked(key Key, with []Key) (failed bool) {
 	b.mu.Lock()
 	now := b.nowLocked()
 	_, known := b.getLocked(key, now)
-	back := b.back
+	back := b.onRecover
 	if known {
 		b.setLocked(Entry{Key: key, Failure: Failure{Last: now, Node: b.o.Name}, Gone: true, With: with}, true)
 	}
@@ -234,7 +234,7 @@ func (b *Table) Named(host string, reply mail.Reply) (f Failure, address string,
 	prefix := "host " + strings.ToLower(host) + " "
 	rank := func(e Entry) int {
 		switch {
-		case e.Key.named(): // has no address
+		case e.Key.isNameOnly(): // has no address
 			return 1
 		case e.Reply.Text != reply.Text[:min(len(reply.Text), maxText)]:
 			return 2
@@ -262,7 +262,7 @@ func (b *Table) Len() int {
 	defer b.mu.Unlock()
 	n := 0
 	for key, e := range b.entries {
-		if !e.Gone && !key.named() {
+		if !e.Gone && !key.isNameOnly() {
 			n++
 		}
 	}
@@ -276,29 +276,29 @@ func (b *Table) getLocked(key Key, now time.Time) (Entry, bool) {
 }
 
 // setLocked stores e, evicting entries if the table is full, and optionally queues it for broadcast.
-func (b *Table) setLocked(e Entry, tell bool) {
-	if _, known := b.entries[e.Key]; !known && len(b.entries) >= mostEntries {
-		b.forgetLocked()
+func (b *Table) setLocked(e Entry, broadcast bool) {
+	if _, known := b.entries[e.Key]; !known && len(b.entries) >= maxEntries {
+		b.evictLocked()
 	}
 	b.entries[e.Key] = e
-	if !tell {
+	if !broadcast {
 		return
 	}
-	b.news[e.Key] = true
+	b.dirty[e.Key] = true
 	select {
-	case b.stirred <- struct{}{}:
+	case b.wake <- struct{}{}:
 	default: // already signaled
 	}
 }
 
 // evictLocked deletes expired entries and old tombstones. If the table is still three quarters full, it also
 // deletes the older half.
-func (b *Table) forgetLocked() {
+func (b *Table) evictLocked() {
 	now := b.nowLocked()
 	maps.DeleteFunc(b.entries, func(_ Key, e Entry) bool {
-		return now.Sub(e.Last) >= b.expiry || e.Gone && now.Sub(e.Last) >= mourning
+		return now.Sub(e.Last) >= b.expiry || e.Gone && now.Sub(e.Last) >= tombstoneTTL
 	})
-	if len(b.entries) < mostEntries*3/4 {
+	if len(b.entries) < maxEntries*3/4 {
 		return
 	}
 	times := make([]time.Time, 0, len(b.entries))

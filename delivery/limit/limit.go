@@ -109,7 +109,7 @@ type bucket struct {
 
 // Take reserves capacity for a message with the given number of recipients, and returns how long it must wait.
 // It reserves nothing and returns false if the wait would exceed maxWait or the node has no share.
-func (p *Pace) Take(r *Rule, part Part, recipients int, now time.Time, patience time.Duration) (time.Duration, bool) {
+func (p *Pace) Take(r *Rule, part Part, recipients int, now time.Time, maxWait time.Duration) (time.Duration, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	rates := p.ratesLocked(r)
@@ -121,7 +121,7 @@ func (p *Pace) Take(r *Rule, part Part, recipients int, now time.Time, patience 
 		}
 		wait = max(wait, w)
 	}
-	if wait > patience {
+	if wait > maxWait {
 		return 0, false
 	}
 	for i := range rates {
@@ -163,10 +163,10 @@ func (p *Pace) Ready(r *Rule, part Part, now time.Time, within time.Duration) bo
 // rate is one rate limit with its token bucket.
 type rate struct {
 	bucket *bucket
-	whole  int
+	limit  int
 	period time.Duration
 	// perRecipient is set if the limit counts recipients instead of messages.
-	each bool
+	perRecipient bool
 }
 
 // ratesLocked returns the rate limits that r sets, each with its bucket.
@@ -178,7 +178,7 @@ func (p *Pace) ratesLocked(r *Rule) []rate {
 	}
 	var some []rate
 	for _, x := range all {
-		if x.whole > 0 {
+		if x.limit > 0 {
 			some = append(some, x)
 		}
 	}
@@ -187,21 +187,21 @@ func (p *Pace) ratesLocked(r *Rule) []rate {
 
 // burst returns the cluster-wide burst size: 3% of the limit or one per node, but at most half the limit.
 func (x rate) burst(nodes int) float64 {
-	whole := float64(x.whole)
+	whole := float64(x.limit)
 	return min(max(whole*0.03, float64(nodes)), whole/2)
 }
 
 // reservedTokens returns how much of the burst each node may keep regardless of its share. This preserves the
 // message that a node had almost earned when its share moved to another node.
-func (x rate) own(nodes int) float64 { return min(1, x.burst(nodes)/float64(nodes)) }
+func (x rate) reservedTokens(nodes int) float64 { return min(1, x.burst(nodes)/float64(nodes)) }
 
 // wait refills the bucket and returns the time until it has enough tokens for a message. It returns false if
 // the node has no share.
 func (x rate) wait(part Part, recipients int, now time.Time) (time.Duration, bool) {
-	b, own := x.bucket, x.own(part.Nodes)
+	b, own := x.bucket, x.reservedTokens(part.Nodes)
 	// A node that was idle for a whole period regains its reserve, even without a share. The exception is a
 	// recipient debt, since one message may have used the tokens of many periods.
-	if now.Sub(b.taken) >= x.period && (b.tokens >= 0 || !x.each) {
+	if now.Sub(b.taken) >= x.period && (b.tokens >= 0 || !x.perRecipient) {
 		b.tokens = max(b.tokens, own)
 	}
 	if part.Share <= 0 { // tokens beyond the reserve now belong to other nodes
@@ -209,7 +209,7 @@ func (x rate) wait(part Part, recipients int, now time.Time) (time.Duration, boo
 		return 0, false
 	}
 	burst := x.burst(part.Nodes)
-	perSecond := (float64(x.whole) - burst) * part.Share / x.period.Seconds()
+	perSecond := (float64(x.limit) - burst) * part.Share / x.period.Seconds()
 	most := max(1, own+(burst-own*float64(part.Nodes))*part.Share)
 	if b.filled.IsZero() {
 		b.tokens = 1
@@ -218,7 +218,7 @@ func (x rate) wait(part Part, recipients int, now time.Time) (time.Duration, boo
 	}
 	b.filled = now
 	need := 1.0
-	if x.each { // a message that exceeds the bucket's capacity is sent when the bucket is full
+	if x.perRecipient { // a message that exceeds the bucket's capacity is sent when the bucket is full
 		need = min(float64(recipients), most)
 	}
 	if b.tokens >= need {
@@ -234,7 +234,7 @@ func (x rate) take(recipients int) {
 		b.taken = b.filled // the time of the preceding call to wait
 	}
 	switch {
-	case x.each:
+	case x.perRecipient:
 		b.tokens -= float64(recipients)
 	case recipients < 0:
 		b.tokens++

@@ -20,14 +20,14 @@ import (
 
 const (
 	// refreshInterval is how often the listeners of all members are polled.
-	interval = 30 * time.Second
+	refreshInterval = 30 * time.Second
 	// initialRetryDelay is the wait before polling again while a member has never responded. It doubles up to
 	// refreshInterval.
-	first = time.Second
+	initialRetryDelay = time.Second
 	// rpcTimeout limits one query to a member.
-	askTime = 2 * time.Second
+	rpcTimeout = 2 * time.Second
 	// maxListenerAddrs limits how many addresses a member may report.
-	mostPlaces = 1000
+	maxListenerAddrs = 1000
 )
 
 // Options configure a Guard. Zero values have defaults only where noted.
@@ -53,11 +53,11 @@ type Guard struct {
 
 	mu sync.Mutex
 	// owners maps each listener address to its member.
-	by map[netip.AddrPort]string
+	owners map[netip.AddrPort]string
 	// wildcardPorts are the ports on which this node listens on all addresses.
-	open map[uint16]bool
+	wildcardPorts map[uint16]bool
 	// reported holds each member's last response.
-	heard map[string][]netip.AddrPort
+	reported map[string][]netip.AddrPort
 }
 
 // New returns a Guard, which knows no listeners until Run is called.
@@ -66,9 +66,9 @@ func New(o Options) *Guard {
 		o.Interfaces = interfaces
 	}
 	if o.Local == nil {
-		o.Local = local
+		o.Local = isLocalAddr
 	}
-	return &Guard{o: o, heard: map[string][]netip.AddrPort{}}
+	return &Guard{o: o, reported: map[string][]netip.AddrPort{}}
 }
 
 // Whose returns the member that listens at a, and whether there is one. It recognizes equivalent forms of an
@@ -76,7 +76,7 @@ func New(o Options) *Guard {
 // this machine.
 func (p *Guard) Whose(a netip.AddrPort) (member string, ok bool) {
 	for _, addr := range dns.Reached(a.Addr()) {
-		if member, ok = p.whose(netip.AddrPortFrom(addr, a.Port())); ok {
+		if member, ok = p.lookupOwner(netip.AddrPortFrom(addr, a.Port())); ok {
 			return member, true
 		}
 	}
@@ -84,13 +84,13 @@ func (p *Guard) Whose(a netip.AddrPort) (member string, ok bool) {
 }
 
 // lookupOwner returns the member that listens at a, without considering translated addresses.
-func (p *Guard) whose(a netip.AddrPort) (member string, ok bool) {
+func (p *Guard) lookupOwner(a netip.AddrPort) (member string, ok bool) {
 	p.mu.Lock()
-	member, ok = p.by[a]
+	member, ok = p.owners[a]
 	if here := a.Addr().IsLoopback() || a.Addr().IsUnspecified(); !ok && here { // all of 127.0.0.0/8 is this machine
-		member, ok = p.by[netip.AddrPortFrom(anyLoopback(), a.Port())]
+		member, ok = p.owners[netip.AddrPortFrom(anyLoopback(), a.Port())]
 	}
-	open := p.open[a.Port()]
+	open := p.wildcardPorts[a.Port()]
 	p.mu.Unlock()
 	if !ok && open && p.o.Local(a.Addr()) {
 		return p.o.Name, true
@@ -127,11 +127,11 @@ func (p *Guard) Here() ([]netip.AddrPort, error) {
 
 // Run refreshes the listener addresses periodically until ctx is canceled.
 func (p *Guard) Run(ctx context.Context) {
-	again := first
+	again := initialRetryDelay
 	for {
-		wait := interval
-		if !p.look(ctx) {
-			wait, again = again, min(2*again, interval)
+		wait := refreshInterval
+		if !p.refresh(ctx) {
+			wait, again = again, min(2*again, refreshInterval)
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -145,17 +145,17 @@ func (p *Guard) Run(ctx context.Context) {
 
 // refresh polls every member once and updates the Guard. It returns false if the listeners of some member are
 // still unknown.
-func (p *Guard) look(ctx context.Context) (all bool) {
+func (p *Guard) refresh(ctx context.Context) (all bool) {
 	all = true
 	members := p.o.Members()
 	heard := map[string][]netip.AddrPort{}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		places, err := p.listenersOf(ctx, name, members[name])
 		switch {
-		case err == nil && len(places) <= mostPlaces:
+		case err == nil && len(places) <= maxListenerAddrs:
 			heard[name] = places
-		case p.heard[name] != nil:
-			heard[name] = p.heard[name]
+		case p.reported[name] != nil:
+			heard[name] = p.reported[name]
 		default:
 			all = false
 		}
@@ -174,7 +174,7 @@ func (p *Guard) look(ctx context.Context) (all bool) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.by, p.open, p.heard = by, open, heard
+	p.owners, p.wildcardPorts, p.reported = by, open, heard
 	return all
 }
 
@@ -184,7 +184,7 @@ func (p *Guard) listenersOf(ctx context.Context, name, address string) ([]netip.
 	if name == p.o.Name {
 		return p.Here()
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	places, err := p.o.Ask(ctx, name)
 	if err != nil {
@@ -216,7 +216,7 @@ func interfaces() ([]netip.Addr, error) {
 
 // isLocalAddr reports whether addr belongs to this machine, by trying to bind to it. It returns false if the
 // system allows binding to any address (ip_nonlocal_bind).
-func local(addr netip.Addr) bool {
+func isLocalAddr(addr netip.Addr) bool {
 	strange := netip.AddrFrom4([4]byte{240, 0, 0, 1}) // reserved, RFC 1112, section 4
 	if addr.Is6() {
 		strange = netip.MustParseAddr("100::1") // discarded, RFC 6666

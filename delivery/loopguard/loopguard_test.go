@@ -41,7 +41,7 @@ func TestWhose(t *testing.T) {
 		t.Error("known before anything was looked up")
 	}
 	for _, down = range []bool{false, true} { // what a member said stays true while it is down
-		if !p.look(t.Context()) {
+		if !p.refresh(t.Context()) {
 			t.Error("somebody never answered")
 		}
 		for at, want := range map[string]string{
@@ -70,7 +70,7 @@ func TestOneMachine(t *testing.T) {
 			return []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:8002")}, nil
 		},
 	})
-	p.look(t.Context())
+	p.refresh(t.Context())
 	if got, _ := p.Whose(netip.MustParseAddrPort("127.0.0.1:8002")); got != "n2" {
 		t.Errorf("got %q", got)
 	}
@@ -113,7 +113,7 @@ func TestRun(t *testing.T) {
 // TestLocal: the kernel tells which addresses lead to this machine.
 func TestLocal(t *testing.T) {
 	for addr, want := range map[string]bool{"127.0.0.1": true, "127.99.3.2": true, "240.1.2.3": false, "100::2": false} {
-		if got := local(netip.MustParseAddr(addr)); got != want {
+		if got := isLocalAddr(netip.MustParseAddr(addr)); got != want {
 			t.Errorf("%s: %t", addr, got)
 		}
 	}

@@ -22,7 +22,7 @@ type Failing struct {
 }
 
 // maxFailing limits the destinations reported, since there can be one per domain.
-const mostFailing = 10
+const maxFailing = 10
 
 // ObserveFailing registers gauges for the worst failing destinations, ranked by waiting jobs and then by
 // duration. failing is called whenever metrics are collected.
@@ -39,7 +39,7 @@ func ObserveFailing(m metric.Meter, failing func() []Failing) error {
 		slices.SortFunc(list, func(a, b Failing) int {
 			return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Since, a.Since), cmp.Compare(a.Site, b.Site))
 		})
-		for _, f := range list[:min(len(list), mostFailing)] {
+		for _, f := range list[:min(len(list), maxFailing)] {
 			which := metric.WithAttributes(attribute.String("site", f.Site), attribute.Bool("named", f.Named))
 			to.ObserveFloat64(since, f.Since.Seconds(), which)
 			to.ObserveInt64(waiting, int64(f.Waiting), which)

@@ -38,10 +38,10 @@ type Meters struct {
 type By struct{ Outcome, Transport string }
 
 // Settled counts the outcome of a delivery attempt for one recipient.
-func (x *Meters) Settled(ctx context.Context, by By) { x.count(ctx, 1, by) }
+func (x *Meters) Settled(ctx context.Context, by By) { x.addRecipients(ctx, 1, by) }
 
 // addRecipients adds n to the Recipients counter with the given labels.
-func (x *Meters) count(ctx context.Context, n int64, by By) {
+func (x *Meters) addRecipients(ctx context.Context, n int64, by By) {
 	x.mu.Lock()
 	o := x.settled[by]
 	if o == nil {
@@ -66,7 +66,7 @@ func New(m metric.Meter, outcomes []string) (*Meters, error) {
 	x.Duration, errs[3] = m.Float64Histogram("quorumta_delivery_attempt_duration", metric.WithUnit("s"),
 		metric.WithDescription("Histogram: duration of delivery attempts"))
 	x.Delay, errs[4] = m.Float64Histogram("quorumta_delivery_delay", metric.WithUnit("s"),
-		metric.WithExplicitBucketBoundaries(delays...),
+		metric.WithExplicitBucketBoundaries(delayBuckets...),
 		metric.WithDescription("Histogram: time from acceptance to delivery, up to 7 days"))
 	x.Signatures, errs[5] = m.Int64Counter("quorumta_delivery_signatures",
 		metric.WithDescription("DKIM signatures created, counted at each delivery attempt"))
@@ -79,19 +79,19 @@ func New(m metric.Meter, outcomes []string) (*Meters, error) {
 		metric.WithDescription("Journal report deliveries that failed; the report stays in the queue"))
 	err = errors.Join(append(errs[:], err)...)
 	if err == nil {
-		x.begin()
+		x.initCounters()
 	}
 	return &x, err
 }
 
 // delayBuckets are the boundaries of the Delay histogram, in seconds, from 50 ms to 7 days.
-var delays = []float64{
+var delayBuckets = []float64{
 	.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 900, 1800, 3600, 2 * 3600, 4 * 3600, 8 * 3600, 24 * 3600, 2 * 24 * 3600, 4 * 24 * 3600, 7 * 24 * 3600,
 }
 
 // initCounters exports counters with the value 0. An alert on the increase of a counter would otherwise miss
 // its first event.
-func (x *Meters) begin() {
+func (x *Meters) initCounters() {
 	ctx := context.Background()
 	x.Doubts.Add(ctx, 0)
 	x.JournalRefused.Add(ctx, 0)
@@ -106,7 +106,7 @@ func (x *Meters) begin() {
 func (x *Meters) Expect(transports ...string) {
 	for _, transport := range transports {
 		for _, word := range x.outcomes {
-			x.count(context.Background(), 0, By{Outcome: word, Transport: transport})
+			x.addRecipients(context.Background(), 0, By{Outcome: word, Transport: transport})
 		}
 	}
 }

@@ -170,7 +170,7 @@ func TestWrongResponses(t *testing.T) {
 		"refusal":     {fault: reply(401, `{"error":"invalid_client","error_description":"AADSTS7000222: s3cret and r3fresh\r\nare \u001bexpired"}`), want: "replied 401 invalid_client AADSTS7000222: … and … are expired"},
 		"long":        {fault: reply(400, `{"error":"`+strings.Repeat("ü", 5000)+`"}`), want: "replied 400 üü"},
 		"busy":        {fault: reply(429, "s3cret", "Retry-After", "90"), want: "replied 429", after: 90 * time.Second},
-		"busy a week": {fault: reply(503, "", "Retry-After", "604800"), want: "replied 503", after: mostRetryAfter},
+		"busy a week": {fault: reply(503, "", "Retry-After", "604800"), want: "replied 503", after: maxRetryAfter},
 		"redirect":    {fault: reply(307, "", "Location", "https://else.example/"), want: "replied 307"},
 		"a page":      {fault: reply(200, "<html>s3cret</html>"), want: "contains no token"},
 		"empty":       {fault: reply(200, "{}"), want: "contains no token"},
@@ -188,7 +188,7 @@ func TestWrongResponses(t *testing.T) {
 			token, err := credentials.Request(t.Context(), "", time.Now())
 			forms, _ := s.Requests()
 			var e *Error
-			if !errors.As(err, &e) || !strings.Contains(e.text, c.want) || strings.Contains(e.text, "s3cret") || len(e.text) > mostReason ||
+			if !errors.As(err, &e) || !strings.Contains(e.text, c.want) || strings.Contains(e.text, "s3cret") || len(e.text) > maxErrorBytes ||
 				e.RetryAfter != c.after || token.Access != "" || token.Refresh != c.refresh || len(forms) != 1 {
 				t.Errorf("%s: %+v, %#v, %d requests", name, token, err, len(forms))
 			}

@@ -22,13 +22,13 @@ const Timeout = 30 * time.Second
 const (
 	// defaultLifetime applies if the server specifies no expiry, and maxLifetime caps the one that it
 	// specifies.
-	usualLife = 30 * time.Minute
-	mostLife  = 24 * time.Hour
+	defaultLifetime = 30 * time.Minute
+	maxLifetime     = 24 * time.Hour
 	// maxTokenBytes limits the size of a token, and maxErrorBytes the text of an Error.
-	mostToken  = 16 << 10
-	mostReason = 300
+	maxTokenBytes = 16 << 10
+	maxErrorBytes = 300
 	// maxRetryAfter caps the server's Retry-After header.
-	mostRetryAfter = 10 * time.Minute
+	maxRetryAfter = 10 * time.Minute
 )
 
 // Token is the result of a token request.
@@ -56,7 +56,7 @@ func (e *Error) Error() string { return e.text }
 func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time) (Token, error) {
 	out := Token{Refresh: refresh}
 	refresh = cmp.Or(refresh, c.refresh)
-	config, err := c.config(refresh, now)
+	config, err := c.requestConfig(refresh, now)
 	if err != nil {
 		return out, &Error{text: err.Error()}
 	}
@@ -68,14 +68,14 @@ func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time
 	got, err := config.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
 	if err != nil {
 		form := config.EndpointParams
-		return out, failure(err, c.secret, refresh, form.Get("assertion"), form.Get("client_assertion"))
+		return out, newRequestError(err, c.secret, refresh, form.Get("assertion"), form.Get("client_assertion"))
 	}
 	if c.Grant == RefreshToken && got.RefreshToken != refresh && wellFormed(got.RefreshToken) {
 		out.Refresh = got.RefreshToken
 	}
-	life := usualLife
+	life := defaultLifetime
 	if !got.Expiry.IsZero() {
-		life = min(time.Until(got.Expiry).Round(time.Second), mostLife)
+		life = min(time.Until(got.Expiry).Round(time.Second), maxLifetime)
 	}
 	switch {
 	case !wellFormed(got.AccessToken):
@@ -91,7 +91,7 @@ func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time
 
 // requestConfig builds the token request. A clientcredentials.Config works for every grant, because it allows
 // overriding grant_type.
-func (c *Credentials) config(refresh string, now time.Time) (*clientcredentials.Config, error) {
+func (c *Credentials) requestConfig(refresh string, now time.Time) (*clientcredentials.Config, error) {
 	form := url.Values{}
 	config := &clientcredentials.Config{
 		TokenURL: c.URL, ClientID: c.ID, ClientSecret: c.secret, Scopes: strings.Fields(c.Scope),
@@ -124,12 +124,12 @@ func (c *Credentials) config(refresh string, now time.Time) (*clientcredentials.
 // wellFormed reports whether token is non-empty printable ASCII of acceptable length (RFC 6749, appendix
 // A.12).
 func wellFormed(token string) bool {
-	return token != "" && len(token) <= mostToken && !strings.ContainsFunc(token, func(r rune) bool { return r < ' ' || r > '~' })
+	return token != "" && len(token) <= maxTokenBytes && !strings.ContainsFunc(token, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
 // newRequestError summarizes a failed request in one short line. From a response it quotes only the status,
 // error code and description, with secrets redacted.
-func failure(err error, secrets ...string) *Error {
+func newRequestError(err error, secrets ...string) *Error {
 	var refusal *oauth2.RetrieveError
 	var network *url.Error
 	e := &Error{}
@@ -137,7 +137,7 @@ func failure(err error, secrets ...string) *Error {
 	case errors.As(err, &refusal):
 		e.text = fmt.Sprintf("the token server replied %d %s %s", refusal.Response.StatusCode, refusal.ErrorCode, refusal.ErrorDescription)
 		if seconds, err := strconv.ParseUint(refusal.Response.Header.Get("Retry-After"), 10, 31); err == nil {
-			e.RetryAfter = min(time.Duration(seconds)*time.Second, mostRetryAfter)
+			e.RetryAfter = min(time.Duration(seconds)*time.Second, maxRetryAfter)
 		}
 	case errors.Is(err, context.DeadlineExceeded):
 		e.text = "the token server did not reply within " + Timeout.String()
@@ -151,7 +151,7 @@ func failure(err error, secrets ...string) *Error {
 			e.text = strings.NewReplacer(secret, "…", url.QueryEscape(secret), "…").Replace(e.text)
 		}
 	}
-	e.text = strings.ToValidUTF8(e.text[:min(len(e.text), mostReason)], "")
+	e.text = strings.ToValidUTF8(e.text[:min(len(e.text), maxErrorBytes)], "")
 	e.text = strings.Join(strings.FieldsFunc(e.text, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }), " ")
 	return e
 }

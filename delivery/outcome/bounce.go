@@ -11,7 +11,7 @@ import (
 
 // Bounce builds the DSNs for an operator's bounce of all queued recipients of a message. There is one DSN per
 // addressee and per batch of at most maxRecipients recipients.
-func (r Rules) Bounce(a *Attempt, why string, most int, now time.Time) ([]*event.Accepted, error) {
+func (r Rules) Bounce(a *Attempt, why string, maxRecipients int, now time.Time) ([]*event.Accepted, error) {
 	text := "the postmaster returned the message"
 	if why != "" {
 		text += ": " + why
@@ -23,14 +23,14 @@ func (r Rules) Bounce(a *Attempt, why string, most int, now time.Time) ([]*event
 		}
 	}
 	var reports []*event.Accepted
-	for _, verdicts := range s.addressed(dsn.Failure, func(*Verdict) bool { return true }) {
+	for _, verdicts := range s.groupByAddressee(dsn.Failure, func(*Verdict) bool { return true }) {
 		for len(verdicts) > 0 {
-			n := min(most, len(verdicts))
+			n := min(maxRecipients, len(verdicts))
 			var list []dsn.Status
-			for _, g := range collect(verdicts[:n]) {
+			for _, g := range groupVerdicts(verdicts[:n]) {
 				list = append(list, s.statuses(g)...)
 			}
-			report, err := s.report(dsn.Failure, list)
+			report, err := s.buildDSN(dsn.Failure, list)
 			if err != nil {
 				return nil, err
 			}

@@ -13,7 +13,7 @@ import (
 
 // applyDeliverBy schedules a deferred recipient no later than the sender's DELIVERBY deadline (RFC 2852,
 // section 4.1). In return mode, it expires the recipient once the deadline has passed.
-func (a *Attempt) keep(v *Verdict, now time.Time) {
+func (a *Attempt) applyDeliverBy(v *Verdict, now time.Time) {
 	by := a.Message.Accepted.Envelope.DeliverBy
 	switch {
 	case by.IsZero():
@@ -29,7 +29,7 @@ func (a *Attempt) keep(v *Verdict, now time.Time) {
 
 // countWarnings sets v.warnings to the number of delay warnings due by now. A passed DELIVERBY deadline in
 // notify mode counts as one more, and sets v.Overdue if that warning has not been sent.
-func (a *Attempt) warn(v *Verdict, ages retry.Warnings, now time.Time) {
+func (a *Attempt) countWarnings(v *Verdict, ages retry.Warnings, now time.Time) {
 	released := a.Message.Released()
 	v.warnings = ages.Passed(released, now)
 	if by := a.Message.Accepted.Envelope.DeliverBy; by.Passed(now) && !by.Return {
@@ -66,14 +66,14 @@ func (r Rules) Remind(a *Attempt, recipients []uint32, now time.Time) []Facts {
 	s := settlement{Rules: r, a: a, now: now}
 	for _, v := range Overdue(a.Message, recipients) {
 		v.What, v.Expired = Deferred, false
-		a.warn(&v, r.warnings(r.Retry.Plan(a.Error(&v, now))), now)
+		a.countWarnings(&v, r.warnings(r.Retry.Plan(a.Error(&v, now))), now)
 		if v.Overdue {
 			s.verdicts = append(s.verdicts, v)
 		}
 	}
 	var all []Facts
-	for _, verdicts := range s.addressed(dsn.Delay, s.late) {
-		if w := s.warned(verdicts); w.Report != nil {
+	for _, verdicts := range s.groupByAddressee(dsn.Delay, s.warningDue) {
+		if w := s.warningFacts(verdicts); w.Report != nil {
 			all = append(all, w)
 		}
 	}
@@ -84,7 +84,7 @@ func (r Rules) Remind(a *Attempt, recipients []uint32, now time.Time) []Facts {
 // reporting is left to it (RFC 3461, section 5.2.2). Recipients of a DELIVERBY message are kept and marked
 // Traced if tracing was requested, or if they want delay warnings that the next hop will not send (RFC 2852,
 // section 4.1.4).
-func (a *Attempt) relayed(list []dsn.Status) []dsn.Status {
+func (a *Attempt) successDSNCandidates(list []dsn.Status) []dsn.Status {
 	by := a.Message.Accepted.Envelope.DeliverBy
 	for i := range list {
 		notify := a.Message.Recipients[list[i].N].Notify

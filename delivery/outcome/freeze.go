@@ -8,19 +8,19 @@ import (
 
 // shouldFreeze reports whether a failure should freeze the message for an operator to inspect. A message that
 // is already held fails only because its hold has expired, and is not frozen again.
-func (s *settlement) freezes() bool {
+func (s *settlement) shouldFreeze() bool {
 	m := s.a.Message
 	return s.Freeze.Reports && !m.Held && m.Accepted.Envelope.From.IsNull() && s.now.Sub(m.At) < s.Freeze.IgnoreAfter
 }
 
 // freezeFacts defers the recipients and requests a hold, in place of a failure that would be reported to
 // nobody. The hold is committed separately, because the message may already be held.
-func (s *settlement) frozen(verdicts []Verdict) Facts {
+func (s *settlement) freezeFacts(verdicts []Verdict) Facts {
 	var o Facts
-	for _, g := range collect(verdicts) {
+	for _, g := range groupVerdicts(verdicts) {
 		claimed := true
 		if g.What == Doubted {
-			o.Events = append(o.Events, s.doubt(g))
+			o.Events = append(o.Events, s.doubtedEvent(g))
 			claimed = false
 		}
 		o.Events = append(o.Events, &event.Deferred{

@@ -4,8 +4,8 @@ import "time"
 
 // A journal report that would fail is retried after half its age, within these limits.
 const (
-	leastJournalRest = 5 * time.Minute
-	mostJournalRest  = 4 * time.Hour
+	minJournalRetry = 5 * time.Minute
+	maxJournalRetry = 4 * time.Hour
 )
 
 // journalRule is the retry rule name shown for such a retry.
@@ -29,5 +29,5 @@ func (a *Attempt) keepJournal(v *Verdict, now time.Time) {
 		v.What = Deferred
 	}
 	v.Expired, v.Rule = false, journalRule
-	v.Due = now.Add(min(max(now.Sub(a.Message.At)/2, leastJournalRest), mostJournalRest))
+	v.Due = now.Add(min(max(now.Sub(a.Message.At)/2, minJournalRetry), maxJournalRetry))
 }

@@ -70,9 +70,9 @@ func (a *Attempt) handlingOf(n uint32) mail.Handling {
 
 // envelope returns the message's envelope with the reverse-path that handling selects. It returns the
 // original, not a copy, if that is unchanged.
-func (a *Attempt) envelope(said mail.Handling) *mail.Envelope {
+func (a *Attempt) envelope(handling mail.Handling) *mail.Envelope {
 	e := &a.Message.Accepted.Envelope
-	path := said.ReturnPath(e.From)
+	path := handling.ReturnPath(e.From)
 	if path == e.From {
 		return e
 	}
@@ -120,8 +120,8 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 				v.Due = v.Until
 			}
 		}
-		a.warn(v, r.warnings(plan), now)
-		a.keep(v, now)
+		a.countWarnings(v, r.warnings(plan), now)
+		a.applyDeliverBy(v, now)
 	}
 }
 

@@ -47,8 +47,8 @@ func (s *settlement) facts() []Facts {
 	var all []Facts
 	var merged Facts
 	reports := 0
-	good := s.good()
-	for _, o := range slices.Concat(good, s.bad(), s.later()) {
+	good := s.deliveredFacts()
+	for _, o := range slices.Concat(good, s.failedFacts(), s.deferredFacts()) {
 		if len(o.Events) == 0 {
 			continue
 		}
@@ -70,12 +70,12 @@ func (s *settlement) facts() []Facts {
 
 // deliveredFacts returns the Delivered events, with a success DSN if the next hop will not send one (RFC 3461,
 // section 5.2.2).
-func (s *settlement) good() []Facts {
+func (s *settlement) deliveredFacts() []Facts {
 	var all []Facts
-	for _, verdicts := range s.addressed(dsn.Success, func(v *Verdict) bool { return v.What == Delivered }) {
+	for _, verdicts := range s.groupByAddressee(dsn.Success, func(v *Verdict) bool { return v.What == Delivered }) {
 		var o Facts
 		var list []dsn.Status
-		for _, g := range collect(verdicts) {
+		for _, g := range groupVerdicts(verdicts) {
 			o.Events = append(o.Events, &event.Delivered{Recipients: g.recipients, Attempt: s.attempt(g.Verdict, true)})
 			list = append(list, s.statuses(g)...)
 		}
@@ -84,8 +84,8 @@ func (s *settlement) good() []Facts {
 				list[i].Action = dsn.Delivered
 			}
 		}
-		if list = s.a.relayed(list); len(list) > 0 {
-			o.Report, _ = s.report(dsn.Success, list)
+		if list = s.a.successDSNCandidates(list); len(list) > 0 {
+			o.Report, _ = s.buildDSN(dsn.Success, list)
 		}
 		all = append(all, o)
 	}
@@ -93,27 +93,27 @@ func (s *settlement) good() []Facts {
 }
 
 // failedFacts returns the Facts for failed and expired recipients, one per DSN addressee.
-func (s *settlement) bad() []Facts {
+func (s *settlement) failedFacts() []Facts {
 	var all []Facts
-	for _, verdicts := range s.addressed(dsn.Failure, func(v *Verdict) bool { return v.What == Failed || v.Expired }) {
-		if s.freezes() {
-			all = append(all, s.frozen(verdicts))
+	for _, verdicts := range s.groupByAddressee(dsn.Failure, func(v *Verdict) bool { return v.What == Failed || v.Expired }) {
+		if s.shouldFreeze() {
+			all = append(all, s.freezeFacts(verdicts))
 			continue
 		}
-		all = append(all, s.ended(verdicts))
+		all = append(all, s.bounceFacts(verdicts))
 	}
 	return all
 }
 
 // bounceFacts returns the Failed and Expired events for verdicts, with their DSN. If the DSN cannot be built,
 // no recipient may fail: it sets s.fault and returns them to the queue.
-func (s *settlement) ended(verdicts []Verdict) Facts {
+func (s *settlement) bounceFacts(verdicts []Verdict) Facts {
 	var o Facts
 	var list []dsn.Status
-	for _, g := range collect(verdicts) {
+	for _, g := range groupVerdicts(verdicts) {
 		claimed := true
 		if g.What == Doubted {
-			o.Events = append(o.Events, s.doubt(g))
+			o.Events = append(o.Events, s.doubtedEvent(g))
 			claimed = false
 		}
 		attempt := s.attempt(g.Verdict, claimed)
@@ -125,16 +125,16 @@ func (s *settlement) ended(verdicts []Verdict) Facts {
 		list = append(list, s.statuses(g)...)
 	}
 	var err error
-	if o.Report, err = s.report(dsn.Failure, list); err == nil {
+	if o.Report, err = s.buildDSN(dsn.Failure, list); err == nil {
 		return o
 	}
 	s.fault = err
-	return s.back(list)
+	return s.requeueFacts(list)
 }
 
 // requeueFacts returns an event that releases the claim on the listed recipients, or no event if there is no
 // claim.
-func (s *settlement) back(list []dsn.Status) Facts {
+func (s *settlement) requeueFacts(list []dsn.Status) Facts {
 	if s.claim == 0 {
 		return Facts{}
 	}
@@ -146,9 +146,9 @@ func (s *settlement) back(list []dsn.Status) Facts {
 }
 
 // deferredFacts returns the events for recipients that will be retried, and any delay warnings that are due.
-func (s *settlement) later() []Facts {
+func (s *settlement) deferredFacts() []Facts {
 	var o Facts
-	for _, g := range s.alike(func(v *Verdict) bool { return !v.Due.IsZero() }) {
+	for _, g := range s.groupMatching(func(v *Verdict) bool { return !v.Due.IsZero() }) {
 		switch g.What {
 		case Returned:
 			if s.claim != 0 {
@@ -158,15 +158,15 @@ func (s *settlement) later() []Facts {
 			}
 			continue
 		case Doubted:
-			o.Events = append(o.Events, s.doubt(g))
+			o.Events = append(o.Events, s.doubtedEvent(g))
 		}
 		o.Events = append(o.Events, &event.Deferred{
 			Recipients: g.recipients, Attempt: s.attempt(g.Verdict, g.What != Doubted), Error: g.Kind, Due: g.Due,
 		})
 	}
 	all := []Facts{o}
-	for _, verdicts := range s.addressed(dsn.Delay, s.late) {
-		if w := s.warned(verdicts); w.Report != nil {
+	for _, verdicts := range s.groupByAddressee(dsn.Delay, s.warningDue) {
+		if w := s.warningFacts(verdicts); w.Report != nil {
 			all = append(all, w)
 		}
 	}
@@ -174,13 +174,13 @@ func (s *settlement) later() []Facts {
 }
 
 // warningDue reports whether a deferred recipient is due for a delay warning that has not been sent.
-func (s *settlement) late(v *Verdict) bool {
+func (s *settlement) warningDue(v *Verdict) bool {
 	return v.What == Deferred && !v.Expired && v.warnings > s.a.Message.Recipients[v.Recipient].Warned
 }
 
 // warningFacts returns the Warned events and the delay warning for verdicts. One DSN covers all warnings that
 // have become due since the last.
-func (s *settlement) warned(verdicts []Verdict) Facts {
+func (s *settlement) warningFacts(verdicts []Verdict) Facts {
 	var o Facts
 	steps := map[uint32]*event.Warned{}
 	var list []dsn.Status
@@ -197,12 +197,12 @@ func (s *settlement) warned(verdicts []Verdict) Facts {
 	for _, n := range slices.Sorted(maps.Keys(steps)) {
 		o.Events = append(o.Events, steps[n])
 	}
-	o.Report, _ = s.report(dsn.Delay, list)
+	o.Report, _ = s.buildDSN(dsn.Delay, list)
 	return o
 }
 
 // doubtedEvent returns the event that marks the recipients of g as in doubt.
-func (s *settlement) doubt(g alike) *event.Doubted {
+func (s *settlement) doubtedEvent(g verdictGroup) *event.Doubted {
 	due := g.Due
 	if due.IsZero() {
 		due = s.now
@@ -236,16 +236,16 @@ func (s *settlement) attempt(v Verdict, claimed bool) event.Attempt {
 }
 
 // verdictGroup is a set of recipients with the same verdict.
-type alike struct {
+type verdictGroup struct {
 	Verdict
 	recipients []uint32
 }
 
 // filterVerdicts returns the verdicts for which match is true.
-func (s *settlement) choose(which func(*Verdict) bool) []Verdict {
+func (s *settlement) filterVerdicts(match func(*Verdict) bool) []Verdict {
 	var list []Verdict
 	for i := range s.verdicts {
-		if which(&s.verdicts[i]) {
+		if match(&s.verdicts[i]) {
 			list = append(list, s.verdicts[i])
 		}
 	}
@@ -253,10 +253,10 @@ func (s *settlement) choose(which func(*Verdict) bool) []Verdict {
 }
 
 // groupByAddressee returns the matching verdicts, grouped by the address that receives their DSN.
-func (s *settlement) addressed(kind dsn.Kind, which func(*Verdict) bool) [][]Verdict {
+func (s *settlement) groupByAddressee(kind dsn.Kind, match func(*Verdict) bool) [][]Verdict {
 	var lists [][]Verdict
 	index := map[mail.Address]int{}
-	for _, v := range s.choose(which) {
+	for _, v := range s.filterVerdicts(match) {
 		to := s.addressee(kind, v.Recipient)
 		i, ok := index[to]
 		if !ok {
@@ -270,11 +270,13 @@ func (s *settlement) addressed(kind dsn.Kind, which func(*Verdict) bool) [][]Ver
 }
 
 // groupMatching returns the matching verdicts, with identical ones grouped.
-func (s *settlement) alike(which func(*Verdict) bool) []alike { return collect(s.choose(which)) }
+func (s *settlement) groupMatching(match func(*Verdict) bool) []verdictGroup {
+	return groupVerdicts(s.filterVerdicts(match))
+}
 
 // groupVerdicts groups verdicts that differ only in their recipient.
-func collect(verdicts []Verdict) []alike {
-	var groups []alike
+func groupVerdicts(verdicts []Verdict) []verdictGroup {
+	var groups []verdictGroup
 	index := map[Verdict]int{}
 	for _, v := range verdicts {
 		n := v.Recipient
@@ -283,7 +285,7 @@ func collect(verdicts []Verdict) []alike {
 		if !ok {
 			k = len(groups)
 			index[v] = k
-			groups = append(groups, alike{Verdict: v})
+			groups = append(groups, verdictGroup{Verdict: v})
 		}
 		groups[k].recipients = append(groups[k].recipients, n)
 	}
@@ -291,7 +293,7 @@ func collect(verdicts []Verdict) []alike {
 }
 
 // statuses returns the DSN status of each recipient in g.
-func (s *settlement) statuses(g alike) []dsn.Status {
+func (s *settlement) statuses(g verdictGroup) []dsn.Status {
 	list := make([]dsn.Status, len(g.recipients))
 	for i, n := range g.recipients {
 		v := g.Verdict
@@ -321,9 +323,9 @@ func (s *settlement) addressee(kind dsn.Kind, n uint32) mail.Address {
 
 // buildDSN builds the DSN for recipients that share an addressee, or returns nil if none is due. If the
 // message cannot be read, its content is omitted.
-func (s *settlement) report(kind dsn.Kind, list []dsn.Status) (*event.Accepted, error) {
+func (s *settlement) buildDSN(kind dsn.Kind, list []dsn.Status) (*event.Accepted, error) {
 	n := uint32(list[0].N)
-	to, m := s.addressee(kind, n), s.a.reported(n)
+	to, m := s.addressee(kind, n), s.a.messageForDSN(n)
 	content := &lazyContent{open: s.a.Content}
 	report, err := s.DSN.Build(kind, to, m, list, content)
 	content.close()
@@ -334,7 +336,7 @@ func (s *settlement) report(kind dsn.Kind, list []dsn.Status) (*event.Accepted, 
 }
 
 // messageForDSN returns the message with the envelope that applies to DSNs about recipient n.
-func (a *Attempt) reported(n uint32) *state.Message {
+func (a *Attempt) messageForDSN(n uint32) *state.Message {
 	e := a.envelope(a.handlingOf(n))
 	if e == &a.Message.Accepted.Envelope {
 		return a.Message
@@ -356,6 +358,6 @@ func (r Rules) Expand(a *Attempt, n uint32, facts expand.Facts, now time.Time) (
 	}
 	s := settlement{Rules: r, a: a, now: now}
 	var err error
-	all[len(all)-1].Report, err = s.report(dsn.Success, []dsn.Status{{N: int(n), Action: dsn.Action(facts.Report)}})
+	all[len(all)-1].Report, err = s.buildDSN(dsn.Success, []dsn.Status{{N: int(n), Action: dsn.Action(facts.Report)}})
 	return all, err
 }

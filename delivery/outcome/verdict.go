@@ -106,62 +106,62 @@ func judgeOne(res *transport.Result, i, taken int, err error, cause Cause) Verdi
 	ours := errors.As(err, &e) && e.Ours
 	rcpt, final := res.Rcpts[i], res.FinalOf(i)
 	switch {
-	case refuses(res.Mail):
-		return refused(res.Mail, event.ErrorSender)
-	case refuses(rcpt) && wantsFewer(rcpt) && taken > 0 && res.Worked():
+	case isRejection(res.Mail):
+		return rejectionVerdict(res.Mail, event.ErrorSender)
+	case isRejection(rcpt) && wantsFewerRecipients(rcpt) && taken > 0 && res.Worked():
 		// The server accepted the message for others but wants fewer recipients per transaction (RFC 5321,
 		// section 4.5.3.1.10). Retry the rest immediately.
 		return Verdict{What: Returned, Reply: rcpt}
-	case refuses(rcpt):
-		return refused(rcpt, event.ErrorRecipient)
+	case isRejection(rcpt):
+		return rejectionVerdict(rcpt, event.ErrorRecipient)
 	case final.Positive():
 		return Verdict{What: Delivered, Reply: final}
 	case final.Code != 0 && res.Finals != nil:
-		return refusedLate(final)
+		return lmtpRejectionVerdict(final)
 	case final.Code != 0:
-		return refused(final, event.ErrorContent)
+		return rejectionVerdict(final, event.ErrorContent)
 	case res.Dot:
 		return Verdict{What: Doubted, Kind: cause.Kind, Reply: cause.Reply}
 	case ours:
 		return Verdict{What: Returned, Kind: cause.Kind, Reply: cause.Reply}
-	case refuses(res.Data):
-		return refused(res.Data, event.ErrorContent)
+	case isRejection(res.Data):
+		return rejectionVerdict(res.Data, event.ErrorContent)
 	case err != nil:
 		return Verdict{What: Deferred, Kind: cause.Kind, Reply: cause.Reply}
 	}
-	return refused(rcpt, event.ErrorRecipient)
+	return rejectionVerdict(rcpt, event.ErrorRecipient)
 }
 
 // isRejection reports whether r is a negative reply to a command. 421 does not count: it concerns the session
 // (RFC 5321, section 3.8) and is accompanied by an error.
-func refuses(r mail.Reply) bool {
+func isRejection(r mail.Reply) bool {
 	return r.Code != 0 && r.Code != 421 && r.Code != 354 && !r.Positive()
 }
 
 // isTooManyCode reports whether a reply to RCPT is 452, or a 552 that must be treated as 452 (RFC 5321,
 // section 4.5.3.1.10).
-func tooMany(r mail.Reply) bool {
+func isTooManyCode(r mail.Reply) bool {
 	return r.Code == 452 || r.Code == 552 && (r.Enhanced == "" || r.Enhanced == "5.5.3")
 }
 
 // mailboxFullPattern matches the lowercase text of replies about a full mailbox.
-var full = regexp.MustCompile(`full|quota|space|storage|mailbox`)
+var mailboxFullPattern = regexp.MustCompile(`full|quota|space|storage|mailbox`)
 
 // wantsFewerRecipients reports whether a reply to RCPT means "too many recipients": a temporary failure with
 // enhanced code X.5.3 (RFC 3463, section 3.6), or a 452 without an enhanced code whose text does not suggest a
 // full mailbox.
-func wantsFewer(r mail.Reply) bool {
+func wantsFewerRecipients(r mail.Reply) bool {
 	if _, detail, _ := strings.Cut(r.Enhanced, "."); detail != "" {
-		return detail == "5.3" && (r.Code/100 == 4 || tooMany(r))
+		return detail == "5.3" && (r.Code/100 == 4 || isTooManyCode(r))
 	}
-	return tooMany(r) && !full.MatchString(strings.ToLower(r.Text))
+	return isTooManyCode(r) && !mailboxFullPattern.MatchString(strings.ToLower(r.Text))
 }
 
 // rejectionVerdict returns the verdict for a negative reply: Failed for 5xx, except a 552 that means too many
 // recipients, and otherwise Deferred.
-func refused(r mail.Reply, kind event.ErrorKind) Verdict {
+func rejectionVerdict(r mail.Reply, kind event.ErrorKind) Verdict {
 	v := Verdict{What: Deferred, Kind: kind, Reply: r}
-	if r.Permanent() && !(kind == event.ErrorRecipient && tooMany(r)) {
+	if r.Permanent() && !(kind == event.ErrorRecipient && isTooManyCode(r)) {
 		v.What = Failed
 	}
 	return v
@@ -169,7 +169,7 @@ func refused(r mail.Reply, kind event.ErrorKind) Verdict {
 
 // lmtpRejectionVerdict returns the verdict for a per-recipient rejection after the content (RFC 2033, section
 // 4.2), such as a full mailbox. It is treated like a reply to RCPT, except that 552 is always permanent.
-func refusedLate(r mail.Reply) Verdict {
+func lmtpRejectionVerdict(r mail.Reply) Verdict {
 	v := Verdict{What: Deferred, Kind: event.ErrorRecipient, Reply: r}
 	if r.Permanent() {
 		v.What = Failed

@@ -32,46 +32,46 @@ type draft struct {
 }
 
 // countingReader counts the bytes read through it.
-type counter struct {
+type countingReader struct {
 	io.Reader
 	n int64
 }
 
 // Read implements io.Reader.
-func (c *counter) Read(p []byte) (int, error) {
+func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	c.n += int64(n)
 	return n, err
 }
 
 // loadHeader reads and parses the header on its first call, and returns the same error on later calls.
-func (d *draft) load() error {
+func (d *draft) loadHeader() error {
 	if d.source != nil {
 		return d.err
 	}
-	count := &counter{Reader: d.Content}
+	count := &countingReader{Reader: d.Content}
 	d.source = bufio.NewReader(count)
 	d.header, d.err = header.Read(d.source, maxHeader)
 	d.skip = count.n - int64(d.source.Buffered())
 	if errors.Is(d.err, header.ErrTooLong) {
-		d.err = tooLong(d.err)
+		d.err = headerTooLong(d.err)
 	}
 	return d.err
 }
 
 // rewriteHeader rewrites the addresses in the header, and records the applied rules in the trace span. A rule
 // that fails defers the message.
-func (d *draft) rewrite(ctx context.Context, rules rewrite.Rules) error {
+func (d *draft) rewriteHeader(ctx context.Context, rules rewrite.Rules) error {
 	if !rules.In(rewrite.Headers) {
 		return nil
 	}
-	if err := d.load(); err != nil {
+	if err := d.loadHeader(); err != nil {
 		return err
 	}
 	d.arrived = d.header
 	changed, names, err := rules.Header(d.Facts, d.header, d.UTF8)
 	if err != nil {
-		return unusable(err)
+		return configRefusal(err)
 	}
 	d.header, d.changed = changed, len(names) > 0
 	if d.changed {
@@ -82,14 +82,14 @@ func (d *draft) rewrite(ctx context.Context, rules rewrite.Rules) error {
 
 // rewriteSender returns the envelope sender after the rewrite rules of the letter's transport. The global
 // rules were already applied at acceptance.
-func (r *Rules) sender(l *Letter) (mail.Address, error) {
+func (r *Rules) rewriteSender(l *Letter) (mail.Address, error) {
 	rules := r.Rewrites.Leaving(l.Transport, false)
 	if !rules.In(rewrite.EnvelopeFrom) {
 		return l.From, nil
 	}
 	steps, err := rules.Rewrite(l.Facts, l.From, rewrite.EnvelopeFrom, l.UTF8)
 	if err != nil {
-		return l.From, unusable(err)
+		return l.From, configRefusal(err)
 	}
 	if len(steps) == 0 {
 		return l.From, nil
@@ -101,7 +101,7 @@ func (r *Rules) sender(l *Letter) (mail.Address, error) {
 func (d *draft) facts() *policy.Facts {
 	f := *d.Facts
 	f.Author = func() mail.Address {
-		if d.load() != nil {
+		if d.loadHeader() != nil {
 			return mail.Address{}
 		}
 		return author(d.header)
@@ -124,7 +124,7 @@ func author(h header.Header) mail.Address {
 
 // editHeader removes the fields in d.Remove and appends those in d.Add, as Exim does. An added value cannot
 // terminate a field or the header early.
-func (d *draft) edit() {
+func (d *draft) editHeader() {
 	kept, removed := make(header.Header, 0, len(d.header)+len(d.Add)), header.Select(d.Remove)
 	for _, f := range d.header {
 		if !removed(f) {

@@ -24,19 +24,19 @@ func (l *Letter) Fit(sevenBit bool, how egress.Convert) error {
 	case err != nil:
 		return err
 	case long && how.LongLines == egress.LinesRefuse && survey.LongLines:
-		return unsendable("5.6.0", fmt.Sprintf("the message has lines longer than %d bytes", convert.MaxLine))
+		return permanentRefusal("5.6.0", fmt.Sprintf("the message has lines longer than %d bytes", convert.MaxLine))
 	case eight && how.EightBit == egress.EightBitRefuse && survey.EightBit:
-		return unsendable("5.6.3", "the message has 8-bit content, which the server does not accept")
+		return permanentRefusal("5.6.3", "the message has 8-bit content, which the server does not accept")
 	}
 	plan, err := survey.Plan(convert.Want{SevenBit: eight, Header: eight && !l.UTF8, Lines: how.LongLines == egress.LinesRepair})
 	if err != nil {
-		return unfit(how, err)
+		return conversionFailure(how, err)
 	}
 	if plan != nil {
 		if l.stored == nil {
 			l.stored = l.Open
 		}
-		l.Content, l.Open, l.Size = plan.Reader(l.Content), reopen(plan, l.Open), plan.Size()
+		l.Content, l.Open, l.Size = plan.Reader(l.Content), convertedOpener(plan, l.Open), plan.Size()
 	}
 	return nil
 }
@@ -53,20 +53,20 @@ func (l *Letter) survey() (*convert.Survey, error) {
 
 // conversionFailure handles a message that cannot be converted (RFC 6152, section 3). It returns nil under
 // EightBitTry, which sends it unchanged, and otherwise a permanent Refusal.
-func unfit(how egress.Convert, err error) error {
+func conversionFailure(how egress.Convert, err error) error {
 	if how.EightBit == egress.EightBitTry {
 		return nil
 	}
-	return unsendable("5.6.3", "the message cannot be converted to a format that the server accepts: "+err.Error())
+	return permanentRefusal("5.6.3", "the message cannot be converted to a format that the server accepts: "+err.Error())
 }
 
 // permanentRefusal returns a Refusal with reply code 554.
-func unsendable(enhanced, text string) error {
+func permanentRefusal(enhanced, text string) error {
 	return &Refusal{Reply: mail.Reply{Code: 554, Enhanced: enhanced, Text: text}, Err: errors.New(text)}
 }
 
 // convertedOpener wraps open so that it returns the content converted by plan.
-func reopen(plan *convert.Plan, open func() (io.ReadCloser, error)) func() (io.ReadCloser, error) {
+func convertedOpener(plan *convert.Plan, open func() (io.ReadCloser, error)) func() (io.ReadCloser, error) {
 	return func() (io.ReadCloser, error) {
 		content, err := open()
 		if err != nil {

@@ -97,7 +97,7 @@ func (r *Refusal) Unwrap() error { return r.Err }
 
 // configRefusal wraps an error in the configuration or in a file that it names. The message is deferred until
 // that is fixed.
-func unusable(err error) error {
+func configRefusal(err error) error {
 	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "temporary failure preparing the message for delivery"}, err}
 }
 
@@ -105,7 +105,7 @@ func unusable(err error) error {
 const maxHeader = 1 << 20
 
 // headerTooLong returns the permanent Refusal for a header larger than maxHeader.
-func tooLong(err error) error {
+func headerTooLong(err error) error {
 	return &Refusal{mail.Reply{Code: 554, Enhanced: "5.6.0", Text: "the message header is too long to sign or modify"}, err}
 }
 
@@ -116,7 +116,7 @@ func (r *Rules) Prepare(ctx context.Context, l Letter) (Form, error) {
 	if err != nil {
 		return Form{}, err
 	}
-	f, err := r.content(ctx, l)
+	f, err := r.prepareContent(ctx, l)
 	f.From = from
 	return f, err
 }
@@ -129,7 +129,7 @@ func (r *Rules) returnPath(l *Letter) (mail.Address, error) {
 	if r == nil {
 		return l.From, nil
 	}
-	sender, err := r.sender(l)
+	sender, err := r.rewriteSender(l)
 	if err != nil || r.Returns == nil || l.Delivers {
 		return sender, err
 	}
@@ -137,37 +137,37 @@ func (r *Rules) returnPath(l *Letter) (mail.Address, error) {
 	facts.Sender = sender
 	from, err := r.Returns.Out(&facts, l.ID, l.Forwarded, l.Now)
 	if err != nil {
-		return from, unusable(err)
+		return from, configRefusal(err)
 	}
 	return from, nil
 }
 
 // prepareContent rewrites, edits, signs and seals the content of l.
-func (r *Rules) content(ctx context.Context, l Letter) (Form, error) {
+func (r *Rules) prepareContent(ctx context.Context, l Letter) (Form, error) {
 	d := draft{Letter: l}
-	var list []chosen
+	var list []plannedSignature
 	var last *seal
 	if r != nil {
 		var err error
-		if err = d.rewrite(ctx, r.Rewrites.Leaving(l.Transport, true)); err != nil {
+		if err = d.rewriteHeader(ctx, r.Rewrites.Leaving(l.Transport, true)); err != nil {
 			return Form{}, err
 		}
-		if list, err = r.signing(&d); err != nil {
+		if list, err = r.selectSignatures(&d); err != nil {
 			return Form{}, err
 		}
-		if last, err = r.sealing(&d); err != nil {
+		if last, err = r.selectSeal(&d); err != nil {
 			return Form{}, err
 		}
 	}
 	edited := len(l.Add)+len(l.Remove) > 0
 	if !edited && len(list) == 0 && last == nil && d.source == nil {
-		return plain(l), nil
+		return unmodifiedForm(l), nil
 	}
-	if err := d.load(); err != nil {
+	if err := d.loadHeader(); err != nil {
 		return Form{}, err
 	}
 	if edited {
-		d.edit()
+		d.editHeader()
 	}
 	if d.header.Get("From") == "" {
 		list = nil // From was removed, so the message cannot be signed
@@ -200,7 +200,7 @@ func (r *Rules) content(ctx context.Context, l Letter) (Form, error) {
 }
 
 // unmodifiedForm returns the content of l unchanged, preceded by l.Top.
-func plain(l Letter) Form {
+func unmodifiedForm(l Letter) Form {
 	f := Form{Content: l.Content, Size: l.Size + int64(len(l.Top)), open: l.Open}
 	if l.Top != "" {
 		f.head = []byte(l.Top)

@@ -24,7 +24,7 @@ type Sealer struct {
 
 // seal is an ARC seal to be added, with the chain that the message arrived with.
 type seal struct {
-	chosen
+	plannedSignature
 	*Sealer
 	chain arc.Chain
 	// arrived is the header before our changes, which earlier seals cover.
@@ -35,18 +35,18 @@ type seal struct {
 
 // selectSeal returns the seal of the first matching Sealer. It returns nil if none matches or the chain cannot
 // be extended.
-func (r *Rules) sealing(d *draft) (*seal, error) {
+func (r *Rules) selectSeal(d *draft) (*seal, error) {
 	for i := range r.Seal {
 		s := &r.Seal[i]
-		c, ok, err := s.choose(d)
+		c, ok, err := s.planSignature(d)
 		if err != nil {
 			return nil, fmt.Errorf("arc: %w", err)
 		}
 		if !ok {
 			continue
 		}
-		made := &seal{chosen: c, Sealer: s, arrived: d.header}
-		if err := made.arrive(d); err != nil {
+		made := &seal{plannedSignature: c, Sealer: s, arrived: d.header}
+		if err := made.readArrivedChain(d); err != nil {
 			return nil, err
 		}
 		if !made.chain.Sealable() {
@@ -60,7 +60,7 @@ func (r *Rules) sealing(d *draft) (*seal, error) {
 // readArrivedChain reads the ARC chain that the message arrived with. If the message was edited or converted,
 // it rereads the stored original: a seal attests to the chain's validity on arrival (RFC 8617, section 5.1),
 // before our changes.
-func (s *seal) arrive(d *draft) error {
+func (s *seal) readArrivedChain(d *draft) error {
 	if d.stored == nil {
 		if d.arrived != nil {
 			s.arrived = d.arrived
@@ -74,7 +74,7 @@ func (s *seal) arrive(d *draft) error {
 	}
 	defer func() { _ = content.Close() }()
 	stored := draft{Letter: Letter{Content: content}}
-	if err := stored.load(); err != nil {
+	if err := stored.loadHeader(); err != nil {
 		return err
 	}
 	s.arrived, s.chain = stored.header, arc.Read(stored.header)
@@ -91,7 +91,7 @@ func (s *seal) arrive(d *draft) error {
 }
 
 // bodyForms returns the canonicalizations in which the seal needs the hash of the outgoing body.
-func (s *seal) forms() []canon.Form {
+func (s *seal) bodyForms() []canon.Form {
 	forms := []canon.Form{s.Signature.Canon.Body}
 	if form, ok := s.chain.Body(); ok && s.body == nil {
 		forms = append(forms, form)
@@ -101,7 +101,7 @@ func (s *seal) forms() []canon.Form {
 
 // buildSet verifies the existing chain and returns the new ARC set for header h. sums holds the hashes of the
 // outgoing body.
-func (s *seal) fields(ctx context.Context, h header.Header, sums map[canon.Form][]byte, d *draft) (header.Header, error) {
+func (s *seal) buildSet(ctx context.Context, h header.Header, sums map[canon.Form][]byte, d *draft) (header.Header, error) {
 	body := s.body
 	if form, ok := s.chain.Body(); ok && body == nil {
 		body = sums[form]
@@ -120,7 +120,7 @@ func (s *seal) fields(ctx context.Context, h header.Header, sums map[canon.Form]
 	case errors.Is(err, dkim.ErrNoAuthor): // From was removed
 		return nil, nil
 	case err != nil:
-		return nil, unusable(fmt.Errorf("arc %s: %w", s.chosen.name, err))
+		return nil, configRefusal(fmt.Errorf("arc %s: %w", s.plannedSignature.name, err))
 	}
 	d.broken = why
 	return set, nil

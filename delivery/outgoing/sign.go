@@ -44,16 +44,16 @@ type Signer struct {
 }
 
 // plannedSignature is a Signer evaluated for one message.
-type chosen struct {
+type plannedSignature struct {
 	dkim.Signature
 	name string
 }
 
 // selectSignatures returns the DKIM signatures to add to d.
-func (r *Rules) signing(d *draft) ([]chosen, error) {
-	var list []chosen
+func (r *Rules) selectSignatures(d *draft) ([]plannedSignature, error) {
+	var list []plannedSignature
 	for i := range r.Sign {
-		c, ok, err := r.Sign[i].choose(d)
+		c, ok, err := r.Sign[i].planSignature(d)
 		if err != nil {
 			return nil, fmt.Errorf("dkim: %w", err)
 		}
@@ -65,29 +65,29 @@ func (r *Rules) signing(d *draft) ([]chosen, error) {
 }
 
 // planSignature returns the signature for d, or false if the signer does not apply.
-func (s *Signer) choose(d *draft) (chosen, bool, error) {
+func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
 	facts := d.facts()
-	var c chosen
+	var c plannedSignature
 	holds, err := s.If.Eval(facts)
-	if err == nil && holds && d.load() == nil {
+	if err == nil && holds && d.loadHeader() == nil {
 		if d.header.Get("From") == "" {
 			return c, false, nil // From is required for signing (RFC 6376, section 5.4)
 		}
-		c, holds, err = s.choice(facts)
+		c, holds, err = s.evaluate(facts)
 	}
 	if d.err != nil { // the header could not be read
 		return c, false, d.err
 	}
 	if err != nil {
-		return c, false, unusable(fmt.Errorf("%s: %w", s.Name, err))
+		return c, false, configRefusal(fmt.Errorf("%s: %w", s.Name, err))
 	}
 	return c, holds, nil
 }
 
 // evaluate evaluates the signer's expressions and loads its key. It returns false if an optional key is
 // missing or the domain is empty.
-func (s *Signer) choice(f *policy.Facts) (chosen, bool, error) {
-	c := chosen{name: s.Name, Signature: dkim.Signature{Canon: s.Canon, Sign: s.Sign, Oversign: s.Oversign, Expire: s.Expire}}
+func (s *Signer) evaluate(f *policy.Facts) (plannedSignature, bool, error) {
+	c := plannedSignature{name: s.Name, Signature: dkim.Signature{Canon: s.Canon, Sign: s.Sign, Oversign: s.Oversign, Expire: s.Expire}}
 	path, err := s.Key.Marked(f)
 	if err == nil {
 		path, err = policy.Path(path)
@@ -141,19 +141,19 @@ func (s *Signer) ReadKey(path string) (*dkim.Key, error) {
 }
 
 // maxBufferedBody is the size of the largest body that is kept in memory between hashing and sending.
-const held = 64 << 10
+const maxBufferedBody = 64 << 10
 
 // sign returns the ARC set and DKIM signatures to prepend to the header. It reads the body once, and buffers
 // it in f if it is small.
-func (d *draft) sign(ctx context.Context, list []chosen, s *seal, f *Form) (header.Header, error) {
+func (d *draft) sign(ctx context.Context, list []plannedSignature, s *seal, f *Form) (header.Header, error) {
 	var forms []canon.Form
 	for i := range list {
 		forms = append(forms, list[i].Canon.Body)
 	}
 	if s != nil {
-		forms = append(forms, s.forms()...)
+		forms = append(forms, s.bodyForms()...)
 	}
-	sums, err := d.hash(forms, f)
+	sums, err := d.hashBody(forms, f)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +161,7 @@ func (d *draft) sign(ctx context.Context, list []chosen, s *seal, f *Form) (head
 	for i := range list {
 		field, err := list[i].Field(d.header, sums[list[i].Canon.Body], d.Now)
 		if err != nil {
-			return nil, unusable(fmt.Errorf("dkim %s: %w", list[i].name, err))
+			return nil, configRefusal(fmt.Errorf("dkim %s: %w", list[i].name, err))
 		}
 		fields = append(fields, field)
 	}
@@ -169,12 +169,12 @@ func (d *draft) sign(ctx context.Context, list []chosen, s *seal, f *Form) (head
 		return fields, nil
 	}
 	// The seal also covers the DKIM signatures (RFC 8617, section 4.1.2).
-	set, err := s.fields(ctx, append(fields[:len(fields):len(fields)], d.header...), sums, d)
+	set, err := s.buildSet(ctx, append(fields[:len(fields):len(fields)], d.header...), sums, d)
 	return append(set, fields...), err
 }
 
 // hashBody reads the body once and returns its hash in each canonicalization. It buffers a small body in f.
-func (d *draft) hash(forms []canon.Form, f *Form) (map[canon.Form][]byte, error) {
+func (d *draft) hashBody(forms []canon.Form, f *Form) (map[canon.Form][]byte, error) {
 	bodies := map[canon.Form]*canon.Body{}
 	var writers []io.Writer
 	for _, form := range forms {
@@ -183,7 +183,7 @@ func (d *draft) hash(forms []canon.Form, f *Form) (map[canon.Form][]byte, error)
 			writers = append(writers, bodies[form])
 		}
 	}
-	if f.whole = d.Size-d.skip <= held; f.whole {
+	if f.whole = d.Size-d.skip <= maxBufferedBody; f.whole {
 		kept := bytes.NewBuffer(make([]byte, 0, max(0, d.Size-d.skip)+bytes.MinRead))
 		writers = append(writers, kept)
 		defer func() { f.body = kept.Bytes() }()

@@ -27,7 +27,7 @@ func Request(m *state.Message, n uint32, fields func() (map[string]string, error
 
 // Facts returns the policy variables for recipient n of m.
 func Facts(m *state.Message, n uint32) *policy.Facts {
-	a, said := &m.Accepted, m.Handling(n)
+	a, handling := &m.Accepted, m.Handling(n)
 	ip, err := netip.ParseAddr(a.Client.IP)
 	if err != nil {
 		ip = netip.Addr{} // locally generated DSNs have no client
@@ -41,10 +41,10 @@ func Facts(m *state.Message, n uint32) *policy.Facts {
 		Listener:   a.Client.Listener,
 		Sender:     a.Envelope.From,
 		Rcpt:       m.Recipients[n].Address,
-		Data:       said.Data,
+		Data:       handling.Data,
 		Size:       a.Size,
 		Recipients: len(a.Envelope.Recipients),
 		Report:     a.Cause != "",
-		Fields:     policy.Fields{Vars: said.Vars},
+		Fields:     policy.Fields{Vars: handling.Vars},
 	}
 }

@@ -18,16 +18,16 @@ type Pattern struct {
 	kinds []event.ErrorKind
 	// digits is the reply code to match, with x for any digit, or "" for any code.
 	digits string
-	way    way
+	lookup hostLookup
 	// unread is the minimum time since the mailbox was read, for quota_<time>.
 	unread time.Duration
 }
 
 // hostLookup restricts a pattern by how the host was found.
-type way uint8
+type hostLookup uint8
 
 const (
-	anyWay way = iota
+	anyLookup hostLookup = iota
 	byAddress
 	byMX
 )
@@ -41,7 +41,7 @@ func (p Pattern) String() string {
 }
 
 // kindsByName maps error names, Exim's and ours, to the kinds that they match.
-var named = map[string][]event.ErrorKind{
+var kindsByName = map[string][]event.ErrorKind{
 	"auth_failed":     {event.ErrorAuth},
 	"lost_connection": {event.ErrorLost},
 	"refused":         {event.ErrorRefused},
@@ -66,8 +66,8 @@ var commands = map[string]event.ErrorKind{
 }
 
 var (
-	replied = regexp.MustCompile(`^(mail|rcpt|data)_(4[0-9x][0-9x])$`)
-	found   = regexp.MustCompile(`^(refused|timeout_connect|timeout)_(A|MX)$`)
+	replyCodeName  = regexp.MustCompile(`^(mail|rcpt|data)_(4[0-9x][0-9x])$`)
+	hostLookupName = regexp.MustCompile(`^(refused|timeout_connect|timeout)_(A|MX)$`)
 )
 
 // ParsePattern parses the name of an error in a retry rule.
@@ -75,16 +75,16 @@ func ParsePattern(s string) (Pattern, error) {
 	if s == "*" {
 		return Pattern{}, nil
 	}
-	if kinds, ok := named[s]; ok {
+	if kinds, ok := kindsByName[s]; ok {
 		return Pattern{name: s, kinds: kinds}, nil
 	}
-	if m := replied.FindStringSubmatch(s); m != nil {
+	if m := replyCodeName.FindStringSubmatch(s); m != nil {
 		return Pattern{name: s, kinds: []event.ErrorKind{commands[m[1]]}, digits: m[2]}, nil
 	}
-	if m := found.FindStringSubmatch(s); m != nil {
-		p := Pattern{name: s, kinds: named[m[1]], way: byAddress}
+	if m := hostLookupName.FindStringSubmatch(s); m != nil {
+		p := Pattern{name: s, kinds: kindsByName[m[1]], lookup: byAddress}
 		if m[2] == "MX" {
-			p.way = byMX
+			p.lookup = byMX
 		}
 		return p, nil
 	}
@@ -105,7 +105,7 @@ func ParsePattern(s string) (Pattern, error) {
 
 // PatternNames returns the valid error names, sorted.
 func PatternNames() []string {
-	names := append(slices.Collect(maps.Keys(named)), "mail_4xx", "rcpt_4xx", "data_4xx", "lookup", "quota", "quota_<time>",
+	names := append(slices.Collect(maps.Keys(kindsByName)), "mail_4xx", "rcpt_4xx", "data_4xx", "lookup", "quota", "quota_<time>",
 		"refused_A", "refused_MX", "timeout_A", "timeout_MX", "timeout_connect_A", "timeout_connect_MX", "*")
 	slices.Sort(names)
 	return names
@@ -121,16 +121,16 @@ func (p Pattern) matches(e *Error) bool {
 		// A DNS failure has the code 4.4.3 (RFC 3463, section 3.5).
 		return e.Kind == event.ErrorRouting && e.Reply.Enhanced == "4.4.3"
 	case p.kinds[0] == event.ErrorQuota:
-		return e.full() && e.Unread >= p.unread
+		return e.isMailboxFull() && e.Unread >= p.unread
 	case !slices.Contains(p.kinds, e.Kind):
 		return false
 	}
-	return (p.way == anyWay || e.MX == (p.way == byMX)) && (p.digits == "" || sameDigits(p.digits, e.code()))
+	return (p.lookup == anyLookup || e.MX == (p.lookup == byMX)) && (p.digits == "" || codeMatches(p.digits, e.code()))
 }
 
 // isMailboxFull reports whether e is a local quota error or has the enhanced code X.2.2 (RFC 3463, section
 // 3.3).
-func (e *Error) full() bool {
+func (e *Error) isMailboxFull() bool {
 	_, detail, _ := strings.Cut(e.Reply.Enhanced, ".")
 	return e.Kind == event.ErrorQuota || detail == "2.2"
 }
@@ -146,7 +146,7 @@ func (e *Error) code() string {
 }
 
 // codeMatches reports whether a reply code matches pattern, in which x stands for any digit.
-func sameDigits(pattern, code string) bool {
+func codeMatches(pattern, code string) bool {
 	for i := range pattern {
 		if pattern[i] != 'x' && pattern[i] != code[i] {
 			return false
@@ -165,7 +165,7 @@ func Example(name string) (e Error, ok bool) {
 	if len(p.kinds) > 0 {
 		e.Kind = p.kinds[0]
 	}
-	e.MX, e.Unread = p.way == byMX, p.unread
+	e.MX, e.Unread = p.lookup == byMX, p.unread
 	if p.name == "lookup" {
 		e.Reply.Enhanced = "4.4.3"
 	}

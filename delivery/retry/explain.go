@@ -36,7 +36,7 @@ func (r *Rules) Explain(e Error) (all []Said) {
 // match checks the rule's error patterns and condition against e.
 func (rule *Rule) match(e *Error) Said {
 	if len(rule.Errors) > 0 && !slices.ContainsFunc(rule.Errors, func(p Pattern) bool { return p.matches(e) }) {
-		return Said{rule.Name, Passes, rule.otherErrors()}
+		return Said{rule.Name, Passes, rule.errorMismatchReason()}
 	}
 	holds, err := rule.If.Eval(&policy.Facts{Sender: e.Sender, Rcpt: e.Recipient})
 	switch {
@@ -49,7 +49,7 @@ func (rule *Rule) match(e *Error) Said {
 }
 
 // errorMismatchReason returns an explanation that lists the errors the rule applies to.
-func (rule *Rule) otherErrors() string {
+func (rule *Rule) errorMismatchReason() string {
 	var names []string
 	for _, p := range rule.Errors {
 		names = append(names, p.name)

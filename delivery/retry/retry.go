@@ -49,7 +49,7 @@ type Rules struct {
 }
 
 // defaultSteps is the schedule if no rule matches.
-var ordinary = []Step{
+var defaultSteps = []Step{
 	{'F', 2 * time.Hour, 15 * time.Minute, 1},
 	{'G', 16 * time.Hour, time.Hour, 1.5},
 	{'F', 4 * day, 6 * time.Hour, 1},
@@ -73,7 +73,7 @@ func New(rules []Rule, o Options) (*Rules, error) {
 		}
 		var cutoff time.Duration
 		for _, step := range rule.Steps {
-			if err := step.check(); err != nil {
+			if err := step.validate(); err != nil {
 				faults = append(faults, fmt.Errorf("retry rule %s: %w", rule.Name, err))
 			}
 			if step.Cutoff <= cutoff {
@@ -131,7 +131,7 @@ type Plan struct {
 // The steps count from e.Since. A recipient whose own failures have lasted beyond the last cutoff expires too;
 // otherwise it would be retried forever at a host that works for others.
 func (r *Rules) Plan(e Error) Plan {
-	rule := r.rule(&e)
+	rule := r.findRule(&e)
 	p := Plan{Rule: rule.Name, Steps: rule.Steps, Warnings: rule.Warnings}
 	since, own := orNow(e.Since, e.Now), orNow(e.FirstFailed, e.Now)
 	p.Until = since
@@ -158,7 +158,7 @@ func (r *Rules) Plan(e Error) Plan {
 // Probe returns the next time to try a host or address that has been failing past the last cutoff: one
 // interval of the last step from now.
 func (r *Rules) Probe(e Error) time.Time {
-	steps := r.rule(&e).Steps
+	steps := r.findRule(&e).Steps
 	if len(steps) == 0 {
 		return e.Now
 	}
@@ -177,16 +177,16 @@ func (r *Rules) interval(s Step, since time.Duration) time.Duration {
 }
 
 // findRule returns the first rule that matches e, or the default schedule.
-func (r *Rules) rule(e *Error) *Rule {
+func (r *Rules) findRule(e *Error) *Rule {
 	for i := range r.rules {
 		switch r.rules[i].match(e).Verdict {
 		case Fits:
 			return &r.rules[i]
 		case Broken:
-			return &Rule{Steps: ordinary}
+			return &Rule{Steps: defaultSteps}
 		}
 	}
-	return &Rule{Steps: ordinary}
+	return &Rule{Steps: defaultSteps}
 }
 
 // orNow returns t, or now if t is zero.

@@ -44,7 +44,7 @@ func ParseStep(s string) (Step, error) {
 			return Step{}, fmt.Errorf("retry step %q: factor: expected a number, such as 1.5", s)
 		}
 	}
-	if err := step.check(); err != nil {
+	if err := step.validate(); err != nil {
 		return Step{}, fmt.Errorf("retry step %q: %w", s, err)
 	}
 	return step, nil
@@ -53,7 +53,7 @@ func ParseStep(s string) (Step, error) {
 var example = map[string]string{"F": "F 2h 15m", "G": "G 16h 1h 1.5", "H": "H 16h 1h 1.5"}
 
 // validate checks that the step's type, interval, cutoff and factor are in range.
-func (s Step) check() error {
+func (s Step) validate() error {
 	switch {
 	case s.Letter != 'F' && s.Letter != 'G' && s.Letter != 'H':
 		return fmt.Errorf("invalid step type %q; expected F, G or H", s.Letter)
@@ -81,17 +81,17 @@ func (s Step) interval(since time.Duration, random func(n int64) int64) time.Dur
 	if s.Letter == 'F' {
 		return s.Interval
 	}
-	planned := s.planned(since)
+	planned := s.geometricInterval(since)
 	if s.Letter == 'G' {
 		return planned
 	}
-	widest := s.capped(float64(planned) * s.Factor)
+	widest := s.clampInterval(float64(planned) * s.Factor)
 	return s.Interval + time.Duration(random(int64(widest-s.Interval)+1))
 }
 
 // geometricInterval returns the interval of a G step at the given time into the step. The interval i·fᵏ starts
 // after i·(fᵏ−1)/(f−1).
-func (s Step) planned(since time.Duration) time.Duration {
+func (s Step) geometricInterval(since time.Duration) time.Duration {
 	if s.Factor == 1 {
 		return s.Interval
 	}
@@ -99,11 +99,11 @@ func (s Step) planned(since time.Duration) time.Duration {
 	// starts.
 	x := float64(max(since, 0)+time.Second) / float64(s.Interval)
 	k := math.Floor(math.Log1p(x*(s.Factor-1)) / math.Log(s.Factor))
-	return s.capped(float64(s.Interval) * math.Pow(s.Factor, k))
+	return s.clampInterval(float64(s.Interval) * math.Pow(s.Factor, k))
 }
 
 // clampInterval limits interval to the range from s.Interval to s.Cutoff.
-func (s Step) capped(interval float64) time.Duration {
+func (s Step) clampInterval(interval float64) time.Duration {
 	return max(s.Interval, time.Duration(min(interval, float64(s.Cutoff))))
 }
 

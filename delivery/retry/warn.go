@@ -18,7 +18,7 @@ func (w Warnings) Next(accepted time.Time, sent uint32) (at time.Time, ok bool) 
 	if uint64(sent) < uint64(n) {
 		return accepted.Add(w[sent]), true
 	}
-	if n < 2 || sent >= mostWarnings {
+	if n < 2 || sent >= maxWarnings {
 		return time.Time{}, false
 	}
 	gap := w[n-1] - w[n-2]
@@ -26,7 +26,7 @@ func (w Warnings) Next(accepted time.Time, sent uint32) (at time.Time, ok bool) 
 }
 
 // maxWarnings limits the repeated delay warnings for one message.
-const mostWarnings = 100
+const maxWarnings = 100
 
 // Passed returns how many warnings are due by now. After a long outage, a single DSN covers all of them.
 func (w Warnings) Passed(accepted time.Time, now time.Time) uint32 {

@@ -19,7 +19,7 @@ const (
 	// pageRows is how many rows of the index are read at once.
 	pageRows = 500
 	// peekRows is how many rows are read at once to find the next due time.
-	fewRows = 16
+	peekRows = 16
 	// overlap is how far behind the newest row another can still appear, because concurrent log entries may be
 	// reordered.
 	overlap = 250 * time.Millisecond
@@ -100,8 +100,8 @@ type scanner struct {
 // sweep tracks the page-by-page scan of the whole index.
 type sweep struct {
 	// running is set during a sweep, and at is its position.
-	under bool
-	at    state.DueRow
+	running bool
+	at      state.DueRow
 	// next is when to read the next page or start the next sweep. answered is the number of sweep requests
 	// when the last sweep started.
 	next     time.Time
@@ -112,7 +112,7 @@ type sweep struct {
 	ended time.Time
 	cost  time.Duration
 	// recheck is when to check whether a long pause can end early.
-	look time.Time
+	recheck time.Time
 }
 
 // Run passes due messages to o.Take until ctx is canceled.
@@ -122,7 +122,7 @@ func Run(ctx context.Context, o Options) {
 		timer: time.NewTimer(time.Hour), sweep: sweep{next: o.Pace()},
 	}
 	defer s.timer.Stop()
-	told := false // whether the index has changed
+	indexChanged := false // whether the index has changed
 	for ctx.Err() == nil {
 		changed := s.Index.Changed()
 		_, asked := s.Window.Sweeps()
@@ -130,19 +130,19 @@ func Run(ctx context.Context, o Options) {
 		began := s.Pace()
 		news := s.readTail(ctx)
 		took := s.Pace().Sub(began)
-		if told && !news {
+		if indexChanged && !news {
 			s.sweepEarly()
 		}
 		if s.sweepPage(ctx) {
-			told = false
+			indexChanged = false
 			continue
 		}
-		s.listen(ctx, min(max(took*tailShare, tailLeast), tailRest), nil, nil)
-		if told = isClosed(changed); told {
+		s.waitForChange(ctx, min(max(took*tailShare, tailLeast), tailRest), nil, nil)
+		if indexChanged = isClosed(changed); indexChanged {
 			continue // look up the next due time only when idle
 		}
-		s.listen(ctx, s.untilNext(), changed, asked)
-		told = isClosed(changed)
+		s.waitForChange(ctx, s.untilNext(), changed, asked)
+		indexChanged = isClosed(changed)
 	}
 }
 
@@ -156,7 +156,7 @@ func isClosed(c <-chan struct{}) bool {
 }
 
 // waitForChange dispatches new arrivals until d has passed, either channel is closed or ctx is canceled.
-func (s *scanner) listen(ctx context.Context, d time.Duration, changed, asked <-chan struct{}) {
+func (s *scanner) waitForChange(ctx context.Context, d time.Duration, changed, asked <-chan struct{}) {
 	s.timer.Reset(d)
 	for {
 		select {
@@ -190,7 +190,7 @@ func (s *scanner) takeArrivals(ctx context.Context) {
 
 // dispatch passes a message from the index to Take, after any new arrivals. This keeps new mail from waiting
 // behind the backlog after an outage.
-func (s *scanner) take(ctx context.Context, id mail.MessageID) {
+func (s *scanner) dispatch(ctx context.Context, id mail.MessageID) {
 	select {
 	case <-s.Index.Arrived():
 		s.takeArrivals(ctx)
@@ -210,22 +210,22 @@ func (s *scanner) remember(row state.DueRow, taken time.Time) {
 func (s *scanner) untilNext() time.Duration {
 	now := s.Now()
 	wait := s.sweep.next.Sub(s.Pace())
-	if !s.sweep.under {
-		wait = min(wait, s.sweep.look.Sub(s.Pace()))
+	if !s.sweep.running {
+		wait = min(wait, s.sweep.recheck.Sub(s.Pace()))
 	}
 	// Start where the last tail read ended, since rows may have become due after it.
 	after := state.DueRow{Due: s.read.Add(time.Millisecond)}
 	for {
-		rows := s.Index.Due(after, now.Add(wait), fewRows)
+		rows := s.Index.Due(after, now.Add(wait), peekRows)
 		for _, row := range rows {
 			if _, seen := s.recent[row]; !seen || row.Due.After(now) {
 				return max(min(wait, row.Due.Sub(now)), time.Millisecond)
 			}
 		}
-		if len(rows) < fewRows {
+		if len(rows) < peekRows {
 			return max(wait, time.Millisecond)
 		}
-		after = rows[fewRows-1]
+		after = rows[peekRows-1]
 	}
 }
 
@@ -247,7 +247,7 @@ func (s *scanner) readTail(ctx context.Context) (news bool) {
 			}
 			s.remember(row, pace)
 			news = true
-			s.take(ctx, row.ID)
+			s.dispatch(ctx, row.ID)
 		}
 		if len(rows) > 0 {
 			after = rows[len(rows)-1]
@@ -272,19 +272,19 @@ func (s *scanner) readTail(ctx context.Context) (news bool) {
 func (s *scanner) sweepEarly() {
 	w := &s.sweep
 	soon := w.ended.Add(max(sweepSoon, w.cost*sweepShare))
-	if !w.under && soon.Before(w.next) {
+	if !w.running && soon.Before(w.next) {
 		w.next = soon
 	}
 }
 
 // endLongPause starts the next sweep immediately if less than a page is due. The cost of the last sweep is
 // then irrelevant, and the rows that it skipped are waiting.
-func (s *scanner) endLongRest(pace time.Time) {
+func (s *scanner) endLongPause(pace time.Time) {
 	w := &s.sweep
-	if w.under || pace.Before(w.look) || !pace.Before(w.next) {
+	if w.running || pace.Before(w.recheck) || !pace.Before(w.next) {
 		return
 	}
-	w.look = pace.Add(sweepRest)
+	w.recheck = pace.Add(sweepRest)
 	if len(s.Index.Due(state.DueRow{}, s.Now(), pageRows)) < pageRows {
 		w.next = pace
 	}
@@ -295,26 +295,26 @@ func (s *scanner) endLongRest(pace time.Time) {
 func (s *scanner) sweepPage(ctx context.Context) bool {
 	w, began := &s.sweep, s.Pace()
 	asked, _ := s.Window.Sweeps()
-	s.endLongRest(began)
+	s.endLongPause(began)
 	switch {
-	case w.under && began.Before(w.next), !w.under && began.Before(w.next) && asked == w.answered:
+	case w.running && began.Before(w.next), !w.running && began.Before(w.next) && asked == w.answered:
 		return false
-	case !w.under:
-		w.under, w.at, w.answered, w.cost = true, state.DueRow{}, asked, 0
+	case !w.running:
+		w.running, w.at, w.answered, w.cost = true, state.DueRow{}, asked, 0
 	}
 	before := s.Window.Dropped()
 	vain := before-w.dropped >= pageRows/2 && !w.ended.IsZero()
 	w.dropped = before
 	rows := s.Index.Due(w.at, s.Now(), pageRows)
 	for _, row := range rows {
-		s.take(ctx, row.ID)
+		s.dispatch(ctx, row.ID)
 	}
 	now := s.Pace()
 	took := now.Sub(began)
 	w.cost += took
 	if len(rows) < pageRows {
-		w.under, w.ended = false, now
-		w.next, w.look = now.Add(min(max(sweepRest, w.cost*sweepShare), sweepLongest)), now.Add(sweepRest)
+		w.running, w.ended = false, now
+		w.next, w.recheck = now.Add(min(max(sweepRest, w.cost*sweepShare), sweepLongest)), now.Add(sweepRest)
 		return false
 	}
 	w.at, w.next = rows[len(rows)-1], now

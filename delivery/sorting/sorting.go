@@ -71,26 +71,26 @@ type Rules struct {
 }
 
 // groupKey is what the recipients of a group have in common.
-type place struct {
+type groupKey struct {
 	router, target, handling, domain string
 	forwarded                        bool // may need a different reverse-path
 }
 
 // Sort routes the given recipients of m and groups the results.
 func (r *Rules) Sort(ctx context.Context, office recipient.Opener, m *state.Message, recipients []uint32) (all Places) {
-	groups, endings := map[place]int{}, map[string]int{}
+	groups, endings := map[groupKey]int{}, map[string]int{}
 	fields := recipient.Header(office, &m.Accepted)
 	for _, n := range recipients {
 		q := recipient.Request(m, n, fields)
 		if r.Hosts != nil {
 			q.Hosts = r.Hosts(m, n)
 		}
-		decision := r.leaving(ctx, r.Router.Route(ctx, q), q.Facts, m.Accepted.ID)
+		decision := r.applyEgress(ctx, r.Router.Route(ctx, q), q.Facts, m.Accepted.ID)
 		handling := m.Handling(n).And(decision.Handling)
 		switch decision.Kind {
 		case route.Deliver:
 			g := Group{WaysOut: decision.WaysOut, Target: decision.Target, Router: decision.Router, Handling: handling}
-			key := r.place(ctx, &g, &m.Accepted.Envelope, q.Facts.Rcpt.Domain)
+			key := r.prepareGroup(ctx, &g, &m.Accepted.Envelope, q.Facts.Rcpt.Domain)
 			key.forwarded = r.Forwards && Forwarded(m, n)
 			i, ok := groups[key]
 			if !ok {
@@ -118,8 +118,8 @@ func (r *Rules) Sort(ctx context.Context, office recipient.Opener, m *state.Mess
 
 // prepareGroup applies the TLS policy to the targets of g, and returns the group key for a recipient in
 // domain. It clears the group's variables if no transport uses them.
-func (r *Rules) place(ctx context.Context, g *Group, e *mail.Envelope, domain string) place {
-	key, vars := place{router: g.Router}, false
+func (r *Rules) prepareGroup(ctx context.Context, g *Group, e *mail.Envelope, domain string) groupKey {
+	key, vars := groupKey{router: g.Router}, false
 	targets := g.Targets()
 	for i := range targets {
 		t := &targets[i]
@@ -141,12 +141,12 @@ func (r *Rules) place(ctx context.Context, g *Group, e *mail.Envelope, domain st
 }
 
 // applyEgress adds the egress settings to a Deliver decision. If that fails, it returns a Defer decision.
-func (r *Rules) leaving(ctx context.Context, x route.Decision, facts *policy.Facts, id mail.MessageID) route.Decision {
+func (r *Rules) applyEgress(ctx context.Context, x route.Decision, facts *policy.Facts, id mail.MessageID) route.Decision {
 	if x.Kind != route.Deliver {
 		return x
 	}
 	if x.WaysOut != nil {
-		return r.leavingByAny(ctx, x, facts, id)
+		return r.applyEgressToUpstreams(ctx, x, facts, id)
 	}
 	target, err := r.Leaving(ctx, x.Target, facts, id)
 	if err != nil {
@@ -158,12 +158,12 @@ func (r *Rules) leaving(ctx context.Context, x route.Decision, facts *policy.Fac
 
 // applyEgressToUpstreams is applyEgress for several upstreams. It orders them for the message and drops
 // unusable ones, and defers only if none remains.
-func (r *Rules) leavingByAny(ctx context.Context, x route.Decision, facts *policy.Facts, id mail.MessageID) route.Decision {
+func (r *Rules) applyEgressToUpstreams(ctx context.Context, x route.Decision, facts *policy.Facts, id mail.MessageID) route.Decision {
 	ways := route.WaysOut{Incomplete: x.WaysOut.Incomplete}
 	var last route.Decision
 	for _, t := range x.WaysOut.Ordered(id) {
 		t.Data = x.Target.Data
-		if last = r.leaving(ctx, route.Decision{Kind: route.Deliver, Router: x.Router, Target: t}, facts, id); last.Kind == route.Deliver {
+		if last = r.applyEgress(ctx, route.Decision{Kind: route.Deliver, Router: x.Router, Target: t}, facts, id); last.Kind == route.Deliver {
 			ways.Targets = append(ways.Targets, last.Target)
 		} else {
 			ways.Incomplete = true

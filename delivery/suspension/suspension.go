@@ -180,7 +180,7 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 func (b *List) None() bool { return b.now.Load() == nil }
 
 // throttledSites returns the number of destinations that have lessons.
-func (b *List) taught() int {
+func (b *List) throttledSites() int {
 	if o := b.now.Load(); o != nil {
 		return len(o.lessons)
 	}
@@ -203,7 +203,7 @@ func (b *List) Mail(sender mail.Address, login, domain string, now time.Time) (k
 		return ""
 	}
 	if login != "" {
-		if name := b.login(o, login, now); name != "" {
+		if name := b.suspendedLogin(o, login, now); name != "" {
 			return Key(OfLogin, name)
 		}
 	}
@@ -220,7 +220,7 @@ func (b *List) Mail(sender mail.Address, login, domain string, now time.Time) (k
 }
 
 // suspendedLogin returns the name under which login is suspended, checking its equivalent names too, or "".
-func (b *List) login(o *table, login string, now time.Time) string {
+func (b *List) suspendedLogin(o *table, login string, now time.Time) string {
 	if o.suspends(OfLogin, login, now) {
 		return login
 	}

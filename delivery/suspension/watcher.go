@@ -72,11 +72,11 @@ func (w *Watcher) Wait(ctx context.Context) {
 }
 
 // minReloadInterval is the minimum time between two reads of the entries.
-const obeyPause = 100 * time.Millisecond
+const minReloadInterval = 100 * time.Millisecond
 
 // initialLoadTimeout limits how long delivery waits at startup for the existing suspensions. A shard without a
 // leader must not block it.
-const patience = 5 * time.Second
+const initialLoadTimeout = 5 * time.Second
 
 // Run keeps the Watcher's list current until ctx is canceled.
 func (w *Watcher) Run(ctx context.Context) {
@@ -84,7 +84,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	began, informed := w.o.Now(), false
 	for ctx.Err() == nil {
 		changed := w.o.Notes.NotesChanged()
-		complete := w.o.Notes.NotesKnown() || w.o.Now().Sub(began) > patience
+		complete := w.o.Notes.NotesKnown() || w.o.Now().Sub(began) > initialLoadTimeout
 		var notes []Note
 		for _, prefix := range []string{Suspensions, Lessons, Reroutes} {
 			w.o.Notes.EachNote(prefix, func(key, value string, until time.Time) {
@@ -104,18 +104,18 @@ func (w *Watcher) Run(ctx context.Context) {
 			close(w.informed)
 		}
 		if !informed {
-			wait = obeyPause
+			wait = minReloadInterval
 		}
 		if !ends.IsZero() && informed {
 			wait = max(ends.Sub(w.o.Now()), 0)
 		}
-		idle(ctx, obeyPause, nil)
-		idle(ctx, wait, changed)
+		sleepOrChange(ctx, minReloadInterval, nil)
+		sleepOrChange(ctx, wait, changed)
 	}
 }
 
 // sleepOrChange waits until d has passed, changed is closed or ctx is canceled.
-func idle(ctx context.Context, d time.Duration, changed <-chan struct{}) {
+func sleepOrChange(ctx context.Context, d time.Duration, changed <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

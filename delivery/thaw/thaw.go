@@ -12,10 +12,10 @@ import (
 
 const (
 	// scanInterval is how often held messages are checked.
-	pace = time.Minute
+	scanInterval = time.Minute
 	// Held messages are read pageSize at a time, with pageDelay between pages, so that a large queue is not
 	// read in one burst.
-	page, pause = 500, 50 * time.Millisecond
+	pageSize, pageDelay = 500, 50 * time.Millisecond
 )
 
 // Holder is the HeldBy value for damaged messages, which must never bounce (PROTOCOL 13).
@@ -58,23 +58,23 @@ type Options struct {
 
 // Run periodically thaws or expires the shard's frozen messages until ctx is canceled.
 func Run(ctx context.Context, o Options) {
-	for sleep(ctx, pace) {
+	for sleep(ctx, scanInterval) {
 		f := o.Rules()
 		if f.ThawAfter == 0 && f.EndAfter == 0 || !o.Trusted() {
 			continue
 		}
-		for after, more := mail.MessageID(""), true; more; more = after != "" && sleep(ctx, pause) {
+		for after, more := mail.MessageID(""), true; more; more = after != "" && sleep(ctx, pageDelay) {
 			var held []state.HeldMessage
-			held, after = o.Office.Held(after, page)
+			held, after = o.Office.Held(after, pageSize)
 			for _, h := range held {
-				o.look(h, f)
+				o.thawOrExpire(h, f)
 			}
 		}
 	}
 }
 
 // thawOrExpire fails or releases a held message if it has reached the corresponding time limit in f.
-func (o *Options) look(h state.HeldMessage, f Freeze) {
+func (o *Options) thawOrExpire(h state.HeldMessage, f Freeze) {
 	m, now := h.Message, o.Office.Now()
 	frozen := m.HeldBy == Freezer
 	switch {

@@ -17,14 +17,14 @@ import (
 const (
 	// positiveTTL and negativeTTL are how long results are cached. The latter is short, since the mailbox may
 	// be created soon.
-	takenTime   = 24 * time.Hour
-	refusedTime = 15 * time.Minute
+	positiveTTL = 24 * time.Hour
+	negativeTTL = 15 * time.Minute
 	// failureBackoff is how long a destination is not queried after a failed callout.
-	restTime = 30 * time.Second
+	failureBackoff = 30 * time.Second
 	// maxCalloutsPerSite limits concurrent callouts to one destination, and maxCacheEntries the size of the
 	// cache.
-	mostAsked = 5
-	mostKnown = 100_000
+	maxCalloutsPerSite = 5
+	maxCacheEntries    = 100_000
 )
 
 // HopsOptions configure Hops.
@@ -55,22 +55,22 @@ type Memory interface {
 type Hops struct {
 	o     HopsOptions
 	mu    sync.Mutex
-	known map[string]known
-	sites map[string]*asked
+	cache map[string]cachedResult
+	sites map[string]*calloutSite
 }
 
 // cachedResult is a host's cached verdict on an address.
-type known struct {
+type cachedResult struct {
 	takes bool
 	until time.Time
 }
 
 // calloutSite tracks the callouts to one destination and its backoff.
-type asked struct {
+type calloutSite struct {
 	// slots is a semaphore for the connections.
-	turns chan struct{}
-	rests time.Time
-	why   error
+	slots        chan struct{}
+	backoffUntil time.Time
+	lastErr      error
 }
 
 // NewHops returns a Hops with an empty cache.
@@ -81,18 +81,18 @@ func NewHops(o HopsOptions) *Hops {
 	if o.TLS == nil {
 		o.TLS = func() *tlspolicy.Checker { return nil }
 	}
-	return &Hops{o: o, known: map[string]known{}, sites: map[string]*asked{}}
+	return &Hops{o: o, cache: map[string]cachedResult{}, sites: map[string]*calloutSite{}}
 }
 
 // Recipient reports whether the next hop accepts facts.Rcpt. It returns false if the routers reject the
 // address, and true if its transport does not allow a callout. An error is a temporary failure, such as a 4xx
 // reply.
 func (h *Hops) Recipient(ctx context.Context, facts *policy.Facts) (bool, error) {
-	d, f, err := follow(ctx, h.o.Router(), facts)
+	d, f, err := resolveRecipient(ctx, h.o.Router(), facts)
 	if err != nil {
 		return false, err
 	}
-	return h.verify(ctx, d, f)
+	return h.callout(ctx, d, f)
 }
 
 // Sender reports whether the next hop for facts.Sender would accept a DSN to it. If no router matches its
@@ -103,19 +103,19 @@ func (h *Hops) Sender(ctx context.Context, facts *policy.Facts) (bool, error) {
 	}
 	to := *facts
 	to.Sender, to.Rcpt = mail.Address{}, facts.Sender
-	d, f, err := follow(ctx, h.o.Router(), &to)
+	d, f, err := resolveRecipient(ctx, h.o.Router(), &to)
 	if err == nil && d.Kind == route.Fail && d.Router == "" && h.o.Exchangers != nil {
-		d, f, err = follow(ctx, h.o.Exchangers, &to)
+		d, f, err = resolveRecipient(ctx, h.o.Exchangers, &to)
 	}
 	if err != nil {
 		return false, err
 	}
-	return h.verify(ctx, d, f)
+	return h.callout(ctx, d, f)
 }
 
 // callout reports whether the target of d accepts f.Rcpt, using the cache if possible. If there is no host to
 // query, only a Fail decision yields false.
-func (h *Hops) verify(ctx context.Context, d route.Decision, f *policy.Facts) (bool, error) {
+func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (bool, error) {
 	if d.Kind != route.Deliver || !h.o.Sites.Verifies(d.Target) {
 		return d.Kind != route.Fail, nil
 	}
@@ -125,41 +125,41 @@ func (h *Hops) verify(ctx context.Context, d route.Decision, f *policy.Facts) (b
 	}
 	target.Secure(ctx, h.o.TLS(), &mail.Envelope{})
 	key := f.Rcpt.Key() + " at " + target.Key
-	if takes, ok := h.remembered(ctx, key); ok {
+	if takes, ok := h.lookupCache(ctx, key); ok {
 		return takes, nil
 	}
-	s, err := h.turn(ctx, target.Key)
+	s, err := h.acquireSlot(ctx, target.Key)
 	if err != nil {
 		return false, err
 	}
-	defer func() { <-s.turns }()
+	defer func() { <-s.slots }()
 	reply, failure := h.o.Sites.Site(target).Takes(ctx, f.Rcpt)
 	if failure != nil {
 		err := fmt.Errorf("cannot query %s to verify <%s>: %s", failure.Host, f.Rcpt, failure.Reply)
-		h.rest(ctx, s, err)
+		h.startBackoff(ctx, s, err)
 		return false, err
 	}
 	if !reply.Positive() && reply.Code/100 != 5 {
 		return false, fmt.Errorf("the next hop's reply for <%s>: %s", f.Rcpt, reply)
 	}
 	takes := reply.Positive()
-	h.remember(key, takes)
+	h.storeResult(key, takes)
 	if h.o.Others != nil {
-		h.o.Others.Note(ctx, noted(key, takes), kept(takes))
+		h.o.Others.Note(ctx, sharedCacheKey(key, takes), cacheTTL(takes))
 	}
 	return takes, nil
 }
 
 // cacheTTL returns how long a positive or negative result is cached.
-func kept(takes bool) time.Duration {
+func cacheTTL(takes bool) time.Duration {
 	if takes {
-		return takenTime
+		return positiveTTL
 	}
-	return refusedTime
+	return negativeTTL
 }
 
 // sharedCacheKey returns the name of a result in the cluster-wide cache.
-func noted(key string, takes bool) string {
+func sharedCacheKey(key string, takes bool) string {
 	if takes {
 		return "takes " + key
 	}
@@ -167,16 +167,16 @@ func noted(key string, takes bool) string {
 }
 
 // lookupCache returns the result for key from the local or the cluster-wide cache.
-func (h *Hops) remembered(ctx context.Context, key string) (takes, ok bool) {
+func (h *Hops) lookupCache(ctx context.Context, key string) (takes, ok bool) {
 	h.mu.Lock()
-	k, ok := h.known[key]
+	k, ok := h.cache[key]
 	h.mu.Unlock()
 	if ok && h.o.Now().Before(k.until) {
 		return k.takes, true
 	}
 	if h.o.Others != nil {
 		for _, takes := range []bool{false, true} { // if both are cached, the negative one is newer
-			if h.o.Others.Noted(ctx, noted(key, takes), kept(takes)) {
+			if h.o.Others.Noted(ctx, sharedCacheKey(key, takes), cacheTTL(takes)) {
 				return takes, true
 			}
 		}
@@ -185,20 +185,20 @@ func (h *Hops) remembered(ctx context.Context, key string) (takes, ok bool) {
 }
 
 // storeResult adds a result to the local cache, evicting entries if it is full.
-func (h *Hops) remember(key string, takes bool) {
+func (h *Hops) storeResult(key string, takes bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.o.Now()
-	if len(h.known) >= mostKnown {
-		left := mostKnown / 10 // evict in bulk, so that this scan is rare
-		for key, k := range h.known {
+	if len(h.cache) >= maxCacheEntries {
+		left := maxCacheEntries / 10 // evict in bulk, so that this scan is rare
+		for key, k := range h.cache {
 			if now.After(k.until) || left > 0 {
-				delete(h.known, key)
+				delete(h.cache, key)
 				left--
 			}
 		}
 	}
-	h.known[key] = known{takes, now.Add(kept(takes))}
+	h.cache[key] = cachedResult{takes, now.Add(cacheTTL(takes))}
 }
 
 // errBusy means that no callout slot became free in time.
@@ -206,26 +206,26 @@ var errBusy = errors.New("too many address verifications are in progress at the 
 
 // acquireSlot waits for a callout slot at a destination, and fails if that is in backoff. The caller releases
 // the slot by receiving from slots.
-func (h *Hops) turn(ctx context.Context, key string) (*asked, error) {
+func (h *Hops) acquireSlot(ctx context.Context, key string) (*calloutSite, error) {
 	h.mu.Lock()
 	s := h.sites[key]
 	now := h.o.Now()
 	if s == nil {
 		for key, x := range h.sites { // drop idle destinations; the map is small
-			if len(x.turns) == 0 && now.After(x.rests) {
+			if len(x.slots) == 0 && now.After(x.backoffUntil) {
 				delete(h.sites, key)
 			}
 		}
-		s = &asked{turns: make(chan struct{}, mostAsked)}
+		s = &calloutSite{slots: make(chan struct{}, maxCalloutsPerSite)}
 		h.sites[key] = s
 	}
-	rests, why := s.rests, s.why
+	rests, why := s.backoffUntil, s.lastErr
 	h.mu.Unlock()
 	if now.Before(rests) {
 		return nil, why
 	}
 	select {
-	case s.turns <- struct{}{}:
+	case s.slots <- struct{}{}:
 		return s, nil
 	case <-ctx.Done():
 		return nil, errBusy
@@ -233,11 +233,11 @@ func (h *Hops) turn(ctx context.Context, key string) (*asked, error) {
 }
 
 // startBackoff suspends callouts to s after a failure, unless the client canceled the request.
-func (h *Hops) rest(ctx context.Context, s *asked, why error) {
+func (h *Hops) startBackoff(ctx context.Context, s *calloutSite, why error) {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.rests, s.why = h.o.Now().Add(restTime), why
+	s.backoffUntil, s.lastErr = h.o.Now().Add(failureBackoff), why
 }

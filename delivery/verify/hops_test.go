@@ -248,11 +248,11 @@ func TestHopsAreAskedOnce(t *testing.T) {
 // TestHopsForget: what is remembered is bounded.
 func TestHopsForget(t *testing.T) {
 	h := NewHops(HopsOptions{})
-	for i := range mostKnown + 10 {
-		h.remember(string(rune(i%0xd000))+string(rune(i/0xd000)), true)
+	for i := range maxCacheEntries + 10 {
+		h.storeResult(string(rune(i%0xd000))+string(rune(i/0xd000)), true)
 	}
-	if len(h.known) > mostKnown || len(h.known) < mostKnown*8/10 {
-		t.Errorf("%d are remembered", len(h.known))
+	if len(h.cache) > maxCacheEntries || len(h.cache) < maxCacheEntries*8/10 {
+		t.Errorf("%d are remembered", len(h.cache))
 	}
 }
 

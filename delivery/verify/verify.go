@@ -12,13 +12,13 @@ import (
 )
 
 // maxAliasDepth limits how many nested aliases are followed. An address beyond it counts as valid.
-const mostSteps = 30
+const maxAliasDepth = 30
 
 // Refusal returns the reply with which the routers reject facts.Rcpt, or "" if they accept it. An address
 // counts as valid if routing depends on the message content, or if it is an alias with several targets. An
 // error is a temporary failure.
 func Refusal(ctx context.Context, table *route.Table, facts *policy.Facts) (string, error) {
-	d, _, err := follow(ctx, table, facts)
+	d, _, err := resolveRecipient(ctx, table, facts)
 	if err != nil || d.Kind != route.Fail {
 		return "", err
 	}
@@ -28,28 +28,28 @@ func Refusal(ctx context.Context, table *route.Table, facts *policy.Facts) (stri
 // resolveRecipient routes facts.Rcpt, following single-target aliases until an address fails or is
 // deliverable. It returns that decision and that address's variables. The decision is zero if the result
 // cannot be determined this way.
-func follow(ctx context.Context, table *route.Table, facts *policy.Facts) (route.Decision, *policy.Facts, error) {
+func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Facts) (route.Decision, *policy.Facts, error) {
 	if table == nil {
 		return route.Decision{}, nil, errors.New("the routers have not been loaded yet")
 	}
-	asked := false // whether a router used the content, which is not available yet
+	usedContent := false // whether a router used the content, which is not available yet
 	f := *facts
 	if f.Vars.Get(policy.FilterVar) != "" { // a content filter accepts everyone, so skip to the routers after it
 		f.Vars = f.Vars.With(policy.FilterVar, "")
 	}
 	f.Field = nil
 	f.Header = func() (map[string]string, error) {
-		asked = true
+		usedContent = true
 		return map[string]string{}, nil
 	}
 	f.Author = func() mail.Address {
-		asked = true
+		usedContent = true
 		return mail.Address{}
 	}
 	q := route.Request{Facts: &f}
-	for range mostSteps {
+	for range maxAliasDepth {
 		d := table.Route(ctx, q)
-		if asked {
+		if usedContent {
 			break
 		}
 		switch d.Kind {
@@ -59,7 +59,7 @@ func follow(ctx context.Context, table *route.Table, facts *policy.Facts) (route
 		default:
 			return d, &f, nil
 		}
-		next := alone(d.Into)
+		next := singleTarget(d.Into)
 		if next == nil {
 			break
 		}
@@ -77,7 +77,7 @@ func follow(ctx context.Context, table *route.Table, facts *policy.Facts) (route
 
 // singleTarget returns the recipient itself if the expansion keeps it, or else the only target address. It
 // returns nil for several targets, none, a command or a file.
-func alone(into []route.Child) *route.Child {
+func singleTarget(into []route.Child) *route.Child {
 	for i := range into {
 		if into[i].Self {
 			return &into[i]

@@ -23,13 +23,13 @@ type Example struct {
 
 const (
 	// firstCheckDelay is the time from the first failure to the first check.
-	first = time.Second
+	firstCheckDelay = time.Second
 	// minBackoff and maxBackoff limit the delay for a cause that seemed resolved but failed again.
-	rested, longest = 10 * time.Second, 15 * time.Minute
+	minBackoff, maxBackoff = 10 * time.Second, 15 * time.Minute
 	// resolvedTTL is how long a resolved cause is remembered.
-	remembered = time.Hour
+	resolvedTTL = time.Hour
 	// maxCauses limits the size of a List.
-	most = 10_000
+	maxCauses = 10_000
 )
 
 // cause is the check schedule of a Cause.
@@ -39,7 +39,7 @@ type cause struct {
 	next time.Time
 	wait time.Duration
 	// backoff is the minimum interval, set when the cause seemed resolved but failed again.
-	rest time.Duration
+	backoff time.Duration
 	// gone is when the cause was found resolved, or zero.
 	gone time.Time
 	busy bool
@@ -50,23 +50,23 @@ type cause struct {
 // List holds the causes known to a process. It is safe for concurrent use.
 type List struct {
 	// wake is the channel that Stirred returns.
-	stirred chan struct{}
+	wake chan struct{}
 
 	mu     sync.Mutex
 	causes map[Cause]*cause
 }
 
 // New returns an empty List.
-func New() *List { return &List{stirred: make(chan struct{}, 1), causes: map[Cause]*cause{}} }
+func New() *List { return &List{wake: make(chan struct{}, 1), causes: map[Cause]*cause{}} }
 
 // Stirred returns a channel that signals when a check may be due earlier than Rest reported. It must have only
 // one reader.
-func (l *List) Stirred() <-chan struct{} { return l.stirred }
+func (l *List) Stirred() <-chan struct{} { return l.wake }
 
 // notify signals the Stirred channel without blocking.
-func (l *List) stir() {
+func (l *List) notify() {
 	select {
-	case l.stirred <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default:
 	}
 }
@@ -91,19 +91,19 @@ func (l *List) Add(c Cause, x Example, tried bool, now time.Time) {
 	defer l.mu.Unlock()
 	known := l.causes[c]
 	switch {
-	case known == nil && len(l.causes) >= most:
+	case known == nil && len(l.causes) >= maxCauses:
 	case known == nil:
-		l.causes[c] = &cause{Example: x, next: now.Add(first)}
-		l.stir()
+		l.causes[c] = &cause{Example: x, next: now.Add(firstCheckDelay)}
+		l.notify()
 	case known.gone.IsZero():
 		known.Example = x
 	default:
 		known.Example, known.gone, known.wait = x, time.Time{}, 0
 		if tried {
-			known.rest = min(max(2*known.rest, rested), longest)
+			known.backoff = min(max(2*known.backoff, minBackoff), maxBackoff)
 		}
-		known.next = now.Add(max(first, known.rest))
-		l.stir()
+		known.next = now.Add(max(firstCheckDelay, known.backoff))
+		l.notify()
 	}
 }
 
@@ -126,7 +126,7 @@ func (l *List) Take(n int, now time.Time) []Due {
 		case len(list) == n:
 			return list
 		case !x.gone.IsZero():
-			if now.Sub(x.gone) > remembered {
+			if now.Sub(x.gone) > resolvedTTL {
 				delete(l.causes, c)
 			}
 		case !x.busy && !now.Before(x.next):
@@ -140,24 +140,24 @@ func (l *List) Take(n int, now time.Time) []Due {
 // Still records that c persists. The interval to the next check starts at least and doubles up to longest, but
 // is never below the cause's backoff.
 func (l *List) Still(c Cause, least, longest time.Duration, now time.Time) {
-	l.end(c, func(x *cause) {
+	l.finishCheck(c, func(x *cause) {
 		x.wait = min(max(2*x.wait, least), longest)
-		x.next = now.Add(max(x.wait, x.rest))
+		x.next = now.Add(max(x.wait, x.backoff))
 	})
 }
 
 // Later reschedules a check that could not be performed.
 func (l *List) Later(d Due, after time.Duration, now time.Time) {
-	l.end(d.Cause, func(x *cause) { x.next, x.asked = now.Add(after), d.Asked })
+	l.finishCheck(d.Cause, func(x *cause) { x.next, x.asked = now.Add(after), d.Asked })
 }
 
 // Gone records that c is resolved.
-func (l *List) Gone(c Cause, now time.Time) { l.end(c, func(x *cause) { x.gone = now }) }
+func (l *List) Gone(c Cause, now time.Time) { l.finishCheck(c, func(x *cause) { x.gone = now }) }
 
 // Forget removes the cause of d because its sample recipient is no longer waiting. The cause stays if it has
 // received a new sample meanwhile.
 func (l *List) Forget(d Due) {
-	l.end(d.Cause, func(x *cause) {
+	l.finishCheck(d.Cause, func(x *cause) {
 		if x.Example == d.Example {
 			delete(l.causes, d.Cause)
 		}
@@ -165,13 +165,13 @@ func (l *List) Forget(d Due) {
 }
 
 // finishCheck ends the running check of c and calls change to record its result.
-func (l *List) end(c Cause, change func(*cause)) {
+func (l *List) finishCheck(c Cause, change func(*cause)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if x := l.causes[c]; x != nil {
 		x.busy, x.asked = false, false
 		change(x)
-		l.stir()
+		l.notify()
 	}
 }
 
@@ -181,8 +181,8 @@ func (l *List) CheckNow(hosts map[string]bool, now time.Time) {
 	defer l.mu.Unlock()
 	for host := range hosts {
 		if x := l.causes[Cause{Host: host}]; x != nil && x.gone.IsZero() {
-			x.next, x.rest, x.wait, x.asked = now, 0, 0, true
+			x.next, x.backoff, x.wait, x.asked = now, 0, 0, true
 		}
 	}
-	l.stir()
+	l.notify()
 }

@@ -17,10 +17,10 @@ func TestList(t *testing.T) {
 	}
 	l.Add(host, x, true, now)
 	look(0)
-	if rest := l.Rest(now); rest != first {
+	if rest := l.Rest(now); rest != firstCheckDelay {
 		t.Errorf("nothing is due for %v", rest)
 	}
-	now = now.Add(first)
+	now = now.Add(firstCheckDelay)
 	look(1)
 	look(0) // somebody is at it
 	l.Still(host, time.Second, 4*time.Second, now)
@@ -37,7 +37,7 @@ func TestList(t *testing.T) {
 	now = now.Add(time.Minute)
 	look(0)
 	l.Add(host, x, true, now) // it was of no use
-	now = now.Add(rested - time.Second)
+	now = now.Add(minBackoff - time.Second)
 	look(0)
 	now = now.Add(time.Second)
 	look(1)

@@ -51,7 +51,7 @@ func (d Day) State() string {
 }
 
 // merge returns the sum of two nodes' counters. If the dates differ, it returns the later Day.
-func (d Day) plus(o Day) Day {
+func (d Day) merge(o Day) Day {
 	switch {
 	case o.Date < d.Date:
 		return d
@@ -66,7 +66,7 @@ func (d Day) plus(o Day) Day {
 
 // advanceTo returns the state on date, given that d is the latest known. The limit grows only after a day on
 // which at least half of it was delivered, because unsent mail builds no reputation.
-func (d Day) on(date string, p Plan) Day {
+func (d Day) advanceTo(date string, p Plan) Day {
 	if d.Date < date {
 		limit := d.Limit
 		if !d.Warm && !d.Worse() && 2*d.Delivered >= limit {

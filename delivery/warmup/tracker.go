@@ -32,7 +32,7 @@ type Options struct {
 	Notes Notes
 	// Reserve increments a cluster-wide counter and reports whether it was below the given limit. It must keep
 	// a key for at least a day, and is called concurrently. It is nil on a single node.
-	Reserve func(ctx context.Context, key string, most int) bool
+	Reserve func(ctx context.Context, key string, limit int) bool
 	Now     func() time.Time
 	Log     *slog.Logger
 }
@@ -42,11 +42,11 @@ const (
 	prefix = "warm-up/"
 	// noteTTL is the lifetime of an entry. After this long without mail to a provider, the warm-up starts
 	// over.
-	keepFor = 30 * 24 * time.Hour
+	noteTTL = 30 * 24 * time.Hour
 	// writeEvery is the minimum time between writes of an entry, and finalWriteTimeout limits the writes at
 	// shutdown.
-	writeEvery = 2 * time.Second
-	lastWrite  = 2 * time.Second
+	writeEvery        = 2 * time.Second
+	finalWriteTimeout = 2 * time.Second
 )
 
 // Tracker enforces the warm-up limits on one node. It is safe for concurrent use.
@@ -86,7 +86,7 @@ func (t *Tracker) HasRoom(s Share, recipient string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	x, day := t.todayLocked(s)
-	return x != nil && (x.has(day, recipient) || x.hasRoom(day))
+	return x != nil && (x.alreadyAllowed(day, recipient) || x.hasRoom(day))
 }
 
 // Take assigns recipient to the address if the limit allows, and reports whether it is now assigned. A
@@ -94,7 +94,7 @@ func (t *Tracker) HasRoom(s Share, recipient string) bool {
 func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	t.mu.Lock()
 	x, day := t.todayLocked(s)
-	has, room := x != nil && x.has(day, recipient), x != nil && x.hasRoom(day)
+	has, room := x != nil && x.alreadyAllowed(day, recipient), x != nil && x.hasRoom(day)
 	t.mu.Unlock()
 	if has || !room {
 		return has
@@ -112,13 +112,13 @@ func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	}
 	x.taken[xxhash.Sum64String(recipient)] = true
 	x.own.Assigned++
-	t.changedLocked(x)
+	t.markDirtyLocked(x)
 	return true
 }
 
 // alreadyAllowed reports whether recipient needs no new reservation: the address is warm, or it was assigned
 // today and warm-up has not been stopped.
-func (x *state) has(day Day, recipient string) bool {
+func (x *state) alreadyAllowed(day Day, recipient string) bool {
 	return day.Warm || x.taken[xxhash.Sum64String(recipient)] && !day.Stopped()
 }
 
@@ -138,8 +138,8 @@ func (t *Tracker) Count(s Share, delivered, blamed int) {
 	}
 	x.own.Delivered += delivered
 	x.own.Blamed += blamed
-	t.changedLocked(x)
-	if !day.Stopped() && x.own.plus(x.others).Stopped() {
+	t.markDirtyLocked(x)
+	if !day.Stopped() && x.own.merge(x.others).Stopped() {
 		t.o.Log.Warn("IP warm-up paused for today because the provider is rejecting too much mail from this address; see quorumta site list",
 			"address", s.Address, "provider", s.Provider)
 	}
@@ -148,19 +148,19 @@ func (t *Tracker) Count(s Share, delivered, blamed int) {
 // todayLocked returns the state of s and today's cluster-wide counters, starting a new day if necessary. The
 // state is nil until the shared entries are loaded.
 func (t *Tracker) todayLocked(s Share) (*state, Day) {
-	if !t.readLocked() {
+	if !t.refreshLocked() {
 		return nil, Day{}
 	}
 	x := t.stateLocked(s.key())
 	today := t.o.Now().UTC().Format(time.DateOnly)
 	if t.inFuture(x.own) { // its counts still apply today
 		x.own.Date = today
-		t.changedLocked(x)
+		t.markDirtyLocked(x)
 	}
 	if t.inFuture(x.others) {
 		x.others = Day{}
 	}
-	day := x.own.plus(x.others).on(today, s.Plan)
+	day := x.own.merge(x.others).advanceTo(today, s.Plan)
 	if x.own.Date != day.Date {
 		x.own, x.taken, x.fullAt = Day{Date: day.Date}, map[uint64]bool{}, 0
 	}
@@ -183,7 +183,7 @@ func (t *Tracker) stateLocked(key string) *state {
 }
 
 // refreshLocked rereads the shared entries if they have changed, and reports whether they have been loaded.
-func (t *Tracker) readLocked() bool {
+func (t *Tracker) refreshLocked() bool {
 	select {
 	case <-t.stale:
 	default:
@@ -197,7 +197,7 @@ func (t *Tracker) readLocked() bool {
 	}
 	t.eachNote(func(share, node string, day Day) {
 		if x := t.stateLocked(share); node != t.o.Node && !t.inFuture(day) {
-			x.others = x.others.plus(day)
+			x.others = x.others.merge(day)
 		} else if node == t.o.Node && x.own.Date == "" {
 			x.own = day
 		}
@@ -216,7 +216,7 @@ func (t *Tracker) eachNote(f func(share, node string, day Day)) {
 }
 
 // markDirtyLocked marks x as unwritten and wakes Run.
-func (t *Tracker) changedLocked(x *state) {
+func (t *Tracker) markDirtyLocked(x *state) {
 	x.unwritten = true
 	select {
 	case t.dirty <- struct{}{}:
@@ -231,20 +231,20 @@ func (t *Tracker) Run(ctx context.Context) {
 		case <-ctx.Done():
 			continue
 		case <-t.dirty:
-			t.write(ctx)
+			t.flush(ctx)
 		}
 		select {
 		case <-ctx.Done():
 		case <-time.After(writeEvery):
 		}
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWrite)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
 	defer cancel()
-	t.write(last)
+	t.flush(last)
 }
 
 // flush writes the changed counters. Failed writes are retried by the next flush.
-func (t *Tracker) write(ctx context.Context) {
+func (t *Tracker) flush(ctx context.Context) {
 	days := map[string]Day{}
 	t.mu.Lock()
 	for key, x := range t.shares {
@@ -255,10 +255,10 @@ func (t *Tracker) write(ctx context.Context) {
 	t.mu.Unlock()
 	for key, day := range days {
 		value, _ := json.Marshal(day) // plain fields cannot fail
-		if err := t.o.Notes.Note(ctx, prefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(keepFor)); err != nil {
+		if err := t.o.Notes.Note(ctx, prefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(noteTTL)); err != nil {
 			t.o.Log.WarnContext(ctx, "failed to record IP warm-up counters", "share", key, "error", err)
 			t.mu.Lock()
-			t.changedLocked(t.shares[key])
+			t.markDirtyLocked(t.shares[key])
 			t.mu.Unlock()
 		}
 	}
@@ -273,7 +273,7 @@ type Status struct {
 // Status returns the committed counters, sorted by address and provider.
 func (t *Tracker) Status() (list []Status) {
 	days := map[string]Day{}
-	t.eachNote(func(share, _ string, day Day) { days[share] = days[share].plus(day) })
+	t.eachNote(func(share, _ string, day Day) { days[share] = days[share].merge(day) })
 	for share, day := range days {
 		address, provider, _ := strings.Cut(share, "/")
 		list = append(list, Status{address, provider, day})

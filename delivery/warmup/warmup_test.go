@@ -25,7 +25,7 @@ func TestTheNextDay(t *testing.T) {
 		"the same day":     {Day{Date: "2026-01-02", Limit: 100, Delivered: 100}, 100},
 		"a clock is ahead": {Day{Date: "2026-01-03", Limit: 100, Delivered: 100}, 100},
 	} {
-		if got := c.last.on("2026-01-02", plan); got.Limit != c.want || got.Warm != (c.want == plan.Until) {
+		if got := c.last.advanceTo("2026-01-02", plan); got.Limit != c.want || got.Warm != (c.want == plan.Until) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -95,8 +95,8 @@ func TestNodesShareALimit(t *testing.T) {
 	if !n1.Take(t.Context(), share(), "a0") || !n1.HasRoom(share(), "a1") || n2.HasRoom(share(), "c") {
 		t.Error("a recipient does not keep its place")
 	}
-	n1.write(t.Context())
-	n2.write(t.Context())
+	n1.flush(t.Context())
+	n2.flush(t.Context())
 
 	clear(c.reserved) // all nodes are killed, and n1 stays dead
 	c.unknown = true
@@ -108,7 +108,7 @@ func TestNodesShareALimit(t *testing.T) {
 	}
 	c.now = c.now.Add(24 * time.Hour) // n2 alone has delivered too little for the limit to grow
 	offer(t, n2, "d", 1)
-	n2.write(t.Context())
+	n2.flush(t.Context())
 	if n := offer(t, c.start("n3"), "e", 100); n != 59 {
 		t.Errorf("on the next day: %d", n)
 	}
@@ -119,7 +119,7 @@ func TestManyRefusalsEndTheDay(t *testing.T) {
 	n1, n2 := c.start("n1"), c.start("n2")
 	offer(t, n1, "a", 15)
 	n1.Count(share(), 0, 10)
-	n1.write(t.Context())
+	n1.flush(t.Context())
 	if n := offer(t, n1, "a", 20) + offer(t, n2, "b", 5); n > 0 || n2.Status()[0].State() != "stopped" {
 		t.Errorf("%d are taken: %+v", n, n2.Status())
 	}
@@ -136,7 +136,7 @@ func TestADayInTheFutureEnds(t *testing.T) {
 	c.now = right.AddDate(1, 0, 0)
 	wrong := c.start("n1")
 	wrong.Take(t.Context(), share, "a")
-	wrong.write(t.Context())
+	wrong.flush(t.Context())
 	c.now = right
 	n1, n2 := c.start("n1"), c.start("n2")
 	if n1.HasRoom(share, "b") {

@@ -12,17 +12,17 @@ import (
 // Delivered-To prepended (RFC 5321, section 4.4). It returns the size written and the size with CRLF. A
 // failure to read content is a *transport.Error; any other error comes from w.
 func Letter(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
-	u := unixLines{w: w}
+	u := lfWriter{w: w}
 	head := "Return-Path: <" + m.From.String() + ">\r\nDelivered-To: " + m.Recipients[i].Address.String() + "\r\n"
 	if _, err := io.WriteString(&u, head); err != nil {
 		return u.out, u.in, err
 	}
-	_, err = io.CopyBuffer(&u, source{content}, make([]byte, 32<<10))
+	_, err = io.CopyBuffer(&u, contentReader{content}, make([]byte, 32<<10))
 	return u.out, u.in, err
 }
 
 // lfWriter converts CRLF to LF and counts the bytes.
-type unixLines struct {
+type lfWriter struct {
 	w io.Writer
 	// in and out count octets.
 	in, out int64
@@ -32,7 +32,7 @@ type unixLines struct {
 }
 
 // Write implements io.Writer. A CR at the very end is never written, but content always ends with CRLF.
-func (u *unixLines) Write(p []byte) (int, error) {
+func (u *lfWriter) Write(p []byte) (int, error) {
 	u.in += int64(len(p))
 	rest := p
 	u.buf = u.buf[:0]
@@ -57,10 +57,10 @@ func (u *unixLines) Write(p []byte) (int, error) {
 }
 
 // contentReader wraps read errors in a *transport.Error, to distinguish them from write errors.
-type source struct{ r io.Reader }
+type contentReader struct{ r io.Reader }
 
 // Read implements io.Reader.
-func (s source) Read(p []byte) (int, error) {
+func (s contentReader) Read(p []byte) (int, error) {
 	n, err := s.r.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = &transport.Error{Phase: transport.PhaseContent, Err: err, Ours: true}

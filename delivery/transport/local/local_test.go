@@ -12,7 +12,7 @@ func FuzzUnixLines(f *testing.F) {
 		s += "\r\n"
 		n = max(1, n%16)
 		var out strings.Builder
-		w := unixLines{w: &out}
+		w := lfWriter{w: &out}
 		for rest := s; rest != ""; {
 			k := min(n, len(rest))
 			if _, err := w.Write([]byte(rest[:k])); err != nil {

@@ -64,7 +64,7 @@ func (c *conn) Closed() bool { return false }
 func (c *conn) Leave(context.Context) {}
 
 // pendingFile is a message being delivered to one Maildir.
-type letter struct {
+type pendingFile struct {
 	box string
 	// name is the file name in tmp, or "" if there is none. size and virtual are its sizes with LF and with
 	// CRLF line endings.
@@ -76,21 +76,21 @@ type letter struct {
 func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	n := len(m.Recipients)
 	res := transport.Result{Rcpts: make([]mail.Reply, n), Finals: make([]mail.Reply, n)}
-	letters := make([]letter, n)
-	defer c.tidy(letters)
+	letters := make([]pendingFile, n)
+	defer c.removeTemps(letters)
 	written := 0
 	for i := range m.Recipients {
-		fault, err := c.write(ctx, m, i, &letters[i])
+		fault, err := c.writeTemp(ctx, m, i, &letters[i])
 		switch {
 		case err != nil:
-			return unsaid(res), err
+			return withoutFinals(res), err
 		case fault != nil:
-			res.Finals[i] = reply(fault)
-			if res.Finals[i].Enhanced == full {
+			res.Finals[i] = errorReply(fault)
+			if res.Finals[i].Enhanced == mailboxFullCode {
 				if res.Unread == nil {
 					res.Unread = make([]time.Duration, n)
 				}
-				res.Unread[i] = c.unread(letters[i].box)
+				res.Unread[i] = c.timeSinceRead(letters[i].box)
 			}
 		default:
 			written++
@@ -100,7 +100,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, nil
 	}
 	if err := m.Look(); err != nil {
-		return unsaid(res), err
+		return withoutFinals(res), err
 	}
 	res.Dot = true
 	var unknown error
@@ -108,14 +108,14 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		if letters[i].name == "" {
 			continue
 		}
-		linked, err := c.link(&letters[i])
+		linked, err := c.linkIntoNew(&letters[i])
 		switch {
 		case err == nil:
 			res.Finals[i] = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to " + letters[i].box}
 		case linked:
 			unknown = err
 		default:
-			res.Finals[i] = reply(err)
+			res.Finals[i] = errorReply(err)
 		}
 	}
 	if unknown != nil {
@@ -125,14 +125,14 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 }
 
 // withoutFinals clears the per-recipient replies, so that the whole delivery is retried.
-func unsaid(res transport.Result) transport.Result {
+func withoutFinals(res transport.Result) transport.Result {
 	clear(res.Finals)
 	return res
 }
 
 // writeTemp writes and syncs the message in tmp of recipient i's Maildir. fault is a failure of that mailbox,
 // and err a failure that aborts the whole delivery.
-func (c *conn) write(ctx context.Context, m *transport.Message, i int, l *letter) (fault, err error) {
+func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pendingFile) (fault, err error) {
 	if ctx.Err() != nil {
 		return nil, &transport.Error{Phase: transport.PhaseContent, Err: context.Cause(ctx), Ours: true}
 	}
@@ -149,11 +149,11 @@ func (c *conn) write(ctx context.Context, m *transport.Message, i int, l *letter
 		content = again
 	}
 	var f *os.File
-	fault = c.within(l.box, func(root *os.Root) error {
-		if err := c.room(root, m.Size); err != nil {
+	fault = c.withMailbox(l.box, func(root *os.Root) error {
+		if err := c.prepareMailbox(root, m.Size); err != nil {
 			return err
 		}
-		l.name = c.unique()
+		l.name = c.uniqueName()
 		var err error
 		f, err = root.OpenFile("tmp/"+l.name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		return err
@@ -170,7 +170,7 @@ func (c *conn) write(ctx context.Context, m *transport.Message, i int, l *letter
 		fault = closed
 	}
 	if fault != nil {
-		c.drop(l)
+		c.removeTemp(l)
 	}
 	var unread *transport.Error
 	if errors.As(fault, &unread) {
@@ -181,26 +181,26 @@ func (c *conn) write(ctx context.Context, m *transport.Message, i int, l *letter
 
 // prepareMailbox creates missing tmp, new and cur directories, and checks that a message of the given size
 // fits the quota.
-func (c *conn) room(root *os.Root, size int64) error {
+func (c *conn) prepareMailbox(root *os.Root, size int64) error {
 	for _, folder := range []string{"tmp", "new", "cur"} {
 		_, err := root.Stat(folder)
 		if errors.Is(err, fs.ErrNotExist) {
 			if err = root.Mkdir(folder, 0o700); errors.Is(err, fs.ErrExist) {
 				err = nil
 			}
-			err = errors.Join(err, syncFolder(root, "."))
+			err = errors.Join(err, syncDir(root, "."))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return c.o.Quota.fits(root, size, c.o.Now())
+	return c.o.Quota.checkSpace(root, size, c.o.Now())
 }
 
 // linkIntoNew moves the message from tmp to new and syncs that directory. linked reports whether the message
 // became visible, even on error.
-func (c *conn) link(l *letter) (linked bool, err error) {
-	err = c.within(l.box, func(root *os.Root) error {
+func (c *conn) linkIntoNew(l *pendingFile) (linked bool, err error) {
+	err = c.withMailbox(l.box, func(root *os.Root) error {
 		from := "tmp/" + l.name
 		// S and W give the sizes, which saves readers a stat (Maildir++ and Dovecot).
 		to := fmt.Sprintf("new/%s,S=%d,W=%d", l.name, l.size, l.virtual)
@@ -214,34 +214,34 @@ func (c *conn) link(l *letter) (linked bool, err error) {
 		linked = true
 		_ = root.Remove(from)
 		l.name = ""
-		if err := syncFolder(root, "new"); err != nil {
+		if err := syncDir(root, "new"); err != nil {
 			return err
 		}
-		c.o.Quota.count(root, l.size)
+		c.o.Quota.recordDelivery(root, l.size)
 		return nil
 	})
 	return linked, err
 }
 
 // removeTemps removes the temporary files that were not linked.
-func (c *conn) tidy(letters []letter) {
+func (c *conn) removeTemps(letters []pendingFile) {
 	for i := range letters {
-		c.drop(&letters[i])
+		c.removeTemp(&letters[i])
 	}
 }
 
 // removeTemp removes the file of l from tmp, if there is one.
-func (c *conn) drop(l *letter) {
+func (c *conn) removeTemp(l *pendingFile) {
 	if l.name == "" {
 		return
 	}
-	_ = c.within(l.box, func(root *os.Root) error { return root.Remove("tmp/" + l.name) })
+	_ = c.withMailbox(l.box, func(root *os.Root) error { return root.Remove("tmp/" + l.name) })
 	l.name = ""
 }
 
 // uniqueName returns a file name as the Maildir specification requires: the time in seconds, a part unique on
 // this machine, and the host name with "/" and ":" escaped.
-func (c *conn) unique() string {
+func (c *conn) uniqueName() string {
 	now := c.o.Now()
 	host := strings.NewReplacer("/", `\057`, ":", `\072`).Replace(c.o.Hostname)
 	return fmt.Sprintf("%d.M%06dP%dQ%d.%s", now.Unix(), now.Nanosecond()/1000, os.Getpid(), c.count.Add(1), host)
@@ -249,10 +249,10 @@ func (c *conn) unique() string {
 
 // timeSinceRead estimates how long a full mailbox has not been read. No mail is added to it then, so new
 // changes only when a reader removes a message.
-func (c *conn) unread(box string) time.Duration {
+func (c *conn) timeSinceRead(box string) time.Duration {
 	now := c.o.Now()
 	changed := now
-	_ = c.within(box, func(root *os.Root) error { // on error, assume that it was just read
+	_ = c.withMailbox(box, func(root *os.Root) error { // on error, assume that it was just read
 		info, err := root.Stat("new")
 		if err == nil {
 			changed = info.ModTime()
@@ -263,10 +263,10 @@ func (c *conn) unread(box string) time.Duration {
 }
 
 // mailboxFullCode is the enhanced status code for a full mailbox.
-const full = "4.2.2"
+const mailboxFullCode = "4.2.2"
 
 // errorReply converts a delivery error to an SMTP reply.
-func reply(err error) mail.Reply {
+func errorReply(err error) mail.Reply {
 	r := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: err.Error()}
 	switch {
 	case errors.Is(err, local.ErrAddress):
@@ -274,7 +274,7 @@ func reply(err error) mail.Reply {
 	case errors.Is(err, local.ErrSetup):
 		r.Enhanced = "4.3.5"
 	case errors.Is(err, errFull), errors.Is(err, syscall.EDQUOT):
-		r.Code, r.Enhanced = 452, full
+		r.Code, r.Enhanced = 452, mailboxFullCode
 	case errors.Is(err, syscall.ENOSPC):
 		r.Code, r.Enhanced = 452, "4.3.1"
 	}

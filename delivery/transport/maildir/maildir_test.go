@@ -273,14 +273,14 @@ func TestQuota(t *testing.T) {
 		}
 	}
 	deliver(10, full)
-	now = now.Add(stale + time.Minute)
+	now = now.Add(staleAfter + time.Minute)
 	deliver(10, "250 2.0.0")
 	// Another quota, or what cannot be read, is counted anew.
 	for _, content := range []string{"5S\n999 9\n", "1000S,3C\nwhat\n", strings.Repeat("1000S,3C\n999 9\n", 1000)} {
 		if err := os.WriteFile(filepath.Join(box, sizeFile), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := b.o.Quota.fits(opened(t, box), 10, now); err != nil {
+		if err := b.o.Quota.checkSpace(opened(t, box), 10, now); err != nil {
 			t.Errorf("%.20q: %v", content, err)
 		}
 	}

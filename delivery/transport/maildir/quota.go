@@ -35,15 +35,15 @@ var errFull = errors.New("mailbox is full")
 const (
 	sizeFile = "maildirsize"
 	// maxSizeFileBytes is the size above which the file is recalculated.
-	mostSizes = 5120
+	maxSizeFileBytes = 5120
 	// staleAfter is the age after which a file that shows a full mailbox is recalculated.
-	stale = 15 * time.Minute
+	staleAfter = 15 * time.Minute
 )
 
-func (q Quota) zero() bool { return q.Bytes == 0 && q.Messages == 0 }
+func (q Quota) unlimited() bool { return q.Bytes == 0 && q.Messages == 0 }
 
 // definitionLine returns the first line of maildirsize for q.
-func (q Quota) line() string {
+func (q Quota) definitionLine() string {
 	var words []string
 	if q.Bytes > 0 {
 		words = append(words, fmt.Sprintf("%dS", q.Bytes))
@@ -58,45 +58,45 @@ func (q Quota) line() string {
 type usage struct{ bytes, messages int64 }
 
 // exceededBy reports whether adding a message of the given size to u would exceed q.
-func (q Quota) over(u usage, size int64) bool {
+func (q Quota) exceededBy(u usage, size int64) bool {
 	return q.Bytes > 0 && u.bytes+size > q.Bytes || q.Messages > 0 && u.messages+1 > q.Messages
 }
 
 // checkSpace returns errFull if a message of the given size would exceed the quota. It recalculates
 // maildirsize if necessary.
-func (q Quota) fits(root *os.Root, size int64, now time.Time) error {
-	if q.zero() {
+func (q Quota) checkSpace(root *os.Root, size int64, now time.Time) error {
+	if q.unlimited() {
 		return nil
 	}
-	u, lines, age, ok := q.read(root, now)
-	if !ok || q.over(u, size) && (lines > 2 || age > stale) {
+	u, lines, age, ok := q.readSizeFile(root, now)
+	if !ok || q.exceededBy(u, size) && (lines > 2 || age > staleAfter) {
 		var err error
 		if u, err = q.recount(root); err != nil {
 			return err
 		}
 	}
-	if q.over(u, size) {
-		return fmt.Errorf("%w: it holds %d bytes in %d messages, the quota is %s, and the new message has %d bytes", errFull, u.bytes, u.messages, q.line(), size)
+	if q.exceededBy(u, size) {
+		return fmt.Errorf("%w: it holds %d bytes in %d messages, the quota is %s, and the new message has %d bytes", errFull, u.bytes, u.messages, q.definitionLine(), size)
 	}
 	return nil
 }
 
 // readSizeFile sums up maildirsize. ok is false if the file is missing, too long, malformed or written for
 // another quota.
-func (q Quota) read(root *os.Root, now time.Time) (u usage, lines int, age time.Duration, ok bool) {
-	f, err := openFile(root, sizeFile, os.O_RDONLY)
+func (q Quota) readSizeFile(root *os.Root, now time.Time) (u usage, lines int, age time.Duration, ok bool) {
+	f, err := openRegularFile(root, sizeFile, os.O_RDONLY)
 	if err != nil {
 		return u, 0, 0, false
 	}
 	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
-	if err != nil || info.Size() > mostSizes {
+	if err != nil || info.Size() > maxSizeFileBytes {
 		return u, 0, 0, false
 	}
-	in := bufio.NewScanner(io.LimitReader(f, mostSizes))
+	in := bufio.NewScanner(io.LimitReader(f, maxSizeFileBytes))
 	for in.Scan() {
 		if lines++; lines == 1 {
-			if in.Text() != q.line() {
+			if in.Text() != q.definitionLine() {
 				return u, 0, 0, false
 			}
 			continue
@@ -119,10 +119,10 @@ func (q Quota) recount(root *os.Root) (usage, error) {
 	if err != nil {
 		return u, err
 	}
-	u.add(files, ".")
+	u.addFolder(files, ".")
 	for _, f := range folders {
 		if f.IsDir() && strings.HasPrefix(f.Name(), ".") && f.Name() != ".Trash" {
-			u.add(files, f.Name())
+			u.addFolder(files, f.Name())
 		}
 	}
 	fresh := "tmp/" + sizeFile + "." + rand.Text()
@@ -130,7 +130,7 @@ func (q Quota) recount(root *os.Root) (usage, error) {
 	if err != nil {
 		return u, err
 	}
-	_, err = fmt.Fprintf(f, "%s\n%d %d\n", q.line(), u.bytes, u.messages)
+	_, err = fmt.Fprintf(f, "%s\n%d %d\n", q.definitionLine(), u.bytes, u.messages)
 	if closed := f.Close(); err == nil {
 		err = closed
 	}
@@ -144,10 +144,10 @@ func (q Quota) recount(root *os.Root) (usage, error) {
 }
 
 // sizeInName matches the size in a message's file name.
-var sized = regexp.MustCompile(`,S=([0-9]+)`)
+var sizeInName = regexp.MustCompile(`,S=([0-9]+)`)
 
 // addFolder adds the messages of one folder to u.
-func (u *usage) add(files fs.FS, folder string) {
+func (u *usage) addFolder(files fs.FS, folder string) {
 	for _, part := range []string{"new", "cur"} {
 		names, err := fs.ReadDir(files, path.Join(folder, part))
 		if err != nil {
@@ -168,7 +168,7 @@ func (u *usage) add(files fs.FS, folder string) {
 
 // sizeOf returns a message's size from its file name if that has one, and otherwise from the file system.
 func sizeOf(name fs.DirEntry) (int64, error) {
-	if m := sized.FindStringSubmatch(name.Name()); m != nil {
+	if m := sizeInName.FindStringSubmatch(name.Name()); m != nil {
 		return strconv.ParseInt(m[1], 10, 64)
 	}
 	info, err := name.Info()
@@ -180,11 +180,11 @@ func sizeOf(name fs.DirEntry) (int64, error) {
 
 // recordDelivery appends a delivered message to maildirsize. It ignores errors, since the next recount
 // corrects them.
-func (q Quota) count(root *os.Root, size int64) {
-	if q.zero() {
+func (q Quota) recordDelivery(root *os.Root, size int64) {
+	if q.unlimited() {
 		return
 	}
-	f, err := openFile(root, sizeFile, os.O_WRONLY|os.O_APPEND)
+	f, err := openRegularFile(root, sizeFile, os.O_WRONLY|os.O_APPEND)
 	if err != nil {
 		return
 	}

@@ -22,7 +22,7 @@ import (
 var errLocked = errors.New("the mailbox is locked by another program")
 
 // staleLockAge is the age at which a lock file is considered stale, as in Debian's liblockfile.
-const stale = 5 * time.Minute
+const staleLockAge = 5 * time.Minute
 
 // mailbox is an open, locked mbox file.
 type mailbox struct {
@@ -31,12 +31,12 @@ type mailbox struct {
 	mode fs.FileMode // used if the file is created
 	f    *os.File
 	// created is set if the file is new, so that its directory must be synced.
-	made bool
+	created bool
 }
 
 // mailboxOwner returns the user that writes a mailbox, and the mode for creating it. If the directory is
 // group-writable, like /var/mail, that group is used and gets access too.
-func (c *conn) keeper(path string) (who owner.Owner, mode fs.FileMode, err error) {
+func (c *conn) mailboxOwner(path string) (who owner.Owner, mode fs.FileMode, err error) {
 	if c.o.Owner != nil {
 		return *c.o.Owner, 0o600, nil
 	}
@@ -68,8 +68,8 @@ func (b *mailbox) open() (err error) {
 	b.f, err = os.OpenFile(b.path, flags, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		b.f, err = os.OpenFile(b.path, flags|os.O_CREATE|os.O_EXCL, b.mode)
-		b.made = err == nil
-		if b.made {
+		b.created = err == nil
+		if b.created {
 			err = b.f.Chmod(b.mode)
 		}
 		if errors.Is(err, fs.ErrExist) {
@@ -104,18 +104,18 @@ func (b *mailbox) lock() error {
 	if err != nil {
 		return fmt.Errorf("lock %s: %w", b.path, err)
 	}
-	return b.lockName()
+	return b.createLockFile()
 }
 
-func (b *mailbox) lockFile() string { return b.path + ".lock" }
+func (b *mailbox) lockFilePath() string { return b.path + ".lock" }
 
 // createLockFile creates NAME.lock, or returns errLocked if it exists. It removes a stale one, so that the
 // next try succeeds.
-func (b *mailbox) lockName() error {
-	f, err := os.OpenFile(b.lockFile(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+func (b *mailbox) createLockFile() error {
+	f, err := os.OpenFile(b.lockFilePath(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if errors.Is(err, fs.ErrExist) {
-		if info, err := os.Lstat(b.lockFile()); err == nil && time.Since(info.ModTime()) > stale {
-			_ = os.Remove(b.lockFile())
+		if info, err := os.Lstat(b.lockFilePath()); err == nil && time.Since(info.ModTime()) > staleLockAge {
+			_ = os.Remove(b.lockFilePath())
 		}
 		return errLocked
 	}
@@ -128,12 +128,12 @@ func (b *mailbox) lockName() error {
 
 // appendMessage appends text to the mailbox and syncs it. After an error, undone reports whether the mailbox
 // was restored.
-func (b *mailbox) add(text io.Reader) (undone bool, err error) {
+func (b *mailbox) appendMessage(text io.Reader) (undone bool, err error) {
 	end, err := b.f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return true, err
 	}
-	gap, err := b.gap(end)
+	gap, err := b.missingSeparator(end)
 	if err == nil {
 		_, err = io.WriteString(b.f, gap)
 	}
@@ -143,8 +143,8 @@ func (b *mailbox) add(text io.Reader) (undone bool, err error) {
 	if err == nil {
 		err = b.f.Sync()
 	}
-	if err == nil && b.made {
-		err = b.who.Do(func() error { return syncFolder(filepath.Dir(b.path)) })
+	if err == nil && b.created {
+		err = b.who.Do(func() error { return syncDir(filepath.Dir(b.path)) })
 	}
 	if err == nil {
 		return false, nil
@@ -155,7 +155,7 @@ func (b *mailbox) add(text io.Reader) (undone bool, err error) {
 
 // missingSeparator returns the newlines needed before the next message. Another program may have been
 // interrupted, even within a header, which takes an extra empty line to end.
-func (b *mailbox) gap(end int64) (string, error) {
+func (b *mailbox) missingSeparator(end int64) (string, error) {
 	last := make([]byte, min(end, 2))
 	if _, err := b.f.ReadAt(last, end-int64(len(last))); err != nil {
 		return "", err
@@ -169,7 +169,7 @@ func (b *mailbox) gap(end int64) (string, error) {
 	return "\n\n\n", nil
 }
 
-func syncFolder(path string) error {
+func syncDir(path string) error {
 	d, err := os.Open(path)
 	if err != nil {
 		return err
@@ -179,6 +179,6 @@ func syncFolder(path string) error {
 
 // close unlocks and closes the mailbox.
 func (b *mailbox) close() {
-	_ = b.who.Do(func() error { return os.Remove(b.lockFile()) })
+	_ = b.who.Do(func() error { return os.Remove(b.lockFilePath()) })
 	_ = b.f.Close()
 }

@@ -53,10 +53,10 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	res := transport.Result{Rcpts: make([]mail.Reply, 1)}
 	path, err := local.Place(c.o.Path, m, 0)
 	if err != nil {
-		res.Final = reply(err)
+		res.Final = errorReply(err)
 		return res, nil
 	}
-	text, err := c.letter(m)
+	text, err := c.spoolMessage(m)
 	if err != nil {
 		var unread *transport.Error
 		if errors.As(err, &unread) {
@@ -65,9 +65,9 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, &transport.Error{Phase: transport.PhaseContent, Err: err, Ours: true}
 	}
 	defer func() { _ = text.Close() }()
-	box, err := c.open(ctx, path)
+	box, err := c.openMailbox(ctx, path)
 	if err != nil {
-		res.Final = reply(err)
+		res.Final = errorReply(err)
 		return res, nil
 	}
 	defer box.close()
@@ -75,12 +75,12 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, err
 	}
 	res.Dot = true
-	undone, err := box.add(text)
+	undone, err := box.appendMessage(text)
 	switch {
 	case err == nil:
 		res.Final = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to " + path}
 	case undone:
-		res.Final = reply(err)
+		res.Final = errorReply(err)
 	default:
 		return res, &transport.Error{Phase: transport.PhaseDot, Err: err}
 	}
@@ -88,7 +88,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 }
 
 // spoolMessage writes the message in mbox format to an unlinked temporary file, and returns it rewound.
-func (c *conn) letter(m *transport.Message) (*os.File, error) {
+func (c *conn) spoolMessage(m *transport.Message) (*os.File, error) {
 	f, err := os.CreateTemp(c.o.Spool, "mbox")
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (c *conn) letter(m *transport.Message) (*os.File, error) {
 		_, err = io.WriteString(f, local.FromLine(m.From, time.Now()))
 	}
 	if err == nil {
-		_, _, err = local.Letter(&quoting{w: f, begins: true}, m, 0, m.Content)
+		_, _, err = local.Letter(&fromQuoter{w: f, begins: true}, m, 0, m.Content)
 	}
 	if err == nil {
 		_, err = io.WriteString(f, "\n")
@@ -113,15 +113,15 @@ func (c *conn) letter(m *transport.Message) (*os.File, error) {
 }
 
 // lockTimeout is how long to wait for a locked mailbox before deferring the message.
-const patience = 30 * time.Second
+const lockTimeout = 30 * time.Second
 
 // openMailbox opens and locks a mailbox, retrying for up to lockTimeout while it is locked.
-func (c *conn) open(ctx context.Context, path string) (*mailbox, error) {
-	who, mode, err := c.keeper(path)
+func (c *conn) openMailbox(ctx context.Context, path string) (*mailbox, error) {
+	who, mode, err := c.mailboxOwner(path)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		b := &mailbox{path: path, who: who, mode: mode}
@@ -141,7 +141,7 @@ func (c *conn) open(ctx context.Context, path string) (*mailbox, error) {
 }
 
 // errorReply converts a delivery error to an SMTP reply.
-func reply(err error) mail.Reply {
+func errorReply(err error) mail.Reply {
 	r := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: err.Error()}
 	switch {
 	case errors.Is(err, local.ErrAddress):

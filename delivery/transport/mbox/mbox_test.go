@@ -205,7 +205,7 @@ func FuzzQuoting(f *testing.F) {
 		s += "\n"
 		n = max(1, n%16)
 		var out strings.Builder
-		q := quoting{w: &out, begins: true}
+		q := fromQuoter{w: &out, begins: true}
 		for rest := s; rest != ""; {
 			k := min(n, len(rest))
 			if _, err := q.Write([]byte(rest[:k])); err != nil {

@@ -6,11 +6,11 @@ import (
 )
 
 // fromPrefix starts each message in an mbox file.
-const from = "From "
+const fromPrefix = "From "
 
 // fromQuoter is a writer that prepends ">" to lines that begin with "From " after any number of ">". Readers
 // remove one ">" again.
-type quoting struct {
+type fromQuoter struct {
 	w io.Writer
 	// begins is set while the current line consists only of ">" and a partial fromPrefix. held is the length
 	// of that partial match, which has not been written yet.
@@ -20,7 +20,7 @@ type quoting struct {
 
 // Write implements io.Writer. A partial match at the very end is never written, but content always ends with a
 // newline.
-func (q *quoting) Write(p []byte) (int, error) {
+func (q *fromQuoter) Write(p []byte) (int, error) {
 	var out []byte
 	for rest := p; len(rest) > 0; {
 		if !q.begins {
@@ -35,13 +35,13 @@ func (q *quoting) Write(p []byte) (int, error) {
 			out, rest = append(out, '>'), rest[1:]
 			continue
 		}
-		if rest[0] == from[q.held] {
-			if q.held, rest = q.held+1, rest[1:]; q.held < len(from) {
+		if rest[0] == fromPrefix[q.held] {
+			if q.held, rest = q.held+1, rest[1:]; q.held < len(fromPrefix) {
 				continue
 			}
 			out = append(out, '>')
 		}
-		out = append(out, from[:q.held]...)
+		out = append(out, fromPrefix[:q.held]...)
 		q.begins, q.held = false, 0
 	}
 	if _, err := q.w.Write(out); err != nil {

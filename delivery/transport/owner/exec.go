@@ -14,7 +14,7 @@ import (
 func (o Owner) Exec(program string, args, env []string, keep []uintptr, gain bool) error {
 	// Credentials are per thread, and the new program inherits those of the calling thread.
 	runtime.LockOSThread()
-	if err := o.settle(keep, gain); err != nil {
+	if err := o.switchPermanently(keep, gain); err != nil {
 		return fmt.Errorf("cannot switch to user %s: %w", o, err)
 	}
 	return fmt.Errorf("cannot execute %s as user %s: %w", program, o, syscall.Exec(program, args, env))
@@ -22,7 +22,7 @@ func (o Owner) Exec(program string, args, env []string, keep []uintptr, gain boo
 
 // switchPermanently sets this thread's user and groups to the owner's, and prepares the capabilities in keep
 // for inheritance across exec.
-func (o Owner) settle(keep []uintptr, gain bool) error {
+func (o Owner) switchPermanently(keep []uintptr, gain bool) error {
 	var sets [2]unix.CapUserData
 	for _, c := range keep {
 		bit := uint32(1) << (c % 32)
@@ -41,7 +41,7 @@ func (o Owner) settle(keep []uintptr, gain bool) error {
 	if err := unix.Prctl(unix.PR_SET_KEEPCAPS, 1, 0, 0, 0); err != nil {
 		return err
 	}
-	if err := setGroups(o.memberships()); err != nil {
+	if err := setGroups(o.groupIDs()); err != nil {
 		return err
 	}
 	// Set the user last, because that drops the permission to change groups.

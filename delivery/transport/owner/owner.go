@@ -38,7 +38,7 @@ func (o Owner) Owns(info fs.FileInfo) bool {
 // Permitted to check whether the node may act as the result.
 func Lookup(name string) (Owner, error) {
 	if name == "" {
-		return node(), nil
+		return nodeUser(), nil
 	}
 	who, group, _ := strings.Cut(name, ":")
 	u, err := user.Lookup(who)
@@ -68,7 +68,7 @@ func Lookup(name string) (Owner, error) {
 
 // Permitted returns an error with advice if this process cannot act as the owner.
 func (o Owner) Permitted() error {
-	if o.Self() || maySwitch() {
+	if o.Self() || canSwitchUser() {
 		return nil
 	}
 	return fmt.Errorf("the node lacks permission to deliver as %s; if the top-level user key is set, restart the node, otherwise grant it CAP_SETUID and CAP_SETGID", o.Name)
@@ -76,7 +76,7 @@ func (o Owner) Permitted() error {
 
 // nodeUser returns the user that runs the node, with its groups from the system database, which may differ
 // from those of the process. A user without an entry keeps the process's groups.
-func node() Owner {
+func nodeUser() Owner {
 	o := Owner{uid: os.Geteuid(), gid: os.Getegid()}
 	if u, err := user.LookupId(strconv.Itoa(o.uid)); err == nil {
 		if groups, err := groupsOf(u); err == nil {
@@ -100,7 +100,7 @@ func groupsOf(u *user.User) (groups []int, err error) {
 }
 
 // canSwitchUser reports whether this process has CAP_SETUID and CAP_SETGID.
-func maySwitch() bool {
+func canSwitchUser() bool {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var data [2]unix.CapUserData
 	if unix.Capget(&header, &data[0]) != nil {
@@ -128,14 +128,14 @@ func (o Owner) Home() string { return o.home }
 // Credential returns the credentials for running a command as the owner, or nil if this process cannot switch
 // users.
 func (o Owner) Credential() *syscall.Credential {
-	if !maySwitch() {
+	if !canSwitchUser() {
 		return nil
 	}
-	return &syscall.Credential{Uid: uint32(o.uid), Gid: uint32(o.gid), Groups: o.memberships()}
+	return &syscall.Credential{Uid: uint32(o.uid), Gid: uint32(o.gid), Groups: o.groupIDs()}
 }
 
 // groupIDs returns the owner's groups in the form that system calls take.
-func (o Owner) memberships() []uint32 {
+func (o Owner) groupIDs() []uint32 {
 	groups := make([]uint32, len(o.groups))
 	for i, g := range o.groups {
 		groups[i] = uint32(g)
@@ -154,7 +154,7 @@ func (o Owner) Do(f func() error) error {
 		// Credentials are per thread. If they cannot be restored, the thread stays locked and exits with the
 		// goroutine.
 		runtime.LockOSThread()
-		err, restored := o.switched(f)
+		err, restored := o.runSwitched(f)
 		if restored {
 			runtime.UnlockOSThread()
 		}
@@ -165,14 +165,14 @@ func (o Owner) Do(f func() error) error {
 
 // runSwitched runs f as the owner on this thread, and reports whether the original credentials were restored
 // afterward.
-func (o Owner) switched(f func() error) (err error, restored bool) {
+func (o Owner) runSwitched(f func() error) (err error, restored bool) {
 	own, err := unix.Getgroups()
 	if err != nil {
 		return fmt.Errorf("cannot find the node's groups: %w", err), true
 	}
 	back := Owner{uid: os.Geteuid(), gid: os.Getegid(), groups: own}
-	defer func() { restored = back.become() == nil }()
-	if err := o.become(); err != nil {
+	defer func() { restored = back.setFileCredentials() == nil }()
+	if err := o.setFileCredentials(); err != nil {
 		return err, false
 	}
 	return f(), false
@@ -180,8 +180,8 @@ func (o Owner) switched(f func() error) (err error, restored bool) {
 
 // setFileCredentials sets this thread's groups and file system IDs to the owner's. It sets the user last,
 // since that can drop privileges.
-func (o Owner) become() error {
-	if err := setGroups(o.memberships()); err != nil {
+func (o Owner) setFileCredentials() error {
+	if err := setGroups(o.groupIDs()); err != nil {
 		return fmt.Errorf("cannot switch to the groups of user %s: %w", o.Name, err)
 	}
 	// setfsuid(2) reports no errors, so check the result with a second call.

@@ -71,7 +71,7 @@ func TestLookup(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if o, err := Lookup(""); err != nil || !o.Self() || o.Credential() == nil != !maySwitch() {
+	if o, err := Lookup(""); err != nil || !o.Self() || o.Credential() == nil != !canSwitchUser() {
 		t.Errorf("%+v, %v", o, err)
 	}
 }

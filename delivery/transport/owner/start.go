@@ -15,7 +15,7 @@ import (
 )
 
 // defaultTimerSlack is the kernel's default timer slack.
-const usualSlack = 50 * time.Microsecond
+const defaultTimerSlack = 50 * time.Microsecond
 
 // Start starts cmd as the owner in a new session. The command inherits no capabilities and no open files
 // except those in cmd. It cannot gain privileges through set-user-ID programs or file capabilities unless gain
@@ -23,7 +23,7 @@ const usualSlack = 50 * time.Microsecond
 func (o Owner) Start(cmd *exec.Cmd, gain bool) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: o.Credential()}
 	return onOwnThread(func() error {
-		if err := o.bare(gain); err != nil {
+		if err := o.dropInheritable(gain); err != nil {
 			return fmt.Errorf("drop privileges: %w", err)
 		}
 		return cmd.Start()
@@ -48,7 +48,7 @@ func onOwnThread(f func() error) error {
 
 // dropInheritable removes from this thread everything that a command must not inherit. The capabilities for
 // switching to the owner remain until exec, which clears them because they are not inheritable.
-func (o Owner) bare(gain bool) error {
+func (o Owner) dropInheritable(gain bool) error {
 	if err := closeOnExec(); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (o Owner) bare(gain bool) error {
 	if err := unix.Capset(&header, &sets[0]); err != nil {
 		return err
 	}
-	return unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(usualSlack), 0, 0, 0)
+	return unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(defaultTimerSlack), 0, 0, 0)
 }
 
 // closeOnExec marks all file descriptors from 3 upward as close-on-exec. Go already does so for its own, but

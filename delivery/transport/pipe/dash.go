@@ -13,13 +13,13 @@ import (
 var errDash = errors.New("an address that begins with a dash is not passed to a command, which could mistake it for an option")
 
 // optionLiteral matches string literals in an expression that look like a command-line option.
-var options = regexp.MustCompile(`"(--?[A-Za-z0-9][^"]*)"|'(--?[A-Za-z0-9][^']*)'`)
+var optionLiteral = regexp.MustCompile(`"(--?[A-Za-z0-9][^"]*)"|'(--?[A-Za-z0-9][^']*)'`)
 
 // expandArgument expands an argument template for a recipient. It returns errDash if the argument would start
 // with a dash that the operator did not write, unless free is set.
-func argument(t *policy.Template, f *policy.Facts, free bool) (string, error) {
+func expandArgument(t *policy.Template, f *policy.Facts, free bool) (string, error) {
 	return t.Fill(f, func(before, expr, value string) (string, error) {
-		if !free && before == "" && strings.HasPrefix(value, "-") && !offers(expr, value) {
+		if !free && before == "" && strings.HasPrefix(value, "-") && !isOptionFromLiteral(expr, value) {
 			return "", fmt.Errorf("%w: %s", errDash, value)
 		}
 		return value, nil
@@ -28,8 +28,8 @@ func argument(t *policy.Template, f *policy.Facts, free bool) (string, error) {
 
 // isOptionFromLiteral reports whether value starts with an option that is a literal in expr, as in ${size >
 // 1000000 ? "--large" : "--small"}.
-func offers(expr, value string) bool {
-	for _, m := range options.FindAllStringSubmatch(expr, -1) {
+func isOptionFromLiteral(expr, value string) bool {
+	for _, m := range optionLiteral.FindAllStringSubmatch(expr, -1) {
 		if strings.HasPrefix(value, m[1]+m[2]) {
 			return true
 		}

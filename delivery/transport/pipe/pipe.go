@@ -98,7 +98,7 @@ func (c *conn) Leave(context.Context) { c.slots.Release(1) }
 // Send implements transport.Conn, for a message of one recipient.
 func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	res := transport.Result{Rcpts: make([]mail.Reply, 1), Finals: make([]mail.Reply, 1)}
-	cmd, who, err := c.command(m)
+	cmd, who, err := c.buildCommand(m)
 	switch {
 	case errors.Is(err, errDash):
 		res.Finals[0] = mail.Reply{Code: 553, Enhanced: "5.1.3", Text: err.Error()}
@@ -110,7 +110,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		res.Finals[0] = mail.Reply{Code: 451, Enhanced: "4.3.5", Text: err.Error()}
 		return res, nil
 	}
-	input, err := c.input(m)
+	input, err := c.spoolMessage(m)
 	var e *transport.Error
 	switch {
 	case errors.As(err, &e):
@@ -120,8 +120,8 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, nil
 	}
 	defer func() { _ = input.Close() }()
-	said := &output{most: c.o.Output}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = input, said, said
+	printed := &outputBuffer{limit: c.o.Output}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = input, printed, printed
 	if err := m.Look(); err != nil {
 		return res, err
 	}
@@ -134,22 +134,22 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	if err != nil {
 		return res, err
 	}
-	res.Finals[0] = c.verdict(status, said.String())
+	res.Finals[0] = c.exitReply(status, printed.String())
 	return res, nil
 }
 
 // buildCommand returns the command for the message's recipient, and the user to run it as.
-func (c *conn) command(m *transport.Message) (cmd *exec.Cmd, who owner.Owner, err error) {
+func (c *conn) buildCommand(m *transport.Message) (cmd *exec.Cmd, who owner.Owner, err error) {
 	facts := m.Again.Facts(0)
-	line, err := c.line(facts)
+	line, err := c.commandLine(facts)
 	if err != nil {
 		return nil, who, err
 	}
-	if who, err = c.owner(facts); err != nil {
+	if who, err = c.runAsUser(facts); err != nil {
 		return nil, who, err
 	}
 	cmd = &exec.Cmd{Path: line[0], Args: line, Dir: "/"}
-	cmd.Env = environment(m, facts, who)
+	cmd.Env = baseEnvironment(m, facts, who)
 	for name, x := range c.o.Environment {
 		value, err := x.Fill(facts, func(_, _, value string) (string, error) { return value, nil })
 		if err != nil {
@@ -157,13 +157,13 @@ func (c *conn) command(m *transport.Message) (cmd *exec.Cmd, who owner.Owner, er
 		}
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
-	cmd.WaitDelay = grace // do not wait for children that inherited the output
+	cmd.WaitDelay = killGrace // do not wait for children that inherited the output
 	return cmd, who, nil
 }
 
 // runAsUser returns the user that runs the command for a recipient. An account name may be untrusted input, so
 // it must not be numeric, include a group or resolve to root.
-func (c *conn) owner(f *policy.Facts) (owner.Owner, error) {
+func (c *conn) runAsUser(f *policy.Facts) (owner.Owner, error) {
 	if c.o.Account == nil {
 		return c.o.Owner, nil
 	}
@@ -186,13 +186,13 @@ func (c *conn) owner(f *policy.Facts) (owner.Owner, error) {
 
 // commandLine returns the program's path and arguments. After a configured "--", arguments may start with a
 // dash.
-func (c *conn) line(f *policy.Facts) ([]string, error) {
+func (c *conn) commandLine(f *policy.Facts) ([]string, error) {
 	if c.o.Command == "" {
-		return c.aliased(f)
+		return c.aliasCommandLine(f)
 	}
 	line, free := []string{c.o.Command}, c.o.Dashes
 	for _, a := range c.o.Arguments {
-		value, err := argument(a, f, free)
+		value, err := expandArgument(a, f, free)
 		if err != nil {
 			return nil, err
 		}
@@ -203,8 +203,8 @@ func (c *conn) line(f *policy.Facts) ([]string, error) {
 
 // aliasCommandLine splits the command that an alias names. A router may have inserted untrusted addresses into
 // it, so it rejects those that would look like options.
-func (c *conn) aliased(f *policy.Facts) ([]string, error) {
-	line, err := split(policy.Command(f.Data))
+func (c *conn) aliasCommandLine(f *policy.Facts) ([]string, error) {
+	line, err := splitCommand(policy.Command(f.Data))
 	if err != nil || c.o.Dashes {
 		return line, err
 	}
@@ -223,7 +223,7 @@ func (c *conn) aliased(f *policy.Facts) ([]string, error) {
 
 // baseEnvironment returns the variables that every command gets, named as in Exim's pipe transport. Nothing is
 // inherited from the node.
-func environment(m *transport.Message, f *policy.Facts, o owner.Owner) []string {
+func baseEnvironment(m *transport.Message, f *policy.Facts, o owner.Owner) []string {
 	env := []string{
 		"PATH=/usr/local/bin:/usr/bin:/bin", "SHELL=/bin/sh",
 		"LOCAL_PART=" + f.Rcpt.Local, "DOMAIN=" + f.Rcpt.Domain, "RECIPIENT=" + f.Rcpt.String(),
@@ -237,7 +237,7 @@ func environment(m *transport.Message, f *policy.Facts, o owner.Owner) []string 
 
 // spoolMessage writes the message to an unlinked temporary file and returns it rewound. The file is not
 // synced, since it is needed only while the command runs.
-func (c *conn) input(m *transport.Message) (*os.File, error) {
+func (c *conn) spoolMessage(m *transport.Message) (*os.File, error) {
 	f, err := os.CreateTemp(c.o.Spool, "pipe")
 	if err != nil {
 		return nil, err
@@ -260,7 +260,7 @@ func (c *conn) input(m *transport.Message) (*os.File, error) {
 }
 
 // killGrace is the time between SIGTERM and SIGKILL.
-const grace = 5 * time.Second
+const killGrace = 5 * time.Second
 
 // wait waits for the command to exit. On timeout or cancellation it kills the process group and returns an
 // *Error.
@@ -281,7 +281,7 @@ func (c *conn) wait(ctx context.Context, cmd *exec.Cmd) (*os.ProcessState, error
 	}
 	group := -cmd.Process.Pid
 	_ = syscall.Kill(group, syscall.SIGTERM)
-	last := time.AfterFunc(grace, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
+	last := time.AfterFunc(killGrace, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
 	<-ended
 	last.Stop()
 	_ = syscall.Kill(group, syscall.SIGKILL) // kill any remaining children

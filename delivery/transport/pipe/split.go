@@ -8,7 +8,7 @@ import (
 // splitCommand splits an alias command into words as Exim does. Words are separated by white space, single
 // quotes are literal, and within double quotes a backslash escapes the next character. There is no other shell
 // syntax.
-func split(line string) ([]string, error) {
+func splitCommand(line string) ([]string, error) {
 	var words []string
 	s := line
 	for {
@@ -16,7 +16,7 @@ func split(line string) ([]string, error) {
 		if s == "" {
 			break
 		}
-		word, rest, err := word(s)
+		word, rest, err := nextWord(s)
 		if err != nil {
 			return nil, err
 		}
@@ -29,7 +29,7 @@ func split(line string) ([]string, error) {
 }
 
 // nextWord returns the first word of s, unquoted, and the remainder.
-func word(s string) (first, rest string, err error) {
+func nextWord(s string) (first, rest string, err error) {
 	switch s[0] {
 	case '\'':
 		end := strings.IndexByte(s[1:], '\'')

@@ -17,7 +17,7 @@ func TestSplit(t *testing.T) {
 		`/bin/x ""`:                         {"/bin/x", ""},
 		"":                                  nil, "vacation": nil, "/bin/x 'a": nil, `/bin/x "a\`: nil,
 	} {
-		if got, err := split(line); !slices.Equal(got, want) || (err == nil) != (want != nil) {
+		if got, err := splitCommand(line); !slices.Equal(got, want) || (err == nil) != (want != nil) {
 			t.Errorf("%s: %q, %v", line, got, err)
 		}
 	}

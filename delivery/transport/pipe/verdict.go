@@ -11,7 +11,7 @@ import (
 )
 
 // sysexits maps exit statuses to their names in sysexits.h and to RFC 3463 codes without the class.
-var words = map[int]struct{ name, code string }{
+var sysexits = map[int]struct{ name, code string }{
 	64: {"EX_USAGE", "3.5"}, 65: {"EX_DATAERR", "6.0"}, 66: {"EX_NOINPUT", "3.0"},
 	67: {"EX_NOUSER", "1.1"}, 68: {"EX_NOHOST", "1.2"}, 69: {"EX_UNAVAILABLE", "3.0"},
 	70: {"EX_SOFTWARE", "3.0"}, 71: {"EX_OSERR", "3.0"}, 72: {"EX_OSFILE", "3.5"},
@@ -21,22 +21,22 @@ var words = map[int]struct{ name, code string }{
 
 // exitReply converts an exit status and the command's output to an SMTP reply. Statuses 126 and 127 (from a
 // shell or loader) and death by signal are local problems, and always temporary.
-func (t *Transport) verdict(state *os.ProcessState, said string) mail.Reply {
+func (t *Transport) exitReply(state *os.ProcessState, printed string) mail.Reply {
 	status := state.ExitCode()
 	what := fmt.Sprintf("the command exited with status %d", status)
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
-		return mail.Reply{Code: 451, Enhanced: "4.3.0", Text: with("the command was killed by signal "+ws.Signal().String(), said)}
+		return mail.Reply{Code: 451, Enhanced: "4.3.0", Text: withOutput("the command was killed by signal "+ws.Signal().String(), printed)}
 	}
 	if status == 0 {
 		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to command"}
 	}
-	word, ok := words[status]
+	word, ok := sysexits[status]
 	if ok {
 		what += " (" + word.name + ")"
 	} else {
 		word.code = "3.0"
 	}
-	r := mail.Reply{Code: 554, Enhanced: "5." + word.code, Text: with(what, said)}
+	r := mail.Reply{Code: 554, Enhanced: "5." + word.code, Text: withOutput(what, printed)}
 	if status == 126 || status == 127 || slices.Contains(t.o.Temporary, status) {
 		r.Code, r.Enhanced = 451, "4."+word.code
 	}
@@ -44,24 +44,24 @@ func (t *Transport) verdict(state *os.ProcessState, said string) mail.Reply {
 }
 
 // withOutput appends the command's output, if any, to a description.
-func with(what, said string) string {
-	if said == "" {
+func withOutput(what, printed string) string {
+	if printed == "" {
 		return what
 	}
-	return what + ":\n" + said
+	return what + ":\n" + printed
 }
 
 // outputBuffer keeps the first limit bytes of a command's output.
-type output struct {
-	most int
-	buf  []byte
+type outputBuffer struct {
+	limit int
+	buf   []byte
 }
 
 // Write implements io.Writer. It discards bytes beyond the limit and never fails.
-func (o *output) Write(p []byte) (int, error) {
-	o.buf = append(o.buf, p[:min(len(p), o.most-len(o.buf))]...)
+func (o *outputBuffer) Write(p []byte) (int, error) {
+	o.buf = append(o.buf, p[:min(len(p), o.limit-len(o.buf))]...)
 	return len(p), nil
 }
 
 // String returns the output, sanitized for logs and DSNs.
-func (o *output) String() string { return local.Clean(string(o.buf)) }
+func (o *outputBuffer) String() string { return local.Clean(string(o.buf)) }

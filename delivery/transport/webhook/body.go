@@ -17,9 +17,9 @@ type body struct {
 	m  *transport.Message
 	// begun is set by the first Read, and checked once the fencing check has run. fault is the error from that
 	// check or from reading the content.
-	begun, looked bool
-	fault         error
-	ended         bool
+	begun, checked bool
+	fault          error
+	ended          bool
 }
 
 func newBody(m *transport.Message) *body {
@@ -47,8 +47,8 @@ func (b *body) Read(p []byte) (int, error) {
 		b.fault = err
 		return 0, err
 	}
-	if err != nil && !b.looked {
-		b.looked = true
+	if err != nil && !b.checked {
+		b.checked = true
 		if b.m.BeforeDot != nil {
 			b.fault = b.m.BeforeDot()
 		}
@@ -66,7 +66,7 @@ func (b *body) Read(p []byte) (int, error) {
 func (b *body) Close() error { return nil }
 
 // stopReads makes all further calls to Read fail.
-func (b *body) end() {
+func (b *body) stopReads() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.ended = true

@@ -9,38 +9,38 @@ import (
 )
 
 // responseReply converts an HTTP response to an SMTP reply. For 429 and 503 it also applies Retry-After.
-func (c *conn) verdict(answer *http.Response, said string) mail.Reply {
-	status := answer.StatusCode
-	text := "HTTP " + answer.Status
-	if said != "" {
-		text += ":\n" + said
+func (c *conn) responseReply(resp *http.Response, respBody string) mail.Reply {
+	status := resp.StatusCode
+	text := "HTTP " + resp.Status
+	if respBody != "" {
+		text += ":\n" + respBody
 	}
 	later := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: text}
 	switch {
 	case status/100 == 2:
-		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "HTTP " + answer.Status}
+		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "HTTP " + resp.Status}
 	case status/100 == 3:
 		later.Enhanced = "4.3.5"
-		later.Text = "HTTP " + answer.Status + " to " + answer.Header.Get("Location") + ": redirects are not followed; fix the transport's url"
+		later.Text = "HTTP " + resp.Status + " to " + resp.Header.Get("Location") + ": redirects are not followed; fix the transport's url"
 	case status == http.StatusUnauthorized, status == http.StatusProxyAuthRequired:
 		later.Enhanced = "4.7.8"
 	case status == http.StatusRequestTimeout, status == http.StatusTooEarly:
 	case status == http.StatusTooManyRequests:
-		c.restFor(answer)
+		c.applyRetryAfter(resp)
 	case status == http.StatusRequestEntityTooLarge:
 		return mail.Reply{Code: 552, Enhanced: "5.3.4", Text: text}
 	case status/100 == 4:
 		return mail.Reply{Code: 554, Enhanced: "5.3.0", Text: text}
 	case status == http.StatusServiceUnavailable:
-		c.restFor(answer)
+		c.applyRetryAfter(resp)
 	}
 	return later
 }
 
 // applyRetryAfter pauses the transport as the Retry-After header requests, in seconds or as a date (RFC 9110,
 // section 10.2.3), for at most maxRetryAfter.
-func (c *conn) restFor(answer *http.Response) {
-	after := answer.Header.Get("Retry-After")
+func (c *conn) applyRetryAfter(resp *http.Response) {
+	after := resp.Header.Get("Retry-After")
 	now := c.o.Now()
 	until, err := http.ParseTime(after)
 	if seconds, numeric := strconv.ParseUint(after, 10, 31); numeric == nil {
@@ -49,13 +49,13 @@ func (c *conn) restFor(answer *http.Response) {
 	if err != nil || !until.After(now) {
 		return
 	}
-	c.resting = true
+	c.paused = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if most := now.Add(mostRest); until.After(most) {
+	if most := now.Add(maxRetryAfter); until.After(most) {
 		until = most
 	}
-	if until.After(c.rest) {
-		c.rest = until
+	if until.After(c.pausedUntil) {
+		c.pausedUntil = until
 	}
 }

@@ -43,16 +43,16 @@ type Transport struct {
 
 	mu sync.Mutex
 	// pausedUntil is the end of the pause that the server requested.
-	rest time.Time
+	pausedUntil time.Time
 }
 
 const (
 	// maxRequestTime limits a whole request, in case the server reads slowly.
-	mostTime = 10 * time.Minute
+	maxRequestTime = 10 * time.Minute
 	// maxRetryAfter caps the server's Retry-After header.
-	mostRest = time.Hour
+	maxRetryAfter = time.Hour
 	// maxResponseBytes limits how much of a response body is recorded.
-	mostSaid = 1000
+	maxResponseBytes = 1000
 )
 
 // New returns a webhook transport, with defaults applied to o.
@@ -81,8 +81,8 @@ func New(o Options) *Transport {
 func (t *Transport) Open(context.Context) (transport.Conn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if rest := t.rest.Sub(t.o.Now()); rest > 0 {
-		text := "the server asked not to be retried until " + t.rest.UTC().Format(time.RFC3339)
+	if rest := t.pausedUntil.Sub(t.o.Now()); rest > 0 {
+		text := "the server asked not to be retried until " + t.pausedUntil.UTC().Format(time.RFC3339)
 		return nil, &transport.Error{Reply: mail.Reply{Code: 451, Enhanced: "4.3.2", Text: text}}
 	}
 	return &conn{Transport: t}, nil
@@ -92,7 +92,7 @@ func (t *Transport) Open(context.Context) (transport.Conn, error) {
 type conn struct {
 	*Transport
 	// paused is set once the server has requested a pause.
-	resting bool
+	paused bool
 }
 
 // Peer implements transport.Conn.
@@ -101,7 +101,7 @@ func (c *conn) Peer() transport.Peer {
 }
 
 // Closed implements transport.Conn.
-func (c *conn) Closed() bool { return c.resting }
+func (c *conn) Closed() bool { return c.paused }
 
 // Leave implements transport.Conn.
 func (c *conn) Leave(context.Context) {}
@@ -110,43 +110,43 @@ func (c *conn) Leave(context.Context) {}
 func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	res := transport.Result{Rcpts: make([]mail.Reply, 1), Finals: make([]mail.Reply, 1)}
 	body := newBody(m)
-	bounded, cancel := context.WithTimeout(ctx, mostTime)
+	bounded, cancel := context.WithTimeout(ctx, maxRequestTime)
 	defer cancel()
-	request, err := c.request(bounded, m, body)
+	request, err := c.newRequest(bounded, m, body)
 	switch {
-	case errors.Is(err, errPlace):
+	case errors.Is(err, errUnsafeURL):
 		res.Finals[0] = mail.Reply{Code: 553, Enhanced: "5.1.3", Text: err.Error()}
 		return res, nil
 	case err != nil:
 		res.Finals[0] = mail.Reply{Code: 451, Enhanced: "4.3.5", Text: err.Error()}
 		return res, nil
 	}
-	answer, err := c.client.Do(request)
-	var said string
+	resp, err := c.client.Do(request)
+	var respBody string
 	if err == nil {
-		text, _ := io.ReadAll(io.LimitReader(answer.Body, mostSaid))
-		said = local.Clean(string(text))
-		_ = answer.Body.Close()
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
+		respBody = local.Clean(string(text))
+		_ = resp.Body.Close()
 	}
-	body.end()
+	body.stopReads()
 	if err != nil {
-		res.Dot = body.looked && body.fault == nil
-		return res, c.failure(ctx, body, err)
+		res.Dot = body.checked && body.fault == nil
+		return res, c.requestError(ctx, body, err)
 	}
-	res.Finals[0] = c.verdict(answer, said)
-	if res.Finals[0].Positive() && !body.looked {
+	res.Finals[0] = c.responseReply(resp, respBody)
+	if res.Finals[0].Positive() && !body.checked {
 		// The server responded before reading the whole body. The claim must still be committed before the
 		// result counts.
 		_ = m.Look()
 	}
-	res.Dot = body.looked || res.Finals[0].Positive()
+	res.Dot = body.checked || res.Finals[0].Positive()
 	return res, nil
 }
 
 // newRequest builds the POST request for m.
-func (c *conn) request(ctx context.Context, m *transport.Message, body *body) (*http.Request, error) {
+func (c *conn) newRequest(ctx context.Context, m *transport.Message, body *body) (*http.Request, error) {
 	f := m.Again.Facts(0)
-	to, err := where(c.o.URL, f)
+	to, err := expandURL(c.o.URL, f)
 	if err != nil {
 		return nil, err
 	}
@@ -156,20 +156,20 @@ func (c *conn) request(ctx context.Context, m *transport.Message, body *body) (*
 	}
 	r.ContentLength = m.Size
 	for name, x := range c.o.Headers {
-		value, err := x.Fill(f, func(_, _, value string) (string, error) { return field(value), nil })
+		value, err := x.Fill(f, func(_, _, value string) (string, error) { return encodeHeaderValue(value), nil })
 		if err != nil {
 			return nil, err
 		}
 		r.Header.Set(name, value)
 	}
-	for name, value := range metadata(m, f) {
-		r.Header.Set(name, field(value))
+	for name, value := range metadataHeaders(m, f) {
+		r.Header.Set(name, encodeHeaderValue(value))
 	}
 	return r, nil
 }
 
 // metadataHeaders returns the request headers that describe the message.
-func metadata(m *transport.Message, f *policy.Facts) map[string]string {
+func metadataHeaders(m *transport.Message, f *policy.Facts) map[string]string {
 	kind := "message/rfc822"
 	if m.UTF8 {
 		kind = "message/global" // RFC 6532, section 3.7
@@ -192,16 +192,16 @@ func metadata(m *transport.Message, f *policy.Facts) map[string]string {
 }
 
 // encodeHeaderValue encodes non-ASCII text for an HTTP header, as in mail (RFC 2047).
-func field(s string) string { return mime.QEncoding.Encode("utf-8", s) }
+func encodeHeaderValue(s string) string { return mime.QEncoding.Encode("utf-8", s) }
 
 // requestError wraps the error of a request that got no response in a *transport.Error, with the phase that it
 // reached.
-func (c *conn) failure(ctx context.Context, b *body, err error) error {
+func (c *conn) requestError(ctx context.Context, b *body, err error) error {
 	e := &transport.Error{Err: err}
 	switch {
 	case b.fault != nil:
 		e.Phase, e.Err, e.Ours = transport.PhaseContent, b.fault, true
-	case b.looked:
+	case b.checked:
 		e.Phase = transport.PhaseDot
 	case b.begun:
 		e.Phase = transport.PhaseContent

@@ -16,7 +16,7 @@ func TestWhere(t *testing.T) {
 		"a&to=admin@x.example", "a+b c", "a/b", "a?b#c", "a%2Fb", "a;b=c", "..", ".", "...", "ä\x7f", "", "a=b", `a"b`, "a,b:@$",
 	} {
 		f := &policy.Facts{Rcpt: mail.Address{Local: value, Domain: "them.example"}}
-		text, err := where(template(t, "https://h.example/mail/${rcpt.local}/x?to=${rcpt.local}&y=1#${rcpt.local}"), f)
+		text, err := expandURL(template(t, "https://h.example/mail/${rcpt.local}/x?to=${rcpt.local}&y=1#${rcpt.local}"), f)
 		if value == "." || value == ".." {
 			if err == nil {
 				t.Errorf("%q climbs: %s", value, text)
@@ -39,14 +39,14 @@ func TestWhere(t *testing.T) {
 		}
 	}
 	dots := &policy.Facts{Rcpt: mail.Address{Local: ".", Domain: "them.example"}}
-	if text, err := where(template(t, "https://h.example/mail/${rcpt.local}${rcpt.local}?x=/../"), dots); err == nil {
+	if text, err := expandURL(template(t, "https://h.example/mail/${rcpt.local}${rcpt.local}?x=/../"), dots); err == nil {
 		t.Errorf("two values climb together: %s", text)
 	}
-	if _, err := where(template(t, "https://h.example/a/../b?x=/${rcpt.local}"), dots); err != nil {
+	if _, err := expandURL(template(t, "https://h.example/a/../b?x=/${rcpt.local}"), dots); err != nil {
 		t.Errorf("what the administrator wrote: %v", err)
 	}
 	for local, want := range map[string]string{"info": "https://info.them.example/x", "me@evil.example/": "", "a:b": "", "a#": "", "a b": ""} {
-		text, err := where(template(t, "https://${rcpt.local}.${rcpt.domain}/x"), &policy.Facts{Rcpt: mail.Address{Local: local, Domain: "them.example"}})
+		text, err := expandURL(template(t, "https://${rcpt.local}.${rcpt.domain}/x"), &policy.Facts{Rcpt: mail.Address{Local: local, Domain: "them.example"}})
 		if text != want || (err != nil) != (want == "") {
 			t.Errorf("%s as a host: %s, %v", local, text, err)
 		}

@@ -28,7 +28,7 @@ type Texts struct {
 
 // maxUsers limits the size of Texts.first. Further users always get a password fingerprint in their
 // destination key.
-const mostUsers = 100_000
+const maxUsers = 100_000
 
 // errNoPassword omits the lookup key, which may be a secret.
 var errNoPassword = errors.New("no password is configured")
@@ -55,12 +55,12 @@ func (l *Login) resolve(f *policy.Facts) (who *Login, apart string, err error) {
 	if made.password == "" {
 		return nil, "", fmt.Errorf("user %s: %w", made.User, errNoPassword)
 	}
-	return &made, l.Texts.apart(made.User, made.password), nil
+	return &made, l.Texts.passwordSuffix(made.User, made.password), nil
 }
 
 // passwordSuffix returns a fingerprint of password for the destination key. It returns "" for the first
 // password seen for user, so that all nodes normally agree on the key.
-func (t *Texts) apart(user, password string) string {
+func (t *Texts) passwordSuffix(user, password string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.key == nil {
@@ -74,7 +74,7 @@ func (t *Texts) apart(user, password string) string {
 	switch {
 	case known && first == sum:
 		return ""
-	case !known && len(t.first) < mostUsers:
+	case !known && len(t.first) < maxUsers:
 		t.first[user] = sum
 		return ""
 	}

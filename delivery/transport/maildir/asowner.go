@@ -21,8 +21,8 @@ const nobody = "nobody"
 // asMailboxOwner opens a Maildir and runs f on it, for a node that runs as root with no user configured. f
 // runs as the owner of the mailbox or, if that is missing, of its nearest existing ancestor; or as nobody if
 // that owner is root. As root it only opens directories, and creates or chowns root's own.
-func asKeeper(box string, f func(*os.Root) error) error {
-	at, uid, err := nearest(box)
+func asMailboxOwner(box string, f func(*os.Root) error) error {
+	at, uid, err := nearestExisting(box)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func asKeeper(box string, f func(*os.Root) error) error {
 	root := found
 	if at != box {
 		below := strings.TrimPrefix(strings.TrimPrefix(box, at), "/")
-		makeIt := func() error { return makeBelow(found, below) }
+		makeIt := func() error { return mkdirAllIn(found, below) }
 		if uid != 0 {
 			err = who.Do(makeIt)
 		} else {
@@ -58,7 +58,7 @@ func asKeeper(box string, f func(*os.Root) error) error {
 	}
 	if uid == 0 {
 		for _, name := range []string{".", "tmp", "new", "cur"} {
-			if err := giveAway(root, name, who); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := chownRootDir(root, name, who); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}
@@ -67,9 +67,9 @@ func asKeeper(box string, f func(*os.Root) error) error {
 }
 
 // nearestExisting returns box or its nearest existing ancestor, and the UID of its owner.
-func nearest(box string) (at string, uid int, err error) {
+func nearestExisting(box string) (at string, uid int, err error) {
 	for at = box; ; at = filepath.Dir(at) {
-		err := rootsLink(at)
+		err := checkSymlinkOwner(at)
 		if errors.Is(err, fs.ErrNotExist) && at != "/" {
 			continue
 		}
@@ -85,20 +85,20 @@ func nearest(box string) (at string, uid int, err error) {
 }
 
 // mkdirAllIn creates a directory and its parents under root, and syncs them so that they survive power loss.
-func makeBelow(root *os.Root, name string) error {
+func mkdirAllIn(root *os.Root, name string) error {
 	if above := path.Dir(name); above != "." {
-		if err := makeBelow(root, above); err != nil {
+		if err := mkdirAllIn(root, above); err != nil {
 			return err
 		}
 	}
 	if err := root.Mkdir(name, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncFolder(root, path.Dir(name))
+	return syncDir(root, path.Dir(name))
 }
 
 // chownRootDir changes the owner of a directory to who if it belongs to root.
-func giveAway(root *os.Root, name string, who owner.Owner) error {
+func chownRootDir(root *os.Root, name string, who owner.Owner) error {
 	d, err := root.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return err

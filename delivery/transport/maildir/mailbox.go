@@ -14,15 +14,15 @@ import (
 // withMailbox opens a Maildir, creating it if necessary, and runs f on it as the mailbox owner. With no user
 // configured, it never runs f as root. The mailbox's user may have planted symbolic links; those that lead
 // outside it are not followed.
-func (c *conn) within(box string, f func(*os.Root) error) error {
+func (c *conn) withMailbox(box string, f func(*os.Root) error) error {
 	if c.o.Owner.Name == "" && c.o.Owner.UID() == 0 {
-		return asKeeper(box, f)
+		return asMailboxOwner(box, f)
 	}
 	return c.o.Owner.Do(func() error {
-		if err := makeFolder(box); err != nil {
+		if err := mkdirAllSynced(box); err != nil {
 			return err
 		}
-		if err := rootsLink(box); err != nil {
+		if err := checkSymlinkOwner(box); err != nil {
 			return err
 		}
 		root, err := os.OpenRoot(box)
@@ -36,7 +36,7 @@ func (c *conn) within(box string, f func(*os.Root) error) error {
 
 // checkSymlinkOwner fails if box is a symbolic link that root does not own. Only an administrator may redirect
 // mail.
-func rootsLink(box string) error {
+func checkSymlinkOwner(box string) error {
 	info, err := os.Lstat(box)
 	if err != nil || info.Mode().Type() != fs.ModeSymlink {
 		return err
@@ -49,26 +49,26 @@ func rootsLink(box string) error {
 
 // mkdirAllSynced creates a directory and its parents if they are missing, and syncs them so that they survive
 // power loss.
-func makeFolder(path string) error {
+func mkdirAllSynced(path string) error {
 	_, err := os.Stat(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	above := filepath.Dir(path)
-	if err := makeFolder(above); err != nil {
+	if err := mkdirAllSynced(above); err != nil {
 		return err
 	}
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncNames(os.Open(above))
+	return syncAndClose(os.Open(above))
 }
 
 // syncDir syncs a directory of a mailbox, so that its entries survive power loss.
-func syncFolder(root *os.Root, name string) error { return syncNames(root.Open(name)) }
+func syncDir(root *os.Root, name string) error { return syncAndClose(root.Open(name)) }
 
 // syncAndClose syncs and closes d. It takes the results of an Open call, and returns err if that failed.
-func syncNames(d *os.File, err error) error {
+func syncAndClose(d *os.File, err error) error {
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func syncNames(d *os.File, err error) error {
 
 // openRegularFile opens a file in a mailbox and fails unless it is a regular file. It does not block on a FIFO
 // of that name.
-func openFile(root *os.Root, name string, flag int) (*os.File, error) {
+func openRegularFile(root *os.Root, name string, flag int) (*os.File, error) {
 	f, err := root.OpenFile(name, flag|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err

@@ -32,10 +32,10 @@ type Rule struct {
 // Addressee returns the address that receives the DSN about recipient n: the reverse-path used for that
 // recipient, or the postmaster for a double bounce. It returns the null Address if there is none. A DSN never
 // goes to a null reverse-path (RFC 5321, section 6.1), and a failed double bounce causes no further one.
-func (b *Builder) Addressee(kind Kind, m *state.Message, n int, said mail.Handling) mail.Address {
+func (b *Builder) Addressee(kind Kind, m *state.Message, n int, handling mail.Handling) mail.Address {
 	sender := m.Accepted.Envelope.From
 	if !sender.IsNull() {
-		return said.ReturnPath(sender)
+		return handling.ReturnPath(sender)
 	}
 	if kind == Failure && b.DoubleBounces && m.Recipients[n].Address != b.Postmaster {
 		return b.Postmaster
@@ -45,8 +45,8 @@ func (b *Builder) Addressee(kind Kind, m *state.Message, n int, said mail.Handli
 
 // shouldReport reports whether a recipient belongs in the DSN, according to NOTIFY and the configured rules. A
 // rule that fails to evaluate does not suppress it.
-func (r *report) wanted(s Status) bool {
-	if !r.isWanted(s) {
+func (r *report) shouldReport(s Status) bool {
+	if !r.notifyRequested(s) {
 		return false
 	}
 	facts := r.facts(s)
@@ -77,8 +77,8 @@ func (r *report) wanted(s Status) bool {
 
 // notifyRequested reports whether the recipient's NOTIFY parameter requests this kind of DSN. It is always
 // true for double bounces and traced recipients.
-func (r *report) isWanted(s Status) bool {
-	return r.double() || s.Traced || r.m.Recipients[s.N].Notify.Wants(r.kind.notify())
+func (r *report) notifyRequested(s Status) bool {
+	return r.isDoubleBounce() || s.Traced || r.m.Recipients[s.N].Notify.Wants(r.kind.notify())
 }
 
 // facts returns the policy variables for evaluating DSN rules on a recipient.
@@ -112,9 +112,9 @@ func (r *report) language() string {
 	// Language tags, such as "de-AT, en" (RFC 3282, section 2).
 	for tag := range strings.SplitSeq(r.header["content-language"], ",") {
 		primary, _, _ := strings.Cut(strings.TrimSpace(tag), "-")
-		if r.set.Has(primary) {
+		if r.templates.Has(primary) {
 			return primary
 		}
 	}
-	return fallback
+	return defaultLanguage
 }

@@ -22,7 +22,7 @@ func (o Owner) TakeIn(dir string, names ...string) error {
 	}
 	defer func() { _ = root.Close() }()
 	for _, name := range names {
-		if err := o.take(root, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := o.chownTree(root, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -43,7 +43,7 @@ func Of(path string) (Owner, error) {
 }
 
 // chownTree changes the owner of name and its contents, under the conditions described at Take.
-func (o Owner) take(root *os.Root, name string) error {
+func (o Owner) chownTree(root *os.Root, name string) error {
 	const others = 0o022
 	info, err := root.Lstat(name)
 	if err != nil {
@@ -64,7 +64,7 @@ func (o Owner) take(root *os.Root, name string) error {
 	}
 	var errs []error
 	for _, e := range entries {
-		errs = append(errs, o.take(root, filepath.Join(name, e.Name())))
+		errs = append(errs, o.chownTree(root, filepath.Join(name, e.Name())))
 	}
 	// Change the directory last, so that nobody else can write to it until then.
 	return errors.Join(append(errs, root.Lchown(name, o.uid, o.gid))...)

@@ -10,11 +10,11 @@ import (
 )
 
 // errUnsafeURL means that a value from the message cannot be inserted into the URL safely.
-var errPlace = errors.New("the address cannot be used in the webhook URL")
+var errUnsafeURL = errors.New("the address cannot be used in the webhook URL")
 
 // expandURL returns the URL for a recipient. Each value is escaped or validated for its position, so that it
 // cannot extend beyond a path segment, a query value or the host name (RFC 3986, section 2.4).
-func where(t *policy.Template, f *policy.Facts) (string, error) {
+func expandURL(t *policy.Template, f *policy.Facts) (string, error) {
 	filled := map[int]bool{} // the path segments that contain a value
 	text, err := t.Fill(f, func(before, _, value string) (string, error) {
 		_, rest, _ := strings.Cut(before, "://")
@@ -26,8 +26,8 @@ func where(t *policy.Template, f *policy.Facts) (string, error) {
 			filled[strings.Count(rest, "/")] = true
 			return url.PathEscape(value), nil
 		}
-		if strings.ContainsFunc(value, notOfHost) {
-			return "", errPlace
+		if strings.ContainsFunc(value, invalidInHost) {
+			return "", errUnsafeURL
 		}
 		return value, nil
 	})
@@ -39,13 +39,13 @@ func where(t *policy.Template, f *policy.Facts) (string, error) {
 	path, _, _ = strings.Cut(path, "?")
 	for i, segment := range strings.Split(path, "/") {
 		if filled[i] && (segment == "." || segment == "..") { // path traversal (section 5.2.4)
-			return "", errPlace
+			return "", errUnsafeURL
 		}
 	}
 	return text, nil
 }
 
 // invalidInHost reports whether r is an ASCII character that is not allowed in a host name.
-func notOfHost(r rune) bool {
+func invalidInHost(r rune) bool {
 	return r < utf8.RuneSelf && r != '.' && r != '-' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
 }

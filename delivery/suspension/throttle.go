@@ -23,7 +23,7 @@ const (
 	// the factor raiseBy after raiseEvery without a throttling reply, and return to the profile's values after
 	// scaleFor without a change.
 	lowerEvery = time.Minute
-	leastScale = 1.0 / 32
+	minScale   = 1.0 / 32
 	raiseEvery = 5 * time.Minute
 	raiseBy    = 1.5
 	scaleFor   = 12 * time.Hour
@@ -31,7 +31,7 @@ const (
 	// maxThrottledSites limits the destinations for which provider profiles write shared entries. Anyone can
 	// set up a host that rejects mail, and operators need capacity for their own entries. For known providers
 	// the limit is doubled.
-	mostTaught = 1000
+	maxThrottledSites = 1000
 )
 
 // Heed applies adaptive throttling to a destination's replies, and shares the result with all nodes. The
@@ -44,15 +44,15 @@ func (w *Watcher) Heed(s *site.Site, replies ...mail.Reply) {
 			continue
 		}
 		last = r
-		if w.heedRule(s, r) {
+		if w.applyRulePattern(s, r) {
 			return
 		}
-		w.heedTable(s, r)
+		w.applyProviderProfile(s, r)
 	}
 }
 
 // applyRulePattern applies the configured pattern that matches r, and reports whether there is one.
-func (w *Watcher) heedRule(s *site.Site, r mail.Reply) bool {
+func (w *Watcher) applyRulePattern(s *site.Site, r mail.Reply) bool {
 	p, rule := s.Heard(r)
 	if p == nil {
 		return false
@@ -64,32 +64,32 @@ func (w *Watcher) heedRule(s *site.Site, r mail.Reply) bool {
 	if p.Pool != "" {
 		l.Site = s.Place()
 	}
-	w.learn(l, p.For, p.For/2)
+	w.publishLesson(l, p.For, p.For/2)
 	return true
 }
 
 // applyProviderProfile applies the action that the provider profiles specify for r: pause, lower the limits,
 // or avoid the source address.
-func (w *Watcher) heedTable(s *site.Site, r mail.Reply) {
+func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply) {
 	row := s.Match(r)
-	if row.Do == "" || !w.hasRoom(s) {
+	if row.Do == "" || !w.canThrottle(s) {
 		return
 	}
 	about := Lesson{Site: s.Key(), Rule: "known:" + row.Name, Pattern: row.Match, Reply: r.String()}
 	if row.Do == providers.Pause {
 		l := about
 		l.Suspend = true
-		w.learn(l, pauseFor, pauseFor/2)
+		w.publishLesson(l, pauseFor, pauseFor/2)
 	}
 	if (row.Do.Slows() || row.Do == providers.FewerConnections) && s.GrowsTo() > 0 {
 		l := about
-		l.Scale = max(w.scale(s)/2, leastScale)
-		w.learn(l, scaleFor, lowerEvery)
+		l.Scale = max(w.scale(s)/2, minScale)
+		w.publishLesson(l, scaleFor, lowerEvery)
 	}
 	if row.Do == providers.OtherAddress && s.Address() != "" {
 		l := about
 		l.Site, l.Avoid = s.Place(), s.Address()
-		w.learn(l, avoidFor, avoidFor/2)
+		w.publishLesson(l, avoidFor, avoidFor/2)
 	}
 }
 
@@ -104,8 +104,8 @@ func (w *Watcher) Delivered(s *site.Site) {
 	if !tight {
 		most = 1
 	}
-	if scale := w.scale(s); over && scale < most && w.hasRoom(s) {
-		w.learn(Lesson{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseBy, most)}, scaleFor, raiseEvery)
+	if scale := w.scale(s); over && scale < most && w.canThrottle(s) {
+		w.publishLesson(Lesson{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseBy, most)}, scaleFor, raiseEvery)
 	}
 }
 
@@ -115,14 +115,14 @@ func (w *Watcher) scale(s *site.Site) float64 {
 }
 
 // canThrottle reports whether maxThrottledSites allows writing an entry for s.
-func (w *Watcher) hasRoom(s *site.Site) bool {
-	n := w.known.taught()
-	return n < mostTaught || s.Provider() != "" && (n < 2*mostTaught || len(w.known.Lessons(s.Key(), w.o.Now())) > 0)
+func (w *Watcher) canThrottle(s *site.Site) bool {
+	n := w.known.throttledSites()
+	return n < maxThrottledSites || s.Provider() != "" && (n < 2*maxThrottledSites || len(w.known.Lessons(s.Key(), w.o.Now())) > 0)
 }
 
 // publishLesson shares l with all nodes in the background, valid for the duration lasts. It does nothing if an
 // entry with the same key is younger than fresh or is being written.
-func (w *Watcher) learn(l Lesson, lasts, fresh time.Duration) {
+func (w *Watcher) publishLesson(l Lesson, lasts, fresh time.Duration) {
 	now := w.o.Now()
 	l.Until = now.Add(lasts)
 	for _, old := range w.known.Lessons(l.Site, now) {

@@ -39,11 +39,11 @@ type wordsRecipient struct {
 }
 
 // templateData collects the data for the DSN's template.
-func (r *report) words(d detail) *words {
+func (r *report) templateData(d detail) *words {
 	w := &words{
-		Hostname: clean(r.Hostname, false, 255), Postmaster: clean(r.postmaster(), false, 320), Sender: clean(r.to.String(), false, 400),
+		Hostname: sanitize(r.Hostname, false, 255), Postmaster: sanitize(r.postmaster(), false, 320), Sender: sanitize(r.to.String(), false, 400),
 		ID: string(r.m.Accepted.ID), Received: r.m.At.UTC().Format(dateFormat),
-		Subject: decoded(r.m.Accepted.Subject), MessageID: clean(r.m.Accepted.HeaderID, false, 250),
+		Subject: decodeField(r.m.Accepted.Subject), MessageID: sanitize(r.m.Accepted.HeaderID, false, 250),
 	}
 	for i, s := range r.rcpts {
 		if i == d.described {
@@ -58,19 +58,19 @@ func (r *report) words(d detail) *words {
 		case kind == Delay:
 			list = &w.Waiting
 		}
-		*list = append(*list, r.story(s, d))
+		*list = append(*list, r.recipientData(s, d))
 	}
 	return w
 }
 
 // recipientData returns the template data for one recipient.
-func (r *report) story(s Status, d detail) wordsRecipient {
+func (r *report) recipientData(s Status, d detail) wordsRecipient {
 	w := wordsRecipient{
-		Address: clean(r.m.Recipients[s.N].Address.String(), false, 400),
-		Host:    clean(s.Host, false, 255), Replied: s.Reply.Code != 0, Expired: s.Expired, Overdue: s.Overdue,
+		Address: sanitize(r.m.Recipients[s.N].Address.String(), false, 400),
+		Host:    sanitize(s.Host, false, 255), Replied: s.Reply.Code != 0, Expired: s.Expired, Overdue: s.Overdue,
 	}
 	if d.diagnostic > 0 {
-		w.Text = clean(s.diagnostic(), false, d.diagnostic)
+		w.Text = sanitize(s.diagnostic(), false, d.diagnostic)
 	}
 	if s.Action == Delayed && !s.RetryUntil.IsZero() {
 		w.Until = s.RetryUntil.UTC().Format(dateFormat)
@@ -87,8 +87,8 @@ func (r *report) postmaster() string {
 }
 
 // decodeField decodes the RFC 2047 encoded words in a header value and sanitizes the result.
-func decoded(field string) string {
-	return clean(encoded.Words(field), false, 256)
+func decodeField(field string) string {
+	return sanitize(encoded.Words(field), false, 256)
 }
 
 // wrap splits text at spaces into lines of at most width bytes. A longer word gets a line of its own.

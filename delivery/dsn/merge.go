@@ -23,7 +23,7 @@ import (
 )
 
 // maxMerged limits the recipients of a merged DSN, so that it fits into one event.
-const mostJoined = 1000
+const maxMerged = 1000
 
 // kind returns the kind of DSN that reports this action.
 func (a Action) kind() Kind {
@@ -45,7 +45,7 @@ func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, rep
 			joint, n, err = nil, 0, fault
 		}
 	}()
-	r := report{Builder: b, m: &state.Message{Accepted: *about, At: at}, to: to, now: time.Now(), set: b.Templates}
+	r := report{Builder: b, m: &state.Message{Accepted: *about, At: at}, to: to, now: time.Now(), templates: b.Templates}
 	if b.Now != nil {
 		r.now = b.Now()
 	}
@@ -53,15 +53,15 @@ func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, rep
 		return nil, 0, fmt.Errorf("merge DSNs for %s: no DSNs to merge", about.ID)
 	}
 	for ; n < len(reports); n++ {
-		told, err := read(reports[n])
+		parsed, err := parseDSN(reports[n])
 		if n == 0 && err != nil {
 			return nil, 0, fmt.Errorf("read DSN for %s: %w", about.ID, err)
 		}
-		if err != nil || n > 0 && len(r.rcpts)+len(told.rcpts) > mostJoined {
+		if err != nil || n > 0 && len(r.rcpts)+len(parsed.rcpts) > maxMerged {
 			break
 		}
-		r.take(told)
-		r.m.Accepted.Envelope.EnvID = told.envID // a DSN to a list owner must not gain the sender's ENVID
+		r.merge(parsed)
+		r.m.Accepted.Envelope.EnvID = parsed.envID // a DSN to a list owner must not gain the sender's ENVID
 	}
 	slices.SortStableFunc(r.rcpts, func(a, b Status) int { return int(a.Action.kind()) - int(b.Action.kind()) })
 	r.kind = r.rcpts[0].Action.kind()
@@ -71,7 +71,7 @@ func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, rep
 }
 
 // merge adds the recipients of a parsed DSN to r, and adopts its returned content if that is more complete.
-func (r *report) take(t told) {
+func (r *report) merge(t parsedDSN) {
 	for i, s := range t.rcpts {
 		s.N = len(r.m.Recipients)
 		r.m.Recipients = append(r.m.Recipients, state.Recipient{Recipient: t.to[i]})
@@ -83,7 +83,7 @@ func (r *report) take(t told) {
 }
 
 // parsedDSN is the content of an existing DSN. rcpts[i] is the status of to[i].
-type told struct {
+type parsedDSN struct {
 	envID    string
 	to       []mail.Recipient
 	rcpts    []Status
@@ -91,11 +91,11 @@ type told struct {
 }
 
 // errNotDSN is returned for a message that is not a DSN built by this package.
-var errNoReport = errors.New("not a delivery status notification")
+var errNotDSN = errors.New("not a delivery status notification")
 
 // parseDSN parses a DSN that Build or Join produced.
-func read(text []byte) (told, error) {
-	var t told
+func parseDSN(text []byte) (parsedDSN, error) {
+	var t parsedDSN
 	m, err := netmail.ReadMessage(bytes.NewReader(text))
 	if err != nil {
 		return t, fmt.Errorf("parse header: %w", err)
@@ -118,7 +118,7 @@ func read(text []byte) (told, error) {
 		}
 		switch kind := part.Header.Get("Content-Type"); kind {
 		case "message/delivery-status", "message/global-delivery-status":
-			if err := t.statuses(body); err != nil {
+			if err := t.parseStatusPart(body); err != nil {
 				return t, err
 			}
 		case "message/rfc822", "message/global", "text/rfc822-headers", "message/global-headers":
@@ -126,14 +126,14 @@ func read(text []byte) (told, error) {
 		}
 	}
 	if len(t.rcpts) == 0 {
-		return t, errNoReport
+		return t, errNotDSN
 	}
 	return t, nil
 }
 
 // parseStatusPart parses the per-message and per-recipient fields of a delivery-status part into t (RFC 3464,
 // section 2.1).
-func (t *told) statuses(part []byte) error {
+func (t *parsedDSN) parseStatusPart(part []byte) error {
 	for i, group := range bytes.Split(part, []byte("\r\n\r\n")) {
 		if len(bytes.TrimSpace(group)) == 0 {
 			continue
@@ -147,32 +147,32 @@ func (t *told) statuses(part []byte) error {
 			t.envID = fields.Get("Original-Envelope-Id")
 			continue
 		}
-		to, err := mail.ParseAddress(typed(fields.Get("Final-Recipient")))
+		to, err := mail.ParseAddress(typedValue(fields.Get("Final-Recipient")))
 		if err != nil || to.IsNull() {
-			return fmt.Errorf("parse Final-Recipient: %w", errors.Join(err, errNoReport))
+			return fmt.Errorf("parse Final-Recipient: %w", errors.Join(err, errNotDSN))
 		}
 		r := mail.Recipient{Address: to}
 		if kind, address, ok := strings.Cut(fields.Get("Original-Recipient"), ";"); ok {
 			r.Original = kind + ";" + strings.TrimSpace(address)
 		}
-		t.to, t.rcpts = append(t.to, r), append(t.rcpts, statusOf(fields))
+		t.to, t.rcpts = append(t.to, r), append(t.rcpts, parseStatus(fields))
 	}
 	return nil
 }
 
 // typedValue returns the value of a "type; value" field.
-func typed(field string) string {
+func typedValue(field string) string {
 	_, value, _ := strings.Cut(field, ";")
 	return strings.TrimSpace(value)
 }
 
 // parseStatus converts the per-recipient fields of a DSN to a Status.
-func statusOf(fields textproto.MIMEHeader) Status {
+func parseStatus(fields textproto.MIMEHeader) Status {
 	s := Status{Action: Action(fields.Get("Action")), Code: fields.Get("Status")}
-	s.Host = strings.Trim(typed(fields.Get("Remote-MTA")), "[]")
-	s.Reply.Text = typed(fields.Get("Diagnostic-Code"))
+	s.Host = strings.Trim(typedValue(fields.Get("Remote-MTA")), "[]")
+	s.Reply.Text = typedValue(fields.Get("Diagnostic-Code"))
 	if strings.HasPrefix(fields.Get("Diagnostic-Code"), "smtp;") {
-		s.Reply = replyOf(s.Reply.Text)
+		s.Reply = parseReply(s.Reply.Text)
 	}
 	s.Expired, s.Overdue = s.Action == Failed && s.Code == "4.4.7", s.Code == "5.4.7"
 	s.LastAttempt, _ = time.Parse(dateFormat, fields.Get("Last-Attempt-Date")) // zero if absent
@@ -181,7 +181,7 @@ func statusOf(fields textproto.MIMEHeader) Status {
 }
 
 // parseReply parses a single-line SMTP reply. Text without a reply code yields Code 0.
-func replyOf(text string) mail.Reply {
+func parseReply(text string) mail.Reply {
 	first, rest, _ := strings.Cut(text, " ")
 	code, err := strconv.Atoi(first)
 	if err != nil {
