@@ -17,7 +17,7 @@ type apiCommands struct {
 
 type apiKeyCmd struct {
 	Name string `arg:"" help:"Name of the application: lowercase letters, digits, hyphens and dots."`
-	Add  string `help:"Append the new key's hash to this file. Use the path from the api.keys setting. By default, the command prints the key and a line for you to add to the file." placeholder:"FILE"`
+	Add  string `help:"Append the new key's hash to this file. Use the path from the \"api.keys\" setting. By default, the command prints the key and a line for you to add to the file." placeholder:"FILE"`
 }
 
 // Run generates an API key and prints it. Only the key's hash is ever stored.

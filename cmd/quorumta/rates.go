@@ -32,7 +32,7 @@ func (c *rateListCmd) Run(ctx context.Context, s console.Streams) error {
 
 type rateShowCmd struct {
 	console.Target
-	Key string `arg:"" help:"User, address or network, as shown by \"rate list\"."`
+	Key string `arg:"" help:"User name, email address, IP address or network, as shown by \"rate list\"."`
 }
 
 // Run prints all rate limit counters for one key.
@@ -79,7 +79,7 @@ func describeRate(x api.RateCount) string {
 
 type rateResetCmd struct {
 	console.Target
-	Key  string `arg:"" help:"User, address or network, as shown by \"rate list\"."`
+	Key  string `arg:"" help:"User name, email address, IP address or network, as shown by \"rate list\"."`
 	Rate string `help:"Reset only the counter of this rate limit. Default: all rate limits."`
 }
 

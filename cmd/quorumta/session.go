@@ -47,7 +47,7 @@ func (c *sessionCmd) Run(ctx context.Context, out console.Streams) error {
 		return err
 	}
 	if len(f.Listeners) == 0 {
-		return errors.New("the configuration has no listeners; add one under listeners to test a session")
+		return errors.New("the configuration has no listeners; add one to the \"listeners\" section to test a session")
 	}
 	at := 0
 	if c.Listener != "" {

@@ -15,7 +15,7 @@ type webCmd struct {
 
 // Help implements kong.HelpProvider.
 func (*webCmd) Help() string {
-	return "The link is valid for five minutes and grants the same role that you have. The web UI must be enabled with web.listen in the node's configuration."
+	return "The link is valid for five minutes and grants the same role that you have. The web UI must be enabled with the \"web.listen\" setting in the node's configuration."
 }
 
 // Run requests a login link for the web UI and prints it.

@@ -28,7 +28,7 @@ func (j *job) buildManPages() error {
 		if j.Program == "" {
 			return fmt.Errorf("quorumta manual: %w: %s", err, out)
 		}
-		fmt.Fprintln(os.Stderr, "package: the program that was given writes no manual: the package has none")
+		fmt.Fprintln(os.Stderr, "package: the binary given by --program cannot generate man pages, so the package will not include them")
 	}
 	if err := compressPages(share); err != nil {
 		return err

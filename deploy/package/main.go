@@ -41,9 +41,9 @@ type job struct {
 
 func main() {
 	j := job{Maintainer: os.Getenv("DEBFULLNAME") + " <" + os.Getenv("DEBEMAIL") + ">"}
-	flag.StringVar(&j.To, "to", "dist", "`folder` for the packages")
-	flag.StringVar(&j.Version, "version", "", "version of the packages; by default what git describes")
-	flag.StringVar(&j.Program, "program", "", "`file` to pack as quorumta, in place of building it")
+	flag.StringVar(&j.To, "to", "dist", "output `directory` for the packages")
+	flag.StringVar(&j.Version, "version", "", "package version (default: derived from git describe)")
+	flag.StringVar(&j.Program, "program", "", "package this prebuilt quorumta `binary` instead of building one")
 	flag.Parse()
 	if err := j.run(); err != nil {
 		fmt.Fprintln(os.Stderr, "package:", err)

@@ -27,11 +27,14 @@ import (
 
 const usage = `usage: quorumta-client sendmail [OPTIONS] [RECIPIENT …] <MESSAGE
        quorumta-client forward
-       quorumta-client postfix [FOLDER]
+       quorumta-client postfix [DIRECTORY]
 
-As "sendmail", "mailq", "newaliases", "rmail", "runq" or "exim" it is called by links of these
-names. "forward" runs in the foreground, and sends what waits on this host, which has no node.
-"postfix" sends what a Postfix that is gone has left in its queue, which is in /var/spool/postfix.`
+sendmail  Submit a message from standard input. You can also run this program through a
+          link named sendmail, mailq, newaliases, rmail, runq or exim.
+forward   Run in the foreground and send the mail spooled on this host to the nodes.
+          Use this on a host that has no node of its own.
+postfix   Submit the mail left in the queue of a stopped Postfix.
+          DIRECTORY defaults to /var/spool/postfix.`
 
 // program holds the standard streams and the configuration of one invocation.
 type program struct {
@@ -93,7 +96,7 @@ func (p *program) dispatch(ctx context.Context, name string, args []string) (err
 		_, err = fmt.Fprintln(p.err, "delivery bypassed by -N option")
 		return err
 	case sendmail.Version:
-		_, err = fmt.Fprintln(p.out, "Exim version 4.96 is what quorumta-client answers for")
+		_, err = fmt.Fprintln(p.out, "Exim version 4.96 (emulated by quorumta-client)")
 		return err
 	}
 	if p.conf, err = readConfig(); err != nil {

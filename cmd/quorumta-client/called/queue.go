@@ -193,7 +193,7 @@ func (p *program) flush(ctx context.Context, c *sendmail.Call) error {
 		case 'S':
 			q.Sender = what[1:]
 		default:
-			return sendmail.Fail(sendmail.Usage, "option -q%s is not supported; nodes retry automatically according to the retry section of their configuration", c.Detail)
+			return sendmail.Fail(sendmail.Usage, "option -q%s is not supported; nodes retry automatically according to the \"retry\" section of their configuration", c.Detail)
 		}
 	}
 	return callAPI(ctx, p.conf.Admin, "QueueAct", q, &struct{}{})

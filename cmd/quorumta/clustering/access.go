@@ -57,7 +57,7 @@ func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 
 type revokeCmd struct {
 	target
-	Name string `arg:"" help:"Name of the administrator. For the certificate created by \"quorumta init\", the name is admin."`
+	Name string `arg:"" help:"Name of the administrator. For the certificate created by \"quorumta init\", the name is \"admin\"."`
 }
 
 // Run revokes all certificates and tokens of an administrator.
@@ -151,7 +151,7 @@ type rotateCmd struct {
 	console.Target
 	Dir  string        `help:"Directory to create for your new administrator certificate. Certificates issued by the old CA stop working after the rotation. Required with --admin."`
 	Name string        `help:"Name to put in your new administrator certificate. Default: your user name."`
-	Wait time.Duration `help:"Maximum time to wait for the rotation." default:"2m"`
+	Wait time.Duration `help:"Maximum time to wait for the CA rotation to finish." default:"2m"`
 }
 
 // Run rotates the cluster CA. With --dir, it also writes a new administrator certificate.

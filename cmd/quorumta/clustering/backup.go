@@ -23,7 +23,7 @@ import (
 type backupCmd struct {
 	console.Target
 	File string `arg:"" help:"Output file. It must not already exist."`
-	Rate string `help:"Maximum transfer rate per second, such as 512KB or 20MB. Default: unlimited." placeholder:"SIZE"`
+	Rate string `help:"Maximum amount of data to transfer per second, such as 512KB or 20MB. Default: unlimited." placeholder:"SIZE"`
 }
 
 // backupSummary is the output of "cluster backup --json".

@@ -19,7 +19,7 @@ import (
 )
 
 type configCmd struct {
-	Push     pushCmd     `cmd:"" help:"Validate a configuration on all nodes, then apply it to all of them."`
+	Push     pushCmd     `cmd:"" help:"Validate a configuration file on all nodes, then apply it to all of them."`
 	List     listCmd     `cmd:"" help:"List the configurations that have been pushed to the cluster, and show which nodes use each one."`
 	Show     showCmd     `cmd:"" help:"Print a configuration that was pushed to the cluster. Secrets are hidden."`
 	Diff     diffCmd     `cmd:"" help:"Compare a file with the current configuration. Add --since to preview how the changes would affect mail."`

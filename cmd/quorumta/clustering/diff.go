@@ -22,7 +22,7 @@ type diffCmd struct {
 	console.Target
 	File    string `arg:"" help:"Configuration file to compare." type:"existingfile"`
 	Number  uint64 `help:"Configuration to compare the file with, by its number in \"cluster config list\". Default: the latest."`
-	Since   string `help:"Preview the new configuration's impact: replay the mail received since this time and report what would be handled differently. Examples: 24h, 9:30, wed." placeholder:"TIME"`
+	Since   string `help:"Preview the new configuration's impact: replay the mail received since this time and report what would be handled differently. Give an age (2h, 3d), a time of day (9:30), a weekday (wed), a date (2026-12-16) or a date and time (2026-12-16T9:30)." placeholder:"TIME"`
 	Until   string `help:"With --since: stop the replay at this time. Default: now." placeholder:"TIME"`
 	Details bool   `help:"With --since: print one line of JSON for each policy or routing decision that would change or cannot be predicted."`
 }

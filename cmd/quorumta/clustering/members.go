@@ -151,7 +151,7 @@ func isMember(status *api.Status, name string) bool {
 
 type shardsCmd struct {
 	target
-	Count int `arg:"" help:"Number of shards (partitions of the queue); 0 means one per node."`
+	Count int `arg:"" help:"Number of shards (partitions of the queue). Use 0 for one shard per node."`
 }
 
 // Run sets the number of shards.

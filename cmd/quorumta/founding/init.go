@@ -29,7 +29,7 @@ type Command struct {
 	Dir        string   `help:"Output directory. Each node gets its own subdirectory. By default, the command sets up the local node in /etc/quorumta; the quorumta package must be installed for this."`
 	Nodes      int      `help:"Number of nodes to set up, all on one host. To put each node on its own host, use --node instead." default:"3"`
 	Host       string   `help:"Address of this host. Default: 127.0.0.1. With --join, the default is the local address used to reach the cluster."`
-	Port       int      `help:"Port for traffic between nodes. With --nodes, node number i uses PORT+i for this traffic, PORT+100+i for SMTP, PORT+200+i for administration and PORT+300+i for metrics." default:"7900" placeholder:"PORT"`
+	Port       int      `help:"Port for traffic between nodes. When the nodes share one host, node N uses PORT+N for this traffic, PORT+100+N for SMTP, PORT+200+N for administration and PORT+300+N for metrics." default:"7900" placeholder:"PORT"`
 	Node       []string `help:"Name and address of a node. The address is an IP address or a fully qualified host name. Repeat the flag for each node." placeholder:"NAME=ADDRESS"`
 	Zone       []string `help:"Availability zone of all nodes (ZONE) or of one node (NAME=ZONE). Replicas are spread across zones. Can be repeated." placeholder:"ZONE"`
 	Smarthost  string   `help:"Relay all outbound mail through this smarthost, like Postfix's relayhost. Default: deliver to MX hosts." placeholder:"HOST:PORT"`
@@ -37,7 +37,7 @@ type Command struct {
 	Domain     string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
 	Postmaster string   `help:"Forward mail for local accounts, such as cron output for root, to this address. By default, a standalone node installed from the package delivers this mail to /var/mail. That default does not apply if you use both --dir and --smarthost." placeholder:"ADDRESS"`
 	Signed     bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name." name:"letsencrypt"`
-	Force      bool     `help:"Allow an even number of nodes."`
+	Force      bool     `help:"Allow an even number of nodes, although it tolerates no more failures than one node fewer."`
 	Joining
 	JSON bool `help:"With --join: print the output as JSON." name:"json"`
 }

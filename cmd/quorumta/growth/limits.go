@@ -147,17 +147,17 @@ func (l *limit) check() string {
 	short, err := strings.NewReader(text(l.maxBytes*8/10)), error(nil)
 	usual := measureCost(func() { err = l.read(short) })
 	if err != nil {
-		return fmt.Sprintf("less than %d octets are not read: %v", l.maxBytes, err)
+		return fmt.Sprintf("input below the limit of %d bytes was rejected: %v", l.maxBytes, err)
 	}
 	long := &countingReader{Reader: strings.NewReader(text(10 * l.maxBytes))}
 	took := measureCost(func() { err = l.read(long) })
 	switch {
 	case err == nil:
-		return fmt.Sprintf("%d octets are read, and %d should be the most", long.octets, l.maxBytes)
+		return fmt.Sprintf("accepted %d bytes, want at most %d", long.octets, l.maxBytes)
 	case long.octets > 2*l.maxBytes+ahead && !l.readsAll:
-		return fmt.Sprintf("%d octets are read before they are refused: %v", long.octets, err)
+		return fmt.Sprintf("read %d bytes before rejecting the input: %v", long.octets, err)
 	case took.octets > 2*usual.octets+ahead:
-		return fmt.Sprintf("%d octets of memory are taken for what is refused, %d for what is not: %v", took.octets, usual.octets, err)
+		return fmt.Sprintf("allocated %d bytes for rejected input, but only %d for accepted input: %v", took.octets, usual.octets, err)
 	}
 	return ""
 }

@@ -24,8 +24,8 @@ import (
 const shortLength, lengthFactor = 2 << 10, 4
 
 func main() {
-	length := flag.Int("length", 0, "print how long `octets` take")
-	of := flag.String("of", "", "only readers whose `name` has this in it")
+	length := flag.Int("length", 0, "print the CPU time for an input of this many `bytes` instead of checking growth")
+	of := flag.String("of", "", "run only the parsers whose name contains this `text`")
 	flag.Parse()
 	bad := 0
 	for _, r := range allReaders() {
@@ -49,7 +49,7 @@ func main() {
 			continue
 		}
 		if fault := l.check(); fault != "" {
-			fmt.Printf("the limit of %s: %s\n", l.name, fault)
+			fmt.Printf("size limit of %s: %s\n", l.name, fault)
 			bad++
 		}
 	}
@@ -103,10 +103,10 @@ func (r *reader) checkGrowth(shape string) string {
 		what              string
 		none, small, more uint64
 		few               uint64
-	}{{"statements", none.statements, a.statements, b.statements, 200_000}, {"octets", none.octets, a.octets, b.octets, 4 << 20}} {
+	}{{"statements", none.statements, a.statements, b.statements, 200_000}, {"bytes allocated", none.octets, a.octets, b.octets, 4 << 20}} {
 		grown := float64(x.more-min(x.more, x.none)) / float64(max(x.small, x.none+1)-x.none)
 		if x.more > x.few && grown > 1.6*lengthFactor {
-			return fmt.Sprintf("%d %s for %d octets, %d for %d", x.small, x.what, len(small), x.more, len(large))
+			return fmt.Sprintf("cost grows faster than the input: %d %s for %d input bytes, %d for %d", x.small, x.what, len(small), x.more, len(large))
 		}
 	}
 	return ""

@@ -98,7 +98,7 @@ func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
 type releaseCmd struct {
 	actionArgs
 	Restored  bool     `help:"Resume delivery of mail that was paused by \"cluster restore\" or \"recover\". This applies to all such mail unless you select specific messages. It does not take messages off hold."`
-	Recipient []string `help:"Release only this recipient from a hold placed by a policy rule. Requires exactly one message ID. Can be repeated." placeholder:"ADDRESS"`
+	Recipient []string `help:"Release only this recipient, which a policy rule has put on hold. Requires exactly one message ID. Can be repeated." placeholder:"ADDRESS"`
 }
 
 // Run releases held messages or recipients. With --restored, it resumes delivery of restored mail instead.

@@ -15,8 +15,8 @@ import (
 // Audit implements "quorumta audit", which shows the audit log.
 type Audit struct {
 	console.Target
-	Since string   `help:"Show only the audit log entries made since this time, such as 2h, 9:30, yesterday or 12-16." placeholder:"TIME"`
-	Until string   `help:"Show only the audit log entries made before this time." placeholder:"TIME"`
+	Since string   `help:"Show only the audit log entries made since this time. Give an age (2h, 3d), a time of day (9:30), a weekday (wed), a date (2026-12-16) or a date and time (2026-12-16T9:30)." placeholder:"TIME"`
+	Until string   `help:"Show only the audit log entries made before this time. Accepts the same formats as --since." placeholder:"TIME"`
 	Limit int      `help:"Maximum number of audit log entries to show. The newest are shown first." default:"50"`
 	Words []string `arg:"" optional:"" help:"Show only the audit log entries that contain all of these words, such as a user name, message ID or command." placeholder:"WORD"`
 }
@@ -85,9 +85,9 @@ func printAuditLog(s console.Streams, all *api.Audit, now time.Time) error {
 	}
 	switch {
 	case all.More:
-		fmt.Fprintln(s.Err, "older actions exist; raise --limit or use --until to see them")
+		fmt.Fprintln(s.Err, "the audit log has older entries; raise --limit or use --until to see them")
 	case len(all.Acts) == 0:
-		fmt.Fprintln(s.Err, "no matching actions found")
+		fmt.Fprintln(s.Err, "no matching audit log entries found")
 	}
 	return err
 }

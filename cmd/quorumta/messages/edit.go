@@ -13,7 +13,7 @@ import (
 
 type rerouteCmd struct {
 	actionArgs
-	Host  []string `help:"Next hop to use: name, name:port, [address]:port, or name/mx for an MX lookup. Repeat the flag to add fallback hosts." placeholder:"HOST"`
+	Host  []string `help:"Next hop to use: HOST, HOST:PORT, [IP]:PORT, or DOMAIN/mx to use the MX hosts of a domain. Repeat the flag to add fallback hosts." placeholder:"HOST"`
 	Clear bool     `help:"Undo an earlier reroute and return to normal routing."`
 }
 

@@ -18,15 +18,15 @@ type Events struct {
 	Follow bool   `help:"Keep running and print new events as they happen."`
 	ID     string `help:"Show only the events of the message with this ID." name:"id"`
 
-	Since     string `help:"Show the events that happened since this time, oldest first. Examples: 2h, 9:30, wed, 12-16, now." placeholder:"TIME"`
-	Until     string `help:"Show the events that happened before this time, oldest first." placeholder:"TIME"`
+	Since     string `help:"Show the events that happened since this time, oldest first. Give an age (2h, 3d), a time of day (9:30), a weekday (wed), a date (2026-12-16) or a date and time (2026-12-16T9:30). With --follow, use now to see only new events." placeholder:"TIME"`
+	Until     string `help:"Show the events that happened before this time, oldest first. Accepts the same formats as --since." placeholder:"TIME"`
 	Recipient string `help:"Show only events for mail to this address or domain, in chronological order. With --follow and no --since, only new events are shown." placeholder:"ADDRESS"`
 	Sender    string `help:"Show only events for mail from this address or domain. Use <> for the null sender." placeholder:"ADDRESS"`
 
 	Deliveries bool `help:"Show only the outcome of each delivery attempt. The output has the same fields as a cPanel delivery report." xor:"only"`
 	Refused    bool `help:"Show only rejected mail. Without this flag, rejections are listed along with other events if you use --since, --until, --recipient or --sender." xor:"only"`
 
-	Format string `help:"Export format for tools such as DuckDB or Spark: parquet, csv or json. Rows are unsorted; each has a unique event number." enum:",parquet,csv,json" default:""`
+	Format string `help:"Export the events as a table for tools such as DuckDB or Spark, in this format: parquet, csv or json. Rows are unsorted; each has a unique event number." enum:",parquet,csv,json" default:""`
 }
 
 // setFilters copies the time range, sender and recipient flags into q.

@@ -30,7 +30,7 @@ type Commands struct {
 	Bounce  bounceCmd  `cmd:"" help:"Stop trying to deliver messages and return them to their senders."`
 	Reroute rerouteCmd `cmd:"" help:"Send queued messages to a different next hop, overriding the routers."`
 	Edit    editCmd    `cmd:"" help:"Add, remove or replace recipients of a queued message."`
-	Resend  resendCmd  `cmd:"" help:"Resend a message that has left the queue. Its content must still be stored (see the keep.content setting)."`
+	Resend  resendCmd  `cmd:"" help:"Resend a message that has left the queue. Its content must still be stored (see the \"keep.content\" setting)."`
 }
 
 // Record holds the top-level commands that read the message history and the audit log.
@@ -43,7 +43,7 @@ type Record struct {
 
 // selection holds the flags that select messages.
 type selection struct {
-	State  string `help:"Select messages in this state: due, deferred, held, restored, in_flight or pending. The pending state covers both due and deferred messages." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
+	State  string `help:"Select messages in this state: due, deferred, held, restored, in_flight or pending. Due messages are ready for an attempt, in_flight ones are being delivered, and restored ones are paused after a restore or recovery. The pending state covers both due and deferred messages." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
 	Domain string `help:"Select messages that have a recipient in this domain."`
 	Sender string `help:"Select messages from this sender address or domain."`
 	Age    string `help:"Select messages that are at least this old, such as 90s, 15m, 4h or 7d." placeholder:"AGE"`
@@ -79,7 +79,7 @@ type listCmd struct {
 	selection
 	Limit  int    `help:"Maximum number of messages to list; 0 lists all." default:"100"`
 	Cursor string `help:"Show the next page of messages. Give the cursor value printed at the end of the previous page."`
-	At     string `help:"Show the queue as it was at this time, such as 2h (ago), 14:03 or 2026-12-03T14:03. You can go back only as far as the message history is kept." placeholder:"TIME" xor:"then"`
+	At     string `help:"Show the queue as it was at this time, such as 2h (two hours ago), 14:03 or 2026-12-03T14:03. You can go back only as far as the message history is kept." placeholder:"TIME" xor:"then"`
 }
 
 // Run lists the selected messages, fetching pages until it reaches --limit.
@@ -191,7 +191,7 @@ type showCmd struct {
 	ID      string `arg:"" help:"Message ID."`
 	Routes  bool   `help:"Also show how each recipient would be routed now: routers, hosts, TLS policy, limits and suspensions. This performs DNS lookups."`
 	Content string `help:"Save the message to this file, exactly as it would be sent. Requires the admin role." type:"path" placeholder:"FILE"`
-	At      string `help:"Show the message as it was at this time, including why it was still queued. Examples: 2h (ago), 14:03, 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
+	At      string `help:"Show the message as it was at this time, including why it was still queued. Examples: 2h (two hours ago), 14:03, 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
 	source
 }
 

@@ -131,7 +131,7 @@ func (c *comparer) cachedResult(r *logs.Recipient) (*result, error) {
 		return nil, err
 	}
 	if err != nil { // a node would defer the mail
-		now.reply, now.by = "451 4.3.0 "+err.Error(), "nobody can tell"
+		now.reply, now.by = "451 4.3.0 "+err.Error(), "evaluation failed"
 	}
 	if len(c.cache) >= maxCachedResults {
 		clear(c.cache)
@@ -184,7 +184,7 @@ func (c *comparer) findExtraRecipients(all []logs.Recipient) error {
 			for _, to := range slices.Sorted(maps.Keys(now.nextHops)) {
 				local, _, _ := strings.Cut(to, "@")
 				if !got[to] && !got[local] {
-					c.addDifference(r, &now, "sent to nobody else", "sent to "+to+" as well")
+					c.addDifference(r, &now, "sent to no additional recipient", "sent to "+to+" as well")
 				}
 			}
 		}

@@ -71,9 +71,9 @@ func TestCompare(t *testing.T) {
 	text := run(false)
 	for _, want := range []string{
 		"of 6 recipients, 2 would get the same result\n",
-		"2: refused with 554 5.7.1 no by the old relay, taken now (rule ours)\n",
+		"2: refused with 554 5.7.1 no by the old relay, accepted now (rule ours)\n",
 		"1: sent to 10.0.0.6 by the old relay, sent to 10.0.0.5 now (router inside)\n",
-		"1: taken by the old relay, refused with 554 5.7.1 Relay access denied now (rule relay)\n",
+		"1: accepted by the old relay, refused with 554 5.7.1 Relay access denied now (rule relay)\n",
 		"postfix/smtp[13]: 4XyZ13abc: to=<x@far.test>",
 		"were not compared",
 	} {

@@ -82,7 +82,7 @@ func newEvaluator(f *config.File) (*evaluator, error) {
 }
 
 // unknownPastDNS labels results that depend on DNS data that may have changed since the log was written.
-const unknownPastDNS = "the DNS of that day"
+const unknownPastDNS = "DNS records as they were at the time"
 
 // policySources returns stand-ins for the external checks that policy rules can call. They infer the answer
 // from the log where possible; otherwise they return a neutral answer and record it in unknowns.
@@ -109,22 +109,25 @@ func (j *evaluator) policySources() policy.Sources {
 		},
 		Listed: func(_ context.Context, zone, _ string) (string, error) {
 			if strings.Contains(j.current.Refused, zone) {
-				return "listed that day", nil
+				return "listed at the time", nil
 			}
 			untold("block lists")
 			return "", nil
 		},
 		SPF: func(context.Context, *policy.Facts) (string, error) { untold("SPF"); return "none", nil },
 		Verified: func(context.Context, *policy.Facts) (bool, error) {
-			untold("what next hops say")
+			untold("address verification callouts")
 			return true, nil
 		},
-		SenderVerified: func(context.Context, *policy.Facts) (bool, error) { untold("what next hops say"); return true, nil },
+		SenderVerified: func(context.Context, *policy.Facts) (bool, error) {
+			untold("address verification callouts")
+			return true, nil
+		},
 		PolicyService: func(context.Context, string, *policy.Facts) (string, error) {
 			untold("policy services")
 			return "DUNNO", nil
 		},
-		Used: func(context.Context, string, *policy.Facts) (int64, error) { untold("rates"); return 0, nil },
+		Used: func(context.Context, string, *policy.Facts) (int64, error) { untold("rate limits"); return 0, nil },
 	}
 }
 

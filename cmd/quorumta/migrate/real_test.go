@@ -207,13 +207,13 @@ func TestPostfixItself(t *testing.T) {
 	edit(t, file("senders"), "spam.", "other.")
 	edit(t, file("canonical"), "cat@", "ben@")
 	found(t, compared(t, config, file("log"), n),
-		"refused with 550 5.1.1 Recipient address rejected: User unknown in relay recipient table by the old relay, taken now (rule rest)",
-		"refused with 554 5.7.1 Sender address rejected: no spam by the old relay, taken now (rule rest)",
+		"refused with 550 5.1.1 Recipient address rejected: User unknown in relay recipient table by the old relay, accepted now (rule rest)",
+		"refused with 554 5.7.1 Sender address rejected: no spam by the old relay, accepted now (rule rest)",
 		"sent to "+hop+" by the old relay, sent to 127.0.0.9:26 now (router relayhost)",
-		"sent to "+hop+" by the old relay, sent to others: ben@ours.example now (router transport)",
-		"sent to nobody else by the old relay, sent to dan@ours.example as well now (router transport)",
-		"taken by the old relay, refused with 454 4.7.1 Relay access denied now (rule relay)",
-		"taken by the old relay, refused with 552 5.3.4 more than 10000 bytes now (limits.message)",
+		"sent to "+hop+" by the old relay, sent to other recipients: ben@ours.example now (router transport)",
+		"sent to no additional recipient by the old relay, sent to dan@ours.example as well now (router transport)",
+		"accepted by the old relay, refused with 454 4.7.1 Relay access denied now (rule relay)",
+		"accepted by the old relay, refused with 552 5.3.4 more than 10000 bytes now (limits.message)",
 	)
 
 	t.Setenv("MAIL_CONFIG", filepath.Dir(server.Config))
@@ -251,7 +251,7 @@ func TestEximItself(t *testing.T) {
 	}
 	edit(t, config, `"no@them.example"`, `"none@them.example"`, "routers:\n", "routers:\n  - {name: near, if: rcpt.domain == \"near.example\", hosts: [127.0.0.9]}\n")
 	found(t, compared(t, config, logs+"/mainlog", n),
-		"refused with 550 by the old relay, taken now (rule accept 23)",
+		"refused with 550 by the old relay, accepted now (rule accept 23)",
 		"sent to "+hop+" by the old relay, sent to 127.0.0.9 now (router near)",
 	)
 }

@@ -17,7 +17,7 @@ type hop struct{ host, port string }
 func (h hop) String() string {
 	switch {
 	case h.host == "":
-		return "a mailbox here"
+		return "a local mailbox"
 	case h.port == "" || h.port == "25":
 		return h.host
 	}
@@ -69,11 +69,11 @@ func (n *result) describe() string {
 		names := slices.Sorted(maps.Keys(n.nextHops))
 		return "sent to " + n.nextHops[names[0]][0].String()
 	case n.deferred:
-		return "kept waiting with " + n.failure
+		return "deferred with " + n.failure
 	case n.failure != "":
-		return "returned to its sender with " + n.failure
+		return "bounced with " + n.failure
 	}
-	return "thrown away"
+	return "discarded"
 }
 
 // addressInReply matches the email and IP addresses in an SMTP reply.
@@ -95,21 +95,21 @@ func describeDifference(r *logs.Recipient, now *result) (was, is string) {
 		}
 		return describeRejection(r.Refused), "refused with " + now.reply
 	case r.Refused != "":
-		return describeRejection(r.Refused), "taken"
+		return describeRejection(r.Refused), "accepted"
 	case now.reply != "" && r.Failed:
 		return "", "" // the mail still fails; the sender only learns it sooner
 	case now.reply != "":
-		return "taken", "refused with " + now.reply
+		return "accepted", "refused with " + now.reply
 	case r.Unknown:
 		if now.failure != "" && !now.deferred && now.hopsFor(r.To) == nil {
 			return "", ""
 		}
-		return "returned to its sender", now.describe()
+		return "bounced", now.describe()
 	case r.Discarded:
 		if now.failure == "" && !now.held && len(now.nextHops) == 0 {
 			return "", ""
 		}
-		return "thrown away", now.describe()
+		return "discarded", now.describe()
 	}
 	old := hop{strings.ToLower(strings.TrimSuffix(r.Host, ".")), r.Port}
 	hops := now.hopsFor(r.To)
@@ -122,7 +122,7 @@ func describeDifference(r *logs.Recipient, now *result) (was, is string) {
 		return was, "sent to " + hops[0].String()
 	}
 	if len(now.nextHops) > 0 && !now.held {
-		return was, "sent to others: " + strings.Join(slices.Sorted(maps.Keys(now.nextHops)), ", ")
+		return was, "sent to other recipients: " + strings.Join(slices.Sorted(maps.Keys(now.nextHops)), ", ")
 	}
 	return was, now.describe()
 }

@@ -18,7 +18,7 @@ import (
 type knownCmd struct {
 	Reply  string `arg:"" optional:"" help:"SMTP reply to classify, such as '421 4.7.28 Too fast'. Without this argument, the command prints all provider profiles and reply rules."`
 	Host   string `help:"Name of the host that sent the reply. By default, the host is assumed not to belong to a known provider." placeholder:"NAME"`
-	Config string `help:"Configuration file to read custom provider profiles (known_sites) from. Default: /etc/quorumta/quorumta.yaml, if it exists." type:"existingfile"`
+	Config string `help:"Configuration file to read custom provider profiles (the \"known_sites\" section) from. Default: /etc/quorumta/quorumta.yaml, if it exists." type:"existingfile"`
 	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
@@ -45,7 +45,7 @@ func (c *knownCmd) Run(s console.Streams) error {
 	row := table.Match(table.ProviderOf(c.Host).Name, reply)
 	switch {
 	case row.Name == "":
-		return errors.New("no rule matches this reply, so only its reply code determines the outcome; you can add a rule under known_sites.replies")
+		return errors.New("no rule matches this reply, so only its reply code determines the outcome; you can add a rule under \"known_sites.replies\" in the configuration")
 	case c.JSON:
 		return console.PrintJSON(s.Out, row)
 	}

@@ -190,8 +190,8 @@ func (c *resumeCmd) Run(ctx context.Context, s console.Streams) error {
 
 type rerouteCmd struct {
 	console.Target
-	Domain string   `arg:"" help:"Treat <name> as a recipient domain."`
-	Host   []string `help:"Next hop to use: name, name:port, [address]:port, or name/mx for an MX lookup. Repeat the flag to add fallback hosts." placeholder:"HOST"`
+	Domain string   `arg:"" help:"Recipient domain whose mail to reroute."`
+	Host   []string `help:"Next hop to use: HOST, HOST:PORT, [IP]:PORT, or DOMAIN/mx to use the MX hosts of a domain. Repeat the flag to add fallback hosts." placeholder:"HOST"`
 	Clear  bool     `help:"Undo an earlier reroute and return to normal routing."`
 	For    string   `help:"How long to reroute the mail, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
 	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`

@@ -17,7 +17,7 @@ import (
 // retryCmd implements "quorumta test retry", the equivalent of Exim's -brt.
 type retryCmd struct {
 	Address string `arg:"" help:"Recipient address or domain."`
-	Error   string `help:"Type of delivery error, such as rcpt_452, timeout_connect_MX or lost_connection. Default: a generic error that is not named in any retry rule." default:"*"`
+	Error   string `help:"Type of delivery error, named as in retry rules, such as rcpt_452 (a 452 reply to RCPT), timeout_connect_MX or lost_connection. Default: a generic error that is not named in any retry rule." default:"*"`
 	Sender  string `help:"Envelope sender. Default: the null sender (<>)." placeholder:"ADDRESS"`
 	Config  string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node    string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
