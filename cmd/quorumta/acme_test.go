@@ -13,7 +13,8 @@ import (
 	"quorumta/node/keys/acme/acmetest"
 )
 
-// presented is the certificate that a listener shows.
+// presentedCertificate returns the certificate that a listener presents, or an empty one if the connection
+// fails.
 func presented(t *testing.T, address string) *x509.Certificate {
 	t.Helper()
 	c, err := smtp.Dial(address)
@@ -28,8 +29,8 @@ func presented(t *testing.T, address string) *x509.Certificate {
 	return state.PeerCertificates[0]
 }
 
-// A CA signs one certificate for all nodes, to which its names lead. What it does not sign is
-// told, and costs no mail.
+// An ACME CA issues one certificate, which all nodes present. A certificate that cannot be issued is reported
+// and does not stop mail.
 func TestNodesShareACertificate(t *testing.T) {
 	t.Parallel()
 	ca := acmetest.Start(t)
@@ -69,6 +70,6 @@ func TestNodesShareACertificate(t *testing.T) {
 		return false
 	})
 	if err := submit(c.Nodes[0].SMTP, "a@corp.example", "b@corp.example", "Subject: x\r\n\r\nx\r\n"); err != nil {
-		t.Errorf("mail: %v", err)
+		t.Errorf("submit() = %v, want the message accepted", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 )
 
-// Root adds keys, and the node reads them as another user.
+// Root adds API keys, and the node reads them as another user.
 func TestTheNodeMayReadKeys(t *testing.T) {
 	t.Cleanup(func(mask int) func() { return func() { unix.Umask(mask) } }(unix.Umask(0o022)))
 	file := filepath.Join(t.TempDir(), "keys")
@@ -19,6 +19,6 @@ func TestTheNodeMayReadKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o644 {
-		t.Errorf("%v, %v", info, err)
+		t.Errorf("Stat(key file) = %v, %v; want mode 0644", info, err)
 	}
 }

@@ -13,18 +13,18 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestVersionIsPrinted: by the command, and by the flag that every program has.
+// Both the version command and the --version flag print the version.
 func TestVersionIsPrinted(t *testing.T) {
 	t.Parallel()
 	for _, arg := range []string{"version", "--version"} {
 		out := must(t, arg)
 		if name, version, _ := strings.Cut(strings.TrimSpace(out), " "); name != "quorumta" || version == "" || strings.Contains(version, "\n") {
-			t.Errorf("%s prints %q", arg, out)
+			t.Errorf("%s printed %q, want one line: quorumta VERSION", arg, out)
 		}
 	}
 }
 
-// usualPlace is a script that runs its arguments where the folder $FROM is /etc/quorumta.
+// defaultPathScript runs its arguments with the directory $FROM mounted at /etc/quorumta.
 const usualPlace = `set -e
 mount --make-rprivate /
 mount -t tmpfs tmpfs /etc
@@ -34,7 +34,7 @@ mount --bind "$FROM" /etc/quorumta
 exec "$@"
 `
 
-// TestConfigurationInItsUsualPlace: who names no file means /etc/quorumta/quorumta.yaml.
+// Without --config, commands use /etc/quorumta/quorumta.yaml.
 func TestConfigurationInItsUsualPlace(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to have an /etc of its own")
@@ -51,12 +51,11 @@ func TestConfigurationInItsUsualPlace(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), binary, "check")
 	inPlace(cmd, filepath.Dir(c.Nodes[0].Config))
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "/etc/quorumta/quorumta.yaml is fine") {
-		t.Errorf("check: %v: %s", err, out)
+		t.Errorf("check = %v, output %s; want the default file reported as fine", err, out)
 	}
 }
 
-// TestSiteNobodyKnows: a name in which there is a slip is told, and not answered by
-// nothing.
+// "site show" with a mistyped name fails instead of printing nothing.
 func TestSiteNobodyKnows(t *testing.T) {
 	t.Parallel()
 	c := startedIn(t, proc.Options{Nodes: 1}, func(*testing.T, string) {})
@@ -72,7 +71,7 @@ func TestSiteNobodyKnows(t *testing.T) {
 	})
 }
 
-// TestStatusWithoutLeaders: of three nodes one runs, and nobody may read that mail flows.
+// With one of three nodes running, the status must not claim that mail is flowing.
 func TestStatusWithoutLeaders(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "cluster")
@@ -91,11 +90,11 @@ func TestStatusWithoutLeaders(t *testing.T) {
 		return strings.Contains(out, "SHARD") && status == 75
 	})
 	if !strings.Contains(said, "no leader for any shard") || strings.Contains(out, "mail is still flowing") {
-		t.Errorf("it says\n%s%s", out, said)
+		t.Errorf("cluster status printed\n%s%s\nwant an error that no shard has a leader", out, said)
 	}
 }
 
-// TestLoneNodeStopsWithoutWarning: there is nobody to whom it could hand anything over.
+// A standalone node has no peer to transfer leadership to, so it must not warn about that.
 func TestLoneNodeStopsWithoutWarning(t *testing.T) {
 	t.Parallel()
 	n := startedIn(t, proc.Options{Nodes: 1}, func(*testing.T, string) {}).Nodes[0]
@@ -107,12 +106,12 @@ func TestLoneNodeStopsWithoutWarning(t *testing.T) {
 	stopped, err := n.Logged("node stopped")
 	warned, failed := n.Logged("failed to transfer leadership of some shards")
 	if err != nil || failed != nil || stopped != 1 || warned != 0 {
-		t.Errorf("stopped %d times, warned %d times: %v, %v", stopped, warned, err, failed)
+		t.Errorf("logged the stop %d times and the warning %d times (errors: %v, %v), want 1 and 0", stopped, warned, err, failed)
 	}
 }
 
-// TestCheckByAnOrdinaryUser: who may not act for others reads a file over, and is told what
-// was not looked at. A node that is run so does not start.
+// A user who cannot switch to other users can run check, which reports what it could not verify. A node run by
+// that user does not start.
 func TestCheckByAnOrdinaryUser(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
@@ -127,7 +126,7 @@ func TestCheckByAnOrdinaryUser(t *testing.T) {
 	}
 	testenv.Reach(t, dir)
 	if out, err := exec.Command("chown", "-R", ordinary.Username+":", dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("chown failed: %v: %s", err, out)
 	}
 	uid, _ := strconv.ParseUint(ordinary.Uid, 10, 32)
 	gid, _ := strconv.ParseUint(ordinary.Gid, 10, 32)
@@ -141,7 +140,7 @@ func TestCheckByAnOrdinaryUser(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		cancel()
 		if (err == nil) != (verb == "check") || !strings.Contains(string(out), want) || !strings.Contains(string(out), "quorumta.yaml:") {
-			t.Errorf("%s: %v: %s", verb, err, out)
+			t.Errorf("%s = %v, output %s; want a located permission message, and success only for check", verb, err, out)
 		}
 	}
 }

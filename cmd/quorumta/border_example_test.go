@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// orchardZone is the DNS of the examples of this page.
+// orchardZone is the DNS zone for the border example.
 const orchardZone = `$ORIGIN example.
 @            60 IN SOA ns. noc. 1 60 60 60 60
 buyer        60 IN A 192.0.2.1
@@ -21,10 +21,10 @@ _dmarc.bank  60 IN TXT "v=DMARC1; p=reject"
 bank         60 IN A 192.0.2.3
 `
 
-// scored is what a message says of its own score: score=7.0.
+// scorePattern matches the spam score that a test message requests, such as score=7.0.
 var scored = regexp.MustCompile(`score=([0-9.]+)`)
 
-// spamdThatReads finds in a message the score that this says.
+// fakeSpamd runs a spamd that reports the score written in the message, and returns its address.
 func spamdThatReads(t *testing.T) string {
 	return filtertest.Listen(t, func(c net.Conn) {
 		all, _ := io.ReadAll(c)
@@ -40,7 +40,7 @@ func spamdThatReads(t *testing.T) string {
 	})
 }
 
-// clamdThatReads finds "worm" in messages.
+// fakeClamd runs a clamd that reports a virus in messages containing "worm", and returns its address.
 func clamdThatReads(t *testing.T) string {
 	return filtertest.Listen(t, func(c net.Conn) {
 		in := bufio.NewReader(c)
@@ -66,8 +66,7 @@ func clamdThatReads(t *testing.T) string {
 	})
 }
 
-// TestBorderExample: what strangers send is looked at before it is taken, and what is good goes
-// to the servers behind.
+// The border example scans untrusted mail before accepting it, and relays good mail to the internal servers.
 func TestBorderExample(t *testing.T) {
 	t.Parallel()
 	var mail smarthost
@@ -105,13 +104,13 @@ func TestBorderExample(t *testing.T) {
 	} {
 		err := sendText(address, x.client, x.from, x.to, "From: <"+x.from+">\r\nSubject: "+x.name+"\r\n"+x.text)
 		if x.refused == "" && err != nil || x.refused != "" && (err == nil || !strings.HasPrefix(strings.Replace(err.Error(), `"`, "", 1), x.refused)) {
-			t.Errorf("%s: %v, want %q", x.name, err, x.refused)
+			t.Errorf("%s: send = %v, want rejection %q", x.name, err, x.refused)
 		}
 		waitEmpty(t, c)
 		got := mail.arrived(x.name)
 		switch {
 		case (x.refused == "") != (len(got) == 1):
-			t.Errorf("%s: arrived %d times", x.name, len(got))
+			t.Errorf("%s: arrived %d times, want once if accepted and never if rejected", x.name, len(got))
 		case len(got) == 1 && (!strings.Contains(got[0].text, x.has) || strings.Contains(got[0].text, "X-Junk: no")):
 			t.Errorf("%s: %q is missing in\n%s", x.name, x.has, got[0].text)
 		}

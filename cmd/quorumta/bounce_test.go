@@ -15,9 +15,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestOperatorsReturnMail: mail that waits for a host that is not there goes back to
-// its senders at an operator's word, said at any node, and Postfix has the reports;
-// what has no sender cannot be returned. All of it is on record.
+// An operator can bounce deferred mail from any node, and Postfix receives the DSNs. Mail with the null sender
+// cannot be bounced. Each bounce is recorded in the history.
 func TestOperatorsReturnMail(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "")
@@ -41,25 +40,25 @@ func TestOperatorsReturnMail(t *testing.T) {
 		return must(t, append(append([]string{"queue", "bounce"}, args...), config...)...)
 	}
 	if out := bounce(ids[0], ids[1], "--why", "the host is gone"); out != "bounce: 2 messages\n" {
-		t.Errorf("it says %q", out)
+		t.Errorf("queue bounce printed %q, want 2 messages", out)
 	}
 	refused(t, 1, "no sender", append([]string{"queue", "bounce", ids[3]}, config...)...)
 	refused(t, 1, "no such message", append([]string{"queue", "bounce", ids[0]}, config...)...)
 	refused(t, 2, "--all", append([]string{"queue", "bounce"}, config...)...)
-	if out := bounce("--domain", "away.example"); out != "bounce: 1 messages\n" { // not the one without a sender
-		t.Errorf("it says %q", out)
+	if out := bounce("--domain", "away.example"); out != "bounce: 1 messages\n" { // skips the message with the null sender
+		t.Errorf("queue bounce --domain printed %q, want 1 message", out)
 	}
 	told := 0
 	for _, text := range server.Arrivals(t, 3) {
 		if !strings.Contains(text, "Action: failed") || !strings.Contains(text, "a@away.example") {
-			t.Errorf("the report is\n%s", text)
+			t.Errorf("DSN is\n%s\nwant a failure for a@away.example", text)
 		}
 		if strings.Contains(text, "the postmaster returned the message: the host is gone") {
 			told++
 		}
 	}
 	if told != 2 {
-		t.Errorf("%d reports say why", told)
+		t.Errorf("%d DSNs contain the reason, want 2", told)
 	}
 	var events []string
 	for line := range strings.Lines(must(t, append([]string{"events", "--id", ids[0]}, config...)...)) {
@@ -68,12 +67,12 @@ func TestOperatorsReturnMail(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e.Event == "bounced" && (e.By == "" || e.Why != "the host is gone") {
-			t.Errorf("on record: %s", line)
+			t.Errorf("bounced event = %s, want the operator and the reason", line)
 		}
 		events = append(events, e.Event)
 	}
 	if all := strings.Join(events, " "); !strings.HasSuffix(all, "held bounced") {
-		t.Errorf("on record: %s", all)
+		t.Errorf("events = %s, want them to end with: held bounced", all)
 	}
 }
 
@@ -86,9 +85,9 @@ const reports = `dsn:
   suppress: [{name: spam, if: '"x-spam-flag" in header'}]
 `
 
-// TestReportsAtPostfix: Postfix refuses a recipient, and gets the reports of it: in words
-// of our own, as answers to the message, with as much of it as may be, with a copy to the
-// boss; to the postmaster where the message had no sender, and none about spam.
+// Postfix rejects a recipient and then receives the DSNs. They use the custom template, reference the original
+// message, include it up to max_body, and are copied to copy_to. A DSN for the null sender goes to the
+// postmaster, and spam causes none.
 func TestReportsAtPostfix(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "")
@@ -136,6 +135,6 @@ func TestReportsAtPostfix(t *testing.T) {
 		want["me@them.example "+line], want["boss@them.example "+line] = 1, 1
 	}
 	if !maps.Equal(got, want) {
-		t.Errorf("Postfix has got %v,\nnot %v", got, want)
+		t.Errorf("Postfix received %v,\nwant %v", got, want)
 	}
 }

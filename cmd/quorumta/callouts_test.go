@@ -16,7 +16,7 @@ import (
 	"quorumta/bench/proc"
 )
 
-// picky is a next hop that takes mail for ann alone, and counts for whom it is asked.
+// selectiveHop is a next hop that accepts only ann's mail and counts RCPT commands.
 type picky struct {
 	letters
 	asked atomic.Int64
@@ -40,7 +40,8 @@ func (p pick) Rcpt(to string, _ *gosmtp.RcptOptions) error {
 	return nil
 }
 
-// service is a policy service that puts off who says HELO as "new…", until the test ends.
+// startPolicyService runs a policy service that defers clients whose HELO name starts with "new", and returns
+// its address.
 func service(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -73,8 +74,7 @@ func service(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// TestCallouts: rules ask the next hop and a policy service, in a node as in a dialogue that is
-// tried out.
+// Policy rules query the next hop and a policy service, both on a node and in "test session".
 func TestCallouts(t *testing.T) {
 	t.Parallel()
 	hop := &picky{}
@@ -91,23 +91,23 @@ func TestCallouts(t *testing.T) {
 		d := talk(t, c.Nodes[0].SMTP)
 		d.command("MAIL FROM:<ann@example.net>", 250)
 		if text := d.command("RCPT TO:<bob@example.org>", 550); !strings.Contains(text, "bob@example.org is not there") {
-			t.Error(text)
+			t.Errorf("RCPT reply = %q, want that bob@example.org is not there", text)
 		}
 		d.command("RCPT TO:<ann@example.org>", 250)
 		d.command("RSET", 250)
 		d.command("MAIL FROM:<bob@example.net>", 250)
 		if text := d.command("RCPT TO:<ann@example.org>", 550); !strings.Contains(text, "bob@example.net is not there") {
-			t.Error(text)
+			t.Errorf("RCPT reply = %q, want that bob@example.net is not there", text)
 		}
 		d.command("RSET", 250)
 		d.command("EHLO new.example", 250)
 		d.command("MAIL FROM:<>", 250)
 		if text := d.command("RCPT TO:<ann@example.org>", 451); !strings.Contains(text, "Come back") {
-			t.Error(text)
+			t.Errorf("RCPT reply = %q, want the policy service's text", text)
 		}
 	}
 	if n := hop.asked.Load(); n != 4 {
-		t.Errorf("the next hop was asked %d times about 4 addresses", n)
+		t.Errorf("the next hop received %d callouts, want 4: one for each address", n)
 	}
 	played := filepath.Join(t.TempDir(), "dialogue")
 	if err := os.WriteFile(played, []byte("EHLO new.example\nMAIL FROM:<ann@example.net>\nRCPT TO:<bob@example.org>\nRCPT TO:<ann@example.org>\nQUIT\n"), 0o600); err != nil {

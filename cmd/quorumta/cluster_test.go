@@ -23,10 +23,10 @@ import (
 	"quorumta/bench/verdict"
 )
 
-// binary is the program, built once for all tests of this package.
+// binary is the path of the quorumta binary, built once for all tests in this package.
 var binary string
 
-// patience is for what has to happen at last, also on a machine that has much else to do.
+// waitTimeout limits waits for something that must happen eventually. It allows for a heavily loaded machine.
 const patience = 3 * time.Minute
 
 func TestMain(m *testing.M) {
@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	// The tests wait for nodes most of the time, so more of them run at once than there are cores.
+	// The tests mostly wait for nodes, so run more of them in parallel than there are cores.
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
 		_ = f.Value.Set("4")
@@ -48,13 +48,13 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// try runs a cluster of real processes in front of a sink until the test ends.
+// startTrial runs a cluster of real processes that relays to a sink until the test ends.
 func try(t *testing.T, o trial.Options) *trial.Trial {
 	t.Helper()
 	return tryWith(t, binary, o)
 }
 
-// tryWith is try with another program.
+// startTrialWith is like startTrial, but uses the given binary.
 func tryWith(t *testing.T, program string, o trial.Options) *trial.Trial {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
@@ -81,13 +81,14 @@ func newCluster(t *testing.T, o proc.Options) (*proc.Cluster, error) {
 	return proc.New(t.Context(), o)
 }
 
-// started runs a cluster of real processes until the test ends.
+// startCluster runs a cluster of real processes until the test ends.
 func started(t *testing.T, o proc.Options) *proc.Cluster {
 	t.Helper()
 	return startedIn(t, o, func(*testing.T, string) {})
 }
 
-// startedIn is started; prepare gets the cluster's folder before its first start.
+// startPreparedCluster is like startCluster, but calls prepare with the cluster's directory before the first
+// start.
 func startedIn(t *testing.T, o proc.Options, prepare func(*testing.T, string)) *proc.Cluster {
 	t.Helper()
 	o.Binary, o.Dir = binary, filepath.Join(t.TempDir(), "cluster")
@@ -108,7 +109,7 @@ func startedIn(t *testing.T, o proc.Options, prepare func(*testing.T, string)) *
 	return c
 }
 
-// tails are the ends of the nodes' logs.
+// logTails returns the end of each node's log.
 func tails(dir string) string {
 	var out strings.Builder
 	names, _ := filepath.Glob(filepath.Join(dir, "*", "log.txt"))
@@ -122,7 +123,7 @@ func tails(dir string) string {
 	return out.String()
 }
 
-// judge waits for the queue to be empty and passes the verdict.
+// awaitVerdict waits for the queue to empty and returns the comparison of accepted and delivered mail.
 func judge(t *testing.T, tr *trial.Trial) verdict.Verdict {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -155,14 +156,14 @@ func TestKillNineLosesNothing(t *testing.T) {
 	report := <-loaded
 	for _, target := range report.Targets {
 		if target.Address != victim.SMTP && target.Refused > 0 {
-			t.Errorf("a surviving node refused %d messages: %v", target.Refused, report.Refusals)
+			t.Errorf("a surviving node refused %d messages, want 0: %v", target.Refused, report.Refusals)
 		}
 	}
 	v := judge(t, tr)
 	if !v.OK() || v.Acknowledged < 500 {
 		var table strings.Builder
 		_ = v.Print(&table)
-		t.Errorf("the verdict after kill -9:\n%s", table.String())
+		t.Errorf("verdict after kill -9, want no loss of at least 500 messages:\n%s", table.String())
 	}
 }
 
@@ -173,7 +174,7 @@ func TestVerdictFailsWhenMailIsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v := judge(t, tr); v.OK() || v.Lost == 0 {
-		t.Errorf("a sink that loses mail goes unnoticed: %+v", v)
+		t.Errorf("verdict = %+v, want lost mail detected", v)
 	}
 }
 
@@ -191,12 +192,11 @@ func TestAllKilledAndStartedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v := judge(t, tr); !v.OK() || v.Acknowledged != 1000 {
-		t.Errorf("after killing and starting all: %+v", v)
+		t.Errorf("verdict after restarting all nodes = %+v, want 1000 messages and no loss", v)
 	}
 }
 
-// replaceOnce changes a configuration, and fails where it has not what is to
-// be changed.
+// replaceOnce replaces the first occurrence of old in a configuration, and fails the test if there is none.
 func replaceOnce(t *testing.T, text, old, new string) string {
 	t.Helper()
 	if !strings.Contains(text, old) {
@@ -205,7 +205,7 @@ func replaceOnce(t *testing.T, text, old, new string) string {
 	return strings.Replace(text, old, new, 1)
 }
 
-// quickRetry tries deferred mail again after a second.
+// quickRetry edits a configuration to retry deferred mail after one second.
 func quickRetry(_ string, config []byte) []byte {
 	return []byte(strings.Replace(string(config), "F 2h 15m", "F 2h 1s", 1))
 }
@@ -236,15 +236,15 @@ func TestNoMajorityMeansTryLater(t *testing.T) {
 	if _, err := fmt.Fprint(w, "X-Bench-ID: late-1\r\nSubject: late\r\n\r\nlate\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	// The rule speaks of a message that ends so much later.
+	// The guarantee applies to a message that ends two seconds after quorum is lost.
 	waitFor(t, "the second second", func(context.Context) bool { return time.Since(killed) >= 2*time.Second })
 	before := time.Now()
 	err = w.Close()
 	if err == nil || !strings.HasPrefix(err.Error(), "451") {
-		t.Errorf("the dot without a majority: %v", err)
+		t.Errorf("end of DATA without quorum = %v, want 451", err)
 	}
-	if took := time.Since(before); took > 20*time.Second { // 2 s, by the clock of queue's tests; submit_wait is 30 s
-		t.Errorf("451 took %v", took)
+	if took := time.Since(before); took > 20*time.Second { // the queue's tests check the 2 s limit in virtual time; submit_wait is 30 s
+		t.Errorf("the 451 reply took %v, want at most 20s", took)
 	}
 	if err := tr.Cluster.Nodes[1].Start(); err != nil {
 		t.Fatal(err)
@@ -275,14 +275,14 @@ func TestProposedWithoutMajorityIsTakenBack(t *testing.T) {
 	for _, n := range tr.Cluster.Nodes[1:] {
 		waitFor(t, n.Name+" to stand still", func(context.Context) bool { return stopped(n.PID()) })
 	}
-	// The leader cannot know yet that nobody answers: this is proposed.
+	// The leader cannot know yet that its followers have stopped, so it proposes this message.
 	before := time.Now()
 	err = w.Close()
 	if err == nil || !strings.HasPrefix(err.Error(), "451") {
-		t.Errorf("the dot of a message that nobody confirms: %v", err)
+		t.Errorf("end of DATA for an uncommitted message = %v, want 451", err)
 	}
-	if took := time.Since(before); took > 28*time.Second { // submit_wait and 5 s, if the machine has nothing else to do
-		t.Errorf("451 took %v", took)
+	if took := time.Since(before); took > 28*time.Second { // on an idle machine, submit_wait plus 5 s
+		t.Errorf("the 451 reply took %v, want at most 28s", took)
 	}
 	for _, n := range tr.Cluster.Nodes[1:] {
 		if err := n.Signal(syscall.SIGCONT); err != nil {
@@ -292,8 +292,8 @@ func TestProposedWithoutMajorityIsTakenBack(t *testing.T) {
 	flowsWithout(t, tr, "proposed-1")
 }
 
-// stopped reports whether every thread of the process stands still: the signal
-// is sent before they do.
+// isStopped reports whether every thread of the process has stopped, which happens some time after SIGSTOP is
+// sent.
 func stopped(pid int) bool {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	for _, path := range threads {
@@ -305,8 +305,8 @@ func stopped(pid int) bool {
 	return err == nil && len(threads) > 0
 }
 
-// flowsWithout waits until mail flows again, and fails if the message with the
-// id, which was answered 451, has arrived.
+// checkNeverDelivered waits until mail flows again, and fails the test if the message that got a 451 reply was
+// delivered.
 func flowsWithout(t *testing.T, tr *trial.Trial, refused string) {
 	t.Helper()
 	waitFor(t, "mail to flow again", func(context.Context) bool {
@@ -325,7 +325,7 @@ func flowsWithout(t *testing.T, tr *trial.Trial, refused string) {
 	}
 }
 
-// submit sends one message in the clear.
+// submit sends one message without TLS.
 func submit(address, from, to, text string) error {
 	c, err := smtp.Dial(address)
 	if err != nil {
@@ -348,7 +348,7 @@ func submit(address, from, to, text string) error {
 	return w.Close()
 }
 
-// begin starts a message and leaves it before its content.
+// beginData sends MAIL, RCPT and DATA, and returns the writer for the content.
 func begin(t *testing.T, c *smtp.Client) interface {
 	Write([]byte) (int, error)
 	Close() error
@@ -382,14 +382,14 @@ func TestDrainRefusesNothing(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := tr.Cluster.Nodes[1].Stop(ctx); err != nil {
-		t.Errorf("SIGTERM: %v", err)
+		t.Errorf("Stop() = %v, want a clean exit on SIGTERM", err)
 	}
 	report := <-loaded
 	if report.Transient+report.Permanent+report.Unknown > 0 {
-		t.Errorf("refused %d + %d, unknown %d while draining: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
+		t.Errorf("while draining: %d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
 	if v := judge(t, tr); !v.OK() || v.SecondCopies > 0 {
-		t.Errorf("after draining: %+v", v)
+		t.Errorf("verdict after draining = %+v, want no loss or duplicates", v)
 	}
 }
 
@@ -430,7 +430,7 @@ func TestPausedLeaderSendsNoSecondCopy(t *testing.T) {
 	}
 	<-loaded
 	if v := judge(t, tr); !v.OK() {
-		t.Errorf("after SIGSTOP and SIGCONT: %+v", v)
+		t.Errorf("verdict after SIGSTOP and SIGCONT = %+v, want OK", v)
 	}
 }
 
@@ -438,7 +438,7 @@ func TestPostfixAsClientAndAsNextHop(t *testing.T) {
 	t.Parallel()
 	hop := startPostfix(t, "hop.test", "sink.example", "", "none")
 	c := started(t, proc.Options{Nodes: 3, Smarthost: hop.address})
-	// "may": Postfix takes our STARTTLS.
+	// With "may", Postfix uses our STARTTLS.
 	client := startPostfix(t, "client.test", "none.example", c.Nodes[0].SMTP, "may")
 	waitFor(t, "the cluster to take mail", func(context.Context) bool {
 		return submit(c.Nodes[0].SMTP, "a@client.example", "first@sink.example", "Subject: first\r\n\r\nx\r\n") == nil
@@ -458,15 +458,15 @@ func TestPostfixAsClientAndAsNextHop(t *testing.T) {
 	}
 	received := regexp.MustCompile(`(?s)Received: from client\.test \([^)]*\[127\.0\.0\.1\]\)\s+by n1\.localdomain.* with ESMTPS.* id [0-9a-z]{20}`)
 	if !received.MatchString(message) {
-		t.Errorf("no Received field of ours:\n%s", message)
+		t.Errorf("our Received header is missing in\n%s", message)
 	}
 }
 
 func TestSenderGetsAReportWhenTheNextHopRefuses(t *testing.T) {
 	t.Parallel()
 	tr := try(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Reject, Stage: sink.AtRcpt}})
-	// The report for client.example goes to the sink as well, which refuses it
-	// too, and then what the postmaster is told of that: there it ends.
+	// The sink also rejects the DSN for client.example, and then the double bounce to the postmaster, which
+	// ends the chain.
 	if err := submit(tr.Cluster.Nodes[0].SMTP, "a@client.example", "b@sink.example", "Subject: x\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -476,7 +476,7 @@ func TestSenderGetsAReportWhenTheNextHopRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := strings.Count(string(events), `"event":"accepted"`); n != 3 {
-		t.Errorf("%d messages were made, want the first, its report, and a report to the postmaster:\n%s", n, events)
+		t.Errorf("%d messages were accepted, want 3: the original, its DSN and a double bounce:\n%s", n, events)
 	}
 	if n := strings.Count(string(events), `"event":"failed"`); n != 3 {
 		t.Errorf("%d failed, want all three:\n%s", n, events)
@@ -509,12 +509,12 @@ func TestMalformedCommandLines(t *testing.T) {
 	}
 }
 
-// TestNodeThatIsNotThere shows that a query to a node that is not there says so.
+// A command fails if its node is unreachable.
 func TestNodeThatIsNotThere(t *testing.T) {
 	t.Parallel()
 	address := testenv.Address(t).String()
 	out, err := exec.Command(binary, "cluster", "status", "--admin", address, "--credentials", t.TempDir()).CombinedOutput()
 	if err == nil {
-		t.Errorf("a cluster that is not there has a status: %s", out)
+		t.Errorf("cluster status for an unreachable node succeeded, want an error: %s", out)
 	}
 }

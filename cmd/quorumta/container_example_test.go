@@ -13,7 +13,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestContainerExample: the environment says who may send, as whom, and by which provider.
+// In the container example, environment variables set the allowed clients, their sender domains and the
+// provider.
 func TestContainerExample(t *testing.T) {
 	cert, key := smtptest.Pair(t, "out.provider.example")
 	pair, err := tls.LoadX509KeyPair(cert, key)
@@ -50,7 +51,7 @@ func TestContainerExample(t *testing.T) {
 		err := s.submitted(logins, tls.Certificate{}, false)
 		var told *textproto.Error
 		if s.code == 0 && err != nil || s.code != 0 && (!errors.As(err, &told) || told.Code != s.code) {
-			t.Errorf("%s: %v, want %d", s.name, err, s.code)
+			t.Errorf("%s: submit = %v, want code %d", s.name, err, s.code)
 		}
 	}
 	talk(t, inside).give("cron", "box@"+smtptest.Domain, "", "Received: from pod4\r\nSubject: a network\r\n\r\nx")
@@ -58,11 +59,11 @@ func TestContainerExample(t *testing.T) {
 	for _, s := range append(cases, sending{name: "a network", from: "cron@relay.fair.example"}) {
 		got := hop.arrived(s.name)
 		if (s.code == 0) != (len(got) == 1) {
-			t.Errorf("%s: arrived %d times", s.name, len(got))
+			t.Errorf("%s: arrived %d times, want once if accepted and never if rejected", s.name, len(got))
 		}
 		for _, a := range got {
 			if a.from != s.from || a.login != "fair" || !a.tls || strings.Contains(a.text, "127.0.0.1") || strings.Contains(a.text, "from pod4") {
-				t.Errorf("%s: arrived as %+v", s.name, a)
+				t.Errorf("%s: arrived as %+v, want the same sender, login fair, TLS and no client details", s.name, a)
 			}
 		}
 	}

@@ -29,8 +29,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// exchanger is a mail host on port 25 that notes for each recipient whether TLS
-// was spoken.
+// exchanger is a mail server on port 25 that records for each recipient whether TLS was used.
 type exchanger struct {
 	mu  sync.Mutex
 	got map[string]bool
@@ -62,7 +61,7 @@ func (incoming) Data(r io.Reader) error {
 	return err
 }
 
-// listen25 takes mail at an address until the test ends.
+// listen25 accepts mail on port 25 of addr until the test ends.
 func (e *exchanger) listen25(t *testing.T, addr netip.Addr, config *tls.Config) {
 	t.Helper()
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(addr, 25).String())
@@ -75,12 +74,12 @@ func (e *exchanger) listen25(t *testing.T, addr netip.Addr, config *tls.Config) 
 	go func() { ended <- server.Serve(listener) }()
 	t.Cleanup(func() {
 		_ = server.Close()
-		_ = listener.Close() // a server that has not begun does not know it yet
+		_ = listener.Close() // Close misses it if Serve has not started yet
 		<-ended
 	})
 }
 
-// daneWorld are domains, named after what is right or wrong with them.
+// startDANEZones serves test domains, each named after what is right or wrong with its DANE setup.
 func daneWorld(t *testing.T, e *exchanger) *dnstest.Servers {
 	t.Helper()
 	testenv.Root(t, "MX records lead to port 25")
@@ -110,8 +109,7 @@ func daneWorld(t *testing.T, e *exchanger) *dnstest.Servers {
 	)
 }
 
-// daneCertificate is a certificate for nobody, out of date, and what a TLSA
-// record 3 1 1 says of it.
+// daneCertificate returns an expired certificate without names, and the digest for its TLSA 3 1 1 record.
 func daneCertificate(t *testing.T) (tls.Certificate, string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -130,8 +128,8 @@ func daneCertificate(t *testing.T) (tls.Certificate, string) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, fmt.Sprintf("%x", sha256.Sum256(spki))
 }
 
-// TestDANE has a real node send to domains in real zones: what DANE forbids
-// waits, and not a word of it goes out in the clear.
+// A real node sends to domains in signed zones. Mail that DANE forbids is deferred, and none of it is sent in
+// plaintext.
 func TestDANE(t *testing.T) {
 	t.Parallel()
 	e := &exchanger{got: map[string]bool{}}
@@ -158,7 +156,7 @@ func TestDANE(t *testing.T) {
 	}
 	got := map[string]string{}
 	waitFor(t, "an outcome for each domain", func(ctx context.Context) bool {
-		got = outcomes(ctx, t, c) // also of the report on the one that failed
+		got = outcomes(ctx, t, c) // includes the DSN for the failed message
 		for domain := range want {
 			if got[domain] == "" {
 				return false
@@ -168,18 +166,18 @@ func TestDANE(t *testing.T) {
 	})
 	for _, domain := range slices.Sorted(maps.Keys(want)) {
 		if got[domain] != want[domain] {
-			t.Errorf("%s: %s, want %s", domain, got[domain], want[domain])
+			t.Errorf("outcome for %s = %s, want %s", domain, got[domain], want[domain])
 		}
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !maps.Equal(e.got, secret) {
-		t.Errorf("what came, and whether by TLS: %v, want %v", e.got, secret)
+		t.Errorf("TLS use by recipient = %v, want %v", e.got, secret)
 	}
 }
 
-// outcomes are the first outcomes of the record, by the recipient's domain, and
-// of those that were delivered by TLS how the host was verified.
+// firstOutcomes returns the first delivery outcome in the history for each recipient domain. For TLS
+// deliveries, it appends how the host was verified.
 func outcomes(ctx context.Context, t *testing.T, c *proc.Cluster) map[string]string {
 	t.Helper()
 	lines, err := c.Events(ctx)

@@ -12,13 +12,12 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// keepsTimes lets clients on this machine say by when a message is to be delivered.
+// enableDeliverBy edits a configuration to offer DELIVERBY to local clients.
 func keepsTimes(_ string, config []byte) []byte {
 	return []byte(strings.Replace(string(config), "tls: offer", "tls: offer, deliver_by: {from: loopback, min: 2s}", 1))
 }
 
-// TestBackThoughItsNodeDied: a message that is to be back by a time is, though the
-// node is dead by then that took it.
+// A message is returned at its DELIVERBY deadline even if the node that accepted it has died.
 func TestBackThoughItsNodeDied(t *testing.T) {
 	t.Parallel()
 	c := started(t, proc.Options{Nodes: 3, Smarthost: testenv.Address(t).String(), Edit: keepsTimes})
@@ -37,13 +36,12 @@ func TestBackThoughItsNodeDied(t *testing.T) {
 	c.Nodes[0].Kill()
 	waitFor(t, "it to be returned", shows("expired"))
 	if early := left - time.Since(began); early > 0 {
-		t.Errorf("it was returned %v early", early)
+		t.Errorf("the message was returned %v before its deadline", early)
 	}
 }
 
-// TestTimesAreHandedOn: a relay of ours that keeps times is told what is left. Postfix,
-// which keeps none, gets nothing that is to be back by a time, and of what it gets
-// the sender is told that it was handed on.
+// The remaining DELIVERBY time is passed to a next hop that supports it. Postfix does not, so a message in
+// return mode bounces, and for one in notify mode the sender gets a "relayed" DSN.
 func TestTimesAreHandedOn(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "")
@@ -60,22 +58,22 @@ func TestTimesAreHandedOn(t *testing.T) {
 		case strings.Contains(text, "Action: failed"):
 			arrived = append(arrived, "failed")
 			if !strings.Contains(text, "Status: 5.4.7") || !strings.Contains(text, "n@them.example") && !strings.Contains(text, "r@them.example") {
-				t.Errorf("the report is\n%s", text)
+				t.Errorf("DSN is\n%s\nwant status 5.4.7 and the recipient", text)
 			}
 			by := regexp.MustCompile(`Deliver-By-Date: (.*)`).FindStringSubmatch(text)
 			if by == nil {
-				t.Fatalf("the report is\n%s", text)
+				t.Fatalf("DSN has no Deliver-By-Date:\n%s", text)
 			}
 			at, err := time.Parse(time.RFC1123Z, strings.TrimSpace(by[1]))
 			if err != nil || at.Before(began.Add(time.Hour-2*time.Second)) || at.After(time.Now().Add(time.Hour)) {
-				t.Errorf("it is to be delivered by %v: %v", at, err)
+				t.Errorf("Deliver-By-Date = %v, %v; want one hour after submission", at, err)
 			}
 		case strings.Contains(text, "Action: relayed"):
 			arrived = append(arrived, "relayed")
 		case strings.Contains(text, "Subject: told"):
 			arrived = append(arrived, "told")
 		default:
-			t.Errorf("unexpected\n%s", text)
+			t.Errorf("unexpected message at Postfix:\n%s", text)
 		}
 	}
 	for _, want := range []string{"failed", "relayed", "told"} {

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// dialogue is a session with an SMTP server after its greeting and EHLO, whose
-// answer is offers.
+// dialogue is an SMTP client session after the greeting and EHLO. offers holds the EHLO reply.
 type dialogue struct {
 	t      *testing.T
 	conn   *textproto.Conn
@@ -30,8 +29,8 @@ func talk(t *testing.T, address string) *dialogue {
 	return d
 }
 
-// offered is a session with a server that offers an extension: a node does so once
-// it knows that all members understand what comes of it.
+// dialWhenOffered reconnects until the server offers the extension. A node offers it only once it knows that
+// all members support it.
 func offered(t *testing.T, address, extension string) (d *dialogue) {
 	t.Helper()
 	waitFor(t, extension+" to be offered", func(context.Context) bool {
@@ -41,7 +40,7 @@ func offered(t *testing.T, address, extension string) (d *dialogue) {
 	return d
 }
 
-// command gives a command, and returns the text of the answer, which has the code.
+// command sends a command, requires the given reply code, and returns the reply text.
 func (d *dialogue) command(command string, code int) string {
 	d.t.Helper()
 	if err := d.conn.PrintfLine("%s", command); err != nil {
@@ -54,7 +53,7 @@ func (d *dialogue) command(command string, code int) string {
 	return text
 }
 
-// give hands over a message whose MAIL has parameters, and returns its id.
+// sendMessage submits a message with the given MAIL parameters and returns its ID.
 func (d *dialogue) give(from, to, parameters, content string) (id string) {
 	d.t.Helper()
 	d.command("MAIL FROM:<"+from+">"+parameters, 250)

@@ -14,11 +14,11 @@ import (
 	handin "quorumta/internal/sendmail/submit"
 )
 
-// TestDroppedMailIsSent: what the sendmail command has left on this host while no node ran is
-// accepted once, as if its account had sent it.
+// Mail that the sendmail command spooled while no node was running is accepted once, as sent by its local
+// user.
 func TestDroppedMailIsSent(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "drops") // the path of a socket is short
+	dir, err := os.MkdirTemp("", "drops") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,12 +42,12 @@ func TestDroppedMailIsSent(t *testing.T) {
 	}})
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		if names, err := folder.Names(); err != nil || time.Now().After(deadline) {
-			t.Fatalf("%v still wait, %v", names, err)
+			t.Fatalf("spool still contains %v (error %v), want it empty", names, err)
 		} else if len(names) == 0 {
 			break
 		}
 	}
 	if out := must(t, "events", "--config", c.Nodes[0].Config); strings.Count(out, `"from":"root@web1.example"`) != 3 {
-		t.Error(out)
+		t.Errorf("events printed\n%s\nwant 3 messages from root@web1.example", out)
 	}
 }

@@ -11,9 +11,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestRecipientsAreEdited: a message waits for a host that is not there; an
-// operator adds, drops and replaces recipients, and sends it to Postfix instead.
-// All of it is on record.
+// An operator adds, drops and replaces the recipients of a deferred message, then reroutes it to Postfix.
+// Every change is recorded in the history.
 func TestRecipientsAreEdited(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "")
@@ -44,7 +43,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 		}
 		return status == 0
 	})
-	queue("edit", id, "--add", "b@them.example") // has it already
+	queue("edit", id, "--add", "b@them.example") // already a recipient
 	queue("edit", id, "--drop", "c@them.example", "--replace", "a@them.example=new=a@them.example", "--why", "left")
 	edit := func(status int, words string, args ...string) {
 		t.Helper()
@@ -73,7 +72,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 	checkEdited(t, must(t, append([]string{"events", "--id", id}, config...)...))
 }
 
-// checkEdited looks for each change in the history.
+// checkEdited verifies that the history records each change.
 func checkEdited(t *testing.T, history string) {
 	t.Helper()
 	var got []string
@@ -88,7 +87,7 @@ func checkEdited(t *testing.T, history string) {
 		switch e.Event {
 		case "edited", "rerouted":
 			if e.By == "" {
-				t.Errorf("nobody is named: %s", line)
+				t.Errorf("event has no operator: %s", line)
 			}
 			got = append(got, strings.Join([]string{e.Event, e.Recipient, strings.Join(e.Into, ","), e.Why}, "|"))
 		case "delivered":
@@ -102,6 +101,6 @@ func checkEdited(t *testing.T, history string) {
 		"edited||b@them.example|they asked", "edited||c@them.example|they asked", "rerouted|||the host is gone",
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("on record:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		t.Errorf("history:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }

@@ -36,10 +36,9 @@ routers:
   - {name: partner, hosts: ["%[3]s"], transport: partner, tls: verify}
 `
 
-// TestLeavesByTheTransport: who logs in, from where mail comes and under which
-// name depend on the sender; Postfix, which takes mail from known users only,
-// says so in Received, and whose certificate it was shown. A wrong password makes
-// mail wait, with the reason.
+// The relay credentials, source address and HELO name depend on the sender. Postfix requires authentication,
+// and records these and our client certificate in Received. A wrong password defers the mail and logs the
+// reason.
 func TestLeavesByTheTransport(t *testing.T) {
 	t.Parallel()
 	secrets := t.TempDir()
@@ -73,7 +72,7 @@ func TestLeavesByTheTransport(t *testing.T) {
 	seen := map[string]int{}
 	for _, content := range server.Arrivals(t, 2*each) {
 		if !strings.Contains(content, "using TLSv1.3") || !strings.Contains(content, `Client CN "us.example", Issuer "us.example" (verified OK)`) {
-			t.Errorf("not by TLS 1.3 with our certificate:\n%s", content)
+			t.Errorf("message was not sent over TLS 1.3 with our certificate:\n%s", content)
 		}
 		for name, signs := range map[string][]string{
 			"mill a": {"from a.mill.example", "[127.0.0.21]", "Authenticated sender: otto@us.example", "from me@mill.example"},
@@ -92,7 +91,7 @@ func TestLeavesByTheTransport(t *testing.T) {
 		}
 	}
 	if seen["us"] != each || seen["mill a"]+seen["mill b"] != each || seen["mill a"] == 0 {
-		t.Errorf("%v", seen)
+		t.Errorf("messages by source = %v, want all of us.example's and mill.example's, some from address a", seen)
 	}
 	waitFor(t, "the refused login in the log", func(context.Context) bool {
 		n, err := c.Nodes[0].Logged("login as anna@us.example: ")
@@ -100,15 +99,15 @@ func TestLeavesByTheTransport(t *testing.T) {
 	})
 	var count proc.Count
 	if err := c.Query(t.Context(), &count, "queue", "count"); err != nil || count.Total != each {
-		t.Errorf("%+v wait, want %d; %v", count, each, err)
+		t.Errorf("queue count = %+v, want %d in total (error %v)", count, each, err)
 	}
 	if n, err := c.Nodes[0].Logged("geheim"); n > 0 || err != nil {
-		t.Errorf("a password is in the log; %v", err)
+		t.Errorf("a password is in the log, or reading it failed: %v", err)
 	}
 }
 
-// TestConvertsForPostfix: a Postfix that offers neither 8BITMIME nor SMTPUTF8
-// gets text in quoted-printable, and reads what was sent.
+// A Postfix that offers neither 8BITMIME nor SMTPUTF8 receives quoted-printable text that decodes to the
+// original.
 func TestConvertsForPostfix(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "", "smtpd_discard_ehlo_keywords = 8bitmime, smtputf8, chunking")
@@ -124,6 +123,6 @@ func TestConvertsForPostfix(t *testing.T) {
 	got := server.Arrivals(t, 1)[0]
 	body, err := io.ReadAll(quotedprintable.NewReader(strings.NewReader(smtptest.Body(got))))
 	if err != nil || string(body) != "grün\n"+long+"\n" || !strings.Contains(got, "\nContent-Transfer-Encoding: quoted-printable\n") {
-		t.Errorf("%v: %s", err, got)
+		t.Errorf("decoding returned %v; want the original text in quoted-printable: %s", err, got)
 	}
 }

@@ -29,7 +29,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// town is a cluster of nodes on hosts of their own, and a host outside.
+// isolatedCluster is a cluster with each node in its own network namespace, plus one outside host.
 type town struct {
 	t       *testing.T
 	dir     string
@@ -37,7 +37,7 @@ type town struct {
 	running map[string]*exec.Cmd
 }
 
-// laboratory is held by the test that has hosts of its own.
+// namespaceMu is held by the test that is using the network namespaces.
 var laboratory sync.Mutex
 
 func inTown(t *testing.T, names ...string) *town {
@@ -46,7 +46,7 @@ func inTown(t *testing.T, names ...string) *town {
 	if err := netns.Available(); err != nil {
 		t.Skip(err)
 	}
-	laboratory.Lock() // its names are those of the process
+	laboratory.Lock() // the namespace names are per process
 	t.Cleanup(laboratory.Unlock)
 	lab, err := netns.New(t.Context(), append(names, "outside"))
 	if errors.Is(err, os.ErrPermission) {
@@ -104,7 +104,7 @@ func (c *town) serve(name, config string) {
 	})
 }
 
-// credentials is a folder for --credentials with a certificate and its key.
+// credentials returns a new directory for --credentials that contains the certificate pem and its key.
 func (c *town) credentials(pem string) string {
 	c.t.Helper()
 	dir := c.t.TempDir()
@@ -120,7 +120,7 @@ func (c *town) credentials(pem string) string {
 	return dir
 }
 
-// steer runs a command from outside by the admin port of n1 and returns why it failed.
+// runAdminCommand runs a command on the outside host against the admin port of n1.
 func (c *town) steer(credentials string, args ...string) error {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
 	defer cancel()
@@ -140,7 +140,7 @@ func (c *town) steer(credentials string, args ...string) error {
 // Listen implements wire.Network.
 func (c *town) Listen(string) (net.Listener, error) { return nil, errors.ErrUnsupported }
 
-// Dial implements wire.Network: from outside.
+// Dial implements wire.Network. It connects from the outside host.
 func (c *town) Dial(ctx context.Context, address string) (conn net.Conn, err error) {
 	err = errors.Join(c.hosts["outside"].Do(func() error {
 		conn, err = new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -149,8 +149,8 @@ func (c *town) Dial(ctx context.Context, address string) (conn net.Conn, err err
 	return conn, err
 }
 
-// speak asks n1 for the cluster's map by the cluster port, as a node of that name with
-// the credentials, and begins a Raft connection. It returns why both failed, or nil.
+// probeClusterPort requests the cluster map from n1 and opens a Raft connection, posing as the named node. It
+// returns an error only if both fail.
 func (c *town) speak(name, incarnation, credentials string) error {
 	pair, err := tls.LoadX509KeyPair(filepath.Join(credentials, "admin.pem"), filepath.Join(credentials, "admin.key"))
 	if err != nil {
@@ -206,8 +206,8 @@ func (c *town) cluster() string {
 	return id.Cluster
 }
 
-// Who has a certificate that does not count gets nowhere: not to the admin port, and not to
-// the cluster port.
+// A certificate that is obsolete or meant for another purpose is rejected at the admin port and the cluster
+// port.
 func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 	t.Parallel()
 	c := inTown(t, "n1", "n2", "n3")
@@ -217,11 +217,11 @@ func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 	admin := filepath.Join(c.dir, "admin")
 	for what, dir := range map[string]string{"the administrator": admin, "n2": second, "n3": third} {
 		if err := c.steer(dir, "cluster", "token"); err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("cluster token as %s = %v, want success", what, err)
 		}
 	}
 	if err := c.speak("n3", "x", third); err != nil {
-		t.Fatalf("a member: %v", err)
+		t.Fatalf("cluster port as a member = %v, want success", err)
 	}
 	anna := filepath.Join(t.TempDir(), "anna")
 	must(t, "cluster", "certificate", "issue", "anna", "--role", "operator", "--dir", anna, "--config", c.config("n1"))
@@ -229,8 +229,7 @@ func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 		return c.steer(anna, "queue", "count") == nil
 	})
 
-	// n2 loses its disk and comes back as another incarnation; n3 is removed, and another
-	// node takes its name.
+	// n2 loses its disk and returns as a new incarnation. n3 is removed, and a new node takes its name.
 	if err := c.running["n2"].Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -267,28 +266,28 @@ func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 		{"of the administrator", "admin", admin},
 	} {
 		if err := c.speak(x.name, "x", x.credentials); err == nil {
-			t.Errorf("the certificate %s opens the cluster port", x.what)
+			t.Errorf("the cluster port accepted the certificate %s", x.what)
 		}
 		for _, act := range [][]string{{"cluster", "token"}, {"cluster", "backup", filepath.Join(t.TempDir(), "b")}, {"cluster", "access", "list"}} {
 			if err := c.steer(x.credentials, act...); (err == nil) != (x.name == "admin") {
-				t.Errorf("the certificate %s at the admin port, %v: %v", x.what, act, err)
+				t.Errorf("with the certificate %s, %v at the admin port = %v; want success only for the administrator", x.what, act, err)
 			}
 		}
 	}
 	if gone == nil {
-		t.Error("a member that has just left draws a token")
+		t.Error("a member that had just left could create a token")
 	}
 	if err := errors.Join(c.steer(first, "cluster", "token"), c.steer(member("n2"), "cluster", "token"), c.speak("n2", "x", member("n2"))); err != nil {
-		t.Errorf("those who belong are kept out: %v", err)
+		t.Errorf("access as a current member = %v, want success", err)
 	}
 	must(t, "cluster", "access", "revoke", "anna", "--config", c.config("n1"))
 	if err := c.steer(anna, "queue", "count"); err == nil {
-		t.Error("a right that was taken away stays")
+		t.Error("queue count succeeded after access was revoked")
 	}
 }
 
-// The CA is exchanged while mail flows: no client is refused, and what is of the old CA
-// opens nothing afterwards, also after a restart.
+// The CA is rotated while mail flows. No client is rejected, and certificates of the old CA stop working, even
+// after a restart.
 func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
 	t.Parallel()
 	tr := try(t, trial.Options{Nodes: 3, Edit: quickLeave})
@@ -307,22 +306,22 @@ func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
 	old, fresh := filepath.Join(filepath.Dir(filepath.Dir(first.Config)), "admin"), filepath.Join(t.TempDir(), "new")
 	refused(t, 2, "--dir", "cluster", "certificate", "exchange", "--admin", admin, "--credentials", old)
 	must(t, "cluster", "token", "--role", "viewer", "--name", "eve", "--dir", filepath.Join(t.TempDir(), "eve"), "--config", first.Config)
-	must(t, "cluster", "certificate", "renew", "--admin", admin, "--credentials", old) // it changes the files of the configuration
-	// Mostly in the same second as the exchange begins.
+	must(t, "cluster", "certificate", "renew", "--admin", admin, "--credentials", old) // rewrites the configured certificate files
+	// This certificate is usually issued in the same second as the rotation starts.
 	must(t, "cluster", "certificate", "issue", "otto", "--role", "look", "--dir", filepath.Join(t.TempDir(), "otto"), "--config", first.Config)
 	must(t, "cluster", "certificate", "exchange", "--admin", admin, "--credentials", old, "--dir", fresh, "--name", "anna")
 	var rights api.AccessList
 	decode(t, must(t, "cluster", "access", "list", "--json", "--config", first.Config), &rights)
 	for _, a := range rights.Access {
 		if a.Void != (a.Name == "otto") {
-			t.Errorf("after the exchange %s is cut off: %v", a.Name, a.Void)
+			t.Errorf("after the rotation, %s has Void = %v; want only otto's certificate invalid", a.Name, a.Void)
 		}
 	}
 	then := l.Report().Acknowledged
 	waitFor(t, "load to flow on", func(context.Context) bool { return l.Report().Acknowledged > then+100 })
 	must(t, "cluster", "status", "--admin", admin, "--credentials", fresh)
 	refused(t, 1, "", "cluster", "status", "--admin", admin, "--credentials", old)
-	// The old administrator's key with the new CA's certificate: it is the server that refuses.
+	// Trust the new CA but present the old certificate, so that it is the server that rejects the connection.
 	text, err := os.ReadFile(filepath.Join(fresh, "ca.pem"))
 	if err == nil {
 		err = os.WriteFile(filepath.Join(old, "ca.pem"), text, 0o600)
@@ -335,10 +334,10 @@ func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
 	defer cancel()
 	last := tr.Cluster.Nodes[2]
 	if err := errors.Join(last.Stop(bounded), last.Start(), last.WaitReady(bounded)); err != nil {
-		t.Errorf("a restart afterwards: %v", err)
+		t.Errorf("restart after the rotation = %v, want success", err)
 	}
 	settles(t, first.Config, 3, 3, 3)
-	// Once its files are those of the new CA, a node comes back without its data.
+	// Once it has installed the new certificates, a node can rejoin after losing its data.
 	must(t, "cluster", "certificate", "install", "--config", last.Config)
 	if err := errors.Join(last.Stop(bounded), os.Rename(filepath.Join(filepath.Dir(last.Config), "data"), filepath.Join(t.TempDir(), "lost"))); err != nil {
 		t.Fatal(err)
@@ -348,20 +347,20 @@ func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
 		return status == 0
 	})
 	if err := errors.Join(last.Start(), last.WaitReady(bounded)); err != nil {
-		t.Errorf("a start without data: %v", err)
+		t.Errorf("start without data = %v, want success", err)
 	}
 	settles(t, first.Config, 3, 3, 3)
 	enough()
 	report := <-loaded
 	if report.Transient+report.Permanent+report.Unknown > 0 {
-		t.Errorf("refused %d + %d, unknown %d: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
+		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
 	if v := judge(t, tr); v.Lost > 0 || v.OutsideDoubt > 0 {
-		t.Errorf("after the exchange: %+v", v)
+		t.Errorf("verdict after the rotation = %+v, want no loss or unexplained duplicates", v)
 	}
 }
 
-// adminAddress is the admin port in a configuration.
+// adminAddress returns the admin port's address from a configuration file.
 func adminAddress(t *testing.T, config string) string {
 	t.Helper()
 	text, err := os.ReadFile(config)

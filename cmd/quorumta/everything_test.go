@@ -13,8 +13,7 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestOfferedWords: a configuration that has every key that a release had, with the words
-// and functions that it knew, is read over without a fault.
+// A configuration that uses every key, keyword and function of an earlier release still validates.
 func TestOfferedWords(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("compat/testdata/everything.yaml")

@@ -19,15 +19,14 @@ import (
 )
 
 var (
-	// foundedPart is where a node of a test has its data and its ports.
+	// nodeSettings matches the generated settings for a test node's data directory and ports.
 	foundedPart = regexp.MustCompile(`(?ms)^data: .*?^tls:`)
-	// exampleOwn are the lines of an example that say the same of a real node.
+	// exampleNodeSettings matches the lines of an example that nodeSettings replaces.
 	exampleOwn = regexp.MustCompile(`(?m)^(node|user|cluster): .*\n`)
 )
 
-// exampleNode runs a node with a configuration of deploy/examples, which edit changes where
-// it names what a test does not have: ports, hosts, certificates. The files are written
-// beside it, after those of the example.
+// exampleNode runs a node with a configuration from deploy/examples. edit replaces what a test lacks, such as
+// ports, hosts and certificates. files are written next to the configuration and override the example's own.
 func exampleNode(t *testing.T, name string, files map[string]string, edit func(config string) string) *proc.Cluster {
 	t.Helper()
 	example := filepath.Join("..", "..", "deploy", "examples", name)
@@ -61,18 +60,17 @@ func exampleNode(t *testing.T, name string, files map[string]string, edit func(c
 	})
 }
 
-// saysNothing has check read a configuration, about which it must not have a word to say
-// but that a test may run as root.
+// checkHasNoWarnings runs check on a configuration and allows no warning except the one about running as root.
 func saysNothing(t *testing.T, config string) {
 	t.Helper()
 	out, errs, status := command(t, "check", "--config", config)
 	for line := range strings.Lines(errs) {
 		if !strings.Contains(line, "keeps root privileges") {
-			t.Errorf("check: %s", line)
+			t.Errorf("check printed %s, want no warnings", line)
 		}
 	}
 	if status != 0 || !strings.Contains(out, "is fine") {
-		t.Errorf("check: status %d: %s", status, out)
+		t.Errorf("check exited with %d, want 0: %s", status, out)
 	}
 }
 
@@ -83,7 +81,7 @@ func writeSecret(t *testing.T, path, text string) {
 	}
 }
 
-// arrival is a message at a smart host.
+// arrival is a message that a smarthost received.
 type arrival struct {
 	login, from string
 	to          []string
@@ -91,16 +89,16 @@ type arrival struct {
 	text        string
 }
 
-// smarthost keeps what it gets, by subject.
+// smarthost is a test SMTP server that stores messages by subject.
 type smarthost struct {
-	logins map[string]string // with passwords; nil: none is asked for
-	// tokens says which are good for XOAUTH2; nil: it is not offered.
+	logins map[string]string // passwords by user; nil disables authentication
+	// tokens validates XOAUTH2 tokens. If it is nil, XOAUTH2 is not offered.
 	tokens func(token string) bool
 	mu     sync.Mutex
 	got    map[string][]arrival
 }
 
-// runSmarthost runs one until the test ends and returns where.
+// runSmarthost serves s until the test ends and returns its address.
 func runSmarthost(t *testing.T, s *smarthost, config *tls.Config) string {
 	t.Helper()
 	s.got = map[string][]arrival{}
@@ -109,7 +107,7 @@ func runSmarthost(t *testing.T, s *smarthost, config *tls.Config) string {
 	return listen(t, server)
 }
 
-// arrived are the messages with a subject.
+// arrived returns the received messages with the given subject.
 func (s *smarthost) arrived(subject string) []arrival {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +119,7 @@ func (s *smarthost) NewSession(c *gosmtp.Conn) (gosmtp.Session, error) {
 	return &submitting{smarthost: s, conn: c}, nil
 }
 
-// submitting is a session with a smart host.
+// smarthostSession is one SMTP session with a smarthost.
 type submitting struct {
 	*smarthost
 	conn *gosmtp.Conn

@@ -12,10 +12,8 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestEveryDecisionIsExplained: whichever node is asked, it says of a message that
-// waits which router takes it and why others do not, what holds of TLS, limits and
-// the way out, what its host has done, by which retry rule it is tried again, when
-// its sender hears of it, and by whose order it waits.
+// Any node can explain a deferred message: each router's decision, the TLS policy, limits and egress settings,
+// the state of the host, the retry rule, the delay warning and any suspension.
 func TestEveryDecisionIsExplained(t *testing.T) {
 	t.Parallel()
 	dead := testenv.Address(t).String() // refuses connections
@@ -31,7 +29,7 @@ routers:
 		text := string(routing.ReplaceAllLiteral(config, []byte(rows)))
 		return []byte(replaceOnce(t, text, "retry:\n", "retry:\n  - {name: hurry, errors: [refused], steps: [F 1h 20m], warn_after: [30m]}\n"))
 	}})
-	waitFor(t, "orders to be taken", func(context.Context) bool { // all members must have told what they know
+	waitFor(t, "orders to be taken", func(context.Context) bool { // all members must have reported their format version
 		_, _, status := command(t, "site", "suspend", "other.example", "--domain", "--config", c.Nodes[1].Config)
 		return status == 0
 	})
@@ -43,7 +41,7 @@ routers:
 		return c.Query(ctx, &page, "queue", "list", "--state", "deferred") == nil && len(page.Messages) == 1
 	})
 	id := string(page.Messages[0].ID)
-	waitFor(t, "its leader to tell what is used", func(context.Context) bool { // an attempt has it know the site
+	waitFor(t, "its leader to tell what is used", func(context.Context) bool { // an attempt makes the leader load the destination
 		must(t, "queue", "retry", id, "--config", c.Nodes[0].Config)
 		out := must(t, "queue", "show", id, "--routes", "--config", c.Nodes[0].Config)
 		return regexp.MustCompile(`\d of \d+ connections in use on this node\n.*rule careful: 3 connections, 600 messages per minute; \d connections on this node`).MatchString(out)
@@ -69,7 +67,7 @@ routers:
 	var trace explain.Trace
 	decode(t, string(show.Message.Recipients[0].Route), &trace)
 	if trace.Router != "rest" || len(trace.Steps) != 2 || len(trace.Hosts) != 1 || trace.Hosts[0].TLS.Needs != "encrypted" || trace.Hosts[0].Bad == "" {
-		t.Errorf("%+v", trace)
+		t.Errorf("route = %+v, want router rest, 2 steps and one failing host that requires encryption", trace)
 	}
 	must(t, "site", "resume", "127.0.0.1", "--config", c.Nodes[1].Config)
 	out := must(t, "test", "address", "a@them.example", "--sender", "me@us.example", "--config", c.Nodes[0].Config)
@@ -79,17 +77,17 @@ routers:
 		}
 	}
 	if out := must(t, "test", "retry", "a@them.example", "--error", "timeout", "--config", c.Nodes[0].Config); !strings.Contains(out, "hurry: passes, errors: the rule applies only to refused\n") {
-		t.Errorf("test retry: %s", out)
+		t.Errorf("test retry printed %s, want rule hurry skipped", out)
 	}
 	var plain api.Show
 	decode(t, must(t, "queue", "show", id, "--config", c.Nodes[2].Config, "--json"), &plain)
 	if r := plain.Message.Recipients[0]; r.Route != nil || r.Waits == nil {
-		t.Error("no reason, or a route though none was asked for")
+		t.Error("queue show without --routes: want a wait reason and no route")
 	}
 }
 
-// saysAll waits until a node says of a message what is wanted, each a regular
-// expression but for parentheses and dots.
+// awaitExplanation waits until "queue show --routes" matches every pattern in want. Square brackets in the
+// patterns are literal.
 func saysAll(t *testing.T, config, id string, want ...string) {
 	t.Helper()
 	var out, missing string

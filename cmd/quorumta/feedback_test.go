@@ -13,8 +13,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestBouncesOfRealServers: Postfix and Exim take a message, are refused one of its recipients by
-// their own next hop, and send us their bounce. It reaches the message's history and its sender.
+// Postfix and Exim accept a message, have its recipient rejected by their own next hop, and send us a bounce.
+// The bounce is recorded in the message's history and reaches the sender.
 func TestBouncesOfRealServers(t *testing.T) {
 	t.Parallel()
 	key := filepath.Join(t.TempDir(), "batv.1")
@@ -27,7 +27,7 @@ func TestBouncesOfRealServers(t *testing.T) {
 	}
 	t.Cleanup(c.Close)
 	n, home := c.Nodes[0], new(office)
-	// We are their next hop, too.
+	// Our node is also their next hop.
 	postfix, exim := smtptest.Postfix(t, n.SMTP), smtptest.Exim(t, n.SMTP)
 	config, err := os.ReadFile(n.Config)
 	if err != nil {
@@ -53,7 +53,7 @@ batv: {if: 'sender.local == "signed"', keys: {1: %[4]s}, key: 1, with_id: true}
 		want[talk(t, n.SMTP).give("shop@us.example", to, "", "Subject: plain\r\n\r\nx")] = to
 		want[talk(t, n.SMTP).give("shop@us.example", to, " RET=HDRS", "Subject: header\r\n\r\nx")] = to
 	}
-	// Without our Received field the return path alone names the message.
+	// Without our Received header, only the return path identifies the message.
 	want[talk(t, n.SMTP).give("signed@us.example", "hidden-ann@postfix.example", "", "Subject: signed\r\n\r\nx")] = "hidden-ann@postfix.example"
 	waitFor(t, "the bounces to reach their senders", func(context.Context) bool { return len(home.all()) == len(want) })
 	for id, to := range want {
@@ -65,7 +65,7 @@ batv: {if: 'sender.local == "signed"', keys: {1: %[4]s}, key: 1, with_id: true}
 			}
 		}
 		if !slices.Equal(got, []string{to, "5.1.1", "them.example", "550 5.1.1 nobody of that name"}) {
-			t.Errorf("the bounces of %s: %q", to, got)
+			t.Errorf("bounce_received events for %s = %q, want one with the 550 5.1.1 reply", to, got)
 		}
 	}
 	if t.Failed() {

@@ -12,15 +12,15 @@ import (
 	"quorumta/bench/proc"
 )
 
-// fewFiles starts processes that may have 300 files and sockets open.
+// launchWithFewFiles starts a process with a limit of 300 file descriptors.
 func fewFiles(_ string, cmd *exec.Cmd) error {
 	cmd.Args = append([]string{"sh", "-c", `ulimit -n 300 && exec "$0" "$@"`, cmd.Path}, cmd.Args[1:]...)
 	cmd.Path = "/bin/sh"
 	return cmd.Start()
 }
 
-// TestMoreClientsThanFiles: a node takes fewer clients than would use up its files, serves those that
-// are there, and others when there is room again.
+// A node turns clients away before it runs out of file descriptors. It keeps serving existing clients, and
+// accepts new ones when there is capacity again.
 func TestMoreClientsThanFiles(t *testing.T) {
 	t.Parallel()
 	c := started(t, proc.Options{Nodes: 1, Launch: fewFiles})
@@ -37,9 +37,9 @@ func TestMoreClientsThanFiles(t *testing.T) {
 	}
 	last, buf := crowd[len(crowd)-1], make([]byte, 100)
 	if k, err := last.Read(buf); err != nil || !bytes.HasPrefix(buf[:k], []byte("421 4.")) {
-		t.Errorf("the last client hears %q, %v", buf[:k], err)
+		t.Errorf("the last client read %q, %v; want a 421 reply", buf[:k], err)
 	}
-	for range 20 { // each writes files
+	for range 20 { // each message needs file descriptors
 		first.give("a@us.example", "b@them.example", "", "Subject: x\r\n\r\n"+strings.Repeat("hello hello hello\r\n", 20_000))
 	}
 	for _, conn := range crowd {
@@ -55,6 +55,6 @@ func TestMoreClientsThanFiles(t *testing.T) {
 		return bytes.HasPrefix(buf[:k], []byte("220 "))
 	})
 	if log, err := os.ReadFile(n.LogFile); err != nil || !bytes.Contains(log, []byte("the limit of 300 file descriptors")) {
-		t.Errorf("the log does not say that there are too few files: %v", err)
+		t.Errorf("the log does not mention the file descriptor limit (read error: %v)", err)
 	}
 }

@@ -11,8 +11,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestFirstProcessOfAContainer: a node that is process 1 clears away what commands leave behind, and
-// drains at SIGTERM as any other.
+// A node that runs as process 1 reaps orphaned processes, and drains on SIGTERM like any other.
 func TestFirstProcessOfAContainer(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to have processes of its own")
@@ -27,7 +26,7 @@ func TestFirstProcessOfAContainer(t *testing.T) {
 	inside := func(script string) string {
 		return run(t, "nsenter", "--target", first, "--pid", "--mount", "sh", "-c", script)
 	}
-	inside("sh -c 'sleep 0.1 & :'") // whose parent ends before it
+	inside("sh -c 'sleep 0.1 & :'") // creates an orphan
 	waitFor(t, "the process that was left behind to be cleared away", func(context.Context) bool {
 		return !strings.Contains(inside("ps -e -o ppid=,stat="), " 1 Z")
 	})
@@ -38,7 +37,7 @@ func TestFirstProcessOfAContainer(t *testing.T) {
 	})
 }
 
-// run runs a program of the system, which has to succeed, and returns what it prints.
+// run runs a system program that must succeed, and returns its output.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()

@@ -23,18 +23,18 @@ import (
 	"quorumta/queue/event"
 )
 
-// Clients are told, and next hops get, what the forecasts of changes have said.
+// The replies to clients and the deliveries to next hops match the impact preview.
 func TestChangesDoWhatIsForetold(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "starts a node")
 	c := replay.Foretold{Binary: binary, Nodes: 1, Changes: 8, Messages: 60, Seed: 3}
 	s, err := c.Measure(t.Context(), t.TempDir(), t.Output())
 	if err != nil || s.Wrong > 0 || s.Changed < 50 || s.Unknown > s.Decisions/10 {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("Measure() = %+v, %v; want no wrong predictions, at least 50 changes and at most 10%% unknown", s, err)
 	}
 }
 
-// newestLevel waits until a new cluster records all that its program knows.
+// awaitNewestFormat waits until every node of a new cluster reports the newest format version.
 func newestLevel(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes {
@@ -47,7 +47,8 @@ func newestLevel(t *testing.T, c *proc.Cluster) {
 
 const loopbackRule = "    - {name: loopback, if: client.ip in nets.loopback, do: accept}\n"
 
-// The command and the view say what would change, by cause, and what the record cannot tell. The view pushes it.
+// The command and the web UI report what would change, by cause, and what the history cannot predict. The web
+// UI can then push the configuration.
 func TestForecastIsTold(t *testing.T) {
 	t.Parallel()
 	tr := try(t, trial.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
@@ -88,14 +89,14 @@ func TestForecastIsTold(t *testing.T) {
 	}
 	refused(t, 1, "new.yaml:", "cluster", "config", "diff", changed(t, n.Config, "do: accept", "do: take"), "--since", "1h", "--config", n.Config)
 	if page, _ = v.post(at, url.Values{"confirm": {"10m"}}); !strings.Contains(page, "is awaiting confirmation") {
-		t.Fatal(page)
+		t.Fatalf("page after the push does not say that it awaits confirmation:\n%s", page)
 	}
 	v.post("/config/confirm", url.Values{"number": {fmt.Sprint(status(t, n.Config).Unconfirmed.Number)}})
 	if s := status(t, n.Config); s.Unconfirmed != nil || runBy(s) != "n1 " || submit(n.SMTP, "erp@corp.example", "a@b.example", "Subject: Invoice\r\n\r\n") == nil {
-		t.Errorf("after the push: %+v", s)
+		t.Errorf("status after the push = %+v, want the new configuration confirmed and in effect", s)
 	}
 	if page, _ = v.post(at, nil); !strings.Contains(page, "The configuration has changed") {
-		t.Errorf("what was tried before another push: %s", page)
+		t.Errorf("pushing an outdated preview showed %s, want a notice that the configuration has changed", page)
 	}
 }
 
@@ -108,7 +109,7 @@ func emptied(t *testing.T, tr *trial.Trial) {
 	}
 }
 
-// visitor is an administrator in the view.
+// webClient is an administrator who is logged in to the web UI.
 type visitor struct {
 	t    *testing.T
 	http *http.Client
@@ -123,7 +124,7 @@ func entered(t *testing.T, config string) *visitor {
 	return v
 }
 
-// text is what a page says, and where it is.
+// text returns a response's text without HTML tags, and its final URL path.
 func (v *visitor) text(r *http.Response, err error) (text, at string) {
 	v.t.Helper()
 	if err != nil {
@@ -143,8 +144,8 @@ func (v *visitor) post(path string, form url.Values) (text, at string) {
 	return v.text(v.http.PostForm(v.base+path, form))
 }
 
-// A push returns to what was before where nobody confirms it, and where it refuses all mail: then also when
-// the node dies that has pushed it. One that is confirmed stays.
+// A push is rolled back if it is not confirmed, or if it rejects all mail, even when the node that pushed it
+// dies. A confirmed push is kept.
 func TestPushTakesItselfBack(t *testing.T) {
 	t.Parallel()
 	tr := try(t, trial.Options{Nodes: 3})
@@ -160,7 +161,7 @@ func TestPushTakesItselfBack(t *testing.T) {
 	}
 	harmless := changed(t, first.Config, "warn_after: [4h]", "warn_after: [5h]")
 	shut := changed(t, first.Config, loopbackRule, "    - {name: all, if: 'rcpt.domain != \"nowhere.example\"', do: reject}\n"+loopbackRule)
-	_, _ = first.Command(t.Context(), "cluster", "config", "push", harmless, "--confirm", "1s") // it may be back before the command ends
+	_, _ = first.Command(t.Context(), "cluster", "config", "push", harmless, "--confirm", "1s") // the rollback may precede the command's exit
 	waitFor(t, "the first push to end", runs(original, "n1 n2 n3 ", "in time"))
 	refused(t, 1, "has already been rolled back", "cluster", "config", "confirm", "--config", other.Config)
 
@@ -198,6 +199,6 @@ func TestPushTakesItselfBack(t *testing.T) {
 	}
 	waitFor(t, "the node that pushed to follow", runs(confirmed, "n1 n2 n3 ", "were rejected"))
 	if said := must(t, "audit", "--config", other.Config); confirmed == original || !strings.Contains(said, "cluster config confirm") || !strings.Contains(said, "not confirmed in time") {
-		t.Error(said)
+		t.Errorf("want a changed configuration, and a confirmation and a timeout in the audit log:\n%s", said)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestCheckTellsWhatCannotBeGained: where the system lets no process gain rights, a command
-// that is to is told; and a fault that two parts of a node find is told once.
+// check warns about allow_setuid when the system forbids gaining privileges. An error that two components find
+// is reported only once.
 func TestCheckTellsWhatCannotBeGained(t *testing.T) {
 	t.Parallel()
 	setpriv := testenv.Program(t, "util-linux", "setpriv")
@@ -31,7 +31,7 @@ func TestCheckTellsWhatCannotBeGained(t *testing.T) {
 		}
 		out, _ := exec.CommandContext(t.Context(), x.run[0], append(x.run[1:], "check", "--config", file)...).CombinedOutput()
 		if got := strings.Count(string(out), x.want); got != x.times {
-			t.Errorf("%s: %q is told %d times, not %d:\n%s", x.run, x.want, got, x.times, out)
+			t.Errorf("%s: %q is reported %d times, want %d:\n%s", x.run, x.want, got, x.times, out)
 		}
 	}
 }

@@ -13,7 +13,8 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// milterThatHolds wants messages held whose text is odd, and marks all others.
+// fakeMilter runs a milter that quarantines messages containing "odd" and adds a header to every message. It
+// returns the address.
 func milterThatHolds(t *testing.T) string {
 	return filtertest.Listen(t, func(c net.Conn) {
 		say := func(packet string) {
@@ -30,7 +31,7 @@ func milterThatHolds(t *testing.T) string {
 				return
 			}
 			switch packet[0] {
-			case 'O': // version 6, it adds fields and holds messages, and wants to know all
+			case 'O': // version 6; adds headers, quarantines, and wants all protocol steps
 				say("O\x00\x00\x00\x06\x00\x00\x00\x21\x00\x00\x00\x00")
 			case 'B':
 				body += string(packet[1:])
@@ -52,8 +53,8 @@ func milterThatHolds(t *testing.T) string {
 	})
 }
 
-// TestGatewayExample: mail goes both ways between the internet and the servers behind, and who
-// is new has to come again.
+// The gateway example relays mail in both directions between the internet and the internal servers, and
+// greylists new clients.
 func TestGatewayExample(t *testing.T) {
 	t.Parallel()
 	table, err := os.ReadFile("../../deploy/examples/gateway/routes")
@@ -88,14 +89,14 @@ func TestGatewayExample(t *testing.T) {
 	} {
 		err := sendText(address, x.client, x.from, x.to, "Subject: "+x.name+"\r\n\r\nx\r\n")
 		if x.refused == "" && err != nil || x.refused != "" && (err == nil || !strings.HasPrefix(strings.Replace(err.Error(), `"`, "", 1), x.refused)) {
-			t.Errorf("%s: %v, want %q", x.name, err, x.refused)
+			t.Errorf("%s: send = %v, want rejection %q", x.name, err, x.refused)
 		}
 		waitEmpty(t, c)
 		if x.at == nil {
 			continue
 		}
 		if got := x.at.arrived(x.name); len(got) != 1 || !strings.Contains(got[0].text, "\r\nX-Looked-At: yes\r\n") {
-			t.Errorf("%s: %+v", x.name, got)
+			t.Errorf("%s: arrived as %+v, want one message with the milter's header", x.name, got)
 		}
 	}
 	if err := sendText(address, known, "eve@buyer.example", "ann@canal.example", "Subject: held\r\n\r\nodd\r\n"); err != nil {
@@ -107,11 +108,11 @@ func TestGatewayExample(t *testing.T) {
 	})
 	waitEmpty(t, c)
 	if got := servers.arrived("held"); len(got) != 1 {
-		t.Errorf("released, it arrived %d times", len(got))
+		t.Errorf("the released message arrived %d times, want 1", len(got))
 	}
 }
 
-// released has an operator let a message go.
+// releaseMessage runs "queue release" and reports whether it succeeded.
 func released(ctx context.Context, c *proc.Cluster, id string) bool {
 	_, err := c.Nodes[0].Command(ctx, "queue", "release", id)
 	return err == nil

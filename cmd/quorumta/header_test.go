@@ -9,8 +9,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestRoutesByTheHeader: what has a field goes to Postfix, small or in many
-// parts, with another field in its place, all else to nobody.
+// Messages with a matching header, small or large, go to Postfix with that header replaced. All others are
+// discarded.
 func TestRoutesByTheHeader(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "")
@@ -34,7 +34,7 @@ routers:
 	var got []string
 	for _, text := range server.Arrivals(t, 2) {
 		if header, _, _ := strings.Cut(text, "\n\n"); !strings.Contains(header, "\nX-For: a") || strings.Contains(strings.ToLower(header), "x-team") {
-			t.Errorf("the header that Postfix has got is\n%s", header)
+			t.Errorf("Postfix received the header\n%s\nwant X-For and no X-Team", header)
 		}
 		for _, subject := range []string{"one", "two", "three", "four"} {
 			if strings.Contains(text, "Subject: "+subject+"\n") {
@@ -43,11 +43,11 @@ routers:
 		}
 	}
 	if len(got) != 2 || !strings.Contains("one two one", strings.Join(got, " ")) {
-		t.Errorf("Postfix has got %q", got)
+		t.Errorf("Postfix received subjects %q, want one and two", got)
 	}
 	var answer struct{ Router string }
 	out := must(t, "test", "address", "a@them.example", "--header", "X-Team: sales", "--config", c.Nodes[0].Config, "--json")
 	if err := json.Unmarshal([]byte(out), &answer); err != nil || answer.Router != "sales" {
-		t.Errorf("test address says %s: %v", out, err)
+		t.Errorf("test address printed %s (error %v), want router sales", out, err)
 	}
 }

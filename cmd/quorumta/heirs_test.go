@@ -13,8 +13,8 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestWhatRootRestoresIsTheNodes: recover and cluster restore are run by root, and the
-// node goes on as its user, whom its configuration names or systemd.
+// Root runs recover and cluster restore, but the files must belong to the node's user, whether the
+// configuration or systemd names that user.
 func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
@@ -43,7 +43,7 @@ func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 			testenv.Reach(t, dir)
 			if edit == nil {
 				if out, err := exec.Command("chown", "-R", user.Username+":", dir).CombinedOutput(); err != nil {
-					t.Fatalf("%v: %s", err, out)
+					t.Fatalf("chown failed: %v: %s", err, out)
 				}
 			}
 			must(t, "cluster", "restore", backup, "--config", c.Nodes[0].Config)
@@ -55,7 +55,7 @@ func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 	}
 }
 
-// belongs: all of a node's data is the user's.
+// checkDataOwner verifies that uid owns all of a node's data.
 func belongs(t *testing.T, n *proc.Node, uid string) {
 	t.Helper()
 	seen := 0
@@ -68,17 +68,17 @@ func belongs(t *testing.T, n *proc.Node, uid string) {
 			return err
 		}
 		if has := strconv.Itoa(int(info.Sys().(*syscall.Stat_t).Uid)); has != uid {
-			t.Errorf("%s is of user %s", path, has)
+			t.Errorf("%s is owned by user %s, want the node's user", path, has)
 		}
 		seen++
 		return nil
 	})
 	if err != nil || seen < 5 {
-		t.Errorf("%d files: %v", seen, err)
+		t.Errorf("walked %d files (error %v), want at least 5", seen, err)
 	}
 }
 
-// goesOn starts the node, which has one message that waits.
+// startWithRestoredMessage starts the node and waits until it reports one restored message.
 func goesOn(t *testing.T, n *proc.Node) {
 	t.Helper()
 	if err := n.Start(); err != nil {

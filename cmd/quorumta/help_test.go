@@ -57,7 +57,7 @@ func TestHelpFitsOnAScreen(t *testing.T) {
 	t.Parallel()
 	out, _, status := runLine(t, "help")
 	if lines := strings.Count(out, "\n"); status != console.ExitOK || lines > 50 || !strings.Contains(out, "Cluster commands:") || strings.Contains(out, "\nCommands:") {
-		t.Errorf("status %d, %d lines:\n%s", status, lines, out)
+		t.Errorf("help: status %d, %d lines; want status 0, at most 50 lines and grouped commands:\n%s", status, lines, out)
 	}
 }
 
@@ -71,16 +71,16 @@ func TestHelpCommand(t *testing.T) {
 	for _, c := range parser.Model.Leaves(true) {
 		out, errs, status := runLine(t, "help "+c.Path())
 		if status != console.ExitOK || !strings.HasPrefix(out, "Usage: quorumta "+c.Path()) || strings.Contains(out, "--why") {
-			t.Errorf("help %s: status %d\n%s%s", c.Path(), status, out, errs)
+			t.Errorf("help %s: status %d, want its usage without legacy names:\n%s%s", c.Path(), status, out, errs)
 		}
 	}
 	out, _, _ := runLine(t, "help cluster")
 	if !strings.Contains(out, "config rollback") || strings.Contains(out, "config back") || strings.Contains(out, "exchange") {
-		t.Errorf("help cluster:\n%s", out)
+		t.Errorf("help cluster should list only standard names:\n%s", out)
 	}
 	out, _, _ = runLine(t, "help queue list")
 	if text := strings.Join(strings.Fields(out), " "); !strings.Contains(text, "--limit=N") || !strings.Contains(text, "Default: 100.") {
-		t.Errorf("help queue list:\n%s", out)
+		t.Errorf("help queue list should show --limit=N with its default:\n%s", out)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"quorumta/bench/proc"
 )
 
-// letters is a next hop that keeps what it gets.
+// contentHop is a next hop that stores the content of each message.
 type letters struct {
 	mu  sync.Mutex
 	got [][]byte
@@ -38,7 +38,7 @@ func (l letter) Data(r io.Reader) error {
 	return err
 }
 
-// keep runs letters until the test ends and returns where.
+// startContentHop serves l until the test ends and returns its address.
 func keep(t *testing.T, l *letters) string {
 	t.Helper()
 	server := gosmtp.NewServer(l)
@@ -46,7 +46,7 @@ func keep(t *testing.T, l *letters) string {
 	return listen(t, server)
 }
 
-// listen runs a server until the test ends and returns where.
+// listen runs an SMTP server until the test ends and returns its address.
 func listen(t *testing.T, server *gosmtp.Server) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -63,7 +63,8 @@ func listen(t *testing.T, server *gosmtp.Server) string {
 	return listener.Addr().String()
 }
 
-// relay runs a relay of one node in front of a next hop that it trusts.
+// startTracingRelay runs a single node that passes trace context to its next hop and exports spans to
+// collector.
 func relay(t *testing.T, next, collector string) *proc.Cluster {
 	t.Helper()
 	return started(t, proc.Options{
@@ -77,8 +78,7 @@ func relay(t *testing.T, next, collector string) *proc.Cluster {
 
 var traceparent = regexp.MustCompile(`(?m)^traceparent: 00-([0-9a-f]{32})-([0-9a-f]{16})-01\r?$`)
 
-// TestOneTraceOverTwoRelays: the next hop is told the trace, and what it does
-// with the message is part of it.
+// The trace context is passed to the next hop, whose spans join the same trace.
 func TestOneTraceOverTwoRelays(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(&spans{})

@@ -15,11 +15,13 @@ import (
 	_ "modernc.org/sqlite"
 )
 
-// TestImported: a configuration that was another relay's has the answers that its old program gives.
-// Each file of testdata/imported has the old files and questions: "mail IP SENDER RECIPIENT [LOGIN]",
-// with what the client hears, "way RECIPIENT [SENDER]", with where the mail goes and as whom, and
-// "address SENDER", with the one that it leaves with. "config" and "report" are followed by a text that
-// the file has.
+// An imported configuration must behave like the original mail server. Each file in testdata/imported contains
+// the old configuration files, and queries with their expected results:
+//
+//   - "mail IP SENDER RECIPIENT [LOGIN]": the reply to the client
+//   - "way RECIPIENT [SENDER]": the next hop and login
+//   - "address SENDER": the outbound envelope sender
+//   - "config" and "report": text that the file must contain
 func TestImported(t *testing.T) {
 	cases, err := filepath.Glob("testdata/imported/*.txt")
 	if err != nil || len(cases) == 0 {
@@ -35,7 +37,7 @@ func TestImported(t *testing.T) {
 				if question, want, ok := strings.Cut(strings.TrimSpace(line), ": "); ok && question[0] != '#' {
 					if file := map[string]string{"config": m.config, "report": filepath.Join(m.folder, "report")}[question]; file != "" {
 						if text, err := os.ReadFile(file); !strings.Contains(string(text), want) {
-							t.Errorf("%v: no %q in\n%s", err, want, text)
+							t.Errorf("read error %v; %q is missing in\n%s", err, want, text)
 						}
 					} else if got := m.query(t, strings.Fields(question)); got != want {
 						t.Errorf("%s: %s, want %s", question, got, want)
@@ -50,13 +52,13 @@ func TestImported(t *testing.T) {
 	}
 }
 
-// moved is a configuration that was imported.
+// importedCase is an imported configuration with the queries to run against it.
 type moved struct{ folder, config, questions string }
 
-// part begins a file in one of testdata/imported.
+// fileMarker matches the line that starts an embedded file in a test case.
 var part = regexp.MustCompile(`(?m)^-- (\S+) --\n`)
 
-// move imports the files of a case, which lie in @.
+// importCase extracts and imports the files of a test case. In them, "@/" stands for their directory.
 func move(t *testing.T, path, node string) moved {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -106,7 +108,7 @@ func move(t *testing.T, path, node string) moved {
 	return m
 }
 
-// fillDatabase makes an SQLite file.
+// fillDatabase creates an SQLite database from SQL statements.
 func fillDatabase(t *testing.T, path, statements string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", path)
@@ -119,7 +121,7 @@ func fillDatabase(t *testing.T, path, statements string) {
 	}
 }
 
-// query asks one question.
+// query runs one query from a test case and returns its result.
 func (m *moved) query(t *testing.T, words []string) string {
 	t.Helper()
 	if words[0] == "way" {
@@ -130,17 +132,17 @@ func (m *moved) query(t *testing.T, words []string) string {
 		out, errs, _ := command(t, args...)
 		var w way
 		if err := json.Unmarshal([]byte(out), &w); err != nil {
-			t.Fatalf("%v: %v: %s%s", words, err, out, errs)
+			t.Fatalf("query %v: cannot parse test address output: %v: %s%s", words, err, out, errs)
 		}
 		all := w.ways()
 		slices.Sort(all)
 		return strings.Join(slices.Compact(all), " and ")
 	}
-	if words[0] == "address" { // as whom the mail of a sender goes out
+	if words[0] == "address" { // the outbound envelope sender
 		out, errs, _ := command(t, "test", "rewrite", words[1], "--in", "envelope_from", "--config", m.config, "--json")
 		var answer struct{ Places []struct{ Result string } }
 		if err := json.Unmarshal([]byte(out), &answer); err != nil || len(answer.Places) == 0 {
-			t.Fatalf("%v: %v: %s%s", words, err, out, errs)
+			t.Fatalf("query %v: cannot parse test rewrite output: %v: %s%s", words, err, out, errs)
 		}
 		return answer.Places[0].Result
 	}
@@ -167,12 +169,12 @@ func (m *moved) query(t *testing.T, words []string) string {
 		}
 	}
 	if !strings.Contains(out, "> RCPT") {
-		t.Fatalf("%v: %s%s", words, out, errs)
+		t.Fatalf("query %v: the session did not reach RCPT: %s%s", words, out, errs)
 	}
 	return "taken"
 }
 
-// way is where the mail of a recipient goes, as "test address --json" has it.
+// routeResult is the output of "test address --json".
 type way struct {
 	Address, Result string
 	Into            []way

@@ -19,26 +19,26 @@ import (
 
 var journalKills = flag.Int("journal.kills", 1, "how often TestJournalWhileNodesDie kills a node")
 
-// serveOffice runs a next hop until the test ends, and returns where.
+// serveHop runs a next hop until the test ends and returns its address.
 func serveOffice(t *testing.T, hop gosmtp.Backend) string {
 	server := gosmtp.NewServer(hop)
 	server.Domain = "next.example"
 	return listen(t, server)
 }
 
-// all is what has come.
+// all returns the messages received so far.
 func (o *office) all() []posted {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Clone(o.got)
 }
 
-// queueID finds the ids in our Received fields: a journal report has its own, then that of its message.
+// queueID matches the IDs in our Received headers. A journal report has its own ID first, then that of the
+// journaled message.
 var queueID = regexp.MustCompile(`\sid\s+([0-9a-z]{20})\b`)
 
-// TestJournalWhileNodesDie: nodes are killed while mail comes in, some of it large. Each message
-// that was accepted, or has gone out, has its journal report with all of it in it: once, unless the
-// report is on record as in doubt.
+// Nodes are killed while mail arrives, some of it large. Every message that was accepted or delivered has a
+// journal report that contains all of it. The report is sent once, unless it is recorded as in doubt.
 func TestJournalWhileNodesDie(t *testing.T) {
 	t.Parallel()
 	hop, archive := new(office), new(office)
@@ -61,14 +61,14 @@ func TestJournalWhileNodesDie(t *testing.T) {
 		ids := queueID.FindAllStringSubmatch(r.content, 2)
 		report, message := ids[0][1], ids[1][1]
 		if copies[message]++; copies[message] > 1+doubts[report] {
-			t.Errorf("%s has %d reports, and %d doubts are on record", message, copies[message], doubts[report])
+			t.Errorf("%s has %d journal reports, but only %d are recorded as in doubt", message, copies[message], doubts[report])
 		}
 		reports[message], twice = r, twice+min(copies[message]-1, 1)
 	}
 	for _, m := range hop.all() {
 		id := queueID.FindStringSubmatch(m.content)[1]
 		if r := reports[id].content; !strings.Contains(r, m.content) || !strings.Contains(r, "\r\nRecipient: ann@x.example\r\n") {
-			t.Errorf("%s has gone out with %d octets, and its report has %d", id, len(m.content), len(r))
+			t.Errorf("%s was delivered with %d bytes, but its journal report (%d bytes) lacks the content or recipient", id, len(m.content), len(r))
 		}
 		subject, _, _ := strings.Cut(m.content[strings.Index(m.content, "Subject: "):], "\r\n")
 		delete(accepted, subject)
@@ -79,8 +79,8 @@ func TestJournalWhileNodesDie(t *testing.T) {
 	t.Logf("%d kills, %d deliveries, %d messages with a report, %d second reports, all in doubt", *journalKills, len(hop.all()), len(reports), twice)
 }
 
-// killUnderLoad has clients send while nodes are killed and started again, one after the other. It
-// returns the Subject fields of the messages that were accepted.
+// killUnderLoad sends mail while it kills and restarts nodes in turn. It returns the Subject headers of the
+// accepted messages.
 func killUnderLoad(t *testing.T, c *proc.Cluster, kills int) map[string]bool {
 	var mu sync.Mutex
 	var sent, taken atomic.Int64
@@ -127,8 +127,8 @@ func killUnderLoad(t *testing.T, c *proc.Cluster, kills int) map[string]bool {
 	return accepted
 }
 
-// TestARefusedJournalReportStays: neither a refusal for good nor the end of the retry rule ends a
-// journal report, and the archive gets it when it is mended.
+// Neither a permanent rejection nor the end of the retry schedule discards a journal report. The archive
+// receives it once it is fixed.
 func TestARefusedJournalReportStays(t *testing.T) {
 	t.Parallel()
 	hop := new(customs)
@@ -144,16 +144,16 @@ func TestARefusedJournalReportStays(t *testing.T) {
 	refusals := regexp.MustCompile(`(?m)^quorumta_delivery_journal_refused_total(\{.*\})? 2$`)
 	waitFor(t, "one archive to refuse the report, and its time to be up at the other", func(context.Context) bool { return refusals.MatchString(metricsOf(t, n)) })
 	if events := eventually(t, n, "events"); strings.Contains(events, `"failed"`) || strings.Contains(events, `"expired"`) || len(hop.all()) != 1 {
-		t.Errorf("the report has ended, or a bounce was sent:\n%s", events)
+		t.Errorf("the journal report was discarded, or a bounce was sent:\n%s", events)
 	}
 	hop.open.Store(true)
 	eventually(t, n, "queue", "retry", "--all")
 	waitFor(t, "the report to reach the archive that takes it", func(context.Context) bool { return len(hop.all()) == 2 })
 	if r := hop.all()[1]; r.to != "later@archive.example" || !strings.Contains(r.content, "X-MS-Journal-Report:") {
-		t.Errorf("it has got %+v", r)
+		t.Errorf("the archive received %+v, want the journal report", r)
 	}
 	var count proc.Count
 	if err := n.Query(t.Context(), &count, "queue", "count"); err != nil || count.Total != 1 {
-		t.Errorf("while the other archive refuses it, the queue has %+v: %v", count, err)
+		t.Errorf("queue count = %+v, %v; want 1 while the other archive rejects the report", count, err)
 	}
 }

@@ -18,8 +18,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// bigHost is a next hop that counts messages by the address that they come from, and may refuse them
-// as Gmail does.
+// providerHop is a next hop that counts messages by source address and can defer them as Gmail does.
 type bigHost struct {
 	mu      sync.Mutex
 	from    map[string]int
@@ -53,7 +52,7 @@ func (s bigSession) Data(r io.Reader) error {
 	return err
 }
 
-// toBigHost starts three nodes for which the host is Gmail's, at big.test.
+// startProviderCluster starts three nodes that apply the Gmail profile to host, which serves big.test.
 func toBigHost(t *testing.T, host *bigHost, more string) *proc.Cluster {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -83,7 +82,7 @@ func giveEach(t *testing.T, nodes []*proc.Node, n int) {
 	}
 }
 
-// What one node hears from a provider stops all nodes, and each of them shows why.
+// A provider's rate limit reply to one node pauses all nodes, and each of them shows the reason.
 func TestAllNodesPauseForAProvider(t *testing.T) {
 	t.Parallel()
 	host := &bigHost{from: map[string]int{}, refuses: true}
@@ -107,7 +106,7 @@ func TestAllNodesPauseForAProvider(t *testing.T) {
 	giveEach(t, c.Nodes, 7)
 	shows(c.Nodes[0], "rule known:gmail (10 connections, 600 messages per minute, 50 messages per connection)", ", suspended")
 	if n := host.count("127.0.0.1"); n > 10 {
-		t.Errorf("22 messages were offered %d times", n)
+		t.Errorf("22 messages caused %d attempts, want at most 10", n)
 	}
 	host.mu.Lock()
 	host.refuses = false
@@ -117,7 +116,8 @@ func TestAllNodesPauseForAProvider(t *testing.T) {
 	waitFor(t, "the mail to go", func(context.Context) bool { return host.count("127.0.0.1") >= 21 })
 }
 
-// Three nodes together keep a new address's limit, also after one has died and all were killed.
+// Three nodes together respect the warm-up limit of an IP address, even after all are killed and only two
+// restart.
 func TestWarmUpOutlivesNodes(t *testing.T) {
 	t.Parallel()
 	host := &bigHost{from: map[string]int{}}
@@ -141,14 +141,15 @@ pools: [{name: out, addresses: [{name: old, source: [127.0.0.2]}, {name: new, so
 		}
 		return day.Provider == "gmail" && day.Delivered >= host.count("127.0.0.3")
 	}
-	// Nodes use the share once they know all notes. A recipient whose shard moves may count twice.
+	// Nodes use the address once they have loaded all shared key-value entries. A recipient whose shard moves
+	// may be counted twice.
 	waitFor(t, "the new address to be used", func(context.Context) bool {
 		send(c.Nodes)
 		return host.count("127.0.0.3") > 0
 	})
 	send(c.Nodes)
 	waitFor(t, "the counts to be on record", onRecord)
-	waitFor(t, "an empty queue", func(ctx context.Context) bool { // what is in doubt would be sent again
+	waitFor(t, "an empty queue", func(ctx context.Context) bool { // mail in doubt would be sent again
 		var count proc.Count
 		return c.Query(ctx, &count, "queue", "count") == nil && count.Total == 0
 	})
@@ -166,12 +167,12 @@ pools: [{name: out, addresses: [{name: old, source: [127.0.0.2]}, {name: new, so
 	}
 	send(c.Nodes[1:])
 	waitFor(t, "the counts", onRecord)
-	if n := host.count("127.0.0.3"); n > 10 && time.Now().UTC().Format(time.DateOnly) == began { // midnight brings a new share
-		t.Errorf("%d of %d came from the new address: %+v", n, sent, day)
+	if n := host.count("127.0.0.3"); n > 10 && time.Now().UTC().Format(time.DateOnly) == began { // the limit resets at midnight
+		t.Errorf("%d of %d messages came from the new address, want at most 10: %+v", n, sent, day)
 	}
 }
 
-// The table as it is printed is a configuration with the same effect.
+// The output of "site known" is a configuration with the same effect.
 func TestSiteKnown(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "q")
@@ -186,14 +187,14 @@ func TestSiteKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again := must(t, "site", "known", "--config", config); again != table {
-		t.Errorf("printed again:\n%s", again)
+		t.Errorf("site known printed a different table after loading its own output:\n%s", again)
 	}
 	if out := must(t, "site", "known", "421 4.7.0 [TSS04] deferred", "--host", "mta5.am0.yahoodns.net", "--config", config); !strings.Contains(out, "action pause") {
-		t.Error(out)
+		t.Errorf("site known printed %s, want action pause", out)
 	}
 	for reply, want := range map[string]int{"550 no": 1, "no": 2} {
 		if _, _, status := command(t, "site", "known", reply, "--config", config); status != want {
-			t.Errorf("%s: status %d", reply, status)
+			t.Errorf("site known %q exited with %d, want %d", reply, status, want)
 		}
 	}
 }

@@ -16,12 +16,10 @@ sites:
   - {name: polite, if: router == "polite", connections: 3, messages_per_minute: 2100}
 `
 
-// TestWithinPostfixsLimits: Postfix counts the connections and the messages of all
-// nodes together, since they come from one address. Mail under the same limits of
-// ours is never refused; mail without them is, for both reasons.
+// Postfix counts the connections and messages of all nodes together, because they share an address. With
+// matching limits on our side it rejects nothing; without them it enforces both of its limits.
 func TestWithinPostfixsLimits(t *testing.T) {
-	// Of 2100 messages a minute three in a hundred may come at once, and then 35 a
-	// second: 168 in three.
+	// At 2100 messages per minute, the burst is 3% (63) and the rate 35 per second: 168 in three seconds.
 	p := startPostfix(t, "them.example", "polite.example, rude.example", "", "none", "smtpd_client_event_limit_exceptions =",
 		"smtpd_client_connection_count_limit = 3", "smtpd_client_message_rate_limit = 168", "anvil_rate_time_unit = 3s")
 	c := started(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
@@ -41,7 +39,7 @@ func TestWithinPostfixsLimits(t *testing.T) {
 	send(each, "a@polite.example")
 	waitFor(t, "all under limits", func(context.Context) bool { return len(p.subjects(t)) == 3*each })
 	if n, m := p.logged(t, connections), p.logged(t, messages); n+m > 0 {
-		t.Errorf("Postfix has refused %d connections and %d messages", n, m)
+		t.Errorf("Postfix refused %d connections and %d messages, want none", n, m)
 	}
 	send(4*each, "a@rude.example")
 	waitFor(t, "Postfix to refuse what has no limits", func(context.Context) bool {

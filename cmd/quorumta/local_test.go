@@ -15,11 +15,10 @@ import (
 	"quorumta/bench/proc"
 )
 
-// TestLocalMailIsSuspendedByItsAccount: a program of this machine sends by a socket, and an
-// operator has its mail wait.
+// An operator can suspend the mail that a local user submits through a Unix socket.
 func TestLocalMailIsSuspendedByItsAccount(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "local") // the path of a socket is short
+	dir, err := os.MkdirTemp("", "local") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +41,7 @@ func TestLocalMailIsSuspendedByItsAccount(t *testing.T) {
 	client := gosmtp.NewClient(conn)
 	defer func() { _ = client.Close() }()
 	var id []string
-	waitFor(t, "mail that waits", func(context.Context) bool { // who delivers hears of an order a moment later
+	waitFor(t, "mail that waits", func(context.Context) bool { // delivery learns of a suspension after a short delay
 		if err := client.SendMail("a@us.example", []string{"b@them.example"}, strings.NewReader("Subject: x\r\n\r\nx\r\n")); err != nil {
 			t.Fatal(err)
 		}

@@ -24,9 +24,8 @@ const directoryRouters = `  - {name: people, if: rcpt.domain == "corp.example", 
   - {name: away, if: rcpt.domain == "away.example", redirect: {lookups: [away]}}
 `
 
-// TestAliasesFromADatabase: who is in the place of an address stands in a table;
-// who is not in it fails, and where the directory cannot be asked mail waits
-// until it can.
+// Aliases come from a database table. An address without an entry fails, and mail is deferred while the
+// database is unavailable.
 func TestAliasesFromADatabase(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "alias.db")
@@ -78,19 +77,19 @@ func TestAliasesFromADatabase(t *testing.T) {
 		return all["ann@else.example"] == 1 && all["bob@else.example"] == 1 && all["carl@else.example"] == 1
 	})
 	if out := must(t, "test", "address", "info@corp.example", "--config", node.Config); !strings.Contains(out, "lookup people, info@corp.example") {
-		t.Errorf("test address: %s", out)
+		t.Errorf("test address printed %s, want the matching lookup", out)
 	}
 	if out, _, _ := command(t, "test", "address", "nobody@corp.example", "--config", node.Config); !strings.Contains(out, "people has no entry for it") {
-		t.Errorf("test address: %s", out)
+		t.Errorf("test address printed %s, want no entry", out)
 	}
 	if out, _, _ := command(t, "test", "address", "gone@corp.example", "--config", node.Config); !strings.Contains(out, "5.1.6 moved") {
-		t.Errorf("test address: %s", out)
+		t.Errorf("test address printed %s, want the :fail: reply", out)
 	}
 	if out, _, _ := command(t, "test", "address", "x@away.example", "--config", node.Config); !strings.Contains(out, "4.4.3") || !strings.Contains(out, "connection refused") {
-		t.Errorf("test address: %s", out)
+		t.Errorf("test address printed %s, want 4.4.3 and connection refused", out)
 	}
 
-	// A directory that cannot answer has mail wait, not bounce.
+	// A failing lookup defers mail instead of bouncing it.
 	run("alter table alias rename to elsewhere")
 	send("new@corp.example")
 	waitFor(t, "it to wait for the directory", func(context.Context) bool {

@@ -11,10 +11,10 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// routing is the part of a configuration that says where mail goes.
+// routing matches the routers section of a configuration.
 var routing = regexp.MustCompile(`(?m)^routers:.*\n( .*\n)+`)
 
-// toBoxes has mail for them.example go to a transport.
+// routeToMailboxes returns an edit that routes mail for them.example to the given transport.
 func toBoxes(transport string) func(string, []byte) []byte {
 	return func(name string, config []byte) []byte {
 		rows := "transports:\n  - {name: boxes, " + transport + "}\n" +
@@ -23,9 +23,8 @@ func toBoxes(transport string) func(string, []byte) []byte {
 	}
 }
 
-// TestLocalMailOutlivesTheNodeThatTookIt: mail for a local domain is taken while
-// Dovecot is down, and one of the nodes that took it dies without having delivered
-// any; all of it arrives by LMTP, once, and an IMAP and a POP3 client read it.
+// Local mail is accepted while Dovecot is down, and one node dies before it has delivered any. All of it
+// arrives once by LMTP and can be read over IMAP and POP3.
 func TestLocalMailOutlivesTheNodeThatTookIt(t *testing.T) {
 	t.Parallel()
 	boxes := smtptest.DovecotMailboxes(t, "anna@them.example", "otto@them.example")
@@ -70,20 +69,19 @@ func TestLocalMailOutlivesTheNodeThatTookIt(t *testing.T) {
 			for i := range c.Nodes {
 				for k := range each {
 					if body := fmt.Sprintf("letter %d of %d\r\n", k, i); seen[body] != 1 {
-						t.Errorf("%s reads %q %d times by %s", user, body, seen[body], protocol)
+						t.Errorf("%s has %q %d times over %s, want 1", user, body, seen[body], protocol)
 					}
 				}
 			}
 			if len(messages) != each*len(c.Nodes) {
-				t.Errorf("%s reads %d messages by %s", user, len(messages), protocol)
+				t.Errorf("%s has %d messages over %s, want one for each submission", user, len(messages), protocol)
 			}
 		}
 	}
 }
 
-// TestLMTPToHosts: a router's hosts are spoken to by LMTP; a mailbox that is full
-// is its own recipient's failure, which the rules end at once, and the sender
-// reads why.
+// A router's hosts can use LMTP. A full mailbox fails only its own recipient, the retry rule makes that final,
+// and the sender learns the reason.
 func TestLMTPToHosts(t *testing.T) {
 	t.Parallel()
 	boxes := smtptest.DovecotMailboxes(t, "anna@them.example", "full@them.example bytes=500", "me@them.example")
@@ -104,10 +102,10 @@ func TestLMTPToHosts(t *testing.T) {
 	for user, want := range map[string]string{"anna@them.example": text, "me@them.example": "Status: 5.2.2"} {
 		got := boxes.IMAP(t, user)
 		if len(got) != 1 || !strings.Contains(got[0], want) {
-			t.Errorf("%s reads %q", user, got)
+			t.Errorf("mailbox of %s = %q, want exactly the expected message", user, got)
 		}
 	}
 	if got := boxes.POP3(t, "full@them.example"); len(got) > 0 {
-		t.Errorf("the mailbox that is full has %q", got)
+		t.Errorf("the full mailbox has %q, want nothing", got)
 	}
 }

@@ -23,15 +23,15 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// sums are what became of all mail of a cluster.
+// mailTotals counts the outcomes of all mail in a cluster.
 type sums struct {
 	accepted, reports            int // messages
-	delivered, deferred, failed  int // recipients, each time
-	waited, hurt                 int // messages that were deferred, and that failed for somebody
-	strangers, unknown, guessing int // refused: relaying, recipients, logins
+	delivered, deferred, failed  int // recipients, counted on each attempt
+	waited, hurt                 int // messages with a deferral, and with a failure
+	strangers, unknown, guessing int // rejections: relaying, unknown recipients, failed logins
 }
 
-// logFrom is a configuration that logs like another program, and refuses some.
+// withLogFormat returns an edit that logs in another mail server's format and rejects some mail.
 func logFrom(t *testing.T, format string) func(string, []byte) []byte {
 	return func(node string, config []byte) []byte {
 		text := string(quickRetry(node, config))
@@ -43,8 +43,8 @@ func logFrom(t *testing.T, format string) func(string, []byte) []byte {
 	}
 }
 
-// mixed sends mail of all sorts through a cluster, ends it, and returns what its nodes have
-// logged, and what has happened.
+// runMixedTraffic sends mail with every kind of outcome through a cluster, stops it, and returns the nodes'
+// logs and the true totals.
 func mixed(t *testing.T, format string, messages int64) (log string, s sums) {
 	t.Helper()
 	tr := try(t, trial.Options{Nodes: 3, Edit: logFrom(t, format)})
@@ -84,7 +84,7 @@ func mixed(t *testing.T, format string, messages int64) (log string, s sums) {
 	return log, s
 }
 
-// read adds up the events.
+// read computes the totals from the cluster's events.
 func (s *sums) read(t *testing.T, tr *trial.Trial) {
 	t.Helper()
 	events, err := tr.Cluster.Events(t.Context())
@@ -115,11 +115,11 @@ func (s *sums) read(t *testing.T, tr *trial.Trial) {
 	}
 	s.waited, s.hurt = len(waited), len(hurt)
 	if s.reports == 0 || s.deferred == 0 || s.failed == 0 {
-		t.Fatalf("the traffic is not mixed: %+v", s)
+		t.Fatalf("totals = %+v, want DSNs, deferrals and failures", s)
 	}
 }
 
-// turnedAway sends to whom nobody may, with a greeting that would like to be a line of a log.
+// sendRejected offers a recipient that must be rejected. Its HELO name and sender try to forge a log entry.
 func turnedAway(t *testing.T, address, to string) {
 	t.Helper()
 	c, err := smtp.Dial(address)
@@ -134,11 +134,11 @@ func turnedAway(t *testing.T, address, to string) {
 		t.Fatal(err)
 	}
 	if c.Rcpt(to) == nil {
-		t.Fatalf("%s was taken", to)
+		t.Fatalf("RCPT %s was accepted, want a rejection", to)
 	}
 }
 
-// guess logs in with a wrong password.
+// failLogin attempts a login with a wrong password.
 func guess(t *testing.T, address string) {
 	t.Helper()
 	c, err := smtp.Dial(address)
@@ -146,15 +146,15 @@ func guess(t *testing.T, address string) {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	if err := c.StartTLS(&tls.Config{InsecureSkipVerify: true}); err != nil { // the name is not the matter
+	if err := c.StartTLS(&tls.Config{InsecureSkipVerify: true}); err != nil { // the certificate is not under test
 		t.Fatal(err)
 	}
 	if c.Auth(smtp.PlainAuth("", "ann [192.0.2.1]", "guessed", "127.0.0.1")) == nil {
-		t.Fatal("a wrong password fits")
+		t.Fatal("AUTH with a wrong password succeeded")
 	}
 }
 
-// tool has a program read a log.
+// runLogTool runs a program with the log on its standard input and returns its output.
 func tool(t *testing.T, log string, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
@@ -166,7 +166,7 @@ func tool(t *testing.T, log string, program string, args ...string) string {
 	return string(out)
 }
 
-// figure is the number that a report has where the pattern's group is.
+// extractNumber returns the number that the pattern's group matches in report.
 func figure(t *testing.T, report, pattern string) int {
 	t.Helper()
 	found := regexp.MustCompile(pattern).FindStringSubmatch(report)
@@ -181,7 +181,8 @@ func figure(t *testing.T, report, pattern string) int {
 	return n
 }
 
-// banned is how many lines a filter of fail2ban finds, and that they are about who did it.
+// fail2banMatches returns the number of lines that a fail2ban filter matches, and verifies that none names the
+// forged address.
 func banned(t *testing.T, log, filter string) int {
 	t.Helper()
 	program := testenv.Program(t, "fail2ban", "fail2ban-regex", "--version")
@@ -191,7 +192,7 @@ func banned(t *testing.T, log, filter string) int {
 	}
 	out := tool(t, "", program, "--print-all-matched", "-v", path, filter)
 	if strings.Contains(out, "  192.0.2.1  ") {
-		t.Errorf("%s bans whom a stranger has named:\n%s", filter, out)
+		t.Errorf("filter %s bans an address that the client forged:\n%s", filter, out)
 	}
 	return figure(t, out, `Failregex: (\d+) total`)
 }
@@ -199,7 +200,7 @@ func banned(t *testing.T, log, filter string) int {
 func same(t *testing.T, what string, got, want int) {
 	t.Helper()
 	if got != want {
-		t.Errorf("%s: %d, not %d", what, got, want)
+		t.Errorf("%s = %d, want %d", what, got, want)
 	}
 }
 
@@ -226,8 +227,8 @@ func TestEximToolsReadTheLog(t *testing.T) {
 	t.Parallel()
 	stats, grep := testenv.Program(t, "exim4-base", "eximstats"), testenv.Program(t, "exim4-base", "exigrep", "--version")
 	log, s := mixed(t, "exim", 200)
-	lines := strings.SplitAfter(log, "\n") // the lead of a shard may have moved between them
-	place := func(line string) string {    // within a second a message's first line comes first, and its last one last
+	lines := strings.SplitAfter(log, "\n") // a message's lines may come from several nodes after a leadership change
+	place := func(line string) string {    // within one second, sort a message's arrival first and its completion last
 		second := line[:min(len(line), len(time.DateTime))]
 		switch {
 		case strings.Contains(line, " <= "):
@@ -247,7 +248,7 @@ func TestEximToolsReadTheLog(t *testing.T) {
 	same(t, "eximstats' rejects", figure(t, report, `Rejects +(\d+)`), s.strangers+s.unknown)
 	same(t, "fail2ban's exim", banned(t, log, "exim"), s.strangers+s.unknown+s.guessing)
 	all := tool(t, log, grep, "<= ")
-	whole := map[string]bool{} // a report stands beside the message that it is about
+	whole := map[string]bool{} // a DSN is also listed with the message that it refers to
 	for _, m := range regexp.MustCompile(`(\S+) Completed\n`).FindAllStringSubmatch(all, -1) {
 		whole[m[1]] = true
 	}
@@ -257,7 +258,7 @@ func TestEximToolsReadTheLog(t *testing.T) {
 	}
 }
 
-// sample is some of a log.
+// sampleLog returns up to two log lines of each kind.
 func sample(log string) string {
 	var b strings.Builder
 	lines := bufio.NewScanner(strings.NewReader(log))

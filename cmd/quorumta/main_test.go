@@ -7,10 +7,10 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// A command line is read with the flags of its own command alone, and all of those.
+// The parser builds only the flags of the invoked command, and all of those.
 func TestOtherCommandsAreLeftOut(t *testing.T) {
 	t.Parallel()
-	// offered lists the commands below one, or below all for "", with their flags.
+	// offered lists the commands and flags under the named command, or under all commands for "".
 	offered := func(below string, args ...string) (lines []string) {
 		parser, err := kong.New(new(cli), kong.Vars{"version": ""}, kong.IgnoreFields(unusedCommandPatterns(args)...))
 		if err != nil {
@@ -30,13 +30,13 @@ func TestOtherCommandsAreLeftOut(t *testing.T) {
 	}
 	for _, command := range []string{"serve", "queue", "api", "search", "web", "view", "version"} {
 		if got, want := offered("", command, "--help"), offered(command); len(want) == 0 || !slices.Equal(got, want) {
-			t.Errorf("%s is read with %q, want %q", command, got, want)
+			t.Errorf("flags built for %s = %q, want %q", command, got, want)
 		}
 	}
 	all := offered("")
 	for _, first := range []string{"--help", "help", "manual", "Queue", "qeue", "about"} {
 		if got := offered("", first); !slices.Equal(got, all) {
-			t.Errorf("%s is read with %d flags of %d", first, len(got), len(all))
+			t.Errorf("for %s, %d flags were built, want all %d", first, len(got), len(all))
 		}
 	}
 }

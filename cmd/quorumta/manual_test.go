@@ -12,7 +12,7 @@ import (
 	"quorumta/cmd/quorumta/manual"
 )
 
-// TestManual: the pages have each command and flag of the program, and bash completes them.
+// The man pages list every command and flag, and bash completes them.
 func TestManual(t *testing.T) {
 	t.Parallel()
 	parser, err := kong.New(new(cli), kong.Name("quorumta"), kong.Vars{"version": ""})
@@ -33,15 +33,15 @@ func TestManual(t *testing.T) {
 		section, _, _ = strings.Cut(section, "\n.SS ")
 		for _, f := range c.Flags {
 			if !f.Hidden && !strings.Contains(section, strings.ReplaceAll("--"+f.Name, "-", `\-`)) && f.Tag.Negatable == "" {
-				t.Errorf("the page does not know %s --%s", c.Path(), f.Name)
+				t.Errorf("the man page lacks %s --%s", c.Path(), f.Name)
 			}
 		}
 		if !found {
-			t.Errorf("the page does not know %s", c.Path())
+			t.Errorf("the man page lacks %s", c.Path())
 		}
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, "man/man5/quorumta.yaml.5")); err != nil || !strings.Contains(string(text), `.B transports[].smtp.helo`) {
-		t.Errorf("the page of the configuration: %v", err)
+		t.Errorf("the configuration man page lacks transports[].smtp.helo (read error: %v)", err)
 	}
 	for line, want := range map[string]string{
 		"quorumta qu": "queue", "quorumta queue re": "release retry remove reroute resend", "quorumta queue list --sen": "--sender",
@@ -51,7 +51,7 @@ func TestManual(t *testing.T) {
 		args := append([]string{"-c", script, filepath.Join(dir, "bash-completion/completions/quorumta")}, strings.Split(line, " ")...)
 		out, err := exec.CommandContext(t.Context(), "bash", args...).CombinedOutput()
 		if got := strings.TrimSpace(string(out)); err != nil || got != want {
-			t.Errorf("%s: %q, want %q, %v", line, got, want, err)
+			t.Errorf("completions for %s = %q, want %q (error %v)", line, got, want, err)
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// command runs the program and returns what it printed and its exit status.
+// command runs quorumta and returns its output and exit status.
 func command(t *testing.T, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -37,7 +37,7 @@ func command(t *testing.T, args ...string) (stdout, stderr string, status int) {
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
 }
 
-// must runs the program, which has to succeed.
+// must runs quorumta, requires success, and returns its standard output.
 func must(t *testing.T, args ...string) string {
 	t.Helper()
 	out, errs, status := command(t, args...)
@@ -47,7 +47,7 @@ func must(t *testing.T, args ...string) string {
 	return out
 }
 
-// refused runs the program, which has to end with the status and these words.
+// mustFail runs quorumta and requires the given exit status and text on standard error.
 func refused(t *testing.T, status int, words string, args ...string) {
 	t.Helper()
 	_, errs, got := command(t, args...)
@@ -56,14 +56,14 @@ func refused(t *testing.T, status int, words string, args ...string) {
 	}
 }
 
-// guest is a node that was not there when the cluster was founded.
+// joinedNode is a node process that the test started outside of a proc.Cluster, usually one that joined later.
 type guest struct {
 	name, config, smtp string
 	cmd                *exec.Cmd
 	log                bytes.Buffer
 }
 
-// serve runs a node of a configuration until the test ends, or it is stopped.
+// serve runs a node with the configuration until it is stopped or the test ends.
 func serve(t *testing.T, config string) *guest {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts a node")
@@ -92,7 +92,7 @@ func serve(t *testing.T, config string) *guest {
 	return g
 }
 
-// join writes a node that joins by the member and runs it.
+// join adds a new node to the cluster through member, and runs it.
 func join(t *testing.T, member *proc.Node, dir string, port int) *guest {
 	t.Helper()
 	token := strings.TrimSpace(must(t, "cluster", "token", "--config", member.Config))
@@ -106,11 +106,11 @@ func join(t *testing.T, member *proc.Node, dir string, port int) *guest {
 func decode(t *testing.T, text string, into any) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(text), into); err != nil {
-		t.Fatalf("%v in %s", err, text)
+		t.Fatalf("cannot decode JSON: %v in %s", err, text)
 	}
 }
 
-// clusterAddress is where the node speaks to others.
+// clusterAddress returns the address of the node's cluster port.
 func clusterAddress(t *testing.T, n *proc.Node) string {
 	t.Helper()
 	text, err := os.ReadFile(n.Config)
@@ -125,8 +125,7 @@ func clusterAddress(t *testing.T, n *proc.Node) string {
 	return address
 }
 
-// basePort is the port that the first node of a cluster on one host counts
-// from.
+// basePort returns the --port value from which the ports of a single-host cluster are derived.
 func basePort(t *testing.T, first *proc.Node) int {
 	t.Helper()
 	address := clusterAddress(t, first)
@@ -137,7 +136,7 @@ func basePort(t *testing.T, first *proc.Node) int {
 	return port - 1
 }
 
-// shards is what "cluster status --json" says of shards.
+// shardStatus is the node and shard part of "cluster status --json".
 type shards struct {
 	Nodes []struct {
 		Name string `json:"name"`
@@ -153,8 +152,8 @@ type shards struct {
 	} `json:"shards"`
 }
 
-// settles waits until the cluster has so many members, and so many shards that
-// take mail, with so many voters each and nothing else.
+// awaitMembership waits until the cluster has the given numbers of members and active shards, and each shard
+// has a leader and exactly that many replicas, all voters.
 func settles(t *testing.T, config string, members, count, voters int) {
 	t.Helper()
 	var last string
@@ -188,7 +187,7 @@ func settles(t *testing.T, config string, members, count, voters int) {
 	})
 }
 
-// quickLeave shortens the drain of a node that is to leave.
+// shortDrain edits a configuration to shorten the drain grace period.
 func quickLeave(_ string, config []byte) []byte { return append(config, "drain_grace: 1s\n"...) }
 
 func TestGrowsAndShrinksUnderLoad(t *testing.T) {
@@ -210,27 +209,26 @@ func TestGrowsAndShrinksUnderLoad(t *testing.T) {
 	third := join(t, first, dir, port+3)
 	settles(t, first.Config, 3, 3, 3)
 	if err := submit(second.smtp, "a@b.example", "c@sink.example", "X-Bench-ID: by-n2\r\n\r\nx\r\n"); err != nil {
-		t.Errorf("the new node takes no mail: %v", err)
+		t.Errorf("submit to the new node = %v, want success", err)
 	}
 	must(t, "cluster", "remove", "n3", "--config", first.Config)
 	if err := third.cmd.Wait(); err != nil {
-		t.Errorf("the node that left: %v", err)
+		t.Errorf("the removed node exited with %v, want success", err)
 	}
 	settles(t, first.Config, 2, 2, 2)
 	enough()
 	report := <-loaded
 	if report.Transient+report.Permanent > 0 {
-		t.Errorf("refused %d + %d while members came and went: %v", report.Transient, report.Permanent, report.Refusals)
+		t.Errorf("%d deferred and %d rejected during membership changes, want none: %v", report.Transient, report.Permanent, report.Refusals)
 	}
 	if v := judge(t, tr); v.Lost > 0 || v.OutsideDoubt > 0 {
-		t.Errorf("after growing and shrinking: %+v", v)
+		t.Errorf("verdict after growing and shrinking = %+v, want no loss or unexplained duplicates", v)
 	}
 	alike(t, "--deep", "--config", first.Config)
 	alike(t, "--deep", "--config", second.config)
 }
 
-// A cluster is founded with the replicas that its files say, and keeps as much
-// log.
+// A cluster is bootstrapped with the configured replica count and log retention.
 func TestFoundedWithItsReplicas(t *testing.T) {
 	t.Parallel()
 	tr := try(t, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
@@ -240,8 +238,8 @@ func TestFoundedWithItsReplicas(t *testing.T) {
 	said := reload(t, tr.Cluster.Nodes[0], func(text string) string {
 		return replaceOnce(t, replaceOnce(t, text, "replicas: 1", "replicas: 5"), "log_keep: 16MB", "log_keep: 1GB")
 	})
-	if !strings.Contains(said, `"keys":"cluster.log_keep"`) { // alone
-		t.Errorf("after a change: %s", said)
+	if !strings.Contains(said, `"keys":"cluster.log_keep"`) { // the only key that needs a restart
+		t.Errorf("reload logged %s, want only cluster.log_keep to need a restart", said)
 	}
 }
 
@@ -260,12 +258,12 @@ func TestWhoIsNotLetInAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused(t, 1, "cluster join --config", "serve", "--config", third.Config)
-	// Once it has joined it is another incarnation: the old data is refused.
+	// After rejoining, the node is a new incarnation, so its old data is rejected.
 	waitFor(t, "n3 to be known to be gone", func(context.Context) bool {
 		_, _, status := command(t, "cluster", "join", "--config", third.Config)
 		return status == 0
 	})
-	must(t, "cluster", "join", "--config", third.Config) // as if the first answer had been lost
+	must(t, "cluster", "join", "--config", third.Config) // as if the first response had been lost
 	if err := third.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -285,7 +283,7 @@ func TestWhoIsNotLetInAgain(t *testing.T) {
 	old := serve(t, third.Config)
 	_ = old.cmd.Wait()
 	if old.cmd.ProcessState.ExitCode() == 0 || !strings.Contains(old.log.String(), "incarnation") {
-		t.Errorf("an old incarnation runs: %s", old.log.String())
+		t.Errorf("an old incarnation did not fail with an incarnation error: %s", old.log.String())
 	}
 	refused(t, 2, "68 characters", "init", "--join", clusterAddress(t, first), "--token", "qt1.short", "--dir", elsewhere)
 	must(t, "init", "--join", clusterAddress(t, first), "--token", token, "--dir", elsewhere, "--port", port)

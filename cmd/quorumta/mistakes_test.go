@@ -11,8 +11,7 @@ import (
 	"quorumta/bench/proc"
 )
 
-// small is a configuration behind what init says of node and cluster; %s is where
-// it listens.
+// smallConfig follows the node and cluster settings from init. %q is the listener's address.
 const small = `
 nets:
   office: [10.20.0.0/16]
@@ -37,7 +36,7 @@ routers:
 keep: {free_disk: 500MB}
 `
 
-// tableFiles are the files beside it, some of which are no good.
+// tableFiles are the files next to the configuration. Some are invalid.
 var tableFiles = map[string]string{
 	"people":        "ann: $6$salt$kQxxNzJzTbSlPvPmsRYLdV0Ex6VXe5jnZbCRTJ5x0zuBFWc9PvCYZsdtiHOUdjQK0nq3MZQdNYHVdO7ZHPtVj/\n",
 	"access":        "spam.example REJECT\n",
@@ -51,9 +50,8 @@ var tableFiles = map[string]string{
 	"rules.yaml":    "- {name: inner, if: client.ip in nets.ofice, do: accept}\n",
 }
 
-// mistake is what somebody has written in the place of a part of the configuration, or
-// as a further rule of policy.rcpt, and what is said of it: in that line, unless the
-// words begin with another file's.
+// mistake replaces old with text in the configuration or, if old is empty, adds text as a policy.rcpt rule.
+// want is the expected message, on the changed line unless it starts with another file's position.
 type mistake struct{ old, text, want string }
 
 var inYAML = []mistake{
@@ -120,7 +118,7 @@ var inListeners = []mistake{
 	{"password: lookups.people.get(login)", "file: people", "an authentication backend requires exactly one of password, dovecot"},
 }
 
-// harmless are mistakes by which a relay still does what it says: check warns of them.
+// harmless lists mistakes that leave the relay working, so check only warns about them.
 var harmless = []mistake{
 	{"", `name: x, do: reject, reply: 550 5.7.1 $client_ip is listed`, "write expressions in the form ${client.ip}"},
 	{"file: access}", "file: ahead.regexp}", "ahead.regexp:1: the key looks like a regular expression, which works only in a table with form: patterns"},
@@ -131,7 +129,7 @@ var harmless = []mistake{
 	{"file: people}", "file: plain}", "plain:2: the password is in plaintext"},
 }
 
-// in is a configuration with the mistake, and the line in which it is.
+// applyTo returns the configuration with the mistake, and the number of the changed line.
 func (m mistake) in(t *testing.T, text string) (changed string, line int) {
 	t.Helper()
 	old, with := m.old, m.text
@@ -145,10 +143,10 @@ func (m mistake) in(t *testing.T, text string) (changed string, line int) {
 	return before + with + after, strings.Count(before, "\n") + 1
 }
 
-// elsewhere begins words that are said of a line in another file.
+// otherFilePosition matches a message that starts with a position in another file.
 var elsewhere = regexp.MustCompile(`^[a-z.]+:\d+:`)
 
-// reported reports whether a line of what was said has the place and the words.
+// reported reports whether a line of output has the expected position and message.
 func (m mistake) reported(said, file string, line int) bool {
 	place := fmt.Sprintf("%s:%d:", file, line)
 	if elsewhere.MatchString(m.want) {
@@ -162,8 +160,8 @@ func (m mistake) reported(said, file string, line int) bool {
 	return false
 }
 
-// TestMistakes: what administrators get wrong is told with its place and with what to
-// write, and a node that is to read it goes on with what it has.
+// Common mistakes are reported with their position and a fix. A node that reloads such a file keeps its
+// previous configuration.
 func TestMistakes(t *testing.T) {
 	t.Parallel()
 	listens := regexp.MustCompile(`name: mx, address: "([^"]+)"`)
@@ -197,7 +195,7 @@ func TestMistakes(t *testing.T) {
 		for _, m := range all {
 			check(m, 1)
 			if said := reload(t, n, func(text string) string { return text }); !strings.Contains(said, "keeping the previous configuration") {
-				t.Errorf("%s is taken: %s", m.text, said)
+				t.Errorf("reload accepted %s, want the previous configuration kept: %s", m.text, said)
 			}
 		}
 	}
@@ -205,13 +203,13 @@ func TestMistakes(t *testing.T) {
 		check(m, 0)
 	}
 	if said := reload(t, n, func(string) string { return text }); !strings.Contains(said, `"changed":""`) {
-		t.Errorf("something was taken of files that were not: %s", said)
+		t.Errorf("reloading the original file logged changes, so a rejected file took effect: %s", said)
 	}
 	windows := strings.Replace(text, "file: access}", "file: windows}", 1)
 	if err := os.WriteFile(n.Config, []byte(strings.ReplaceAll(windows, "\n", "\r\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if out := must(t, "test", "lookup", "access", "spam.example", "--config", n.Config); !strings.Contains(out, "REJECT go away") || strings.Contains(out, "\r") {
-		t.Errorf("files with the line ends of Windows: %q", out)
+		t.Errorf("test lookup with CRLF files printed %q, want the value without a carriage return", out)
 	}
 }

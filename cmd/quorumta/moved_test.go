@@ -11,8 +11,8 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// moves writes another address into files of nodes: where a node speaks to others, and where it is
-// steered.
+// changeAddress changes the host of n's cluster and admin addresses in the configuration files of the given
+// nodes.
 func moves(t *testing.T, n *proc.Node, host string, files ...*proc.Node) {
 	t.Helper()
 	for _, file := range files {
@@ -30,8 +30,8 @@ func moves(t *testing.T, n *proc.Node, host string, files ...*proc.Node) {
 	}
 }
 
-// TestNodesMove: the others find a node at its new address by its own file alone, and all of them
-// where all have moved together. Administrators accept its certificate there.
+// The other nodes find a node whose address changed only in its own file. Nodes also find each other after all
+// have moved. Admin clients accept the certificates at the new addresses.
 func TestNodesMove(t *testing.T) {
 	t.Parallel()
 	c := started(t, proc.Options{Nodes: 3})

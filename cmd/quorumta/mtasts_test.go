@@ -17,9 +17,9 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// stsWorld are domains with policies of MTA-STS, by name their mode and their only mail
-// host, at an address. It returns the name servers, and a file with who may vouch for
-// the policy hosts and for another server's certificate.
+// startSTSDomains serves domains with MTA-STS policies. domains maps each name to its mode and only permitted
+// MX host. It returns the name servers, and a CA file that covers the policy hosts and the certificate file
+// other.
 func stsWorld(t *testing.T, at netip.Addr, other string, domains map[string][2]string) (*dnstest.Servers, string) {
 	t.Helper()
 	trusted, err := os.ReadFile(other)
@@ -53,9 +53,9 @@ func stsWorld(t *testing.T, at netip.Addr, other string, domains map[string][2]s
 	return dnstest.Start(t, dnstest.Zone{Name: "sts", Records: zone}), roots
 }
 
-// TestMTASTS has a real node fetch policies, and send to a Postfix that shows the
-// certificate of another host and takes mail without TLS as well. What a policy forbids
-// waits, until the certificate is right; a policy that is only tested holds nothing up.
+// A real node fetches policies and sends to a Postfix that presents the wrong certificate and also accepts
+// plaintext. Mail that a policy forbids is deferred until the certificate is right. A policy in testing mode
+// defers nothing.
 func TestMTASTS(t *testing.T) {
 	wrong, itsKey := smtptest.Pair(t, "mx.sts.example")
 	right, key := smtptest.Pair(t, "mx.enforced.sts.example")
@@ -82,21 +82,21 @@ func TestMTASTS(t *testing.T) {
 		return len(got) >= len(want)
 	})
 	if !maps.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+		t.Errorf("outcomes = %v, want %v", got, want)
 	}
 	p.settle(t)
 	if there := p.subjects(t); !maps.Equal(there, map[string]int{"testing.sts.example": 1}) {
-		t.Errorf("with the wrong certificate Postfix has %v", there)
+		t.Errorf("with the wrong certificate, Postfix has %v; want only the message for the testing domain", there)
 	}
 	told := must(t, "test", "address", "u@elsewhere.sts.example", "--config", c.Nodes[0].Config)
 	if !strings.Contains(told, "policy in mode enforce") {
-		t.Errorf("what decides is not told:\n%s", told)
+		t.Errorf("test address does not mention the enforced policy:\n%s", told)
 	}
 	p.set(t, "smtpd_tls_cert_file = "+right, "smtpd_tls_key_file = "+key)
 	waitFor(t, "what waited for the right certificate", func(context.Context) bool { return p.subjects(t)["enforced.sts.example"] > 0 })
 	for _, text := range p.received(t) {
 		if !strings.Contains(text, "(using TLSv1.") || strings.Contains(text, "Subject: elsewhere") {
-			t.Errorf("Postfix was sent, against the policy\n%s", text)
+			t.Errorf("this message was sent in violation of the policy:\n%s", text)
 		}
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"quorumta/bench/proc"
 )
 
-// TestNotify: systemd hears that the node takes mail, that it still answers, and that it stops.
+// A node notifies systemd that it is ready, that it is alive, and that it is stopping.
 func TestNotify(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "notify") // the path of a socket is short
+	dir, err := os.MkdirTemp("", "notify") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,13 +35,13 @@ func TestNotify(t *testing.T) {
 			b := make([]byte, 100)
 			n, err := l.Read(b)
 			if err != nil {
-				t.Fatalf("waited in vain for %s: %v", want, err)
+				t.Fatalf("did not receive %s: %v", want, err)
 			}
 			if string(b[:n]) == want {
 				return
 			}
 			if len(skip) == 0 || string(b[:n]) != skip[0] {
-				t.Fatalf("%s comes before %s", b[:n], want)
+				t.Fatalf("received %s, want %s first", b[:n], want)
 			}
 		}
 	}

@@ -33,7 +33,7 @@ import (
 
 var fullOAuth = flag.Bool("oauth-full", false, "TestTokensUnderFaults sends 1,000 messages over ten renewals, and waits for the alarm")
 
-// xoauth2 is the server's side of that mechanism. It refuses as Google does: by a challenge first.
+// xoauth2 is the server side of XOAUTH2. Like Google, it sends a challenge before it rejects a token.
 type xoauth2 struct {
 	session *submitting
 	refused bool
@@ -66,8 +66,8 @@ func privatePEM(t *testing.T, key any) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
 
-// TestProvidersRecipe does what docs/providers.md says of OAuth, with servers of the test at the
-// providers' names. Then Microsoft turns the relay away, and mail goes by Google.
+// Follows the OAuth section of docs/providers.md against test servers under the providers' names. Microsoft
+// then rejects the relay, and mail fails over to Google.
 func TestProvidersRecipe(t *testing.T) {
 	t.Parallel()
 	if err := netns.Available(); err != nil {
@@ -81,7 +81,7 @@ func TestProvidersRecipe(t *testing.T) {
 	microsoft, google := w.tokenServers["login.microsoftonline.com"], w.tokenServers["oauth2.googleapis.com"]
 	microsoft.ClientID, microsoft.Secret, microsoft.Life = "CLIENT", "sesame", time.Hour
 	google.ClientID, google.Key, google.Life = "relay@corp.iam.gserviceaccount.com", key.Public(), time.Hour
-	account, _ := json.Marshal(map[string]string{"client_email": google.ClientID, "private_key": privatePEM(t, key)}) // of texts
+	account, _ := json.Marshal(map[string]string{"client_email": google.ClientID, "private_key": privatePEM(t, key)}) // strings cannot fail to marshal
 	writeSecret(t, filepath.Join(w.dir, "mx1/root/google.json"), string(account))
 	writeSecret(t, filepath.Join(w.dir, "mx1/root/microsoft.secret"), "sesame\n")
 	endpoints := http.NewServeMux()
@@ -109,14 +109,14 @@ func TestProvidersRecipe(t *testing.T) {
 	microsoft.Revoke()
 	w.follow(&recipe{steps: []step{
 		{command: "quorumta events | grep -c '\"delivered\".*smtp.office365.com'", prints: []string{"1"}},
-		{command: "systemctl restart quorumta"}, // no connection is left that has logged in
+		{command: "systemctl restart quorumta"}, // closes the authenticated connections
 		{command: "echo hello | sendmail ann@else.example"},
 		{command: "quorumta events | grep -c '\"delivered\".*smtp.gmail.com'", prints: []string{"1"}},
 		{command: "quorumta test address ann@else.example | grep -A1 'alternative upstream'", prints: []string{"alternative upstream:", "→ delivered by transport google…"}},
 	}})
 }
 
-// Each node has a path of its own at the token server, which shows who makes a request.
+// Each node uses its own path on the token server, which identifies the node that makes a request.
 const tokenLogin = `transports:
   - name: provider
     smtp:
@@ -128,17 +128,17 @@ routers:
   - {name: all, hosts: ["%[4]s"], transport: provider}
 `
 
-// tokenTrial is three nodes that log in at a next hop with tokens of a server whose clock is a
-// minute behind, and that takes each refresh token once.
+// tokenTrial is three nodes that authenticate to a next hop with OAuth. The token server's clock is a minute
+// behind, and it accepts each refresh token only once.
 type tokenTrial struct {
 	*proc.Cluster
 	t      *testing.T
 	server *oauthtest.Server
 	hop    *smarthost
-	// rejected counts logins with a bad token, sent the messages.
+	// rejected counts logins with an invalid token, and sent counts the messages.
 	rejected atomic.Int64
 	sent     int
-	// broken: a fault waits for its request.
+	// broken is set while an injected failure awaits the next request.
 	broken atomic.Bool
 }
 
@@ -171,7 +171,7 @@ func startTokenTrial(t *testing.T, life time.Duration) *tokenTrial {
 	return x
 }
 
-// send submits messages to the nodes that run, spread over a time.
+// send submits n messages to the running nodes, spread over the given time.
 func (x *tokenTrial) send(n int, over time.Duration) {
 	x.t.Helper()
 	for range n {
@@ -187,7 +187,7 @@ func (x *tokenTrial) send(n int, over time.Duration) {
 	}
 }
 
-// breakOnce has the next request answered by a handler.
+// breakOnce makes fault handle the token server's next request.
 func (x *tokenTrial) breakOnce(fault http.HandlerFunc) {
 	x.broken.Store(true)
 	x.server.Break(func(w http.ResponseWriter, r *http.Request) {
@@ -199,13 +199,13 @@ func (x *tokenTrial) breakOnce(fault http.HandlerFunc) {
 	})
 }
 
-// survivor is a node that runs.
+// survivor returns a running node.
 func (x *tokenTrial) survivor() *proc.Node {
 	return x.Nodes[slices.IndexFunc(x.Nodes, (*proc.Node).Running)]
 }
 
-// TestTokensUnderFaults: mail flows over renewals, while the token server gives wrong responses, is
-// slow and revokes tokens, and the node dies that is making a request. Every message arrives.
+// Mail flows across token renewals while the token server sends invalid responses, is slow and revokes tokens,
+// and while a node dies during its request. Every message arrives.
 func TestTokensUnderFaults(t *testing.T) {
 	t.Parallel()
 	rounds, each, life := 5, 10, 4*time.Second
@@ -239,7 +239,7 @@ func TestTokensUnderFaults(t *testing.T) {
 	}
 	waitFor(t, "the first token", func(context.Context) bool { return granted() > 0 })
 	for round := range rounds {
-		if round != len(faults)+2 { // one node dies
+		if round != len(faults)+2 { // kill only one node
 			faults[round%len(faults)]()
 		}
 		before := granted()
@@ -250,8 +250,8 @@ func TestTokensUnderFaults(t *testing.T) {
 	x.failureIsShown()
 }
 
-// allArrived waits for all messages, and fails for any that has bounced, or arrived twice without a
-// doubt on record.
+// checkAllArrived waits for all messages, and fails the test if one bounced or arrived twice without being
+// recorded as in doubt.
 func (x *tokenTrial) allArrived() {
 	x.t.Helper()
 	copies := 0
@@ -270,11 +270,12 @@ func (x *tokenTrial) allArrived() {
 	x.t.Logf("%d messages, %d accepted, %d copies; %d in doubt, %d deferred, %d failed; %d requests, %d tokens, %d logins rejected",
 		x.sent, count("accepted"), copies, count("in_doubt"), count("deferred"), count("failed")+count("expired"), len(forms), granted, x.rejected.Load())
 	if count("failed")+count("expired") > 0 || copies > count("accepted")+count("in_doubt") || !slices.ContainsFunc(x.Nodes, func(n *proc.Node) bool { return !n.Running() }) {
-		x.t.Error("mail has failed or came twice, or no node has died")
+		x.t.Error("want no failed mail, no unexplained duplicates and one dead node")
 	}
 }
 
-// failureIsShown has the token server refuse the client, and finds that wherever an operator looks.
+// checkFailureIsShown makes the token server reject the client, and verifies that the status, check and
+// metrics report it.
 func (x *tokenTrial) failureIsShown() {
 	x.t.Helper()
 	x.server.Break(func(w http.ResponseWriter, _ *http.Request) {
@@ -308,7 +309,7 @@ func (x *tokenTrial) failureIsShown() {
 	for _, n := range x.Nodes {
 		for _, secret := range []string{"access-", "refresh-"} {
 			if lines, err := n.Logged(secret); lines > 0 || err != nil {
-				x.t.Errorf("a token is in the log of %s; %v", n.Name, err)
+				x.t.Errorf("a token is in the log of %s, or reading it failed: %v", n.Name, err)
 			}
 		}
 	}

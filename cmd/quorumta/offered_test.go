@@ -15,8 +15,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// TestOfferedCommands: the commands of a release that scripts may use are there, with
-// their arguments and flags.
+// Every command of an earlier release still exists, with its arguments and flags.
 func TestOfferedCommands(t *testing.T) {
 	t.Parallel()
 	parser, err := kong.New(new(cli), kong.Name("quorumta"), kong.Vars{"version": ""})
@@ -26,19 +25,19 @@ func TestOfferedCommands(t *testing.T) {
 	compat.Check(t, "compat/testdata/commands.txt", offeredBy(parser.Model.Node, "quorumta"))
 }
 
-// TestOfferedStatuses: scripts go by the exit statuses.
+// Exit statuses do not change, because scripts depend on them.
 func TestOfferedStatuses(t *testing.T) {
 	t.Parallel()
 	for want, err := range map[int]error{
 		0: nil, 1: errors.New("failed"), 2: usageError{Text: "no such flag"}, 75: fmt.Errorf("ask: %w", api.ErrNoMajority),
 	} {
 		if got := console.Status(err); got != want {
-			t.Errorf("%v ends with %d, not %d", err, got, want)
+			t.Errorf("Status(%v) = %d, want %d", err, got, want)
 		}
 	}
 }
 
-// offeredBy lists a command with its arguments and flags, and those below it.
+// commandItems lists a command and its subcommands with their arguments and flags.
 func offeredBy(n *kong.Node, name string) (items []string) {
 	if n.Leaf() {
 		items = append(items, name)
@@ -68,7 +67,7 @@ func offeredBy(n *kong.Node, name string) (items []string) {
 	return items
 }
 
-// valueItems lists a value's form, and the words that it may be where those are set.
+// valueItems lists the format of a flag or argument, and its enumerated values if any.
 func valueItems(name string, v *kong.Value) []string {
 	form := []string{formOf(v.Target.Type())}
 	if v.Tag.Type != "" {
@@ -89,7 +88,7 @@ func valueItems(name string, v *kong.Value) []string {
 	return items
 }
 
-// formOf is how a value is written, whatever its type is called.
+// formOf describes how a value is written, independently of the name of its Go type.
 func formOf(of reflect.Type) string {
 	switch {
 	case of == reflect.TypeFor[time.Duration]():

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestPanelExample: with the manual's example for panels a suspended account is told why, and
-// a domain's mail leaves from its own address.
+// With the manual's hosting panel example, a suspended account learns the reason, and a domain's mail is sent
+// from its own IP address.
 func TestPanelExample(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/operations.md")
@@ -20,7 +20,7 @@ func TestPanelExample(t *testing.T) {
 	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := regexp.MustCompile("(?s)```(?:yaml)?\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if len(blocks) < 2 {
-		t.Fatalf("the page has %d blocks there", len(blocks))
+		t.Fatalf("the section has %d code blocks, want at least 2", len(blocks))
 	}
 	dir := t.TempDir()
 	must(t, "init", "--dir", dir, "--nodes", "1", "--smarthost", "127.0.0.1:25")
@@ -44,12 +44,12 @@ func TestPanelExample(t *testing.T) {
 	for login, want := range map[string]string{"bob@shop.example": "\n< 550 5.7.1 Suspended until 28 December: ", "ann@shop.example": "\n< 250 2.1.5 Ok\n"} {
 		out := must(t, "test", "session", "--config", file, "--tls", "--from", "127.0.0.1", "--name", "web1.example", "--login", login, filepath.Join(dir, "n1", "client"))
 		if !strings.Contains(out, want) {
-			t.Errorf("%s is told:\n%s", login, out)
+			t.Errorf("session for %s lacks %q:\n%s", login, want, out)
 		}
 	}
 	for sender, want := range map[string]string{"ann@shop.example": "pool shop/", "ann@other.example": "pool shared/"} {
 		if out, _, _ := command(t, "test", "address", "a@x.example", "--config", file, "--sender", sender); !strings.Contains(out, want) {
-			t.Errorf("mail of %s leaves:\n%s", sender, out)
+			t.Errorf("route for sender %s lacks %q:\n%s", sender, want, out)
 		}
 	}
 }

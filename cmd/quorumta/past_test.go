@@ -26,7 +26,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// exportedRow is some columns of the table of events.
+// exportedRow holds some columns of the event table.
 type exportedRow struct {
 	Number     string   `parquet:"number,optional" json:"number"`
 	Event      string   `parquet:"event,optional" json:"event"`
@@ -50,7 +50,8 @@ func byEvent(rows []exportedRow) map[string]int {
 	return counts
 }
 
-// Who keeps a copy has each event once, though it is killed ten times, and nodes are. The tables have them too.
+// The copy-events example stores each event once, although it is killed ten times and nodes are killed too.
+// The exported tables contain the same events.
 func TestThePastAsTables(t *testing.T) {
 	t.Parallel()
 	python := testenv.Program(t, "python3", "python3")
@@ -69,7 +70,7 @@ func TestThePastAsTables(t *testing.T) {
 		}
 		defer db.Close()
 		var all string
-		_ = db.QueryRow("select group_concat(number, ' ') from events").Scan(&all) // at first there is no table
+		_ = db.QueryRow("select group_concat(number, ' ') from events").Scan(&all) // the table does not exist at first
 		return slices.Sorted(slices.Values(strings.Fields(all)))
 	}
 	follow := func(i int) (kill func()) {
@@ -89,7 +90,7 @@ func TestThePastAsTables(t *testing.T) {
 	for i := range 10 {
 		before, kill := len(copied()), follow(i)
 		waitFor(t, "the copy to grow", func(context.Context) bool { return len(copied()) > before })
-		if i == 3 || i == 7 { // the node that it asks
+		if i == 3 || i == 7 { // kill the node that it is querying
 			nodes[i%3].Kill()
 			before = len(copied())
 			waitFor(t, "the copy to grow without its node", func(context.Context) bool { return len(copied()) > before+100 })
@@ -99,14 +100,14 @@ func TestThePastAsTables(t *testing.T) {
 	}
 	defer follow(0)()
 	if enough(); <-loaded != nil || submit(nodes[0].SMTP, "a@corp.example", "b@corp.example", "Subject: =1+1\r\n\r\n") != nil {
-		t.Fatal("no mail")
+		t.Fatal("sending mail failed")
 	}
 	_ = submit(nodes[0].SMTP, "a@corp.example", "no address", "")
 	emptied(t, tr)
 	numbers := sameInAllFormats(t, nodes[1])
 	waitFor(t, "the copy to be whole", func(context.Context) bool { return len(copied()) >= len(numbers) })
 	if got := copied(); !slices.Equal(got, numbers) || len(slices.Compact(got)) != len(numbers) {
-		t.Errorf("the copy has %d events, the history %d", len(got), len(numbers))
+		t.Errorf("the copy has %d events, want the %d of the history, each once", len(got), len(numbers))
 	}
 }
 
@@ -119,27 +120,28 @@ func restarted(t *testing.T, n *proc.Node) {
 	}
 }
 
-// sameInAllFormats compares the tables in all formats with what events prints, and returns the numbers in them.
+// checkExportFormats compares the export in each format with the output of "events", and returns the event
+// numbers.
 func sameInAllFormats(t *testing.T, n *proc.Node) (numbers []string) {
 	t.Helper()
 	events := func(flags ...string) string {
-		// Leads go home after the restarts, and the command says to ask again meanwhile.
+		// Leadership is rebalanced after the restarts, and the command may fail temporarily meanwhile.
 		return eventually(t, n, append([]string{"events", "--since", "1h"}, flags...)...)
 	}
 	want, rows := byEvent(jsonRows(t, events())), jsonRows(t, events("--format", "json"))
 	file := []byte(events("--format", "parquet"))
 	read, err := parquet.Read[exportedRow](bytes.NewReader(file), int64(len(file)))
 	if err != nil || !maps.Equal(byEvent(read), want) || !maps.Equal(byEvent(rows), want) || want["refused"] == 0 || want["delivered"] < 100 {
-		t.Errorf("events has %v, JSON %v, Parquet %v: %v", want, byEvent(rows), byEvent(read), err)
+		t.Errorf("counts by event: events %v, JSON %v, Parquet %v (error %v); want equal counts with rejections and deliveries", want, byEvent(rows), byEvent(read), err)
 	}
 	if !slices.ContainsFunc(read, func(r exportedRow) bool {
 		return r.Subject == "=1+1" && slices.Equal(r.Recipients, []string{"b@corp.example"})
 	}) {
-		t.Error("Parquet lacks a subject, or its recipient")
+		t.Error("the Parquet export lacks the subject or its recipient")
 	}
 	text := events("--format", "csv")
 	if cells, err := csv.NewReader(strings.NewReader(text)).ReadAll(); err != nil || len(cells) != len(rows)+1 || !strings.Contains(text, ",'=1+1,") {
-		t.Errorf("CSV has %d rows of %d, or a formula: %v", len(cells)-1, len(rows), err)
+		t.Errorf("CSV has %d rows, want %d and the formula escaped (error %v)", len(cells)-1, len(rows), err)
 	}
 	for _, r := range rows {
 		if r.Event != "refused" {
@@ -150,7 +152,7 @@ func sameInAllFormats(t *testing.T, n *proc.Node) (numbers []string) {
 	return numbers
 }
 
-// The queue is told as it was, with why its messages waited, after they have gone.
+// --at shows the queue as it was, with wait reasons, after the messages have left it.
 func TestQueueAsOfThen(t *testing.T) {
 	t.Parallel()
 	tr := try(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Defer}})
@@ -169,7 +171,7 @@ func TestQueueAsOfThen(t *testing.T) {
 	must(t, "queue", "hold", id, "--why", "a look at it", "--config", n.Config)
 	was, then := list(), time.Now().Truncate(time.Second).Add(time.Second)
 	at := then.Format("2006-01-02T15:04:05")
-	time.Sleep(time.Until(then) + 10*time.Millisecond) // commands name whole seconds
+	time.Sleep(time.Until(then) + 10*time.Millisecond) // --at has a resolution of one second
 	if err := tr.Sink.SetMode(sink.Mode{}); err != nil {
 		t.Fatal(err)
 	}
@@ -182,18 +184,18 @@ func TestQueueAsOfThen(t *testing.T) {
 	for i := range got.Messages {
 		r := &got.Messages[i].Recipients[0]
 		if held := got.Messages[i].Held; !held && (r.Waits == nil || r.Waits.For != "time" || !strings.Contains(r.Waits.Why, r.Reply)) {
-			t.Errorf("%+v waited for %+v", r, r.Waits)
+			t.Errorf("recipient %+v has wait reason %+v, want its next attempt with the last reply", r, r.Waits)
 		}
 		r.Waits = nil
 	}
 	if !reflect.DeepEqual(got.Messages, was.Messages) {
-		t.Errorf("it was\n%+v, and is told as\n%+v", was.Messages, got.Messages)
+		t.Errorf("the queue was\n%+v\nbut queue list --at returned\n%+v", was.Messages, got.Messages)
 	}
 	if said := must(t, "queue", "show", id, "--at", at, "--config", n.Config); !strings.Contains(said, "a look at it") || strings.Contains(said, "delivered") {
-		t.Error(said)
+		t.Errorf("queue show --at printed\n%s\nwant the hold reason and no delivery", said)
 	}
 	if len(list("--at", at, "--state", "held").Messages) != 1 || len(list("--at", "1h").Messages)+len(list("--at", "now").Messages) != 0 {
-		t.Error("a selection, or another time")
+		t.Error("queue list --at: want one held message then, and none an hour ago or now")
 	}
 	refused(t, 1, "before the start of the history", "queue", "list", "--at", "30d", "--config", n.Config)
 	refused(t, 1, "did not exist at that time", "queue", "show", id, "--at", "1h", "--config", n.Config)

@@ -12,8 +12,8 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// TestStepsThatStopMail: what an operator plans is refused where all mail would stop, unless it is
-// forced; commands that need a majority say that there is none.
+// An operator action that would stop all mail is rejected unless it is forced. Commands that need a quorum
+// report when there is none.
 func TestStepsThatStopMail(t *testing.T) {
 	t.Parallel()
 	c := started(t, proc.Options{Nodes: 3})
@@ -29,7 +29,7 @@ func TestStepsThatStopMail(t *testing.T) {
 	}
 	refused(t, 1, "use --force", "cluster", "config", "push", shut, "--config", config)
 	if all := must(t, "cluster", "config", "list", "--config", config); strings.Contains(all, "\n1 ") {
-		t.Errorf("it was pushed all the same: %s", all)
+		t.Errorf("the rejected configuration was pushed: %s", all)
 	}
 	must(t, "cluster", "config", "push", shut, "--force", "--config", config)
 
@@ -40,7 +40,7 @@ func TestStepsThatStopMail(t *testing.T) {
 	})
 	refused(t, 1, "start n2 first, or use --force", "cluster", "drain", "n3", "--wait", "0", "--config", config)
 	if out := must(t, "cluster", "status", "--config", config); strings.Contains(out, "draining") {
-		t.Errorf("it drains all the same: %s", out)
+		t.Errorf("the node is draining although the command was rejected: %s", out)
 	}
 	must(t, "cluster", "drain", "n3", "--force", "--config", config)
 	waitFor(t, "the majority to be missed", func(context.Context) bool {

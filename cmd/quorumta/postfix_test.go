@@ -18,11 +18,11 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// postfix is one running Postfix with a configuration and a spool of its own.
+// postfix is a running Postfix with its own configuration and spool.
 type postfix struct {
 	conf    string
 	address string // its smtpd
-	maildir string // what it delivers lies below, by recipient
+	maildir string // root directory of the delivered mail
 	log     string
 }
 
@@ -83,14 +83,13 @@ tlsmgr unix - - n 1000? 1 tlsmgr
 postlog unix-dgram n - n - 1 postlogd
 `
 
-// startPostfix runs a Postfix that takes mail for domain into maildirs and
-// sends all other mail to relay, host:port. Lines of settings win over those that
-// it has. It ends with the test.
+// startPostfix runs a Postfix until the test ends. It delivers mail for domain to a Maildir and sends all
+// other mail to relay, a host:port. settings override its main.cf lines.
 func startPostfix(t *testing.T, hostname, domain, relay, tls string, settings ...string) *postfix {
 	t.Helper()
 	testenv.Program(t, "postfix", "postfix")
 	dir := t.TempDir()
-	// Postfix's own users must be able to walk there.
+	// Postfix's unprivileged users must be able to reach the directory.
 	testenv.Reach(t, dir)
 	owner, err := user.Lookup("postfix")
 	if err != nil {
@@ -140,7 +139,7 @@ func startPostfix(t *testing.T, hostname, domain, relay, tls string, settings ..
 	return p
 }
 
-// send hands a message to Postfix as a local program does.
+// send submits a message through Postfix's sendmail command.
 func (p *postfix) send(t *testing.T, from, to, text string) {
 	t.Helper()
 	cmd := exec.Command("sendmail", "-C", p.conf, "-i", "-f", from, to)
@@ -150,7 +149,7 @@ func (p *postfix) send(t *testing.T, from, to, text string) {
 	}
 }
 
-// received are the messages that were delivered so far.
+// received returns the messages delivered so far.
 func (p *postfix) received(t *testing.T) []string {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(p.maildir, "all", "new", "*"))
@@ -168,7 +167,7 @@ func (p *postfix) received(t *testing.T) []string {
 	return out
 }
 
-// subjects counts the messages that were delivered so far by their subjects.
+// subjects counts the messages delivered so far by subject.
 func (p *postfix) subjects(t *testing.T) map[string]int {
 	t.Helper()
 	counts := map[string]int{}
@@ -180,7 +179,7 @@ func (p *postfix) subjects(t *testing.T) map[string]int {
 	return counts
 }
 
-// settle waits until all that was taken so far is delivered, or sent on.
+// awaitIdle waits until Postfix has delivered or relayed all the mail that it has accepted.
 func (p *postfix) settle(t *testing.T) {
 	t.Helper()
 	waitFor(t, "Postfix to be done", func(context.Context) bool {
@@ -189,7 +188,7 @@ func (p *postfix) settle(t *testing.T) {
 	})
 }
 
-// logged counts how often something stands in the log.
+// logged counts the occurrences of what in Postfix's log.
 func (p *postfix) logged(t *testing.T, what string) int {
 	t.Helper()
 	text, err := os.ReadFile(p.log)
@@ -199,7 +198,7 @@ func (p *postfix) logged(t *testing.T, what string) int {
 	return strings.Count(string(text), what)
 }
 
-// set changes settings of a Postfix that runs.
+// set changes settings in main.cf and reloads Postfix.
 func (p *postfix) set(t *testing.T, settings ...string) {
 	t.Helper()
 	for _, args := range [][]string{append([]string{"postconf", "-c", p.conf, "-e"}, settings...), {"postfix", "-c", p.conf, "reload"}} {
@@ -216,7 +215,7 @@ func writeFile(t *testing.T, path, text string) {
 	}
 }
 
-// greets reports whether an SMTP server says 220.
+// greets reports whether an SMTP server sends a 220 greeting.
 func greets(ctx context.Context, address string) bool {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", address)
@@ -230,8 +229,8 @@ func greets(ctx context.Context, address string) bool {
 	return err == nil && string(line) == "220"
 }
 
-// waitEmpty waits until there is no mail in the queue, by the word of all leaders: a
-// node that has just started does not know yet.
+// waitEmpty waits until the leaders of all shards report an empty queue. A node that has just started may have
+// stale counts.
 func waitEmpty(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	waitFor(t, "the queue to be empty", func(ctx context.Context) bool {
@@ -240,18 +239,19 @@ func waitEmpty(t *testing.T, c *proc.Cluster) {
 	})
 }
 
-// waitFor asks until it is told yes; a minute is too long for anything.
+// waitFor polls until the condition is true, and fails the test after waitTimeout.
 func waitFor(t *testing.T, what string, yes func(context.Context) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for began := time.Now(); !yes(ctx); began = time.Now() {
-		// A question that starts the program would else keep a core from the nodes that it waits for.
+		// Pause in proportion to the cost of the poll, so that polls that start a process do not starve the
+		// nodes.
 		pause := min(max(3*time.Since(began), 20*time.Millisecond), 250*time.Millisecond)
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }

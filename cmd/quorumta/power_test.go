@@ -13,13 +13,13 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// disk is a file system of its own for one node, whose power can be cut:
-// nothing that was not synced survives.
+// disk is a loop-mounted file system for one node on which a power failure can be simulated. Only synced data
+// survives.
 type disk struct {
 	image, dir string
 }
 
-// newDisk makes and mounts it; the test is skipped where that is not possible.
+// newDisk creates a file system and mounts it at dir.
 func newDisk(t *testing.T, dir string) *disk {
 	t.Helper()
 	d := &disk{image: filepath.Join(t.TempDir(), "image"), dir: dir}
@@ -45,14 +45,13 @@ func (d *disk) mount(t *testing.T) {
 	d.must(t, "mount", "-o", "loop", d.image, d.dir)
 }
 
-// cut is the moment the power fails: the file system takes no more, and what
-// it holds back is lost.
+// cut simulates a power failure: the file system accepts no more writes and loses unsynced data.
 func (d *disk) cut(t *testing.T) {
 	t.Helper()
 	d.must(t, "xfs_io", "-x", "-c", "shutdown", d.dir)
 }
 
-// restore mounts what is left, as a machine that comes up again does.
+// restore remounts the file system, as after a reboot.
 func (d *disk) restore(t *testing.T) {
 	t.Helper()
 	waitFor(t, "the file system to be free", func(context.Context) bool { return exec.Command("umount", d.dir).Run() == nil })
@@ -100,6 +99,6 @@ func TestPowerCutEverywhereLosesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v := judge(t, tr); !v.OK() || v.Acknowledged < 300 {
-		t.Errorf("after the power was cut everywhere: %+v", v)
+		t.Errorf("verdict after a power failure on all nodes = %+v, want no loss of at least 300 messages", v)
 	}
 }

@@ -14,12 +14,12 @@ import (
 	"quorumta/bench/proc"
 )
 
-// slow is a next hop that takes its time for each message, and notes their
-// subjects in order.
+// blockingHop is a next hop that withholds its reply to DATA until open is closed, and records the subjects in
+// order.
 type slow struct {
 	mu   sync.Mutex
 	got  []string
-	open chan struct{} // closed when messages may be answered
+	open chan struct{} // closed to let messages complete
 }
 
 // NewSession implements gosmtp.Backend.
@@ -50,8 +50,8 @@ priorities:
   - {name: bulk, if: 'header["Precedence"] == "bulk"', priority: -4}
 `
 
-// TestUrgentMailGoesFirst: what its sender, or a rule, calls urgent leaves before
-// what waits already, and the rest is not forgotten.
+// Mail that the sender marks as urgent overtakes queued mail, and mail that a rule gives low priority is not
+// starved.
 func TestUrgentMailGoesFirst(t *testing.T) {
 	t.Parallel()
 	next := slow{open: make(chan struct{})}
@@ -86,7 +86,7 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 	}
 	id := send("urgent", " MT-PRIORITY=6", "")
 	if out := must(t, "queue", "show", id, "--config", node.Config); !strings.Contains(out, "priority 6") {
-		t.Errorf("queue show: %s", out)
+		t.Errorf("queue show printed %s, want priority 6", out)
 	}
 	waitFor(t, "it to wait for the one connection", shows(id, "waits for a connection"))
 	close(next.open)
@@ -101,7 +101,7 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 		return slices.IndexFunc(all, func(s string) bool { return strings.HasPrefix(s, what) })
 	}
 	if i := at("urgent"); i < 0 || i > 3 {
-		t.Errorf("the urgent one was number %d: %v", i+1, all)
+		t.Errorf("the urgent message arrived as number %d, want it among the first 4: %v", i+1, all)
 	}
 	before := 0
 	for _, s := range all[:10] {
@@ -110,9 +110,9 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 		}
 	}
 	if before < 4 {
-		t.Errorf("%d of 5 without a priority went before the bulk: %v", before, all)
+		t.Errorf("%d of the 5 normal messages are among the first 10, want at least 4: %v", before, all)
 	}
 	if i := at("bulk"); i < 0 || i > 10 {
-		t.Errorf("none of the bulk among the first: %v", all)
+		t.Errorf("no bulk message is among the first 11: %v", all)
 	}
 }

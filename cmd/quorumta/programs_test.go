@@ -17,8 +17,8 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// ownHost is a script that runs its arguments on a host on which the sendmail command is installed,
-// and where the folder $FROM is /etc/quorumta.
+// ownHost is a script that runs its arguments with the sendmail spool directory in place and the directory
+// $FROM mounted at /etc/quorumta.
 const ownHost = `set -e
 mount --make-rprivate /
 for dir in /etc /run /var/spool; do mount -t tmpfs tmpfs $dir; done
@@ -29,8 +29,8 @@ mount --bind "$FROM" /etc/quorumta
 exec "$@"
 `
 
-// TestProgramsWithoutListener: the mail of a host's programs goes also where the configuration has
-// no listener for it, and check tells what is missing.
+// Mail from local programs is accepted even if the configuration has no listener for it, and check warns about
+// the missing listener.
 func TestProgramsWithoutListener(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to have an /etc, a /run and a /var/spool of its own")
@@ -62,16 +62,16 @@ func TestProgramsWithoutListener(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "nsenter", "--mount", "--target", fmt.Sprint(node.Process.Pid), sendmail, "at-once@them.example")
 	cmd.Stdin = strings.NewReader("Subject: x\n\nx\n")
 	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
-		t.Errorf("sendmail: %v: %s", err, out)
+		t.Errorf("sendmail = %v, output %s; want silent success", err, out)
 	}
 	if events := must(t, "events", "--config", config); !strings.Contains(events, `"to":["at-once@them.example"]`) {
-		t.Errorf("the node has no message of sendmail: %s", events)
+		t.Errorf("the events lack the message from sendmail: %s", events)
 	}
 	waitFor(t, "what waited in the folder", func(context.Context) bool {
 		return strings.Contains(must(t, "events", "--config", config), `"to":["waited@them.example"]`)
 	})
 	check := within(exec.CommandContext(t.Context(), binary, "check"), filepath.Dir(config))
 	if out, err := check.CombinedOutput(); err != nil || !strings.Contains(string(out), "no listener is configured for mail from local programs") {
-		t.Errorf("check: %v: %s", err, out)
+		t.Errorf("check = %v, output %s; want a warning about the missing listener", err, out)
 	}
 }

@@ -9,9 +9,8 @@ import (
 	"quorumta/bench/proc"
 )
 
-// TestProgressOutlivesAllNodes: of a message's recipients Postfix takes two, refuses one
-// for good and one for now. All nodes are killed and started again: the last one gets the
-// message, nobody gets it twice, and the sender has one report.
+// Postfix accepts two of a message's recipients, rejects one and defers one. After all nodes are killed and
+// restarted, the deferred recipient gets the message, nobody gets it twice, and the sender gets one DSN.
 func TestProgressOutlivesAllNodes(t *testing.T) {
 	t.Parallel()
 	p := startPostfix(t, "them.example", "them.example", "", "none",
@@ -42,6 +41,6 @@ func TestProgressOutlivesAllNodes(t *testing.T) {
 		got[to]++
 	}
 	if want := map[string]int{"a@them.example": 1, "b@them.example": 1, "later@them.example": 1, "me@them.example": 1}; !maps.Equal(got, want) {
-		t.Errorf("Postfix has got messages for %v, not %v", got, want)
+		t.Errorf("Postfix received messages for %v, want %v", got, want)
 	}
 }

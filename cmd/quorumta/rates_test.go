@@ -13,11 +13,11 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// A limit holds for three nodes together, also after each was restarted, until an operator has
-// the count forgotten.
+// A rate limit applies to three nodes together and survives their restarts, until an operator resets the
+// counter.
 func TestRatesHoldForTheCluster(t *testing.T) {
 	t.Parallel()
-	// Where nodes have to wait long for each other a few more pass, or count twice.
+	// If nodes respond slowly to each other, a few extra messages pass or are counted twice.
 	const limit, slack = 100, 20
 	tr := tryWith(t, binary, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
 		return fmt.Appendf(quickLeave("", config), "\nrates:\n  - {name: senders, per: sender, messages: %d/1h}\n", limit)
@@ -31,13 +31,13 @@ func TestRatesHoldForTheCluster(t *testing.T) {
 		return r.Acknowledged
 	}
 	if got := taken(); got < limit-slack || got > limit+slack {
-		t.Errorf("%d were taken, not %d", got, limit)
+		t.Errorf("%d messages were accepted, want about %d", got, limit)
 	}
 	config := tr.Cluster.Nodes[1].Config
 	var all api.Rates
 	decode(t, must(t, "rate", "list", "senders", "--config", config, "--json"), &all)
 	if len(all.Counts) != 1 || all.Counts[0].Key != "load@bench.example" || all.Counts[0].Used < limit || all.Counts[0].What != "messages" || *all.Counts[0].Limit != limit {
-		t.Errorf("%+v", all)
+		t.Errorf("rate list = %+v, want one counter for the sender at its limit", all)
 	}
 	for _, n := range tr.Cluster.Nodes {
 		bounded, cancel := context.WithTimeout(t.Context(), patience)
@@ -56,24 +56,24 @@ func TestRatesHoldForTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := taken(); got > slack {
-		t.Errorf("%d more were taken after restarts", got)
+		t.Errorf("%d more messages were accepted after the restarts, want about 0", got)
 	}
 	if out := must(t, "rate", "show", "LOAD@bench.example", "--config", config); !strings.Contains(out, " of 100 messages in 1h0m0s") {
-		t.Error(out)
+		t.Errorf("rate show printed %s, want the counter and its limit", out)
 	}
 	must(t, "rate", "reset", "load@bench.example", "--config", config)
 	if _, errs, status := command(t, "rate", "reset", "nobody@bench.example", "--config", config); status != 1 || !strings.Contains(errs, "no rate limit counters exist") {
-		t.Error(status, errs)
+		t.Errorf("rate reset for an unknown key exited with %d: %s; want 1 and an explanation", status, errs)
 	}
 	if got := taken(); got < limit-slack || got > limit+slack {
-		t.Errorf("%d were taken after the reset, not %d", got, limit)
+		t.Errorf("%d messages were accepted after the reset, want about %d", got, limit)
 	}
 	if v := judge(t, tr); !v.OK() {
-		t.Errorf("%+v", v)
+		t.Errorf("verdict = %+v, want OK", v)
 	}
 }
 
-// Whose mail is refused is stopped at every node, whichever has delivered it.
+// A sender whose mail keeps failing is blocked on every node, whichever node made the deliveries.
 func TestFailingSenderIsStopped(t *testing.T) {
 	t.Parallel()
 	const count = 30
@@ -101,14 +101,14 @@ func TestFailingSenderIsStopped(t *testing.T) {
 	for _, n := range tr.Cluster.Nodes {
 		r, err := tr.Load(t.Context(), load.Options{Targets: []string{n.SMTP}, Sessions: 1, Count: 1, From: "bad@bench.example"})
 		if err != nil || r.Transient != 1 || !strings.Contains(fmt.Sprint(r.Refusals), "Too many of your recent messages have failed") {
-			t.Errorf("%s: %+v, %v", n.Name, r, err)
+			t.Errorf("load on %s = %+v, %v; want one deferral for too many failures", n.Name, r, err)
 		}
 	}
 	if r := send("good@bench.example", 3); r.Acknowledged != 3 {
-		t.Errorf("another sender: %+v", r)
+		t.Errorf("load from another sender = %+v, want 3 accepted", r)
 	}
 	must(t, "rate", "reset", "bad@bench.example", "--config", config)
 	if r := send("bad@bench.example", 3); r.Acknowledged != 3 {
-		t.Errorf("after the reset: %+v", r)
+		t.Errorf("load after the reset = %+v, want 3 accepted", r)
 	}
 }

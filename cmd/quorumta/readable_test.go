@@ -13,7 +13,7 @@ import (
 	"quorumta/node/founding/setup"
 )
 
-// TestFilesThatTheNodesUserCannotRead: root, who can read them all, is told of them by check.
+// When root runs check, it reports the files that the node's user cannot read.
 func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
@@ -31,9 +31,9 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	list := filepath.Join(filepath.Dir(config), "ours")
 	writeSecret(t, list, "corp.example\n")
 	if out, errs, status := command(t, "check", "--config", config); status != 0 {
-		t.Errorf("before the first start, which gives away what init wrote: %s%s", out, errs)
+		t.Errorf("check failed before the first start, which changes the owner of init's files: %s%s", out, errs)
 	}
-	// A file elsewhere stays closed after the first start, too.
+	// A file in another directory would stay unreadable after the first start.
 	elsewhere := filepath.Join(t.TempDir(), "theirs")
 	testenv.Reach(t, filepath.Dir(elsewhere))
 	writeSecret(t, elsewhere, "corp.example\n")
@@ -50,19 +50,19 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command("chown", "-R", ordinary.Username+":", dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("chown failed: %v: %s", err, out)
 	}
 	must(t, "check", "--config", config)
 	if err := os.Chown(list, 0, 0); err != nil {
 		t.Fatal(err)
 	}
 	if _, errs, status := command(t, "check", "--config", config); status != 1 || !strings.Contains(errs, list) || !strings.Contains(errs, " cannot be read by "+ordinary.Username+", the user that the node runs as: chgrp ") {
-		t.Errorf("status %d: %s", status, errs)
+		t.Errorf("check exited with %d: %s; want 1 and a chgrp hint for the list", status, errs)
 	}
 	mends(t, config, list)
 
-	// Without the key the node is started as somebody, to whom the data belong; a folder that is
-	// closed hides what is in it.
+	// Without the "user" key, the node runs as the owner of its data. An inaccessible directory makes its
+	// files unreadable.
 	text, err := os.ReadFile(config)
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +80,8 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	mends(t, config, filepath.Join(shut, "ours"))
 }
 
-// mends runs the commands that check names for a file, after which nothing is closed.
+// applySuggestedFix runs the commands that check suggests for an unreadable file, and verifies that check then
+// passes.
 func mends(t *testing.T, config, file string) {
 	t.Helper()
 	_, errs, status := command(t, "check", "--config", config)
@@ -88,12 +89,12 @@ func mends(t *testing.T, config, file string) {
 	_, commands, _ := strings.Cut(after, ": ")
 	commands, _, _ = strings.Cut(commands, "\n")
 	if !ok || status != 1 {
-		t.Fatalf("status %d: %s", status, errs)
+		t.Fatalf("check exited with %d: %s; want 1 and an unreadable file", status, errs)
 	}
 	if out, err := exec.Command("sh", "-c", commands).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v: %s", commands, err, out)
 	}
 	if _, errs, status := command(t, "check", "--config", config); status != 0 || strings.Contains(errs, "cannot be read") {
-		t.Errorf("after %s: status %d: %s", commands, status, errs)
+		t.Errorf("after %s, check exited with %d, want 0: %s", commands, status, errs)
 	}
 }

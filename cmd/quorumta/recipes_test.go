@@ -34,31 +34,31 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// recipe is a section of docs/recipes.md: what is written into the configuration, and what is
-// typed, in the order of the page.
+// recipe is a section of docs/recipes.md: its configuration blocks and commands, in page order.
 type recipe struct {
 	title string
 	steps []step
 	lines int
-	// bare begins with a machine on which init has not run, goesOn with those of the recipe before it.
+	// bare recipes start on a machine where init has not run; goesOn recipes continue on the machines of the
+	// previous recipe.
 	bare, goesOn bool
 }
 
-// step is a part of the configuration, or a command with what it prints.
+// step is either a configuration block or a command with its expected output.
 type step struct {
 	config  string
 	command string
 	prints  []string
 }
 
-// recipes reads the page. A command begins with "$ ", and the rest of a loop is indented. What
-// stands in a comment "<!-- $ command -->" happens to a reader, and to the test.
+// recipes parses docs/recipes.md. A command starts with "$ ", and its continuation lines are indented. A
+// comment "<!-- $ command -->" is a command that only the test runs, to simulate an outside event.
 func recipes(t *testing.T) (all []*recipe) {
 	t.Helper()
 	return recipesOf(t, "recipes.md")
 }
 
-// recipesOf reads the sections of any page as recipes.
+// recipesOf parses the sections of any page as recipes.
 func recipesOf(t *testing.T, name string) (all []*recipe) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/" + name)
@@ -93,7 +93,7 @@ func typed(t *testing.T, title, block string) (steps []step) {
 		case isCommand:
 			steps = append(steps, step{command: command})
 		case n < 0:
-			t.Fatalf("%s: a block begins with no command: %s", title, line)
+			t.Fatalf("%s: a block does not start with a command: %s", title, line)
 		case len(steps[n].prints) == 0 && strings.HasPrefix(line, "  "):
 			steps[n].command += "\n" + line
 		default:
@@ -103,8 +103,8 @@ func typed(t *testing.T, title, block string) (steps []step) {
 	return steps
 }
 
-// fits reports whether a text is what the page shows: … stands for anything, and blanks for as
-// many as a table needs. Lines behind those that are shown do not matter.
+// matches reports whether printed starts with the output shown on the page. "…" matches anything, and a space
+// matches any whitespace.
 func (s step) fits(printed string) bool {
 	pattern := `(?s)^\s*`
 	for _, line := range s.prints {
@@ -119,20 +119,20 @@ func (s step) fits(printed string) bool {
 	return regexp.MustCompile(pattern).MatchString(printed + "\n")
 }
 
-// world are the machines of a recipe, and all that they meet.
+// world is the machines that a recipe runs on, with the external servers that they contact.
 type world struct {
 	t    *testing.T
 	dir  string
 	pid  int
 	mail *smarthost
-	// tokenServers are those of providers, by their hosts.
+	// tokenServers holds the providers' OAuth servers by host name.
 	tokenServers map[string]*oauthtest.Server
 
 	mu        sync.Mutex
 	published map[string]string // TXT records that a command has printed, by name
 }
 
-// newWorld runs one until the test ends.
+// newWorld starts a world that runs until the test ends.
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
@@ -153,7 +153,7 @@ func newWorld(t *testing.T) *world {
 	cmd.Stderr = &errs
 	out, err := cmd.StdoutPipe()
 	if err == nil {
-		_, err = cmd.StdinPipe() // which keeps it
+		_, err = cmd.StdinPipe() // the script runs while its stdin is open
 	}
 	if err == nil {
 		err = cmd.Start()
@@ -166,14 +166,14 @@ func newWorld(t *testing.T) *world {
 		_ = cmd.Wait()
 	})
 	if line, _ := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
-		t.Fatalf("%s%s", line, errs.String())
+		t.Fatalf("the world script did not become ready: %s%s", line, errs.String())
 	}
 	w.pid = cmd.Process.Pid
 	w.serve(certificate)
 	return w
 }
 
-// authority makes a CA that the machines trust, and returns a certificate for all hosts outside.
+// authority creates a CA that the machines trust, and returns a certificate for all external hosts.
 func (w *world) authority() tls.Certificate {
 	w.t.Helper()
 	ca, err := authority.New(time.Now())
@@ -193,8 +193,8 @@ func (w *world) authority() tls.Certificate {
 	return pair
 }
 
-// hostsOutside are the hosts that the recipes speak of, beside the machines mx1 to mx4. What is
-// sent to 203.0.113.9 has to wait.
+// hostsOutside lists the hosts that the recipes mention other than mx1 to mx4. Mail to 203.0.113.9 is
+// deferred.
 var hostsOutside = map[string]string{
 	"mail.corp.example": "192.0.2.10", "smtp.isp.example": "192.0.2.20", "smtp.shop.example": "192.0.2.21",
 	"mx.else.example": "198.51.100.1", "mx.slow.example": "203.0.113.9", "acme-v02.api.letsencrypt.org": "10.0.0.254",
@@ -202,8 +202,7 @@ var hostsOutside = map[string]string{
 	"smtp.office365.com":     "192.0.2.30", "smtp.gmail.com": "192.0.2.31", "login.microsoftonline.com": "192.0.2.32", "oauth2.googleapis.com": "192.0.2.32",
 }
 
-// serve is all that the machines meet: a name server, and hosts that take mail at port 25, and
-// at port 587 with a login.
+// serve starts the external servers: DNS, SMTP on port 25, and SMTP with authentication on port 587.
 func (w *world) serve(certificate tls.Certificate) {
 	w.t.Helper()
 	config := &tls.Config{Certificates: []tls.Certificate{certificate}}
@@ -240,7 +239,7 @@ func (w *world) serve(certificate tls.Certificate) {
 	}
 }
 
-// until runs something until the test ends.
+// runUntilCleanup calls run in a goroutine. When the test ends, it calls end and waits for run to return.
 func (w *world) until(run, end func()) {
 	ended := make(chan struct{})
 	go func() {
@@ -253,7 +252,7 @@ func (w *world) until(run, end func()) {
 	})
 }
 
-// sign runs a CA in the place of Let's Encrypt, at its address.
+// startACME runs a test CA at the address of Let's Encrypt.
 func (w *world) sign() {
 	w.t.Helper()
 	program := testenv.Program(w.t, "pebble", "pebble")
@@ -310,7 +309,7 @@ func (w *world) sign() {
 	}
 }
 
-// answerName is the DNS of the recipes.
+// serveDNS answers DNS queries for the recipes.
 func (w *world) answerName(out dns.ResponseWriter, q *dns.Msg) {
 	m := new(dns.Msg)
 	m.SetReply(q)
@@ -356,7 +355,7 @@ func (w *world) answerName(out dns.ResponseWriter, q *dns.Msg) {
 	_ = out.WriteMsg(m)
 }
 
-// run types a command on the first machine and returns what it prints.
+// run runs a shell command on the first machine and returns its output.
 func (w *world) run(command string) (printed string, err error) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
@@ -380,10 +379,10 @@ func (w *world) run(command string) (printed string, err error) {
 	return strings.ReplaceAll(out.String(), "issuer=CN = Pebble Intermediate CA", "issuer=C = US, O = Let's Encrypt, CN ="), err
 }
 
-// again are commands that only look: what they show is waited for.
+// readOnlyCommand matches the commands that can be repeated until they print the expected output.
 var again = regexp.MustCompile(`^(quorumta (search|queue (list|show|count)|site list|rate list|events|test|cluster status)|openssl s_client)`)
 
-// follow does what a recipe says and compares what is printed with the page.
+// follow performs a recipe and compares the output with the page.
 func (w *world) follow(r *recipe) {
 	w.t.Helper()
 	for _, s := range r.steps {
@@ -403,7 +402,7 @@ func (w *world) follow(r *recipe) {
 	}
 }
 
-// configure puts sections in the place of those of the same name.
+// configure replaces the configuration's sections with the given ones of the same name.
 func (w *world) configure(sections string) {
 	w.t.Helper()
 	path := filepath.Join(w.dir, "mx1/etc/quorumta/quorumta.yaml")
@@ -420,8 +419,7 @@ func (w *world) configure(sections string) {
 	}
 }
 
-// TestRecipes does what docs/recipes.md says, as it stands there, on machines with names and
-// addresses of their own.
+// TestRecipes runs docs/recipes.md verbatim on machines with their own names and addresses.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
 	if err := netns.Available(); err != nil {
@@ -444,14 +442,14 @@ func TestRecipes(t *testing.T) {
 			for _, r := range chain {
 				w.follow(r)
 				if r.lines > 15 {
-					t.Errorf("%s has %d lines, and 15 are the most", r.title, r.lines)
+					t.Errorf("%s has %d lines, want at most 15", r.title, r.lines)
 				}
 			}
 		})
 	}
 }
 
-// prepare starts what a recipe takes for granted.
+// prepare sets up what a recipe assumes to exist.
 func (w *world) prepare(title string) {
 	w.t.Helper()
 	must := func(command string) {

@@ -16,8 +16,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// keeping is a cluster of three that keeps content, refuses one sender, and sends to a host which
-// knows no "bad" recipient and puts "later" ones off.
+// startRetainingCluster starts three nodes that retain content and reject one sender. Their next hop rejects
+// "bad" recipients and defers "later" ones.
 func keeping(t *testing.T) (*proc.Cluster, *customs) {
 	t.Helper()
 	hop := new(customs)
@@ -29,7 +29,7 @@ func keeping(t *testing.T) (*proc.Cluster, *customs) {
 	}}), hop
 }
 
-// handIn gives a node a message, and returns its id.
+// submitTo submits a message to a node and returns its ID.
 func handIn(t *testing.T, n *proc.Node, from, text string, to ...string) string {
 	t.Helper()
 	d := talk(t, n.SMTP)
@@ -42,7 +42,7 @@ func handIn(t *testing.T, n *proc.Node, from, text string, to ...string) string 
 	return said[strings.LastIndexByte(said, ' ')+1:]
 }
 
-// ended waits until a message has ended, and returns what is known of it.
+// awaitCompleted waits until a message has left the queue and returns its "queue show" result.
 func ended(t *testing.T, n *proc.Node, id string) (show api.Show) {
 	t.Helper()
 	waitFor(t, id+" to end", func(context.Context) bool {
@@ -53,7 +53,8 @@ func ended(t *testing.T, n *proc.Node, id string) (show api.Show) {
 	return show
 }
 
-// TestRecords: one cluster shows all that is kept beside the history, and has most of it after a node's death.
+// A cluster records rejections, content, statistics and the audit log, and still has most of them after a node
+// dies.
 func TestRecords(t *testing.T) {
 	t.Parallel()
 	c, hop := keeping(t)
@@ -87,7 +88,7 @@ func TestRecords(t *testing.T) {
 	if want := []string{
 		"me@us.example 4 5 4 1 0", "shop@us.example 3 3 0 0 0", "junk@other.example 1 1 0 0 0", "ann@partner.example 0 0 0 0 2", "big@big.example 0 0 0 0 1",
 	}; !slices.Equal(rows, want) {
-		t.Errorf("the senders are %q, want %q", rows, want)
+		t.Errorf("top senders = %q, want %q", rows, want)
 	}
 	var audit api.Audit
 	decode(t, eventually(t, second, "audit", "--json"), &audit)
@@ -99,10 +100,10 @@ func TestRecords(t *testing.T) {
 		"queue resend at n1: a typing error, true", "queue remove at n1: junk, true", "queue resend at n1: , false",
 		"site reroute at n1: , false", "site reroute at n1: they move, true", "site reroute at n2: , true",
 	}; !slices.Equal(acts, want) {
-		t.Errorf("the acts are %q, want %q", acts, want)
+		t.Errorf("audit log = %q, want %q", acts, want)
 	}
 	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "may be incomplete: rejections recorded by n1") {
-		t.Errorf("of the dead node's refusals: %s", said)
+		t.Errorf("search is:refused printed %s, want a warning about the dead node", said)
 	}
 	eventually(t, second, "events", "--since", "1h")
 	refused(t, 1, "rejections recorded by n1", "events", "--refused", "--config", second.Config)
@@ -127,13 +128,13 @@ func refusalsAreFound(t *testing.T, at, other *proc.Node) {
 		"n1 rcpt 127.0.0.1 Ann@partner.example [lena@x.example] strangers 550", "n1 rcpt 127.0.0.1 Ann@partner.example [maria@x.example] strangers 550",
 		"n1 mail 127.0.0.1 big@big.example []  552",
 	}; !slices.Equal(all, want) {
-		t.Errorf("refused are %q, want %q", all, want)
+		t.Errorf("rejections = %q, want %q", all, want)
 	}
 	if _, said, _ := command(t, "search", "maria@x.example", "--config", other.Config); !strings.Contains(said, "strangers") {
-		t.Errorf("a search for the recipient says %s", said)
+		t.Errorf("search for the recipient printed %s, want the rejecting rule", said)
 	}
 	if events := eventually(t, other, "events", "--sender", "partner.example"); strings.Count(events, `"event":"refused"`) != 2 {
-		t.Errorf("the events of the sender are %s", events)
+		t.Errorf("events for the sender = %s, want 2 rejections", events)
 	}
 }
 
@@ -141,12 +142,12 @@ func sendsAgain(t *testing.T, at, other *proc.Node, hop *customs) {
 	t.Helper()
 	id := handIn(t, at, "me@us.example", "Subject: again\r\n\r\n"+great+"the end", "ok@x.example", "bad@x.example")
 	if ended(t, other, id).KeptUntil == nil {
-		t.Error("its content is not kept")
+		t.Error("KeptUntil = nil, want the content retained")
 	}
 	var made api.Resent
 	decode(t, must(t, "queue", "resend", id, "--to", "good@x.example", "--why", "a typing error", "--json", "--config", at.Config), &made)
 	if born := ended(t, other, string(made.ID)).History[0]; string(born.ResentOf) != id || born.Why != "a typing error" || !slices.Equal(born.To, []string{"good@x.example"}) {
-		t.Errorf("the new message begins with %+v, %+v", born, born.Born)
+		t.Errorf("first event of the resent message = %+v, %+v; want the original ID, the reason and the new recipient", born, born.Born)
 	}
 	var copies []string
 	for _, text := range hop.texts() {
@@ -155,14 +156,15 @@ func sendsAgain(t *testing.T, at, other *proc.Node, hop *customs) {
 		}
 	}
 	if len(copies) != 2 || copies[0] != copies[1] {
-		t.Errorf("%d copies have arrived, or they differ", len(copies))
+		t.Errorf("%d copies arrived, want 2 identical ones", len(copies))
 	}
 	junk := handIn(t, at, "junk@other.example", "Subject: junk\r\n\r\nx", "later@x.example")
 	must(t, "queue", "remove", junk, "--why", "junk", "--config", at.Config)
 	refused(t, 1, "was not retained", "queue", "resend", junk, "--config", at.Config)
 }
 
-// reroutesADomain: the order is given at one node, and holds for mail that comes to another one later.
+// checkDomainReroute verifies that a routing override set on one node applies to mail that another node
+// accepts later.
 func reroutesADomain(t *testing.T, at, other *proc.Node) {
 	t.Helper()
 	elsewhere := new(customs)
@@ -172,11 +174,11 @@ func reroutesADomain(t *testing.T, at, other *proc.Node) {
 	must(t, "site", "reroute", "New.example.", "--host", listen(t, server), "--why", "they move", "--config", at.Config)
 	known := func(rerouted bool) {
 		waitFor(t, "the other node to know it", func(context.Context) bool {
-			// A site that the node sends to makes the first column wider.
+			// Ignore the column widths, which depend on the destinations listed.
 			words := strings.Fields(must(t, "site", "list", "--config", other.Config))
 			return strings.Contains(strings.Join(words, " "), "domain new.example rerouted") == rerouted
 		})
-		time.Sleep(time.Second) // delivery looks at orders ten times a second
+		time.Sleep(time.Second) // delivery polls routing overrides ten times a second
 	}
 	known(true)
 	ended(t, other, handIn(t, other, "me@us.example", "Subject: rerouted\r\n\r\nx", "ann@NEW.example"))
@@ -184,11 +186,11 @@ func reroutesADomain(t *testing.T, at, other *proc.Node) {
 	known(false)
 	ended(t, other, handIn(t, other, "me@us.example", "Subject: back\r\n\r\nx", "ann@new.example"))
 	if got := elsewhere.texts(); len(got) != 1 || !strings.Contains(got[0], "Subject: rerouted") {
-		t.Errorf("the other host has %q", got)
+		t.Errorf("the other host received %q, want only the rerouted message", got)
 	}
 }
 
-// texts are the contents of what has arrived.
+// texts returns the content of each message received.
 func (o *office) texts() (all []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

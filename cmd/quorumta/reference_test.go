@@ -28,7 +28,7 @@ import (
 
 var update = flag.Bool("update", false, "regenerate docs/reference.md")
 
-// TestReference: docs/reference.md is what the program's own definitions say.
+// TestReference verifies that docs/reference.md matches the program's own definitions.
 func TestReference(t *testing.T) {
 	t.Parallel()
 	const path = "../../docs/reference.md"
@@ -53,7 +53,7 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// cell is a text that stands in a table.
+// cell escapes text for a Markdown table cell.
 func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 
 // keySections are the headings of the key tables, by the first key of each table.
@@ -108,7 +108,7 @@ func writeCommands(t *testing.T, b *strings.Builder) {
 	b.WriteString("\n[The sendmail command](sendmail.md#options-and-exit-statuses) uses the exit statuses of sysexits.h instead.\n")
 }
 
-// instrument is a metric as the code makes it.
+// instrument is a metric as defined in the source code.
 type instrument struct{ name, labels, what string }
 
 func writeMetrics(t *testing.T, b *strings.Builder) {
@@ -147,11 +147,11 @@ func writeMetrics(t *testing.T, b *strings.Builder) {
 	}
 }
 
-// instruments finds what a file gives to functions that make instruments: the name, and then the
-// first text of several words. In package queue a function completes the name.
+// instruments finds the metrics that a file defines. It takes the name from a call's first argument and the
+// description from the first string with several words. In package queue, a helper adds a prefix to the name.
 func instruments(file *ast.File, queue bool) (all []instrument) {
 	ast.Inspect(file, func(n ast.Node) bool {
-		var made string // the function
+		var made string // name of the called function
 		var inside []ast.Expr
 		switch n := n.(type) {
 		case *ast.CallExpr:
@@ -201,13 +201,13 @@ func instruments(file *ast.File, queue bool) (all []instrument) {
 
 func literal(e ast.Expr) string {
 	if l, ok := e.(*ast.BasicLit); ok && l.Kind == token.STRING {
-		text, _ := strconv.Unquote(l.Value) // the parser has read it
+		text, _ := strconv.Unquote(l.Value) // already validated by the parser
 		return text
 	}
 	return ""
 }
 
-// exported is a metric's name at /metrics.
+// prometheusName returns the name under which a metric appears at /metrics.
 func exported(name, unit string, counter bool) string {
 	suffix := map[string]string{"s": "_seconds", "By": "_bytes"}[unit]
 	if unit == "1" && !counter {

@@ -11,9 +11,8 @@ import (
 	"quorumta/bench/proc"
 )
 
-// TestReleasedByAnotherNode: what a sender wants released later waits until then,
-// and it is said what for; another node releases it where the one that took it has
-// died (RFC 4865).
+// A message with a future release time (RFC 4865) waits until then and shows that reason. Another node
+// releases it if the accepting node dies.
 func TestReleasedByAnotherNode(t *testing.T) {
 	t.Parallel()
 	var next office
@@ -27,7 +26,7 @@ func TestReleasedByAnotherNode(t *testing.T) {
 	})
 	d := talk(t, c.Nodes[0].SMTP)
 	if !strings.Contains(d.offers, "FUTURERELEASE 86400 ") {
-		t.Fatalf("EHLO: %s", d.offers)
+		t.Fatalf("EHLO reply = %s, want FUTURERELEASE 86400", d.offers)
 	}
 	d.command("MAIL FROM:<a@example.org> HOLDFOR=90000", 501)
 	const hold = 8 * time.Second
@@ -45,6 +44,6 @@ func TestReleasedByAnotherNode(t *testing.T) {
 	}
 	waitFor(t, "its delivery", func(context.Context) bool { return got() == 1 })
 	if early := hold - time.Since(began); early > 0 {
-		t.Errorf("released %v early", early)
+		t.Errorf("the message was released %v early", early)
 	}
 }

@@ -15,11 +15,11 @@ import (
 	"quorumta/bench/trial"
 )
 
-// hosts is where a router of init's sends mail to.
+// hosts matches the host list of the smarthost router that init generates.
 var hosts = regexp.MustCompile(`(name: smarthost, hosts: )\[[^\]]*\]`)
 
-// reload changes a node's configuration, has it read again, and waits until the
-// node has said so; it returns what the node logged since.
+// reload edits a node's configuration, sends SIGHUP and waits for the result. It returns what the node logged
+// meanwhile.
 func reload(t *testing.T, n *proc.Node, edit func(string) string) string {
 	t.Helper()
 	before := logOf(t, n)
@@ -81,7 +81,7 @@ func TestReload(t *testing.T) {
 	})
 	for _, word := range []string{`"changed":"limits routers drain_grace"`, `"keys":"keep.history"`} {
 		if !strings.Contains(said, word) {
-			t.Errorf("the log does not say %s:\n%s", word, said)
+			t.Errorf("the log lacks %s:\n%s", word, said)
 		}
 	}
 	if err := send("after-1"); err != nil {
@@ -89,19 +89,19 @@ func TestReload(t *testing.T) {
 	}
 	arrives("mail on the new way", other, 1)
 	if err := submit(node.SMTP, "a@client.example", "b@sink.example", strings.Repeat("x\r\n", 1000)); err == nil || !strings.HasPrefix(err.Error(), "552") {
-		t.Errorf("the new limit on size: %v", err)
+		t.Errorf("submitting above the new size limit = %v, want 552", err)
 	}
 	if _, err := w.Write([]byte("X-Bench-ID: open-1\r\n\r\n" + strings.Repeat("x\r\n", 1000))); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.Close(); err != nil {
-		t.Errorf("a session that was open is disturbed: %v", err)
+		t.Errorf("end of DATA in a session opened before the reload = %v, want success", err)
 	}
 	arrives("its mail", other, 2)
 
 	said = reload(t, node, func(text string) string { return replaceOnce(t, text, "F 2h 15m", "F 2 hours") })
 	if !strings.Contains(said, "reload failed") {
-		t.Errorf("a bad file is taken:\n%s", said)
+		t.Errorf("an invalid file did not fail the reload:\n%s", said)
 	}
 	if err := send("after-2"); err != nil {
 		t.Fatal(err)
@@ -109,7 +109,7 @@ func TestReload(t *testing.T) {
 	arrives("mail after a bad file", other, 3)
 }
 
-// The level of the log follows the file, and the change itself is told at any.
+// A reload changes the log level, and the reload itself is logged at every level.
 func TestLogLevelIsReloaded(t *testing.T) {
 	t.Parallel()
 	tr := try(t, trial.Options{Nodes: 1})
@@ -119,7 +119,7 @@ func TestLogLevelIsReloaded(t *testing.T) {
 			return logLine.ReplaceAllString(text, "log: {format: json, level: "+level+"}")
 		})
 		if !strings.Contains(said, `"changed":"log.level"`) || strings.Contains(said, "restart") {
-			t.Errorf("level %s: %s", level, said)
+			t.Errorf("reload to level %s logged %s, want log.level changed without a restart", level, said)
 		}
 		before, count := logOf(t, node), tr.Sink.Stats().Messages
 		if err := submit(node.SMTP, "a@b.example", "c@sink.example", "X-Bench-ID: "+level+"\r\n\r\nx\r\n"); err != nil {
@@ -129,17 +129,17 @@ func TestLogLevelIsReloaded(t *testing.T) {
 		return strings.TrimPrefix(logOf(t, node), before)
 	}
 	if text := logged("warn"); text != "" {
-		t.Errorf("at warn there is logged:\n%s", text)
+		t.Errorf("at level warn, want nothing logged, got:\n%s", text)
 	}
 	if text := logged("debug"); !strings.Contains(text, `"accepted"`) {
-		t.Errorf("at debug no message is logged:\n%s", text)
+		t.Errorf("at level debug, the accepted message is not logged:\n%s", text)
 	}
 }
 
-// logLine is what init writes about the log.
+// logLine matches the log setting that init generates.
 var logLine = regexp.MustCompile(`(?m)^log: .*$`)
 
-// sinkFor is another sink beside the trial's.
+// startSink runs a second sink in addition to the trial's.
 func sinkFor(t *testing.T) *sink.Sink {
 	t.Helper()
 	s, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0"})
@@ -156,8 +156,7 @@ func sinkFor(t *testing.T) *sink.Sink {
 	return s
 }
 
-// TestOwnListeners: a router that sends mail back to the relay, be it to another
-// node, is found out before anything is sent.
+// A route that leads back to the relay, even to another node, is detected before anything is sent.
 func TestOwnListeners(t *testing.T) {
 	t.Parallel()
 	tr := try(t, trial.Options{Nodes: 3})

@@ -17,7 +17,7 @@ import (
 	"quorumta/node/keys/authority"
 )
 
-// ages gives a node a certificate that ends in ten days.
+// issueExpiringCertificate gives a node a certificate that expires in ten days.
 func ages(t *testing.T, dir, name string) {
 	t.Helper()
 	folder := filepath.Join(dir, name)
@@ -37,7 +37,8 @@ func ages(t *testing.T, dir, name string) {
 	}
 }
 
-// ends are when the members' certificates end, as the first node tells.
+// certificateExpiries returns the expiry time of each member's certificate, as reported by the node with this
+// configuration.
 func ends(t *testing.T, config string) map[string]time.Time {
 	t.Helper()
 	var s api.Status
@@ -53,8 +54,8 @@ func ends(t *testing.T, config string) map[string]time.Time {
 	return all
 }
 
-// A certificate that is about to end is renewed by its node, with the key of another one where
-// it has none. By command all are, and a restart keeps them.
+// A node renews a certificate that is about to expire, using another node's CA key if it has none. The renew
+// command renews all certificates, and they survive a restart.
 func TestCertificatesAreRenewed(t *testing.T) {
 	t.Parallel()
 	c := startedIn(t, proc.Options{Nodes: 3}, func(t *testing.T, dir string) {
@@ -72,11 +73,11 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	year := time.Now().AddDate(1, 0, 0)
 	waitFor(t, "the first node to renew its certificate", func(context.Context) bool { return ends(t, first.Config)["n1"].After(year) })
 	if pair, err := tls.LoadX509KeyPair(filepath.Join(filepath.Dir(first.Config), "n1.pem"), filepath.Join(filepath.Dir(first.Config), "n1.key")); err != nil || pair.Leaf.NotAfter.Before(year) {
-		t.Errorf("the files have the old certificate: %v", err)
+		t.Errorf("the files still contain the old certificate (load error: %v)", err)
 	}
 	out := must(t, "cluster", "certificate", "renew", "--config", first.Config)
 	if strings.Count(out, "has a new certificate") != 3 {
-		t.Errorf("all are renewed: %s", out)
+		t.Errorf("certificate renew printed %s, want 3 new certificates", out)
 	}
 	refused(t, 1, "is not a member", "cluster", "certificate", "renew", "n9", "--config", first.Config)
 	bounded, cancel := context.WithTimeout(t.Context(), patience)
@@ -86,6 +87,6 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	}
 	waitFor(t, "all to answer the first node again", func(context.Context) bool { return len(ends(t, first.Config)) == 3 })
 	if end := ends(t, first.Config)["n1"]; end.Before(year) {
-		t.Errorf("after a restart the certificate ends on %v", end)
+		t.Errorf("after a restart the certificate expires on %v, want the renewed one", end)
 	}
 }

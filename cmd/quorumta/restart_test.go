@@ -8,8 +8,8 @@ import (
 	"quorumta/bench/trial"
 )
 
-// One node after the other is stopped and started again under load. Clients of the one that
-// stops are told to come back; nobody else notices.
+// The nodes are restarted one at a time under load. Clients of the stopping node get a 421 reply; the others
+// notice nothing.
 func TestPlannedRestartsRefuseNothing(t *testing.T) {
 	tr := try(t, trial.Options{Nodes: 3, Edit: quickLeave})
 	loading, stop := context.WithCancel(t.Context())
@@ -40,17 +40,17 @@ func TestPlannedRestartsRefuseNothing(t *testing.T) {
 	report := <-loaded
 	for _, r := range report.Refusals {
 		if r.Code != 0 && r.Code != 421 {
-			t.Errorf("%s refused at %s: %d %s", r.Target, r.Stage, r.Code, r.Text)
+			t.Errorf("%s replied at %s with %d %s, want only 421", r.Target, r.Stage, r.Code, r.Text)
 		}
 	}
 	if n := report.Transient + report.Permanent + report.Unknown; n > 0 {
-		t.Errorf("%d messages were not taken", n)
+		t.Errorf("%d messages were not accepted, want 0", n)
 	}
 	t.Logf("%d messages, longest gap %.2f s", report.Acknowledged, report.LongestGap.Seconds)
-	if report.LongestGap.Seconds > 5 { // below 0.9 s, as long as an election takes, if the machine has nothing else to do
-		t.Errorf("nothing was taken for %.2f s", report.LongestGap.Seconds)
+	if report.LongestGap.Seconds > 5 { // on an idle machine it is below 0.9 s, the time of an election
+		t.Errorf("no mail was accepted for %.2f s, want at most 5 s", report.LongestGap.Seconds)
 	}
 	if v := judge(t, tr); !v.OK() || v.SecondCopies > 0 {
-		t.Errorf("after the restarts: %+v", v)
+		t.Errorf("verdict after the restarts = %+v, want no loss or duplicates", v)
 	}
 }

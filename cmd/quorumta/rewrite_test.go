@@ -22,7 +22,7 @@ import (
 	"quorumta/bench/proc"
 )
 
-// office is a next hop that keeps messages with their envelopes.
+// recordingHop is a next hop that stores messages with their envelopes.
 type office struct {
 	mu  sync.Mutex
 	got []posted
@@ -53,7 +53,7 @@ func (p *posting) Rcpt(to string, o *gosmtp.RcptOptions) error {
 func (p *posting) Data(r io.Reader) error {
 	text, err := io.ReadAll(r)
 	if err != nil {
-		return err // without its final dot it has not come
+		return err // a message without its final dot was not received
 	}
 	p.content = string(text)
 	p.mu.Lock()
@@ -70,9 +70,8 @@ dkim:
   - {name: new, if: 'from.domain == "new.example"', selector: '"s"', key: '"%s"'}
 `
 
-// TestRewritesEnvelopeAndHeader: what goes out has the new addresses in the
-// envelope and the header, the signature is over them, and reports can still
-// name the address that the sender used. What a rule cannot rewrite waits.
+// Outbound mail has the rewritten addresses in its envelope and header, the DKIM signature covers them, and
+// ORCPT keeps the original recipient. Mail that a rule fails to rewrite is deferred.
 func TestRewritesEnvelopeAndHeader(t *testing.T) {
 	t.Parallel()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -117,19 +116,19 @@ func TestRewritesEnvelopeAndHeader(t *testing.T) {
 	for _, m := range next.got {
 		if m.from == "dora@else.example" {
 			if !strings.HasSuffix(m.content, other) || strings.Contains(m.content, "DKIM-Signature") {
-				t.Errorf("where no rule fits something was changed:\n%s", m.content)
+				t.Errorf("a message that matches no rule was changed:\n%s", m.content)
 			}
 			continue
 		}
 		if m.from != "ann@new.example" || m.to != "bob@new.example" || m.orcpt != "bob@old.example" || !strings.HasSuffix(m.content, want+"Hello.\r\n") {
-			t.Errorf("%+v", m)
+			t.Errorf("received %+v, want rewritten addresses and the original ORCPT", m)
 		}
 		record := "v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(public)
 		found, err := msgauth.VerifyWithOptions(bytes.NewReader([]byte(m.content)), &msgauth.VerifyOptions{
 			LookupTXT: func(string) ([]string, error) { return []string{record}, nil },
 		})
 		if err != nil || len(found) != 1 || found[0].Err != nil || found[0].Domain != "new.example" {
-			t.Errorf("signatures: %+v, %v", found, err)
+			t.Errorf("DKIM verification = %+v, %v; want one valid signature for new.example", found, err)
 		}
 	}
 	for _, line := range []string{"rewrite rule broken, broken@else.example", `"from_given":"ann@old.example"`, `"rule":"canonical`} {
@@ -140,10 +139,10 @@ func TestRewritesEnvelopeAndHeader(t *testing.T) {
 	}
 	var count proc.Count
 	if err := c.Query(t.Context(), &count, "queue", "count"); err != nil || count.Total != 1 {
-		t.Errorf("%+v wait, want the message that cannot be rewritten; %v", count, err)
+		t.Errorf("queue count = %+v, want only the message that cannot be rewritten (error %v)", count, err)
 	}
 	out := must(t, "test", "rewrite", "--config", c.Nodes[0].Config, "--in", "from", "ann@old.example")
 	if !strings.Contains(out, "ann@new.example  canonical: ann@new.example") {
-		t.Errorf("test rewrite: %s", out)
+		t.Errorf("test rewrite printed %s, want ann@new.example by rule canonical", out)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// changed writes the file of a node with a change, for a push.
+// changedConfig writes a copy of a node's configuration with one replacement, and returns its path.
 func changed(t *testing.T, config, old, new string) string {
 	t.Helper()
 	text, err := os.ReadFile(config)
@@ -29,14 +29,15 @@ func changed(t *testing.T, config, old, new string) string {
 	return path
 }
 
-// status is what a node tells of the cluster.
+// status returns the cluster status as reported by the node with this configuration.
 func status(t *testing.T, config string) (s api.Status) {
 	t.Helper()
 	decode(t, must(t, "cluster", "status", "--json", "--config", config), &s)
 	return s
 }
 
-// runBy are the nodes that run the newest configuration.
+// nodesOnLatestConfig returns the names of the nodes that run the latest configuration, each followed by a
+// space.
 func runBy(s api.Status) (names string) {
 	for _, n := range s.Nodes {
 		if c := n.Configuration; c != nil && len(s.Configurations) > 0 && c.Digest == s.Configurations[len(s.Configurations)-1].Digest {
@@ -46,9 +47,9 @@ func runBy(s api.Status) (names string) {
 	return names
 }
 
-// All certificates are renewed and a configuration is pushed while mail flows, and no client is
-// refused. One with a mistake is not taken, a node that was away takes it when it is back, and a
-// file that was changed by hand is told.
+// Certificates are renewed and a configuration is pushed while mail flows, and no client is rejected. An
+// invalid configuration is rejected, a node that was down applies the push when it returns, and a locally
+// edited file is reported.
 func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	t.Parallel()
 	tr := try(t, trial.Options{Nodes: 3})
@@ -72,17 +73,17 @@ func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	must(t, "cluster", "config", "push", pushed, "--config", first.Config)
 	flows()
 	if s := status(t, first.Config); runBy(s) != "n1 n2 n3 " {
-		t.Errorf("the new configuration is run by %s", runBy(s))
+		t.Errorf("the new configuration runs on %s, want all nodes", runBy(s))
 	}
 	refused(t, 1, "new.yaml:", "cluster", "config", "push", changed(t, first.Config, "warn_after: [5h]", "warn_after: [5x]"), "--config", first.Config)
 	flows()
 	enough()
 	if report := <-loaded; report.Transient+report.Permanent+report.Unknown > 0 {
-		t.Errorf("refused %d + %d, unknown %d: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
+		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
 	for _, shown := range []string{must(t, "cluster", "config", "show", "--config", first.Config), tails(filepath.Dir(filepath.Dir(first.Config)))} {
 		if strings.Contains(shown, "open-sesame") {
-			t.Error("a password is shown")
+			t.Error("a password appears in config show or in the logs")
 		}
 	}
 	bounded, cancel := context.WithTimeout(t.Context(), patience)
@@ -99,11 +100,11 @@ func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	must(t, "cluster", "config", "back", "--config", first.Config)
 	text, err := os.ReadFile(last.Config)
 	if err != nil || !bytes.Contains(text, []byte("warn_after: [5h]")) || runBy(status(t, first.Config)) != "n1 n2 n3 " {
-		t.Errorf("the way back: %v\n%s", err, text)
+		t.Errorf("after the rollback, want the previous configuration on all nodes (read error %v):\n%s", err, text)
 	}
 }
 
-// drifts changes a node's file by hand, and expects other nodes to tell of it.
+// checkLocalEditIsReported edits a node's file and verifies that another node reports the change.
 func drifts(t *testing.T, file, other string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -114,11 +115,11 @@ func drifts(t *testing.T, file, other string) {
 		t.Fatal(err)
 	}
 	if out := must(t, "cluster", "status", "--config", other); !strings.Contains(out, "n2: its configuration file has changed but has not been reloaded") {
-		t.Errorf("a file that was changed: %s", out)
+		t.Errorf("cluster status does not report the edited file: %s", out)
 	}
 	for _, n := range status(t, other).Nodes {
 		if n.Name == "n2" && (n.Configuration == nil || !n.Configuration.Unread) {
-			t.Errorf("%+v", n.Configuration)
+			t.Errorf("configuration of n2 = %+v, want Unread", n.Configuration)
 		}
 	}
 }

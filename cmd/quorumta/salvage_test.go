@@ -24,8 +24,7 @@ import (
 	"quorumta/queue/unsettled"
 )
 
-// queued runs a cluster whose next hop takes nothing, and queues so many
-// messages.
+// startWithDeferredMail starts a cluster whose next hop defers everything, and queues count messages.
 func queued(t *testing.T, count int) *trial.Trial {
 	t.Helper()
 	tr := try(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer}})
@@ -39,15 +38,14 @@ func queued(t *testing.T, count int) *trial.Trial {
 	return tr
 }
 
-// counted is what "queue count --json" says of what was restored.
+// restoredCounts is the part of "queue count --json" that concerns restored mail.
 type counted struct {
 	Total    int `json:"total"`
 	Held     int `json:"held"`
 	Restored int `json:"restored"`
 }
 
-// holds waits until the cluster has so many messages, all of which wait because
-// they were restored.
+// awaitRestored waits until the cluster has exactly count messages, all paused because they were restored.
 func holds(t *testing.T, config string, count int) {
 	t.Helper()
 	waitFor(t, "what was restored to be counted", func(context.Context) bool {
@@ -61,12 +59,12 @@ func holds(t *testing.T, config string, count int) {
 	})
 }
 
-// arrives waits until the sink has so many messages.
+// awaitArrivals waits until the sink has count messages, and fails the test if it has more.
 func arrives(t *testing.T, s *sink.Sink, count int) {
 	t.Helper()
 	waitFor(t, "everything to arrive", func(context.Context) bool { return s.Stats().Messages >= int64(count) })
 	if got := s.Stats().Messages; got != int64(count) {
-		t.Errorf("%d messages arrived, %d were queued", got, count)
+		t.Errorf("%d messages arrived, want %d", got, count)
 	}
 }
 
@@ -85,11 +83,11 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	must(t, "cluster", "backup", later, "--config", first.Config)
 	tr.Cluster.Kill()
 	if said := must(t, "cluster", "inspect", file); !strings.Contains(said, "200 queued messages") || !strings.Contains(said, "configuration ") {
-		t.Errorf("the backup has %s", said)
+		t.Errorf("cluster inspect printed %s, want 200 queued messages and a configuration", said)
 	}
 	var deferred counted
 	if decode(t, must(t, "queue", "count", "--state", "deferred", "--backup", file, "--json"), &deferred); deferred.Total != count {
-		t.Errorf("%+v are deferred in the backup", deferred)
+		t.Errorf("deferred messages in the backup = %+v, want all of them", deferred)
 	}
 
 	dir := filepath.Join(t.TempDir(), "cluster")
@@ -131,20 +129,20 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	holds(t, c.Nodes[0].Config, count)
 	waitFor(t, "all to run the configuration that was pushed", func(context.Context) bool { return runBy(status(t, c.Nodes[0].Config)) == "n1 n2 n3 " })
 	if left, _ := filepath.Glob(filepath.Join(dir, "*", "data", "inherited.json")); len(left) > 0 {
-		t.Errorf("keys lie in %v", left)
+		t.Errorf("files with keys were left behind: %v", left)
 	}
 	if err := submit(c.Nodes[0].SMTP, "a@b.example", "c@sink.example", "X-Bench-ID: new\r\n\r\nx\r\n"); err != nil {
 		t.Error(err)
 	}
-	arrives(t, tr.Sink, int(before)+1) // what is new does not wait
+	arrives(t, tr.Sink, int(before)+1) // new mail is not paused
 	must(t, "queue", "release", "--restored", "--config", c.Nodes[1].Config)
 	must(t, "queue", "retry", "--all", "--config", c.Nodes[1].Config)
 	arrives(t, tr.Sink, int(before)+1+count)
 	alike(t, "--deep", "--config", c.Nodes[2].Config)
 }
 
-// alike fails unless cluster digest finds all replicas equal. It asks again only while one of them lags:
-// the command gives that three seconds.
+// checkReplicasEqual fails the test unless "cluster digest" finds all replicas equal. It retries only while a
+// replica lags, because the command waits just three seconds for that.
 func alike(t *testing.T, flags ...string) {
 	t.Helper()
 	var out, errs string
@@ -166,12 +164,12 @@ func pushWarning(t *testing.T, config string) {
 	must(t, "cluster", "config", "push", changed(t, config, "warn_after: [4h]", "warn_after: [5h]"), "--config", config)
 }
 
-// crashes runs f and has it panic when it says the words.
+// crashAt runs f and makes it panic when it reports progress that starts with words.
 func crashes(t *testing.T, words string, f func(told func(string)) error) {
 	t.Helper()
 	defer func() {
 		if recover() == nil {
-			t.Errorf("it never said %q", words)
+			t.Errorf("no progress message started with %q", words)
 		}
 	}()
 	err := f(func(said string) {
@@ -179,7 +177,7 @@ func crashes(t *testing.T, words string, f func(told func(string)) error) {
 			panic(said)
 		}
 	})
-	t.Errorf("it did not crash: %v", err)
+	t.Errorf("the operation returned %v, want it to crash", err)
 }
 
 func loaded(t *testing.T, path string) *config.File {
@@ -191,9 +189,8 @@ func loaded(t *testing.T, path string) *config.File {
 	return f
 }
 
-// unsettle lets a restore look as if it had been cut off while what was built
-// took its place: before anything had, before the node was known as started, or
-// half way.
+// interruptRestore makes a finished restore look as if it had been interrupted while moving its files into
+// place: before any had moved (step 0), after only the first-start file had (step 1), or halfway (step 2).
 func unsettle(t *testing.T, config string, step int) {
 	t.Helper()
 	dir := filepath.Dir(config)
@@ -219,7 +216,7 @@ func unsettle(t *testing.T, config string, step int) {
 	}
 }
 
-// digests are those of all files below a folder.
+// fileDigests returns the SHA-256 digest of every file under dir.
 func digests(t *testing.T, dir string) map[string][sha256.Size]byte {
 	t.Helper()
 	all := map[string][sha256.Size]byte{}
@@ -243,9 +240,9 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	tr := queued(t, count)
 	survivor, second := tr.Cluster.Nodes[1], tr.Cluster.Nodes[0]
 	pushWarning(t, survivor.Config)
-	alike(t, "--config", survivor.Config) // all have all
+	alike(t, "--config", survivor.Config) // all replicas are up to date
 	refused(t, 1, "stop the node first", "recover", "--config", survivor.Config, "--i-know-what-may-be-lost")
-	// The log must be ahead of the state, which it is not if the node has just flushed that.
+	// The log must be ahead of the state, which it is not if the node has just flushed its state.
 	waitFor(t, "a kill between two flushes", func(context.Context) bool {
 		tr.Cluster.Kill()
 		if looksOver(t, survivor.Config, count) > 0 {
@@ -266,7 +263,7 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 		return err
 	})
 	if after := digests(t, data); !maps.Equal(before, after) {
-		t.Errorf("a recovery that was cut off has changed the old data:\n%v\n%v", before, after)
+		t.Errorf("an interrupted recovery changed the old data:\n%v\n%v", before, after)
 	}
 	var told struct {
 		Was, Cluster string
@@ -279,10 +276,10 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 		total += s.Messages
 	}
 	if text, err := os.ReadFile(filepath.Join(data, unsettled.File)); err != nil || !bytes.Equal(text, told451) {
-		t.Errorf("what clients were told 451 about is forgotten: %s, %v", text, err)
+		t.Errorf("after recovery, the file of messages answered with 451 = %s, %v; want it unchanged", text, err)
 	}
 	if total != count || told.Was == told.Cluster || len(told.Lost) != 2 {
-		t.Errorf("told %+v", told)
+		t.Errorf("recover printed %+v, want all messages, a new cluster ID and 2 lost nodes", told)
 	}
 	if err := tr.Sink.SetMode(sink.Mode{}); err != nil {
 		t.Fatal(err)
@@ -290,13 +287,13 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	if err := survivor.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := second.Start(); err != nil { // whose cluster is gone
+	if err := second.Start(); err != nil { // its cluster no longer exists
 		t.Fatal(err)
 	}
 	holds(t, survivor.Config, count)
 	waitFor(t, "the survivor to have what was pushed", func(context.Context) bool { return runBy(status(t, survivor.Config)) == "n2 " })
 	if _, said, _ := command(t, "queue", "count", "--config", survivor.Config); !strings.Contains(said, "recovered from a surviving node") {
-		t.Errorf("the count says %s", said)
+		t.Errorf("queue count printed %s, want a notice about the recovery", said)
 	}
 	must(t, "queue", "release", "--restored", "--config", survivor.Config)
 	must(t, "queue", "retry", "--all", "--config", survivor.Config)
@@ -308,7 +305,7 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	alike(t, "--deep", "--config", survivor.Config)
 }
 
-// looksOver checks that a dry run of recover counts all messages, and returns the number of log entries
+// dryRunRecover checks that a dry run of recover counts all messages, and returns the number of log entries
 // that it reports beyond the state.
 func looksOver(t *testing.T, config string, count int) int {
 	t.Helper()

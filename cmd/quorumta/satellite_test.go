@@ -21,8 +21,8 @@ out1 60 IN A 127.0.0.2
 out2 60 IN A 127.0.0.1
 `
 
-// TestSatelliteExample: what programs of a host send goes to the smart host that is up, as
-// the tables have it.
+// In the satellite example, mail from local programs goes to the smarthost that is up, rewritten according to
+// the tables.
 func TestSatelliteExample(t *testing.T) {
 	t.Parallel()
 	cert, key := smtptest.Pair(t, "out2.mill.example")
@@ -73,7 +73,7 @@ func TestSatelliteExample(t *testing.T) {
 			for _, a := range hop.arrived(x.name) {
 				to = append(to, a.to...)
 				if a.from != x.sender || a.login != "loom4" || !a.tls || !strings.HasSuffix(a.text, "\r\n\r\n.\r\nx\r\n") {
-					t.Errorf("%s: arrived as %+v", id, a)
+					t.Errorf("%s: arrived as %+v, want the mapped sender, login loom4, TLS and an unchanged body", id, a)
 				}
 				if !regexp.MustCompile(x.has).MatchString(a.text) || x.lacks != "" && strings.Contains(a.text, x.lacks) {
 					t.Errorf("%s: wanted %s, and no %q, in\n%s", id, x.has, x.lacks, a.text)

@@ -17,12 +17,11 @@ import (
 	"quorumta/internal/sendmail/drop"
 )
 
-// TestSendmailWhileNoNodeRuns: a hundred calls succeed while all nodes are down, and others are
-// killed meanwhile. What a call has said yes to arrives once, also when the node is killed while
-// it takes that over.
+// A hundred sendmail calls succeed while all nodes are down, and others are killed midway. Each successful
+// call's message arrives once, even if the node is killed while it reads the spool.
 func TestSendmailWhileNoNodeRuns(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "down") // the path of a socket is short
+	dir, err := os.MkdirTemp("", "down") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +54,7 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 			defer func() { <-slots }()
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			if n >= calls { // killed at any moment of its life
+			if n >= calls { // kill the process at varying points
 				ctx, cancel = context.WithTimeout(ctx, time.Duration(n-calls)*10*time.Millisecond)
 				defer cancel()
 			}
@@ -65,7 +64,7 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 			out, err := cmd.CombinedOutput()
 			taken[n] = err == nil
 			if n < calls && err != nil {
-				t.Errorf("call %d: %v: %s", n, err, out)
+				t.Errorf("sendmail call %d = %v, want success: %s", n, err, out)
 			}
 		})
 	}
@@ -101,7 +100,7 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 	}
 	for n, yes := range taken {
 		if got := copies[fmt.Sprintf("call-%d", n)]; yes && got != 1 || got > 1 {
-			t.Errorf("call %d, which said yes: %t, has arrived %d times", n, yes, got)
+			t.Errorf("the message of call %d (succeeded: %t) arrived %d times, want once after success and never twice", n, yes, got)
 		}
 	}
 }

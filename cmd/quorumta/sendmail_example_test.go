@@ -27,12 +27,12 @@ const quayClients = `$ORIGIN arpa.
 7.100.51.198.in-addr    60 IN PTR b7.dialup.example.
 `
 
-// sendFrom sends a message as a client that a balancer tells of, and returns what was refused.
+// sendFrom sends a message with a PROXY header that names client, and returns any rejection.
 func sendFrom(address, client, from, to, subject string) error {
 	return sendText(address, client, from, to, fmt.Sprintf("From: <%s>\r\nSubject: %s\r\n\r\nx\r\n", from, subject))
 }
 
-// sendText is sendFrom of a whole message.
+// sendText is like sendFrom, but takes the complete message.
 func sendText(address, client, from, to, text string) error {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
@@ -57,7 +57,7 @@ func sendText(address, client, from, to, text string) error {
 	return errors.Join(err, w.Close())
 }
 
-// TestSendmailExample: the tables of a Sendmail say who may send, and where mail goes.
+// In the Sendmail example, Sendmail's tables decide who may send and where mail goes.
 func TestSendmailExample(t *testing.T) {
 	t.Parallel()
 	table, err := os.ReadFile("../../deploy/examples/sendmail/mailertable")
@@ -98,7 +98,7 @@ func TestSendmailExample(t *testing.T) {
 	} {
 		err := sendFrom(address, x.client, x.from, x.to, x.name)
 		if x.refused == "" && err != nil || x.refused != "" && (err == nil || !strings.HasPrefix(strings.Replace(err.Error(), `"`, "", 1), x.refused)) {
-			t.Errorf("%s: %v, want %q", x.name, err, x.refused)
+			t.Errorf("%s: send = %v, want rejection %q", x.name, err, x.refused)
 		}
 		waitEmpty(t, c)
 		got := ""
@@ -112,7 +112,7 @@ func TestSendmailExample(t *testing.T) {
 	}
 }
 
-// hopAt runs a next hop and returns it as a mailertable has it.
+// startMailertableHop runs a next hop and returns its address in mailertable syntax.
 func hopAt(t *testing.T, s *smarthost) string {
 	host, port, _ := net.SplitHostPort(runSmarthost(t, s, nil))
 	return "[" + host + "]:" + port

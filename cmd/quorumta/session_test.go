@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A dialogue shows what each rule says, and ends as it would with a node.
+// "test session" shows the result of each rule and gives the same replies as a node.
 func TestSessionShowsRules(t *testing.T) {
 	t.Parallel()
 	dir, file, text := initialised(t)
@@ -45,33 +45,33 @@ func TestSessionShowsRules(t *testing.T) {
 		}
 	}
 	if t.Failed() || strings.Contains(out, "passed over") {
-		t.Error(out)
+		t.Errorf("unexpected test session output:\n%s", out)
 	}
 	if out := must(t, "test", "session", "--config", file, "--from", "192.0.2.1", "--tls", "--login", "Ann", dialogue); !strings.Contains(out, "login matches: accept") {
-		t.Error(out)
+		t.Errorf("test session with --login printed\n%s\nwant rule login to accept", out)
 	}
 	if _, errs, status := command(t, "test", "session", "--config", file, "--from", "somewhere", dialogue); status == 0 || !strings.Contains(errs, "not a valid IP address") {
-		t.Error(status, errs)
+		t.Errorf("test session with an invalid --from exited with %d: %s; want an error about the address", status, errs)
 	}
 }
 
-// A configuration by which anybody may send to anybody is told with the rule that lets it.
+// check reports an open relay and names the rule that causes it.
 func TestOpenRelaysAreTold(t *testing.T) {
 	t.Parallel()
 	_, file, text := initialised(t)
 	if _, errs, status := command(t, "check", "--config", file); status != 0 || strings.Contains(errs, "open relay") {
-		t.Fatal(status, errs)
+		t.Fatalf("check of the generated file exited with %d: %s; want 0 and no open relay", status, errs)
 	}
 	changed := strings.Replace(text, "  rcpt: ", "  rcpt:\n    - {name: friends, if: client.ip in nets.loopback, do: accept}\n    - {name: all, if: dns.takes_mail(sender.domain), do: accept}\n    # ", 1)
 	if err := os.WriteFile(file, []byte(changed), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, errs, status := command(t, "check", "--config", file); status != 0 || !strings.Contains(errs, "is an open relay: policy rule all lets") {
-		t.Error(status, errs)
+		t.Errorf("check exited with %d: %s; want 0 and an open relay warning", status, errs)
 	}
 }
 
-// initialised is the folder of a new cluster of one, with its configuration.
+// initSingleNode runs init for one node and returns the directory, the configuration's path and its text.
 func initialised(t *testing.T) (dir, file, text string) {
 	t.Helper()
 	dir = t.TempDir()

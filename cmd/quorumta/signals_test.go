@@ -20,8 +20,7 @@ import (
 	"quorumta/bench/proc"
 )
 
-// TestHangUpAtOnce: a node is asked to read its configuration again from its first
-// moment on, and starts all the same.
+// A node starts even if it receives SIGHUP continuously from its first moments.
 func TestHangUpAtOnce(t *testing.T) {
 	t.Parallel()
 	ready := make(chan struct{})
@@ -49,7 +48,7 @@ func TestHangUpAtOnce(t *testing.T) {
 	}})
 	close(ready)
 	if n := <-asked; n < 10 {
-		t.Errorf("it was asked %d times", n)
+		t.Errorf("sent SIGHUP %d times during startup, want at least 10", n)
 	}
 	waitFor(t, "the configuration to be read again", func(context.Context) bool {
 		n, err := c.Nodes[0].Logged("configuration reloaded")
@@ -57,8 +56,8 @@ func TestHangUpAtOnce(t *testing.T) {
 	})
 }
 
-// hears reports whether a process outlives a hang-up: that takes until its
-// libraries are there, a few milliseconds.
+// ignoresSIGHUP reports whether the process ignores SIGHUP yet. That takes a few milliseconds, until its
+// libraries are loaded.
 func hears(pid int) bool {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, _ := strings.Cut(string(status), "SigIgn:\t")
@@ -66,8 +65,7 @@ func hears(pid int) bool {
 	return err == nil && ignored&1 != 0
 }
 
-// TestLogThatNobodyReads: mail flows, and the node ends as it should, where who reads
-// its log stands still, and where that program has ended.
+// Mail flows and the node exits cleanly when the reader of its log is blocked or has exited.
 func TestLogThatNobodyReads(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"stands still", "has ended"} {
@@ -93,7 +91,7 @@ func TestLogThatNobodyReads(t *testing.T) {
 			if name == "has ended" {
 				r.Close()
 			}
-			// Whatever is logged of them is more than a pipe holds.
+			// These messages produce more log output than a pipe can buffer.
 			const count = 100
 			long := strings.Repeat("x", 900)
 			for i := range count {
@@ -104,24 +102,24 @@ func TestLogThatNobodyReads(t *testing.T) {
 			waitEmpty(t, c)
 			next.mu.Lock()
 			if len(next.got) != count {
-				t.Errorf("%d of %d are delivered", len(next.got), count)
+				t.Errorf("%d messages were delivered, want %d", len(next.got), count)
 			}
 			next.mu.Unlock()
 			if name == "has ended" {
 				if page := metricsOf(t, c.Nodes[0]); !strings.Contains(page, "quorumta_log_dropped_lines_total") || strings.Contains(page, "quorumta_log_dropped_lines_total 0\n") {
-					t.Error("no line is counted as dropped")
+					t.Error("quorumta_log_dropped_lines_total is missing or 0, want dropped lines")
 				}
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			if err := c.Stop(ctx); err != nil {
-				t.Errorf("it ends with %v", err)
+				t.Errorf("Stop() = %v, want a clean exit", err)
 			}
 		})
 	}
 }
 
-// metricsOf is a node's page of metrics.
+// metricsOf returns a node's /metrics page.
 func metricsOf(t *testing.T, n *proc.Node) string {
 	t.Helper()
 	config, err := os.ReadFile(n.Config)
@@ -142,8 +140,7 @@ func metricsOf(t *testing.T, n *proc.Node) string {
 	return string(text)
 }
 
-// TestEndsDuringBackup: a node from which a backup is being read ends as it should, in
-// time, and the backup says that it is none.
+// A node that is serving a backup still exits cleanly and in time, and the backup command fails.
 func TestEndsDuringBackup(t *testing.T) {
 	t.Parallel()
 	c := started(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:9"})
@@ -167,12 +164,12 @@ func TestEndsDuringBackup(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := n.Stop(ctx); err != nil {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("Stop() = %v, want a clean exit", err)
 	}
 	if err := reader.Wait(); err == nil {
-		t.Error("the backup is said to be whole")
+		t.Error("cluster backup succeeded, want an error")
 	}
 	if _, err := os.Stat(file); err == nil {
-		t.Error("there is a backup")
+		t.Error("the backup file exists, want none after a failed backup")
 	}
 }

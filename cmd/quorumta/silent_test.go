@@ -27,19 +27,19 @@ lookups:
   - {name: people, sql: {driver: postgres, dsn: "host=127.0.0.1 port=%d user=asker dbname=people sslmode=disable", query: "select goto from alias where address = $1"}}
 `
 
-// silence takes connections until the test ends, and never says a word.
+// listenSilently listens until the test ends, but never responds.
 func silence(t *testing.T, network, address string) net.Addr {
 	t.Helper()
 	l, err := net.Listen(network, address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = l.Close() }) // the system has taken them
+	t.Cleanup(func() { _ = l.Close() }) // the kernel completes the connections
 	return l.Addr()
 }
 
-// TestSilentServers: a database, a name server and Dovecot that hang hold up those who ask
-// them, and nobody else. The log warns of each once, and the queue says why mail waits.
+// A database, name server or Dovecot that hangs delays only the clients that need it. The log warns once about
+// each, and the queue shows why mail is deferred.
 func TestSilentServers(t *testing.T) {
 	t.Parallel()
 	names, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -85,14 +85,14 @@ func TestSilentServers(t *testing.T) {
 			asking.Go(func() {
 				var told *textproto.Error
 				if err := x.try(); !errors.As(err, &told) || told.Code != x.code {
-					t.Errorf("who asks %s is told %v, want %d", what, err, x.code)
+					t.Errorf("a session that needs %s got %v, want code %d", what, err, x.code)
 				}
 			})
 		}
 	}
 	for _, to := range []string{"ann@alias.example", "ann@else.example"} {
 		if err := send(to); err != nil {
-			t.Errorf("%s: %v", to, err)
+			t.Errorf("send to %s = %v, want success", to, err)
 		}
 	}
 	waitFor(t, "mail that asks nobody", func(context.Context) bool { return len(next.arrived("ann@else.example")) == 1 })
@@ -109,7 +109,7 @@ func TestSilentServers(t *testing.T) {
 			}
 		}
 		if warnings != 1 {
-			t.Errorf("%d warnings of %s", warnings, whom)
+			t.Errorf("%d warnings about %s, want 1", warnings, whom)
 		}
 	}
 }

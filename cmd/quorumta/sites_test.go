@@ -10,13 +10,12 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// What an operator suspends waits on all nodes, also after all were restarted,
-// until it is resumed; who did it and why is on record.
+// A suspension applies on all nodes and survives their restarts until it is resumed. The history records it.
 func TestSuspendingOutlivesRestarts(t *testing.T) {
 	t.Parallel()
 	tr := tryWith(t, binary, trial.Options{Nodes: 3, Edit: quickLeave})
 	config := tr.Cluster.Nodes[0].Config
-	waitFor(t, "the order to be taken", func(context.Context) bool { // the members must have told what they know
+	waitFor(t, "the order to be taken", func(context.Context) bool { // all members must have reported their format version
 		_, _, status := command(t, "site", "suspend", "sink.example", "--domain", "--why", "their request", "--config", config)
 		return status == 0
 	})
@@ -54,20 +53,20 @@ func TestSuspendingOutlivesRestarts(t *testing.T) {
 	}
 	waitFor(t, "all nodes to know again", known)
 	if got := tr.Sink.Stats().Messages; got != 0 {
-		t.Errorf("%d messages went out", got)
+		t.Errorf("%d messages were delivered during the suspension, want 0", got)
 	}
 	if out := must(t, "queue", "count", "--config", config, "--json"); !strings.Contains(out, `"due":20`) && !strings.Contains(out, `"due": 20`) {
-		t.Errorf("not all are due: %s", out)
+		t.Errorf("queue count printed %s, want 20 due", out)
 	}
 	must(t, "site", "resume", "sink.example", "--domain", "--config", config)
 	waitFor(t, "the mail to go", func(context.Context) bool { return tr.Sink.Stats().Messages == 20 })
 	if out := must(t, "events", "--config", config); !strings.Contains(out, `"suspend/domain/sink.example"`) || !strings.Contains(out, "unnoted") {
-		t.Error("nothing of it in the history")
+		t.Error("the events lack the suspension or its end")
 	}
 	if v := judge(t, tr); !v.OK() || v.SecondCopies > 0 {
-		t.Errorf("%+v", v)
+		t.Errorf("verdict = %+v, want no loss or duplicates", v)
 	}
 	if _, _, status := command(t, "site", "suspend", "x", "--sender", "--login", "--config", config); status != 2 {
-		t.Errorf("two subjects: status %d", status)
+		t.Errorf("site suspend with --sender and --login exited with %d, want 2", status)
 	}
 }

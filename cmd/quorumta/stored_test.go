@@ -23,22 +23,22 @@ import (
 	"quorumta/cmd/quorumta/compat"
 )
 
-// What a release has stored lies in compat/testdata: the data directories of a cluster of
-// three that lost power, a backup of it, and what the release said of both. They are
-// written by its program, and the list of metrics as well:
+// release describes the stored data of an earlier release in compat/testdata: the data directories of a
+// three-node cluster that was killed, a backup of it, and that release's output for both. The release's own
+// binary writes these and the list of metrics:
 //
 //	COMPAT_WRITE=1 COMPAT_PROGRAM=/tmp/release/quorumta go test ./cmd/quorumta -run OfferedStores
 //
-// Add "/level_7" to that pattern, or whatever the release's level is. With COMPAT_PROGRAM alone the
-// release itself is tested, which must pass.
+// Append "/level_7", or the release's format version, to that pattern. With only COMPAT_PROGRAM set, the
+// release itself is tested, and must pass.
 type release struct {
 	name, files, said string
-	// withKeys: the files have the certificates, since the map says which count. A node whose
-	// certificate has expired renews it at its start.
+	// withKeys is set if the files include the certificates, which the cluster map pins. A node renews an
+	// expired certificate at startup.
 	withKeys bool
 }
 
-// keyFiles are a node's files for the cluster port.
+// keyFiles returns the names of a node's certificate and key files for the cluster port.
 func keyFiles(n *proc.Node) []string {
 	return []string{"ca.pem", "ca.key", n.Name + ".pem", n.Name + ".key"}
 }
@@ -49,7 +49,7 @@ var releases = []release{
 	{"level 8", "compat/testdata/stored-8.zip", "compat/testdata/stored-8.txt", true},
 }
 
-// eachRelease runs a test for what each release has stored.
+// eachRelease runs a test on the stored data of each release.
 func eachRelease(t *testing.T, test func(*testing.T, release)) {
 	t.Parallel()
 	for _, r := range releases {
@@ -60,8 +60,7 @@ func eachRelease(t *testing.T, test func(*testing.T, release)) {
 	}
 }
 
-// customs is a next hop that sends "bad" recipients away, and "later" ones until it is
-// open.
+// deferringHop is a next hop that rejects "bad" recipients, and defers "later" ones until open is set.
 type customs struct {
 	office
 	open atomic.Bool
@@ -87,8 +86,8 @@ func (c *clearance) Rcpt(to string, o *gosmtp.RcptOptions) error {
 	return c.posting.Rcpt(to, o)
 }
 
-// patient is a configuration with which nothing that waits comes to an end by itself,
-// and of which one address stands for two.
+// neverExpire returns an edit under which neither queued mail nor history expires. It also adds an alias for
+// two recipients.
 func patient(t *testing.T) func(string, []byte) []byte {
 	return func(_ string, config []byte) []byte {
 		text := string(config)
@@ -104,10 +103,10 @@ func patient(t *testing.T) func(string, []byte) []byte {
 	}
 }
 
-// great is the text of a large message, which is stored apart from others.
+// largeBody is the body of a message that is large enough to be stored separately.
 var great = strings.Repeat(strings.Repeat("0123456789", 7)+"\r\n", 12_000)
 
-// eventually runs a command at a node until the cluster can do it.
+// eventually repeats a command on a node until it succeeds, and returns its output.
 func eventually(t *testing.T, n *proc.Node, args ...string) string {
 	t.Helper()
 	var out []byte
@@ -122,7 +121,7 @@ func eventually(t *testing.T, n *proc.Node, args ...string) string {
 	return string(out)
 }
 
-// writeStores has a program store mail of every sort, ends it, and keeps what it stored.
+// writeStores has program store mail in every state, kills it, and archives its data.
 func writeStores(t *testing.T, r release, program string) {
 	t.Helper()
 	hop := new(customs)
@@ -173,7 +172,7 @@ func writeStores(t *testing.T, r release, program string) {
 	}
 }
 
-// giveAll gives a cluster messages that end, wait and are changed in every way.
+// submitAllKinds submits messages that complete, are deferred, and are changed by every queue action.
 func giveAll(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	var ids []string
@@ -208,7 +207,7 @@ func giveAll(t *testing.T, c *proc.Cluster) {
 	eventually(t, first, "queue", "bounce", ids[8], "--why", "too late")
 }
 
-// tellAll is what a node tells of mail and orders, an object a line.
+// dumpState returns a node's messages, suspensions and events, one JSON object per line.
 func tellAll(t *testing.T, n *proc.Node) (lines []string) {
 	t.Helper()
 	var list struct{ Messages []json.RawMessage }
@@ -225,10 +224,10 @@ func tellAll(t *testing.T, n *proc.Node) (lines []string) {
 	return append(lines, strings.Split(strings.TrimSpace(eventually(t, n, "events")), "\n")...)
 }
 
-// passing are keys whose values change as time passes.
+// volatileKeys are the JSON keys whose values change over time.
 var passing = []string{"state", "due", "waits"}
 
-// has reports whether a value says all that another did.
+// containsJSON reports whether the JSON value now contains everything in was.
 func has(now, was any) bool {
 	switch was := was.(type) {
 	case map[string]any:
@@ -244,7 +243,7 @@ func has(now, was any) bool {
 	return reflect.DeepEqual(now, was)
 }
 
-// remember fails the test for each line of what the release said that is not said today.
+// checkRecordedOutput fails the test for each object in the release's output that the node no longer reports.
 func remember(t *testing.T, r release, n *proc.Node) {
 	t.Helper()
 	said, err := os.ReadFile(r.said)
@@ -261,12 +260,12 @@ func remember(t *testing.T, r release, n *proc.Node) {
 	}
 	for line := range strings.Lines(string(said)) {
 		if was := object(line); !slices.ContainsFunc(today, func(now any) bool { return has(now, was) }) {
-			t.Errorf("the node does not tell any more: %s", line)
+			t.Errorf("the node no longer reports %s", line)
 		}
 	}
 }
 
-// unpack writes what the release stored into a folder.
+// unpack extracts the release's stored data into a new directory.
 func unpack(t *testing.T, r release) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "stored")
@@ -281,15 +280,15 @@ func unpack(t *testing.T, r release) (dir string) {
 	return dir
 }
 
-// outstanding are the recipients that wait in what was stored, by the subjects, and that
-// of a new message.
+// outstanding lists, by subject, the queued recipients in the stored data and the recipient of one new
+// message.
 var outstanding = []string{
 	"edited: later-c@x.example", "edited: later@x.example", "great: later@x.example", "held: later@x.example",
 	"last: ok@x.example", "list: later-a@x.example", "list: later-b@x.example", "new: ok@x.example", "rerouted: later@x.example", "several: later@x.example",
 }
 
-// goesOn gives the cluster one more message, ends all that mail waits for, and compares
-// what has come with what waited.
+// deliverOutstanding submits one more message, removes all holds, reroutes and suspensions, and compares the
+// deliveries with outstanding.
 func (c *customs) goesOn(t *testing.T, cluster *proc.Cluster) {
 	t.Helper()
 	n := cluster.Nodes[0]
@@ -311,16 +310,16 @@ func (c *customs) goesOn(t *testing.T, cluster *proc.Cluster) {
 			got = append(got, subject+": "+to)
 		}
 		if subject == "great" && body != great {
-			t.Errorf("the large message has come with %d bytes that are not its own", len(body))
+			t.Errorf("the large message arrived with a different body of %d bytes", len(body))
 		}
 	}
 	slices.Sort(got)
 	if !slices.Equal(got, outstanding) {
-		t.Errorf("what has come:\n%s\nwhat waited:\n%s", strings.Join(got, "\n"), strings.Join(outstanding, "\n"))
+		t.Errorf("delivered:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(outstanding, "\n"))
 	}
 }
 
-// atCustoms makes a cluster before a next hop that is open.
+// newClusterWithOpenHop creates a cluster, not yet started, whose next hop accepts "later" recipients.
 func atCustoms(t *testing.T, program string, nodes int) (*customs, *proc.Cluster) {
 	t.Helper()
 	hop := new(customs)
@@ -337,8 +336,7 @@ func atCustoms(t *testing.T, program string, nodes int) (*customs, *proc.Cluster
 	return hop, c
 }
 
-// TestOfferedStores: the data directories of a release open. All is there and told as it
-// was, and what waited is delivered.
+// The data directories of earlier releases open with all their content, and their queued mail is delivered.
 func TestOfferedStores(t *testing.T) { eachRelease(t, openStores) }
 
 func openStores(t *testing.T, r release) {
@@ -352,14 +350,14 @@ func openStores(t *testing.T, r release) {
 		dir := filepath.Dir(n.Config)
 		err := errors.Join(
 			os.Rename(filepath.Join(stored, n.Name), filepath.Join(dir, "data")),
-			os.Remove(filepath.Join(dir, "first-start.json")), // the cluster is none that is founded
+			os.Remove(filepath.Join(dir, "first-start.json")), // the cluster must not bootstrap
 		)
 		if r.withKeys {
 			for _, name := range keyFiles(n) {
 				key := filepath.Join(stored, n.Name+"-"+name)
 				err = errors.Join(err, os.Chmod(key, 0o600), os.Rename(key, filepath.Join(dir, name)))
 			}
-		} else { // it has new certificates
+		} else { // the nodes have new certificates
 			err = errors.Join(err, os.Remove(filepath.Join(dir, "data", "ca.sha256")))
 		}
 		if err != nil {
@@ -391,7 +389,7 @@ var (
 	metricPart   = regexp.MustCompile(`_(bucket|sum|count)$`)
 )
 
-// metricsIn lists the metrics of a page with their labels and types.
+// metricsIn lists the metrics on a /metrics page with their labels and types.
 func metricsIn(page string) (items []string) {
 	types := map[string]string{}
 	for _, m := range metricType.FindAllStringSubmatch(page, -1) {
@@ -399,7 +397,7 @@ func metricsIn(page string) (items []string) {
 	}
 	for _, m := range metricSample.FindAllStringSubmatch(page, -1) {
 		if m[1] == "quorumta_raft_digest_differs" {
-			continue // is there once replicas were compared, which takes a while
+			continue // appears only after replicas have been compared, which takes a while
 		}
 		var labels []string
 		for _, label := range metricLabel.FindAllStringSubmatch(m[2], -1) {
@@ -411,7 +409,7 @@ func metricsIn(page string) (items []string) {
 	return items
 }
 
-// TestOfferedBackups: a backup of a release is restored, and what waited is delivered.
+// Backups of earlier releases can be restored, and their queued mail is delivered.
 func TestOfferedBackups(t *testing.T) { eachRelease(t, restoreBackup) }
 
 func restoreBackup(t *testing.T, r release) {

@@ -15,20 +15,19 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// millLogins are logins of the example with passwords that the test knows: "warp and weft",
-// "shuttle", "forty pounds".
+// millLogins are the example's users with known passwords: "warp and weft", "shuttle" and "forty pounds".
 const millLogins = `ida@mill.example:$5$mill$B7e.XtgM0HjVUF5i.W5H9q44Tdr7GyE5sw5NvBoREV4
 otto@mill.example:$5$mill$GujgqzHPNvBv8WXahxWYq.s9j9DOsckCccHVGUSrfv3
 scales:$5$mill$u3rrmbkWUCy/8G6Q9kE8Xv.oy7Oe7s6Nq1tMr83aJZ5
 `
 
-// sending is an attempt to send to outside as somebody.
+// submissionCase is an attempt to send mail to an external address with some credentials.
 type sending struct {
 	name, login, password string
 	certificate           bool
-	from, author          string // author: From, where that is another
-	code                  int    // of the refusal, wherever in the transaction; 0: it is taken
-	ours                  bool   // Postfix leaves it to others
+	from, author          string // author is the From header, if it differs
+	code                  int    // reply code or class of the rejection at any stage; 0 if accepted
+	ours                  bool   // Postfix does not perform this check
 }
 
 func sendings() []sending {
@@ -47,7 +46,8 @@ func sendings() []sending {
 	}
 }
 
-// submitted plays one and returns what refused it. implicit: TLS comes first.
+// submit performs the attempt and returns the rejection, if any. implicit selects implicit TLS instead of
+// STARTTLS.
 func (s sending) submitted(address string, machine tls.Certificate, implicit bool) error {
 	config := &tls.Config{InsecureSkipVerify: true}
 	if s.certificate {
@@ -98,7 +98,7 @@ func (s sending) submitted(address string, machine tls.Certificate, implicit boo
 	return w.Close()
 }
 
-// play tries all at a server.
+// runSubmissionCases runs all cases against a server.
 func play(t *testing.T, address string, machine tls.Certificate, implicit, ours bool) {
 	t.Helper()
 	for _, s := range sendings() {
@@ -111,12 +111,12 @@ func play(t *testing.T, address string, machine tls.Certificate, implicit, ours 
 		case s.code == 0 && err == nil:
 		case s.code > 0 && errors.As(err, &told) && (told.Code == s.code || told.Code/100 == s.code):
 		default:
-			t.Errorf("%s: %v, want %d", s.name, err, s.code)
+			t.Errorf("%s: submit = %v, want code %d", s.name, err, s.code)
 		}
 	}
 }
 
-// machinesCertificate is one that a machine shows, and the path of who vouches for it.
+// clientCertificate returns a machine's client certificate and the path of its CA file.
 func machinesCertificate(t *testing.T) (machine tls.Certificate, authority string) {
 	t.Helper()
 	cert, key := smtptest.Pair(t, "press.mill.example")
@@ -127,8 +127,8 @@ func machinesCertificate(t *testing.T) (machine tls.Certificate, authority strin
 	return machine, cert
 }
 
-// TestSubmissionExample: who has a login or a certificate sends to everybody, as the table of
-// senders allows, and nobody learns from where.
+// In the submission example, a client with a login or certificate can send anywhere, as the sender table
+// allows, and its address is not disclosed.
 func TestSubmissionExample(t *testing.T) {
 	t.Parallel()
 	machine, authority := machinesCertificate(t)
@@ -150,18 +150,17 @@ func TestSubmissionExample(t *testing.T) {
 	for _, s := range sendings() {
 		got := hop.arrived(s.name)
 		if want := 2; s.code == 0 && len(got) != want || s.code != 0 && len(got) > 0 {
-			t.Errorf("%s: arrived %d times", s.name, len(got))
+			t.Errorf("%s: arrived %d times, want twice if accepted and never if rejected", s.name, len(got))
 		}
 		for _, a := range got {
 			if !strings.Contains(a.text, "Received: by send.mill.example") || strings.Contains(a.text, "127.0.0.1") || !strings.Contains(a.text, "\r\nMessage-ID: <") {
-				t.Errorf("%s: arrived as\n%s", s.name, a.text)
+				t.Errorf("%s: want a Message-ID and a Received header without the client's address:\n%s", s.name, a.text)
 			}
 		}
 	}
 }
 
-// TestSubmissionAsPostfixHasIt: with the same table of senders, and the same logins at
-// Dovecot, Postfix takes and refuses the same.
+// Postfix, with the same sender table and the same logins in Dovecot, accepts and rejects the same mail.
 func TestSubmissionAsPostfixHasIt(t *testing.T) {
 	t.Parallel()
 	machine, authority := machinesCertificate(t)

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestCommandsPrintForTerminals: whatever a command prints cannot draw on the
-// terminal.
+// Command output cannot contain terminal control characters.
 func TestCommandsPrintForTerminals(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{
@@ -18,7 +17,7 @@ func TestCommandsPrintForTerminals(t *testing.T) {
 		var out, errs bytes.Buffer
 		run(t.Context(), args, streams{Out: &out, Err: &errs})
 		if text := out.String() + errs.String(); strings.ContainsAny(text, "\u009b\u202e") || text == "" {
-			t.Errorf("%q: %q", args, text)
+			t.Errorf("%q printed %q, want output with the control characters escaped", args, text)
 		}
 	}
 }

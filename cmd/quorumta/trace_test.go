@@ -19,10 +19,10 @@ import (
 	"quorumta/bench/trial"
 )
 
-// span is what the test's collector keeps of one.
+// span holds the fields of a span that the tests check.
 type span struct{ node, name, trace string }
 
-// spans collects what nodes export over OTLP/HTTP.
+// spans collects the spans that nodes export over OTLP/HTTP.
 type spans struct {
 	mu  sync.Mutex
 	all []span
@@ -101,7 +101,7 @@ func TestOneTraceFromTheDeadNodeToTheNext(t *testing.T) {
 	})
 }
 
-// acceptedTrace is the trace id in the record of the one accepted message.
+// acceptedTrace returns the trace ID of the first accepted message in the history, or "".
 func acceptedTrace(ctx context.Context, t *testing.T, c *proc.Cluster) string {
 	t.Helper()
 	events, err := c.Events(ctx)

@@ -16,8 +16,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestLocalTransports: a file leads mail into Maildirs, to a command, to a web
-// server and nowhere, with what each of them says of it on record.
+// Routers deliver mail to Maildir, mbox, pipe, HTTP and discard transports, and the results are recorded.
 func TestLocalTransports(t *testing.T) {
 	t.Parallel()
 	if os.Getuid() != 0 {
@@ -70,7 +69,7 @@ routers:
 		t.Helper()
 		names, _ := filepath.Glob(filepath.Join(dir, pattern))
 		if len(names) != 1 {
-			t.Fatalf("%s: %v", pattern, names)
+			t.Fatalf("files matching %s = %v, want exactly one", pattern, names)
 		}
 		text, err := os.ReadFile(names[0])
 		if err != nil {
@@ -81,24 +80,24 @@ routers:
 	for pattern, to := range map[string]string{"anna/new/*": "anna@box.example", "ok.txt": "ok@command.example", "otto.txt": "otto@command.example"} {
 		text := read(pattern)
 		if !strings.HasPrefix(text, "Return-Path: <me@client.example>\nDelivered-To: "+to+"\nReceived: ") || !strings.HasSuffix(text, "\nSubject: letter\n\nto "+to+"\n") {
-			t.Errorf("%s: %s", pattern, text)
+			t.Errorf("%s contains %s, want the message with Return-Path and Delivered-To", pattern, text)
 		}
 	}
 	if text := read("nobody"); !strings.HasPrefix(text, "From me@client.example ") || !strings.HasSuffix(text, "\nto nobody@spool.example\n\n") {
-		t.Errorf("the mailbox of one file has %q", text)
+		t.Errorf("the mbox file contains %q, want the message in mbox format", text)
 	}
 	mu.Lock()
 	defer mu.Unlock()
 	if text := posted["/hook.example/i"]; len(posted) != 1 || !strings.HasPrefix(text, "Received: ") || !strings.HasSuffix(text, "\r\nSubject: letter\r\n\r\nto i@hook.example\r\n") {
-		t.Errorf("%q", posted)
+		t.Errorf("HTTP requests = %q, want one with the message", posted)
 	}
-	// The sender learns what the command has said, and nothing of the others.
+	// The DSN contains the command's output and does not mention the other recipients.
 	report := read("me/new/*")
 	if !strings.Contains(report, "otto is away") || !strings.Contains(report, "5.1.1") || strings.Contains(report, "ok@command.example") {
-		t.Error(report)
+		t.Errorf("DSN is\n%s\nwant the command's output and 5.1.1, for otto only", report)
 	}
 	events, err := c.Events(t.Context())
 	if err != nil || !strings.Contains(string(events), "discarded") {
-		t.Errorf("nothing was discarded on record: %v\n%s", err, events)
+		t.Errorf("the history lacks the discarded message (error %v):\n%s", err, events)
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// founded writes a cluster of one node, and returns its folder and its file.
+// initWithSmarthost runs init for one node with a smarthost, and returns the node's directory, the
+// configuration's path and its text.
 func founded(t *testing.T) (dir, file, text string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -21,13 +22,13 @@ func founded(t *testing.T) (dir, file, text string) {
 	return dir, file, string(read)
 }
 
-// TestCheckBuildsWhatServeBuilds: what keeps a node from starting, and what it starts
-// with and mail fails by, is told by check, with the place in the file.
+// check reports, with their position, the errors that would stop a node from starting or would make mail fail
+// later.
 func TestCheckBuildsWhatServeBuilds(t *testing.T) {
 	t.Parallel()
 	dir, file, text := founded(t)
 	if out := must(t, "check", "--config", file); !strings.Contains(out, "is fine") {
-		t.Errorf("what init has written: %s", out)
+		t.Errorf("check of the generated file printed %s, want it to be fine", out)
 	}
 	write := func(name, text string) {
 		t.Helper()
@@ -73,6 +74,6 @@ func TestCheckBuildsWhatServeBuilds(t *testing.T) {
 	}
 	write("quorumta.yaml", strings.Replace(text, `"127.0.0.1:2525"`, `"[mail.corp.example]:587"`, 1))
 	if out := must(t, "check", "--config", file); !strings.Contains(out, "is fine") {
-		t.Errorf("a name in brackets: %s", out)
+		t.Errorf("check with a host name in brackets printed %s, want it to be fine", out)
 	}
 }

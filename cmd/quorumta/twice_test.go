@@ -11,21 +11,21 @@ import (
 	"quorumta/bench/proc"
 )
 
-// A node that is started twice goes on, and the second process says what is wrong.
+// If a node is started twice, the first process keeps running and the second explains the conflict.
 func TestStartedTwice(t *testing.T) {
 	t.Parallel()
 	n := started(t, proc.Options{Nodes: 1}).Nodes[0]
 	said, err := exec.Command(binary, "serve", "--config", n.Config).CombinedOutput()
 	want := fmt.Sprintf("is in use: another quorumta process is running on it (process %d: %s serve ", n.PID(), binary)
 	if err == nil || !strings.Contains(string(said), want) {
-		t.Errorf("%v: %s, want %q", err, said, want)
+		t.Errorf("second serve = %v: %s, want %q", err, said, want)
 	}
 	if err := n.WaitReady(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
-// A node that is started while the process before it still ends waits for that.
+// A node that starts while its previous process is still exiting waits for it.
 func TestStartedWhileAnotherEnds(t *testing.T) {
 	t.Parallel()
 	n := started(t, proc.Options{Nodes: 1}).Nodes[0]
@@ -37,7 +37,7 @@ func TestStartedWhileAnotherEnds(t *testing.T) {
 	if err := next.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = next.Process.Kill() }() // it has ended, if all is well
+	defer func() { _ = next.Process.Kill() }() // it has normally exited by then
 	lines := bufio.NewScanner(log)
 	until := func(text string) {
 		t.Helper()
@@ -46,7 +46,7 @@ func TestStartedWhileAnotherEnds(t *testing.T) {
 				return
 			}
 		}
-		t.Fatalf("it ended before it said %q", text)
+		t.Fatalf("the process exited before it logged %q", text)
 	}
 	until("the data directory is in use")
 	if err := n.Stop(t.Context()); err != nil {
@@ -56,7 +56,7 @@ func TestStartedWhileAnotherEnds(t *testing.T) {
 	if err := next.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	for lines.Scan() { // or it would wait for a reader
+	for lines.Scan() { // drain the pipe so that the process does not block
 	}
 	if err := next.Wait(); err != nil {
 		t.Error(err)

@@ -18,7 +18,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// unit are the settings of deploy/quorumta.service.
+// unitSettings returns the settings of deploy/quorumta.service.
 func unit(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("../../deploy/quorumta.service")
@@ -34,9 +34,8 @@ func unit(t *testing.T) map[string]string {
 	return set
 }
 
-// sandbox is a script that runs its arguments as systemd does with the unit: as its
-// user, in a file system of which it may write what it is given, with the capabilities
-// named and no way to others. "$WRITE" are the folders that the unit opens.
+// sandbox is a script that runs its arguments as systemd does for the unit: as its user, with only the listed
+// capabilities and no way to gain others, on a read-only file system. $WRITE lists the writable directories.
 const sandbox = `set -e
 mount --make-rprivate /
 for d in $WRITE; do mount --bind "$d" "$d"; done
@@ -48,7 +47,8 @@ exec setpriv --reuid "$AS" --regid "$AS" --init-groups --no-new-privs \
 	--bounding-set "-all,$BOUND" --inh-caps "-all,$AMBIENT" --ambient-caps "-all,$AMBIENT" "$@"
 `
 
-// sandboxed starts a node as the unit does, as the user, who may write to folders.
+// sandboxed returns a launcher that starts a node as the unit does, as the given user and with write access to
+// folders.
 func sandboxed(t *testing.T, as string, folders ...string) func(string, *exec.Cmd) error {
 	set := unit(t)
 	capabilities := func(key string) string {
@@ -72,7 +72,8 @@ func sandboxed(t *testing.T, as string, folders ...string) func(string, *exec.Cm
 	}
 }
 
-// rootsOf are the processes of root's that a process has begun, or that it is.
+// rootProcesses returns the processes running as root among pid and its descendants, and the total number of
+// those processes.
 func rootsOf(t *testing.T, pid int) (roots []string, all int) {
 	t.Helper()
 	parents, uids, names := map[int]int{}, map[int]string{}, map[int]string{}
@@ -81,7 +82,7 @@ func rootsOf(t *testing.T, pid int) (roots []string, all int) {
 	for _, path := range folders {
 		text, err := os.ReadFile(path)
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
 		p, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
 		for _, m := range field.FindAllStringSubmatch(string(text), -1) {
@@ -110,9 +111,8 @@ func rootsOf(t *testing.T, pid int) (roots []string, all int) {
 	return roots, all
 }
 
-// TestUnit: under the rights that deploy/quorumta.service gives, and by the key user
-// where root starts the node, mail goes out by SMTP, LMTP, into Maildirs and to
-// commands as their users, and no process is root's.
+// Mail is delivered by SMTP, LMTP, Maildir and pipe as the configured users, and no process runs as root. This
+// holds under the privileges of deploy/quorumta.service, and when root starts a node with the "user" key.
 func TestUnit(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
@@ -162,7 +162,7 @@ routers:
 			command := filepath.Join(dir, "command")
 			waitFor(t, "the command", func(context.Context) bool { _, err := os.Stat(command); return err == nil })
 			if roots, all := rootsOf(t, c.Nodes[0].PID()); len(roots) > 0 || all < 2 {
-				t.Errorf("of %d processes these are root's: %v", all, roots)
+				t.Errorf("of %d processes, these run as root: %v; want at least 2 and none as root", all, roots)
 			}
 			if err := os.WriteFile(command+".go", nil, 0o644); err != nil {
 				t.Fatal(err)
@@ -170,15 +170,15 @@ routers:
 			waitEmpty(t, c)
 			text, err := os.ReadFile(command)
 			if err != nil || !strings.Contains(string(text), "to c@command.example\n") || !regexp.MustCompile(`CapEff:\s0+\n`).Match(text) {
-				t.Errorf("the command has %s, %v", text, err)
+				t.Errorf("the command wrote %s (error %v), want the message and no capabilities", text, err)
 			}
 			if letters, _ := filepath.Glob(filepath.Join(dir, "b", "new", "*")); len(letters) != 1 {
-				t.Errorf("the mailbox has %v", letters)
+				t.Errorf("the Maildir contains %v, want one message", letters)
 			}
 			for to, at := range map[string]*office{"a@lmtp.example": &boxes, "d@rest.example": &next} {
 				at.mu.Lock()
 				if len(at.got) != 1 || !strings.Contains(at.got[0].to, to) {
-					t.Errorf("for %s: %+v", to, at.got)
+					t.Errorf("messages for %s = %+v, want one", to, at.got)
 				}
 				at.mu.Unlock()
 			}
@@ -186,7 +186,7 @@ routers:
 	}
 }
 
-// checkRights: the node is the user, and can become no more than it is.
+// checkPrivileges verifies that the node runs as the user and cannot gain further privileges.
 func checkRights(t *testing.T, n *proc.Node, who *user.User) {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))

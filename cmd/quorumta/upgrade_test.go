@@ -53,7 +53,7 @@ func previousBinary(t *testing.T) string {
 	return old
 }
 
-// upgrade is what "cluster upgrade status --json" says.
+// upgrade is the output of "cluster upgrade status --json".
 type upgrade struct {
 	Level, Ready, Newest int
 	Members              []struct {
@@ -125,7 +125,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 			var u upgrade
 			decode(t, must(t, "cluster", "upgrade", "finish", "--config", first.Config, "--json"), &u)
 			if u.Level > level || u.Ready != level || u.Newest != event.Newest {
-				t.Errorf("finished while an old program runs: %+v", u)
+				t.Errorf("upgrade finish with old nodes running = %+v, want the format version unchanged", u)
 			}
 		}
 	}
@@ -135,9 +135,9 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	enough()
 	report := <-loaded
 	if before.Level > level || report.Transient+report.Permanent+report.Unknown > 0 {
-		t.Errorf("before the end %+v; refused %d + %d, unknown %d: %v", before, report.Transient, report.Permanent, report.Unknown, report.Refusals)
+		t.Errorf("status before finishing = %+v, want the old format version; %d deferred, %d rejected, %d unknown, want none: %v", before, report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
 	if v := judge(t, tr); !v.OK() || v.SecondCopies > 0 {
-		t.Errorf("after the upgrade: %+v", v)
+		t.Errorf("verdict after the upgrade = %+v, want no loss or duplicates", v)
 	}
 }

@@ -16,14 +16,14 @@ import (
 	"quorumta/bench/proc"
 )
 
-// gate is a way to a server. While it is shut, who comes is counted and turned away.
+// gate is a TCP proxy for a server. While it is shut, it counts and closes incoming connections.
 type gate struct {
 	address string
 	open    atomic.Bool
 	knocks  atomic.Int64
 }
 
-// shutGate stands at an address before a server until the test ends.
+// shutGate runs a gate for server at address until the test ends. The gate starts shut.
 func shutGate(t *testing.T, address, server string) *gate {
 	t.Helper()
 	listener, err := net.Listen("tcp", address)
@@ -53,7 +53,7 @@ func shutGate(t *testing.T, address, server string) *gate {
 	return g
 }
 
-// pass has a client speak with a server until one of them ends it.
+// proxyConnection copies data between a client and the server at address until either closes.
 func pass(client net.Conn, address string) {
 	server, err := net.Dial("tcp", address)
 	if err != nil {
@@ -70,8 +70,7 @@ func pass(client net.Conn, address string) {
 	both.Wait()
 }
 
-// afterwards are the parts of a configuration that say where mail goes, and when
-// it is tried again.
+// routersAndRetry matches the routers and retry sections of a configuration.
 var afterwards = regexp.MustCompile(`(?m)^routers:.*\n( .*\n)+retry:\n( .*\n)+`)
 
 const waiting = `routers:
@@ -83,11 +82,10 @@ retry:
   - {name: seldom, steps: [F 2h 1h]}
 `
 
-// TestWaitingMailArrivesOnce: mail waits for a host that is down, which few
-// connections find out for all; for a recipient whom Postfix refuses for now, whose
-// sender hears of it once; and by an operator's word. Other mail goes, past a dead
-// host to the next. When the reasons are gone Postfix gets all of it, once, though
-// the retry rule says an hour.
+// Mail is deferred for three reasons: a host is down, which only a few connections probe; Postfix defers a
+// recipient, whose sender gets one delay warning; and an operator suspends or holds it. Other mail fails over
+// from a dead host. Once the causes are gone, Postfix receives everything once, although the retry rule says
+// an hour.
 func TestWaitingMailArrivesOnce(t *testing.T) {
 	t.Parallel()
 	p := startPostfix(t, "them.example", "them.example, fallback.example, down.example, held.example", "", "none",
@@ -97,7 +95,7 @@ func TestWaitingMailArrivesOnce(t *testing.T) {
 		return afterwards.ReplaceAllLiteral(config, fmt.Appendf(nil, waiting, p.address, down.address))
 	}})
 	config := c.Nodes[1].Config
-	waitFor(t, "the order to be taken", func(context.Context) bool { // the members must have told what they know
+	waitFor(t, "the order to be taken", func(context.Context) bool { // all members must have reported their format version
 		_, _, status := command(t, "site", "suspend", "held.example", "--domain", "--config", config)
 		return status == 0
 	})
@@ -122,19 +120,19 @@ func TestWaitingMailArrivesOnce(t *testing.T) {
 	const warning = "Your message is delayed"
 	waitFor(t, "the warning", func(context.Context) bool { return p.subjects(t)[warning] > 0 })
 	if got := p.subjects(t); !maps.Equal(got, map[string]int{"fallback": 1, warning: 1}) {
-		t.Errorf("while mail waits Postfix has %v", got)
+		t.Errorf("while mail is deferred, Postfix has %v; want the fallback message and one warning", got)
 	}
 	for _, text := range p.received(t) {
 		if strings.Contains(text, warning) && !delayed.MatchString(text) {
-			t.Errorf("the warning is\n%s", text)
+			t.Errorf("delay warning is\n%s\nwant a delayed DSN for later@them.example", text)
 		}
 	}
 	if n := down.knocks.Load(); n == 0 || n > crowd/4 {
-		t.Errorf("%d connections for %d messages to a host that is down", n, crowd)
+		t.Errorf("%d connections for %d messages to a host that is down, want at least one and at most a quarter", n, crowd)
 	}
 	waitFor(t, "all nodes to know of the same failure", func(context.Context) bool {
 		told := map[string]bool{}
-		for _, id := range ids[:6] { // of all nodes
+		for _, id := range ids[:6] { // messages from all nodes
 			for _, last := range regexp.MustCompile(`most recently on node \w+`).FindAllString(must(t, "queue", "show", id, "--config", config), -1) {
 				told[last] = true
 			}
@@ -146,7 +144,7 @@ func TestWaitingMailArrivesOnce(t *testing.T) {
 	if gone == held {
 		gone = held[:len(held)-1] + "1"
 	}
-	refused(t, 1, gone+": no such message", "queue", "hold", gone, held, "--config", config) // and the other is held
+	refused(t, 1, gone+": no such message", "queue", "hold", gone, held, "--config", config) // the other message is still held
 	must(t, "site", "resume", "held.example", "--domain", "--config", config)
 	down.open.Store(true)
 	waitFor(t, "a refusal after the warning", func(context.Context) bool { return p.logged(t, "450 4.2.0 <later@them.example>") > 2 })
@@ -159,7 +157,7 @@ func TestWaitingMailArrivesOnce(t *testing.T) {
 	}
 	waitFor(t, "all to go but what is held", left(1))
 	if p.subjects(t)["held"] > 0 {
-		t.Error("what is held has gone")
+		t.Error("the held message was delivered")
 	}
 	must(t, "queue", "release", held, "--config", config)
 	waitFor(t, "that to go", left(0))
@@ -169,7 +167,7 @@ func TestWaitingMailArrivesOnce(t *testing.T) {
 	}
 	waitFor(t, "Postfix to deliver all", func(context.Context) bool { return len(p.subjects(t)) >= len(want) })
 	if got := p.subjects(t); !maps.Equal(got, want) {
-		t.Errorf("Postfix has %v", got)
+		t.Errorf("Postfix has %v, want %v", got, want)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// host is where the command is called.
+// host is a test environment with a client configuration and a spool directory.
 type host struct {
 	t                    *testing.T
 	dir, socket, waiting string
@@ -23,7 +23,7 @@ type host struct {
 
 func newHost(t *testing.T) *host {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "client") // the path of a socket is short
+	dir, err := os.MkdirTemp("", "client") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func (h *host) configure(text string) {
 	h.t.Setenv(configVariable, path)
 }
 
-// call runs a command line and returns its exit status and what it has said.
+// call runs a command line and returns its exit status and output.
 func (h *host) call(line, in string) (status int, out, err string) {
 	var stdout, stderr bytes.Buffer
 	status = run(h.t.Context(), strings.Fields(line), &program{in: strings.NewReader(in), out: &stdout, err: &stderr})
@@ -80,7 +80,7 @@ func TestCommandLine(t *testing.T) {
 	} {
 		status, out, said := h.call(x.line, x.in)
 		if status != x.status || !strings.Contains(out, x.out) || !strings.Contains(said, x.err) || x.out == "" && out != "" || x.err == "" && said != "" {
-			t.Errorf("%s: exit %d, %q, %q", x.line, status, out, said)
+			t.Errorf("%s: exit %d, stdout %q, stderr %q; want %d, %q, %q", x.line, status, out, said, x.status, x.out, x.err)
 		}
 	}
 	me, err := user.Current()
@@ -97,35 +97,35 @@ func TestCommandLine(t *testing.T) {
 	}
 }
 
-// TestNoNode: a call succeeds while no node takes mail, and the mail waits. Where it cannot
-// wait, the caller hears of it.
+// sendmail succeeds and spools the mail while no node accepts it. If spooling fails too, the caller gets an
+// error.
 func TestNoNode(t *testing.T) {
 	h := newHost(t)
 	for range 2 {
 		if status, out, said := h.call("sendmail -i bob", text); status != 0 || out+said != "" {
-			t.Fatalf("exit %d, %q, %q", status, out, said)
+			t.Fatalf("sendmail without a node: exit %d, stdout %q, stderr %q; want silent success", status, out, said)
 		}
 		node := &nodetest.Node{Most: 9, Reply: "451 4.3.0 no majority"}
 		_, end := node.Start(t, "unix", h.socket)
 		defer end()
 		if status, _, said := h.call("sendmail -i bob later", text); status != 0 {
-			t.Fatalf("exit %d, %q", status, said)
+			t.Fatalf("sendmail with a deferring node: exit %d, stderr %q; want success", status, said)
 		}
 		end()
 	}
 	names, err := drop.Folder(h.waiting).Names()
 	if err != nil || len(names) != 4 {
-		t.Errorf("%v, %v", names, err)
+		t.Errorf("spool = %v, %v; want 4 messages", names, err)
 	}
 	if status, out, _ := h.call("sendmail -bs", "QUIT\r\n"); status != 75 || !strings.HasPrefix(out, "421 ") {
-		t.Errorf("-bs: exit %d, %q", status, out)
+		t.Errorf("sendmail -bs: exit %d, stdout %q; want 75 and a 421 reply", status, out)
 	}
 	if status, _, _ := h.call("sendmail -bv bob", ""); status != 1 {
-		t.Errorf("-bv: exit %d", status)
+		t.Errorf("sendmail -bv: exit %d, want 1", status)
 	}
 	h.configure("nodes: [" + h.socket + "]\ndrop: none\n")
 	if status, _, said := h.call("sendmail -i bob", text); status != 75 || !strings.Contains(said, "spooling it on this host also failed") {
-		t.Errorf("exit %d, %q", status, said)
+		t.Errorf("sendmail without a spool directory: exit %d, stderr %q; want 75 and a spooling error", status, said)
 	}
 }
 
@@ -141,17 +141,16 @@ func TestConfig(t *testing.T) {
 	} {
 		h.configure(text)
 		if status, _, said := h.call("sendmail -i bob", text); status != 78 || !strings.Contains(said, want) {
-			t.Errorf("%q: exit %d, %q", text, status, said)
+			t.Errorf("configuration %q: exit %d, stderr %q; want 78 and %q", text, status, said, want)
 		}
 	}
 	t.Setenv(configVariable, filepath.Join(h.dir, "none"))
 	if status, _, said := h.call("sendmail -i bob", text); status != 78 || !strings.Contains(said, "no such file") {
-		t.Errorf("no file: exit %d, %q", status, said)
+		t.Errorf("missing configuration: exit %d, stderr %q; want 78 and no such file", status, said)
 	}
 }
 
-// TestConfigOfAnotherAccount: whoever can change the file could have the caller write mail into any
-// folder.
+// Anyone who can change the configuration could make the caller write mail to any directory.
 func TestConfigOfAnotherAccount(t *testing.T) {
 	testenv.Root(t, "gives files to another account")
 	h := newHost(t)
@@ -160,10 +159,10 @@ func TestConfigOfAnotherAccount(t *testing.T) {
 	refused := func(change, say string) {
 		t.Helper()
 		if status, _, err := h.call("sendmail bob", text); status != int(sendmail.Config) || !strings.Contains(err, say) {
-			t.Errorf("%s: %d %s", change, status, err)
+			t.Errorf("%s: exit %d, stderr %s; want a configuration error with %q", change, status, err, say)
 		}
 		if left, err := os.ReadDir(h.waiting); len(left) != 0 || err != nil {
-			t.Errorf("%s: %d files were written, %v", change, len(left), err)
+			t.Errorf("%s: %d files were spooled (error %v), want none", change, len(left), err)
 		}
 	}
 	if err := errors.Join(os.Symlink(path, link), os.Lchown(link, 2003, 2003)); err != nil {
@@ -184,12 +183,12 @@ func TestConfigOfAnotherAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status, _, err := h.call("sendmail bob", text); status != 0 {
-		t.Errorf("root's own file: %d %s", status, err)
+		t.Errorf("file owned by root: exit %d, want 0: %s", status, err)
 	}
 }
 
-// TestPackagedConfigOfAnotherAccount: a chown of the node's folder takes the package's file along,
-// which has no setting, and must not stop the mail of the host.
+// A chown of the node's directory includes the packaged client.yaml. That file has no settings and must not
+// stop the host's mail.
 func TestPackagedConfigOfAnotherAccount(t *testing.T) {
 	testenv.Root(t, "gives files to another account")
 	packaged, err := os.ReadFile("../../../deploy/client.yaml")
@@ -203,19 +202,19 @@ func TestPackagedConfigOfAnotherAccount(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c, err := readConfig(); taken != (err == nil) || taken && c.Nodes[0] != submitSocket {
-			t.Errorf("with %q: %+v, %v", more, c, err)
+			t.Errorf("readConfig() with %q appended = %+v, %v; want success = %t", more, c, err, taken)
 		}
 	}
 }
 
-// Beside a node its configuration is enough.
+// On a host with a node, the node's configuration is enough to find the socket.
 func TestNodesOwnConfiguration(t *testing.T) {
 	h := newHost(t)
 	h.configure("drop: drop\ndomain: web1.corp.example\n")
 	path := filepath.Join(h.dir, "quorumta.yaml")
 	t.Setenv(nodeVariable, path)
 	for text, want := range map[string]int{
-		"listeners: [{name: mx, address: \":25\"}, {name: local, address: smtp, submission: {}}]\n":   78, // a port's name, and no socket
+		"listeners: [{name: mx, address: \":25\"}, {name: local, address: smtp, submission: {}}]\n":   78, // without a slash, the address is not a socket path
 		"listeners: [{name: mx, address: \":25\"}, {name: local, address: ./smtp, submission: {}}]\n": 0,
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -231,7 +230,7 @@ func TestNodesOwnConfiguration(t *testing.T) {
 	}
 }
 
-// TestNodesElsewhere: all are tried, with names completed on the way.
+// All remote nodes are tried, and unqualified addresses get the domain.
 func TestNodesElsewhere(t *testing.T) {
 	h := newHost(t)
 	node := &nodetest.Node{Most: 9}
@@ -240,10 +239,10 @@ func TestNodesElsewhere(t *testing.T) {
 	h.configure("nodes: [" + dead + ", \"" + address + "\"]\ndomain: web1.corp.example\ndrop: drop\n")
 	for range 8 {
 		if status, _, said := h.call("sendmail -i -f ann bob", text); status != 0 {
-			t.Fatalf("exit %d, %q", status, said)
+			t.Fatalf("sendmail: exit %d, stderr %q; want success", status, said)
 		}
 	}
 	if all := node.Mails(); len(all) != 8 || !strings.Contains(all[0].Text, "From: ann@web1.corp.example\n") {
-		t.Errorf("%+v", all)
+		t.Errorf("the node received %+v, want 8 messages from ann@web1.corp.example", all)
 	}
 }

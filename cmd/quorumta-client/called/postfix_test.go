@@ -12,8 +12,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestWhatPostfixHasLeftIsSent: messages in the queue of a Postfix that is gone go to a node, with
-// their senders and recipients, and then the queue is empty.
+// Messages left in a Postfix queue are submitted with their senders and recipients, and then removed. A
+// corrupt file stays.
 func TestWhatPostfixHasLeftIsSent(t *testing.T) {
 	h := newHost(t)
 	queue, left := t.TempDir(), t.TempDir()
@@ -40,7 +40,7 @@ func TestWhatPostfixHasLeftIsSent(t *testing.T) {
 			files = flat
 		}
 		if time.Now().After(end) {
-			t.Fatalf("Postfix has not put off both: %q", files)
+			t.Fatalf("Postfix deferred %q, want 2 messages", files)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -60,21 +60,21 @@ func TestWhatPostfixHasLeftIsSent(t *testing.T) {
 	node.Start(t, "unix", h.socket)
 	status, out, said := h.call("quorumta-client postfix "+left, "")
 	if status == 0 || !strings.Contains(out, "2 messages sent, 1 remain") || !strings.Contains(said, "damaged was not sent: incomplete or invalid") {
-		t.Errorf("status %d: %s%s", status, out, said)
+		t.Errorf("exit %d: %s%s; want a failure with 2 messages sent and the corrupt one reported", status, out, said)
 	}
 	mails := node.Mails()
 	if len(mails) != 2 {
-		t.Fatalf("%+v", mails)
+		t.Fatalf("the node received %+v, want 2 messages", mails)
 	}
 	for _, m := range mails {
 		if !strings.Contains(m.Text, "\n.dot\r\n"+long+"\r\n\r\nend\r\n") && !strings.Contains(m.Text, "\n.dot\n"+long+"\n\nend\n") {
-			t.Errorf("%+v", m)
+			t.Errorf("received %+v, want the original body", m)
 		}
 		if one := strings.Contains(m.Text, "Subject: one"); one != (len(m.To) == 2) || one != strings.Contains(m.From, "ann@corp.example") {
-			t.Errorf("from %s to %s", m.From, m.To)
+			t.Errorf("message from %s to %s, want its original envelope", m.From, m.To)
 		}
 	}
 	if names, _ := filepath.Glob(left + "/*"); len(names) != 1 {
-		t.Errorf("%q stay", names)
+		t.Errorf("remaining files = %q, want only the corrupt one", names)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// answering has a node of the host answer at a socket, and returns what it was asked.
+// serveAPI serves fixed API responses on a Unix socket, and returns the list to which it appends the requests.
 func (h *host) answering(name string, answers map[string]string) *[]string {
 	h.t.Helper()
 	l, err := net.Listen("unix", filepath.Join(h.dir, name))
@@ -44,7 +44,7 @@ func TestQueue(t *testing.T) {
 	h := newHost(t)
 	h.configure("nodes: [none]\ndrop: drop\nqueue: queue\nadmin: admin\n")
 	if status, out, said := h.call("mailq", ""); status != 0 || out != "Mail queue is empty\n" || !strings.Contains(said, "cannot reach a node") {
-		t.Errorf("no node: exit %d, %q, %q", status, out, said)
+		t.Errorf("mailq without a node: exit %d, stdout %q, stderr %q; want an empty queue and a warning", status, out, said)
 	}
 	h.answering("queue", map[string]string{"/v1/QueueList": queued})
 	asked := h.answering("admin", map[string]string{"/v1/QueueAct": `{"count":1}`, "/v1/QueueShow": `{"history":[
@@ -53,7 +53,7 @@ func TestQueue(t *testing.T) {
 	_, out, _ := h.call("exim -bp", "")
 	id := regexp.MustCompile(`^ *\d+[mhd]  1500 (\w{6}-\w{6}-\w\w) <ann@x\.example>\n          bob@x\.example\n          carol@x\.example\n\n`).FindStringSubmatch(out)
 	if id == nil || !strings.Contains(out, " <> *** frozen ***\n          dora@x.example\n") {
-		t.Fatalf("exim -bp: %q", out)
+		t.Fatalf("exim -bp printed %q, want both messages in Exim's format", out)
 	}
 	for line, want := range map[string]string{
 		"mailq": `(?s)^-Queue ID-.*\n[0-9A-F]{25} +1500 \w{3} \w{3} +\d+ \d\d:\d\d:\d\d  ann@x\.example\n\(451 later\\u001b\[2J\)\n +bob@x\.example\n +carol@x\.example\n\n` +
@@ -68,19 +68,19 @@ func TestQueue(t *testing.T) {
 		"sendmail -qRx.example": `^$`,
 	} {
 		if status, out, said := h.call(line, ""); status != 0 || said != "" || !regexp.MustCompile(want).MatchString(out) {
-			t.Errorf("%s: exit %d, %q, %q", line, status, out, said)
+			t.Errorf("%s: exit %d, stdout %q, stderr %q; want success and output matching %s", line, status, out, said, want)
 		}
 	}
 	all := strings.Join(*asked, "\n")
 	for _, want := range []string{`"act":"remove","id":"065wzsb8fc0504106105"`, `"act":"retry","by":"`, `"all":true`, `"domain":"x.example"`} {
 		if !strings.Contains(all, want) {
-			t.Errorf("the node was not asked for %s, but\n%s", want, all)
+			t.Errorf("no request contains %s:\n%s", want, all)
 		}
 	}
 	if status, _, _ := h.call("exim -Mrm 000000-000000-00", ""); status != 1 {
-		t.Errorf("a message that there is not: exit %d", status)
+		t.Errorf("exim -Mrm for an unknown message: exit %d, want 1", status)
 	}
 	if status, _, said := h.call("exim -Mg "+id[1], ""); status != 75 || !strings.Contains(said, "you may not") {
-		t.Errorf("refused: exit %d, %q", status, said)
+		t.Errorf("exim -Mg without permission: exit %d, stderr %q; want 75 and the node's error", status, said)
 	}
 }

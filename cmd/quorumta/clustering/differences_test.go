@@ -7,7 +7,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// What has to be the same on all nodes, and is not, is told with who has what.
+// Settings that must be identical but differ are printed with each node's value.
 func TestDifferencesAreTold(t *testing.T) {
 	node := func(name, digest string) api.Node {
 		return api.Node{Name: name, Own: api.Own{Configuration: &api.Configuration{Digest: digest}}}
@@ -28,11 +28,11 @@ func TestDifferencesAreTold(t *testing.T) {
 		var out strings.Builder
 		printDifferences(&out, &c.status)
 		if len(c.want) == 0 && out.Len() > 0 {
-			t.Errorf("nothing differs, and it says %q", out.String())
+			t.Errorf("printDifferences() printed %q, want nothing", out.String())
 		}
 		for _, want := range c.want {
 			if !strings.Contains(out.String(), want) {
-				t.Errorf("%q lacks %q", out.String(), want)
+				t.Errorf("printDifferences() printed %q, want it to contain %q", out.String(), want)
 			}
 		}
 	}

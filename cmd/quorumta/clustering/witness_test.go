@@ -18,7 +18,7 @@ import (
 	"quorumta/bench/sink"
 )
 
-// site is two nodes that have mail, a witness, and who takes what they deliver.
+// site is two full nodes, a witness, and the sink that they deliver to.
 type site struct {
 	*testing.T
 	*proc.Cluster
@@ -72,7 +72,7 @@ func (s *site) start(n *proc.Node) {
 	}
 }
 
-// until waits for something to succeed.
+// until repeats try until it succeeds, and fails the test after two minutes.
 func (s *site) until(what string, try func() error) {
 	s.Helper()
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(proc.QueryEvery) {
@@ -86,7 +86,7 @@ func (s *site) until(what string, try func() error) {
 	}
 }
 
-// placed waits until both shards are on all three.
+// awaitPlacement waits until both shards have replicas on all three nodes.
 func (s *site) placed() {
 	s.Helper()
 	s.until("every shard is on all three", func() error {
@@ -104,7 +104,7 @@ func (s *site) placed() {
 	})
 }
 
-// mail has a node take messages, and waits until they are delivered.
+// mail submits messages to a node and waits until they are delivered.
 func (s *site) mail(to *proc.Node, count, size int) {
 	s.Helper()
 	text := []byte("Subject: x\r\n\r\n" + strings.Repeat(strings.Repeat("x", 78)+"\r\n", size/80))
@@ -139,12 +139,12 @@ func submit(address string, text []byte) error {
 	return w.Close()
 }
 
-// used is how much disk the data of a node take, bytes, without what is kept free.
+// diskUsage returns the size in bytes of a node's data, excluding ballast files.
 func used(t *testing.T, n *proc.Node) (total int64) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(filepath.Dir(n.Config), "data"), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || strings.HasPrefix(d.Name(), "ballast") {
-			return nil // it may have gone
+			return nil // the file may have been removed
 		}
 		if info, err := d.Info(); err == nil {
 			total += info.Size()
@@ -157,8 +157,7 @@ func used(t *testing.T, n *proc.Node) (total int64) {
 	return total
 }
 
-// Mail flows with either of two nodes dead, where there is a witness beside them, which keeps
-// little of what passes.
+// With a witness, mail flows while either full node is dead. The witness stores little of the mail.
 func TestTwoNodesAndAWitness(t *testing.T) {
 	s := newSite(t)
 	first, second, witness := s.Nodes[0], s.Nodes[1], s.Nodes[2]

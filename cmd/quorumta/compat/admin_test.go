@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestOfferedAdmin: the routes of the admin API take and answer what they did. The
-// routes and their types are read from the server's source.
+// The admin API's routes still accept and return the same fields. The routes and their types are read from the
+// server's source.
 func TestOfferedAdmin(t *testing.T) {
 	a := api{types: map[string]ast.Expr{}, methods: map[string]*ast.FuncType{}}
 	files, err := parsed("internal/admin")
@@ -31,7 +31,7 @@ func TestOfferedAdmin(t *testing.T) {
 	Check(t, "testdata/admin.txt", a.items)
 }
 
-// api is what the source says of the admin API.
+// api collects the admin API's definitions from the source.
 type api struct {
 	types   map[string]ast.Expr
 	methods map[string]*ast.FuncType // of the server
@@ -55,8 +55,8 @@ func (a *api) declare(f *ast.File) {
 	}
 }
 
-// route lists a route with the keys of its request and its answer: the types among the
-// parameters and results of the method that serves it.
+// route lists a route with the keys of its request and response, taken from the signature of its handler
+// method.
 func (a *api) route(prefix string, path, method ast.Expr) {
 	name, ok := text(path)
 	served, isMethod := method.(*ast.SelectorExpr)
@@ -74,7 +74,7 @@ func (a *api) route(prefix string, path, method ast.Expr) {
 	}
 }
 
-// value lists what stands at a path.
+// value lists the JSON keys and formats of type e under path.
 func (a *api) value(path string, e ast.Expr, absent bool) {
 	form := plain(e)
 	switch x := e.(type) {
@@ -118,7 +118,7 @@ func (a *api) value(path string, e ast.Expr, absent bool) {
 	a.items = append(a.items, path+": "+form)
 }
 
-// object lists the keys of an object, those of embedded ones as its own.
+// object lists the keys of a struct, including those of embedded structs.
 func (a *api) object(path string, s *ast.StructType) {
 	for _, f := range s.Fields.List {
 		key, absent := jsonKey(f)

@@ -15,7 +15,7 @@ func TestCompare(t *testing.T) {
 		"free: int, may be absent": "free was int, may be absent and is string",
 	} {
 		if got := strings.Join(compare([]string{item}, is), "\n"); !strings.HasPrefix(got, want) || (want == "") != (got == "") {
-			t.Errorf("%s: %q, want %q", item, got, want)
+			t.Errorf("compare(%s) = %q, want %q", item, got, want)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/config/alias"
 )
 
-// least is a configuration that says no more than it must.
+// minimalConfig sets only the required keys.
 const least = `node: n1
 hostname: relay.example
 postmaster: postmaster@corp.example
@@ -25,9 +25,8 @@ listeners: [{name: mx, address: ":25"}]
 routers: [{name: internet, mx: {}}]
 `
 
-// TestOfferedConfiguration: the keys of the configuration file are there, and their
-// values are written as before. What a file does not say means the same, and so does
-// every word of one that has all keys.
+// All configuration keys still exist with the same value syntax. The defaults are unchanged, and so is the
+// meaning of a file that sets every key.
 func TestOfferedConfiguration(t *testing.T) {
 	Check(t, "testdata/configuration.txt", withLegacyNames(keys(reflect.TypeFor[config.File](), "")))
 	Check(t, "testdata/defaults.txt", loaded(t, least))
@@ -38,7 +37,7 @@ func TestOfferedConfiguration(t *testing.T) {
 	Check(t, "testdata/everything.txt", loaded(t, string(everything)))
 }
 
-// loaded lists what a configuration means.
+// loadedValues loads a configuration and lists its effective values.
 func loaded(t *testing.T, text string) []string {
 	t.Helper()
 	dir := t.TempDir()
@@ -83,13 +82,13 @@ func withLegacyNames(items []string) []string {
 	return items
 }
 
-// written reports whether values of the type are written as one text, and how it is called.
+// scalarForm returns the name of the type, and reports whether its values are written as a single string.
 func written(of reflect.Type) (string, bool) {
 	_, ok := reflect.PointerTo(of).MethodByName("Parse")
 	return strings.ToLower(of.Name()), ok
 }
 
-// keys lists the keys of a type of the configuration with the form of their values.
+// keys lists the keys of a configuration type with the format of their values.
 func keys(of reflect.Type, path string) (items []string) {
 	if form, ok := written(of); ok {
 		return []string{path + ": " + form}
@@ -102,7 +101,7 @@ func keys(of reflect.Type, path string) (items []string) {
 	case reflect.Map:
 		return keys(of.Elem(), path+".NAME")
 	case reflect.Struct:
-		if _, ok := reflect.PointerTo(of).MethodByName("Written"); ok { // as its first key alone
+		if _, ok := reflect.PointerTo(of).MethodByName("Written"); ok { // can be abbreviated to the value of its first key
 			switch of.Field(0).Type.Kind() {
 			case reflect.String, reflect.Slice:
 				items = keys(of.Field(0).Type, path)
@@ -118,7 +117,7 @@ func keys(of reflect.Type, path string) (items []string) {
 	return []string{path + ": " + of.Kind().String()}
 }
 
-// values lists the keys that have a value, and which.
+// values lists the keys that are set, with their values.
 func values(v reflect.Value, path string) (items []string) {
 	if v.IsZero() && v.Kind() != reflect.Bool {
 		return nil

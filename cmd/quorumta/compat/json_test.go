@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// TestOfferedJSON: every object in JSON that the program writes or reads has the keys
-// that it had: what operators see, what nodes say to each other, and what they keep. An
-// object is known by its keys alone, for its type may be called as one likes.
+// Every JSON object that the program reads or writes still has its keys: command output, messages between
+// nodes and stored data. Objects are identified by their keys, so their Go types may be renamed.
 func TestOfferedJSON(t *testing.T) {
 	var objects []string
 	files, err := program()
@@ -42,12 +41,12 @@ func TestOfferedJSON(t *testing.T) {
 	}
 	for _, was := range readBaseline(t, "testdata/json.txt", objects) {
 		if missing := leastMissing(strings.Split(was, ", "), objects); len(missing) > 0 {
-			t.Errorf("no object has all keys of {%s}; the one nearest to it lacks %s", was, strings.Join(missing, ", "))
+			t.Errorf("no object has all keys of {%s}; the closest one lacks %s", was, strings.Join(missing, ", "))
 		}
 	}
 }
 
-// leastMissing are the keys that the object lacks that lacks fewest.
+// leastMissing returns the keys that are missing from the closest matching object.
 func leastMissing(keys, objects []string) []string {
 	least := keys
 	for _, o := range objects {
@@ -60,8 +59,8 @@ func leastMissing(keys, objects []string) []string {
 	return least
 }
 
-// jsonKeys lists the keys of a struct with the form of their values, and those of structs
-// that it embeds, which embedded finds by their names.
+// jsonKeys lists a struct's JSON keys with their formats. It includes those of embedded structs, which it
+// looks up by name with embedded.
 func jsonKeys(s *ast.StructType, embedded func(name string) *ast.StructType) (keys []string) {
 	for _, f := range s.Fields.List {
 		if name, ok := f.Type.(*ast.Ident); ok && len(f.Names) == 0 && f.Tag == nil && embedded != nil {
@@ -77,7 +76,7 @@ func jsonKeys(s *ast.StructType, embedded func(name string) *ast.StructType) (ke
 	return keys
 }
 
-// jsonKey is a field's key, and whether it may be absent.
+// jsonKey returns a field's JSON key and whether it can be omitted.
 func jsonKey(f *ast.Field) (key string, absent bool) {
 	if f.Tag == nil {
 		return "", false
@@ -87,8 +86,7 @@ func jsonKey(f *ast.Field) (key string, absent bool) {
 	return strings.TrimPrefix(key, "-"), options != ""
 }
 
-// plain is the form that values of a type have in JSON, as far as the source says
-// without looking further.
+// jsonForm returns the JSON format of a type, as far as the expression shows it without resolving names.
 func plain(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.StarExpr:

@@ -14,13 +14,13 @@ import (
 	"testing"
 )
 
-// root is the module's folder.
+// root is the module's root directory.
 const root = "../../.."
 
-// program are the files of the whole program, parsed once for all tests.
+// program returns the source files of the whole program, parsed once for all tests.
 var program = sync.OnceValues(func() ([]*ast.File, error) { return parsed("") })
 
-// parsed are the files below a folder that are neither tests nor tools of ours.
+// parseSources parses the Go files under folder, except tests and test tools.
 func parsed(folder string) (files []*ast.File, err error) {
 	err = filepath.WalkDir(filepath.Join(root, folder), func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -42,7 +42,7 @@ func parsed(folder string) (files []*ast.File, err error) {
 	return files, err
 }
 
-// text is the text of a literal.
+// stringLiteral returns the value of e if it is a string literal.
 func text(e ast.Expr) (string, bool) {
 	l, ok := e.(*ast.BasicLit)
 	if !ok || l.Kind != token.STRING {
@@ -52,7 +52,7 @@ func text(e ast.Expr) (string, bool) {
 	return s, err == nil
 }
 
-// constants are the texts of the program's constants by their names.
+// constants returns the value expressions of all constants by name.
 func constants(files []*ast.File) map[string]ast.Expr {
 	all := map[string]ast.Expr{}
 	for _, f := range files {
@@ -71,7 +71,7 @@ func constants(files []*ast.File) map[string]ast.Expr {
 	return all
 }
 
-// called are the name of what a call calls, and its arguments.
+// splitCall returns the qualifier, function name and arguments of a call expression.
 func called(n ast.Node) (of, name string, args []ast.Expr) {
 	call, ok := n.(*ast.CallExpr)
 	if !ok {
@@ -89,8 +89,8 @@ func called(n ast.Node) (of, name string, args []ast.Expr) {
 	return "", "", nil
 }
 
-// TestOfferedNames: what whoever watches the relay looks for is called as before: keys
-// in the log, spans and attributes of traces and metrics, and the environment's variables.
+// The names that monitoring depends on are unchanged: log keys, spans, trace and metric attributes, and
+// environment variables.
 func TestOfferedNames(t *testing.T) {
 	var names []string
 	files, err := program()
@@ -107,7 +107,7 @@ func TestOfferedNames(t *testing.T) {
 		}
 	}
 	for name, value := range named {
-		if strings.HasPrefix(name, "span") { // chosen when the span begins
+		if strings.HasPrefix(name, "span") { // selected when the span starts
 			add("span", value)
 		}
 	}

@@ -17,7 +17,7 @@ func TestChaosTimeline(t *testing.T) {
 	binary := testenv.Binary(t)
 	var out strings.Builder
 	if err := Run(t.Context(), Options{Binary: binary, Nodes: 3, For: 9 * time.Second, Chaos: true, Rate: 20, Sessions: 3}, &out); err != nil {
-		t.Fatalf("%v\n%s", err, &out)
+		t.Fatalf("Run() = %v, want success:\n%s", err, &out)
 	}
 	want := regexp.MustCompile(`^Starting 3 nodes .*
 Relaying 20 messages per second .*
@@ -41,6 +41,6 @@ func TestLostMailFailsTheDemo(t *testing.T) {
 	var out strings.Builder
 	err := printResult(&out, verdict.Verdict{Acknowledged: 5, Delivered: 4, Lost: 1}, load.Report{})
 	if text := out.String(); !errors.Is(err, ErrBroken) || !strings.Contains(text, "delivered 4, lost 1") || strings.Contains(text, "PASS") {
-		t.Errorf("%v\n%s", err, text)
+		t.Errorf("printResult() = %v, want ErrBroken and the loss reported:\n%s", err, text)
 	}
 }

@@ -24,7 +24,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// shared is the cluster of all tests here, which takes some seconds to start.
+// shared is the cluster used by all tests in this file, because it takes seconds to start.
 var shared struct {
 	once   sync.Once
 	stage  *Stage
@@ -62,19 +62,19 @@ func stage(t *testing.T) *Stage {
 	return shared.stage
 }
 
-// patience is how long a browser on a busy machine may take.
+// browserTimeout allows for a browser on a busy machine.
 const patience = time.Minute
 
-// unneeded are features of Chromium that cost time and change no page: those that chromedp switches
-// off, spare frames and processes, and the browser's own bars, which nobody sees here.
+// disabledFeatures lists Chromium features that cost time without affecting pages: those that chromedp
+// disables, spare frames and processes, and the browser's own toolbars.
 const unneeded = "site-per-process,Translate,BlinkGenPropertyTrees,RenderDocument,BackForwardCache,SpareRendererForSitePerProcess," +
 	"InitialWebUI,WebUIReloadButton,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,PreloadTopChromeWebUI"
 
-// browser is a real one, with one page.
+// browser is a real Chromium with one tab.
 type browser struct {
 	t   *testing.T
 	ctx context.Context
-	// complaints are what the page's console has said.
+	// complaints holds the page's console messages and exceptions.
 	mu         sync.Mutex
 	complaints []string
 }
@@ -101,7 +101,7 @@ func browse(t *testing.T) *browser {
 	return b
 }
 
-// do acts, and fails the test where that takes too long.
+// do runs the actions, and fails the test on an error or timeout.
 func (b *browser) do(actions ...chromedp.Action) {
 	b.t.Helper()
 	if err := b.try(actions...); err != nil {
@@ -113,7 +113,7 @@ func (b *browser) do(actions ...chromedp.Action) {
 
 func (b *browser) try(actions ...chromedp.Action) error {
 	if chromedp.FromContext(b.ctx).Target == nil {
-		if err := chromedp.Run(b.ctx); err != nil { // the first one starts the browser, which lives as long as its context
+		if err := chromedp.Run(b.ctx); err != nil { // the first Run starts the browser, which lives as long as its context
 			return err
 		}
 	}
@@ -122,7 +122,7 @@ func (b *browser) try(actions ...chromedp.Action) error {
 	return chromedp.Run(ctx, actions...)
 }
 
-// enter gets in by a link.
+// logIn logs in to the web UI with a login link.
 func (b *browser) enter(s *Stage) {
 	b.t.Helper()
 	link, err := s.Link(b.t.Context())
@@ -132,7 +132,7 @@ func (b *browser) enter(s *Stage) {
 	b.do(chromedp.Navigate(link), chromedp.WaitVisible("dl.figures", chromedp.ByQuery))
 }
 
-// see waits until the page says something.
+// awaitText waits until the page contains text.
 func (b *browser) see(text string) {
 	b.t.Helper()
 	for deadline := time.Now().Add(patience); ; {
@@ -147,7 +147,7 @@ func (b *browser) see(text string) {
 	}
 }
 
-// says reports whether the page says something now. Between two pages the browser cannot tell.
+// hasText reports whether the page contains text now. It returns false during navigation.
 func (b *browser) says(text string) bool {
 	var there bool
 	err := b.try(chromedp.Evaluate(fmt.Sprintf("document.body.innerText.includes(%q)", text), &there))
@@ -159,8 +159,8 @@ func (b *browser) click(selector string) {
 	b.do(follow(selector))
 }
 
-// follow clicks a link or a button, and waits until the next page is loaded. An element that is
-// found before that has an ID which the browser forgets.
+// follow clicks a link or button and waits for the next page to load. An element found before that would have
+// a stale node ID.
 func follow(selector string) chromedp.ActionFunc {
 	return func(ctx context.Context) error {
 		_, err := chromedp.RunResponse(ctx, chromedp.Click(selector, chromedp.ByQuery))
@@ -168,7 +168,7 @@ func follow(selector string) chromedp.ActionFunc {
 	}
 }
 
-// send hands a letter to a node, again where that is too busy to take it.
+// send submits a message to a node, retrying while the node is too busy.
 func (b *browser) send(s *Stage, l scene.Letter) {
 	b.t.Helper()
 	for deadline := time.Now().Add(patience); ; {
@@ -183,7 +183,7 @@ func (b *browser) send(s *Stage, l scene.Letter) {
 	}
 }
 
-// deliver sends a letter, and returns the page of its message once a search finds it.
+// deliver sends a message and returns the URL of its page once a search finds it.
 func (b *browser) deliver(s *Stage, l scene.Letter) (page string) {
 	b.t.Helper()
 	mark := strings.ToLower(rand.Text()[:12])
@@ -196,7 +196,7 @@ func (b *browser) deliver(s *Stage, l scene.Letter) (page string) {
 			return page
 		}
 	}
-	b.t.Fatalf("the message of %s is not found", l.From)
+	b.t.Fatalf("the search did not find the message from %s", l.From)
 	return ""
 }
 
@@ -234,7 +234,7 @@ func TestPages(t *testing.T) {
 			var sideways bool
 			b.do(chromedp.EmulateViewport(size[0], size[1]), theme(size[0]), chromedp.Navigate(page.at))
 			for deadline := time.Now().Add(patience); strings.Contains(page.at, "/messages?") && !b.says(page.says) && time.Now().Before(deadline); {
-				b.do(chromedp.Reload()) // it does not change by itself, and a busy node proposes nothing
+				b.do(chromedp.Reload()) // the page does not refresh itself, and a busy node offers no suggestions
 			}
 			b.see(page.says)
 			b.do(chromedp.Evaluate("document.documentElement.scrollWidth > innerWidth", &sideways))
@@ -249,11 +249,11 @@ func TestPages(t *testing.T) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, c := range b.complaints {
-		t.Errorf("the console says: %s", c)
+		t.Errorf("unexpected console message: %s", c)
 	}
 }
 
-// theme has wide pages in the light, and narrow ones in the dark.
+// theme selects the light color scheme for wide pages and the dark one for narrow pages.
 func theme(width int64) chromedp.Action {
 	scheme := "light"
 	if width < 760 {
@@ -262,7 +262,7 @@ func theme(width int64) chromedp.Action {
 	return emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}})
 }
 
-// violations are what some readers cannot use of the page, by axe-core.
+// violations returns the page's serious and critical accessibility violations, as found by axe-core.
 func (b *browser) violations(axe string) (all []string) {
 	b.t.Helper()
 	b.do(chromedp.Evaluate(axe+`; axe.run({resultTypes: ["violations"]}).then(r => r.violations.filter(v => v.impact === "serious" || v.impact === "critical")
@@ -270,7 +270,7 @@ func (b *browser) violations(axe string) (all []string) {
 	return all
 }
 
-// What finds nothing on the pages finds faults that are planted there.
+// The accessibility check detects violations that are planted in a page.
 func TestFaultsAreFound(t *testing.T) {
 	axe := accessible(t)
 	b, s := browse(t), stage(t)
@@ -282,12 +282,12 @@ func TestFaultsAreFound(t *testing.T) {
 	} {
 		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages"), chromedp.Evaluate(`{ const main = document.getElementById("main"); `+plant+` }`, nil))
 		if found := b.violations(axe); len(found) != 1 || !strings.HasPrefix(found[0], fault+": ") {
-			t.Errorf("%s is planted, and %q is found", fault, found)
+			t.Errorf("planted %s, but axe-core found %q", fault, found)
 		}
 	}
 }
 
-// accessible returns the source of axe-core, which checks pages for accessibility.
+// axeSource returns the source of axe-core, which checks pages for accessibility.
 func accessible(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(testenv.NPM(t, "axe-core@4"), "axe-core/axe.min.js"))
@@ -297,7 +297,7 @@ func accessible(t *testing.T) string {
 	return string(text)
 }
 
-// Whatever strangers write stays text, wherever it is shown.
+// Untrusted input is always displayed as text, never as markup.
 func TestMarkupStaysText(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.enter(s)
@@ -310,7 +310,7 @@ func TestMarkupStaysText(t *testing.T) {
 		b.see("<b>bold</b>")
 		b.do(chromedp.Evaluate(`[...document.querySelectorAll("b, img")].filter(e => e.tagName === "IMG" || e.textContent === "bold").length`, &bold), chromedp.Title(&title))
 		if bold > 0 || title == "broken" {
-			t.Errorf("%s: markup of a stranger counts (%d elements, title %q)", at, bold, title)
+			t.Errorf("%s: untrusted markup was rendered (%d elements, title %q)", at, bold, title)
 		}
 	}
 }
@@ -329,7 +329,7 @@ func TestActs(t *testing.T) {
 		if why != "" {
 			b.do(chromedp.SendKeys("#why", why, chromedp.ByQuery))
 		}
-		b.do(follow("form.panel button"), chromedp.WaitNotPresent("form.panel", chromedp.ByQuery), chromedp.Navigate(page)) // what takes long has a page of its own first
+		b.do(follow("form.panel button"), chromedp.WaitNotPresent("form.panel", chromedp.ByQuery), chromedp.Navigate(page)) // a slow action shows a progress page first
 	}
 	act("hold", "wrong price, ask sales")
 	b.see("Held by root")
@@ -352,7 +352,7 @@ func TestActs(t *testing.T) {
 	b.click(`a[href^="/act?"]`)
 	b.click(`a[href^="/act/remove"]`)
 	b.see("Remove 3 messages?")
-	// What comes after the count is left alone.
+	// A message that arrives after the count is not affected.
 	b.send(s, scene.Letter{From: others, To: []string{"maria@" + scene.Full}, Subject: "Later"})
 	b.do(chromedp.SendKeys("#why", "a test", chromedp.ByQuery), follow("form.panel button"))
 	b.see("Removed: 3 messages")
@@ -365,7 +365,7 @@ func TestActs(t *testing.T) {
 	b.do(follow(`a[href$="/resume"]`), follow("form.panel button"))
 	b.see("is not suspended or rerouted")
 
-	// What comes meanwhile waits as well.
+	// Mail that arrives during a suspension is also suspended.
 	for _, x := range []struct {
 		at, mail string
 		to       scene.Letter
@@ -378,13 +378,13 @@ func TestActs(t *testing.T) {
 		b.see("by root since")
 		var shown string
 		b.do(chromedp.Evaluate("location.pathname + location.search", &shown))
-		for _, n := range s.Cluster.Nodes { // any of them may deliver it
+		for _, n := range s.Cluster.Nodes { // any node may deliver it
 			if n.Running() {
 				b.do(chromedp.Navigate(s.URL(n) + shown))
 				b.see("by root since")
 			}
 		}
-		time.Sleep(time.Second) // delivery looks at orders ten times a second
+		time.Sleep(time.Second) // delivery polls suspensions ten times a second
 		page := b.deliver(s, x.to)
 		b.do(chromedp.Navigate(page))
 		b.see("delivery is suspended")
@@ -408,12 +408,12 @@ func TestSendAgainAndReroute(t *testing.T) {
 	}
 	b.do(follow(`a[href$="/resend"]`), chromedp.Value("#recipients", &to, chromedp.ByQuery), chromedp.Value("[name=seen]", &seen, chromedp.ByQuery))
 	if to != "lnea@"+scene.Strict {
-		t.Errorf("it is proposed for %q", to)
+		t.Errorf("the resend form suggests %q, want the failed recipient", to)
 	}
 	fill()
 	b.see("resent by root")
 	b.see("Delivered to lena@")
-	b.do(chromedp.Navigate(page+"/resend"), chromedp.SetValue("[name=seen]", seen, chromedp.ByQuery)) // the form of before
+	b.do(chromedp.Navigate(page+"/resend"), chromedp.SetValue("[name=seen]", seen, chromedp.ByQuery)) // resubmit the earlier form
 	fill()
 	b.see("has already been resent")
 
@@ -430,13 +430,13 @@ func TestSendAgainAndReroute(t *testing.T) {
 	}
 }
 
-// The page of a dead node says so, and goes on at another one; the session holds there.
+// The page reports that its node has died and continues on another node, where the session is still valid.
 func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.enter(s)
 	victim := s.firstRunningNode()
 	b.see("Mail is flowing.")
-	// Where the others are the node asks them after its first page.
+	// The node learns the other nodes' web addresses only after serving its first page.
 	b.do(chromedp.ActionFunc(func(ctx context.Context) error {
 		for links := 0; links < 2; {
 			if err := chromedp.Run(ctx, chromedp.Reload(), chromedp.Evaluate(`document.querySelectorAll("#gone a").length`, &links)); err != nil {
@@ -462,9 +462,10 @@ func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 	b.see("Mail is flowing.")
 }
 
-// An administrator's certificate lets in without a session, and one of another CA does not.
+// An administrator's certificate logs in without a session. A client without a certificate gets the login
+// page.
 func TestCertificatesLetIn(t *testing.T) {
-	stage(t) // builds the program
+	stage(t) // builds the binary
 	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	defer cancel()
@@ -485,7 +486,7 @@ func TestCertificatesLetIn(t *testing.T) {
 		shows []tls.Certificate
 		want  string
 	}{{[]tls.Certificate{pair}, "<bdi>admin</bdi> (admin)"}, {nil, "Password login is not configured."}} {
-		// The certificate of listeners is signed by a CA of its own, which browsers are told.
+		// The listener's certificate is signed by a separate CA, which a browser would have to trust.
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{Certificates: x.shows, InsecureSkipVerify: true}, ForceAttemptHTTP2: true}}
 		r, err := client.Get("https://" + at + "/")
 		if err != nil {
@@ -493,7 +494,7 @@ func TestCertificatesLetIn(t *testing.T) {
 		}
 		text, err := io.ReadAll(r.Body)
 		if err != nil || !strings.Contains(string(text), x.want) || r.ProtoMajor != 2 {
-			t.Errorf("with %d certificates: %s, %v, %s", len(x.shows), r.Proto, err, text)
+			t.Errorf("GET with %d certificates = %s, %v; want HTTP/2 and %q in %s", len(x.shows), r.Proto, err, x.want, text)
 		}
 		_ = r.Body.Close()
 		client.CloseIdleConnections()

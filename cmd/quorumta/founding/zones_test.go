@@ -22,24 +22,24 @@ func TestZonesOfNodes(t *testing.T) {
 		err := placeInZones(nodes, strings.Fields(c.zones))
 		if c.err != "" {
 			if err == nil || !strings.Contains(err.Error(), c.err) {
-				t.Errorf("--zone %s: %v", c.zones, err)
+				t.Errorf("placeInZones(%q) = %v, want an error containing %q", c.zones, err, c.err)
 			}
 			continue
 		}
 		if got := nodes[0].Zone + "," + nodes[1].Zone + "," + nodes[2].Zone; err != nil || got != c.want {
-			t.Errorf("--zone %s: %s, %v", c.zones, got, err)
+			t.Errorf("placeInZones(%q) = %v with zones %s, want %s", c.zones, err, got, c.want)
 		}
 	}
 	if _, err := singleNodeZone([]string{"a", "b"}); err == nil {
-		t.Error("one node is in two zones")
+		t.Error("singleNodeZone() with two zones succeeded, want an error")
 	}
 }
 
-// A witness joins a cluster, and this machine's own node is not founded in its place. With that
-// postmaster none could be.
+// --witness without --join must fail instead of setting up the local node. The invalid postmaster ensures that
+// nothing is written even if that check is broken.
 func TestAWitnessFoundsNothing(t *testing.T) {
 	c := Command{Postmaster: "no address", Joining: Joining{Witness: true}}
 	if err := c.Run(t.Context(), console.Streams{}); err == nil || !strings.Contains(err.Error(), "--witness is for a node that joins") {
-		t.Error(err)
+		t.Errorf("Run() = %v, want an error about --witness", err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestWorkGrowsWithLength: whatever is read takes steps and memory in proportion to its length, and what
-// is too long for its reader is refused without being kept.
+// Every parser uses time and memory in proportion to its input, and rejects oversized input without buffering
+// it.
 func TestWorkGrowsWithLength(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes half a minute")
@@ -18,7 +18,7 @@ func TestWorkGrowsWithLength(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "growth")
 	build := exec.Command("go", "build", testenv.TagsFlag(), "-cover", "-covermode=atomic", "-coverpkg=quorumta/...,github.com/emersion/go-message/...,mime,slices", "-o", program, ".")
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("go build failed: %v\n%s", err, out)
 	}
 	run := func(arguments ...string) (string, error) {
 		c := exec.Command(program, arguments...)
@@ -27,9 +27,9 @@ func TestWorkGrowsWithLength(t *testing.T) {
 		return string(out), err
 	}
 	if out, err := run(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("growth = %v, want success:\n%s", err, out)
 	}
 	if out, err := run("-of", planted); err == nil {
-		t.Errorf("work that grows by the square is not found: %s", out)
+		t.Errorf("the planted quadratic parser was not detected: %s", out)
 	}
 }

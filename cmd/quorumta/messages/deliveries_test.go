@@ -11,8 +11,8 @@ import (
 	"quorumta/mail"
 )
 
-// TestDeliveries: a report has who sent what with each outcome, also where the message was
-// accepted before the first event that is shown.
+// Each delivery record includes the sender's details, even if the message was accepted before the first event
+// shown.
 func TestDeliveries(t *testing.T) {
 	at := api.Time{Time: time.Unix(1_700_000_000, 0)}
 	birth := func(id mail.MessageID) api.Event {
@@ -29,10 +29,10 @@ func TestDeliveries(t *testing.T) {
 	}}
 	first := birth("a")
 	if d, err := r.toDelivery(&first); d != nil || err != nil {
-		t.Errorf("an arrival is a delivery: %+v, %v", d, err)
+		t.Errorf("toDelivery(accepted) = %+v, %v; want nil", d, err)
 	}
 	if d, err := r.toDelivery(&api.Event{Event: "in_doubt", ID: "a", Recipient: "bob@x.example"}); d != nil || err != nil {
-		t.Errorf("what a client sends again is an attempt: %+v, %v", d, err)
+		t.Errorf("toDelivery(in_doubt without a node) = %+v, %v; want nil", d, err)
 	}
 	for _, id := range []mail.MessageID{"a", "b", "b"} {
 		d, err := r.toDelivery(&api.Event{Event: "deferred", ID: id, At: at, Recipient: "bob@x.example",
@@ -45,13 +45,13 @@ func TestDeliveries(t *testing.T) {
 			`"domain":"shop.example","recipient":"bob@x.example","router":"mx","transport":"smtp","host":"mx.x.example","ip":"192.0.2.8","size":7,` +
 			`"message":"451 later","sendunixtime":1700000000,"actionunixtime":1700000000,"subject":"Order"}`
 		if string(got) != want || err != nil {
-			t.Errorf("%s, %v, want\n%s", got, err, want)
+			t.Errorf("toDelivery(deferred) = %s, %v; want\n%s", got, err, want)
 		}
 	}
 	if asked != 1 {
-		t.Errorf("asked %d times", asked)
+		t.Errorf("the history was fetched %d times, want 1", asked)
 	}
 	if _, err := r.toDelivery(&api.Event{Event: "failed", ID: "gone"}); err == nil || !strings.Contains(err.Error(), "no such") {
-		t.Errorf("of a message that cannot be asked for: %v", err)
+		t.Errorf("toDelivery() for an unknown message = %v, want the lookup error", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// What is typed in a shell reaches the search as it would from a page.
+// Shell arguments produce the same query as the search box of the web UI.
 func TestSearchesAreTypedInAShell(t *testing.T) {
 	for _, x := range []struct {
 		args []string
@@ -30,12 +30,12 @@ func TestSearchesAreTypedInAShell(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := parser.Parse(Typed(x.args)); err != nil || c.Search.queryText() != x.want {
-			t.Errorf("%q: %q, %v, want %q", x.args, c.Search.queryText(), err, x.want)
+			t.Errorf("query for %q = %q, %v; want %q", x.args, c.Search.queryText(), err, x.want)
 		}
 	}
 }
 
-// A list never says "nothing" where something may be missing.
+// The output never claims that nothing matches when results may be missing.
 func TestFoundMessagesAreTold(t *testing.T) {
 	now := time.Now()
 	at := func(d time.Duration) *api.Time { return &api.Time{Time: now.Add(d)} }
@@ -49,12 +49,12 @@ func TestFoundMessagesAreTold(t *testing.T) {
 	} {
 		var out strings.Builder
 		if err := printSearchResult(console.Streams{Out: &out, Err: &out}, &found, now); err != nil || !strings.Contains(out.String(), want) {
-			t.Errorf("%v, want %q in\n%s", err, want, out.String())
+			t.Errorf("printSearchResult() = %v, want %q in\n%s", err, want, out.String())
 		}
 	}
 }
 
-// A search that has found nothing in its time does not go on by itself.
+// A search that used up its time limit does not fetch another page.
 func TestASearchThatTakesLongEnds(t *testing.T) {
 	c := Search{Limit: 1500}
 	for _, x := range []struct {
@@ -70,7 +70,7 @@ func TestASearchThatTakesLongEnds(t *testing.T) {
 	} {
 		page := &api.Search{Cursor: x.cursor, Messages: make([]api.Found, x.found)}
 		if more := c.needsNextPage(page, x.asked, x.before); more != x.more {
-			t.Errorf("%+v: %t", x, more)
+			t.Errorf("needsNextPage(%+v) = %t, want the opposite", x, more)
 		}
 	}
 }

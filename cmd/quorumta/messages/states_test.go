@@ -7,8 +7,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// TestOneVocabulary: the list has the words by which it is asked for, and older
-// words go on choosing.
+// The list shows the same state names that --state accepts, and the older names still work.
 func TestOneVocabulary(t *testing.T) {
 	now := time.Now()
 	later, before := &api.Time{Time: now.Add(time.Hour)}, &api.Time{Time: now.Add(-time.Hour)}
@@ -24,7 +23,7 @@ func TestOneVocabulary(t *testing.T) {
 		"restored":  {m: api.Message{Restored: true}, r: api.Recipient{State: "pending"}},
 	} {
 		if got := recipientState(&x.m, &x.r, now); got != want {
-			t.Errorf("%s, want %s", got, want)
+			t.Errorf("recipientState() = %s, want %s", got, want)
 		}
 	}
 	for _, x := range []struct {
@@ -38,7 +37,7 @@ func TestOneVocabulary(t *testing.T) {
 		{selection{State: "pending", If: "size > 1 || tries > 1"}, api.Selection{If: `state in ["due", "deferred"] && (size > 1 || tries > 1)`}},
 	} {
 		if got, err := x.flags.parseSelection(); err != nil || got != x.want {
-			t.Errorf("%+v: %+v, %v; want %+v", x.flags, got, err, x.want)
+			t.Errorf("parseSelection(%+v) = %+v, %v; want %+v", x.flags, got, err, x.want)
 		}
 	}
 }

@@ -37,11 +37,11 @@ func TestTellWaits(t *testing.T) {
     default retry schedule; bounces at the first failure after 2026-11-24T02:00:00Z
 `
 	if out.String() != want {
-		t.Errorf("got\n%s\nwant\n%s", out.String(), want)
+		t.Errorf("printWaits() printed\n%s\nwant\n%s", out.String(), want)
 	}
 }
 
-// The list tells in a few words why each message waits, also where no node has said it.
+// The list gives a short wait reason for each message, even if the node supplied none.
 func TestTheListSaysWhy(t *testing.T) {
 	now := time.Now()
 	later := &api.Time{Time: now.Add(48 * time.Hour)}
@@ -57,10 +57,10 @@ func TestTheListSaysWhy(t *testing.T) {
 		"is being delivered": {r: api.Recipient{State: "in_flight"}},
 	} {
 		if got := waitReason(&x.m, &x.r, now); !strings.HasPrefix(got, want) {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("waitReason() = %q, want %q", got, want)
 		}
 	}
 	if got := waitReason(&api.Message{}, &api.Recipient{State: "delivered"}, now); got != "" {
-		t.Errorf("delivered: %q", got)
+		t.Errorf("waitReason() for a delivered recipient = %q, want none", got)
 	}
 }

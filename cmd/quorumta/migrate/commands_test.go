@@ -10,7 +10,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 )
 
-// A file that is there stays, unless --force is said; the report goes where it is to go.
+// An existing file is overwritten only with --force, and the report goes to the requested place.
 func TestImport(t *testing.T) {
 	folder := t.TempDir()
 	path := func(name string) string { return filepath.Join(folder, name) }
@@ -40,28 +40,27 @@ func TestImport(t *testing.T) {
 		}
 	}
 	if strings.Contains(out, "n7.example") {
-		t.Errorf("the name of the node's host is that of init's file:\n%s", out)
+		t.Errorf("the host name came from the --node file, want the one from main.cf:\n%s", out)
 	}
 	if first, _, _ := strings.Cut(report, "\n"); !strings.HasPrefix(first, path("main.cf")+":3: more open: smtpd_proxy_filter") {
-		t.Errorf("the report begins with %q", first)
+		t.Errorf("the report begins with %q, want the entry for smtpd_proxy_filter", first)
 	}
 
 	if _, _, err := run(output{Out: path("there")}); err == nil || !strings.Contains(err.Error(), "--force") {
-		t.Errorf("a file that is there: %v", err)
+		t.Errorf("import to an existing file = %v, want an error that mentions --force", err)
 	}
 	if text, _ := os.ReadFile(path("there")); string(text) != "mine" {
-		t.Errorf("the file that was there is %q", text)
+		t.Errorf("the existing file now contains %q, want it unchanged", text)
 	}
 	if out, report, err := run(output{Out: path("there"), Report: path("report"), JSON: true, Force: true}); err != nil || out+report != "" {
-		t.Errorf("with --force: %v, %q, %q", err, out, report)
+		t.Errorf("import with --force = %v, stdout %q, stderr %q; want silent success", err, out, report)
 	}
 	if text, _ := os.ReadFile(path("report")); !bytes.Contains(text, []byte(`"fate": "more open"`)) && !bytes.Contains(text, []byte(`"fate":"more open"`)) {
-		t.Errorf("the report is %s", text)
+		t.Errorf("report = %s, want JSON with the fate more open", text)
 	}
 }
 
-// TestPrograms: whatever is imported, the node keeps the listener for the sendmail command, and its
-// mail is accepted before all other rules.
+// Every importer keeps the listener for the sendmail command, and accepts its mail before all other rules.
 func TestPrograms(t *testing.T) {
 	folder := t.TempDir()
 	path := func(name string) string { return filepath.Join(folder, name) }

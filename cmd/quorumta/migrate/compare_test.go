@@ -13,7 +13,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 )
 
-// old is what Postfix has logged: what goes on as before, and what does not.
+// postfixLog has some mail that the new configuration handles in the same way, and some that it does not.
 const old = `Dec 21 10:00:01 hub postfix/smtpd[11]: 4XyZ12abc: client=mx.a.test[203.0.113.9]
 Dec 21 10:00:01 hub postfix/qmgr[12]: 4XyZ12abc: from=<joe@a.test>, size=900, nrcpt=2 (queue active)
 Dec 21 10:00:02 hub postfix/smtp[13]: 4XyZ12abc: to=<ann@ours.test>, orig_to=<info@ours.test>, relay=10.0.0.5[10.0.0.5]:25, delay=1, dsn=2.0.0, status=sent (250 ok)
@@ -43,8 +43,7 @@ routers:
   - {name: inside, hosts: [10.0.0.5]}
 `
 
-// TestCompare: what is the same is counted, and what differs is told with a line of the log and the
-// rule that decides.
+// Equal results are counted, and each difference is reported with a log line and the deciding rule.
 func TestCompare(t *testing.T) {
 	folder := t.TempDir()
 	for name, text := range map[string]string{"new.yaml": moved, "mail.log": old, "ca.pem": "", "n1.pem": "", "n1.key": ""} {
@@ -57,7 +56,7 @@ func TestCompare(t *testing.T) {
 		var out bytes.Buffer
 		c := compareCmd{Config: filepath.Join(folder, "new.yaml"), Logs: []string{filepath.Join(folder, "mail.log")}, JSON: asJSON}
 		if err := c.Run(context.Background(), console.Streams{Out: &out, Err: &out}); !errors.Is(err, exitDiffers) {
-			t.Fatalf("%v: %s", err, out.String())
+			t.Fatalf("Run() = %v, want exitDiffers: %s", err, out.String())
 		}
 		return out.String()
 	}
@@ -66,7 +65,7 @@ func TestCompare(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got.Recipients != 6 || got.Same != 2 || len(got.Groups) != 3 {
-		t.Errorf("%+v", got)
+		t.Errorf("comparison = %+v, want 6 recipients, 2 the same and 3 groups", got)
 	}
 	text := run(false)
 	for _, want := range []string{
@@ -83,7 +82,7 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// TestCompareWithoutDNS: what cannot be told is no difference, and no success either.
+// A result that is unknown because DNS failed is neither a difference nor a success.
 func TestCompareWithoutDNS(t *testing.T) {
 	for name, change := range map[string][2]string{
 		"router": {"hosts: [10.0.0.5]", "mx: {}"},
@@ -100,7 +99,7 @@ func TestCompareWithoutDNS(t *testing.T) {
 		c := compareCmd{Config: filepath.Join(folder, "new.yaml"), Logs: []string{filepath.Join(folder, "mail.log")}}
 		err := c.Run(t.Context(), console.Streams{Out: &out, Err: &out})
 		if text := out.String(); !errors.Is(err, exitDiffers) || !strings.Contains(text, "2 could not be compared") || strings.Contains(text, "by the old relay") {
-			t.Errorf("%s: %v: %s", name, err, text)
+			t.Errorf("%s: Run() = %v: %s; want exitDiffers, 2 not compared and no differences", name, err, text)
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// sink takes all mail, as the next hop of a relay, and returns its address.
+// sink runs a next hop that accepts all mail, and returns its address.
 func sink(t *testing.T) string {
 	t.Helper()
 	program := testenv.Program(t, "postfix", "smtp-sink")
@@ -35,7 +35,7 @@ func sink(t *testing.T) string {
 	return address
 }
 
-// offer sends mail as a client with an address, and returns how many recipients were refused.
+// offer sends a message from the client's IP address and returns the number of rejected recipients.
 func offer(t *testing.T, server, client, sender string, to ...string) (refused int) {
 	t.Helper()
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(client)}}
@@ -72,7 +72,8 @@ func offer(t *testing.T, server, client, sender string, to ...string) (refused i
 	return refused
 }
 
-// imported imports a configuration, and returns the new one, with all that it names.
+// importConfig converts the server's configuration and returns the path of the result. It also creates the
+// files that the result names.
 func imported(t *testing.T, server *smtptest.Server) string {
 	t.Helper()
 	folder := t.TempDir()
@@ -90,12 +91,12 @@ func imported(t *testing.T, server *smtptest.Server) string {
 		err = (&postfixCmd{Main: server.Config, output: o}).Run(s)
 	}
 	if err != nil {
-		t.Fatalf("%v: %s", err, out.String())
+		t.Fatalf("import failed: %v: %s", err, out.String())
 	}
 	return path
 }
 
-// compared is what the command says of a log once that tells of n recipients.
+// awaitComparison repeats "import compare" until the log covers n recipients, and returns its output.
 func compared(t *testing.T, config, log string, n int) string {
 	t.Helper()
 	began := fmt.Sprintf("of %d recipients, ", n)
@@ -113,12 +114,12 @@ func compared(t *testing.T, config, log string, n int) string {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("%v, and not %d recipients:\n%s", err, n, out.String())
+			t.Fatalf("Run() = %v, want a comparison of %d recipients:\n%s", err, n, out.String())
 		}
 	}
 }
 
-// differences are the groups that a comparison has, without their lines.
+// differences returns the groups in a comparison's output, without their log lines.
 func differences(text string) []string {
 	var all []string
 	for _, m := range regexp.MustCompile(`(?m)^\d+: (.*)$`).FindAllStringSubmatch(text, -1) {
@@ -127,7 +128,7 @@ func differences(text string) []string {
 	return all
 }
 
-// found has a comparison find these differences, and no others.
+// checkDifferences verifies that a comparison found exactly the given differences.
 func found(t *testing.T, text string, want ...string) {
 	t.Helper()
 	got := differences(text)
@@ -137,7 +138,7 @@ func found(t *testing.T, text string, want ...string) {
 	}
 }
 
-// edit changes a file.
+// edit applies pairs of old and new strings to a file.
 func edit(t *testing.T, path string, pairs ...string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -154,12 +155,12 @@ func edit(t *testing.T, path string, pairs ...string) {
 	}
 }
 
-// TestPostfixItself: what the real Postfix has logged is the same for the configuration that was
-// imported from its own, and each difference in that is found, and nothing else.
+// The log of a real Postfix shows no differences against its imported configuration. After edits, exactly the
+// resulting differences are found.
 func TestPostfixItself(t *testing.T) {
 	hop, tables := sink(t), t.TempDir()
 	file := func(name string) string { return filepath.Join(tables, name) }
-	if err := os.Chmod(tables, 0o755); err != nil { // Postfix's own users read them
+	if err := os.Chmod(tables, 0o755); err != nil { // Postfix's unprivileged users read the tables
 		t.Fatal(err)
 	}
 	if err := os.Chmod(filepath.Dir(tables), 0o755); err != nil {
@@ -185,12 +186,12 @@ func TestPostfixItself(t *testing.T) {
 	for i := range 20 {
 		far := []string{"info@ours.example", "all@ours.example", "cat@ours.example", "old@ours.example", "nobody@ours.example", fmt.Sprintf("x%d@far.example", i)}
 		if refused := offer(t, server.Address, "127.0.0.2", "joe@a.example", far...); refused != 2 {
-			t.Fatalf("%d were refused to a client from outside", refused)
+			t.Fatalf("%d recipients of an outside client were rejected, want 2", refused)
 		}
 		if refused := offer(t, server.Address, "127.0.0.1", "ann@ours.example", "y@far.example", "cat@ours.example"); refused != 0 {
-			t.Fatalf("%d were refused to a client from inside", refused)
+			t.Fatalf("%d recipients of an inside client were rejected, want 0", refused)
 		}
-		n += len(far) + 1 + 2 // one of the aliases is for two
+		n += len(far) + 1 + 2 // one alias expands to two recipients
 	}
 	n += offer(t, server.Address, "127.0.0.2", "x@spam.example", "ann@ours.example")
 	n += 1 + offer(t, server.Address, "127.0.0.2", "large@a.example", "ann@ours.example")
@@ -198,7 +199,7 @@ func TestPostfixItself(t *testing.T) {
 	config := imported(t, server)
 	if got := differences(compared(t, config, file("log"), n)); len(got) > 0 {
 		text, _ := os.ReadFile(config)
-		t.Fatalf("differs:\n%s\n%s", strings.Join(got, "\n"), text)
+		t.Fatalf("want no differences, got:\n%s\n%s", strings.Join(got, "\n"), text)
 	}
 
 	edit(t, config, "["+hop+"]", "[127.0.0.9:26]", "127.0.0.4/32", "127.0.0.5/32", "message: 20000000", "message: 10000")
@@ -220,19 +221,19 @@ func TestPostfixItself(t *testing.T) {
 	for client, want := range map[string]string{"127.0.0.4": "250 ", "127.0.0.2": "454 "} {
 		r := logs.Recipient{Program: "Postfix", Envelope: logs.Envelope{From: logs.From{IP: client}, Sender: "joe@a.example"}, Original: "y@far.example"}
 		if got := oldReply(t.Context(), &r); !strings.HasPrefix(got, want) {
-			t.Errorf("of %s Postfix says %q", client, got)
+			t.Errorf("oldReply() for client %s = %q, want prefix %q", client, got, want)
 		}
 	}
 }
 
-// TestEximItself is the same for the real Exim.
+// The same comparison as for Postfix, with a real Exim.
 func TestEximItself(t *testing.T) {
 	t.Parallel()
 	hop, logs := sink(t), t.TempDir()
 	testenv.User(t, "exim4-base", "Debian-exim")
 	for _, command := range [][]string{{"chown", "Debian-exim", logs}, {"chmod", "755", filepath.Dir(logs)}} {
 		if out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("preparing the log directory failed: %v: %s", err, out)
 		}
 	}
 	server := smtptest.Exim(t, hop, "log_file_path = "+logs+"/%slog\nlog_selector = +outgoing_port")
@@ -240,14 +241,14 @@ func TestEximItself(t *testing.T) {
 	for i := range 20 {
 		to := []string{"ann@them.example", "no@them.example", fmt.Sprintf("x%d@far.example", i), "y@near.example"}
 		if refused := offer(t, server.Address, "127.0.0.2", "joe@a.example", to...); refused != 1 {
-			t.Fatalf("%d were refused", refused)
+			t.Fatalf("%d recipients were rejected, want 1", refused)
 		}
 		n += len(to)
 	}
 	config := imported(t, server)
 	if got := differences(compared(t, config, logs+"/mainlog", n)); len(got) > 0 {
 		text, _ := os.ReadFile(config)
-		t.Fatalf("differs:\n%s\n%s", strings.Join(got, "\n"), text)
+		t.Fatalf("want no differences, got:\n%s\n%s", strings.Join(got, "\n"), text)
 	}
 	edit(t, config, `"no@them.example"`, `"none@them.example"`, "routers:\n", "routers:\n  - {name: near, if: rcpt.domain == \"near.example\", hosts: [127.0.0.9]}\n")
 	found(t, compared(t, config, logs+"/mainlog", n),

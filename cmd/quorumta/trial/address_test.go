@@ -106,13 +106,12 @@ func TestAddress(t *testing.T) {
 		err := test.c.Run(t.Context(), console.Streams{Out: &out, Err: t.Output()})
 		got := strings.ReplaceAll(out.String(), filepath.Dir(path), "DIR")
 		if console.Status(err) != test.status || !strings.Contains(got, test.want) {
-			t.Errorf("%s: status %d, want %d\n%s", name, console.Status(err), test.status, got)
+			t.Errorf("%s: status %d, want %d and %q in\n%s", name, console.Status(err), test.status, test.want, got)
 		}
 	}
 }
 
-// TestWayOut: who signs, the return path, the retry rules by error, the limits and
-// the way out are told as well.
+// "test address" also shows the signatures, return path, retry rules, limits and egress settings.
 func TestWayOut(t *testing.T) {
 	path := routedFile(t)
 	text, err := os.ReadFile(path)
@@ -162,26 +161,26 @@ func TestAddressAsJSON(t *testing.T) {
 	var out bytes.Buffer
 	c := addressCmd{Address: "list@corp.example", Config: routedFile(t), JSON: true}
 	if err := c.Run(t.Context(), console.Streams{Out: &out, Err: t.Output()}); console.Status(err) != 2 {
-		t.Errorf("status %d: %v", console.Status(err), err)
+		t.Errorf("Run() exited with %d, want 2: %v", console.Status(err), err)
 	}
 	var a answer
 	if err := json.Unmarshal(out.Bytes(), &a); err != nil {
 		t.Fatal(err)
 	}
 	if a.Result != "expand" || a.Router != "list" || len(a.Into) != 3 || len(a.Steps) != 3 {
-		t.Fatalf("got %s", out.String())
+		t.Fatalf("output = %s, want router list to expand to 3 addresses in 3 steps", out.String())
 	}
 	ann, bob, again := a.Into[0], a.Into[1], a.Into[2]
 	if ann.Result != "deliver" || len(ann.Hosts) != 3 || ann.ErrorsTo == nil || *ann.ErrorsTo != "owner@corp.example" || bob.Result != "fail" || again.Result != "duplicate" {
-		t.Errorf("got %s", out.String())
+		t.Errorf("output = %s, want one delivery with errors_to, one failure and one duplicate", out.String())
 	}
 }
 
-// TestLoopsOfAliases: an alias that leads back to itself is tried by the routers behind, as at a node.
+// As on a node, an alias that leads back to itself is passed to the later routers.
 func TestLoopsOfAliases(t *testing.T) {
 	path := routedFile(t)
 	aliases := "a: b\nb: a\nc: d\nd: e\ne: d\n"
-	for i := range 12 { // each leads to all
+	for i := range 12 { // each alias expands to all of them
 		aliases += fmt.Sprintf("n%d: n0, n1, n2, n3, n4, n5, n6, n7, n8, n9, n10, n11\n", i)
 	}
 	if err := os.WriteFile(filepath.Join(filepath.Dir(path), "aliases"), []byte(aliases), 0o600); err != nil {
@@ -191,12 +190,12 @@ func TestLoopsOfAliases(t *testing.T) {
 		var out bytes.Buffer
 		err := (&addressCmd{Address: to + "@corp.example", Config: path}).Run(t.Context(), console.Streams{Out: &out, Err: t.Output()})
 		if got := out.String(); err != nil || !strings.Contains(got, "it has already handled this address") || !strings.Contains(got, "delivered by transport nowhere") {
-			t.Errorf("%s: %v\n%.3000s", to, err, got)
+			t.Errorf("Run(%s) = %v, want the loop skipped and the mail delivered:\n%.3000s", to, err, got)
 		}
 	}
 }
 
-// TestSpellings: two spellings of a domain are one recipient, and two of a mailbox are two.
+// Two spellings of a domain are the same recipient, but two spellings of a local part are not.
 func TestSpellings(t *testing.T) {
 	path := routedFile(t)
 	text := "two: Smith@far.example, smith@FAR.example\none: x@b\u00fccher.example, x@xn--bcher-kva.example\n"
@@ -207,12 +206,12 @@ func TestSpellings(t *testing.T) {
 		var out bytes.Buffer
 		_ = (&addressCmd{Address: to + "@corp.example", Config: path}).Run(t.Context(), console.Streams{Out: &out, Err: t.Output()})
 		if got := strings.Count(out.String(), "duplicate of another recipient"); got != want {
-			t.Errorf("%s: %d are recipients already, want %d\n%s", to, got, want, out.String())
+			t.Errorf("%s: %d duplicates, want %d\n%s", to, got, want, out.String())
 		}
 	}
 }
 
-// TestOneFamily: hosts are told that the transport may reach, and no others.
+// Only hosts in the transport's IP address family are shown.
 func TestOneFamily(t *testing.T) {
 	path := routedFile(t)
 	text, err := os.ReadFile(path)
@@ -232,12 +231,12 @@ func TestOneFamily(t *testing.T) {
 		var out bytes.Buffer
 		err := (&addressCmd{Address: to, Config: path}).Run(t.Context(), console.Streams{Out: &out, Err: t.Output()})
 		if got := out.String(); console.Status(err) != want.status || !strings.Contains(got, want.text) || strings.Contains(got, "[2001:db8::") {
-			t.Errorf("%s: %v\n%s", to, err, got)
+			t.Errorf("Run(%s) = %v, want status %d, %q and no IPv6 host:\n%s", to, err, want.status, want.text, got)
 		}
 	}
 }
 
-// TestOwnListener: mail that a router would send back to this relay waits, as at a node.
+// As on a node, mail that a router would send back to this relay is deferred.
 func TestOwnListener(t *testing.T) {
 	path := routedFile(t)
 	text, err := os.ReadFile(path)
@@ -268,7 +267,7 @@ func TestAddressRefuses(t *testing.T) {
 	} {
 		c.Config = path
 		if err := c.Run(t.Context(), console.Streams{Out: t.Output(), Err: t.Output()}); console.Status(err) != console.ExitUsage {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Run() = %v, want a usage error", name, err)
 		}
 	}
 }
@@ -288,10 +287,10 @@ func TestExpressions(t *testing.T) {
 		err := c.Run(console.Streams{Out: &out, Err: t.Output()})
 		if wrong, ok := strings.CutPrefix(want, "!"); ok {
 			if err == nil || !strings.Contains(err.Error(), wrong) {
-				t.Errorf("%s: got %q, %v", expr, out.String(), err)
+				t.Errorf("Run(%s) = %q, %v; want an error containing %q", expr, out.String(), err, wrong)
 			}
 		} else if err != nil || out.String() != want {
-			t.Errorf("%s: got %q, %v", expr, out.String(), err)
+			t.Errorf("Run(%s) = %q, %v; want %q", expr, out.String(), err, want)
 		}
 	}
 }

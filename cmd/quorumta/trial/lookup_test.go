@@ -11,7 +11,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 )
 
-// TestLookup: the answer comes with the entry that has given it.
+// The result includes the entry that matched.
 func TestLookup(t *testing.T) {
 	path := write(t, file+"lookups:\n  - {name: access, file: access, tag: \"From:\"}\n  - {name: pairs, pairs: \"a=b\"}\n")
 	table := filepath.Join(filepath.Dir(path), "access")
@@ -33,7 +33,7 @@ func TestLookup(t *testing.T) {
 		x.c.Config = path
 		err := x.c.Run(t.Context(), console.Streams{Out: &out, Err: &out})
 		if !errors.Is(err, x.err) || !strings.Contains(out.String(), x.want) {
-			t.Errorf("%+v: %v\n%s", x.c, err, out.String())
+			t.Errorf("Run(%+v) = %v, want %v and %q in\n%s", x.c, err, x.err, x.want, out.String())
 		}
 	}
 }

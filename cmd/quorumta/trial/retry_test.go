@@ -25,7 +25,7 @@ retry:
   - {name: slow, errors: [timeout_connect_MX, lost_connection], steps: [F 2h 1h, G 2d 2h 2]}
 `
 
-// write puts a configuration and the files it names into a folder.
+// writeConfig writes a configuration and the files that it names to a new directory, and returns its path.
 func write(t *testing.T, text string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -37,13 +37,13 @@ func write(t *testing.T, text string) string {
 	return filepath.Join(dir, "quorumta.yaml")
 }
 
-// TestRetry: the rule is named, and the attempts follow its steps.
+// The output names the matching rule, and the attempts follow its steps.
 func TestRetry(t *testing.T) {
 	path := write(t, file)
 	for name, test := range map[string]struct {
 		c    retryCmd
 		rule string
-		want string // ages of the attempts, in hours; then the end, and the warnings
+		want string // hours until each attempt, the final failure and each warning
 	}{
 		"final at once":      {retryCmd{Address: "a@gone.example", Error: "*"}, "never", "0 warn"},
 		"greylisted":         {retryCmd{Address: "a@b.example", Sender: "x@corp.example", Error: "rcpt_451", Limit: 2}, "greylisted", "0.083 0.166 1 warn"},
@@ -79,7 +79,7 @@ func TestRetry(t *testing.T) {
 	}
 }
 
-// jsonNumber is seconds as hours with three digits, cut.
+// formatHours formats seconds as hours, truncated to three decimals.
 func jsonNumber(seconds int64) string {
 	whole, rest := seconds/3600, seconds%3600*1000/3600
 	digits := []byte{'0' + byte(rest/100), '0' + byte(rest/10%10), '0' + byte(rest%10)}
@@ -104,7 +104,7 @@ func TestRetryForPeople(t *testing.T) {
 	out.Reset()
 	c = retryCmd{Address: "gone.example", Error: "*", Config: path}
 	if err := c.Run(console.Streams{Out: &out, Err: &out}); err != nil || out.String() != "never: fits\nrule never for *: \nthe first failure is final\n" {
-		t.Errorf("%q, %v", out.String(), err)
+		t.Errorf("Run() printed %q, %v; want rule never with a final first failure", out.String(), err)
 	}
 }
 
@@ -130,7 +130,7 @@ retry:
   - {name: corp, if: 'rcpt.domain == "corp.example"', steps: [F 12h 5m]}
 `
 
-// eximRetry are the same rules.
+// eximRetry is retryLikeExims in Exim's syntax.
 const eximRetry = `
 primary_hostname = relay1.example.com
 spool_directory = %[1]s
@@ -153,9 +153,8 @@ ann@corp.example  data_4xx                        F,1h,5m
 corp.example      *                               F,12h,5m
 `
 
-// TestAsEximRetries: of the same rules the one that exim -brt names is for an
-// error. Each has steps of its own, by which Exim's answer is known. Only Exim has
-// rules for hosts, too: ours look at the recipient.
+// Given equivalent rules, we choose the same one as exim -brt. Each rule has distinct steps, which identify
+// Exim's choice. Only Exim also matches rules against hosts; ours match the recipient.
 func TestAsEximRetries(t *testing.T) {
 	exim := eximWith(t, eximRetry)
 	path := write(t, retryLikeExims)
@@ -180,8 +179,7 @@ func TestAsEximRetries(t *testing.T) {
 		{"a@corp.example", "tls_required", "x@us.example", "tls"},
 		{"a@corp.example", "lost_connection", "x@us.example", "lost"},
 		{"a@corp.example", "lookup", "x@us.example", "names"},
-		// A gap in the rules bounces nothing: the usual steps hold. With Exim the
-		// first failure is final.
+		// If no rule matches, the default schedule applies. In Exim, the first failure is final.
 		{"a@far.example", "refused_A", "x@us.example", ""},
 	} {
 		var out bytes.Buffer
@@ -199,10 +197,10 @@ func TestAsEximRetries(t *testing.T) {
 		}
 		said := exim("-f", "<"+test.sender+">", "-brt", test.address, test.failed)
 		if rule, ok := strings.CutPrefix(said, "Retry rule: "); ok {
-			said = strings.Join(strings.Fields(rule)[2:], "") // behind pattern and error
+			said = strings.Join(strings.Fields(rule)[2:], "") // skip the pattern and the error
 		}
 		if said = strings.TrimRight(said, ";\n"); ours.Rule != test.rule || said != want {
-			t.Errorf("%+v: rule %q, %v; Exim says %s", test, ours.Rule, ours.Steps, said)
+			t.Errorf("%+v: got rule %q with steps %v, and Exim printed %s; want them to agree", test, ours.Rule, ours.Steps, said)
 		}
 	}
 }
@@ -217,7 +215,7 @@ func TestRetryRefuses(t *testing.T) {
 	} {
 		c.Config = path
 		if err := c.Run(console.Streams{Out: &bytes.Buffer{}, Err: &bytes.Buffer{}}); !errors.As(err, &usage) {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("Run(%+v) = %v, want a usage error", c, err)
 		}
 	}
 	broken := write(t, strings.Replace(strings.Replace(file, "F 1h 5m", "F 1h", 1), "lost_connection", "lost_conection", 1))
@@ -225,6 +223,6 @@ func TestRetryRefuses(t *testing.T) {
 	c := retryCmd{Address: "a@b.example", Error: "*", Config: broken}
 	err := c.Run(console.Streams{Out: &bytes.Buffer{}, Err: &bytes.Buffer{}})
 	if !errors.As(err, &faults) || len(faults) != 2 || faults[0].Line != 9 || faults[1].Line != 10 {
-		t.Errorf("got %v", err)
+		t.Errorf("Run() with an invalid configuration = %v, want errors on lines 9 and 10", err)
 	}
 }

@@ -23,7 +23,7 @@ const rewriting = file + `rewrites:
   - {name: broken, if: 'address.local == "broken"', to: address.local, in: [smtp]}
 `
 
-// TestRewrite: each place has its result, and the rules that fitted.
+// The output has the result and the matching rules for each header and envelope field.
 func TestRewrite(t *testing.T) {
 	path := write(t, rewriting)
 	run := func(c rewriteCmd) (string, error) {
@@ -43,15 +43,15 @@ func TestRewrite(t *testing.T) {
 	} {
 		out, err := run(c)
 		if err != nil || !strings.Contains(out, want) {
-			t.Errorf("%+v: %v\n%s\nwant %s", c, err, out, want)
+			t.Errorf("Run(%+v) = %v\n%s\nwant %s", c, err, out, want)
 		}
 	}
 	if out, err := run(rewriteCmd{Address: "a@old.example"}); err != nil || strings.Count(out, "a@new.example  canonical") != 8 || strings.Count(out, "\n") != 9 {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("Run() = %v, want 9 rows, 8 of them rewritten:\n%s", err, out)
 	}
 	for _, c := range []rewriteCmd{{Address: "nobody"}, {Address: "a@b.example", In: "date"}} {
 		if _, err := run(c); !errors.As(err, new(console.UsageError)) {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("Run(%+v) = %v, want a usage error", c, err)
 		}
 	}
 }
@@ -110,7 +110,7 @@ nowhere:
   user = root
 `
 
-// leaves are the addresses that mail for one goes to in the end, sorted.
+// leaves returns the final recipients in the tree, sorted and without duplicates.
 func (a *answer) leaves() []string {
 	if a.Result == "deliver" {
 		return []string{a.Address}
@@ -123,8 +123,8 @@ func (a *answer) leaves() []string {
 	return slices.Compact(all)
 }
 
-// eximWith gives what Exim says when it is called with a configuration, in which
-// a folder for it is put.
+// eximWith returns a function that runs Exim with config and returns its output. config is formatted with a
+// temporary directory.
 func eximWith(t *testing.T, config string) func(args ...string) string {
 	t.Helper()
 	program := testenv.Program(t, "exim4-daemon-light", "exim4")
@@ -143,8 +143,7 @@ func eximWith(t *testing.T, config string) func(args ...string) string {
 	}
 }
 
-// TestRewritesWhatARedirectMakes: as Exim's -bt has it, addresses that come in
-// the place of others are rewritten, unless the router says rewrite: false.
+// As in Exim's -bt, addresses from alias expansion are rewritten unless the router sets rewrite: false.
 func TestRewritesWhatARedirectMakes(t *testing.T) {
 	exim := eximWith(t, eximLists)
 	path := write(t, rewritingLists)
@@ -169,7 +168,7 @@ func TestRewritesWhatARedirectMakes(t *testing.T) {
 		a, text := ask(c.address)
 		ours := strings.Join(a.leaves(), " ")
 		if ours != c.want || strings.Contains(c.want, "new.example") != strings.Contains(text, "data, rewritten by canonical") {
-			t.Errorf("%s goes to %s, not %s\n%s", c.address, ours, c.want, text)
+			t.Errorf("%s is routed to %s, want %s\n%s", c.address, ours, c.want, text)
 		}
 		out := exim("-f", "ann@corp.example", "-bt", c.address)
 		var theirs []string
@@ -180,10 +179,10 @@ func TestRewritesWhatARedirectMakes(t *testing.T) {
 		}
 		slices.Sort(theirs)
 		if got := strings.Join(slices.Compact(theirs), " "); got != ours && c.address != "ann@old.example" {
-			t.Errorf("%s goes to %s, with Exim to %s\n%s", c.address, ours, got, out)
+			t.Errorf("%s is routed to %s, but Exim routes it to %s\n%s", c.address, ours, got, out)
 		}
 	}
 	if a, text := ask("bad@corp.example"); a.Result != "defer" || !strings.Contains(text, "4.3.5") || !strings.Contains(text, "rewrite rule broken, broken@new.example") {
-		t.Errorf("got %s", text)
+		t.Errorf("output = %s, want a 4.3.5 deferral by rule broken", text)
 	}
 }
