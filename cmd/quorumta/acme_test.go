@@ -15,7 +15,7 @@ import (
 
 // presentedCertificate returns the certificate that a listener presents, or an empty one if the connection
 // fails.
-func presented(t *testing.T, address string) *x509.Certificate {
+func presentedCertificate(t *testing.T, address string) *x509.Certificate {
 	t.Helper()
 	c, err := smtp.Dial(address)
 	if err != nil {
@@ -38,7 +38,7 @@ func TestNodesShareACertificate(t *testing.T) {
 		ca.Lead(t, fmt.Sprintf("mx%d.corp.example", i+1), fmt.Sprintf("127.0.0.%d", i+1))
 	}
 	ca.Lead(t, "elsewhere.corp.example", "127.0.0.9")
-	c := started(t, proc.Options{Nodes: 3, Edit: func(node string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 3, Edit: func(node string, config []byte) []byte {
 		text := replaceOnce(t, string(config), "key: mx.key}", fmt.Sprintf("key: mx.key, acme: {http: '127.0.0.%s:%d'}}", node[1:], ca.HTTP))
 		text = replaceOnce(t, text, "tls: offer,", "tls: offer, certificate: public,")
 		return fmt.Appendf([]byte(text), `acme:
@@ -51,9 +51,9 @@ func TestNodesShareACertificate(t *testing.T) {
 `, ca.Directory, ca.Roots)
 	}})
 	waitFor(t, "all nodes to show one certificate of the CA", func(context.Context) bool {
-		first := presented(t, c.Nodes[0].SMTP)
+		first := presentedCertificate(t, c.Nodes[0].SMTP)
 		for _, n := range c.Nodes {
-			if x := presented(t, n.SMTP); !x.Equal(first) || !strings.Contains(x.Issuer.CommonName, "Pebble") {
+			if x := presentedCertificate(t, n.SMTP); !x.Equal(first) || !strings.Contains(x.Issuer.CommonName, "Pebble") {
 				return false
 			}
 		}

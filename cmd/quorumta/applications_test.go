@@ -12,7 +12,7 @@ import (
 )
 
 // Root adds API keys, and the node reads them as another user.
-func TestTheNodeMayReadKeys(t *testing.T) {
+func TestAPIKeyFileIsReadableByTheNode(t *testing.T) {
 	t.Cleanup(func(mask int) func() { return func() { unix.Umask(mask) } }(unix.Umask(0o022)))
 	file := filepath.Join(t.TempDir(), "keys")
 	if err := (&apiKeyCmd{Name: "shop", Add: file}).Run(console.Streams{Out: io.Discard}); err != nil {

@@ -22,14 +22,14 @@ bank         60 IN A 192.0.2.3
 `
 
 // scorePattern matches the spam score that a test message requests, such as score=7.0.
-var scored = regexp.MustCompile(`score=([0-9.]+)`)
+var scorePattern = regexp.MustCompile(`score=([0-9.]+)`)
 
 // fakeSpamd runs a spamd that reports the score written in the message, and returns its address.
-func spamdThatReads(t *testing.T) string {
+func fakeSpamd(t *testing.T) string {
 	return filtertest.Listen(t, func(c net.Conn) {
 		all, _ := io.ReadAll(c)
 		score := "0"
-		if m := scored.FindSubmatch(all); m != nil {
+		if m := scorePattern.FindSubmatch(all); m != nil {
 			score = string(m[1])
 		}
 		if strings.HasPrefix(string(all), "PING") {
@@ -41,7 +41,7 @@ func spamdThatReads(t *testing.T) string {
 }
 
 // fakeClamd runs a clamd that reports a virus in messages containing "worm", and returns its address.
-func clamdThatReads(t *testing.T) string {
+func fakeClamd(t *testing.T) string {
 	return filtertest.Listen(t, func(c net.Conn) {
 		in := bufio.NewReader(c)
 		if command, _ := in.ReadString(0); command != "zINSTREAM\x00" {
@@ -70,9 +70,9 @@ func clamdThatReads(t *testing.T) string {
 func TestBorderExample(t *testing.T) {
 	t.Parallel()
 	var mail smarthost
-	behind := hopAt(t, &mail)
+	behind := startMailertableHop(t, &mail)
 	address := testenv.Address(t).String()
-	spamd, clamd := spamdThatReads(t), clamdThatReads(t)
+	spamd, clamd := fakeSpamd(t), fakeClamd(t)
 	c := exampleNode(t, "border", map[string]string{
 		"example.zone": orchardZone, "domains": "orchard.example " + behind + "\ncider.example " + behind + "\n",
 	}, func(config string) string {

@@ -17,18 +17,18 @@ import (
 
 // An operator can bounce deferred mail from any node, and Postfix receives the DSNs. Mail with the null sender
 // cannot be bounced. Each bounce is recorded in the history.
-func TestOperatorsReturnMail(t *testing.T) {
+func TestQueueBounceReturnsMailToSenders(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "")
 	rows := `routers:
   - {name: back, if: 'rcpt.domain == "them.example"', hosts: ["` + server.Address + `"]}
   - {name: dead, hosts: ["127.0.0.1:9"]}
 `
-	c := started(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
+	c := startCluster(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
 	var ids []string
 	for i, from := range []string{"one@them.example", "two@them.example", "three@them.example", ""} {
-		d := talk(t, c.Nodes[i%3].SMTP)
-		ids = append(ids, d.give(from, "a@away.example", "", "Subject: stuck\r\n\r\nx"))
+		d := dialSMTP(t, c.Nodes[i%3].SMTP)
+		ids = append(ids, d.sendMessage(from, "a@away.example", "", "Subject: stuck\r\n\r\nx"))
 	}
 	config := []string{"--config", c.Nodes[1].Config}
 	waitFor(t, "all to wait", func(ctx context.Context) bool {
@@ -42,9 +42,9 @@ func TestOperatorsReturnMail(t *testing.T) {
 	if out := bounce(ids[0], ids[1], "--why", "the host is gone"); out != "bounce: 2 messages\n" {
 		t.Errorf("queue bounce printed %q, want 2 messages", out)
 	}
-	refused(t, 1, "no sender", append([]string{"queue", "bounce", ids[3]}, config...)...)
-	refused(t, 1, "no such message", append([]string{"queue", "bounce", ids[0]}, config...)...)
-	refused(t, 2, "--all", append([]string{"queue", "bounce"}, config...)...)
+	mustFail(t, 1, "no sender", append([]string{"queue", "bounce", ids[3]}, config...)...)
+	mustFail(t, 1, "no such message", append([]string{"queue", "bounce", ids[0]}, config...)...)
+	mustFail(t, 2, "--all", append([]string{"queue", "bounce"}, config...)...)
 	if out := bounce("--domain", "away.example"); out != "bounce: 1 messages\n" { // skips the message with the null sender
 		t.Errorf("queue bounce --domain printed %q, want 1 message", out)
 	}
@@ -88,7 +88,7 @@ const reports = `dsn:
 // Postfix rejects a recipient and then receives the DSNs. They use the custom template, reference the original
 // message, include it up to max_body, and are copied to copy_to. A DSN for the null sender goes to the
 // postmaster, and spam causes none.
-func TestReportsAtPostfix(t *testing.T) {
+func TestDSNSettingsShapeBouncesSentToPostfix(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "")
 	words := t.TempDir()
@@ -96,7 +96,7 @@ func TestReportsAtPostfix(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(words, "ours", "failure.txt"), "Subject: Not taken\n\nSorry.\n")
-	c := started(t, proc.Options{Nodes: 1, Smarthost: server.Address, Edit: func(_ string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: server.Address, Edit: func(_ string, config []byte) []byte {
 		config = regexp.MustCompile(`(?m)^postmaster: .*`).ReplaceAll(config, []byte("postmaster: postmaster@them.example"))
 		return regexp.MustCompile(`(?m)^dsn: .*`).ReplaceAllLiteral(config, fmt.Appendf(nil, reports, words))
 	}})

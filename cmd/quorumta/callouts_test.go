@@ -17,22 +17,22 @@ import (
 )
 
 // selectiveHop is a next hop that accepts only ann's mail and counts RCPT commands.
-type picky struct {
-	letters
+type selectiveHop struct {
+	contentHop
 	asked atomic.Int64
 }
 
 // NewSession implements gosmtp.Backend.
-func (p *picky) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
-	return pick{letter{&p.letters}, p}, nil
+func (p *selectiveHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
+	return selectiveSession{contentSession{&p.contentHop}, p}, nil
 }
 
-type pick struct {
-	letter
-	of *picky
+type selectiveSession struct {
+	contentSession
+	of *selectiveHop
 }
 
-func (p pick) Rcpt(to string, _ *gosmtp.RcptOptions) error {
+func (p selectiveSession) Rcpt(to string, _ *gosmtp.RcptOptions) error {
 	p.of.asked.Add(1)
 	if !strings.HasPrefix(to, "ann@") {
 		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "Not here"}
@@ -42,7 +42,7 @@ func (p pick) Rcpt(to string, _ *gosmtp.RcptOptions) error {
 
 // startPolicyService runs a policy service that defers clients whose HELO name starts with "new", and returns
 // its address.
-func service(t *testing.T) string {
+func startPolicyService(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -75,20 +75,20 @@ func service(t *testing.T) string {
 }
 
 // Policy rules query the next hop and a policy service, both on a node and in "test session".
-func TestCallouts(t *testing.T) {
+func TestPolicyQueriesNextHopAndPolicyService(t *testing.T) {
 	t.Parallel()
-	hop := &picky{}
+	hop := &selectiveHop{}
 	server := gosmtp.NewServer(hop)
 	server.Domain = "last.example"
 	rows := fmt.Sprintf(`    - {name: away, if: '!rcpt.verified', do: reject, reply: "550 5.1.1 ${rcpt} is not there"}
     - {name: forged, if: '!sender.verified', do: reject, reply: "550 5.1.8 ${sender} is not there"}
     - {name: grey, verdict: 'policy_service("%s")'}
-    - {name: loopback,`, service(t))
-	c := started(t, proc.Options{Nodes: 1, Smarthost: listen(t, server), Edit: func(_ string, config []byte) []byte {
+    - {name: loopback,`, startPolicyService(t))
+	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: listen(t, server), Edit: func(_ string, config []byte) []byte {
 		return bytes.Replace(config, []byte("    - {name: loopback,"), []byte(rows), 1)
 	}})
 	for range 2 {
-		d := talk(t, c.Nodes[0].SMTP)
+		d := dialSMTP(t, c.Nodes[0].SMTP)
 		d.command("MAIL FROM:<ann@example.net>", 250)
 		if text := d.command("RCPT TO:<bob@example.org>", 550); !strings.Contains(text, "bob@example.org is not there") {
 			t.Errorf("RCPT reply = %q, want that bob@example.org is not there", text)

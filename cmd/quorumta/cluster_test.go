@@ -27,7 +27,7 @@ import (
 var binary string
 
 // waitTimeout limits waits for something that must happen eventually. It allows for a heavily loaded machine.
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "quorumta")
@@ -49,26 +49,26 @@ func TestMain(m *testing.M) {
 }
 
 // startTrial runs a cluster of real processes that relays to a sink until the test ends.
-func try(t *testing.T, o trial.Options) *trial.Trial {
+func startTrial(t *testing.T, o trial.Options) *trial.Trial {
 	t.Helper()
-	return tryWith(t, binary, o)
+	return startTrialWith(t, binary, o)
 }
 
 // startTrialWith is like startTrial, but uses the given binary.
-func tryWith(t *testing.T, program string, o trial.Options) *trial.Trial {
+func startTrialWith(t *testing.T, program string, o trial.Options) *trial.Trial {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
 	o.Binary, o.Dir = program, filepath.Join(t.TempDir(), "cluster")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	tr, err := trial.Start(ctx, o)
 	if err != nil {
-		t.Fatal(err, tails(o.Dir))
+		t.Fatal(err, logTails(o.Dir))
 	}
 	t.Cleanup(func() {
 		tr.Close()
 		if t.Failed() {
-			t.Log(tails(o.Dir))
+			t.Log(logTails(o.Dir))
 		}
 	})
 	return tr
@@ -82,14 +82,14 @@ func newCluster(t *testing.T, o proc.Options) (*proc.Cluster, error) {
 }
 
 // startCluster runs a cluster of real processes until the test ends.
-func started(t *testing.T, o proc.Options) *proc.Cluster {
+func startCluster(t *testing.T, o proc.Options) *proc.Cluster {
 	t.Helper()
-	return startedIn(t, o, func(*testing.T, string) {})
+	return startPreparedCluster(t, o, func(*testing.T, string) {})
 }
 
 // startPreparedCluster is like startCluster, but calls prepare with the cluster's directory before the first
 // start.
-func startedIn(t *testing.T, o proc.Options, prepare func(*testing.T, string)) *proc.Cluster {
+func startPreparedCluster(t *testing.T, o proc.Options, prepare func(*testing.T, string)) *proc.Cluster {
 	t.Helper()
 	o.Binary, o.Dir = binary, filepath.Join(t.TempDir(), "cluster")
 	c, err := newCluster(t, o)
@@ -100,7 +100,7 @@ func startedIn(t *testing.T, o proc.Options, prepare func(*testing.T, string)) *
 	t.Cleanup(func() {
 		c.Close()
 		if t.Failed() {
-			t.Log(tails(o.Dir))
+			t.Log(logTails(o.Dir))
 		}
 	})
 	if err := c.Start(t.Context()); err != nil {
@@ -110,7 +110,7 @@ func startedIn(t *testing.T, o proc.Options, prepare func(*testing.T, string)) *
 }
 
 // logTails returns the end of each node's log.
-func tails(dir string) string {
+func logTails(dir string) string {
 	var out strings.Builder
 	names, _ := filepath.Glob(filepath.Join(dir, "*", "log.txt"))
 	for _, name := range names {
@@ -124,9 +124,9 @@ func tails(dir string) string {
 }
 
 // awaitVerdict waits for the queue to empty and returns the comparison of accepted and delivered mail.
-func judge(t *testing.T, tr *trial.Trial) verdict.Verdict {
+func awaitVerdict(t *testing.T, tr *trial.Trial) verdict.Verdict {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := tr.WaitEmpty(ctx); err != nil {
 		t.Fatal(err)
@@ -140,7 +140,7 @@ func judge(t *testing.T, tr *trial.Trial) verdict.Verdict {
 
 func TestKillNineLosesNothing(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3})
 	loaded := make(chan load.Report, 1)
 	l, err := tr.NewLoad(load.Options{Sessions: 20, Duration: 6 * time.Second, PerConnection: 20})
 	if err != nil {
@@ -159,7 +159,7 @@ func TestKillNineLosesNothing(t *testing.T) {
 			t.Errorf("a surviving node refused %d messages, want 0: %v", target.Refused, report.Refusals)
 		}
 	}
-	v := judge(t, tr)
+	v := awaitVerdict(t, tr)
 	if !v.OK() || v.Acknowledged < 500 {
 		var table strings.Builder
 		_ = v.Print(&table)
@@ -169,18 +169,18 @@ func TestKillNineLosesNothing(t *testing.T) {
 
 func TestVerdictFailsWhenMailIsLost(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 1, Sink: sink.Mode{DropEvery: 50}})
+	tr := startTrial(t, trial.Options{Nodes: 1, Sink: sink.Mode{DropEvery: 50}})
 	if _, err := tr.Load(t.Context(), load.Options{Sessions: 5, Count: 100}); err != nil {
 		t.Fatal(err)
 	}
-	if v := judge(t, tr); v.OK() || v.Lost == 0 {
+	if v := awaitVerdict(t, tr); v.OK() || v.Lost == 0 {
 		t.Errorf("verdict = %+v, want lost mail detected", v)
 	}
 }
 
-func TestAllKilledAndStartedAgain(t *testing.T) {
+func TestKillingAllNodesLosesNothing(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer, Percent: 50}, Edit: quickRetry})
+	tr := startTrial(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer, Percent: 50}, Edit: quickRetry})
 	if _, err := tr.Load(t.Context(), load.Options{Sessions: 20, Count: 1000}); err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +191,7 @@ func TestAllKilledAndStartedAgain(t *testing.T) {
 	if err := tr.Cluster.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if v := judge(t, tr); !v.OK() || v.Acknowledged != 1000 {
+	if v := awaitVerdict(t, tr); !v.OK() || v.Acknowledged != 1000 {
 		t.Errorf("verdict after restarting all nodes = %+v, want 1000 messages and no loss", v)
 	}
 }
@@ -210,16 +210,16 @@ func quickRetry(_ string, config []byte) []byte {
 	return []byte(strings.Replace(string(config), "F 2h 15m", "F 2h 1s", 1))
 }
 
-func TestNoMajorityMeansTryLater(t *testing.T) {
+func TestLostQuorumDefersMail(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3})
 	survivor := tr.Cluster.Nodes[0]
 	c, err := smtp.Dial(survivor.SMTP)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	w := begin(t, c)
+	w := beginData(t, c)
 	for _, n := range tr.Cluster.Nodes[1:] {
 		n.Kill()
 	}
@@ -249,12 +249,12 @@ func TestNoMajorityMeansTryLater(t *testing.T) {
 	if err := tr.Cluster.Nodes[1].Start(); err != nil {
 		t.Fatal(err)
 	}
-	flowsWithout(t, tr, "late-1")
+	checkNeverDelivered(t, tr, "late-1")
 }
 
-func TestProposedWithoutMajorityIsTakenBack(t *testing.T) {
+func TestMessageDeferredWithoutQuorumIsNeverDelivered(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
+	tr := startTrial(t, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
 		return append(config, "submit_wait: 3s\n"...)
 	}})
 	survivor := tr.Cluster.Nodes[0]
@@ -263,7 +263,7 @@ func TestProposedWithoutMajorityIsTakenBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	w := begin(t, c)
+	w := beginData(t, c)
 	if _, err := fmt.Fprint(w, "X-Bench-ID: proposed-1\r\nSubject: proposed\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -273,7 +273,7 @@ func TestProposedWithoutMajorityIsTakenBack(t *testing.T) {
 		}
 	}
 	for _, n := range tr.Cluster.Nodes[1:] {
-		waitFor(t, n.Name+" to stand still", func(context.Context) bool { return stopped(n.PID()) })
+		waitFor(t, n.Name+" to stand still", func(context.Context) bool { return isStopped(n.PID()) })
 	}
 	// The leader cannot know yet that its followers have stopped, so it proposes this message.
 	before := time.Now()
@@ -289,12 +289,12 @@ func TestProposedWithoutMajorityIsTakenBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	flowsWithout(t, tr, "proposed-1")
+	checkNeverDelivered(t, tr, "proposed-1")
 }
 
 // isStopped reports whether every thread of the process has stopped, which happens some time after SIGSTOP is
 // sent.
-func stopped(pid int) bool {
+func isStopped(pid int) bool {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	for _, path := range threads {
 		text, err := os.ReadFile(path)
@@ -307,13 +307,13 @@ func stopped(pid int) bool {
 
 // checkNeverDelivered waits until mail flows again, and fails the test if the message that got a 451 reply was
 // delivered.
-func flowsWithout(t *testing.T, tr *trial.Trial, refused string) {
+func checkNeverDelivered(t *testing.T, tr *trial.Trial, refused string) {
 	t.Helper()
 	waitFor(t, "mail to flow again", func(context.Context) bool {
 		return submit(tr.Cluster.Nodes[0].SMTP, "a@b.example", "after@sink.example", "X-Bench-ID: after-1\r\n\r\nx\r\n") == nil
 	})
 	waitFor(t, "the new message to arrive", func(context.Context) bool { return tr.Sink.Stats().Messages > 0 })
-	judge(t, tr)
+	awaitVerdict(t, tr)
 	err := tr.Sink.Each(func(s sink.Seen) error {
 		if s.ID == refused {
 			return fmt.Errorf("%s got 451 and has arrived", refused)
@@ -349,7 +349,7 @@ func submit(address, from, to, text string) error {
 }
 
 // beginData sends MAIL, RCPT and DATA, and returns the writer for the content.
-func begin(t *testing.T, c *smtp.Client) interface {
+func beginData(t *testing.T, c *smtp.Client) interface {
 	Write([]byte) (int, error)
 	Close() error
 } {
@@ -369,7 +369,7 @@ func begin(t *testing.T, c *smtp.Client) interface {
 
 func TestDrainRefusesNothing(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
+	tr := startTrial(t, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
 		return append(config, "drain_grace: 1s\n"...)
 	}})
 	loaded := make(chan load.Report, 1)
@@ -379,7 +379,7 @@ func TestDrainRefusesNothing(t *testing.T) {
 	}
 	go func() { loaded <- l.Run(t.Context()) }()
 	waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > 100 })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := tr.Cluster.Nodes[1].Stop(ctx); err != nil {
 		t.Errorf("Stop() = %v, want a clean exit on SIGTERM", err)
@@ -388,14 +388,14 @@ func TestDrainRefusesNothing(t *testing.T) {
 	if report.Transient+report.Permanent+report.Unknown > 0 {
 		t.Errorf("while draining: %d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
-	if v := judge(t, tr); !v.OK() || v.SecondCopies > 0 {
+	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
 		t.Errorf("verdict after draining = %+v, want no loss or duplicates", v)
 	}
 }
 
-func TestPausedLeaderSendsNoSecondCopy(t *testing.T) {
+func TestPausedLeaderSendsNoDuplicate(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3})
 	loaded := make(chan load.Report, 1)
 	l, err := tr.NewLoad(load.Options{Sessions: 10, Duration: 12 * time.Second, Rate: 100, DotTimeout: 40 * time.Second})
 	if err != nil {
@@ -429,7 +429,7 @@ func TestPausedLeaderSendsNoSecondCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-loaded
-	if v := judge(t, tr); !v.OK() {
+	if v := awaitVerdict(t, tr); !v.OK() {
 		t.Errorf("verdict after SIGSTOP and SIGCONT = %+v, want OK", v)
 	}
 }
@@ -437,7 +437,7 @@ func TestPausedLeaderSendsNoSecondCopy(t *testing.T) {
 func TestPostfixAsClientAndAsNextHop(t *testing.T) {
 	t.Parallel()
 	hop := startPostfix(t, "hop.test", "sink.example", "", "none")
-	c := started(t, proc.Options{Nodes: 3, Smarthost: hop.address})
+	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: hop.address})
 	// With "may", Postfix uses our STARTTLS.
 	client := startPostfix(t, "client.test", "none.example", c.Nodes[0].SMTP, "may")
 	waitFor(t, "the cluster to take mail", func(context.Context) bool {
@@ -462,15 +462,15 @@ func TestPostfixAsClientAndAsNextHop(t *testing.T) {
 	}
 }
 
-func TestSenderGetsAReportWhenTheNextHopRefuses(t *testing.T) {
+func TestSenderGetsDSNWhenNextHopRejects(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Reject, Stage: sink.AtRcpt}})
+	tr := startTrial(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Reject, Stage: sink.AtRcpt}})
 	// The sink also rejects the DSN for client.example, and then the double bounce to the postmaster, which
 	// ends the chain.
 	if err := submit(tr.Cluster.Nodes[0].SMTP, "a@client.example", "b@sink.example", "Subject: x\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	judge(t, tr)
+	awaitVerdict(t, tr)
 	events, err := tr.Cluster.Events(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -510,7 +510,7 @@ func TestMalformedCommandLines(t *testing.T) {
 }
 
 // A command fails if its node is unreachable.
-func TestNodeThatIsNotThere(t *testing.T) {
+func TestStatusFailsForUnreachableNode(t *testing.T) {
 	t.Parallel()
 	address := testenv.Address(t).String()
 	out, err := exec.Command(binary, "cluster", "status", "--admin", address, "--credentials", t.TempDir()).CombinedOutput()

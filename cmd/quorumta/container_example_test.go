@@ -41,22 +41,22 @@ func TestContainerExample(t *testing.T) {
 		config = replaceOnce(t, replaceOnce(t, config, `":25"`, `"`+inside+`"`), `":587"`, `"`+logins+`"`)
 		return config + "dns: {zones: {example: {file: example.zone}}}\n"
 	})
-	cases := []sending{
+	cases := []submissionCase{
 		{name: "a login", login: "booth", password: "lemonade", from: "till@fair.example"},
 		{name: "a domain below", login: "booth", password: "lemonade", from: "till@pod4.fair.example"},
 		{name: "a wrong password", login: "booth", password: "tombola", from: "till@fair.example", code: 535},
 		{name: "another's domain", login: "booth", password: "lemonade", from: "till@unfair.example", code: 550},
 	}
 	for _, s := range cases {
-		err := s.submitted(logins, tls.Certificate{}, false)
+		err := s.submit(logins, tls.Certificate{}, false)
 		var told *textproto.Error
 		if s.code == 0 && err != nil || s.code != 0 && (!errors.As(err, &told) || told.Code != s.code) {
 			t.Errorf("%s: submit = %v, want code %d", s.name, err, s.code)
 		}
 	}
-	talk(t, inside).give("cron", "box@"+smtptest.Domain, "", "Received: from pod4\r\nSubject: a network\r\n\r\nx")
+	dialSMTP(t, inside).sendMessage("cron", "box@"+smtptest.Domain, "", "Received: from pod4\r\nSubject: a network\r\n\r\nx")
 	waitEmpty(t, c)
-	for _, s := range append(cases, sending{name: "a network", from: "cron@relay.fair.example"}) {
+	for _, s := range append(cases, submissionCase{name: "a network", from: "cron@relay.fair.example"}) {
 		got := hop.arrived(s.name)
 		if (s.code == 0) != (len(got) == 1) {
 			t.Errorf("%s: arrived %d times, want once if accepted and never if rejected", s.name, len(got))
@@ -67,7 +67,7 @@ func TestContainerExample(t *testing.T) {
 			}
 		}
 	}
-	d := talk(t, inside)
+	d := dialSMTP(t, inside)
 	d.command("MAIL FROM:<till@fair.example>", 250)
 	d.command("RCPT TO:<eve@typo.example>", 550)
 }

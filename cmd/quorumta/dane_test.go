@@ -80,7 +80,7 @@ func (e *exchanger) listen25(t *testing.T, addr netip.Addr, config *tls.Config) 
 }
 
 // startDANEZones serves test domains, each named after what is right or wrong with its DANE setup.
-func daneWorld(t *testing.T, e *exchanger) *dnstest.Servers {
+func startDANEZones(t *testing.T, e *exchanger) *dnstest.Servers {
 	t.Helper()
 	testenv.Root(t, "MX records lead to port 25")
 	secret, clear := dnstest.Address(), dnstest.Address()
@@ -133,8 +133,8 @@ func daneCertificate(t *testing.T) (tls.Certificate, string) {
 func TestDANE(t *testing.T) {
 	t.Parallel()
 	e := &exchanger{got: map[string]bool{}}
-	servers := daneWorld(t, e)
-	c := started(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	servers := startDANEZones(t, e)
+	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		return append(config, fmt.Sprintf("dns: {servers: [%s]}\n", servers.Resolver.Addr())...)
 	}})
 	want := map[string]string{
@@ -156,7 +156,7 @@ func TestDANE(t *testing.T) {
 	}
 	got := map[string]string{}
 	waitFor(t, "an outcome for each domain", func(ctx context.Context) bool {
-		got = outcomes(ctx, t, c) // includes the DSN for the failed message
+		got = firstOutcomes(ctx, t, c) // includes the DSN for the failed message
 		for domain := range want {
 			if got[domain] == "" {
 				return false
@@ -178,7 +178,7 @@ func TestDANE(t *testing.T) {
 
 // firstOutcomes returns the first delivery outcome in the history for each recipient domain. For TLS
 // deliveries, it appends how the host was verified.
-func outcomes(ctx context.Context, t *testing.T, c *proc.Cluster) map[string]string {
+func firstOutcomes(ctx context.Context, t *testing.T, c *proc.Cluster) map[string]string {
 	t.Helper()
 	lines, err := c.Events(ctx)
 	if err != nil {

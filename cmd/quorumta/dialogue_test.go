@@ -14,7 +14,7 @@ type dialogue struct {
 	offers string
 }
 
-func talk(t *testing.T, address string) *dialogue {
+func dialSMTP(t *testing.T, address string) *dialogue {
 	t.Helper()
 	conn, err := textproto.Dial("tcp", address)
 	if err != nil {
@@ -31,10 +31,10 @@ func talk(t *testing.T, address string) *dialogue {
 
 // dialWhenOffered reconnects until the server offers the extension. A node offers it only once it knows that
 // all members support it.
-func offered(t *testing.T, address, extension string) (d *dialogue) {
+func dialWhenOffered(t *testing.T, address, extension string) (d *dialogue) {
 	t.Helper()
 	waitFor(t, extension+" to be offered", func(context.Context) bool {
-		d = talk(t, address)
+		d = dialSMTP(t, address)
 		return strings.Contains(d.offers, extension)
 	})
 	return d
@@ -54,7 +54,7 @@ func (d *dialogue) command(command string, code int) string {
 }
 
 // sendMessage submits a message with the given MAIL parameters and returns its ID.
-func (d *dialogue) give(from, to, parameters, content string) (id string) {
+func (d *dialogue) sendMessage(from, to, parameters, content string) (id string) {
 	d.t.Helper()
 	d.command("MAIL FROM:<"+from+">"+parameters, 250)
 	d.command("RCPT TO:<"+to+">", 250)

@@ -16,7 +16,7 @@ import (
 func TestRecipientsAreEdited(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "")
-	c := started(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
 		return routing.ReplaceAllLiteral(config, []byte("routers:\n  - {name: dead, hosts: [\"127.0.0.1:9\"]}\n"))
 	}})
 	if err := submit(c.Nodes[0].SMTP, "me@us.example", "a@them.example", "Subject: edited\r\n\r\nx\r\n"); err != nil {
@@ -47,7 +47,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 	queue("edit", id, "--drop", "c@them.example", "--replace", "a@them.example=new=a@them.example", "--why", "left")
 	edit := func(status int, words string, args ...string) {
 		t.Helper()
-		refused(t, status, words, append(append([]string{"queue"}, args...), config...)...)
+		mustFail(t, status, words, append(append([]string{"queue"}, args...), config...)...)
 	}
 	edit(1, "<c@them.example> is not a queued recipient", "edit", id, "--drop", "c@them.example")
 	edit(2, "OLD=NEW", "edit", id, "--replace", "b@them.example")

@@ -39,7 +39,7 @@ routers:
 // The relay credentials, source address and HELO name depend on the sender. Postfix requires authentication,
 // and records these and our client certificate in Received. A wrong password defers the mail and logs the
 // reason.
-func TestLeavesByTheTransport(t *testing.T) {
+func TestTransportSelectsLoginSourceAndHeloBySender(t *testing.T) {
 	t.Parallel()
 	secrets := t.TempDir()
 	for name, content := range map[string]string{"anna": "geheim", "otto": "auch geheim", "wrong": "falsch"} {
@@ -58,7 +58,7 @@ func TestLeavesByTheTransport(t *testing.T) {
 		"smtpd_tls_ask_ccert = yes", "smtpd_tls_CAfile = "+ours, "smtpd_tls_received_header = yes",
 		"smtpd_sasl_auth_enable = yes", "smtpd_sasl_type = dovecot", "smtpd_sasl_path = "+socket, "smtpd_sasl_authenticated_header = yes",
 		"smtpd_recipient_restrictions = permit_sasl_authenticated, reject")
-	c := started(t, proc.Options{Nodes: 1, Edit: func(name string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(name string, config []byte) []byte {
 		return quickRetry(name, routing.ReplaceAllLiteral(config, fmt.Appendf(nil, partner, secrets, cert, server.Address, ours, secret)))
 	}})
 	const each = 12
@@ -108,10 +108,10 @@ func TestLeavesByTheTransport(t *testing.T) {
 
 // A Postfix that offers neither 8BITMIME nor SMTPUTF8 receives quoted-printable text that decodes to the
 // original.
-func TestConvertsForPostfix(t *testing.T) {
+func TestEightBitMailIsConvertedForPostfix(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "", "smtpd_discard_ehlo_keywords = 8bitmime, smtputf8, chunking")
-	c := started(t, proc.Options{Nodes: 1, Edit: func(name string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(name string, config []byte) []byte {
 		rows := "transports:\n  - {name: smtp, smtp: {long_lines: repair}}\nrouters:\n  - {name: all, hosts: [\"" + server.Address + "\"]}\n"
 		return quickRetry(name, routing.ReplaceAllLiteral(config, []byte(rows)))
 	}})

@@ -20,9 +20,9 @@ import (
 
 var (
 	// nodeSettings matches the generated settings for a test node's data directory and ports.
-	foundedPart = regexp.MustCompile(`(?ms)^data: .*?^tls:`)
+	nodeSettings = regexp.MustCompile(`(?ms)^data: .*?^tls:`)
 	// exampleNodeSettings matches the lines of an example that nodeSettings replaces.
-	exampleOwn = regexp.MustCompile(`(?m)^(node|user|cluster): .*\n`)
+	exampleNodeSettings = regexp.MustCompile(`(?m)^(node|user|cluster): .*\n`)
 )
 
 // exampleNode runs a node with a configuration from deploy/examples. edit replaces what a test lacks, such as
@@ -34,9 +34,9 @@ func exampleNode(t *testing.T, name string, files map[string]string, edit func(c
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := edit(strings.ReplaceAll(exampleOwn.ReplaceAllString(string(text), ""), "n1/", ""))
-	return startedIn(t, proc.Options{Nodes: 1, Edit: func(_ string, made []byte) []byte {
-		at := strings.TrimSuffix(foundedPart.FindString(string(made)), "tls:")
+	config := edit(strings.ReplaceAll(exampleNodeSettings.ReplaceAllString(string(text), ""), "n1/", ""))
+	return startPreparedCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, made []byte) []byte {
+		at := strings.TrimSuffix(nodeSettings.FindString(string(made)), "tls:")
 		return []byte("node: n1\n" + at + config)
 	}}, func(t *testing.T, dir string) {
 		dir = filepath.Join(dir, "n1")
@@ -56,12 +56,12 @@ func exampleNode(t *testing.T, name string, files map[string]string, edit func(c
 		for name, text := range files {
 			writeSecret(t, filepath.Join(dir, name), text)
 		}
-		saysNothing(t, filepath.Join(dir, "quorumta.yaml"))
+		checkHasNoWarnings(t, filepath.Join(dir, "quorumta.yaml"))
 	})
 }
 
 // checkHasNoWarnings runs check on a configuration and allows no warning except the one about running as root.
-func saysNothing(t *testing.T, config string) {
+func checkHasNoWarnings(t *testing.T, config string) {
 	t.Helper()
 	out, errs, status := command(t, "check", "--config", config)
 	for line := range strings.Lines(errs) {
@@ -116,21 +116,21 @@ func (s *smarthost) arrived(subject string) []arrival {
 
 // NewSession implements gosmtp.Backend.
 func (s *smarthost) NewSession(c *gosmtp.Conn) (gosmtp.Session, error) {
-	return &submitting{smarthost: s, conn: c}, nil
+	return &smarthostSession{smarthost: s, conn: c}, nil
 }
 
 // smarthostSession is one SMTP session with a smarthost.
-type submitting struct {
+type smarthostSession struct {
 	*smarthost
 	conn *gosmtp.Conn
 	now  arrival
 }
 
-func (p *submitting) Reset()        { p.now = arrival{login: p.now.login} }
-func (p *submitting) Logout() error { return nil }
+func (p *smarthostSession) Reset()        { p.now = arrival{login: p.now.login} }
+func (p *smarthostSession) Logout() error { return nil }
 
 // AuthMechanisms implements gosmtp.AuthSession.
-func (p *submitting) AuthMechanisms() []string {
+func (p *smarthostSession) AuthMechanisms() []string {
 	if p.logins == nil {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (p *submitting) AuthMechanisms() []string {
 }
 
 // Auth implements gosmtp.AuthSession.
-func (p *submitting) Auth(mechanism string) (sasl.Server, error) {
+func (p *smarthostSession) Auth(mechanism string) (sasl.Server, error) {
 	if mechanism == "XOAUTH2" {
 		return &xoauth2{session: p}, nil
 	}
@@ -154,7 +154,7 @@ func (p *submitting) Auth(mechanism string) (sasl.Server, error) {
 	}), nil
 }
 
-func (p *submitting) Mail(from string, _ *gosmtp.MailOptions) error {
+func (p *smarthostSession) Mail(from string, _ *gosmtp.MailOptions) error {
 	if p.logins != nil && p.now.login == "" {
 		return gosmtp.ErrAuthRequired
 	}
@@ -162,7 +162,7 @@ func (p *submitting) Mail(from string, _ *gosmtp.MailOptions) error {
 	return nil
 }
 
-func (p *submitting) Rcpt(to string, _ *gosmtp.RcptOptions) error {
+func (p *smarthostSession) Rcpt(to string, _ *gosmtp.RcptOptions) error {
 	if strings.HasPrefix(to, "gone@") {
 		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "Nobody here has that name"}
 	}
@@ -173,7 +173,7 @@ func (p *submitting) Rcpt(to string, _ *gosmtp.RcptOptions) error {
 	return nil
 }
 
-func (p *submitting) Data(r io.Reader) error {
+func (p *smarthostSession) Data(r io.Reader) error {
 	text, err := io.ReadAll(r)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ routers:
   - {name: sales, if: 'rcpt.domain == "sales.example"', accept: nowhere}
   - {name: rest, hosts: ["` + dead + `"], transport: partner, tls: require}
 `
-	c := started(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
 		text := string(routing.ReplaceAllLiteral(config, []byte(rows)))
 		return []byte(replaceOnce(t, text, "retry:\n", "retry:\n  - {name: hurry, errors: [refused], steps: [F 1h 20m], warn_after: [30m]}\n"))
 	}})
@@ -47,7 +47,7 @@ routers:
 		return regexp.MustCompile(`\d of \d+ connections in use on this node\n.*rule careful: 3 connections, 600 messages per minute; \d connections on this node`).MatchString(out)
 	})
 	for i := range c.Nodes {
-		saysAll(t, c.Nodes[i].Config, id,
+		awaitExplanation(t, c.Nodes[i].Config, id,
 			`sales: skipped, if: rcpt.domain == "sales.example" is false`,
 			"rest: accepted",
 			"→ delivered by transport partner, TLS: require",
@@ -61,7 +61,7 @@ routers:
 		)
 	}
 	must(t, "site", "suspend", "127.0.0.1", "--why", "they asked", "--config", c.Nodes[1].Config)
-	saysAll(t, c.Nodes[2].Config, id, "waiting: site 127.0.0.1 is suspended by .*: they asked")
+	awaitExplanation(t, c.Nodes[2].Config, id, "waiting: site 127.0.0.1 is suspended by .*: they asked")
 	var show api.Show
 	decode(t, must(t, "queue", "show", id, "--routes", "--config", c.Nodes[2].Config, "--json"), &show)
 	var trace explain.Trace
@@ -88,7 +88,7 @@ routers:
 
 // awaitExplanation waits until "queue show --routes" matches every pattern in want. Square brackets in the
 // patterns are literal.
-func saysAll(t *testing.T, config, id string, want ...string) {
+func awaitExplanation(t *testing.T, config, id string, want ...string) {
 	t.Helper()
 	var out, missing string
 	says := func(context.Context) bool {

@@ -15,7 +15,7 @@ import (
 
 // fakeMilter runs a milter that quarantines messages containing "odd" and adds a header to every message. It
 // returns the address.
-func milterThatHolds(t *testing.T) string {
+func fakeMilter(t *testing.T) string {
 	return filtertest.Listen(t, func(c net.Conn) {
 		say := func(packet string) {
 			_, _ = c.Write(append([]byte{0, 0, 0, byte(len(packet))}, packet...))
@@ -62,14 +62,14 @@ func TestGatewayExample(t *testing.T) {
 		t.Fatal(err)
 	}
 	var servers, barges, books, outside smarthost
-	routes := strings.NewReplacer("[mail.canal.example]", hopAt(t, &servers), "[barges.canal.example]", hopAt(t, &barges),
-		"[books.canal.example]:2525", hopAt(t, &books)).Replace(string(table))
+	routes := strings.NewReplacer("[mail.canal.example]", startMailertableHop(t, &servers), "[barges.canal.example]", startMailertableHop(t, &barges),
+		"[books.canal.example]:2525", startMailertableHop(t, &books)).Replace(string(table))
 	address := testenv.Address(t).String()
 	c := exampleNode(t, "gateway", map[string]string{"routes": routes}, func(config string) string {
 		config = replaceOnce(t, config, `address: ":25"`, `address: "`+address+`", proxy: balancer`)
 		config = replaceOnce(t, config, "nets: {", "nets: {balancer: [127.0.0.1], ")
-		config = replaceOnce(t, config, "127.0.0.1:8891", milterThatHolds(t))
-		return replaceOnce(t, config, "[out.provider.example]", `["`+hopAt(t, &outside)+`"]`)
+		config = replaceOnce(t, config, "127.0.0.1:8891", fakeMilter(t))
+		return replaceOnce(t, config, "[out.provider.example]", `["`+startMailertableHop(t, &outside)+`"]`)
 	})
 	const inside, known, stranger = "10.8.0.7", "203.0.113.40", "198.51.100.200"
 	for _, x := range []struct {
@@ -104,7 +104,7 @@ func TestGatewayExample(t *testing.T) {
 	}
 	waitFor(t, "the message to be held", func(ctx context.Context) bool {
 		var page struct{ Messages []struct{ ID string } }
-		return c.Query(ctx, &page, "queue", "list", "--state", "held") == nil && len(page.Messages) == 1 && released(ctx, c, page.Messages[0].ID)
+		return c.Query(ctx, &page, "queue", "list", "--state", "held") == nil && len(page.Messages) == 1 && releaseMessage(ctx, c, page.Messages[0].ID)
 	})
 	waitEmpty(t, c)
 	if got := servers.arrived("held"); len(got) != 1 {
@@ -113,7 +113,7 @@ func TestGatewayExample(t *testing.T) {
 }
 
 // releaseMessage runs "queue release" and reports whether it succeeded.
-func released(ctx context.Context, c *proc.Cluster, id string) bool {
+func releaseMessage(ctx context.Context, c *proc.Cluster, id string) bool {
 	_, err := c.Nodes[0].Command(ctx, "queue", "release", id)
 	return err == nil
 }

@@ -16,21 +16,21 @@ import (
 )
 
 // contentHop is a next hop that stores the content of each message.
-type letters struct {
+type contentHop struct {
 	mu  sync.Mutex
 	got [][]byte
 }
 
 // NewSession implements gosmtp.Backend.
-func (l *letters) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return letter{l}, nil }
+func (l *contentHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return contentSession{l}, nil }
 
-type letter struct{ *letters }
+type contentSession struct{ *contentHop }
 
-func (letter) Reset()                                 {}
-func (letter) Logout() error                          { return nil }
-func (letter) Mail(string, *gosmtp.MailOptions) error { return nil }
-func (letter) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
-func (l letter) Data(r io.Reader) error {
+func (contentSession) Reset()                                 {}
+func (contentSession) Logout() error                          { return nil }
+func (contentSession) Mail(string, *gosmtp.MailOptions) error { return nil }
+func (contentSession) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
+func (l contentSession) Data(r io.Reader) error {
 	text, err := io.ReadAll(r)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -39,7 +39,7 @@ func (l letter) Data(r io.Reader) error {
 }
 
 // startContentHop serves l until the test ends and returns its address.
-func keep(t *testing.T, l *letters) string {
+func startContentHop(t *testing.T, l *contentHop) string {
 	t.Helper()
 	server := gosmtp.NewServer(l)
 	server.Domain = "last.example"
@@ -65,9 +65,9 @@ func listen(t *testing.T, server *gosmtp.Server) string {
 
 // startTracingRelay runs a single node that passes trace context to its next hop and exports spans to
 // collector.
-func relay(t *testing.T, next, collector string) *proc.Cluster {
+func startTracingRelay(t *testing.T, next, collector string) *proc.Cluster {
 	t.Helper()
-	return started(t, proc.Options{
+	return startCluster(t, proc.Options{
 		Nodes: 1, Smarthost: next,
 		Edit: func(_ string, config []byte) []byte { return hosts.ReplaceAll(config, []byte("$0, trace: true")) },
 		Env: []string{
@@ -83,9 +83,9 @@ func TestOneTraceOverTwoRelays(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(&spans{})
 	t.Cleanup(server.Close)
-	var last letters
-	second := relay(t, keep(t, &last), server.URL)
-	first := relay(t, second.Nodes[0].SMTP, server.URL)
+	var last contentHop
+	second := startTracingRelay(t, startContentHop(t, &last), server.URL)
+	first := startTracingRelay(t, second.Nodes[0].SMTP, server.URL)
 	if err := submit(first.Nodes[0].SMTP, "a@client.example", "b@last.example", "Subject: two hops\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ import (
 //   - "way RECIPIENT [SENDER]": the next hop and login
 //   - "address SENDER": the outbound envelope sender
 //   - "config" and "report": text that the file must contain
-func TestImported(t *testing.T) {
+func TestImportedConfigurationsBehaveLikeOriginals(t *testing.T) {
 	cases, err := filepath.Glob("testdata/imported/*.txt")
 	if err != nil || len(cases) == 0 {
 		t.Fatal(err, cases)
@@ -32,7 +32,7 @@ func TestImported(t *testing.T) {
 	for _, path := range cases {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
 			t.Parallel()
-			m := move(t, path, filepath.Join(node, "n1"))
+			m := importCase(t, path, filepath.Join(node, "n1"))
 			for line := range strings.Lines(m.questions) {
 				if question, want, ok := strings.Cut(strings.TrimSpace(line), ": "); ok && question[0] != '#' {
 					if file := map[string]string{"config": m.config, "report": filepath.Join(m.folder, "report")}[question]; file != "" {
@@ -53,21 +53,21 @@ func TestImported(t *testing.T) {
 }
 
 // importedCase is an imported configuration with the queries to run against it.
-type moved struct{ folder, config, questions string }
+type importedCase struct{ folder, config, questions string }
 
 // fileMarker matches the line that starts an embedded file in a test case.
-var part = regexp.MustCompile(`(?m)^-- (\S+) --\n`)
+var fileMarker = regexp.MustCompile(`(?m)^-- (\S+) --\n`)
 
 // importCase extracts and imports the files of a test case. In them, "@/" stands for their directory.
-func move(t *testing.T, path, node string) moved {
+func importCase(t *testing.T, path, node string) importedCase {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := moved{folder: t.TempDir()}
+	m := importedCase{folder: t.TempDir()}
 	m.config = filepath.Join(m.folder, "quorumta.yaml")
-	names, parts := part.FindAllStringSubmatch(string(text), -1), part.Split(string(text), -1)
+	names, parts := fileMarker.FindAllStringSubmatch(string(text), -1), fileMarker.Split(string(text), -1)
 	m.questions = parts[0]
 	keys := strings.NewReplacer("@/", m.folder+"/", "CERTIFICATE", filepath.Join(node, "mx.pem"), "PRIVATE", filepath.Join(node, "mx.key"))
 	var args []string
@@ -122,7 +122,7 @@ func fillDatabase(t *testing.T, path, statements string) {
 }
 
 // query runs one query from a test case and returns its result.
-func (m *moved) query(t *testing.T, words []string) string {
+func (m *importedCase) query(t *testing.T, words []string) string {
 	t.Helper()
 	if words[0] == "way" {
 		args := []string{"test", "address", words[1], "--config", m.config, "--json"}
@@ -130,7 +130,7 @@ func (m *moved) query(t *testing.T, words []string) string {
 			args = append(args, "--sender", words[2])
 		}
 		out, errs, _ := command(t, args...)
-		var w way
+		var w routeResult
 		if err := json.Unmarshal([]byte(out), &w); err != nil {
 			t.Fatalf("query %v: cannot parse test address output: %v: %s%s", words, err, out, errs)
 		}
@@ -175,9 +175,9 @@ func (m *moved) query(t *testing.T, words []string) string {
 }
 
 // routeResult is the output of "test address --json".
-type way struct {
+type routeResult struct {
 	Address, Result string
-	Into            []way
+	Into            []routeResult
 	Leaves          []string
 	Hosts           []struct {
 		Name string
@@ -185,7 +185,7 @@ type way struct {
 	}
 }
 
-func (w *way) ways() (all []string) {
+func (w *routeResult) ways() (all []string) {
 	for i := range w.Into {
 		all = append(all, w.Into[i].ways()...)
 	}

@@ -20,14 +20,14 @@ import (
 var journalKills = flag.Int("journal.kills", 1, "how often TestJournalWhileNodesDie kills a node")
 
 // serveHop runs a next hop until the test ends and returns its address.
-func serveOffice(t *testing.T, hop gosmtp.Backend) string {
+func serveHop(t *testing.T, hop gosmtp.Backend) string {
 	server := gosmtp.NewServer(hop)
 	server.Domain = "next.example"
 	return listen(t, server)
 }
 
 // all returns the messages received so far.
-func (o *office) all() []posted {
+func (o *recordingHop) all() []receivedMessage {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Clone(o.got)
@@ -41,10 +41,10 @@ var queueID = regexp.MustCompile(`\sid\s+([0-9a-z]{20})\b`)
 // journal report that contains all of it. The report is sent once, unless it is recorded as in doubt.
 func TestJournalWhileNodesDie(t *testing.T) {
 	t.Parallel()
-	hop, archive := new(office), new(office)
+	hop, archive := new(recordingHop), new(recordingHop)
 	rows := fmt.Sprintf("routers:\n  - {name: archive, if: 'rcpt.domain == \"archive.example\"', hosts: [%q]}\n  - {name: out, hosts: [%q], journal: all@archive.example}\n",
-		serveOffice(t, archive), serveOffice(t, hop))
-	c := started(t, proc.Options{Nodes: 3, Edit: func(name string, config []byte) []byte {
+		serveHop(t, archive), serveHop(t, hop))
+	c := startCluster(t, proc.Options{Nodes: 3, Edit: func(name string, config []byte) []byte {
 		return quickRetry(name, routing.ReplaceAllLiteral(config, []byte(rows)))
 	}})
 	accepted := killUnderLoad(t, c, *journalKills)
@@ -56,7 +56,7 @@ func TestJournalWhileNodesDie(t *testing.T) {
 			doubts[e.ID]++
 		}
 	}
-	copies, reports, twice := map[string]int{}, map[string]posted{}, 0
+	copies, reports, twice := map[string]int{}, map[string]receivedMessage{}, 0
 	for _, r := range archive.all() {
 		ids := queueID.FindAllStringSubmatch(r.content, 2)
 		report, message := ids[0][1], ids[1][1]
@@ -96,7 +96,7 @@ func killUnderLoad(t *testing.T, c *proc.Cluster, kills int) map[string]bool {
 			for ; ctx.Err() == nil; <-pace.C {
 				n, body := sent.Add(1), "x\r\n"
 				if n%40 == 0 {
-					body = great
+					body = largeBody
 				}
 				subject := fmt.Sprintf("Subject: %d", n)
 				if submit(c.Nodes[i%3].SMTP, "me@us.example", "ann@x.example", subject+"\r\n\r\n"+body) == nil {
@@ -129,10 +129,10 @@ func killUnderLoad(t *testing.T, c *proc.Cluster, kills int) map[string]bool {
 
 // Neither a permanent rejection nor the end of the retry schedule discards a journal report. The archive
 // receives it once it is fixed.
-func TestARefusedJournalReportStays(t *testing.T) {
+func TestRejectedJournalReportStaysQueued(t *testing.T) {
 	t.Parallel()
-	hop := new(customs)
-	c := started(t, proc.Options{Nodes: 1, Smarthost: serveOffice(t, hop), Edit: func(_ string, config []byte) []byte {
+	hop := new(deferringHop)
+	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: serveHop(t, hop), Edit: func(_ string, config []byte) []byte {
 		text := replaceOnce(t, string(config), "F 2h 15m, G 16h 1h 1.5, F 4d 6h", "F 1s 1s")
 		text = replaceOnce(t, text, "    - {name: loopback,", "    - {name: all, journal: later@archive.example}\n    - {name: loopback,")
 		return []byte(replaceOnce(t, text, "\nrouters:", "\nrouters:\n  - {name: watched, if: 'header[\"Subject\"] == \"secret\"', journal: bad@archive.example}\n#"))

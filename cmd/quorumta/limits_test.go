@@ -18,19 +18,19 @@ sites:
 
 // Postfix counts the connections and messages of all nodes together, because they share an address. With
 // matching limits on our side it rejects nothing; without them it enforces both of its limits.
-func TestWithinPostfixsLimits(t *testing.T) {
+func TestDestinationLimitsApplyAcrossNodes(t *testing.T) {
 	// At 2100 messages per minute, the burst is 3% (63) and the rate 35 per second: 168 in three seconds.
 	p := startPostfix(t, "them.example", "polite.example, rude.example", "", "none", "smtpd_client_event_limit_exceptions =",
 		"smtpd_client_connection_count_limit = 3", "smtpd_client_message_rate_limit = 168", "anvil_rate_time_unit = 3s")
-	c := started(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
 		return routing.ReplaceAllLiteral(config, fmt.Appendf(nil, limited, p.address))
 	}})
 	send := func(each int, to string) {
 		t.Helper()
 		for _, n := range c.Nodes {
-			d := talk(t, n.SMTP)
+			d := dialSMTP(t, n.SMTP)
 			for i := range each {
-				d.give("me@us.example", to, "", "Subject: "+n.Name+" "+strconv.Itoa(i)+"\r\n\r\nx")
+				d.sendMessage("me@us.example", to, "", "Subject: "+n.Name+" "+strconv.Itoa(i)+"\r\n\r\nx")
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func TestLocalMailIsSuspendedByItsAccount(t *testing.T) {
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	path := filepath.Join(dir, "smtp")
 	listeners, rules := regexp.MustCompile(`(?m)^limits:`), regexp.MustCompile(`(?m)^  rcpt:.*\n`)
-	c := started(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		config = listeners.ReplaceAll(config, []byte("  - {name: local, address: "+path+", banner: Local}\nlimits:"))
 		return rules.ReplaceAll(config, []byte("  rcpt:\n    - {name: accounts, if: client.login != \"\", do: accept}\n"))
 	}})
@@ -48,5 +48,5 @@ func TestLocalMailIsSuspendedByItsAccount(t *testing.T) {
 		id = regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(must(t, "queue", "list", "--config", c.Nodes[0].Config, "--json"))
 		return id != nil
 	})
-	saysAll(t, c.Nodes[0].Config, id[1], `waits for a suspension to end \(login `+me.Username+` is suspended by .*: it was hacked`)
+	awaitExplanation(t, c.Nodes[0].Config, id[1], `waits for a suspension to end \(login `+me.Username+` is suspended by .*: it was hacked`)
 }

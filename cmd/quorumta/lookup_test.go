@@ -43,10 +43,10 @@ func TestAliasesFromADatabase(t *testing.T) {
 	run("create table alias (address text, goto text)")
 	run("insert into alias values ('info@corp.example', 'ann@else.example'), ('info@corp.example', 'bob@else.example, carl@else.example')")
 	run("insert into alias values ('@catch.corp.example', 'all@else.example'), ('gone@corp.example', ':fail: 550 5.1.6 moved')")
-	var next office
+	var next recordingHop
 	server := gosmtp.NewServer(&next)
 	server.Domain = "last.example"
-	c := started(t, proc.Options{
+	c := startCluster(t, proc.Options{
 		Nodes: 1, Smarthost: listen(t, server),
 		Edit: func(name string, config []byte) []byte {
 			text := strings.Replace(string(quickRetry(name, config)), "  - {name: smarthost", directoryRouters+"  - {name: smarthost", 1)

@@ -15,7 +15,7 @@ import (
 var routing = regexp.MustCompile(`(?m)^routers:.*\n( .*\n)+`)
 
 // routeToMailboxes returns an edit that routes mail for them.example to the given transport.
-func toBoxes(transport string) func(string, []byte) []byte {
+func routeToMailboxes(transport string) func(string, []byte) []byte {
 	return func(name string, config []byte) []byte {
 		rows := "transports:\n  - {name: boxes, " + transport + "}\n" +
 			"routers:\n  - {name: local, if: rcpt.domain == \"them.example\", accept: boxes}\n  - {name: internet, mx: {}}\n"
@@ -25,10 +25,10 @@ func toBoxes(transport string) func(string, []byte) []byte {
 
 // Local mail is accepted while Dovecot is down, and one node dies before it has delivered any. All of it
 // arrives once by LMTP and can be read over IMAP and POP3.
-func TestLocalMailOutlivesTheNodeThatTookIt(t *testing.T) {
+func TestLocalMailSurvivesFailureOfAcceptingNode(t *testing.T) {
 	t.Parallel()
 	boxes := smtptest.DovecotMailboxes(t, "anna@them.example", "otto@them.example")
-	c := started(t, proc.Options{Nodes: 3, Edit: toBoxes("lmtp: {socket: " + boxes.Socket + "}")})
+	c := startCluster(t, proc.Options{Nodes: 3, Edit: routeToMailboxes("lmtp: {socket: " + boxes.Socket + "}")})
 	waitFor(t, "each node to lead a shard, so that it keeps mail that it takes", func(ctx context.Context) bool {
 		var s proc.Status
 		if c.Query(ctx, &s, "cluster", "status") != nil {
@@ -88,7 +88,7 @@ func TestLMTPToHosts(t *testing.T) {
 	boxes.Start(t)
 	rows := "transports:\n  - {name: boxes, lmtp: {}}\n" +
 		"routers:\n  - {name: local, hosts: [\"" + boxes.Address + "\"], transport: boxes}\n"
-	c := started(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		text := replaceOnce(t, string(routing.ReplaceAllLiteral(config, []byte(rows))), "retry:\n", "retry:\n  - {name: full, errors: [quota], steps: []}\n")
 		return []byte(text)
 	}})

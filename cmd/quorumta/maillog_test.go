@@ -24,7 +24,7 @@ import (
 )
 
 // mailTotals counts the outcomes of all mail in a cluster.
-type sums struct {
+type mailTotals struct {
 	accepted, reports            int // messages
 	delivered, deferred, failed  int // recipients, counted on each attempt
 	waited, hurt                 int // messages with a deferral, and with a failure
@@ -32,7 +32,7 @@ type sums struct {
 }
 
 // withLogFormat returns an edit that logs in another mail server's format and rejects some mail.
-func logFrom(t *testing.T, format string) func(string, []byte) []byte {
+func withLogFormat(t *testing.T, format string) func(string, []byte) []byte {
 	return func(node string, config []byte) []byte {
 		text := string(quickRetry(node, config))
 		text = replaceOnce(t, text, "log: {format: json}", "log: {format: "+format+", to: ./mail.log}\nlogins: [{name: boxes, password: \"'{PLAIN}secret'\", plain: true}]")
@@ -45,9 +45,9 @@ func logFrom(t *testing.T, format string) func(string, []byte) []byte {
 
 // runMixedTraffic sends mail with every kind of outcome through a cluster, stops it, and returns the nodes'
 // logs and the true totals.
-func mixed(t *testing.T, format string, messages int64) (log string, s sums) {
+func runMixedTraffic(t *testing.T, format string, messages int64) (log string, s mailTotals) {
 	t.Helper()
-	tr := try(t, trial.Options{Nodes: 3, Edit: logFrom(t, format)})
+	tr := startTrial(t, trial.Options{Nodes: 3, Edit: withLogFormat(t, format)})
 	for _, m := range []struct {
 		sink.Mode
 		share int64
@@ -58,17 +58,17 @@ func mixed(t *testing.T, format string, messages int64) (log string, s sums) {
 		if _, err := tr.Load(t.Context(), load.Options{Sessions: 10, Count: messages * m.share / 4, Size: 2000, Recipients: 2}); err != nil {
 			t.Fatal(err)
 		}
-		judge(t, tr)
+		awaitVerdict(t, tr)
 	}
 	s.strangers, s.unknown, s.guessing = 3, 2, 4
 	for range s.strangers {
-		turnedAway(t, tr.Cluster.Nodes[0].SMTP, "x@far.example")
+		sendRejected(t, tr.Cluster.Nodes[0].SMTP, "x@far.example")
 	}
 	for range s.unknown {
-		turnedAway(t, tr.Cluster.Nodes[1].SMTP, "nobody@corp.example")
+		sendRejected(t, tr.Cluster.Nodes[1].SMTP, "nobody@corp.example")
 	}
 	for range s.guessing {
-		guess(t, tr.Cluster.Nodes[0].SMTP)
+		failLogin(t, tr.Cluster.Nodes[0].SMTP)
 	}
 	s.read(t, tr)
 	if err := tr.Cluster.Stop(t.Context()); err != nil {
@@ -85,7 +85,7 @@ func mixed(t *testing.T, format string, messages int64) (log string, s sums) {
 }
 
 // read computes the totals from the cluster's events.
-func (s *sums) read(t *testing.T, tr *trial.Trial) {
+func (s *mailTotals) read(t *testing.T, tr *trial.Trial) {
 	t.Helper()
 	events, err := tr.Cluster.Events(t.Context())
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *sums) read(t *testing.T, tr *trial.Trial) {
 }
 
 // sendRejected offers a recipient that must be rejected. Its HELO name and sender try to forge a log entry.
-func turnedAway(t *testing.T, address, to string) {
+func sendRejected(t *testing.T, address, to string) {
 	t.Helper()
 	c, err := smtp.Dial(address)
 	if err != nil {
@@ -139,7 +139,7 @@ func turnedAway(t *testing.T, address, to string) {
 }
 
 // failLogin attempts a login with a wrong password.
-func guess(t *testing.T, address string) {
+func failLogin(t *testing.T, address string) {
 	t.Helper()
 	c, err := smtp.Dial(address)
 	if err != nil {
@@ -155,7 +155,7 @@ func guess(t *testing.T, address string) {
 }
 
 // runLogTool runs a program with the log on its standard input and returns its output.
-func tool(t *testing.T, log string, program string, args ...string) string {
+func runLogTool(t *testing.T, log string, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Stdin = strings.NewReader(log)
@@ -167,7 +167,7 @@ func tool(t *testing.T, log string, program string, args ...string) string {
 }
 
 // extractNumber returns the number that the pattern's group matches in report.
-func figure(t *testing.T, report, pattern string) int {
+func extractNumber(t *testing.T, report, pattern string) int {
 	t.Helper()
 	found := regexp.MustCompile(pattern).FindStringSubmatch(report)
 	if found == nil {
@@ -183,21 +183,21 @@ func figure(t *testing.T, report, pattern string) int {
 
 // fail2banMatches returns the number of lines that a fail2ban filter matches, and verifies that none names the
 // forged address.
-func banned(t *testing.T, log, filter string) int {
+func fail2banMatches(t *testing.T, log, filter string) int {
 	t.Helper()
 	program := testenv.Program(t, "fail2ban", "fail2ban-regex", "--version")
 	path := filepath.Join(t.TempDir(), "log")
 	if err := os.WriteFile(path, []byte(log), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out := tool(t, "", program, "--print-all-matched", "-v", path, filter)
+	out := runLogTool(t, "", program, "--print-all-matched", "-v", path, filter)
 	if strings.Contains(out, "  192.0.2.1  ") {
 		t.Errorf("filter %s bans an address that the client forged:\n%s", filter, out)
 	}
-	return figure(t, out, `Failregex: (\d+) total`)
+	return extractNumber(t, out, `Failregex: (\d+) total`)
 }
 
-func same(t *testing.T, what string, got, want int) {
+func checkCount(t *testing.T, what string, got, want int) {
 	t.Helper()
 	if got != want {
 		t.Errorf("%s = %d, want %d", what, got, want)
@@ -207,26 +207,26 @@ func same(t *testing.T, what string, got, want int) {
 func TestPostfixToolsReadTheLog(t *testing.T) {
 	t.Parallel()
 	program := testenv.Program(t, "pflogsumm", "pflogsumm", "--help")
-	log, s := mixed(t, "postfix", 200)
-	report := tool(t, log, program)
+	log, s := runMixedTraffic(t, "postfix", 200)
+	report := runLogTool(t, log, program)
 	for what, want := range map[string]int{
 		`received`: s.accepted - s.reports, `delivered`: s.delivered, `deferred`: s.waited, `bounced`: s.failed,
 		`rejected`: s.strangers + s.unknown,
 	} {
-		same(t, "pflogsumm's "+what, figure(t, report, `(\d+) +`+what), want)
+		checkCount(t, "pflogsumm's "+what, extractNumber(t, report, `(\d+) +`+what), want)
 	}
-	same(t, "pflogsumm's deferrals", figure(t, report, `\((\d+) +deferrals`), s.deferred)
-	same(t, "fail2ban's postfix", banned(t, log, "postfix"), s.strangers+s.unknown)
-	same(t, "fail2ban's postfix-sasl", banned(t, log, "postfix[mode=auth]"), s.guessing)
+	checkCount(t, "pflogsumm's deferrals", extractNumber(t, report, `\((\d+) +deferrals`), s.deferred)
+	checkCount(t, "fail2ban's postfix", fail2banMatches(t, log, "postfix"), s.strangers+s.unknown)
+	checkCount(t, "fail2ban's postfix-sasl", fail2banMatches(t, log, "postfix[mode=auth]"), s.guessing)
 	if t.Failed() {
-		t.Logf("%+v\n%s\n%s", s, report, sample(log))
+		t.Logf("%+v\n%s\n%s", s, report, sampleLog(log))
 	}
 }
 
 func TestEximToolsReadTheLog(t *testing.T) {
 	t.Parallel()
 	stats, grep := testenv.Program(t, "exim4-base", "eximstats"), testenv.Program(t, "exim4-base", "exigrep", "--version")
-	log, s := mixed(t, "exim", 200)
+	log, s := runMixedTraffic(t, "exim", 200)
 	lines := strings.SplitAfter(log, "\n") // a message's lines may come from several nodes after a leadership change
 	place := func(line string) string {    // within one second, sort a message's arrival first and its completion last
 		second := line[:min(len(line), len(time.DateTime))]
@@ -240,26 +240,26 @@ func TestEximToolsReadTheLog(t *testing.T) {
 	}
 	slices.SortStableFunc(lines, func(a, b string) int { return strings.Compare(place(a), place(b)) })
 	log = strings.Join(lines, "")
-	report := tool(t, log, stats, "-txt")
-	same(t, "eximstats' received", figure(t, report, `Received +\S+ +(\d+)`), s.accepted)
-	same(t, "eximstats' delayed", figure(t, report, `Received +\S+ +\d+ +\d+ +(\d+) `), s.waited)
-	same(t, "eximstats' failed", figure(t, report, `Received +\S+ +\d+ +\d+ +\d+ +[0-9.]+% +(\d+) `), s.hurt)
-	same(t, "eximstats' delivered", figure(t, report, `Delivered +\S+ +\d+ +(\d+)`), s.delivered)
-	same(t, "eximstats' rejects", figure(t, report, `Rejects +(\d+)`), s.strangers+s.unknown)
-	same(t, "fail2ban's exim", banned(t, log, "exim"), s.strangers+s.unknown+s.guessing)
-	all := tool(t, log, grep, "<= ")
+	report := runLogTool(t, log, stats, "-txt")
+	checkCount(t, "eximstats' received", extractNumber(t, report, `Received +\S+ +(\d+)`), s.accepted)
+	checkCount(t, "eximstats' delayed", extractNumber(t, report, `Received +\S+ +\d+ +\d+ +(\d+) `), s.waited)
+	checkCount(t, "eximstats' failed", extractNumber(t, report, `Received +\S+ +\d+ +\d+ +\d+ +[0-9.]+% +(\d+) `), s.hurt)
+	checkCount(t, "eximstats' delivered", extractNumber(t, report, `Delivered +\S+ +\d+ +(\d+)`), s.delivered)
+	checkCount(t, "eximstats' rejects", extractNumber(t, report, `Rejects +(\d+)`), s.strangers+s.unknown)
+	checkCount(t, "fail2ban's exim", fail2banMatches(t, log, "exim"), s.strangers+s.unknown+s.guessing)
+	all := runLogTool(t, log, grep, "<= ")
 	whole := map[string]bool{} // a DSN is also listed with the message that it refers to
 	for _, m := range regexp.MustCompile(`(\S+) Completed\n`).FindAllStringSubmatch(all, -1) {
 		whole[m[1]] = true
 	}
-	same(t, "messages that exigrep finds whole", len(whole), s.accepted)
+	checkCount(t, "messages that exigrep finds whole", len(whole), s.accepted)
 	if t.Failed() {
-		t.Logf("%+v\n%s\n%s", s, report, sample(log))
+		t.Logf("%+v\n%s\n%s", s, report, sampleLog(log))
 	}
 }
 
 // sampleLog returns up to two log lines of each kind.
-func sample(log string) string {
+func sampleLog(log string) string {
 	var b strings.Builder
 	lines := bufio.NewScanner(strings.NewReader(log))
 	kinds := map[string]int{}

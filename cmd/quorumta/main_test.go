@@ -8,7 +8,7 @@ import (
 )
 
 // The parser builds only the flags of the invoked command, and all of those.
-func TestOtherCommandsAreLeftOut(t *testing.T) {
+func TestParserBuildsOnlyTheInvokedCommand(t *testing.T) {
 	t.Parallel()
 	// offered lists the commands and flags under the named command, or under all commands for "".
 	offered := func(below string, args ...string) (lines []string) {

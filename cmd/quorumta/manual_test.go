@@ -13,7 +13,7 @@ import (
 )
 
 // The man pages list every command and flag, and bash completes them.
-func TestManual(t *testing.T) {
+func TestManPagesAndCompletionCoverAllCommands(t *testing.T) {
 	t.Parallel()
 	parser, err := kong.New(new(cli), kong.Name("quorumta"), kong.Vars{"version": ""})
 	if err != nil {

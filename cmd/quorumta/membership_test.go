@@ -24,7 +24,7 @@ import (
 // command runs quorumta and returns its output and exit status.
 func command(t *testing.T, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, args...)
 	var out, errs bytes.Buffer
@@ -48,7 +48,7 @@ func must(t *testing.T, args ...string) string {
 }
 
 // mustFail runs quorumta and requires the given exit status and text on standard error.
-func refused(t *testing.T, status int, words string, args ...string) {
+func mustFail(t *testing.T, status int, words string, args ...string) {
 	t.Helper()
 	_, errs, got := command(t, args...)
 	if got != status || !strings.Contains(errs, words) {
@@ -57,17 +57,17 @@ func refused(t *testing.T, status int, words string, args ...string) {
 }
 
 // joinedNode is a node process that the test started outside of a proc.Cluster, usually one that joined later.
-type guest struct {
+type joinedNode struct {
 	name, config, smtp string
 	cmd                *exec.Cmd
 	log                bytes.Buffer
 }
 
 // serve runs a node with the configuration until it is stopped or the test ends.
-func serve(t *testing.T, config string) *guest {
+func serve(t *testing.T, config string) *joinedNode {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts a node")
-	g := &guest{name: filepath.Base(filepath.Dir(config)), config: config}
+	g := &joinedNode{name: filepath.Base(filepath.Dir(config)), config: config}
 	text, err := os.ReadFile(config)
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func serve(t *testing.T, config string) *guest {
 }
 
 // join adds a new node to the cluster through member, and runs it.
-func join(t *testing.T, member *proc.Node, dir string, port int) *guest {
+func join(t *testing.T, member *proc.Node, dir string, port int) *joinedNode {
 	t.Helper()
 	token := strings.TrimSpace(must(t, "cluster", "token", "--config", member.Config))
 	var admitted struct {
@@ -137,7 +137,7 @@ func basePort(t *testing.T, first *proc.Node) int {
 }
 
 // shardStatus is the node and shard part of "cluster status --json".
-type shards struct {
+type shardStatus struct {
 	Nodes []struct {
 		Name string `json:"name"`
 	} `json:"nodes"`
@@ -154,7 +154,7 @@ type shards struct {
 
 // awaitMembership waits until the cluster has the given numbers of members and active shards, and each shard
 // has a leader and exactly that many replicas, all voters.
-func settles(t *testing.T, config string, members, count, voters int) {
+func awaitMembership(t *testing.T, config string, members, count, voters int) {
 	t.Helper()
 	var last string
 	defer func() {
@@ -165,7 +165,7 @@ func settles(t *testing.T, config string, members, count, voters int) {
 	waitFor(t, fmt.Sprintf("%d members, %d shards of %d voters", members, count, voters), func(context.Context) bool {
 		out, _, status := command(t, "cluster", "status", "--config", config, "--json")
 		last = out
-		var s shards
+		var s shardStatus
 		if status != 0 || json.Unmarshal([]byte(out), &s) != nil || len(s.Nodes) != members {
 			return false
 		}
@@ -188,11 +188,11 @@ func settles(t *testing.T, config string, members, count, voters int) {
 }
 
 // shortDrain edits a configuration to shorten the drain grace period.
-func quickLeave(_ string, config []byte) []byte { return append(config, "drain_grace: 1s\n"...) }
+func shortDrain(_ string, config []byte) []byte { return append(config, "drain_grace: 1s\n"...) }
 
 func TestGrowsAndShrinksUnderLoad(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 1, Edit: quickLeave})
+	tr := startTrial(t, trial.Options{Nodes: 1, Edit: shortDrain})
 	first := tr.Cluster.Nodes[0]
 	dir := filepath.Join(t.TempDir(), "joined")
 	l, err := tr.NewLoad(load.Options{Sessions: 8, Duration: 45 * time.Second, Rate: 60})
@@ -207,7 +207,7 @@ func TestGrowsAndShrinksUnderLoad(t *testing.T) {
 	port := basePort(t, first)
 	second := join(t, first, dir, port+2)
 	third := join(t, first, dir, port+3)
-	settles(t, first.Config, 3, 3, 3)
+	awaitMembership(t, first.Config, 3, 3, 3)
 	if err := submit(second.smtp, "a@b.example", "c@sink.example", "X-Bench-ID: by-n2\r\n\r\nx\r\n"); err != nil {
 		t.Errorf("submit to the new node = %v, want success", err)
 	}
@@ -215,26 +215,26 @@ func TestGrowsAndShrinksUnderLoad(t *testing.T) {
 	if err := third.cmd.Wait(); err != nil {
 		t.Errorf("the removed node exited with %v, want success", err)
 	}
-	settles(t, first.Config, 2, 2, 2)
+	awaitMembership(t, first.Config, 2, 2, 2)
 	enough()
 	report := <-loaded
 	if report.Transient+report.Permanent > 0 {
 		t.Errorf("%d deferred and %d rejected during membership changes, want none: %v", report.Transient, report.Permanent, report.Refusals)
 	}
-	if v := judge(t, tr); v.Lost > 0 || v.OutsideDoubt > 0 {
+	if v := awaitVerdict(t, tr); v.Lost > 0 || v.OutsideDoubt > 0 {
 		t.Errorf("verdict after growing and shrinking = %+v, want no loss or unexplained duplicates", v)
 	}
-	alike(t, "--deep", "--config", first.Config)
-	alike(t, "--deep", "--config", second.config)
+	checkReplicasEqual(t, "--deep", "--config", first.Config)
+	checkReplicasEqual(t, "--deep", "--config", second.config)
 }
 
 // A cluster is bootstrapped with the configured replica count and log retention.
-func TestFoundedWithItsReplicas(t *testing.T) {
+func TestBootstrapUsesConfiguredReplicaCount(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
+	tr := startTrial(t, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
 		return []byte(replaceOnce(t, string(config), "  members:", "  replicas: 1\n  log_keep: 16MB\n  members:"))
 	}})
-	settles(t, tr.Cluster.Nodes[0].Config, 3, 3, 1)
+	awaitMembership(t, tr.Cluster.Nodes[0].Config, 3, 3, 1)
 	said := reload(t, tr.Cluster.Nodes[0], func(text string) string {
 		return replaceOnce(t, replaceOnce(t, text, "replicas: 1", "replicas: 5"), "log_keep: 16MB", "log_keep: 1GB")
 	})
@@ -243,21 +243,21 @@ func TestFoundedWithItsReplicas(t *testing.T) {
 	}
 }
 
-func TestWhoIsNotLetInAgain(t *testing.T) {
+func TestOldIncarnationsAndUsedTokensAreRejected(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3})
 	if _, err := tr.Load(t.Context(), load.Options{Sessions: 5, Count: 100}); err != nil {
 		t.Fatal(err)
 	}
 	first, third := tr.Cluster.Nodes[0], tr.Cluster.Nodes[2]
 	data := filepath.Join(filepath.Dir(third.Config), "data")
-	refused(t, 1, "does not need to rejoin", "cluster", "join", "--config", third.Config)
+	mustFail(t, 1, "does not need to rejoin", "cluster", "join", "--config", third.Config)
 	saved := filepath.Join(t.TempDir(), "n3")
 	third.Kill()
 	if err := os.Rename(data, saved); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, 1, "cluster join --config", "serve", "--config", third.Config)
+	mustFail(t, 1, "cluster join --config", "serve", "--config", third.Config)
 	// After rejoining, the node is a new incarnation, so its old data is rejected.
 	waitFor(t, "n3 to be known to be gone", func(context.Context) bool {
 		_, _, status := command(t, "cluster", "join", "--config", third.Config)
@@ -267,15 +267,15 @@ func TestWhoIsNotLetInAgain(t *testing.T) {
 	if err := third.Start(); err != nil {
 		t.Fatal(err)
 	}
-	settles(t, first.Config, 3, 3, 3)
+	awaitMembership(t, first.Config, 3, 3, 3)
 	waitFor(t, "equal replicas", func(context.Context) bool {
 		_, _, status := command(t, "cluster", "digest", "--deep", "--config", first.Config)
 		return status == 0
 	})
-	judge(t, tr)
+	awaitVerdict(t, tr)
 	token := strings.TrimSpace(must(t, "cluster", "token", "--config", first.Config))
 	elsewhere, port := t.TempDir(), strconv.Itoa(basePort(t, first)+9)
-	refused(t, 1, "is alive", "init", "--join", clusterAddress(t, first), "--token", token, "--dir", elsewhere, "--name", "n2", "--port", port)
+	mustFail(t, 1, "is alive", "init", "--join", clusterAddress(t, first), "--token", token, "--dir", elsewhere, "--name", "n2", "--port", port)
 	third.Kill()
 	if err := errors.Join(os.Rename(data, saved+".new"), os.Rename(saved, data)); err != nil {
 		t.Fatal(err)
@@ -285,9 +285,9 @@ func TestWhoIsNotLetInAgain(t *testing.T) {
 	if old.cmd.ProcessState.ExitCode() == 0 || !strings.Contains(old.log.String(), "incarnation") {
 		t.Errorf("an old incarnation did not fail with an incarnation error: %s", old.log.String())
 	}
-	refused(t, 2, "68 characters", "init", "--join", clusterAddress(t, first), "--token", "qt1.short", "--dir", elsewhere)
+	mustFail(t, 2, "68 characters", "init", "--join", clusterAddress(t, first), "--token", "qt1.short", "--dir", elsewhere)
 	must(t, "init", "--join", clusterAddress(t, first), "--token", token, "--dir", elsewhere, "--port", port)
-	refused(t, 1, "used or expired", "init", "--join", clusterAddress(t, first), "--token", token, "--dir", elsewhere, "--port", port)
+	mustFail(t, 1, "used or expired", "init", "--join", clusterAddress(t, first), "--token", token, "--dir", elsewhere, "--port", port)
 }
 
 func TestAnotherClustersDiskIsRefused(t *testing.T) {
@@ -295,7 +295,7 @@ func TestAnotherClustersDiskIsRefused(t *testing.T) {
 	var data []string
 	var configs []string
 	for range 2 {
-		tr := try(t, trial.Options{Nodes: 1})
+		tr := startTrial(t, trial.Options{Nodes: 1})
 		n := tr.Cluster.Nodes[0]
 		n.Kill()
 		configs = append(configs, n.Config)
@@ -305,5 +305,5 @@ func TestAnotherClustersDiskIsRefused(t *testing.T) {
 	if err := errors.Join(os.Rename(data[0], aside), os.Rename(data[1], data[0])); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, 1, "another CA", "serve", "--config", configs[0])
+	mustFail(t, 1, "another CA", "serve", "--config", configs[0])
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // smallConfig follows the node and cluster settings from init. %q is the listener's address.
-const small = `
+const smallConfig = `
 nets:
   office: [10.20.0.0/16]
 lists:
@@ -130,7 +130,7 @@ var harmless = []mistake{
 }
 
 // applyTo returns the configuration with the mistake, and the number of the changed line.
-func (m mistake) in(t *testing.T, text string) (changed string, line int) {
+func (m mistake) applyTo(t *testing.T, text string) (changed string, line int) {
 	t.Helper()
 	old, with := m.old, m.text
 	if old == "" {
@@ -144,12 +144,12 @@ func (m mistake) in(t *testing.T, text string) (changed string, line int) {
 }
 
 // otherFilePosition matches a message that starts with a position in another file.
-var elsewhere = regexp.MustCompile(`^[a-z.]+:\d+:`)
+var otherFilePosition = regexp.MustCompile(`^[a-z.]+:\d+:`)
 
 // reported reports whether a line of output has the expected position and message.
 func (m mistake) reported(said, file string, line int) bool {
 	place := fmt.Sprintf("%s:%d:", file, line)
-	if elsewhere.MatchString(m.want) {
+	if otherFilePosition.MatchString(m.want) {
 		place = filepath.Dir(file) + "/" + m.want
 	}
 	for one := range strings.Lines(said) {
@@ -162,12 +162,12 @@ func (m mistake) reported(said, file string, line int) bool {
 
 // Common mistakes are reported with their position and a fix. A node that reloads such a file keeps its
 // previous configuration.
-func TestMistakes(t *testing.T) {
+func TestConfigurationMistakesAreExplained(t *testing.T) {
 	t.Parallel()
 	listens := regexp.MustCompile(`name: mx, address: "([^"]+)"`)
-	c := startedIn(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	c := startPreparedCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		head, _, _ := strings.Cut(string(config), "\nnets:")
-		return fmt.Appendf([]byte(head), small, listens.FindSubmatch(config)[1])
+		return fmt.Appendf([]byte(head), smallConfig, listens.FindSubmatch(config)[1])
 	}}, func(t *testing.T, dir string) {
 		for name, text := range tableFiles {
 			if err := os.WriteFile(filepath.Join(dir, "n1", name), []byte(text), 0o600); err != nil {
@@ -183,7 +183,7 @@ func TestMistakes(t *testing.T) {
 	text := string(read)
 	check := func(m mistake, status int) {
 		t.Helper()
-		changed, line := m.in(t, text)
+		changed, line := m.applyTo(t, text)
 		if err := os.WriteFile(n.Config, []byte(changed), 0o600); err != nil {
 			t.Fatal(err)
 		}

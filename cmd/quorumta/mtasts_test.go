@@ -20,7 +20,7 @@ import (
 // startSTSDomains serves domains with MTA-STS policies. domains maps each name to its mode and only permitted
 // MX host. It returns the name servers, and a CA file that covers the policy hosts and the certificate file
 // other.
-func stsWorld(t *testing.T, at netip.Addr, other string, domains map[string][2]string) (*dnstest.Servers, string) {
+func startSTSDomains(t *testing.T, at netip.Addr, other string, domains map[string][2]string) (*dnstest.Servers, string) {
 	t.Helper()
 	trusted, err := os.ReadFile(other)
 	if err != nil {
@@ -62,12 +62,12 @@ func TestMTASTS(t *testing.T) {
 	p := startPostfix(t, "mx.sts.example", "enforced.sts.example, testing.sts.example, elsewhere.sts.example", "", "none",
 		"smtpd_tls_security_level = may", "smtpd_tls_received_header = yes", "smtpd_tls_cert_file = "+wrong, "smtpd_tls_key_file = "+itsKey)
 	host := dnstest.Address()
-	servers, roots := stsWorld(t, host, right, map[string][2]string{
+	servers, roots := startSTSDomains(t, host, right, map[string][2]string{
 		"enforced": {"enforce", "mx.enforced"}, "testing": {"testing", "mx.testing"}, "elsewhere": {"enforce", "mx.enforced"},
 	})
 	shutGate(t, netip.AddrPortFrom(host, 25).String(), p.address).open.Store(true)
 	t.Setenv("SSL_CERT_FILE", roots)
-	c := started(t, proc.Options{Nodes: 1, Edit: func(name string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(name string, config []byte) []byte {
 		return quickRetry(name, append(config, fmt.Sprintf("dns: {servers: [%s]}\n", servers.Resolver.Addr())...))
 	}})
 	want := map[string]string{"enforced.sts.example": "deferred", "testing.sts.example": "delivered unverified", "elsewhere.sts.example": "deferred"}
@@ -78,13 +78,13 @@ func TestMTASTS(t *testing.T) {
 	}
 	var got map[string]string
 	waitFor(t, "an outcome for each domain", func(ctx context.Context) bool {
-		got = outcomes(ctx, t, c)
+		got = firstOutcomes(ctx, t, c)
 		return len(got) >= len(want)
 	})
 	if !maps.Equal(got, want) {
 		t.Errorf("outcomes = %v, want %v", got, want)
 	}
-	p.settle(t)
+	p.awaitIdle(t)
 	if there := p.subjects(t); !maps.Equal(there, map[string]int{"testing.sts.example": 1}) {
 		t.Errorf("with the wrong certificate, Postfix has %v; want only the message for the testing domain", there)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // A node notifies systemd that it is ready, that it is alive, and that it is stopping.
-func TestNotify(t *testing.T) {
+func TestNodeNotifiesSystemd(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "notify") // socket paths must be short
 	if err != nil {
@@ -25,7 +25,7 @@ func TestNotify(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	c := started(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:1", Env: []string{"NOTIFY_SOCKET=" + path, "WATCHDOG_USEC=300000"}})
+	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:1", Env: []string{"NOTIFY_SOCKET=" + path, "WATCHDOG_USEC=300000"}})
 	hear := func(want string, skip ...string) {
 		t.Helper()
 		if err := l.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {

@@ -35,7 +35,7 @@ var fullOAuth = flag.Bool("oauth-full", false, "TestTokensUnderFaults sends 1,00
 
 // xoauth2 is the server side of XOAUTH2. Like Google, it sends a challenge before it rejects a token.
 type xoauth2 struct {
-	session *submitting
+	session *smarthostSession
 	refused bool
 }
 
@@ -93,7 +93,7 @@ func TestProvidersRecipe(t *testing.T) {
 			l, err := net.Listen("tcp", ":443")
 			if err == nil {
 				server := &http.Server{Handler: endpoints, TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}}}
-				w.until(func() { _ = server.ServeTLS(l, "", "") }, func() { _ = server.Close() })
+				w.runUntilCleanup(func() { _ = server.ServeTLS(l, "", "") }, func() { _ = server.Close() })
 			}
 			return err
 		})
@@ -164,7 +164,7 @@ func startTokenTrial(t *testing.T, life time.Duration) *tokenTrial {
 	hop := gosmtp.NewServer(x.hop)
 	hop.AllowInsecureAuth, hop.MaxLineLength = true, 1<<16
 	address := listen(t, hop)
-	x.Cluster = started(t, proc.Options{Nodes: 3, Edit: func(name string, config []byte) []byte {
+	x.Cluster = startCluster(t, proc.Options{Nodes: 3, Edit: func(name string, config []byte) []byte {
 		config = routing.ReplaceAllLiteral(config, fmt.Appendf(nil, tokenLogin, web.URL, name, dir, address))
 		return quickRetry(name, []byte(strings.Replace(string(config), "transport: provider}\n", "transport: provider}\nsites: [{name: all, messages_per_connection: 3}]\n", 1)))
 	}})
@@ -246,13 +246,13 @@ func TestTokensUnderFaults(t *testing.T) {
 		x.send(each, life/2)
 		waitFor(t, "a renewal", func(context.Context) bool { return !x.broken.Load() && granted() > before })
 	}
-	x.allArrived()
-	x.failureIsShown()
+	x.checkAllArrived()
+	x.checkFailureIsShown()
 }
 
 // checkAllArrived waits for all messages, and fails the test if one bounced or arrived twice without being
 // recorded as in doubt.
-func (x *tokenTrial) allArrived() {
+func (x *tokenTrial) checkAllArrived() {
 	x.t.Helper()
 	copies := 0
 	for i := range x.sent {
@@ -276,7 +276,7 @@ func (x *tokenTrial) allArrived() {
 
 // checkFailureIsShown makes the token server reject the client, and verifies that the status, check and
 // metrics report it.
-func (x *tokenTrial) failureIsShown() {
+func (x *tokenTrial) checkFailureIsShown() {
 	x.t.Helper()
 	x.server.Break(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")

@@ -22,7 +22,7 @@ func TestOfferedCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	compat.Check(t, "compat/testdata/commands.txt", offeredBy(parser.Model.Node, "quorumta"))
+	compat.Check(t, "compat/testdata/commands.txt", commandItems(parser.Model.Node, "quorumta"))
 }
 
 // Exit statuses do not change, because scripts depend on them.
@@ -38,7 +38,7 @@ func TestOfferedStatuses(t *testing.T) {
 }
 
 // commandItems lists a command and its subcommands with their arguments and flags.
-func offeredBy(n *kong.Node, name string) (items []string) {
+func commandItems(n *kong.Node, name string) (items []string) {
 	if n.Leaf() {
 		items = append(items, name)
 	}
@@ -62,7 +62,7 @@ func offeredBy(n *kong.Node, name string) (items []string) {
 		}
 	}
 	for _, child := range n.Children {
-		items = append(items, offeredBy(child, name+" "+child.Name)...)
+		items = append(items, commandItems(child, name+" "+child.Name)...)
 	}
 	return items
 }

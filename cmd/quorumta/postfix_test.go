@@ -180,7 +180,7 @@ func (p *postfix) subjects(t *testing.T) map[string]int {
 }
 
 // awaitIdle waits until Postfix has delivered or relayed all the mail that it has accepted.
-func (p *postfix) settle(t *testing.T) {
+func (p *postfix) awaitIdle(t *testing.T) {
 	t.Helper()
 	waitFor(t, "Postfix to be done", func(context.Context) bool {
 		taken := p.logged(t, ": client=")
@@ -242,7 +242,7 @@ func waitEmpty(t *testing.T, c *proc.Cluster) {
 // waitFor polls until the condition is true, and fails the test after waitTimeout.
 func waitFor(t *testing.T, what string, yes func(context.Context) bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for began := time.Now(); !yes(ctx); began = time.Now() {
 		// Pause in proportion to the cost of the poll, so that polls that start a process do not starve the

@@ -73,7 +73,7 @@ func TestPowerCutEverywhereLosesNothing(t *testing.T) {
 	}
 	var disks []*disk
 	var dir string
-	tr := try(t, trial.Options{Nodes: 3, Edit: func(node string, config []byte) []byte {
+	tr := startTrial(t, trial.Options{Nodes: 3, Edit: func(node string, config []byte) []byte {
 		dir = filepath.Join(t.TempDir(), node)
 		disks = append(disks, newDisk(t, dir))
 		return []byte(replaceOnce(t, string(config), "data: data", "data: "+dir))
@@ -93,12 +93,12 @@ func TestPowerCutEverywhereLosesNothing(t *testing.T) {
 	for _, d := range disks {
 		d.restore(t)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := tr.Cluster.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if v := judge(t, tr); !v.OK() || v.Acknowledged < 300 {
+	if v := awaitVerdict(t, tr); !v.OK() || v.Acknowledged < 300 {
 		t.Errorf("verdict after a power failure on all nodes = %+v, want no loss of at least 300 messages", v)
 	}
 }

@@ -16,23 +16,25 @@ import (
 
 // blockingHop is a next hop that withholds its reply to DATA until open is closed, and records the subjects in
 // order.
-type slow struct {
+type blockingHop struct {
 	mu   sync.Mutex
 	got  []string
 	open chan struct{} // closed to let messages complete
 }
 
 // NewSession implements gosmtp.Backend.
-func (s *slow) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return slowly{s}, nil }
+func (s *blockingHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
+	return blockingSession{s}, nil
+}
 
-type slowly struct{ *slow }
+type blockingSession struct{ *blockingHop }
 
-func (s slowly) Reset()                                 {}
-func (s slowly) Logout() error                          { return nil }
-func (s slowly) Mail(string, *gosmtp.MailOptions) error { return nil }
-func (s slowly) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
+func (s blockingSession) Reset()                                 {}
+func (s blockingSession) Logout() error                          { return nil }
+func (s blockingSession) Mail(string, *gosmtp.MailOptions) error { return nil }
+func (s blockingSession) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
 
-func (s slowly) Data(r io.Reader) error {
+func (s blockingSession) Data(r io.Reader) error {
 	text, err := io.ReadAll(r)
 	_, subject, _ := strings.Cut(string(text), "\r\nSubject: ")
 	subject, _, _ = strings.Cut(subject, "\r\n")
@@ -54,10 +56,10 @@ priorities:
 // starved.
 func TestUrgentMailGoesFirst(t *testing.T) {
 	t.Parallel()
-	next := slow{open: make(chan struct{})}
+	next := blockingHop{open: make(chan struct{})}
 	server := gosmtp.NewServer(&next)
 	server.Domain = "last.example"
-	c := started(t, proc.Options{
+	c := startCluster(t, proc.Options{
 		Nodes: 1, Smarthost: listen(t, server),
 		Edit: func(_ string, config []byte) []byte {
 			text := strings.Replace(string(config), "tls: offer", "tls: offer, priority: loopback", 1)
@@ -65,10 +67,10 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 		},
 	})
 	node := c.Nodes[0]
-	d := offered(t, node.SMTP, "MT-PRIORITY")
+	d := dialWhenOffered(t, node.SMTP, "MT-PRIORITY")
 	send := func(subject, parameter, field string) (id string) {
 		t.Helper()
-		return d.give(strings.ReplaceAll(subject, " ", "-")+"@example.org", "b@example.net", parameter, field+"Subject: "+subject+"\r\n\r\nx")
+		return d.sendMessage(strings.ReplaceAll(subject, " ", "-")+"@example.org", "b@example.net", parameter, field+"Subject: "+subject+"\r\n\r\nx")
 	}
 	d.command("MAIL FROM:<a@example.org> MT-PRIORITY=10", 501)
 	shows := func(id, what string) func(context.Context) bool {

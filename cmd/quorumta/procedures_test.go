@@ -110,7 +110,7 @@ func (w *world) collectSpans() *spans {
 			return err
 		}
 		server := &http.Server{Handler: collected}
-		w.until(func() { _ = server.Serve(l) }, func() { _ = server.Close() })
+		w.runUntilCleanup(func() { _ = server.Serve(l) }, func() { _ = server.Close() })
 		return nil
 	})
 	if err != nil {

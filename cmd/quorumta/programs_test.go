@@ -40,7 +40,7 @@ func TestProgramsWithoutListener(t *testing.T) {
 		return cmd
 	}
 	var node *exec.Cmd
-	c := started(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
+	c := startCluster(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
 		folder := filepath.Dir(cmd.Args[len(cmd.Args)-1])
 		cmd.Args = cmd.Args[:2] // binary serve
 		node = within(cmd, folder)

@@ -11,12 +11,12 @@ import (
 
 // Postfix accepts two of a message's recipients, rejects one and defers one. After all nodes are killed and
 // restarted, the deferred recipient gets the message, nobody gets it twice, and the sender gets one DSN.
-func TestProgressOutlivesAllNodes(t *testing.T) {
+func TestRecipientProgressSurvivesKillingAllNodes(t *testing.T) {
 	t.Parallel()
 	p := startPostfix(t, "them.example", "them.example", "", "none",
 		"smtpd_recipient_restrictions = check_recipient_access inline:{{later@them.example = 450 4.2.0 not now}, {no@them.example = 550 5.1.1 unknown}}")
-	c := started(t, proc.Options{Nodes: 3, Smarthost: p.address, Edit: quickRetry})
-	d := talk(t, c.Nodes[0].SMTP)
+	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: p.address, Edit: quickRetry})
+	d := dialSMTP(t, c.Nodes[0].SMTP)
 	d.command("MAIL FROM:<me@them.example>", 250)
 	for _, to := range []string{"a", "b", "no", "later"} {
 		d.command("RCPT TO:<"+to+"@them.example>", 250)
@@ -33,7 +33,7 @@ func TestProgressOutlivesAllNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitEmpty(t, c)
-	p.settle(t)
+	p.awaitIdle(t)
 	got := map[string]int{}
 	for _, text := range p.received(t) {
 		_, to, _ := strings.Cut(text, "\nDelivered-To: ")

@@ -15,12 +15,12 @@ import (
 
 // A rate limit applies to three nodes together and survives their restarts, until an operator resets the
 // counter.
-func TestRatesHoldForTheCluster(t *testing.T) {
+func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 	t.Parallel()
 	// If nodes respond slowly to each other, a few extra messages pass or are counted twice.
 	const limit, slack = 100, 20
-	tr := tryWith(t, binary, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
-		return fmt.Appendf(quickLeave("", config), "\nrates:\n  - {name: senders, per: sender, messages: %d/1h}\n", limit)
+	tr := startTrialWith(t, binary, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
+		return fmt.Appendf(shortDrain("", config), "\nrates:\n  - {name: senders, per: sender, messages: %d/1h}\n", limit)
 	}})
 	taken := func() int64 {
 		t.Helper()
@@ -40,7 +40,7 @@ func TestRatesHoldForTheCluster(t *testing.T) {
 		t.Errorf("rate list = %+v, want one counter for the sender at its limit", all)
 	}
 	for _, n := range tr.Cluster.Nodes {
-		bounded, cancel := context.WithTimeout(t.Context(), patience)
+		bounded, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		if err := n.Stop(bounded); err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +68,7 @@ func TestRatesHoldForTheCluster(t *testing.T) {
 	if got := taken(); got < limit-slack || got > limit+slack {
 		t.Errorf("%d messages were accepted after the reset, want about %d", got, limit)
 	}
-	if v := judge(t, tr); !v.OK() {
+	if v := awaitVerdict(t, tr); !v.OK() {
 		t.Errorf("verdict = %+v, want OK", v)
 	}
 }
@@ -77,7 +77,7 @@ func TestRatesHoldForTheCluster(t *testing.T) {
 func TestFailingSenderIsStopped(t *testing.T) {
 	t.Parallel()
 	const count = 30
-	tr := tryWith(t, binary, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Reject}, Edit: func(_ string, config []byte) []byte {
+	tr := startTrialWith(t, binary, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Reject}, Edit: func(_ string, config []byte) []byte {
 		return append(config, "\nrates:\n  - {name: bouncing, per: sender, failures: 30% of 20/1h}\n"...)
 	}})
 	send := func(from string, n int64) load.Report {
@@ -90,7 +90,7 @@ func TestFailingSenderIsStopped(t *testing.T) {
 	}
 	send("bad@bench.example", count)
 	config := tr.Cluster.Nodes[2].Config
-	bounded, cancel := context.WithTimeout(t.Context(), patience)
+	bounded, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := trial.Wait(bounded, "failures to be counted", proc.QueryEvery, func() (bool, error) {
 		return strings.Contains(must(t, "rate", "show", "bad@bench.example", "--config", config), " failures in 1h0m0s") &&

@@ -14,7 +14,7 @@ import (
 )
 
 // When root runs check, it reports the files that the node's user cannot read.
-func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
+func TestCheckReportsFilesUnreadableByNodeUser(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
 	ordinary := testenv.User(t, "base-passwd", "daemon")
@@ -42,7 +42,7 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeSecret(t, config, strings.ReplaceAll(string(first), "{file: ours}", "{file: "+elsewhere+"}"))
-	mends(t, config, elsewhere)
+	applySuggestedFix(t, config, elsewhere)
 	writeSecret(t, config, string(first))
 
 	data := filepath.Join(filepath.Dir(config), "data")
@@ -59,7 +59,7 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	if _, errs, status := command(t, "check", "--config", config); status != 1 || !strings.Contains(errs, list) || !strings.Contains(errs, " cannot be read by "+ordinary.Username+", the user that the node runs as: chgrp ") {
 		t.Errorf("check exited with %d: %s; want 1 and a chgrp hint for the list", status, errs)
 	}
-	mends(t, config, list)
+	applySuggestedFix(t, config, list)
 
 	// Without the "user" key, the node runs as the owner of its data. An inaccessible directory makes its
 	// files unreadable.
@@ -77,12 +77,12 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	if err := os.WriteFile(config, []byte(moved), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	mends(t, config, filepath.Join(shut, "ours"))
+	applySuggestedFix(t, config, filepath.Join(shut, "ours"))
 }
 
 // applySuggestedFix runs the commands that check suggests for an unreadable file, and verifies that check then
 // passes.
-func mends(t *testing.T, config, file string) {
+func applySuggestedFix(t *testing.T, config, file string) {
 	t.Helper()
 	_, errs, status := command(t, "check", "--config", config)
 	_, after, ok := strings.Cut(errs, file+" cannot be read by ")

@@ -76,7 +76,7 @@ func recipesOf(t *testing.T, name string) (all []*recipe) {
 			case block[1] != "":
 				r.steps = append(r.steps, step{config: block[2]})
 			default:
-				r.steps = append(r.steps, typed(t, title, block[2])...)
+				r.steps = append(r.steps, parseCommands(t, title, block[2])...)
 			}
 		}
 		all = append(all, r)
@@ -84,7 +84,7 @@ func recipesOf(t *testing.T, name string) (all []*recipe) {
 	return all
 }
 
-func typed(t *testing.T, title, block string) (steps []step) {
+func parseCommands(t *testing.T, title, block string) (steps []step) {
 	t.Helper()
 	for line := range strings.Lines(strings.TrimSuffix(block, "\n")) {
 		line = strings.TrimSuffix(line, "\n")
@@ -105,7 +105,7 @@ func typed(t *testing.T, title, block string) (steps []step) {
 
 // matches reports whether printed starts with the output shown on the page. "…" matches anything, and a space
 // matches any whitespace.
-func (s step) fits(printed string) bool {
+func (s step) matches(printed string) bool {
 	pattern := `(?s)^\s*`
 	for _, line := range s.prints {
 		for i, word := range strings.Fields(line) {
@@ -218,20 +218,20 @@ func (w *world) serve(certificate tls.Certificate) {
 			}
 			server := gosmtp.NewServer(s)
 			server.Domain, server.TLSConfig, server.MaxLineLength = "outside.example", config, 1<<20
-			w.until(func() { _ = server.Serve(l) }, func() { _ = server.Close() })
+			w.runUntilCleanup(func() { _ = server.Serve(l) }, func() { _ = server.Close() })
 		}
 		l, err := net.ListenPacket("udp", "10.0.0.254:53")
 		if err != nil {
 			return err
 		}
-		names := &dns.Server{PacketConn: l, Handler: dns.HandlerFunc(w.answerName)}
-		w.until(func() { _ = names.ActivateAndServe() }, func() { _ = l.Close() })
+		names := &dns.Server{PacketConn: l, Handler: dns.HandlerFunc(w.serveDNS)}
+		w.runUntilCleanup(func() { _ = names.ActivateAndServe() }, func() { _ = l.Close() })
 		tcp, err := net.Listen("tcp", "10.0.0.254:53")
 		if err != nil {
 			return err
 		}
 		long := &dns.Server{Listener: tcp, Handler: names.Handler}
-		w.until(func() { _ = long.ActivateAndServe() }, func() { _ = tcp.Close() })
+		w.runUntilCleanup(func() { _ = long.ActivateAndServe() }, func() { _ = tcp.Close() })
 		return nil
 	})
 	if err != nil {
@@ -240,7 +240,7 @@ func (w *world) serve(certificate tls.Certificate) {
 }
 
 // runUntilCleanup calls run in a goroutine. When the test ends, it calls end and waits for run to return.
-func (w *world) until(run, end func()) {
+func (w *world) runUntilCleanup(run, end func()) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -253,7 +253,7 @@ func (w *world) until(run, end func()) {
 }
 
 // startACME runs a test CA at the address of Let's Encrypt.
-func (w *world) sign() {
+func (w *world) startACME() {
 	w.t.Helper()
 	program := testenv.Program(w.t, "pebble", "pebble")
 	config := filepath.Join(w.dir, "pebble.json")
@@ -291,7 +291,7 @@ func (w *world) sign() {
 			return err
 		}
 		server := &http.Server{Handler: pebble, TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}}}
-		w.until(func() { _ = server.ServeTLS(l, "", "") }, func() { _ = server.Close() })
+		w.runUntilCleanup(func() { _ = server.ServeTLS(l, "", "") }, func() { _ = server.Close() })
 		cmd := exec.Command(program, "-config", config, "-dnsserver", "10.0.0.254:53")
 		cmd.Env = append(os.Environ(), "PEBBLE_VA_NOSLEEP=1")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -310,7 +310,7 @@ func (w *world) sign() {
 }
 
 // serveDNS answers DNS queries for the recipes.
-func (w *world) answerName(out dns.ResponseWriter, q *dns.Msg) {
+func (w *world) serveDNS(out dns.ResponseWriter, q *dns.Msg) {
 	m := new(dns.Msg)
 	m.SetReply(q)
 	m.RecursionAvailable = true
@@ -380,7 +380,7 @@ func (w *world) run(command string) (printed string, err error) {
 }
 
 // readOnlyCommand matches the commands that can be repeated until they print the expected output.
-var again = regexp.MustCompile(`^(quorumta (search|queue (list|show|count)|site list|rate list|events|test|cluster status)|openssl s_client)`)
+var readOnlyCommand = regexp.MustCompile(`^(quorumta (search|queue (list|show|count)|site list|rate list|events|test|cluster status)|openssl s_client)`)
 
 // follow performs a recipe and compares the output with the page.
 func (w *world) follow(r *recipe) {
@@ -391,12 +391,12 @@ func (w *world) follow(r *recipe) {
 			continue
 		}
 		printed, err := w.run(s.command)
-		for end := time.Now().Add(time.Minute); again.MatchString(s.command) && (err != nil || !s.fits(printed)) && time.Now().Before(end); {
+		for end := time.Now().Add(time.Minute); readOnlyCommand.MatchString(s.command) && (err != nil || !s.matches(printed)) && time.Now().Before(end); {
 			time.Sleep(proc.QueryEvery)
 			printed, err = w.run(s.command)
 		}
 		w.t.Logf("$ %s\n%s", s.command, printed)
-		if !s.fits(printed) || err != nil && len(s.prints) == 0 {
+		if !s.matches(printed) || err != nil && len(s.prints) == 0 {
 			w.t.Fatalf("$ %s\nprints (%v)\n%s\nand the page has\n%s", s.command, err, printed, strings.Join(s.prints, "\n"))
 		}
 	}
@@ -475,6 +475,6 @@ func (w *world) prepare(title string) {
 	case "Work around a failing destination", "Stop an account that sends spam", "Back up and restore a single node":
 		must("echo hello | sendmail ann@slow.example")
 	case "Set up three nodes with Let's Encrypt":
-		w.sign()
+		w.startACME()
 	}
 }

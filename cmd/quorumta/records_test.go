@@ -18,21 +18,21 @@ import (
 
 // startRetainingCluster starts three nodes that retain content and reject one sender. Their next hop rejects
 // "bad" recipients and defers "later" ones.
-func keeping(t *testing.T) (*proc.Cluster, *customs) {
+func startRetainingCluster(t *testing.T) (*proc.Cluster, *deferringHop) {
 	t.Helper()
-	hop := new(customs)
+	hop := new(deferringHop)
 	server := gosmtp.NewServer(hop)
 	server.Domain = "next.example"
-	return started(t, proc.Options{Nodes: 3, Smarthost: listen(t, server), Edit: func(_ string, config []byte) []byte {
+	return startCluster(t, proc.Options{Nodes: 3, Smarthost: listen(t, server), Edit: func(_ string, config []byte) []byte {
 		text := replaceOnce(t, string(config), "history: 7d", "history: 7d, content: 1h")
 		return []byte(replaceOnce(t, text, "\n  rcpt:", "\n  rcpt:\n    - {name: strangers, if: sender.domain == \"partner.example\", do: reject}\n#"))
 	}}), hop
 }
 
 // submitTo submits a message to a node and returns its ID.
-func handIn(t *testing.T, n *proc.Node, from, text string, to ...string) string {
+func submitTo(t *testing.T, n *proc.Node, from, text string, to ...string) string {
 	t.Helper()
-	d := talk(t, n.SMTP)
+	d := dialSMTP(t, n.SMTP)
 	d.command("MAIL FROM:<"+from+">", 250)
 	for _, address := range to {
 		d.command("RCPT TO:<"+address+">", 250)
@@ -43,7 +43,7 @@ func handIn(t *testing.T, n *proc.Node, from, text string, to ...string) string 
 }
 
 // awaitCompleted waits until a message has left the queue and returns its "queue show" result.
-func ended(t *testing.T, n *proc.Node, id string) (show api.Show) {
+func awaitCompleted(t *testing.T, n *proc.Node, id string) (show api.Show) {
 	t.Helper()
 	waitFor(t, id+" to end", func(context.Context) bool {
 		show = api.Show{}
@@ -55,21 +55,21 @@ func ended(t *testing.T, n *proc.Node, id string) (show api.Show) {
 
 // A cluster records rejections, content, statistics and the audit log, and still has most of them after a node
 // dies.
-func TestRecords(t *testing.T) {
+func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	t.Parallel()
-	c, hop := keeping(t)
+	c, hop := startRetainingCluster(t)
 	first, second := c.Nodes[0], c.Nodes[1]
-	settles(t, second.Config, 3, 3, 3)
-	refusalsAreFound(t, first, second)
+	awaitMembership(t, second.Config, 3, 3, 3)
+	checkRejectionsAreFound(t, first, second)
 	waitFor(t, "the new cluster to write its newest events", func(context.Context) bool {
 		var u upgrade
 		decode(t, eventually(t, first, "cluster", "upgrade", "status", "--json"), &u)
 		return u.Level == event.Newest
 	})
-	sendsAgain(t, first, second, hop)
-	reroutesADomain(t, first, second)
+	checkResend(t, first, second, hop)
+	checkDomainReroute(t, first, second)
 	for range 3 {
-		handIn(t, first, "Shop@us.example", "Subject: waits\r\n\r\nx", "later@slow.example")
+		submitTo(t, first, "Shop@us.example", "Subject: waits\r\n\r\nx", "later@slow.example")
 	}
 	client := api.DialSocket(filepath.Join(filepath.Dir(second.Config), "admin.sock"))
 	defer client.Close()
@@ -106,12 +106,12 @@ func TestRecords(t *testing.T) {
 		t.Errorf("search is:refused printed %s, want a warning about the dead node", said)
 	}
 	eventually(t, second, "events", "--since", "1h")
-	refused(t, 1, "rejections recorded by n1", "events", "--refused", "--config", second.Config)
+	mustFail(t, 1, "rejections recorded by n1", "events", "--refused", "--config", second.Config)
 }
 
-func refusalsAreFound(t *testing.T, at, other *proc.Node) {
+func checkRejectionsAreFound(t *testing.T, at, other *proc.Node) {
 	t.Helper()
-	d := talk(t, at.SMTP)
+	d := dialSMTP(t, at.SMTP)
 	d.command("MAIL FROM:<big@big.example> SIZE=999999999999", 552)
 	d.command("RCPT TO:<follows@x.example>", 503)
 	d.command("MAIL FROM:<Ann@partner.example>", 250)
@@ -138,15 +138,15 @@ func refusalsAreFound(t *testing.T, at, other *proc.Node) {
 	}
 }
 
-func sendsAgain(t *testing.T, at, other *proc.Node, hop *customs) {
+func checkResend(t *testing.T, at, other *proc.Node, hop *deferringHop) {
 	t.Helper()
-	id := handIn(t, at, "me@us.example", "Subject: again\r\n\r\n"+great+"the end", "ok@x.example", "bad@x.example")
-	if ended(t, other, id).KeptUntil == nil {
+	id := submitTo(t, at, "me@us.example", "Subject: again\r\n\r\n"+largeBody+"the end", "ok@x.example", "bad@x.example")
+	if awaitCompleted(t, other, id).KeptUntil == nil {
 		t.Error("KeptUntil = nil, want the content retained")
 	}
 	var made api.Resent
 	decode(t, must(t, "queue", "resend", id, "--to", "good@x.example", "--why", "a typing error", "--json", "--config", at.Config), &made)
-	if born := ended(t, other, string(made.ID)).History[0]; string(born.ResentOf) != id || born.Why != "a typing error" || !slices.Equal(born.To, []string{"good@x.example"}) {
+	if born := awaitCompleted(t, other, string(made.ID)).History[0]; string(born.ResentOf) != id || born.Why != "a typing error" || !slices.Equal(born.To, []string{"good@x.example"}) {
 		t.Errorf("first event of the resent message = %+v, %+v; want the original ID, the reason and the new recipient", born, born.Born)
 	}
 	var copies []string
@@ -158,19 +158,19 @@ func sendsAgain(t *testing.T, at, other *proc.Node, hop *customs) {
 	if len(copies) != 2 || copies[0] != copies[1] {
 		t.Errorf("%d copies arrived, want 2 identical ones", len(copies))
 	}
-	junk := handIn(t, at, "junk@other.example", "Subject: junk\r\n\r\nx", "later@x.example")
+	junk := submitTo(t, at, "junk@other.example", "Subject: junk\r\n\r\nx", "later@x.example")
 	must(t, "queue", "remove", junk, "--why", "junk", "--config", at.Config)
-	refused(t, 1, "was not retained", "queue", "resend", junk, "--config", at.Config)
+	mustFail(t, 1, "was not retained", "queue", "resend", junk, "--config", at.Config)
 }
 
 // checkDomainReroute verifies that a routing override set on one node applies to mail that another node
 // accepts later.
-func reroutesADomain(t *testing.T, at, other *proc.Node) {
+func checkDomainReroute(t *testing.T, at, other *proc.Node) {
 	t.Helper()
-	elsewhere := new(customs)
+	elsewhere := new(deferringHop)
 	server := gosmtp.NewServer(elsewhere)
 	server.Domain = "elsewhere.example"
-	refused(t, 1, "a:b:c", "site", "reroute", "new.example", "--host", "a:b:c", "--config", at.Config)
+	mustFail(t, 1, "a:b:c", "site", "reroute", "new.example", "--host", "a:b:c", "--config", at.Config)
 	must(t, "site", "reroute", "New.example.", "--host", listen(t, server), "--why", "they move", "--config", at.Config)
 	known := func(rerouted bool) {
 		waitFor(t, "the other node to know it", func(context.Context) bool {
@@ -181,17 +181,17 @@ func reroutesADomain(t *testing.T, at, other *proc.Node) {
 		time.Sleep(time.Second) // delivery polls routing overrides ten times a second
 	}
 	known(true)
-	ended(t, other, handIn(t, other, "me@us.example", "Subject: rerouted\r\n\r\nx", "ann@NEW.example"))
+	awaitCompleted(t, other, submitTo(t, other, "me@us.example", "Subject: rerouted\r\n\r\nx", "ann@NEW.example"))
 	must(t, "site", "reroute", "new.example", "--clear", "--config", other.Config)
 	known(false)
-	ended(t, other, handIn(t, other, "me@us.example", "Subject: back\r\n\r\nx", "ann@new.example"))
+	awaitCompleted(t, other, submitTo(t, other, "me@us.example", "Subject: back\r\n\r\nx", "ann@new.example"))
 	if got := elsewhere.texts(); len(got) != 1 || !strings.Contains(got[0], "Subject: rerouted") {
 		t.Errorf("the other host received %q, want only the rerouted message", got)
 	}
 }
 
 // texts returns the content of each message received.
-func (o *office) texts() (all []string) {
+func (o *recordingHop) texts() (all []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, p := range o.got {

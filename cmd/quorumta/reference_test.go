@@ -189,7 +189,7 @@ func instruments(file *ast.File, queue bool) (all []instrument) {
 				return true
 			})
 		}
-		x.name = exported(x.name, unit, strings.Contains(strings.ToLower(made), "counter") && !strings.Contains(made, "UpDown"))
+		x.name = prometheusName(x.name, unit, strings.Contains(strings.ToLower(made), "counter") && !strings.Contains(made, "UpDown"))
 		if what, by, ok := strings.Cut(x.what, "; by "); ok {
 			x.what, x.labels = what, "`"+strings.ReplaceAll(by, ", ", "`, `")+"`"
 		}
@@ -208,7 +208,7 @@ func literal(e ast.Expr) string {
 }
 
 // prometheusName returns the name under which a metric appears at /metrics.
-func exported(name, unit string, counter bool) string {
+func prometheusName(name, unit string, counter bool) string {
 	suffix := map[string]string{"s": "_seconds", "By": "_bytes"}[unit]
 	if unit == "1" && !counter {
 		suffix = "_ratio"

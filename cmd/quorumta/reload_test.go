@@ -50,11 +50,11 @@ func logOf(t *testing.T, n *proc.Node) string {
 	return string(text[:bytes.LastIndexByte(text, '\n')+1])
 }
 
-func TestReload(t *testing.T) {
+func TestReloadAppliesChangesAndRejectsInvalidFiles(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 1})
+	tr := startTrial(t, trial.Options{Nodes: 1})
 	node := tr.Cluster.Nodes[0]
-	other := sinkFor(t)
+	other := startSink(t)
 	send := func(id string) error {
 		return submit(node.SMTP, "a@client.example", "b@sink.example", "X-Bench-ID: "+id+"\r\n\r\nx\r\n")
 	}
@@ -71,7 +71,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = open.Close() }()
-	w := begin(t, open)
+	w := beginData(t, open)
 
 	said := reload(t, node, func(text string) string {
 		text = hosts.ReplaceAllString(text, `${1}["`+other.Address()+`"]`)
@@ -112,7 +112,7 @@ func TestReload(t *testing.T) {
 // A reload changes the log level, and the reload itself is logged at every level.
 func TestLogLevelIsReloaded(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 1})
+	tr := startTrial(t, trial.Options{Nodes: 1})
 	node := tr.Cluster.Nodes[0]
 	logged := func(level string) string {
 		said := reload(t, node, func(text string) string {
@@ -140,7 +140,7 @@ func TestLogLevelIsReloaded(t *testing.T) {
 var logLine = regexp.MustCompile(`(?m)^log: .*$`)
 
 // startSink runs a second sink in addition to the trial's.
-func sinkFor(t *testing.T) *sink.Sink {
+func startSink(t *testing.T) *sink.Sink {
 	t.Helper()
 	s, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0"})
 	if err != nil {
@@ -157,9 +157,9 @@ func sinkFor(t *testing.T) *sink.Sink {
 }
 
 // A route that leads back to the relay, even to another node, is detected before anything is sent.
-func TestOwnListeners(t *testing.T) {
+func TestRouteToOwnListenerIsDetected(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3})
 	for _, n := range tr.Cluster.Nodes {
 		reload(t, n, func(text string) string {
 			return hosts.ReplaceAllString(text, `${1}["`+tr.Cluster.Nodes[1].SMTP+`"]`)

@@ -18,7 +18,7 @@ import (
 )
 
 // issueExpiringCertificate gives a node a certificate that expires in ten days.
-func ages(t *testing.T, dir, name string) {
+func issueExpiringCertificate(t *testing.T, dir, name string) {
 	t.Helper()
 	folder := filepath.Join(dir, name)
 	first, err := setup.ReadFirstStart(folder, name)
@@ -39,7 +39,7 @@ func ages(t *testing.T, dir, name string) {
 
 // certificateExpiries returns the expiry time of each member's certificate, as reported by the node with this
 // configuration.
-func ends(t *testing.T, config string) map[string]time.Time {
+func certificateExpiries(t *testing.T, config string) map[string]time.Time {
 	t.Helper()
 	var s api.Status
 	decode(t, must(t, "cluster", "status", "--json", "--config", config), &s)
@@ -58,8 +58,8 @@ func ends(t *testing.T, config string) map[string]time.Time {
 // command renews all certificates, and they survive a restart.
 func TestCertificatesAreRenewed(t *testing.T) {
 	t.Parallel()
-	c := startedIn(t, proc.Options{Nodes: 3}, func(t *testing.T, dir string) {
-		ages(t, dir, "n1")
+	c := startPreparedCluster(t, proc.Options{Nodes: 3}, func(t *testing.T, dir string) {
+		issueExpiringCertificate(t, dir, "n1")
 		path := filepath.Join(dir, "n1", "quorumta.yaml")
 		text, err := os.ReadFile(path)
 		if err == nil {
@@ -71,7 +71,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	})
 	first := c.Nodes[0]
 	year := time.Now().AddDate(1, 0, 0)
-	waitFor(t, "the first node to renew its certificate", func(context.Context) bool { return ends(t, first.Config)["n1"].After(year) })
+	waitFor(t, "the first node to renew its certificate", func(context.Context) bool { return certificateExpiries(t, first.Config)["n1"].After(year) })
 	if pair, err := tls.LoadX509KeyPair(filepath.Join(filepath.Dir(first.Config), "n1.pem"), filepath.Join(filepath.Dir(first.Config), "n1.key")); err != nil || pair.Leaf.NotAfter.Before(year) {
 		t.Errorf("the files still contain the old certificate (load error: %v)", err)
 	}
@@ -79,14 +79,14 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	if strings.Count(out, "has a new certificate") != 3 {
 		t.Errorf("certificate renew printed %s, want 3 new certificates", out)
 	}
-	refused(t, 1, "is not a member", "cluster", "certificate", "renew", "n9", "--config", first.Config)
-	bounded, cancel := context.WithTimeout(t.Context(), patience)
+	mustFail(t, 1, "is not a member", "cluster", "certificate", "renew", "n9", "--config", first.Config)
+	bounded, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := errors.Join(first.Stop(bounded), first.Start(), first.WaitReady(bounded)); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "all to answer the first node again", func(context.Context) bool { return len(ends(t, first.Config)) == 3 })
-	if end := ends(t, first.Config)["n1"]; end.Before(year) {
+	waitFor(t, "all to answer the first node again", func(context.Context) bool { return len(certificateExpiries(t, first.Config)) == 3 })
+	if end := certificateExpiries(t, first.Config)["n1"]; end.Before(year) {
 		t.Errorf("after a restart the certificate expires on %v, want the renewed one", end)
 	}
 }

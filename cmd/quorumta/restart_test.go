@@ -11,7 +11,7 @@ import (
 // The nodes are restarted one at a time under load. Clients of the stopping node get a 421 reply; the others
 // notice nothing.
 func TestPlannedRestartsRefuseNothing(t *testing.T) {
-	tr := try(t, trial.Options{Nodes: 3, Edit: quickLeave})
+	tr := startTrial(t, trial.Options{Nodes: 3, Edit: shortDrain})
 	loading, stop := context.WithCancel(t.Context())
 	defer stop()
 	l, err := tr.NewLoad(load.Options{Sessions: 12, Rate: 100, PerConnection: 20})
@@ -21,7 +21,7 @@ func TestPlannedRestartsRefuseNothing(t *testing.T) {
 	loaded := make(chan load.Report, 1)
 	go func() { loaded <- l.Run(loading) }()
 	waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > 100 })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for _, n := range tr.Cluster.Nodes {
 		if err := n.Stop(ctx); err != nil {
@@ -50,7 +50,7 @@ func TestPlannedRestartsRefuseNothing(t *testing.T) {
 	if report.LongestGap.Seconds > 5 { // on an idle machine it is below 0.9 s, the time of an election
 		t.Errorf("no mail was accepted for %.2f s, want at most 5 s", report.LongestGap.Seconds)
 	}
-	if v := judge(t, tr); !v.OK() || v.SecondCopies > 0 {
+	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
 		t.Errorf("verdict after the restarts = %+v, want no loss or duplicates", v)
 	}
 }

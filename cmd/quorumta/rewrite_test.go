@@ -23,34 +23,36 @@ import (
 )
 
 // recordingHop is a next hop that stores messages with their envelopes.
-type office struct {
+type recordingHop struct {
 	mu  sync.Mutex
-	got []posted
+	got []receivedMessage
 }
 
-type posted struct{ from, to, orcpt, content string }
+type receivedMessage struct{ from, to, orcpt, content string }
 
 // NewSession implements gosmtp.Backend.
-func (o *office) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return &posting{office: o}, nil }
-
-type posting struct {
-	*office
-	posted
+func (o *recordingHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
+	return &recordingSession{recordingHop: o}, nil
 }
 
-func (p *posting) Reset()        { p.posted = posted{} }
-func (p *posting) Logout() error { return nil }
-func (p *posting) Mail(from string, _ *gosmtp.MailOptions) error {
+type recordingSession struct {
+	*recordingHop
+	receivedMessage
+}
+
+func (p *recordingSession) Reset()        { p.receivedMessage = receivedMessage{} }
+func (p *recordingSession) Logout() error { return nil }
+func (p *recordingSession) Mail(from string, _ *gosmtp.MailOptions) error {
 	p.from = from
 	return nil
 }
 
-func (p *posting) Rcpt(to string, o *gosmtp.RcptOptions) error {
+func (p *recordingSession) Rcpt(to string, o *gosmtp.RcptOptions) error {
 	p.to, p.orcpt = strings.TrimSpace(p.to+" "+to), o.OriginalRecipient
 	return nil
 }
 
-func (p *posting) Data(r io.Reader) error {
+func (p *recordingSession) Data(r io.Reader) error {
 	text, err := io.ReadAll(r)
 	if err != nil {
 		return err // a message without its final dot was not received
@@ -58,7 +60,7 @@ func (p *posting) Data(r io.Reader) error {
 	p.content = string(text)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.office.got = append(p.office.got, p.posted)
+	p.recordingHop.got = append(p.recordingHop.got, p.receivedMessage)
 	return nil
 }
 
@@ -86,10 +88,10 @@ func TestRewritesEnvelopeAndHeader(t *testing.T) {
 	if err := os.WriteFile(key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var next office
+	var next recordingHop
 	server := gosmtp.NewServer(&next)
 	server.Domain, server.EnableDSN = "last.example", true
-	c := started(t, proc.Options{
+	c := startCluster(t, proc.Options{
 		Nodes: 1, Smarthost: listen(t, server),
 		Edit: func(name string, config []byte) []byte {
 			return append(quickRetry(name, config), fmt.Sprintf(rewrites, key)...)

@@ -67,7 +67,7 @@ func TestSatelliteExample(t *testing.T) {
 		{name: "a report", to: "ada@silk.example", arrives: []string{"ada@silk.example"}},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			id := talk(t, address).give(x.from, x.to, "", strings.TrimPrefix(x.fields+"\r\n", "\r\n")+"Subject: "+x.name+"\r\n\r\n..\r\nx")
+			id := dialSMTP(t, address).sendMessage(x.from, x.to, "", strings.TrimPrefix(x.fields+"\r\n", "\r\n")+"Subject: "+x.name+"\r\n\r\n..\r\nx")
 			var to []string
 			waitEmpty(t, c)
 			for _, a := range hop.arrived(x.name) {
@@ -86,7 +86,7 @@ func TestSatelliteExample(t *testing.T) {
 		})
 	}
 	t.Run("what is refused comes back to the administrators", func(t *testing.T) {
-		talk(t, address).give("dyer", "gone@silk.example", "", "Subject: lost\r\n\r\nx")
+		dialSMTP(t, address).sendMessage("dyer", "gone@silk.example", "", "Subject: lost\r\n\r\nx")
 		waitFor(t, "the report", func(context.Context) bool {
 			hop.mu.Lock()
 			defer hop.mu.Unlock()
@@ -100,5 +100,5 @@ func TestSatelliteExample(t *testing.T) {
 			return false
 		})
 	})
-	talk(t, address).command("MAIL FROM:<dyer> SIZE=20000001", 552)
+	dialSMTP(t, address).command("MAIL FROM:<dyer> SIZE=20000001", 552)
 }

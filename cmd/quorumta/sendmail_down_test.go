@@ -38,7 +38,7 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	limits := regexp.MustCompile(`(?m)^limits:`)
-	tr := try(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt}, Edit: func(node string, config []byte) []byte {
+	tr := startTrial(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt}, Edit: func(node string, config []byte) []byte {
 		text := limits.ReplaceAllString(string(quickRetry(node, config)), "  - {name: local, address: "+dir+"/smtp, submission: {drop: "+string(folder)+"}}\nlimits:")
 		return []byte(replaceOnce(t, text, "client.ip in nets.loopback", `client.login != ""`))
 	}})

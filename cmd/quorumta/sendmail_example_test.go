@@ -65,10 +65,10 @@ func TestSendmailExample(t *testing.T) {
 		t.Fatal(err)
 	}
 	var mail, docks smarthost
-	routes := strings.NewReplacer("[mail.quay.example]", hopAt(t, &mail), "[docks.quay.example]", hopAt(t, &docks)).Replace(string(table))
+	routes := strings.NewReplacer("[mail.quay.example]", startMailertableHop(t, &mail), "[docks.quay.example]", startMailertableHop(t, &docks)).Replace(string(table))
 	address := testenv.Address(t).String()
 	c := exampleNode(t, "sendmail", map[string]string{
-		"example.zone": quayZones, "arpa.zone": quayClients, "mailertable": routes + "buyer.example " + "esmtp:" + hopAt(t, &docks) + "\n",
+		"example.zone": quayZones, "arpa.zone": quayClients, "mailertable": routes + "buyer.example " + "esmtp:" + startMailertableHop(t, &docks) + "\n",
 	}, func(config string) string {
 		config = replaceOnce(t, config, `address: ":25"`, `address: "`+address+`", proxy: balancer`)
 		config = replaceOnce(t, config, "nets: {", "nets: {balancer: [127.0.0.1], ")
@@ -113,7 +113,7 @@ func TestSendmailExample(t *testing.T) {
 }
 
 // startMailertableHop runs a next hop and returns its address in mailertable syntax.
-func hopAt(t *testing.T, s *smarthost) string {
+func startMailertableHop(t *testing.T, s *smarthost) string {
 	host, port, _ := net.SplitHostPort(runSmarthost(t, s, nil))
 	return "[" + host + "]:" + port
 }

@@ -10,7 +10,7 @@ import (
 // "test session" shows the result of each rule and gives the same replies as a node.
 func TestSessionShowsRules(t *testing.T) {
 	t.Parallel()
-	dir, file, text := initialised(t)
+	dir, file, text := initSingleNode(t)
 	at := strings.Index(text, "policy:")
 	end := strings.Index(text, "routers:")
 	rules := `policy:
@@ -56,9 +56,9 @@ func TestSessionShowsRules(t *testing.T) {
 }
 
 // check reports an open relay and names the rule that causes it.
-func TestOpenRelaysAreTold(t *testing.T) {
+func TestCheckWarnsAboutOpenRelay(t *testing.T) {
 	t.Parallel()
-	_, file, text := initialised(t)
+	_, file, text := initSingleNode(t)
 	if _, errs, status := command(t, "check", "--config", file); status != 0 || strings.Contains(errs, "open relay") {
 		t.Fatalf("check of the generated file exited with %d: %s; want 0 and no open relay", status, errs)
 	}
@@ -72,7 +72,7 @@ func TestOpenRelaysAreTold(t *testing.T) {
 }
 
 // initSingleNode runs init for one node and returns the directory, the configuration's path and its text.
-func initialised(t *testing.T) (dir, file, text string) {
+func initSingleNode(t *testing.T) (dir, file, text string) {
 	t.Helper()
 	dir = t.TempDir()
 	must(t, "init", "--dir", dir, "--nodes", "1")

@@ -21,11 +21,11 @@ import (
 )
 
 // A node starts even if it receives SIGHUP continuously from its first moments.
-func TestHangUpAtOnce(t *testing.T) {
+func TestNodeSurvivesSIGHUPDuringStartup(t *testing.T) {
 	t.Parallel()
 	ready := make(chan struct{})
 	asked := make(chan int, 1)
-	c := started(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
+	c := startCluster(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
 		err := cmd.Start()
 		go func() {
 			tick := time.NewTicker(time.Millisecond)
@@ -36,7 +36,7 @@ func TestHangUpAtOnce(t *testing.T) {
 					asked <- n
 					return
 				case <-tick.C:
-					if n > 0 || hears(cmd.Process.Pid) {
+					if n > 0 || ignoresSIGHUP(cmd.Process.Pid) {
 						_ = cmd.Process.Signal(syscall.SIGHUP)
 					} else {
 						n--
@@ -58,7 +58,7 @@ func TestHangUpAtOnce(t *testing.T) {
 
 // ignoresSIGHUP reports whether the process ignores SIGHUP yet. That takes a few milliseconds, until its
 // libraries are loaded.
-func hears(pid int) bool {
+func ignoresSIGHUP(pid int) bool {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, _ := strings.Cut(string(status), "SigIgn:\t")
 	ignored, err := strconv.ParseUint(strings.Fields(rest + " -")[0], 16, 64)
@@ -66,7 +66,7 @@ func hears(pid int) bool {
 }
 
 // Mail flows and the node exits cleanly when the reader of its log is blocked or has exited.
-func TestLogThatNobodyReads(t *testing.T) {
+func TestBlockedLogDoesNotStopMail(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"stands still", "has ended"} {
 		t.Run(name, func(t *testing.T) {
@@ -76,10 +76,10 @@ func TestLogThatNobodyReads(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer r.Close()
-			var next office
+			var next recordingHop
 			server := gosmtp.NewServer(&next)
 			server.Domain = "last.example"
-			c := started(t, proc.Options{Nodes: 1, Smarthost: listen(t, server),
+			c := startCluster(t, proc.Options{Nodes: 1, Smarthost: listen(t, server),
 				Edit: func(name string, config []byte) []byte {
 					return bytes.Replace(quickRetry(name, config), []byte("log: {"), []byte("log: {level: debug, "), 1)
 				},
@@ -110,7 +110,7 @@ func TestLogThatNobodyReads(t *testing.T) {
 					t.Error("quorumta_log_dropped_lines_total is missing or 0, want dropped lines")
 				}
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
 			if err := c.Stop(ctx); err != nil {
 				t.Errorf("Stop() = %v, want a clean exit", err)
@@ -141,9 +141,9 @@ func metricsOf(t *testing.T, n *proc.Node) string {
 }
 
 // A node that is serving a backup still exits cleanly and in time, and the backup command fails.
-func TestEndsDuringBackup(t *testing.T) {
+func TestNodeStopsCleanlyDuringBackup(t *testing.T) {
 	t.Parallel()
-	c := started(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:9"})
+	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:9"})
 	n := c.Nodes[0]
 	large := strings.Repeat(strings.Repeat("0123456789", 7)+"\r\n", 40_000)
 	for range 3 {
@@ -161,7 +161,7 @@ func TestEndsDuringBackup(t *testing.T) {
 		info, err := os.Stat(file + ".partial")
 		return err == nil && info.Size() > 0
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := n.Stop(ctx); err != nil {
 		t.Errorf("Stop() = %v, want a clean exit", err)

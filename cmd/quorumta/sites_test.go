@@ -11,9 +11,9 @@ import (
 )
 
 // A suspension applies on all nodes and survives their restarts until it is resumed. The history records it.
-func TestSuspendingOutlivesRestarts(t *testing.T) {
+func TestSuspensionSurvivesRestarts(t *testing.T) {
 	t.Parallel()
-	tr := tryWith(t, binary, trial.Options{Nodes: 3, Edit: quickLeave})
+	tr := startTrialWith(t, binary, trial.Options{Nodes: 3, Edit: shortDrain})
 	config := tr.Cluster.Nodes[0].Config
 	waitFor(t, "the order to be taken", func(context.Context) bool { // all members must have reported their format version
 		_, _, status := command(t, "site", "suspend", "sink.example", "--domain", "--why", "their request", "--config", config)
@@ -39,7 +39,7 @@ func TestSuspendingOutlivesRestarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range tr.Cluster.Nodes {
-		bounded, cancel := context.WithTimeout(ctx, patience)
+		bounded, cancel := context.WithTimeout(ctx, waitTimeout)
 		if err := n.Stop(bounded); err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestSuspendingOutlivesRestarts(t *testing.T) {
 	if out := must(t, "events", "--config", config); !strings.Contains(out, `"suspend/domain/sink.example"`) || !strings.Contains(out, "unnoted") {
 		t.Error("the events lack the suspension or its end")
 	}
-	if v := judge(t, tr); !v.OK() || v.SecondCopies > 0 {
+	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
 		t.Errorf("verdict = %+v, want no loss or duplicates", v)
 	}
 	if _, _, status := command(t, "site", "suspend", "x", "--sender", "--login", "--config", config); status != 2 {

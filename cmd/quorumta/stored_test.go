@@ -61,34 +61,34 @@ func eachRelease(t *testing.T, test func(*testing.T, release)) {
 }
 
 // deferringHop is a next hop that rejects "bad" recipients, and defers "later" ones until open is set.
-type customs struct {
-	office
+type deferringHop struct {
+	recordingHop
 	open atomic.Bool
 }
 
 // NewSession implements gosmtp.Backend.
-func (c *customs) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
-	return &clearance{posting{office: &c.office}, c}, nil
+func (c *deferringHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
+	return &deferringSession{recordingSession{recordingHop: &c.recordingHop}, c}, nil
 }
 
-type clearance struct {
-	posting
-	customs *customs
+type deferringSession struct {
+	recordingSession
+	customs *deferringHop
 }
 
-func (c *clearance) Rcpt(to string, o *gosmtp.RcptOptions) error {
+func (c *deferringSession) Rcpt(to string, o *gosmtp.RcptOptions) error {
 	switch {
 	case strings.HasPrefix(to, "bad"):
 		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "nobody here"}
 	case strings.HasPrefix(to, "later") && !c.customs.open.Load():
 		return &gosmtp.SMTPError{Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 2, 0}, Message: "not now"}
 	}
-	return c.posting.Rcpt(to, o)
+	return c.recordingSession.Rcpt(to, o)
 }
 
 // neverExpire returns an edit under which neither queued mail nor history expires. It also adds an alias for
 // two recipients.
-func patient(t *testing.T) func(string, []byte) []byte {
+func neverExpire(t *testing.T) func(string, []byte) []byte {
 	return func(_ string, config []byte) []byte {
 		text := string(config)
 		for _, change := range [][2]string{
@@ -104,7 +104,7 @@ func patient(t *testing.T) func(string, []byte) []byte {
 }
 
 // largeBody is the body of a message that is large enough to be stored separately.
-var great = strings.Repeat(strings.Repeat("0123456789", 7)+"\r\n", 12_000)
+var largeBody = strings.Repeat(strings.Repeat("0123456789", 7)+"\r\n", 12_000)
 
 // eventually repeats a command on a node until it succeeds, and returns its output.
 func eventually(t *testing.T, n *proc.Node, args ...string) string {
@@ -124,23 +124,23 @@ func eventually(t *testing.T, n *proc.Node, args ...string) string {
 // writeStores has program store mail in every state, kills it, and archives its data.
 func writeStores(t *testing.T, r release, program string) {
 	t.Helper()
-	hop := new(customs)
+	hop := new(deferringHop)
 	server := gosmtp.NewServer(hop)
 	server.Domain = "next.example"
 	dir := filepath.Join(t.TempDir(), "release")
-	c, err := newCluster(t, proc.Options{Binary: program, Dir: dir, Nodes: 3, Smarthost: listen(t, server), Edit: patient(t)})
+	c, err := newCluster(t, proc.Options{Binary: program, Dir: dir, Nodes: 3, Smarthost: listen(t, server), Edit: neverExpire(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
 	if err := c.Start(t.Context()); err != nil {
-		t.Fatal(err, tails(dir))
+		t.Fatal(err, logTails(dir))
 	}
 	first := c.Nodes[0]
 	eventually(t, first, "site", "suspend", "never@us.example", "--sender", "--why", "a mistake")
-	giveAll(t, c)
+	submitAllKinds(t, c)
 	if err := errors.Join(c.Stop(t.Context()), c.Start(t.Context())); err != nil {
-		t.Fatal(err, tails(dir))
+		t.Fatal(err, logTails(dir))
 	}
 	waitFor(t, "the last message to be taken", func(context.Context) bool {
 		return submit(c.Nodes[1].SMTP, "me@us.example", "ok@x.example", "Subject: last\r\n\r\nx\r\n") == nil
@@ -154,7 +154,7 @@ func writeStores(t *testing.T, r release, program string) {
 		t.Fatal(err)
 	}
 	eventually(t, first, "cluster", "backup", filepath.Join(kept, "backup"))
-	said := []byte(strings.Join(tellAll(t, first), "\n") + "\n")
+	said := []byte(strings.Join(dumpState(t, first), "\n") + "\n")
 	c.Kill()
 	for _, n := range c.Nodes {
 		err = errors.Join(err, os.Rename(filepath.Join(filepath.Dir(n.Config), "data"), filepath.Join(kept, n.Name)))
@@ -173,7 +173,7 @@ func writeStores(t *testing.T, r release, program string) {
 }
 
 // submitAllKinds submits messages that complete, are deferred, and are changed by every queue action.
-func giveAll(t *testing.T, c *proc.Cluster) {
+func submitAllKinds(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	var ids []string
 	for i, x := range []struct{ subject, to string }{
@@ -181,7 +181,7 @@ func giveAll(t *testing.T, c *proc.Cluster) {
 		{"list", "all@list.example"}, {"held", "later@x.example"}, {"edited", "later@x.example"},
 		{"rerouted", "later@x.example"}, {"removed", "later@x.example"}, {"bounced", "later@x.example"},
 	} {
-		d := talk(t, c.Nodes[i%3].SMTP)
+		d := dialSMTP(t, c.Nodes[i%3].SMTP)
 		d.command("MAIL FROM:<me@us.example> RET=HDRS ENVID=e-"+x.subject, 250)
 		for _, to := range strings.Fields(x.to) {
 			d.command("RCPT TO:<"+to+"> NOTIFY=FAILURE ORCPT=rfc822;"+to, 250)
@@ -189,7 +189,7 @@ func giveAll(t *testing.T, c *proc.Cluster) {
 		d.command("DATA", 354)
 		text := "x"
 		if x.subject == "great" {
-			text = strings.TrimSuffix(great, "\r\n")
+			text = strings.TrimSuffix(largeBody, "\r\n")
 		}
 		said := d.command("Subject: "+x.subject+"\r\n\r\n"+text+"\r\n.", 250)
 		ids = append(ids, said[strings.LastIndexByte(said, ' ')+1:])
@@ -208,7 +208,7 @@ func giveAll(t *testing.T, c *proc.Cluster) {
 }
 
 // dumpState returns a node's messages, suspensions and events, one JSON object per line.
-func tellAll(t *testing.T, n *proc.Node) (lines []string) {
+func dumpState(t *testing.T, n *proc.Node) (lines []string) {
 	t.Helper()
 	var list struct{ Messages []json.RawMessage }
 	var sites struct{ Orders []json.RawMessage }
@@ -225,26 +225,26 @@ func tellAll(t *testing.T, n *proc.Node) (lines []string) {
 }
 
 // volatileKeys are the JSON keys whose values change over time.
-var passing = []string{"state", "due", "waits"}
+var volatileKeys = []string{"state", "due", "waits"}
 
 // containsJSON reports whether the JSON value now contains everything in was.
-func has(now, was any) bool {
+func containsJSON(now, was any) bool {
 	switch was := was.(type) {
 	case map[string]any:
 		now, ok := now.(map[string]any)
 		for key, value := range was {
-			ok = ok && (slices.Contains(passing, key) || has(now[key], value))
+			ok = ok && (slices.Contains(volatileKeys, key) || containsJSON(now[key], value))
 		}
 		return ok
 	case []any:
 		now, ok := now.([]any)
-		return ok && slices.EqualFunc(now, was, has)
+		return ok && slices.EqualFunc(now, was, containsJSON)
 	}
 	return reflect.DeepEqual(now, was)
 }
 
 // checkRecordedOutput fails the test for each object in the release's output that the node no longer reports.
-func remember(t *testing.T, r release, n *proc.Node) {
+func checkRecordedOutput(t *testing.T, r release, n *proc.Node) {
 	t.Helper()
 	said, err := os.ReadFile(r.said)
 	if err != nil {
@@ -255,11 +255,11 @@ func remember(t *testing.T, r release, n *proc.Node) {
 		return o
 	}
 	var today []any
-	for _, line := range tellAll(t, n) {
+	for _, line := range dumpState(t, n) {
 		today = append(today, object(line))
 	}
 	for line := range strings.Lines(string(said)) {
-		if was := object(line); !slices.ContainsFunc(today, func(now any) bool { return has(now, was) }) {
+		if was := object(line); !slices.ContainsFunc(today, func(now any) bool { return containsJSON(now, was) }) {
 			t.Errorf("the node no longer reports %s", line)
 		}
 	}
@@ -289,7 +289,7 @@ var outstanding = []string{
 
 // deliverOutstanding submits one more message, removes all holds, reroutes and suspensions, and compares the
 // deliveries with outstanding.
-func (c *customs) goesOn(t *testing.T, cluster *proc.Cluster) {
+func (c *deferringHop) deliverOutstanding(t *testing.T, cluster *proc.Cluster) {
 	t.Helper()
 	n := cluster.Nodes[0]
 	if err := submit(n.SMTP, "me@us.example", "ok@x.example", "Subject: new\r\n\r\nx\r\n"); err != nil {
@@ -309,7 +309,7 @@ func (c *customs) goesOn(t *testing.T, cluster *proc.Cluster) {
 		for _, to := range strings.Fields(m.to) {
 			got = append(got, subject+": "+to)
 		}
-		if subject == "great" && body != great {
+		if subject == "great" && body != largeBody {
 			t.Errorf("the large message arrived with a different body of %d bytes", len(body))
 		}
 	}
@@ -320,14 +320,14 @@ func (c *customs) goesOn(t *testing.T, cluster *proc.Cluster) {
 }
 
 // newClusterWithOpenHop creates a cluster, not yet started, whose next hop accepts "later" recipients.
-func atCustoms(t *testing.T, program string, nodes int) (*customs, *proc.Cluster) {
+func newClusterWithOpenHop(t *testing.T, program string, nodes int) (*deferringHop, *proc.Cluster) {
 	t.Helper()
-	hop := new(customs)
+	hop := new(deferringHop)
 	hop.open.Store(true)
 	server := gosmtp.NewServer(hop)
 	server.Domain = "next.example"
 	c, err := newCluster(t, proc.Options{
-		Binary: program, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: nodes, Smarthost: listen(t, server), Edit: patient(t),
+		Binary: program, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: nodes, Smarthost: listen(t, server), Edit: neverExpire(t),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -344,7 +344,7 @@ func openStores(t *testing.T, r release) {
 	if os.Getenv("COMPAT_WRITE") != "" {
 		writeStores(t, r, program)
 	}
-	hop, c := atCustoms(t, program, 3)
+	hop, c := newClusterWithOpenHop(t, program, 3)
 	stored := unpack(t, r)
 	for _, n := range c.Nodes {
 		dir := filepath.Dir(n.Config)
@@ -365,15 +365,15 @@ func openStores(t *testing.T, r release) {
 		}
 	}
 	if err := c.Start(t.Context()); err != nil {
-		t.Fatal(err, tails(filepath.Dir(filepath.Dir(c.Nodes[0].Config))))
+		t.Fatal(err, logTails(filepath.Dir(filepath.Dir(c.Nodes[0].Config))))
 	}
 	n := c.Nodes[1]
 	waitFor(t, "all shards to be led", func(ctx context.Context) bool {
 		var count proc.Count
 		return c.Query(ctx, &count, "queue", "count") == nil && len(count.Stale) == 0 && count.Total == 7
 	})
-	remember(t, r, n)
-	hop.goesOn(t, c)
+	checkRecordedOutput(t, r, n)
+	hop.deliverOutstanding(t, c)
 	eventually(t, n, "cluster", "digest", "--deep")
 	var metrics []string
 	for _, n := range c.Nodes {
@@ -413,13 +413,13 @@ func metricsIn(page string) (items []string) {
 func TestOfferedBackups(t *testing.T) { eachRelease(t, restoreBackup) }
 
 func restoreBackup(t *testing.T, r release) {
-	hop, c := atCustoms(t, binary, 1)
+	hop, c := newClusterWithOpenHop(t, binary, 1)
 	n := c.Nodes[0]
 	must(t, "cluster", "restore", filepath.Join(unpack(t, r), "backup"), "--config", n.Config)
 	if err := c.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	holds(t, n.Config, 7)
+	awaitRestored(t, n.Config, 7)
 	eventually(t, n, "queue", "release", "--restored")
-	hop.goesOn(t, c)
+	hop.deliverOutstanding(t, c)
 }

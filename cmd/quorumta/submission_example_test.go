@@ -22,7 +22,7 @@ scales:$5$mill$u3rrmbkWUCy/8G6Q9kE8Xv.oy7Oe7s6Nq1tMr83aJZ5
 `
 
 // submissionCase is an attempt to send mail to an external address with some credentials.
-type sending struct {
+type submissionCase struct {
 	name, login, password string
 	certificate           bool
 	from, author          string // author is the From header, if it differs
@@ -30,8 +30,8 @@ type sending struct {
 	ours                  bool   // Postfix does not perform this check
 }
 
-func sendings() []sending {
-	return []sending{
+func submissionCases() []submissionCase {
+	return []submissionCase{
 		{name: "no login", from: "ida@mill.example", code: 5},
 		{name: "a login", login: "ida@mill.example", password: "warp and weft", from: "ida@mill.example"},
 		{name: "a wrong password", login: "ida@mill.example", password: "shuttle", from: "ida@mill.example", code: 535},
@@ -48,7 +48,7 @@ func sendings() []sending {
 
 // submit performs the attempt and returns the rejection, if any. implicit selects implicit TLS instead of
 // STARTTLS.
-func (s sending) submitted(address string, machine tls.Certificate, implicit bool) error {
+func (s submissionCase) submit(address string, machine tls.Certificate, implicit bool) error {
 	config := &tls.Config{InsecureSkipVerify: true}
 	if s.certificate {
 		config.Certificates = []tls.Certificate{machine}
@@ -99,13 +99,13 @@ func (s sending) submitted(address string, machine tls.Certificate, implicit boo
 }
 
 // runSubmissionCases runs all cases against a server.
-func play(t *testing.T, address string, machine tls.Certificate, implicit, ours bool) {
+func runSubmissionCases(t *testing.T, address string, machine tls.Certificate, implicit, ours bool) {
 	t.Helper()
-	for _, s := range sendings() {
+	for _, s := range submissionCases() {
 		if s.ours && !ours {
 			continue
 		}
-		err := s.submitted(address, machine, implicit)
+		err := s.submit(address, machine, implicit)
 		var told *textproto.Error
 		switch {
 		case s.code == 0 && err == nil:
@@ -117,7 +117,7 @@ func play(t *testing.T, address string, machine tls.Certificate, implicit, ours 
 }
 
 // clientCertificate returns a machine's client certificate and the path of its CA file.
-func machinesCertificate(t *testing.T) (machine tls.Certificate, authority string) {
+func clientCertificate(t *testing.T) (machine tls.Certificate, authority string) {
 	t.Helper()
 	cert, key := smtptest.Pair(t, "press.mill.example")
 	machine, err := tls.LoadX509KeyPair(cert, key)
@@ -131,7 +131,7 @@ func machinesCertificate(t *testing.T) (machine tls.Certificate, authority strin
 // allows, and its address is not disclosed.
 func TestSubmissionExample(t *testing.T) {
 	t.Parallel()
-	machine, authority := machinesCertificate(t)
+	machine, authority := clientCertificate(t)
 	root, err := os.ReadFile(authority)
 	if err != nil {
 		t.Fatal(err)
@@ -144,10 +144,10 @@ func TestSubmissionExample(t *testing.T) {
 		config = replaceOnce(t, config, `":465"`, `"`+implicit+`"`)
 		return replaceOnce(t, config, "mx: {}, ignore_target_hosts: [private]", `hosts: ["`+next+`"]`)
 	})
-	play(t, starttls, machine, false, true)
-	play(t, implicit, machine, true, true)
+	runSubmissionCases(t, starttls, machine, false, true)
+	runSubmissionCases(t, implicit, machine, true, true)
 	waitEmpty(t, c)
-	for _, s := range sendings() {
+	for _, s := range submissionCases() {
 		got := hop.arrived(s.name)
 		if want := 2; s.code == 0 && len(got) != want || s.code != 0 && len(got) > 0 {
 			t.Errorf("%s: arrived %d times, want twice if accepted and never if rejected", s.name, len(got))
@@ -161,9 +161,9 @@ func TestSubmissionExample(t *testing.T) {
 }
 
 // Postfix, with the same sender table and the same logins in Dovecot, accepts and rejects the same mail.
-func TestSubmissionAsPostfixHasIt(t *testing.T) {
+func TestSubmissionMatchesPostfix(t *testing.T) {
 	t.Parallel()
-	machine, authority := machinesCertificate(t)
+	machine, authority := clientCertificate(t)
 	cert, key := smtptest.Pair(t, "send.mill.example")
 	senders, err := filepath.Abs("../../deploy/examples/submission/senders")
 	if err != nil {
@@ -177,5 +177,5 @@ func TestSubmissionAsPostfixHasIt(t *testing.T) {
 		"recipient_delimiter = +", "mynetworks = 192.0.2.0/24", "smtpd_sender_login_maps = texthash:"+senders,
 		"smtpd_relay_restrictions = permit_sasl_authenticated, permit_tls_all_clientcerts, reject",
 		"smtpd_recipient_restrictions = reject_authenticated_sender_login_mismatch, permit_sasl_authenticated, permit_tls_all_clientcerts, reject")
-	play(t, p.Address, machine, false, false)
+	runSubmissionCases(t, p.Address, machine, false, false)
 }

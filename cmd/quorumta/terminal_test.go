@@ -7,7 +7,7 @@ import (
 )
 
 // Command output cannot contain terminal control characters.
-func TestCommandsPrintForTerminals(t *testing.T) {
+func TestCommandOutputEscapesControlCharacters(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{
 		{"queue", "list", "--config", "no\u009b2J\u202efile"},

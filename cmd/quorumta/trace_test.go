@@ -63,12 +63,12 @@ func (s *spans) has(yes func(span) bool) bool {
 	return false
 }
 
-func TestOneTraceFromTheDeadNodeToTheNext(t *testing.T) {
+func TestTraceContinuesAfterFailover(t *testing.T) {
 	t.Parallel()
 	got := &spans{}
 	server := httptest.NewServer(got)
 	t.Cleanup(server.Close)
-	tr := try(t, trial.Options{
+	tr := startTrial(t, trial.Options{
 		Nodes: 3, Sink: sink.Mode{Action: sink.Defer}, Edit: quickRetry,
 		Env: []string{
 			"OTEL_EXPORTER_OTLP_ENDPOINT=" + server.URL, "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf",

@@ -58,7 +58,7 @@ routers:
   - {name: hook, if: rcpt.domain == "hook.example", accept: hook}
   - {name: rest, accept: nowhere}
 `, dir, hook.URL)
-	c := started(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
+	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
 	for _, to := range []string{"anna@box.example", "nobody@spool.example", "ok@command.example", "otto@command.example", "i@hook.example", "who@rest.example"} {
 		if err := submit(c.Nodes[0].SMTP, "me@client.example", to, "Subject: letter\r\n\r\nto "+to+"\r\n"); err != nil {
 			t.Fatal(err)

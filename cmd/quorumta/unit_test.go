@@ -19,7 +19,7 @@ import (
 )
 
 // unitSettings returns the settings of deploy/quorumta.service.
-func unit(t *testing.T) map[string]string {
+func unitSettings(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("../../deploy/quorumta.service")
 	if err != nil {
@@ -50,7 +50,7 @@ exec setpriv --reuid "$AS" --regid "$AS" --init-groups --no-new-privs \
 // sandboxed returns a launcher that starts a node as the unit does, as the given user and with write access to
 // folders.
 func sandboxed(t *testing.T, as string, folders ...string) func(string, *exec.Cmd) error {
-	set := unit(t)
+	set := unitSettings(t)
 	capabilities := func(key string) string {
 		names := strings.ReplaceAll(strings.ToLower(set[key]), "cap_", "+")
 		return strings.Join(strings.Fields(names), ",")
@@ -74,7 +74,7 @@ func sandboxed(t *testing.T, as string, folders ...string) func(string, *exec.Cm
 
 // rootProcesses returns the processes running as root among pid and its descendants, and the total number of
 // those processes.
-func rootsOf(t *testing.T, pid int) (roots []string, all int) {
+func rootProcesses(t *testing.T, pid int) (roots []string, all int) {
 	t.Helper()
 	parents, uids, names := map[int]int{}, map[int]string{}, map[int]string{}
 	folders, _ := filepath.Glob("/proc/[0-9]*/status")
@@ -113,7 +113,7 @@ func rootsOf(t *testing.T, pid int) (roots []string, all int) {
 
 // Mail is delivered by SMTP, LMTP, Maildir and pipe as the configured users, and no process runs as root. This
 // holds under the privileges of deploy/quorumta.service, and when root starts a node with the "user" key.
-func TestUnit(t *testing.T) {
+func TestDeliveryWorksWithoutRootPrivileges(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
 	testenv.Program(t, "util-linux", "setpriv", "--version")
@@ -138,7 +138,7 @@ routers:
   - {name: command, if: rcpt.domain == "command.example", accept: command}
   - {name: rest, hosts: ["%[3]s"]}
 `
-			var boxes, next office
+			var boxes, next recordingHop
 			mailboxes, relay := gosmtp.NewServer(&boxes), gosmtp.NewServer(&next)
 			mailboxes.LMTP, mailboxes.Domain, relay.Domain = true, "boxes.example", "last.example"
 			edit = fmt.Sprintf(edit, dir, listen(t, mailboxes), listen(t, relay))
@@ -152,8 +152,8 @@ routers:
 			if !keyed {
 				o.Launch = sandboxed(t, node.Username, dir)
 			}
-			c := startedIn(t, o, func(t *testing.T, dir string) { testenv.Reach(t, dir) })
-			checkRights(t, c.Nodes[0], node)
+			c := startPreparedCluster(t, o, func(t *testing.T, dir string) { testenv.Reach(t, dir) })
+			checkPrivileges(t, c.Nodes[0], node)
 			for _, to := range []string{"a@lmtp.example", "b@box.example", "c@command.example", "d@rest.example"} {
 				if err := submit(c.Nodes[0].SMTP, "me@client.example", to, "Subject: letter\r\n\r\nto "+to+"\r\n"); err != nil {
 					t.Fatal(err)
@@ -161,7 +161,7 @@ routers:
 			}
 			command := filepath.Join(dir, "command")
 			waitFor(t, "the command", func(context.Context) bool { _, err := os.Stat(command); return err == nil })
-			if roots, all := rootsOf(t, c.Nodes[0].PID()); len(roots) > 0 || all < 2 {
+			if roots, all := rootProcesses(t, c.Nodes[0].PID()); len(roots) > 0 || all < 2 {
 				t.Errorf("of %d processes, these run as root: %v; want at least 2 and none as root", all, roots)
 			}
 			if err := os.WriteFile(command+".go", nil, 0o644); err != nil {
@@ -175,7 +175,7 @@ routers:
 			if letters, _ := filepath.Glob(filepath.Join(dir, "b", "new", "*")); len(letters) != 1 {
 				t.Errorf("the Maildir contains %v, want one message", letters)
 			}
-			for to, at := range map[string]*office{"a@lmtp.example": &boxes, "d@rest.example": &next} {
+			for to, at := range map[string]*recordingHop{"a@lmtp.example": &boxes, "d@rest.example": &next} {
 				at.mu.Lock()
 				if len(at.got) != 1 || !strings.Contains(at.got[0].to, to) {
 					t.Errorf("messages for %s = %+v, want one", to, at.got)
@@ -187,7 +187,7 @@ routers:
 }
 
 // checkPrivileges verifies that the node runs as the user and cannot gain further privileges.
-func checkRights(t *testing.T, n *proc.Node, who *user.User) {
+func checkPrivileges(t *testing.T, n *proc.Node, who *user.User) {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	if err != nil {

@@ -70,7 +70,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	if err := os.Symlink(old, program); err != nil {
 		t.Fatal(err)
 	}
-	tr := tryWith(t, program, trial.Options{Nodes: 3, Edit: quickLeave})
+	tr := startTrialWith(t, program, trial.Options{Nodes: 3, Edit: shortDrain})
 	first := tr.Cluster.Nodes[0]
 	state := func() (u upgrade) {
 		out, _, status := command(t, "cluster", "upgrade", "status", "--config", first.Config, "--json")
@@ -102,7 +102,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, n := range tr.Cluster.Nodes {
-		bounded, cancel := context.WithTimeout(t.Context(), patience)
+		bounded, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		if err := n.Stop(bounded); err != nil {
 			t.Errorf("stop %s: %v", n.Name, err)
 		}
@@ -137,7 +137,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	if before.Level > level || report.Transient+report.Permanent+report.Unknown > 0 {
 		t.Errorf("status before finishing = %+v, want the old format version; %d deferred, %d rejected, %d unknown, want none: %v", before, report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
-	if v := judge(t, tr); !v.OK() || v.SecondCopies > 0 {
+	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
 		t.Errorf("verdict after the upgrade = %+v, want no loss or duplicates", v)
 	}
 }

@@ -99,7 +99,7 @@ func TestCommandLine(t *testing.T) {
 
 // sendmail succeeds and spools the mail while no node accepts it. If spooling fails too, the caller gets an
 // error.
-func TestNoNode(t *testing.T) {
+func TestMailIsSpooledWithoutNode(t *testing.T) {
 	h := newHost(t)
 	for range 2 {
 		if status, out, said := h.call("sendmail -i bob", text); status != 0 || out+said != "" {
@@ -129,7 +129,7 @@ func TestNoNode(t *testing.T) {
 	}
 }
 
-func TestConfig(t *testing.T) {
+func TestInvalidConfigIsReported(t *testing.T) {
 	h := newHost(t)
 	for text, want := range map[string]string{
 		"node: x\n":                         `client.yaml:1:1: unknown key "node"; valid keys: nodes, domain, drop, queue, admin, tls, ca`,
@@ -151,7 +151,7 @@ func TestConfig(t *testing.T) {
 }
 
 // Anyone who can change the configuration could make the caller write mail to any directory.
-func TestConfigOfAnotherAccount(t *testing.T) {
+func TestConfigWritableByOthersIsRejected(t *testing.T) {
 	testenv.Root(t, "gives files to another account")
 	h := newHost(t)
 	path := os.Getenv(configVariable)
@@ -189,7 +189,7 @@ func TestConfigOfAnotherAccount(t *testing.T) {
 
 // A chown of the node's directory includes the packaged client.yaml. That file has no settings and must not
 // stop the host's mail.
-func TestPackagedConfigOfAnotherAccount(t *testing.T) {
+func TestConfigWithoutSettingsMayHaveAnyOwner(t *testing.T) {
 	testenv.Root(t, "gives files to another account")
 	packaged, err := os.ReadFile("../../../deploy/client.yaml")
 	if err != nil {
@@ -208,7 +208,7 @@ func TestPackagedConfigOfAnotherAccount(t *testing.T) {
 }
 
 // On a host with a node, the node's configuration is enough to find the socket.
-func TestNodesOwnConfiguration(t *testing.T) {
+func TestSocketIsReadFromNodeConfiguration(t *testing.T) {
 	h := newHost(t)
 	h.configure("drop: drop\ndomain: web1.corp.example\n")
 	path := filepath.Join(h.dir, "quorumta.yaml")
@@ -231,7 +231,7 @@ func TestNodesOwnConfiguration(t *testing.T) {
 }
 
 // All remote nodes are tried, and unqualified addresses get the domain.
-func TestNodesElsewhere(t *testing.T) {
+func TestAllRemoteNodesAreTried(t *testing.T) {
 	h := newHost(t)
 	node := &nodetest.Node{Most: 9}
 	address, _ := node.Start(t, "tcp", "127.0.0.1:0")

@@ -14,7 +14,7 @@ import (
 
 // Messages left in a Postfix queue are submitted with their senders and recipients, and then removed. A
 // corrupt file stays.
-func TestWhatPostfixHasLeftIsSent(t *testing.T) {
+func TestPostfixQueueIsImported(t *testing.T) {
 	h := newHost(t)
 	queue, left := t.TempDir(), t.TempDir()
 	for at := queue; at != os.TempDir() && at != "/"; at = filepath.Dir(at) {

@@ -12,7 +12,7 @@ import (
 )
 
 // serveAPI serves fixed API responses on a Unix socket, and returns the list to which it appends the requests.
-func (h *host) answering(name string, answers map[string]string) *[]string {
+func (h *host) serveAPI(name string, answers map[string]string) *[]string {
 	h.t.Helper()
 	l, err := net.Listen("unix", filepath.Join(h.dir, name))
 	if err != nil {
@@ -40,14 +40,14 @@ const queued = `{"messages":[
  {"address":"bob@x.example","state":"pending","reply":"451 later\u001b[2J"},{"address":"carol@x.example","state":"pending","reply":"451 later\u001b[2J"}]},
 {"id":"065wzsb8fc0504206106","at":"2026-12-21T08:00:00.000Z","state":"held","from":"","size":10,"recipients":[{"address":"dora@x.example","state":"pending"}]}]}`
 
-func TestQueue(t *testing.T) {
+func TestMailqAndEximQueueOptions(t *testing.T) {
 	h := newHost(t)
 	h.configure("nodes: [none]\ndrop: drop\nqueue: queue\nadmin: admin\n")
 	if status, out, said := h.call("mailq", ""); status != 0 || out != "Mail queue is empty\n" || !strings.Contains(said, "cannot reach a node") {
 		t.Errorf("mailq without a node: exit %d, stdout %q, stderr %q; want an empty queue and a warning", status, out, said)
 	}
-	h.answering("queue", map[string]string{"/v1/QueueList": queued})
-	asked := h.answering("admin", map[string]string{"/v1/QueueAct": `{"count":1}`, "/v1/QueueShow": `{"history":[
+	h.serveAPI("queue", map[string]string{"/v1/QueueList": queued})
+	asked := h.serveAPI("admin", map[string]string{"/v1/QueueAct": `{"count":1}`, "/v1/QueueShow": `{"history":[
 		{"event":"accepted","at":"2026-12-21T08:00:00Z","from":"ann@x.example","size":10},{"event":"deferred","at":"2026-12-21T08:00:01Z","recipient":"bob@x.example","reply":"451 later"}]}`,
 		"/v1/QueueContent": `{"whole":true,"text":"U3ViamVjdDogb25lDQogdHdvDQpUbzogYm9iDQoNCmhlbGxvG1sySg0K"}`})
 	_, out, _ := h.call("exim -bp", "")

@@ -8,7 +8,7 @@ import (
 )
 
 // Settings that must be identical but differ are printed with each node's value.
-func TestDifferencesAreTold(t *testing.T) {
+func TestStatusReportsDifferingSettings(t *testing.T) {
 	node := func(name, digest string) api.Node {
 		return api.Node{Name: name, Own: api.Own{Configuration: &api.Configuration{Digest: digest}}}
 	}

@@ -56,7 +56,7 @@ func newSite(t *testing.T) *site {
 			return err
 		})
 	}
-	s.placed()
+	s.awaitPlacement()
 	return s
 }
 
@@ -87,7 +87,7 @@ func (s *site) until(what string, try func() error) {
 }
 
 // awaitPlacement waits until both shards have replicas on all three nodes.
-func (s *site) placed() {
+func (s *site) awaitPlacement() {
 	s.Helper()
 	s.until("every shard is on all three", func() error {
 		var status proc.Status
@@ -140,7 +140,7 @@ func submit(address string, text []byte) error {
 }
 
 // diskUsage returns the size in bytes of a node's data, excluding ballast files.
-func used(t *testing.T, n *proc.Node) (total int64) {
+func diskUsage(t *testing.T, n *proc.Node) (total int64) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(filepath.Dir(n.Config), "data"), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || strings.HasPrefix(d.Name(), "ballast") {
@@ -164,14 +164,14 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	s.mail(first, 50, 1_000_000)
 	s.mail(second, 50, 1_000_000)
 	s.until("the witness's data are small", func() error {
-		if has := used(t, witness); has > 80<<20 {
-			return fmt.Errorf("%d MB, and a node that has mail %d MB", has>>20, used(t, first)>>20)
+		if has := diskUsage(t, witness); has > 80<<20 {
+			return fmt.Errorf("%d MB, and a node that has mail %d MB", has>>20, diskUsage(t, first)>>20)
 		}
 		return nil
 	})
 	now, peak, err := witness.Memory()
 	t.Logf("the witness has %d MB of disk and %d of memory, %d at its peak (%v); another node has %d MB of disk",
-		used(t, witness)>>20, now>>20, peak>>20, err, used(t, first)>>20)
+		diskUsage(t, witness)>>20, now>>20, peak>>20, err, diskUsage(t, first)>>20)
 	text, err := first.Command(t.Context(), "cluster", "status")
 	if err != nil || !bytes.Contains(text, []byte("witness")) {
 		t.Errorf("the status does not name the witness: %s, %v", text, err)
@@ -180,6 +180,6 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 		pair[0].Kill()
 		s.mail(pair[1], 20, 10_000)
 		s.start(pair[0])
-		s.placed()
+		s.awaitPlacement()
 	}
 }

@@ -10,7 +10,7 @@ import (
 // server's source.
 func TestOfferedAdmin(t *testing.T) {
 	a := api{types: map[string]ast.Expr{}, methods: map[string]*ast.FuncType{}}
-	files, err := parsed("internal/admin")
+	files, err := parseSources("internal/admin")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestOfferedAdmin(t *testing.T) {
 	}
 	for _, f := range files {
 		ast.Inspect(f, func(n ast.Node) bool {
-			switch _, name, args := called(n); {
+			switch _, name, args := splitCall(n); {
 			case name == "unary" && len(args) > 2:
 				a.route("/v1/", args[len(args)-2], args[len(args)-1])
 			case name == "NewServerStreamHandler" && len(args) > 1:
@@ -58,7 +58,7 @@ func (a *api) declare(f *ast.File) {
 // route lists a route with the keys of its request and response, taken from the signature of its handler
 // method.
 func (a *api) route(prefix string, path, method ast.Expr) {
-	name, ok := text(path)
+	name, ok := stringLiteral(path)
 	served, isMethod := method.(*ast.SelectorExpr)
 	if !ok || !isMethod || a.methods[served.Sel.Name] == nil {
 		return
@@ -76,7 +76,7 @@ func (a *api) route(prefix string, path, method ast.Expr) {
 
 // value lists the JSON keys and formats of type e under path.
 func (a *api) value(path string, e ast.Expr, absent bool) {
-	form := plain(e)
+	form := jsonForm(e)
 	switch x := e.(type) {
 	case *ast.StarExpr:
 		a.value(path, x.X, absent)
@@ -104,7 +104,7 @@ func (a *api) value(path string, e ast.Expr, absent bool) {
 			return
 		}
 		if of, ok := a.types[x.Name]; ok && x.Name != "Time" {
-			form = plain(of)
+			form = jsonForm(of)
 		} else if ok {
 			form = "time"
 		}

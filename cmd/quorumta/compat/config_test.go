@@ -16,7 +16,7 @@ import (
 )
 
 // minimalConfig sets only the required keys.
-const least = `node: n1
+const minimalConfig = `node: n1
 hostname: relay.example
 postmaster: postmaster@corp.example
 data: /data
@@ -29,16 +29,16 @@ routers: [{name: internet, mx: {}}]
 // meaning of a file that sets every key.
 func TestOfferedConfiguration(t *testing.T) {
 	Check(t, "testdata/configuration.txt", withLegacyNames(keys(reflect.TypeFor[config.File](), "")))
-	Check(t, "testdata/defaults.txt", loaded(t, least))
+	Check(t, "testdata/defaults.txt", loadedValues(t, minimalConfig))
 	everything, err := os.ReadFile("testdata/everything.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	Check(t, "testdata/everything.txt", loaded(t, string(everything)))
+	Check(t, "testdata/everything.txt", loadedValues(t, string(everything)))
 }
 
 // loadedValues loads a configuration and lists its effective values.
-func loaded(t *testing.T, text string) []string {
+func loadedValues(t *testing.T, text string) []string {
 	t.Helper()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "quorumta.yaml")
@@ -83,14 +83,14 @@ func withLegacyNames(items []string) []string {
 }
 
 // scalarForm returns the name of the type, and reports whether its values are written as a single string.
-func written(of reflect.Type) (string, bool) {
+func scalarForm(of reflect.Type) (string, bool) {
 	_, ok := reflect.PointerTo(of).MethodByName("Parse")
 	return strings.ToLower(of.Name()), ok
 }
 
 // keys lists the keys of a configuration type with the format of their values.
 func keys(of reflect.Type, path string) (items []string) {
-	if form, ok := written(of); ok {
+	if form, ok := scalarForm(of); ok {
 		return []string{path + ": " + form}
 	}
 	switch of.Kind() {
@@ -122,7 +122,7 @@ func values(v reflect.Value, path string) (items []string) {
 	if v.IsZero() && v.Kind() != reflect.Bool {
 		return nil
 	}
-	if form, ok := written(v.Type()); ok {
+	if form, ok := scalarForm(v.Type()); ok {
 		switch form {
 		case "duration":
 			v = v.Convert(reflect.TypeFor[time.Duration]())

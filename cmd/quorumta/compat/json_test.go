@@ -69,7 +69,7 @@ func jsonKeys(s *ast.StructType, embedded func(name string) *ast.StructType) (ke
 			}
 		}
 		if key, _ := jsonKey(f); key != "" {
-			keys = append(keys, key+" "+plain(f.Type))
+			keys = append(keys, key+" "+jsonForm(f.Type))
 		}
 	}
 	slices.Sort(keys)
@@ -87,17 +87,17 @@ func jsonKey(f *ast.Field) (key string, absent bool) {
 }
 
 // jsonForm returns the JSON format of a type, as far as the expression shows it without resolving names.
-func plain(e ast.Expr) string {
+func jsonForm(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.StarExpr:
-		return plain(e.X)
+		return jsonForm(e.X)
 	case *ast.ArrayType:
-		if of := plain(e.Elt); of != "byte" {
+		if of := jsonForm(e.Elt); of != "byte" {
 			return "[]" + of
 		}
 		return "base64"
 	case *ast.MapType:
-		return "{}" + plain(e.Value)
+		return "{}" + jsonForm(e.Value)
 	case *ast.Ident:
 		switch name := e.Name; {
 		case name == "string", name == "bool", name == "byte", name == "any":

@@ -18,10 +18,10 @@ import (
 const root = "../../.."
 
 // program returns the source files of the whole program, parsed once for all tests.
-var program = sync.OnceValues(func() ([]*ast.File, error) { return parsed("") })
+var program = sync.OnceValues(func() ([]*ast.File, error) { return parseSources("") })
 
 // parseSources parses the Go files under folder, except tests and test tools.
-func parsed(folder string) (files []*ast.File, err error) {
+func parseSources(folder string) (files []*ast.File, err error) {
 	err = filepath.WalkDir(filepath.Join(root, folder), func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -43,7 +43,7 @@ func parsed(folder string) (files []*ast.File, err error) {
 }
 
 // stringLiteral returns the value of e if it is a string literal.
-func text(e ast.Expr) (string, bool) {
+func stringLiteral(e ast.Expr) (string, bool) {
 	l, ok := e.(*ast.BasicLit)
 	if !ok || l.Kind != token.STRING {
 		return "", false
@@ -72,7 +72,7 @@ func constants(files []*ast.File) map[string]ast.Expr {
 }
 
 // splitCall returns the qualifier, function name and arguments of a call expression.
-func called(n ast.Node) (of, name string, args []ast.Expr) {
+func splitCall(n ast.Node) (of, name string, args []ast.Expr) {
 	call, ok := n.(*ast.CallExpr)
 	if !ok {
 		return "", "", nil
@@ -102,7 +102,7 @@ func TestOfferedNames(t *testing.T) {
 		if name, ok := e.(*ast.Ident); ok {
 			e = named[name.Name]
 		}
-		if s, ok := text(e); ok && s != "" {
+		if s, ok := stringLiteral(e); ok && s != "" {
 			names = append(names, what+" "+s)
 		}
 	}
@@ -115,11 +115,11 @@ func TestOfferedNames(t *testing.T) {
 	for _, f := range files {
 		ast.Inspect(f, func(n ast.Node) bool {
 			if l, ok := n.(*ast.BasicLit); ok {
-				if s, _ := text(l); whole.MatchString(s) {
+				if s, _ := stringLiteral(l); whole.MatchString(s) {
 					names = append(names, "name "+s)
 				}
 			}
-			of, name, args := called(n)
+			of, name, args := splitCall(n)
 			switch {
 			case len(args) == 0:
 			case of == "http": // http.Error writes a response, not a log record

@@ -38,20 +38,20 @@ func TestScreenshots(t *testing.T) {
 		{Name: "prefers-color-scheme", Value: "light"},
 		{Name: "prefers-reduced-motion", Value: "reduce"}, // otherwise live updates are highlighted
 	}))
-	b.enter(s)
+	b.logIn(s)
 	const sender = "accounts@" + scene.Well // the background traffic does not use this address
 	b.send(s, scene.Letter{From: sender, To: []string{"maria@" + scene.Full, "lena@" + scene.Well, "tom@" + scene.Well}, Subject: "Invoice 2218"})
 	b.reloadUntil(s.URL(s.firstRunningNode())+"/messages?q=from:"+sender, "Mailbox is full")
 	b.click(".mail a")
-	b.see("Delivered to 2 other recipients")
-	b.see("Route for")
+	b.awaitText("Delivered to 2 other recipients")
+	b.awaitText("Route for")
 	b.screenshot(filepath.Join(dir, "web-message.png"))
 
 	b.reloadUntil(s.URL(s.firstRunningNode())+"/", "is refusing connections", scene.Full, "median latency")
 	// The statistics are cached. Wait for their next update, so that they agree with the queue size.
 	var asOf string
 	b.do(chromedp.Evaluate(`document.body.innerText.match(/Data as of [\d:]+/)[0]`, &asOf))
-	for deadline := time.Now().Add(patience); b.says(asOf); time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(browserTimeout); b.hasText(asOf); time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the overview still shows %q", asOf)
 		}
@@ -62,9 +62,9 @@ func TestScreenshots(t *testing.T) {
 // reloadUntil loads a page repeatedly until it contains all of the texts.
 func (b *browser) reloadUntil(url string, texts ...string) {
 	b.t.Helper()
-	for deadline := time.Now().Add(2 * patience); ; time.Sleep(time.Second) {
+	for deadline := time.Now().Add(2 * browserTimeout); ; time.Sleep(time.Second) {
 		b.do(chromedp.Navigate(url))
-		missing := slices.IndexFunc(texts, func(text string) bool { return !b.says(text) })
+		missing := slices.IndexFunc(texts, func(text string) bool { return !b.hasText(text) })
 		if missing < 0 {
 			return
 		}

@@ -8,7 +8,7 @@ import (
 	"quorumta/node/founding/setup"
 )
 
-func TestZonesOfNodes(t *testing.T) {
+func TestZoneFlagsAssignNodesToZones(t *testing.T) {
 	for _, c := range []struct{ zones, want, err string }{
 		{"", ",,", ""},
 		{"fra", "fra,fra,fra", ""},
@@ -37,7 +37,7 @@ func TestZonesOfNodes(t *testing.T) {
 
 // --witness without --join must fail instead of setting up the local node. The invalid postmaster ensures that
 // nothing is written even if that check is broken.
-func TestAWitnessFoundsNothing(t *testing.T) {
+func TestWitnessRequiresJoin(t *testing.T) {
 	c := Command{Postmaster: "no address", Joining: Joining{Witness: true}}
 	if err := c.Run(t.Context(), console.Streams{}); err == nil || !strings.Contains(err.Error(), "--witness is for a node that joins") {
 		t.Errorf("Run() = %v, want an error about --witness", err)

@@ -13,7 +13,7 @@ import (
 
 // Each delivery record includes the sender's details, even if the message was accepted before the first event
 // shown.
-func TestDeliveries(t *testing.T) {
+func TestDeliveryRecordsIncludeSenderDetails(t *testing.T) {
 	at := api.Time{Time: time.Unix(1_700_000_000, 0)}
 	birth := func(id mail.MessageID) api.Event {
 		return api.Event{Event: "accepted", ID: id, At: at, Born: &api.Born{From: "ann@shop.example", Size: 7, Subject: "Order",

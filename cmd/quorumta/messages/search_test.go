@@ -12,7 +12,7 @@ import (
 )
 
 // Shell arguments produce the same query as the search box of the web UI.
-func TestSearchesAreTypedInAShell(t *testing.T) {
+func TestShellArgumentsBecomeSearchQuery(t *testing.T) {
 	for _, x := range []struct {
 		args []string
 		want string
@@ -36,7 +36,7 @@ func TestSearchesAreTypedInAShell(t *testing.T) {
 }
 
 // The output never claims that nothing matches when results may be missing.
-func TestFoundMessagesAreTold(t *testing.T) {
+func TestSearchOutputExplainsEmptyAndPartialResults(t *testing.T) {
 	now := time.Now()
 	at := func(d time.Duration) *api.Time { return &api.Time{Time: now.Add(d)} }
 	for want, found := range map[string]api.Search{
@@ -55,7 +55,7 @@ func TestFoundMessagesAreTold(t *testing.T) {
 }
 
 // A search that used up its time limit does not fetch another page.
-func TestASearchThatTakesLongEnds(t *testing.T) {
+func TestSearchStopsAfterShortPage(t *testing.T) {
 	c := Search{Limit: 1500}
 	for _, x := range []struct {
 		found, asked, before int

@@ -8,7 +8,7 @@ import (
 )
 
 // The list shows the same state names that --state accepts, and the older names still work.
-func TestOneVocabulary(t *testing.T) {
+func TestListAndStateFlagUseSameNames(t *testing.T) {
 	now := time.Now()
 	later, before := &api.Time{Time: now.Add(time.Hour)}, &api.Time{Time: now.Add(-time.Hour)}
 	for want, x := range map[string]struct {

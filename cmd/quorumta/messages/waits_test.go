@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-func TestTellWaits(t *testing.T) {
+func TestPrintWaits(t *testing.T) {
 	at := func(hour int) *api.Time { return &api.Time{Time: time.Date(2026, 11, 24, hour, 0, 0, 0, time.UTC)} }
 	m := &api.Message{Recipients: []api.Recipient{
 		{Address: "a@far.example", State: "pending", Error: "refused", Host: "mx", Reply: "connection\nrefused", FirstFailed: at(1), LastFailed: at(3), Waits: &api.Waits{
@@ -42,7 +42,7 @@ func TestTellWaits(t *testing.T) {
 }
 
 // The list gives a short wait reason for each message, even if the node supplied none.
-func TestTheListSaysWhy(t *testing.T) {
+func TestListShowsWaitReason(t *testing.T) {
 	now := time.Now()
 	later := &api.Time{Time: now.Add(48 * time.Hour)}
 	for want, x := range map[string]struct {

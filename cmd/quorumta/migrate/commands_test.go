@@ -11,7 +11,7 @@ import (
 )
 
 // An existing file is overwritten only with --force, and the report goes to the requested place.
-func TestImport(t *testing.T) {
+func TestImportWritesConfigurationAndReport(t *testing.T) {
 	folder := t.TempDir()
 	path := func(name string) string { return filepath.Join(folder, name) }
 	for name, text := range map[string]string{
@@ -61,12 +61,12 @@ func TestImport(t *testing.T) {
 }
 
 // Every importer keeps the listener for the sendmail command, and accepts its mail before all other rules.
-func TestPrograms(t *testing.T) {
+func TestImportKeepsSendmailListener(t *testing.T) {
 	folder := t.TempDir()
 	path := func(name string) string { return filepath.Join(folder, name) }
 	for name, text := range map[string]string{
 		"main.cf": "smtpd_client_restrictions = reject\n", "exim.conf": "acl_smtp_connect = deny\n", "sendmail.mc": "DAEMON_OPTIONS(`Name=local')\n",
-		"n1.yaml": strings.Replace(moved, "listeners: [", "listeners: [{name: cron, address: /run/mail/in, submission: {}}, ", 1), "ca.pem": "", "n1.pem": "", "n1.key": "",
+		"n1.yaml": strings.Replace(newConfig, "listeners: [", "listeners: [{name: cron, address: /run/mail/in, submission: {}}, ", 1), "ca.pem": "", "n1.pem": "", "n1.key": "",
 	} {
 		if err := os.WriteFile(path(name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

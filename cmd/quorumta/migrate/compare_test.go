@@ -14,7 +14,7 @@ import (
 )
 
 // postfixLog has some mail that the new configuration handles in the same way, and some that it does not.
-const old = `Dec 21 10:00:01 hub postfix/smtpd[11]: 4XyZ12abc: client=mx.a.test[203.0.113.9]
+const postfixLog = `Dec 21 10:00:01 hub postfix/smtpd[11]: 4XyZ12abc: client=mx.a.test[203.0.113.9]
 Dec 21 10:00:01 hub postfix/qmgr[12]: 4XyZ12abc: from=<joe@a.test>, size=900, nrcpt=2 (queue active)
 Dec 21 10:00:02 hub postfix/smtp[13]: 4XyZ12abc: to=<ann@ours.test>, orig_to=<info@ours.test>, relay=10.0.0.5[10.0.0.5]:25, delay=1, dsn=2.0.0, status=sent (250 ok)
 Dec 21 10:00:02 hub postfix/smtp[13]: 4XyZ12abc: to=<ben@ours.test>, relay=10.0.0.6[10.0.0.6]:25, delay=1, dsn=2.0.0, status=sent (250 ok)
@@ -27,7 +27,7 @@ Dec 21 10:00:06 hub postfix/smtpd[11]: NOQUEUE: reject: RCPT from unknown[203.0.
 Dec 21 10:00:06 hub postfix/smtpd[11]: NOQUEUE: reject: RCPT from unknown[203.0.113.7]: 554 5.7.1 <ann@ours.test>: no; from=<a@b.test> to=<ann@ours.test> proto=ESMTP helo=<pc>
 `
 
-const moved = `node: n1
+const newConfig = `node: n1
 hostname: hub.test
 postmaster: postmaster@hub.test
 data: data
@@ -46,7 +46,7 @@ routers:
 // Equal results are counted, and each difference is reported with a log line and the deciding rule.
 func TestCompare(t *testing.T) {
 	folder := t.TempDir()
-	for name, text := range map[string]string{"new.yaml": moved, "mail.log": old, "ca.pem": "", "n1.pem": "", "n1.key": ""} {
+	for name, text := range map[string]string{"new.yaml": newConfig, "mail.log": postfixLog, "ca.pem": "", "n1.pem": "", "n1.key": ""} {
 		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -89,8 +89,8 @@ func TestCompareWithoutDNS(t *testing.T) {
 		"rule":   {`if: rcpt.domain == "ours.test"`, "if: dns.takes_mail(sender.domain)"},
 	} {
 		folder := t.TempDir()
-		first, _, _ := strings.Cut(old, "Dec 21 10:00:03")
-		for name, text := range map[string]string{"new.yaml": strings.Replace(moved, change[0], change[1], 1), "mail.log": first, "ca.pem": "", "n1.pem": "", "n1.key": ""} {
+		first, _, _ := strings.Cut(postfixLog, "Dec 21 10:00:03")
+		for name, text := range map[string]string{"new.yaml": strings.Replace(newConfig, change[0], change[1], 1), "mail.log": first, "ca.pem": "", "n1.pem": "", "n1.key": ""} {
 			if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

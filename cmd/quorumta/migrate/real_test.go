@@ -74,7 +74,7 @@ func offer(t *testing.T, server, client, sender string, to ...string) (refused i
 
 // importConfig converts the server's configuration and returns the path of the result. It also creates the
 // files that the result names.
-func imported(t *testing.T, server *smtptest.Server) string {
+func importConfig(t *testing.T, server *smtptest.Server) string {
 	t.Helper()
 	folder := t.TempDir()
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
@@ -97,7 +97,7 @@ func imported(t *testing.T, server *smtptest.Server) string {
 }
 
 // awaitComparison repeats "import compare" until the log covers n recipients, and returns its output.
-func compared(t *testing.T, config, log string, n int) string {
+func awaitComparison(t *testing.T, config, log string, n int) string {
 	t.Helper()
 	began := fmt.Sprintf("of %d recipients, ", n)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -129,7 +129,7 @@ func differences(text string) []string {
 }
 
 // checkDifferences verifies that a comparison found exactly the given differences.
-func found(t *testing.T, text string, want ...string) {
+func checkDifferences(t *testing.T, text string, want ...string) {
 	t.Helper()
 	got := differences(text)
 	slices.Sort(got)
@@ -157,7 +157,7 @@ func edit(t *testing.T, path string, pairs ...string) {
 
 // The log of a real Postfix shows no differences against its imported configuration. After edits, exactly the
 // resulting differences are found.
-func TestPostfixItself(t *testing.T) {
+func TestCompareWithRealPostfix(t *testing.T) {
 	hop, tables := sink(t), t.TempDir()
 	file := func(name string) string { return filepath.Join(tables, name) }
 	if err := os.Chmod(tables, 0o755); err != nil { // Postfix's unprivileged users read the tables
@@ -196,8 +196,8 @@ func TestPostfixItself(t *testing.T) {
 	n += offer(t, server.Address, "127.0.0.2", "x@spam.example", "ann@ours.example")
 	n += 1 + offer(t, server.Address, "127.0.0.2", "large@a.example", "ann@ours.example")
 	n += 1 + offer(t, server.Address, "127.0.0.4", "ann@ours.example", "y@far.example")
-	config := imported(t, server)
-	if got := differences(compared(t, config, file("log"), n)); len(got) > 0 {
+	config := importConfig(t, server)
+	if got := differences(awaitComparison(t, config, file("log"), n)); len(got) > 0 {
 		text, _ := os.ReadFile(config)
 		t.Fatalf("want no differences, got:\n%s\n%s", strings.Join(got, "\n"), text)
 	}
@@ -207,7 +207,7 @@ func TestPostfixItself(t *testing.T) {
 	edit(t, file("recipients"), "cat@", "@ours.example ok\ncat@")
 	edit(t, file("senders"), "spam.", "other.")
 	edit(t, file("canonical"), "cat@", "ben@")
-	found(t, compared(t, config, file("log"), n),
+	checkDifferences(t, awaitComparison(t, config, file("log"), n),
 		"refused with 550 5.1.1 Recipient address rejected: User unknown in relay recipient table by the old relay, accepted now (rule rest)",
 		"refused with 554 5.7.1 Sender address rejected: no spam by the old relay, accepted now (rule rest)",
 		"sent to "+hop+" by the old relay, sent to 127.0.0.9:26 now (router relayhost)",
@@ -227,7 +227,7 @@ func TestPostfixItself(t *testing.T) {
 }
 
 // The same comparison as for Postfix, with a real Exim.
-func TestEximItself(t *testing.T) {
+func TestCompareWithRealExim(t *testing.T) {
 	t.Parallel()
 	hop, logs := sink(t), t.TempDir()
 	testenv.User(t, "exim4-base", "Debian-exim")
@@ -245,13 +245,13 @@ func TestEximItself(t *testing.T) {
 		}
 		n += len(to)
 	}
-	config := imported(t, server)
-	if got := differences(compared(t, config, logs+"/mainlog", n)); len(got) > 0 {
+	config := importConfig(t, server)
+	if got := differences(awaitComparison(t, config, logs+"/mainlog", n)); len(got) > 0 {
 		text, _ := os.ReadFile(config)
 		t.Fatalf("want no differences, got:\n%s\n%s", strings.Join(got, "\n"), text)
 	}
 	edit(t, config, `"no@them.example"`, `"none@them.example"`, "routers:\n", "routers:\n  - {name: near, if: rcpt.domain == \"near.example\", hosts: [127.0.0.9]}\n")
-	found(t, compared(t, config, logs+"/mainlog", n),
+	checkDifferences(t, awaitComparison(t, config, logs+"/mainlog", n),
 		"refused with 550 by the old relay, accepted now (rule accept 23)",
 		"sent to "+hop+" by the old relay, sent to 127.0.0.9 now (router near)",
 	)

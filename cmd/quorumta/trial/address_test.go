@@ -112,7 +112,7 @@ func TestAddress(t *testing.T) {
 }
 
 // "test address" also shows the signatures, return path, retry rules, limits and egress settings.
-func TestWayOut(t *testing.T) {
+func TestAddressShowsOutboundSettings(t *testing.T) {
 	path := routedFile(t)
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -196,7 +196,7 @@ func TestLoopsOfAliases(t *testing.T) {
 }
 
 // Two spellings of a domain are the same recipient, but two spellings of a local part are not.
-func TestSpellings(t *testing.T) {
+func TestDuplicatesIgnoreDomainSpelling(t *testing.T) {
 	path := routedFile(t)
 	text := "two: Smith@far.example, smith@FAR.example\none: x@b\u00fccher.example, x@xn--bcher-kva.example\n"
 	if err := os.WriteFile(filepath.Join(filepath.Dir(path), "aliases"), []byte(text), 0o600); err != nil {
@@ -212,7 +212,7 @@ func TestSpellings(t *testing.T) {
 }
 
 // Only hosts in the transport's IP address family are shown.
-func TestOneFamily(t *testing.T) {
+func TestAddressShowsOnlyHostsOfTransportFamily(t *testing.T) {
 	path := routedFile(t)
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -237,7 +237,7 @@ func TestOneFamily(t *testing.T) {
 }
 
 // As on a node, mail that a router would send back to this relay is deferred.
-func TestOwnListener(t *testing.T) {
+func TestRouteToOwnListenerIsDeferred(t *testing.T) {
 	path := routedFile(t)
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -260,7 +260,7 @@ func TestOwnListener(t *testing.T) {
 	}
 }
 
-func TestAddressRefuses(t *testing.T) {
+func TestAddressRejectsInvalidArguments(t *testing.T) {
 	path := routedFile(t)
 	for name, c := range map[string]addressCmd{
 		"no address": {Address: "a b"}, "null": {}, "client": {Address: "a@b.example", messageFlags: messageFlags{Client: "x"}}, "sender": {Address: "a@b.example", messageFlags: messageFlags{Sender: "x y"}}, "header": {Address: "a@b.example", messageFlags: messageFlags{Header: []string{"X Team: 1"}}},

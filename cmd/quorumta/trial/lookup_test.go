@@ -13,7 +13,7 @@ import (
 
 // The result includes the entry that matched.
 func TestLookup(t *testing.T) {
-	path := write(t, file+"lookups:\n  - {name: access, file: access, tag: \"From:\"}\n  - {name: pairs, pairs: \"a=b\"}\n")
+	path := writeConfig(t, file+"lookups:\n  - {name: access, file: access, tag: \"From:\"}\n  - {name: pairs, pairs: \"a=b\"}\n")
 	table := filepath.Join(filepath.Dir(path), "access")
 	if err := os.WriteFile(table, []byte("To:pills.test OK\nFrom:pills.test  REJECT no pills\n"), 0o644); err != nil {
 		t.Fatal(err)

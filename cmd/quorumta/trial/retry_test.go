@@ -26,7 +26,7 @@ retry:
 `
 
 // writeConfig writes a configuration and the files that it names to a new directory, and returns its path.
-func write(t *testing.T, text string) string {
+func writeConfig(t *testing.T, text string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{"ca.pem": "x", "n1.pem": "x", "n1.key": "x", "quorumta.yaml": text} {
@@ -39,7 +39,7 @@ func write(t *testing.T, text string) string {
 
 // The output names the matching rule, and the attempts follow its steps.
 func TestRetry(t *testing.T) {
-	path := write(t, file)
+	path := writeConfig(t, file)
 	for name, test := range map[string]struct {
 		c    retryCmd
 		rule string
@@ -64,7 +64,7 @@ func TestRetry(t *testing.T) {
 			t.Fatal(err)
 		}
 		var words []string
-		hours := func(s int64) { words = append(words, strings.TrimSuffix(strings.TrimRight(jsonNumber(s), "0"), ".")) }
+		hours := func(s int64) { words = append(words, strings.TrimSuffix(strings.TrimRight(formatHours(s), "0"), ".")) }
 		for _, a := range got.Attempts {
 			hours(a.AfterS)
 		}
@@ -80,15 +80,15 @@ func TestRetry(t *testing.T) {
 }
 
 // formatHours formats seconds as hours, truncated to three decimals.
-func jsonNumber(seconds int64) string {
+func formatHours(seconds int64) string {
 	whole, rest := seconds/3600, seconds%3600*1000/3600
 	digits := []byte{'0' + byte(rest/100), '0' + byte(rest/10%10), '0' + byte(rest%10)}
 	b, _ := json.Marshal(whole)
 	return string(b) + "." + string(digits)
 }
 
-func TestRetryForPeople(t *testing.T) {
-	path := write(t, file)
+func TestRetryTextOutput(t *testing.T) {
+	path := writeConfig(t, file)
 	var out bytes.Buffer
 	c := retryCmd{Address: "a@b.example", Error: "lost_connection", Config: path, Limit: 1}
 	if err := c.Run(console.Streams{Out: &out, Err: &out}); err != nil {
@@ -155,9 +155,9 @@ corp.example      *                               F,12h,5m
 
 // Given equivalent rules, we choose the same one as exim -brt. Each rule has distinct steps, which identify
 // Exim's choice. Only Exim also matches rules against hosts; ours match the recipient.
-func TestAsEximRetries(t *testing.T) {
+func TestRetryRuleChoiceMatchesExim(t *testing.T) {
 	exim := eximWith(t, eximRetry)
-	path := write(t, retryLikeExims)
+	path := writeConfig(t, retryLikeExims)
 	for _, test := range []struct{ address, failed, sender, rule string }{
 		{"a@gone.example", "refused_A", "x@us.example", "gone"},
 		{"ann@corp.example", "data_451", "x@us.example", "ann"},
@@ -205,8 +205,8 @@ func TestAsEximRetries(t *testing.T) {
 	}
 }
 
-func TestRetryRefuses(t *testing.T) {
-	path := write(t, file)
+func TestRetryRejectsInvalidInput(t *testing.T) {
+	path := writeConfig(t, file)
 	var usage console.UsageError
 	for _, c := range []retryCmd{
 		{Address: "a@b.example", Error: "rcpt_552"},
@@ -218,7 +218,7 @@ func TestRetryRefuses(t *testing.T) {
 			t.Errorf("Run(%+v) = %v, want a usage error", c, err)
 		}
 	}
-	broken := write(t, strings.Replace(strings.Replace(file, "F 1h 5m", "F 1h", 1), "lost_connection", "lost_conection", 1))
+	broken := writeConfig(t, strings.Replace(strings.Replace(file, "F 1h 5m", "F 1h", 1), "lost_connection", "lost_conection", 1))
 	var faults config.Faults
 	c := retryCmd{Address: "a@b.example", Error: "*", Config: broken}
 	err := c.Run(console.Streams{Out: &bytes.Buffer{}, Err: &bytes.Buffer{}})

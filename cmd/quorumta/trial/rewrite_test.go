@@ -25,7 +25,7 @@ const rewriting = file + `rewrites:
 
 // The output has the result and the matching rules for each header and envelope field.
 func TestRewrite(t *testing.T) {
-	path := write(t, rewriting)
+	path := writeConfig(t, rewriting)
 	run := func(c rewriteCmd) (string, error) {
 		c.Config = path
 		var out bytes.Buffer
@@ -144,9 +144,9 @@ func eximWith(t *testing.T, config string) func(args ...string) string {
 }
 
 // As in Exim's -bt, addresses from alias expansion are rewritten unless the router sets rewrite: false.
-func TestRewritesWhatARedirectMakes(t *testing.T) {
+func TestExpandedAddressesAreRewritten(t *testing.T) {
 	exim := eximWith(t, eximLists)
-	path := write(t, rewritingLists)
+	path := writeConfig(t, rewritingLists)
 	ask := func(address string) (answer, string) {
 		var out bytes.Buffer
 		c := addressCmd{Address: address, Config: path, JSON: true, messageFlags: messageFlags{Sender: "ann@corp.example"}}

@@ -33,7 +33,7 @@ func wipe(t *testing.T, n *proc.Node, firstStart bool) {
 // restart starts nodes and waits until all of them accept mail.
 func restart(t *testing.T, nodes ...*proc.Node) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for _, n := range nodes {
 		if err := n.Start(); err != nil {
@@ -58,7 +58,7 @@ func awaitLog(t *testing.T, n *proc.Node, text string) {
 
 func TestRebuiltNodeWaitsForQuorumAndRejoins(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3})
 	n1, n2, n3 := tr.Cluster.Nodes[0], tr.Cluster.Nodes[1], tr.Cluster.Nodes[2]
 	if _, err := tr.Load(t.Context(), load.Options{Sessions: 3, Count: 30}); err != nil {
 		t.Fatal(err)
@@ -71,16 +71,16 @@ func TestRebuiltNodeWaitsForQuorumAndRejoins(t *testing.T) {
 	awaitLog(t, n2, "waiting for a quorum of its other members")
 	restart(t, n1)
 	awaitLog(t, n2, "joined the cluster with an empty data directory")
-	settles(t, n3.Config, 3, 3, 3)
-	judge(t, tr)
+	awaitMembership(t, n3.Config, 3, 3, 3)
+	awaitVerdict(t, tr)
 }
 
 func TestSingleNodeThatLostItsDataNeedsTheOperator(t *testing.T) {
 	t.Parallel()
-	n := started(t, proc.Options{Nodes: 1}).Nodes[0]
-	refused(t, 1, "already belongs to a cluster", "cluster", "bootstrap", "--config", n.Config)
+	n := startCluster(t, proc.Options{Nodes: 1}).Nodes[0]
+	mustFail(t, 1, "already belongs to a cluster", "cluster", "bootstrap", "--config", n.Config)
 	wipe(t, n, false)
-	refused(t, 1, "quorumta cluster bootstrap", "serve", "--config", n.Config)
+	mustFail(t, 1, "quorumta cluster bootstrap", "serve", "--config", n.Config)
 	must(t, "cluster", "bootstrap", "--config", n.Config)
 	restart(t, n)
 }
@@ -97,21 +97,21 @@ func TestBootstrapWithoutAMissingMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitLog(t, n1, "waiting for n3")
-	refused(t, 1, "majority", "cluster", "bootstrap", "--config", n1.Config, "--without", "n2,n3")
-	refused(t, 1, "other than this node", "cluster", "bootstrap", "--config", n1.Config, "--without", "n1")
+	mustFail(t, 1, "majority", "cluster", "bootstrap", "--config", n1.Config, "--without", "n2,n3")
+	mustFail(t, 1, "other than this node", "cluster", "bootstrap", "--config", n1.Config, "--without", "n1")
 	must(t, "cluster", "bootstrap", "--config", n1.Config, "--without", "n3")
 	n1.Kill()
 	restart(t, n1)
 	restart(t, n3)
-	settles(t, n1.Config, 3, 3, 3)
+	awaitMembership(t, n1.Config, 3, 3, 3)
 }
 
 func TestBackupRestoredAgainOnOneNodeDoesNotStart(t *testing.T) {
 	t.Parallel()
-	old := started(t, proc.Options{Nodes: 1})
+	old := startCluster(t, proc.Options{Nodes: 1})
 	file := filepath.Join(t.TempDir(), "backup")
 	must(t, "cluster", "backup", file, "--config", old.Nodes[0].Config)
-	c := startedIn(t, proc.Options{Nodes: 3}, func(t *testing.T, dir string) {
+	c := startPreparedCluster(t, proc.Options{Nodes: 3}, func(t *testing.T, dir string) {
 		for _, name := range []string{"n1", "n2", "n3"} {
 			must(t, "cluster", "restore", file, "--config", filepath.Join(dir, name, "quorumta.yaml"))
 		}
@@ -119,14 +119,14 @@ func TestBackupRestoredAgainOnOneNodeDoesNotStart(t *testing.T) {
 	n2 := c.Nodes[1]
 	wipe(t, n2, true)
 	must(t, "cluster", "restore", file, "--config", n2.Config)
-	refused(t, 1, "quorumta cluster join", "serve", "--config", n2.Config)
+	mustFail(t, 1, "quorumta cluster join", "serve", "--config", n2.Config)
 }
 
 func TestReturningNodeAcceptsAMemberThatJoinedMeanwhile(t *testing.T) {
 	t.Parallel()
-	c := started(t, proc.Options{Nodes: 3})
+	c := startCluster(t, proc.Options{Nodes: 3})
 	n1, n2, n3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	settles(t, n1.Config, 3, 3, 3)
+	awaitMembership(t, n1.Config, 3, 3, 3)
 	n3.Kill()
 	n4 := join(t, n1, t.TempDir(), basePort(t, n1)+4)
 	waitFor(t, "n1 to be removable", func(context.Context) bool {
@@ -134,7 +134,7 @@ func TestReturningNodeAcceptsAMemberThatJoinedMeanwhile(t *testing.T) {
 		return status == 0
 	})
 	waitFor(t, "n4 to replace n1 in the first three shards", func(context.Context) bool {
-		var s shards
+		var s shardStatus
 		decode(t, must(t, "cluster", "status", "--json", "--config", n2.Config), &s)
 		for _, shard := range s.Shards[:3] {
 			for _, r := range shard.Replicas {
@@ -155,22 +155,22 @@ func TestReturningNodeAcceptsAMemberThatJoinedMeanwhile(t *testing.T) {
 
 func TestClusterThatLostItsCAKeyCanGrowAgain(t *testing.T) {
 	t.Parallel()
-	n1 := started(t, proc.Options{Nodes: 1, Edit: quickLeave}).Nodes[0]
+	n1 := startCluster(t, proc.Options{Nodes: 1, Edit: shortDrain}).Nodes[0]
 	dir, port := t.TempDir(), basePort(t, n1)
 	n2, n3 := join(t, n1, dir, port+2), join(t, n1, dir, port+3)
-	settles(t, n1.Config, 3, 3, 3)
+	awaitMembership(t, n1.Config, 3, 3, 3)
 	member := &proc.Node{Config: n2.config}
 	apply := func() []string {
 		token := strings.TrimSpace(must(t, "cluster", "token", "--config", n2.config))
 		return []string{"init", "--join", clusterAddress(t, member), "--token", token, "--dir", t.TempDir(), "--port", "1"}
 	}
-	refused(t, 1, "use --join "+clusterAddress(t, n1), apply()...)
+	mustFail(t, 1, "use --join "+clusterAddress(t, n1), apply()...)
 	n1.Kill()
 	must(t, "cluster", "remove", "n1", "--config", n2.config)
-	refused(t, 1, "quorumta cluster certificate rotate", apply()...)
+	mustFail(t, 1, "quorumta cluster certificate rotate", apply()...)
 	must(t, "cluster", "certificate", "exchange", "--config", n2.config)
 	join(t, member, t.TempDir(), port+4)
-	settles(t, n2.config, 3, 3, 3)
+	awaitMembership(t, n2.config, 3, 3, 3)
 	if out := must(t, "cluster", "remove", "n3", "--config", n3.config); !strings.Contains(out, "n3 has left") {
 		t.Errorf("cluster remove on the leaving node printed %q, want that it has left", out)
 	}

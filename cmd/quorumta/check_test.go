@@ -9,7 +9,7 @@ import (
 
 // initWithSmarthost runs init for one node with a smarthost, and returns the node's directory, the
 // configuration's path and its text.
-func founded(t *testing.T) (dir, file, text string) {
+func initWithSmarthost(t *testing.T) (dir, file, text string) {
 	t.Helper()
 	dir = t.TempDir()
 	must(t, "init", "--dir", dir, "--nodes", "1", "--smarthost", "127.0.0.1:2525")
@@ -24,9 +24,9 @@ func founded(t *testing.T) (dir, file, text string) {
 
 // check reports, with their position, the errors that would stop a node from starting or would make mail fail
 // later.
-func TestCheckBuildsWhatServeBuilds(t *testing.T) {
+func TestCheckFindsStartupErrors(t *testing.T) {
 	t.Parallel()
-	dir, file, text := founded(t)
+	dir, file, text := initWithSmarthost(t)
 	if out := must(t, "check", "--config", file); !strings.Contains(out, "is fine") {
 		t.Errorf("check of the generated file printed %s, want it to be fine", out)
 	}

@@ -11,10 +11,10 @@ import (
 
 // check warns about allow_setuid when the system forbids gaining privileges. An error that two components find
 // is reported only once.
-func TestCheckTellsWhatCannotBeGained(t *testing.T) {
+func TestCheckWarnsWhenSetuidIsUnavailable(t *testing.T) {
 	t.Parallel()
 	setpriv := testenv.Program(t, "util-linux", "setpriv")
-	_, file, text := founded(t)
+	_, file, text := initWithSmarthost(t)
 	text += "transports:\n  - {name: filter, pipe: {command: [/usr/bin/true], user: nobody, allow_setuid: true}}\n"
 	const lacking = "srs: {domain: srs.example, secret: missing}\n"
 	for _, x := range []struct {

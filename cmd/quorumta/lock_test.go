@@ -12,9 +12,9 @@ import (
 )
 
 // If a node is started twice, the first process keeps running and the second explains the conflict.
-func TestStartedTwice(t *testing.T) {
+func TestSecondProcessReportsDataDirectoryInUse(t *testing.T) {
 	t.Parallel()
-	n := started(t, proc.Options{Nodes: 1}).Nodes[0]
+	n := startCluster(t, proc.Options{Nodes: 1}).Nodes[0]
 	said, err := exec.Command(binary, "serve", "--config", n.Config).CombinedOutput()
 	want := fmt.Sprintf("is in use: another quorumta process is running on it (process %d: %s serve ", n.PID(), binary)
 	if err == nil || !strings.Contains(string(said), want) {
@@ -26,9 +26,9 @@ func TestStartedTwice(t *testing.T) {
 }
 
 // A node that starts while its previous process is still exiting waits for it.
-func TestStartedWhileAnotherEnds(t *testing.T) {
+func TestNodeWaitsForPreviousProcessToExit(t *testing.T) {
 	t.Parallel()
-	n := started(t, proc.Options{Nodes: 1}).Nodes[0]
+	n := startCluster(t, proc.Options{Nodes: 1}).Nodes[0]
 	next := exec.Command(binary, "serve", "--config", n.Config)
 	log, err := next.StderrPipe()
 	if err != nil {

@@ -25,9 +25,9 @@ import (
 )
 
 // startWithDeferredMail starts a cluster whose next hop defers everything, and queues count messages.
-func queued(t *testing.T, count int) *trial.Trial {
+func startWithDeferredMail(t *testing.T, count int) *trial.Trial {
 	t.Helper()
-	tr := try(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer}})
+	tr := startTrial(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer}})
 	if _, err := tr.Load(t.Context(), load.Options{Sessions: 10, Count: int64(count)}); err != nil {
 		t.Fatal(err)
 	}
@@ -39,28 +39,28 @@ func queued(t *testing.T, count int) *trial.Trial {
 }
 
 // restoredCounts is the part of "queue count --json" that concerns restored mail.
-type counted struct {
+type restoredCounts struct {
 	Total    int `json:"total"`
 	Held     int `json:"held"`
 	Restored int `json:"restored"`
 }
 
 // awaitRestored waits until the cluster has exactly count messages, all paused because they were restored.
-func holds(t *testing.T, config string, count int) {
+func awaitRestored(t *testing.T, config string, count int) {
 	t.Helper()
 	waitFor(t, "what was restored to be counted", func(context.Context) bool {
 		out, _, status := command(t, "queue", "count", "--config", config, "--json")
 		if status != 0 || strings.Contains(out, "stale") {
 			return false
 		}
-		var c counted
+		var c restoredCounts
 		decode(t, out, &c)
-		return c == counted{Total: count, Held: count, Restored: count}
+		return c == restoredCounts{Total: count, Held: count, Restored: count}
 	})
 }
 
 // awaitArrivals waits until the sink has count messages, and fails the test if it has more.
-func arrives(t *testing.T, s *sink.Sink, count int) {
+func awaitArrivals(t *testing.T, s *sink.Sink, count int) {
 	t.Helper()
 	waitFor(t, "everything to arrive", func(context.Context) bool { return s.Stats().Messages >= int64(count) })
 	if got := s.Stats().Messages; got != int64(count) {
@@ -71,21 +71,21 @@ func arrives(t *testing.T, s *sink.Sink, count int) {
 func TestBackupIsRestoredAndWaits(t *testing.T) {
 	t.Parallel()
 	const count = 200
-	tr := queued(t, count)
+	tr := startWithDeferredMail(t, count)
 	file := filepath.Join(t.TempDir(), "backup")
 	first := tr.Cluster.Nodes[0]
 	pushWarning(t, first.Config)
-	refused(t, 2, "--rate", "cluster", "backup", file, "--rate", "fast", "--config", first.Config)
+	mustFail(t, 2, "--rate", "cluster", "backup", file, "--rate", "fast", "--config", first.Config)
 	must(t, "cluster", "backup", file, "--rate", "50MB", "--config", first.Config)
-	refused(t, 1, "already exists", "cluster", "backup", file, "--config", first.Config)
-	refused(t, 1, "before its first start", "cluster", "restore", file, "--config", first.Config)
+	mustFail(t, 1, "already exists", "cluster", "backup", file, "--config", first.Config)
+	mustFail(t, 1, "before its first start", "cluster", "restore", file, "--config", first.Config)
 	later := file + ".later"
 	must(t, "cluster", "backup", later, "--config", first.Config)
 	tr.Cluster.Kill()
 	if said := must(t, "cluster", "inspect", file); !strings.Contains(said, "200 queued messages") || !strings.Contains(said, "configuration ") {
 		t.Errorf("cluster inspect printed %s, want 200 queued messages and a configuration", said)
 	}
-	var deferred counted
+	var deferred restoredCounts
 	if decode(t, must(t, "queue", "count", "--state", "deferred", "--backup", file, "--json"), &deferred); deferred.Total != count {
 		t.Errorf("deferred messages in the backup = %+v, want all of them", deferred)
 	}
@@ -105,49 +105,49 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	if err := os.WriteFile(damaged, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, 1, "damaged", "cluster", "restore", damaged, "--config", c.Nodes[0].Config)
+	mustFail(t, 1, "damaged", "cluster", "restore", damaged, "--config", c.Nodes[0].Config)
 	for i, n := range c.Nodes {
-		crashes(t, "restoring shard", func(told func(string)) error {
-			_, err := salvage.Restore(loaded(t, n.Config), file, "", told)
+		crashAt(t, "restoring shard", func(told func(string)) error {
+			_, err := salvage.Restore(loadConfig(t, n.Config), file, "", told)
 			return err
 		})
 		must(t, "cluster", "restore", file, "--config", n.Config)
-		unsettle(t, n.Config, i)
-		refused(t, 1, "run quorumta cluster restore again", "serve", "--config", n.Config)
-		refused(t, 1, "run quorumta cluster restore again", "recover", "--config", n.Config)
-		refused(t, 1, "run the restore again with that backup", "cluster", "restore", later, "--config", n.Config)
+		interruptRestore(t, n.Config, i)
+		mustFail(t, 1, "run quorumta cluster restore again", "serve", "--config", n.Config)
+		mustFail(t, 1, "run quorumta cluster restore again", "recover", "--config", n.Config)
+		mustFail(t, 1, "run the restore again with that backup", "cluster", "restore", later, "--config", n.Config)
 		must(t, "cluster", "restore", file, "--config", n.Config)
-		refused(t, 1, "before its first start", "cluster", "restore", file, "--config", n.Config)
+		mustFail(t, 1, "before its first start", "cluster", "restore", file, "--config", n.Config)
 	}
 	if err := tr.Sink.SetMode(sink.Mode{}); err != nil {
 		t.Fatal(err)
 	}
 	before := tr.Sink.Stats().Messages
 	if err := c.Start(t.Context()); err != nil {
-		t.Fatal(err, tails(dir))
+		t.Fatal(err, logTails(dir))
 	}
-	holds(t, c.Nodes[0].Config, count)
-	waitFor(t, "all to run the configuration that was pushed", func(context.Context) bool { return runBy(status(t, c.Nodes[0].Config)) == "n1 n2 n3 " })
+	awaitRestored(t, c.Nodes[0].Config, count)
+	waitFor(t, "all to run the configuration that was pushed", func(context.Context) bool { return nodesOnLatestConfig(status(t, c.Nodes[0].Config)) == "n1 n2 n3 " })
 	if left, _ := filepath.Glob(filepath.Join(dir, "*", "data", "inherited.json")); len(left) > 0 {
 		t.Errorf("files with keys were left behind: %v", left)
 	}
 	if err := submit(c.Nodes[0].SMTP, "a@b.example", "c@sink.example", "X-Bench-ID: new\r\n\r\nx\r\n"); err != nil {
 		t.Error(err)
 	}
-	arrives(t, tr.Sink, int(before)+1) // new mail is not paused
+	awaitArrivals(t, tr.Sink, int(before)+1) // new mail is not paused
 	must(t, "queue", "release", "--restored", "--config", c.Nodes[1].Config)
 	must(t, "queue", "retry", "--all", "--config", c.Nodes[1].Config)
-	arrives(t, tr.Sink, int(before)+1+count)
-	alike(t, "--deep", "--config", c.Nodes[2].Config)
+	awaitArrivals(t, tr.Sink, int(before)+1+count)
+	checkReplicasEqual(t, "--deep", "--config", c.Nodes[2].Config)
 }
 
 // checkReplicasEqual fails the test unless "cluster digest" finds all replicas equal. It retries only while a
 // replica lags, because the command waits just three seconds for that.
-func alike(t *testing.T, flags ...string) {
+func checkReplicasEqual(t *testing.T, flags ...string) {
 	t.Helper()
 	var out, errs string
 	var status int
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); {
 		out, errs, status = command(t, append([]string{"cluster", "digest"}, flags...)...)
 		if !strings.Contains(out, "did not reach the checkpoint") {
 			break
@@ -161,11 +161,11 @@ func alike(t *testing.T, flags ...string) {
 // pushWarning pushes a configuration that differs from the nodes' files.
 func pushWarning(t *testing.T, config string) {
 	t.Helper()
-	must(t, "cluster", "config", "push", changed(t, config, "warn_after: [4h]", "warn_after: [5h]"), "--config", config)
+	must(t, "cluster", "config", "push", changedConfig(t, config, "warn_after: [4h]", "warn_after: [5h]"), "--config", config)
 }
 
 // crashAt runs f and makes it panic when it reports progress that starts with words.
-func crashes(t *testing.T, words string, f func(told func(string)) error) {
+func crashAt(t *testing.T, words string, f func(told func(string)) error) {
 	t.Helper()
 	defer func() {
 		if recover() == nil {
@@ -180,7 +180,7 @@ func crashes(t *testing.T, words string, f func(told func(string)) error) {
 	t.Errorf("the operation returned %v, want it to crash", err)
 }
 
-func loaded(t *testing.T, path string) *config.File {
+func loadConfig(t *testing.T, path string) *config.File {
 	t.Helper()
 	f, err := config.Load(path, "")
 	if err != nil {
@@ -191,7 +191,7 @@ func loaded(t *testing.T, path string) *config.File {
 
 // interruptRestore makes a finished restore look as if it had been interrupted while moving its files into
 // place: before any had moved (step 0), after only the first-start file had (step 1), or halfway (step 2).
-func unsettle(t *testing.T, config string, step int) {
+func interruptRestore(t *testing.T, config string, step int) {
 	t.Helper()
 	dir := filepath.Dir(config)
 	data, built := filepath.Join(dir, "data"), filepath.Join(dir, "data", "unfinished")
@@ -217,7 +217,7 @@ func unsettle(t *testing.T, config string, step int) {
 }
 
 // fileDigests returns the SHA-256 digest of every file under dir.
-func digests(t *testing.T, dir string) map[string][sha256.Size]byte {
+func fileDigests(t *testing.T, dir string) map[string][sha256.Size]byte {
 	t.Helper()
 	all := map[string][sha256.Size]byte{}
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -234,22 +234,22 @@ func digests(t *testing.T, dir string) map[string][sha256.Size]byte {
 	return all
 }
 
-func TestSurvivorBecomesTheCluster(t *testing.T) {
+func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 	t.Parallel()
 	const count = 100
-	tr := queued(t, count)
+	tr := startWithDeferredMail(t, count)
 	survivor, second := tr.Cluster.Nodes[1], tr.Cluster.Nodes[0]
 	pushWarning(t, survivor.Config)
-	alike(t, "--config", survivor.Config) // all replicas are up to date
-	refused(t, 1, "stop the node first", "recover", "--config", survivor.Config, "--i-know-what-may-be-lost")
+	checkReplicasEqual(t, "--config", survivor.Config) // all replicas are up to date
+	mustFail(t, 1, "stop the node first", "recover", "--config", survivor.Config, "--i-know-what-may-be-lost")
 	// The log must be ahead of the state, which it is not if the node has just flushed its state.
 	waitFor(t, "a kill between two flushes", func(context.Context) bool {
 		tr.Cluster.Kill()
-		if looksOver(t, survivor.Config, count) > 0 {
+		if dryRunRecover(t, survivor.Config, count) > 0 {
 			return true
 		}
 		restart(t, tr.Cluster.Nodes...)
-		alike(t, "--config", survivor.Config) // appends an entry to each log
+		checkReplicasEqual(t, "--config", survivor.Config) // appends an entry to each log
 		return false
 	})
 	data := filepath.Join(filepath.Dir(survivor.Config), "data")
@@ -257,12 +257,12 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(data, unsettled.File), told451, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	before := digests(t, data)
-	crashes(t, "recovering shard 2", func(told func(string)) error {
-		_, err := salvage.Recover(loaded(t, survivor.Config), "", false, told)
+	before := fileDigests(t, data)
+	crashAt(t, "recovering shard 2", func(told func(string)) error {
+		_, err := salvage.Recover(loadConfig(t, survivor.Config), "", false, told)
 		return err
 	})
-	if after := digests(t, data); !maps.Equal(before, after) {
+	if after := fileDigests(t, data); !maps.Equal(before, after) {
 		t.Errorf("an interrupted recovery changed the old data:\n%v\n%v", before, after)
 	}
 	var told struct {
@@ -290,26 +290,26 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	if err := second.Start(); err != nil { // its cluster no longer exists
 		t.Fatal(err)
 	}
-	holds(t, survivor.Config, count)
-	waitFor(t, "the survivor to have what was pushed", func(context.Context) bool { return runBy(status(t, survivor.Config)) == "n2 " })
+	awaitRestored(t, survivor.Config, count)
+	waitFor(t, "the survivor to have what was pushed", func(context.Context) bool { return nodesOnLatestConfig(status(t, survivor.Config)) == "n2 " })
 	if _, said, _ := command(t, "queue", "count", "--config", survivor.Config); !strings.Contains(said, "recovered from a surviving node") {
 		t.Errorf("queue count printed %s, want a notice about the recovery", said)
 	}
 	must(t, "queue", "release", "--restored", "--config", survivor.Config)
 	must(t, "queue", "retry", "--all", "--config", survivor.Config)
-	arrives(t, tr.Sink, count)
+	awaitArrivals(t, tr.Sink, count)
 	second.Kill()
 	join(t, survivor, filepath.Join(t.TempDir(), "joined"), basePort(t, second)+8)
 	join(t, survivor, filepath.Join(t.TempDir(), "joined"), basePort(t, second)+9)
-	settles(t, survivor.Config, 3, 3, 3)
-	alike(t, "--deep", "--config", survivor.Config)
+	awaitMembership(t, survivor.Config, 3, 3, 3)
+	checkReplicasEqual(t, "--deep", "--config", survivor.Config)
 }
 
 // dryRunRecover checks that a dry run of recover counts all messages, and returns the number of log entries
 // that it reports beyond the state.
-func looksOver(t *testing.T, config string, count int) int {
+func dryRunRecover(t *testing.T, config string, count int) int {
 	t.Helper()
-	refused(t, 2, "--i-know-what-may-be-lost", "recover", "--config", config)
+	mustFail(t, 2, "--i-know-what-may-be-lost", "recover", "--config", config)
 	out, _, status := command(t, "recover", "--config", config, "--json")
 	var there struct {
 		Shards []struct{ Messages, Unconfirmed int }

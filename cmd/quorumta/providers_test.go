@@ -19,29 +19,29 @@ import (
 )
 
 // providerHop is a next hop that counts messages by source address and can defer them as Gmail does.
-type bigHost struct {
+type providerHop struct {
 	mu      sync.Mutex
 	from    map[string]int
 	refuses bool
 }
 
-func (b *bigHost) count(address string) int {
+func (b *providerHop) count(address string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.from[address]
 }
 
-type bigSession struct {
-	*bigHost
+type providerSession struct {
+	*providerHop
 	client string
 }
 
-func (bigSession) Mail(string, *smtp.MailOptions) error { return nil }
-func (bigSession) Rcpt(string, *smtp.RcptOptions) error { return nil }
-func (bigSession) Reset()                               {}
-func (bigSession) Logout() error                        { return nil }
+func (providerSession) Mail(string, *smtp.MailOptions) error { return nil }
+func (providerSession) Rcpt(string, *smtp.RcptOptions) error { return nil }
+func (providerSession) Reset()                               {}
+func (providerSession) Logout() error                        { return nil }
 
-func (s bigSession) Data(r io.Reader) error {
+func (s providerSession) Data(r io.Reader) error {
 	_, err := io.Copy(io.Discard, r)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,13 +53,13 @@ func (s bigSession) Data(r io.Reader) error {
 }
 
 // startProviderCluster starts three nodes that apply the Gmail profile to host, which serves big.test.
-func toBigHost(t *testing.T, host *bigHost, more string) *proc.Cluster {
+func startProviderCluster(t *testing.T, host *providerHop, more string) *proc.Cluster {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	server := smtp.NewServer(smtp.BackendFunc(func(c *smtp.Conn) (smtp.Session, error) {
-		return bigSession{host, c.Conn().RemoteAddr().(*net.TCPAddr).IP.String()}, nil
+		return providerSession{host, c.Conn().RemoteAddr().(*net.TCPAddr).IP.String()}, nil
 	}))
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close() })
@@ -70,14 +70,14 @@ func toBigHost(t *testing.T, host *bigHost, more string) *proc.Cluster {
 	}
 	rows := "routers:\n  - {name: internet, mx: {check_srv: smtp}}\ndns: {zones: {big.test: {file: " + zone + "}}}\n" +
 		"known_sites: {providers: [{name: gmail, hosts: [big.test]}]}\n" + more
-	return started(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
+	return startCluster(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
 }
 
-func giveEach(t *testing.T, nodes []*proc.Node, n int) {
+func submitToEach(t *testing.T, nodes []*proc.Node, n int) {
 	for _, node := range nodes {
-		d := talk(t, node.SMTP)
+		d := dialSMTP(t, node.SMTP)
 		for i := range n {
-			d.give("me@us.example", "a@big.test", "", fmt.Sprintf("Subject: %d\r\n\r\nx", i))
+			d.sendMessage("me@us.example", "a@big.test", "", fmt.Sprintf("Subject: %d\r\n\r\nx", i))
 		}
 	}
 }
@@ -85,9 +85,9 @@ func giveEach(t *testing.T, nodes []*proc.Node, n int) {
 // A provider's rate limit reply to one node pauses all nodes, and each of them shows the reason.
 func TestAllNodesPauseForAProvider(t *testing.T) {
 	t.Parallel()
-	host := &bigHost{from: map[string]int{}, refuses: true}
-	c := toBigHost(t, host, "")
-	giveEach(t, c.Nodes[:1], 1)
+	host := &providerHop{from: map[string]int{}, refuses: true}
+	c := startProviderCluster(t, host, "")
+	submitToEach(t, c.Nodes[:1], 1)
 	shows := func(n *proc.Node, words ...string) {
 		t.Helper()
 		waitFor(t, fmt.Sprint(n.Name, " to show ", words), func(context.Context) bool {
@@ -103,7 +103,7 @@ func TestAllNodesPauseForAProvider(t *testing.T) {
 	for _, n := range c.Nodes {
 		shows(n, `"suspend":true`, `"scale":0.5`, "known:gmail-address-rate")
 	}
-	giveEach(t, c.Nodes, 7)
+	submitToEach(t, c.Nodes, 7)
 	shows(c.Nodes[0], "rule known:gmail (10 connections, 600 messages per minute, 50 messages per connection)", ", suspended")
 	if n := host.count("127.0.0.1"); n > 10 {
 		t.Errorf("22 messages caused %d attempts, want at most 10", n)
@@ -118,15 +118,15 @@ func TestAllNodesPauseForAProvider(t *testing.T) {
 
 // Three nodes together respect the warm-up limit of an IP address, even after all are killed and only two
 // restart.
-func TestWarmUpOutlivesNodes(t *testing.T) {
+func TestWarmUpLimitSurvivesNodeFailures(t *testing.T) {
 	t.Parallel()
-	host := &bigHost{from: map[string]int{}}
-	c := toBigHost(t, host, `transports: [{name: smtp, smtp: {pool: '"out"'}}]
+	host := &providerHop{from: map[string]int{}}
+	c := startProviderCluster(t, host, `transports: [{name: smtp, smtp: {pool: '"out"'}}]
 pools: [{name: out, addresses: [{name: old, source: [127.0.0.2]}, {name: new, source: [127.0.0.3], weight: 1000, warm_up: {first_day: 10}}]}]
 `)
 	sent, began := 0, time.Now().UTC().Format(time.DateOnly)
 	send := func(nodes []*proc.Node) {
-		giveEach(t, nodes, 5)
+		submitToEach(t, nodes, 5)
 		sent += 5 * len(nodes)
 		waitFor(t, "the mail to arrive", func(context.Context) bool { return host.count("127.0.0.2")+host.count("127.0.0.3") >= sent })
 	}
@@ -173,7 +173,7 @@ pools: [{name: out, addresses: [{name: old, source: [127.0.0.2]}, {name: new, so
 }
 
 // The output of "site known" is a configuration with the same effect.
-func TestSiteKnown(t *testing.T) {
+func TestSiteKnownPrintsLoadableProfiles(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "q")
 	must(t, "init", "--dir", dir, "--nodes", "1")

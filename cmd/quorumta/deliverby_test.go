@@ -13,19 +13,19 @@ import (
 )
 
 // enableDeliverBy edits a configuration to offer DELIVERBY to local clients.
-func keepsTimes(_ string, config []byte) []byte {
+func enableDeliverBy(_ string, config []byte) []byte {
 	return []byte(strings.Replace(string(config), "tls: offer", "tls: offer, deliver_by: {from: loopback, min: 2s}", 1))
 }
 
 // A message is returned at its DELIVERBY deadline even if the node that accepted it has died.
-func TestBackThoughItsNodeDied(t *testing.T) {
+func TestDeliverByDeadlineSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
-	c := started(t, proc.Options{Nodes: 3, Smarthost: testenv.Address(t).String(), Edit: keepsTimes})
-	d := offered(t, c.Nodes[0].SMTP, "DELIVERBY 2")
+	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: testenv.Address(t).String(), Edit: enableDeliverBy})
+	d := dialWhenOffered(t, c.Nodes[0].SMTP, "DELIVERBY 2")
 	d.command("MAIL FROM:<a@example.org> BY=1;R", 555)
 	const left = 10 * time.Second
 	began := time.Now()
-	id := d.give("a@example.org", "b@example.net", " BY=10;R", "Subject: soon\r\n\r\nx")
+	id := d.sendMessage("a@example.org", "b@example.net", " BY=10;R", "Subject: soon\r\n\r\nx")
 	shows := func(what string) func(context.Context) bool {
 		return func(context.Context) bool {
 			out, _, status := command(t, "queue", "show", id, "--config", c.Nodes[1].Config)
@@ -42,16 +42,16 @@ func TestBackThoughItsNodeDied(t *testing.T) {
 
 // The remaining DELIVERBY time is passed to a next hop that supports it. Postfix does not, so a message in
 // return mode bounces, and for one in notify mode the sender gets a "relayed" DSN.
-func TestTimesAreHandedOn(t *testing.T) {
+func TestDeliverByIsPassedToNextHop(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Postfix(t, "")
-	second := started(t, proc.Options{Nodes: 1, Smarthost: server.Address, Edit: keepsTimes})
-	first := started(t, proc.Options{Nodes: 1, Smarthost: second.Nodes[0].SMTP, Edit: keepsTimes})
-	offered(t, second.Nodes[0].SMTP, "DELIVERBY")
-	d := offered(t, first.Nodes[0].SMTP, "DELIVERBY")
+	second := startCluster(t, proc.Options{Nodes: 1, Smarthost: server.Address, Edit: enableDeliverBy})
+	first := startCluster(t, proc.Options{Nodes: 1, Smarthost: second.Nodes[0].SMTP, Edit: enableDeliverBy})
+	dialWhenOffered(t, second.Nodes[0].SMTP, "DELIVERBY")
+	d := dialWhenOffered(t, first.Nodes[0].SMTP, "DELIVERBY")
 	began := time.Now().Truncate(time.Second)
-	d.give("me@them.example", "r@them.example", " BY=3600;R", "Subject: back\r\n\r\nx")
-	d.give("me@them.example", "n@them.example", " BY=3600;N", "Subject: told\r\n\r\nx")
+	d.sendMessage("me@them.example", "r@them.example", " BY=3600;R", "Subject: back\r\n\r\nx")
+	d.sendMessage("me@them.example", "n@them.example", " BY=3600;N", "Subject: told\r\n\r\nx")
 	var arrived []string
 	for _, text := range server.Arrivals(t, 3) {
 		switch {

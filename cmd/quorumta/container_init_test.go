@@ -12,12 +12,12 @@ import (
 )
 
 // A node that runs as process 1 reaps orphaned processes, and drains on SIGTERM like any other.
-func TestFirstProcessOfAContainer(t *testing.T) {
+func TestNodeAsProcessOneReapsOrphans(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to have processes of its own")
 	pgrep := testenv.Program(t, "procps", "pgrep")
 	var outside *exec.Cmd
-	c := started(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
+	c := startCluster(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
 		cmd.Args = append([]string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}, cmd.Args...)
 		cmd.Path, outside = "/usr/bin/unshare", cmd
 		return cmd.Start()

@@ -11,7 +11,7 @@ import (
 
 // Every parser uses time and memory in proportion to its input, and rejects oversized input without buffering
 // it.
-func TestWorkGrowsWithLength(t *testing.T) {
+func TestParserCostIsLinear(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes half a minute")
 	}

@@ -30,7 +30,7 @@ import (
 )
 
 // isolatedCluster is a cluster with each node in its own network namespace, plus one outside host.
-type town struct {
+type isolatedCluster struct {
 	t       *testing.T
 	dir     string
 	hosts   map[string]*netns.Host
@@ -38,16 +38,16 @@ type town struct {
 }
 
 // namespaceMu is held by the test that is using the network namespaces.
-var laboratory sync.Mutex
+var namespaceMu sync.Mutex
 
-func inTown(t *testing.T, names ...string) *town {
+func startIsolatedCluster(t *testing.T, names ...string) *isolatedCluster {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
 	if err := netns.Available(); err != nil {
 		t.Skip(err)
 	}
-	laboratory.Lock() // the namespace names are per process
-	t.Cleanup(laboratory.Unlock)
+	namespaceMu.Lock() // the namespace names are per process
+	t.Cleanup(namespaceMu.Unlock)
 	lab, err := netns.New(t.Context(), append(names, "outside"))
 	if errors.Is(err, os.ErrPermission) {
 		t.Skip(err)
@@ -60,7 +60,7 @@ func inTown(t *testing.T, names ...string) *town {
 			t.Error(err)
 		}
 	})
-	c := &town{t: t, dir: filepath.Join(t.TempDir(), "c"), hosts: map[string]*netns.Host{}, running: map[string]*exec.Cmd{}}
+	c := &isolatedCluster{t: t, dir: filepath.Join(t.TempDir(), "c"), hosts: map[string]*netns.Host{}, running: map[string]*exec.Cmd{}}
 	args := []string{"init", "--dir", c.dir}
 	for _, h := range lab.Hosts {
 		c.hosts[h.Name] = h
@@ -75,14 +75,16 @@ func inTown(t *testing.T, names ...string) *town {
 	return c
 }
 
-func (c *town) config(name string) string { return filepath.Join(c.dir, name, "quorumta.yaml") }
+func (c *isolatedCluster) config(name string) string {
+	return filepath.Join(c.dir, name, "quorumta.yaml")
+}
 
 // serve runs a node on its host until the test ends.
-func (c *town) serve(name, config string) {
+func (c *isolatedCluster) serve(name, config string) {
 	c.t.Helper()
 	text, err := os.ReadFile(config)
 	if err == nil && !strings.Contains(string(text), "drain_grace") {
-		err = os.WriteFile(config, quickLeave("", text), 0o600)
+		err = os.WriteFile(config, shortDrain("", text), 0o600)
 	}
 	if err != nil {
 		c.t.Fatal(err)
@@ -105,7 +107,7 @@ func (c *town) serve(name, config string) {
 }
 
 // credentials returns a new directory for --credentials that contains the certificate pem and its key.
-func (c *town) credentials(pem string) string {
+func (c *isolatedCluster) credentials(pem string) string {
 	c.t.Helper()
 	dir := c.t.TempDir()
 	for from, to := range map[string]string{pem: "admin.pem", strings.TrimSuffix(pem, "pem") + "key": "admin.key", filepath.Join(c.dir, "ca.pem"): "ca.pem"} {
@@ -121,7 +123,7 @@ func (c *town) credentials(pem string) string {
 }
 
 // runAdminCommand runs a command on the outside host against the admin port of n1.
-func (c *town) steer(credentials string, args ...string) error {
+func (c *isolatedCluster) runAdminCommand(credentials string, args ...string) error {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
 	defer cancel()
 	admin := net.JoinHostPort(c.hosts["n1"].Address.String(), "7980")
@@ -138,10 +140,10 @@ func (c *town) steer(credentials string, args ...string) error {
 }
 
 // Listen implements wire.Network.
-func (c *town) Listen(string) (net.Listener, error) { return nil, errors.ErrUnsupported }
+func (c *isolatedCluster) Listen(string) (net.Listener, error) { return nil, errors.ErrUnsupported }
 
 // Dial implements wire.Network. It connects from the outside host.
-func (c *town) Dial(ctx context.Context, address string) (conn net.Conn, err error) {
+func (c *isolatedCluster) Dial(ctx context.Context, address string) (conn net.Conn, err error) {
 	err = errors.Join(c.hosts["outside"].Do(func() error {
 		conn, err = new(net.Dialer).DialContext(ctx, "tcp", address)
 		return err
@@ -151,7 +153,7 @@ func (c *town) Dial(ctx context.Context, address string) (conn net.Conn, err err
 
 // probeClusterPort requests the cluster map from n1 and opens a Raft connection, posing as the named node. It
 // returns an error only if both fail.
-func (c *town) speak(name, incarnation, credentials string) error {
+func (c *isolatedCluster) probeClusterPort(name, incarnation, credentials string) error {
 	pair, err := tls.LoadX509KeyPair(filepath.Join(credentials, "admin.pem"), filepath.Join(credentials, "admin.key"))
 	if err != nil {
 		c.t.Fatal(err)
@@ -195,7 +197,7 @@ func (c *town) speak(name, incarnation, credentials string) error {
 	return errors.Join(called, err)
 }
 
-func (c *town) cluster() string {
+func (c *isolatedCluster) cluster() string {
 	var id struct{ Cluster string }
 	text, err := os.ReadFile(filepath.Join(c.dir, "n1", "data", "id"))
 	if err != nil {
@@ -208,25 +210,25 @@ func (c *town) cluster() string {
 
 // A certificate that is obsolete or meant for another purpose is rejected at the admin port and the cluster
 // port.
-func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
+func TestUnauthorizedCertificatesAreRejected(t *testing.T) {
 	t.Parallel()
-	c := inTown(t, "n1", "n2", "n3")
-	settles(t, c.config("n1"), 3, 3, 3)
+	c := startIsolatedCluster(t, "n1", "n2", "n3")
+	awaitMembership(t, c.config("n1"), 3, 3, 3)
 	member := func(name string) string { return c.credentials(filepath.Join(c.dir, name, name+".pem")) }
 	first, second, third := member("n1"), member("n2"), member("n3")
 	admin := filepath.Join(c.dir, "admin")
 	for what, dir := range map[string]string{"the administrator": admin, "n2": second, "n3": third} {
-		if err := c.steer(dir, "cluster", "token"); err != nil {
+		if err := c.runAdminCommand(dir, "cluster", "token"); err != nil {
 			t.Fatalf("cluster token as %s = %v, want success", what, err)
 		}
 	}
-	if err := c.speak("n3", "x", third); err != nil {
+	if err := c.probeClusterPort("n3", "x", third); err != nil {
 		t.Fatalf("cluster port as a member = %v, want success", err)
 	}
 	anna := filepath.Join(t.TempDir(), "anna")
 	must(t, "cluster", "certificate", "issue", "anna", "--role", "operator", "--dir", anna, "--config", c.config("n1"))
 	waitFor(t, "the node that is asked to know of the operator's rights", func(context.Context) bool {
-		return c.steer(anna, "queue", "count") == nil
+		return c.runAdminCommand(anna, "queue", "count") == nil
 	})
 
 	// n2 loses its disk and returns as a new incarnation. n3 is removed, and a new node takes its name.
@@ -242,12 +244,12 @@ func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 		return status == 0
 	})
 	c.serve("n2", c.config("n2"))
-	settles(t, c.config("n1"), 3, 3, 3)
+	awaitMembership(t, c.config("n1"), 3, 3, 3)
 	waitFor(t, "n3 to be removed", func(context.Context) bool {
 		_, _, status := command(t, "cluster", "remove", "n3", "--config", c.config("n1"))
 		return status == 0
 	})
-	gone := c.steer(third, "cluster", "token")
+	gone := c.runAdminCommand(third, "cluster", "token")
 	token := strings.TrimSpace(must(t, "cluster", "token", "--config", c.config("n1")))
 	elsewhere := t.TempDir()
 	join := exec.Command(binary, "init", "--join", net.JoinHostPort(c.hosts["n1"].Address.String(), "7900"), "--token", token, "--dir", elsewhere, "--name", "n3")
@@ -256,7 +258,7 @@ func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 	}
 	_ = c.running["n3"].Wait() // the removed node still has the ports
 	c.serve("n3", filepath.Join(elsewhere, "n3", "quorumta.yaml"))
-	settles(t, c.config("n1"), 3, 3, 3)
+	awaitMembership(t, c.config("n1"), 3, 3, 3)
 
 	for _, x := range []struct{ what, name, credentials string }{
 		{"of a removed member", "n3", third},
@@ -265,11 +267,11 @@ func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 		{"of an operator", "anna", anna},
 		{"of the administrator", "admin", admin},
 	} {
-		if err := c.speak(x.name, "x", x.credentials); err == nil {
+		if err := c.probeClusterPort(x.name, "x", x.credentials); err == nil {
 			t.Errorf("the cluster port accepted the certificate %s", x.what)
 		}
 		for _, act := range [][]string{{"cluster", "token"}, {"cluster", "backup", filepath.Join(t.TempDir(), "b")}, {"cluster", "access", "list"}} {
-			if err := c.steer(x.credentials, act...); (err == nil) != (x.name == "admin") {
+			if err := c.runAdminCommand(x.credentials, act...); (err == nil) != (x.name == "admin") {
 				t.Errorf("with the certificate %s, %v at the admin port = %v; want success only for the administrator", x.what, act, err)
 			}
 		}
@@ -277,22 +279,22 @@ func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 	if gone == nil {
 		t.Error("a member that had just left could create a token")
 	}
-	if err := errors.Join(c.steer(first, "cluster", "token"), c.steer(member("n2"), "cluster", "token"), c.speak("n2", "x", member("n2"))); err != nil {
+	if err := errors.Join(c.runAdminCommand(first, "cluster", "token"), c.runAdminCommand(member("n2"), "cluster", "token"), c.probeClusterPort("n2", "x", member("n2"))); err != nil {
 		t.Errorf("access as a current member = %v, want success", err)
 	}
 	must(t, "cluster", "access", "revoke", "anna", "--config", c.config("n1"))
-	if err := c.steer(anna, "queue", "count"); err == nil {
+	if err := c.runAdminCommand(anna, "queue", "count"); err == nil {
 		t.Error("queue count succeeded after access was revoked")
 	}
 }
 
 // The CA is rotated while mail flows. No client is rejected, and certificates of the old CA stop working, even
 // after a restart.
-func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
+func TestCARotationUnderLoad(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3, Edit: quickLeave})
+	tr := startTrial(t, trial.Options{Nodes: 3, Edit: shortDrain})
 	first := tr.Cluster.Nodes[0]
-	settles(t, first.Config, 3, 3, 3)
+	awaitMembership(t, first.Config, 3, 3, 3)
 	l, err := tr.NewLoad(load.Options{Sessions: 10, Duration: time.Minute, Rate: 80})
 	if err != nil {
 		t.Fatal(err)
@@ -304,7 +306,7 @@ func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
 	waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > 100 })
 	admin := adminAddress(t, first.Config)
 	old, fresh := filepath.Join(filepath.Dir(filepath.Dir(first.Config)), "admin"), filepath.Join(t.TempDir(), "new")
-	refused(t, 2, "--dir", "cluster", "certificate", "exchange", "--admin", admin, "--credentials", old)
+	mustFail(t, 2, "--dir", "cluster", "certificate", "exchange", "--admin", admin, "--credentials", old)
 	must(t, "cluster", "token", "--role", "viewer", "--name", "eve", "--dir", filepath.Join(t.TempDir(), "eve"), "--config", first.Config)
 	must(t, "cluster", "certificate", "renew", "--admin", admin, "--credentials", old) // rewrites the configured certificate files
 	// This certificate is usually issued in the same second as the rotation starts.
@@ -320,7 +322,7 @@ func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
 	then := l.Report().Acknowledged
 	waitFor(t, "load to flow on", func(context.Context) bool { return l.Report().Acknowledged > then+100 })
 	must(t, "cluster", "status", "--admin", admin, "--credentials", fresh)
-	refused(t, 1, "", "cluster", "status", "--admin", admin, "--credentials", old)
+	mustFail(t, 1, "", "cluster", "status", "--admin", admin, "--credentials", old)
 	// Trust the new CA but present the old certificate, so that it is the server that rejects the connection.
 	text, err := os.ReadFile(filepath.Join(fresh, "ca.pem"))
 	if err == nil {
@@ -329,14 +331,14 @@ func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused(t, 1, "certificate", "cluster", "status", "--admin", admin, "--credentials", old)
-	bounded, cancel := context.WithTimeout(t.Context(), patience)
+	mustFail(t, 1, "certificate", "cluster", "status", "--admin", admin, "--credentials", old)
+	bounded, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	last := tr.Cluster.Nodes[2]
 	if err := errors.Join(last.Stop(bounded), last.Start(), last.WaitReady(bounded)); err != nil {
 		t.Errorf("restart after the rotation = %v, want success", err)
 	}
-	settles(t, first.Config, 3, 3, 3)
+	awaitMembership(t, first.Config, 3, 3, 3)
 	// Once it has installed the new certificates, a node can rejoin after losing its data.
 	must(t, "cluster", "certificate", "install", "--config", last.Config)
 	if err := errors.Join(last.Stop(bounded), os.Rename(filepath.Join(filepath.Dir(last.Config), "data"), filepath.Join(t.TempDir(), "lost"))); err != nil {
@@ -349,13 +351,13 @@ func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
 	if err := errors.Join(last.Start(), last.WaitReady(bounded)); err != nil {
 		t.Errorf("start without data = %v, want success", err)
 	}
-	settles(t, first.Config, 3, 3, 3)
+	awaitMembership(t, first.Config, 3, 3, 3)
 	enough()
 	report := <-loaded
 	if report.Transient+report.Permanent+report.Unknown > 0 {
 		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
-	if v := judge(t, tr); v.Lost > 0 || v.OutsideDoubt > 0 {
+	if v := awaitVerdict(t, tr); v.Lost > 0 || v.OutsideDoubt > 0 {
 		t.Errorf("verdict after the rotation = %+v, want no loss or unexplained duplicates", v)
 	}
 }

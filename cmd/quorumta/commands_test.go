@@ -25,7 +25,7 @@ func TestVersionIsPrinted(t *testing.T) {
 }
 
 // defaultPathScript runs its arguments with the directory $FROM mounted at /etc/quorumta.
-const usualPlace = `set -e
+const defaultPathScript = `set -e
 mount --make-rprivate /
 mount -t tmpfs tmpfs /etc
 mkdir /etc/quorumta
@@ -35,14 +35,14 @@ exec "$@"
 `
 
 // Without --config, commands use /etc/quorumta/quorumta.yaml.
-func TestConfigurationInItsUsualPlace(t *testing.T) {
+func TestDefaultConfigurationPathIsUsed(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to have an /etc of its own")
 	inPlace := func(cmd *exec.Cmd, folder string) {
-		cmd.Args = append([]string{"unshare", "--mount", "/bin/sh", "-c", usualPlace, "sh"}, cmd.Args...)
+		cmd.Args = append([]string{"unshare", "--mount", "/bin/sh", "-c", defaultPathScript, "sh"}, cmd.Args...)
 		cmd.Path, cmd.Env = "/usr/bin/unshare", append(cmd.Environ(), "FROM="+folder)
 	}
-	c := startedIn(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
+	c := startPreparedCluster(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
 		folder := filepath.Dir(cmd.Args[len(cmd.Args)-1])
 		cmd.Args = cmd.Args[:2] // binary serve
 		inPlace(cmd, folder)
@@ -56,11 +56,11 @@ func TestConfigurationInItsUsualPlace(t *testing.T) {
 }
 
 // "site show" with a mistyped name fails instead of printing nothing.
-func TestSiteNobodyKnows(t *testing.T) {
+func TestSiteShowFailsForUnknownName(t *testing.T) {
 	t.Parallel()
-	c := startedIn(t, proc.Options{Nodes: 1}, func(*testing.T, string) {})
+	c := startPreparedCluster(t, proc.Options{Nodes: 1}, func(*testing.T, string) {})
 	config := c.Nodes[0].Config
-	refused(t, 1, "no deliveries, suspensions or throttling for nobody.example", "site", "show", "nobody.example", "--config", config)
+	mustFail(t, 1, "no deliveries, suspensions or throttling for nobody.example", "site", "show", "nobody.example", "--config", config)
 	waitFor(t, "the order to be taken", func(context.Context) bool {
 		_, _, status := command(t, "site", "suspend", "known.example", "--domain", "--why", "a test", "--config", config)
 		return status == 0
@@ -97,8 +97,8 @@ func TestStatusWithoutLeaders(t *testing.T) {
 // A standalone node has no peer to transfer leadership to, so it must not warn about that.
 func TestLoneNodeStopsWithoutWarning(t *testing.T) {
 	t.Parallel()
-	n := startedIn(t, proc.Options{Nodes: 1}, func(*testing.T, string) {}).Nodes[0]
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	n := startPreparedCluster(t, proc.Options{Nodes: 1}, func(*testing.T, string) {}).Nodes[0]
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := n.Stop(ctx); err != nil {
 		t.Fatal(err)
@@ -134,7 +134,7 @@ func TestCheckByAnOrdinaryUser(t *testing.T) {
 		"check": "could not check whether the node can act as user nobody",
 		"serve": "lacks permission to deliver as nobody",
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		cmd := exec.CommandContext(ctx, binary, verb, "--config", c.Nodes[0].Config)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
 		out, err := cmd.CombinedOutput()

@@ -13,25 +13,25 @@ import (
 
 // A message with a future release time (RFC 4865) waits until then and shows that reason. Another node
 // releases it if the accepting node dies.
-func TestReleasedByAnotherNode(t *testing.T) {
+func TestFutureReleaseSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
-	var next office
+	var next recordingHop
 	server := gosmtp.NewServer(&next)
 	server.Domain = "last.example"
-	c := started(t, proc.Options{
+	c := startCluster(t, proc.Options{
 		Nodes: 3, Smarthost: listen(t, server),
 		Edit: func(_ string, config []byte) []byte {
 			return []byte(strings.Replace(string(config), "tls: offer", "tls: offer, future_release: {from: loopback, max: 1d}", 1))
 		},
 	})
-	d := talk(t, c.Nodes[0].SMTP)
+	d := dialSMTP(t, c.Nodes[0].SMTP)
 	if !strings.Contains(d.offers, "FUTURERELEASE 86400 ") {
 		t.Fatalf("EHLO reply = %s, want FUTURERELEASE 86400", d.offers)
 	}
 	d.command("MAIL FROM:<a@example.org> HOLDFOR=90000", 501)
 	const hold = 8 * time.Second
 	began := time.Now()
-	id := d.give("a@example.org", "b@example.net", " HOLDFOR=8", "Subject: later\r\n\r\nx")
+	id := d.sendMessage("a@example.org", "b@example.net", " HOLDFOR=8", "Subject: later\r\n\r\nx")
 	waitFor(t, "another node to say what it waits for", func(context.Context) bool {
 		out, _, status := command(t, "queue", "show", id, "--config", c.Nodes[1].Config)
 		return status == 0 && strings.Contains(out, "waits for the release time that the sender requested")

@@ -28,7 +28,7 @@ lookups:
 `
 
 // listenSilently listens until the test ends, but never responds.
-func silence(t *testing.T, network, address string) net.Addr {
+func listenSilently(t *testing.T, network, address string) net.Addr {
 	t.Helper()
 	l, err := net.Listen(network, address)
 	if err != nil {
@@ -40,7 +40,7 @@ func silence(t *testing.T, network, address string) net.Addr {
 
 // A database, name server or Dovecot that hangs delays only the clients that need it. The log warns once about
 // each, and the queue shows why mail is deferred.
-func TestSilentServers(t *testing.T) {
+func TestUnresponsiveServersDelayOnlyTheirClients(t *testing.T) {
 	t.Parallel()
 	names, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -48,10 +48,10 @@ func TestSilentServers(t *testing.T) {
 	}
 	defer func() { _ = names.Close() }()
 	socket := filepath.Join(t.TempDir(), "auth")
-	silence(t, "unix", socket)
-	people := silence(t, "tcp", "127.0.0.1:0").(*net.TCPAddr).Port
+	listenSilently(t, "unix", socket)
+	people := listenSilently(t, "tcp", "127.0.0.1:0").(*net.TCPAddr).Port
 	var next smarthost
-	c := started(t, proc.Options{Nodes: 1, Smarthost: runSmarthost(t, &next, nil), Edit: func(_ string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: runSmarthost(t, &next, nil), Edit: func(_ string, config []byte) []byte {
 		text := replaceOnce(t, string(config), "    - {name: loopback", silentRules+"    - {name: loopback")
 		text = replaceOnce(t, text, "tls: offer", "tls: offer, logins: [boxes]")
 		text = replaceOnce(t, text, "  - {name: smarthost", "  - {name: aliases, if: 'rcpt.domain == \"alias.example\"', redirect: {lookups: [people]}}\n  - {name: smarthost")

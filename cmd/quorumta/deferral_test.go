@@ -39,7 +39,7 @@ func shutGate(t *testing.T, address, server string) *gate {
 				return
 			}
 			if g.open.Load() {
-				busy.Go(func() { pass(client, server) })
+				busy.Go(func() { proxyConnection(client, server) })
 				continue
 			}
 			g.knocks.Add(1)
@@ -54,7 +54,7 @@ func shutGate(t *testing.T, address, server string) *gate {
 }
 
 // proxyConnection copies data between a client and the server at address until either closes.
-func pass(client net.Conn, address string) {
+func proxyConnection(client net.Conn, address string) {
 	server, err := net.Dial("tcp", address)
 	if err != nil {
 		_ = client.Close()
@@ -71,7 +71,7 @@ func pass(client net.Conn, address string) {
 }
 
 // routersAndRetry matches the routers and retry sections of a configuration.
-var afterwards = regexp.MustCompile(`(?m)^routers:.*\n( .*\n)+retry:\n( .*\n)+`)
+var routersAndRetry = regexp.MustCompile(`(?m)^routers:.*\n( .*\n)+retry:\n( .*\n)+`)
 
 const waiting = `routers:
   - {name: fallback, if: 'rcpt.domain == "fallback.example"', hosts: ["127.0.0.1:9"], fallback: ["%[1]s"]}
@@ -86,13 +86,13 @@ retry:
 // recipient, whose sender gets one delay warning; and an operator suspends or holds it. Other mail fails over
 // from a dead host. Once the causes are gone, Postfix receives everything once, although the retry rule says
 // an hour.
-func TestWaitingMailArrivesOnce(t *testing.T) {
+func TestDeferredMailArrivesOnce(t *testing.T) {
 	t.Parallel()
 	p := startPostfix(t, "them.example", "them.example, fallback.example, down.example, held.example", "", "none",
 		"smtpd_recipient_restrictions = check_recipient_access inline:{{later@them.example = 450 4.2.0 not now}}")
 	down := shutGate(t, "127.0.0.2:0", p.address) // no other server has this address
-	c := started(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
-		return afterwards.ReplaceAllLiteral(config, fmt.Appendf(nil, waiting, p.address, down.address))
+	c := startCluster(t, proc.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
+		return routersAndRetry.ReplaceAllLiteral(config, fmt.Appendf(nil, waiting, p.address, down.address))
 	}})
 	config := c.Nodes[1].Config
 	waitFor(t, "the order to be taken", func(context.Context) bool { // all members must have reported their format version
@@ -101,11 +101,11 @@ func TestWaitingMailArrivesOnce(t *testing.T) {
 	})
 	var sessions []*dialogue
 	for _, n := range c.Nodes {
-		sessions = append(sessions, talk(t, n.SMTP))
+		sessions = append(sessions, dialSMTP(t, n.SMTP))
 	}
 	give := func(to, subject string) (id string) {
 		sessions = append(sessions[1:], sessions[0])
-		return sessions[0].give("me@them.example", to, "", "Subject: "+subject+"\r\n\r\nx")
+		return sessions[0].sendMessage("me@them.example", to, "", "Subject: "+subject+"\r\n\r\nx")
 	}
 	const crowd = 120
 	var ids []string
@@ -144,7 +144,7 @@ func TestWaitingMailArrivesOnce(t *testing.T) {
 	if gone == held {
 		gone = held[:len(held)-1] + "1"
 	}
-	refused(t, 1, gone+": no such message", "queue", "hold", gone, held, "--config", config) // the other message is still held
+	mustFail(t, 1, gone+": no such message", "queue", "hold", gone, held, "--config", config) // the other message is still held
 	must(t, "site", "resume", "held.example", "--domain", "--config", config)
 	down.open.Store(true)
 	waitFor(t, "a refusal after the warning", func(context.Context) bool { return p.logged(t, "450 4.2.0 <later@them.example>") > 2 })

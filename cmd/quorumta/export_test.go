@@ -52,12 +52,12 @@ func byEvent(rows []exportedRow) map[string]int {
 
 // The copy-events example stores each event once, although it is killed ten times and nodes are killed too.
 // The exported tables contain the same events.
-func TestThePastAsTables(t *testing.T) {
+func TestEventExportIsCompleteDespiteFailures(t *testing.T) {
 	t.Parallel()
 	python := testenv.Program(t, "python3", "python3")
-	tr := try(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3})
 	nodes, dir := tr.Cluster.Nodes, t.TempDir()
-	newestLevel(t, tr.Cluster)
+	awaitNewestFormat(t, tr.Cluster)
 	must(t, "cluster", "token", "--role", "look", "--name", "copy", "--dir", filepath.Join(dir, "token"), "--config", nodes[0].Config)
 	var admins []string
 	for _, n := range nodes {
@@ -94,7 +94,7 @@ func TestThePastAsTables(t *testing.T) {
 			nodes[i%3].Kill()
 			before = len(copied())
 			waitFor(t, "the copy to grow without its node", func(context.Context) bool { return len(copied()) > before+100 })
-			restarted(t, nodes[i%3])
+			startAndAwaitReady(t, nodes[i%3])
 		}
 		kill()
 	}
@@ -103,17 +103,17 @@ func TestThePastAsTables(t *testing.T) {
 		t.Fatal("sending mail failed")
 	}
 	_ = submit(nodes[0].SMTP, "a@corp.example", "no address", "")
-	emptied(t, tr)
-	numbers := sameInAllFormats(t, nodes[1])
+	awaitTrialEmpty(t, tr)
+	numbers := checkExportFormats(t, nodes[1])
 	waitFor(t, "the copy to be whole", func(context.Context) bool { return len(copied()) >= len(numbers) })
 	if got := copied(); !slices.Equal(got, numbers) || len(slices.Compact(got)) != len(numbers) {
 		t.Errorf("the copy has %d events, want the %d of the history, each once", len(got), len(numbers))
 	}
 }
 
-func restarted(t *testing.T, n *proc.Node) {
+func startAndAwaitReady(t *testing.T, n *proc.Node) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := n.Start(); err != nil || n.WaitReady(ctx) != nil {
 		t.Fatal(n.Name, "does not start", err)
@@ -122,7 +122,7 @@ func restarted(t *testing.T, n *proc.Node) {
 
 // checkExportFormats compares the export in each format with the output of "events", and returns the event
 // numbers.
-func sameInAllFormats(t *testing.T, n *proc.Node) (numbers []string) {
+func checkExportFormats(t *testing.T, n *proc.Node) (numbers []string) {
 	t.Helper()
 	events := func(flags ...string) string {
 		// Leadership is rebalanced after the restarts, and the command may fail temporarily meanwhile.
@@ -153,9 +153,9 @@ func sameInAllFormats(t *testing.T, n *proc.Node) (numbers []string) {
 }
 
 // --at shows the queue as it was, with wait reasons, after the messages have left it.
-func TestQueueAsOfThen(t *testing.T) {
+func TestQueueListAtShowsPastState(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Defer}})
+	tr := startTrial(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Defer}})
 	n := tr.Cluster.Nodes[0]
 	list := func(flags ...string) (l api.List) {
 		decode(t, must(t, append([]string{"queue", "list", "--json", "--config", n.Config}, flags...)...), &l)
@@ -177,7 +177,7 @@ func TestQueueAsOfThen(t *testing.T) {
 	}
 	must(t, "queue", "release", id, "--config", n.Config)
 	must(t, "queue", "retry", "--all", "--config", n.Config)
-	emptied(t, tr)
+	awaitTrialEmpty(t, tr)
 
 	got := list("--at", at, "--limit", "2")
 	got.Messages = append(got.Messages, list("--at", at, "--cursor", got.Cursor).Messages...)
@@ -197,6 +197,6 @@ func TestQueueAsOfThen(t *testing.T) {
 	if len(list("--at", at, "--state", "held").Messages) != 1 || len(list("--at", "1h").Messages)+len(list("--at", "now").Messages) != 0 {
 		t.Error("queue list --at: want one held message then, and none an hour ago or now")
 	}
-	refused(t, 1, "before the start of the history", "queue", "list", "--at", "30d", "--config", n.Config)
-	refused(t, 1, "did not exist at that time", "queue", "show", id, "--at", "1h", "--config", n.Config)
+	mustFail(t, 1, "before the start of the history", "queue", "list", "--at", "30d", "--config", n.Config)
+	mustFail(t, 1, "did not exist at that time", "queue", "show", id, "--at", "1h", "--config", n.Config)
 }

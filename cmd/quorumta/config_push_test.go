@@ -16,7 +16,7 @@ import (
 )
 
 // changedConfig writes a copy of a node's configuration with one replacement, and returns its path.
-func changed(t *testing.T, config, old, new string) string {
+func changedConfig(t *testing.T, config, old, new string) string {
 	t.Helper()
 	text, err := os.ReadFile(config)
 	path := filepath.Join(t.TempDir(), "new.yaml")
@@ -38,7 +38,7 @@ func status(t *testing.T, config string) (s api.Status) {
 
 // nodesOnLatestConfig returns the names of the nodes that run the latest configuration, each followed by a
 // space.
-func runBy(s api.Status) (names string) {
+func nodesOnLatestConfig(s api.Status) (names string) {
 	for _, n := range s.Nodes {
 		if c := n.Configuration; c != nil && len(s.Configurations) > 0 && c.Digest == s.Configurations[len(s.Configurations)-1].Digest {
 			names += n.Name + " "
@@ -52,7 +52,7 @@ func runBy(s api.Status) (names string) {
 // edited file is reported.
 func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3})
 	first, last := tr.Cluster.Nodes[0], tr.Cluster.Nodes[2]
 	l, err := tr.NewLoad(load.Options{Sessions: 10, Duration: time.Minute, Rate: 80})
 	if err != nil {
@@ -69,43 +69,43 @@ func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	flows()
 	must(t, "cluster", "certificate", "renew", "--config", first.Config)
 	secret := "dsn: {warn_after: [5h]}\nlookups: [{name: people, sql: {driver: postgres, dsn: 'postgres://relay:open-sesame@127.0.0.1:1/x', query: 'select 1 where $1 = $1'}}]"
-	pushed := changed(t, first.Config, "dsn: {warn_after: [4h], return: headers, max_body: 50KB}", secret)
+	pushed := changedConfig(t, first.Config, "dsn: {warn_after: [4h], return: headers, max_body: 50KB}", secret)
 	must(t, "cluster", "config", "push", pushed, "--config", first.Config)
 	flows()
-	if s := status(t, first.Config); runBy(s) != "n1 n2 n3 " {
-		t.Errorf("the new configuration runs on %s, want all nodes", runBy(s))
+	if s := status(t, first.Config); nodesOnLatestConfig(s) != "n1 n2 n3 " {
+		t.Errorf("the new configuration runs on %s, want all nodes", nodesOnLatestConfig(s))
 	}
-	refused(t, 1, "new.yaml:", "cluster", "config", "push", changed(t, first.Config, "warn_after: [5h]", "warn_after: [5x]"), "--config", first.Config)
+	mustFail(t, 1, "new.yaml:", "cluster", "config", "push", changedConfig(t, first.Config, "warn_after: [5h]", "warn_after: [5x]"), "--config", first.Config)
 	flows()
 	enough()
 	if report := <-loaded; report.Transient+report.Permanent+report.Unknown > 0 {
 		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
-	for _, shown := range []string{must(t, "cluster", "config", "show", "--config", first.Config), tails(filepath.Dir(filepath.Dir(first.Config)))} {
+	for _, shown := range []string{must(t, "cluster", "config", "show", "--config", first.Config), logTails(filepath.Dir(filepath.Dir(first.Config)))} {
 		if strings.Contains(shown, "open-sesame") {
 			t.Error("a password appears in config show or in the logs")
 		}
 	}
-	bounded, cancel := context.WithTimeout(t.Context(), patience)
+	bounded, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := last.Stop(bounded); err != nil {
 		t.Fatal(err)
 	}
-	must(t, "cluster", "config", "push", changed(t, first.Config, "warn_after: [5h]", "warn_after: [6h]"), "--config", first.Config)
+	must(t, "cluster", "config", "push", changedConfig(t, first.Config, "warn_after: [5h]", "warn_after: [6h]"), "--config", first.Config)
 	if err := errors.Join(last.Start(), last.WaitReady(bounded)); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the node that was away to take it", func(context.Context) bool { return runBy(status(t, first.Config)) == "n1 n2 n3 " })
-	drifts(t, tr.Cluster.Nodes[1].Config, first.Config)
+	waitFor(t, "the node that was away to take it", func(context.Context) bool { return nodesOnLatestConfig(status(t, first.Config)) == "n1 n2 n3 " })
+	checkLocalEditIsReported(t, tr.Cluster.Nodes[1].Config, first.Config)
 	must(t, "cluster", "config", "back", "--config", first.Config)
 	text, err := os.ReadFile(last.Config)
-	if err != nil || !bytes.Contains(text, []byte("warn_after: [5h]")) || runBy(status(t, first.Config)) != "n1 n2 n3 " {
+	if err != nil || !bytes.Contains(text, []byte("warn_after: [5h]")) || nodesOnLatestConfig(status(t, first.Config)) != "n1 n2 n3 " {
 		t.Errorf("after the rollback, want the previous configuration on all nodes (read error %v):\n%s", err, text)
 	}
 }
 
 // checkLocalEditIsReported edits a node's file and verifies that another node reports the change.
-func drifts(t *testing.T, file, other string) {
+func checkLocalEditIsReported(t *testing.T, file, other string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err == nil {

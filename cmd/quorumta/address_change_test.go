@@ -13,7 +13,7 @@ import (
 
 // changeAddress changes the host of n's cluster and admin addresses in the configuration files of the given
 // nodes.
-func moves(t *testing.T, n *proc.Node, host string, files ...*proc.Node) {
+func changeAddress(t *testing.T, n *proc.Node, host string, files ...*proc.Node) {
 	t.Helper()
 	for _, file := range files {
 		text, err := os.ReadFile(file.Config)
@@ -32,9 +32,9 @@ func moves(t *testing.T, n *proc.Node, host string, files ...*proc.Node) {
 
 // The other nodes find a node whose address changed only in its own file. Nodes also find each other after all
 // have moved. Admin clients accept the certificates at the new addresses.
-func TestNodesMove(t *testing.T) {
+func TestNodesCanChangeAddress(t *testing.T) {
 	t.Parallel()
-	c := started(t, proc.Options{Nodes: 3})
+	c := startCluster(t, proc.Options{Nodes: 3})
 	credentials := filepath.Join(filepath.Dir(filepath.Dir(c.Nodes[0].Config)), "admin")
 	found := func(hosts ...string) {
 		t.Helper()
@@ -65,14 +65,14 @@ func TestNodesMove(t *testing.T) {
 		}
 	}
 	c.Nodes[1].Kill()
-	moves(t, c.Nodes[1], "127.0.0.2", c.Nodes[1])
+	changeAddress(t, c.Nodes[1], "127.0.0.2", c.Nodes[1])
 	start(c.Nodes[1])
 	found("127.0.0.1", "127.0.0.2", "127.0.0.1")
 
 	c.Kill()
-	moves(t, c.Nodes[0], "127.0.0.11", c.Nodes...)
-	moves(t, c.Nodes[1], "127.0.0.2", c.Nodes...)
-	moves(t, c.Nodes[2], "127.0.0.13", c.Nodes...)
+	changeAddress(t, c.Nodes[0], "127.0.0.11", c.Nodes...)
+	changeAddress(t, c.Nodes[1], "127.0.0.2", c.Nodes...)
+	changeAddress(t, c.Nodes[2], "127.0.0.13", c.Nodes...)
 	start(c.Nodes...)
 	found("127.0.0.11", "127.0.0.2", "127.0.0.13")
 }

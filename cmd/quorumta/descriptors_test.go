@@ -13,7 +13,7 @@ import (
 )
 
 // launchWithFewFiles starts a process with a limit of 300 file descriptors.
-func fewFiles(_ string, cmd *exec.Cmd) error {
+func launchWithFewFiles(_ string, cmd *exec.Cmd) error {
 	cmd.Args = append([]string{"sh", "-c", `ulimit -n 300 && exec "$0" "$@"`, cmd.Path}, cmd.Args[1:]...)
 	cmd.Path = "/bin/sh"
 	return cmd.Start()
@@ -21,11 +21,11 @@ func fewFiles(_ string, cmd *exec.Cmd) error {
 
 // A node turns clients away before it runs out of file descriptors. It keeps serving existing clients, and
 // accepts new ones when there is capacity again.
-func TestMoreClientsThanFiles(t *testing.T) {
+func TestNodeLimitsClientsToItsFileDescriptors(t *testing.T) {
 	t.Parallel()
-	c := started(t, proc.Options{Nodes: 1, Launch: fewFiles})
+	c := startCluster(t, proc.Options{Nodes: 1, Launch: launchWithFewFiles})
 	n := c.Nodes[0]
-	first := talk(t, n.SMTP)
+	first := dialSMTP(t, n.SMTP)
 	var crowd []net.Conn
 	for range 400 {
 		conn, err := net.Dial("tcp", n.SMTP)
@@ -40,7 +40,7 @@ func TestMoreClientsThanFiles(t *testing.T) {
 		t.Errorf("the last client read %q, %v; want a 421 reply", buf[:k], err)
 	}
 	for range 20 { // each message needs file descriptors
-		first.give("a@us.example", "b@them.example", "", "Subject: x\r\n\r\n"+strings.Repeat("hello hello hello\r\n", 20_000))
+		first.sendMessage("a@us.example", "b@them.example", "", "Subject: x\r\n\r\n"+strings.Repeat("hello hello hello\r\n", 20_000))
 	}
 	for _, conn := range crowd {
 		_ = conn.Close()

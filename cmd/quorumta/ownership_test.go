@@ -15,13 +15,13 @@ import (
 
 // Root runs recover and cluster restore, but the files must belong to the node's user, whether the
 // configuration or systemd names that user.
-func TestWhatRootRestoresIsTheNodes(t *testing.T) {
+func TestDataRestoredByRootBelongsToNodeUser(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
 	user := testenv.User(t, "base-passwd", "daemon")
 	testenv.Reachable(t, filepath.Dir(binary))
 	keyed := func(_ string, config []byte) []byte { return append([]byte("user: "+user.Username+"\n"), config...) }
-	old := startedIn(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:1", Edit: keyed}, func(t *testing.T, dir string) { testenv.Reach(t, dir) })
+	old := startPreparedCluster(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:1", Edit: keyed}, func(t *testing.T, dir string) { testenv.Reach(t, dir) })
 	if err := submit(old.Nodes[0].SMTP, "a@b.example", "c@d.example", "Subject: letter\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -29,8 +29,8 @@ func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 	must(t, "cluster", "backup", backup, "--config", old.Nodes[0].Config)
 	old.Nodes[0].Kill()
 	must(t, "recover", "--config", old.Nodes[0].Config, "--i-know-what-may-be-lost")
-	belongs(t, old.Nodes[0], user.Uid)
-	goesOn(t, old.Nodes[0])
+	checkDataOwner(t, old.Nodes[0], user.Uid)
+	startWithRestoredMessage(t, old.Nodes[0])
 
 	for name, edit := range map[string]func(string, []byte) []byte{"by the key user": keyed, "by systemd": nil} {
 		t.Run(name, func(t *testing.T) {
@@ -47,16 +47,16 @@ func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 				}
 			}
 			must(t, "cluster", "restore", backup, "--config", c.Nodes[0].Config)
-			belongs(t, c.Nodes[0], user.Uid)
+			checkDataOwner(t, c.Nodes[0], user.Uid)
 			if edit != nil {
-				goesOn(t, c.Nodes[0])
+				startWithRestoredMessage(t, c.Nodes[0])
 			}
 		})
 	}
 }
 
 // checkDataOwner verifies that uid owns all of a node's data.
-func belongs(t *testing.T, n *proc.Node, uid string) {
+func checkDataOwner(t *testing.T, n *proc.Node, uid string) {
 	t.Helper()
 	seen := 0
 	err := filepath.WalkDir(filepath.Join(filepath.Dir(n.Config), "data"), func(path string, e fs.DirEntry, err error) error {
@@ -79,7 +79,7 @@ func belongs(t *testing.T, n *proc.Node, uid string) {
 }
 
 // startWithRestoredMessage starts the node and waits until it reports one restored message.
-func goesOn(t *testing.T, n *proc.Node) {
+func startWithRestoredMessage(t *testing.T, n *proc.Node) {
 	t.Helper()
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
@@ -87,5 +87,5 @@ func goesOn(t *testing.T, n *proc.Node) {
 	if err := n.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	holds(t, n.Config, 1)
+	awaitRestored(t, n.Config, 1)
 }

@@ -14,9 +14,9 @@ import (
 
 // An operator action that would stop all mail is rejected unless it is forced. Commands that need a quorum
 // report when there is none.
-func TestStepsThatStopMail(t *testing.T) {
+func TestActionsThatStopAllMailRequireForce(t *testing.T) {
 	t.Parallel()
-	c := started(t, proc.Options{Nodes: 3})
+	c := startCluster(t, proc.Options{Nodes: 3})
 	config := c.Nodes[0].Config
 	text, err := os.ReadFile(config)
 	if err != nil {
@@ -27,7 +27,7 @@ func TestStepsThatStopMail(t *testing.T) {
 	if err := os.WriteFile(shut, []byte(closed), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, 1, "use --force", "cluster", "config", "push", shut, "--config", config)
+	mustFail(t, 1, "use --force", "cluster", "config", "push", shut, "--config", config)
 	if all := must(t, "cluster", "config", "list", "--config", config); strings.Contains(all, "\n1 ") {
 		t.Errorf("the rejected configuration was pushed: %s", all)
 	}
@@ -38,7 +38,7 @@ func TestStepsThatStopMail(t *testing.T) {
 		s := status(t, config)
 		return !slices.ContainsFunc(s.Nodes, func(n api.Node) bool { return n.Name == "n2" && n.Alive })
 	})
-	refused(t, 1, "start n2 first, or use --force", "cluster", "drain", "n3", "--wait", "0", "--config", config)
+	mustFail(t, 1, "start n2 first, or use --force", "cluster", "drain", "n3", "--wait", "0", "--config", config)
 	if out := must(t, "cluster", "status", "--config", config); strings.Contains(out, "draining") {
 		t.Errorf("the node is draining although the command was rejected: %s", out)
 	}
@@ -47,5 +47,5 @@ func TestStepsThatStopMail(t *testing.T) {
 		_, said, status := command(t, "queue", "count", "--config", config)
 		return status == 75 && strings.Contains(said, "cannot reach a leader for shards 1 2 3")
 	})
-	refused(t, 75, "cannot reach a leader", "queue", "list", "--config", config)
+	mustFail(t, 75, "cannot reach a leader", "queue", "list", "--config", config)
 }

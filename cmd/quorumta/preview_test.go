@@ -24,7 +24,7 @@ import (
 )
 
 // The replies to clients and the deliveries to next hops match the impact preview.
-func TestChangesDoWhatIsForetold(t *testing.T) {
+func TestImpactPreviewMatchesActualResults(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "starts a node")
 	c := replay.Foretold{Binary: binary, Nodes: 1, Changes: 8, Messages: 60, Seed: 3}
@@ -35,7 +35,7 @@ func TestChangesDoWhatIsForetold(t *testing.T) {
 }
 
 // awaitNewestFormat waits until every node of a new cluster reports the newest format version.
-func newestLevel(t *testing.T, c *proc.Cluster) {
+func awaitNewestFormat(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		waitFor(t, "the newest level", func(ctx context.Context) bool {
@@ -49,20 +49,20 @@ const loopbackRule = "    - {name: loopback, if: client.ip in nets.loopback, do:
 
 // The command and the web UI report what would change, by cause, and what the history cannot predict. The web
 // UI can then push the configuration.
-func TestForecastIsTold(t *testing.T) {
+func TestImpactPreviewInCommandAndWebUI(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	tr := startTrial(t, trial.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		return fmt.Appendf(config, "view: {listen: '%s', tls: off}\n", proc.Spare(config))
 	}})
 	n := tr.Cluster.Nodes[0]
-	newestLevel(t, tr.Cluster)
+	awaitNewestFormat(t, tr.Cluster)
 	for i, from := range []string{"erp@corp.example", "erp@corp.example", "ann@corp.example", "bob@corp.example"} {
 		if err := submit(n.SMTP, from, fmt.Sprint(i, "@bank.example"), "Subject: <b>Invoice</b>\r\nX-Team: north\r\n\r\nx\r\n"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	emptied(t, tr)
-	text, _ := os.ReadFile(changed(t, n.Config, "routers:", "routers:\n  - {name: bank, if: 'rcpt.domain == \"bank.example\"', hosts: [mx2.bank.example]}\n#"))
+	awaitTrialEmpty(t, tr)
+	text, _ := os.ReadFile(changedConfig(t, n.Config, "routers:", "routers:\n  - {name: bank, if: 'rcpt.domain == \"bank.example\"', hosts: [mx2.bank.example]}\n#"))
 	path := t.TempDir() + "/new.yaml"
 	text = []byte(replaceOnce(t, string(text), loopbackRule, loopbackRule+`  content:
     - {name: invoices, if: 'sender.local == "erp" && header["Subject"].contains("Invoice")', do: reject}
@@ -78,7 +78,7 @@ func TestForecastIsTold(t *testing.T) {
 		`1 recipient at bank.example from bob@corp.example: the history does not record header["x-team"].`, "changes to these keys: freeze.", "name: invoices",
 	}
 	said := must(t, "cluster", "config", "diff", path, "--since", "1h", "--config", n.Config)
-	v := entered(t, n.Config)
+	v := logInToWeb(t, n.Config)
 	text, _ = os.ReadFile(path)
 	page, at := v.post("/config/try", url.Values{"text": {string(text)}, "since": {"1h"}})
 	waitFor(t, "the forecast", func(context.Context) bool { page = v.get(at); return strings.Contains(page, "Push to all nodes") })
@@ -87,12 +87,12 @@ func TestForecastIsTold(t *testing.T) {
 			t.Errorf("%q is missing:\n%s\n%s", words, said, page)
 		}
 	}
-	refused(t, 1, "new.yaml:", "cluster", "config", "diff", changed(t, n.Config, "do: accept", "do: take"), "--since", "1h", "--config", n.Config)
+	mustFail(t, 1, "new.yaml:", "cluster", "config", "diff", changedConfig(t, n.Config, "do: accept", "do: take"), "--since", "1h", "--config", n.Config)
 	if page, _ = v.post(at, url.Values{"confirm": {"10m"}}); !strings.Contains(page, "is awaiting confirmation") {
 		t.Fatalf("page after the push does not say that it awaits confirmation:\n%s", page)
 	}
 	v.post("/config/confirm", url.Values{"number": {fmt.Sprint(status(t, n.Config).Unconfirmed.Number)}})
-	if s := status(t, n.Config); s.Unconfirmed != nil || runBy(s) != "n1 " || submit(n.SMTP, "erp@corp.example", "a@b.example", "Subject: Invoice\r\n\r\n") == nil {
+	if s := status(t, n.Config); s.Unconfirmed != nil || nodesOnLatestConfig(s) != "n1 " || submit(n.SMTP, "erp@corp.example", "a@b.example", "Subject: Invoice\r\n\r\n") == nil {
 		t.Errorf("status after the push = %+v, want the new configuration confirmed and in effect", s)
 	}
 	if page, _ = v.post(at, nil); !strings.Contains(page, "The configuration has changed") {
@@ -100,9 +100,9 @@ func TestForecastIsTold(t *testing.T) {
 	}
 }
 
-func emptied(t *testing.T, tr *trial.Trial) {
+func awaitTrialEmpty(t *testing.T, tr *trial.Trial) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := tr.WaitEmpty(ctx); err != nil {
 		t.Fatal(err)
@@ -110,22 +110,22 @@ func emptied(t *testing.T, tr *trial.Trial) {
 }
 
 // webClient is an administrator who is logged in to the web UI.
-type visitor struct {
+type webClient struct {
 	t    *testing.T
 	http *http.Client
 	base string
 }
 
-func entered(t *testing.T, config string) *visitor {
+func logInToWeb(t *testing.T, config string) *webClient {
 	link := regexp.MustCompile(`(http://[^/]+)/\S+`).FindStringSubmatch(must(t, "view", "--config", config))
 	jar, _ := cookiejar.New(nil)
-	v := &visitor{t, &http.Client{Jar: jar}, link[1]}
+	v := &webClient{t, &http.Client{Jar: jar}, link[1]}
 	v.text(v.http.Get(link[0]))
 	return v
 }
 
 // text returns a response's text without HTML tags, and its final URL path.
-func (v *visitor) text(r *http.Response, err error) (text, at string) {
+func (v *webClient) text(r *http.Response, err error) (text, at string) {
 	v.t.Helper()
 	if err != nil {
 		v.t.Fatal(err)
@@ -135,38 +135,38 @@ func (v *visitor) text(r *http.Response, err error) (text, at string) {
 	return html.UnescapeString(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(string(page), "")), r.Request.URL.Path
 }
 
-func (v *visitor) get(path string) string {
+func (v *webClient) get(path string) string {
 	text, _ := v.text(v.http.Get(v.base + path))
 	return text
 }
 
-func (v *visitor) post(path string, form url.Values) (text, at string) {
+func (v *webClient) post(path string, form url.Values) (text, at string) {
 	return v.text(v.http.PostForm(v.base+path, form))
 }
 
 // A push is rolled back if it is not confirmed, or if it rejects all mail, even when the node that pushed it
 // dies. A confirmed push is kept.
-func TestPushTakesItselfBack(t *testing.T) {
+func TestUnconfirmedPushIsRolledBack(t *testing.T) {
 	t.Parallel()
-	tr := try(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3})
 	first, other := tr.Cluster.Nodes[0], tr.Cluster.Nodes[1]
-	newestLevel(t, tr.Cluster)
+	awaitNewestFormat(t, tr.Cluster)
 	original := status(t, first.Config).Nodes[0].Configuration.Digest
 	runs := func(digest, nodes, why string) func(context.Context) bool {
 		return func(ctx context.Context) bool {
 			var s api.Status
-			return other.Query(ctx, &s, "cluster", "status") == nil && strings.HasSuffix(runBy(s), nodes) && s.Configurations[len(s.Configurations)-1].Digest == digest &&
+			return other.Query(ctx, &s, "cluster", "status") == nil && strings.HasSuffix(nodesOnLatestConfig(s), nodes) && s.Configurations[len(s.Configurations)-1].Digest == digest &&
 				s.Unconfirmed != nil && strings.Contains(s.Unconfirmed.TakenBack, why)
 		}
 	}
-	harmless := changed(t, first.Config, "warn_after: [4h]", "warn_after: [5h]")
-	shut := changed(t, first.Config, loopbackRule, "    - {name: all, if: 'rcpt.domain != \"nowhere.example\"', do: reject}\n"+loopbackRule)
+	harmless := changedConfig(t, first.Config, "warn_after: [4h]", "warn_after: [5h]")
+	shut := changedConfig(t, first.Config, loopbackRule, "    - {name: all, if: 'rcpt.domain != \"nowhere.example\"', do: reject}\n"+loopbackRule)
 	_, _ = first.Command(t.Context(), "cluster", "config", "push", harmless, "--confirm", "1s") // the rollback may precede the command's exit
 	waitFor(t, "the first push to end", runs(original, "n1 n2 n3 ", "in time"))
-	refused(t, 1, "has already been rolled back", "cluster", "config", "confirm", "--config", other.Config)
+	mustFail(t, 1, "has already been rolled back", "cluster", "config", "confirm", "--config", other.Config)
 
 	must(t, "cluster", "config", "push", harmless, "--confirm", "10m", "--config", first.Config)
-	refused(t, 1, "still awaiting confirmation", "cluster", "config", "push", shut, "--confirm", "10m", "--config", first.Config)
+	mustFail(t, 1, "still awaiting confirmation", "cluster", "config", "push", shut, "--confirm", "10m", "--config", first.Config)
 	must(t, "cluster", "config", "rollback", "--config", first.Config)
 	waitFor(t, "the second push to end", runs(original, "n1 n2 n3 ", "requested it"))
 

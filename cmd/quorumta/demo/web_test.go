@@ -63,11 +63,11 @@ func stage(t *testing.T) *Stage {
 }
 
 // browserTimeout allows for a browser on a busy machine.
-const patience = time.Minute
+const browserTimeout = time.Minute
 
 // disabledFeatures lists Chromium features that cost time without affecting pages: those that chromedp
 // disables, spare frames and processes, and the browser's own toolbars.
-const unneeded = "site-per-process,Translate,BlinkGenPropertyTrees,RenderDocument,BackForwardCache,SpareRendererForSitePerProcess," +
+const disabledFeatures = "site-per-process,Translate,BlinkGenPropertyTrees,RenderDocument,BackForwardCache,SpareRendererForSitePerProcess," +
 	"InitialWebUI,WebUIReloadButton,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,PreloadTopChromeWebUI"
 
 // browser is a real Chromium with one tab.
@@ -81,8 +81,8 @@ type browser struct {
 
 func browse(t *testing.T) *browser {
 	t.Helper()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.Program(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(patience),
-		chromedp.DisableGPU, chromedp.Flag("disable-lcd-text", true), chromedp.Flag("disable-features", unneeded))
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.Program(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(browserTimeout),
+		chromedp.DisableGPU, chromedp.Flag("disable-lcd-text", true), chromedp.Flag("disable-features", disabledFeatures))
 	allocated, cancel := chromedp.NewExecAllocator(t.Context(), options...)
 	t.Cleanup(cancel)
 	ctx, end := chromedp.NewContext(allocated)
@@ -117,13 +117,13 @@ func (b *browser) try(actions ...chromedp.Action) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, browserTimeout)
 	defer cancel()
 	return chromedp.Run(ctx, actions...)
 }
 
 // logIn logs in to the web UI with a login link.
-func (b *browser) enter(s *Stage) {
+func (b *browser) logIn(s *Stage) {
 	b.t.Helper()
 	link, err := s.Link(b.t.Context())
 	if err != nil {
@@ -133,11 +133,11 @@ func (b *browser) enter(s *Stage) {
 }
 
 // awaitText waits until the page contains text.
-func (b *browser) see(text string) {
+func (b *browser) awaitText(text string) {
 	b.t.Helper()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(browserTimeout); ; {
 		switch {
-		case b.says(text):
+		case b.hasText(text):
 			return
 		case time.Now().After(deadline):
 			b.t.Helper()
@@ -148,7 +148,7 @@ func (b *browser) see(text string) {
 }
 
 // hasText reports whether the page contains text now. It returns false during navigation.
-func (b *browser) says(text string) bool {
+func (b *browser) hasText(text string) bool {
 	var there bool
 	err := b.try(chromedp.Evaluate(fmt.Sprintf("document.body.innerText.includes(%q)", text), &there))
 	return err == nil && there
@@ -171,7 +171,7 @@ func follow(selector string) chromedp.ActionFunc {
 // send submits a message to a node, retrying while the node is too busy.
 func (b *browser) send(s *Stage, l scene.Letter) {
 	b.t.Helper()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(browserTimeout); ; {
 		err := scene.Send(b.t.Context(), s.Cluster.Nodes[0].SMTP, l)
 		if err == nil {
 			return
@@ -200,12 +200,12 @@ func (b *browser) deliver(s *Stage, l scene.Letter) (page string) {
 	return ""
 }
 
-func TestPages(t *testing.T) {
+func TestPagesRenderAndAreAccessible(t *testing.T) {
 	b, s := browse(t), stage(t)
-	b.enter(s)
+	b.logIn(s)
 	message := b.deliver(s, scene.Letter{From: "pages@" + scene.Well, To: []string{"maria@" + scene.Full, "lena@" + scene.Well}, Subject: "Invoice 2218"})
 	base := s.URL(s.firstRunningNode())
-	axe := accessible(t)
+	axe := axeSource(t)
 	for _, page := range []struct{ at, says string }{
 		{base + "/", "Mail is flowing."},
 		{base + "/messages", "Search examples"},
@@ -233,10 +233,10 @@ func TestPages(t *testing.T) {
 		for _, size := range [][2]int64{{1400, 900}, {380, 800}} {
 			var sideways bool
 			b.do(chromedp.EmulateViewport(size[0], size[1]), theme(size[0]), chromedp.Navigate(page.at))
-			for deadline := time.Now().Add(patience); strings.Contains(page.at, "/messages?") && !b.says(page.says) && time.Now().Before(deadline); {
+			for deadline := time.Now().Add(browserTimeout); strings.Contains(page.at, "/messages?") && !b.hasText(page.says) && time.Now().Before(deadline); {
 				b.do(chromedp.Reload()) // the page does not refresh itself, and a busy node offers no suggestions
 			}
-			b.see(page.says)
+			b.awaitText(page.says)
 			b.do(chromedp.Evaluate("document.documentElement.scrollWidth > innerWidth", &sideways))
 			if sideways {
 				t.Errorf("%s scrolls sideways at %d pixels", page.at, size[0])
@@ -271,10 +271,10 @@ func (b *browser) violations(axe string) (all []string) {
 }
 
 // The accessibility check detects violations that are planted in a page.
-func TestFaultsAreFound(t *testing.T) {
-	axe := accessible(t)
+func TestAccessibilityCheckFindsPlantedViolations(t *testing.T) {
+	axe := axeSource(t)
 	b, s := browse(t), stage(t)
-	b.enter(s)
+	b.logIn(s)
 	for fault, plant := range map[string]string{
 		"image-alt":      `const x = new Image(); x.src = "/look/icon.svg"; main.append(x)`,
 		"label":          `main.append(document.createElement("input"))`,
@@ -288,7 +288,7 @@ func TestFaultsAreFound(t *testing.T) {
 }
 
 // axeSource returns the source of axe-core, which checks pages for accessibility.
-func accessible(t *testing.T) string {
+func axeSource(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(testenv.NPM(t, "axe-core@4"), "axe-core/axe.min.js"))
 	if err != nil {
@@ -300,14 +300,14 @@ func accessible(t *testing.T) string {
 // Untrusted input is always displayed as text, never as markup.
 func TestMarkupStaysText(t *testing.T) {
 	b, s := browse(t), stage(t)
-	b.enter(s)
+	b.logIn(s)
 	const markup = `<img src=x onerror=document.title='broken'><b>bold</b>`
 	page := b.deliver(s, scene.Letter{From: `"<b>bold</b>"@` + scene.Well, To: []string{"maria@" + scene.Full}, Subject: markup})
 	for _, at := range []string{page, s.URL(s.firstRunningNode()) + "/messages?q=subject:onerror", s.URL(s.firstRunningNode()) + "/messages?q=%3Cb%3Ebold%3C/b%3E", s.URL(s.firstRunningNode()) + "/site/%3Cb%3Ebold%3C%2Fb%3E", s.URL(s.firstRunningNode()) + "/senders?last=hour"} {
 		var bold int
 		var title string
 		b.do(chromedp.Navigate(at))
-		b.see("<b>bold</b>")
+		b.awaitText("<b>bold</b>")
 		b.do(chromedp.Evaluate(`[...document.querySelectorAll("b, img")].filter(e => e.tagName === "IMG" || e.textContent === "bold").length`, &bold), chromedp.Title(&title))
 		if bold > 0 || title == "broken" {
 			t.Errorf("%s: untrusted markup was rendered (%d elements, title %q)", at, bold, title)
@@ -315,13 +315,13 @@ func TestMarkupStaysText(t *testing.T) {
 	}
 }
 
-func TestActs(t *testing.T) {
+func TestQueueActionsInWebUI(t *testing.T) {
 	b, s := browse(t), stage(t)
-	b.enter(s)
+	b.logIn(s)
 	page := b.deliver(s, scene.Letter{From: "acts@" + scene.Well, To: []string{"maria@" + scene.Full}, Subject: "Offer"})
 	b.do(chromedp.Navigate(page))
 	b.click(`form[action="/act/retry"] button`)
-	b.see("Retried")
+	b.awaitText("Retried")
 	act := func(name, why string, more ...chromedp.Action) {
 		t.Helper()
 		b.do(chromedp.Navigate(page), follow(`a[href^="/act/`+name+`"]`), chromedp.WaitVisible("form.panel", chromedp.ByQuery))
@@ -332,38 +332,38 @@ func TestActs(t *testing.T) {
 		b.do(follow("form.panel button"), chromedp.WaitNotPresent("form.panel", chromedp.ByQuery), chromedp.Navigate(page)) // a slow action shows a progress page first
 	}
 	act("hold", "wrong price, ask sales")
-	b.see("Held by root")
-	b.see("wrong price, ask sales")
+	b.awaitText("Held by root")
+	b.awaitText("wrong price, ask sales")
 	act("release", "")
-	b.see("Released")
+	b.awaitText("Released")
 	act("edit", "a new address", chromedp.SetValue("#recipients", "nobody@campus.example\nann@partner.example", chromedp.ByQuery))
-	b.see("substituted for")
+	b.awaitText("substituted for")
 	act("reroute", "the other way", chromedp.SendKeys("#hosts", "127.0.0.1:1", chromedp.ByQuery))
-	b.see("Rerouted")
+	b.awaitText("Rerouted")
 	act("bounce", "closed until January")
-	b.see("Bounced by root")
+	b.awaitText("Bounced by root")
 
 	const others = "many@" + scene.Well
 	for range 3 {
 		b.deliver(s, scene.Letter{From: others, To: []string{"maria@" + scene.Full}, Subject: "Many"})
 	}
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/messages?q=from:" + others))
-	b.see("3 messages")
+	b.awaitText("3 messages")
 	b.click(`a[href^="/act?"]`)
 	b.click(`a[href^="/act/remove"]`)
-	b.see("Remove 3 messages?")
+	b.awaitText("Remove 3 messages?")
 	// A message that arrives after the count is not affected.
 	b.send(s, scene.Letter{From: others, To: []string{"maria@" + scene.Full}, Subject: "Later"})
 	b.do(chromedp.SendKeys("#why", "a test", chromedp.ByQuery), follow("form.panel button"))
-	b.see("Removed: 3 messages")
+	b.awaitText("Removed: 3 messages")
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/messages?q=from:" + others + "+is:open"))
-	b.see("Later")
+	b.awaitText("Later")
 
 	site := s.URL(s.firstRunningNode()) + "/site/" + scene.Away
 	b.do(chromedp.Navigate(site), follow(`a[href$="/suspend"]`), chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
-	b.see("is suspended")
+	b.awaitText("is suspended")
 	b.do(follow(`a[href$="/resume"]`), follow("form.panel button"))
-	b.see("is not suspended or rerouted")
+	b.awaitText("is not suspended or rerouted")
 
 	// Mail that arrives during a suspension is also suspended.
 	for _, x := range []struct {
@@ -375,33 +375,33 @@ func TestActs(t *testing.T) {
 	} {
 		at := s.URL(s.firstRunningNode()) + x.at
 		b.do(chromedp.Navigate(at+"/suspend"), chromedp.SendKeys("#why", "junk", chromedp.ByQuery), follow("form.panel button"))
-		b.see("by root since")
+		b.awaitText("by root since")
 		var shown string
 		b.do(chromedp.Evaluate("location.pathname + location.search", &shown))
 		for _, n := range s.Cluster.Nodes { // any node may deliver it
 			if n.Running() {
 				b.do(chromedp.Navigate(s.URL(n) + shown))
-				b.see("by root since")
+				b.awaitText("by root since")
 			}
 		}
 		time.Sleep(time.Second) // delivery polls suspensions ten times a second
 		page := b.deliver(s, x.to)
 		b.do(chromedp.Navigate(page))
-		b.see("delivery is suspended")
+		b.awaitText("delivery is suspended")
 		b.do(chromedp.Navigate(at + "/resume"))
-		b.see("Resume " + x.mail + "?")
+		b.awaitText("Resume " + x.mail + "?")
 		b.click("form.panel button")
 		b.do(chromedp.WaitNotPresent("form.panel", chromedp.ByQuery), chromedp.Navigate(page))
-		b.see("Delivered to ")
+		b.awaitText("Delivered to ")
 	}
 }
 
-func TestSendAgainAndReroute(t *testing.T) {
+func TestResendAndRerouteInWebUI(t *testing.T) {
 	b, s := browse(t), stage(t)
-	b.enter(s)
+	b.logIn(s)
 	page := b.deliver(s, scene.Letter{From: "again@" + scene.Well, To: []string{"lnea@" + scene.Strict, "tom@" + scene.Well}, Subject: "Once more"})
 	b.do(chromedp.Navigate(page))
-	b.see("It can be resent until")
+	b.awaitText("It can be resent until")
 	var to, seen string
 	fill := func() {
 		b.do(chromedp.SetValue("#recipients", "lena@"+scene.Strict, chromedp.ByQuery), chromedp.SendKeys("#why", "a typing error", chromedp.ByQuery), follow("form.panel button"))
@@ -411,31 +411,31 @@ func TestSendAgainAndReroute(t *testing.T) {
 		t.Errorf("the resend form suggests %q, want the failed recipient", to)
 	}
 	fill()
-	b.see("resent by root")
-	b.see("Delivered to lena@")
+	b.awaitText("resent by root")
+	b.awaitText("Delivered to lena@")
 	b.do(chromedp.Navigate(page+"/resend"), chromedp.SetValue("[name=seen]", seen, chromedp.ByQuery)) // resubmit the earlier form
 	fill()
-	b.see("has already been resent")
+	b.awaitText("has already been resent")
 
 	site := s.URL(s.firstRunningNode()) + "/site/new.example"
 	for _, x := range []struct{ hosts, says string }{{"mx.new.example", "Rerouted to mx.new.example by root"}, {"", "is not suspended or rerouted"}} {
 		b.do(chromedp.Navigate(site), follow(`a[href$="/reroute"]`), chromedp.WaitVisible("#hosts", chromedp.ByQuery),
 			chromedp.Evaluate(fmt.Sprintf("document.getElementById('hosts').value = %q", x.hosts), nil),
 			chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
-		b.see(x.says)
+		b.awaitText(x.says)
 	}
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/audit"))
 	for _, act := range []string{"Resent " + path.Base(page), "Rerouted the domain new.example", "Restored normal routing for new.example"} {
-		b.see(act)
+		b.awaitText(act)
 	}
 }
 
 // The page reports that its node has died and continues on another node, where the session is still valid.
 func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 	b, s := browse(t), stage(t)
-	b.enter(s)
+	b.logIn(s)
 	victim := s.firstRunningNode()
-	b.see("Mail is flowing.")
+	b.awaitText("Mail is flowing.")
 	// The node learns the other nodes' web addresses only after serving its first page.
 	b.do(chromedp.ActionFunc(func(ctx context.Context) error {
 		for links := 0; links < 2; {
@@ -451,23 +451,23 @@ func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 			t.Error(err)
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), browserTimeout)
 		defer cancel()
 		if err := victim.WaitReady(ctx); err != nil {
 			t.Error(err)
 		}
 	})
-	b.see(victim.Name + " is not responding")
-	b.see("Node " + victim.Name + " is gone")
-	b.see("Mail is flowing.")
+	b.awaitText(victim.Name + " is not responding")
+	b.awaitText("Node " + victim.Name + " is gone")
+	b.awaitText("Mail is flowing.")
 }
 
 // An administrator's certificate logs in without a session. A client without a certificate gets the login
 // page.
-func TestCertificatesLetIn(t *testing.T) {
+func TestAdminCertificateLogsIn(t *testing.T) {
 	stage(t) // builds the binary
 	dir := t.TempDir()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*browserTimeout)
 	defer cancel()
 	var at string
 	one, err := trial.Start(ctx, trial.Options{Binary: shared.binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {

@@ -16,7 +16,7 @@ import (
 
 // Mail that the sendmail command spooled while no node was running is accepted once, as sent by its local
 // user.
-func TestDroppedMailIsSent(t *testing.T) {
+func TestSpooledMailIsSent(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "drops") // socket paths must be short
 	if err != nil {
@@ -36,7 +36,7 @@ func TestDroppedMailIsSent(t *testing.T) {
 		}
 	}
 	listeners, rules := regexp.MustCompile(`(?m)^limits:`), regexp.MustCompile(`(?m)^  rcpt:.*\n`)
-	c := started(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		config = listeners.ReplaceAll(config, []byte("  - {name: local, address: "+dir+"/smtp, submission: {domain: web1.example, drop: "+string(folder)+"}}\nlimits:"))
 		return rules.ReplaceAll(config, []byte("  rcpt:\n    - {name: accounts, if: client.login == \"root\" && client.listener == \"local\", do: accept}\n"))
 	}})
