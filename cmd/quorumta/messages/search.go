@@ -28,8 +28,8 @@ func (*Search) Help() string {
   campus.example 192.0.2.14  domain, next hop or client address
   '<inv-7@shop.example>'     Message-ID header
   4XyZ                       queue ID assigned by the next hop
-  9:30  wed  2026-12-16            time, weekday or date of acceptance
-  '2026-12-16 14:00..15:00'        range of acceptance times
+  9:30  wed  2026-12-16      time, weekday or date of acceptance
+  '2026-12-16 14:00..15:00'  range of acceptance times
   '"mailbox is full"'        phrase in the subject or in an SMTP reply
 
 To search one field, write KEY:VALUE. The keys are to, from, subject, host, reply, client, login, app, is, since and until. Put a minus sign before a term to exclude its matches:
