@@ -146,7 +146,7 @@ func (o *output) writeResult(r *migrate.Result, from string, s console.Streams) 
 		}
 		node = extractNodeSections(string(text), filepath.Dir(absolutePath(o.Node)))
 	}
-	for path, password := range r.Passwords(absolutePath(cmp.Or(o.Out, "quorumta.yaml"))) {
+	for path, password := range r.ExtractLDAPPasswords(absolutePath(cmp.Or(o.Out, "quorumta.yaml"))) {
 		if err := o.writeFile(path, nil, func(w io.Writer) error {
 			_, err := fmt.Fprintln(w, password)
 			return err
@@ -154,7 +154,7 @@ func (o *output) writeResult(r *migrate.Result, from string, s console.Streams) 
 			return err
 		}
 	}
-	r.Missing()
+	r.RemoveUnusableTLS()
 	if err := dropUnsupported(r, node, o.LeaveOut); err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func dropUnsupported(r *migrate.Result, node string, leaveOut bool) error {
 	}
 	defer os.RemoveAll(folder)
 	path := filepath.Join(folder, "quorumta.yaml")
-	r.Fit(node, leaveOut, func(text string) []migrate.Fault {
+	r.RemoveUnsupported(node, leaveOut, func(text string) []migrate.Fault {
 		var faults config.Faults
 		if err = os.WriteFile(path, []byte(text), 0o600); err != nil {
 			return nil
@@ -200,7 +200,7 @@ func dropUnsupported(r *migrate.Result, node string, leaveOut bool) error {
 	if err != nil || leaveOut {
 		return err
 	}
-	r.Spare(node, func(text string) bool {
+	r.DropPlaceholders(node, func(text string) bool {
 		open, wrong := isOpenRelay(path, text)
 		return open || wrong != nil
 	})

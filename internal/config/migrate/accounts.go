@@ -31,7 +31,7 @@ func (r *Result) Home() Expression {
 }
 
 // LocalPartIn returns a condition that matches recipients whose local part is one of names.
-func Among(names []string) Expression {
+func LocalPartIn(names []string) Expression {
 	if len(names) == 0 {
 		return Never()
 	}
@@ -54,7 +54,7 @@ func (r *Result) Forwards(name string, when Expression, domain string, path func
 	var files []Expression
 	for _, a := range Accounts() {
 		switch text, err := textfile.Read(path(a)); {
-		case !There(path(a)) || err == nil && strings.TrimSpace(string(text)) == "":
+		case !FileMayExist(path(a)) || err == nil && strings.TrimSpace(string(text)) == "":
 		case err != nil || filterOrCommand.Match(text):
 			waiting = append(waiting, a.Name)
 		default:
@@ -64,12 +64,12 @@ func (r *Result) Forwards(name string, when Expression, domain string, path func
 	fate, why = Partly, "no account currently has a forward file; files created later are not read"
 	if len(plain) > 0 {
 		data := "{" + commaSeparated(files) + "}[rcpt.local.lowerAscii()]"
-		rows = append(rows, Row{}.With("name", name).Condition(And(when, Among(plain))).With("redirect", Row{}.With("data", data).With("qualify_domain", domain)))
+		rows = append(rows, Row{}.With("name", name).Condition(And(when, LocalPartIn(plain))).With("redirect", Row{}.With("data", data).With("qualify_domain", domain)))
 		why = "the forward files of " + strings.Join(plain, ", ") + " are used; files created later are not read"
 	}
 	if len(waiting) > 0 {
 		data := Text(":defer: 451 4.3.5 The recipient's mail filter has not been migrated yet").Text
-		rows = append(rows, Row{}.With("name", name+"_waits").Condition(And(when, Among(waiting))).With("redirect", Row{}.With("data", data)))
+		rows = append(rows, Row{}.With("name", name+"_waits").Condition(And(when, LocalPartIn(waiting))).With("redirect", Row{}.With("data", data)))
 		fate, why = Stricter, "mail for "+strings.Join(waiting, ", ")+" is deferred (451) until you edit the router "+name+"_waits, because their forward files contain filters or commands, or are unreadable"
 	}
 	return rows, fate, why

@@ -133,7 +133,7 @@ func (s Search) Settings() (Row, error) {
 // ExtractLDAPPasswords replaces each LDAP bind password in the lookups with a password_file setting, since
 // LDAP lookups read passwords from files. It returns the passwords by file path, for the caller to write. Each
 // path starts with prefix.
-func (r *Result) Passwords(prefix string) map[string]string {
+func (r *Result) ExtractLDAPPasswords(prefix string) map[string]string {
 	files := map[string]string{}
 	for _, lookup := range r.Lookups {
 		search, _ := lookup.Get("ldap").(Row)

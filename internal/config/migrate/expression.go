@@ -187,7 +187,7 @@ func Choice(condition, then, otherwise Expression) Expression {
 
 // TestString returns a condition on the string expression e. A literal is decided immediately by known, each
 // branch of a conditional is tested separately, and any other expression is passed to build.
-func Test(e Expression, known func(string) bool, build func(Expression) Expression) Expression {
+func TestString(e Expression, known func(string) bool, build func(Expression) Expression) Expression {
 	if text, ok := e.Constant(); ok {
 		if known(text) {
 			return Always()
@@ -197,7 +197,7 @@ func Test(e Expression, known func(string) bool, build func(Expression) Expressi
 	if e.choice == nil {
 		return build(e)
 	}
-	then, otherwise := Test(e.choice[1], known, build), Test(e.choice[2], known, build)
+	then, otherwise := TestString(e.choice[1], known, build), TestString(e.choice[2], known, build)
 	return Or(And(e.choice[0], then), And(Not(e.choice[0]), otherwise))
 }
 
@@ -269,8 +269,8 @@ func (e Expression) Replace(old, by string) Expression {
 }
 
 // EqualFold returns a condition that e equals text, ignoring case.
-func Is(e Expression, text string) Expression {
-	return Test(e, func(is string) bool { return strings.EqualFold(is, text) }, func(e Expression) Expression {
+func EqualFold(e Expression, text string) Expression {
+	return TestString(e, func(is string) bool { return strings.EqualFold(is, text) }, func(e Expression) Expression {
 		return Relation(e.Call("upperAscii"), "==", Text(strings.ToUpper(text)))
 	})
 }

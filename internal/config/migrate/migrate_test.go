@@ -60,7 +60,7 @@ func TestExpressionsAreSimplifiedAndParenthesized(t *testing.T) {
 // still generated.
 func TestOnlyTheLastListAcceptsMail(t *testing.T) {
 	own := Relation(Member("client.ip"), "in", Member("nets.own"))
-	steps := []Step{{Name: "own", If: own, Do: "accept"}, Unsaid("odd", Member("x")), {Name: "rest", Do: "reject"}, {Name: "never", Do: "accept"}}
+	steps := []Step{{Name: "own", If: own, Do: "accept"}, PlaceholderStep("odd", Member("x")), {Name: "rest", Do: "reject"}, {Name: "never", Do: "accept"}}
 	text := func(last bool) string {
 		var list []string
 		for _, row := range Rules(steps, Always(), last) {
@@ -117,7 +117,7 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 `,
 	} {
 		r := make()
-		r.Fit("", leaveOut, check)
+		r.RemoveUnsupported("", leaveOut, check)
 		if _, got, _ := strings.Cut(r.Print("", ""), "every key.\n"); strings.TrimLeft(got, "\n") != want {
 			t.Errorf("leaveOut=%v: configuration is\n%s\nwant\n%s", leaveOut, got, want)
 		}

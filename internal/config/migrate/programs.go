@@ -31,11 +31,11 @@ func (r *Result) AcceptPrograms(before ...Step) {
 	if len(r.Connect) > 0 {
 		r.Connect = append(Rules([]Step{accept}, FromPrograms(), true), r.Connect...)
 	}
-	r.Rates = ForClients(r.Rates)
+	r.Rates = ExceptLocalListener(r.Rates)
 }
 
 // ExceptLocalListener returns copies of rows whose conditions exclude mail received on the local listener.
-func ForClients(rows []Row) []Row {
+func ExceptLocalListener(rows []Row) []Row {
 	all := make([]Row, len(rows))
 	for i, row := range rows {
 		when := Not(FromPrograms())

@@ -66,7 +66,7 @@ func (r *Result) Lookup(wanted string, settings Row) Expression {
 		r.lookups = map[string]string{}
 	}
 	r.lookups[text] = name
-	if path, ok := settings.Get("file").(string); ok && !There(path) {
+	if path, ok := settings.Get("file").(string); ok && !FileMayExist(path) {
 		r.Note(Line{File: path, Line: 1, What: "table", Fate: Stricter, Why: "file not found; mail that needs this table is deferred (451) until the file exists"})
 		r.Lookups = append(r.Lookups, append(Row{{"name", name}}, append(slices.Clip(settings), Key{"optional", true})...))
 		return Member("lookups." + name)
@@ -92,7 +92,7 @@ func (r *Result) List(wanted string, value any) Expression {
 
 // FileMayExist reports whether path exists, or is a template (such as one file per domain) that cannot be
 // checked.
-func There(path string) bool {
+func FileMayExist(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil || strings.Contains(path, "${")
 }
@@ -101,7 +101,7 @@ func There(path string) bool {
 // it. A value that names a missing file is reported and replaced by an empty list.
 func (r *Result) addNamed(rows *Row, prefix, wanted string, value any) Expression {
 	if row, ok := value.(Row); ok {
-		if path, _ := row.Get("file").(string); path != "" && !There(path) {
+		if path, _ := row.Get("file").(string); path != "" && !FileMayExist(path) {
 			r.Note(Line{File: path, Line: 1, What: "list", Fate: Stricter, Why: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
 			value = []string{}
 		}

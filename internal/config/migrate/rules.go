@@ -80,7 +80,7 @@ var okVerdict = regexp.MustCompile(`(?i)^(ok|permit)\b`)
 // verdictIsOK returns a condition that verdict is OK. A computed verdict that involves neither a lookup nor a
 // policy service is never considered OK.
 func verdictIsOK(verdict Expression) Expression {
-	return Test(verdict, okVerdict.MatchString, func(e Expression) Expression {
+	return TestString(verdict, okVerdict.MatchString, func(e Expression) Expression {
 		if !strings.Contains(e.Text, "lookups.") && !strings.Contains(e.Text, "policy_service(") {
 			return Never()
 		}
@@ -90,7 +90,7 @@ func verdictIsOK(verdict Expression) Expression {
 
 // canAct reports whether verdict can evaluate to something other than OK, DUNNO or the empty string.
 func canAct(verdict Expression) bool {
-	return !Test(verdict, func(text string) bool {
+	return !TestString(verdict, func(text string) bool {
 		return text != "" && !okVerdict.MatchString(text) && !strings.EqualFold(text, "DUNNO")
 	}, func(Expression) Expression { return Always() }).IsNever()
 }
@@ -108,7 +108,7 @@ func (r Row) Condition(c Expression) Row { return r.withIf(c) }
 
 // PlaceholderStep returns the step that replaces a restriction that cannot be converted. It defers mail that
 // matches when, until an operator has reviewed the rule.
-func Unsaid(name string, when Expression) Step {
+func PlaceholderStep(name string, when Expression) Step {
 	return Step{Name: name, If: when, Do: "defer", Reply: placeholderReply, Missing: true}
 }
 

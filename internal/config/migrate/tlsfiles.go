@@ -9,7 +9,7 @@ import (
 
 // RemoveUnusableTLS removes and reports TLS settings whose files do not exist, and client keys that other
 // users can read, so that the configuration loads on this machine.
-func (r *Result) Missing() {
+func (r *Result) RemoveUnusableTLS() {
 	tls, _ := r.Sections.Get("tls").(Row)
 	if path := firstMissingFile(tls); path != "" {
 		r.Note(Line{File: path, Line: 1, What: "tls", Fate: Stricter, Why: "file not found; the listeners offer neither TLS nor SMTP AUTH until you set tls, listeners[].tls and listeners[].logins"})
@@ -34,7 +34,7 @@ func (r *Result) Missing() {
 // firstMissingFile returns the first absolute path in files that does not exist, or "".
 func firstMissingFile(files Row) string {
 	for _, k := range files {
-		if path, ok := k.Value.(string); ok && strings.HasPrefix(path, "/") && !There(path) {
+		if path, ok := k.Value.(string); ok && strings.HasPrefix(path, "/") && !FileMayExist(path) {
 			return path
 		}
 	}

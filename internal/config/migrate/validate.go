@@ -11,7 +11,7 @@ import (
 const Deferred = "; mail that it applies to is deferred (451)"
 
 // OmittedAndAccepted ends the explanation for a restriction that is omitted.
-const ComesIn = "; it is omitted, so mail that it blocked is accepted unless another rule rejects it"
+const OmittedAndAccepted = "; it is omitted, so mail that it blocked is accepted unless another rule rejects it"
 
 // Fault is an error that the configuration validator reports for a line of the generated file.
 type Fault struct {
@@ -25,7 +25,7 @@ func (r Row) From(l Line) Row { return append(r, Key{"", l}) }
 // RemoveUnsupported validates the generated configuration with check, and removes and reports the policy rules
 // and rate limits that fail. A restriction in policy.rcpt is replaced by a deferral instead, unless leaveOut
 // is set.
-func (r *Result) Fit(node string, leaveOut bool, check func(text string) []Fault) {
+func (r *Result) RemoveUnsupported(node string, leaveOut bool, check func(text string) []Fault) {
 	for range 5 { // each pass can reveal errors that earlier ones hid
 		text := r.Print("", node)
 		changed := false
@@ -52,7 +52,7 @@ func (r *Result) reportRemainingFaults(text, node string, faults []Fault) {
 
 // DropPlaceholders removes each placeholder rule that is not needed to prevent open relaying, and updates the
 // report. open reports whether a configuration text is an open relay.
-func (r *Result) Spare(node string, open func(text string) bool) {
+func (r *Result) DropPlaceholders(node string, open func(text string) bool) {
 	for i := len(r.Rcpt) - 1; i >= 0; i-- {
 		row := r.Rcpt[i]
 		if row.Get("reply") != placeholderReply {
@@ -68,7 +68,7 @@ func (r *Result) Spare(node string, open func(text string) bool) {
 		for j := range r.Report {
 			l := &r.Report[j]
 			if why, _, waits := strings.Cut(l.Why, Deferred); waits && l.File == line.File && l.Fate == Stricter && l.Line >= line.Line && (i+1 == len(all) || l.Line < sourceLine(all[i+1], l.Line+1)) {
-				l.Fate, l.Why = Open, why+ComesIn
+				l.Fate, l.Why = Open, why+OmittedAndAccepted
 			}
 		}
 	}

@@ -85,11 +85,11 @@ func (s scope) requiredFiles(t expansion.Text, ofAccounts bool) (migrate.Express
 func (s scope) accountsWithFile(file expansion.Text) migrate.Expression {
 	var names []string
 	for _, a := range migrate.Accounts() {
-		if path, _ := expandAccountPath(file, a); migrate.There(strings.TrimLeft(path, "!+ ")) {
+		if path, _ := expandAccountPath(file, a); migrate.FileMayExist(strings.TrimLeft(path, "!+ ")) {
 			names = append(names, a.Name)
 		}
 	}
 	sample, _ := expandAccountPath(file, migrate.Account{Name: "NAME", Home: "~"})
 	s.fileChecks[strings.TrimLeft(sample, "!+ ")] = len(names) > 0
-	return migrate.Among(names)
+	return migrate.LocalPartIn(names)
 }

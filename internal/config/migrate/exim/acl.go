@@ -38,7 +38,7 @@ func (c *conversion) convertACLs() {
 				c.note(o, migrate.Stricter, "the value is not the name of an ACL in this file; all recipients are rejected until you write rules in policy.rcpt")
 				c.result.Rcpt = append(c.result.Rcpt, migrate.Row{}.With("name", "nobody").With("do", "reject"))
 			} else {
-				c.note(o, migrate.Open, "the value is not the name of an ACL in this file"+migrate.ComesIn)
+				c.note(o, migrate.Open, "the value is not the name of an ACL in this file"+migrate.OmittedAndAccepted)
 			}
 			continue
 		}
@@ -67,7 +67,7 @@ func (c *conversion) convertMIMEACL(o settings.Option) {
 	defer clear(c.knownVars)
 	passes, err := (&stepBuilder{conversion: c, stage: "content"}).convertNestedACL(o)
 	if err != nil {
-		c.note(o, migrate.Open, err.Error()+migrate.ComesIn)
+		c.note(o, migrate.Open, err.Error()+migrate.OmittedAndAccepted)
 		return
 	}
 	c.noteConverted(o, "policy.content")
@@ -189,7 +189,7 @@ func (b *stepBuilder) reportUnconvertible(o settings.Option, why error) (left bo
 		fate, text = migrate.LeftOut, text+"; the statement is omitted"
 	case b.LeaveOut || b.stage == "content" || slices.ContainsFunc(harmless, func(word string) bool { return strings.Contains(o.Value+text, word) }):
 		fate, left = migrate.Open, true
-		text += migrate.ComesIn
+		text += migrate.OmittedAndAccepted
 	default:
 		text += migrate.Deferred + " until you replace or remove the placeholder rule"
 	}
@@ -221,7 +221,7 @@ func (b *stepBuilder) finish() []migrate.Step {
 		if b.Verb == "require" {
 			when = migrate.Always()
 		}
-		return append(b.extra, migrate.Unsaid(b.step.Name, when))
+		return append(b.extra, migrate.PlaceholderStep(b.step.Name, when))
 	}
 	if b.usesRouterVerdict {
 		return append(b.extra, migrate.Step{Name: b.step.Name, If: b.when, Verdict: migrate.Member("rcpt.refusal")})

@@ -57,7 +57,7 @@ func (s scope) compileBool(t expansion.Text) (migrate.Expression, error) {
 	if err != nil {
 		return e, err
 	}
-	return migrate.Test(e, isTrue, func(e migrate.Expression) migrate.Expression {
+	return migrate.TestString(e, isTrue, func(e migrate.Expression) migrate.Expression {
 		list := make([]migrate.Expression, len(falseValues))
 		for i, f := range falseValues {
 			list[i] = migrate.Text(f)
@@ -203,7 +203,7 @@ func equal(a, b migrate.Expression) migrate.Expression {
 	if !known {
 		return migrate.Relation(a, "==", b)
 	}
-	return migrate.Test(a, func(is string) bool { return is == text }, func(a migrate.Expression) migrate.Expression {
+	return migrate.TestString(a, func(is string) bool { return is == text }, func(a migrate.Expression) migrate.Expression {
 		return migrate.Relation(a, "==", b)
 	})
 }

@@ -296,7 +296,7 @@ func (c *conversion) reportIgnored(o settings.Option) {
 	case slices.Contains(routingOptions, o.Name):
 		c.note(o, migrate.Elsewhere, migrate.NoEffect)
 	case strings.HasPrefix(o.Name, "acl_") && !strings.Contains(o.Name, "quit") || o.Name == "host_reject_connection" || o.Name == "helo_verify_hosts":
-		c.note(o, migrate.Open, "there is no equivalent setting"+migrate.ComesIn)
+		c.note(o, migrate.Open, "there is no equivalent setting"+migrate.OmittedAndAccepted)
 	default:
 		c.note(o, migrate.LeftOut, migrate.NoEffect)
 	}

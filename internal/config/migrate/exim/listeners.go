@@ -122,7 +122,7 @@ func (c *conversion) addLocalListener() {
 	_, domain, _ := strings.Cut(c.result.Sections.Get("postmaster").(string), "@")
 	c.result.ListenForPrograms(c.Programs, domain)
 	c.result.AcceptPrograms()
-	c.result.Filters = migrate.ForClients(c.result.Filters)
+	c.result.Filters = migrate.ExceptLocalListener(c.result.Filters)
 	if len(c.result.Content) > 0 {
 		c.result.Content = append(migrate.Rules([]migrate.Step{{Name: "programs", Do: "accept"}}, migrate.FromPrograms(), true), c.result.Content...)
 	}

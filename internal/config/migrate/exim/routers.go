@@ -234,7 +234,7 @@ func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]
 	c.noteConverted(o, "routers[].transport")
 	var rows []migrate.Row
 	for i, name := range names {
-		is := migrate.Test(e, func(text string) bool { return text == name }, func(migrate.Expression) migrate.Expression { return migrate.Never() })
+		is := migrate.TestString(e, func(text string) bool { return text == name }, func(migrate.Expression) migrate.Expression { return migrate.Never() })
 		if is.IsNever() || slices.Contains(names[:i], name) {
 			continue
 		}
@@ -423,7 +423,7 @@ func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	if path, ok := aliasFile(t); ok && migrate.There(path) {
+	if path, ok := aliasFile(t); ok && migrate.FileMayExist(path) {
 		r = r.With("files", []string{path}).With("key", "rcpt.local")
 	} else {
 		e, err := c.defaultScope().compile(t)

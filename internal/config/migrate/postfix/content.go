@@ -37,15 +37,15 @@ func (c *conversion) loadHeaderChecks(p *parameters, name string) []headerCheck 
 		inner, _, inline := cutBraces(strings.TrimSpace(path))
 		switch {
 		case kind != "regexp" && kind != "pcre":
-			c.note(p, name, migrate.Open, spec+" is not a regexp or pcre table"+migrate.ComesIn)
+			c.note(p, name, migrate.Open, spec+" is not a regexp or pcre table"+migrate.OmittedAndAccepted)
 		case inline:
 			var rows []logicalLine
 			for _, row := range words(inner) {
 				rows = append(rows, logicalLine{row, s.line})
 			}
 			list = append(list, c.parseHeaderChecks(s.file, rows)...)
-		case !migrate.There(c.resolve(path)):
-			c.note(p, name, migrate.Open, path+" does not exist"+migrate.ComesIn)
+		case !migrate.FileMayExist(c.resolve(path)):
+			c.note(p, name, migrate.Open, path+" does not exist"+migrate.OmittedAndAccepted)
 		default:
 			list = append(list, c.parseHeaderChecks(c.resolve(path), c.readTable(c.resolve(path)))...)
 		}
@@ -76,7 +76,7 @@ func (c *conversion) parseHeaderChecks(file string, rows []logicalLine) (list []
 		}
 		p, err := parsePattern(row.text)
 		if err != nil || slices.Contains(within, pattern{}) || len(passes) > maxPassEntries {
-			at.Why = "this entry, or one that it depends on, has a pattern that cannot be converted" + migrate.ComesIn
+			at.Why = "this entry, or one that it depends on, has a pattern that cannot be converted" + migrate.OmittedAndAccepted
 			c.result.Note(at)
 			continue
 		}
@@ -164,7 +164,7 @@ func (c *conversion) convertContentChecks() {
 		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
 			for _, word := range words(p.value(name)) {
 				if word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.Contains(word, ":") {
-					c.note(p, name, migrate.Open, word+" cannot be converted"+migrate.ComesIn)
+					c.note(p, name, migrate.Open, word+" cannot be converted"+migrate.OmittedAndAccepted)
 				}
 			}
 			c.note(p, name, migrate.Taken, "clients that send commands out of turn are always rejected")
@@ -214,7 +214,7 @@ func (c *conversion) addContentRule(name string, here migrate.Expression, row he
 		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.matches(field), row.matches(other)))
 		is = migrate.Or(is, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
 	} else if mime {
-		line.Fate, line.Why = migrate.Open, "only MIME header checks that match attachment file names can be converted"+migrate.ComesIn
+		line.Fate, line.Why = migrate.Open, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAccepted
 		c.result.Note(line)
 		return
 	}

@@ -184,7 +184,7 @@ func (c *conversion) reportUnconverted() {
 			case p.value(name) == "":
 				c.note(p, name, migrate.Taken, "not needed: the value is empty")
 			case restrictingParameter.MatchString(name):
-				c.note(p, name, migrate.Open, "there is no equivalent setting"+migrate.ComesIn)
+				c.note(p, name, migrate.Open, "there is no equivalent setting"+migrate.OmittedAndAccepted)
 			case routingParameter.MatchString(name):
 				c.note(p, name, migrate.Elsewhere, migrate.NoEffect)
 			default:

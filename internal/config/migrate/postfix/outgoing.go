@@ -53,7 +53,7 @@ func (c *conversion) addSMTPRouters(name string, when migrate.Expression, settin
 				if tlsModes[level] == tlsModes[securityLevel(c.serviceParameters(transport))] {
 					continue
 				}
-				is := migrate.Test(said, func(text string) bool { return text == level || strings.HasPrefix(text, level+" ") }, func(e migrate.Expression) migrate.Expression {
+				is := migrate.TestString(said, func(text string) bool { return text == level || strings.HasPrefix(text, level+" ") }, func(e migrate.Expression) migrate.Expression {
 					return e.Call("matches", migrate.Text("^"+level+`(\s|$)`))
 				})
 				if !is.IsNever() {

@@ -31,7 +31,7 @@ func (c *conversion) screeningSteps(p *parameters) []migrate.Step {
 			continue
 		}
 		said := t(c.accessKey("client.ip"), emptyString())
-		word := func(word string) migrate.Expression { return migrate.Is(said, word) }
+		word := func(word string) migrate.Expression { return migrate.EqualFold(said, word) }
 		if cmp.Or(p.value("postscreen_denylist_action"), p.value("postscreen_blacklist_action"), "ignore") != "ignore" {
 			steps = append(steps, reject("screen", migrate.And(migrate.Not(own), word("reject")), "550 5.3.2 Service currently unavailable")...)
 		}

@@ -80,11 +80,11 @@ func (c *conversion) handleUnconvertible(p *parameters, list, word string, why e
 		line.Why = why.Error() + "; it is omitted, so later rules decide on the mail that it permitted"
 		return nil
 	case c.LeaveOut || c.preventsRelaying(p):
-		line.Fate, line.Why = migrate.Open, why.Error()+migrate.ComesIn
+		line.Fate, line.Why = migrate.Open, why.Error()+migrate.OmittedAndAccepted
 		return nil
 	}
 	line.Why = why.Error() + "; mail to external domains is deferred (451) until you replace or remove the placeholder rule"
-	return []migrate.Step{migrate.Unsaid(word, migrate.Not(c.inAcceptedDomains(p)))}
+	return []migrate.Step{migrate.PlaceholderStep(word, migrate.Not(c.inAcceptedDomains(p)))}
 }
 
 // restrictionLine returns a report line for a restriction in the named list, with the outcome Stricter.
@@ -344,7 +344,7 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 		}
 		when := migrate.Relation(step.Verdict, "==", migrate.Text(text))
 		if _, constants := step.Verdict.Constant(); constants || len(step.Verdict.Texts()) > 0 {
-			when = migrate.Is(step.Verdict, text)
+			when = migrate.EqualFold(step.Verdict, text)
 		}
 		if when.IsNever() {
 			continue

@@ -209,7 +209,7 @@ func keyPriority(name string) int {
 func (c *conversion) keyMatches(k key, name string) migrate.Expression {
 	equal := func(e migrate.Expression, text string) migrate.Expression {
 		if known, constant := e.Constant(); constant {
-			return migrate.Is(migrate.Text(known), text)
+			return migrate.EqualFold(migrate.Text(known), text)
 		}
 		return migrate.Relation(e, "==", migrate.Text(text))
 	}

@@ -66,7 +66,7 @@ func (c *conversion) transportMapsUseDatabase() bool {
 func isInstalled(transport migrate.Row) bool {
 	pipe := transport.Get("pipe").(migrate.Row)
 	user, _, _ := strings.Cut(pipe.Get("user").(string), ":")
-	return migrate.There(pipe.Get("command").([]string)[0]) && slices.ContainsFunc(migrate.Accounts(), func(a migrate.Account) bool { return a.Name == user })
+	return migrate.FileMayExist(pipe.Get("command").([]string)[0]) && slices.ContainsFunc(migrate.Accounts(), func(a migrate.Account) bool { return a.Name == user })
 }
 
 // usesTransport reports whether any parameter, or any table that selects transports, refers to the named

@@ -105,7 +105,7 @@ func (c *conversion) convertGeneral() {
 		c.host = name
 	}
 	r := migrate.Row{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host)
-	if cert := c.useDefine("confSERVER_CERT", "tls.cert"); cert != "" && migrate.There(cert) {
+	if cert := c.useDefine("confSERVER_CERT", "tls.cert"); cert != "" && migrate.FileMayExist(cert) {
 		key := c.useDefine("confSERVER_KEY", "tls.key")
 		if key == "" {
 			key = cert

@@ -48,7 +48,7 @@ func (c *conversion) convertPolicy() {
 	}
 	c.addRule("machine", migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("machine", []string{"127.0.0.0/8", "::1"})), ruleAction("accept", "")...)
 	files := c.useAll("RELAY_DOMAIN_FILE", "the listed clients may relay, and mail for the listed domains is accepted from any client")
-	if len(files) == 0 && migrate.There("/etc/mail/relay-domains") {
+	if len(files) == 0 && migrate.FileMayExist("/etc/mail/relay-domains") {
 		files = []string{"/etc/mail/relay-domains"}
 	}
 	for _, file := range files {
@@ -144,11 +144,11 @@ func (c *conversion) convertRouting() {
 	aliases := c.useDefine("ALIAS_FILE", "converted to a redirect router")
 	if aliases == "" {
 		aliases = "/etc/mail/aliases"
-		if !migrate.There(aliases) {
+		if !migrate.FileMayExist(aliases) {
 			aliases = "/etc/aliases"
 		}
 	}
-	if migrate.There(aliases) {
+	if migrate.FileMayExist(aliases) {
 		c.addRouter("aliases", c.local, migrate.Key{Name: "redirect", Value: migrate.Row{}.With("files", []string{aliases}).With("key", "rcpt.local").With("qualify_domain", c.host)})
 	}
 	hub, luser := c.useDefine("MAIL_HUB", "the router hub"), c.useDefine("LUSER_RELAY", "the router hub")
