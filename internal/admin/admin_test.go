@@ -25,7 +25,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// house is a cluster of one node, in memory, with its API on a socket.
+// testNode is an in-memory cluster of one node with its admin API on a socket.
 type house struct {
 	queue   *queue.Queue
 	node    *cluster.Node
@@ -33,7 +33,7 @@ type house struct {
 	socket  string
 	client  *api.Client
 	drained chan struct{}
-	// bounce returns a message, if a test wants that.
+	// bounce handles bounce requests, if a test sets it.
 	bounce func(mail.MessageID) error
 }
 
@@ -84,13 +84,13 @@ func open(t *testing.T) *house {
 	return h
 }
 
-// wait asks until it is told yes.
+// wait polls a condition until it is true, and fails the test after a minute.
 func wait(t *testing.T, yes func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for !yes() {
 		if time.Now().After(deadline) {
-			t.Fatal("waited for a minute in vain")
+			t.Fatal("the condition was still false after a minute")
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -127,17 +127,17 @@ func TestStatusAndDigest(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(s.Nodes) != 1 || s.Nodes[0].Name != "n1" || !s.Nodes[0].Alive || len(s.Shards) != 2 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("Status() = %+v, want the live node n1 and 2 shards", s)
 	}
 	if s.Shards[0].Leader != "n1" || len(s.Shards[0].Replicas) != 1 || s.Shards[0].Queued+s.Shards[1].Queued != 1 {
-		t.Fatalf("%+v", s.Shards)
+		t.Fatalf("Status().Shards = %+v, want leader n1, 1 replica and 1 queued message in total", s.Shards)
 	}
 	d, err := h.client.Digest(t.Context(), true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !d.Equal() || len(d.Shards) != 2 || len(d.Shards[0].Replicas[0].SHA256) != 2*sha256.Size {
-		t.Fatalf("%+v", d)
+		t.Fatalf("Digest() = %+v, want 2 shards with equal SHA-256 digests", d)
 	}
 }
 
@@ -149,55 +149,54 @@ func TestQueue(t *testing.T) {
 	two := h.submit(t, "two.example")
 	totals, err := h.client.Count(ctx, api.CountRequest{})
 	if err != nil || totals.Total != 2 {
-		t.Fatalf("%+v, %v", totals, err)
+		t.Fatalf("Count() = %+v, %v, want a total of 2", totals, err)
 	}
 	chosen, err := h.client.Count(ctx, api.CountRequest{Selection: api.Selection{Domain: "two.example"}, By: "domain"})
 	if err != nil || chosen.Total != 1 || chosen.Due != 1 || len(chosen.Ages.Groups) != 1 || chosen.Ages.Recipients[0] != 2 {
-		t.Fatalf("of two.example: %+v, %v", chosen, err)
+		t.Fatalf("Count(two.example) = %+v, %v, want 1 due message with 2 recipients", chosen, err)
 	}
 	if all, err := h.client.Count(ctx, api.CountRequest{By: "domain", Limit: 1}); err != nil || len(all.Ages.Groups) != 1 || all.Ages.LeftOut != 1 || all.Ages.Recipients[0] != 4 {
-		t.Fatalf("by domain: %+v, %v", all, err)
+		t.Fatalf("Count(by domain, limit 1) = %+v, %v, want 1 group, 1 left out and 4 recipients", all, err)
 	}
 	page, err := h.client.List(ctx, api.ListRequest{Limit: 1})
 	if err != nil || len(page.Messages) != 1 || page.Messages[0].ID != one || page.Cursor == "" {
-		t.Fatalf("first page %+v, %v", page, err)
+		t.Fatalf("List(limit 1) = %+v, %v, want the first message and a cursor", page, err)
 	}
 	page, err = h.client.List(ctx, api.ListRequest{Cursor: page.Cursor})
 	if err != nil || len(page.Messages) != 1 || page.Messages[0].ID != two || page.Cursor != "" {
-		t.Fatalf("second page %+v, %v", page, err)
+		t.Fatalf("List(cursor) = %+v, %v, want the second message and no cursor", page, err)
 	}
 	m := page.Messages[0]
 	if m.State != "due" || m.From != "a@from.example" || m.Client != "192.0.2.1" || len(m.Recipients) != 2 ||
 		m.Recipients[1].Address != "r2@two.example" || m.Recipients[1].State != "pending" {
-		t.Fatalf("%+v", m)
+		t.Fatalf("listed message = %+v, want it due, with the submitted sender, client and recipients", m)
 	}
 	n, err := h.client.Act(ctx, api.ActRequest{Act: api.ActHold, Selection: api.Selection{Domain: "two.example"}, By: "somebody", Why: "a test"})
 	if err != nil || n != 1 {
-		t.Fatalf("held %d, %v", n, err)
+		t.Fatalf("Act(hold) = %d, %v, want 1", n, err)
 	}
 	show, err := h.client.Show(ctx, api.ShowRequest{ID: two})
 	if err != nil || show.Message == nil || show.Message.State != "held" || len(show.History) != 2 {
-		t.Fatalf("%+v, %v", show, err)
+		t.Fatalf("Show() = %+v, %v, want a held message with 2 events", show, err)
 	}
-	// The socket tells who it really was.
+	// The socket's peer credentials identify the real user.
 	me, err := user.Current()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if held := show.History[1]; held.Event != "held" || held.Why != "a test" || held.By != "somebody ("+me.Username+")" {
-		t.Fatalf("%+v", held)
+		t.Fatalf("event = %+v, want a hold with the reason, the claimed name and the real user", held)
 	}
 	if n, err := h.client.Act(ctx, api.ActRequest{Act: api.ActRemove, ID: one, By: me.Username}); err != nil || n != 1 {
-		t.Fatalf("removed %d, %v", n, err)
+		t.Fatalf("Act(remove) = %d, %v, want 1", n, err)
 	}
 	show, err = h.client.Show(ctx, api.ShowRequest{ID: one})
 	if err != nil || show.Message != nil || show.History[1].By != me.Username {
-		t.Fatalf("an ended message is shown as %+v, %v", show, err)
+		t.Fatalf("Show(removed message) = %+v, %v, want only its history, naming the current user", show, err)
 	}
 }
 
-// TestWhatCannotBeReturnedIsNamed: of messages that were chosen, and not named, those are
-// told of that are held now, since a host may be taking them.
+// A bulk bounce reports the messages that it skipped because a delivery is in progress.
 func TestWhatCannotBeReturnedIsNamed(t *testing.T) {
 	h := open(t)
 	one, two := h.submit(t, "one.example"), h.submit(t, "two.example")
@@ -209,7 +208,7 @@ func TestWhatCannotBeReturnedIsNamed(t *testing.T) {
 	}
 	done, err := h.client.Bounce(t.Context(), api.BounceRequest{All: true, By: "somebody"})
 	if err != nil || done.Count != 1 || len(done.Left) != 1 || !strings.Contains(done.Left[0], string(two)+" is being tried") {
-		t.Errorf("%+v, %v, of %s and %s", done, err, one, two)
+		t.Errorf("Bounce(all) = %+v, %v, want %s bounced and %s reported as skipped", done, err, one, two)
 	}
 }
 
@@ -219,26 +218,26 @@ func TestRefusals(t *testing.T) {
 	unknown := mail.NewMessageID(time.Now(), 1, [5]byte{1})
 	_, err := h.client.Show(ctx, api.ShowRequest{ID: unknown})
 	if err == nil || errors.Is(err, api.ErrNoMajority) || !strings.Contains(err.Error(), "no such message") {
-		t.Errorf("an unknown message: %v", err)
+		t.Errorf("Show(unknown ID) = %v, want a no such message error", err)
 	}
 	if _, err := h.client.Show(ctx, api.ShowRequest{ID: "x"}); err == nil {
-		t.Error("a bad id is taken")
+		t.Error("Show(malformed ID) succeeded, want an error")
 	}
 	if _, err := h.client.Act(ctx, api.ActRequest{Act: api.ActRemove, By: "me"}); err == nil {
-		t.Error("a selection that was forgotten selects everything")
+		t.Error("Act(remove) without a selection succeeded, want an error")
 	}
 	if _, err := h.client.Act(ctx, api.ActRequest{Act: "explode", ID: unknown, By: "me"}); err == nil {
-		t.Error("an act that is none is taken")
+		t.Error("Act(unknown action) succeeded, want an error")
 	}
 	if err := h.client.Drain(ctx, "n9", false); err == nil || errors.Is(err, api.ErrNoMajority) {
-		t.Errorf("draining a stranger: %v", err)
+		t.Errorf("Drain(unknown node) = %v, want an error other than ErrNoMajority", err)
 	}
 	if _, err := api.DialSocket(h.socket+"x").Count(ctx, api.CountRequest{}); err == nil || errors.Is(err, api.ErrNoMajority) {
-		t.Errorf("a socket that is not there: %v", err)
+		t.Errorf("Count() on a missing socket = %v, want an error other than ErrNoMajority", err)
 	}
 }
 
-// A mistyped key must not widen what an act is done to.
+// A mistyped key must not widen the selection of an action.
 func TestUnknownKeysAreRefused(t *testing.T) {
 	h := open(t)
 	h.submit(t, "to.example")
@@ -257,7 +256,7 @@ func TestUnknownKeysAreRefused(t *testing.T) {
 			}
 			res.Body.Close()
 			if res.StatusCode != status {
-				t.Errorf("%s as %s: %s", body, kind, res.Status)
+				t.Errorf("POST %s as %s = %s, want %d", body, kind, res.Status, status)
 			}
 		}
 	}
@@ -275,10 +274,10 @@ func TestSocketIsForTheGroup(t *testing.T) {
 	h := open(t)
 	info, err := os.Stat(h.socket)
 	if err != nil || info.Mode().Perm() != 0o660 {
-		t.Fatal(info.Mode(), err)
+		t.Fatalf("socket mode = %v, %v, want 0660", info.Mode(), err)
 	}
 	if _, err := listenSocket(h.socket); err == nil {
-		t.Fatal("a socket in use is taken away from its node")
+		t.Fatal("listenSocket replaced a socket that is in use")
 	}
 }
 
@@ -310,7 +309,7 @@ func (h *house) deliver(t *testing.T, id mail.MessageID) {
 	}
 }
 
-// The history has a line for each recipient, before and while it is followed.
+// The stream has one event per recipient, and continues with new events when following.
 func TestEvents(t *testing.T) {
 	h := open(t)
 	ctx := t.Context()
@@ -338,7 +337,7 @@ func TestEvents(t *testing.T) {
 		"deferred r2@to.example n1 recipient",
 	}
 	if fmt.Sprintf("%q", lines) != fmt.Sprintf("%q", want) {
-		t.Fatalf("told %q, want %q", lines, want)
+		t.Fatalf("Events() = %q, want %q", lines, want)
 	}
 	enough := errors.New("enough")
 	acted := false
@@ -355,6 +354,6 @@ func TestEvents(t *testing.T) {
 		return nil
 	})
 	if !errors.Is(err, enough) {
-		t.Fatalf("following: %v", err)
+		t.Fatalf("Events(follow) = %v, want it to deliver the new held event", err)
 	}
 }

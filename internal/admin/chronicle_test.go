@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Events can be had in the order of time, and about some mail alone.
+// Events can be streamed in chronological order and filtered by time, recipient or sender.
 func TestEventsInTheOrderOfTime(t *testing.T) {
 	h := open(t)
 	ctx := t.Context()
@@ -20,7 +20,7 @@ func TestEventsInTheOrderOfTime(t *testing.T) {
 	wait(t, func() bool { return time.Now().After(first.Time().Add(2 * time.Millisecond)) })
 	second := h.submit(t, "two.example")
 	wait(t, func() bool { return time.Now().After(second.Time().Add(2 * time.Millisecond)) })
-	h.deliver(t, first) // so that its history is on both sides of the second's
+	h.deliver(t, first) // its history now surrounds that of the second message
 	told := func(q api.EventsRequest) []string {
 		t.Helper()
 		var lines []string
@@ -48,16 +48,16 @@ func TestEventsInTheOrderOfTime(t *testing.T) {
 		{api.EventsRequest{ID: first, Until: at(0)}, slices.Concat([]string{"accepted"}, ofFirst)},
 	} {
 		got := told(x.ask)
-		if i == 3 && len(got) == len(x.want)+1 { // accepted a little later than its id was drawn
+		if i == 3 && len(got) == len(x.want)+1 { // accepted slightly after its ID was generated
 			got = got[1:]
 		}
 		if !slices.Equal(got, x.want) {
-			t.Errorf("%d: %q, want %q", i, got, x.want)
+			t.Errorf("case %d: Events() = %q, want %q", i, got, x.want)
 		}
 	}
 }
 
-// What is followed begins now, or goes on where the history ends, without a gap and nothing twice.
+// Following starts now, or continues from the history without gaps or duplicates.
 func TestEventsAreFollowedFromNow(t *testing.T) {
 	h := open(t)
 	before := h.submit(t, "one.example")
@@ -76,7 +76,7 @@ func TestEventsAreFollowedFromNow(t *testing.T) {
 			})
 		}()
 		var later string
-		for asked := true; asked; { // until it has begun to follow
+		for asked := true; asked; { // until the stream is following
 			id := h.submit(t, "one.example")
 			h.submit(t, "two.example")
 			select {
@@ -99,11 +99,11 @@ func TestEventsAreFollowedFromNow(t *testing.T) {
 			counts[id]++
 		}
 		if (counts[string(before)] == 1) != (since != nil) {
-			t.Errorf("since %v: the message before was told %d times", since, counts[string(before)])
+			t.Errorf("since %v: got %d events for the earlier message, want 1 with since and 0 without", since, counts[string(before)])
 		}
 		for id, n := range counts {
 			if n > 2 { // accepted and removed
-				t.Errorf("%s was told %d times", id, n)
+				t.Errorf("got events for %s %d times, want at most 2", id, n)
 			}
 		}
 		cancel()

@@ -11,8 +11,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Operators read what rules have said of single recipients: in the history, and of those that
-// wait. What strangers wrote is without the marks that expressions see.
+// Per-recipient policy actions appear in the history and on queued recipients, without taint markers.
 func TestTreatmentsAreShown(t *testing.T) {
 	to := func(local string) mail.Recipient {
 		return mail.Recipient{Address: mail.Address{Local: local, Domain: "x"}}
@@ -24,21 +23,21 @@ func TestTreatmentsAreShown(t *testing.T) {
 	ask := `{"rule":"ask","headers_add":["X: 1"],"headers_remove":["Y"],"hold":true}`
 	text, err := json.Marshal(toAPIEvents(state.Record{Event: e}, nil)[0])
 	if err != nil || !strings.Contains(string(text), `"treatments":[{"to":["b@x"],"rule":"junk","vars":{"v":"a,b"}},`+ask+`]`) {
-		t.Errorf("%s, %v", text, err)
+		t.Errorf("accepted event = %s, %v, want both treatments", text, err)
 	}
 	m := &state.Message{Accepted: *e, Recipients: []state.Recipient{{Recipient: to("a"), Phase: state.Held}, {Recipient: to("b")}}}
 	text, err = json.Marshal(toAPIMessage(m, time.Now()).Recipients)
 	if err != nil || !strings.HasPrefix(string(text), `[{"address":"a@x","state":"held","treatments":[`+ask+`]},{"address":"b@x","state":"pending",`) ||
 		!strings.HasSuffix(string(text), `"treatments":[{"rule":"junk","vars":{"v":"a,b"}},`+ask+`]}]`) {
-		t.Errorf("%s, %v", text, err)
+		t.Errorf("recipients = %s, %v, want each with its own treatments", text, err)
 	}
 }
 
-// The history says what was changed in a header when the message was accepted.
+// The history shows the header changes made when a message was accepted.
 func TestHistoryOfAHeader(t *testing.T) {
 	e := &event.Accepted{Rules: []string{"mark"}, Header: []mail.HeaderEdit{{At: 9, Cut: 9, Was: "X-Inside"}, {At: 50, Put: "X-Spam: yes\r\n"}}}
 	text, err := json.Marshal(toAPIEvents(state.Record{Event: e}, nil)[0])
 	if err != nil || !strings.Contains(string(text), `"rules":["mark"],"header":["-X-Inside","+X-Spam: yes"]`) {
-		t.Errorf("%s, %v", text, err)
+		t.Errorf("accepted event = %s, %v, want the rule and both header changes", text, err)
 	}
 }

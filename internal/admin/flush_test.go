@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// flushed counts what a stream puts on the wire.
+// flushCounter is a ResponseRecorder that counts flushes.
 type flushed struct {
 	*httptest.ResponseRecorder
 	times int
@@ -16,8 +16,8 @@ type flushed struct {
 
 func (f *flushed) Flush() { f.times++ }
 
-// TestStreamsGather: messages that are sent at once go out together, the first one and one
-// that comes alone do not wait for others, and nothing is flushed after the handler.
+// Messages sent together share a flush, the first is flushed immediately, a single one is flushed after the
+// delay, and nothing is flushed after the handler returns.
 func TestStreamsGather(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &flushed{ResponseRecorder: httptest.NewRecorder()}
@@ -50,7 +50,7 @@ func TestStreamsGather(t *testing.T) {
 		time.Sleep(time.Second)
 		want("the end", 3)
 		if n := out.Body.Len(); n != 1003*len("event\n") {
-			t.Errorf("%d bytes", n)
+			t.Errorf("the body has %d bytes, want all 1003 events", n)
 		}
 	})
 }

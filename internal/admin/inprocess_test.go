@@ -16,16 +16,16 @@ func TestClientsWithinTheProcess(t *testing.T) {
 	looks, operates := h.server.As("ann", cluster.Look), h.server.As("lena", cluster.Operate)
 	totals, err := looks.Count(t.Context(), api.CountRequest{})
 	if err != nil || totals.Total != 1 {
-		t.Errorf("counted %+v, %v", totals, err)
+		t.Errorf("Count() = %+v, %v, want a total of 1", totals, err)
 	}
 	if _, err := looks.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id}); err == nil || !strings.Contains(err.Error(), "permission denied for ann") {
-		t.Errorf("who may look held a message: %v", err)
+		t.Errorf("Act(hold) as a viewer = %v, want permission denied", err)
 	}
 	if _, err := operates.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id, Why: "wrong list"}); err != nil {
 		t.Fatal(err)
 	}
 	show, err := looks.Show(t.Context(), api.ShowRequest{ID: id})
 	if err != nil || show.Message.HeldBy != "lena" {
-		t.Errorf("held by %+v, %v", show.Message, err)
+		t.Errorf("Show() = %+v, %v, want a message held by lena", show.Message, err)
 	}
 }

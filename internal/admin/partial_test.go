@@ -15,8 +15,7 @@ import (
 	"quorumta/queue"
 )
 
-// TestPartlyDone: who has an act done to many messages learns to how many it was, also
-// where a shard was lost before the last.
+// A bulk action reports how many messages it affected, even if a shard fails before it has finished.
 func TestPartlyDone(t *testing.T) {
 	for _, n := range []int{0, 7} {
 		socket := filepath.Join(t.TempDir(), "admin.sock")
@@ -37,7 +36,7 @@ func TestPartlyDone(t *testing.T) {
 		client := api.DialSocket(socket)
 		got, err := client.Act(t.Context(), api.ActRequest{Act: "remove", All: true})
 		if got != n || !errors.Is(err, api.ErrNoMajority) || !strings.Contains(err.Error(), queue.ErrUnavailable.Error()) {
-			t.Errorf("%d done, %v; want %d", got, err, n)
+			t.Errorf("Act() = %d, %v, want %d and ErrNoMajority with the cause", got, err, n)
 		}
 		client.Close()
 		_ = s.Close()

@@ -11,7 +11,7 @@ func TestProfile(t *testing.T) {
 	s := &Server{}
 	for _, seconds := range []int{-1, 0, 3600} {
 		if _, err := s.profile(t.Context(), &api.ProfileRequest{Seconds: seconds}); err == nil {
-			t.Errorf("a profile of %d s is made", seconds)
+			t.Errorf("profile(%d s) succeeded, want an error", seconds)
 		}
 	}
 	p, err := s.profile(t.Context(), &api.ProfileRequest{Seconds: 1})
@@ -19,6 +19,6 @@ func TestProfile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.HasPrefix(p.CPU, []byte("\x1f\x8b")) { // pprof's files are compressed
-		t.Errorf("%d bytes that are no profile", len(p.CPU))
+		t.Errorf("profile() returned %d bytes that are not in gzip format", len(p.CPU))
 	}
 }

@@ -47,7 +47,7 @@ func (l *lines) has(all ...string) bool {
 	return false
 }
 
-// remote serves over TCP until the test ends, to whom the CA has given a certificate.
+// serveTLS serves the admin port until the test ends, and returns its address and the CA that it trusts.
 func remote(t *testing.T, h *house, log *lines) (address string, ca *authority) {
 	t.Helper()
 	ca = newAuthority(t)
@@ -69,23 +69,23 @@ func remote(t *testing.T, h *house, log *lines) (address string, ca *authority) 
 	return address, ca
 }
 
-// Every procedure that changes something needs more than a look, and is on record.
+// Read-only procedures need the viewer role, and unlisted ones the admin role.
 func TestEveryProcedureNeedsARole(t *testing.T) {
 	mux := (&Server{}).Handler().(*http.ServeMux)
 	for _, look := range []string{"ClusterStatus", "ClusterDigest", "ClusterUpgradeStatus", "QueueList", "QueueCount", "QueueShow", "SiteList", "Events"} {
 		if requiredRole("/v1/"+look) != cluster.Look {
-			t.Errorf("%s needs %q", look, requiredRole("/v1/"+look))
+			t.Errorf("requiredRole(%s) = %q, want the viewer role", look, requiredRole("/v1/"+look))
 		}
 	}
 	for method, role := range requiredRoles {
 		r, _ := http.NewRequest(http.MethodPost, "/v1/"+method, nil)
 		if _, pattern := mux.Handler(r); pattern == "" {
-			t.Errorf("there is no procedure %s, which needs %q", method, role)
+			t.Errorf("requiredRoles lists the unknown procedure %s with role %q", method, role)
 		}
 	}
 	for _, all := range []string{"ClusterToken", "ClusterRemove", "ClusterBackup", "AccessGrant", "AuthorityExchange", "SomethingNew"} {
 		if requiredRole("/v1/"+all) != cluster.Administer {
-			t.Errorf("%s needs %q", all, requiredRole("/v1/"+all))
+			t.Errorf("requiredRole(%s) = %q, want the admin role", all, requiredRole("/v1/"+all))
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestRoleNames(t *testing.T) {
 		for _, role := range []string{name, string(stored)} {
 			a, err := client.Grant(t.Context(), api.AccessRequest{Name: "bot-" + role, Role: role, By: "anna"})
 			if err != nil || a.Role != string(stored) {
-				t.Fatalf("grant %s: %+v, %v", role, a, err)
+				t.Fatalf("Grant(%s) = %+v, %v, want the stored role value", role, a, err)
 			}
 			wait(t, func() bool {
 				list, err := client.AccessList(t.Context())
@@ -136,18 +136,18 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 	looker, operator := with("look"), with("operate")
 	id := h.submit(t, "to.example")
 	if _, err := looker.Show(t.Context(), api.ShowRequest{ID: id}); err != nil {
-		t.Errorf("who may look cannot: %v", err)
+		t.Errorf("Show() as a viewer = %v, want success", err)
 	}
 	if _, err := looker.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id}); err == nil || !strings.Contains(err.Error(), `"operator"`) {
-		t.Errorf("who may look holds mail: %v", err)
+		t.Errorf("Act(hold) as a viewer = %v, want an error that names the operator role", err)
 	}
 	if _, err := operator.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id}); err != nil {
-		t.Errorf("who may operate cannot: %v", err)
+		t.Errorf("Act(hold) as an operator = %v, want success", err)
 	}
 	if _, err := operator.Token(t.Context(), time.Hour); err == nil || !strings.Contains(err.Error(), `"admin"`) {
-		t.Errorf("who may operate makes members: %v", err)
+		t.Errorf("Token() as an operator = %v, want an error that names the admin role", err)
 	}
-	// Those that were missing on record.
+	// These requests must be logged even though they fail.
 	_, _ = operator.Bounce(t.Context(), api.BounceRequest{ID: id, Why: "too late"})
 	_, _ = operator.Order(t.Context(), api.OrderRequest{Subject: "site", Name: "mx.example"})
 	for _, words := range [][]string{
@@ -155,10 +155,10 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 		{"/v1/QueueAct", "token bot-operate"}, {"/v1/AccessGrant", "anna (certificate admin)"}, {"operator refused", "/v1/QueueAct", "bot-look"},
 	} {
 		if !log.has(words...) {
-			t.Errorf("not on record: %q", words)
+			t.Errorf("no log line contains all of %q", words)
 		}
 	}
-	// A right that is taken away ends what is under way.
+	// Revoking access ends the streams in progress.
 	ended := make(chan error, 1)
 	go func() {
 		ended <- looker.Events(t.Context(), api.EventsRequest{Follow: true}, func(*api.Event) error { return nil })
@@ -170,16 +170,16 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 	select {
 	case err := <-ended:
 		if err == nil {
-			t.Error("the stream ended in good order")
+			t.Error("the stream ended without an error after access was revoked")
 		}
 	case <-time.After(time.Minute):
-		t.Error("who lost the right goes on looking")
+		t.Error("the stream is still open a minute after access was revoked")
 	}
 	if _, err := looker.Count(t.Context(), api.CountRequest{}); err == nil {
-		t.Error("a right stays that was taken away")
+		t.Error("Count succeeded after access was revoked")
 	}
 	secret, _ := token.NewAccess()
 	if role, _ := h.node.RoleOfToken(secret); role != "" {
-		t.Errorf("a token that nobody gave has the role %q", role)
+		t.Errorf("RoleOfToken(unissued token) = %q, want no role", role)
 	}
 }

@@ -7,8 +7,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// TestResumeHasASiteTried: whoever resumes a site wants its hosts tried now, also where no order held
-// it, and it only rests after failures.
+// Resuming a destination retries its hosts immediately, even if it was only backing off and not suspended.
 func TestResumeHasASiteTried(t *testing.T) {
 	h := open(t)
 	var tried map[string]bool
@@ -35,14 +34,14 @@ func TestResumeHasASiteTried(t *testing.T) {
 		tried = nil
 		n, err := h.client.Order(t.Context(), api.OrderRequest{Subject: x.subject, Name: x.name, End: true, By: "ann"})
 		if err != nil || n != x.count {
-			t.Errorf("%s %s: %d ended, %v", x.subject, x.name, n, err)
+			t.Errorf("Order(resume %s %s) = %d, %v, want %d", x.subject, x.name, n, err, x.count)
 		}
 		want := map[string]bool{}
 		for _, name := range x.want {
 			want[name] = true
 		}
 		if !maps.Equal(tried, want) {
-			t.Errorf("%s %s: %v are tried, want %v", x.subject, x.name, tried, x.want)
+			t.Errorf("Order(resume %s %s) retried %v, want %v", x.subject, x.name, tried, x.want)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// PROTOCOL 22, as an operator sees it: the status says where a shard stopped,
-// the entry is skipped, and the message that it was about is held.
+// PROTOCOL 22 from an operator's point of view: the status shows where a shard stopped, the entry is skipped,
+// and its message is held.
 func TestTheWayPastAnEntryThatCannotBeFolded(t *testing.T) {
 	h := open(t)
 	id := h.submit(t, "to.example")
@@ -27,7 +27,7 @@ func TestTheWayPastAnEntryThatCannotBeFolded(t *testing.T) {
 	}
 	term, _ := h.node.Term(shard)
 	if _, err := h.node.Propose(t.Context(), shard, term, append([]byte{0xff}, id...)); err == nil {
-		t.Fatal("an entry that nobody can decode is folded")
+		t.Fatal("Propose(undecodable entry) succeeded, want an error")
 	}
 	wait(t, func() bool { return stopped() != nil })
 	index := stopped().Applied + 1
@@ -42,7 +42,7 @@ func TestTheWayPastAnEntryThatCannotBeFolded(t *testing.T) {
 		{shard, index - 1, "--force"},
 	} {
 		if err := h.client.Skip(t.Context(), c.shard, c.index, false); err == nil || !strings.Contains(err.Error(), c.words) {
-			t.Errorf("skip %d of shard %d: %v", c.index, c.shard, err)
+			t.Errorf("Skip(index %d, shard %d) = %v, want an error containing %q", c.index, c.shard, err, c.words)
 		}
 	}
 	if err := h.client.Skip(t.Context(), shard, index, false); err != nil {
@@ -53,6 +53,6 @@ func TestTheWayPastAnEntryThatCannotBeFolded(t *testing.T) {
 		return err == nil && show.Message != nil && show.Message.Held
 	})
 	if s := stopped(); s != nil {
-		t.Errorf("still stopped: %s", s.Stopped)
+		t.Errorf("the shard is still stopped after Skip: %s", s.Stopped)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestSocketTakesNothingAway: only a socket that a dead process left makes room.
+// Only a stale socket is replaced; anything else at the path is left alone.
 func TestSocketTakesNothingAway(t *testing.T) {
 	dir := t.TempDir()
 	path := func(name string) string { return filepath.Join(dir, name) }
@@ -31,11 +31,11 @@ func TestSocketTakesNothingAway(t *testing.T) {
 			t.Fatal(err)
 		}
 		if l, err := listenSocket(path(name)); err == nil {
-			t.Errorf("%s is taken for the socket", name)
+			t.Errorf("listenSocket(%s) succeeded, want an error", name)
 			_ = l.Close()
 		}
 		if after, err := os.Lstat(path(name)); err != nil || !os.SameFile(before, after) {
-			t.Errorf("%s is gone: %v", name, err)
+			t.Errorf("listenSocket removed or replaced %s: %v", name, err)
 		}
 	}
 	dead, err := net.ListenUnix("unix", &net.UnixAddr{Name: path("dead"), Net: "unix"})

@@ -13,7 +13,7 @@ import (
 	"connectrpc.com/connect"
 )
 
-// endless is a request that has no end; it counts what is read.
+// endless is a very long request body that counts the bytes read.
 type endless struct{ octets int }
 
 func (e *endless) Read(b []byte) (int, error) {
@@ -24,7 +24,7 @@ func (e *endless) Read(b []byte) (int, error) {
 	return len(bytes.Map(func(rune) rune { return 'a' }, b)), nil
 }
 
-// What is longer than a request may be is refused where that shows, also if it is packed.
+// An oversized request is rejected as soon as it exceeds the limit, even if it is compressed.
 func TestLongRequestsAreNotRead(t *testing.T) {
 	h := Bounded(connect.NewUnaryHandler("/a", func(context.Context, *connect.Request[SearchRequest]) (*connect.Response[Done], error) {
 		return connect.NewResponse(&Done{}), nil
@@ -41,7 +41,7 @@ func TestLongRequestsAreNotRead(t *testing.T) {
 	}
 	e := &endless{}
 	if w := ask(e, false); w.Code != http.StatusTooManyRequests || e.octets > 2*maxRequestBytes {
-		t.Errorf("%d octets are read: %d %s", e.octets, w.Code, w.Body)
+		t.Errorf("oversized request: read %d bytes and got %d %s, want 429 soon after the limit", e.octets, w.Code, w.Body)
 	}
 	pack := func(text string) *bytes.Buffer {
 		var b bytes.Buffer
@@ -52,9 +52,9 @@ func TestLongRequestsAreNotRead(t *testing.T) {
 		return &b
 	}
 	if w := ask(pack("{}"), true); w.Code != http.StatusOK {
-		t.Errorf("a packed request: %d %s", w.Code, w.Body)
+		t.Errorf("compressed request: got %d %s, want 200", w.Code, w.Body)
 	}
 	if w := ask(pack(strings.Repeat(" ", 20*maxRequestBytes)), true); w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), errTooLong.Error()) {
-		t.Errorf("a packed request that is long: %d %s", w.Code, w.Body)
+		t.Errorf("oversized compressed request: got %d %s, want 429 with errTooLong", w.Code, w.Body)
 	}
 }

@@ -13,7 +13,7 @@ func TestWhatTheLossOfAZoneCosts(t *testing.T) {
 		"mail keeps flowing, but 2 of 3 shards accept no new mail because it must be stored in two zones":        {Refusing: some},
 	} {
 		if got := z.Without(3); got != want {
-			t.Errorf("%+v: %s", z, got)
+			t.Errorf("%+v.Without(3) = %q, want %q", z, got, want)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// board keeps notes as the queue does, and counts how often it was written to.
+// fakeNotes is an in-memory Notes that counts its writes.
 type board struct {
 	mu     sync.Mutex
 	values map[string]string
@@ -45,7 +45,7 @@ func (b *board) EachNote(prefix string, f func(key, value string, until time.Tim
 	}
 }
 
-// trails are those of two nodes.
+// trails returns the trails of two nodes that share one store.
 func trails() (here, there *Trail, b *board) {
 	b = &board{values: map[string]string{}}
 	log := slog.New(slog.DiscardHandler)
@@ -60,7 +60,7 @@ func TestActOnManyMessagesIsOneRecord(t *testing.T) {
 			here.Add(t.Context(), Act{By: "lena", What: "queue hold", Why: "junk", Touched: []string{fmt.Sprint("m", i)}, Count: 1})
 		}
 		if list := here.List(time.Time{}, time.Time{}); len(list) != 1 || list[0].Count != 5000 {
-			t.Errorf("at once, its own node has %+v", list)
+			t.Errorf("List() on the writing node = %+v, want 1 record with count 5000", list)
 		}
 		time.Sleep(time.Millisecond)
 		here.Add(t.Context(), Act{By: "ann", What: "queue hold", Why: "junk", Touched: []string{"other"}, Count: 1})
@@ -68,10 +68,10 @@ func TestActOnManyMessagesIsOneRecord(t *testing.T) {
 		here.Add(t.Context(), Act{By: "lena", What: "queue hold", Why: "junk", Touched: []string{"later"}, Count: 1})
 		list := there.List(time.Time{}, time.Time{})
 		if len(list) != 3 || list[2].Count != 5000 || len(list[2].Touched) != maxTouched || list[2].Node != "n1" || list[1].By != "ann" || b.writes > 10 {
-			t.Errorf("after %d writes: %+v", b.writes, list)
+			t.Errorf("after %d writes, List() = %+v, want at most 10 writes and 3 records", b.writes, list)
 		}
 		if since := there.List(time.Now().Add(-time.Second), time.Time{}); len(since) != 1 || len(there.List(time.Time{}, since[0].At)) != 2 {
-			t.Errorf("of the last second: %+v", since)
+			t.Errorf("List(last second) = %+v, want 1 record, with 2 before it", since)
 		}
 	})
 }
@@ -91,7 +91,7 @@ func TestActsOnMailPushNoOthersOut(t *testing.T) {
 		}
 		list := there.List(time.Time{}, time.Time{})
 		if size > maxBytes || len(list) == 901 || list[len(list)-1].By != "eve" || !strings.HasPrefix(list[0].Why, "899ä") {
-			t.Errorf("%d acts in %d octets, the oldest by %.10s, the newest %.10s", len(list), size, list[len(list)-1].By, list[0].Why)
+			t.Errorf("got %d records in %d bytes, the oldest by %.10s and the newest %.10s; want only old mail actions evicted", len(list), size, list[len(list)-1].By, list[0].Why)
 		}
 	})
 }

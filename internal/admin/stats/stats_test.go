@@ -16,7 +16,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// world is some keepers that ask each other, and their clock. None runs by itself.
+// world is a set of Keepers that call each other and share a clock. Run is not called.
 type world struct {
 	t       *testing.T
 	now     time.Time
@@ -33,7 +33,7 @@ func newWorld(t *testing.T, names ...string) *world {
 	return w
 }
 
-// start begins a process of a node, with the files that the one before has left.
+// start starts a new process of a node, with the files of the previous one.
 func (w *world) start(name string) *Keeper {
 	w.runs++
 	k := New(Options{
@@ -64,8 +64,8 @@ func (w *world) must(err error) {
 	}
 }
 
-// sent are two entries of a log: the n-th message comes from a sender, and is delivered to one of its two
-// recipients after a time; the other one fails.
+// sent returns two log entries for message n: its acceptance, and then the delivery of one recipient after
+// took and the failure of the other.
 func (w *world) sent(n int, from string, took time.Duration) []entry {
 	id := mail.NewMessageID(w.now, 1, [5]byte{byte(n), byte(n >> 8)})
 	sender, err := mail.ParseAddress(from)
@@ -76,14 +76,14 @@ func (w *world) sent(n int, from string, took time.Duration) []entry {
 	return []entry{
 		{uint64(2 * n), []state.Record{{ID: id, At: w.now.Add(-took), Event: a}}},
 		{uint64(2*n + 1), []state.Record{
-			{ID: id, At: w.now, Event: &event.Deferred{Recipients: []uint32{1}}}, // which merely waits
+			{ID: id, At: w.now, Event: &event.Deferred{Recipients: []uint32{1}}}, // no error, so it is not counted
 			{ID: id, At: w.now, Event: &event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Host: "mx.one.example"}}},
 			{ID: id, At: w.now, Event: &event.Failed{Recipients: []uint32{1}}},
 		}},
 	}
 }
 
-// fold has a node fold the messages from first to last.
+// apply applies the messages from first to last on a node.
 func (w *world) fold(name string, first, last int) {
 	for n := first; n <= last; n++ {
 		for _, e := range w.sent(n, "shop@us.example", 300*time.Millisecond) {
@@ -93,7 +93,7 @@ func (w *world) fold(name string, first, last int) {
 	w.keepers[name].countPending(false)
 }
 
-// total is the sum of a name's series, as a node has it.
+// total returns the sum of a name's series on a node.
 func (w *world) total(node string, n Name, last string) (sum Row) {
 	w.t.Helper()
 	span, _ := SpanOf(last)
@@ -119,14 +119,14 @@ func TestMailIsCountedUnderItsNames(t *testing.T) {
 				t.Errorf("%v in the last %s: %v, want %v; %d deferred", name, last, got, want, r[Deferred])
 			}
 			if r[Delivered] > 0 && r.Within(0.5) != 320*time.Millisecond {
-				t.Errorf("%v: half within %v", name, r.Within(0.5))
+				t.Errorf("%v: median latency = %v, want 320ms", name, r.Within(0.5))
 			}
 		}
 	}
 }
 
-// Each record counts once: though all replicas count it, though a log is folded again after a restart,
-// and though a replica misses some.
+// Each record counts once, even though all replicas count it, a restart applies the log again, and a replica
+// misses some records.
 func TestEachRecordCountsOnce(t *testing.T) {
 	w := newWorld(t, "n1", "n2", "n3")
 	w.fold("n1", 1, 10)
@@ -140,13 +140,13 @@ func TestEachRecordCountsOnce(t *testing.T) {
 	delete(w.keepers, "n1")
 	for _, node := range []string{"n3", "n2"} {
 		if r := w.total(node, Name{}, "hour"); r[Messages] != 10 || r[Delivered] != 10 {
-			t.Errorf("%s has counted %d messages and %d deliveries", node, r[Messages], r[Delivered])
+			t.Errorf("%s counted %d messages and %d deliveries, want 10 of each", node, r[Messages], r[Delivered])
 		}
 	}
 	w.fold("n3", 11, 12)
 	w.fold("n2", 11, 12)
 	if r := w.total("n3", Name{}, "day"); r[Messages] != 12 {
-		t.Errorf("%d messages after two more", r[Messages])
+		t.Errorf("counted %d messages after two more, want 12", r[Messages])
 	}
 }
 
@@ -157,23 +157,23 @@ func TestCountsOutliveNodes(t *testing.T) {
 	w.must(w.keepers["n2"].copyFrom(t.Context(), "n1", 0))
 	delete(w.keepers, "n1")
 	w.must(w.keepers["n2"].save())
-	w.now = w.now.Add(30 * time.Hour) // it was stopped before the hour was over
+	w.now = w.now.Add(30 * time.Hour) // the node stopped before the hour ended
 	w.must(w.start("n2").save())
 	w.must(w.start("n4").copyFrom(t.Context(), "n2", 0))
 	delete(w.keepers, "n2")
 	if week, day := w.total("n4", Name{}, "week"), w.total("n4", Name{}, "day"); week[Messages] != 4 || week[Refused] != 1 || day[Messages] != 0 {
-		t.Errorf("%d messages and %d refusals in the week, %d messages in the day", week[Messages], week[Refused], day[Messages])
+		t.Errorf("got %d messages and %d rejections for the week and %d messages for the day, want 4, 1 and 0", week[Messages], week[Refused], day[Messages])
 	}
 	span, _ := SpanOf("day")
 	totals, err := w.keepers["n4"].Totals(t.Context(), Sender, span)
 	if before := totals.Before["shop@us.example"]; err != nil || len(totals.Now) != 0 || before == nil || before[Messages] != 4 {
-		t.Errorf("%+v, %v", totals, err)
+		t.Errorf("Totals(day) = %+v, %v, want 4 messages in the previous day only", totals, err)
 	}
 	w.must(w.keepers["n4"].save())
 	w.now = w.now.Add(9 * 24 * time.Hour)
 	w.must(w.keepers["n4"].save())
 	if left, err := os.ReadDir(filepath.Join(w.dir, "n4")); len(left) > 0 || err != nil {
-		t.Errorf("after nine days there are %v, %v", left, err)
+		t.Errorf("files after nine days = %v, %v, want none", left, err)
 	}
 }
 
@@ -185,11 +185,11 @@ func TestRefusalsOutliveAKill(t *testing.T) {
 		w.start("n1")
 	}
 	if r := w.total("n1", Name{}, "hour"); r[Refused] != 2 {
-		t.Errorf("%d of 2", r[Refused])
+		t.Errorf("counted %d rejections, want 2", r[Refused])
 	}
 }
 
-// Who sends most is found among any number of others, and a sheet stays small.
+// The top sender is found among any number of others, and the bucket stays small.
 func TestNamesAreBounded(t *testing.T) {
 	w := newWorld(t, "n1")
 	k := w.keepers["n1"]
@@ -205,10 +205,10 @@ func TestNamesAreBounded(t *testing.T) {
 	span, _ := SpanOf("hour")
 	totals, err := k.Totals(t.Context(), Sender, span)
 	if late := totals.Now["late@us.example"]; err != nil || !totals.Partial || len(totals.Now) > maxNamesPerMinute || late == nil || late[Messages] != 600 {
-		t.Errorf("%d names, partial %t, the late one %v, %v", len(totals.Now), totals.Partial, late, err)
+		t.Errorf("Totals() has %d names, partial %t, late sender %v, error %v; want a partial result with 600 messages from the late sender", len(totals.Now), totals.Partial, late, err)
 	}
 	if size := len(k.store.data(makeID("mail-1", minuteOf(w.now)))); size > 16<<10 || w.total("n1", Name{}, "hour")[Messages] != 12_000 {
-		t.Errorf("the sheet has %d octets, and %d messages", size, w.total("n1", Name{}, "hour")[Messages])
+		t.Errorf("the bucket has %d bytes and %d messages, want at most 16 KiB and 12000", size, w.total("n1", Name{}, "hour")[Messages])
 	}
 }
 
@@ -222,7 +222,7 @@ func TestQueuesOfShardsAreAdded(t *testing.T) {
 	note(1, 6, 50)
 	note(1, 1, 5)
 	note(2, 1, 7)
-	note(1, 0, 6) // the other shard's is not noted yet
+	note(1, 0, 6) // the other shard has no sample for this minute yet
 	span, _ := SpanOf("hour")
 	s, err := w.keepers["n1"].Series(t.Context(), Name{}, span)
 	w.must(err)
@@ -231,7 +231,7 @@ func TestQueuesOfShardsAreAdded(t *testing.T) {
 		got = append(got, fmt.Sprint(r[Queue], "/", r[Sampled]))
 	}
 	if want := []string{"0/0", "50/1", "50/1", "50/1", "0/0", "0/0", "12/1", "13/1"}; !slices.Equal(got, want) || w.total("n1", Name{}, "day")[Queue] != 50 {
-		t.Errorf("%v, want %v; the fullest of the day has %d", got, want, w.total("n1", Name{}, "day")[Queue])
+		t.Errorf("queue lengths = %v, want %v; daily maximum = %d, want 50", got, want, w.total("n1", Name{}, "day")[Queue])
 	}
 }
 
@@ -245,13 +245,13 @@ func TestDamagedSheetIsCopiedAgain(t *testing.T) {
 	w.must(err)
 	for i := range data {
 		if _, err := decode(data[:i], allRows); err == nil {
-			t.Errorf("the first %d octets pass for a sheet", i)
+			t.Errorf("decode accepted a bucket truncated to %d bytes", i)
 		}
 	}
 	data[len(data)/2]++
 	w.must(os.WriteFile(file, data, 0o600))
 	w.start("n1")
 	if r := w.total("n1", Name{}, "hour"); r[Messages] != 3 {
-		t.Errorf("%d messages", r[Messages])
+		t.Errorf("counted %d messages, want 3", r[Messages])
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"quorumta/internal/admin/webui/access"
 )
 
-// visitor opens pages of a view whose node answers by a handler.
+// visitor is a logged-in user of a web UI whose admin API is a test handler.
 type visitor struct {
 	*Server
 	cookies []*http.Cookie
@@ -54,8 +54,8 @@ func (v *visitor) open(path string) *httptest.ResponseRecorder {
 	return w
 }
 
-// Beside a full load other nodes take their time to answer. Who comes in waits for them once, and
-// nobody who comes within the next seconds does; what is old is not shown.
+// Other nodes respond slowly under load. The first visitor waits for them once, later visitors do not, and
+// outdated results are not shown.
 func TestTheFirstPageDoesNotWaitForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var version atomic.Int64
@@ -70,25 +70,25 @@ func TestTheFirstPageDoesNotWaitForOthers(t *testing.T) {
 			began := time.Now()
 			w := v.open("/")
 			if took := time.Since(began); w.Code != http.StatusOK || took < least || took > most {
-				t.Errorf("%d after %v, want %v to %v", w.Code, took, least, most)
+				t.Errorf("GET / = %d after %v, want 200 after %v to %v", w.Code, took, least, most)
 			}
 			return regexp.MustCompile(`>v\d+`).FindString(w.Body.String())
 		}
-		time.Sleep(200 * time.Millisecond) // the browser is on its way
+		time.Sleep(200 * time.Millisecond) // the browser follows the login redirect
 		open(100*time.Millisecond, 100*time.Millisecond)
 		before := open(0, 0)
 		time.Sleep(3 * time.Second)
-		open(0, 0) // and a newer one is asked for
+		open(0, 0) // starts a refresh
 		time.Sleep(time.Second)
 		if now := open(0, 0); now == before || now == "" {
-			t.Errorf("nothing is asked anew: %q, then %q", before, now)
+			t.Errorf("version = %q, then %q, want a refreshed one", before, now)
 		}
 		time.Sleep(time.Hour)
 		open(300*time.Millisecond, 300*time.Millisecond)
 	})
 }
 
-// Who has stopped a node is not shown what was before.
+// After stopping a node, the user is not shown cached results.
 func TestNothingOldIsShownAfterAStop(t *testing.T) {
 	v := visiting(t, access.Operate, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -104,11 +104,11 @@ func TestNothingOldIsShownAfterAStop(t *testing.T) {
 	v.cache.mu.Lock()
 	defer v.cache.mu.Unlock()
 	if len(v.cache.entries) > 0 {
-		t.Errorf("%d answers are remembered", len(v.cache.entries))
+		t.Errorf("the cache has %d entries, want 0", len(v.cache.entries))
 	}
 }
 
-// A question that fails once takes nothing from the page while the answer before is good.
+// A failed query does not remove the previous result while that is still valid.
 func TestAnAnswerOutlivesAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := visiting(t, access.Look, func(http.ResponseWriter, *http.Request) {}, nil)
@@ -124,7 +124,7 @@ func TestAnAnswerOutlivesAFailure(t *testing.T) {
 			})
 		}
 		if ask() == nil {
-			t.Error("there is no answer")
+			t.Error("cached() = nil, want a result")
 		}
 		fails = true
 		for _, x := range []struct {
@@ -133,21 +133,21 @@ func TestAnAnswerOutlivesAFailure(t *testing.T) {
 		}{{2 * time.Second, true}, {2 * time.Second, true}, {2 * time.Second, false}, {time.Hour, false}} {
 			time.Sleep(x.after)
 			if got := ask() != nil; got != x.told {
-				t.Errorf("%v later: told %v, want %v", x.after, got, x.told)
+				t.Errorf("%v later: cached() has a result: %v, want %v", x.after, got, x.told)
 			}
 			synctest.Wait()
 		}
 	})
 }
 
-// A fault of the program on a page, in what it asks, or in an act ends that alone.
+// A panic in a page, a query or an action affects only that one.
 func TestAPanicEndsItsPageAlone(t *testing.T) {
 	v := visiting(t, access.Operate, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
 	defer v.cache.shutdown()
 	defer v.works.shutdown()
 	for path, want := range map[string]string{"/apps": "Internal error", "/cluster": "internal error", "/": "is not responding"} {
 		if w := v.open(path); !strings.Contains(w.Body.String(), want) {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+			t.Errorf("GET %s = %d %s, want it to contain %q", path, w.Code, w.Body, want)
 		}
 	}
 	work, over := &Work{Act: "retry", Left: map[string]int{}}, make(chan struct{})
@@ -157,11 +157,11 @@ func TestAPanicEndsItsPageAlone(t *testing.T) {
 	})
 	<-over
 	if work.Left[errBroken.Error()] != 1 || !work.Over {
-		t.Errorf("%+v", work)
+		t.Errorf("work = %+v, want it finished with one errBroken", work)
 	}
 }
 
-// A name may be that of a domain, and of a host by which the mail of others goes as well.
+// A name may be both a domain and a host that also carries mail for other domains.
 func TestWhichMailIsSuspended(t *testing.T) {
 	host := map[string]*api.Sites{
 		"mx1.campus.example": {Sites: []api.Site{{Key: "mx1.campus.example:25 smtp try", Hosts: []string{"mx1.campus.example"}}}},
@@ -183,7 +183,7 @@ func TestWhichMailIsSuspended(t *testing.T) {
 			}
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("%s: %q, want %q\n%s", name, got, want, page)
+			t.Errorf("scopes for %s = %q, want %q\n%s", name, got, want, page)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/admin/webui/access"
 )
 
-// What tom has changed since lena's page was made is left alone, and named.
+// What another operator has changed since the form was opened is reported and left alone.
 func TestTwoWhoActAtOnce(t *testing.T) {
 	const before, since = "06h9agcppr01frnsjry9", "06h9agcppr01frnsjry8"
 	seen := time.Now().Truncate(time.Second)
@@ -49,12 +49,12 @@ func TestTwoWhoActAtOnce(t *testing.T) {
 	done := send(http.MethodPost, "/act/remove").Header().Get("Location")
 	s.works.going.Wait()
 	if page := send(http.MethodGet, done).Body.String(); !strings.Contains(page, "Removed: 1 message") || !strings.Contains(page, "released by tom after") {
-		t.Error(page)
+		t.Errorf("result page = %s, want 1 message removed and the other reported as released by tom", page)
 	}
 	if w := send(http.MethodPost, "/site/x.example/resume"); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "tom suspended") {
-		t.Error(w.Code, w.Body)
+		t.Errorf("POST resume = %d %s, want 409 naming tom", w.Code, w.Body)
 	}
 	if acts.Load() != 1 {
-		t.Errorf("%d acts were done", acts.Load())
+		t.Errorf("%d actions reached the API, want 1", acts.Load())
 	}
 }

@@ -12,23 +12,23 @@ func TestCellsAreNoFormulas(t *testing.T) {
 		"a;=1+1": "a;'=1+1", `x; "=1+1"`: `x;' "=1+1"`, "a; b": "a; b", "Q3; 5 = 6": "Q3; 5 = 6", "a;-1": "a;'-1", "thanks ;-)": "thanks ;-)",
 	} {
 		if got := cell(text); got != want {
-			t.Errorf("%q is written as %q, want %q", text, got, want)
+			t.Errorf("cell(%q) = %q, want %q", text, got, want)
 		}
 	}
 }
 
-// A login leads back to a page of the view, and nowhere else.
+// A login redirects only to pages of the web UI.
 func TestWhereALoginLeads(t *testing.T) {
 	for to, want := range map[string]string{
 		"/message/1?each=1": "/message/1?each=1", "": "/", "https://evil.example/": "/", "//evil.example/": "/", "/\\evil.example": "/", "/\t/evil.example": "/", "messages": "/",
 	} {
 		if got := localPath(to); got != want {
-			t.Errorf("%q leads to %q, want %q", to, got, want)
+			t.Errorf("localPath(%q) = %q, want %q", to, got, want)
 		}
 	}
 }
 
-// Who gets a message is changed as a list is: lines that go and others that come are exchanged.
+// Recipients are edited as a list: a removed and an added line form a replacement.
 func TestRecipientsAreEditedAsAList(t *testing.T) {
 	for _, x := range []struct{ before, after, want string }{
 		{"a@x\nb@x", "a@x\nc@x\n\n", "b@x>c@x"}, {"a@x\nb@x", "b@x", "-a@x"}, {"a@x", "a@x\r\nb@x\r\nb@x", "+b@x"}, {"a@x", " a@x ", "the recipient list is unchanged"},
@@ -48,7 +48,7 @@ func TestRecipientsAreEditedAsAList(t *testing.T) {
 			got = err.Error()
 		}
 		if got != x.want {
-			t.Errorf("%q, then %q: %q, want %q", x.before, x.after, got, x.want)
+			t.Errorf("parseRecipientEdit(%q to %q) = %q, want %q", x.before, x.after, got, x.want)
 		}
 	}
 }

@@ -20,8 +20,8 @@ import (
 	"quorumta/internal/admin/webui/access"
 )
 
-// node is an admin API that answers each search with the next of its answers, or the last one
-// again. Nil is one that nobody can give now.
+// node is a fake admin API that returns its search results in turn and then repeats the last. A nil result
+// means that the cluster is unavailable.
 type node struct{ found []*api.Search }
 
 // ServeHTTP implements http.Handler.
@@ -39,7 +39,7 @@ func (n *node) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	_ = json.NewEncoder(w).Encode(answer)
 }
 
-// server is the view of a node that answers so.
+// server returns a web UI whose admin API returns the given search results.
 func server(t *testing.T, found []*api.Search) *Server {
 	t.Helper()
 	keys := access.NewKeys(func(context.Context, []access.Key) []access.Key { return nil })
@@ -54,7 +54,7 @@ func server(t *testing.T, found []*api.Search) *Server {
 	return s
 }
 
-// opened opens a page as somebody who may do everything.
+// opened requests a page as an admin.
 func opened(t *testing.T, path string, found ...*api.Search) *httptest.ResponseRecorder {
 	t.Helper()
 	s, in := server(t, found), httptest.NewRecorder()
@@ -67,13 +67,12 @@ func opened(t *testing.T, path string, found ...*api.Search) *httptest.ResponseR
 	return w
 }
 
-// one is a message that waits.
+// one returns a single deferred message.
 func one() []api.Found {
 	return []api.Found{{ID: "06h9agcppr01frnsjry9", State: "deferred", From: "a@x.example", To: []string{"b@y.example"}, Recipients: 1}}
 }
 
-// Nothing stands for what nobody could tell, and a mistake is told from a cluster that cannot
-// answer.
+// Missing data is reported as missing, and a bad request is distinguished from an unavailable cluster.
 func TestWhatHasNotAnswered(t *testing.T) {
 	silent := &api.Search{Missing: []string{"shard 2 does not answer: gone"}}
 	some := &api.Search{Messages: one(), Missing: silent.Missing}
@@ -89,38 +88,37 @@ func TestWhatHasNotAnswered(t *testing.T) {
 		{"/messages.csv?q=x", silent, http.StatusOK, "incomplete,shard 2 does not answer"},
 	} {
 		if w := opened(t, x.path, x.found); w.Code != x.status || !strings.Contains(strings.ToLower(w.Body.String()), x.says) {
-			t.Errorf("%s with %+v: %d %s", x.path, x.found, w.Code, w.Body)
+			t.Errorf("GET %s with %+v = %d %s, want %d and %q", x.path, x.found, w.Code, w.Body, x.status, x.says)
 		}
 	}
 }
 
-// A browser that is told so goes to no port of the host without TLS any more, for a year: neither to
-// the node's metrics, nor to what else runs there.
+// HSTS would make browsers refuse plain HTTP on every port of the host, including the node's metrics.
 func TestOtherPortsStayOpen(t *testing.T) {
 	s, w := server(t, nil), httptest.NewRecorder()
 	s.o.TLS = new(tls.Config)
 	if s.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/login", nil)); w.Header().Get("Strict-Transport-Security") != "" {
-		t.Errorf("%v", w.Header())
+		t.Errorf("headers = %v, want no Strict-Transport-Security", w.Header())
 	}
 }
 
-// A search that takes long answers with nothing at first, and goes on.
+// A slow search returns an empty first page and then continues.
 func TestAFileHasOneHead(t *testing.T) {
 	w := opened(t, "/messages.csv?q=x", &api.Search{Cursor: "06h9agcppr01frnsjrz0"}, &api.Search{Messages: one(), Cursor: "06h9agcppr01frnsjry9"}, nil)
 	rows := strings.Split(strings.TrimSpace(w.Body.String()), "\n")
 	if len(rows) != 3 || !strings.HasPrefix(rows[0], "\ufeffid,") || !strings.HasPrefix(rows[1], "06h9agcppr01frnsjry9,") || !strings.HasPrefix(rows[2], "incomplete,") {
-		t.Errorf("%q", rows)
+		t.Errorf("CSV rows = %q, want the header, one message and an incomplete row", rows)
 	}
 }
 
-// No link to a preview has another site behind its buttons.
+// A crafted link to a confirmation page cannot point its buttons at another site.
 func TestNoButtonLeadsElsewhere(t *testing.T) {
 	if w := opened(t, "/act/retry?q=x&back=https://evil.example/", &api.Search{Messages: one()}); w.Code != http.StatusOK || strings.Contains(w.Body.String(), "evil") {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("GET with a foreign back URL = %d %s, want 200 without that URL", w.Code, w.Body)
 	}
 }
 
-// Who has not come in cannot have the node keep long forms.
+// A client that has not logged in cannot make the node buffer a large form.
 func TestLongFormsOfStrangers(t *testing.T) {
 	h := server(t, nil).Handler()
 	for _, announced := range []bool{true, false} {
@@ -132,12 +130,12 @@ func TestLongFormsOfStrangers(t *testing.T) {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		w := httptest.NewRecorder()
 		if h.ServeHTTP(w, r); w.Code == http.StatusOK || read > 2*maxLoginBytes {
-			t.Errorf("announced %t: %d, and %d octets are read", announced, w.Code, read)
+			t.Errorf("Content-Length set %t: got %d after reading %d bytes, want an early rejection", announced, w.Code, read)
 		}
 	}
 }
 
-// writer is called with what is written.
+// writer adapts a function to io.Writer.
 type writer func([]byte)
 
 func (w writer) Write(b []byte) (int, error) {
@@ -145,7 +143,7 @@ func (w writer) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// crowd is a listener to which twice as many come as may be there at once.
+// crowd is a listener that delivers twice as many connections as are allowed.
 type crowd struct {
 	came   int
 	open   atomic.Int32
@@ -196,7 +194,7 @@ func TestConnectionsHaveALimit(t *testing.T) {
 	go func() { ended <- server(t, nil).Serve(ctx, c) }()
 	<-c.full
 	if open := c.open.Load(); open == 0 || open > MostConnections {
-		t.Errorf("%d are let in", open)
+		t.Errorf("%d connections are open, want between 1 and MostConnections", open)
 	}
 	end()
 	if err := <-ended; err != nil {
@@ -204,7 +202,7 @@ func TestConnectionsHaveALimit(t *testing.T) {
 	}
 }
 
-// What a page did not wait for ends with the server: the node closes its store behind it.
+// Background queries end with the server, because the node closes its store afterward.
 func TestNothingIsAskedAfterTheEnd(t *testing.T) {
 	s, asked, ended := server(t, nil), make(chan struct{}), false
 	v := &visit{Request: httptest.NewRequest(http.MethodGet, "/", nil)}
@@ -222,10 +220,10 @@ func TestNothingIsAskedAfterTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Serve(ctx, l); err != nil || !ended {
-		t.Errorf("a question outlives the server, %v", err)
+		t.Errorf("Serve() = %v, want nil after the background query has ended", err)
 	}
 	cached(s, v, "new", seldom, func(context.Context) (*int, error) {
-		t.Error("it asks on")
+		t.Error("a query started after shutdown")
 		return nil, nil
 	})
 }
@@ -245,10 +243,10 @@ func TestABrokenListenerIsTold(t *testing.T) {
 	select {
 	case err := <-ended:
 		if err == nil || !strings.Contains(err.Error(), "broken") {
-			t.Errorf("%v", err)
+			t.Errorf("Serve() = %v, want the listener's error", err)
 		}
 	case <-time.After(time.Minute):
-		t.Error("nobody learns that the view is gone")
+		t.Error("Serve did not return after its listener failed")
 	}
 }
 
@@ -272,13 +270,13 @@ func TestOperatorsLiftSuppressions(t *testing.T) {
 			s.Handler().ServeHTTP(page, r)
 		}
 		if offered := strings.Contains(page.Body.String(), `value="max@y.example">Remove`); lifted != want || offered != (want != "") {
-			t.Errorf("%s: offered %v, lifted %q", role, offered, lifted)
+			t.Errorf("role %s: button offered %v, removed %q, want %q", role, offered, lifted, want)
 		}
 	}
 }
 
 func TestADomainWithoutMailHasAPage(t *testing.T) {
 	if to := opened(t, "/sites?name=+@Campus.example.").Header().Get("Location"); to != "/site/campus.example" {
-		t.Errorf("it leads to %q", to)
+		t.Errorf("Location = %q, want /site/campus.example", to)
 	}
 }

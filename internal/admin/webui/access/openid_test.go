@@ -21,9 +21,9 @@ type provider struct {
 	t      *testing.T
 	key    *rsa.PrivateKey
 	claims map[string]any
-	// info is what UserInfo tells; nil: it fails.
+	// info is the UserInfo response. If it is nil, the endpoint fails.
 	info map[string]any
-	// asked is the query with which somebody came last.
+	// asked is the query of the last authorization request.
 	asked url.Values
 }
 
@@ -61,7 +61,7 @@ func newProvider(t *testing.T) *provider {
 	})
 	answer("/token", func(r *http.Request) any {
 		if r.FormValue("code") != "good" || r.FormValue("code_verifier") == "" {
-			t.Errorf("the token is asked for with %v", r.Form)
+			t.Errorf("token request = %v, want the code and a PKCE verifier", r.Form)
 		}
 		return map[string]any{"access_token": "x", "token_type": "Bearer", "expires_in": 60, "id_token": p.token()}
 	})
@@ -94,7 +94,7 @@ func (p *provider) token() string {
 	return out
 }
 
-// claim is what a provider says, in the token and by UserInfo.
+// claim is a set of claims in an ID token or UserInfo response.
 type claim = map[string]any
 
 func TestOpenID(t *testing.T) {
@@ -116,7 +116,7 @@ func TestOpenID(t *testing.T) {
 		{said: claim{"email": "lena@corp.example", "nonce": "of another login"}, err: "different login attempt"},
 		{said: claim{"email": "lena@corp.example", "aud": "another"}, err: "verify the ID token"},
 
-		// What is not in the token is asked for.
+		// Claims missing from the token are fetched from UserInfo.
 		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": true}, role: Operate},
 		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
 		{info: claim{"sub": "2", "email": "lena@corp.example", "email_verified": true}, err: "different user"},
@@ -125,12 +125,12 @@ func TestOpenID(t *testing.T) {
 		{err: "fetch missing user or group claims"},
 		{said: claim{"email": "tom@corp.example"}, err: "fetch missing user or group claims"},
 
-		// Claims below others, and with points in their names.
+		// Nested claims, and claims with dots in their names.
 		{groups: "realm_access.roles", said: claim{"email": "tom@corp.example", "realm_access": claim{"roles": []string{"staff"}}}, role: Look},
 		{groups: "https://corp.example/groups", said: claim{"email": "tom@corp.example", "https://corp.example/groups": []string{"staff"}}, role: Look},
 		{groups: "project.roles", said: claim{"email": "tom@corp.example", "project.roles": claim{"staff": claim{}}}, role: Look},
 
-		// Whoever is called like a group has nothing of it, nor a group that is called like somebody.
+		// A user named like a group does not get its role, nor a group named like a user.
 		{name: "preferred_username", said: claim{"preferred_username": "staff", "groups": []string{}}, err: "web.roles must list it as user:staff"},
 		{name: "preferred_username", said: claim{"preferred_username": "Staff", "groups": []string{}}, err: "has no role"},
 		{name: "preferred_username", said: claim{"preferred_username": "mail-admins", "groups": []string{}}, err: "has no role"},
@@ -152,7 +152,7 @@ func TestOpenID(t *testing.T) {
 		v.keep(w)
 		at, err := url.Parse(w.Header().Get("Location"))
 		if err != nil || !strings.HasPrefix(at.String(), p.URL+"/auth?") || at.Query().Get("redirect_uri") != "https://mail.example:8443/login/openid/back" {
-			t.Fatalf("people are sent to %v, %v", at, err)
+			t.Fatalf("Send redirected to %v, %v, want the provider with our redirect URI", at, err)
 		}
 		p.asked, p.claims, p.info = at.Query(), x.said, x.info
 		r := v.request()
@@ -161,17 +161,17 @@ func TestOpenID(t *testing.T) {
 		to, err := d.Back(w, r)
 		v.keep(w)
 		if who := d.Who(v.request()); who.Role != x.role || x.err == "" && (err != nil || to != "/cluster") || x.err != "" && (err == nil || !strings.Contains(err.Error(), x.err)) {
-			t.Errorf("%v, %v: %+v, to %q, %v", x.said, x.info, who, to, err)
+			t.Errorf("claims %v, UserInfo %v: got %+v, redirect %q, error %v; want role %q, error %q", x.said, x.info, who, to, err, x.role, x.err)
 		}
 	}
 }
 
-// An answer that belongs to no login of this browser lets nobody in.
+// A callback that belongs to no login from this browser is rejected.
 func TestAnswersOfOthers(t *testing.T) {
 	p := newProvider(t)
 	d := New(Options{Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler), OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()}})
 	r := httptest.NewRequest(http.MethodGet, "/login/openid/back?code=good&state=x", nil)
 	if _, err := d.Back(httptest.NewRecorder(), r); err == nil {
-		t.Error("it counts")
+		t.Error("Back succeeded without a state cookie, want an error")
 	}
 }

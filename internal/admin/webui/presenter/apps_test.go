@@ -6,7 +6,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// The headline answers why an application hears nothing, and a number that is not the whole says so.
+// The headline says why an application receives no events, and incomplete counts are marked.
 func TestApplications(t *testing.T) {
 	then := at("11:58:00")
 	app := func(hooks ...api.ApplicationWebhook) AppKnown {
@@ -27,17 +27,17 @@ func TestApplications(t *testing.T) {
 	} {
 		list, page := AppsOf(noon(), []AppKnown{x.app}, true), AppOf(noon(), &x.app)
 		if got := page.Headline.String() + " | " + page.More.String(); got != x.page || list.Headline.String() != x.list {
-			t.Errorf("%q and %q, want %q and %q", list.Headline, got, x.list, x.page)
+			t.Errorf("headlines = %q and %q, want %q and %q", list.Headline, got, x.list, x.page)
 		}
 	}
 	for answered, want := range map[bool]string{true: "No application has an API key", false: "The HTTP API is not enabled"} {
 		if got := AppsOf(noon(), nil, answered).Headline.String(); got != want {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("AppsOf(no applications).Headline = %q, want %q", got, want)
 		}
 	}
 	busy := app()
 	busy.Mail = &api.Search{Messages: []api.Found{{State: "failed"}, {State: "delivered"}}, Cursor: "x"}
 	if sent, failed := busy.mailCounts(); sent.String() != "more than 2" || failed.String() != "more than 1" {
-		t.Errorf("%q sent, %q failed", sent, failed)
+		t.Errorf("mailCounts() = %q, %q, want more than 2 and more than 1", sent, failed)
 	}
 }

@@ -8,7 +8,8 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// A site that fails never takes mail: not between its rests, and not where nothing waits.
+// A failing destination is never described as accepting mail, not even between backoffs or without queued
+// mail.
 func TestAFailingSiteNeverTakesMail(t *testing.T) {
 	since := at("09:00:00")
 	site := api.Site{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Failing: &since, Why: "mx.x.example: connection refused"}
@@ -29,14 +30,14 @@ func TestAFailingSiteNeverTakesMail(t *testing.T) {
 	} {
 		k.Name = "x"
 		if got := SiteOf(noon(), &k, true).Headline.String(); got != want {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("SiteOf().Headline = %q, want %q", got, want)
 		}
 	}
 	counted := at("11:59:00")
 	all := SitesOf(noon(), nodes, &api.Backlog{AsOf: &counted, Domains: []api.Waiting{{Domain: "x.example", Host: "mx.x.example", Recipients: 30234}}}, true)
 	row := all.Rows[0]
 	if row.State.Word() != "Failing" || row.Name[0].To != "/site/mx.x.example" || row.Waiting != "30,234 recipients" || !strings.Contains(all.Note.String(), "counted at 11:59:00") {
-		t.Errorf("%+v", all)
+		t.Errorf("SitesOf() = %+v, want a failing destination with 30,234 recipients and the time of the count", all)
 	}
 }
 
@@ -47,14 +48,14 @@ func TestRepliesThatDifferByAnAddressAreOneRow(t *testing.T) {
 	}
 	rows := groupReplies(noon(), k)
 	if len(rows) != 2 || rows[0].Text.String() != "450 4.2.0 <…@…>: Greylisted" || rows[1].Text.String() != "452 4.2.2 <eve@x.example>: Full" {
-		t.Fatalf("%+v", rows)
+		t.Fatalf("groupReplies() = %+v, want the two greylisting replies merged", rows)
 	}
 	if got, want := rows[0].Times[0].To, SearchURL(`to:x.example is:open reply:"450 4.2.0 <" reply:">: Greylisted"`); got != want {
-		t.Errorf("%s, want %s", got, want)
+		t.Errorf("group link = %s, want %s", got, want)
 	}
 }
 
-// long is the history of a message to a list of 120, which has failed for the last of them.
+// long returns the history of a message to a list of 120 members, which failed for the last of them.
 func long() *api.Show {
 	show := &api.Show{History: []api.Event{
 		{Event: "accepted", ID: id, Born: &api.Born{From: "ann@shop.example", To: []string{"all@club.example"}}},
@@ -80,7 +81,7 @@ func TestAllRecipientsCanBeReachedFailedOnesFirst(t *testing.T) {
 		seen, more = append(seen, m.Recipients...), m.Others[len(m.Others)-1].Text == "Next"
 	}
 	if len(seen) != 121 || seen[0].Address != "member119@private.example" {
-		t.Errorf("%d recipients, %+v first", len(seen), seen[0])
+		t.Errorf("the pages list %d recipients starting with %+v, want 121 starting with the failed one", len(seen), seen[0])
 	}
 }
 
@@ -88,24 +89,24 @@ func TestAnAnswerKeepsWhatIsOurs(t *testing.T) {
 	answer := MessageOf(noon(), id, long(), false).Answer
 	if strings.Contains(answer, "private.example") ||
 		!strings.Contains(answer, "all@club.example: delivered to some of the recipients behind this address; for the others: not delivered, no such mailbox.") {
-		t.Error(answer)
+		t.Errorf("customer summary = %q, want a partial delivery without the list's members", answer)
 	}
 	away := long()
 	away.History = append(away.History[:1], api.Event{
 		Event: "deferred", Recipient: "all@club.example", Attempted: &api.Attempted{Error: "refused", Reply: "dial tcp 10.0.0.7:25: connect: connection refused"},
 	})
 	if answer = MessageOf(noon(), id, away, false).Answer; strings.Contains(answer, "10.0.0.7") || !strings.Contains(answer, "not delivered yet, connection refused") {
-		t.Error(answer)
+		t.Errorf("customer summary = %q, want the reason without the internal address", answer)
 	}
 }
 
-// Two sites may have one host, at two ports.
+// Two destinations may share a host on different ports.
 func TestMailWaitsAtOneSite(t *testing.T) {
 	all := []api.Site{
 		{Key: "mx:25", Hosts: []string{"mx"}, Failing: &api.Time{}, Why: "mx: connection refused"}, {Key: "mx:26", Hosts: []string{"mx"}},
 	}
 	b := &api.Backlog{Domains: []api.Waiting{{Host: "mx", Reply: "connection refused", Recipients: 900}, {Host: "mx", Reply: "452 full", Recipients: 7}}}
 	if failing, working, alone := queuedRecipients(&all[0], all, b), queuedRecipients(&all[1], all, b), queuedRecipients(&all[0], all[:1], b); failing != 900 || working != 7 || alone != 907 {
-		t.Errorf("%d wait at the one that fails, %d at the other, %d where it is alone", failing, working, alone)
+		t.Errorf("queuedRecipients() = %d (failing), %d (working), %d (alone), want 900, 7 and 907", failing, working, alone)
 	}
 }

@@ -9,13 +9,13 @@ func TestLongNamesBreakAtDots(t *testing.T) {
 		"to abcdefghijklmnopqrstuvwxyz 1": "to abcdefghijklmnopqrstuvwx<wbr>yz 1",
 	} {
 		if got := string(breakable(name)); got != want {
-			t.Errorf("%s, want %s", got, want)
+			t.Errorf("breakable(%q) = %s, want %s", name, got, want)
 		}
 	}
 }
 
 func TestDomainStandsToTheRight(t *testing.T) {
 	if got := breakable("مستخدم@مثال.example"); got != `<span dir="ltr">مستخدم</span><span dir="ltr">@مثال.example</span>` {
-		t.Error(got)
+		t.Errorf("breakable() = %s, want the local part and the domain in separate left-to-right spans", got)
 	}
 }
