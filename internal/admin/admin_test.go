@@ -26,7 +26,7 @@ import (
 )
 
 // testNode is an in-memory cluster of one node with its admin API on a socket.
-type house struct {
+type testNode struct {
 	queue   *queue.Queue
 	node    *cluster.Node
 	server  *Server
@@ -37,7 +37,7 @@ type house struct {
 	bounce func(mail.MessageID) error
 }
 
-func open(t *testing.T) *house {
+func open(t *testing.T) *testNode {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	node, err := cluster.Open(cluster.Options{
@@ -49,7 +49,7 @@ func open(t *testing.T) *house {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &house{node: node, drained: make(chan struct{}, 1), socket: filepath.Join(t.TempDir(), "admin.sock")}
+	h := &testNode{node: node, drained: make(chan struct{}, 1), socket: filepath.Join(t.TempDir(), "admin.sock")}
 	h.queue = queue.New(node, queue.Options{Log: log, History: time.Hour, IndexDir: t.TempDir()})
 	s := NewServer(node, h.queue, func() { h.drained <- struct{}{} })
 	h.server = s
@@ -97,7 +97,7 @@ func wait(t *testing.T, yes func() bool) {
 }
 
 // submit queues a message for two recipients.
-func (h *house) submit(t *testing.T, domain string) mail.MessageID {
+func (h *testNode) submit(t *testing.T, domain string) mail.MessageID {
 	t.Helper()
 	u, err := h.queue.Begin(t.Context(), func(mail.MessageID) []byte { return []byte("Received: here\r\n") })
 	if err != nil {
@@ -197,7 +197,7 @@ func TestQueue(t *testing.T) {
 }
 
 // A bulk bounce reports the messages that it skipped because a delivery is in progress.
-func TestWhatCannotBeReturnedIsNamed(t *testing.T) {
+func TestBulkBounceReportsSkippedMessages(t *testing.T) {
 	h := open(t)
 	one, two := h.submit(t, "one.example"), h.submit(t, "two.example")
 	h.bounce = func(id mail.MessageID) error {
@@ -262,7 +262,7 @@ func TestUnknownKeysAreRefused(t *testing.T) {
 	}
 }
 
-func TestDrainIsPassedOn(t *testing.T) {
+func TestDrainReachesTheNode(t *testing.T) {
 	h := open(t)
 	if err := h.client.Drain(t.Context(), "n1", false); err != nil {
 		t.Fatal(err)
@@ -270,7 +270,7 @@ func TestDrainIsPassedOn(t *testing.T) {
 	<-h.drained
 }
 
-func TestSocketIsForTheGroup(t *testing.T) {
+func TestSocketHasGroupModeAndIsNotStolen(t *testing.T) {
 	h := open(t)
 	info, err := os.Stat(h.socket)
 	if err != nil || info.Mode().Perm() != 0o660 {
@@ -282,7 +282,7 @@ func TestSocketIsForTheGroup(t *testing.T) {
 }
 
 // deliver claims a message and records outcomes of its two recipients.
-func (h *house) deliver(t *testing.T, id mail.MessageID) {
+func (h *testNode) deliver(t *testing.T, id mail.MessageID) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 )
 
 // Events can be streamed in chronological order and filtered by time, recipient or sender.
-func TestEventsInTheOrderOfTime(t *testing.T) {
+func TestEventsAreChronologicalAndFiltered(t *testing.T) {
 	h := open(t)
 	ctx := t.Context()
 	first := h.submit(t, "one.example")

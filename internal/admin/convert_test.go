@@ -34,7 +34,7 @@ func TestTreatmentsAreShown(t *testing.T) {
 }
 
 // The history shows the header changes made when a message was accepted.
-func TestHistoryOfAHeader(t *testing.T) {
+func TestHistoryShowsHeaderChanges(t *testing.T) {
 	e := &event.Accepted{Rules: []string{"mark"}, Header: []mail.HeaderEdit{{At: 9, Cut: 9, Was: "X-Inside"}, {At: 50, Put: "X-Spam: yes\r\n"}}}
 	text, err := json.Marshal(toAPIEvents(state.Record{Event: e}, nil)[0])
 	if err != nil || !strings.Contains(string(text), `"rules":["mark"],"header":["-X-Inside","+X-Spam: yes"]`) {

@@ -9,18 +9,18 @@ import (
 )
 
 // flushCounter is a ResponseRecorder that counts flushes.
-type flushed struct {
+type flushCounter struct {
 	*httptest.ResponseRecorder
 	times int
 }
 
-func (f *flushed) Flush() { f.times++ }
+func (f *flushCounter) Flush() { f.times++ }
 
 // Messages sent together share a flush, the first is flushed immediately, a single one is flushed after the
 // delay, and nothing is flushed after the handler returns.
-func TestStreamsGather(t *testing.T) {
+func TestStreamFlushesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		out := &flushed{ResponseRecorder: httptest.NewRecorder()}
+		out := &flushCounter{ResponseRecorder: httptest.NewRecorder()}
 		want := func(when string, times int) {
 			t.Helper()
 			if out.times != times {

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-func TestClientsWithinTheProcess(t *testing.T) {
+func TestInProcessClientsAreAuthorized(t *testing.T) {
 	h := open(t)
 	h.server.Logs(slog.New(slog.DiscardHandler))
 	id := h.submit(t, "b.example")

@@ -16,7 +16,7 @@ import (
 )
 
 // A bulk action reports how many messages it affected, even if a shard fails before it has finished.
-func TestPartlyDone(t *testing.T) {
+func TestPartialBulkActionReportsItsCount(t *testing.T) {
 	for _, n := range []int{0, 7} {
 		socket := filepath.Join(t.TempDir(), "admin.sock")
 		l, err := net.Listen("unix", socket)

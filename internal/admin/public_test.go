@@ -13,9 +13,9 @@ import (
 	"quorumta/internal/security/clientlimit"
 )
 
-// TestEverybodySeesWhatWaits: the socket for mailq tells from whom and for whom mail waits, and
+// TestPublicSocketOnlyListsTheQueue: the socket for mailq tells from whom and for whom mail waits, and
 // nothing else can be asked or done there.
-func TestEverybodySeesWhatWaits(t *testing.T) {
+func TestPublicSocketOnlyListsTheQueue(t *testing.T) {
 	h := open(t)
 	h.submit(t, "to.example")
 	path := filepath.Join(t.TempDir(), "queue")

@@ -48,7 +48,7 @@ func (l *lines) has(all ...string) bool {
 }
 
 // serveTLS serves the admin port until the test ends, and returns its address and the CA that it trusts.
-func remote(t *testing.T, h *house, log *lines) (address string, ca *authority) {
+func serveTLS(t *testing.T, h *testNode, log *lines) (address string, ca *authority) {
 	t.Helper()
 	ca = newAuthority(t)
 	address = testenv.Address(t).String()
@@ -93,7 +93,7 @@ func TestEveryProcedureNeedsARole(t *testing.T) {
 // A role may be granted under either name; the answer and the list report the stored value.
 func TestRoleNames(t *testing.T) {
 	h := open(t)
-	address, ca := remote(t, h, &lines{})
+	address, ca := serveTLS(t, h, &lines{})
 	client := api.DialTLS(address, &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue("admin", net.IPv4(127, 0, 0, 1))}})
 	defer client.Close()
 	wait(t, func() bool { _, err := client.Count(t.Context(), api.CountRequest{}); return err == nil })
@@ -117,7 +117,7 @@ func TestRoleNames(t *testing.T) {
 func TestRolesAtTheAdminPort(t *testing.T) {
 	h := open(t)
 	log := &lines{}
-	address, ca := remote(t, h, log)
+	address, ca := serveTLS(t, h, log)
 	first := api.DialTLS(address, &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue("admin", net.IPv4(127, 0, 0, 1))}})
 	defer first.Close()
 	wait(t, func() bool { _, err := first.Count(t.Context(), api.CountRequest{}); return err == nil })

@@ -72,7 +72,7 @@ func TestMessagesAreFound(t *testing.T) {
 	}
 }
 
-func TestSearchesThatCannotBeUnderstood(t *testing.T) {
+func TestInvalidSearchesAreExplained(t *testing.T) {
 	h := open(t)
 	for want, q := range map[string]api.SearchRequest{
 		"did you mean from:?": {Query: "form:x.example"},
@@ -91,7 +91,7 @@ func TestSearchesThatCannotBeUnderstood(t *testing.T) {
 }
 
 // What waits is told by domain, and what attempts came to by hour and by domain.
-func TestNumbers(t *testing.T) {
+func TestBacklogAndOutcomesAreCounted(t *testing.T) {
 	h := open(t)
 	ctx := t.Context()
 	h.deliver(t, h.submit(t, "one.example"))

@@ -8,7 +8,7 @@ import (
 )
 
 // Resuming a destination retries its hosts immediately, even if it was only backing off and not suspended.
-func TestResumeHasASiteTried(t *testing.T) {
+func TestResumeRetriesTheDestination(t *testing.T) {
 	h := open(t)
 	var tried map[string]bool
 	rest := &api.Time{}

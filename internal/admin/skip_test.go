@@ -9,7 +9,7 @@ import (
 
 // PROTOCOL 22 from an operator's point of view: the status shows where a shard stopped, the entry is skipped,
 // and its message is held.
-func TestTheWayPastAnEntryThatCannotBeFolded(t *testing.T) {
+func TestSkipRecoversFromUndecodableEntry(t *testing.T) {
 	h := open(t)
 	id := h.submit(t, "to.example")
 	shard := id.Shard()

@@ -8,7 +8,7 @@ import (
 )
 
 // Only a stale socket is replaced; anything else at the path is left alone.
-func TestSocketTakesNothingAway(t *testing.T) {
+func TestOnlyStaleSocketIsReplaced(t *testing.T) {
 	dir := t.TempDir()
 	path := func(name string) string { return filepath.Join(dir, name) }
 	if err := os.WriteFile(path("file"), []byte("precious"), 0o600); err != nil {

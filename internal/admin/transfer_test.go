@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestTransferOfWhatIsNotThere: a shard or a node that there is not is no cluster
+// TestTransferRejectsUnknownShardOrNode: a shard or a node that there is not is no cluster
 // without a majority.
-func TestTransferOfWhatIsNotThere(t *testing.T) {
+func TestTransferRejectsUnknownShardOrNode(t *testing.T) {
 	h := open(t)
 	for want, x := range map[string]struct {
 		shard uint16

@@ -86,7 +86,7 @@ func TestRulesForPrometheus(t *testing.T) {
 }
 
 // Every query of the dashboard's panels is valid PromQL.
-func TestPanelsAsk(t *testing.T) {
+func TestDashboardQueriesAreValid(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(deploy, "dashboard.json"))
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ var metric = regexp.MustCompile(`\bquorumta_[a-z0-9_]+`)
 
 // Renaming a metric must not break alerts or panels. docs/reference.md lists the existing metrics, and another
 // test keeps it current.
-func TestWhatIsWatchedExists(t *testing.T) {
+func TestAlertsAndPanelsUseExistingMetrics(t *testing.T) {
 	docs, err := os.ReadFile("../../../docs/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)

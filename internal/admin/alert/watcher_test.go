@@ -55,7 +55,7 @@ func (w *watched) after(d time.Duration, page string) string {
 	return strings.Join(all, "; ")
 }
 
-func TestAlarms(t *testing.T) {
+func TestAlertsFireAndResolve(t *testing.T) {
 	w := watch(t)
 	const due, led = "# TYPE quorumta_queue_oldest_due_age_seconds gauge\nquorumta_queue_oldest_due_age_seconds ", "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"2\"} "
 	for _, step := range []struct {
@@ -82,7 +82,7 @@ func TestAlarms(t *testing.T) {
 
 // A counter that appears with its first event is an alarm at once, and one that has stood there
 // since before the watcher is none.
-func TestFirstEvents(t *testing.T) {
+func TestNewCounterFiresOnFirstEvent(t *testing.T) {
 	w := watch(t)
 	const full, dropped = "# TYPE quorumta_raft_disk_full_total counter\nquorumta_raft_disk_full_total ", "# TYPE quorumta_log_dropped_lines_total counter\nquorumta_log_dropped_lines_total "
 	if got := w.after(0, full+"7\n"); got != "" {
@@ -99,7 +99,7 @@ func TestFirstEvents(t *testing.T) {
 	}
 }
 
-func TestShares(t *testing.T) {
+func TestRatioAlertFiresAndResolves(t *testing.T) {
 	w := watch(t)
 	page := func(well, later string) string {
 		return "# TYPE quorumta_smtp_replies_total counter\nquorumta_smtp_replies_total{class=\"2yz\"} " + well + "\nquorumta_smtp_replies_total{class=\"4yz\"} " + later + "\n"
@@ -114,8 +114,8 @@ func TestShares(t *testing.T) {
 	}
 }
 
-// TestNobodyIsGoneAtTheStart: a node that has just started has met nobody yet.
-func TestNobodyIsGoneAtTheStart(t *testing.T) {
+// TestNoNodeDownAlertAtFirstEvaluation: a node that has just started has met nobody yet.
+func TestNoNodeDownAlertAtFirstEvaluation(t *testing.T) {
 	w := watch(t)
 	w.o.Also = func() []api.Alarm { return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}} }
 	if got := w.after(0, ""); got != "" {
@@ -128,7 +128,7 @@ func TestNobodyIsGoneAtTheStart(t *testing.T) {
 
 // Who looks at the view when a node dies is told so at once, and not with the next look at the
 // metrics.
-func TestAMissedNodeIsToldSoon(t *testing.T) {
+func TestNodeDownIsReportedPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var gone atomic.Bool
 		w := watch(t)
@@ -159,7 +159,7 @@ func TestAMissedNodeIsToldSoon(t *testing.T) {
 
 // A member that is silent for two seconds, as while all connections are made anew, is no alarm, also
 // where the regular look falls into that time.
-func TestAShortSilenceIsNoAlarm(t *testing.T) {
+func TestBriefOutageRaisesNoAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, began := watch(t), time.Now()
 		w.o.Others = func(context.Context) []api.Alarm { return nil }
@@ -183,7 +183,7 @@ func TestAShortSilenceIsNoAlarm(t *testing.T) {
 }
 
 // Nodes that start together meet one after the other. That is no alarm.
-func TestNobodyIsMissedWhileAClusterStarts(t *testing.T) {
+func TestClusterStartupRaisesNoAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, began := watch(t), time.Now()
 		w.o.Others = func(context.Context) []api.Alarm { return nil }
@@ -208,9 +208,9 @@ func TestNobodyIsMissedWhileAClusterStarts(t *testing.T) {
 	})
 }
 
-// TestHowManyWait: the alarm for a host of ours that is away says how many messages wait, and stays the
+// TestNextHopAlertCountsQueuedMessages: the alarm for a host of ours that is away says how many messages wait, and stays the
 // same alarm while they become more.
-func TestHowManyWait(t *testing.T) {
+func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 	w := watch(t)
 	const page = "# TYPE quorumta_delivery_site_failing_seconds gauge\nquorumta_delivery_site_failing_seconds{site=\"smart\",named=\"true\"} 200\n" +
 		"# TYPE quorumta_queue_messages gauge\nquorumta_queue_messages{state=\"held\"} 7\nquorumta_queue_messages{state=\"due\"} 30\nquorumta_queue_messages{state=\"deferred\"} "
@@ -225,8 +225,8 @@ func TestHowManyWait(t *testing.T) {
 	}
 }
 
-// TestOneTroubleIsOneAlarm: a host that is away for all nodes is one alarm, with all mail that waits.
-func TestOneTroubleIsOneAlarm(t *testing.T) {
+// TestMergeCombinesIdenticalAlerts: a host that is away for all nodes is one alarm, with all mail that waits.
+func TestMergeCombinesIdenticalAlerts(t *testing.T) {
 	var all []api.Alarm
 	for _, x := range [][3]string{{"n3", "smart", "30"}, {"n1", "smart", "12"}, {"n2", "other", "5"}} {
 		w := watch(t)
@@ -242,8 +242,8 @@ func TestOneTroubleIsOneAlarm(t *testing.T) {
 	}
 }
 
-// TestControlGroupIsNoShard: no mail waits for its leader, and nobody is woken for it.
-func TestControlGroupIsNoShard(t *testing.T) {
+// TestLeaderlessControlGroupRaisesNoShardAlert: no mail waits for its leader, and nobody is woken for it.
+func TestLeaderlessControlGroupRaisesNoShardAlert(t *testing.T) {
 	w := watch(t)
 	for range 3 {
 		w.after(evalInterval, "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"0\"} 0\nquorumta_raft_has_leader{shard=\"1\"} 0\n")

@@ -16,7 +16,7 @@ import (
 )
 
 // A node that answers and refuses is told from one that is not there, with what to do.
-func TestWhoDoesNotTrustWhom(t *testing.T) {
+func TestCertificateErrorsAreExplained(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
 	s.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
@@ -44,7 +44,7 @@ func TestWhoDoesNotTrustWhom(t *testing.T) {
 
 // With TLS 1.3 a node refuses a certificate when the request is on its way: what is seen
 // of it first may be that the connection has ended.
-func TestConnectionThatEndsUnderTheRequest(t *testing.T) {
+func TestClosedConnectionIsExplained(t *testing.T) {
 	for _, err := range []error{syscall.EPIPE, syscall.ECONNRESET, net.ErrClosed} {
 		for _, code := range []connect.Code{connect.CodeUnknown, connect.CodeUnavailable} {
 			got := explainError(connect.NewError(code, &net.OpError{Op: "write", Net: "tcp", Err: err})).Error()

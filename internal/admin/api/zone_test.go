@@ -2,7 +2,7 @@ package api
 
 import "testing"
 
-func TestWhatTheLossOfAZoneCosts(t *testing.T) {
+func TestZoneLossIsDescribed(t *testing.T) {
 	some, all := []uint16{1, 2}, []uint16{1, 2, 3}
 	for want, z := range map[string]Zone{
 		"mail keeps flowing": {},

@@ -14,13 +14,13 @@ import (
 )
 
 // fakeNotes is an in-memory Notes that counts its writes.
-type board struct {
+type fakeNotes struct {
 	mu     sync.Mutex
 	values map[string]string
 	writes int
 }
 
-func (b *board) Note(_ context.Context, key, value string, _ time.Time) error {
+func (b *fakeNotes) Note(_ context.Context, key, value string, _ time.Time) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.values[key] = value
@@ -28,14 +28,14 @@ func (b *board) Note(_ context.Context, key, value string, _ time.Time) error {
 	return nil
 }
 
-func (b *board) Unnote(_ context.Context, key, _, _ string) error {
+func (b *fakeNotes) Unnote(_ context.Context, key, _, _ string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.values, key)
 	return nil
 }
 
-func (b *board) EachNote(prefix string, f func(key, value string, until time.Time)) {
+func (b *fakeNotes) EachNote(prefix string, f func(key, value string, until time.Time)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, key := range slices.Sorted(maps.Keys(b.values)) {
@@ -46,13 +46,13 @@ func (b *board) EachNote(prefix string, f func(key, value string, until time.Tim
 }
 
 // trails returns the trails of two nodes that share one store.
-func trails() (here, there *Trail, b *board) {
-	b = &board{values: map[string]string{}}
+func trails() (here, there *Trail, b *fakeNotes) {
+	b = &fakeNotes{values: map[string]string{}}
 	log := slog.New(slog.DiscardHandler)
 	return New("n1", b, time.Now, log), New("n2", b, time.Now, log), b
 }
 
-func TestActOnManyMessagesIsOneRecord(t *testing.T) {
+func TestBurstOfActionsIsOneRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there, b := trails()
 		for i := range 5000 {
@@ -76,7 +76,7 @@ func TestActOnManyMessagesIsOneRecord(t *testing.T) {
 	})
 }
 
-func TestActsOnMailPushNoOthersOut(t *testing.T) {
+func TestMailActionsDoNotEvictOtherRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there, _ := trails()
 		here.Add(t.Context(), Act{By: "eve", What: "cluster token"})

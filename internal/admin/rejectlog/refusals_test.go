@@ -76,7 +76,7 @@ func (w *world) rules(text string) string {
 	return strings.Join(rules, " ")
 }
 
-func TestRefusalsAreFoundAsMessagesAre(t *testing.T) {
+func TestFindSupportsMessageSearchTerms(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
 	l.Add(Refusal{Rule: "a", From: "Ann@Partner.example", To: []string{"x@us.example", "Y@us.example"}, Reply: "550 5.7.1 Relaying denied", Caller: Caller{Client: "192.0.2.1", Helo: "mx.Partner.example"}})
@@ -101,7 +101,7 @@ func TestRefusalsAreFoundAsMessagesAre(t *testing.T) {
 	}
 }
 
-func TestAFloodIsCounted(t *testing.T) {
+func TestFloodIsSummarized(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
 	for i := range 5000 {
@@ -148,7 +148,7 @@ func TestFilesAreBoundedInSizeAndAge(t *testing.T) {
 }
 
 // A process that is killed may leave half a block.
-func TestFileThatWasCutOff(t *testing.T) {
+func TestTruncatedFileKeepsCompleteBlocks(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
 	for _, rule := range []string{"whole", "half"} {
@@ -222,7 +222,7 @@ func TestLowerASCII(t *testing.T) {
 	}
 }
 
-func TestTheLogSaysHowManyWereNotKept(t *testing.T) {
+func TestDroppedRecordsAreLoggedOnce(t *testing.T) {
 	w := newWorld(t, "n1")
 	l, said := w.logs["n1"], &bytes.Buffer{}
 	l.o.Log = slog.New(slog.NewTextHandler(said, nil))

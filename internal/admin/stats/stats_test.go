@@ -84,7 +84,7 @@ func (w *world) sent(n int, from string, took time.Duration) []entry {
 }
 
 // apply applies the messages from first to last on a node.
-func (w *world) fold(name string, first, last int) {
+func (w *world) apply(name string, first, last int) {
 	for n := first; n <= last; n++ {
 		for _, e := range w.sent(n, "shop@us.example", 300*time.Millisecond) {
 			w.keepers[name].Folded(1, e.index, e.records)
@@ -107,7 +107,7 @@ func (w *world) total(node string, n Name, last string) (sum Row) {
 
 func TestMailIsCountedUnderItsNames(t *testing.T) {
 	w := newWorld(t, "n1")
-	w.fold("n1", 1, 3)
+	w.apply("n1", 1, 3)
 	w.keepers["n1"].Refused(NameOf(Client, "192.0.2.1"), NameOf(Login, ""))
 	for name, want := range map[Name][5]uint64{
 		{}: {3, 6, 3, 3, 1}, NameOf(Client, "192.0.2.1"): {3, 6, 3, 3, 1}, NameOf(Login, "LENA"): {3, 6, 3, 3, 0}, NameOf(Sender, "Shop@us.example"): {3, 6, 3, 3, 0},
@@ -129,22 +129,22 @@ func TestMailIsCountedUnderItsNames(t *testing.T) {
 // misses some records.
 func TestEachRecordCountsOnce(t *testing.T) {
 	w := newWorld(t, "n1", "n2", "n3")
-	w.fold("n1", 1, 10)
-	w.fold("n2", 1, 6)
+	w.apply("n1", 1, 10)
+	w.apply("n2", 1, 6)
 	w.must(w.keepers["n2"].save())
-	w.fold("n2", 7, 8)
+	w.apply("n2", 7, 8)
 	w.start("n2")
-	w.fold("n2", 4, 10)
-	w.fold("n3", 1, 2)
-	w.fold("n3", 9, 10)
+	w.apply("n2", 4, 10)
+	w.apply("n3", 1, 2)
+	w.apply("n3", 9, 10)
 	delete(w.keepers, "n1")
 	for _, node := range []string{"n3", "n2"} {
 		if r := w.total(node, Name{}, "hour"); r[Messages] != 10 || r[Delivered] != 10 {
 			t.Errorf("%s counted %d messages and %d deliveries, want 10 of each", node, r[Messages], r[Delivered])
 		}
 	}
-	w.fold("n3", 11, 12)
-	w.fold("n2", 11, 12)
+	w.apply("n3", 11, 12)
+	w.apply("n2", 11, 12)
 	if r := w.total("n3", Name{}, "day"); r[Messages] != 12 {
 		t.Errorf("counted %d messages after two more, want 12", r[Messages])
 	}
@@ -152,7 +152,7 @@ func TestEachRecordCountsOnce(t *testing.T) {
 
 func TestCountsOutliveNodes(t *testing.T) {
 	w := newWorld(t, "n1", "n2")
-	w.fold("n1", 1, 4)
+	w.apply("n1", 1, 4)
 	w.keepers["n1"].Refused()
 	w.must(w.keepers["n2"].copyFrom(t.Context(), "n1", 0))
 	delete(w.keepers, "n1")
@@ -177,7 +177,7 @@ func TestCountsOutliveNodes(t *testing.T) {
 	}
 }
 
-func TestRefusalsOutliveAKill(t *testing.T) {
+func TestRejectionCountsSurviveCrash(t *testing.T) {
 	w := newWorld(t, "n1")
 	for range 2 {
 		w.keepers["n1"].Refused()
@@ -235,10 +235,10 @@ func TestQueuesOfShardsAreAdded(t *testing.T) {
 	}
 }
 
-func TestDamagedSheetIsCopiedAgain(t *testing.T) {
+func TestCorruptBucketIsCopiedAgain(t *testing.T) {
 	w := newWorld(t, "n1", "n2")
-	w.fold("n1", 1, 3)
-	w.fold("n2", 1, 3)
+	w.apply("n1", 1, 3)
+	w.apply("n2", 1, 3)
 	w.must(w.keepers["n1"].save())
 	file := filepath.Join(w.dir, "n1", string(makeID("mail-1", minuteOf(w.now))))
 	data, err := os.ReadFile(file)

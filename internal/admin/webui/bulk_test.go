@@ -17,7 +17,7 @@ import (
 )
 
 // An act that takes longer than a browser waits goes on, and its result is found at any node.
-func TestALongActIsFoundAgain(t *testing.T) {
+func TestLongActionProgressIsVisibleOnAnyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		slow := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

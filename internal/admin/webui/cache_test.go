@@ -56,7 +56,7 @@ func (v *visitor) open(path string) *httptest.ResponseRecorder {
 
 // Other nodes respond slowly under load. The first visitor waits for them once, later visitors do not, and
 // outdated results are not shown.
-func TestTheFirstPageDoesNotWaitForOthers(t *testing.T) {
+func TestOverviewIsServedFromCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var version atomic.Int64
 		v := visiting(t, access.Look, func(w http.ResponseWriter, _ *http.Request) {
@@ -89,7 +89,7 @@ func TestTheFirstPageDoesNotWaitForOthers(t *testing.T) {
 }
 
 // After stopping a node, the user is not shown cached results.
-func TestNothingOldIsShownAfterAStop(t *testing.T) {
+func TestStoppingNodeInvalidatesCache(t *testing.T) {
 	v := visiting(t, access.Operate, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
@@ -109,7 +109,7 @@ func TestNothingOldIsShownAfterAStop(t *testing.T) {
 }
 
 // A failed query does not remove the previous result while that is still valid.
-func TestAnAnswerOutlivesAFailure(t *testing.T) {
+func TestCachedResultSurvivesFailedRefresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := visiting(t, access.Look, func(http.ResponseWriter, *http.Request) {}, nil)
 		defer v.cache.shutdown()
@@ -141,7 +141,7 @@ func TestAnAnswerOutlivesAFailure(t *testing.T) {
 }
 
 // A panic in a page, a query or an action affects only that one.
-func TestAPanicEndsItsPageAlone(t *testing.T) {
+func TestPanicsAreContained(t *testing.T) {
 	v := visiting(t, access.Operate, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
 	defer v.cache.shutdown()
 	defer v.works.shutdown()
@@ -162,7 +162,7 @@ func TestAPanicEndsItsPageAlone(t *testing.T) {
 }
 
 // A name may be both a domain and a host that also carries mail for other domains.
-func TestWhichMailIsSuspended(t *testing.T) {
+func TestSuspendFormOffersLikelyScopeFirst(t *testing.T) {
 	host := map[string]*api.Sites{
 		"mx1.campus.example": {Sites: []api.Site{{Key: "mx1.campus.example:25 smtp try", Hosts: []string{"mx1.campus.example"}}}},
 		"discard":            {Sites: []api.Site{{Key: "discard"}}},

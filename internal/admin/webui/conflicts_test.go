@@ -16,7 +16,7 @@ import (
 )
 
 // What another operator has changed since the form was opened is reported and left alone.
-func TestTwoWhoActAtOnce(t *testing.T) {
+func TestConcurrentChangesAreNotOverwritten(t *testing.T) {
 	const before, since = "06h9agcppr01frnsjry9", "06h9agcppr01frnsjry8"
 	seen := time.Now().Truncate(time.Second)
 	times := map[string]time.Time{before: seen.Add(-time.Second), since: seen.Add(time.Second)}

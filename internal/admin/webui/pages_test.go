@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCellsAreNoFormulas(t *testing.T) {
+func TestCSVCellsEscapeFormulas(t *testing.T) {
 	for text, want := range map[string]string{
 		"=HYPERLINK(\"http://evil.example\")": "'=HYPERLINK(\"http://evil.example\")", "+1": "'+1", "-2+3": "'-2+3", "@SUM(A1)": "'@SUM(A1)",
 		"\t=1": "' =1", "  =1": "'  =1", "＝1": "'＝1", "Invoice = 3": "Invoice = 3", "": "", "452 4.2.2 full": "452 4.2.2 full",
@@ -18,7 +18,7 @@ func TestCellsAreNoFormulas(t *testing.T) {
 }
 
 // A login redirects only to pages of the web UI.
-func TestWhereALoginLeads(t *testing.T) {
+func TestLoginRedirectsOnlyToLocalPaths(t *testing.T) {
 	for to, want := range map[string]string{
 		"/message/1?each=1": "/message/1?each=1", "": "/", "https://evil.example/": "/", "//evil.example/": "/", "/\\evil.example": "/", "/\t/evil.example": "/", "messages": "/",
 	} {

@@ -73,7 +73,7 @@ func one() []api.Found {
 }
 
 // Missing data is reported as missing, and a bad request is distinguished from an unavailable cluster.
-func TestWhatHasNotAnswered(t *testing.T) {
+func TestUnavailableShardsAreReported(t *testing.T) {
 	silent := &api.Search{Missing: []string{"shard 2 does not answer: gone"}}
 	some := &api.Search{Messages: one(), Missing: silent.Missing}
 	for _, x := range []struct {
@@ -94,7 +94,7 @@ func TestWhatHasNotAnswered(t *testing.T) {
 }
 
 // HSTS would make browsers refuse plain HTTP on every port of the host, including the node's metrics.
-func TestOtherPortsStayOpen(t *testing.T) {
+func TestHSTSIsNotSent(t *testing.T) {
 	s, w := server(t, nil), httptest.NewRecorder()
 	s.o.TLS = new(tls.Config)
 	if s.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/login", nil)); w.Header().Get("Strict-Transport-Security") != "" {
@@ -103,7 +103,7 @@ func TestOtherPortsStayOpen(t *testing.T) {
 }
 
 // A slow search returns an empty first page and then continues.
-func TestAFileHasOneHead(t *testing.T) {
+func TestCSVExportHasOneHeaderRow(t *testing.T) {
 	w := opened(t, "/messages.csv?q=x", &api.Search{Cursor: "06h9agcppr01frnsjrz0"}, &api.Search{Messages: one(), Cursor: "06h9agcppr01frnsjry9"}, nil)
 	rows := strings.Split(strings.TrimSpace(w.Body.String()), "\n")
 	if len(rows) != 3 || !strings.HasPrefix(rows[0], "\ufeffid,") || !strings.HasPrefix(rows[1], "06h9agcppr01frnsjry9,") || !strings.HasPrefix(rows[2], "incomplete,") {
@@ -112,14 +112,14 @@ func TestAFileHasOneHead(t *testing.T) {
 }
 
 // A crafted link to a confirmation page cannot point its buttons at another site.
-func TestNoButtonLeadsElsewhere(t *testing.T) {
+func TestForeignBackURLIsIgnored(t *testing.T) {
 	if w := opened(t, "/act/retry?q=x&back=https://evil.example/", &api.Search{Messages: one()}); w.Code != http.StatusOK || strings.Contains(w.Body.String(), "evil") {
 		t.Errorf("GET with a foreign back URL = %d %s, want 200 without that URL", w.Code, w.Body)
 	}
 }
 
 // A client that has not logged in cannot make the node buffer a large form.
-func TestLongFormsOfStrangers(t *testing.T) {
+func TestOversizedLoginFormIsRejected(t *testing.T) {
 	h := server(t, nil).Handler()
 	for _, announced := range []bool{true, false} {
 		read := 0
@@ -203,7 +203,7 @@ func TestConnectionsHaveALimit(t *testing.T) {
 }
 
 // Background queries end with the server, because the node closes its store afterward.
-func TestNothingIsAskedAfterTheEnd(t *testing.T) {
+func TestNoQueriesRunAfterShutdown(t *testing.T) {
 	s, asked, ended := server(t, nil), make(chan struct{}), false
 	v := &visit{Request: httptest.NewRequest(http.MethodGet, "/", nil)}
 	cached(s, v, "slow", seldom, func(ctx context.Context) (*int, error) {
@@ -237,7 +237,7 @@ func (*broken) Accept() (net.Conn, error) { return nil, errors.New("broken") }
 // Close implements net.Listener.
 func (*broken) Close() error { return nil }
 
-func TestABrokenListenerIsTold(t *testing.T) {
+func TestServeReturnsListenerError(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- server(t, nil).Serve(t.Context(), &broken{}) }()
 	select {

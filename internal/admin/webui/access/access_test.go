@@ -29,8 +29,8 @@ const (
 	other  = "$6$saltsalt$r4j7z8gOqxO9zYH/VSQ4MPgAu/GTg0.tIK5o0K3dXowoILt/JRmXmiqFa26mKioMH3Fwhg6qaU0XTibPpoJ8z."
 )
 
-// nobody are no other nodes.
-func nobody(context.Context, []Key) []Key { return nil }
+// noPeers are no other nodes.
+func noPeers(context.Context, []Key) []Key { return nil }
 
 // visitor keeps cookies as a browser does.
 type visitor struct{ jar []*http.Cookie }
@@ -47,7 +47,7 @@ func (v *visitor) keep(w *httptest.ResponseRecorder) {
 	v.jar = append(v.jar, w.Result().Cookies()...)
 }
 
-func TestWaysIn(t *testing.T) {
+func TestPasswordLogin(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "people")
 	write := func(text string) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -60,7 +60,7 @@ func TestWaysIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := New(Options{
-		Passwords: file, Roles: Roles{Look: []string{"tom", "ann"}, Operate: []string{"Lena"}}, Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler),
+		Passwords: file, Roles: Roles{Look: []string{"tom", "ann"}, Operate: []string{"Lena"}}, Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler),
 		Check: func(_ context.Context, _ netip.Addr, name, password string) (string, error) {
 			switch {
 			case name == "down":
@@ -107,7 +107,7 @@ func TestWaysIn(t *testing.T) {
 
 // Hashing a megabyte five thousand times takes a processor for seconds.
 func TestLongPasswordsAreNotHashed(t *testing.T) {
-	d := New(Options{Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler), Check: func(context.Context, netip.Addr, string, string) (string, error) {
+	d := New(Options{Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), Check: func(context.Context, netip.Addr, string, string) (string, error) {
 		t.Error("somebody is asked about it")
 		return "", nil
 	}})
@@ -120,7 +120,7 @@ func TestLongPasswordsAreNotHashed(t *testing.T) {
 
 // Guesses shut out who guesses: a machine with all of its addresses, and behind a proxy nobody but
 // whose name it is.
-func TestWhoGuesses(t *testing.T) {
+func TestLockoutKeyGroupsClients(t *testing.T) {
 	for _, x := range []struct {
 		a, b string // address and name
 		same bool
@@ -146,11 +146,11 @@ func TestWhoGuesses(t *testing.T) {
 }
 
 // Whoever tries many passwords at once has no more guesses than one after the other gives.
-func TestGuessesAtOnce(t *testing.T) {
+func TestConcurrentGuessesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
 		answer := make(chan struct{})
-		d := New(Options{Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler), Check: func(context.Context, netip.Addr, string, string) (string, error) {
+		d := New(Options{Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), Check: func(context.Context, netip.Addr, string, string) (string, error) {
 			asked.Add(1)
 			<-answer
 			return "", nil
@@ -170,10 +170,10 @@ func TestGuessesAtOnce(t *testing.T) {
 }
 
 // A stranger behind the same proxy shuts out nobody, and who is barred at ports for mail is barred here.
-func TestGuessesOfOthers(t *testing.T) {
+func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 	known := &bars{}
 	d := New(Options{
-		Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler), Roles: Roles{Look: []string{"*"}}, Bars: func() Bars { return known },
+		Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), Roles: Roles{Look: []string{"*"}}, Bars: func() Bars { return known },
 		Check: func(_ context.Context, _ netip.Addr, name, password string) (string, error) {
 			if password == "right" {
 				return name, nil
@@ -223,7 +223,7 @@ func (b *bars) Tried(_ context.Context, _ netip.Addr, _ string, right bool) {
 
 // A session that one node has begun holds at another, which asks for the key, and also when the
 // first one has gone.
-func TestSessionsHoldAtOtherNodes(t *testing.T) {
+func TestSessionsAreValidOnOtherNodes(t *testing.T) {
 	var first, second *Keys
 	first = NewKeys(func(_ context.Context, ours []Key) []Key { return second.Hear(ours) })
 	second = NewKeys(func(_ context.Context, ours []Key) []Key {
@@ -274,7 +274,7 @@ func (m members) add(name string) *Door {
 }
 
 // A node that was removed makes no sessions that the others believe, whoever's keys it has heard.
-func TestSessionsOfRemovedMembers(t *testing.T) {
+func TestSessionsOfRemovedMembersAreRejected(t *testing.T) {
 	all := members{}
 	n1, n2 := all.add("n1"), all.add("n2")
 	begin := func(d *Door) *visitor {
@@ -303,7 +303,7 @@ func TestSessionsOfRemovedMembers(t *testing.T) {
 }
 
 // Whoever logs out has done so at all nodes, and ends no other session of theirs.
-func TestLeave(t *testing.T) {
+func TestLogoutEndsSessionOnAllNodes(t *testing.T) {
 	all := members{}
 	n1, n2 := all.add("n1"), all.add("n2")
 	var sessions []*visitor
@@ -332,7 +332,7 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-func TestFilesOfPasswords(t *testing.T) {
+func TestReadHashesSkipsInvalidLines(t *testing.T) {
 	const unread = "line 2: expected NAME:HASH; generate a hash with openssl passwd -6"
 	for text, want := range map[string]struct{ known, err string }{
 		"lena:$6$x\n\n# tom\n": {"lena", ""}, "lena $6$x": {"lena", ""},
@@ -352,12 +352,12 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// TestSessionsEndWithRights: who is taken out of the logins, and an administrator whose right is taken
+// TestSessionsEndWhenAccessIsRevoked: who is taken out of the logins, and an administrator whose right is taken
 // away, is out within a minute, at nodes as well that have not let them in.
-func TestSessionsEndWithRights(t *testing.T) {
+func TestSessionsEndWhenAccessIsRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored, entitled := "first", true
-		keys := NewKeys(nobody)
+		keys := NewKeys(noPeers)
 		door := func() *Door {
 			return New(Options{
 				Keys: keys, Roles: Roles{Look: []string{"ann", "eve"}}, Log: slog.New(slog.DiscardHandler),

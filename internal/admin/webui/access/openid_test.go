@@ -142,7 +142,7 @@ func TestOpenID(t *testing.T) {
 	} {
 		d := New(Options{
 			Roles: Roles{Look: []string{"staff", "1"}, Operate: []string{"lena@corp.example"}, Administer: []string{"user:max", "group:mail-admins"}},
-			Keys:  NewKeys(nobody), Log: slog.New(slog.DiscardHandler),
+			Keys:  NewKeys(noPeers), Log: slog.New(slog.DiscardHandler),
 			OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example:8443/", NameClaim: x.name, GroupClaim: x.groups, Client: p.Client()},
 		})
 		v, w := &visitor{}, httptest.NewRecorder()
@@ -167,9 +167,9 @@ func TestOpenID(t *testing.T) {
 }
 
 // A callback that belongs to no login from this browser is rejected.
-func TestAnswersOfOthers(t *testing.T) {
+func TestUnsolicitedOpenIDCallbackIsRejected(t *testing.T) {
 	p := newProvider(t)
-	d := New(Options{Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler), OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()}})
+	d := New(Options{Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()}})
 	r := httptest.NewRequest(http.MethodGet, "/login/openid/back?code=good&state=x", nil)
 	if _, err := d.Back(httptest.NewRecorder(), r); err == nil {
 		t.Error("Back succeeded without a state cookie, want an error")

@@ -53,7 +53,7 @@ func TestWeekBeginsAtMidnight(t *testing.T) {
 	}
 }
 
-func TestWhatIsUnusualIsNamed(t *testing.T) {
+func TestTopListReportsAnomalies(t *testing.T) {
 	row := func(name string, recipients, before uint64, took, tookBefore int64) api.TopRow {
 		return api.TopRow{Name: name, Counts: api.Counts{Recipients: recipients, HalfWithinMS: took}, Before: &api.Counts{Recipients: before, HalfWithinMS: tookBefore}}
 	}

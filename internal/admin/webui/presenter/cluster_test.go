@@ -28,7 +28,7 @@ func cluster(gone, late string) *api.Status {
 	return s
 }
 
-func TestMayANodeBeStopped(t *testing.T) {
+func TestHeadlineNamesNodesThatCanStop(t *testing.T) {
 	for _, x := range []struct{ gone, late, want string }{
 		{"", "", "Any one node can be stopped safely"},
 		{"n3", "", "No node can be stopped safely"},
@@ -42,7 +42,7 @@ func TestMayANodeBeStopped(t *testing.T) {
 }
 
 // Where new mail has to be in two zones, the only node of one cannot be missed.
-func TestMayTheLastNodeOfAZoneBeStopped(t *testing.T) {
+func TestLastNodeOfZoneCannotStop(t *testing.T) {
 	s := cluster("", "")
 	s.Zones = []api.Zone{{Name: "ber", Nodes: []string{"n3"}, Refusing: []uint16{1, 2}}, {Name: "fra", Nodes: []string{"n1", "n2"}, Stopped: []uint16{1, 2}}}
 	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.More.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
@@ -50,7 +50,7 @@ func TestMayTheLastNodeOfAZoneBeStopped(t *testing.T) {
 	}
 }
 
-func TestIsMailAllRight(t *testing.T) {
+func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 	headless := cluster("n2 n3", "")
 	headless.Shards[0].Leader, headless.Shards[1].Leader = "", ""
 	one := cluster("n2", "")
@@ -72,7 +72,7 @@ func TestIsMailAllRight(t *testing.T) {
 }
 
 // What has not answered is named: no number stands for a nothing that nobody has seen.
-func TestWhatIsMissingIsSaid(t *testing.T) {
+func TestMissingDataIsReported(t *testing.T) {
 	o := OverviewOf(noon(), &Known{Status: cluster("", ""), Sites: Everywhere{"n1": {}, "n3": nil}})
 	var notes []string
 	for _, n := range o.Notes {
@@ -92,7 +92,7 @@ func TestWhatIsMissingIsSaid(t *testing.T) {
 }
 
 // No button has mail wait by what no order is about.
-func TestWhoseMailCanBeSuspended(t *testing.T) {
+func TestSuspendButtonsOnlyForValidSubjects(t *testing.T) {
 	for query, want := range map[string]string{
 		"from:junk@x.example is:open": "/of/sender/junk@x.example/suspend", "from:x.example": "/of/sender/x.example/suspend", "login:lena": "/of/login/lena/suspend",
 		"from:<>": "", "from:lena": "", "lena@x.example": "", `login:"a b"`: "",
@@ -108,7 +108,7 @@ func TestWhoseMailCanBeSuspended(t *testing.T) {
 }
 
 // One site at two nodes is one row, and an order is told once.
-func TestSitesAreTheClusters(t *testing.T) {
+func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 	next := at("12:06:00")
 	order := []api.Order{{Subject: "site", Name: "mx.x.example", By: "tom", At: at("09:00:00"), Why: "they move"}}
 	all := Everywhere{

@@ -8,7 +8,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-func TestWhatCameBackIsShown(t *testing.T) {
+func TestBouncesAndComplaintsAreShown(t *testing.T) {
 	const maria = "maria@campus.example"
 	m := MessageOf(noon(), id, &api.Show{History: []api.Event{
 		{Event: "accepted", At: at("09:31:11"), ID: id, Born: &api.Born{From: "billing@shop.example", To: []string{maria}, JournalReport: report}},

@@ -63,7 +63,7 @@ func open() *api.Show {
 	}}
 }
 
-func TestAMessageThatWaits(t *testing.T) {
+func TestDeferredMessagePage(t *testing.T) {
 	m := MessageOf(noon(), id, open(), false)
 	if got := m.Headline.String(); got != "Deferred for maria@campus.example: the mailbox is full" {
 		t.Errorf("headline %q", got)
@@ -100,7 +100,7 @@ Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.ex
 }
 
 // Who has had a message tried looks at the top of the page for what came of it.
-func TestWhatARetryCameTo(t *testing.T) {
+func TestRetryResultIsShown(t *testing.T) {
 	show := open()
 	show.History = append(show.History, api.Event{Event: "retried", At: at("12:03:00"), ID: id, By: "lena"}, tried("deferred", "12:03:05", "maria@campus.example", "mx1.campus.example", "452 4.2.2 Mailbox is full", "n1"))
 	if got, want := MessageOf(noon(), id, show, false).More.String(), "It was retried at 12:03:05 and deferred again. Delivered to 2"; !strings.HasPrefix(got, want) {
@@ -108,7 +108,7 @@ func TestWhatARetryCameTo(t *testing.T) {
 	}
 }
 
-func TestWhyASiteRests(t *testing.T) {
+func TestBackoffReason(t *testing.T) {
 	for why, want := range map[string]string{
 		"mx.x.example: connection refused":                                                    "the server is refusing connections",
 		"a connection attempt is in progress; last error: mx.x.example: 421 4.3.2 Not now":    "the server is not accepting mail",
@@ -120,7 +120,7 @@ func TestWhyASiteRests(t *testing.T) {
 	}
 }
 
-func TestHeadlinesOfWhatIsOver(t *testing.T) {
+func TestCompletedMessageHeadlines(t *testing.T) {
 	born := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Born: &api.Born{From: "tom@shop.example", To: []string{"a@x.example"}, Subject: "Photos"}}
 	told := api.Event{Event: "accepted", At: at("09:31:12"), ID: report, Born: &api.Born{To: []string{"tom@shop.example"}, Cause: id}}
 	for want, history := range map[string][]api.Event{
@@ -139,7 +139,7 @@ func TestHeadlinesOfWhatIsOver(t *testing.T) {
 	}
 }
 
-func TestTimes(t *testing.T) {
+func TestTimeAndNumberFormatting(t *testing.T) {
 	c := noon()
 	for _, x := range []struct{ got, want string }{
 		{c.At(at("09:31:00").Time), "9:31"}, {c.At(c.Now.AddDate(0, 0, -1)), "Wed 12:04"}, {c.At(c.Now.AddDate(0, 0, -10)), "7 Dec 12:04"},
@@ -154,13 +154,13 @@ func TestTimes(t *testing.T) {
 }
 
 // What is not seen, or turns the words around it, is written out.
-func TestNothingHides(t *testing.T) {
+func TestVisibleRevealsControlCharacters(t *testing.T) {
 	if got := Visible("invoice\u202efdp.exe\x07\tb\u200d"); got != "invoice‹202E›fdp.exe‹0007› b\u200d" {
 		t.Errorf("%q", got)
 	}
 }
 
-func TestSentencesOfAnEndedMessageStandApart(t *testing.T) {
+func TestCompletedMessageSentencesAreSeparated(t *testing.T) {
 	kept := at("18:00:00")
 	born := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Born: &api.Born{From: "a@x.example", To: []string{"b@x.example"}}}
 	removed := api.Event{Event: "removed", At: at("09:31:12"), ID: id}

@@ -2,7 +2,7 @@ package presenter
 
 import "testing"
 
-func TestASearchIsASentence(t *testing.T) {
+func TestQueriesAreWordedAsHeadlines(t *testing.T) {
 	for query, want := range map[string]string{
 		"is:held": "No held messages", "is:in-doubt": "No messages in doubt", "is:open to:x.example": "No messages in the queue to x.example", "is:failed since:1d": "No failed messages",
 		"maria@x.example": "No messages matching maria@x.example", "9:30 from:a@x.example": "No messages around 9:30 from a@x.example", `"mailbox is full" is:open`: `No messages matching "mailbox is full" is:open`,

@@ -10,7 +10,7 @@ import (
 
 // A failing destination is never described as accepting mail, not even between backoffs or without queued
 // mail.
-func TestAFailingSiteNeverTakesMail(t *testing.T) {
+func TestFailingDestinationIsNotShownAsAccepting(t *testing.T) {
 	since := at("09:00:00")
 	site := api.Site{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Failing: &since, Why: "mx.x.example: connection refused"}
 	nodes := Everywhere{"n1": {Sites: []api.Site{site}}}
@@ -85,7 +85,7 @@ func TestAllRecipientsCanBeReachedFailedOnesFirst(t *testing.T) {
 	}
 }
 
-func TestAnAnswerKeepsWhatIsOurs(t *testing.T) {
+func TestCustomerSummaryHidesInternalDetails(t *testing.T) {
 	answer := MessageOf(noon(), id, long(), false).Answer
 	if strings.Contains(answer, "private.example") ||
 		!strings.Contains(answer, "all@club.example: delivered to some of the recipients behind this address; for the others: not delivered, no such mailbox.") {
@@ -101,7 +101,7 @@ func TestAnAnswerKeepsWhatIsOurs(t *testing.T) {
 }
 
 // Two destinations may share a host on different ports.
-func TestMailWaitsAtOneSite(t *testing.T) {
+func TestBacklogIsAttributedToOneDestination(t *testing.T) {
 	all := []api.Site{
 		{Key: "mx:25", Hosts: []string{"mx"}, Failing: &api.Time{}, Why: "mx: connection refused"}, {Key: "mx:26", Hosts: []string{"mx"}},
 	}
