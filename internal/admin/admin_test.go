@@ -212,7 +212,7 @@ func TestBulkBounceReportsSkippedMessages(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidRequestsAreRejected(t *testing.T) {
 	h := open(t)
 	ctx := t.Context()
 	unknown := mail.NewMessageID(time.Now(), 1, [5]byte{1})

@@ -13,8 +13,7 @@ import (
 	"quorumta/internal/security/clientlimit"
 )
 
-// TestPublicSocketOnlyListsTheQueue: the socket for mailq tells from whom and for whom mail waits, and
-// nothing else can be asked or done there.
+// The mailq socket shows the senders and recipients of queued mail, and allows nothing else.
 func TestPublicSocketOnlyListsTheQueue(t *testing.T) {
 	h := open(t)
 	h.submit(t, "to.example")
@@ -29,7 +28,7 @@ func TestPublicSocketOnlyListsTheQueue(t *testing.T) {
 	defer client.Close()
 	list, err := client.List(t.Context(), api.ListRequest{Selection: api.Selection{If: `message.subject == "guess"`}})
 	if err != nil || len(list.Messages) != 1 {
-		t.Fatalf("%+v, %v", list, err)
+		t.Fatalf("List() = %+v, %v, want 1 message", list, err)
 	}
 	text, err := json.Marshal(list)
 	if err != nil {
@@ -37,17 +36,17 @@ func TestPublicSocketOnlyListsTheQueue(t *testing.T) {
 	}
 	for want, there := range map[string]bool{"a@from.example": true, "r2@to.example": true, "run-1": false, "subject": false, "192.0.2.1": false} {
 		if strings.Contains(string(text), want) != there {
-			t.Errorf("%s: %v, in %s", want, !there, text)
+			t.Errorf("the list contains %s: %v, want the opposite; list: %s", want, !there, text)
 		}
 	}
 	if _, err := client.Act(t.Context(), api.ActRequest{Act: api.ActRemove, All: true, By: "me"}); err == nil {
-		t.Error("a stranger removes mail")
+		t.Error("Act(remove) succeeded on the public socket")
 	}
 	if _, err := client.Show(t.Context(), api.ShowRequest{ID: list.Messages[0].ID}); err == nil {
-		t.Error("a stranger sees the history")
+		t.Error("Show succeeded on the public socket")
 	}
 	if _, err := client.Count(t.Context(), api.CountRequest{Selection: api.Selection{If: `subject == "guess"`}}); err == nil {
-		t.Error("a stranger guesses subjects")
+		t.Error("Count with an expression succeeded on the public socket")
 	}
 	cancel()
 	if err := <-ended; err != nil {

@@ -10,7 +10,7 @@ import (
 	"quorumta/mail"
 )
 
-// Messages are found by what their history says, whether they are open or have ended.
+// Search finds both queued and completed messages by their history.
 func TestMessagesAreFound(t *testing.T) {
 	h := open(t)
 	ctx := t.Context()
@@ -48,27 +48,27 @@ func TestMessagesAreFound(t *testing.T) {
 	} {
 		found, err := h.client.Search(ctx, api.SearchRequest{Query: query})
 		if err != nil || len(found.Missing) > 0 || found.Cursor != "" || found.Since == nil {
-			t.Fatalf("%s: %+v, %v", query, found, err)
+			t.Fatalf("Search(%s) = %+v, %v, want a complete result", query, found, err)
 		}
 		var ids []mail.MessageID
 		for _, m := range found.Messages {
 			ids = append(ids, m.ID)
 		}
 		if !slices.Equal(ids, want) {
-			t.Errorf("%s: %v, want %v", query, ids, want)
+			t.Errorf("Search(%s) = %v, want %v", query, ids, want)
 		}
 	}
 	found, err := h.client.Search(ctx, api.SearchRequest{Query: "r2@one.example", Limit: 1})
 	if err != nil || len(found.Messages) != 1 || found.Messages[0].ID != held || found.Cursor == "" {
-		t.Fatalf("first page %+v, %v", found, err)
+		t.Fatalf("first page = %+v, %v, want the held message and a cursor", found, err)
 	}
 	found, err = h.client.Search(ctx, api.SearchRequest{Query: "r2@one.example", Cursor: found.Cursor, Limit: 5})
 	if err != nil || len(found.Messages) != 1 || found.Cursor != "" {
-		t.Fatalf("second page %+v, %v", found, err)
+		t.Fatalf("second page = %+v, %v, want 1 message and no cursor", found, err)
 	}
 	if m := found.Messages[0]; m.ID != tried || m.State != "deferred" || m.From != "a@from.example" || m.Subject != "x" ||
 		!slices.Equal(m.To, []string{"r2@one.example", "r1@one.example"}) || m.Recipients != 2 || m.Next == nil || m.Replied == nil {
-		t.Errorf("%+v", m)
+		t.Errorf("result = %+v, want the deferred message with the matching recipient first", m)
 	}
 }
 
@@ -81,16 +81,16 @@ func TestInvalidSearchesAreExplained(t *testing.T) {
 		"the limit must be":   {Limit: 5000},
 	} {
 		if _, err := h.client.Search(t.Context(), q); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%+v: %v", q, err)
+			t.Errorf("Search(%+v) = %v, want an error containing %q", q, err, want)
 		}
 	}
 	found, err := h.client.Search(t.Context(), api.SearchRequest{Query: "2026-12-16T9:30", Zone: "+02:00"})
 	if err != nil || len(found.Understood) != 1 || found.Understood[0] != "accepted from 2026-12-16 09:15 to 09:45" {
-		t.Errorf("%+v, %v", found, err)
+		t.Errorf("Search(time with zone) = %+v, %v, want it understood as 09:15 to 09:45", found, err)
 	}
 }
 
-// What waits is told by domain, and what attempts came to by hour and by domain.
+// The backlog is reported by domain, and outcomes by hour and by domain.
 func TestBacklogAndOutcomesAreCounted(t *testing.T) {
 	h := open(t)
 	ctx := t.Context()
@@ -98,10 +98,10 @@ func TestBacklogAndOutcomesAreCounted(t *testing.T) {
 	h.submit(t, "two.example")
 	b, err := h.client.Backlog(ctx, api.BacklogRequest{Limit: 1})
 	if err != nil || b.Count != 2 || len(b.Domains) != 1 || len(b.Missing) > 0 {
-		t.Fatalf("%+v, %v", b, err)
+		t.Fatalf("Backlog(limit 1) = %+v, %v, want 1 of 2 domains", b, err)
 	}
 	if d := b.Domains[0]; d.Domain != "two.example" || d.Recipients != 2 || d.Oldest.IsZero() || d.Next == nil {
-		t.Errorf("%+v", d)
+		t.Errorf("largest backlog = %+v, want two.example with 2 recipients and its times", d)
 	}
 	var o *api.OutcomeList
 	wait(t, func() bool { // until the index is ready
@@ -109,7 +109,7 @@ func TestBacklogAndOutcomesAreCounted(t *testing.T) {
 		return err != nil || len(o.Missing) == 0
 	})
 	if err != nil || len(o.Hours) != 24 || len(o.Domains) != 1 || o.Domains[0].Domain != "one.example" {
-		t.Fatalf("%+v, %v", o, err)
+		t.Fatalf("Outcomes() = %+v, %v, want 24 hours and only one.example", o, err)
 	}
 	var sum api.Outcomes
 	for _, hour := range o.Hours {
@@ -117,6 +117,6 @@ func TestBacklogAndOutcomesAreCounted(t *testing.T) {
 		sum.Deferred += hour.Deferred
 	}
 	if want := (api.Outcomes{Delivered: 1, Deferred: 1}); sum != want || o.Domains[0].Outcomes != want {
-		t.Errorf("%+v, %+v", sum, o.Domains[0])
+		t.Errorf("hourly sum = %+v, domain = %+v, want 1 delivered and 1 deferred in both", sum, o.Domains[0])
 	}
 }

@@ -34,7 +34,7 @@ func newAuthority(t *testing.T) *authority {
 	return a
 }
 
-// issue makes a certificate; the first is the authority's own.
+// issue creates a certificate. The first one is the self-signed CA certificate.
 func (a *authority) issue(name string, ip net.IP) tls.Certificate {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -64,8 +64,7 @@ func (a *authority) issue(name string, ip net.IP) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// Over TCP a certificate of the cluster's CA opens the door, and its name goes
-// on record.
+// The admin port accepts only certificates from the cluster's CA, and records their names.
 func TestMutualTLS(t *testing.T) {
 	h := open(t)
 	ours, theirs := newAuthority(t), newAuthority(t)
@@ -95,7 +94,7 @@ func TestMutualTLS(t *testing.T) {
 	wait(t, func() bool { _, err := admitted.Count(t.Context(), api.CountRequest{}); return err == nil })
 	for name, c := range map[string]*api.Client{"no certificate": dial(), "another CA's": dial(theirs.issue("operator", local))} {
 		if _, err := c.Count(t.Context(), api.CountRequest{}); err == nil {
-			t.Errorf("%s: admitted", name)
+			t.Errorf("Count succeeded for the client %s, want it rejected", name)
 		}
 	}
 	id := h.submit(t, "to.example")
@@ -104,6 +103,6 @@ func TestMutualTLS(t *testing.T) {
 	}
 	show, err := admitted.Show(t.Context(), api.ShowRequest{ID: id})
 	if err != nil || show.Message.HeldBy != "anna (certificate admin)" {
-		t.Fatalf("%+v, %v", show, err)
+		t.Fatalf("Show() = %+v, %v, want a message held by anna (certificate admin)", show, err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// watched is a node whose metrics a test writes.
+// watched is a Watcher whose metrics and clock the test controls.
 type watched struct {
 	*Watcher
 	t    *testing.T
@@ -43,7 +43,7 @@ func watch(t *testing.T) *watched {
 	return w
 }
 
-// after has time pass and another look taken; it returns what is wrong then.
+// after advances the clock, evaluates the metrics in page, and returns the summaries of the firing alerts.
 func (w *watched) after(d time.Duration, page string) string {
 	w.t.Helper()
 	w.now, w.page = w.now.Add(d), page
@@ -64,38 +64,37 @@ func TestAlertsFireAndResolve(t *testing.T) {
 		want  string
 	}{
 		{0, due + "3\n" + led + "1\n", ""},
-		{15 * time.Second, due + "3\n" + led + "0\n", ""}, // an election is no alarm
+		{15 * time.Second, due + "3\n" + led + "0\n", ""}, // an election raises no alert
 		{15 * time.Second, due + "3\n" + led + "0\n", "Shard 2 has no leader: its mail is delayed"},
 		{15 * time.Second, due + "3\n" + led + "1\n", ""},
-		{5 * time.Minute, due + "1800\n" + led + "1\n", ""}, // a site has failed for long, and its mail came to another node
+		{5 * time.Minute, due + "1800\n" + led + "1\n", ""}, // mail for a failing destination, after a failover
 		{15 * time.Second, due + "2101\n" + led + "1\n", ""},
 		{time.Minute, due + "2161\n" + led + "1\n", "Mail has been due for delivery for more than 35 minutes"},
 	} {
 		if got := w.after(step.after, step.page); got != step.want {
-			t.Errorf("at %v: %q, want %q", w.now, got, step.want)
+			t.Errorf("alerts at %v = %q, want %q", w.now, got, step.want)
 		}
 	}
 	if log := w.log.String(); !strings.Contains(log, "level=ERROR msg=\"alarm: Shard 2 has no leader") || !strings.Contains(log, "alarm is over: Shard 2") {
-		t.Errorf("the log says: %s", log)
+		t.Errorf("log = %s, want the start and end of the alert for shard 2", log)
 	}
 }
 
-// A counter that appears with its first event is an alarm at once, and one that has stood there
-// since before the watcher is none.
+// A counter that appears with its first event fires immediately, but one that predates the watcher does not.
 func TestNewCounterFiresOnFirstEvent(t *testing.T) {
 	w := watch(t)
 	const full, dropped = "# TYPE quorumta_raft_disk_full_total counter\nquorumta_raft_disk_full_total ", "# TYPE quorumta_log_dropped_lines_total counter\nquorumta_log_dropped_lines_total "
 	if got := w.after(0, full+"7\n"); got != "" {
-		t.Errorf("at the start: %s", got)
+		t.Errorf("alerts at the start = %s, want none", got)
 	}
 	if got := w.after(15*time.Second, full+"7\n"+dropped+"1\n"); !strings.Contains(got, "Log lines are being dropped") {
-		t.Errorf("after a first event: %q", got)
+		t.Errorf("alerts after a first event = %q, want the one about dropped log lines", got)
 	}
 	if got := w.after(15*time.Second, full+"8\n"+dropped+"1\n"); !strings.HasPrefix(got, "The disk is full; ") {
-		t.Errorf("urgent ones come first: %q", got)
+		t.Errorf("alerts = %q, want the critical one first", got)
 	}
 	if got := w.after(11*time.Minute, full+"8\n"+dropped+"1\n"); got != "" {
-		t.Errorf("long after: %s", got)
+		t.Errorf("alerts after 11 minutes = %s, want none", got)
 	}
 }
 
@@ -107,27 +106,26 @@ func TestRatioAlertFiresAndResolves(t *testing.T) {
 	w.after(0, page("1000", "0"))
 	w.after(time.Minute, page("1900", "100"))
 	if got := w.after(5*time.Minute, page("2800", "200")); !strings.HasPrefix(got, "More than 5%") {
-		t.Errorf("every tenth is told to try later: %q", got)
+		t.Errorf("alerts with 10%% 4xx replies = %q, want the one about 4xx replies", got)
 	}
 	if got := w.after(6*time.Minute, page("9000", "200")); got != "" {
-		t.Errorf("when it is over: %q", got)
+		t.Errorf("alerts after the 4xx replies stopped = %q, want none", got)
 	}
 }
 
-// TestNoNodeDownAlertAtFirstEvaluation: a node that has just started has met nobody yet.
+// A node that has just started has not reached the others yet.
 func TestNoNodeDownAlertAtFirstEvaluation(t *testing.T) {
 	w := watch(t)
 	w.o.Also = func() []api.Alarm { return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}} }
 	if got := w.after(0, ""); got != "" {
-		t.Errorf("at the start: %s", got)
+		t.Errorf("alerts at the start = %s, want none", got)
 	}
 	if got := w.after(evalInterval, ""); got != "Node n2 is gone" {
-		t.Errorf("later: %q", got)
+		t.Errorf("alerts at the second evaluation = %q, want n2 reported as down", got)
 	}
 }
 
-// Who looks at the view when a node dies is told so at once, and not with the next look at the
-// metrics.
+// A node that goes down is reported within seconds, without waiting for the next regular evaluation.
 func TestNodeDownIsReportedPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var gone atomic.Bool
@@ -147,18 +145,18 @@ func TestNodeDownIsReportedPromptly(t *testing.T) {
 		gone.Store(true)
 		time.Sleep((debounceSeconds + 1) * time.Second)
 		if len(w.Own()) != 1 {
-			t.Errorf("%d s later: %v", debounceSeconds+1, w.Own())
+			t.Errorf("alerts %d s after the node went down = %v, want 1", debounceSeconds+1, w.Own())
 		}
 		gone.Store(false)
 		time.Sleep((debounceSeconds + 1) * time.Second)
 		if len(w.Own()) != 0 {
-			t.Errorf("when it is back: %v", w.Own())
+			t.Errorf("alerts after the node returned = %v, want none", w.Own())
 		}
 	})
 }
 
-// A member that is silent for two seconds, as while all connections are made anew, is no alarm, also
-// where the regular look falls into that time.
+// A member that is unresponsive for two seconds, as during a reconnect, raises no alert, even if a regular
+// evaluation is due then.
 func TestBriefOutageRaisesNoAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, began := watch(t), time.Now()
@@ -176,13 +174,13 @@ func TestBriefOutageRaisesNoAlert(t *testing.T) {
 		for range 5 * evalInterval / time.Second {
 			time.Sleep(time.Second)
 			if all := w.Own(); len(all) > 0 {
-				t.Fatalf("after %v: %v", time.Since(began), all)
+				t.Fatalf("alerts after %v = %v, want none", time.Since(began), all)
 			}
 		}
 	})
 }
 
-// Nodes that start together meet one after the other. That is no alarm.
+// Nodes that start together connect one after another, which raises no alert.
 func TestClusterStartupRaisesNoAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, began := watch(t), time.Now()
@@ -202,14 +200,14 @@ func TestClusterStartupRaisesNoAlert(t *testing.T) {
 		for range 2 * evalInterval / time.Second {
 			time.Sleep(time.Second)
 			if all := w.Own(); len(all) > 0 {
-				t.Fatalf("after %v: %v", time.Since(began), all)
+				t.Fatalf("alerts after %v = %v, want none", time.Since(began), all)
 			}
 		}
 	})
 }
 
-// TestNextHopAlertCountsQueuedMessages: the alarm for a host of ours that is away says how many messages wait, and stays the
-// same alarm while they become more.
+// The alert for a failing next hop states the number of queued messages, and remains the same alert as that
+// number grows.
 func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 	w := watch(t)
 	const page = "# TYPE quorumta_delivery_site_failing_seconds gauge\nquorumta_delivery_site_failing_seconds{site=\"smart\",named=\"true\"} 200\n" +
@@ -217,15 +215,15 @@ func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 	for _, x := range [][2]string{{"12", "42 messages are waiting"}, {"1200000", "1200030 messages are waiting"}} {
 		w.after(15*time.Second, page+x[0]+"\n")
 		if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].Do, x[1]) {
-			t.Errorf("%+v, want %s", all, x[1])
+			t.Errorf("alerts = %+v, want one whose advice starts with %s", all, x[1])
 		}
 	}
 	if n := strings.Count(w.log.String(), "QuorumtaNextHostAway"); n != 1 {
-		t.Errorf("the log has it %d times", n)
+		t.Errorf("the alert was logged %d times, want once", n)
 	}
 }
 
-// TestMergeCombinesIdenticalAlerts: a host that is away for all nodes is one alarm, with all mail that waits.
+// A next hop that fails on several nodes yields one alert with their combined count.
 func TestMergeCombinesIdenticalAlerts(t *testing.T) {
 	var all []api.Alarm
 	for _, x := range [][3]string{{"n3", "smart", "30"}, {"n1", "smart", "12"}, {"n2", "other", "5"}} {
@@ -238,17 +236,17 @@ func TestMergeCombinesIdenticalAlerts(t *testing.T) {
 	}
 	got := Merge(all)
 	if len(got) != 2 || got[0].Node != "n1 n3" || !strings.HasPrefix(got[0].Do, "42 messages are waiting on these nodes") || got[1] != all[2] {
-		t.Errorf("%+v", got)
+		t.Errorf("Merge() = %+v, want one alert for n1 and n3 with 42 messages, and n2's unchanged", got)
 	}
 }
 
-// TestLeaderlessControlGroupRaisesNoShardAlert: no mail waits for its leader, and nobody is woken for it.
+// Mail does not depend on the control group's leader, so its absence pages nobody.
 func TestLeaderlessControlGroupRaisesNoShardAlert(t *testing.T) {
 	w := watch(t)
 	for range 3 {
 		w.after(evalInterval, "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"0\"} 0\nquorumta_raft_has_leader{shard=\"1\"} 0\n")
 	}
 	if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].What, "Shard 1 ") {
-		t.Errorf("%+v", all)
+		t.Errorf("alerts = %+v, want only one, for shard 1", all)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"connectrpc.com/connect"
 )
 
-// A node that answers and refuses is told from one that is not there, with what to do.
+// Certificate errors are distinguished from an unreachable node, and say what to do.
 func TestCertificateErrorsAreExplained(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
 	s.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}
@@ -32,24 +32,24 @@ func TestCertificateErrorsAreExplained(t *testing.T) {
 		c := DialTLS(address, &tls.Config{RootCAs: roots})
 		_, err := c.Status(t.Context())
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "cannot reach the node") {
-			t.Errorf("%v, not: %s", err, want)
+			t.Errorf("Status() = %v, want an error containing %s", err, want)
 		}
 		c.Close()
 	}
 	s.Close()
 	if _, err := DialTLS(address, &tls.Config{RootCAs: trusted}).Status(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot reach the node") {
-		t.Errorf("a node that is away: %v", err)
+		t.Errorf("Status() of a stopped node = %v, want it reported as unreachable", err)
 	}
 }
 
-// With TLS 1.3 a node refuses a certificate when the request is on its way: what is seen
-// of it first may be that the connection has ended.
+// With TLS 1.3 a node rejects a certificate while the request is in flight, so the client may first see a
+// closed connection.
 func TestClosedConnectionIsExplained(t *testing.T) {
 	for _, err := range []error{syscall.EPIPE, syscall.ECONNRESET, net.ErrClosed} {
 		for _, code := range []connect.Code{connect.CodeUnknown, connect.CodeUnavailable} {
 			got := explainError(connect.NewError(code, &net.OpError{Op: "write", Net: "tcp", Err: err})).Error()
 			if !strings.Contains(got, "the node closed the connection") || !strings.Contains(got, "a cluster administrator") || strings.Contains(got, "quorumta cluster") {
-				t.Errorf("%v, %v: %s", err, code, got)
+				t.Errorf("explainError(%v, code %v) = %s, want it to explain the closed connection", err, code, got)
 			}
 		}
 	}

@@ -16,12 +16,12 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// world is some logs that ask each other, and their clock. None runs by itself.
+// world is a set of logs that call each other and share a clock. Run is not called.
 type world struct {
 	t    *testing.T
 	now  time.Time
 	dir  string
-	logs map[string]*Log // nil for a node that is gone
+	logs map[string]*Log // nil for a node that is down
 }
 
 func newWorld(t *testing.T, names ...string) *world {
@@ -66,7 +66,7 @@ func (w *world) query(text string) words.Query {
 	return q
 }
 
-// rules are those of the refusals that a search at n1 finds.
+// rules returns the rule names of the rejections that a search on n1 finds.
 func (w *world) rules(text string) string {
 	w.t.Helper()
 	var rules []string
@@ -82,7 +82,7 @@ func TestFindSupportsMessageSearchTerms(t *testing.T) {
 	l.Add(Refusal{Rule: "a", From: "Ann@Partner.example", To: []string{"x@us.example", "Y@us.example"}, Reply: "550 5.7.1 Relaying denied", Caller: Caller{Client: "192.0.2.1", Helo: "mx.Partner.example"}})
 	l.Add(Refusal{Rule: "b", From: "jörg@Bücher.example", To: []string{"new\nline\t@us.example"}, Reply: "451 Später", Caller: Caller{Client: "192.0.2.10", Login: "Jörg", App: "shop"}})
 	l.Add(Refusal{Rule: "c", From: "<>", Reply: "554 listed \xff", Caller: Caller{Client: "2001:db8::1", Name: "bot.example"}})
-	for range 2 { // while they wait, and from the file
+	for range 2 { // first from the buffer, then from the file
 		for text, want := range map[string]string{
 			"": "c b a", "is:refused": "c b a", "-is:delivered": "c b a", "is:failed": "", "-is:refused": "", "subject:denied": "", "-host:x.example": "c b a",
 			"ann@partner.example": "a", "partner.example": "a", "ner.example": "", "y@US.example": "a", "to:us.example": "b a", "from:us.example": "", "-to:us.example": "c",
@@ -91,13 +91,13 @@ func TestFindSupportsMessageSearchTerms(t *testing.T) {
 			"since:1h": "c b a", "until:2d": "",
 		} {
 			if got := w.rules(text); got != want {
-				t.Errorf("%s finds %q, want %q", text, got, want)
+				t.Errorf("Find(%s) = %q, want %q", text, got, want)
 			}
 		}
 		w.must(l.flush())
 	}
 	if r := l.Find(t.Context(), w.query("app:shop"), time.Time{}, 1).Refusals[0]; r.To[0] != "new line @us.example" || r.From != "jörg@Bücher.example" || r.Node != "n1" || r.Count != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("Find(app:shop) = %+v, want one record from n1 with its control characters replaced", r)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestFloodIsSummarized(t *testing.T) {
 		all += r.Count
 	}
 	if len(found) != maxSimilar+1 || all != 5000 || found[0].To[0] != "4999@us.example" || found[0].Since.IsZero() || w.rules("partner.example") != "partner" {
-		t.Errorf("%d records of %d refusals, the last %+v; of the partner %q", len(found), all, found[0], w.rules("partner.example"))
+		t.Errorf("got %d records for %d rejections, the newest %+v, and %q for the partner; want the flood of 5000 summarized and the partner's record kept", len(found), all, found[0], w.rules("partner.example"))
 	}
 }
 
@@ -135,19 +135,19 @@ func TestFilesAreBoundedInSizeAndAge(t *testing.T) {
 	w.must(l.flush())
 	found := l.Find(t.Context(), w.query("first"), time.Time{}, 1)
 	if size := sizeOf(w.start("n1").files.all()); size > 3*fileBytes || len(found.Refusals) > 0 || w.now.Sub(found.Since) > 100*time.Second || w.rules("last") != "last" {
-		t.Errorf("%d octets; the first: %+v; the last: %q", size, found, w.rules("last"))
+		t.Errorf("the files have %d bytes, the first record yields %+v and the last %q; want the size bounded and only the first deleted", size, found, w.rules("last"))
 	}
 	w.now = w.now.Add(26 * time.Hour)
 	if got := w.rules("last"); got != "" {
-		t.Errorf("after its time %q is found", got)
+		t.Errorf("Find() after the retention period = %q, want nothing", got)
 	}
 	w.must(w.logs["n1"].flush())
 	if left, err := os.ReadDir(filepath.Join(w.dir, "n1")); len(left) > 0 || err != nil {
-		t.Errorf("%v are left, %v", left, err)
+		t.Errorf("files after the retention period = %v, %v, want none", left, err)
 	}
 }
 
-// A process that is killed may leave half a block.
+// A killed process may leave a partial block.
 func TestTruncatedFileKeepsCompleteBlocks(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
@@ -161,7 +161,7 @@ func TestTruncatedFileKeepsCompleteBlocks(t *testing.T) {
 	w.start("n1").Add(Refusal{Rule: "next"})
 	w.must(w.logs["n1"].flush())
 	if got := w.rules(""); got != "next whole" {
-		t.Error(got)
+		t.Errorf("Find() = %q, want %q", got, "next whole")
 	}
 }
 
@@ -186,27 +186,30 @@ func TestAllNodesAreReadInOrder(t *testing.T) {
 			got, before = append(got, r.Rule), r.At
 		}
 		if more = found.More; len(found.Missing) != 1 || !strings.Contains(found.Missing[0], "n3") {
-			t.Errorf("missing: %q", found.Missing)
+			t.Errorf("Missing = %q, want only n3", found.Missing)
 		}
 	}
 	if slices.Reverse(got); !slices.Equal(got, want) {
-		t.Errorf("the pages have %d of %d, or not in order", len(got), len(want))
+		t.Errorf("the pages have %d records, want all %d in order", len(got), len(want))
 	}
 	got = nil
 	reader := w.logs["n1"].Read(words.Query{})
 	note := func(r *Refusal) error { got = append(got, r.Rule); return nil }
 	if w.must(reader.Until(t.Context(), w.now.Add(-99500*time.Microsecond), note)); len(got) != 2400 {
-		t.Errorf("%d before the last 100", len(got))
+		t.Errorf("Until() read %d records, want 2400", len(got))
 	}
 	o := &w.logs["n1"].o
 	others := o.Others
-	o.Others = func() map[string]bool { t.Error("the members are listed for each event"); return others() }
+	o.Others = func() map[string]bool {
+		t.Error("Until listed the members again, want it to use the cached list")
+		return others()
+	}
 	w.must(reader.Until(t.Context(), time.Time{}, note))
 	o.Others = others
 	add(10)
 	reader.Again()
 	if w.must(reader.Until(t.Context(), time.Time{}, note)); !slices.Equal(got, want) || reader.Missing["n3"] == nil {
-		t.Errorf("the reader has %d of %d, or not in order; missing: %v", len(got), len(want), reader.Missing)
+		t.Errorf("the reader returned %d records, want all %d in order; Missing = %v, want n3", len(got), len(want), reader.Missing)
 	}
 }
 
@@ -217,7 +220,7 @@ func TestLowerASCII(t *testing.T) {
 			want[c] += 'a' - 'A'
 		}
 		if got := lowerASCII(nil, text); !bytes.Equal(got, want) {
-			t.Fatalf("%q", got)
+			t.Fatalf("lowerASCII(%q) = %q, want %q", text, got, want)
 		}
 	}
 }
@@ -236,6 +239,6 @@ func TestDroppedRecordsAreLoggedOnce(t *testing.T) {
 	w.must(l.flush())
 	w.must(l.flush())
 	if text := said.String(); strings.Count(text, "\n") != 1 || !strings.HasSuffix(text, "count=3\n") {
-		t.Errorf("the log has %q", text)
+		t.Errorf("log = %q, want one warning with count=3", text)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"quorumta/internal/admin/webui/access"
 )
 
-// An act that takes longer than a browser waits goes on, and its result is found at any node.
+// An action that outlasts its request continues, and its result is available on any node.
 func TestLongActionProgressIsVisibleOnAnyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
@@ -62,23 +62,23 @@ func TestLongActionProgressIsVisibleOnAnyNode(t *testing.T) {
 		w := ask(here, http.MethodPost, "/act/retry", url.Values{"ids": {"06h9agcppr01frnsjry9 06h9agcppr01frnsjry8"}, "back": {"/messages?q=x"}})
 		at := w.Header().Get("Location")
 		if w.Code != http.StatusSeeOther || !strings.HasPrefix(at, "/done/n1/") || time.Since(began) > 10*time.Second {
-			t.Fatalf("%d %s after %v: %s", w.Code, at, time.Since(began), w.Body)
+			t.Fatalf("POST /act/retry = %d to %s after %v, want a prompt redirect to the progress page: %s", w.Code, at, time.Since(began), w.Body)
 		}
 		for _, s := range []*Server{here, there} {
 			if w := ask(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried so far: 0 of 2 messages") || !strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
-				t.Errorf("%s: %d %s", s.o.Node, w.Code, w.Body)
+				t.Errorf("progress page on %s = %d %s, want 0 of 2 done and a refresh", s.o.Node, w.Code, w.Body)
 			}
 		}
 		close(release)
 		synctest.Wait()
 		for _, s := range []*Server{here, there} {
 			if w := ask(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried: 2 messages") || strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
-				t.Errorf("%s: %d %s", s.o.Node, w.Code, w.Body)
+				t.Errorf("result page on %s = %d %s, want 2 done and no refresh", s.o.Node, w.Code, w.Body)
 			}
 		}
 		for path, status := range map[string]int{"/done/n1/x": http.StatusNotFound, "/done/n3/x": http.StatusServiceUnavailable} {
 			if w := ask(here, http.MethodGet, path, nil); w.Code != status || strings.Contains(w.Body.String(), "<h1>n3") {
-				t.Errorf("%s: %d %s", path, w.Code, w.Body)
+				t.Errorf("GET %s = %d %s, want %d", path, w.Code, w.Body, status)
 			}
 		}
 	})

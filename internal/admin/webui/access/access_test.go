@@ -23,13 +23,13 @@ import (
 	"quorumta/internal/security/login/lockout"
 )
 
-// Of "secret" and "other", as openssl passwd -6 writes them.
+// Hashes of "secret" and "other" from openssl passwd -6.
 const (
 	secret = "$6$saltsalt$TVLlQcbpFVof5W3Yz4DTP6gRstiNuHwwTt6GLc1E5n0U0aDehy0S5knV8wiOQSpT0Y77vwPZN.Pq.H91p5hVO1"
 	other  = "$6$saltsalt$r4j7z8gOqxO9zYH/VSQ4MPgAu/GTg0.tIK5o0K3dXowoILt/JRmXmiqFa26mKioMH3Fwhg6qaU0XTibPpoJ8z."
 )
 
-// noPeers are no other nodes.
+// noPeers is the key exchange of a node without other members.
 func noPeers(context.Context, []Key) []Key { return nil }
 
 // visitor keeps cookies as a browser does.
@@ -86,7 +86,7 @@ func TestPasswordLogin(t *testing.T) {
 	} {
 		v, err := login(x.name, x.password)
 		if who := d.Who(v.request()); !errors.Is(err, x.err) || who.Role != x.role {
-			t.Errorf("%s with %q: %v, %+v", x.name, x.password, err, who)
+			t.Errorf("Login(%s, %q) = %v, %+v, want %v and role %q", x.name, x.password, err, who, x.err, x.role)
 		}
 	}
 	lena, err := login("lena", "secret")
@@ -95,31 +95,30 @@ func TestPasswordLogin(t *testing.T) {
 	}
 	write("lena:" + other + "\nunfinished\n")
 	if who := d.Who(lena.request()); who.Role != "" {
-		t.Errorf("a session outlives its password: %+v", who)
+		t.Errorf("Who() after a password change = %+v, want no role", who)
 	}
 	for range lockout.Most {
 		_, _ = login("tom", "wrong")
 	}
 	if _, err = login("lena", "other"); !errors.Is(err, ErrOften) {
-		t.Errorf("after many guesses: %v", err)
+		t.Errorf("Login() after many failures = %v, want ErrOften", err)
 	}
 }
 
-// Hashing a megabyte five thousand times takes a processor for seconds.
+// Hashing a megabyte five thousand times takes seconds of CPU time.
 func TestLongPasswordsAreNotHashed(t *testing.T) {
 	d := New(Options{Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), Check: func(context.Context, netip.Addr, string, string) (string, error) {
-		t.Error("somebody is asked about it")
+		t.Error("the backend was called with an oversized name or password")
 		return "", nil
 	}})
 	for name, password := range map[string]string{"lena": strings.Repeat("x", 1<<20), strings.Repeat("x", 1<<20): "x"} {
 		if err := d.Login(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/login", nil), name, password); !errors.Is(err, ErrWrong) {
-			t.Errorf("%v", err)
+			t.Errorf("Login() = %v, want ErrWrong", err)
 		}
 	}
 }
 
-// Guesses shut out who guesses: a machine with all of its addresses, and behind a proxy nobody but
-// whose name it is.
+// Failed logins lock out the client with all its addresses or, behind a proxy, only the user name.
 func TestLockoutKeyGroupsClients(t *testing.T) {
 	for _, x := range []struct {
 		a, b string // address and name
@@ -127,7 +126,7 @@ func TestLockoutKeyGroupsClients(t *testing.T) {
 	}{
 		{"192.0.2.1 tom", "192.0.2.1 lena", true}, {"192.0.2.1 tom", "192.0.2.2 tom", false},
 		{"2001:db8::1 tom", "2001:db8::2:3 lena", true}, {"2001:db8::1 tom", "2001:db8:0:1::1 tom", false},
-		{" tom", " lena", false}, {" tom", " Tom", true}, // a proxy does not say who asks
+		{" tom", " lena", false}, {" tom", " Tom", true}, // a proxy hides the client's address
 	} {
 		var g lockout.Table
 		who := func(text string) string {
@@ -140,12 +139,12 @@ func TestLockoutKeyGroupsClients(t *testing.T) {
 			g.May(who(x.a), now)
 		}
 		if g.May(who(x.b), now) == x.same {
-			t.Errorf("after guesses of %s, %s may try: %t", x.a, x.b, !x.same)
+			t.Errorf("after failed logins by %q, want May(%q) = %t", x.a, x.b, !x.same)
 		}
 	}
 }
 
-// Whoever tries many passwords at once has no more guesses than one after the other gives.
+// Concurrent attempts get no more guesses than sequential ones.
 func TestConcurrentGuessesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
@@ -169,7 +168,7 @@ func TestConcurrentGuessesAreLimited(t *testing.T) {
 	})
 }
 
-// A stranger behind the same proxy shuts out nobody, and who is barred at ports for mail is barred here.
+// One client behind a proxy does not lock out the others, and SMTP lockouts also apply here.
 func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 	known := &bars{}
 	d := New(Options{
@@ -184,28 +183,28 @@ func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 	login := func(client, password string) error {
 		r := httptest.NewRequest(http.MethodPost, "/login", nil)
 		r.RemoteAddr = "127.0.0.1:4000"
-		r.Header.Set("X-Forwarded-For", "192.0.2.7, "+client) // the first one is the client's own word
+		r.Header.Set("X-Forwarded-For", "192.0.2.7, "+client) // the first address is supplied by the client
 		return d.Login(httptest.NewRecorder(), r, "otto", password)
 	}
 	for range lockout.Most + 1 {
 		_ = login("203.0.113.66", "guess")
 	}
 	if err := login("203.0.113.66", "right"); !errors.Is(err, ErrOften) {
-		t.Errorf("who has guessed gets %v", err)
+		t.Errorf("Login() by the guessing client = %v, want ErrOften", err)
 	}
 	if err := login("192.0.2.7", "right"); err != nil {
-		t.Errorf("another client gets %v", err)
+		t.Errorf("Login() by another client = %v, want success", err)
 	}
 	if known.wrong != lockout.Most {
-		t.Errorf("ports for mail hear of %d wrong passwords", known.wrong)
+		t.Errorf("Bars received %d failed logins, want lockout.Most", known.wrong)
 	}
 	known.barred = netip.MustParseAddr("192.0.2.7")
 	if err := login("192.0.2.7", "right"); !errors.Is(err, ErrOften) {
-		t.Errorf("who is barred at ports for mail gets %v", err)
+		t.Errorf("Login() by a client locked out of SMTP = %v, want ErrOften", err)
 	}
 }
 
-// bars bar one address.
+// bars is a Bars that locks out one address.
 type bars struct {
 	barred netip.Addr
 	wrong  int
@@ -221,8 +220,8 @@ func (b *bars) Tried(_ context.Context, _ netip.Addr, _ string, right bool) {
 	}
 }
 
-// A session that one node has begun holds at another, which asks for the key, and also when the
-// first one has gone.
+// A session from one node is valid on another, which fetches the key, and stays valid after the first node is
+// gone.
 func TestSessionsAreValidOnOtherNodes(t *testing.T) {
 	var first, second *Keys
 	first = NewKeys(func(_ context.Context, ours []Key) []Key { return second.Hear(ours) })
@@ -237,28 +236,28 @@ func TestSessionsAreValidOnOtherNodes(t *testing.T) {
 	a, b := New(Options{Keys: first, Log: log}), New(Options{Keys: second, Log: log})
 	r := httptest.NewRequest(http.MethodGet, a.Link("root", Administer), nil)
 	if !a.Enter(w, r) {
-		t.Fatal("a link does not let in")
+		t.Fatal("Enter rejected a valid link")
 	}
 	v.keep(w)
 	if who := b.Who(v.request()); who.Role != Administer || who.Name != "root" {
-		t.Errorf("at another node: %+v", who)
+		t.Errorf("Who() on another node = %+v, want root as admin", who)
 	}
 	first = nil
 	if who := b.Who(v.request()); who.Role != Administer {
-		t.Errorf("after the node's death: %+v", who)
+		t.Errorf("Who() after the first node failed = %+v, want an admin", who)
 	}
 	v.jar[0].Value = v.jar[0].Value[:len(v.jar[0].Value)-4] + "AAAA"
 	if who := b.Who(v.request()); who.Role != "" {
-		t.Errorf("with a forged signature: %+v", who)
+		t.Errorf("Who() with a forged signature = %+v, want no role", who)
 	}
-	// What is signed as a link is no session.
+	// A link's token is not valid as a session.
 	v.jar[0].Value = r.URL.Query().Get("key")
 	if who := b.Who(v.request()); who.Role != "" {
-		t.Errorf("with a link for a cookie: %+v", who)
+		t.Errorf("Who() with a link's token as cookie = %+v, want no role", who)
 	}
 }
 
-// members are nodes that tell each other their keys, by their names.
+// members is a set of nodes, by name, that exchange keys.
 type members map[string]*Keys
 
 func (m members) add(name string) *Door {
@@ -273,7 +272,7 @@ func (m members) add(name string) *Door {
 	return New(Options{Keys: m[name], Roles: Roles{Look: []string{"lena"}}, Log: slog.New(slog.DiscardHandler)})
 }
 
-// A node that was removed makes no sessions that the others believe, whoever's keys it has heard.
+// The other nodes reject the sessions of a removed node, which has never seen their private keys.
 func TestSessionsOfRemovedMembersAreRejected(t *testing.T) {
 	all := members{}
 	n1, n2 := all.add("n1"), all.add("n2")
@@ -285,24 +284,24 @@ func TestSessionsOfRemovedMembersAreRejected(t *testing.T) {
 	}
 	before := begin(n2)
 	if who := n1.Who(before.request()); who.Role != Administer {
-		t.Fatalf("a member's session: %+v", who)
+		t.Fatalf("Who() with a member's session = %+v, want an admin", who)
 	}
 	for _, key := range all["n1"].Hear(nil) {
 		text, err := json.Marshal(key)
 		if err != nil || strings.Contains(string(text), base64.StdEncoding.EncodeToString(all["n1"].own.private[:32])) {
-			t.Errorf("a node tells what signs: %s, %v", text, err)
+			t.Errorf("encoded key = %s, %v, want it without the private key", text, err)
 		}
 	}
 	delete(all, "n2")
 	all["n1"].exchange(t.Context())
 	for _, v := range []*visitor{before, begin(n2)} {
 		if who := n1.Who(v.request()); who.Role != "" {
-			t.Errorf("after the node was removed: %+v", who)
+			t.Errorf("Who() after the node was removed = %+v, want no role", who)
 		}
 	}
 }
 
-// Whoever logs out has done so at all nodes, and ends no other session of theirs.
+// Logging out ends that session on all nodes, and none of the user's other sessions.
 func TestLogoutEndsSessionOnAllNodes(t *testing.T) {
 	all := members{}
 	n1, n2 := all.add("n1"), all.add("n2")
@@ -312,22 +311,22 @@ func TestLogoutEndsSessionOnAllNodes(t *testing.T) {
 		n1.startSession(w, v.request(), ticket{Name: "lena"})
 		v.keep(w)
 		if who := n2.Who(v.request()); who.Role != Look {
-			t.Fatalf("%+v", who)
+			t.Fatalf("Who() = %+v, want a viewer", who)
 		}
 		sessions = append(sessions, v)
 	}
 	w := httptest.NewRecorder()
 	n2.Leave(w, sessions[0].request())
 	if c := w.Result().Cookies(); len(c) != 1 || c[0].MaxAge >= 0 {
-		t.Errorf("the browser keeps %v", c)
+		t.Errorf("Leave set the cookies %v, want the session cookie deleted", c)
 	}
 	n3 := all.add("n3")
 	for name, d := range map[string]*Door{"n1": n1, "n2": n2, "n3, which has come later": n3} {
 		if who := d.Who(sessions[0].request()); who.Role != "" {
-			t.Errorf("%s: the session goes on: %+v", name, who)
+			t.Errorf("%s: Who() after logout = %+v, want no role", name, who)
 		}
 		if who := d.Who(sessions[1].request()); who.Role != Look {
-			t.Errorf("%s: another session has ended: %+v", name, who)
+			t.Errorf("%s: Who() for another session = %+v, want a viewer", name, who)
 		}
 	}
 }
@@ -340,7 +339,7 @@ func TestReadHashesSkipsInvalidLines(t *testing.T) {
 	} {
 		hashes, err := ReadHashes([]byte(text))
 		if known := strings.Join(slices.Sorted(maps.Keys(hashes)), " "); known != want.known || errorText(err) != want.err {
-			t.Errorf("%q: %s, %v", text, known, err)
+			t.Errorf("ReadHashes(%q) = %s, %v, want %+v", text, known, err, want)
 		}
 	}
 }
@@ -352,8 +351,8 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// TestSessionsEndWhenAccessIsRevoked: who is taken out of the logins, and an administrator whose right is taken
-// away, is out within a minute, at nodes as well that have not let them in.
+// A user whose credentials change, and an administrator whose access is revoked, are logged out within a
+// minute on all nodes.
 func TestSessionsEndWhenAccessIsRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored, entitled := "first", true
@@ -364,7 +363,7 @@ func TestSessionsEndWhenAccessIsRevoked(t *testing.T) {
 				Check: func(_ context.Context, _ netip.Addr, name, _ string) (string, error) { return name, nil },
 				Proof: func(name string) string {
 					if name == "eve" {
-						return "" // of a server that tells nothing without the password
+						return "" // a backend that cannot be queried without the password
 					}
 					return stored
 				},
@@ -383,28 +382,28 @@ func TestSessionsEndWhenAccessIsRevoked(t *testing.T) {
 		}
 		ann, eve, linked, w := begin("ann"), begin("eve"), &visitor{}, httptest.NewRecorder()
 		if !here.Enter(w, httptest.NewRequest(http.MethodGet, here.Link("certificate tom", Administer), nil)) {
-			t.Fatal("the link does not hold")
+			t.Fatal("Enter rejected a valid link")
 		}
 		linked.keep(w)
 		in := func(v *visitor) bool {
 			a, b := here.Who(v.request()).Role, there.Who(v.request()).Role
 			if a != b {
-				t.Errorf("%q here, %q there", a, b)
+				t.Errorf("the role is %q on one node and %q on the other, want them equal", a, b)
 			}
 			return a != ""
 		}
 		time.Sleep(50 * time.Minute)
 		if !in(ann) || !in(eve) || !in(linked) {
-			t.Error("a session has ended before its time")
+			t.Error("a session ended within 50 minutes")
 		}
 		time.Sleep(20 * time.Minute)
 		if !in(ann) || in(eve) || !in(linked) {
-			t.Error("after an hour those are out alone of whom nobody can tell")
+			t.Error("after an hour, want only the session with unverifiable credentials to have ended")
 		}
 		stored, entitled = "second", false
 		time.Sleep(time.Minute)
 		if in(ann) || in(linked) {
-			t.Error("a session outlives the right")
+			t.Error("a session is still valid a minute after its access ended")
 		}
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// cluster is one of three nodes and two shards; those named in gone do not live, and the replica
-// of late is behind.
+// cluster returns the status of three nodes and two shards. The nodes in gone are down, and the replicas on
+// late are lagging.
 func cluster(gone, late string) *api.Status {
 	s := &api.Status{}
 	shard := api.Shard{Leader: "n1", Applied: 5000}
@@ -41,12 +41,12 @@ func TestHeadlineNamesNodesThatCanStop(t *testing.T) {
 	}
 }
 
-// Where new mail has to be in two zones, the only node of one cannot be missed.
+// If new mail must be stored in two zones, the only node of a zone cannot be stopped.
 func TestLastNodeOfZoneCannotStop(t *testing.T) {
 	s := cluster("", "")
 	s.Zones = []api.Zone{{Name: "ber", Nodes: []string{"n3"}, Refusing: []uint16{1, 2}}, {Name: "fra", Nodes: []string{"n1", "n2"}, Stopped: []uint16{1, 2}}}
 	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.More.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
-		t.Errorf("%q, %q", got.Headline, got.More)
+		t.Errorf("ClusterOf() says %q, %q, want n3 required because of its zone", got.Headline, got.More)
 	}
 }
 
@@ -66,12 +66,12 @@ func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 	} {
 		o := OverviewOf(noon(), &Known{Status: s, Totals: &api.Totals{}})
 		if got := o.Headline.String(); got != want {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("OverviewOf().Headline = %q, want %q", got, want)
 		}
 	}
 }
 
-// What has not answered is named: no number stands for a nothing that nobody has seen.
+// Missing data is reported as missing and never shown as zero.
 func TestMissingDataIsReported(t *testing.T) {
 	o := OverviewOf(noon(), &Known{Status: cluster("", ""), Sites: Everywhere{"n1": {}, "n3": nil}})
 	var notes []string
@@ -79,19 +79,19 @@ func TestMissingDataIsReported(t *testing.T) {
 		notes = append(notes, n.String())
 	}
 	if got := strings.Join(notes, " "); !strings.Contains(got, "the shards are not responding") || !strings.Contains(got, "n3 is not responding") || len(o.Figures) > 0 || o.Nowhere != "Counting queued mail…" {
-		t.Errorf("%q, %v, %q", got, o.Figures, o.Nowhere)
+		t.Errorf("notes = %q, figures = %v, backlog note = %q; want the missing data named and no figures", got, o.Figures, o.Nowhere)
 	}
 	f := FoundOf(noon(), "a@x.example", &api.Search{Missing: []string{"shard 2: no answer"}}, false)
 	if got := f.Headline.String() + " " + f.Complete.String(); !strings.Contains(got, "some shards did not respond") || !strings.Contains(got, "shard 2: no answer") {
-		t.Errorf("a search that lacks a shard says %q", got)
+		t.Errorf("FoundOf() says %q, want the missing shard named", got)
 	}
 	site := SiteOf(noon(), &SiteKnown{Name: "x.example", Open: &api.Search{Missing: []string{"shard 2: no answer"}}}, false)
 	if got := site.More.String(); strings.Contains(got, "No message") || !strings.Contains(got, "shard 2: no answer") {
-		t.Errorf("a site whose mail is not known says %q", got)
+		t.Errorf("SiteOf() says %q, want the missing shard named", got)
 	}
 }
 
-// No button has mail wait by what no order is about.
+// Suspend buttons are offered only for terms that can be suspended.
 func TestSuspendButtonsOnlyForValidSubjects(t *testing.T) {
 	for query, want := range map[string]string{
 		"from:junk@x.example is:open": "/of/sender/junk@x.example/suspend", "from:x.example": "/of/sender/x.example/suspend", "login:lena": "/of/login/lena/suspend",
@@ -102,12 +102,12 @@ func TestSuspendButtonsOnlyForValidSubjects(t *testing.T) {
 			got += b.To
 		}
 		if got != want {
-			t.Errorf("%s: %q, want %q", query, got, want)
+			t.Errorf("suspendButtons(%s) = %q, want %q", query, got, want)
 		}
 	}
 }
 
-// One site at two nodes is one row, and an order is told once.
+// A destination known to two nodes appears once, as does a suspension.
 func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 	next := at("12:06:00")
 	order := []api.Order{{Subject: "site", Name: "mx.x.example", By: "tom", At: at("09:00:00"), Why: "they move"}}
@@ -118,7 +118,7 @@ func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 	var todo []string
 	for _, x := range SitesOf(noon(), Everywhere{"n1": {Orders: []api.Order{{Subject: "login", Name: "lena"}}}}, nil, false).Todo {
 		if to := x.Link[0].To; to != "/messages?q=login%3Alena+is%3Aopen" {
-			t.Errorf("who may not act is led to %s", to)
+			t.Errorf("link for a viewer = %s, want a message search", to)
 		}
 	}
 	for _, x := range SitesOf(noon(), all, nil, true).Todo {
@@ -126,6 +126,6 @@ func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 	}
 	want := "mx.x.example is refusing connections. At least 7 messages are queued. Next attempt at 12:06.|Mail to destination mx.x.example has been suspended by tom since 9:00: they move"
 	if got := strings.Join(todo, "|"); got != want {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("SitesOf().Todo = %q, want %q", got, want)
 	}
 }

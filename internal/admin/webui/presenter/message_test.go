@@ -13,12 +13,12 @@ const id, report = mail.MessageID("06h9agcppr01frnsjry9"), mail.MessageID("06h9a
 
 var berlin = time.FixedZone("Europe/Berlin", 3600)
 
-// noon of Thursday, 17 December.
+// noon returns a clock at 12:04 on Thursday, 17 December.
 func noon() Clock {
 	return Clock{Now: time.Date(2026, 12, 17, 12, 4, 7, 0, berlin), Zone: berlin}
 }
 
-// at is a time of that day.
+// at returns the given time on that day.
 func at(text string) api.Time {
 	t, err := time.ParseInLocation("2006-01-02 15:04:05", "2026-12-17 "+text, berlin)
 	if err != nil {
@@ -31,7 +31,7 @@ func tried(event, when, to, host, reply string, node string) api.Event {
 	return api.Event{Event: event, At: at(when), ID: id, Recipient: to, Node: node, Attempted: &api.Attempted{Host: host, Reply: reply, TookMS: 300}}
 }
 
-// history is that of an invoice to a mailbox that is full, and to an alias.
+// history returns the events of an invoice sent to a full mailbox and to an alias.
 func history() []api.Event {
 	const maria, orders, lena, tom = "maria@campus.example", "orders@shop.example", "lena@shop.example", "tom@shop.example"
 	h := []api.Event{
@@ -66,10 +66,10 @@ func open() *api.Show {
 func TestDeferredMessagePage(t *testing.T) {
 	m := MessageOf(noon(), id, open(), false)
 	if got := m.Headline.String(); got != "Deferred for maria@campus.example: the mailbox is full" {
-		t.Errorf("headline %q", got)
+		t.Errorf("Headline = %q, want a deferral because the mailbox is full", got)
 	}
 	if got := m.More.String(); got != "Delivered to 2 other recipients. The next attempt is at 12:31. The message expires on Monday at 9:31." {
-		t.Errorf("more %q", got)
+		t.Errorf("More = %q, want the other deliveries, the next attempt and the expiry", got)
 	}
 	var rows []string
 	for _, r := range append(m.Rows, m.Next...) {
@@ -94,17 +94,17 @@ Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.ex
 	}
 	for _, part := range []string{"“Invoice 2217” from billing@shop.example on 17 December 2026 at 9:31", "maria@campus.example: not delivered yet, the mailbox is full. The receiving server replied on 17 December 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 December 2026 at 12:31.", "Times are in Berlin time, UTC+1."} {
 		if !strings.Contains(m.Answer, part) {
-			t.Errorf("the answer lacks %q:\n%s", part, m.Answer)
+			t.Errorf("the customer summary lacks %q:\n%s", part, m.Answer)
 		}
 	}
 }
 
-// Who has had a message tried looks at the top of the page for what came of it.
+// The result of a manual retry appears at the top of the page.
 func TestRetryResultIsShown(t *testing.T) {
 	show := open()
 	show.History = append(show.History, api.Event{Event: "retried", At: at("12:03:00"), ID: id, By: "lena"}, tried("deferred", "12:03:05", "maria@campus.example", "mx1.campus.example", "452 4.2.2 Mailbox is full", "n1"))
 	if got, want := MessageOf(noon(), id, show, false).More.String(), "It was retried at 12:03:05 and deferred again. Delivered to 2"; !strings.HasPrefix(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("More = %q, want the prefix %q", got, want)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestBackoffReason(t *testing.T) {
 		"a connection attempt is in progress; last error: mx.x.example: dial tcp: no address": "the server is unreachable",
 	} {
 		if got := backoffReason(why); got != want {
-			t.Errorf("%s: %q, want %q", why, got, want)
+			t.Errorf("backoffReason(%s) = %q, want %q", why, got, want)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func TestCompletedMessageHeadlines(t *testing.T) {
 	} {
 		m := MessageOf(noon(), id, &api.Show{History: history}, false)
 		if got := m.Headline.String() + " | " + m.More.String(); got != want {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("headline and details = %q, want %q", got, want)
 		}
 	}
 }
@@ -148,15 +148,15 @@ func TestTimeAndNumberFormatting(t *testing.T) {
 		{Count(1204), "1,204"}, {Count(187480), "187,480"}, {Size(18_204), "18 KB"}, {Size(1_500_000), "1.5 MB"},
 	} {
 		if x.got != x.want {
-			t.Errorf("%q, want %q", x.got, x.want)
+			t.Errorf("formatted value = %q, want %q", x.got, x.want)
 		}
 	}
 }
 
-// What is not seen, or turns the words around it, is written out.
+// Invisible and bidirectional control characters are shown as code points.
 func TestVisibleRevealsControlCharacters(t *testing.T) {
 	if got := Visible("invoice\u202efdp.exe\x07\tb\u200d"); got != "invoice‹202E›fdp.exe‹0007› b\u200d" {
-		t.Errorf("%q", got)
+		t.Errorf("Visible() = %q, want control characters as code points and the joiner kept", got)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestCompletedMessageSentencesAreSeparated(t *testing.T) {
 	} {
 		m := MessageOf(noon(), id, &api.Show{History: []api.Event{born, last}, KeptUntil: &kept}, false)
 		if got := m.More.String(); !strings.Contains(got, want) {
-			t.Errorf("%q lacks %q", got, want)
+			t.Errorf("More = %q, want it to contain %q", got, want)
 		}
 	}
 }

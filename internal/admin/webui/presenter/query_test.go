@@ -9,10 +9,10 @@ func TestQueriesAreWordedAsHeadlines(t *testing.T) {
 		"-is:delivered": "No messages matching -is:delivered", "login:lena host:mx": "No messages matching host:mx from user lena", "to:": "No messages matching to:", "is:held is:due": "No held messages matching is:due",
 	} {
 		if got := countPhrase(0, query).String(); got != want {
-			t.Errorf("%s: %q, want %q", query, got, want)
+			t.Errorf("countPhrase(0, %s) = %q, want %q", query, got, want)
 		}
 	}
 	if got := countPhrase(1, "is:failed").String() + "; " + countPhrase(2, "is:sending").String() + "; " + Those("is:due").String(); got != "1 failed message; 2 messages being sent; the messages due now" {
-		t.Errorf("%q", got)
+		t.Errorf("phrases = %q, want the correct singular, plural and definite forms", got)
 	}
 }

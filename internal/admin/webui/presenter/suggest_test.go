@@ -9,7 +9,7 @@ import (
 func TestAlike(t *testing.T) {
 	names := []string{"maria@campus.example", "Maria@campus.example", "marie@campus.example", "ann@campus.example", "maira@campus.example"}
 	for typed, want := range map[string][]string{
-		"maira@campus.example":                  {"maria@campus.example", "marie@campus.example"}, // itself is no proposal
+		"maira@campus.example":                  {"maria@campus.example", "marie@campus.example"}, // the input itself is not suggested
 		"mara@campus.example":                   {"maira@campus.example", "maria@campus.example", "marie@campus.example"},
 		"MARIA@campsu.example":                  {"maria@campus.example", "maira@campus.example", "marie@campus.example"},
 		"an@x":                                  nil, // too short to guess
@@ -21,7 +21,7 @@ func TestAlike(t *testing.T) {
 			slices.Sort(got)
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s: %q, want %q", typed, got, want)
+			t.Errorf("Alike(%s) = %q, want %q", typed, got, want)
 		}
 	}
 }
