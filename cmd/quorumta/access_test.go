@@ -227,7 +227,7 @@ func TestUnauthorizedCertificatesAreRejected(t *testing.T) {
 	}
 	anna := filepath.Join(t.TempDir(), "anna")
 	must(t, "cluster", "certificate", "issue", "anna", "--role", "operator", "--dir", anna, "--config", c.config("n1"))
-	waitFor(t, "the node that is asked to know of the operator's rights", func(context.Context) bool {
+	waitFor(t, "n1 to accept the operator's certificate", func(context.Context) bool {
 		return c.runAdminCommand(anna, "queue", "count") == nil
 	})
 
@@ -239,7 +239,7 @@ func TestUnauthorizedCertificatesAreRejected(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(c.dir, "n2", "data")); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "n2 to be let in again", func(context.Context) bool {
+	waitFor(t, "n2 to rejoin", func(context.Context) bool {
 		_, _, status := command(t, "cluster", "join", "--config", c.config("n2"))
 		return status == 0
 	})
@@ -320,7 +320,7 @@ func TestCARotationUnderLoad(t *testing.T) {
 		}
 	}
 	then := l.Report().Acknowledged
-	waitFor(t, "load to flow on", func(context.Context) bool { return l.Report().Acknowledged > then+100 })
+	waitFor(t, "load to keep flowing", func(context.Context) bool { return l.Report().Acknowledged > then+100 })
 	must(t, "cluster", "status", "--admin", admin, "--credentials", fresh)
 	mustFail(t, 1, "", "cluster", "status", "--admin", admin, "--credentials", old)
 	// Trust the new CA but present the old certificate, so that it is the server that rejects the connection.
@@ -344,7 +344,7 @@ func TestCARotationUnderLoad(t *testing.T) {
 	if err := errors.Join(last.Stop(bounded), os.Rename(filepath.Join(filepath.Dir(last.Config), "data"), filepath.Join(t.TempDir(), "lost"))); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the node to be let in again", func(context.Context) bool {
+	waitFor(t, "the node to rejoin", func(context.Context) bool {
 		_, _, status := command(t, "cluster", "join", "--config", last.Config)
 		return status == 0
 	})

@@ -50,7 +50,7 @@ func TestNodesShareACertificate(t *testing.T) {
     - {name: other, names: [elsewhere.corp.example]}
 `, ca.Directory, ca.Roots)
 	}})
-	waitFor(t, "all nodes to show one certificate of the CA", func(context.Context) bool {
+	waitFor(t, "all nodes to present the same ACME certificate", func(context.Context) bool {
 		first := presentedCertificate(t, c.Nodes[0].SMTP)
 		for _, n := range c.Nodes {
 			if x := presentedCertificate(t, n.SMTP); !x.Equal(first) || !strings.Contains(x.Issuer.CommonName, "Pebble") {
@@ -59,7 +59,7 @@ func TestNodesShareACertificate(t *testing.T) {
 		}
 		return len(first.DNSNames) == 3
 	})
-	waitFor(t, "the failure to be told", func(context.Context) bool {
+	waitFor(t, "the ACME failure to be reported", func(context.Context) bool {
 		for _, n := range status(t, c.Nodes[1].Config).Nodes {
 			for _, x := range n.Certificates {
 				if x.Name == "other" && strings.Contains(x.Error, "elsewhere.corp.example") {

@@ -31,7 +31,7 @@ func TestQueueBounceReturnsMailToSenders(t *testing.T) {
 		ids = append(ids, d.sendMessage(from, "a@away.example", "", "Subject: stuck\r\n\r\nx"))
 	}
 	config := []string{"--config", c.Nodes[1].Config}
-	waitFor(t, "all to wait", func(ctx context.Context) bool {
+	waitFor(t, "all messages to be deferred", func(ctx context.Context) bool {
 		var count proc.Count
 		return c.Query(ctx, &count, "queue", "count") == nil && count.Deferred == 4
 	})

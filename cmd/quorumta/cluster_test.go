@@ -237,7 +237,7 @@ func TestLostQuorumDefersMail(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The guarantee applies to a message that ends two seconds after quorum is lost.
-	waitFor(t, "the second second", func(context.Context) bool { return time.Since(killed) >= 2*time.Second })
+	waitFor(t, "two seconds to pass", func(context.Context) bool { return time.Since(killed) >= 2*time.Second })
 	before := time.Now()
 	err = w.Close()
 	if err == nil || !strings.HasPrefix(err.Error(), "451") {

@@ -61,7 +61,7 @@ func TestSiteShowFailsForUnknownName(t *testing.T) {
 	c := startPreparedCluster(t, proc.Options{Nodes: 1}, func(*testing.T, string) {})
 	config := c.Nodes[0].Config
 	mustFail(t, 1, "no deliveries, suspensions or throttling for nobody.example", "site", "show", "nobody.example", "--config", config)
-	waitFor(t, "the order to be taken", func(context.Context) bool {
+	waitFor(t, "the suspension to be accepted", func(context.Context) bool {
 		_, _, status := command(t, "site", "suspend", "known.example", "--domain", "--why", "a test", "--config", config)
 		return status == 0
 	})

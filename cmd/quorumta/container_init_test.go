@@ -27,11 +27,11 @@ func TestNodeAsProcessOneReapsOrphans(t *testing.T) {
 		return run(t, "nsenter", "--target", first, "--pid", "--mount", "sh", "-c", script)
 	}
 	inside("sh -c 'sleep 0.1 & :'") // creates an orphan
-	waitFor(t, "the process that was left behind to be cleared away", func(context.Context) bool {
+	waitFor(t, "the orphaned process to be reaped", func(context.Context) bool {
 		return !strings.Contains(inside("ps -e -o ppid=,stat="), " 1 Z")
 	})
 	run(t, "kill", first)
-	waitFor(t, "the node to drain and to end", func(context.Context) bool {
+	waitFor(t, "the node to drain and exit", func(context.Context) bool {
 		n, err := c.Nodes[0].Logged("node stopped")
 		return err == nil && n == 1
 	})

@@ -95,7 +95,7 @@ func TestDeferredMailArrivesOnce(t *testing.T) {
 		return routersAndRetry.ReplaceAllLiteral(config, fmt.Appendf(nil, waiting, p.address, down.address))
 	}})
 	config := c.Nodes[1].Config
-	waitFor(t, "the order to be taken", func(context.Context) bool { // all members must have reported their format version
+	waitFor(t, "the suspension to be accepted", func(context.Context) bool { // all members must have reported their format version
 		_, _, status := command(t, "site", "suspend", "held.example", "--domain", "--config", config)
 		return status == 0
 	})
@@ -130,7 +130,7 @@ func TestDeferredMailArrivesOnce(t *testing.T) {
 	if n := down.knocks.Load(); n == 0 || n > crowd/4 {
 		t.Errorf("%d connections for %d messages to a host that is down, want at least one and at most a quarter", n, crowd)
 	}
-	waitFor(t, "all nodes to know of the same failure", func(context.Context) bool {
+	waitFor(t, "all nodes to report the same host failure", func(context.Context) bool {
 		told := map[string]bool{}
 		for _, id := range ids[:6] { // messages from all nodes
 			for _, last := range regexp.MustCompile(`most recently on node \w+`).FindAllString(must(t, "queue", "show", id, "--config", config), -1) {
@@ -155,12 +155,12 @@ func TestDeferredMailArrivesOnce(t *testing.T) {
 			return c.Query(ctx, &count, "queue", "count") == nil && len(count.Stale) == 0 && count.Total == n && count.Held == n
 		}
 	}
-	waitFor(t, "all to go but what is held", left(1))
+	waitFor(t, "all but the held message to be delivered", left(1))
 	if p.subjects(t)["held"] > 0 {
 		t.Error("the held message was delivered")
 	}
 	must(t, "queue", "release", held, "--config", config)
-	waitFor(t, "that to go", left(0))
+	waitFor(t, "the released message to be delivered", left(0))
 	want := map[string]int{"fallback": 1, warning: 1, "refused": 1, "suspended": 1, "held": 1}
 	for i := range crowd {
 		want["down "+strconv.Itoa(i)] = 1

@@ -32,9 +32,9 @@ func TestDeliverByDeadlineSurvivesNodeFailure(t *testing.T) {
 			return status == 0 && strings.Contains(out, what)
 		}
 	}
-	waitFor(t, "another node to say by when it is to be back", shows("bounce unless delivered by "))
+	waitFor(t, "another node to show the delivery deadline", shows("bounce unless delivered by "))
 	c.Nodes[0].Kill()
-	waitFor(t, "it to be returned", shows("expired"))
+	waitFor(t, "the message to expire", shows("expired"))
 	if early := left - time.Since(began); early > 0 {
 		t.Errorf("the message was returned %v before its deadline", early)
 	}

@@ -28,7 +28,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 		return must(t, append(append([]string{"queue"}, args...), config...)...)
 	}
 	var id string
-	waitFor(t, "the message to wait", func(context.Context) bool {
+	waitFor(t, "the message to be deferred", func(context.Context) bool {
 		var page struct{ Messages []struct{ ID string } }
 		if err := json.Unmarshal([]byte(queue("list", "--state", "deferred", "--json")), &page); err != nil || len(page.Messages) != 1 {
 			return false
@@ -36,7 +36,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 		id = page.Messages[0].ID
 		return true
 	})
-	waitFor(t, "what the members know to be found out", func(context.Context) bool {
+	waitFor(t, "all members to support queue edit", func(context.Context) bool {
 		_, said, status := command(t, append([]string{"queue", "edit", id, "--add", "b@them.example", "--add", "c@them.example", "--why", "they asked"}, config...)...)
 		if status != 0 && !strings.Contains(said, "not all members support") {
 			t.Fatal(said)

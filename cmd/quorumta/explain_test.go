@@ -29,7 +29,7 @@ routers:
 		text := string(routing.ReplaceAllLiteral(config, []byte(rows)))
 		return []byte(replaceOnce(t, text, "retry:\n", "retry:\n  - {name: hurry, errors: [refused], steps: [F 1h 20m], warn_after: [30m]}\n"))
 	}})
-	waitFor(t, "orders to be taken", func(context.Context) bool { // all members must have reported their format version
+	waitFor(t, "the suspension to be accepted", func(context.Context) bool { // all members must have reported their format version
 		_, _, status := command(t, "site", "suspend", "other.example", "--domain", "--config", c.Nodes[1].Config)
 		return status == 0
 	})
@@ -41,7 +41,7 @@ routers:
 		return c.Query(ctx, &page, "queue", "list", "--state", "deferred") == nil && len(page.Messages) == 1
 	})
 	id := string(page.Messages[0].ID)
-	waitFor(t, "its leader to tell what is used", func(context.Context) bool { // an attempt makes the leader load the destination
+	waitFor(t, "the leader to report connection usage", func(context.Context) bool { // an attempt makes the leader load the destination
 		must(t, "queue", "retry", id, "--config", c.Nodes[0].Config)
 		out := must(t, "queue", "show", id, "--routes", "--config", c.Nodes[0].Config)
 		return regexp.MustCompile(`\d of \d+ connections in use on this node\n.*rule careful: 3 connections, 600 messages per minute; \d connections on this node`).MatchString(out)

@@ -105,7 +105,7 @@ func TestEventExportIsCompleteDespiteFailures(t *testing.T) {
 	_ = submit(nodes[0].SMTP, "a@corp.example", "no address", "")
 	awaitTrialEmpty(t, tr)
 	numbers := checkExportFormats(t, nodes[1])
-	waitFor(t, "the copy to be whole", func(context.Context) bool { return len(copied()) >= len(numbers) })
+	waitFor(t, "the copy to be complete", func(context.Context) bool { return len(copied()) >= len(numbers) })
 	if got := copied(); !slices.Equal(got, numbers) || len(slices.Compact(got)) != len(numbers) {
 		t.Errorf("the copy has %d events, want the %d of the history, each once", len(got), len(numbers))
 	}
@@ -166,7 +166,7 @@ func TestQueueListAtShowsPastState(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, "all to be deferred", func(context.Context) bool { return len(list("--state", "deferred").Messages) == 3 })
+	waitFor(t, "all messages to be deferred", func(context.Context) bool { return len(list("--state", "deferred").Messages) == 3 })
 	id := string(list().Messages[1].ID)
 	must(t, "queue", "hold", id, "--why", "a look at it", "--config", n.Config)
 	was, then := list(), time.Now().Truncate(time.Second).Add(time.Second)

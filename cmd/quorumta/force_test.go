@@ -34,7 +34,7 @@ func TestActionsThatStopAllMailRequireForce(t *testing.T) {
 	must(t, "cluster", "config", "push", shut, "--force", "--config", config)
 
 	c.Nodes[1].Kill()
-	waitFor(t, "the death to be noticed", func(context.Context) bool {
+	waitFor(t, "n2 to be reported as down", func(context.Context) bool {
 		s := status(t, config)
 		return !slices.ContainsFunc(s.Nodes, func(n api.Node) bool { return n.Name == "n2" && n.Alive })
 	})
@@ -43,7 +43,7 @@ func TestActionsThatStopAllMailRequireForce(t *testing.T) {
 		t.Errorf("the node is draining although the command was rejected: %s", out)
 	}
 	must(t, "cluster", "drain", "n3", "--force", "--config", config)
-	waitFor(t, "the majority to be missed", func(context.Context) bool {
+	waitFor(t, "the loss of quorum to be reported", func(context.Context) bool {
 		_, said, status := command(t, "queue", "count", "--config", config)
 		return status == 75 && strings.Contains(said, "cannot reach a leader for shards 1 2 3")
 	})

@@ -32,7 +32,7 @@ func TestFutureReleaseSurvivesNodeFailure(t *testing.T) {
 	const hold = 8 * time.Second
 	began := time.Now()
 	id := d.sendMessage("a@example.org", "b@example.net", " HOLDFOR=8", "Subject: later\r\n\r\nx")
-	waitFor(t, "another node to say what it waits for", func(context.Context) bool {
+	waitFor(t, "another node to show the wait reason", func(context.Context) bool {
 		out, _, status := command(t, "queue", "show", id, "--config", c.Nodes[1].Config)
 		return status == 0 && strings.Contains(out, "waits for the release time that the sender requested")
 	})
@@ -42,7 +42,7 @@ func TestFutureReleaseSurvivesNodeFailure(t *testing.T) {
 		defer next.mu.Unlock()
 		return len(next.got)
 	}
-	waitFor(t, "its delivery", func(context.Context) bool { return got() == 1 })
+	waitFor(t, "the message to be delivered", func(context.Context) bool { return got() == 1 })
 	if early := hold - time.Since(began); early > 0 {
 		t.Errorf("the message was released %v early", early)
 	}

@@ -110,7 +110,7 @@ func killUnderLoad(t *testing.T, c *proc.Cluster, kills int) map[string]bool {
 	}
 	flows := func() {
 		until := taken.Load() + int64(min(40*kills, 200))
-		waitFor(t, "mail to be taken", func(context.Context) bool { return taken.Load() >= until })
+		waitFor(t, "mail to be accepted", func(context.Context) bool { return taken.Load() >= until })
 	}
 	for k := range kills {
 		flows()
@@ -142,7 +142,7 @@ func TestRejectedJournalReportStaysQueued(t *testing.T) {
 		t.Fatal(err)
 	}
 	refusals := regexp.MustCompile(`(?m)^quorumta_delivery_journal_refused_total(\{.*\})? 2$`)
-	waitFor(t, "one archive to refuse the report, and its time to be up at the other", func(context.Context) bool { return refusals.MatchString(metricsOf(t, n)) })
+	waitFor(t, "one archive to reject the report, and its retries to expire at the other", func(context.Context) bool { return refusals.MatchString(metricsOf(t, n)) })
 	if events := eventually(t, n, "events"); strings.Contains(events, `"failed"`) || strings.Contains(events, `"expired"`) || len(hop.all()) != 1 {
 		t.Errorf("the journal report was discarded, or a bounce was sent:\n%s", events)
 	}

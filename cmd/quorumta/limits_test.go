@@ -37,7 +37,7 @@ func TestDestinationLimitsApplyAcrossNodes(t *testing.T) {
 	const connections, messages = "Connection concurrency limit exceeded", "Message delivery request rate limit exceeded"
 	const each = 60
 	send(each, "a@polite.example")
-	waitFor(t, "all under limits", func(context.Context) bool { return len(p.subjects(t)) == 3*each })
+	waitFor(t, "all rate-limited mail to arrive", func(context.Context) bool { return len(p.subjects(t)) == 3*each })
 	if n, m := p.logged(t, connections), p.logged(t, messages); n+m > 0 {
 		t.Errorf("Postfix refused %d connections and %d messages, want none", n, m)
 	}

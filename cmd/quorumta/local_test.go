@@ -41,7 +41,7 @@ func TestLocalMailIsSuspendedByItsAccount(t *testing.T) {
 	client := gosmtp.NewClient(conn)
 	defer func() { _ = client.Close() }()
 	var id []string
-	waitFor(t, "mail that waits", func(context.Context) bool { // delivery learns of a suspension after a short delay
+	waitFor(t, "a queued message", func(context.Context) bool { // delivery learns of a suspension after a short delay
 		if err := client.SendMail("a@us.example", []string{"b@them.example"}, strings.NewReader("Subject: x\r\n\r\nx\r\n")); err != nil {
 			t.Fatal(err)
 		}

@@ -72,7 +72,7 @@ func TestAliasesFromADatabase(t *testing.T) {
 		}
 	}
 	send("INFO@corp.example")
-	waitFor(t, "those in its place", func(context.Context) bool {
+	waitFor(t, "delivery to the alias targets", func(context.Context) bool {
 		all := got()
 		return all["ann@else.example"] == 1 && all["bob@else.example"] == 1 && all["carl@else.example"] == 1
 	})
@@ -92,11 +92,11 @@ func TestAliasesFromADatabase(t *testing.T) {
 	// A failing lookup defers mail instead of bouncing it.
 	run("alter table alias rename to elsewhere")
 	send("new@corp.example")
-	waitFor(t, "it to wait for the directory", func(context.Context) bool {
+	waitFor(t, "the message to be deferred by the failing lookup", func(context.Context) bool {
 		out, _, _ := command(t, "queue", "list", "--config", node.Config, "--json")
 		return strings.Contains(out, "no such table")
 	})
 	run("alter table elsewhere rename to alias")
 	run("insert into alias values ('new@corp.example', 'new@else.example')")
-	waitFor(t, "it to go when the directory is back", func(context.Context) bool { return got()["new@else.example"] == 1 })
+	waitFor(t, "the message to be delivered once the lookup works", func(context.Context) bool { return got()["new@else.example"] == 1 })
 }

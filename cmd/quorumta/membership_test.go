@@ -259,7 +259,7 @@ func TestOldIncarnationsAndUsedTokensAreRejected(t *testing.T) {
 	}
 	mustFail(t, 1, "cluster join --config", "serve", "--config", third.Config)
 	// After rejoining, the node is a new incarnation, so its old data is rejected.
-	waitFor(t, "n3 to be known to be gone", func(context.Context) bool {
+	waitFor(t, "n3 to be allowed to rejoin", func(context.Context) bool {
 		_, _, status := command(t, "cluster", "join", "--config", third.Config)
 		return status == 0
 	})

@@ -93,7 +93,7 @@ func TestMTASTS(t *testing.T) {
 		t.Errorf("test address does not mention the enforced policy:\n%s", told)
 	}
 	p.set(t, "smtpd_tls_cert_file = "+right, "smtpd_tls_key_file = "+key)
-	waitFor(t, "what waited for the right certificate", func(context.Context) bool { return p.subjects(t)["enforced.sts.example"] > 0 })
+	waitFor(t, "the deferred message to be delivered", func(context.Context) bool { return p.subjects(t)["enforced.sts.example"] > 0 })
 	for _, text := range p.received(t) {
 		if !strings.Contains(text, "(using TLSv1.") || strings.Contains(text, "Subject: elsewhere") {
 			t.Errorf("this message was sent in violation of the policy:\n%s", text)

@@ -38,7 +38,7 @@ func TestImpactPreviewMatchesActualResults(t *testing.T) {
 func awaitNewestFormat(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes {
-		waitFor(t, "the newest level", func(ctx context.Context) bool {
+		waitFor(t, "the newest format version", func(ctx context.Context) bool {
 			var u api.Upgrade
 			return n.Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.Level == event.Newest
 		})
@@ -81,7 +81,7 @@ func TestImpactPreviewInCommandAndWebUI(t *testing.T) {
 	v := logInToWeb(t, n.Config)
 	text, _ = os.ReadFile(path)
 	page, at := v.post("/config/try", url.Values{"text": {string(text)}, "since": {"1h"}})
-	waitFor(t, "the forecast", func(context.Context) bool { page = v.get(at); return strings.Contains(page, "Push to all nodes") })
+	waitFor(t, "the impact preview", func(context.Context) bool { page = v.get(at); return strings.Contains(page, "Push to all nodes") })
 	for _, words := range want {
 		if !strings.Contains(said, words) || !strings.Contains(page, words) {
 			t.Errorf("%q is missing:\n%s\n%s", words, said, page)
@@ -162,13 +162,13 @@ func TestUnconfirmedPushIsRolledBack(t *testing.T) {
 	harmless := changedConfig(t, first.Config, "warn_after: [4h]", "warn_after: [5h]")
 	shut := changedConfig(t, first.Config, loopbackRule, "    - {name: all, if: 'rcpt.domain != \"nowhere.example\"', do: reject}\n"+loopbackRule)
 	_, _ = first.Command(t.Context(), "cluster", "config", "push", harmless, "--confirm", "1s") // the rollback may precede the command's exit
-	waitFor(t, "the first push to end", runs(original, "n1 n2 n3 ", "in time"))
+	waitFor(t, "the first push to be rolled back", runs(original, "n1 n2 n3 ", "in time"))
 	mustFail(t, 1, "has already been rolled back", "cluster", "config", "confirm", "--config", other.Config)
 
 	must(t, "cluster", "config", "push", harmless, "--confirm", "10m", "--config", first.Config)
 	mustFail(t, 1, "still awaiting confirmation", "cluster", "config", "push", shut, "--confirm", "10m", "--config", first.Config)
 	must(t, "cluster", "config", "rollback", "--config", first.Config)
-	waitFor(t, "the second push to end", runs(original, "n1 n2 n3 ", "requested it"))
+	waitFor(t, "the second push to be rolled back", runs(original, "n1 n2 n3 ", "requested it"))
 
 	l, err := tr.NewLoad(load.Options{Sessions: 6, Rate: 30})
 	if err != nil {
@@ -191,7 +191,7 @@ func TestUnconfirmedPushIsRolledBack(t *testing.T) {
 	waitFor(t, "mail to be refused", func(context.Context) bool { return l.Report().Permanent > 0 })
 	began := time.Now()
 	first.Kill()
-	waitFor(t, "the push that refuses all to end", runs(confirmed, "n2 n3 ", "were rejected"))
+	waitFor(t, "the push that rejects all mail to be rolled back", runs(confirmed, "n2 n3 ", "were rejected"))
 	t.Logf("back after %v", time.Since(began))
 	flows()
 	if err := first.Start(); err != nil {

@@ -79,7 +79,7 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 			return strings.Contains(out, what)
 		}
 	}
-	waitFor(t, "the one connection to be taken", shows(send("first", "", ""), "is being delivered"))
+	waitFor(t, "the only connection to be in use", shows(send("first", "", ""), "is being delivered"))
 	for i := range 20 {
 		send("bulk "+strconv.Itoa(i), " MT-PRIORITY=3", "Precedence: bulk\r\n")
 	}
@@ -90,14 +90,14 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 	if out := must(t, "queue", "show", id, "--config", node.Config); !strings.Contains(out, "priority 6") {
 		t.Errorf("queue show printed %s, want priority 6", out)
 	}
-	waitFor(t, "it to wait for the one connection", shows(id, "waits for a connection"))
+	waitFor(t, "the message to wait for the only connection", shows(id, "waits for a connection"))
 	close(next.open)
 	got := func() []string {
 		next.mu.Lock()
 		defer next.mu.Unlock()
 		return slices.Clone(next.got)
 	}
-	waitFor(t, "all", func(context.Context) bool { return len(got()) == 27 })
+	waitFor(t, "all 27 messages to arrive", func(context.Context) bool { return len(got()) == 27 })
 	all := got()
 	at := func(what string) int {
 		return slices.IndexFunc(all, func(s string) bool { return strings.HasPrefix(s, what) })

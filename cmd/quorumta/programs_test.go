@@ -67,7 +67,7 @@ func TestProgramsWithoutListener(t *testing.T) {
 	if events := must(t, "events", "--config", config); !strings.Contains(events, `"to":["at-once@them.example"]`) {
 		t.Errorf("the events lack the message from sendmail: %s", events)
 	}
-	waitFor(t, "what waited in the folder", func(context.Context) bool {
+	waitFor(t, "the spooled message to be accepted", func(context.Context) bool {
 		return strings.Contains(must(t, "events", "--config", config), `"to":["waited@them.example"]`)
 	})
 	check := within(exec.CommandContext(t.Context(), binary, "check"), filepath.Dir(config))

@@ -23,7 +23,7 @@ func TestRecipientProgressSurvivesKillingAllNodes(t *testing.T) {
 	}
 	d.command("DATA", 354)
 	d.command("Subject: x\r\n\r\nx\r\n.", 250)
-	waitFor(t, "all but one to be on record", func(ctx context.Context) bool {
+	waitFor(t, "three deliveries and one deferral in the history", func(ctx context.Context) bool {
 		lines, err := c.Events(ctx)
 		return err == nil && strings.Count(string(lines), `"event":"delivered"`) == 3 && strings.Contains(string(lines), `"event":"deferred"`)
 	})

@@ -113,7 +113,7 @@ func TestAllNodesPauseForAProvider(t *testing.T) {
 	clear(host.from)
 	host.mu.Unlock()
 	must(t, "site", "resume", "mx.big.test", "--config", c.Nodes[2].Config)
-	waitFor(t, "the mail to go", func(context.Context) bool { return host.count("127.0.0.1") >= 21 })
+	waitFor(t, "the mail to be delivered", func(context.Context) bool { return host.count("127.0.0.1") >= 21 })
 }
 
 // Three nodes together respect the warm-up limit of an IP address, even after all are killed and only two
@@ -148,7 +148,7 @@ pools: [{name: out, addresses: [{name: old, source: [127.0.0.2]}, {name: new, so
 		return host.count("127.0.0.3") > 0
 	})
 	send(c.Nodes)
-	waitFor(t, "the counts to be on record", onRecord)
+	waitFor(t, "the warm-up counts to be recorded", onRecord)
 	waitFor(t, "an empty queue", func(ctx context.Context) bool { // mail in doubt would be sent again
 		var count proc.Count
 		return c.Query(ctx, &count, "queue", "count") == nil && count.Total == 0

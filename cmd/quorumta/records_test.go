@@ -61,7 +61,7 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	first, second := c.Nodes[0], c.Nodes[1]
 	awaitMembership(t, second.Config, 3, 3, 3)
 	checkRejectionsAreFound(t, first, second)
-	waitFor(t, "the new cluster to write its newest events", func(context.Context) bool {
+	waitFor(t, "the new cluster to use the newest format version", func(context.Context) bool {
 		var u upgrade
 		decode(t, eventually(t, first, "cluster", "upgrade", "status", "--json"), &u)
 		return u.Level == event.Newest
@@ -173,7 +173,7 @@ func checkDomainReroute(t *testing.T, at, other *proc.Node) {
 	mustFail(t, 1, "a:b:c", "site", "reroute", "new.example", "--host", "a:b:c", "--config", at.Config)
 	must(t, "site", "reroute", "New.example.", "--host", listen(t, server), "--why", "they move", "--config", at.Config)
 	known := func(rerouted bool) {
-		waitFor(t, "the other node to know it", func(context.Context) bool {
+		waitFor(t, "the other node to see the routing change", func(context.Context) bool {
 			// Ignore the column widths, which depend on the destinations listed.
 			words := strings.Fields(must(t, "site", "list", "--config", other.Config))
 			return strings.Contains(strings.Join(words, " "), "domain new.example rerouted") == rerouted

@@ -48,7 +48,7 @@ type restoredCounts struct {
 // awaitRestored waits until the cluster has exactly count messages, all paused because they were restored.
 func awaitRestored(t *testing.T, config string, count int) {
 	t.Helper()
-	waitFor(t, "what was restored to be counted", func(context.Context) bool {
+	waitFor(t, "the restored messages to be counted", func(context.Context) bool {
 		out, _, status := command(t, "queue", "count", "--config", config, "--json")
 		if status != 0 || strings.Contains(out, "stale") {
 			return false
@@ -127,7 +127,7 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 		t.Fatal(err, logTails(dir))
 	}
 	awaitRestored(t, c.Nodes[0].Config, count)
-	waitFor(t, "all to run the configuration that was pushed", func(context.Context) bool { return nodesOnLatestConfig(status(t, c.Nodes[0].Config)) == "n1 n2 n3 " })
+	waitFor(t, "all nodes to run the pushed configuration", func(context.Context) bool { return nodesOnLatestConfig(status(t, c.Nodes[0].Config)) == "n1 n2 n3 " })
 	if left, _ := filepath.Glob(filepath.Join(dir, "*", "data", "inherited.json")); len(left) > 0 {
 		t.Errorf("files with keys were left behind: %v", left)
 	}
@@ -190,7 +190,8 @@ func loadConfig(t *testing.T, path string) *config.File {
 }
 
 // interruptRestore makes a finished restore look as if it had been interrupted while moving its files into
-// place: before any had moved (step 0), after only the first-start file had (step 1), or halfway (step 2).
+// place: with the first-start file still next to the configuration (step 0), with all files in the staging
+// directory (step 1), or halfway through the move (step 2).
 func interruptRestore(t *testing.T, config string, step int) {
 	t.Helper()
 	dir := filepath.Dir(config)
@@ -291,7 +292,7 @@ func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitRestored(t, survivor.Config, count)
-	waitFor(t, "the survivor to have what was pushed", func(context.Context) bool { return nodesOnLatestConfig(status(t, survivor.Config)) == "n2 " })
+	waitFor(t, "the survivor to run the pushed configuration", func(context.Context) bool { return nodesOnLatestConfig(status(t, survivor.Config)) == "n2 " })
 	if _, said, _ := command(t, "queue", "count", "--config", survivor.Config); !strings.Contains(said, "recovered from a surviving node") {
 		t.Errorf("queue count printed %s, want a notice about the recovery", said)
 	}

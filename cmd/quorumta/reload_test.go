@@ -168,7 +168,7 @@ func TestRouteToOwnListenerIsDetected(t *testing.T) {
 	if err := submit(tr.Cluster.Nodes[0].SMTP, "a@client.example", "b@sink.example", "Subject: around\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the reason on record", func(ctx context.Context) bool {
+	waitFor(t, "the loop to be recorded in the history", func(ctx context.Context) bool {
 		events, err := tr.Cluster.Events(ctx)
 		return err == nil && bytes.Contains(events, []byte("would send the message back to this relay")) &&
 			bytes.Contains(events, []byte("is a listener of n2"))

@@ -85,7 +85,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	if err := errors.Join(first.Stop(bounded), first.Start(), first.WaitReady(bounded)); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "all to answer the first node again", func(context.Context) bool { return len(certificateExpiries(t, first.Config)) == 3 })
+	waitFor(t, "all nodes to respond to the first node again", func(context.Context) bool { return len(certificateExpiries(t, first.Config)) == 3 })
 	if end := certificateExpiries(t, first.Config)["n1"]; end.Before(year) {
 		t.Errorf("after a restart the certificate expires on %v, want the renewed one", end)
 	}

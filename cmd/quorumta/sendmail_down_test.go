@@ -80,7 +80,7 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 		if err := tr.Cluster.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		waitFor(t, "a node to take what waits", waiting(left))
+		waitFor(t, "the node to accept the spooled mail", waiting(left))
 		if left > 0 {
 			tr.Cluster.Kill()
 		}

@@ -15,7 +15,7 @@ func TestSuspensionSurvivesRestarts(t *testing.T) {
 	t.Parallel()
 	tr := startTrialWith(t, binary, trial.Options{Nodes: 3, Edit: shortDrain})
 	config := tr.Cluster.Nodes[0].Config
-	waitFor(t, "the order to be taken", func(context.Context) bool { // all members must have reported their format version
+	waitFor(t, "the suspension to be accepted", func(context.Context) bool { // all members must have reported their format version
 		_, _, status := command(t, "site", "suspend", "sink.example", "--domain", "--why", "their request", "--config", config)
 		return status == 0
 	})
@@ -33,7 +33,7 @@ func TestSuspensionSurvivesRestarts(t *testing.T) {
 		}
 		return true
 	}
-	waitFor(t, "all nodes to know", known)
+	waitFor(t, "all nodes to list the suspension", known)
 	ctx := t.Context()
 	if _, err := tr.Load(ctx, load.Options{Sessions: 3, Count: 20}); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestSuspensionSurvivesRestarts(t *testing.T) {
 		}
 		cancel()
 	}
-	waitFor(t, "all nodes to know again", known)
+	waitFor(t, "all nodes to list the suspension after their restarts", known)
 	if got := tr.Sink.Stats().Messages; got != 0 {
 		t.Errorf("%d messages were delivered during the suspension, want 0", got)
 	}
@@ -59,7 +59,7 @@ func TestSuspensionSurvivesRestarts(t *testing.T) {
 		t.Errorf("queue count printed %s, want 20 due", out)
 	}
 	must(t, "site", "resume", "sink.example", "--domain", "--config", config)
-	waitFor(t, "the mail to go", func(context.Context) bool { return tr.Sink.Stats().Messages == 20 })
+	waitFor(t, "the mail to be delivered", func(context.Context) bool { return tr.Sink.Stats().Messages == 20 })
 	if out := must(t, "events", "--config", config); !strings.Contains(out, `"suspend/domain/sink.example"`) || !strings.Contains(out, "unnoted") {
 		t.Error("the events lack the suspension or its end")
 	}

@@ -142,10 +142,10 @@ func writeStores(t *testing.T, r release, program string) {
 	if err := errors.Join(c.Stop(t.Context()), c.Start(t.Context())); err != nil {
 		t.Fatal(err, logTails(dir))
 	}
-	waitFor(t, "the last message to be taken", func(context.Context) bool {
+	waitFor(t, "the last message to be accepted", func(context.Context) bool {
 		return submit(c.Nodes[1].SMTP, "me@us.example", "ok@x.example", "Subject: last\r\n\r\nx\r\n") == nil
 	})
-	waitFor(t, "all to wait", func(ctx context.Context) bool {
+	waitFor(t, "all messages to be deferred", func(ctx context.Context) bool {
 		var count proc.Count
 		return c.Query(ctx, &count, "queue", "count") == nil && len(count.Stale) == 0 && count.Total == 7 && count.InFlight == 0
 	})
@@ -194,7 +194,7 @@ func submitAllKinds(t *testing.T, c *proc.Cluster) {
 		said := d.command("Subject: "+x.subject+"\r\n\r\n"+text+"\r\n.", 250)
 		ids = append(ids, said[strings.LastIndexByte(said, ' ')+1:])
 	}
-	waitFor(t, "all to have been tried", func(ctx context.Context) bool {
+	waitFor(t, "all messages to have had an attempt", func(ctx context.Context) bool {
 		var count proc.Count
 		return c.Query(ctx, &count, "queue", "count") == nil && len(count.Stale) == 0 && count.Deferred == 8
 	})
@@ -368,7 +368,7 @@ func openStores(t *testing.T, r release) {
 		t.Fatal(err, logTails(filepath.Dir(filepath.Dir(c.Nodes[0].Config))))
 	}
 	n := c.Nodes[1]
-	waitFor(t, "all shards to be led", func(ctx context.Context) bool {
+	waitFor(t, "all shards to have a leader", func(ctx context.Context) bool {
 		var count proc.Count
 		return c.Query(ctx, &count, "queue", "count") == nil && len(count.Stale) == 0 && count.Total == 7
 	})

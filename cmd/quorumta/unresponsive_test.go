@@ -95,7 +95,7 @@ func TestUnresponsiveServersDelayOnlyTheirClients(t *testing.T) {
 			t.Errorf("send to %s = %v, want success", to, err)
 		}
 	}
-	waitFor(t, "mail that asks nobody", func(context.Context) bool { return len(next.arrived("ann@else.example")) == 1 })
+	waitFor(t, "the mail that needs no lookup", func(context.Context) bool { return len(next.arrived("ann@else.example")) == 1 })
 	waitFor(t, "the queue to say why the other waits", func(context.Context) bool {
 		out, _, _ := command(t, "queue", "list", "--config", node.Config, "--json")
 		return strings.Contains(out, "lookup people")

@@ -113,7 +113,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		cancel()
-		waitFor(t, "the new program to be known", func(context.Context) bool {
+		waitFor(t, "the node to report the new version", func(context.Context) bool {
 			for _, m := range state().Members {
 				if m.Node == n.Name {
 					return m.Level == event.Newest && m.Version == version
@@ -131,7 +131,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	}
 	before := state()
 	must(t, "cluster", "upgrade", "finish", "--config", tr.Cluster.Nodes[2].Config)
-	waitFor(t, "the new events to be allowed", func(context.Context) bool { return state().Level == event.Newest })
+	waitFor(t, "the new format version to be enabled", func(context.Context) bool { return state().Level == event.Newest })
 	enough()
 	report := <-loaded
 	if before.Level > level || report.Transient+report.Permanent+report.Unknown > 0 {

@@ -34,6 +34,7 @@ type timeline struct {
 	started time.Time
 }
 
+// newTimeline returns a timeline that reports on the cluster t and the load l.
 func newTimeline(t *trial.Trial, l *load.Load, out io.Writer) *timeline {
 	return &timeline{trial: t, load: l, out: out}
 }

@@ -132,6 +132,7 @@ type countingReader struct {
 	octets int
 }
 
+// Read reads from the underlying reader and counts the bytes.
 func (c *countingReader) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
 	c.octets += n

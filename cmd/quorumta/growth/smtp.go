@@ -41,7 +41,10 @@ type scriptedConn struct {
 	output io.Writer // nil discards writes
 }
 
+// Read reads from the script.
 func (s scriptedConn) Read(b []byte) (int, error) { return s.Reader.Read(b) }
+
+// Write copies b to output, or discards it if output is nil.
 func (s scriptedConn) Write(b []byte) (int, error) {
 	if s.output == nil {
 		return len(b), nil
@@ -81,6 +84,8 @@ func (acceptAll) Mail(string, *gosmtp.MailOptions) error        { return nil }
 func (acceptAll) Rcpt(string, *gosmtp.RcptOptions) error        { return nil }
 func (acceptAll) Reset()                                        {}
 func (acceptAll) Logout() error                                 { return nil }
+
+// Data reads and discards the message.
 func (acceptAll) Data(r io.Reader) error {
 	_, err := io.Copy(io.Discard, r)
 	return err
