@@ -44,31 +44,31 @@ type chronicle struct {
 
 // streamChronologically sends the events that match a request's time, recipient or sender filter in
 // chronological order, together with rejections. It then follows new events if requested.
-func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, ask *api.EventsRequest, send func(*api.Event) error) error {
-	if ask.Follow && ask.Until != nil {
+func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, req *api.EventsRequest, send func(*api.Event) error) error {
+	if req.Follow && req.Until != nil {
 		return invalid("cannot follow events when an end time (\"until\") is set; omit one of the two")
 	}
 	c := &chronicle{
-		server: s, request: ask, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, began: time.Now(),
+		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, began: time.Now(),
 		recipients: recipientCache{queue: s.queue, known: map[mail.MessageID][]string{}},
 	}
-	if c.refused = s.newRefusalEvents(ask, send); ask.Refused {
-		return c.refused.streamOnly(ctx, ask.Follow)
+	if c.refused = s.newRefusalEvents(req, send); req.Refused {
+		return c.refused.streamOnly(ctx, req.Follow)
 	}
 	var follow follower
-	if ask.Follow {
+	if req.Follow {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		follow.start(ctx, s)
 		defer follow.wait()
 		defer cancel()
 	}
-	if !ask.Follow || ask.Since != nil {
+	if !req.Follow || req.Since != nil {
 		if err := c.sendHistory(ctx, id); err != nil {
 			return withCode(err)
 		}
 	}
-	if !ask.Follow {
+	if !req.Follow {
 		return nil
 	}
 	c.caughtUp = time.Now().Add(skew)
@@ -182,8 +182,8 @@ func (c *chronicle) findMessages(ctx context.Context) (ids []mail.MessageID, mis
 }
 
 // addressQuery builds a search query for the sender and recipient in an events request.
-func addressQuery(ask *api.EventsRequest) (q words.Query) {
-	for kind, text := range map[words.Kind]string{words.To: ask.Recipient, words.From: ask.Sender} {
+func addressQuery(req *api.EventsRequest) (q words.Query) {
+	for kind, text := range map[words.Kind]string{words.To: req.Recipient, words.From: req.Sender} {
 		if text != "" {
 			q.Terms = append(q.Terms, words.Term{Kind: kind, Text: foldAddress(text)})
 		}

@@ -68,14 +68,14 @@ func (s *Server) confirmConfiguration(ctx context.Context, q *api.ConfirmRequest
 
 // Forecast replays recorded mail through a configuration to preview its impact, and reports progress to the
 // callback. Only administrators may use it, because the configuration can name any file or database.
-func (s *Server) Forecast(ctx context.Context, q api.ForecastRequest, tell func(*api.ForecastPart) error) (*api.Forecast, error) {
+func (s *Server) Forecast(ctx context.Context, q api.ForecastRequest, progress func(*api.ForecastPart) error) (*api.Forecast, error) {
 	switch {
 	case s.configurations.Forecast == nil:
 		return nil, errNoConfigurations
 	case q.Since.IsZero() || q.Since.Unix() < 0 || q.Until != nil && !q.Since.Before(q.Until.Time):
 		return nil, errors.New("the replay needs a start time (since) that is earlier than its end time (until)")
 	}
-	return s.configurations.Forecast(ctx, q, tell)
+	return s.configurations.Forecast(ctx, q, progress)
 }
 
 // streamForecast streams the progress of Forecast, followed by its result.

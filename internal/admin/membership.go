@@ -126,7 +126,7 @@ func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Done, 
 
 // Backup writes a backup of the cluster's queue to w, at no more than rate bytes per second (0 for no limit).
 // It reports progress when it starts and finishes a shard, and stops if a write fails.
-type Backup func(ctx context.Context, w io.Writer, rate int64, told func(api.Progress)) error
+type Backup func(ctx context.Context, w io.Writer, rate int64, progress func(api.Progress)) error
 
 // Offer sets the SHA-256 hash of the cluster's CA certificate and the backup function. Call it before Serve.
 func (s *Server) Offer(ca [32]byte, backup Backup) { s.ca, s.backup = ca, backup }

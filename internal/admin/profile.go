@@ -15,15 +15,15 @@ const maxProfileDuration = 5 * time.Minute
 
 // profile records a CPU profile of this node for the requested time. Profiling costs about 1% of CPU time.
 func (s *Server) profile(ctx context.Context, q *api.ProfileRequest) (*api.Profile, error) {
-	most := time.Duration(q.Seconds) * time.Second
-	if most <= 0 || most > maxProfileDuration {
+	duration := time.Duration(q.Seconds) * time.Second
+	if duration <= 0 || duration > maxProfileDuration {
 		return nil, invalid("the profile duration must be between 1s and %v", maxProfileDuration)
 	}
 	var cpu bytes.Buffer
 	if err := pprof.StartCPUProfile(&cpu); err != nil {
 		return nil, fmt.Errorf("another CPU profile is being recorded; try again when it has finished: %w", err)
 	}
-	timer := time.NewTimer(most)
+	timer := time.NewTimer(duration)
 	defer timer.Stop()
 	select {
 	case <-timer.C:

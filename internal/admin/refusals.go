@@ -63,13 +63,13 @@ const refusalPollInterval = time.Second
 
 // newRefusalEvents returns a source of the rejections that match an events request. It is empty if the request
 // names a message ID or the node has no rejection log.
-func (s *Server) newRefusalEvents(ask *api.EventsRequest, send func(*api.Event) error) refusalEvents {
-	if s.records.Refusals == nil || ask.ID != "" {
+func (s *Server) newRefusalEvents(req *api.EventsRequest, send func(*api.Event) error) refusalEvents {
+	if s.records.Refusals == nil || req.ID != "" {
 		return refusalEvents{}
 	}
-	q := addressQuery(ask)
-	when := words.Term{Kind: words.Accepted, From: timeOrZero(ask.Since), Until: timeOrZero(ask.Until)}
-	if ask.Follow && ask.Since == nil {
+	q := addressQuery(req)
+	when := words.Term{Kind: words.Accepted, From: timeOrZero(req.Since), Until: timeOrZero(req.Until)}
+	if req.Follow && req.Since == nil {
 		when.From = time.Now()
 	}
 	q.Terms = append(q.Terms, when)

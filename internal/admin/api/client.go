@@ -108,10 +108,10 @@ func (c *Client) Skip(ctx context.Context, shard uint16, index uint64, force boo
 
 // Backup writes a backup to w at no more than rate bytes per second (0 for no limit), and reports its
 // progress. The backup is complete only if the error is nil.
-func (c *Client) Backup(ctx context.Context, w io.Writer, rate int64, told func(Progress)) error {
+func (c *Client) Backup(ctx context.Context, w io.Writer, rate int64, progress func(Progress)) error {
 	return stream(ctx, c, "ClusterBackup", &BackupRequest{Rate: rate}, func(p *BackupPart) error {
 		if p.Progress != nil {
-			told(*p.Progress)
+			progress(*p.Progress)
 		}
 		_, err := w.Write(p.Data)
 		return err

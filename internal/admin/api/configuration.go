@@ -71,7 +71,7 @@ func (q PushRequest) Redacted() any {
 type PushAnswer struct {
 	// Pushed has the number 0 if nothing was pushed, as when a member found errors.
 	Pushed Pushed `json:"pushed,omitzero"`
-	// Nodes lists the members, sorted by name.
+	// Nodes holds the result for each member.
 	Nodes []PushedNode `json:"nodes"`
 	// Unconfirmed is set if the push must be confirmed.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`

@@ -229,7 +229,7 @@ type ShowRequest struct {
 type Show struct {
 	Message *Message `json:"message,omitempty"`
 	History []Event  `json:"history"`
-	// KeptUntil is how long a completed message can be resent.
+	// KeptUntil is the time until which a completed message can be resent.
 	KeptUntil *Time `json:"kept_until,omitempty"`
 }
 

@@ -72,15 +72,15 @@ func (l *Log) Find(ctx context.Context, q words.Query, before time.Time, limit i
 	if !canMatch(q) {
 		return found
 	}
-	ask := request{Query: q, Limit: limit + 1}
+	req := request{Query: q, Limit: limit + 1}
 	if !before.IsZero() {
-		ask.Before = before.UnixMicro()
+		req.Before = before.UnixMicro()
 	}
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for node, alive := range l.members() {
 		all.Go(func() {
-			a, err := l.searchNode(ctx, node, alive, ask)
+			a, err := l.searchNode(ctx, node, alive, req)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

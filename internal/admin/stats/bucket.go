@@ -162,17 +162,17 @@ const format = 1
 var errDamaged = errors.New("the statistics record is corrupt or was written by a newer version")
 
 // encode serializes the bucket, keeping only the given number of the most active names of each kind.
-func (s *bucket) encode(most int) []byte {
+func (s *bucket) encode(limit int) []byte {
 	partial := s.partial
 	for k := range kinds {
-		if len(s.rows[k]) > most {
+		if len(s.rows[k]) > limit {
 			partial |= 1 << k
 		}
 	}
 	b := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint([]byte{format}, s.weight), s.index), partial)
 	for k := range kinds {
 		names := s.rankedNames(k)
-		for _, text := range names[:min(len(names), most)] {
+		for _, text := range names[:min(len(names), limit)] {
 			b = append(binary.AppendUvarint(append(b, byte(k)), uint64(len(text))), text...)
 			var present uint64
 			r := s.rows[k][text]

@@ -21,8 +21,8 @@ const maxExportRows = 10_000
 func (s *Server) exportCSV(v *visit) {
 	query := v.FormValue("q")
 	s.o.Log.InfoContext(v.Context(), "search", "by", v.who.Name, "query", query, "form", "csv")
-	ask := api.SearchRequest{Query: query, Limit: 1000, Zone: v.clock.Zone.String()}
-	found, err := v.api.Search(v.Context(), ask)
+	req := api.SearchRequest{Query: query, Limit: 1000, Zone: v.clock.Zone.String()}
+	found, err := v.api.Search(v.Context(), req)
 	switch {
 	case isUnavailable(v, err):
 		s.writePage(v, errorPage(v, err))
@@ -40,7 +40,7 @@ func (s *Server) exportCSV(v *visit) {
 	out := csv.NewWriter(v.w)
 	defer out.Flush()
 	if found.OnlyRefused {
-		exportRefusals(v, out, ask)
+		exportRefusals(v, out, req)
 		return
 	}
 	_ = out.Write([]string{"id", "accepted", "state", "from", "to", "recipients", "subject", "host", "reply", "next"})
@@ -51,15 +51,15 @@ func (s *Server) exportCSV(v *visit) {
 		for _, missing := range found.Missing {
 			_ = out.Write([]string{"incomplete", cell(missing)})
 		}
-		rows, ask.Cursor = rows+len(found.Messages), found.Cursor
+		rows, req.Cursor = rows+len(found.Messages), found.Cursor
 		switch {
-		case ask.Cursor == "":
+		case req.Cursor == "":
 			return
 		case rows >= maxExportRows:
 			_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d messages", maxExportRows)})
 			return
 		}
-		if found, err = v.api.Search(v.Context(), ask); err != nil {
+		if found, err = v.api.Search(v.Context(), req); err != nil {
 			_ = out.Write([]string{"incomplete", cell(err.Error())})
 			return
 		}
@@ -67,10 +67,10 @@ func (s *Server) exportCSV(v *visit) {
 }
 
 // exportRefusals writes the rejections that match a search as CSV rows.
-func exportRefusals(v *visit, out *csv.Writer, ask api.SearchRequest) {
+func exportRefusals(v *visit, out *csv.Writer, req api.SearchRequest) {
 	_ = out.Write([]string{"refused", "times", "node", "stage", "client", "client_name", "helo", "login", "from", "to", "rule", "reply"})
 	for rows := 0; rows < maxExportRows; {
-		found, err := v.api.Refusals(v.Context(), ask)
+		found, err := v.api.Refusals(v.Context(), req)
 		if err != nil {
 			_ = out.Write([]string{"incomplete", cell(err.Error())})
 			return
@@ -83,7 +83,7 @@ func exportRefusals(v *visit, out *csv.Writer, ask api.SearchRequest) {
 			}
 			_ = out.Write(row)
 		}
-		if rows, ask.Cursor = rows+len(found.Refusals), found.Cursor; ask.Cursor == "" {
+		if rows, req.Cursor = rows+len(found.Refusals), found.Cursor; req.Cursor == "" {
 			for _, missing := range found.Missing {
 				_ = out.Write([]string{"incomplete", cell(missing)})
 			}

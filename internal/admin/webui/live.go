@@ -45,7 +45,7 @@ func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 	_ = out.SetReadDeadline(time.Time{}) // nothing more is read from the client
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no")
-	tell := func(event, data string) bool {
+	sendEvent := func(event, data string) bool {
 		_ = out.SetWriteDeadline(time.Now().Add(10 * time.Second)) // not every writer supports deadlines
 		_, err := fmt.Fprintf(w, "event: %s\ndata: %s\n\n", event, data)
 		return err == nil && out.Flush() == nil
@@ -56,22 +56,22 @@ func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 	for last := []byte(nil); ; {
 		now, known := s.renderMain(r, at)
 		if !known {
-			tell("over", "")
+			sendEvent("over", "")
 			return
 		}
 		if now != nil && !bytes.Equal(now, last) {
 			text, _ := json.Marshal(string(now)) // a string always encodes
-			if !tell("main", string(text)) {
+			if !sendEvent("main", string(text)) {
 				return
 			}
 		}
 		clock := clockOf(r)
 		switch {
 		case now == nil: // no data, so the page keeps its previous content
-			if !tell("wait", "") {
+			if !sendEvent("wait", "") {
 				return
 			}
-		case !tell("asof", clock.Exactly(clock.Now)):
+		case !sendEvent("asof", clock.Exactly(clock.Now)):
 			return
 		default:
 			last = now

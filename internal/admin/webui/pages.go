@@ -26,8 +26,8 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 		p.main = presenter.Unsearched("Search messages", "")
 		return p, nil
 	}
-	ask := api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: 100, Zone: v.clock.Zone.String()}
-	found, err := v.api.Search(v.Context(), ask)
+	req := api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: 100, Zone: v.clock.Zone.String()}
+	found, err := v.api.Search(v.Context(), req)
 	switch {
 	case isUnavailable(v, err):
 		return p, err
@@ -36,7 +36,7 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 		return p, nil
 	}
 	if p.title = presenter.Visible(query); found.OnlyRefused {
-		refused, err := v.api.Refusals(v.Context(), ask)
+		refused, err := v.api.Refusals(v.Context(), req)
 		if err == nil {
 			p.main = presenter.RefusalsOf(v.clock, query, found.Understood, refused)
 		}
@@ -46,8 +46,8 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 		return page{to: presenter.MessageURL(string(found.Messages[0].ID))}, nil
 	}
 	main := presenter.FoundOf(v.clock, query, found, v.canOperate())
-	if ask.Limit = fewRefusals; ask.Cursor == "" {
-		refused, err := v.api.Refusals(v.Context(), ask)
+	if req.Limit = fewRefusals; req.Cursor == "" {
+		refused, err := v.api.Refusals(v.Context(), req)
 		if err != nil {
 			refused = &api.Refusals{Missing: []string{"rejected mail: " + err.Error()}}
 		}

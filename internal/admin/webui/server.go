@@ -136,8 +136,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 
 // backgroundContext returns a context for work that outlives its request. It ends after the timeout or when
 // the server stops.
-func (s *Server) backgroundContext(v *visit, most time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.Context()), most)
+func (s *Server) backgroundContext(v *visit, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.Context()), timeout)
 	forget := context.AfterFunc(s.lifetime, cancel)
 	return ctx, func() {
 		forget()

@@ -72,9 +72,9 @@ func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
 	return out
 }
 
-// partialNote returns a warning about incomplete counts if is is true, and "" otherwise.
-func partialNote(is bool) string {
-	if is {
+// partialNote returns a warning about incomplete counts if partial is set, and "" otherwise.
+func partialNote(partial bool) string {
+	if partial {
 		return " Some intervals had too many distinct names to track, so small counts may be too low."
 	}
 	return ""
