@@ -14,8 +14,7 @@ import (
 	"quorumta/mail"
 )
 
-// conditions makes conditions at random, of facts that take their time or do not, and
-// of some that cannot be had.
+// conditions generates random conditions over fast, slow and failing variables.
 type conditions struct{ *rand.Rand }
 
 func (r conditions) one(of ...string) string { return of[r.IntN(len(of))] }
@@ -31,7 +30,7 @@ func (r conditions) number() string {
 	return r.one(`message.size`, `message.recipients`, `0`, `4`, `-1`, `size(`+r.text()+`)`, `size([1])`, `client.ip.family()`)
 }
 
-// header gives the facts one, in one of the ways to ask for it, or one that cannot be had.
+// header gives f a random header, with a random access method, or one that fails.
 func (r conditions) header(f *Facts) {
 	all := map[string]string{"subject": r.one("App1", "Ä Boss", "app1"), "x-long": strings.Repeat("Boss ", 100)}
 	var err error
@@ -87,7 +86,7 @@ func (r conditions) condition(depth int) string {
 	return `["full", "empty", "bad"].` + r.one("exists", "all", "exists_one") + `(z, dnsbl(z, client.ip) != "" ` + r.one("&&", "||") + " (" + one + "))"
 }
 
-// known evaluates a program once all is known that it meets.
+// evalEagerly evaluates a program after resolving every query that it reaches.
 func known(p *program, f *Facts) (ref.Val, error) {
 	for {
 		a := resolver{Activation: (*activation)(f), env: p.env, facts: f, inquiry: f.Inquiry}
@@ -101,8 +100,7 @@ func known(p *program, f *Facts) (ref.Val, error) {
 	}
 }
 
-// TestAllWaysAgree: whether a condition is evaluated here or by the interpreter, and
-// whatever is not asked for, the answer is that of an evaluation that knows all.
+// The fast path and the lazy interpreter give the same result as an evaluation that resolves every query.
 func TestAllWaysAgree(t *testing.T) {
 	w := newWorld(t)
 	env, err := New(Names{
@@ -120,7 +118,7 @@ func TestAllWaysAgree(t *testing.T) {
 		expr := r.condition(r.IntN(4))
 		c, err := env.Condition(expr, ContentFacts()...)
 		if err != nil {
-			t.Fatalf("%s: %v", expr, err)
+			t.Fatalf("Condition(%s): %v", expr, err)
 		}
 		f := w.facts
 		f.Helo, f.Login, f.TLS = r.one("app1", "1", "corp.example"), r.one("", "robot"), r.IntN(2) == 0
@@ -138,10 +136,10 @@ func TestAllWaysAgree(t *testing.T) {
 		w.again()
 		want, werr := known(c.program, f)
 		if (err == nil) != (werr == nil) || (ierr == nil) != (werr == nil) || werr == nil && (types.Bool(got) != want || types.Bool(interpreted) != want) {
-			t.Fatalf("%s\ngot %v, %v; interpreted %v, %v; with all known %v, %v", expr, got, err, interpreted, ierr, want, werr)
+			t.Fatalf("%s\nEval() = %v, %v; interpreter = %v, %v; want the eager result %v, %v", expr, got, err, interpreted, ierr, want, werr)
 		}
 		if all := len(w.asked) + len(w.table.asked); asked > all {
-			t.Fatalf("%s: asks for %d things of %d", expr, asked, all)
+			t.Fatalf("%s: Eval() made %d queries, want at most the %d of eager evaluation", expr, asked, all)
 		} else if asked < all {
 			spared++
 		}
@@ -155,12 +153,12 @@ func TestAllWaysAgree(t *testing.T) {
 		}
 	}
 	if quick < 300 || failed < 100 || spared < 300 {
-		t.Errorf("too few are quick (%d), fail (%d), or spare a question (%d)", quick, failed, spared)
+		t.Errorf("%d conditions took the fast path, %d failed and %d saved a query; want at least 300, 100 and 300", quick, failed, spared)
 	}
 }
 
-// TestMarksOfNewNames: what tables, the environment and rules say means what it says;
-// what strangers wrote never does, wherever it has been meanwhile.
+// Text from tables, the environment and rules is trusted. Untrusted input stays marked wherever it has been
+// stored.
 func TestMarksOfNewNames(t *testing.T) {
 	w := newWorld(t)
 	w.facts.Rcpt = mail.Address{Local: "a,b", Domain: "old.example"}
@@ -182,20 +180,19 @@ func TestMarksOfNewNames(t *testing.T) {
 	} {
 		text, err := w.env.Text(expr)
 		if err != nil {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("Text(%s): %v", expr, err)
 			continue
 		}
 		marked, err := text.Marked(w.facts)
 		if got := strings.Replace(shown(marked), `"a‹,›b"`, "a‹,›b", 1); got != want || err != nil {
-			t.Errorf("%s: %s, %v; want %s", expr, got, err, want)
+			t.Errorf("%s: Marked() = %s, %v; want %s", expr, got, err, want)
 		}
 		if plain, err := text.Eval(w.facts); plain != Plain(marked) || err != nil {
-			t.Errorf("%s: %q, %v; with marks it is %q", expr, plain, err, Plain(marked))
+			t.Errorf("%s: Eval() = %q, %v; want %q", expr, plain, err, Plain(marked))
 		}
 	}
 }
 
-// A text is the same with the interpreter and without.
 func TestTextsAgree(t *testing.T) {
 	w := newWorld(t)
 	r := conditions{rand.New(rand.NewPCG(5, 6))}
@@ -204,12 +201,12 @@ func TestTextsAgree(t *testing.T) {
 		expr := r.text()
 		text, err := w.env.Text(expr, ContentFacts()...)
 		if err != nil {
-			t.Fatalf("%s: %v", expr, err)
+			t.Fatalf("Text(%s): %v", expr, err)
 		}
 		r.header(w.facts)
 		w.again()
 		got, err := text.Eval(w.facts)
-		marked, _ := text.Marked(w.facts) // it fails where the other does
+		marked, _ := text.Marked(w.facts) // it fails whenever Eval does
 		if text.quick != nil {
 			quick++
 		}
@@ -217,15 +214,15 @@ func TestTextsAgree(t *testing.T) {
 		w.again()
 		want, werr := text.Eval(w.facts)
 		if got != want || Plain(marked) != want || (err == nil) != (werr == nil) {
-			t.Errorf("%s: %q, %v; the interpreter says %q, %v", expr, got, err, want, werr)
+			t.Errorf("%s: Eval() = %q, %v; want the interpreter's %q, %v", expr, got, err, want, werr)
 		}
 	}
 	if quick < 200 {
-		t.Errorf("%d of 500 went without the interpreter", quick)
+		t.Errorf("%d of 500 expressions have a fast path, want at least 200", quick)
 	}
 }
 
-// So is what is said of an address, which is never taken for the recipient.
+// The fast path must not confuse the address with the recipient.
 func TestAddressesAgree(t *testing.T) {
 	w := newWorld(t)
 	w.fast.texts = map[string]string{"ann@old.example": "a, b"}
@@ -235,7 +232,7 @@ func TestAddressesAgree(t *testing.T) {
 			text, err := w.env.AddressText(expr)
 			c, cerr := w.env.AddressCondition(expr + `.lowerAscii().contains("a")`)
 			if err != nil || cerr != nil || text.quick == nil || c.condition.quick == nil {
-				t.Fatalf("%s is left to the interpreter: %v, %v", expr, err, cerr)
+				t.Fatalf("%s: compile errors %v, %v; want none, and a fast path", expr, err, cerr)
 			}
 			ask := func() string {
 				marked, err := text.Marked(f)
@@ -245,13 +242,13 @@ func TestAddressesAgree(t *testing.T) {
 			got := ask()
 			text.quick, c.condition.quick = nil, nil
 			if want := ask(); got != want {
-				t.Errorf("%s of %s: %s; the interpreter says %s", expr, a, got, want)
+				t.Errorf("%s for %s = %s, want the interpreter's %s", expr, a, got, want)
 			}
 		}
 	}
 }
 
-// FuzzAsking: whatever an expression is, no way of evaluating it panics, and all agree.
+// FuzzAsking checks that no expression panics, and that lazy and eager evaluation agree.
 func FuzzAsking(f *testing.F) {
 	w := newWorld(f)
 	f.Add(`lookups.slow.find([sender, dyn(client.ip)], vars.x) == "x" || dnsbl("bad", rcpt) != ""`)
@@ -267,7 +264,7 @@ func FuzzAsking(f *testing.F) {
 		w.again()
 		want, werr := known(c.program, w.facts)
 		if (err == nil) != (werr == nil) || err == nil && types.Bool(got) != want {
-			t.Errorf("%s: %v, %v; with all known %v, %v", expr, got, err, want, werr)
+			t.Errorf("%s: Eval() = %v, %v; want the eager result %v, %v", expr, got, err, want, werr)
 		}
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"quorumta/mail/parts"
 )
 
-// contentWorld has a message with an attachment, a filter and a rate; it counts how often
-// the message is read.
+// contentWorld returns facts with a message that has an attachment, a filter result and a rate limit. read
+// counts the reads of the message.
 func contentWorld(t *testing.T) (env *Env, f *Facts, read *int) {
 	t.Helper()
 	env, err := New(Names{Filters: []string{"spam", "has-dash"}, Rates: []string{"accounts"}})
@@ -40,8 +40,6 @@ func contentWorld(t *testing.T) (env *Env, f *Facts, read *int) {
 	return env, f, read
 }
 
-// TestContent: what conditions see of a message, which is read once, and only where an answer
-// hangs on it.
 func TestContent(t *testing.T) {
 	env, f, read := contentWorld(t)
 	for _, expr := range []string{
@@ -54,7 +52,7 @@ func TestContent(t *testing.T) {
 	} {
 		holds, err := mustCondition(t, env, expr).Eval(f)
 		if !holds || err != nil || *read > 0 {
-			t.Errorf("%s: %v, %v, read %d times", expr, holds, err, *read)
+			t.Errorf("%s: Eval() = %v, %v after %d reads; want true without reading the message", expr, holds, err, *read)
 		}
 	}
 	for _, expr := range []string{
@@ -65,21 +63,21 @@ func TestContent(t *testing.T) {
 	} {
 		holds, err := mustCondition(t, env, expr).Eval(f)
 		if !holds || err != nil {
-			t.Errorf("%s: %v, %v", expr, holds, err)
+			t.Errorf("%s: Eval() = %v, %v; want true", expr, holds, err)
 		}
 	}
 	if *read != 1 {
-		t.Errorf("the message is read %d times", *read)
+		t.Errorf("the message was read %d times, want 1", *read)
 	}
 	text, err := env.Template(`${parts.map(p, p.name)} ${filters.spam.score} ${dkim.domains} ${filters.spam.found}`, ContentFacts()...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got, err := text.Eval(f); got != ", a.EXE. 12.0 corp.example, list.example EICAR/1" || err != nil {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Eval() = %q, %v; want the part names, score, domains and finding", got, err)
 	}
 	if marked, err := text.Marked(f); err != nil || !Foreign(marked) || Plain(marked) != ", a.EXE. 12.0 corp.example, list.example EICAR/1" {
-		t.Errorf("%q, %v", marked, err)
+		t.Errorf("Marked() = %q, %v; want the result of Eval with taint markers", marked, err)
 	}
 	var asked []string
 	for _, a := range f.Inquiry.Asked() {
@@ -87,7 +85,7 @@ func TestContent(t *testing.T) {
 	}
 	for _, want := range []string{"rcpt.verified of Info@example.com: true", "rates.accounts.used: 8", `policy_service("127.0.0.1:1"): DEFER 127.0.0.1:1`, "dkim.domains: corp.example, list.example", "parts: 2"} {
 		if !slices.Contains(asked, want) {
-			t.Errorf("%s is not among %q", want, asked)
+			t.Errorf("Asked() lacks %s: got %q", want, asked)
 		}
 	}
 }
@@ -96,34 +94,32 @@ func mustCondition(t *testing.T, env *Env, expr string) *Condition {
 	t.Helper()
 	c, err := env.Condition(expr, ContentFacts()...)
 	if err != nil {
-		t.Fatalf("%s: %v", expr, err)
+		t.Fatalf("Condition(%s): %v", expr, err)
 	}
 	return c
 }
 
-// TestContentCannotBeParsed: that is an error of its own kind wherever an answer hangs on it,
-// and what nobody can tell is one.
+// Content errors matter only if the result depends on the content.
 func TestContentCannotBeParsed(t *testing.T) {
 	env, f, _ := contentWorld(t)
 	f.Content = ContentOf(func() (io.Reader, error) { return strings.NewReader("no header\r\n\r\n"), nil })
 	for _, expr := range []string{`parts.exists(p, p.extension == "exe")`, `size(fields) == 0`, `message.longest_line > 998`} {
 		if _, err := mustCondition(t, env, expr).Eval(f); !errors.Is(err, parts.ErrMalformed) {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("%s: Eval() error = %v, want ErrMalformed", expr, err)
 		}
 		if holds, err := mustCondition(t, env, expr+` || client.tls`).Eval(f); !holds || err != nil {
-			t.Errorf("%s: an error counts where nothing hangs on it: %v", expr, err)
+			t.Errorf("%s || client.tls: Eval() error = %v, want true without an error", expr, err)
 		}
 	}
 	f.Content, f.Inquiry = nil, nil
 	for _, expr := range []string{`size(parts) == 0`, `dmarc.result == "pass"`} {
 		if _, err := mustCondition(t, env, expr).Eval(f); !errors.Is(err, errNoSource) {
-			t.Errorf("%s without content: %v", expr, err)
+			t.Errorf("%s without content: Eval() error = %v, want errNoSource", expr, err)
 		}
 	}
 }
 
-// TestAskedForEachRecipient: what hangs on the recipient is asked for each, and a policy
-// service once more when the content is here.
+// A policy service is queried again once the content has been received.
 func TestAskedForEachRecipient(t *testing.T) {
 	env, f, _ := contentWorld(t)
 	content := f.Content
@@ -133,17 +129,15 @@ func TestAskedForEachRecipient(t *testing.T) {
 		for _, local := range []string{"Info", "nobody", "Info"} {
 			f.Rcpt = mail.Address{Local: local, Domain: "example.com"}
 			if holds, err := condition.Eval(f); holds != (local == "Info") || err != nil {
-				t.Errorf("%s: %v, %v", local, holds, err)
+				t.Errorf("Eval() for %s = %v, %v; want true only for Info", local, holds, err)
 			}
 		}
 	}
 	if n := len(f.Inquiry.Asked()); n != 5 {
-		t.Errorf("%d questions were asked, want 2 of rcpt.verified, 2 of the service, 1 of the rate: %+v", n, f.Inquiry.Asked())
+		t.Errorf("%d queries ran, want 2 for rcpt.verified, 2 for the service and 1 for the rate limit: %+v", n, f.Inquiry.Asked())
 	}
 }
 
-// TestContentMistakes: where a fact is not there, and what else people write, is told with
-// what to write.
 func TestContentMistakes(t *testing.T) {
 	env, _, _ := contentWorld(t)
 	for expr, want := range map[string]string{
@@ -154,7 +148,7 @@ func TestContentMistakes(t *testing.T) {
 		`header["x"] == ""`:                     "1:1: header is not available here; only policy.content rules",
 	} {
 		if _, err := env.Condition(expr); err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("%s at RCPT: %v, want %s", expr, err, want)
+			t.Errorf("Condition(%s) at RCPT: error = %v, want %s", expr, err, want)
 		}
 	}
 	for expr, want := range map[string]string{
@@ -163,11 +157,11 @@ func TestContentMistakes(t *testing.T) {
 		`policy_service("a:1") == "DEFER"`: "policy_service is available only in policy rules",
 	} {
 		if _, err := env.Condition(expr, "client", "rcpt"); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s in a router: %v, want %s", expr, err, want)
+			t.Errorf("Condition(%s) in a router: error = %v, want %s", expr, err, want)
 		}
 	}
 	if _, err := env.Condition(`spf.result == "fail"`, "client", "asked"); err == nil || !strings.Contains(err.Error(), "spf.result is not available here; you can use only client") {
-		t.Errorf("spf.result before there is a sender: %v", err)
+		t.Errorf("spf.result before MAIL: error = %v, want it to be unavailable", err)
 	}
 	for expr, want := range map[string]string{
 		`filters.spam > 5`:                      "1:1: unknown name filters.spam; filters has only: spam.score, spam.found",

@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// documented are the codes in the first columns of the tables in a section of the
-// manual.
+// documented returns the code spans in the first column of the tables in a section of the manual.
 func documented(t *testing.T, title string) []string {
 	t.Helper()
 	text, err := os.ReadFile("../../docs/reference.md")
@@ -19,7 +18,7 @@ func documented(t *testing.T, title string) []string {
 	}
 	_, section, found := strings.Cut(string(text), "\n### "+title+"\n")
 	if !found {
-		t.Fatalf("there is no section %s", title)
+		t.Fatalf("the manual has no section %s", title)
 	}
 	section = regexp.MustCompile(`\n###? `).Split(section, 2)[0]
 	var codes []string
@@ -31,7 +30,7 @@ func documented(t *testing.T, title string) []string {
 	return codes
 }
 
-// same compares what there is with what the manual has.
+// checkDocumented compares the existing names with the documented ones.
 func same(t *testing.T, there, told []string) {
 	t.Helper()
 	for _, name := range there {
@@ -41,7 +40,7 @@ func same(t *testing.T, there, told []string) {
 	}
 	for _, name := range told {
 		if !slices.Contains(there, name) {
-			t.Errorf("there is no %s", name)
+			t.Errorf("%s is documented, but does not exist", name)
 		}
 	}
 }

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// Fields are known where an expression says so: by names in any case, "" where
-// there is none, and read only when they are asked for.
+// The variable header requires its group. A missing field is "".
 func TestHeader(t *testing.T) {
 	env := testEnv(t)
 	asked := 0
@@ -26,11 +25,11 @@ func TestHeader(t *testing.T) {
 	} {
 		c, err := env.Condition(expr, "header")
 		if err != nil {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("Condition(%s): %v", expr, err)
 			continue
 		}
 		if got, err := c.Eval(f); got != want || err != nil {
-			t.Errorf("%s: got %v, %v", expr, got, err)
+			t.Errorf("%s: Eval() = %v, %v; want %v", expr, got, err, want)
 		}
 	}
 	asked = 0
@@ -39,15 +38,15 @@ func TestHeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := c.Eval(f); got || err != nil || asked != 0 {
-		t.Errorf("%v, %v: read %d times for nothing", got, err, asked)
+		t.Errorf("Eval() = %v, %v after %d reads; want false without reading the header", got, err, asked)
 	}
 	f.Login, f.Header = "y", func() (map[string]string, error) { return nil, errors.New("unreadable") }
 	if _, err := c.Eval(f); err == nil || !strings.Contains(err.Error(), "unreadable") {
-		t.Errorf("got %v", err)
+		t.Errorf("Eval() error = %v, want the error from reading the header", err)
 	}
 	f.Header = nil
 	if got, err := c.Eval(f); got || err != nil {
-		t.Errorf("without a header: %v, %v", got, err)
+		t.Errorf("Eval() without a header = %v, %v; want false", got, err)
 	}
 	for expr, want := range map[string]string{
 		`header["x"] == "y"`: "header is not available here",
@@ -58,7 +57,7 @@ func TestHeader(t *testing.T) {
 			groups = nil
 		}
 		if _, err := env.Condition(expr, groups...); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v", expr, err)
+			t.Errorf("Condition(%s) error = %v, want %q", expr, err, want)
 		}
 	}
 }

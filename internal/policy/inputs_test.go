@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Whatever strangers write comes back as it was, and stands in no other input.
+// Untrusted input is restored exactly, and cannot affect another input.
 func TestInputsKeepAnyText(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	text := func() (s string) {
@@ -22,10 +22,10 @@ func TestInputsKeepAnyText(t *testing.T) {
 		a, _ := in.Get(name)
 		b, kept := in.Get("size")
 		if _, other := in.Get("siz"); a != first || b != second || !kept || other || !utf8.ValidString(string(in)) || strings.ContainsAny(string(in), "\t\n\x00") {
-			t.Fatalf("%q=%q and %q are %q", name, first, second, in)
+			t.Fatalf("%q=%q and size=%q are encoded as %q, want valid UTF-8 that decodes to the same values", name, first, second, in)
 		}
 	}
 	if in := Inputs("").With("long", strings.Repeat("%", MostInputs/2)); in != "" {
-		t.Errorf("%d octets are kept", len(in))
+		t.Errorf("With() kept %d octets, want an oversized input to be dropped", len(in))
 	}
 }

@@ -18,33 +18,31 @@ func TestLoginText(t *testing.T) {
 	} {
 		x, err := env.LoginText(expr)
 		if err != nil {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("LoginText(%s): %v", expr, err)
 			continue
 		}
 		var got []string
 		for _, login := range []string{"ann@corp.example", "bob"} {
 			text, err := x.Eval(&Facts{Login: login})
 			if err != nil {
-				t.Errorf("%s: %v", expr, err)
+				t.Errorf("%s: Eval(): %v", expr, err)
 			}
 			got = append(got, text)
 		}
 		if text := strings.Join(got, " "); text != want {
-			t.Errorf("%s: %q, not %q", expr, text, want)
+			t.Errorf("%s: Eval() = %q, want %q", expr, text, want)
 		}
 	}
 	for expr, want := range map[string]string{"": "", "logni": "login", "sender.local": "login", "login == login": "a string is required", "client.login": "login"} {
 		if _, err := env.LoginText(expr); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("LoginText(%s) error = %v, want %q", expr, err, want)
 		}
 	}
 	if _, err := env.Text("login"); err == nil {
-		t.Error("login is known where nobody logs in")
+		t.Error("Text(login) succeeded, want an error outside login expressions")
 	}
 }
 
-// TestLoginsInTables: a table that takes its time is asked for a login for as long as its
-// inquiry lasts.
 func TestLoginsInTables(t *testing.T) {
 	w := newWorld(t)
 	x, err := w.env.LoginText(`lookups.slow.get(login, "none") + lookups.fast.find("@" + login.domain)`)
@@ -54,12 +52,12 @@ func TestLoginsInTables(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	facts := Facts{Login: "boss@corp.example", Fields: Fields{Inquiry: NewInquiry(ctx, time.Minute, nil)}}
 	if got, err := x.Eval(&facts); got != "yes" || err != nil {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Eval() = %q, %v; want yes", got, err)
 	}
 	w.table.err = context.Canceled
 	cancel()
 	facts.Inquiry = NewInquiry(ctx, time.Minute, nil)
 	if got, err := x.Eval(&facts); got != "" || err == nil {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Eval() after cancellation = %q, %v; want an error", got, err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"quorumta/mail"
 )
 
-// accountTable has the keys of a map, as an operator has written them.
+// accountTable is a table with exact, unnormalized keys.
 type accountTable map[string]string
 
 func (t accountTable) Find(ctx context.Context, key string) (string, bool, error) {
@@ -19,7 +19,6 @@ func (t accountTable) Get(_ context.Context, key string) (string, bool, error) {
 }
 func (accountTable) Waits() bool { return false }
 
-// An operator may write any name of an account, wherever one is compared or looked up.
 func TestEveryNameOfAnAccount(t *testing.T) {
 	env, err := New(Names{Lists: map[string][]string{"long": {"bob@corp.example"}, "short": {"bob"}, "others": {"bob@other.example", "ann"}}, Lookups: []string{"long", "short", "others"}})
 	if err != nil {
@@ -39,19 +38,19 @@ func TestEveryNameOfAnAccount(t *testing.T) {
 	} {
 		c, err := env.Condition(expr)
 		if err != nil {
-			t.Fatalf("%s: %v", expr, err)
+			t.Fatalf("Condition(%s): %v", expr, err)
 		}
 		text, err := env.Text(`(` + expr + `) ? "yes" : "no"`)
 		if err != nil {
-			t.Fatalf("%s: %v", expr, err)
+			t.Fatalf("Text(%s): %v", expr, err)
 		}
 		for _, login := range both {
 			f := &Facts{Login: login, Sender: mail.Address{Local: "bob", Domain: "corp.example"}, Rcpt: mail.Address{Local: "bob", Domain: "other.example"}, Fields: Fields{Logins: both}}
 			if got, err := c.Eval(f); got != want || err != nil {
-				t.Errorf("%s for %s: %t, %v", expr, login, got, err)
+				t.Errorf("%s for %s: Eval() = %t, %v; want %t", expr, login, got, err, want)
 			}
 			if got, err := text.Eval(f); (got == "yes") != want || err != nil {
-				t.Errorf("%s for %s, as a text: %s, %v", expr, login, got, err)
+				t.Errorf("%s for %s: Text.Eval() = %s, %v; want yes to be %t", expr, login, got, err, want)
 			}
 		}
 	}
@@ -59,9 +58,9 @@ func TestEveryNameOfAnAccount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for want, f := range map[string]*Facts{"REJECT": {Login: "bob", Fields: Fields{Logins: both}}, "none": {Login: "bob"}} { // alone, bob is nobody else
+	for want, f := range map[string]*Facts{"REJECT": {Login: "bob", Fields: Fields{Logins: both}}, "none": {Login: "bob"}} { // without Logins, bob has no other name
 		if got, err := verdict.Eval(f); got != want || err != nil {
-			t.Errorf("%v: %q, %v", f.Logins, got, err)
+			t.Errorf("Eval() with logins %v = %q, %v; want %q", f.Logins, got, err, want)
 		}
 	}
 }

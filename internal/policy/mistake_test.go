@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestMistakesInWords: what is wrong in a condition is told in the words of who
-// writes it, with what to write instead, and never in those of a parser.
+// Errors in a condition use the administrator's terms, never the parser's.
 func TestMistakesInWords(t *testing.T) {
 	env, err := New(Names{Lists: map[string][]string{"ours": {"corp.example"}}, Lookups: []string{"access", "may-send"}})
 	if err != nil {
@@ -81,12 +80,12 @@ func TestMistakesInWords(t *testing.T) {
 		}
 	}
 	if _, err := env.Condition(`rcpt.known && dnsbl("a", client.ip) == "" && dns.takes_mail("x")`, "rcpt", "client"); err == nil || strings.Count(err.Error(), "only in policy rules") != 3 {
-		t.Errorf("routers can ask what only the policy can: %v", err)
+		t.Errorf("Condition() for a router: error = %v, want three policy-only errors", err)
 	}
 	if _, err := env.Condition(`rcpt.known && dnsbl("a", client.ip) == "" && dns.takes_mail("x")`, "rcpt", "client", "asked"); err != nil {
 		t.Error(err)
 	}
 	if _, err := env.MessageCondition(`age > 3600`); err == nil || err.Error() != `1:5: ">" cannot be applied to a duration and an integer; write a duration as duration("3h")` {
-		t.Errorf("age > 3600: %v", err)
+		t.Errorf("MessageCondition(age > 3600) error = %v, want the hint about durations", err)
 	}
 }

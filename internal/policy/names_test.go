@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestBoundLater: what names stand for may come and change after expressions are
-// compiled; before it has come nobody knows the answer.
+// An unbound name is an error.
 func TestBoundLater(t *testing.T) {
 	env, err := New(Names{
 		Nets:  map[string][]netip.Prefix{"office": nil, "none": {}},
@@ -19,22 +18,22 @@ func TestBoundLater(t *testing.T) {
 	inside, ours := condition(t, env, `client.ip in nets.office`), condition(t, env, `rcpt.domain in lists.ours`)
 	for _, c := range []*Condition{inside, ours} {
 		if _, err := c.Eval(testFacts()); err == nil || !strings.Contains(err.Error(), "has not been loaded") {
-			t.Errorf("%s: %v", c, err)
+			t.Errorf("%s: Eval() error = %v, want the error for an unbound name", c, err)
 		}
 	}
 	if env.In(testFacts().ClientIP, "office") || env.Lists("example.com", "ours") {
-		t.Error("something is in a set that is not there")
+		t.Error("In() or Lists() = true for an unbound name, want false")
 	}
 	for _, entry := range []string{"example.com", "other.example"} {
 		env.Bind(map[string]NetSet{"office": newStaticNetSet(prefixes("10.20.0.0/16"))}, map[string]NameSet{"ours": newStaticNameSet([]string{entry}), "others": nil}, nil)
 		if in, err := inside.Eval(testFacts()); !in || err != nil {
-			t.Errorf("%v, %v", in, err)
+			t.Errorf("network condition: Eval() = %v, %v; want true", in, err)
 		}
 		if in, err := ours.Eval(testFacts()); in != (entry == "example.com") || err != nil {
-			t.Errorf("%s: %v, %v", entry, in, err)
+			t.Errorf("list with %s: Eval() = %v, %v; want true only for example.com", entry, in, err)
 		}
 	}
 	if in, err := condition(t, env, `client.ip in nets.none`).Eval(testFacts()); in || err != nil {
-		t.Errorf("an empty net: %v, %v", in, err)
+		t.Errorf("empty network: Eval() = %v, %v; want false", in, err)
 	}
 }

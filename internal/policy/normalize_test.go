@@ -7,8 +7,6 @@ import (
 	"quorumta/mail"
 )
 
-// TestSpellings: conditions take an address or a domain for the same in all its
-// spellings, and nothing else.
 func TestSpellings(t *testing.T) {
 	env, err := New(Names{Lists: map[string][]string{"ours": {"corp.example\u00a0", "@Bücher.example.", "<Boss@other.example>"}}, Lookups: []string{"homes"}, Hostname: "corp.example"})
 	if err != nil {
@@ -46,30 +44,30 @@ func TestSpellings(t *testing.T) {
 		{"staff@corp.example", `rcpt in lists.ours`, false},
 		{"x@corp.example", `lookups.homes.find(rcpt) == rcpt.domain`, true},
 		{"x@corp.example", `hostname == "CORP.example."`, true},
-		{"x@corp.example", `vars.home == "CORP.example"`, false}, // a text is what it is
+		{"x@corp.example", `vars.home == "CORP.example"`, false}, // other strings are compared exactly
 	} {
 		condition, err := env.Condition(c.expr)
 		if err != nil {
-			t.Fatalf("%s: %v", c.expr, err)
+			t.Fatalf("Condition(%s): %v", c.expr, err)
 		}
 		if got, err := condition.Eval(facts(c.rcpt)); got != c.want || err != nil {
-			t.Errorf("%s of %s: %v, %v", c.expr, c.rcpt, got, err)
+			t.Errorf("%s for %s: Eval() = %v, %v; want %v", c.expr, c.rcpt, got, err, c.want)
 		}
 		text, err := env.Text(`(` + c.expr + `) ? rcpt.domain : "no"`)
 		if err != nil {
-			t.Fatalf("%s: %v", c.expr, err)
+			t.Fatalf("Text(%s): %v", c.expr, err)
 		}
 		want := "no"
 		if f := facts(c.rcpt); c.want {
-			want = f.Rcpt.Domain // as it was said
+			want = f.Rcpt.Domain // in its original spelling
 		}
 		if got, err := text.Eval(facts(c.rcpt)); got != want || err != nil {
-			t.Errorf("%s of %s: %q, %v", c.expr, c.rcpt, got, err)
+			t.Errorf("%s for %s: Text.Eval() = %q, %v; want %q", c.expr, c.rcpt, got, err, want)
 		}
 	}
 }
 
-// Logins are compared as addresses are, in conditions of rules and in those that find passwords.
+// This applies both to rules and to expressions that look up passwords.
 func TestSpellingsOfLogins(t *testing.T) {
 	env := testEnv(t)
 	f := &Facts{Login: "ann@xn--bcher-kva.example"}
@@ -82,19 +80,18 @@ func TestSpellingsOfLogins(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := c.Eval(f); got != want || err != nil {
-			t.Errorf("%s: %t, %v", expr, got, err)
+			t.Errorf("%s: Eval() = %t, %v; want %t", expr, got, err, want)
 		}
 		text, err := env.LoginText(strings.Replace(expr, "client.login", "login", 1) + ` ? "yes" : "no"`)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got, err := text.Eval(f); (got == "yes") != want || err != nil {
-			t.Errorf("%s to find a password: %s, %v", expr, got, err)
+			t.Errorf("%s: LoginText.Eval() = %s, %v; want yes to be %t", expr, got, err, want)
 		}
 	}
 }
 
-// TestSpellingsOfRewrites: the address that is looked at is one, too.
 func TestSpellingsOfRewrites(t *testing.T) {
 	env := testEnv(t)
 	f := &AddressFacts{Facts: &Facts{}, Address: mail.Address{Local: "Ann", Domain: "corp.example"}}
@@ -104,7 +101,7 @@ func TestSpellingsOfRewrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := c.Eval(f); got != want || err != nil {
-			t.Errorf("%s: %v, %v", expr, got, err)
+			t.Errorf("%s: Eval() = %v, %v; want %v", expr, got, err, want)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"quorumta/mail"
 )
 
-// shown writes marks as people can see them: ‹x› for a marked x.
+// showMarkers makes taint markers visible: ‹x› is a marked x.
 func shown(s string) string {
 	var b strings.Builder
 	for _, r := range s {
@@ -21,8 +21,6 @@ func shown(s string) string {
 	return b.String()
 }
 
-// TestMarked: what comes from the message is marked, whatever an expression does
-// with it, and what an administrator wrote is not.
 func TestMarked(t *testing.T) {
 	env, err := NewEnv(nil, map[string][]string{"ours": {"old.example"}})
 	if err != nil {
@@ -61,20 +59,19 @@ func TestMarked(t *testing.T) {
 	} {
 		text, err := env.Text(expr)
 		if err != nil {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("Text(%s): %v", expr, err)
 			continue
 		}
 		got, err := text.Marked(&f)
 		if shown(got) != want || err != nil {
-			t.Errorf("%s:\n\t%s\n\t%s, %v", expr, shown(got), want, err)
+			t.Errorf("%s: Marked() =\n\t%s\nwant\n\t%s\nerror: %v", expr, shown(got), want, err)
 		}
 		if plain, err := text.Eval(&f); plain != Plain(got) || err != nil {
-			t.Errorf("%s is %q without marks, %q with them, %v", expr, plain, Plain(got), err)
+			t.Errorf("%s: Eval() = %q, want %q as from Marked(); error: %v", expr, plain, Plain(got), err)
 		}
 	}
 }
 
-// TestAddressData: what one router says for another keeps what it is made of.
 func TestAddressData(t *testing.T) {
 	env, err := NewEnv(nil, nil)
 	if err != nil {
@@ -94,10 +91,10 @@ func TestAddressData(t *testing.T) {
 	f := Facts{Rcpt: mail.Address{Local: "a,b", Domain: "x"}}
 	f.Data = text(`"boss@x.example, " + rcpt.local`, &f)
 	if got := shown(text(`rcpt.data + ";"`, &f)); got != "boss@x.example, a‹,›b;" {
-		t.Error(got)
+		t.Errorf("marked rcpt.data = %q, want only the untrusted comma marked", got)
 	}
 	if got := shown(text(`rcpt.data == "boss@x.example, a,b" ? "1" : "2"`, &f)); got != "1" {
-		t.Error(got)
+		t.Errorf("comparison with rcpt.data gave %q, want 1: markers must be ignored", got)
 	}
 }
 
@@ -116,7 +113,7 @@ func TestReadersOfMarkedTexts(t *testing.T) {
 	} {
 		got, err := ParseAddress(text)
 		if got != want || (err != nil) != (want == mail.Address{}) {
-			t.Errorf("%s: %+v, %v", shown(text), got, err)
+			t.Errorf("ParseAddress(%s) = %+v, %v; want %+v", shown(text), got, err, want)
 		}
 	}
 	for text, want := range map[string]string{
@@ -129,7 +126,7 @@ func TestReadersOfMarkedTexts(t *testing.T) {
 		"/var/../" + Mark("a,b"):         "/var/../a,b",
 	} {
 		if got, err := Path(text); got != want || (err != nil) != (want == "") {
-			t.Errorf("%s: %q, %v", shown(text), got, err)
+			t.Errorf("Path(%s) = %q, %v; want %q", shown(text), got, err, want)
 		}
 	}
 	for text, want := range map[string]string{
@@ -140,13 +137,13 @@ func TestReadersOfMarkedTexts(t *testing.T) {
 		`/bin/x 'to ` + Mark(`'a b`) + `'`: `/bin/x "to 'a b"`,
 	} {
 		if got := Command(text); got != want {
-			t.Errorf("%s: %s", shown(text), got)
+			t.Errorf("Command(%s) = %s, want %s", shown(text), got, want)
 		}
 	}
 }
 
-// FuzzMarked: whatever stands in an address, expressions give the same with marks
-// and without, and nothing of it is left that means anything.
+// FuzzMarked checks that markers do not change the result of an expression, and that no special character of
+// an address stays unmarked.
 func FuzzMarked(f *testing.F) {
 	f.Add("a@b,c", 1)
 	f.Add(`"|/bin/x", :include:/etc/shadow`, 3)
@@ -180,16 +177,15 @@ func FuzzMarked(f *testing.F) {
 		with, err := text.Marked(&facts)
 		without, errPlain := text.Eval(&facts)
 		if (err == nil) != (errPlain == nil) || Plain(with) != without {
-			t.Fatalf("%s: %q, %v; without marks %q, %v", text, shown(with), err, without, errPlain)
+			t.Fatalf("%s: Marked() = %q, %v; want it to match Eval() = %q, %v", text, shown(with), err, without, errPlain)
 		}
 		if strings.ContainsAny(with, `|,/:"\@<>()[]`+"\n\r\t '#;") {
-			t.Fatalf("%s: something of %q means something: %s", text, local, shown(with))
+			t.Fatalf("%s for %q: Marked() = %s, want no unmarked special character", text, local, shown(with))
 		}
 	})
 }
 
-// TestReplaceMatches: what strangers wrote stays a text also where a pattern takes it
-// out, and what an administrator puts in its place means what it says.
+// Captured input stays marked, and the administrator's replacement stays unmarked.
 func TestReplaceMatches(t *testing.T) {
 	e, err := NewEnv(nil, nil)
 	if err != nil {
@@ -210,6 +206,6 @@ func TestReplaceMatches(t *testing.T) {
 		}
 	}
 	if _, err := e.Condition(`sender.address.replaceMatches("(", "") == ""`); err != nil {
-		t.Error(err) // as with matches, the pattern is read when it is used
+		t.Error(err) // as with matches, the pattern is compiled at run time
 	}
 }

@@ -94,7 +94,7 @@ func TestConditions(t *testing.T) {
 	for _, test := range tests {
 		c, err := env.Condition(test.expr)
 		if err != nil {
-			t.Errorf("%s: %v", test.expr, err)
+			t.Errorf("Condition(%s): %v", test.expr, err)
 			continue
 		}
 		got, err := c.Eval(testFacts())
@@ -136,7 +136,7 @@ func TestFaults(t *testing.T) {
 func TestAuthorIsKnownOnlyOnTheWayOut(t *testing.T) {
 	env := testEnv(t)
 	if _, err := env.Condition(`from.domain == "x"`); err == nil || !strings.Contains(err.Error(), "it comes from the From header") {
-		t.Error(err)
+		t.Errorf("Condition() without the group from: error = %v, want it to be unavailable", err)
 	}
 	c, err := env.Condition(`message.report || sender.domain == "x" && from.domain in lists.ours`, "sender", "message", "from")
 	if err != nil {
@@ -148,15 +148,15 @@ func TestAuthorIsKnownOnlyOnTheWayOut(t *testing.T) {
 		return mail.Address{Local: "b", Domain: "corp.example"}
 	}}}
 	if ok, err := c.Eval(f); !ok || err != nil || asked != 1 {
-		t.Errorf("%v, %v, asked %d times", ok, err, asked)
+		t.Errorf("Eval() = %v, %v after %d reads of From; want true after 1", ok, err, asked)
 	}
 	f.Sender.Domain = "y"
 	if ok, _ := c.Eval(f); ok || asked != 1 {
-		t.Errorf("%v, asked %d times: the header is read for nothing", ok, asked)
+		t.Errorf("Eval() = %v after %d reads of From; want false without a second read", ok, asked)
 	}
 	f.Report, f.Author = true, nil
 	if ok, _ := c.Eval(f); !ok {
-		t.Error("a report is not known as one")
+		t.Error("Eval() = false for a DSN, want true")
 	}
 }
 
@@ -171,7 +171,7 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// A failure at run time must not look like false.
+// A run-time failure must not look like false.
 func TestRunTimeError(t *testing.T) {
 	env := testEnv(t)
 	for _, expr := range []string{
@@ -194,10 +194,10 @@ func TestRunTimeError(t *testing.T) {
 func TestNames(t *testing.T) {
 	for _, name := range []string{"1st", "has space", "", "in", "true", "a.b"} {
 		if _, err := NewEnv(map[string][]netip.Prefix{name: nil}, nil); err == nil {
-			t.Errorf("net %q was taken", name)
+			t.Errorf("NewEnv() accepted the network name %q, want an error", name)
 		}
 		if _, err := NewEnv(nil, map[string][]string{name: nil}); err == nil {
-			t.Errorf("list %q was taken", name)
+			t.Errorf("NewEnv() accepted the list name %q, want an error", name)
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestIn(t *testing.T) {
 		}
 	}
 	if env.In(netip.Addr{}, "trusted") || env.In(netip.MustParseAddr("::1"), "unknown") {
-		t.Error("an unknown address or net was found")
+		t.Error("In() = true for an invalid address or an unknown network, want false")
 	}
 }
 
@@ -237,7 +237,7 @@ func TestMessageCondition(t *testing.T) {
 	} {
 		c, err := env.MessageCondition(expr)
 		if err != nil {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("MessageCondition(%s): %v", expr, err)
 			continue
 		}
 		if got, err := c.Eval(facts); err != nil || got != want {
@@ -259,7 +259,7 @@ func TestConcurrentEval(t *testing.T) {
 				f := testFacts()
 				f.Sender.Local, f.Size = strings.Repeat("x", n%7), int64(i)
 				if got, err := c.Eval(f); err != nil || got != (n%7 == i) {
-					t.Errorf("got %v, %v", got, err)
+					t.Errorf("Eval() = %v, %v; want %v", got, err, n%7 == i)
 					return
 				}
 			}
@@ -268,7 +268,6 @@ func TestConcurrentEval(t *testing.T) {
 	group.Wait()
 }
 
-// What the everyday conditions need is not metered.
 func TestEverydayConditionsAreCheap(t *testing.T) {
 	env := testEnv(t)
 	for _, expr := range []string{
@@ -280,7 +279,7 @@ func TestEverydayConditionsAreCheap(t *testing.T) {
 			t.Fatal(issues.Err())
 		}
 		if !env.conditions.isCheap(checked) {
-			t.Errorf("%s is metered", expr)
+			t.Errorf("isCheap(%s) = false, want true", expr)
 		}
 	}
 }
@@ -303,14 +302,14 @@ func FuzzCondition(f *testing.F) {
 		c, err := env.Condition(expr)
 		if err != nil {
 			if _, ok := err.(Faults); !ok || err.Error() == "" {
-				t.Fatalf("%T %v is no Faults", err, err)
+				t.Fatalf("Condition() error = %T %v, want a non-empty Faults", err, err)
 			}
 			return
 		}
 		start := time.Now()
 		_, _ = c.Eval(testFacts())
 		if took := time.Since(start); took > 2*time.Second {
-			t.Fatalf("took %v", took)
+			t.Fatalf("Eval() took %v, want at most 2s", took)
 		}
 	})
 }
@@ -345,7 +344,7 @@ func BenchmarkEval(b *testing.B) {
 	}
 }
 
-// Conditions about sites see what a site is, and nothing of a message.
+// Conditions on a destination cannot use message variables.
 func TestSiteConditions(t *testing.T) {
 	env, err := NewEnv(nil, map[string][]string{"big": {"big.example"}})
 	if err != nil {
@@ -361,21 +360,21 @@ func TestSiteConditions(t *testing.T) {
 	} {
 		c, err := env.SiteCondition(expr)
 		if err != nil {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("SiteCondition(%s): %v", expr, err)
 			continue
 		}
 		if got, err := c.Eval(f); err != nil || got != want {
-			t.Errorf("%s: %v, %v", expr, got, err)
+			t.Errorf("%s: Eval() = %v, %v; want %v", expr, got, err, want)
 		}
 	}
 	if _, err := env.SiteCondition("sender.domain == 'x'"); err == nil {
-		t.Error("a site has no sender")
+		t.Error("SiteCondition() accepted sender.domain, want an error")
 	}
 }
 
 func TestListsByName(t *testing.T) {
 	env := testEnv(t)
 	if !env.Lists("a.sub.example", "ours") || env.Lists("sub.example", "ours") || env.Lists("corp.example", "none") {
-		t.Error("a list is not what a condition sees")
+		t.Error("Lists() is wrong, want a match only for a.sub.example in ours")
 	}
 }

@@ -32,10 +32,10 @@ func TestReportConditions(t *testing.T) {
 	} {
 		c, err := env.ReportCondition(expr)
 		if err != nil {
-			t.Fatalf("%s: %v", expr, err)
+			t.Fatalf("ReportCondition(%s): %v", expr, err)
 		}
 		if got, err := c.Eval(f); err != nil || got != want {
-			t.Errorf("%s: %v, %v", expr, got, err)
+			t.Errorf("%s: Eval() = %v, %v; want %v", expr, got, err, want)
 		}
 	}
 	c, err := env.ReportCondition(`header["subject"] == "x"`)
@@ -43,13 +43,13 @@ func TestReportConditions(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.Eval(f); err == nil {
-		t.Error("a field that is not there is taken for something")
+		t.Error("Eval() with a missing header field succeeded, want an error")
 	}
 	if _, err := env.ReportCondition("client.tls"); err == nil || !strings.Contains(err.Error(), "client.tls") {
-		t.Errorf("got %v", err)
+		t.Errorf("ReportCondition(client.tls) error = %v, want one that names the variable", err)
 	}
 	if got, err := (*ReportCondition)(nil).Eval(f); !got || err != nil {
-		t.Error("nil is not always true")
+		t.Error("a nil condition is not true, want true")
 	}
 }
 
@@ -61,7 +61,7 @@ func TestBulk(t *testing.T) {
 		name, value, _ := strings.Cut(field, ":")
 		f := &ReportFacts{Header: map[string]string{name: strings.TrimSpace(value)}}
 		if got := f.Bulk(); got != want {
-			t.Errorf("%s: %v", field, got)
+			t.Errorf("Bulk() with %s = %v, want %v", field, got, want)
 		}
 	}
 }

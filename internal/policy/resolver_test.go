@@ -12,7 +12,7 @@ import (
 	"quorumta/mail"
 )
 
-// counted is a table with the keys of a test; it counts what it is asked.
+// recordingTable is an in-memory table that records its lookups.
 type counted struct {
 	texts map[string]string
 	waits bool
@@ -35,7 +35,7 @@ func (t *counted) Find(ctx context.Context, key string) (string, bool, error) {
 func (t *counted) Get(ctx context.Context, key string) (string, bool, error) { return t.Find(ctx, key) }
 func (t *counted) Waits() bool                                               { return t.waits }
 
-// world answers all that an expression can ask, and counts.
+// world is a fixture that answers and records all queries of an expression.
 type world struct {
 	env   *Env
 	table *counted
@@ -44,8 +44,8 @@ type world struct {
 	asked []string
 }
 
-// newWorld has a table "slow" that waits, and one with the same texts that does not. What
-// begins with "bad" cannot be answered.
+// newWorld returns a fixture with the tables "slow" and "fast", which have the same entries. Queries about
+// names that start with "bad" fail.
 func newWorld(t testing.TB) *world {
 	t.Helper()
 	env, err := New(Names{Lookups: []string{"slow", "fast", "away", "has-dash"}, Hostname: "mx.corp.example", Environment: map[string]string{"SITE": "a, b"}})
@@ -60,7 +60,7 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// again begins another transaction.
+// newTransaction starts a new Inquiry and clears the recorded queries.
 func (w *world) again() {
 	w.asked, w.table.asked, w.fast.asked = nil, nil, nil
 	note := func(question, of string) error {
@@ -90,14 +90,12 @@ func (w *world) again() {
 	})
 }
 
-// TestAskedOnlyWhereItCounts: what takes its time is asked where the answer hangs on it,
-// wherever it stands, and once.
 func TestAskedOnlyWhereItCounts(t *testing.T) {
 	w := newWorld(t)
 	for _, c := range []struct {
 		expr  string
 		want  bool
-		asked string // "error" at its end: there is no answer
+		asked string // ends in "error" if the evaluation fails
 	}{
 		{`dnsbl("full", client.ip) != "" || client.tls`, true, ""},
 		{`dnsbl("bad", client.ip) != "" || client.tls`, true, ""},
@@ -131,20 +129,19 @@ func TestAskedOnlyWhereItCounts(t *testing.T) {
 	} {
 		w.again()
 		condition := condition(t, w.env, c.expr)
-		for range 2 { // the second time nothing is asked
+		for range 2 { // the second evaluation makes no query
 			holds, err := condition.Eval(w.facts)
 			asked := w.asked
 			if err != nil {
 				asked = append(slices.Clone(asked), "error")
 			}
 			if got := strings.Join(asked, ", "); got != c.asked || err == nil && holds != c.want {
-				t.Errorf("%s: %v, %v, asked for %s; want %v, %s", c.expr, holds, err, got, c.want, c.asked)
+				t.Errorf("%s: Eval() = %v, %v with queries %s; want %v with %s", c.expr, holds, err, got, c.want, c.asked)
 			}
 		}
 	}
 }
 
-// TestTables: what tables are asked for, and what stands where they say nothing.
 func TestTables(t *testing.T) {
 	w := newWorld(t)
 	for expr, want := range map[string]struct{ text, asked string }{
@@ -168,53 +165,51 @@ func TestTables(t *testing.T) {
 			expr := strings.ReplaceAll(expr, "lookups.T", "lookups."+name)
 			text, err := w.env.Text(expr)
 			if err != nil {
-				t.Errorf("%s: %v", expr, err)
+				t.Errorf("Text(%s): %v", expr, err)
 				continue
 			}
 			got, err := text.Eval(w.facts)
 			if asked := strings.Join(append(w.fast.asked, w.table.asked...), ", "); got != want.text || asked != want.asked || err != nil {
-				t.Errorf("%s: %q, %v, asked for %s; want %+v", expr, got, err, asked, want)
+				t.Errorf("%s: Eval() = %q, %v with lookups %s; want %+v", expr, got, err, asked, want)
 			}
 		}
 	}
 	w.facts.Sender = mail.Address{}
 	for _, expr := range []string{`lookups.slow.find(sender) == "null"`, `[sender, "x"] in lookups.fast`, `sender.address in lookups.slow`, `lookups.fast.find(sender.domain) == ""`} {
 		if holds, err := condition(t, w.env, expr).Eval(w.facts); !holds || err != nil {
-			t.Errorf("%s of the null sender: %v, %v", expr, holds, err)
+			t.Errorf("%s for the null sender: Eval() = %v, %v; want true", expr, holds, err)
 		}
 	}
 	w.fast.err = errors.New("broken")
 	for _, expr := range []string{`sender in lookups.fast`, `lookups.fast.find("x") == ""`, `lookups.away.find(sender) == ""`, `lookups.away.find(sender) == "" && client.login != ""`} {
 		if _, err := condition(t, w.env, expr).Eval(w.facts); err == nil {
-			t.Errorf("%s: a table that cannot be asked has said something", expr)
+			t.Errorf("%s: Eval() succeeded with a failing table, want an error", expr)
 		}
 		if holds, err := condition(t, w.env, expr+` || client.tls`).Eval(w.facts); !holds || err != nil {
-			t.Errorf("%s: an error counts where nothing hangs on it: %v", expr, err)
+			t.Errorf("%s || client.tls: Eval() error = %v, want true without an error", expr, err)
 		}
 	}
 }
 
-// TestWithoutInquiry: tables can be asked where there is no transaction, and what
-// nobody can tell is an error.
+// Without a transaction, tables work and queries that need Sources fail.
 func TestWithoutInquiry(t *testing.T) {
 	w := newWorld(t)
 	w.facts.Inquiry = nil
 	if holds, err := condition(t, w.env, `lookups.slow.find(sender) == "yes" && client.name == ""`).Eval(w.facts); !holds || err != nil {
-		t.Error(holds, err)
+		t.Errorf("table lookup: Eval() = %v, %v; want true", holds, err)
 	}
 	for _, expr := range []string{`rcpt.known`, `dnsbl("x", client.ip) == ""`, `dns.takes_mail("x")`} {
 		if _, err := condition(t, w.env, expr).Eval(w.facts); err == nil || !strings.Contains(err.Error(), "not available in this context") {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("%s: Eval() error = %v, want the lookup to be unavailable", expr, err)
 		}
 	}
 	w.facts.Name = func() (string, error) { return "found.example", nil }
 	if holds, err := condition(t, w.env, `client.name == "found.example"`).Eval(w.facts); !holds || err != nil {
-		t.Error(holds, err)
+		t.Errorf("client.name: Eval() = %v, %v; want true", holds, err)
 	}
 }
 
-// TestAskingEnds: who does not answer costs a transaction one deadline, and a router that
-// asks about itself gets an error.
+// An unresponsive source costs a transaction one timeout. Circular and excessive queries fail.
 func TestAskingEnds(t *testing.T) {
 	w := newWorld(t)
 	asked := 0
@@ -233,15 +228,15 @@ func TestAskingEnds(t *testing.T) {
 	for i := range 10 {
 		expr := fmt.Sprintf(`dnsbl("silent", "%d.example") != ""`, i)
 		if _, err := condition(t, w.env, expr).Eval(w.facts); !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("%v", err)
+			t.Fatalf("Eval() error = %v, want a timeout", err)
 		}
 	}
 	if asked != 1 {
-		t.Errorf("a silent list is asked %d times", asked)
+		t.Errorf("the unresponsive list was queried %d times, want 1", asked)
 	}
 	known = condition(t, w.env, `rcpt.known`)
 	if _, err := known.Eval(w.facts); !errors.Is(err, errCircular) {
-		t.Errorf("%v", err)
+		t.Errorf("Eval() error = %v, want errCircular", err)
 	}
 	many := condition(t, w.env, `client.helo.split("").exists(x, dnsbl(x, client.ip) != "")`)
 	w.again()
@@ -251,11 +246,10 @@ func TestAskingEnds(t *testing.T) {
 	}
 	w.facts.Helo = helo.String()
 	if _, err := many.Eval(w.facts); !errors.Is(err, errTooManyQueries) || len(w.asked) != maxQueries {
-		t.Errorf("%v after %d questions", err, len(w.asked))
+		t.Errorf("Eval() error = %v after %d queries, want errTooManyQueries after %d", err, len(w.asked), maxQueries)
 	}
 }
 
-// TestAsked: people can see what was asked.
 func TestAsked(t *testing.T) {
 	w := newWorld(t)
 	_, _ = condition(t, w.env, `rcpt.known && lookups.slow.find(sender) == "yes" && dns.takes_mail("b.example") && dnsbl("bad", client.ip) != ""`).Eval(w.facts)
@@ -268,6 +262,6 @@ func TestAsked(t *testing.T) {
 		`dnsbl("bad", "10.20.30.40"):  dnsbl("bad", "10.20.30.40"): no answer`,
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("got\n%s", strings.Join(got, "\n"))
+		t.Errorf("Asked() =\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }

@@ -20,7 +20,7 @@ func TestSplit(t *testing.T) {
 		var got []string
 		for _, p := range parts {
 			if !strings.HasPrefix(text[p.At:], p.Text) {
-				t.Errorf("%s: %q does not stand at %d", text, p.Text, p.At)
+				t.Errorf("splitTemplate(%s): segment %q is not at its offset %d", text, p.Text, p.At)
 			}
 			if p.Expression {
 				p.Text = "<" + p.Text + ">"
@@ -31,7 +31,7 @@ func TestSplit(t *testing.T) {
 			got = append(got, "open at "+string(rune('0'+open)))
 		}
 		if got := strings.Join(got, "|"); got != want {
-			t.Errorf("%s: %s; want %s", text, got, want)
+			t.Errorf("splitTemplate(%s) = %s, want %s", text, got, want)
 		}
 	}
 }
@@ -39,7 +39,7 @@ func TestSplit(t *testing.T) {
 func TestCut(t *testing.T) {
 	for text, want := range map[string]string{"abcd": "abcd", "abcde\nfghijk\nx": "abcd\nfghi\nx", "abcü": "abc", "üüü": "üü"} {
 		if got := truncateLines(text, 4); got != want {
-			t.Errorf("%s: %s, want %s", text, got, want)
+			t.Errorf("truncateLines(%s, 4) = %s, want %s", text, got, want)
 		}
 	}
 }

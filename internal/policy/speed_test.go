@@ -23,8 +23,7 @@ func (t plainTable) Find(ctx context.Context, key string) (string, bool, error) 
 }
 func (plainTable) Waits() bool { return false }
 
-// largePolicy is what a large site has: 200 rules with ten tables, of which none decides
-// before the last.
+// largePolicy returns 200 rules with ten tables, of which only the last rule matches.
 func largePolicy(t testing.TB) ([]*Condition, *Facts) {
 	names := Names{Nets: map[string][]netip.Prefix{}, Lists: map[string][]string{}}
 	tables := map[string]Table{}
@@ -62,7 +61,7 @@ func largePolicy(t testing.TB) ([]*Condition, *Facts) {
 	return rules, f
 }
 
-// first is the first condition that holds.
+// first returns the index of the first true condition, or -1.
 func first(rules []*Condition, f *Facts) (int, error) {
 	for i, c := range rules {
 		if holds, err := c.Eval(f); holds || err != nil {
@@ -72,18 +71,18 @@ func first(rules []*Condition, f *Facts) (int, error) {
 	return -1, nil
 }
 
-// BenchmarkPolicy is what 200 rules cost a recipient.
+// BenchmarkPolicy measures the cost of 200 rules per recipient.
 func BenchmarkPolicy(b *testing.B) {
 	rules, f := largePolicy(b)
 	b.ReportAllocs()
 	for b.Loop() {
 		if n, err := first(rules, f); err != nil || n != 199 {
-			b.Fatal(n, err)
+			b.Fatalf("first() = %d, %v; want 199", n, err)
 		}
 	}
 }
 
-// BenchmarkInterpreted is the same without what is evaluated here.
+// BenchmarkInterpreted is BenchmarkPolicy without the fast path.
 func BenchmarkInterpreted(b *testing.B) {
 	rules, f := largePolicy(b)
 	for i := range rules {
@@ -92,7 +91,7 @@ func BenchmarkInterpreted(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if n, err := first(rules, f); err != nil || n != 199 {
-			b.Fatal(n, err)
+			b.Fatalf("first() = %d, %v; want 199", n, err)
 		}
 	}
 }

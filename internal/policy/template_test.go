@@ -25,14 +25,14 @@ func TestTemplates(t *testing.T) {
 	} {
 		template, err := w.env.Template(text)
 		if err != nil {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("Template(%s): %v", text, err)
 			continue
 		}
 		if got, err := template.Eval(w.facts); got != want || err != nil || template.Constant() != !strings.Contains(text, "${") {
-			t.Errorf("%s: %q, %v; want %q", text, got, err, want)
+			t.Errorf("%s: Eval() = %q, %v; want %q", text, got, err, want)
 		}
 		if marked, err := template.Marked(w.facts); Plain(marked) != want || err != nil {
-			t.Errorf("%s: marked %q, %v", text, Plain(marked), err)
+			t.Errorf("%s: Plain(Marked()) = %q, %v; want %q", text, Plain(marked), err, want)
 		}
 	}
 	template, err := w.env.Template("to ${rcpt.local}, x")
@@ -41,11 +41,11 @@ func TestTemplates(t *testing.T) {
 	}
 	w.facts.Rcpt.Local = "a,\nb"
 	if marked, err := template.Marked(w.facts); shown(marked) != "to a‹,›‹ ›b, x" || err != nil {
-		t.Errorf("%s, %v", shown(marked), err)
+		t.Errorf("Marked() = %s, %v; want the comma marked and the newline as a marked space", shown(marked), err)
 	}
 	w.facts.Rcpt.Local = strings.Repeat("ü", 400)
 	if reply, err := template.Reply(w.facts); reply != "to "+strings.Repeat("ü", 248) || err != nil {
-		t.Errorf("%d octets: %s, %v", len(reply), reply, err)
+		t.Errorf("Reply() = %d octets: %s, %v; want 499 octets", len(reply), reply, err)
 	}
 }
 

@@ -17,19 +17,19 @@ func TestTexts(t *testing.T) {
 	} {
 		text, err := env.Text(expr)
 		if err != nil {
-			t.Errorf("%s: %v", expr, err)
+			t.Errorf("Text(%s): %v", expr, err)
 			continue
 		}
 		if got, err := text.Eval(testFacts()); err != nil || got != want {
 			t.Errorf("%s: got %q, %v; want %q", expr, got, err, want)
 		}
 		if text.String() != expr {
-			t.Errorf("%s: its source is %q", expr, text)
+			t.Errorf("%s: String() = %q, want the source", expr, text)
 		}
 	}
 	var none *Text
 	if got, err := none.Eval(testFacts()); got != "" || err != nil {
-		t.Errorf("nil: got %q, %v", got, err)
+		t.Errorf("Eval() on nil = %q, %v; want an empty string", got, err)
 	}
 }
 
@@ -54,8 +54,7 @@ func TestTextFaults(t *testing.T) {
 	}
 }
 
-// TestTextFailsAtRunTime: who cannot compute a text learns of it, instead of
-// getting another one.
+// A failure is reported, and no other value is substituted.
 func TestTextFailsAtRunTime(t *testing.T) {
 	text, err := testEnv(t).Text(`rcpt.domain.split(".")[5]`)
 	if err != nil {

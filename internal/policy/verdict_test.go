@@ -9,8 +9,7 @@ import (
 	"quorumta/mail"
 )
 
-// TestVerdictsOfTables: what stands in people's access tables means here what it means
-// to the programs that they were written for; only OK opens nothing.
+// Actions mean the same as in Postfix and Sendmail, except that OK does not permit relaying.
 func TestVerdictsOfTables(t *testing.T) {
 	refused, deferred := Reject.Reply(), Defer.Reply()
 	for text, want := range map[string]struct {

@@ -11,10 +11,10 @@ import (
 	"quorumta/mail"
 )
 
-// told is a filter that finds what it is told, and notes what it sees.
+// fakeFilter returns a fixed finding and records what it sees.
 type told struct {
 	finding Finding
-	// fails are the errors of its first looks: at the end, or in the middle.
+	// fails holds the errors of its first scans, returned by Finish or, with middle, by Write.
 	fails  []error
 	middle bool
 	seen   []string
@@ -49,7 +49,7 @@ func (l *toldLook) Finish(context.Context) (Finding, error) {
 
 func (l *toldLook) Close() error { return nil }
 
-// show runs a content through a chain.
+// show runs content through a chain.
 func show(t *testing.T, c Chain, content string) (*Findings, error) {
 	t.Helper()
 	l, err := c.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: address("a@a.example")}, {Address: address("b@a.example")}}}}, &policy.Facts{})
@@ -67,7 +67,6 @@ func address(s string) mail.Address { a, _ := mail.ParseAddress(s); return a }
 
 const small = "Subject: one\r\nX-Old: 1\r\n\r\nbody\r\n"
 
-// A filter that some recipients want sees what is for them, and takes it from nobody else.
 func TestFilterOfOneDomain(t *testing.T) {
 	env, err := policy.New(policy.Names{})
 	if err != nil {
@@ -89,15 +88,15 @@ func TestFilterOfOneDomain(t *testing.T) {
 		}
 		found, err := l.Finish(t.Context(), func() (io.Reader, error) { return strings.NewReader(small), nil })
 		if err != nil || len(f.seen) != c.told || c.told > 0 && (len(f.mail.Envelope.Recipients) != 1 || f.mail.Envelope.Recipients[0] != other) {
-			t.Errorf("%v: it is shown %q, %v", c.to, f.seen, err)
+			t.Errorf("recipients %v: the filter saw %q, error %v; want %d scans, for its own recipient only", c.to, f.seen, err, c.told)
 		}
 		if gone := found.All.RemoveRcpt; (found.All.Decision.Do == policy.Discard) != (len(c.to) == 1 && c.told == 1) || (len(gone) == 1) != (len(c.to) == 2) {
-			t.Errorf("%v: %+v", c.to, found.All)
+			t.Errorf("recipients %v: All = %+v, want the discard to affect only the filter's recipient", c.to, found.All)
 		}
 	}
 }
 
-// A milter sees the message as those before it have left it, a scanner as it came.
+// Scanners see the original message.
 func TestMiltersInARow(t *testing.T) {
 	for name, content := range map[string]string{"small": small, "large": small + strings.Repeat("a line of text\r\n", 20_000)} {
 		t.Run(name, func(t *testing.T) {
@@ -114,22 +113,22 @@ func TestMiltersInARow(t *testing.T) {
 				t.Fatal(err)
 			}
 			if first.seen[0] != content || scanner.seen[0] != content {
-				t.Error("the first ones have seen something else than what came")
+				t.Error("the first milter or the scanner saw modified content, want the original")
 			}
 			if want := "Subject: one\r\nX-New: 2\r\n\r\nother\r\n"; second.seen[0] != want {
-				t.Errorf("the second has seen %.200q, want %q", second.seen[0], want)
+				t.Errorf("the second milter saw %.200q, want %q", second.seen[0], want)
 			}
 			if e := second.mail.Envelope; e.From != other || len(e.Recipients) != 2 || e.Recipients[1].Address != other {
-				t.Errorf("the second was told %v", e)
+				t.Errorf("the second milter got the envelope %v, want the first one's changes", e)
 			}
 			if found.By["scan"].Score != 4.5 || len(found.All.Edits) != 3 || len(found.All.AddRcpt) != 0 || len(found.All.RemoveRcpt) != 1 {
-				t.Errorf("found %+v", found)
+				t.Errorf("Finish() = %+v, want score 4.5, 3 edits, no added and 1 removed recipient", found)
 			}
 		})
 	}
 }
 
-// What decides ends the row; a message that one wants held may still be refused.
+// A held message can still be rejected.
 func TestVerdictsInARow(t *testing.T) {
 	says := func(v policy.Verdict) *told {
 		return &told{finding: Finding{Found: string(v), Decision: policy.Decision{Do: v}}}
@@ -153,20 +152,20 @@ func TestVerdictsInARow(t *testing.T) {
 		}
 		found, err := show(t, chain, small)
 		if err != nil || found.All.Decision.Do != c.want || found.All.Decision.Rule != c.rule {
-			t.Errorf("%q: %+v, %v", c.says, found.All.Decision, err)
+			t.Errorf("verdicts %q: Decision = %+v, %v; want %q from rule %q", c.says, found.All.Decision, err, c.want, c.rule)
 		}
 		seen := 0
 		for _, f := range all {
 			seen += len(f.seen)
 		}
 		if seen != c.seen {
-			t.Errorf("%q: %d were asked, want %d", c.says, seen, c.seen)
+			t.Errorf("verdicts %q: %d filters ran, want %d", c.says, seen, c.seen)
 		}
 	}
 }
 
-// A filter that fails gets the message once more, unless that takes as long again. After
-// that it is passed over, or nobody can tell.
+// There is no retry after a timeout or without a server. Then the filter is skipped, or the failure is
+// returned.
 func TestFailures(t *testing.T) {
 	broken := errors.New("broken")
 	for name, c := range map[string]struct {
@@ -187,17 +186,16 @@ func TestFailures(t *testing.T) {
 			found, err := show(t, Chain{{Name: "x", Skip: skip, Filter: f}}, small+strings.Repeat("a", maxBuffered))
 			switch {
 			case len(f.seen) != c.looks:
-				t.Errorf("%s: %d looks, want %d", name, len(f.seen), c.looks)
+				t.Errorf("%s: %d scans, want %d", name, len(f.seen), c.looks)
 			case !skip && !errors.Is(err, c.want), skip && err != nil:
-				t.Errorf("%s, skip %t: %v", name, skip, err)
+				t.Errorf("%s, skip %t: error = %v, want %v unless skipped", name, skip, err, c.want)
 			case err == nil && (found.By["x"].Found == "X") != (c.want == nil), skip && !errors.Is(found.Passed["x"], c.want):
-				t.Errorf("%s, skip %t: %+v", name, skip, found)
+				t.Errorf("%s, skip %t: Finish() = %+v, want a finding only on success and skipped errors in Passed", name, skip, found)
 			}
 		}
 	}
 }
 
-// A filter sees nothing of a message that is too large for it, or is none of its business.
 func TestWhatIsShown(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
@@ -211,9 +209,9 @@ func TestWhatIsShown(t *testing.T) {
 	content := small + strings.Repeat("a", 100_000)
 	found, err := show(t, Chain{{Name: "other", If: inside, Filter: other}, {Name: "large", Most: 80_000, Filter: large}}, content)
 	if err != nil || len(found.By) != 0 || len(found.Passed) != 0 {
-		t.Errorf("%+v, %v", found, err)
+		t.Errorf("Finish() = %+v, %v; want no findings", found, err)
 	}
 	if len(other.seen) != 0 || len(large.seen) != 1 || len(large.seen[0]) > 80_000 {
-		t.Error("they have seen too much")
+		t.Error("a filter saw content that its condition or size limit excludes")
 	}
 }

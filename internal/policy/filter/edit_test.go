@@ -7,8 +7,7 @@ import (
 	"quorumta/mail/header"
 )
 
-// Fields go to the places that milters mean: those of inserted ones count with our own
-// Received, which others do not see.
+// Insert indexes count our own Received field. Other edits do not.
 func TestPlacesOfFields(t *testing.T) {
 	h := header.Header{"A: 1\r\n", "no field\r\n", "B: 2\r\n", "A: 3\r\n"}
 	insert := func(at int) Edit { return Edit{Do: Insert, At: at, Name: "X", Value: " x"} }
@@ -34,7 +33,7 @@ func TestPlacesOfFields(t *testing.T) {
 			text = strings.Join(lines[:above], "|") + "^" + text
 		}
 		if text != want {
-			t.Errorf("%+v: %s, want %s", edits, text, want)
+			t.Errorf("Apply(%+v) = %s, want %s", edits, text, want)
 		}
 	}
 }

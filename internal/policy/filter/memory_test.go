@@ -16,8 +16,7 @@ import (
 	"quorumta/internal/policy/filter/spamd"
 )
 
-// A message of 50 MB is in no filter's memory: all that two of them take for it together, and
-// their servers here, is a few MB.
+// Scanning 50 MB with two filters, including their fake servers, allocates only a few MB.
 func TestMemoryOfLargeMessages(t *testing.T) {
 	const size = 50_000_000
 	seen := make(chan int64, 2)
@@ -59,9 +58,9 @@ func TestMemoryOfLargeMessages(t *testing.T) {
 	found, err := l.Finish(t.Context(), nil)
 	runtime.ReadMemStats(&after)
 	if err != nil || found.By["spam"].Score != 1 || <-seen < size || <-seen < size {
-		t.Fatalf("%+v, %v", found, err)
+		t.Fatalf("Finish() = %+v, %v; want score 1, with the whole message sent to both servers", found, err)
 	}
 	if took := after.TotalAlloc - before.TotalAlloc; took > 6<<20 {
-		t.Errorf("they took %d octets of memory", took)
+		t.Errorf("the scans allocated %d bytes, want at most 6 MiB", took)
 	}
 }

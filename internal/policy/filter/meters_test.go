@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/policy"
 )
 
-// served is a filter with a server.
+// served is a filter that has servers.
 type served struct {
 	*told
 	servers *Servers
@@ -21,7 +21,7 @@ type served struct {
 
 func (s served) Servers() *Servers { return s.servers }
 
-// What filters say is counted from 0 on, how long it took is measured, and who is away is told.
+// Counters start at 0, durations are recorded, and unavailable servers are reported.
 func TestMeters(t *testing.T) {
 	reader := metric.NewManualReader()
 	m, err := NewMeters(metric.NewMeterProvider(metric.WithReader(reader)).Meter("filter"))
@@ -64,7 +64,7 @@ func TestMeters(t *testing.T) {
 		return values
 	}
 	if v := read(); v["spam error"] != "0" || v["look hold"] != "0" || v["a:1"] != "0" || len(v) != 2*len(outcomes)+2 {
-		t.Errorf("before the first message: %v", v)
+		t.Errorf("metrics before the first message = %v, want all series at 0", v)
 	}
 	for _, content := range []string{small, small, small + strings.Repeat("a", 6000)} {
 		if _, err := show(t, chain, content); err != nil {

@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// hanging is a clamd that finds nothing, unless it hangs.
+// hanging is a fake clamd that finds nothing, or hangs.
 type hanging struct {
 	hangs, pongs atomic.Bool
 	streams      atomic.Int32
@@ -39,8 +39,6 @@ func (h *hanging) serve(c net.Conn) {
 
 const message = "Subject: a\r\n\r\nb\r\n"
 
-// A server that hangs costs some messages their time, and none after these. When it is well
-// again it is asked again.
 func TestHangingServer(t *testing.T) {
 	var h hanging
 	h.hangs.Store(true)
@@ -56,27 +54,26 @@ func TestHangingServer(t *testing.T) {
 		}
 	}
 	if !errors.Is(err, filter.ErrAway) {
-		t.Fatalf("it is asked again and again: %v", err)
+		t.Fatalf("error after 20 scans = %v, want ErrAway", err)
 	}
 	asked := h.streams.Load()
 	for range 100 {
 		if err := show(); !errors.Is(err, filter.ErrAway) {
-			t.Fatalf("got %v", err)
+			t.Fatalf("Show() error = %v, want ErrAway", err)
 		}
 	}
 	if now := h.streams.Load(); now != asked {
-		t.Errorf("%d messages more have found it hanging", now-asked)
+		t.Errorf("%d more messages reached the hanging server, want 0", now-asked)
 	}
 	h.hangs.Store(false)
 	h.pongs.Store(true)
 	for began := time.Now(); show() != nil; time.Sleep(10 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
-			t.Fatal("it is well again, and nobody asks it")
+			t.Fatal("the recovered server was not used within a minute")
 		}
 	}
 }
 
-// The next server is asked where the first is away or breaks off, and nobody notices.
 func TestNextServer(t *testing.T) {
 	var second hanging
 	gone := filtertest.Listen(t, func(net.Conn) {})

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// book is a directory that takes a second for each answer.
+// fakeSource is a directory that takes a second per query.
 type book struct {
 	mu     sync.Mutex
 	says   map[string][]string
@@ -59,49 +59,46 @@ func TestFind(t *testing.T) {
 			return key + " " + strings.Join(values, ",")
 		}
 		if got := find("a@x", "@x"); got != "a@x 1,2" || b.questions() != 1 {
-			t.Errorf("%s after %d questions", got, b.questions())
+			t.Errorf("Find() = %s after %d queries, want a@x 1,2 after 1", got, b.questions())
 		}
 		if got := find("b@x", "b", "b", "@x"); got != "@x all" || b.questions() != 4 {
-			t.Errorf("%s after %d questions", got, b.questions())
+			t.Errorf("Find() = %s after %d queries, want @x all after 4", got, b.questions())
 		}
 		if got := find("b@x", "", "a\x00", "\xff", strings.Repeat("a", 2000)); got != " " || b.questions() != 4 {
-			t.Errorf("%s after %d questions", got, b.questions())
+			t.Errorf("Find() = %s after %d queries, want nothing after 4", got, b.questions())
 		}
-		time.Sleep(11 * time.Second) // what is not there may be by now, what is there stays
+		time.Sleep(11 * time.Second) // negative entries expire, positive ones do not
 		find("b@x")
 		find("a@x")
 		if b.questions() != 5 {
-			t.Errorf("%d questions", b.questions())
+			t.Errorf("%d queries after the negative TTL, want 5", b.questions())
 		}
 		time.Sleep(time.Minute)
 		find("a@x")
 		if b.questions() != 6 {
-			t.Errorf("%d questions", b.questions())
+			t.Errorf("%d queries after the TTL, want 6", b.questions())
 		}
 	})
 }
 
-// TestAddedAMomentAgo: an account that was asked for before it was made is found a second
-// later.
 func TestAddedAMomentAgo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &book{says: map[string][]string{}}
 		table := New(Options{Source: b})
 		if values, _, err := table.Find(t.Context(), "new@x"); err != nil || len(values) > 0 {
-			t.Fatal(values, err)
+			t.Fatalf("Find() = %q, %v; want no values", values, err)
 		}
 		b.mu.Lock()
 		b.says["new@x"] = []string{"box"}
 		b.mu.Unlock()
 		time.Sleep(time.Second)
 		if values, _, err := table.Find(t.Context(), "new@x"); err != nil || len(values) != 1 {
-			t.Errorf("got %q, %v", values, err)
+			t.Errorf("Find() = %q, %v; want one value", values, err)
 		}
 	})
 }
 
-// Many who ask at once are one question, and who gives up does not end it for the
-// others.
+// A caller that gives up does not cancel the query for the others.
 func TestOneQuestionForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &book{says: map[string][]string{"a": {"1"}}}
@@ -111,26 +108,25 @@ func TestOneQuestionForAll(t *testing.T) {
 		var asking sync.WaitGroup
 		asking.Go(func() {
 			if _, _, err := table.Find(hasty, "a"); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("the hasty one: %v", err)
+				t.Errorf("Find() with a short deadline: error = %v, want a timeout", err)
 			}
 		})
 		synctest.Wait()
 		for range 20 {
 			asking.Go(func() {
 				if values, _, err := table.Find(t.Context(), "a"); err != nil || len(values) != 1 {
-					t.Errorf("%v, %v", values, err)
+					t.Errorf("Find() = %v, %v; want one value", values, err)
 				}
 			})
 		}
 		asking.Wait()
 		if b.questions() != 1 {
-			t.Errorf("%d questions", b.questions())
+			t.Errorf("%d queries, want 1", b.questions())
 		}
 	})
 }
 
-// A directory that fails is left alone for moments that grow, and asked again
-// when it is back; what it refuses by itself is the matter of one key.
+// The table recovers with the source. Refused errors cause no backoff.
 func TestABrokenDirectoryIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &book{says: map[string][]string{}, broken: errors.New("connection refused")}
@@ -143,45 +139,44 @@ func TestABrokenDirectoryIsLeftAlone(t *testing.T) {
 		}
 		for range maxFailures {
 			if err := ask(); err == nil || err.Error() != "lookup staff: connection refused" {
-				t.Error(err)
+				t.Errorf("Find() error = %v, want the source's error", err)
 			}
 		}
 		began := time.Now()
 		if err := ask(); err == nil || !strings.Contains(err.Error(), "backing off after 5 consecutive failures; last error: connection refused") || time.Since(began) > 0 {
-			t.Errorf("%v after %v", err, time.Since(began))
+			t.Errorf("Find() error = %v after %v, want an immediate backoff error", err, time.Since(began))
 		}
 		for time.Since(began) < 10*time.Minute {
 			if ask() == nil {
-				t.Fatal("no error")
+				t.Fatal("Find() succeeded while the source is failing")
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
 		if q := b.questions() - maxFailures; q < 18 || q > 25 {
-			t.Errorf("%d questions in ten minutes", q)
+			t.Errorf("%d queries in ten minutes, want 18 to 25", q)
 		}
 		b.set(nil)
 		time.Sleep(maxBackoff)
 		for range 3 {
 			if err := ask(); err != nil {
-				t.Errorf("it is back: %v", err)
+				t.Errorf("Find() after recovery: %v", err)
 			}
 		}
 		b.set(Refused(errors.New("syntax error")))
 		for range 3 * maxFailures {
 			if err := ask(); err == nil || strings.Contains(err.Error(), "backing off") {
-				t.Errorf("refused: %v", err)
+				t.Errorf("Find() error = %v, want the refusal without a backoff", err)
 			}
 		}
 	})
 }
 
-// A question that gets no answer ends.
 func TestTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := New(Options{Source: &book{}, Timeout: 300 * time.Millisecond})
 		began := time.Now()
 		if _, _, err := table.Find(t.Context(), "a"); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != 300*time.Millisecond {
-			t.Errorf("%v after %v", err, time.Since(began))
+			t.Errorf("Find() error = %v after %v, want a timeout after 300ms", err, time.Since(began))
 		}
 	})
 }
@@ -196,12 +191,11 @@ func TestOnlySoMuchIsKept(t *testing.T) {
 		n := len(table.cache)
 		table.mu.Unlock()
 		if n != maxCachedKeys {
-			t.Errorf("%d are kept", n)
+			t.Errorf("the cache has %d keys, want %d", n, maxCachedKeys)
 		}
 	})
 }
 
-// Large answers are kept as long as all together are not too large.
 func TestLargeAnswersAreBounded(t *testing.T) {
 	b := &book{says: map[string][]string{}}
 	for _, key := range []string{"a", "b", "c", "d"} {
@@ -211,11 +205,11 @@ func TestLargeAnswersAreBounded(t *testing.T) {
 		table := New(Options{Source: b})
 		for _, key := range []string{"a", "b", "c", "d", "d"} {
 			if values, _, err := table.Find(t.Context(), key); err != nil || len(values) != maxCachedValues*2/5 {
-				t.Errorf("%s: %d values, %v", key, len(values), err)
+				t.Errorf("Find(%s) = %d values, %v; want all values", key, len(values), err)
 			}
 		}
 		if len(table.cache) != 2 || table.values != maxCachedValues*4/5 || b.questions() != 4 {
-			t.Errorf("%d answers with %d values are kept, after %d questions", len(table.cache), table.values, b.questions())
+			t.Errorf("the cache has %d keys with %d values after %d queries, want 2 with %d after 4", len(table.cache), table.values, b.questions(), maxCachedValues*4/5)
 		}
 	})
 }

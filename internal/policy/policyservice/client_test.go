@@ -19,7 +19,7 @@ import (
 	"quorumta/mail"
 )
 
-// service is a policy service. It answers as the sender says: "ann" gets "DUNNO ann".
+// service is a fake policy service. Its response depends on the sender: "ann" gets "DUNNO ann".
 type service struct {
 	net.Listener
 	mu    sync.Mutex
@@ -55,7 +55,7 @@ func serve(t *testing.T, network, address string) *service {
 	return s
 }
 
-// hangUp ends all connections, and reports how many there were.
+// hangUp closes all connections and returns their number.
 func (s *service) hangUp() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,11 +106,9 @@ func (s *service) speak(c net.Conn) {
 	}
 }
 
-// from are attributes with a sender.
+// from returns attributes with only a sender.
 func from(sender string) []Attribute { return []Attribute{{"sender", sender}} }
 
-// TestAsk: a service is asked over one connection again and again, and over a new one where it
-// has ended that.
 func TestAsk(t *testing.T) {
 	for _, network := range []string{"tcp", "unix"} {
 		address := "127.0.0.1:0"
@@ -124,28 +122,26 @@ func TestAsk(t *testing.T) {
 			for _, sender := range []string{"ann", "a\nsender=b"} {
 				answer, err := c.Query(t.Context(), s.Addr().String(), from(sender))
 				if want := "DUNNO " + strings.ReplaceAll(sender, "\n", "?"); answer != want || err != nil {
-					t.Errorf("%q, %v; want %q", answer, err, want)
+					t.Errorf("Query() = %q, %v; want %q", answer, err, want)
 				}
 			}
 			if n := s.hangUp(); n != 1 {
-				t.Errorf("%d connections", n)
+				t.Errorf("the client opened %d connections, want 1", n)
 			}
 		}
 	}
 }
 
-// An answer that nobody has asked for is not the next client's.
 func TestAnswerTooMany(t *testing.T) {
 	s, c := serve(t, "tcp", "127.0.0.1:0"), New()
 	defer c.Close()
 	for _, sender := range []string{"ann", "twice", "bob", "twice", "twice"} {
 		if answer, err := c.Query(t.Context(), s.Addr().String(), from(sender)); answer != "DUNNO "+sender || err != nil {
-			t.Errorf("%q about %s, %v", answer, sender, err)
+			t.Errorf("Query() = %q for %s, %v; want DUNNO with that sender", answer, sender, err)
 		}
 	}
 }
 
-// TestFailures: what a service does wrong is an error that names it, and another one is asked.
 func TestFailures(t *testing.T) {
 	s := serve(t, "tcp", "127.0.0.1:0")
 	other := serve(t, "tcp", "127.0.0.1:0")
@@ -153,31 +149,30 @@ func TestFailures(t *testing.T) {
 	defer c.Close()
 	for sender, want := range map[string]string{"closes": "without a response", "junk": `invalid response "hello"`, "long": "too long"} {
 		if _, err := c.Query(t.Context(), s.Addr().String(), from(sender)); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), s.Addr().String()) {
-			t.Errorf("%s: %v", sender, err)
+			t.Errorf("%s: Query() error = %v, want %q and the server's address", sender, err, want)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := c.Query(ctx, s.Addr().String(), from("silent")); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("silent: %v", err)
+		t.Errorf("silent server: Query() error = %v, want a timeout", err)
 	}
 	for _, server := range []string{"", "127.0.0.1", "unix:relative", "inet:host"} {
 		if _, err := c.Query(t.Context(), server, from("ann")); err == nil {
-			t.Errorf("%q is a server", server)
+			t.Errorf("Query() accepted the server %q, want an error", server)
 		}
 	}
 	gone := filepath.Join(t.TempDir(), "gone")
 	for range 2 {
 		if answer, err := c.Query(t.Context(), "unix:"+gone+", inet:"+other.Addr().String(), from("ann")); answer != "DUNNO ann" || err != nil {
-			t.Errorf("%q, %v", answer, err)
+			t.Errorf("Query() = %q, %v; want DUNNO ann from the second server", answer, err)
 		}
 	}
 	if list := c.orderServers([]string{"unix:" + gone, "b"}); !slices.Equal(list, []string{"b", "unix:" + gone}) {
-		t.Errorf("a server that fails is asked first: %q", list)
+		t.Errorf("orderServers() = %q, want the failed server last", list)
 	}
 }
 
-// TestManyAtOnce: sessions do not get each other's answers.
 func TestManyAtOnce(t *testing.T) {
 	s := serve(t, "tcp", "127.0.0.1:0")
 	c := New()
@@ -188,18 +183,17 @@ func TestManyAtOnce(t *testing.T) {
 			for range 10 {
 				sender := fmt.Sprint(i)
 				if answer, err := c.Query(t.Context(), s.Addr().String(), from(sender)); answer != "DUNNO "+sender || err != nil {
-					t.Errorf("%s: %q, %v", sender, answer, err)
+					t.Errorf("Query() for %s = %q, %v; want DUNNO with that sender", sender, answer, err)
 				}
 			}
 		})
 	}
 	all.Wait()
 	if n := len(c.idle[s.Addr().String()]); n > maxIdle {
-		t.Errorf("%d connections are kept", n)
+		t.Errorf("%d idle connections, want at most %d", n, maxIdle)
 	}
 }
 
-// TestAttributes: services are told what Postfix tells them, in each stage.
 func TestAttributes(t *testing.T) {
 	told := func(f *policy.Facts) map[string]string {
 		m := map[string]string{}
@@ -229,13 +223,13 @@ func TestAttributes(t *testing.T) {
 	}
 	f.Rcpt = mail.Address{Local: "bob", Domain: "example.org"}
 	if got := told(f); got["protocol_state"] != "RCPT" || got["recipient"] != "bob@example.org" || got["instance"] != f.Inquiry.ID() {
-		t.Errorf("at RCPT: %v", got)
+		t.Errorf("Attributes() at RCPT = %v, want state RCPT, the recipient and the same instance", got)
 	}
 	f.Content = &policy.Content{}
 	if got := told(f); got["protocol_state"] != "END-OF-MESSAGE" || got["recipient_count"] != "2" {
-		t.Errorf("with content: %v", got)
+		t.Errorf("Attributes() with content = %v, want END-OF-MESSAGE and 2 recipients", got)
 	}
 	if got := told(&policy.Facts{}); got["client_name"] != "unknown" || got["client_address"] != "" || got["client_port"] != "" || got["encryption_keysize"] != "0" {
-		t.Errorf("of a program on this machine: %v", got)
+		t.Errorf("Attributes() for a local program = %v, want an unknown client without address, port or TLS", got)
 	}
 }

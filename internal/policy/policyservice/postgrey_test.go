@@ -15,16 +15,16 @@ import (
 	"quorumta/mail"
 )
 
-// TestPostgrey: Debian's postgrey puts off who is new, and lets the same come later.
+// The real postgrey defers a new sender and accepts the retry.
 func TestPostgrey(t *testing.T) {
 	program := testenv.Program(t, "postgrey", "postgrey")
 	testenv.Root(t, "postgrey changes its user")
-	dir, err := os.MkdirTemp("", "postgrey") // t.TempDir is closed to other users
+	dir, err := os.MkdirTemp("", "postgrey") // other users cannot access t.TempDir
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	if err := os.Chmod(dir, 0o777); err != nil { // for the program's own user
+	if err := os.Chmod(dir, 0o777); err != nil { // postgrey runs as its own user
 		t.Fatal(err)
 	}
 	socket := filepath.Join(dir, "socket")
@@ -57,22 +57,22 @@ func TestPostgrey(t *testing.T) {
 			if err == nil {
 				do, _, err := policy.ParseVerdict(action)
 				if err != nil {
-					t.Fatalf("%q: %v", action, err)
+					t.Fatalf("ParseVerdict(%q): %v", action, err)
 				}
 				return do, action
 			}
 			if ctx.Err() != nil || time.Now().After(end) {
 				t.Fatal(err)
 			}
-			time.Sleep(50 * time.Millisecond) // it begins to listen
+			time.Sleep(50 * time.Millisecond) // until it is listening
 		}
 	}
 	if do, action := ask(); do != policy.Defer || !strings.Contains(action, "Come back") {
-		t.Fatalf("who is new: %q", action)
+		t.Fatalf("action for a new sender = %q, want a deferral with the greylist text", action)
 	}
 	for do, action := ask(); do != ""; do, action = ask() {
 		if do != policy.Defer {
-			t.Fatalf("who comes again: %q", action)
+			t.Fatalf("action for the retry = %q, want a deferral or no verdict", action)
 		}
 		time.Sleep(200 * time.Millisecond) // until its delay has passed
 	}

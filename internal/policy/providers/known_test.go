@@ -20,17 +20,17 @@ func table(t *testing.T, s Settings) *Table {
 	return table
 }
 
-// match is the row for a reply of a host.
+// match returns the rule that matches a reply from a host.
 func match(t *testing.T, table *Table, host, line string) Row {
 	t.Helper()
 	reply, ok := ParseReply(line)
 	if !ok {
-		t.Fatalf("%q is no reply", line)
+		t.Fatalf("ParseReply(%q) failed", line)
 	}
 	return table.Match(table.ProviderOf(host).Name, reply)
 }
 
-// The file holds to the rules for what operators write, and its providers have limits and sources.
+// The file passes the validation for operators' settings, and each provider has limits and sources.
 func TestTheFileIsWellFormed(t *testing.T) {
 	var s Settings
 	d := yaml.NewDecoder(bytes.NewReader(builtIn))
@@ -40,12 +40,12 @@ func TestTheFileIsWellFormed(t *testing.T) {
 	}
 	for _, p := range table(t, s).Providers() {
 		if min(p.Connections, p.MessagesPerMinute, p.MessagesPerConnection, p.GrowsTo, len(p.Sources)) < 1 {
-			t.Errorf("%+v", p)
+			t.Errorf("provider %+v lacks a limit or sources", p)
 		}
 	}
 }
 
-// The meanings that are expected are model-labelled.
+// The expected meanings are model-labelled.
 func TestRealReplies(t *testing.T) {
 	all := table(t, Settings{})
 	for _, name := range []string{"testdata/before.txt", "testdata/after.txt"} {
@@ -63,17 +63,17 @@ func TestRealReplies(t *testing.T) {
 			if row := match(t, all, parts[0], parts[2]); string(row.Means) == parts[1] {
 				understood++
 			} else {
-				t.Errorf("row %q takes it for %q: %s", row.Name, row.Means, line)
+				t.Errorf("rule %q gives the unexpected meaning %q for: %s", row.Name, row.Means, line)
 			}
 		}
 		t.Logf("%s: %d of %d are understood", name, understood, replies)
 		if replies < 25 {
-			t.Errorf("%s has %d replies", name, replies)
+			t.Errorf("%s has %d replies, want at least 25", name, replies)
 		}
 	}
 }
 
-// The texts are those of servers that are in wide use.
+// The replies come from widely used servers.
 func TestWhatFollowsAtAnyHost(t *testing.T) {
 	all := table(t, Settings{})
 	for _, c := range []struct {
@@ -114,7 +114,7 @@ func TestWhatFollowsAtAnyHost(t *testing.T) {
 		{mail.Reply{Code: 250, Text: "no rate limit"}, ""},
 	} {
 		if got := all.Match("", c.reply); got.Do != c.want {
-			t.Errorf("%s: %q by row %q, want %q", c.reply, got.Do, got.Name, c.want)
+			t.Errorf("Match(%s) = %q by rule %q, want %q", c.reply, got.Do, got.Name, c.want)
 		}
 	}
 }
@@ -123,10 +123,10 @@ func TestTheCodeAloneDecidesAboutFailure(t *testing.T) {
 	for _, a := range Actions {
 		all := table(t, Settings{Replies: []Row{{Name: "all", Match: ".", Means: Policy, Do: a.Name}}})
 		if do := match(t, all, "mx.example", "450 no").Do; do == GiveUp || do == Suppress {
-			t.Errorf("%s: %s after a temporary reply", a.Name, do)
+			t.Errorf("action %s becomes %s after a temporary reply, want one that does not fail the recipient", a.Name, do)
 		}
 		if do := match(t, all, "mx.example", "550 no").Do; do == Retry || do == Wait || do == NewConnection || do == FewerConnections || do == FewerOrNextHost {
-			t.Errorf("%s: %s after a permanent reply", a.Name, do)
+			t.Errorf("action %s becomes %s after a permanent reply, want one that does not retry", a.Name, do)
 		}
 	}
 }
@@ -139,12 +139,12 @@ func TestWhoseHosts(t *testing.T) {
 		"notgoogle.com": "", "google.com.other.example": "", "": "",
 	} {
 		if got := all.ProviderOf(strings.Fields(hosts)...).Name; got != want {
-			t.Errorf("%s: %q", hosts, got)
+			t.Errorf("ProviderOf(%s) = %q, want %q", hosts, got, want)
 		}
 	}
 }
 
-// Senders choose addresses, and a provider's customers write texts: neither slows the provider.
+// Senders choose addresses, and a provider's customers write reply texts.
 func TestWordsOfStrangersDoNotCount(t *testing.T) {
 	all := table(t, Settings{})
 	for _, line := range []string{
@@ -154,7 +154,7 @@ func TestWordsOfStrangersDoNotCount(t *testing.T) {
 		"550 5.7.1 421 4.7.28 unusual rate, listed at spamhaus - gcdp ID - gsmtp",
 	} {
 		if row := match(t, all, "aspmx.l.google.com", line); row.Do != Retry && row.Do != GiveUp {
-			t.Errorf("%s: %s by row %s", line, row.Do, row.Name)
+			t.Errorf("Match(%s) = %s by rule %s, want retry or give_up", line, row.Do, row.Name)
 		}
 	}
 }
@@ -177,12 +177,12 @@ func TestSettingsWin(t *testing.T) {
 		"none":            {Settings{Use: "none"}, ""},
 	} {
 		if row := match(t, table(t, c.settings), gmail, fast); row.Do != c.want {
-			t.Errorf("%s: %q by row %q", name, row.Do, row.Name)
+			t.Errorf("%s: action = %q by rule %q, want %q", name, row.Do, row.Name, c.want)
 		}
 	}
 	p := table(t, Settings{Providers: []Provider{{Name: "yahoo", Connections: 3}}}).ProviderOf("mta5.am0.yahoodns.net")
 	if p.Connections != 3 || p.MessagesPerConnection != 20 {
-		t.Errorf("%+v", p)
+		t.Errorf("ProviderOf() = %+v, want 3 connections and the built-in 20 messages per connection", p)
 	}
 }
 
@@ -200,7 +200,7 @@ func TestFaults(t *testing.T) {
 		"replies[0].provider":   {Replies: []Row{{Name: "a", Match: "a", Means: TooFast, Provider: "google"}}},
 	} {
 		if _, faults := New(s); len(faults) != 1 || faults[0].Path != path {
-			t.Errorf("%s: %+v", path, faults)
+			t.Errorf("New() with an invalid %s = %+v, want one fault at that path", path, faults)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"quorumta/mail"
 )
 
-// The same rules for Exim, whose -brw is the oracle, and for us.
+// eximRules is the Exim equivalent of sameRules. exim -brw gives the expected results.
 const eximRules = `
 begin rewrite
 keep@old.example    *                                    Eh
@@ -43,7 +43,6 @@ func sameRules(t *testing.T) Rules {
 	}
 }
 
-// TestAsEximRewrites: exim -brw says the same for every place.
 func TestAsEximRewrites(t *testing.T) {
 	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
 	dir := t.TempDir()
@@ -70,7 +69,7 @@ func TestAsEximRewrites(t *testing.T) {
 		cmd := exec.Command(exim, "-C", conf, "-brw", address)
 		out, err := cmd.Output()
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", address, err, err.(*exec.ExitError).Stderr)
+			t.Fatalf("exim -brw %s: %v\n%s", address, err, err.(*exec.ExitError).Stderr)
 		}
 		asked := 0
 		for line := range strings.Lines(string(out)) {
@@ -95,17 +94,17 @@ func TestAsEximRewrites(t *testing.T) {
 			if phrase != "" {
 				got = `"` + phrase + `" <` + got + ">"
 			}
-			// Exim leaves the capitals of a domain that it does not rewrite.
+			// Exim preserves the case of a domain that it does not rewrite.
 			if len(steps) == 0 && strings.EqualFold(got, theirs) || got == theirs {
 				if len(steps) > 0 {
 					rewritten++
 				}
 				continue
 			}
-			t.Errorf("%s in %s: %s, Exim has %s", address, label, got, theirs)
+			t.Errorf("Rewrite(%s) in %s = %s, want Exim's %s", address, label, got, theirs)
 		}
 		if asked != len(labels) {
-			t.Errorf("%s: Exim tells of %d places\n%s", address, asked, out)
+			t.Errorf("%s: Exim reported %d places, want 8\n%s", address, asked, out)
 		}
 	}
 	if rewritten < 40 {

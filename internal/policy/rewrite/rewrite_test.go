@@ -11,7 +11,7 @@ import (
 	"quorumta/mail/header"
 )
 
-// rule compiles one.
+// rule compiles a rule.
 func rule(t testing.TB, name, condition, to string, in ...string) Rule {
 	t.Helper()
 	env, err := policy.NewEnv(nil, map[string][]string{"old": {"old.example", "*.old.example"}})
@@ -20,11 +20,11 @@ func rule(t testing.TB, name, condition, to string, in ...string) Rule {
 	}
 	r := Rule{Name: name, In: ParsePlaces(in)}
 	if r.If, err = env.AddressCondition(condition); err != nil {
-		t.Fatalf("%s: %v", name, err)
+		t.Fatalf("compile the condition of %s: %v", name, err)
 	}
 	if to != "" {
 		if r.To, err = env.AddressText(to); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("compile the result of %s: %v", name, err)
 		}
 	}
 	return r
@@ -39,7 +39,7 @@ func whole(r *Rule)  { r.Whole = true }
 func repeat(r *Rule) { r.Repeat = true }
 func stop(r *Rule)   { r.Stop = true }
 
-// testRules are as an operator would write them.
+// testRules returns typical rules.
 func testRules(t testing.TB) Rules {
 	return Rules{
 		rule(t, "keep", `address.address == "keep@old.example"`, "").with(stop),
@@ -91,19 +91,18 @@ func TestRewrite(t *testing.T) {
 			a = s.Address
 		}
 		if err != nil || a.String() != c.want || strings.Join(by, " ") != c.by {
-			t.Errorf("%s in %b: %q by %v, %v; want %q by %s", c.address, c.in, a, by, err, c.want, c.by)
+			t.Errorf("Rewrite(%s) in %b = %q by %v, %v; want %q by %s", c.address, c.in, a, by, err, c.want, c.by)
 		}
 	}
 	if steps, err := rules.Rewrite(&facts, mail.Address{}, EnvelopeFrom, false); len(steps) > 0 || err != nil {
-		t.Errorf("the null address became %v, %v", steps, err)
+		t.Errorf("Rewrite() of the null address = %v, %v; want no steps", steps, err)
 	}
 	steps, err := rules.Rewrite(&facts, mail.Address{Local: "ü", Domain: "idn.example"}, To, true)
 	if err != nil || steps[0].Address.String() != "ü@münchen.example" {
-		t.Errorf("with SMTPUTF8: %v, %v", steps, err)
+		t.Errorf("Rewrite() with SMTPUTF8 = %v, %v; want ü@münchen.example", steps, err)
 	}
 }
 
-// What is no address is an error that names its rule.
 func TestResultIsNoAddress(t *testing.T) {
 	for name, c := range map[string]struct {
 		rule Rule
@@ -126,7 +125,7 @@ func TestResultIsNoAddress(t *testing.T) {
 		steps, err := Rules{c.rule}.Rewrite(&facts, mail.Address{Local: "a", Domain: "x.example"}, c.in, false)
 		var unusable *Error
 		if !errors.As(err, &unusable) || unusable.Rule != "r" || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, %v; want %q", name, steps, err, c.want)
+			t.Errorf("%s: Rewrite() = %v, %v; want an *Error with %q", name, steps, err, c.want)
 		}
 	}
 }
@@ -157,10 +156,10 @@ func TestHeader(t *testing.T) {
 		before := header.Header{"Received: x\r\n", header.Field(c.before), "X: a@old.example\r\n"}
 		after, by, err := testRules(t).Header(&facts, before, false)
 		if err != nil {
-			t.Fatalf("%s: %v", c.before, err)
+			t.Fatalf("Header(%s): %v", c.before, err)
 		}
 		if string(after[1]) != c.after || after[0] != before[0] || after[2] != before[2] || strings.Join(by, " ") != c.by {
-			t.Errorf("%q\nbecame %q by %v\nnot    %q by %s", c.before, after[1], by, c.after, c.by)
+			t.Errorf("Header(%q)\n= %q by %v\nwant %q by %s", c.before, after[1], by, c.after, c.by)
 		}
 		if string(before[1]) != c.before {
 			t.Errorf("%q was changed in place", c.before)
@@ -169,17 +168,16 @@ func TestHeader(t *testing.T) {
 	for _, f := range []header.Field{"From: ü <a@idn.example>\r\n", "From: ü <a@münchen.example>\r\n"} {
 		after, _, err := testRules(t).Header(&facts, header.Header{f}, true)
 		if err != nil || after[0] != "From: ü <a@münchen.example>\r\n" {
-			t.Errorf("with SMTPUTF8: %q, %v", after, err)
+			t.Errorf("Header() with SMTPUTF8 = %q, %v; want the domain in UTF-8", after, err)
 		}
 	}
 	broken := append(testRules(t), rule(t, "broken", `address.domain == "new.example"`, `address.local`))
 	h := header.Header{"From: b@corp.example\r\n", "To: a@old.example\r\n"}
 	if after, _, err := broken.Header(&facts, h, false); err == nil || !strings.Contains(err.Error(), "rewrite rule broken, a@new.example") || after[1] != h[1] {
-		t.Errorf("%v, %v", after, err)
+		t.Errorf("Header() = %v, %v; want the original header and an error that names the rule", after, err)
 	}
 }
 
-// A line that would become too long is folded between two mailboxes.
 func TestLongLines(t *testing.T) {
 	rules := Rules{rule(t, "longer", `address.domain == "o.example"`, `address.local + "@very.much.longer.example"`)}
 	f := header.Field("To: a: " + strings.Repeat("B <b@o.example>,", 60) + "c@o.example;\r\n")
@@ -189,16 +187,16 @@ func TestLongLines(t *testing.T) {
 	}
 	for line := range strings.SplitSeq(string(after[0]), "\r\n") {
 		if len(line) > maxLine || strings.TrimSpace(line) == "" && line != "" {
-			t.Errorf("a line has %d octets", len(line))
+			t.Errorf("a line has %d octets, want a non-blank line of at most %d", len(line), maxLine)
 		}
 	}
 	if got := strings.Count(string(after[0]), "@very.much.longer.example"); got != 61 || len(header.Mailboxes(after[0].Value())) != 61 {
-		t.Errorf("%d of 61 mailboxes", got)
+		t.Errorf("%d mailboxes were rewritten, want all 61", got)
 	}
 }
 
-// Fields without addresses of the rules stay octet by octet, and a list of
-// mailboxes has as many afterwards, each where it was.
+// FuzzHeader checks that other fields stay unchanged, and that rewritten fields keep the number and order of
+// their mailboxes.
 func FuzzHeader(f *testing.F) {
 	for _, s := range []string{
 		"From: A <a@old.example>\r\nSubject: x\r\n y\r\n\r\n",
@@ -217,7 +215,7 @@ func FuzzHeader(f *testing.F) {
 		}
 		after, by, err := rules.Header(&facts, before, true)
 		if err != nil {
-			t.Skip() // what becomes too long for an address waits
+			t.Skip() // a result that is too long defers the message
 		}
 		again, err := header.Read(bufio.NewReader(strings.NewReader(string(after.Bytes()))), 1<<21)
 		if err != nil || len(again) != len(before) {
@@ -226,7 +224,7 @@ func FuzzHeader(f *testing.F) {
 		changed := false
 		for i := range before {
 			if again[i] != after[i] {
-				t.Errorf("%q reads as %q", after[i], again[i])
+				t.Errorf("the field %q parses back as %q, want it unchanged", after[i], again[i])
 			}
 			if before[i] == after[i] {
 				continue
@@ -234,7 +232,7 @@ func FuzzHeader(f *testing.F) {
 			changed = true
 			old, now := header.Mailboxes(before[i].Value()), header.Mailboxes(after[i].Value())
 			if placeOf(before[i]) == 0 || len(old) != len(now) {
-				t.Fatalf("%q\nbecame %q", before[i], after[i])
+				t.Fatalf("%q\nbecame %q, want only address fields changed, with as many mailboxes", before[i], after[i])
 			}
 			for j := range old {
 				a, err := mail.ParseAddress(old[j].Address(before[i].Value()))
@@ -252,7 +250,7 @@ func FuzzHeader(f *testing.F) {
 			}
 		}
 		if changed != (len(by) > 0) {
-			t.Errorf("changed: %v, by %v", changed, by)
+			t.Errorf("changed = %v with rules %v, want rules exactly if the header changed", changed, by)
 		}
 	})
 }

@@ -21,7 +21,7 @@ func completed(t *testing.T, r *Rules, text string, from mail.Address, utf8 bool
 	at := time.Date(2026, 12, 21, 4, 0, 0, 0, time.FixedZone("", 3600))
 	out := r.Header(h, Origin{From: from, ID: "x1", At: at, UTF8: utf8})
 	if again := r.Header(out, Origin{ID: "x2", UTF8: utf8}); string(again.Bytes()) != string(out.Bytes()) {
-		t.Errorf("completed twice:\n%s", again.Bytes())
+		t.Errorf("a second call of Header() changed the result:\n%s", again.Bytes())
 	}
 	return strings.TrimSuffix(string(out.Bytes()), "\r\n")
 }
@@ -72,18 +72,17 @@ func TestEnvelope(t *testing.T) {
 		`"night shift"`: `"night shift"@web1.corp.example`, "night shift": "night shift", "a@": "a@", "a b@c": "a b@c",
 	} {
 		if got := r.Recipient(address); got != want {
-			t.Errorf("%s became %s", address, got)
+			t.Errorf("Recipient(%s) = %s, want %s", address, got, want)
 		}
 		if address == "Postmaster" {
 			want = "Postmaster@web1.corp.example"
 		}
 		if got := r.Sender(address); got != want {
-			t.Errorf("%s became the sender %s", address, got)
+			t.Errorf("Sender(%s) = %s, want %s", address, got, want)
 		}
 	}
 }
 
-// TestNames: the sender's name stands in From in the form that it needs, and ends no field.
 func TestNames(t *testing.T) {
 	ann := mail.Address{Local: "ann"}
 	for name, want := range map[string]string{
@@ -96,7 +95,7 @@ func TestNames(t *testing.T) {
 		r := &Rules{Domain: "web1.corp.example", Bare: true}
 		h := r.Header(header.Header{"To: bob\r\n"}, Origin{From: ann, Name: name, ID: "x1"})
 		if h.Get("From") != header.Field(want) || h.Get("To") != "To: bob\r\n" || h.Get("Message-ID") != "Message-ID: <x1@web1.corp.example>\r\n" {
-			t.Errorf("%q:\n%s", name, h.Bytes())
+			t.Errorf("Header() with the name %q =\n%s\nwant %q, To unchanged and a Message-ID", name, h.Bytes(), want)
 		}
 	}
 }

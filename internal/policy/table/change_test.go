@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// look looks as often as a change may need, and returns the first error.
+// poll calls Look often enough to pick up a change, and returns the first error.
 func look(table Table) error {
 	var first error
 	for range 4 {
@@ -19,8 +19,7 @@ func look(table Table) error {
 	return first
 }
 
-// TestChanges: what is meant is taken over, in whatever way the file is written; what is
-// not is told once, and nothing changes.
+// An invalid change is reported once and leaves the table unchanged.
 func TestChanges(t *testing.T) {
 	dir := t.TempDir()
 	path := write(t, dir, "table", "ann old\nbob old\n")
@@ -35,13 +34,13 @@ func TestChanges(t *testing.T) {
 			t.Errorf("%s: got error %v, want %s", step, err, fault)
 		}
 		if again := look(f); again != nil {
-			t.Errorf("%s: told again: %v", step, again)
+			t.Errorf("%s: Look() reported %v again, want it only once", step, again)
 		}
 		if got := says(t, f, "ann", false); got != want {
 			t.Errorf("%s: got %s, want %s", step, got, want)
 		}
 		if fresh := f.Fresh(); fresh != (fault == "") {
-			t.Errorf("%s: fresh: %t", step, fresh)
+			t.Errorf("%s: Fresh() = %t, want the opposite", step, fresh)
 		}
 	}
 	expect("nothing", "old", "")
@@ -75,7 +74,6 @@ func TestChanges(t *testing.T) {
 	expect("back", "back", "")
 }
 
-// TestWhileItIsWritten: a file that grows is not read before it rests.
 func TestWhileItIsWritten(t *testing.T) {
 	dir := t.TempDir()
 	f, err := Open(write(t, dir, "table", "ann old\n"), Options{})
@@ -87,17 +85,16 @@ func TestWhileItIsWritten(t *testing.T) {
 		text += "x y\n"
 		write(t, dir, "table", text)
 		if err := f.Look(); err != nil || says(t, f, "ann", false) != "old" {
-			t.Fatalf("%v: it was read while it was written", err)
+			t.Fatalf("Look() = %v, want nil and the old entry while the file is changing", err)
 		}
 	}
 	write(t, dir, "table", text+"ann new\n")
 	if err := look(f); err != nil || says(t, f, "ann", false) != "new" {
-		t.Errorf("%v: it was not read", err)
+		t.Errorf("Look() = %v, want nil and the new entry", err)
 	}
 }
 
-// TestMountedVolume: Kubernetes exchanges a link to a directory, ..data, to which that
-// of the file leads.
+// Kubernetes replaces the directory link ..data, through which the file's link points.
 func TestMountedVolume(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "..1/table", "ann one\n")
@@ -116,7 +113,7 @@ func TestMountedVolume(t *testing.T) {
 	}
 	link("..2", "..data")
 	if err := look(f); err != nil || says(t, f, "ann", false) != "two" {
-		t.Errorf("%v: the old one stays", err)
+		t.Errorf("Look() = %v, want nil and the new entry", err)
 	}
 }
 
@@ -144,10 +141,10 @@ func TestFolder(t *testing.T) {
 		}
 	}
 	if got := says(t, f, "link", true); strings.Contains(got, "outside") {
-		t.Errorf("a link leads out: %s", got)
+		t.Errorf("Lookup() followed a link out of the directory: %s", got)
 	}
 	if _, err := OpenFolder(filepath.Join(dir, "none")); err == nil {
-		t.Error("a folder that is missing is opened")
+		t.Error("OpenFolder() of a missing directory succeeded, want an error")
 	}
 }
 
@@ -179,7 +176,7 @@ func TestDomains(t *testing.T) {
 	ask(map[string]string{"ann@far.example": "d", "ann@corp.example": "new", "bob@corp.example": "-"})
 	write(t, dir, "people/corp.example", "")
 	if err := look(d); err == nil || !strings.Contains(err.Error(), "people/corp.example: the file is now empty") {
-		t.Error(err)
+		t.Errorf("Look() = %v, want an error about the empty file", err)
 	}
 	if err := os.Remove(filepath.Join(dir, "people/far.example")); err != nil {
 		t.Fatal(err)
@@ -192,12 +189,11 @@ func TestDomains(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := look(d); err == nil || !strings.Contains(err.Error(), "all per-domain files have disappeared") {
-		t.Error(err)
+		t.Errorf("Look() = %v, want an error that all files have disappeared", err)
 	}
 	ask(map[string]string{"ann@corp.example": "new", "ann@other.example": "error: " + errLost(d.path).Error()})
 }
 
-// TestBrokenFileOfADomain: it is in nobody's way but its domain's, until it is mended.
 func TestBrokenFileOfADomain(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "a.example", "ann x\n\"bob\n")
@@ -207,21 +203,20 @@ func TestBrokenFileOfADomain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := says(t, d, "ann@a.example", false); got != "x" {
-		t.Errorf("beside a broken file: %s", got)
+		t.Errorf("Lookup() in a valid file = %s, want x", got)
 	}
 	if got := says(t, d, "bob@b.example", false); !strings.HasPrefix(got, "error: ") {
-		t.Errorf("in a broken file: %s", got)
+		t.Errorf("Lookup() in a broken file = %s, want an error", got)
 	}
 	if got := d.Skipped().Error(); !strings.Contains(got, "a.example:2: the closing quote") || !strings.Contains(got, "b.example:1: the closing quote") {
-		t.Error(got)
+		t.Errorf("Skipped() = %s, want the errors of both files", got)
 	}
 	write(t, dir, "b.example", "bob y\n")
 	if err := look(d); err != nil || strings.Contains(d.Skipped().Error(), "b.example") || says(t, d, "bob@b.example", false) != "y" {
-		t.Errorf("when it is mended: %v, %v", err, d.Skipped())
+		t.Errorf("after the fix, Look() = %v and Skipped() = %v; want b.example loaded without errors", err, d.Skipped())
 	}
 }
 
-// TestFewFilesAreKept: those that were asked for the longest ago are forgotten.
 func TestFewFilesAreKept(t *testing.T) {
 	dir := t.TempDir()
 	d, err := OpenDomains(filepath.Join(dir, Domain), Options{})
@@ -235,6 +230,6 @@ func TestFewFilesAreKept(t *testing.T) {
 		d.cacheLocked(strings.Repeat("x", i+1), f)
 	}
 	if n := len(d.known); n > maxCachedFiles || n < maxCachedFiles*8/10 || d.known["x"] != nil {
-		t.Errorf("%d files are kept", n)
+		t.Errorf("%d files are cached, want 80%% to 100%% of %d, without the oldest", n, maxCachedFiles)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 )
 
-// TestStands: a key stands for what its forms say, in their order, and for nothing else.
 func TestStands(t *testing.T) {
 	for _, c := range []struct{ key, forms, want string }{
 		{"Ann+x@A.corp.example", "address plain local @domain", "ann+x@a.corp.example ann@a.corp.example ann+x ann @a.corp.example"},
@@ -21,12 +20,11 @@ func TestStands(t *testing.T) {
 		{"ann@[192.0.2.7]", "domain parents", "[192.0.2.7]"},
 	} {
 		if got := strings.Join(slices.Collect(Stands(c.key, strings.Fields(c.forms))), " "); got != c.want {
-			t.Errorf("%s, %s: %s, want %s", c.key, c.forms, got, c.want)
+			t.Errorf("Stands(%s, %s) = %s, want %s", c.key, c.forms, got, c.want)
 		}
 	}
 }
 
-// TestLater: a table that is not there says nothing, and no "no" either, until it is.
 func TestLater(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "table")
 	l, err := OpenLater(path, Options{})
@@ -34,23 +32,22 @@ func TestLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, found, err := l.Lookup(Question{Key: "a"}); found || err == nil {
-		t.Errorf("a missing table answers %v, %v", found, err)
+		t.Errorf("Lookup() without a file = %v, %v; want an error", found, err)
 	}
 	if err := os.WriteFile(path, []byte("a b\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if l.Fresh() {
-		t.Error("the file is there, and nobody looks")
+		t.Error("Fresh() = true after the file appeared, want false")
 	}
 	if err := l.Look(); err != nil {
 		t.Fatal(err)
 	}
 	if a, found, err := l.Lookup(Question{Key: "a"}); !found || a.Text != "b" || err != nil {
-		t.Errorf("%v, %v, %v", a, found, err)
+		t.Errorf("Lookup() = %v, %v, %v; want b", a, found, err)
 	}
 }
 
-// TestFind: a table finds nothing by a form that it does not name.
 func TestFind(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "table")
 	if err := os.WriteFile(path, []byte("corp.example domain\n@post.example all\n.shop.example below\nann one\n* rest\n"), 0o600); err != nil {
@@ -62,7 +59,7 @@ func TestFind(t *testing.T) {
 	}
 	for key, want := range map[string]string{"x@corp.example": "", "x@post.example": "all", "x@a.shop.example": "", "ann@far.example": ""} {
 		if a, _, err := f.Lookup(Question{Key: key, Whole: true}); err != nil || a.Text != want {
-			t.Errorf("%s is %q, %v, want %q", key, a.Text, err, want)
+			t.Errorf("Lookup(%s) = %q, %v; want %q", key, a.Text, err, want)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// million is a virtual table with so many entries.
+// million returns a virtual alias table with a million entries.
 func million() string {
 	var b strings.Builder
 	for i := range 1_000_000 {
@@ -17,8 +17,7 @@ func million() string {
 	return b.String()
 }
 
-// BenchmarkMillion opens a table of a million entries, and then asks for addresses, one
-// half of which are there.
+// BenchmarkMillion measures opening a table of a million entries, and lookups that hit and miss.
 func BenchmarkMillion(b *testing.B) {
 	path := write(b, b.TempDir(), "table", million())
 	f, err := Open(path, Options{})

@@ -11,17 +11,17 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// asked compares what a table says of each key alone with what another program does.
+// compareLookups compares exact lookups with the results of another program.
 func asked(t *testing.T, table *File, theirs map[string]string) {
 	t.Helper()
 	for key, want := range theirs {
 		if got := says(t, table, key, false); got != want {
-			t.Errorf("%s: they say %q, we say %q", key, want, got)
+			t.Errorf("%s: the other program returns %q, but Lookup() = %q", key, want, got)
 		}
 	}
 }
 
-// postmap is what Postfix says of keys in a table of a type; "-" for nothing.
+// postmap returns Postfix's result for each key in a table of the given type, or "-" if it is not found.
 func postmap(t *testing.T, kind, text string, keys ...string) map[string]string {
 	t.Helper()
 	program := testenv.Program(t, "postfix", "postmap")
@@ -30,7 +30,7 @@ func postmap(t *testing.T, kind, text string, keys ...string) map[string]string 
 	write(t, dir, "main.cf", "compatibility_level = 3.6\n")
 	if kind == "hash" {
 		if out, err := exec.CommandContext(t.Context(), program, "-c", dir, "hash:"+path).CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("postmap: %v\n%s", err, out)
 		}
 	}
 	said := map[string]string{}
@@ -62,7 +62,6 @@ team@shop.example   ann@corp.example,
     bob@corp.example
 `
 
-// TestAsPostfixReadsKeys: a hash table has the same text for each key.
 func TestAsPostfixReadsKeys(t *testing.T) {
 	table := open(t, keysOfPostfix, Options{})
 	squeeze := func(m map[string]string) map[string]string {
@@ -90,7 +89,7 @@ endif
 /a b/                 space
 `
 
-// TestAsPostfixReadsPatterns, of both its kinds.
+// Both regexp and pcre tables are compared.
 func TestAsPostfixReadsPatterns(t *testing.T) {
 	table := open(t, patternsOfPostfix, Options{Form: Patterns})
 	for _, kind := range []string{"regexp", "pcre"} {
@@ -115,7 +114,7 @@ endif
 10.0.0.0/8      rest
 `
 
-// TestAsPostfixReadsNets, with conditions and without.
+// Tables with and without conditions are compared.
 func TestAsPostfixReadsNets(t *testing.T) {
 	plain, _, _ := strings.Cut(netsOfPostfix, "!")
 	for _, text := range []string{netsOfPostfix, plain} {
@@ -138,7 +137,6 @@ twice: second
 login:$6$salt$hash
 `
 
-// TestAsEximReadsKeys: lsearch has the same text for each key.
 func TestAsEximReadsKeys(t *testing.T) {
 	program := testenv.Program(t, "exim4-daemon-light", "exim4")
 	testenv.Root(t, "Exim reads no configuration of another user's")
@@ -152,7 +150,7 @@ func TestAsEximReadsKeys(t *testing.T) {
 	for _, key := range []string{"postmaster", "root", "ROOT", "plain", "night shift", "a:b", "wide", "more", "twice", "login", "nobody"} {
 		out, err := exec.CommandContext(t.Context(), program, "-C", conf, "-be", fmt.Sprintf("${lookup{%s}lsearch{%s}{$value}{-}}", key, path)).CombinedOutput()
 		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("exim -be: %v\n%s", err, out)
 		}
 		theirs[key] = strings.TrimSuffix(string(out), "\n")
 	}

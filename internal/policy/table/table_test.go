@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// write makes a file.
+// write creates a file and returns its path.
 func write(t testing.TB, dir, name, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
@@ -22,7 +22,7 @@ func write(t testing.TB, dir, name, text string) string {
 	return path
 }
 
-// open opens a table of a text.
+// open opens a table with the given content.
 func open(t testing.TB, text string, o Options) *File {
 	t.Helper()
 	f, err := Open(write(t, t.TempDir(), "table", text), o)
@@ -32,7 +32,7 @@ func open(t testing.TB, text string, o Options) *File {
 	return f
 }
 
-// says is what a table answers, "-" for nothing.
+// lookupText returns the value for a key, "-" if it is not found, or the error.
 func says(t testing.TB, table Table, key string, whole bool) string {
 	t.Helper()
 	a, ok, err := table.Lookup(Question{Key: key, Whole: whole})
@@ -45,7 +45,6 @@ func says(t testing.TB, table Table, key string, whole bool) string {
 	return a.Text
 }
 
-// TestWhatAKeyStandsFor: the nearest entry answers.
 func TestWhatAKeyStandsFor(t *testing.T) {
 	for name, x := range map[string]struct {
 		text string
@@ -86,7 +85,6 @@ func TestWhatAKeyStandsFor(t *testing.T) {
 	}
 }
 
-// TestForms: how people write entries.
 func TestForms(t *testing.T) {
 	table := open(t, "\ufeff# comment\r\n"+
 		"plain text # of it\r\n"+
@@ -117,14 +115,14 @@ func TestForms(t *testing.T) {
 	}
 	a, _, _ := table.Lookup(Question{Key: "x@night shift", Explain: true})
 	if a.Line != 0 {
-		t.Errorf("%+v", a)
+		t.Errorf("Lookup() of a missing key = %+v, want no line", a)
 	}
 	a, _, _ = table.Lookup(Question{Key: "ALONE", Explain: true})
 	if a.Line != 18 || a.Key != "alone" || a.File != table.path {
-		t.Errorf("%+v", a)
+		t.Errorf("Lookup(ALONE) = %+v, want the key alone on line 18 of the file", a)
 	}
 	if dead := table.Dead().Error(); !strings.Contains(dead, "table:20: duplicate key twice is ignored: the entry on line 19 takes precedence") {
-		t.Error(dead)
+		t.Errorf("Dead() = %s, want the duplicate key on line 20", dead)
 	}
 }
 
@@ -139,7 +137,7 @@ func TestNets(t *testing.T) {
 		}
 	}
 	if dead := table.Dead().Error(); !strings.HasSuffix(dead, "table:8: 10.1.2.0/24 never matches because it is contained in 10.1 on line 4: move it above that line") {
-		t.Error(dead)
+		t.Errorf("Dead() = %s, want the shadowed network on line 8", dead)
 	}
 	table = open(t, "if 10.0.0.0/8\n!10.1.0.0/16 other\n10.1.2.0/24 inner\nendif\n", Options{Form: Nets})
 	for key, want := range map[string]string{"10.2.0.1": "other", "10.1.2.1": "inner", "10.1.3.1": "-", "11.0.0.1": "-"} {
@@ -150,17 +148,16 @@ func TestNets(t *testing.T) {
 	set := Set{open(t, "10.1.0.0/16  office\n  10.2.0.0/16\n2001:db8::/32\n192.0.2.1\n", Options{Form: Nets, Single: true})}
 	for key, want := range map[string]bool{"10.1.1.1": true, "10.2.1.1": true, "10.3.1.1": false, "192.0.2.1": true, "::ffff:10.1.1.1": true, "2001:db8::7": true} {
 		if got := set.Contains(netip.MustParseAddr(key)); got != want {
-			t.Errorf("%s: %t", key, got)
+			t.Errorf("Contains(%s) = %t, want %t", key, got, want)
 		}
 	}
 }
 
-// TestExclusions: in a set a ! takes out what stands behind it, and nothing else.
 func TestExclusions(t *testing.T) {
 	set := Set{open(t, "!10.1.2.3\n10.1.0.0/16\n!192.0.2.0/24\nif 2001:db8::/32\n!2001:db8:1::/48\n2001:db8::/32\nendif\n", Options{Form: Nets, Single: true})}
 	for key, want := range map[string]bool{"10.1.2.3": false, "10.1.2.4": true, "192.0.2.1": false, "198.51.100.1": false, "2001:db8:1::1": false, "2001:db8:2::1": true, "2001:db9::1": false} {
 		if got := set.Contains(netip.MustParseAddr(key)); got != want {
-			t.Errorf("%s: %t", key, got)
+			t.Errorf("Contains(%s) = %t, want %t", key, got, want)
 		}
 	}
 }
@@ -172,12 +169,11 @@ func TestNames(t *testing.T) {
 		"ann@other.example": true, "bob@other.example": false, "": false,
 	} {
 		if got := names.Contains(key); got != want {
-			t.Errorf("%q: %t", key, got)
+			t.Errorf("Contains(%q) = %t, want %t", key, got, want)
 		}
 	}
 }
 
-// TestMistakes: each is told with its line and what to do.
 func TestMistakes(t *testing.T) {
 	for name, x := range map[string]struct {
 		text, want string
@@ -213,17 +209,16 @@ func TestMistakes(t *testing.T) {
 	}
 	for text, want := range map[string]string{"/^ann@/ REJECT\n": "form: patterns", "10.0.0.0/8 OK\n": "form: nets"} {
 		if dead := open(t, text, Options{}).Dead().Error(); !strings.Contains(dead, want) {
-			t.Errorf("%s: %s", text, dead)
+			t.Errorf("%s: Dead() = %s, want %q", text, dead, want)
 		}
 	}
 	many := open(t, strings.Repeat("a x\n", 100), Options{}).Dead()
 	if len(many) != maxFaults+1 || !strings.Contains(many[maxFaults].What, "79 more lines") {
-		t.Error(many)
+		t.Errorf("Dead() = %v, want 20 faults and a count of 79 more", many)
 	}
 }
 
-// TestOddLines: a table works without the lines that cannot be read, and tells which of them
-// would have refused somebody.
+// Skipped lines that would have rejected mail are flagged.
 func TestOddLines(t *testing.T) {
 	for name, x := range map[string]struct {
 		text, skipped string
@@ -299,14 +294,14 @@ endif
 	}
 	a, _, _ := table.Lookup(Question{Key: "support-1@corp.example", Explain: true, Mark: func(s string) string { return "<" + s + ">" }})
 	if a.Text != "tickets+<1>@corp.example, <1>x <1> $1" || a.Line != 3 || a.Key != `^support-([0-9]+)@corp\.example$` {
-		t.Errorf("%+v", a)
+		t.Errorf("Lookup() = %+v, want marked groups from the pattern on line 3", a)
 	}
 }
 
 func TestPairs(t *testing.T) {
 	_, err := Pairs("news.example=bulk.provider.test:2587  job:job=password\n#x=y :=z", Options{})
 	if err == nil || strings.Contains(err.Error(), "password") || !strings.Contains(err.Error(), "item 4 is not a key=value pair") {
-		t.Error(err)
+		t.Errorf("Pairs() error = %v, want one about item 4 without the password", err)
 	}
 	table, err := Pairs("news.example=bulk.provider.test:2587  job:job=password\n#x=y", Options{})
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Matches are found whatever is marked, and strangers' characters stay theirs.
+// Matching ignores markers, and the result keeps them.
 func TestReplaceMatches(t *testing.T) {
 	for _, c := range []struct{ text, pattern, by, want string }{
 		{"hello world", "o", "0", "hell0 w0rld"},
@@ -25,6 +25,6 @@ func TestReplaceMatches(t *testing.T) {
 		}
 	}
 	if _, err := replaceMatches(strings.Repeat("a", 1000), regexp.MustCompile(".*"), strings.Repeat("$0", 100)); err == nil {
-		t.Error("a text grows without a bound")
+		t.Error("replaceMatches() succeeded, want an error for an oversized result")
 	}
 }

@@ -21,13 +21,13 @@ func open(o filter.ServersOptions) filter.Filter { return New(o) }
 
 func TestFaults(t *testing.T) { filtertest.Faults(t, open) }
 
-// scripted is a clamd that says one thing of every stream, and hands that out.
+// scripted starts a fake clamd that gives one response to every stream, and sends the streams to the channel.
 func scripted(t *testing.T, answer string, most int) (string, <-chan string) {
 	streams := make(chan string, 10)
 	return filtertest.Listen(t, func(c net.Conn) {
 		in := bufio.NewReader(c)
 		if command, _ := in.ReadString(0); command != "zINSTREAM\x00" {
-			t.Errorf("the command is %q", command)
+			t.Errorf("command = %q, want zINSTREAM", command)
 			return
 		}
 		var stream strings.Builder
@@ -63,7 +63,7 @@ func TestAnswers(t *testing.T) {
 		address, streams := scripted(t, answer, 0)
 		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader(content))
 		if found.Found != want.found || (err == nil) != (want.err == "") || err != nil && !strings.Contains(err.Error(), want.err) {
-			t.Errorf("%.50q: %+v, %v", answer, found, err)
+			t.Errorf("response %.50q: Show() = %+v, %v; want %+v", answer, found, err, want)
 		}
 		if got := <-streams; got != content {
 			t.Errorf("%.50q: clamd has seen %d octets, want %d", answer, len(got), len(content))
@@ -71,17 +71,16 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// clamd closes in the middle of a stream that is too long for it. That is not its fault, and
-// the message is not shown again.
+// clamd closes the connection in the middle of an oversized stream.
 func TestTooLong(t *testing.T) {
 	address, streams := scripted(t, "INSTREAM size limit exceeded. ERROR", 100_000)
 	_, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader(strings.Repeat("a", 300_000)))
 	if !errors.Is(err, filter.ErrRefused) || len(streams) != 1 {
-		t.Errorf("%d streams, %v", len(streams), err)
+		t.Errorf("got %d streams and error %v, want 1 and ErrRefused", len(streams), err)
 	}
 }
 
-// ClamAV itself finds what a signature of ours names, in an attachment too.
+// The real ClamAV finds a custom signature, also in an attachment.
 func TestClamAV(t *testing.T) {
 	program := testenv.Program(t, "clamav-daemon", "clamd")
 	dir := t.TempDir()

@@ -25,13 +25,13 @@ func TestFaults(t *testing.T) {
 	filtertest.Faults(t, func(o filter.ServersOptions) filter.Filter { return New(o, t.TempDir()) })
 }
 
-// script is a milter that says what it is told to, and notes what it hears.
+// script is a fake milter that gives scripted responses and records the commands.
 type script struct {
 	version uint32 // 0 means 6
 	steps   uint32
 	chosen  string
-	// says are the answers to commands; "c" to all others. What begins with "!" closes the
-	// connection, "~" takes a minute, and "=" stands before packets as they are. quiet get none.
+	// says maps commands to responses. The default is "c". The prefix "!" closes the connection, "~" waits a
+	// minute, and "=" sends raw bytes. Commands in quiet get no response.
 	says  map[byte][]string
 	quiet string
 
@@ -46,7 +46,7 @@ func (s *script) note(line string) {
 	s.heard = append(s.heard, line)
 }
 
-// take hands out what was heard since the last time.
+// take returns and clears the recorded commands.
 func (s *script) take() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,7 +117,6 @@ func (s *script) open(t *testing.T) *Filter {
 
 const content = "Subject: one\r\n\ttwo\r\nno field\r\nX-Empty:\r\nX-Zero: a\x00X-More\x00b\r\n\r\nbody\r\n"
 
-// The commands and macros are those of Postfix, in its order.
 func TestDialogue(t *testing.T) {
 	var s script
 	m := filtertest.Mail()
@@ -136,19 +135,18 @@ func TestDialogue(t *testing.T) {
 		"DTi|tx1", "T", "LSubject|one\n\ttwo", "LX-Empty|", "LX-Zero|aX-Moreb", "DNi|tx1", "N", "Bbody\r\n", "DEi|tx1", "E", "Q",
 	}
 	var heard []string
-	for range 1000 { // it may hear of the end a little later
+	for range 1000 { // the quit command may arrive a little later
 		if heard = append(heard, s.take()...); len(heard) >= len(want) {
 			break
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 	if !slices.Equal(heard, want) {
-		t.Errorf("the milter has heard\n%q\nwant\n%q", heard, want)
+		t.Errorf("the milter received\n%q\nwant\n%q", heard, want)
 	}
 }
 
-// A milter gets no command that it can do without, the macros that it wants, and is not waited
-// for where it is quiet.
+// Declined commands are omitted, requested macros are sent, and no response is awaited for quiet commands.
 func TestWishes(t *testing.T) {
 	s := script{
 		steps:  noConnect | noHelo | noData | noHeadEnd | leadingBlank | quietMail | quietRcpt | quietHeaders | quietBody,
@@ -173,18 +171,17 @@ func TestWishes(t *testing.T) {
 		"DTi|tx1", "LA| b", "LC|d", "DNi|tx1", "DEi|tx1", "E",
 	}
 	if !slices.Equal(heard, want) || size != 160_000 {
-		t.Errorf("the milter has heard\n%q\nand %d octets, want\n%q", heard, size, want)
+		t.Errorf("the milter received\n%q\nand %d body octets, want 160000 and\n%q", heard, size, want)
 	}
 }
 
-// What a milter answers to a command is what becomes of the message.
 func TestVerdicts(t *testing.T) {
 	for _, c := range []struct {
 		command byte
 		says    string
 		do      policy.Verdict
 		reply   string
-		heard   byte // the last command but for abort and quit
+		heard   byte // the last command other than abort and quit
 	}{
 		{'C', "r", policy.Reject, "550 5.7.1 Command rejected", 'C'},
 		{'C', "a", "", "000 ", 'C'},
@@ -204,16 +201,15 @@ func TestVerdicts(t *testing.T) {
 		s := script{says: map[byte][]string{c.command: {"p", c.says}}}
 		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
 		if d := found.Decision; err != nil || d.Do != c.do || d.Reply.String() != c.reply {
-			t.Errorf("%c %q: %q %q, %v", c.command, c.says, d.Do, d.Reply, err)
+			t.Errorf("%c answered with %q: decision = %q %q, %v; want %q %q", c.command, c.says, d.Do, d.Reply, err, c.do, c.reply)
 		}
 		heard := slices.DeleteFunc(s.take(), func(line string) bool { return strings.Contains("AQD", line[:1]) })
 		if last := heard[len(heard)-1]; last[0] != c.heard {
-			t.Errorf("%c %q: the last command is %q", c.command, c.says, last)
+			t.Errorf("%c answered with %q: last command = %q, want %c", c.command, c.says, last, c.heard)
 		}
 	}
 }
 
-// All that a milter can change is found.
 func TestChanges(t *testing.T) {
 	s := script{says: map[byte][]string{'E': {
 		"hX-New\x00one\n\ttwo\x00", "i\x00\x00\x00\x01X-First\x00 1\x00", "m\x00\x00\x00\x02Received\x00\x00", "e<other@sender.example>\x00SIZE=1\x00",
@@ -229,17 +225,16 @@ func TestChanges(t *testing.T) {
 		{Do: filter.Replace, At: 2, Name: "Received", Most: 65535},
 	}
 	if !slices.Equal(found.Edits, edits) || found.Sender == nil || found.Sender.String() != "other@sender.example" || found.Decision.Do != policy.Hold || found.Found != "a bad thing" {
-		t.Errorf("%+v", found)
+		t.Errorf("Show() = %+v, want the edits %+v, the new sender and a hold", found, edits)
 	}
 	if got := fmt.Sprint(found.AddRcpt, found.RemoveRcpt); got != "[c@corp.example d@corp.example root@relay.corp.example] [bob@corp.example]" {
-		t.Error(got)
+		t.Errorf("added and removed recipients = %s, want c, d and root added and bob removed", got)
 	}
 	if got := read(t, found); got != "one\r\ntwo\r\nthree\r\nfour\r\n" {
-		t.Errorf("the new body is %q", got)
+		t.Errorf("replacement body = %q, want four lines ending in CRLF", got)
 	}
 }
 
-// An answer that nobody has asked for is not that about the client's next message.
 func TestAnswerTooMany(t *testing.T) {
 	s := script{says: map[byte][]string{'E': {"=\x00\x00\x00\x01c\x00\x00\x00\x01r"}}}
 	var v filter.Visit
@@ -249,12 +244,11 @@ func TestAnswerTooMany(t *testing.T) {
 		m := filtertest.Mail()
 		m.Visit, m.ID = &v, id
 		if found, err := filtertest.Show(t, f, m, strings.NewReader(content)); err != nil || found.Decision.Do != "" {
-			t.Errorf("%s: %+v, %v", id, found.Decision, err)
+			t.Errorf("%s: decision = %+v, %v; want none", id, found.Decision, err)
 		}
 	}
 }
 
-// Who is removed does not get the message, however the milter writes the address.
 func TestRemovedInOtherLetters(t *testing.T) {
 	s := script{says: map[byte][]string{'E': {"-<ANN@Corp.Example>\x00", "-<\"carl\"@corp.example>\x00", "c"}}}
 	m := filtertest.Mail()
@@ -268,7 +262,7 @@ func TestRemovedInOtherLetters(t *testing.T) {
 	}
 	for i, gone := range []bool{true, false, true} {
 		if a := m.Envelope.Recipients[i].Address; slices.Contains(found.RemoveRcpt, a) != gone {
-			t.Errorf("%s: %v are removed", a, found.RemoveRcpt)
+			t.Errorf("%s: RemoveRcpt = %v, want it listed to be %t", a, found.RemoveRcpt, gone)
 		}
 	}
 }
@@ -287,7 +281,6 @@ func read(t *testing.T, f filter.Finding) string {
 	return string(b)
 }
 
-// A milter that says that it is busy gets more time, each time anew.
 func TestProgress(t *testing.T) {
 	for most, fails := range map[time.Duration]bool{time.Minute + time.Second: false, time.Minute - time.Second: true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -305,32 +298,31 @@ func TestProgress(t *testing.T) {
 			}
 			_, err := filtertest.Show(t, New(o, t.TempDir()), filtertest.Mail(), strings.NewReader(content))
 			if errors.Is(err, os.ErrDeadlineExceeded) != fails || err != nil && !fails {
-				t.Errorf("a milter that says each minute that it is busy, and has %v: %v", most, err)
+				t.Errorf("progress every minute with a timeout of %v: error = %v, want a timeout to be %t", most, err, fails)
 			}
 		})
 	}
 }
 
-// A client is no message: what a milter discards before there is one is not lost.
 func TestDiscardedClient(t *testing.T) {
 	for _, command := range []byte("CH") {
 		s := script{says: map[byte][]string{command: {"d"}}}
 		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
 		if err != nil || found.Decision.Do != "" || !slices.Contains(s.take(), "E") {
-			t.Errorf("%c: %q, %v", command, found.Decision.Do, err)
+			t.Errorf("discard at %c: decision = %q, %v; want none, and a complete scan", command, found.Decision.Do, err)
 		}
 	}
 }
 
-// A field that is longer than a packet is not shown, and does not count where the milter counts
-// fields. Where it takes larger packets it sees more.
+// A field longer than a packet is not sent, and does not count in the milter's indexes. The limit depends on
+// the negotiated packet size.
 func TestLongField(t *testing.T) {
 	for steps, size := range map[uint32]int{0: 65535, takes256K: 262143, takes1M: 1048575} {
 		s := script{steps: steps, says: map[byte][]string{'E': {"m\x00\x00\x00\x01To\x00two\x00", "i\x00\x00\x00\x02X\x00y\x00", "c"}}}
 		long := strings.Repeat("a@b.example,\r\n ", size/15+1)
 		text := "To: " + long + "\r\nTo: " + long[:size-20] + "\r\nTo: c\r\n\r\nbody\r\n"
 		if size > 1<<18 {
-			text = strings.Replace(text, "To: "+long+"\r\n", "", 1) // no header is longer
+			text = strings.Replace(text, "To: "+long+"\r\n", "", 1) // this would exceed the header size limit
 		}
 		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(text))
 		if err != nil {
@@ -344,23 +336,21 @@ func TestLongField(t *testing.T) {
 		}
 		got := changed(t, found, text)
 		if before, rest, _ := strings.Cut(got, "To: two\r\nX: y\r\nTo: c\r\n"); fields != 2 || rest == "" || len(before) > 0 != (size < 1<<18+1) {
-			t.Errorf("%x: %d fields, and the header is %.50q … %q", steps, fields, got, got[len(got)-50:])
+			t.Errorf("flags %x: the milter saw %d fields and the header is %.50q … %q; want 2 fields, and the edits at the first visible one", steps, fields, got, got[len(got)-50:])
 		}
 	}
 }
 
-// A milter that has enough of the fields still sees the body.
 func TestSkip(t *testing.T) {
 	s := script{says: map[byte][]string{'L': {"s"}}}
 	if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err != nil {
 		t.Fatal(err)
 	}
 	if heard := s.take(); !slices.Contains(heard, "Bbody\r\n") || slices.Contains(heard, "LX-Empty|") {
-		t.Errorf("it has heard %q", heard)
+		t.Errorf("the milter received %q, want the body and no further header fields", heard)
 	}
 }
 
-// A large new body is no larger in memory, and is read as often as wanted.
 func TestLargeBody(t *testing.T) {
 	piece := strings.Repeat("a line of text\r\n", 4000)
 	says := slices.Repeat([]string{"b" + piece}, 100)
@@ -371,28 +361,28 @@ func TestLargeBody(t *testing.T) {
 	}
 	for range 2 {
 		if got := read(t, found); got != strings.Repeat(piece, 100)+"." {
-			t.Errorf("it has %d octets", len(got))
+			t.Errorf("replacement body has %d octets, want %d identical to those sent", len(got), len(piece)*100+1)
 		}
 	}
 }
 
-// Changes that lack something, and more of them than anybody needs, are the milter's failure.
+// This includes incomplete and excessive modifications.
 func TestNonsense(t *testing.T) {
 	for _, says := range []string{"hX-New\x00", "h\x00a\x00", "hX Y\x00a\x00", "hA: b\r\nC\x00a\x00", "i\x00", "m\x00\x00\x00\x01", "+<>\x00", "+a@b@c d\x00", "ybad\x00", "y250 2.0.0 fine\x00", "y\x00", "z", "hA\x00" + strings.Repeat("a", 900_000) + "\x00"} {
 		s := script{says: map[byte][]string{'E': {says, says, "c"}}}
 		if found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil {
-			t.Errorf("%.20q: %.200v", says, found)
+			t.Errorf("response %.20q: Show() = %.200v, want an error", says, found)
 		}
 	}
 	for _, version := range []uint32{1, 7} {
 		s := script{version: version}
 		if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil || !strings.Contains(err.Error(), "supported: 2 to 6") {
-			t.Errorf("version %d: %v", version, err)
+			t.Errorf("version %d: error = %v, want an unsupported version", version, err)
 		}
 	}
 }
 
-// A client's messages go over one connection, and recipients are refused when they come.
+// Recipients are rejected at RCPT.
 func TestVisit(t *testing.T) {
 	s := script{says: map[byte][]string{}}
 	f := s.open(t)
@@ -432,32 +422,32 @@ func TestVisit(t *testing.T) {
 	rcpt("a@corp.example")
 	s.says['R'] = []string{"r"}
 	if got := rcpt("b@corp.example"); got != policy.Reject {
-		t.Errorf("got %q", got)
+		t.Errorf("Rcpt() = %q, want reject", got)
 	}
 	delete(s.says, 'R')
 	rcpt("c@corp.example")
 	show()
 	if got := commands(); got != "CHMRRRTLNE" {
-		t.Errorf("the first message: %s", got)
+		t.Errorf("commands for the first message = %s, want CHMRRRTLNE", got)
 	}
 	m.ID, m.Envelope.Recipients = "tx2", nil
 	rcpt("a@corp.example")
-	m.ID, m.Envelope.Recipients = "tx3", nil // the client has begun anew
+	m.ID, m.Envelope.Recipients = "tx3", nil // the client has started a new transaction
 	rcpt("a@corp.example")
-	m.Envelope.Recipients[0].Address.Local = "other" // it was rewritten since
+	m.Envelope.Recipients[0].Address.Local = "other" // the address has been rewritten
 	show()
 	if got := commands(); got != "MRAMRAMRTLNE" {
-		t.Errorf("the next messages: %s", got)
+		t.Errorf("commands for the next messages = %s, want MRAMRAMRTLNE", got)
 	}
 	s.says['R'] = []string{"!"}
 	m.ID, m.Envelope.Recipients = "tx4", nil
 	if _, err := f.Rcpt(t.Context(), m, mail.Recipient{Address: mail.Address{Local: "a", Domain: "b.example"}}); err == nil || s.conns != 2 {
-		t.Errorf("after %d connections: %v", s.conns, err)
+		t.Errorf("Rcpt() made %d connections with error %v, want 2 and an error", s.conns, err)
 	}
 	delete(s.says, 'R')
 	show()
 	if d, err := chain.Unknown(t.Context(), m, &policy.Facts{}, "XYZ a"); err != nil || d.Do != "" || !slices.Contains(s.take(), "UXYZ a") {
-		t.Errorf("an unknown command: %v, %v", d, err)
+		t.Errorf("Unknown() = %v, %v; want the command passed on and no decision", d, err)
 	}
 	if err := errors.Join(v.Close(), v.Close()); err != nil {
 		t.Error(err)

@@ -25,7 +25,7 @@ import (
 	"quorumta/mail/header"
 )
 
-// changed is a message as a milter wants it.
+// changed returns content with the finding's modifications applied.
 func changed(t *testing.T, f filter.Finding, content string) string {
 	t.Helper()
 	r := bufio.NewReader(strings.NewReader(content))
@@ -44,7 +44,7 @@ func changed(t *testing.T, f filter.Finding, content string) string {
 	return string(h.Bytes()) + string(body)
 }
 
-// Sendmail's own library understands us, in all that it knows.
+// A milter built on Sendmail's libmilter works with all its features.
 func TestLibmilter(t *testing.T) {
 	python, port := testenv.Python(t, "python3-milter", "Milter"), strconv.Itoa(testenv.Port(t))
 	filtertest.Run(t, python, "testdata/changes.py", port)
@@ -58,7 +58,7 @@ func TestLibmilter(t *testing.T) {
 		m.Visit, m.ID = &v, id
 		d, err := f.Rcpt(t.Context(), m, mail.Recipient{Address: mail.Address{Local: "nobody", Domain: "corp.example"}})
 		if err != nil || d.Do != policy.Reject || d.Reply.String() != "550 5.1.1 There is nobody, 100 % sure" {
-			t.Errorf("%q %q, %v", d.Do, d.Reply, err)
+			t.Errorf("Rcpt() = %q %q, %v; want the milter's 550 reply", d.Do, d.Reply, err)
 		}
 		found, err := filtertest.Show(t, f, m, strings.NewReader(text))
 		if err != nil {
@@ -70,12 +70,12 @@ func TestLibmilter(t *testing.T) {
 			t.Errorf("the message is\n%q\nwant\n%q", got, want)
 		}
 		if found.Sender == nil || found.Sender.String() != "new@sender.example" || len(found.AddRcpt) != 1 || len(found.RemoveRcpt) != 1 || found.Decision.Do != policy.Hold || found.Found != "looks odd" {
-			t.Errorf("%+v", found)
+			t.Errorf("Show() = %+v, want a new sender, one added and one removed recipient, and a hold", found)
 		}
 	}
 }
 
-// What opendkim signs stays as it was signed, to the last blank.
+// The signature from opendkim verifies, so no byte was altered.
 func TestOpenDKIM(t *testing.T) {
 	program, port, dir := testenv.Program(t, "opendkim", "opendkim"), strconv.Itoa(testenv.Port(t)), t.TempDir()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -98,22 +98,22 @@ func TestOpenDKIM(t *testing.T) {
 	f := New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
 	filtertest.Answers(t, f)
 	m := filtertest.Mail()
-	m.Client = filter.Client{Hostname: "relay.corp.example"} // of this machine
+	m.Client = filter.Client{Hostname: "relay.corp.example"} // a local client
 	text := "From: Ann  <ann@sender.example>\r\nSubject:  two\r\n\tlines \r\nTo:bob@corp.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\n\r\n" + strings.Repeat("a  line of text \r\n", 10_000) + "\r\n"
 	found, err := filtertest.Show(t, f, m, strings.NewReader(text))
 	if err != nil || found.Decision.Do != "" {
-		t.Fatalf("%+v, %v", found, err)
+		t.Fatalf("Show() = %+v, %v; want no decision", found, err)
 	}
 	signed := changed(t, found, text)
 	results, err := dkim.VerifyWithOptions(strings.NewReader(signed), &dkim.VerifyOptions{LookupTXT: func(string) ([]string, error) {
 		return []string{"v=DKIM1; k=rsa; p=" + base64.StdEncoding.EncodeToString(public)}, nil
 	}})
 	if err != nil || len(results) != 1 || results[0].Err != nil {
-		t.Errorf("%+v, %v\n%.2000s", results, err, signed)
+		t.Errorf("DKIM verification = %+v, %v; want one valid signature\n%.2000s", results, err, signed)
 	}
 }
 
-// rspamd's proxy is a milter, too: it refuses spam, and changes headers as its rules say.
+// rspamd's milter proxy rejects spam and modifies headers.
 func TestRspamd(t *testing.T) {
 	port := strconv.Itoa(testenv.Port(t))
 	filtertest.Rspamd(t, `worker "rspamd_proxy" { bind_socket = "127.0.0.1:`+port+`"; count = 1; milter = yes; upstream "local" { default = yes; self_scan = yes; } }`,
@@ -127,13 +127,13 @@ end }
 	text := head + "X-Old: 1\r\nX-Old: 2\r\n\r\nAt one?\r\n"
 	found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(text))
 	if err != nil || found.Decision.Do != "" {
-		t.Fatalf("%+v, %v", found, err)
+		t.Fatalf("Show() = %+v, %v; want no decision", found, err)
 	}
 	if got, want := changed(t, found, text), head+"X-Looked-At: yes\r\n\r\nAt one?\r\n"; got != want {
-		t.Errorf("it is\n%s\nwant\n%s", got, want)
+		t.Errorf("the modified message is\n%s\nwant\n%s", got, want)
 	}
 	found, err = filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(head+"\r\n"+gtube))
 	if err != nil || found.Decision.Do != policy.Reject || found.Decision.Reply.Code != 554 {
-		t.Errorf("spam: %+v, %v", found.Decision, err)
+		t.Errorf("decision for spam = %+v, %v; want a 554 rejection", found.Decision, err)
 	}
 }

@@ -19,13 +19,13 @@ func open(o filter.ServersOptions) filter.Filter { return New(o) }
 
 func TestFaults(t *testing.T) { filtertest.Faults(t, open) }
 
-// request is what rspamd was told.
+// request is a request that the fake rspamd received.
 type request struct {
 	*http.Request
 	content string
 }
 
-// scripted is a rspamd that says one thing, and hands out what it was told.
+// scripted starts a fake rspamd that gives one response, and sends the requests to the channel.
 func scripted(t *testing.T, status int, answer string) (string, <-chan request) {
 	told := make(chan request, 10)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -62,12 +62,11 @@ func TestAnswers(t *testing.T) {
 		address, _ := scripted(t, c.status, c.answer)
 		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
 		if found.Score != c.score || found.Found != c.found || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
-			t.Errorf("%d %.100s: %+v, %v", c.status, c.answer, found, err)
+			t.Errorf("response %d %.100s: Show() = %+v, %v; want score %v, found %q, error %q", c.status, c.answer, found, err, c.score, c.found, c.err)
 		}
 	}
 }
 
-// rspamd is told what it asks for, and nothing that strangers say makes a field of its own.
 func TestWhatIsTold(t *testing.T) {
 	address, told := scripted(t, 200, `{"action":"no action"}`)
 	f := open(filtertest.Options(t, time.Minute, address))
@@ -82,7 +81,7 @@ func TestWhatIsTold(t *testing.T) {
 		}
 		r := <-told
 		if r.content != content || (r.ContentLength < 0) != (name == "large") {
-			t.Errorf("%s: it has seen %d octets of %d, and was told %d", name, len(r.content), len(content), r.ContentLength)
+			t.Errorf("%s: rspamd received %d of %d octets with Content-Length %d, want all, chunked only if large", name, len(r.content), len(content), r.ContentLength)
 		}
 		for field, want := range map[string]string{"Ip": "192.0.2.7", "Helo": "a IP: 127.0.0.1 b", "User": "ann", "From": "<ann@sender.example>", "Queue-Id": "tx1"} {
 			if got := r.Header[field]; len(got) != 1 || got[0] != want {
@@ -90,12 +89,12 @@ func TestWhatIsTold(t *testing.T) {
 			}
 		}
 		if to := r.Header["Rcpt"]; to[0] != "<bob@corp.example>" || len(to) < 100 || len(strings.Join(to, "")) > maxRecipientBytes {
-			t.Errorf("%s: it was told of %d recipients", name, len(to))
+			t.Errorf("%s: the request has %d recipients, want at least 100, in order and within the size limit", name, len(to))
 		}
 	}
 }
 
-// rspamd itself, over HTTP. It needs no other service for its test of spam.
+// The real rspamd detects GTUBE, which needs no other service.
 func TestRspamd(t *testing.T) {
 	port := strconv.Itoa(testenv.Port(t))
 	filtertest.Rspamd(t, `worker "normal" { bind_socket = "127.0.0.1:`+port+`"; count = 1; }`, "")
@@ -104,17 +103,17 @@ func TestRspamd(t *testing.T) {
 	const gtube = "XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
 	for name, content := range map[string]string{
 		"small": "Subject: a\r\nFrom: ann@sender.example\r\n\r\n" + gtube + "\r\n",
-		// It looks for this in short texts alone.
+		// rspamd searches only short text parts for GTUBE.
 		"large": "Subject: a\r\nFrom: ann@sender.example\r\nMIME-Version: 1.0\r\nContent-Type: multipart/mixed; boundary=x\r\n\r\n--x\r\nContent-Type: application/octet-stream\r\n\r\n" +
 			strings.Repeat("a line\r\n", 100_000) + "--x\r\n\r\n" + gtube + "\r\n--x--\r\n",
 	} {
 		found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(content))
 		if err != nil || !strings.HasPrefix(found.Found, "reject") || !strings.Contains(found.Found, "GTUBE") {
-			t.Errorf("%s: %+v, %v", name, found, err)
+			t.Errorf("%s: Show() = %+v, %v; want a rejection for GTUBE", name, found, err)
 		}
 	}
 	found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader("Subject: lunch\r\nFrom: ann@sender.example\r\n\r\nAt one?\r\n"))
 	if err != nil || strings.HasPrefix(found.Found, "reject") {
-		t.Errorf("%+v, %v", found, err)
+		t.Errorf("Show() = %+v, %v; want no rejection of a clean message", found, err)
 	}
 }

@@ -17,7 +17,7 @@ func open(o filter.ServersOptions) filter.Filter { return New(o) }
 
 func TestFaults(t *testing.T) { filtertest.Faults(t, open) }
 
-// scripted is a spamd that says one thing, and hands out what it was told.
+// scripted starts a fake spamd that gives one response, and sends the requests to the channel.
 func scripted(t *testing.T, answer string) (string, <-chan string) {
 	told := make(chan string, 10)
 	return filtertest.Listen(t, func(c net.Conn) {
@@ -43,12 +43,11 @@ func TestAnswers(t *testing.T) {
 		address, _ := scripted(t, answer)
 		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
 		if found.Score != want.score || found.Found != want.found || (err == nil) != (want.err == "") || err != nil && !strings.Contains(err.Error(), want.err) {
-			t.Errorf("%q: %+v, %v", answer, found, err)
+			t.Errorf("response %q: Show() = %+v, %v; want %+v", answer, found, err, want)
 		}
 	}
 }
 
-// spamd is told where a message comes from, and nothing that strangers say ends a line.
 func TestWhatIsTold(t *testing.T) {
 	address, told := scripted(t, "SPAMD/1.1 0 EX_OK\r\nSpam: False ; 0 / 5.0\r\n\r\n\r\n")
 	f := open(filtertest.Options(t, time.Minute, address))
@@ -61,15 +60,15 @@ func TestWhatIsTold(t *testing.T) {
 	}
 	head, message, _ := strings.Cut(<-told, "\r\n\r\n")
 	if lines := strings.Split(head, "\r\n"); len(lines) != 2 || lines[0] != "SYMBOLS SPAMC/1.5" || !strings.HasPrefix(lines[1], "Content-length: ") {
-		t.Errorf("the request is %q", head)
+		t.Errorf("request header = %q, want SYMBOLS and Content-length only", head)
 	}
 	trace, ok := strings.CutSuffix(message, content)
 	if lines := strings.Split(trace, "\r\n"); !ok || len(lines) != 5 || !strings.HasPrefix(lines[0], "Return-Path: <") || !strings.Contains(lines[1], "[192.0.2.7]") {
-		t.Errorf("the message is %q", message)
+		t.Errorf("message = %q, want Return-Path and Received on four lines before the content", message)
 	}
 }
 
-// SpamAssassin itself knows the test for spam, and where a message comes from.
+// The real SpamAssassin detects GTUBE and reads our Received field.
 func TestSpamAssassin(t *testing.T) {
 	program, port := testenv.Program(t, "spamd", "spamd"), strconv.Itoa(testenv.Port(t))
 	testenv.Root(t, "spamd changes to another user")
@@ -83,11 +82,11 @@ func TestSpamAssassin(t *testing.T) {
 	} {
 		found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(content))
 		if err != nil || found.Score < 900 || !strings.Contains(found.Found, "GTUBE") || strings.Contains(found.Found, "NO_RECEIVED") {
-			t.Errorf("%s: %+v, %v", name, found, err)
+			t.Errorf("%s: Show() = %+v, %v; want a score of at least 900 for GTUBE, without NO_RECEIVED", name, found, err)
 		}
 	}
 	found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader("Subject: lunch\r\nFrom: ann@sender.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\nMessage-ID: <a@sender.example>\r\n\r\nAt one?\r\n"))
 	if err != nil || found.Score > 5 {
-		t.Errorf("%+v, %v", found, err)
+		t.Errorf("Show() = %+v, %v; want a score of at most 5 for a clean message", found, err)
 	}
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// TestFits: only the right password lets an entry in, and never an empty one. A server
-// that cannot tell is an error.
+// An empty password never succeeds, and an unavailable server is an error.
 func TestFits(t *testing.T) {
 	d := open(t)
 	c, err := ldap.DialURL(d.clear)
@@ -45,21 +44,21 @@ func TestFits(t *testing.T) {
 			{"cn=star," + suffix, "x", false}, {"cn=nobody," + suffix, "x", false}, {"", "x", false}, {"", "", false},
 		} {
 			if got, err := fits(o, x.dn, x.password); got != x.want || err != nil {
-				t.Errorf("%s: %+v: %t, %v", name, x, got, err)
+				t.Errorf("%s: password check for %+v = %t, %v; want %t", name, x, got, err, x.want)
 			}
 		}
 	}
 	o := d.options()
 	o.Attributes = []string{EntryName}
 	if got, err := lookUp(t, source(t, o), "ann@corp.example"); err != nil || len(got) != 1 || got[0] != "cn=ann,"+suffix {
-		t.Errorf("the entry's name: %q, %v", got, err)
+		t.Errorf("Lookup() of the DN = %q, %v; want ann's DN", got, err)
 	}
 	if got, err := fits(d.options(), "no name", "x"); err == nil || got {
-		t.Errorf("a name that is none: %t, %v", got, err)
+		t.Errorf("password check with an invalid DN = %t, %v; want an error", got, err)
 	}
 	o.Servers = []string{"ldap://" + silent(t), "ldap://" + testenv.Address(t).String()}
 	if got, err := fits(o, "cn=ann,"+suffix, "päss wörd"); err == nil || got {
-		t.Errorf("without a server: %t, %v", got, err)
+		t.Errorf("password check without a server = %t, %v; want an error", got, err)
 	}
 }
 
@@ -74,13 +73,13 @@ func TestNames(t *testing.T) {
 		{"uid=%x", "ann", "", true}, {"%u", "ann", "", true},
 	} {
 		if got, ok, err := Name(x.template, x.key); got != x.want || (err != nil) != x.fails || ok != (x.want != "") {
-			t.Errorf("%+v: %q, %t, %v", x, got, ok, err)
+			t.Errorf("case %+v: expanded DN = %q, %t, %v; want %q", x, got, ok, err, x.want)
 		}
 	}
 }
 
-// An account that is locked, or whose password has expired, does not get in, whatever the code is
-// that its directory says so with. What says nothing of the account is an error.
+// A locked account or an expired password is a failed login, whichever code reports it. Other responses are
+// errors.
 func TestBarred(t *testing.T) {
 	for _, x := range []struct {
 		code  uint16
@@ -95,15 +94,15 @@ func TestBarred(t *testing.T) {
 	} {
 		err := classifyBindError(t.Context(), "ldap://x", ldap.NewError(x.code, errors.New(x.text)))
 		if (err != nil) != x.fails {
-			t.Errorf("%d %s: %v", x.code, x.text, err)
+			t.Errorf("classifyBindError(%d %s) = %v, want an error to be %t", x.code, x.text, err, x.fails)
 		}
 	}
 	policy := ldap.NewControlBeheraPasswordPolicy()
 	if isAccountBlocked(nil) || isAccountBlocked([]ldap.Control{policy}) {
-		t.Error("an account that nothing is said of is barred")
+		t.Error("isAccountBlocked() = true without a policy error, want false")
 	}
 	policy.Error = 2
 	if !isAccountBlocked([]ldap.Control{policy}) || !isAccountBlocked([]ldap.Control{&ldap.ControlVChuPasswordMustChange{MustChange: true}}) {
-		t.Error("a password that has to be changed first counts")
+		t.Error("isAccountBlocked() = false for a required password change, want true")
 	}
 }

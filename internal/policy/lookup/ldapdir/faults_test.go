@@ -18,7 +18,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// accept hands each connection to a function, until the test ends.
+// accept serves connections until the test ends, and returns the address.
 func accept(t *testing.T, serve func(net.Conn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -41,13 +41,12 @@ func accept(t *testing.T, serve func(net.Conn)) string {
 	return l.Addr().String()
 }
 
-// silent takes connections and says nothing.
+// silent starts a server that accepts connections and never responds.
 func silent(t *testing.T) string {
 	return accept(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
 }
 
-// A server that says nothing to STARTTLS, to a bind or to a search holds up no
-// question beyond its time, nor those behind it.
+// No query outlasts its deadline or blocks later ones, at any stage of the protocol.
 func TestSilentServer(t *testing.T) {
 	for name, o := range map[string]Options{
 		"STARTTLS": {StartTLS: true}, "bind": {BindDN: admin, Password: "x"}, "search": {}, "TLS": {TLS: &tls.Config{}},
@@ -63,12 +62,12 @@ func TestSilentServer(t *testing.T) {
 			for range 6 {
 				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 				if got, err := s.Lookup(ctx, "x"); err == nil {
-					t.Errorf("got %q", got)
+					t.Errorf("Lookup() = %q, want an error", got)
 				}
 				cancel()
 			}
 			if took := time.Since(start); took > 20*time.Second {
-				t.Errorf("six questions of 50 ms took %v", took)
+				t.Errorf("six queries with a 50 ms deadline took %v, want at most 20s", took)
 			}
 			for _, server := range s.servers {
 				wait(t, "connections to be given back", func() bool { return len(server.slots) == 0 })
@@ -87,13 +86,12 @@ func wait(t *testing.T, what string, done func() bool) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatal("no end of waiting for " + what)
+			t.Fatal("timed out waiting for " + what)
 		}
 	}
 }
 
-// Behind a silent server the next one answers, within the time of a question, and
-// at once from then on.
+// The next server responds within the deadline, and is tried first afterward.
 func TestNextServer(t *testing.T) {
 	d := open(t)
 	for name, change := range map[string]func(*Options){
@@ -105,16 +103,16 @@ func TestNextServer(t *testing.T) {
 		s := source(t, o)
 		for range 2 {
 			if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
-				t.Errorf("%s: %q, %v", name, got, err)
+				t.Errorf("%s: Lookup() = %q, %v; want 2 values", name, got, err)
 			}
 			if first := s.planAttempts(time.Now())[0].url; first != d.clear {
-				t.Errorf("%s: %s is asked first from now on", name, first)
+				t.Errorf("%s: the first server is now %s, want the responsive one", name, first)
 			}
 		}
 	}
 }
 
-// A connection that a firewall has forgotten is noticed within one question.
+// A connection that a firewall has dropped is detected within one query.
 func TestForgottenConnection(t *testing.T) {
 	d := open(t)
 	var mu sync.Mutex
@@ -148,7 +146,7 @@ func TestForgottenConnection(t *testing.T) {
 	s := source(t, o)
 	for range 2 {
 		if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
-			t.Fatalf("%q, %v", got, err)
+			t.Fatalf("Lookup() = %q, %v; want 2 values", got, err)
 		}
 		mu.Lock()
 		for _, f := range forget {
@@ -158,7 +156,6 @@ func TestForgottenConnection(t *testing.T) {
 	}
 }
 
-// More entries than a server gives at once are read page by page, whoever asks.
 func TestManyEntries(t *testing.T) {
 	d := open(t)
 	c, err := ldap.DialURL(d.clear)
@@ -188,16 +185,16 @@ func TestManyEntries(t *testing.T) {
 		o.BindDN = who
 		got, err := lookUp(t, source(t, o), "all@corp.example")
 		if err != nil || len(got) != many || !slices.Contains(got, "m1202@home.example") {
-			t.Errorf("%s: %d values, %v", who, len(got), err)
+			t.Errorf("Lookup() as %s = %d values, %v; want %d", who, len(got), err, many)
 		}
 	}
-	o.BindDN = "cn=m0001," + suffix // who may have 500 in all
+	o.BindDN = "cn=m0001," + suffix // limited to 500 entries in total
 	if got, err := lookUp(t, source(t, o), "all@corp.example"); err == nil || len(got) > 0 || !strings.Contains(err.Error(), "size.prtotal") {
-		t.Errorf("a part is taken for all: %d values, %v", len(got), err)
+		t.Errorf("Lookup() = %d values, %v; want an error about the size limit", len(got), err)
 	}
 }
 
-// Active Directory gives the members of a group in parts.
+// Active Directory returns the members of a group in ranges.
 func TestRanges(t *testing.T) {
 	const all, most = 3500, 1500
 	addr := accept(t, func(c net.Conn) {
@@ -229,11 +226,11 @@ func TestRanges(t *testing.T) {
 	got, err := lookUp(t, s, "all")
 	slices.Sort(got)
 	if got = slices.Compact(got); err != nil || len(got) != all {
-		t.Errorf("%d values, %v", len(got), err)
+		t.Errorf("Lookup() = %d distinct values, %v; want %d", len(got), err, all)
 	}
 }
 
-// Packets are made from the inside: what is added has its bytes by then.
+// packet builds a constructed BER packet. Children must be complete, because appending copies their bytes.
 func packet(class ber.Class, tag ber.Tag, children ...*ber.Packet) *ber.Packet {
 	p := ber.Encode(class, ber.TypeConstructed, tag, nil, "")
 	for _, child := range children {
@@ -262,7 +259,7 @@ func attribute(name string, values ...string) *ber.Packet {
 	return sequence(text(name), packet(ber.ClassUniversal, ber.TagSet, all...))
 }
 
-// answering is a server that answers each search with a result code and references.
+// answering starts a server that answers each search with a result code and references.
 func answering(t *testing.T, code int64, references ...string) string {
 	return "ldap://" + accept(t, func(c net.Conn) {
 		for {
@@ -281,17 +278,15 @@ func answering(t *testing.T, code int64, references ...string) string {
 	})
 }
 
-// Only a search that has gone through all of the branch and found nothing says that there is
-// nobody.
 func TestCannotTell(t *testing.T) {
 	o := Options{Filter: "(mail=%s)", Attributes: []string{"mail"}, Whole: true}
 	for code := range ldap.LDAPResultCodeMap {
-		if code == ldap.LDAPResultSuccess || code >= ldap.ErrorNetwork { // those are the library's own
+		if code == ldap.LDAPResultSuccess || code >= ldap.ErrorNetwork { // the library's own codes
 			continue
 		}
 		o.Servers = []string{answering(t, int64(code))}
 		if got, err := lookUp(t, source(t, o), "ann@corp.example"); err == nil {
-			t.Errorf("result code %d: %q", code, got)
+			t.Errorf("result code %d: Lookup() = %q, want an error", code, got)
 		}
 	}
 	const child = "ldap://child.corp.example/DC=child,DC=corp,DC=example"
@@ -302,13 +297,13 @@ func TestCannotTell(t *testing.T) {
 	}{{nil, false, true}, {settings, false, true}, {append(settings, child), false, false}, {[]string{child}, true, true}} {
 		o.Servers, o.Whole = []string{answering(t, 0, c.references...)}, !c.part
 		if got, err := lookUp(t, source(t, o), "ann@corp.example"); (err == nil) != c.none || len(got) > 0 {
-			t.Errorf("%+v: %q, %v", c, got, err)
+			t.Errorf("case %+v: Lookup() = %q, %v; want no values, and an error unless none is set", c, got, err)
 		}
 	}
-	// The next server may have the branch.
+	// The next server may hold the subtree.
 	o.Servers, o.Whole = []string{answering(t, ldap.LDAPResultNoSuchObject), answering(t, 0)}, true
 	if got, err := lookUp(t, source(t, o), "ann@corp.example"); err != nil {
-		t.Errorf("the second server knows that there is none: %q, %v", got, err)
+		t.Errorf("Lookup() = %q, %v; want not found from the second server", got, err)
 	}
 }
 
@@ -323,12 +318,11 @@ func TestDescribed(t *testing.T) {
 	} {
 		begins, follows, ok := matchAttribute(test.name, test.wanted)
 		if got := fmt.Sprint(begins, follows, ok); got != test.want {
-			t.Errorf("%s for %s: %s", test.name, test.wanted, got)
+			t.Errorf("matchAttribute(%s, %s) = %s, want %s", test.name, test.wanted, got, test.want)
 		}
 	}
 }
 
-// A CA that is renewed counts from the next connection on.
 func TestRenewedRoots(t *testing.T) {
 	d := open(t)
 	o := d.options()
@@ -346,21 +340,21 @@ func TestRenewedRoots(t *testing.T) {
 	renew()
 	s := source(t, o)
 	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
-		t.Fatalf("%q, %v", got, err)
+		t.Fatalf("Lookup() = %q, %v; want 2 values", got, err)
 	}
 	d.stop()
 	d.certificate()
 	d.start()
 	if _, err := lookUp(t, s, "ann@corp.example"); err == nil || !strings.Contains(err.Error(), "certificate") {
-		t.Errorf("an unknown CA: %v", err)
+		t.Errorf("Lookup() with an unknown CA: error = %v, want a certificate error", err)
 	}
 	renew()
 	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
-		t.Errorf("with the new CA: %q, %v", got, err)
+		t.Errorf("Lookup() with the new CA = %q, %v; want 2 values", got, err)
 	}
 	o.CA = filepath.Join(d.dir, "slapd.conf")
 	if _, err := Open(o); err == nil {
-		t.Error("a file without certificates is taken")
+		t.Error("Open() accepted a CA file without certificates, want an error")
 	}
 }
 
@@ -376,7 +370,7 @@ func TestAddress(t *testing.T) {
 			got = "error"
 		}
 		if got != want {
-			t.Errorf("%s: %s, %v", url, got, err)
+			t.Errorf("parseServerURL(%s) = %s, %v; want %s", url, got, err, want)
 		}
 	}
 }

@@ -25,7 +25,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// directory is a slapd of the test's own.
+// directory is a slapd started for one test.
 type directory struct {
 	t                     *testing.T
 	dir                   string
@@ -74,7 +74,7 @@ directory %[1]s/data
 	return d
 }
 
-// certificate makes one that is its own root.
+// certificate writes a new self-signed certificate.
 func (d *directory) certificate() {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -153,7 +153,7 @@ func (d *directory) fill() {
 			r.Attribute(name, values)
 		}
 		if err := c.Add(r); err != nil {
-			d.t.Fatalf("%s: %v", dn, err)
+			d.t.Fatalf("add %s: %v", dn, err)
 		}
 	}
 	add(suffix, map[string][]string{"objectClass": {"dcObject", "organization"}, "dc": {"corp"}, "o": {"Corp"}})
@@ -162,7 +162,7 @@ func (d *directory) fill() {
 		"brackets": {"a(b)c@corp.example", "brackets@home.example"}, "gruss": {"grüße@corp.example", "g@home.example"},
 		"back": {`a\b@corp.example`, "back@home.example"},
 	} {
-		// description, unlike mail, may have any letters.
+		// Unlike mail, description allows non-ASCII characters.
 		add("cn="+cn+","+suffix, map[string][]string{
 			"objectClass": {"inetOrgPerson"}, "cn": {cn}, "sn": {cn}, "uid": {strings.Split(mails[0], "@")[0]},
 			"description": {mails[0]}, "mail": mails[1:],
@@ -218,24 +218,23 @@ func TestSlapd(t *testing.T) {
 			"nobody@corp.example": nil, "a*@corp.example": nil, "ann@corp.example)(cn=*": nil, "*)(cn=ann": nil, "ann@*": nil,
 		} {
 			if got, err := lookUp(t, s, key); err != nil || !slices.Equal(got, want) {
-				t.Errorf("%s, %s: %q, %v; want %q", name, key, got, err, want)
+				t.Errorf("%s: Lookup(%s) = %q, %v; want %q", name, key, got, err, want)
 			}
 		}
 		if name == "parts" {
 			if got, err := lookUp(t, s, "ann"); got != nil || err != nil {
-				t.Errorf("a key without a domain: %q, %v", got, err)
+				t.Errorf("Lookup() of a key without a domain = %q, %v; want not found", got, err)
 			}
 		}
 	}
 	nowhere := d.options()
 	nowhere.Base = "ou=none," + suffix
 	if got, err := lookUp(t, source(t, nowhere), "ann@corp.example"); got != nil || err == nil || !strings.Contains(err.Error(), "search base does not exist") {
-		t.Errorf("a base that is not there: %q, %v", got, err)
+		t.Errorf("Lookup() with a missing base = %q, %v; want an error about the base", got, err)
 	}
 }
 
-// Who may not ask, is not whom we know, or is away cannot tell; and a connection
-// that the server has closed is made again.
+// Wrong credentials, an untrusted certificate and an outage are errors. A closed connection is replaced.
 func TestSlapdCannotTell(t *testing.T) {
 	d := open(t)
 	for name, c := range map[string]struct {
@@ -250,7 +249,7 @@ func TestSlapdCannotTell(t *testing.T) {
 		o := d.options()
 		c.change(&o)
 		if got, err := lookUp(t, source(t, o), "ann@corp.example"); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %q, %v; want %s", name, got, err, c.want)
+			t.Errorf("%s: Lookup() = %q, %v; want the error %s", name, got, err, c.want)
 		}
 	}
 	s := source(t, d.options())
@@ -259,27 +258,27 @@ func TestSlapdCannotTell(t *testing.T) {
 	}
 	d.stop()
 	if _, err := lookUp(t, s, "ann@corp.example"); err == nil {
-		t.Error("a server that is away answers")
+		t.Error("Lookup() succeeded while the server is down, want an error")
 	}
 	d.start()
 	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
-		t.Errorf("when it is back: %q, %v", got, err)
+		t.Errorf("Lookup() after a restart = %q, %v; want 2 values", got, err)
 	}
 	d.stop()
 	d.start()
 	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
-		t.Errorf("over a connection that it has closed: %q, %v", got, err)
+		t.Errorf("Lookup() with a stale connection = %q, %v; want 2 values", got, err)
 	}
 }
 
 func TestFilters(t *testing.T) {
 	for _, filter := range []string{"(mail=%s", "(mail=%x)", "(mail=%", "mail", "(mail=%s))"} {
 		if _, err := Open(Options{Filter: filter}); err == nil {
-			t.Errorf("%s is a filter", filter)
+			t.Errorf("Open() accepted the filter %s, want an error", filter)
 		}
 	}
 	s := &Source{o: Options{Filter: "(&(a=%s)(b=100%%)(c=%u)(d=%d))"}}
 	if got, ok, err := s.expandFilter("x*@y"); got != `(&(a=x\2a@y)(b=100%)(c=x\2a)(d=y))` || !ok || err != nil {
-		t.Errorf("%s, %v, %v", got, ok, err)
+		t.Errorf("expandFilter() = %s, %v, %v; want the key's parts with * escaped", got, ok, err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// accept hands each connection to a function, until the test ends.
+// accept serves connections until the test ends, and returns the port.
 func accept(t *testing.T, serve func(net.Conn)) (port int) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -60,23 +60,21 @@ func source(t *testing.T, o Options) *Source {
 
 const byAddress = "SELECT goto FROM alias WHERE address = "
 
-// nextHost: behind hosts that take connections and say nothing, the one that
-// answers is reached within the time of a question.
+// nextHost checks that a working host is reached within the deadline after two silent ones.
 func nextHost(t *testing.T, sockets string) {
 	quiet := func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 	for _, mode := range []string{"disable", "prefer"} {
 		dsn := fmt.Sprintf("host=127.0.0.1,127.0.0.1,%s port=%d,%d,5432 user=asker dbname=postgres sslmode=%s", sockets, accept(t, quiet), accept(t, quiet), mode)
 		s := source(t, Options{Driver: "postgres", DSN: dsn, Query: byAddress + "$1"})
 		if got, err := lookUp(t, s, "o'neil@corp.example", 5*time.Second); err != nil || !slices.Equal(got, []string{"o@corp.example"}) {
-			t.Errorf("sslmode=%s: %q, %v", mode, got, err)
+			t.Errorf("sslmode=%s: Lookup() = %q, %v; want o@corp.example", mode, got, err)
 		}
 	}
 }
 
-// forgotten: a connection that a firewall has forgotten is noticed within one
-// question.
+// forgotten checks that a connection that a firewall has dropped is detected within one query.
 func forgotten(t *testing.T, socket string) {
-	var forget atomic.Int64 // connections up to this one
+	var forget atomic.Int64 // connections up to this number are dropped
 	var count atomic.Int64
 	port := accept(t, func(c net.Conn) {
 		number := count.Add(1)
@@ -101,13 +99,13 @@ func forgotten(t *testing.T, socket string) {
 	s := source(t, Options{Driver: "postgres", DSN: dsn, Query: byAddress + "$1"})
 	for range 2 {
 		if got, err := lookUp(t, s, "o'neil@corp.example", 5*time.Second); err != nil || len(got) != 1 {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("Lookup() = %q, %v; want one value", got, err)
 		}
 		forget.Store(count.Load())
 	}
 }
 
-// makeFile makes an SQLite file in which everybody is led to one address.
+// makeFile creates an SQLite file with one alias, which points to the given address.
 func makeFile(t *testing.T, path, to string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("sqlite", path)
@@ -121,8 +119,6 @@ func makeFile(t *testing.T, path, to string) *sql.DB {
 	return db
 }
 
-// A database that was made anew beside the old one, and moved into its place, is
-// the one that is asked.
 func TestReplacedFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "alias.db")
@@ -135,7 +131,7 @@ func TestReplacedFile(t *testing.T) {
 		expect := func(want string) {
 			t.Helper()
 			if got, err := lookUp(t, s, "a@corp.example", 5*time.Second); err != nil || !slices.Equal(got, []string{want}) {
-				t.Errorf("%s: %q, %v; want %s", name, got, err, want)
+				t.Errorf("%s: Lookup() = %q, %v; want %s", name, got, err, want)
 			}
 		}
 		expect("old@corp.example")
@@ -148,15 +144,14 @@ func TestReplacedFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := lookUp(t, s, "a@corp.example", 5*time.Second); err == nil || !strings.Contains(err.Error(), "no such file") {
-			t.Errorf("%s: a file that is gone: %v", name, err)
+			t.Errorf("%s: Lookup() in a deleted file: error = %v, want no such file", name, err)
 		}
 		if _, err := os.Stat(path); err == nil {
-			t.Errorf("%s: an empty database was made", name)
+			t.Errorf("%s: Lookup() created an empty database", name)
 		}
 	}
 }
 
-// A database that is locked is waited for, as long as the question may take.
 func TestLockedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "alias.db")
 	db := makeFile(t, path, "b@corp.example")
@@ -173,16 +168,15 @@ func TestLockedFile(t *testing.T) {
 	}
 	exec("BEGIN EXCLUSIVE")
 	if _, err := lookUp(t, s, "a@corp.example", 100*time.Millisecond); err == nil || strings.HasPrefix(err.Error(), "refused: ") {
-		t.Errorf("locked for longer than the question may take: %v", err)
+		t.Errorf("Lookup() while locked: error = %v, want a failure that is not a refusal", err)
 	}
 	time.AfterFunc(200*time.Millisecond, func() { _, _ = writer.ExecContext(context.Background(), "COMMIT") })
 	if got, err := lookUp(t, s, "a@corp.example", 10*time.Second); err != nil || len(got) != 1 {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Lookup() = %q, %v; want one value once the lock is released", got, err)
 	}
 }
 
-// What a DSN names is read for each connection: a CA is renewed while the node
-// runs.
+// This lets a CA be renewed without a restart.
 func TestFilesOfDSN(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
@@ -198,16 +192,15 @@ func TestFilesOfDSN(t *testing.T) {
 	dsn := fmt.Sprintf("host=127.0.0.1 port=%d user=x dbname=x sslmode=verify-ca sslrootcert=%s", port, roots)
 	s := source(t, Options{Driver: "postgres", DSN: dsn, Query: byAddress + "$1"})
 	if _, err := lookUp(t, s, "x", 5*time.Second); err == nil || strings.Contains(err.Error(), "unable to add CA") {
-		t.Errorf("with a CA: %v", err)
+		t.Errorf("Lookup() with a valid CA: error = %v, want a connection error", err)
 	}
 	write([]byte("renewed by mistake"))
 	if _, err := lookUp(t, s, "x", 5*time.Second); err == nil || !strings.Contains(err.Error(), "unable to add CA") {
-		t.Errorf("the file is not read again: %v", err)
+		t.Errorf("Lookup() with an invalid CA: error = %v, want an error about the CA", err)
 	}
 }
 
-// TestFaultsKeepSecrets: what cannot be read as a DSN is not repeated, for it may be the
-// content of another file.
+// An invalid DSN may be the content of some other file, so it is never quoted.
 func TestFaultsKeepSecrets(t *testing.T) {
 	for _, driver := range []string{"postgres", "mysql"} {
 		for _, dsn := range []string{
@@ -215,11 +208,11 @@ func TestFaultsKeepSecrets(t *testing.T) {
 			"host=h port=c2VjcmV0", "u:c2VjcmV0 with spaces@tcp(h:1)", "postgres://%zzc2VjcmV0",
 		} {
 			if err := CheckDSN(driver, dsn); err != nil && strings.Contains(err.Error(), "c2VjcmV0") {
-				t.Errorf("%s: %v", driver, err)
+				t.Errorf("CheckDSN(%s) = %v, want an error without the secret", driver, err)
 			}
 		}
 		if CheckDSN(driver, "c2VjcmV0") == nil {
-			t.Errorf("%s: a DSN of one word", driver)
+			t.Errorf("CheckDSN(%s) accepted a single word, want an error", driver)
 		}
 	}
 }

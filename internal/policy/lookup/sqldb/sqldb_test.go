@@ -17,7 +17,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// rows are what each database has.
+// rows is the content of each test database.
 var rows = [][2]string{
 	{"info@corp.example", "a@corp.example"},
 	{"info@corp.example", "b@corp.example, c@corp.example"},
@@ -28,7 +28,7 @@ var rows = [][2]string{
 	{`back\slash@corp.example`, "back@corp.example"},
 }
 
-// check asks a database about keys of which some mean something in SQL.
+// check fills a database and looks up keys, some of which contain SQL syntax.
 func check(t *testing.T, o Options, bind func(int) string) {
 	t.Helper()
 	db, err := sql.Open(Drivers[o.Driver], o.DSN)
@@ -70,14 +70,14 @@ func check(t *testing.T, o Options, bind func(int) string) {
 	} {
 		for name, o := range map[string]Options{"key": o, "parts": parts} {
 			if got, err := ask(o, key); err != nil || !slices.Equal(got, want) {
-				t.Errorf("%s by %s: %q, %v; want %q", key, name, got, err, want)
+				t.Errorf("Lookup(%s) by %s = %q, %v; want %q", key, name, got, err, want)
 			}
 		}
 	}
 	broken := o
 	broken.Query = "SELECT nonsense FROM nowhere WHERE x = " + bind(1)
 	if _, err := ask(broken, "x"); err == nil || !strings.HasPrefix(err.Error(), "refused: ") {
-		t.Errorf("a query that cannot be read: %v", err)
+		t.Errorf("invalid query: error = %v, want a refusal", err)
 	}
 	if o.Driver == "sqlite" {
 		return
@@ -85,11 +85,11 @@ func check(t *testing.T, o Options, bind func(int) string) {
 	away := o
 	away.DSN = strings.NewReplacer("sock", "none").Replace(o.DSN)
 	if _, err := ask(away, "x"); err == nil || strings.HasPrefix(err.Error(), "refused: ") {
-		t.Errorf("a database that is away: %v", err)
+		t.Errorf("unreachable database: error = %v, want a failure that is not a refusal", err)
 	}
 }
 
-// ready waits until a database answers.
+// ready waits until the database responds.
 func ready(t *testing.T, db *sql.DB) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -113,7 +113,7 @@ func TestSQLite(t *testing.T) {
 	check(t, Options{Driver: "sqlite", DSN: filepath.Join(t.TempDir(), "alias.db")}, func(int) string { return "?" })
 }
 
-// own makes a directory that belongs to a user, as whom the database runs.
+// own creates a directory owned by the user that the database runs as.
 func own(t *testing.T, debian, name string) (dir string, as *syscall.SysProcAttr) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "sqldb-")
@@ -133,7 +133,7 @@ func own(t *testing.T, debian, name string) (dir string, as *syscall.SysProcAttr
 	return dir, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
 }
 
-// run runs a command to its end, serve until the test ends.
+// run runs a command to completion.
 func run(t *testing.T, as *syscall.SysProcAttr, dir, name string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(name, args...)
