@@ -87,7 +87,7 @@ func (r conditions) condition(depth int) string {
 }
 
 // evalEagerly evaluates a program after resolving every query that it reaches.
-func known(p *program, f *Facts) (ref.Val, error) {
+func evalEagerly(p *program, f *Facts) (ref.Val, error) {
 	for {
 		a := resolver{Activation: (*activation)(f), env: p.env, facts: f, inquiry: f.Inquiry}
 		value, _, err := p.cel.Eval(&a)
@@ -101,7 +101,7 @@ func known(p *program, f *Facts) (ref.Val, error) {
 }
 
 // The fast path and the lazy interpreter give the same result as an evaluation that resolves every query.
-func TestAllWaysAgree(t *testing.T) {
+func TestFastLazyAndEagerEvaluationAgree(t *testing.T) {
 	w := newWorld(t)
 	env, err := New(Names{
 		Nets:  map[string][]netip.Prefix{"office": prefixes("10.20.0.0/16"), "away": nil},
@@ -129,12 +129,12 @@ func TestAllWaysAgree(t *testing.T) {
 		}
 		r.header(f)
 		f.Vars = mail.Vars{}.With("team", r.one("", "app1", Mark("a, b")))
-		w.again()
+		w.newTransaction()
 		got, err := c.Eval(f)
 		asked := len(w.asked) + len(w.table.asked)
 		interpreted, ierr := c.eval((*activation)(f))
-		w.again()
-		want, werr := known(c.program, f)
+		w.newTransaction()
+		want, werr := evalEagerly(c.program, f)
 		if (err == nil) != (werr == nil) || (ierr == nil) != (werr == nil) || werr == nil && (types.Bool(got) != want || types.Bool(interpreted) != want) {
 			t.Fatalf("%s\nEval() = %v, %v; interpreter = %v, %v; want the eager result %v, %v", expr, got, err, interpreted, ierr, want, werr)
 		}
@@ -159,7 +159,7 @@ func TestAllWaysAgree(t *testing.T) {
 
 // Text from tables, the environment and rules is trusted. Untrusted input stays marked wherever it has been
 // stored.
-func TestMarksOfNewNames(t *testing.T) {
+func TestTaintSurvivesTablesAndVariables(t *testing.T) {
 	w := newWorld(t)
 	w.facts.Rcpt = mail.Address{Local: "a,b", Domain: "old.example"}
 	w.facts.Vars = mail.Vars{}.With("own", "x, y").With("theirs", "to "+Mark("a,b"))
@@ -184,7 +184,7 @@ func TestMarksOfNewNames(t *testing.T) {
 			continue
 		}
 		marked, err := text.Marked(w.facts)
-		if got := strings.Replace(shown(marked), `"a‹,›b"`, "a‹,›b", 1); got != want || err != nil {
+		if got := strings.Replace(showMarkers(marked), `"a‹,›b"`, "a‹,›b", 1); got != want || err != nil {
 			t.Errorf("%s: Marked() = %s, %v; want %s", expr, got, err, want)
 		}
 		if plain, err := text.Eval(w.facts); plain != Plain(marked) || err != nil {
@@ -193,7 +193,7 @@ func TestMarksOfNewNames(t *testing.T) {
 	}
 }
 
-func TestTextsAgree(t *testing.T) {
+func TestFastPathStringsMatchInterpreter(t *testing.T) {
 	w := newWorld(t)
 	r := conditions{rand.New(rand.NewPCG(5, 6))}
 	quick := 0
@@ -204,14 +204,14 @@ func TestTextsAgree(t *testing.T) {
 			t.Fatalf("Text(%s): %v", expr, err)
 		}
 		r.header(w.facts)
-		w.again()
+		w.newTransaction()
 		got, err := text.Eval(w.facts)
 		marked, _ := text.Marked(w.facts) // it fails whenever Eval does
 		if text.quick != nil {
 			quick++
 		}
 		text.quick = nil
-		w.again()
+		w.newTransaction()
 		want, werr := text.Eval(w.facts)
 		if got != want || Plain(marked) != want || (err == nil) != (werr == nil) {
 			t.Errorf("%s: Eval() = %q, %v; want the interpreter's %q, %v", expr, got, err, want, werr)
@@ -223,7 +223,7 @@ func TestTextsAgree(t *testing.T) {
 }
 
 // The fast path must not confuse the address with the recipient.
-func TestAddressesAgree(t *testing.T) {
+func TestFastPathAddressesMatchInterpreter(t *testing.T) {
 	w := newWorld(t)
 	w.fast.texts = map[string]string{"ann@old.example": "a, b"}
 	for _, a := range []mail.Address{{}, {Local: "Ann", Domain: "old.example"}, w.facts.Rcpt} {
@@ -259,10 +259,10 @@ func FuzzAsking(f *testing.F) {
 		if err != nil || c.program == nil {
 			return
 		}
-		w.again()
+		w.newTransaction()
 		got, err := c.Eval(w.facts)
-		w.again()
-		want, werr := known(c.program, w.facts)
+		w.newTransaction()
+		want, werr := evalEagerly(c.program, w.facts)
 		if (err == nil) != (werr == nil) || err == nil && types.Bool(got) != want {
 			t.Errorf("%s: Eval() = %v, %v; want the eager result %v, %v", expr, got, err, want, werr)
 		}

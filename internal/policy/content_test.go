@@ -40,7 +40,7 @@ func contentWorld(t *testing.T) (env *Env, f *Facts, read *int) {
 	return env, f, read
 }
 
-func TestContent(t *testing.T) {
+func TestContentIsReadOnceAndOnDemand(t *testing.T) {
 	env, f, read := contentWorld(t)
 	for _, expr := range []string{
 		`parts.exists(p, p.extension == "js") || client.tls`,
@@ -100,7 +100,7 @@ func mustCondition(t *testing.T, env *Env, expr string) *Condition {
 }
 
 // Content errors matter only if the result depends on the content.
-func TestContentCannotBeParsed(t *testing.T) {
+func TestMalformedOrMissingContentIsAnError(t *testing.T) {
 	env, f, _ := contentWorld(t)
 	f.Content = ContentOf(func() (io.Reader, error) { return strings.NewReader("no header\r\n\r\n"), nil })
 	for _, expr := range []string{`parts.exists(p, p.extension == "exe")`, `size(fields) == 0`, `message.longest_line > 998`} {
@@ -120,7 +120,7 @@ func TestContentCannotBeParsed(t *testing.T) {
 }
 
 // A policy service is queried again once the content has been received.
-func TestAskedForEachRecipient(t *testing.T) {
+func TestRecipientQueriesAreCachedPerRecipient(t *testing.T) {
 	env, f, _ := contentWorld(t)
 	content := f.Content
 	condition := mustCondition(t, env, `rcpt.verified && policy_service("a:1") != "" && rates.accounts.used > 0`)
@@ -138,7 +138,7 @@ func TestAskedForEachRecipient(t *testing.T) {
 	}
 }
 
-func TestContentMistakes(t *testing.T) {
+func TestContentVariableErrorsSuggestAFix(t *testing.T) {
 	env, _, _ := contentWorld(t)
 	for expr, want := range map[string]string{
 		`parts.exists(p, p.extension == "exe")`: "1:1: parts is not available here; only policy.content rules can use it",

@@ -31,7 +31,7 @@ func documented(t *testing.T, title string) []string {
 }
 
 // checkDocumented compares the existing names with the documented ones.
-func same(t *testing.T, there, told []string) {
+func checkDocumented(t *testing.T, there, told []string) {
 	t.Helper()
 	for _, name := range there {
 		if !slices.Contains(told, name) {
@@ -57,7 +57,7 @@ func TestVariablesAreDocumented(t *testing.T) {
 	for i, name := range told {
 		told[i], _, _ = strings.Cut(strings.Replace(name, "vars.NAME", "vars", 1), "[")
 	}
-	same(t, slices.Concat(e.conditions.names, e.messages.names, e.reports.names, e.sites.names, e.addresses.names), told)
+	checkDocumented(t, slices.Concat(e.conditions.names, e.messages.names, e.reports.names, e.sites.names, e.addresses.names), told)
 }
 
 func TestFunctionsAreDocumented(t *testing.T) {
@@ -79,5 +79,5 @@ func TestFunctionsAreDocumented(t *testing.T) {
 		name, _, _ := strings.Cut(code, "(")
 		told[i] = name[strings.LastIndex(name, ".")+1:]
 	}
-	same(t, there, told)
+	checkDocumented(t, there, told)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // The variable header requires its group. A missing field is "".
-func TestHeader(t *testing.T) {
+func TestHeaderIgnoresCaseAndIsReadOnDemand(t *testing.T) {
 	env := testEnv(t)
 	asked := 0
 	f := &Facts{Login: "x", Fields: Fields{Header: func() (map[string]string, error) {

@@ -8,7 +8,7 @@ import (
 )
 
 // Untrusted input is restored exactly, and cannot affect another input.
-func TestInputsKeepAnyText(t *testing.T) {
+func TestInputsRoundTripAnyString(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	text := func() (s string) {
 		for range random.IntN(8) {

@@ -43,7 +43,7 @@ func TestLoginText(t *testing.T) {
 	}
 }
 
-func TestLoginsInTables(t *testing.T) {
+func TestLoginTextQueriesSlowTables(t *testing.T) {
 	w := newWorld(t)
 	x, err := w.env.LoginText(`lookups.slow.get(login, "none") + lookups.fast.find("@" + login.domain)`)
 	if err != nil {

@@ -19,7 +19,7 @@ func (t accountTable) Get(_ context.Context, key string) (string, bool, error) {
 }
 func (accountTable) Waits() bool { return false }
 
-func TestEveryNameOfAnAccount(t *testing.T) {
+func TestClientLoginMatchesEveryAccountName(t *testing.T) {
 	env, err := New(Names{Lists: map[string][]string{"long": {"bob@corp.example"}, "short": {"bob"}, "others": {"bob@other.example", "ann"}}, Lookups: []string{"long", "short", "others"}})
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 )
 
 // Errors in a condition use the administrator's terms, never the parser's.
-func TestMistakesInWords(t *testing.T) {
+func TestErrorsSuggestAFix(t *testing.T) {
 	env, err := New(Names{Lists: map[string][]string{"ours": {"corp.example"}}, Lookups: []string{"access", "may-send"}})
 	if err != nil {
 		t.Fatal(err)

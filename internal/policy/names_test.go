@@ -7,7 +7,7 @@ import (
 )
 
 // An unbound name is an error.
-func TestBoundLater(t *testing.T) {
+func TestNamesCanBeBoundAfterCompilation(t *testing.T) {
 	env, err := New(Names{
 		Nets:  map[string][]netip.Prefix{"office": nil, "none": {}},
 		Lists: map[string][]string{"ours": nil},

@@ -7,7 +7,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestSpellings(t *testing.T) {
+func TestComparisonsNormalizeAddressesAndDomains(t *testing.T) {
 	env, err := New(Names{Lists: map[string][]string{"ours": {"corp.example\u00a0", "@Bücher.example.", "<Boss@other.example>"}}, Lookups: []string{"homes"}, Hostname: "corp.example"})
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestSpellings(t *testing.T) {
 }
 
 // This applies both to rules and to expressions that look up passwords.
-func TestSpellingsOfLogins(t *testing.T) {
+func TestComparisonsNormalizeLogins(t *testing.T) {
 	env := testEnv(t)
 	f := &Facts{Login: "ann@xn--bcher-kva.example"}
 	for expr, want := range map[string]bool{
@@ -92,7 +92,7 @@ func TestSpellingsOfLogins(t *testing.T) {
 	}
 }
 
-func TestSpellingsOfRewrites(t *testing.T) {
+func TestComparisonsNormalizeRewrittenAddress(t *testing.T) {
 	env := testEnv(t)
 	f := &AddressFacts{Facts: &Facts{}, Address: mail.Address{Local: "Ann", Domain: "corp.example"}}
 	for expr, want := range map[string]bool{`address == "ann@CORP.example"`: true, `address.domain == "@corp.example"`: true, `address == "bob@corp.example"`: false} {

@@ -104,7 +104,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-func TestFaults(t *testing.T) {
+func TestCompileErrorsHavePositions(t *testing.T) {
 	env := testEnv(t)
 	tests := []struct{ expr, want string }{
 		{`client.pi in nets.trusted`, `1:1: unknown name client.pi; did you mean client.ip?`},
@@ -133,7 +133,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-func TestAuthorIsKnownOnlyOnTheWayOut(t *testing.T) {
+func TestFromRequiresItsGroupAndIsReadOnDemand(t *testing.T) {
 	env := testEnv(t)
 	if _, err := env.Condition(`from.domain == "x"`); err == nil || !strings.Contains(err.Error(), "it comes from the From header") {
 		t.Errorf("Condition() without the group from: error = %v, want it to be unavailable", err)
@@ -160,7 +160,7 @@ func TestAuthorIsKnownOnlyOnTheWayOut(t *testing.T) {
 	}
 }
 
-func TestGroups(t *testing.T) {
+func TestGroupsRestrictVariables(t *testing.T) {
 	env := testEnv(t)
 	if _, err := env.Condition(`sender.domain in lists.ours && rcpt.local == "x"`, "sender", "rcpt"); err != nil {
 		t.Error(err)
@@ -172,7 +172,7 @@ func TestGroups(t *testing.T) {
 }
 
 // A run-time failure must not look like false.
-func TestRunTimeError(t *testing.T) {
+func TestRunTimeFailureIsAnError(t *testing.T) {
 	env := testEnv(t)
 	for _, expr := range []string{
 		`int(client.helo) == 1`,
@@ -191,7 +191,7 @@ func TestRunTimeError(t *testing.T) {
 	}
 }
 
-func TestNames(t *testing.T) {
+func TestInvalidNamesAreRejected(t *testing.T) {
 	for _, name := range []string{"1st", "has space", "", "in", "true", "a.b"} {
 		if _, err := NewEnv(map[string][]netip.Prefix{name: nil}, nil); err == nil {
 			t.Errorf("NewEnv() accepted the network name %q, want an error", name)
@@ -268,7 +268,7 @@ func TestConcurrentEval(t *testing.T) {
 	group.Wait()
 }
 
-func TestEverydayConditionsAreCheap(t *testing.T) {
+func TestCommonConditionsAreNotMetered(t *testing.T) {
 	env := testEnv(t)
 	for _, expr := range []string{
 		`client.ip in nets.trusted`, `rcpt.domain in lists.ours`,

@@ -13,14 +13,14 @@ import (
 )
 
 // recordingTable is an in-memory table that records its lookups.
-type counted struct {
+type recordingTable struct {
 	texts map[string]string
 	waits bool
 	err   error
 	asked []string
 }
 
-func (t *counted) Find(ctx context.Context, key string) (string, bool, error) {
+func (t *recordingTable) Find(ctx context.Context, key string) (string, bool, error) {
 	if _, ok := ctx.Deadline(); t.waits && !ok {
 		return "", false, errors.New("there is no deadline")
 	}
@@ -32,14 +32,16 @@ func (t *counted) Find(ctx context.Context, key string) (string, bool, error) {
 	return text, ok, t.err
 }
 
-func (t *counted) Get(ctx context.Context, key string) (string, bool, error) { return t.Find(ctx, key) }
-func (t *counted) Waits() bool                                               { return t.waits }
+func (t *recordingTable) Get(ctx context.Context, key string) (string, bool, error) {
+	return t.Find(ctx, key)
+}
+func (t *recordingTable) Waits() bool { return t.waits }
 
 // world is a fixture that answers and records all queries of an expression.
 type world struct {
 	env   *Env
-	table *counted
-	fast  *counted
+	table *recordingTable
+	fast  *recordingTable
 	facts *Facts
 	asked []string
 }
@@ -53,15 +55,15 @@ func newWorld(t testing.TB) *world {
 		t.Fatal(err)
 	}
 	texts := map[string]string{"boss@corp.example": "yes", "example.com": "no", "10.20.30.40": "app", "<>": "null"}
-	w := &world{env: env, table: &counted{texts: texts, waits: true}, fast: &counted{texts: texts}, facts: testFacts()}
+	w := &world{env: env, table: &recordingTable{texts: texts, waits: true}, fast: &recordingTable{texts: texts}, facts: testFacts()}
 	env.Bind(nil, nil, map[string]Table{"slow": w.table, "fast": w.fast, "has-dash": w.fast})
 	w.facts.ClientName = ""
-	w.again()
+	w.newTransaction()
 	return w
 }
 
 // newTransaction starts a new Inquiry and clears the recorded queries.
-func (w *world) again() {
+func (w *world) newTransaction() {
 	w.asked, w.table.asked, w.fast.asked = nil, nil, nil
 	note := func(question, of string) error {
 		w.asked = append(w.asked, question)
@@ -90,7 +92,7 @@ func (w *world) again() {
 	})
 }
 
-func TestAskedOnlyWhereItCounts(t *testing.T) {
+func TestSlowQueriesRunOnceAndOnlyIfNeeded(t *testing.T) {
 	w := newWorld(t)
 	for _, c := range []struct {
 		expr  string
@@ -127,7 +129,7 @@ func TestAskedOnlyWhereItCounts(t *testing.T) {
 		{`lookups.fast.find([client.helo, "x"], string(dns.takes_mail("bad.example"))) == "app"`, false, "mail bad.example, error"},
 		{`[client.name, client.ip] in lookups.fast`, true, ""},
 	} {
-		w.again()
+		w.newTransaction()
 		condition := condition(t, w.env, c.expr)
 		for range 2 { // the second evaluation makes no query
 			holds, err := condition.Eval(w.facts)
@@ -142,7 +144,7 @@ func TestAskedOnlyWhereItCounts(t *testing.T) {
 	}
 }
 
-func TestTables(t *testing.T) {
+func TestTableLookupKeysAndDefaults(t *testing.T) {
 	w := newWorld(t)
 	for expr, want := range map[string]struct{ text, asked string }{
 		`lookups.T.find(sender)`:                      {"yes", "boss@corp.example"},
@@ -161,7 +163,7 @@ func TestTables(t *testing.T) {
 		"lookups.`has-dash`.find(sender)":             {"yes", "boss@corp.example"},
 	} {
 		for _, name := range []string{"fast", "slow"} {
-			w.again()
+			w.newTransaction()
 			expr := strings.ReplaceAll(expr, "lookups.T", "lookups."+name)
 			text, err := w.env.Text(expr)
 			if err != nil {
@@ -210,7 +212,7 @@ func TestWithoutInquiry(t *testing.T) {
 }
 
 // An unresponsive source costs a transaction one timeout. Circular and excessive queries fail.
-func TestAskingEnds(t *testing.T) {
+func TestQueriesAreBounded(t *testing.T) {
 	w := newWorld(t)
 	asked := 0
 	var known *Condition
@@ -239,7 +241,7 @@ func TestAskingEnds(t *testing.T) {
 		t.Errorf("Eval() error = %v, want errCircular", err)
 	}
 	many := condition(t, w.env, `client.helo.split("").exists(x, dnsbl(x, client.ip) != "")`)
-	w.again()
+	w.newTransaction()
 	var helo strings.Builder
 	for i := range 200 {
 		helo.WriteRune(rune('一' + i))
@@ -250,7 +252,7 @@ func TestAskingEnds(t *testing.T) {
 	}
 }
 
-func TestAsked(t *testing.T) {
+func TestInquiryTracesQueries(t *testing.T) {
 	w := newWorld(t)
 	_, _ = condition(t, w.env, `rcpt.known && lookups.slow.find(sender) == "yes" && dns.takes_mail("b.example") && dnsbl("bad", client.ip) != ""`).Eval(w.facts)
 	var got []string

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSplit(t *testing.T) {
+func TestSplitTemplate(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                    "",
 		"a":                   "a",
@@ -36,7 +36,7 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-func TestCut(t *testing.T) {
+func TestTruncateLines(t *testing.T) {
 	for text, want := range map[string]string{"abcd": "abcd", "abcde\nfghijk\nx": "abcd\nfghi\nx", "abcü": "abc", "üüü": "üü"} {
 		if got := truncateLines(text, 4); got != want {
 			t.Errorf("truncateLines(%s, 4) = %s, want %s", text, got, want)

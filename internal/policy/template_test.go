@@ -40,8 +40,8 @@ func TestTemplates(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.facts.Rcpt.Local = "a,\nb"
-	if marked, err := template.Marked(w.facts); shown(marked) != "to a‹,›‹ ›b, x" || err != nil {
-		t.Errorf("Marked() = %s, %v; want the comma marked and the newline as a marked space", shown(marked), err)
+	if marked, err := template.Marked(w.facts); showMarkers(marked) != "to a‹,›‹ ›b, x" || err != nil {
+		t.Errorf("Marked() = %s, %v; want the comma marked and the newline as a marked space", showMarkers(marked), err)
 	}
 	w.facts.Rcpt.Local = strings.Repeat("ü", 400)
 	if reply, err := template.Reply(w.facts); reply != "to "+strings.Repeat("ü", 248) || err != nil {
@@ -49,7 +49,7 @@ func TestTemplates(t *testing.T) {
 	}
 }
 
-func TestFaultsOfTemplates(t *testing.T) {
+func TestTemplateErrorsHavePositions(t *testing.T) {
 	w := newWorld(t)
 	for text, want := range map[string]string{
 		"a ${client.pi} b":               "1:5: unknown name client.pi; did you mean client.ip?",

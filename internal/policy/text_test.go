@@ -33,7 +33,7 @@ func TestTexts(t *testing.T) {
 	}
 }
 
-func TestTextFaults(t *testing.T) {
+func TestTextCompileErrors(t *testing.T) {
 	env := testEnv(t)
 	tests := []struct {
 		expr   string

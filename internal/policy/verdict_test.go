@@ -10,7 +10,7 @@ import (
 )
 
 // Actions mean the same as in Postfix and Sendmail, except that OK does not permit relaying.
-func TestVerdictsOfTables(t *testing.T) {
+func TestParseAccessActions(t *testing.T) {
 	refused, deferred := Reject.Reply(), Defer.Reply()
 	for text, want := range map[string]struct {
 		do    Verdict

@@ -12,7 +12,7 @@ import (
 )
 
 // fakeFilter returns a fixed finding and records what it sees.
-type told struct {
+type fakeFilter struct {
 	finding Finding
 	// fails holds the errors of its first scans, returned by Finish or, with middle, by Write.
 	fails  []error
@@ -21,18 +21,18 @@ type told struct {
 	mail   *Mail
 }
 
-func (t *told) Begin(_ context.Context, m *Mail) (Look, error) {
+func (t *fakeFilter) Begin(_ context.Context, m *Mail) (Look, error) {
 	t.mail = m
 	t.seen = append(t.seen, "")
-	return &toldLook{t, nil}, nil
+	return &fakeScan{t, nil}, nil
 }
 
-type toldLook struct {
-	*told
+type fakeScan struct {
+	*fakeFilter
 	err error
 }
 
-func (l *toldLook) Write(p []byte) (int, error) {
+func (l *fakeScan) Write(p []byte) (int, error) {
 	if len(l.fails) > 0 && l.middle {
 		l.err, l.fails = l.fails[0], l.fails[1:]
 	}
@@ -40,14 +40,14 @@ func (l *toldLook) Write(p []byte) (int, error) {
 	return len(p), l.err
 }
 
-func (l *toldLook) Finish(context.Context) (Finding, error) {
+func (l *fakeScan) Finish(context.Context) (Finding, error) {
 	if len(l.fails) > 0 && !l.middle {
 		l.err, l.fails = l.fails[0], l.fails[1:]
 	}
 	return l.finding, l.err
 }
 
-func (l *toldLook) Close() error { return nil }
+func (l *fakeScan) Close() error { return nil }
 
 // show runs content through a chain.
 func show(t *testing.T, c Chain, content string) (*Findings, error) {
@@ -67,7 +67,7 @@ func address(s string) mail.Address { a, _ := mail.ParseAddress(s); return a }
 
 const small = "Subject: one\r\nX-Old: 1\r\n\r\nbody\r\n"
 
-func TestFilterOfOneDomain(t *testing.T) {
+func TestFilterAffectsOnlyItsRecipients(t *testing.T) {
 	env, err := policy.New(policy.Names{})
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestFilterOfOneDomain(t *testing.T) {
 		to   []mail.Recipient
 		told int
 	}{{[]mail.Recipient{one}, 0}, {[]mail.Recipient{other}, 1}, {[]mail.Recipient{one, other}, 1}} {
-		f := &told{finding: Finding{Decision: policy.Decision{Do: policy.Discard}}}
+		f := &fakeFilter{finding: Finding{Decision: policy.Decision{Do: policy.Discard}}}
 		l, err := Chain{{Name: "b", Changes: true, If: theirs, ByRcpt: true, Filter: f}}.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: c.to}}, &policy.Facts{})
 		if err != nil {
 			t.Fatal(err)
@@ -97,17 +97,17 @@ func TestFilterOfOneDomain(t *testing.T) {
 }
 
 // Scanners see the original message.
-func TestMiltersInARow(t *testing.T) {
+func TestMiltersSeeEarlierModifications(t *testing.T) {
 	for name, content := range map[string]string{"small": small, "large": small + strings.Repeat("a line of text\r\n", 20_000)} {
 		t.Run(name, func(t *testing.T) {
 			other := address("c@a.example")
-			first := &told{finding: Finding{
+			first := &fakeFilter{finding: Finding{
 				Edits:  []Edit{{Do: Add, Name: "X-New", Value: " 2"}, {Do: Replace, At: 1, Name: "X-Old"}},
 				Sender: &other, AddRcpt: []mail.Address{other}, RemoveRcpt: []mail.Address{address("a@a.example")},
 				Body: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("other\r\n")), nil },
 			}}
-			second := &told{finding: Finding{Edits: []Edit{{Do: Replace, At: 1, Name: "x-new", Value: "3"}}, RemoveRcpt: []mail.Address{other}, AddRcpt: []mail.Address{address("a@a.example")}}}
-			scanner := &told{finding: Finding{Score: 4.5, Found: "X"}}
+			second := &fakeFilter{finding: Finding{Edits: []Edit{{Do: Replace, At: 1, Name: "x-new", Value: "3"}}, RemoveRcpt: []mail.Address{other}, AddRcpt: []mail.Address{address("a@a.example")}}}
+			scanner := &fakeFilter{finding: Finding{Score: 4.5, Found: "X"}}
 			found, err := show(t, Chain{{Name: "one", Changes: true, Filter: first}, {Name: "scan", Filter: scanner}, {Name: "two", Changes: true, Filter: second}}, content)
 			if err != nil {
 				t.Fatal(err)
@@ -129,9 +129,9 @@ func TestMiltersInARow(t *testing.T) {
 }
 
 // A held message can still be rejected.
-func TestVerdictsInARow(t *testing.T) {
-	says := func(v policy.Verdict) *told {
-		return &told{finding: Finding{Found: string(v), Decision: policy.Decision{Do: v}}}
+func TestFinalVerdictStopsTheChain(t *testing.T) {
+	says := func(v policy.Verdict) *fakeFilter {
+		return &fakeFilter{finding: Finding{Found: string(v), Decision: policy.Decision{Do: v}}}
 	}
 	for _, c := range []struct {
 		says []policy.Verdict
@@ -145,7 +145,7 @@ func TestVerdictsInARow(t *testing.T) {
 		{[]policy.Verdict{policy.Discard, policy.Reject}, policy.Discard, "a", 1},
 	} {
 		var chain Chain
-		var all []*told
+		var all []*fakeFilter
 		for i, v := range c.says {
 			all = append(all, says(v))
 			chain = append(chain, Named{Name: string(rune('a' + i)), Changes: true, Filter: all[i]})
@@ -166,7 +166,7 @@ func TestVerdictsInARow(t *testing.T) {
 
 // There is no retry after a timeout or without a server. Then the filter is skipped, or the failure is
 // returned.
-func TestFailures(t *testing.T) {
+func TestFailedScanIsRetriedOnce(t *testing.T) {
 	broken := errors.New("broken")
 	for name, c := range map[string]struct {
 		fails  []error
@@ -182,7 +182,7 @@ func TestFailures(t *testing.T) {
 		"twice, in middle": {[]error{broken, broken}, true, 2, broken},
 	} {
 		for _, skip := range []bool{false, true} {
-			f := &told{fails: c.fails, middle: c.middle, finding: Finding{Found: "X"}}
+			f := &fakeFilter{fails: c.fails, middle: c.middle, finding: Finding{Found: "X"}}
 			found, err := show(t, Chain{{Name: "x", Skip: skip, Filter: f}}, small+strings.Repeat("a", maxBuffered))
 			switch {
 			case len(f.seen) != c.looks:
@@ -196,7 +196,7 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-func TestWhatIsShown(t *testing.T) {
+func TestOversizedAndUnselectedMailIsNotScanned(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -205,7 +205,7 @@ func TestWhatIsShown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, large := &told{}, &told{finding: Finding{Found: "X"}}
+	other, large := &fakeFilter{}, &fakeFilter{finding: Finding{Found: "X"}}
 	content := small + strings.Repeat("a", 100_000)
 	found, err := show(t, Chain{{Name: "other", If: inside, Filter: other}, {Name: "large", Most: 80_000, Filter: large}}, content)
 	if err != nil || len(found.By) != 0 || len(found.Passed) != 0 {

@@ -8,7 +8,7 @@ import (
 )
 
 // Insert indexes count our own Received field. Other edits do not.
-func TestPlacesOfFields(t *testing.T) {
+func TestApplyPositionsFields(t *testing.T) {
 	h := header.Header{"A: 1\r\n", "no field\r\n", "B: 2\r\n", "A: 3\r\n"}
 	insert := func(at int) Edit { return Edit{Do: Insert, At: at, Name: "X", Value: " x"} }
 	for want, edits := range map[string][]Edit{

@@ -17,7 +17,7 @@ import (
 )
 
 // Scanning 50 MB with two filters, including their fake servers, allocates only a few MB.
-func TestMemoryOfLargeMessages(t *testing.T) {
+func TestLargeMessagesAreStreamed(t *testing.T) {
 	const size = 50_000_000
 	seen := make(chan int64, 2)
 	viruses := filtertest.Listen(t, func(c net.Conn) {

@@ -39,7 +39,7 @@ func (h *hanging) serve(c net.Conn) {
 
 const message = "Subject: a\r\n\r\nb\r\n"
 
-func TestHangingServer(t *testing.T) {
+func TestHangingServerIsSkippedUntilItRecovers(t *testing.T) {
 	var h hanging
 	h.hangs.Store(true)
 	f := clamd.New(filtertest.Options(t, 100*time.Millisecond, filtertest.Listen(t, h.serve)))
@@ -74,7 +74,7 @@ func TestHangingServer(t *testing.T) {
 	}
 }
 
-func TestNextServer(t *testing.T) {
+func TestFailoverToNextServer(t *testing.T) {
 	var second hanging
 	gone := filtertest.Listen(t, func(net.Conn) {})
 	for range 3 {

@@ -12,14 +12,14 @@ import (
 )
 
 // fakeSource is a directory that takes a second per query.
-type book struct {
+type fakeSource struct {
 	mu     sync.Mutex
 	says   map[string][]string
 	broken error
 	asked  []string
 }
 
-func (b *book) Lookup(ctx context.Context, key string) ([]string, error) {
+func (b *fakeSource) Lookup(ctx context.Context, key string) ([]string, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.asked = append(b.asked, key)
@@ -33,23 +33,23 @@ func (b *book) Lookup(ctx context.Context, key string) ([]string, error) {
 	return b.says[key], b.broken
 }
 
-func (b *book) Close() error { return nil }
+func (b *fakeSource) Close() error { return nil }
 
-func (b *book) set(broken error) {
+func (b *fakeSource) set(broken error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.broken = broken
 }
 
-func (b *book) questions() int {
+func (b *fakeSource) questions() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.asked)
 }
 
-func TestFind(t *testing.T) {
+func TestFindCachesResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &book{says: map[string][]string{"a@x": {"1", "2"}, "@x": {"all"}}}
+		b := &fakeSource{says: map[string][]string{"a@x": {"1", "2"}, "@x": {"all"}}}
 		table := New(Options{Name: "b", Source: b, KeepMissing: 10 * time.Second})
 		find := func(keys ...string) string {
 			values, key, err := table.Find(t.Context(), keys...)
@@ -81,9 +81,9 @@ func TestFind(t *testing.T) {
 	})
 }
 
-func TestAddedAMomentAgo(t *testing.T) {
+func TestNewKeyIsFoundAfterOneSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &book{says: map[string][]string{}}
+		b := &fakeSource{says: map[string][]string{}}
 		table := New(Options{Source: b})
 		if values, _, err := table.Find(t.Context(), "new@x"); err != nil || len(values) > 0 {
 			t.Fatalf("Find() = %q, %v; want no values", values, err)
@@ -99,9 +99,9 @@ func TestAddedAMomentAgo(t *testing.T) {
 }
 
 // A caller that gives up does not cancel the query for the others.
-func TestOneQuestionForAll(t *testing.T) {
+func TestConcurrentLookupsShareOneQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &book{says: map[string][]string{"a": {"1"}}}
+		b := &fakeSource{says: map[string][]string{"a": {"1"}}}
 		table := New(Options{Source: b})
 		hasty, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
@@ -127,9 +127,9 @@ func TestOneQuestionForAll(t *testing.T) {
 }
 
 // The table recovers with the source. Refused errors cause no backoff.
-func TestABrokenDirectoryIsLeftAlone(t *testing.T) {
+func TestFailingSourceBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &book{says: map[string][]string{}, broken: errors.New("connection refused")}
+		b := &fakeSource{says: map[string][]string{}, broken: errors.New("connection refused")}
 		table := New(Options{Name: "staff", Source: b})
 		n := 0
 		ask := func() error {
@@ -171,9 +171,9 @@ func TestABrokenDirectoryIsLeftAlone(t *testing.T) {
 	})
 }
 
-func TestTimeout(t *testing.T) {
+func TestQueryTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table := New(Options{Source: &book{}, Timeout: 300 * time.Millisecond})
+		table := New(Options{Source: &fakeSource{}, Timeout: 300 * time.Millisecond})
 		began := time.Now()
 		if _, _, err := table.Find(t.Context(), "a"); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != 300*time.Millisecond {
 			t.Errorf("Find() error = %v after %v, want a timeout after 300ms", err, time.Since(began))
@@ -181,9 +181,9 @@ func TestTimeout(t *testing.T) {
 	})
 }
 
-func TestOnlySoMuchIsKept(t *testing.T) {
+func TestCacheLimitsKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table := New(Options{Source: &book{}, KeepMissing: time.Hour})
+		table := New(Options{Source: &fakeSource{}, KeepMissing: time.Hour})
 		table.mu.Lock()
 		for i := range maxCachedKeys + 100 {
 			table.cacheLocked(fmt.Sprint(i), cacheEntry{until: time.Now().Add(time.Hour)})
@@ -196,8 +196,8 @@ func TestOnlySoMuchIsKept(t *testing.T) {
 	})
 }
 
-func TestLargeAnswersAreBounded(t *testing.T) {
-	b := &book{says: map[string][]string{}}
+func TestCacheLimitsValues(t *testing.T) {
+	b := &fakeSource{says: map[string][]string{}}
 	for _, key := range []string{"a", "b", "c", "d"} {
 		b.says[key] = make([]string, maxCachedValues*2/5)
 	}

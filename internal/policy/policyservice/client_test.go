@@ -109,7 +109,7 @@ func (s *service) speak(c net.Conn) {
 // from returns attributes with only a sender.
 func from(sender string) []Attribute { return []Attribute{{"sender", sender}} }
 
-func TestAsk(t *testing.T) {
+func TestConnectionsAreReusedAndReplaced(t *testing.T) {
 	for _, network := range []string{"tcp", "unix"} {
 		address := "127.0.0.1:0"
 		if network == "unix" {
@@ -132,7 +132,7 @@ func TestAsk(t *testing.T) {
 	}
 }
 
-func TestAnswerTooMany(t *testing.T) {
+func TestExtraResponseDoesNotAffectNextQuery(t *testing.T) {
 	s, c := serve(t, "tcp", "127.0.0.1:0"), New()
 	defer c.Close()
 	for _, sender := range []string{"ann", "twice", "bob", "twice", "twice"} {
@@ -142,7 +142,7 @@ func TestAnswerTooMany(t *testing.T) {
 	}
 }
 
-func TestFailures(t *testing.T) {
+func TestFailuresNameTheServerAndFailOver(t *testing.T) {
 	s := serve(t, "tcp", "127.0.0.1:0")
 	other := serve(t, "tcp", "127.0.0.1:0")
 	c := New()
@@ -173,7 +173,7 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-func TestManyAtOnce(t *testing.T) {
+func TestConcurrentQueriesGetOwnResponses(t *testing.T) {
 	s := serve(t, "tcp", "127.0.0.1:0")
 	c := New()
 	defer c.Close()
@@ -194,7 +194,7 @@ func TestManyAtOnce(t *testing.T) {
 	}
 }
 
-func TestAttributes(t *testing.T) {
+func TestAttributesMatchPostfixInEachStage(t *testing.T) {
 	told := func(f *policy.Facts) map[string]string {
 		m := map[string]string{}
 		for _, a := range Attributes(f) {

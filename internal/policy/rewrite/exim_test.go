@@ -43,7 +43,7 @@ func sameRules(t *testing.T) Rules {
 	}
 }
 
-func TestAsEximRewrites(t *testing.T) {
+func TestRewriteMatchesExim(t *testing.T) {
 	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "exim.conf")

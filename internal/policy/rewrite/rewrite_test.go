@@ -103,7 +103,7 @@ func TestRewrite(t *testing.T) {
 	}
 }
 
-func TestResultIsNoAddress(t *testing.T) {
+func TestInvalidResultNamesTheRule(t *testing.T) {
 	for name, c := range map[string]struct {
 		rule Rule
 		in   Place
@@ -178,7 +178,7 @@ func TestHeader(t *testing.T) {
 	}
 }
 
-func TestLongLines(t *testing.T) {
+func TestLongLinesAreFoldedBetweenMailboxes(t *testing.T) {
 	rules := Rules{rule(t, "longer", `address.domain == "o.example"`, `address.local + "@very.much.longer.example"`)}
 	f := header.Field("To: a: " + strings.Repeat("B <b@o.example>,", 60) + "c@o.example;\r\n")
 	after, _, err := rules.Header(&facts, header.Header{f}, false)

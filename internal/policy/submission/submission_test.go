@@ -26,7 +26,7 @@ func completed(t *testing.T, r *Rules, text string, from mail.Address, utf8 bool
 	return strings.TrimSuffix(string(out.Bytes()), "\r\n")
 }
 
-func TestHeader(t *testing.T) {
+func TestHeaderIsCompleted(t *testing.T) {
 	const whole = "From: a@b.example\r\n" + added
 	root := mail.Address{Local: "root", Domain: "web1.corp.example"}
 	for name, x := range map[string]struct {
@@ -65,7 +65,7 @@ func TestHeader(t *testing.T) {
 	}
 }
 
-func TestEnvelope(t *testing.T) {
+func TestEnvelopeAddressesAreQualified(t *testing.T) {
 	r := &Rules{Domain: "web1.corp.example"}
 	for address, want := range map[string]string{
 		"": "", "root": "root@web1.corp.example", "Postmaster": "Postmaster", "a@b.example": "a@b.example",
@@ -83,7 +83,7 @@ func TestEnvelope(t *testing.T) {
 	}
 }
 
-func TestNames(t *testing.T) {
+func TestDisplayNameIsEncodedSafely(t *testing.T) {
 	ann := mail.Address{Local: "ann"}
 	for name, want := range map[string]string{
 		"":                     "From: ann\r\n",

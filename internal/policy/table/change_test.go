@@ -9,7 +9,7 @@ import (
 )
 
 // poll calls Look often enough to pick up a change, and returns the first error.
-func look(table Table) error {
+func poll(table Table) error {
 	var first error
 	for range 4 {
 		if err := table.Look(); first == nil {
@@ -20,7 +20,7 @@ func look(table Table) error {
 }
 
 // An invalid change is reported once and leaves the table unchanged.
-func TestChanges(t *testing.T) {
+func TestReloadAcceptsValidChangesOnly(t *testing.T) {
 	dir := t.TempDir()
 	path := write(t, dir, "table", "ann old\nbob old\n")
 	f, err := Open(path, Options{})
@@ -29,14 +29,14 @@ func TestChanges(t *testing.T) {
 	}
 	expect := func(step, want, fault string) {
 		t.Helper()
-		err := look(f)
+		err := poll(f)
 		if fault == "" && err != nil || fault != "" && (err == nil || !strings.Contains(err.Error(), fault)) {
 			t.Errorf("%s: got error %v, want %s", step, err, fault)
 		}
-		if again := look(f); again != nil {
+		if again := poll(f); again != nil {
 			t.Errorf("%s: Look() reported %v again, want it only once", step, again)
 		}
-		if got := says(t, f, "ann", false); got != want {
+		if got := lookupText(t, f, "ann", false); got != want {
 			t.Errorf("%s: got %s, want %s", step, got, want)
 		}
 		if fresh := f.Fresh(); fresh != (fault == "") {
@@ -74,7 +74,7 @@ func TestChanges(t *testing.T) {
 	expect("back", "back", "")
 }
 
-func TestWhileItIsWritten(t *testing.T) {
+func TestGrowingFileIsNotReloaded(t *testing.T) {
 	dir := t.TempDir()
 	f, err := Open(write(t, dir, "table", "ann old\n"), Options{})
 	if err != nil {
@@ -84,18 +84,18 @@ func TestWhileItIsWritten(t *testing.T) {
 	for range 10 {
 		text += "x y\n"
 		write(t, dir, "table", text)
-		if err := f.Look(); err != nil || says(t, f, "ann", false) != "old" {
+		if err := f.Look(); err != nil || lookupText(t, f, "ann", false) != "old" {
 			t.Fatalf("Look() = %v, want nil and the old entry while the file is changing", err)
 		}
 	}
 	write(t, dir, "table", text+"ann new\n")
-	if err := look(f); err != nil || says(t, f, "ann", false) != "new" {
+	if err := poll(f); err != nil || lookupText(t, f, "ann", false) != "new" {
 		t.Errorf("Look() = %v, want nil and the new entry", err)
 	}
 }
 
 // Kubernetes replaces the directory link ..data, through which the file's link points.
-func TestMountedVolume(t *testing.T) {
+func TestKubernetesVolumeUpdateIsReloaded(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "..1/table", "ann one\n")
 	write(t, dir, "..2/table", "ann two\n")
@@ -112,7 +112,7 @@ func TestMountedVolume(t *testing.T) {
 		t.Fatal(err)
 	}
 	link("..2", "..data")
-	if err := look(f); err != nil || says(t, f, "ann", false) != "two" {
+	if err := poll(f); err != nil || lookupText(t, f, "ann", false) != "two" {
 		t.Errorf("Look() = %v, want nil and the new entry", err)
 	}
 }
@@ -136,11 +136,11 @@ func TestFolder(t *testing.T) {
 		"../secret": "-", "/etc/passwd": "-", "far.example/../../secret": "-", "..data/x": "-", "": "-", ".": "-", "a\x00b": "-", strings.Repeat("a", 5000): "-",
 		"corp.example/x": "-",
 	} {
-		if got := says(t, f, key, true); got != want {
+		if got := lookupText(t, f, key, true); got != want {
 			t.Errorf("%.20q: got %q, want %q", key, got, want)
 		}
 	}
-	if got := says(t, f, "link", true); strings.Contains(got, "outside") {
+	if got := lookupText(t, f, "link", true); strings.Contains(got, "outside") {
 		t.Errorf("Lookup() followed a link out of the directory: %s", got)
 	}
 	if _, err := OpenFolder(filepath.Join(dir, "none")); err == nil {
@@ -159,7 +159,7 @@ func TestDomains(t *testing.T) {
 	ask := func(want map[string]string) {
 		t.Helper()
 		for key, want := range want {
-			if got := says(t, d, key, true); got != want {
+			if got := lookupText(t, d, key, true); got != want {
 				t.Errorf("%q: got %q, want %q", key, got, want)
 			}
 		}
@@ -170,31 +170,31 @@ func TestDomains(t *testing.T) {
 	})
 	write(t, dir, "people/far.example", "ann d\n")
 	write(t, dir, "people/corp.example", "ann new\n")
-	if err := look(d); err != nil {
+	if err := poll(d); err != nil {
 		t.Error(err)
 	}
 	ask(map[string]string{"ann@far.example": "d", "ann@corp.example": "new", "bob@corp.example": "-"})
 	write(t, dir, "people/corp.example", "")
-	if err := look(d); err == nil || !strings.Contains(err.Error(), "people/corp.example: the file is now empty") {
+	if err := poll(d); err == nil || !strings.Contains(err.Error(), "people/corp.example: the file is now empty") {
 		t.Errorf("Look() = %v, want an error about the empty file", err)
 	}
 	if err := os.Remove(filepath.Join(dir, "people/far.example")); err != nil {
 		t.Fatal(err)
 	}
-	if err := look(d); err != nil {
+	if err := poll(d); err != nil {
 		t.Error(err)
 	}
 	ask(map[string]string{"ann@far.example": "-", "ann@corp.example": "new"})
 	if err := os.RemoveAll(filepath.Join(dir, "people")); err != nil {
 		t.Fatal(err)
 	}
-	if err := look(d); err == nil || !strings.Contains(err.Error(), "all per-domain files have disappeared") {
+	if err := poll(d); err == nil || !strings.Contains(err.Error(), "all per-domain files have disappeared") {
 		t.Errorf("Look() = %v, want an error that all files have disappeared", err)
 	}
 	ask(map[string]string{"ann@corp.example": "new", "ann@other.example": "error: " + errLost(d.path).Error()})
 }
 
-func TestBrokenFileOfADomain(t *testing.T) {
+func TestBrokenFileAffectsOnlyItsDomain(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "a.example", "ann x\n\"bob\n")
 	write(t, dir, "b.example", "\"bob\n")
@@ -202,22 +202,22 @@ func TestBrokenFileOfADomain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := says(t, d, "ann@a.example", false); got != "x" {
+	if got := lookupText(t, d, "ann@a.example", false); got != "x" {
 		t.Errorf("Lookup() in a valid file = %s, want x", got)
 	}
-	if got := says(t, d, "bob@b.example", false); !strings.HasPrefix(got, "error: ") {
+	if got := lookupText(t, d, "bob@b.example", false); !strings.HasPrefix(got, "error: ") {
 		t.Errorf("Lookup() in a broken file = %s, want an error", got)
 	}
 	if got := d.Skipped().Error(); !strings.Contains(got, "a.example:2: the closing quote") || !strings.Contains(got, "b.example:1: the closing quote") {
 		t.Errorf("Skipped() = %s, want the errors of both files", got)
 	}
 	write(t, dir, "b.example", "bob y\n")
-	if err := look(d); err != nil || strings.Contains(d.Skipped().Error(), "b.example") || says(t, d, "bob@b.example", false) != "y" {
+	if err := poll(d); err != nil || strings.Contains(d.Skipped().Error(), "b.example") || lookupText(t, d, "bob@b.example", false) != "y" {
 		t.Errorf("after the fix, Look() = %v and Skipped() = %v; want b.example loaded without errors", err, d.Skipped())
 	}
 }
 
-func TestFewFilesAreKept(t *testing.T) {
+func TestLeastRecentlyUsedFilesAreEvicted(t *testing.T) {
 	dir := t.TempDir()
 	d, err := OpenDomains(filepath.Join(dir, Domain), Options{})
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestStands(t *testing.T) {
+func TestFallbackKeysFollowForms(t *testing.T) {
 	for _, c := range []struct{ key, forms, want string }{
 		{"Ann+x@A.corp.example", "address plain local @domain", "ann+x@a.corp.example ann@a.corp.example ann+x ann @a.corp.example"},
 		{"ann@a.corp.example", "domain .parents parents local@ *", "a.corp.example .corp.example .example corp.example example ann@ *"},
@@ -25,7 +25,7 @@ func TestStands(t *testing.T) {
 	}
 }
 
-func TestLater(t *testing.T) {
+func TestLaterFailsUntilFileExists(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "table")
 	l, err := OpenLater(path, Options{})
 	if err != nil {
@@ -48,7 +48,7 @@ func TestLater(t *testing.T) {
 	}
 }
 
-func TestFind(t *testing.T) {
+func TestFindUsesOnlyConfiguredForms(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "table")
 	if err := os.WriteFile(path, []byte("corp.example domain\n@post.example all\n.shop.example below\nann one\n* rest\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -12,10 +12,10 @@ import (
 )
 
 // compareLookups compares exact lookups with the results of another program.
-func asked(t *testing.T, table *File, theirs map[string]string) {
+func compareLookups(t *testing.T, table *File, theirs map[string]string) {
 	t.Helper()
 	for key, want := range theirs {
-		if got := says(t, table, key, false); got != want {
+		if got := lookupText(t, table, key, false); got != want {
 			t.Errorf("%s: the other program returns %q, but Lookup() = %q", key, want, got)
 		}
 	}
@@ -62,7 +62,7 @@ team@shop.example   ann@corp.example,
     bob@corp.example
 `
 
-func TestAsPostfixReadsKeys(t *testing.T) {
+func TestKeysMatchPostfix(t *testing.T) {
 	table := open(t, keysOfPostfix, Options{})
 	squeeze := func(m map[string]string) map[string]string {
 		for key, text := range m {
@@ -70,7 +70,7 @@ func TestAsPostfixReadsKeys(t *testing.T) {
 		}
 		return m
 	}
-	asked(t, table, squeeze(postmap(t, "hash", keysOfPostfix, "corp.example", ".corp.example", ".lab.example", "local.example", "upper@corp.example",
+	compareLookups(t, table, squeeze(postmap(t, "hash", keysOfPostfix, "corp.example", ".corp.example", ".lab.example", "local.example", "upper@corp.example",
 		"UPPER@corp.example", `"night shift"@corp.example`, "[smart.example]:587", "smart.example:587", "far.example", "192.0.2", "twice@corp.example",
 		"team@shop.example", "nobody", "#")))
 }
@@ -90,13 +90,13 @@ endif
 `
 
 // Both regexp and pcre tables are compared.
-func TestAsPostfixReadsPatterns(t *testing.T) {
+func TestPatternsMatchPostfix(t *testing.T) {
 	table := open(t, patternsOfPostfix, Options{Form: Patterns})
 	for _, kind := range []string{"regexp", "pcre"} {
 		if kind == "pcre" {
 			testenv.Program(t, "postfix-pcre", "sh", "-c", "postconf -m | grep -qx pcre")
 		}
-		asked(t, table, postmap(t, kind, patternsOfPostfix, "support-12@lab.example", "SUPPORT-12@corp.example", "list-owner@x.example", "none",
+		compareLookups(t, table, postmap(t, kind, patternsOfPostfix, "support-12@lab.example", "SUPPORT-12@corp.example", "list-owner@x.example", "none",
 			"postmaster@far.example", "ann@far.example", "bob@far.example", "case@x.example", "Case@x.example", "a/b@x.example", "abcdefghij@x.example", "x@a b", "x@y.example"))
 	}
 }
@@ -115,10 +115,10 @@ endif
 `
 
 // Tables with and without conditions are compared.
-func TestAsPostfixReadsNets(t *testing.T) {
+func TestNetsMatchPostfix(t *testing.T) {
 	plain, _, _ := strings.Cut(netsOfPostfix, "!")
 	for _, text := range []string{netsOfPostfix, plain} {
-		asked(t, open(t, text, Options{Form: Nets}), postmap(t, "cidr", text, "127.0.3.20", "127.0.3.21", "127.0.4.1", "2001:db8:1::1", "192.0.2.1", "10.1.2.3", "10.1.2.4", "10.2.0.1"))
+		compareLookups(t, open(t, text, Options{Form: Nets}), postmap(t, "cidr", text, "127.0.3.20", "127.0.3.21", "127.0.4.1", "2001:db8:1::1", "192.0.2.1", "10.1.2.3", "10.1.2.4", "10.2.0.1"))
 	}
 }
 
@@ -137,7 +137,7 @@ twice: second
 login:$6$salt$hash
 `
 
-func TestAsEximReadsKeys(t *testing.T) {
+func TestKeysMatchExim(t *testing.T) {
 	program := testenv.Program(t, "exim4-daemon-light", "exim4")
 	testenv.Root(t, "Exim reads no configuration of another user's")
 	dir := t.TempDir()
@@ -154,5 +154,5 @@ func TestAsEximReadsKeys(t *testing.T) {
 		}
 		theirs[key] = strings.TrimSuffix(string(out), "\n")
 	}
-	asked(t, open(t, keysOfExim, Options{}), theirs)
+	compareLookups(t, open(t, keysOfExim, Options{}), theirs)
 }

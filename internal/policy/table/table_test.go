@@ -33,7 +33,7 @@ func open(t testing.TB, text string, o Options) *File {
 }
 
 // lookupText returns the value for a key, "-" if it is not found, or the error.
-func says(t testing.TB, table Table, key string, whole bool) string {
+func lookupText(t testing.TB, table Table, key string, whole bool) string {
 	t.Helper()
 	a, ok, err := table.Lookup(Question{Key: key, Whole: whole})
 	if err != nil {
@@ -45,7 +45,7 @@ func says(t testing.TB, table Table, key string, whole bool) string {
 	return a.Text
 }
 
-func TestWhatAKeyStandsFor(t *testing.T) {
+func TestMostSpecificEntryWins(t *testing.T) {
 	for name, x := range map[string]struct {
 		text string
 		o    Options
@@ -78,14 +78,14 @@ func TestWhatAKeyStandsFor(t *testing.T) {
 	} {
 		table := open(t, x.text, x.o)
 		for key, want := range x.want {
-			if got := says(t, table, key, true); got != want {
+			if got := lookupText(t, table, key, true); got != want {
 				t.Errorf("%s: %q: got %q, want %q", name, key, got, want)
 			}
 		}
 	}
 }
 
-func TestForms(t *testing.T) {
+func TestEntrySyntax(t *testing.T) {
 	table := open(t, "\ufeff# comment\r\n"+
 		"plain text # of it\r\n"+
 		"colon: text\n"+
@@ -109,7 +109,7 @@ func TestForms(t *testing.T) {
 		"[mail.example]:587": "login:password", "mail.example:587": "other:password", "2001:db8:0::1": "REJECT",
 		"alone": "", "twice": "first", "last": "line", "# comment": "-", "nobody": "-",
 	} {
-		if got := says(t, table, key, false); got != want {
+		if got := lookupText(t, table, key, false); got != want {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
@@ -132,7 +132,7 @@ func TestNets(t *testing.T) {
 		"127.0.3.20": "OK", "127.0.3.21": "REJECT No, not you", "10.1.2.3": "ten", "2001:db8:1::1": "six", "::1": "loop", "192.0.2.1": "rest",
 		"::ffff:127.0.3.20": "OK", "2001:db9::1": "-", "ann@corp.example": "-", "": "-",
 	} {
-		if got := says(t, table, key, true); got != want {
+		if got := lookupText(t, table, key, true); got != want {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
@@ -141,7 +141,7 @@ func TestNets(t *testing.T) {
 	}
 	table = open(t, "if 10.0.0.0/8\n!10.1.0.0/16 other\n10.1.2.0/24 inner\nendif\n", Options{Form: Nets})
 	for key, want := range map[string]string{"10.2.0.1": "other", "10.1.2.1": "inner", "10.1.3.1": "-", "11.0.0.1": "-"} {
-		if got := says(t, table, key, true); got != want {
+		if got := lookupText(t, table, key, true); got != want {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
@@ -153,7 +153,7 @@ func TestNets(t *testing.T) {
 	}
 }
 
-func TestExclusions(t *testing.T) {
+func TestSetExcludesNegatedNetworks(t *testing.T) {
 	set := Set{open(t, "!10.1.2.3\n10.1.0.0/16\n!192.0.2.0/24\nif 2001:db8::/32\n!2001:db8:1::/48\n2001:db8::/32\nendif\n", Options{Form: Nets, Single: true})}
 	for key, want := range map[string]bool{"10.1.2.3": false, "10.1.2.4": true, "192.0.2.1": false, "198.51.100.1": false, "2001:db8:1::1": false, "2001:db8:2::1": true, "2001:db9::1": false} {
 		if got := set.Contains(netip.MustParseAddr(key)); got != want {
@@ -174,7 +174,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestErrorsHaveLineAndFix(t *testing.T) {
 	for name, x := range map[string]struct {
 		text, want string
 		o          Options
@@ -219,7 +219,7 @@ func TestMistakes(t *testing.T) {
 }
 
 // Skipped lines that would have rejected mail are flagged.
-func TestOddLines(t *testing.T) {
+func TestInvalidLinesAreSkipped(t *testing.T) {
 	for name, x := range map[string]struct {
 		text, skipped string
 		o             Options
@@ -259,7 +259,7 @@ func TestOddLines(t *testing.T) {
 	} {
 		table := open(t, x.text, x.o)
 		for key, want := range x.want {
-			if got := says(t, table, key, false); got != want {
+			if got := lookupText(t, table, key, false); got != want {
 				t.Errorf("%s: %q: got %q, want %q", name, key, got, want)
 			}
 		}
@@ -288,7 +288,7 @@ endif
 		"LOTTERY7@x.example": "REJECT We did not take part", "support-42@corp.example": "tickets+42@corp.example, 42x 42 $1",
 		"a/b": "case", "A/b": "-", "x@far.example": "REJECT", "known@far.example": "OK", "subject: very cheap": "none", "x": "-",
 	} {
-		if got := says(t, table, key, true); got != want {
+		if got := lookupText(t, table, key, true); got != want {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
@@ -308,7 +308,7 @@ func TestPairs(t *testing.T) {
 		t.Fatal(err)
 	}
 	for key, want := range map[string]string{"ann@news.example": "bulk.provider.test:2587", "job": "job=password", "#x": "y", "far.example": "-"} {
-		if got := says(t, table, key, true); got != want {
+		if got := lookupText(t, table, key, true); got != want {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}

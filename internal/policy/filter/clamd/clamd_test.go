@@ -19,7 +19,7 @@ import (
 
 func open(o filter.ServersOptions) filter.Filter { return New(o) }
 
-func TestFaults(t *testing.T) { filtertest.Faults(t, open) }
+func TestFaultyServers(t *testing.T) { filtertest.Faults(t, open) }
 
 // scripted starts a fake clamd that gives one response to every stream, and sends the streams to the channel.
 func scripted(t *testing.T, answer string, most int) (string, <-chan string) {
@@ -48,7 +48,7 @@ func scripted(t *testing.T, answer string, most int) (string, <-chan string) {
 	}), streams
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponsesAreParsed(t *testing.T) {
 	content := "Subject: a\r\n\r\n" + strings.Repeat("zPING\x00\r\n", 30_000)
 	for answer, want := range map[string]struct{ found, err string }{
 		"stream: OK":                                           {"", ""},
@@ -72,7 +72,7 @@ func TestAnswers(t *testing.T) {
 }
 
 // clamd closes the connection in the middle of an oversized stream.
-func TestTooLong(t *testing.T) {
+func TestSizeLimitIsNotRetried(t *testing.T) {
 	address, streams := scripted(t, "INSTREAM size limit exceeded. ERROR", 100_000)
 	_, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader(strings.Repeat("a", 300_000)))
 	if !errors.Is(err, filter.ErrRefused) || len(streams) != 1 {

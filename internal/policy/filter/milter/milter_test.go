@@ -21,7 +21,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestFaults(t *testing.T) {
+func TestFaultyServers(t *testing.T) {
 	filtertest.Faults(t, func(o filter.ServersOptions) filter.Filter { return New(o, t.TempDir()) })
 }
 
@@ -117,7 +117,7 @@ func (s *script) open(t *testing.T) *Filter {
 
 const content = "Subject: one\r\n\ttwo\r\nno field\r\nX-Empty:\r\nX-Zero: a\x00X-More\x00b\r\n\r\nbody\r\n"
 
-func TestDialogue(t *testing.T) {
+func TestCommandsAndMacrosMatchPostfix(t *testing.T) {
 	var s script
 	m := filtertest.Mail()
 	m.Client.Login, m.Client.Mechanism, m.Client.TLS, m.Client.Cipher = "ann", "PLAIN", "TLSv1.3", "TLS_AES_256_GCM_SHA384"
@@ -147,7 +147,7 @@ func TestDialogue(t *testing.T) {
 }
 
 // Declined commands are omitted, requested macros are sent, and no response is awaited for quiet commands.
-func TestWishes(t *testing.T) {
+func TestNegotiatedOptionsAreHonored(t *testing.T) {
 	s := script{
 		steps:  noConnect | noHelo | noData | noHeadEnd | leadingBlank | quietMail | quietRcpt | quietHeaders | quietBody,
 		chosen: "\x00\x00\x00\x02{client_addr} {daemon_name}\x00\x00\x00\x00\x03\x00", quiet: "MRLB",
@@ -175,7 +175,7 @@ func TestWishes(t *testing.T) {
 	}
 }
 
-func TestVerdicts(t *testing.T) {
+func TestResponsesBecomeVerdicts(t *testing.T) {
 	for _, c := range []struct {
 		command byte
 		says    string
@@ -210,7 +210,7 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-func TestChanges(t *testing.T) {
+func TestAllModificationsAreRecorded(t *testing.T) {
 	s := script{says: map[byte][]string{'E': {
 		"hX-New\x00one\n\ttwo\x00", "i\x00\x00\x00\x01X-First\x00 1\x00", "m\x00\x00\x00\x02Received\x00\x00", "e<other@sender.example>\x00SIZE=1\x00",
 		"+<c@corp.example>\x00", "2<d@corp.example>\x00NOTIFY=NEVER\x00", "-<bob@corp.example>\x00", "+root\x00", "p",
@@ -235,7 +235,7 @@ func TestChanges(t *testing.T) {
 	}
 }
 
-func TestAnswerTooMany(t *testing.T) {
+func TestExtraResponseDoesNotAffectNextMessage(t *testing.T) {
 	s := script{says: map[byte][]string{'E': {"=\x00\x00\x00\x01c\x00\x00\x00\x01r"}}}
 	var v filter.Visit
 	defer v.Close()
@@ -249,7 +249,7 @@ func TestAnswerTooMany(t *testing.T) {
 	}
 }
 
-func TestRemovedInOtherLetters(t *testing.T) {
+func TestRecipientRemovalIgnoresSpelling(t *testing.T) {
 	s := script{says: map[byte][]string{'E': {"-<ANN@Corp.Example>\x00", "-<\"carl\"@corp.example>\x00", "c"}}}
 	m := filtertest.Mail()
 	m.Envelope.Recipients = nil
@@ -281,7 +281,7 @@ func read(t *testing.T, f filter.Finding) string {
 	return string(b)
 }
 
-func TestProgress(t *testing.T) {
+func TestProgressRestartsTimeout(t *testing.T) {
 	for most, fails := range map[time.Duration]bool{time.Minute + time.Second: false, time.Minute - time.Second: true} {
 		synctest.Test(t, func(t *testing.T) {
 			s := script{says: map[byte][]string{'E': append(slices.Repeat([]string{"~", "p"}, 10), "c")}}
@@ -304,7 +304,7 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-func TestDiscardedClient(t *testing.T) {
+func TestDiscardAtConnectOrHeloIsIgnored(t *testing.T) {
 	for _, command := range []byte("CH") {
 		s := script{says: map[byte][]string{command: {"d"}}}
 		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
@@ -316,7 +316,7 @@ func TestDiscardedClient(t *testing.T) {
 
 // A field longer than a packet is not sent, and does not count in the milter's indexes. The limit depends on
 // the negotiated packet size.
-func TestLongField(t *testing.T) {
+func TestOversizedFieldIsHidden(t *testing.T) {
 	for steps, size := range map[uint32]int{0: 65535, takes256K: 262143, takes1M: 1048575} {
 		s := script{steps: steps, says: map[byte][]string{'E': {"m\x00\x00\x00\x01To\x00two\x00", "i\x00\x00\x00\x02X\x00y\x00", "c"}}}
 		long := strings.Repeat("a@b.example,\r\n ", size/15+1)
@@ -341,7 +341,7 @@ func TestLongField(t *testing.T) {
 	}
 }
 
-func TestSkip(t *testing.T) {
+func TestSkippingHeadersStillSendsBody(t *testing.T) {
 	s := script{says: map[byte][]string{'L': {"s"}}}
 	if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err != nil {
 		t.Fatal(err)
@@ -351,7 +351,7 @@ func TestSkip(t *testing.T) {
 	}
 }
 
-func TestLargeBody(t *testing.T) {
+func TestLargeReplacementBodyCanBeReread(t *testing.T) {
 	piece := strings.Repeat("a line of text\r\n", 4000)
 	says := slices.Repeat([]string{"b" + piece}, 100)
 	s := script{says: map[byte][]string{'E': append(says, "b.", "c")}}
@@ -367,7 +367,7 @@ func TestLargeBody(t *testing.T) {
 }
 
 // This includes incomplete and excessive modifications.
-func TestNonsense(t *testing.T) {
+func TestInvalidResponsesFail(t *testing.T) {
 	for _, says := range []string{"hX-New\x00", "h\x00a\x00", "hX Y\x00a\x00", "hA: b\r\nC\x00a\x00", "i\x00", "m\x00\x00\x00\x01", "+<>\x00", "+a@b@c d\x00", "ybad\x00", "y250 2.0.0 fine\x00", "y\x00", "z", "hA\x00" + strings.Repeat("a", 900_000) + "\x00"} {
 		s := script{says: map[byte][]string{'E': {says, says, "c"}}}
 		if found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil {
@@ -383,7 +383,7 @@ func TestNonsense(t *testing.T) {
 }
 
 // Recipients are rejected at RCPT.
-func TestVisit(t *testing.T) {
+func TestVisitReusesOneConnection(t *testing.T) {
 	s := script{says: map[byte][]string{}}
 	f := s.open(t)
 	chain := filter.Chain{{Name: "m", Filter: f, Changes: true}}

@@ -17,7 +17,7 @@ import (
 
 func open(o filter.ServersOptions) filter.Filter { return New(o) }
 
-func TestFaults(t *testing.T) { filtertest.Faults(t, open) }
+func TestFaultyServers(t *testing.T) { filtertest.Faults(t, open) }
 
 // request is a request that the fake rspamd received.
 type request struct {
@@ -38,7 +38,7 @@ func scripted(t *testing.T, status int, answer string) (string, <-chan request) 
 	return s.Listener.Addr().String(), told
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponsesAreParsed(t *testing.T) {
 	const whole = `{"is_skipped":false,"score":15.5,"required_score":15.0,"action":"reject","symbols":{"B":{"name":"B","score":0.5},"GTUBE":{"name":"GTUBE","score":9},"A":{"score":0.5}},"urls":["x"]}`
 	for _, c := range []struct {
 		status int
@@ -67,7 +67,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-func TestWhatIsTold(t *testing.T) {
+func TestRequestHeadersPreventInjection(t *testing.T) {
 	address, told := scripted(t, 200, `{"action":"no action"}`)
 	f := open(filtertest.Options(t, time.Minute, address))
 	m := filtertest.Mail()

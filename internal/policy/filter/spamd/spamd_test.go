@@ -15,7 +15,7 @@ import (
 
 func open(o filter.ServersOptions) filter.Filter { return New(o) }
 
-func TestFaults(t *testing.T) { filtertest.Faults(t, open) }
+func TestFaultyServers(t *testing.T) { filtertest.Faults(t, open) }
 
 // scripted starts a fake spamd that gives one response, and sends the requests to the channel.
 func scripted(t *testing.T, answer string) (string, <-chan string) {
@@ -27,7 +27,7 @@ func scripted(t *testing.T, answer string) (string, <-chan string) {
 	}), told
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponsesAreParsed(t *testing.T) {
 	for answer, want := range map[string]struct {
 		score      float64
 		found, err string
@@ -48,7 +48,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-func TestWhatIsTold(t *testing.T) {
+func TestTraceFieldsPreventInjection(t *testing.T) {
 	address, told := scripted(t, "SPAMD/1.1 0 EX_OK\r\nSpam: False ; 0 / 5.0\r\n\r\n\r\n")
 	f := open(filtertest.Options(t, time.Minute, address))
 	m := filtertest.Mail()

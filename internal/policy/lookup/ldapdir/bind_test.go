@@ -13,7 +13,7 @@ import (
 )
 
 // An empty password never succeeds, and an unavailable server is an error.
-func TestFits(t *testing.T) {
+func TestOnlyTheCorrectPasswordBinds(t *testing.T) {
 	d := open(t)
 	c, err := ldap.DialURL(d.clear)
 	if err != nil {
@@ -62,7 +62,7 @@ func TestFits(t *testing.T) {
 	}
 }
 
-func TestNames(t *testing.T) {
+func TestDNTemplateEscapesKey(t *testing.T) {
 	for _, x := range []struct {
 		template, key, want string
 		fails               bool
@@ -80,7 +80,7 @@ func TestNames(t *testing.T) {
 
 // A locked account or an expired password is a failed login, whichever code reports it. Other responses are
 // errors.
-func TestBarred(t *testing.T) {
+func TestBlockedAccountsCannotLogIn(t *testing.T) {
 	for _, x := range []struct {
 		code  uint16
 		text  string

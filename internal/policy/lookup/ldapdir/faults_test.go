@@ -47,7 +47,7 @@ func silent(t *testing.T) string {
 }
 
 // No query outlasts its deadline or blocks later ones, at any stage of the protocol.
-func TestSilentServer(t *testing.T) {
+func TestSilentServerTimesOut(t *testing.T) {
 	for name, o := range map[string]Options{
 		"STARTTLS": {StartTLS: true}, "bind": {BindDN: admin, Password: "x"}, "search": {}, "TLS": {TLS: &tls.Config{}},
 	} {
@@ -92,7 +92,7 @@ func wait(t *testing.T, what string, done func() bool) {
 }
 
 // The next server responds within the deadline, and is tried first afterward.
-func TestNextServer(t *testing.T) {
+func TestFailoverFromSilentServer(t *testing.T) {
 	d := open(t)
 	for name, change := range map[string]func(*Options){
 		"clear": func(*Options) {}, "STARTTLS": func(o *Options) { o.StartTLS = true },
@@ -113,7 +113,7 @@ func TestNextServer(t *testing.T) {
 }
 
 // A connection that a firewall has dropped is detected within one query.
-func TestForgottenConnection(t *testing.T) {
+func TestDroppedConnectionIsReplaced(t *testing.T) {
 	d := open(t)
 	var mu sync.Mutex
 	var forget []func()
@@ -156,7 +156,7 @@ func TestForgottenConnection(t *testing.T) {
 	}
 }
 
-func TestManyEntries(t *testing.T) {
+func TestLargeResultsArePaged(t *testing.T) {
 	d := open(t)
 	c, err := ldap.DialURL(d.clear)
 	if err != nil {
@@ -195,7 +195,7 @@ func TestManyEntries(t *testing.T) {
 }
 
 // Active Directory returns the members of a group in ranges.
-func TestRanges(t *testing.T) {
+func TestRangedAttributesAreReadCompletely(t *testing.T) {
 	const all, most = 3500, 1500
 	addr := accept(t, func(c net.Conn) {
 		for {
@@ -278,7 +278,7 @@ func answering(t *testing.T, code int64, references ...string) string {
 	})
 }
 
-func TestCannotTell(t *testing.T) {
+func TestOnlyCompleteSearchMeansNotFound(t *testing.T) {
 	o := Options{Filter: "(mail=%s)", Attributes: []string{"mail"}, Whole: true}
 	for code := range ldap.LDAPResultCodeMap {
 		if code == ldap.LDAPResultSuccess || code >= ldap.ErrorNetwork { // the library's own codes
@@ -307,7 +307,7 @@ func TestCannotTell(t *testing.T) {
 	}
 }
 
-func TestDescribed(t *testing.T) {
+func TestMatchAttribute(t *testing.T) {
 	for _, test := range []struct {
 		name, wanted string
 		want         string
@@ -323,7 +323,7 @@ func TestDescribed(t *testing.T) {
 	}
 }
 
-func TestRenewedRoots(t *testing.T) {
+func TestRenewedCAAppliesToNewConnections(t *testing.T) {
 	d := open(t)
 	o := d.options()
 	o.Servers, o.TLS, o.CA = []string{d.secure}, nil, filepath.Join(t.TempDir(), "ca.pem")
@@ -358,7 +358,7 @@ func TestRenewedRoots(t *testing.T) {
 	}
 }
 
-func TestAddress(t *testing.T) {
+func TestParseServerURL(t *testing.T) {
 	for url, want := range map[string]string{
 		"ldap://a.example": "ldap tcp a.example:389", "ldaps://a.example": "ldaps tcp a.example:636", "ldap://[::1]:10389": "ldap tcp [::1]:10389",
 		"ldapi://%2Frun%2Fldapi": "ldapi unix /run/ldapi", "ldapi://%2Frun%2Fldapi/": "ldapi unix /run/ldapi", "ldapi:///run/ldapi": "ldapi unix /run/ldapi",

@@ -235,7 +235,7 @@ func TestSlapd(t *testing.T) {
 }
 
 // Wrong credentials, an untrusted certificate and an outage are errors. A closed connection is replaced.
-func TestSlapdCannotTell(t *testing.T) {
+func TestSlapdFailuresAreErrors(t *testing.T) {
 	d := open(t)
 	for name, c := range map[string]struct {
 		change func(*Options)
@@ -271,7 +271,7 @@ func TestSlapdCannotTell(t *testing.T) {
 	}
 }
 
-func TestFilters(t *testing.T) {
+func TestFiltersAreValidatedAndEscaped(t *testing.T) {
 	for _, filter := range []string{"(mail=%s", "(mail=%x)", "(mail=%", "mail", "(mail=%s))"} {
 		if _, err := Open(Options{Filter: filter}); err == nil {
 			t.Errorf("Open() accepted the filter %s, want an error", filter)

@@ -119,7 +119,7 @@ func makeFile(t *testing.T, path, to string) *sql.DB {
 	return db
 }
 
-func TestReplacedFile(t *testing.T) {
+func TestReplacedSQLiteFileIsReopened(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "alias.db")
 	for name, dsn := range map[string]string{"path": path, "URL": "file:" + path + "?mode=ro", "localhost": "file://localhost" + path} {
@@ -152,7 +152,7 @@ func TestReplacedFile(t *testing.T) {
 	}
 }
 
-func TestLockedFile(t *testing.T) {
+func TestLockedSQLiteFileIsAwaitedUntilDeadline(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "alias.db")
 	db := makeFile(t, path, "b@corp.example")
 	s := source(t, Options{Driver: "sqlite", DSN: path, Query: byAddress + "?"})
@@ -177,7 +177,7 @@ func TestLockedFile(t *testing.T) {
 }
 
 // This lets a CA be renewed without a restart.
-func TestFilesOfDSN(t *testing.T) {
+func TestDSNFilesAreReadPerConnection(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
 	roots := filepath.Join(t.TempDir(), "ca.pem")
@@ -201,7 +201,7 @@ func TestFilesOfDSN(t *testing.T) {
 }
 
 // An invalid DSN may be the content of some other file, so it is never quoted.
-func TestFaultsKeepSecrets(t *testing.T) {
+func TestDSNErrorsHideSecrets(t *testing.T) {
 	for _, driver := range []string{"postgres", "mysql"} {
 		for _, dsn := range []string{
 			"-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----", "c2VjcmV0", "postgres://u:c2VjcmV0@h:port/db", "c2VjcmV0@tcp(h/db",

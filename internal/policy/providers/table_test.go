@@ -31,7 +31,7 @@ func match(t *testing.T, table *Table, host, line string) Row {
 }
 
 // The file passes the validation for operators' settings, and each provider has limits and sources.
-func TestTheFileIsWellFormed(t *testing.T) {
+func TestBuiltInTableIsValid(t *testing.T) {
 	var s Settings
 	d := yaml.NewDecoder(bytes.NewReader(builtIn))
 	d.KnownFields(true)
@@ -74,7 +74,7 @@ func TestRealReplies(t *testing.T) {
 }
 
 // The replies come from widely used servers.
-func TestWhatFollowsAtAnyHost(t *testing.T) {
+func TestActionsForGenericReplies(t *testing.T) {
 	all := table(t, Settings{})
 	for _, c := range []struct {
 		reply mail.Reply
@@ -119,7 +119,7 @@ func TestWhatFollowsAtAnyHost(t *testing.T) {
 	}
 }
 
-func TestTheCodeAloneDecidesAboutFailure(t *testing.T) {
+func TestOnlyReplyCodeDecidesFailure(t *testing.T) {
 	for _, a := range Actions {
 		all := table(t, Settings{Replies: []Row{{Name: "all", Match: ".", Means: Policy, Do: a.Name}}})
 		if do := match(t, all, "mx.example", "450 no").Do; do == GiveUp || do == Suppress {
@@ -131,7 +131,7 @@ func TestTheCodeAloneDecidesAboutFailure(t *testing.T) {
 	}
 }
 
-func TestWhoseHosts(t *testing.T) {
+func TestProviderMustOwnAllHosts(t *testing.T) {
 	all := table(t, Settings{})
 	for hosts, want := range map[string]string{
 		"gmail-smtp-in.l.google.com ALT1.aspmx.l.Google.com. aspmx2.googlemail.com": "gmail",
@@ -145,7 +145,7 @@ func TestWhoseHosts(t *testing.T) {
 }
 
 // Senders choose addresses, and a provider's customers write reply texts.
-func TestWordsOfStrangersDoNotCount(t *testing.T) {
+func TestUntrustedTextCannotTriggerThrottling(t *testing.T) {
 	all := table(t, Settings{})
 	for _, line := range []string{
 		"451 4.3.0 <rate-limit@gmail.com>: lookup failed",
@@ -159,7 +159,7 @@ func TestWordsOfStrangersDoNotCount(t *testing.T) {
 	}
 }
 
-func TestSettingsWin(t *testing.T) {
+func TestSettingsOverrideBuiltInTable(t *testing.T) {
 	const gmail, fast = "aspmx.l.google.com", "421 4.7.28 an unusual rate of mail"
 	for name, c := range map[string]struct {
 		settings Settings
@@ -186,7 +186,7 @@ func TestSettingsWin(t *testing.T) {
 	}
 }
 
-func TestFaults(t *testing.T) {
+func TestSettingsErrorsHavePaths(t *testing.T) {
 	for path, s := range map[string]Settings{
 		"use":                   {Use: "off"},
 		"providers[0]":          {Providers: []Provider{{Name: "gmial", Connections: 3}}},

@@ -9,7 +9,7 @@ import (
 )
 
 // showMarkers makes taint markers visible: ‹x› is a marked x.
-func shown(s string) string {
+func showMarkers(s string) string {
 	var b strings.Builder
 	for _, r := range s {
 		if mail.Marked(r) {
@@ -21,7 +21,7 @@ func shown(s string) string {
 	return b.String()
 }
 
-func TestMarked(t *testing.T) {
+func TestOnlyUntrustedInputIsMarked(t *testing.T) {
 	env, err := NewEnv(nil, map[string][]string{"ours": {"old.example"}})
 	if err != nil {
 		t.Fatal(err)
@@ -63,8 +63,8 @@ func TestMarked(t *testing.T) {
 			continue
 		}
 		got, err := text.Marked(&f)
-		if shown(got) != want || err != nil {
-			t.Errorf("%s: Marked() =\n\t%s\nwant\n\t%s\nerror: %v", expr, shown(got), want, err)
+		if showMarkers(got) != want || err != nil {
+			t.Errorf("%s: Marked() =\n\t%s\nwant\n\t%s\nerror: %v", expr, showMarkers(got), want, err)
 		}
 		if plain, err := text.Eval(&f); plain != Plain(got) || err != nil {
 			t.Errorf("%s: Eval() = %q, want %q as from Marked(); error: %v", expr, plain, Plain(got), err)
@@ -72,7 +72,7 @@ func TestMarked(t *testing.T) {
 	}
 }
 
-func TestAddressData(t *testing.T) {
+func TestAddressDataKeepsTaintMarkers(t *testing.T) {
 	env, err := NewEnv(nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -90,15 +90,15 @@ func TestAddressData(t *testing.T) {
 	}
 	f := Facts{Rcpt: mail.Address{Local: "a,b", Domain: "x"}}
 	f.Data = text(`"boss@x.example, " + rcpt.local`, &f)
-	if got := shown(text(`rcpt.data + ";"`, &f)); got != "boss@x.example, a‹,›b;" {
+	if got := showMarkers(text(`rcpt.data + ";"`, &f)); got != "boss@x.example, a‹,›b;" {
 		t.Errorf("marked rcpt.data = %q, want only the untrusted comma marked", got)
 	}
-	if got := shown(text(`rcpt.data == "boss@x.example, a,b" ? "1" : "2"`, &f)); got != "1" {
+	if got := showMarkers(text(`rcpt.data == "boss@x.example, a,b" ? "1" : "2"`, &f)); got != "1" {
 		t.Errorf("comparison with rcpt.data gave %q, want 1: markers must be ignored", got)
 	}
 }
 
-func TestReadersOfMarkedTexts(t *testing.T) {
+func TestParsersTreatTaintedCharactersAsData(t *testing.T) {
 	for text, want := range map[string]mail.Address{
 		Mark("a@b,c") + "@new.example":                     {Local: "a@b,c", Domain: "new.example"},
 		taint.MarkAddress(`"a\"@b\\"@old.example`):         {Local: `a"@b\`, Domain: "old.example"},
@@ -113,7 +113,7 @@ func TestReadersOfMarkedTexts(t *testing.T) {
 	} {
 		got, err := ParseAddress(text)
 		if got != want || (err != nil) != (want == mail.Address{}) {
-			t.Errorf("ParseAddress(%s) = %+v, %v; want %+v", shown(text), got, err, want)
+			t.Errorf("ParseAddress(%s) = %+v, %v; want %+v", showMarkers(text), got, err, want)
 		}
 	}
 	for text, want := range map[string]string{
@@ -126,7 +126,7 @@ func TestReadersOfMarkedTexts(t *testing.T) {
 		"/var/../" + Mark("a,b"):         "/var/../a,b",
 	} {
 		if got, err := Path(text); got != want || (err != nil) != (want == "") {
-			t.Errorf("Path(%s) = %q, %v; want %q", shown(text), got, err, want)
+			t.Errorf("Path(%s) = %q, %v; want %q", showMarkers(text), got, err, want)
 		}
 	}
 	for text, want := range map[string]string{
@@ -137,7 +137,7 @@ func TestReadersOfMarkedTexts(t *testing.T) {
 		`/bin/x 'to ` + Mark(`'a b`) + `'`: `/bin/x "to 'a b"`,
 	} {
 		if got := Command(text); got != want {
-			t.Errorf("Command(%s) = %s, want %s", shown(text), got, want)
+			t.Errorf("Command(%s) = %s, want %s", showMarkers(text), got, want)
 		}
 	}
 }
@@ -177,16 +177,16 @@ func FuzzMarked(f *testing.F) {
 		with, err := text.Marked(&facts)
 		without, errPlain := text.Eval(&facts)
 		if (err == nil) != (errPlain == nil) || Plain(with) != without {
-			t.Fatalf("%s: Marked() = %q, %v; want it to match Eval() = %q, %v", text, shown(with), err, without, errPlain)
+			t.Fatalf("%s: Marked() = %q, %v; want it to match Eval() = %q, %v", text, showMarkers(with), err, without, errPlain)
 		}
 		if strings.ContainsAny(with, `|,/:"\@<>()[]`+"\n\r\t '#;") {
-			t.Fatalf("%s for %q: Marked() = %s, want no unmarked special character", text, local, shown(with))
+			t.Fatalf("%s for %q: Marked() = %s, want no unmarked special character", text, local, showMarkers(with))
 		}
 	})
 }
 
 // Captured input stays marked, and the administrator's replacement stays unmarked.
-func TestReplaceMatches(t *testing.T) {
+func TestReplaceMatchesPreservesTaint(t *testing.T) {
 	e, err := NewEnv(nil, nil)
 	if err != nil {
 		t.Fatal(err)
