@@ -42,7 +42,7 @@ func Default() *Table {
 func New(s Settings) (*Table, []Fault) {
 	var base Settings
 	if err := yaml.Unmarshal(builtIn, &base); err != nil {
-		panic("known: table.yaml: " + err.Error())
+		panic("providers: table.yaml: " + err.Error())
 	}
 	var b builder
 	if !slices.Contains([]string{"", "all", "general", "none"}, s.Use) {
@@ -73,7 +73,7 @@ func (b *builder) addFault(path, what, hint string) {
 func (b *builder) checkName(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
-		b.addFault(path, "name is missing", "run quorumta site known to list the built-in names")
+		b.addFault(path, "name is missing", "run \"quorumta site known\" to list the built-in names")
 	case seen[name]:
 		b.addFault(path+".name", "the name "+name+" is used twice", "")
 	}
@@ -104,7 +104,7 @@ func (b *builder) addProviders(base, changes []Provider) {
 		case at >= 0:
 			base[at] = base[at].withOverrides(p)
 		case len(p.Hosts) == 0:
-			b.addFault(path, "unknown provider "+p.Name+"; a new provider requires hosts", "add hosts: [mx.big.example], or use a name listed by quorumta site known")
+			b.addFault(path, "unknown provider "+p.Name+"; a new provider requires \"hosts\"", "add hosts: [mx.big.example], or use a name listed by \"quorumta site known\"")
 		default:
 			b.table.providers = append(b.table.providers, p)
 		}
@@ -151,7 +151,7 @@ func (b *builder) addRows(base, changes []Row) {
 		case at >= 0:
 			base[at], paths[r.Name] = base[at].withOverrides(r), path
 		case r.Match == "" || r.Means == "":
-			b.addFault(path, "unknown reply rule "+r.Name+"; a new rule requires match and means", "run quorumta site known to list the built-in names")
+			b.addFault(path, "unknown reply rule "+r.Name+"; a new rule requires \"match\" and \"means\"", "run \"quorumta site known\" to list the built-in names")
 		default:
 			b.addRow(path, r)
 		}

@@ -98,8 +98,8 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 }
 
 var (
-	errEndif = errors.New("endif has no matching if")
-	errIf    = errors.New("if has no matching endif, so it applies to the rest of the file")
+	errEndif = errors.New("\"endif\" has no matching \"if\"")
+	errIf    = errors.New("\"if\" has no matching \"endif\", so it applies to the rest of the file")
 )
 
 // neverMatcher matches no key.

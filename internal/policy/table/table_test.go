@@ -195,8 +195,8 @@ func TestErrorsHaveLineAndFix(t *testing.T) {
 		"a name for a group":    {"/^(a)/ $name\n", "write $$ for a literal dollar sign", Options{Form: Patterns}},
 		"groups of what is not": {"!/^(a)/ $1\n", "a negated pattern captures no groups", Options{Form: Patterns}},
 		"an unknown flag":       {"/a/q x\n", "unsupported pattern flag q", Options{Form: Patterns}},
-		"no endif":              {"a\nif /a/\n/b/ x\n", "table:2: if has no matching endif", Options{Form: Patterns}},
-		"no if":                 {"/b/ x\nendif\n", "table:2: endif has no matching if", Options{Form: Patterns}},
+		"no endif":              {"a\nif /a/\n/b/ x\n", `table:2: "if" has no matching "endif"`, Options{Form: Patterns}},
+		"no if":                 {"/b/ x\nendif\n", `table:2: "endif" has no matching "if"`, Options{Form: Patterns}},
 		"indented":              {"if /a/\n  /b/ x\nendif\n", "do not indent the lines between if and endif", Options{Form: Patterns}},
 	} {
 		f, err := Open(write(t, t.TempDir(), "table", x.text), x.o)

@@ -108,7 +108,7 @@ func (l *scan) parseResult(answer string) (f filter.Finding, err error) {
 	switch {
 	case strings.Contains(answer, "size limit exceeded"), virus && strings.HasPrefix(name, "Heuristics.Limits.Exceeded"):
 		l.conn.Good()
-		return f, fmt.Errorf("%w: it exceeds a limit in clamd.conf, such as StreamMaxLength or MaxScanSize; raise the limit, or set size or on_error: skip on the filter", filter.ErrRefused)
+		return f, fmt.Errorf("%w: it exceeds a limit in clamd.conf, such as StreamMaxLength or MaxScanSize; raise the limit, or set \"size\" or \"on_error: skip\" on the filter", filter.ErrRefused)
 	case virus:
 		f.Found = mail.Printable(name)
 	case what != "OK":

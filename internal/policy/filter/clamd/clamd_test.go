@@ -55,8 +55,8 @@ func TestResponsesAreParsed(t *testing.T) {
 		"stream: Eicar-Test-Signature FOUND":                   {"Eicar-Test-Signature", ""},
 		"stream: a\r\nb\x1b[2J FOUND":                          {`a b\u001b[2J`, ""},
 		"stream: Can't allocate memory ERROR":                  {"", "invalid response: stream: Can't allocate"},
-		"INSTREAM size limit exceeded. ERROR":                  {"", "raise the limit, or set size"},
-		"stream: Heuristics.Limits.Exceeded.MaxScanSize FOUND": {"", "raise the limit, or set size"},
+		"INSTREAM size limit exceeded. ERROR":                  {"", `raise the limit, or set "size"`},
+		"stream: Heuristics.Limits.Exceeded.MaxScanSize FOUND": {"", `raise the limit, or set "size"`},
 		"UNKNOWN COMMAND":                                      {"", "invalid response"},
 		"stream: " + strings.Repeat("a", 100_000):              {"", "invalid response"},
 	} {

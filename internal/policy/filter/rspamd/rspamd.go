@@ -170,7 +170,7 @@ func (l *scan) readReply() (filter.Finding, error) {
 	}
 	if answer.StatusCode == http.StatusRequestEntityTooLarge {
 		l.conn.Good()
-		return f, fmt.Errorf("%w: it exceeds rspamd's max_message; raise the limit, or set size or on_error: skip on the filter", filter.ErrRefused)
+		return f, fmt.Errorf("%w: it exceeds rspamd's max_message; raise the limit, or set \"size\" or \"on_error: skip\" on the filter", filter.ErrRefused)
 	}
 	var v verdict
 	err = json.NewDecoder(answer.Body).Decode(&v)

@@ -153,7 +153,7 @@ func (l *scan) readReply() (f filter.Finding, err error) {
 		return f, l.conn.Nonsense(lines[0])
 	}
 	if strings.Contains(status[2], "TOOBIG") {
-		return f, fmt.Errorf("%w: it exceeds spamd's size limit; set size or on_error: skip on the filter", filter.ErrRefused)
+		return f, fmt.Errorf("%w: it exceeds spamd's size limit; set \"size\" or \"on_error: skip\" on the filter", filter.ErrRefused)
 	}
 	if status[1] != "0" {
 		return f, fmt.Errorf("spamd returned %s", mail.Printable(strings.Join(status[1:], " ")))
