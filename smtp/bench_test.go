@@ -11,9 +11,8 @@ import (
 	"quorumta/smtp"
 )
 
-// BenchmarkAccept takes messages over one connection into a queue in memory,
-// with metrics and a log that goes nowhere. The client is a bare socket, which
-// sends the envelope in one write and the content in another.
+// BenchmarkAccept accepts messages over one connection into an in-memory queue, with metrics and a discarded
+// log. The client is a raw socket that sends the envelope in one write and the content in another.
 func BenchmarkAccept(b *testing.B) {
 	for _, size := range []int{1 << 10, 10 << 10, 100 << 10} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
@@ -37,7 +36,7 @@ func BenchmarkAccept(b *testing.B) {
 	}
 }
 
-// nowhere is where a log goes that nobody reads.
+// nowhere discards log output.
 type nowhere struct{}
 
 func (nowhere) Write(p []byte) (int, error) { return len(p), nil }

@@ -11,13 +11,12 @@ import (
 	"quorumta/smtp"
 )
 
-// The DNS is asked for a client's name where a rule uses it and nowhere else, and
-// where it does not tell, the client comes again.
+// The client's name is looked up only if a rule uses it, and a DNS failure defers the mail.
 func TestClientName(t *testing.T) {
 	for _, test := range []struct {
 		name, rule string
 		later      bool
-		dns        string // what it says; "down" where it fails
+		dns        string // the DNS answer, or "down" for a failure
 		code       string
 		asked      int32
 	}{
@@ -39,7 +38,7 @@ func TestClientName(t *testing.T) {
 				o.Reverse = func(ctx context.Context, addr netip.Addr) (string, error) {
 					asked.Add(1)
 					if until, ok := ctx.Deadline(); !ok || time.Until(until) > 10*time.Second || !addr.IsLoopback() {
-						t.Errorf("asked about %s until %v", addr, until)
+						t.Errorf("looked up %s with the deadline %v, want a loopback address and at most 10s", addr, until)
 					}
 					if test.dns == "down" {
 						return "", errors.New("no name server answers")
@@ -52,7 +51,7 @@ func TestClientName(t *testing.T) {
 			c.command("EHLO me.example", "250")
 			c.command("MAIL FROM:<s@corp.example>", "250")
 			c.command("RCPT TO:<a@there.example>", test.code)
-			c.command("RCPT TO:<b@there.example>", test.code) // by what is known by then
+			c.command("RCPT TO:<b@there.example>", test.code) // decided by the cached result
 			if asked.Load() != test.asked {
 				t.Errorf("asked %d times, want %d", asked.Load(), test.asked)
 			}

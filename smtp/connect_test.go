@@ -13,13 +13,13 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// met opens a server whose rule about connections does what is said.
+// met starts a server with the given connection rule.
 func met(t *testing.T, d smtp.Decision, err error) *house {
 	t.Helper()
 	return open(t, func(o *smtp.Options) {
 		o.Policy.Connect = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			if m.Facts.ClientIP.String() != "127.0.0.1" || m.Facts.Listener != "mx" {
-				t.Errorf("the client is %s at %s", m.Facts.ClientIP, m.Facts.Listener)
+				t.Errorf("the rule saw client %s at listener %s, want 127.0.0.1 at mx", m.Facts.ClientIP, m.Facts.Listener)
 			}
 			return d, err
 		})
@@ -42,14 +42,14 @@ func TestConnectionsAreRefused(t *testing.T) {
 		}
 		c.command("EHLO x", "250")
 		c.command("MAIL FROM:<a@example.net>", "250")
-		c.command("RCPT TO:<b@example.com>", "550 5.7.1 Relaying denied") // a greeting opens no relay
+		c.command("RCPT TO:<b@example.com>", "550 5.7.1 Relaying denied") // accepting the connection does not permit relaying
 	}
 	c := met(t, smtp.Decision{}, context.DeadlineExceeded).dial()
 	c.hear("421 4.3.5")
 	c.gone()
 }
 
-// Who has to wait for its greeting and does not is a program that listens to nobody.
+// A client that talks before the greeting is not following the protocol.
 func TestEarlyTalkersAreRejected(t *testing.T) {
 	h := met(t, smtp.Decision{Delay: 2 * time.Second}, nil)
 	patient, hasty := h.dial(), h.dial()
@@ -59,13 +59,13 @@ func TestEarlyTalkersAreRejected(t *testing.T) {
 	hasty.gone()
 	patient.hear("220")
 	if took := time.Since(began); took < time.Second {
-		t.Errorf("greeted after %v", took)
+		t.Errorf("greeted after %v, want at least 1s", took)
 	}
 	patient.command("EHLO x", "250")
 	patient.send("x\r\n")
 }
 
-// Rules about recipients have the message go to others in their place, or beside them.
+// Recipient rules can replace a recipient or add a copy.
 func TestRulesRedirectRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
@@ -104,8 +104,7 @@ func TestRulesRedirectRecipients(t *testing.T) {
 	}
 }
 
-// What rules say of a connection holds for all its mail, what they say of a recipient for
-// that one.
+// The effects of connection rules apply to all mail, and those of recipient rules to one recipient.
 func TestRuleEffectsAreRecorded(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Connect = stage(func(context.Context, *smtp.Mail) (smtp.Decision, error) {
@@ -114,7 +113,7 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 		})
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			if got := m.Facts.Vars.Get("from"); got != "outside" {
-				t.Errorf("vars.from is %q", got)
+				t.Errorf("vars.from = %q, want outside", got)
 			}
 			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Do: policy.Accept}}
 			switch local, _, _ := strings.Cut(m.Facts.Rcpt.Local, "-"); local {
@@ -138,7 +137,7 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 	c.command("DATA", "354")
 	a := h.accepted(idOf(t, c.command("x\r\n.", "250 2.0.0 Ok: queued as ")))
 	if len(a.Envelope.Recipients) != 4 || !slices.Equal(a.Rules, []string{"all", "forget", "look"}) {
-		t.Errorf("%+v by %v", a.Envelope.Recipients, a.Rules)
+		t.Errorf("recipients = %+v by rules %v, want 4 by all, forget and look", a.Envelope.Recipients, a.Rules)
 	}
 	if len(a.Treatments) != 3 {
 		t.Fatalf("Treatments = %+v, want 3", a.Treatments)
@@ -149,13 +148,13 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 		t.Errorf("Treatments = %+v, want one for all, mark for recipients 1 and 3, and a hold for 2", a.Treatments)
 	}
 
-	// Nobody gets it: nothing is stored, and there is no id to name.
+	// With no recipient left, nothing is stored and the reply has no ID.
 	before := h.count()
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<gone@example.org>", "250")
 	c.command("DATA", "354")
 	if reply := c.command(strings.Repeat("x\r\n", 100_000)+".", "250 2.0.0 Ok"); reply != "250 2.0.0 Ok\r\n" || h.count() != before {
-		t.Errorf("%q, %d messages", reply, h.count())
+		t.Errorf("reply = %q with %d messages queued, want a plain 250 and %d", reply, h.count(), before)
 	}
 	if !strings.Contains(h.log.String(), "msg=discarded client=127.0.0.1 helo=x from=a@example.net to=gone@example.org rule=forget") {
 		t.Errorf("the log does not say what was discarded:\n%s", h.log)
@@ -164,7 +163,7 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 	c.command("QUIT", "221")
 }
 
-// A client whose mail is discarded is refused what others are, and learns nothing.
+// The client gets the usual rejections, so it cannot tell that its mail is discarded.
 func TestAllMailOfAClientIsDiscarded(t *testing.T) {
 	h := met(t, smtp.Decision{Decision: policy.Decision{Rule: "trap", Do: policy.Discard}}, nil)
 	c := h.dial()
@@ -176,6 +175,6 @@ func TestAllMailOfAClientIsDiscarded(t *testing.T) {
 	c.command("DATA", "354")
 	c.command("x\r\n.", "250 2.0.0 Ok")
 	if h.count() != 0 || !strings.Contains(h.log.String(), "rule=trap") {
-		t.Errorf("%d messages, and the log is\n%s", h.count(), h.log)
+		t.Errorf("%d messages queued, want 0 and rule=trap in the log:\n%s", h.count(), h.log)
 	}
 }

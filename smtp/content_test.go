@@ -11,7 +11,7 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// about compiles a condition of rules of content.
+// about compiles a condition for content rules.
 func about(t testing.TB, env *policy.Env, expr string) *policy.Condition {
 	t.Helper()
 	c, err := env.Condition(expr, "client", "sender", "rcpt", "message", "from", "header")
@@ -34,8 +34,8 @@ func (c *client) to(content, want string, recipients ...string) string {
 
 const spam = "From: Eve <eve@example.net>\r\nSubject: viagra\r\n\r\nx\r\n"
 
-// Each recipient is decided alone, and the content has one reply: refused for one it is refused
-// for all, and what one does not want another may get.
+// The content has one reply, so a rejection for one recipient applies to all. A discard applies only to its
+// recipient.
 func TestContentRulesRunPerRecipient(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		env := o.Policy.Env
@@ -57,34 +57,33 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 	c.to(spam, "550 5.7.1 No spam", "free", "strict", "hold")
 	c.to(spam, "250 2.0.0 Ok", "drop", "drop")
 	if h.count() != 0 {
-		t.Errorf("%d messages are there", h.count())
+		t.Errorf("%d messages queued, want 0", h.count())
 	}
 	a := h.accepted(idOf(t, c.to(spam, "250", "drop", "hold", "free")))
 	if len(a.Envelope.Recipients) != 2 || a.Envelope.Recipients[0].Address.Local != "hold" || strings.Join(a.Rules, " ") != "inbound drop look" {
-		t.Errorf("taken for %v by %q", a.Envelope.Recipients, a.Rules)
+		t.Errorf("accepted for %v by %q, want 2 recipients by inbound, drop and look", a.Envelope.Recipients, a.Rules)
 	}
 	said := map[string]event.Treatment{}
 	for _, x := range a.Treatments {
 		said[x.Rule+x.Handling.Vars.Get("folder")] = x
 	}
 	if x, ok := said["junkjunk of free"]; !ok || !x.Of(1) || x.Of(0) {
-		t.Errorf("said %+v", a.Treatments)
+		t.Errorf("treatments = %+v, want the junk marking for recipient 1 only", a.Treatments)
 	}
 	if x := said["look"]; !x.Hold || !x.Of(0) || x.Of(1) {
-		t.Errorf("held %+v", a.Treatments)
+		t.Errorf("treatments = %+v, want a hold for recipient 0 only", a.Treatments)
 	}
 	if !strings.Contains(h.log.String(), "msg=discarded client=127.0.0.1 helo=x from=a@example.net to=drop@example.org rule=drop") {
-		t.Error("the log does not say who gets nothing")
+		t.Error("the log does not name the discarded recipient")
 	}
 	for _, content := range []string{"Subject: x\r\n\r\nham\r\n", "no header at all\r\n"} {
 		if a := h.accepted(idOf(t, c.to(content, "250", "strict", "drop"))); len(a.Treatments) != 0 || len(a.Envelope.Recipients) != 2 {
-			t.Errorf("ham is treated: %+v", a.Treatments)
+			t.Errorf("treatments of a clean message = %+v, want none and 2 recipients", a.Treatments)
 		}
 	}
 }
 
-// What was set for a recipient is there when the content is, and others may get the message
-// in its place.
+// Variables set for a recipient are visible to content rules, which can redirect the message.
 func TestContentRulesSeeEarlierVariables(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		env := o.Policy.Env
@@ -119,8 +118,7 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 	}
 }
 
-// A header that nobody can read is refused for good, also where a rule asks for its author
-// alone.
+// An unparsable header is rejected permanently, even if a rule needs only From.
 func TestLongHeaderIsRefused(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Content = smtp.ContentRules{{Name: "author", If: about(t, o.Policy.Env, `from.domain == "example.com"`), Do: policy.Reject}}
@@ -131,8 +129,8 @@ func TestLongHeaderIsRefused(t *testing.T) {
 	c.to(strings.Repeat("X: "+strings.Repeat("x", 900)+"\r\n", 1200)+"\r\nx\r\n", "554 5.6.0", "b")
 }
 
-// Whoever sends what cannot be read does not get past a rule that keeps mail out, though that is skipped
-// where a service is away. A rule that only marks mail is.
+// Unparsable content does not bypass a blocking rule, even one that is skipped on errors. A rule that only
+// marks mail is skipped.
 func TestUnreadableContentPassesNoRule(t *testing.T) {
 	for do, want := range map[policy.Verdict]string{policy.Reject: "554 5.6.0", policy.Discard: "554 5.6.0", policy.Hold: "554 5.6.0", policy.Accept: "250", "": "250"} {
 		h := open(t, func(o *smtp.Options) {

@@ -11,8 +11,7 @@ import (
 	"quorumta/smtp"
 )
 
-// TestDeliverBy: clients of the net that may say by when a message is to be delivered
-// are told so, and what they say is on record; others are not and may not.
+// DELIVERBY is offered to and recorded for clients of the permitted network only.
 func TestDeliverBy(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	run := func(net string) *house {
@@ -31,7 +30,7 @@ func TestDeliverBy(t *testing.T) {
 	c := h.dial()
 	c.hear("220")
 	if got := c.command("EHLO x", "250"); !strings.Contains(got, "DELIVERBY 60") {
-		t.Error(got)
+		t.Errorf("EHLO reply = %q, want DELIVERBY 60", got)
 	}
 	c.command("MAIL FROM:<a@example.net> BY=59;R", "555 5.5.4")
 	c.command("MAIL FROM:<a@example.net> BY=59", "501 5.5.4")
@@ -41,21 +40,21 @@ func TestDeliverBy(t *testing.T) {
 	}{
 		{" BY=3600;RT", mail.DeliverBy{At: now.Add(time.Hour), Return: true, Trace: true}},
 		{" BY=-5;N", mail.DeliverBy{At: now.Add(-5 * time.Second)}},
-		{"", mail.DeliverBy{}}, // what one transaction asked for is not said of the next
+		{"", mail.DeliverBy{}}, // parameters do not carry over to the next transaction
 	} {
 		c.command("MAIL FROM:<a@example.net>"+s.parameter, "250")
 		c.command("RCPT TO:<b@example.org>", "250")
 		c.command("DATA", "354")
 		id := idOf(t, c.command("\r\nx\r\n.", "250 2.0.0 Ok: queued as "))
 		if got := h.accepted(id).Envelope.DeliverBy; got != s.want {
-			t.Errorf("%s: %+v is on record", s.parameter, got)
+			t.Errorf("%s: recorded DeliverBy = %+v, want %+v", s.parameter, got, s.want)
 		}
 	}
 
 	c = run("10.0.0.0/8").dial()
 	c.hear("220")
 	if got := c.command("EHLO x", "250"); strings.Contains(got, "DELIVERBY") {
-		t.Error(got)
+		t.Errorf("EHLO reply = %q, want no DELIVERBY", got)
 	}
 	c.command("MAIL FROM:<a@example.net> BY=60;N", "555 5.5.4")
 }

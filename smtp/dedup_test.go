@@ -14,8 +14,8 @@ import (
 	"quorumta/smtp"
 )
 
-// TestResubmissionIsDeduplicated: who has logged in, and who is named, gets the first id when the message
-// comes again. Others have sent two messages.
+// Authenticated and configured clients get the first ID again for a resubmitted message. For other clients it
+// is a new message.
 func TestResubmissionIsDeduplicated(t *testing.T) {
 	dir := t.TempDir()
 	local, off := filepath.Join(dir, "a"), filepath.Join(dir, "b")
@@ -59,16 +59,15 @@ func TestResubmissionIsDeduplicated(t *testing.T) {
 	} {
 		first, second := send(x.listener, x.content), send(x.listener, x.content)
 		if (first == second) != x.same {
-			t.Errorf("%s: %s, then %s", x.about, first, second)
+			t.Errorf("%s: IDs are %s and %s, want equal to be %t", x.about, first, second, x.same)
 		}
 		if other := send(x.listener, x.content+"!\r\n"); other == first {
-			t.Errorf("%s: another content is the same message", x.about)
+			t.Errorf("%s: different content got the same ID", x.about)
 		}
 	}
 }
 
-// TestResubmissionThroughMilterIsDeduplicated: a message is the same one when its client sends the same,
-// whatever a milter has made of it, each time anew.
+// Deduplication compares what the client sent, even if a milter modifies it differently each time.
 func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 	var looks atomic.Int32
 	f := &seeing{find: func(*filter.Mail, string) (filter.Finding, error) {
@@ -93,16 +92,16 @@ func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 		content := "Message-ID: <1@a>\r\n\r\n" + text
 		first, second := send(content), send(content)
 		if first != second {
-			t.Errorf("%d octets are %s, then %s", len(text), first, second)
+			t.Errorf("a message of %d octets got the IDs %s and %s, want the same", len(text), first, second)
 		}
 		if _, stored := h.message(first); !strings.Contains(stored, "of a milter") || strings.Contains(stored, "hello") {
-			t.Errorf("stored is %.300s", stored)
+			t.Errorf("stored content = %.300s, want the milter's body", stored)
 		}
 		if other := send(content + "!\r\n"); other == first {
-			t.Error("another content is the same message")
+			t.Error("different content got the same ID")
 		}
 	}
 	if n := looks.Load(); n != 6 {
-		t.Errorf("the milter has seen %d messages, not 6", n)
+		t.Errorf("the milter saw %d messages, want 6", n)
 	}
 }

@@ -11,8 +11,7 @@ import (
 	"quorumta/smtp/wire"
 )
 
-// TestDisconnectCancelsWork: whoever decides about a message stops once its client has hung up,
-// and can read no more of it.
+// When the client disconnects, the stage is canceled and can read no more content.
 func TestDisconnectCancelsWork(t *testing.T) {
 	for name, secure := range map[string]*tls.Config{
 		"clear": nil, "TLS 1.2": {InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}, "TLS 1.3": {InsecureSkipVerify: true},
@@ -45,7 +44,7 @@ func TestDisconnectCancelsWork(t *testing.T) {
 			_ = c.conn.Close()
 			for _, err := range <-ended {
 				if !errors.Is(err, wire.ErrGone) {
-					t.Errorf("the work ended by %v", err)
+					t.Errorf("the stage ended with %v, want ErrGone", err)
 				}
 			}
 		})

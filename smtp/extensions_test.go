@@ -9,8 +9,7 @@ import (
 	"quorumta/smtp"
 )
 
-// TestExtensionsByNet: who is not in the net of an extension is not offered it, and
-// answered as by a server that does not know it.
+// A client outside an extension's network is not offered it, and is answered as if it were unknown.
 func TestExtensionsByNet(t *testing.T) {
 	run := func(net string) *client {
 		return open(t, func(o *smtp.Options) {
@@ -34,7 +33,7 @@ func TestExtensionsByNet(t *testing.T) {
 	withheld := c.command("EHLO x", "250")
 	for _, keyword := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
 		if !strings.Contains(offered, keyword) || strings.Contains(withheld, keyword) {
-			t.Errorf("%s: inside\n%s\noutside\n%s", keyword, offered, withheld)
+			t.Errorf("want %s offered only inside the network; inside:\n%s\noutside:\n%s", keyword, offered, withheld)
 		}
 	}
 	for _, parameter := range []string{"RET=HDRS", "RET=nonsense", "ENVID=1", "SMTPUTF8"} {
@@ -48,8 +47,8 @@ func TestExtensionsByNet(t *testing.T) {
 	c.command("BDAT 3 LAST\r\nx\r", "500")
 }
 
-// TestEightBitIsSeen: content with octets above 127 is on record as such, whatever the
-// client says of it: the next hop has to be told (RFC 6152, section 3).
+// 8-bit content is recorded as such whatever the client declares, because the next hop must be told (RFC 6152,
+// section 3).
 func TestEightBitIsSeen(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy = testPolicy(t, `rcpt.domain == "example.org"`) })
 	c := h.dial()

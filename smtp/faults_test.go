@@ -20,7 +20,7 @@ import (
 
 func TestNoQuorumYields451(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		// A queue whose node does not run has no shard that takes mail.
+		// If its node is not running, a queue has no shard that accepts mail.
 		quiet := slog.New(slog.DiscardHandler)
 		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: quiet})
 		if err != nil {
@@ -35,7 +35,7 @@ func TestNoQuorumYields451(t *testing.T) {
 	began := time.Now()
 	c.command("MAIL FROM:<a@example.net>", "451 4.3.0")
 	if took := time.Since(began); took > 20*time.Second { // submit_wait is 30 s
-		t.Errorf("took %v", took)
+		t.Errorf("the 451 took %v, want at most 20s", took)
 	}
 	c.command("RCPT TO:<b@example.org>", "503")
 	c.command("DATA", "503")
@@ -69,7 +69,7 @@ func TestSetPolicy(t *testing.T) {
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	h.server.SetPolicy(testPolicy(t, `rcpt.domain == "example.com"`))
-	c.command("RCPT TO:<b@example.org>", "250") // the transaction goes on as it began
+	c.command("RCPT TO:<b@example.org>", "250") // the transaction keeps the policy that it started with
 	c.command("RSET", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "550 5.7.1")
@@ -93,22 +93,22 @@ func TestTraceOfTrustedClientsGoesOn(t *testing.T) {
 		got := h.accepted(id).Trace
 		believed := fmt.Sprintf("%x", got.TraceID) == "0af7651916cd43dd8448eb211c80319c"
 		if believed != (trusted == "loopback") || got.SpanID == [8]byte{} {
-			t.Errorf("trusted %q: trace %x", trusted, got)
+			t.Errorf("trusted %q: trace = %x, want a span that continues the client's trace only if it is trusted", trusted, got)
 		}
 		var names []string
 		for _, s := range spans.Ended() {
 			names = append(names, s.Name())
 			if s.SpanContext().TraceID() != got.TraceID {
-				t.Errorf("span %s is of another trace", s.Name())
+				t.Errorf("span %s belongs to another trace", s.Name())
 			}
 		}
 		if strings.Join(names, " ") != "policy.rcpt smtp.transaction" {
-			t.Errorf("spans %v", names)
+			t.Errorf("spans = %v, want policy.rcpt and smtp.transaction", names)
 		}
 	}
 }
 
-// socket is a client that the runtime knows nothing of.
+// socket is a raw client socket that the Go runtime does not manage.
 type socket struct {
 	t  testing.TB
 	fd int
@@ -135,11 +135,11 @@ func (s socket) write(text string) {
 	}
 }
 
-// hear waits for something.
+// hear waits for data from the server.
 func (s socket) hear() {
 	s.t.Helper()
 	var buf [1024]byte
 	if n, err := syscall.Read(s.fd, buf[:]); n <= 0 {
-		s.t.Fatal(n, err)
+		s.t.Fatalf("read() = %d, %v; want data", n, err)
 	}
 }

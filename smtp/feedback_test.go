@@ -16,7 +16,7 @@ import (
 	"quorumta/smtp"
 )
 
-// delivered has a message accepted for recipients at example.org, and delivered to the first of them.
+// delivered submits a message for recipients at example.org and marks it delivered to the first.
 func (h *house) delivered(c *client, first int, to ...string) mail.MessageID {
 	h.t.Helper()
 	id := idOf(h.t, c.to("Subject: x\r\n\r\nx\r\n", "250", to...))
@@ -33,7 +33,7 @@ func (h *house) delivered(c *client, first int, to ...string) mail.MessageID {
 	return id
 }
 
-// cameBack draws the bounces and complaints of a message.
+// cameBack formats the bounces and complaints recorded for a message.
 func (h *house) cameBack(id mail.MessageID) string {
 	h.t.Helper()
 	_, history, err := h.queue.Show(h.t.Context(), id)
@@ -52,7 +52,7 @@ func (h *house) cameBack(id mail.MessageID) string {
 	return strings.Join(all, ", ")
 }
 
-// report is a bounce or a complaint that quotes an id.
+// report returns a bounce or a complaint that quotes an ID.
 func report(id mail.MessageID, kind, fields string) string {
 	return "Content-Type: multipart/report; boundary=b\r\n\r\n--b\r\nContent-Type: message/" + kind + "\r\n\r\n" + fields +
 		"\r\n--b\r\nContent-Type: text/rfc822-headers\r\n\r\nReceived: by relay1.example.com with ESMTP id " + string(id) + "; now\r\n\r\n--b--\r\n"
@@ -62,7 +62,7 @@ func bounce(id mail.MessageID, local string) string {
 	return report(id, "delivery-status", "Final-Recipient: rfc822; "+local+"@example.org\r\nAction: failed\r\nStatus: 5.1.1\r\n")
 }
 
-// back sends a message that is taken.
+// back sends a message that must be accepted.
 func (c *client) back(from, to, content string) {
 	c.t.Helper()
 	c.command("MAIL FROM:<"+from+">", "250")
@@ -82,7 +82,7 @@ func TestOnlyTrueFeedbackCounts(t *testing.T) {
 	before := h.count()
 	forged := []string{
 		bounce(guessed, "carl"), bounce("zzzzzzzzzzzzzzzzzzzz", "carl"), bounce("", "carl"), // no message
-		bounce(ended, "ann"), bounce(open, "waits"), // no recipient of it, and one who cannot have it
+		bounce(ended, "ann"), bounce(open, "waits"), // not a recipient, and one that has not been delivered to
 		report(ended, "feedback-report", "Feedback-Type: abuse\r\nOriginal-Rcpt-To: ann@example.org\r\n"),
 	}
 	for _, text := range forged {
@@ -101,17 +101,17 @@ func TestOnlyTrueFeedbackCounts(t *testing.T) {
 		}
 	}
 	if got := h.cameBack(open); got != "bounce 1 5.1.1, bounce 0 5.2.2 ann@home.example, abuse []" {
-		t.Errorf("the open message has %s", got)
+		t.Errorf("feedback for the queued message = %s, want two bounces and a complaint", got)
 	}
 	if got := h.cameBack(ended); got != "bounce 0 5.1.1, abuse [0]" {
-		t.Errorf("the message that has ended has %s", got)
+		t.Errorf("feedback for the completed message = %s, want a bounce and a complaint", got)
 	}
 	if n := h.count(); n != before+uint64(len(forged))+10 {
-		t.Errorf("%d messages are there: reports are mail, too", n)
+		t.Errorf("%d messages queued, want %d, since reports are queued too", n, before+uint64(len(forged))+10)
 	}
 }
 
-// A bounce that quotes nothing finds its message by the return path, also where a rule discards it.
+// A bounce that quotes nothing is matched by its return path, even if a rule discards it.
 func TestASignedReturnPathNamesItsMessage(t *testing.T) {
 	tagger := &batv.Tagger{Keys: map[int][]byte{1: []byte("secret")}, Key: 1, Days: 7, WithID: true}
 	h := open(t, func(o *smtp.Options) {
@@ -127,15 +127,15 @@ func TestASignedReturnPathNamesItsMessage(t *testing.T) {
 		c.back("", strings.Replace(path.String(), "="+sender, "=other", 1), text)
 		c.back("", path.String(), "From: ann@example.org\r\nSubject: Auto: away\r\n\r\nann@example.org is away.\r\n")
 		if got := h.cameBack(id); got != "" {
-			t.Errorf("a forged path, or an automatic reply, has recorded %s", got)
+			t.Errorf("a forged path or an automatic reply recorded %s, want nothing", got)
 		}
 		if c.back("", path.String(), text); h.cameBack(id) != "bounce 0 5.1.1" {
-			t.Errorf("%s: recorded %q", sender, h.cameBack(id))
+			t.Errorf("%s: feedback = %q, want bounce 0 5.1.1", sender, h.cameBack(id))
 		}
 	}
 }
 
-// Until the upgrade is finished a bounce is mail, and nothing more.
+// Until the upgrade is finished, a bounce is queued but not recorded as feedback.
 func TestFeedbackWaitsForTheUpgrade(t *testing.T) {
 	var level atomic.Int32
 	level.Store(7)
@@ -143,10 +143,10 @@ func TestFeedbackWaitsForTheUpgrade(t *testing.T) {
 	c := h.greeted()
 	id := h.delivered(c, 1, "ann")
 	if c.back("", "a@example.org", bounce(id, "ann")); h.cameBack(id) != "" || h.count() != 1 {
-		t.Errorf("recorded %q, with %d messages", h.cameBack(id), h.count())
+		t.Errorf("feedback = %q with %d messages queued, want none with 1", h.cameBack(id), h.count())
 	}
 	level.Store(8)
 	if c.back("", "a@example.org", bounce(id, "ann")); h.cameBack(id) == "" {
-		t.Error("nothing is recorded")
+		t.Error("no feedback was recorded after the upgrade")
 	}
 }

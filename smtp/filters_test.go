@@ -16,10 +16,10 @@ import (
 	"quorumta/smtp"
 )
 
-// seeing is a filter that finds what a function makes of the content.
+// seeing is a filter whose finding is computed from the content by a function.
 type seeing struct {
 	find func(m *filter.Mail, content string) (filter.Finding, error)
-	open atomic.Int32 // looks that are not closed
+	open atomic.Int32 // scans that are not closed
 }
 
 func (f *seeing) Begin(_ context.Context, m *filter.Mail) (filter.Look, error) {
@@ -46,7 +46,7 @@ func (s *seen) Close() error {
 	return nil
 }
 
-// filtered is a server with one filter, that may change messages, and rules of content.
+// filtered starts a server with one modifying filter and the given content rules.
 func filtered(t *testing.T, f *seeing, skip bool, rules string) *house {
 	return open(t, func(o *smtp.Options) {
 		o.Policy.Looks.Filters = filter.Chain{{Name: "look", Skip: skip, Changes: true, Filter: f}}
@@ -64,11 +64,10 @@ func filtered(t *testing.T, f *seeing, skip bool, rules string) *house {
 	})
 }
 
-// Filters see a message while it arrives, and what they have found is there for rules.
 func TestFindingsAreFacts(t *testing.T) {
 	f := &seeing{find: func(m *filter.Mail, content string) (filter.Finding, error) {
 		if m.Client.IP.String() != "127.0.0.1" || m.Client.Port == 0 || m.Client.Helo != "x" || m.Envelope.Recipients[0].Address.Local != "b" || m.ID == "" {
-			t.Errorf("the filter is told %+v", m)
+			t.Errorf("the filter got %+v, want the client, the recipient and an ID", m)
 		}
 		return filter.Finding{Score: float64(strings.Count(content, "spam")), Found: "words"}, nil
 	}}
@@ -80,12 +79,12 @@ func TestFindingsAreFacts(t *testing.T) {
 	c.to("Subject: x\r\n\r\nspam spam\r\n", "250", "b")
 	c.to("Subject: x\r\n\r\n"+strings.Repeat("a line of a large message\r\n", 20_000)+"spam spam spam\r\n", "550", "b")
 	if h.count() != 1 || f.open.Load() != 0 || !strings.Contains(h.log.String(), `found="look: 2.0 words"`) {
-		t.Errorf("%d messages, %d looks are open, and the log is\n%s", h.count(), f.open.Load(), h.log)
+		t.Errorf("%d messages queued and %d scans open, want 1, 0 and the finding in the log:\n%s", h.count(), f.open.Load(), h.log)
 	}
 }
 
-// A message that a filter does not take for its size is refused for good, unless the filter may be
-// passed over: it would come again as it is.
+// A message that is too large for a filter is rejected permanently, since a retry cannot help, unless the
+// filter may be skipped.
 func TestTooLargeForAFilter(t *testing.T) {
 	for skip, want := range map[bool]string{false: "552 5.3.4", true: "250"} {
 		h := filtered(t, &seeing{find: func(*filter.Mail, string) (filter.Finding, error) {
@@ -98,7 +97,6 @@ func TestTooLargeForAFilter(t *testing.T) {
 	}
 }
 
-// What a milter asks for is done.
 func TestFiltersAreObeyed(t *testing.T) {
 	other := mail.Address{Local: "other", Domain: "example.org"}
 	b := mail.Address{Local: "b", Domain: "example.org"}
@@ -130,30 +128,29 @@ func TestFiltersAreObeyed(t *testing.T) {
 	c.to("Subject: drop\r\n\r\nx\r\n", "250 2.0.0 Ok\r\n", "b")
 	c.to("Subject: nobody\r\n\r\nx\r\n", "250 2.0.0 Ok\r\n", "b", "c")
 	if h.count() != 0 {
-		t.Errorf("%d messages are there", h.count())
+		t.Errorf("%d messages queued, want 0", h.count())
 	}
 	if a := h.accepted(idOf(t, c.to("Subject: hold\r\n\r\nx\r\n", "250", "b"))); len(a.Treatments) != 1 || !a.Treatments[0].Hold || a.Treatments[0].Rule != "look" {
-		t.Errorf("held: %+v", a.Treatments)
+		t.Errorf("treatments = %+v, want one hold by the filter", a.Treatments)
 	}
 	id := idOf(t, c.to("Subject: change\r\nX-Old: 1\r\n\r\nx\r\n", "250", "b", "c"))
 	a := h.accepted(id)
 	if a.Envelope.From != other || len(a.Envelope.Recipients) != 2 || a.Envelope.Recipients[0].Address.Local != "c" || a.Envelope.Recipients[1].Address != other {
-		t.Errorf("from %s to %v", a.Envelope.From, a.Envelope.Recipients)
+		t.Errorf("envelope is from %s to %v, want the milter's sender and recipients", a.Envelope.From, a.Envelope.Recipients)
 	}
 	if _, stored := h.message(id); !strings.HasSuffix(stored, "+0000\r\nSubject: change\r\nX-Old: 1\r\n\r\nanother\r\n") {
-		t.Errorf("stored %q", stored)
+		t.Errorf("stored content = %q, want the original header and the new body", stored)
 	}
 	var edits []string
 	for _, e := range a.Header {
 		edits = append(edits, e.Lines()...)
 	}
 	if strings.Join(edits, " ") != "+X-Top: 1 -Subject +Subject: changed +X-Seen:  ü yes" || a.Header[0].At != 0 || a.Header[2].Put != "X-Seen:  ü\r\n\t yes\r\n" {
-		t.Errorf("the header is changed by %q", edits)
+		t.Errorf("header edits = %q, want X-Top inserted, Subject replaced and X-Seen added", edits)
 	}
 }
 
-// A filter that fails has the client come again, or is passed over. One whose client goes away
-// is told so.
+// A scan is closed when its client disconnects.
 func TestFiltersThatFail(t *testing.T) {
 	for skip, want := range map[bool]string{false: "451 4.3.5", true: "250"} {
 		f := &seeing{find: func(*filter.Mail, string) (filter.Finding, error) { return filter.Finding{}, errors.New("no daemon") }}
@@ -163,7 +160,7 @@ func TestFiltersThatFail(t *testing.T) {
 		c.command("EHLO x", "250")
 		c.to("Subject: x\r\n\r\nx\r\n", want, "b")
 		if !strings.Contains(h.log.String(), "no daemon") || f.open.Load() != 0 {
-			t.Errorf("%d looks are open, and the log is\n%s", f.open.Load(), h.log)
+			t.Errorf("%d scans open, want 0 and the error in the log:\n%s", f.open.Load(), h.log)
 		}
 		c.command("MAIL FROM:<a@example.net>", "250")
 		c.command("RCPT TO:<b@example.org>", "250")
@@ -174,7 +171,7 @@ func TestFiltersThatFail(t *testing.T) {
 			t.Fatal(err)
 		}
 		if f.open.Load() != 0 {
-			t.Errorf("%d looks are left", f.open.Load())
+			t.Errorf("%d scans open, want 0", f.open.Load())
 		}
 	}
 }

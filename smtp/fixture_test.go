@@ -30,7 +30,7 @@ import (
 	"quorumta/smtp"
 )
 
-// house is a server in front of a queue on a cluster of one, in memory.
+// house is a test server in front of an in-memory queue on a single-node cluster.
 type house struct {
 	t       testing.TB
 	queue   *queue.Queue
@@ -40,7 +40,7 @@ type house struct {
 	log     *lines
 }
 
-// lines is a log that tests read.
+// lines is a log that tests can read.
 type lines struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -58,14 +58,14 @@ func (l *lines) String() string {
 	return l.b.String()
 }
 
-// open runs a server; change may alter its options, which accept mail for
-// example.org from anywhere, on one listener.
+// open starts a server. By default it has one listener and accepts mail for example.org from anywhere. change
+// may modify the options.
 func open(t testing.TB, change func(*smtp.Options)) *house {
 	t.Helper()
 	return openAt(t, func() int { return event.Newest }, change)
 }
 
-// openAt is open with a queue that may use so high a level of the format of events.
+// openAt is like open, with a queue at the given format version.
 func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *house {
 	t.Helper()
 	h := &house{t: t, ended: make(chan error, 1), offices: make(chan *queue.Office, 4), log: &lines{}}
@@ -131,11 +131,11 @@ func (h *house) openQueue(level func() int) {
 	case o := <-h.offices:
 		h.offices <- o
 	case <-time.After(time.Minute):
-		h.t.Fatal("nobody leads")
+		h.t.Fatal("no leader after a minute")
 	}
 }
 
-// message reads a message that was accepted, and its content.
+// message returns an accepted message and its content.
 func (h *house) message(id mail.MessageID) (*state.Message, string) {
 	h.t.Helper()
 	o := <-h.offices
@@ -156,7 +156,7 @@ func (h *house) message(id mail.MessageID) (*state.Message, string) {
 	return m, string(content)
 }
 
-// count is how many messages are open.
+// count returns the number of queued messages.
 func (h *house) count() uint64 {
 	h.t.Helper()
 	totals, err := h.queue.Count(h.t.Context())
@@ -168,7 +168,7 @@ func (h *house) count() uint64 {
 
 func (h *house) address() string { return h.server.Addresses()[0].String() }
 
-// accepted is the event with which the message came.
+// accepted returns the Accepted event of a message.
 func (h *house) accepted(id mail.MessageID) *event.Accepted {
 	h.t.Helper()
 	_, records, err := h.queue.Show(h.t.Context(), id)
@@ -177,7 +177,7 @@ func (h *house) accepted(id mail.MessageID) *event.Accepted {
 	}
 	a, ok := records[0].Event.(*event.Accepted)
 	if !ok {
-		h.t.Fatalf("the history begins with %T", records[0].Event)
+		h.t.Fatalf("the history begins with %T, want an Accepted event", records[0].Event)
 	}
 	return a
 }
@@ -198,7 +198,7 @@ func testPolicy(t testing.TB, accept string) smtp.Policy {
 	return smtp.Policy{Env: env, Rcpt: smtp.Rules{{Name: "inbound", If: condition, Do: policy.Accept}}}
 }
 
-// client is a hand at the keyboard.
+// client is a raw SMTP client.
 type client struct {
 	t    testing.TB
 	conn net.Conn
@@ -217,7 +217,7 @@ func dial(t testing.TB, address string) *client {
 	return &client{t: t, conn: conn}
 }
 
-// write sends text as it is.
+// write sends text unchanged.
 func (c *client) write(text string) {
 	c.t.Helper()
 	if _, err := io.WriteString(c.conn, text); err != nil {
@@ -260,12 +260,12 @@ func (c *client) line() string {
 	}
 }
 
-// gone waits for the end of the connection.
+// gone waits for the server to close the connection.
 func (c *client) gone() {
 	c.t.Helper()
 	_ = c.conn.SetReadDeadline(time.Now().Add(time.Minute))
 	if rest, err := io.ReadAll(c.conn); len(rest)+len(c.in) > 0 || errors.Is(err, context.DeadlineExceeded) {
-		c.t.Fatalf("heard %q%q, %v instead of the end", c.in, rest, err)
+		c.t.Fatalf("received %q%q, %v; want the connection closed", c.in, rest, err)
 	}
 }
 
@@ -295,7 +295,7 @@ func idOf(t testing.TB, reply string) mail.MessageID {
 	return id
 }
 
-// serverTLS is a configuration with a new certificate.
+// serverTLS returns a configuration with a new certificate.
 func serverTLS(t *testing.T) *tls.Config {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

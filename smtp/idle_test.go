@@ -17,9 +17,8 @@ import (
 	"quorumta/smtp"
 )
 
-// Most connections wait most of the time: what one holds meanwhile, with its
-// goroutine and its session, is under 16 KB. The clients are in a process of
-// their own, whose memory does not count.
+// An idle connection, with its goroutine and session, uses under 16 KB. The clients run in a separate process,
+// so that their memory does not count.
 func TestIdleConnectionsAreCheap(t *testing.T) {
 	const connections, most = 1000, 16 << 10
 	if address := os.Getenv("IDLE_CLIENTS_OF"); address != "" {
@@ -50,12 +49,12 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 			}
 			line, err := bufio.NewReader(out).ReadString('\n')
 			if err != nil || line != "idle\n" {
-				t.Fatalf("the clients say %q: %v", line, err)
+				t.Fatalf("the client process printed %q, %v; want idle", line, err)
 			}
 			each := (held() - before) / connections
 			t.Logf("%d bytes each", each)
 			if each > most {
-				t.Errorf("an idle connection holds %d bytes", each)
+				t.Errorf("an idle connection uses %d bytes, want at most %v", each, most)
 			}
 			if err := in.Close(); err != nil {
 				t.Error(err)
@@ -68,7 +67,7 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 	}
 }
 
-// idle has connections that were greeted, until standard input ends.
+// idle keeps greeted connections open until standard input ends.
 func idle(t *testing.T, connections int, address string, secure bool) {
 	for range connections {
 		c := dial(t, address)
@@ -87,8 +86,7 @@ func idle(t *testing.T, connections int, address string, secure bool) {
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
 
-// Under load most sessions wait for the commit of their message. They have given back the 96 KB
-// through which it came in.
+// Under load, most sessions wait for a commit. By then they have released their 96 KB of input buffers.
 func TestWaitingForCommitIsCheap(t *testing.T) {
 	const connections, most = 200, 32 << 10
 	const content = "Subject: waiting\r\n\r\nx\r\n"
@@ -119,13 +117,13 @@ func TestWaitingForCommitIsCheap(t *testing.T) {
 			each := (held() - before) / connections
 			t.Logf("%d bytes each, with its client", each)
 			if each > most {
-				t.Errorf("a session that waits holds %d bytes", each)
+				t.Errorf("a waiting session uses %d bytes, want at most %v", each, most)
 			}
 		})
 	}
 }
 
-// slowStore keeps no content, and its commits last as long as the test.
+// slowStore discards content, and its commits block until the test ends.
 type slowStore struct {
 	waiting chan struct{}
 	test    context.Context
@@ -148,9 +146,9 @@ func (s slowStore) Commit(queue.Submission) (mail.MessageID, error) {
 	return "", s.test.Err()
 }
 
-// held is the memory that is in use, heap and stacks.
+// held returns the heap and stack memory in use.
 func held() int64 {
-	for range 8 { // each halves the stacks that have become too large
+	for range 8 { // each collection halves oversized stacks
 		runtime.GC()
 	}
 	var m runtime.MemStats

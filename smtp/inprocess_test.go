@@ -6,8 +6,7 @@ import (
 	"quorumta/smtp/caller"
 )
 
-// TestConnect: a connection from within the process is that of the account for which it is
-// made, and a server that drains takes no more of them.
+// A draining server refuses in-process connections.
 func TestConnect(t *testing.T) {
 	h := open(t, nil)
 	conn, err := h.server.Connect("mx", caller.Known{Account: caller.Name(4294967294)})
@@ -23,12 +22,12 @@ func TestConnect(t *testing.T) {
 	}
 	c.command("QUIT", "221")
 	if _, err := h.server.Connect("other", caller.Known{}); err == nil {
-		t.Error("there is no such listener")
+		t.Error("Connect() to an unknown listener succeeded, want an error")
 	}
 	if err := h.server.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := h.server.Connect("mx", caller.Known{}); err == nil {
-		t.Error("a server that drains takes a connection")
+		t.Error("Connect() to a draining server succeeded, want an error")
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// aliases are routers with one list, and one name about which nobody can tell.
+// aliases is a fake router with one list and one name whose lookup fails.
 type aliases struct{ journals bool }
 
 func (a aliases) Journals() bool { return a.journals }
@@ -35,7 +35,7 @@ func (a aliases) Preview(_ context.Context, f *policy.Facts) (members, archives 
 	return members, archives, nil
 }
 
-// journaling has a rule of content name an archive, for all mail.
+// journaling configures a content rule that journals all mail.
 func journaling(t *testing.T, routers smtp.Routers) func(*smtp.Options) {
 	return func(o *smtp.Options) {
 		archive, err := o.Policy.Env.Template("archive@example.org")
@@ -55,7 +55,7 @@ func (h *house) greeted() *client {
 	return c
 }
 
-// journalParts reads a journal report as an archive does.
+// journalParts parses a journal report as an archive would.
 func journalParts(t *testing.T, report string) (envelope, attached string) {
 	t.Helper()
 	m, err := netmail.ReadMessage(strings.NewReader(report))
@@ -64,13 +64,13 @@ func journalParts(t *testing.T, report string) (envelope, attached string) {
 	}
 	kind, parameters, err := mime.ParseMediaType(m.Header.Get("Content-Type"))
 	if _, marked := m.Header["X-Ms-Journal-Report"]; err != nil || kind != "multipart/mixed" || !marked {
-		t.Fatalf("%v: the header is %v", err, m.Header)
+		t.Fatalf("parse error %v with header %v, want a multipart/mixed journal report", err, m.Header)
 	}
 	parts := multipart.NewReader(m.Body, parameters["boundary"])
 	next := func(kind string) string {
 		p, err := parts.NextPart()
 		if err != nil || !strings.HasPrefix(p.Header.Get("Content-Type"), kind) {
-			t.Fatalf("no %s: %v", kind, err)
+			t.Fatalf("no part of type %s: %v", kind, err)
 		}
 		text, err := io.ReadAll(p)
 		if err != nil {
@@ -80,7 +80,7 @@ func journalParts(t *testing.T, report string) (envelope, attached string) {
 	}
 	envelope, attached = next("text/plain"), next("message/rfc822")
 	if _, err := parts.NextPart(); err != io.EOF {
-		t.Errorf("behind the message: %v", err)
+		t.Errorf("NextPart() after the message = %v, want EOF", err)
 	}
 	return envelope, attached
 }
@@ -88,7 +88,7 @@ func journalParts(t *testing.T, report string) (envelope, attached string) {
 func TestJournalReport(t *testing.T) {
 	h := open(t, journaling(t, aliases{journals: true}))
 	c := h.greeted()
-	// A sender must not be able to write lines of the envelope.
+	// A sender must not be able to inject lines into the report's envelope.
 	const header = "To: Bob <bob@example.org>\r\nCc: SALES@example.org\r\nMessage-ID: <1@example.net>\r\nSubject: =?utf-8?q?Gr=C3=BC=C3=9Fe=0D=0ATo:_x@y?=\r\n\r\n"
 	for _, lines := range []int{1, 2500, 3360, 10_000} { // in one event; the report in one part; about as large as a part; both in parts
 		id := idOf(t, c.to(header+strings.Repeat(strings.Repeat("ü", 38)+"\r\n", lines), "250", "bob", "sales", "hidden"))
@@ -98,21 +98,21 @@ func TestJournalReport(t *testing.T) {
 		want := "Sender: a@example.net\r\nSubject: Grüße To: x@y\r\nMessage-Id: <1@example.net>\r\nTo: bob@example.org\r\n" +
 			"Cc: carl@example.org, Expanded: sales@example.org\r\nCc: dora@example.org, Expanded: sales@example.org\r\nRecipient: hidden@example.org\r\n"
 		if envelope != want || attached != content {
-			t.Errorf("%d lines: %d octets of %d are attached, and the envelope is\n%s", lines, len(attached), len(content), envelope)
+			t.Errorf("%d lines: %d of %d octets are attached, and the envelope is\n%s\nwant\n%s", lines, len(attached), len(content), envelope, want)
 		}
 		a := report.Accepted
 		if e := a.Envelope; !a.Journal || a.Cause != id || !report.At.Equal(message.At) || e.From.Local != "admin" || !e.EightBit ||
 			len(e.Recipients) != 2 || e.Recipients[0].Address.String() != "archive@example.org" || e.Recipients[1].Address.String() != "sales@archive.example" {
-			t.Errorf("the report is %+v", a)
+			t.Errorf("report = %+v, want the journal envelope with both archive recipients", a)
 		}
 	}
 	if n := h.count(); n != 8 {
-		t.Errorf("%d messages are there", n)
+		t.Errorf("%d messages queued, want 8", n)
 	}
 	c.to("x\r\n", "451 4.3.5", "bob", "unknown")
 }
 
-// A report that passes here again gets none, and its bounce does not. Nothing else escapes.
+// A journal report that passes through again is not journaled, nor is its bounce. All other mail is.
 func TestJournalReportsDoNotLoop(t *testing.T) {
 	h := open(t, journaling(t, aliases{}))
 	c := h.greeted()
@@ -129,12 +129,12 @@ func TestJournalReportsDoNotLoop(t *testing.T) {
 		}
 		c.command("DATA", "354")
 		if a := h.accepted(idOf(t, c.command("X-MS-Journal-Report:\r\n\r\nx\r\n.", "250"))); (a.JournalReport != "") != x.journaled {
-			t.Errorf("%+v has the report %q", x, a.JournalReport)
+			t.Errorf("case %+v: JournalReport = %q, want one to be %t", x, a.JournalReport, x.journaled)
 		}
 	}
 }
 
-// Until the upgrade is finished a message is not taken without its report.
+// Until the upgrade is finished, a message is not accepted without its report.
 func TestJournalWaitsForTheUpgrade(t *testing.T) {
 	var level atomic.Int32
 	level.Store(7)
@@ -142,10 +142,10 @@ func TestJournalWaitsForTheUpgrade(t *testing.T) {
 	c := h.greeted()
 	c.to("x\r\n", "451 4.3.0", "bob")
 	if h.count() != 0 || !strings.Contains(h.log.String(), "finish the upgrade") {
-		t.Errorf("%d messages are there, or the log does not say what to do", h.count())
+		t.Errorf("%d messages queued, want 0 and advice to finish the upgrade in the log", h.count())
 	}
 	level.Store(8)
 	if c.to("x\r\n", "250", "bob"); h.count() != 2 {
-		t.Errorf("%d messages are there", h.count())
+		t.Errorf("%d messages queued, want 2", h.count())
 	}
 }

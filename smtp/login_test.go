@@ -24,8 +24,8 @@ import (
 	"quorumta/smtp"
 )
 
-// staff are people with the password "sesame" who may send as themselves. Asked for
-// "slow" it waits until it is told, and it cannot tell about the domain away.example.
+// staff is an authentication backend whose users have the password "sesame" and may send as themselves. A
+// login as "slow" blocks until it is released, and logins at away.example fail temporarily.
 type staff struct{ slow chan struct{} }
 
 func (s staff) Check(ctx context.Context, logins []string, name, password string) (string, error) {
@@ -52,8 +52,8 @@ func (staff) MaySend(_ context.Context, _ []string, login string, a mail.Address
 	return strings.EqualFold(login, a.String()), nil
 }
 
-// withLogins is a server where staff log in, at the first port after STARTTLS, at the
-// second over TLS.
+// withLogins starts a server that authenticates staff, with STARTTLS on the first port and implicit TLS on the
+// second.
 func withLogins(t *testing.T, known staff) *house {
 	return withLoginsOver(t, known, serverTLS(t))
 }
@@ -88,16 +88,16 @@ func (h *house) secure(config *tls.Config) *client {
 	return c
 }
 
-// passing are staff whose passwords can be taken away.
+// passing is like staff, with passwords that can be revoked.
 type passing struct {
 	staff
 	gone *atomic.Bool
 }
 
-// Holds says whether a login goes on.
+// Holds reports whether a login is still valid.
 func (p passing) Holds(context.Context, []string, string, time.Time) bool { return !p.gone.Load() }
 
-// Names has who is bob be bob at the relay's domains.
+// Names returns the account's names at the relay's domains.
 func (passing) Names(_ []string, login string, domains []string) []string {
 	all := []string{login}
 	for _, domain := range domains {
@@ -106,7 +106,6 @@ func (passing) Names(_ []string, login string, domains []string) []string {
 	return all
 }
 
-// Rules know an account by the names that it has at the relay's domains.
 func TestRulesKnowNamesOfAccounts(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.TLS, o.Hostname = serverTLS(t), "mail.corp.example"
@@ -123,7 +122,7 @@ func TestRulesKnowNamesOfAccounts(t *testing.T) {
 	}
 }
 
-// A login ends on an open connection too: the message under way goes on, and the next one does not.
+// The message in progress continues, but the next one is refused.
 func TestRevokedLoginEndsSession(t *testing.T) {
 	gone := &atomic.Bool{}
 	h := open(t, func(o *smtp.Options) {
@@ -182,7 +181,6 @@ func TestLoginsMaySendAsThemselves(t *testing.T) {
 	}
 }
 
-// TestSlowLogin: others log in while a directory is silent, and the server can stop.
 func TestSlowLogin(t *testing.T) {
 	slow := staff{make(chan struct{})}
 	h := withLogins(t, slow)
@@ -197,11 +195,11 @@ func TestSlowLogin(t *testing.T) {
 	waits.hear("454 4.7.0")
 	waits.command("NOOP", "250")
 	if strings.Contains(h.log.String(), "sesame") {
-		t.Error("a password stands in the log")
+		t.Error("the log contains a password")
 	}
 }
 
-// authority signs certificates of clients.
+// authority signs client certificates.
 type authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -242,7 +240,7 @@ func (a authority) sign(t *testing.T, template *x509.Certificate) tls.Certificat
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// certified takes mail for those whom the client's certificate names.
+// certified accepts mail based on the name in the client certificate.
 type certified struct{}
 
 func (certified) Decide(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
@@ -277,7 +275,7 @@ func TestClientCertificates(t *testing.T) {
 			for resumed := range 2 {
 				c := h.secure(config)
 				if got := c.conn.(*tls.Conn).ConnectionState().DidResume; got != (resumed == 1) {
-					t.Errorf("resumed: %v", got)
+					t.Errorf("DidResume = %v, want %v", got, resumed == 1)
 				}
 				c.command("EHLO x", "250")
 				c.command("MAIL FROM:<a@example.net>", "250")
@@ -295,7 +293,6 @@ func TestClientCertificates(t *testing.T) {
 	c.command("RCPT TO:<laptop.example@example.org>", "550")
 }
 
-// TestCertificatesAreLogins: a mail program that is told to use its certificate logs in by it.
 func TestCertificatesAreLogins(t *testing.T) {
 	ours, config := newAuthority(t), serverTLS(t)
 	config.ClientAuth, config.ClientCAs = tls.RequestClientCert, x509.NewCertPool()
@@ -304,11 +301,11 @@ func TestCertificatesAreLogins(t *testing.T) {
 	shown := []tls.Certificate{ours.sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}
 	c := h.secure(&tls.Config{Certificates: shown})
 	if said := c.command("EHLO x", "250"); !strings.Contains(said, "AUTH PLAIN LOGIN EXTERNAL\r\n") {
-		t.Error(said)
+		t.Errorf("EHLO reply = %q, want AUTH PLAIN LOGIN EXTERNAL", said)
 	}
 	c.command("AUTH EXTERNAL "+base64.StdEncoding.EncodeToString([]byte("bob@example.net")), "535")
 	c.command("AUTH EXTERNAL", "334")
-	c.command("=", "501") // an empty answer is an empty line
+	c.command("=", "501") // an empty response is an empty line
 	c.command("AUTH EXTERNAL =", "235")
 	c.command("MAIL FROM:<bob@example.net>", "553")
 	c.command("MAIL FROM:<ann@example.net>", "250")
@@ -320,13 +317,12 @@ func TestCertificatesAreLogins(t *testing.T) {
 	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{newAuthority(t).sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
 		c := h.secure(other)
 		if said := c.command("EHLO x", "250"); strings.Contains(said, "EXTERNAL") {
-			t.Error(said)
+			t.Errorf("EHLO reply = %q, want no EXTERNAL", said)
 		}
 		c.command("AUTH EXTERNAL =", "504")
 	}
 }
 
-// TestLocalClientsAreTheirAccounts: who comes by a Unix socket needs no password.
 func TestLocalClientsAreTheirAccounts(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	h := open(t, func(o *smtp.Options) {
@@ -342,7 +338,7 @@ func TestLocalClientsAreTheirAccounts(t *testing.T) {
 	c := &client{t: t, conn: conn}
 	c.hear("220")
 	if offers := c.command("EHLO x", "250"); strings.Contains(offers, "AUTH") || !strings.Contains(offers, "FUTURERELEASE 3600 ") {
-		t.Errorf("there are passwords, or mail cannot be queued: %s", offers)
+		t.Errorf("EHLO reply = %s, want FUTURERELEASE and no AUTH", offers)
 	}
 	me, err := user.Current()
 	if err != nil {
@@ -363,7 +359,7 @@ func TestPerListenerOptionsApply(t *testing.T) {
 	c := dial(t, h.server.Addresses()[1].String())
 	c.hear("220 mail.example ESMTP ready\r\n")
 	if got := c.command("EHLO x", "250"); strings.Contains(got, "DSN") || strings.Contains(got, "CHUNKING") || !strings.Contains(got, "SIZE 100\r\n") {
-		t.Error(got)
+		t.Errorf("EHLO reply = %q, want SIZE 100 without DSN or CHUNKING", got)
 	}
 	other := dial(t, h.server.Addresses()[1].String())
 	other.hear("421 4.7.0")

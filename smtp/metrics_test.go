@@ -36,18 +36,18 @@ func TestMetrics(t *testing.T) {
 		switch m.Name {
 		case "quorumta_smtp_open_connections":
 			if n := m.Data.(metricdata.Sum[int64]).DataPoints[0].Value; n != 0 {
-				t.Errorf("%d open connections", n)
+				t.Errorf("%d open connections, want 0", n)
 			}
 		case "quorumta_smtp_refused":
-			for _, p := range m.Data.(metricdata.Sum[int64]).DataPoints { // all begin at 0
+			for _, p := range m.Data.(metricdata.Sum[int64]).DataPoints { // all series start at 0
 				reason, _ := p.Attributes.Value("reason")
 				if (p.Value == 1) != (reason.AsString() == "policy") {
-					t.Errorf("refused %+v", p)
+					t.Errorf("refusal count = %+v, want 1 only for the reason policy", p)
 				}
 			}
 		case "quorumta_smtp_message_size_bytes":
 			if p := m.Data.(metricdata.Histogram[int64]).DataPoints[0]; p.Count != 1 || p.Sum != 3 {
-				t.Errorf("sizes %+v", p)
+				t.Errorf("size histogram = %+v, want count 1 and sum 3", p)
 			}
 		}
 	}
@@ -55,6 +55,6 @@ func TestMetrics(t *testing.T) {
 	want := []string{"quorumta_smtp_connections", "quorumta_smtp_message_size_bytes", "quorumta_smtp_open_connections",
 		"quorumta_smtp_refused", "quorumta_smtp_replies", "quorumta_smtp_transaction_duration_seconds", "quorumta_smtp_verdicts"}
 	if !slices.Equal(names, want) {
-		t.Errorf("metrics %v", names)
+		t.Errorf("metrics = %v, want %v", names, want)
 	}
 }

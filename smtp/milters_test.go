@@ -19,7 +19,7 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// steps runs a milter that writes down what it is told, and returns its port and the file.
+// steps runs a milter that logs its commands, and returns its port and the log file.
 func steps(t *testing.T) (port, file string) {
 	python, port := testenv.Python(t, "python3-milter", "Milter"), strconv.Itoa(testenv.Port(t))
 	file = filepath.Join(t.TempDir(), "steps")
@@ -27,7 +27,7 @@ func steps(t *testing.T) (port, file string) {
 	return port, file
 }
 
-// speak is a session that a milter sees much of.
+// speak runs a session that exercises most milter commands.
 func speak(c *client) {
 	c.hear("220")
 	c.command("EHLO client.example", "250")
@@ -42,11 +42,10 @@ func speak(c *client) {
 	c.gone()
 }
 
-// own begins what each server chooses itself: what the queue calls a message, a name, a port.
+// own lists the prefixes of server-specific values, such as the queue ID, a name or a port.
 var own = regexp.MustCompile(`^(i|v|j|\{daemon_name\}|\{daemon_port\}|\{client_port\}|\{client_connections\})=`)
 
-// A milter sees the same steps here as behind Postfix, with the same macros, and has its parameters
-// understood.
+// The macros match too, and the parameters that the milter sets take effect.
 func TestMiltersSeeWhatPostfixShows(t *testing.T) {
 	told := func(address, file string) (lines []string) {
 		speak(dial(t, address))
@@ -88,6 +87,6 @@ func TestMiltersSeeWhatPostfixShows(t *testing.T) {
 	e := h.accepted(h.await(1)[0]).Envelope
 	added := mail.Recipient{Address: mail.Address{Local: "b", Domain: "example.org"}, Notify: mail.NotifySuccess | mail.NotifyFailure, Original: "rfc822;x+y@example.org"}
 	if len(e.Recipients) != 2 || e.Recipients[1] != added || e.From.Local != "new" || e.EnvID != "e+1" || e.Return != mail.ReturnHeaders {
-		t.Errorf("the envelope is %+v", e)
+		t.Errorf("envelope = %+v, want the milter's sender, recipient and parameters", e)
 	}
 }

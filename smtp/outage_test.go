@@ -10,7 +10,7 @@ import (
 	"quorumta/smtp"
 )
 
-// hanging is a table that says nothing until it is told to fail.
+// hanging is a table that blocks until it is made to fail.
 type hanging struct{ asked, fail chan struct{} }
 
 func (h hanging) Get(ctx context.Context, _ string) (string, bool, error) {
@@ -25,8 +25,7 @@ func (h hanging) Get(ctx context.Context, _ string) (string, bool, error) {
 func (h hanging) Find(ctx context.Context, key string) (string, bool, error) { return h.Get(ctx, key) }
 func (hanging) Waits() bool                                                  { return true }
 
-// TestTableThatHangs: others are served while a table is silent, and the log warns of it once,
-// with the rule that has asked it.
+// The log has one warning, which names the rule.
 func TestTableThatHangs(t *testing.T) {
 	env, err := policy.New(policy.Names{Lookups: []string{"staff"}})
 	if err != nil {
@@ -68,6 +67,6 @@ func TestTableThatHangs(t *testing.T) {
 		}
 	}
 	if strings.Count(warning, "\n") != 1 || !strings.Contains(warning, "rule known") || !strings.Contains(warning, "lookups.staff.find") || strings.Count(said, "policy failed") != 5 {
-		t.Errorf("the log says:\n%s", said)
+		t.Errorf("want one warning that names the rule and the lookup, and 5 policy failures; log:\n%s", said)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestWithPostfixsClient and TestWithEximsClient have real servers relay to
-// ours, under TLS: Postfix by PIPELINING and DATA, Exim by CHUNKING.
+// TestPostfixAsClient and TestEximAsClient have real servers relay to ours over TLS: Postfix with PIPELINING
+// and DATA, Exim with CHUNKING.
 func TestWithPostfixsClient(t *testing.T) {
 	relays(t, smtptest.Postfix, 5)
 }
@@ -59,18 +59,18 @@ func relays(t *testing.T, start func(testing.TB, string, ...string) *smtptest.Se
 	}
 	for i, body := range bodies {
 		if !slices.Contains(got, body) {
-			t.Errorf("message %d was not taken as it was sent", i)
+			t.Errorf("message %d was not accepted unchanged", i)
 		}
 	}
 	if n := repliesTo(t, reader, "DATA"); n != byData {
 		t.Errorf("%d of %d messages came by DATA, want %d", n, len(bodies), byData)
 	}
 	if log := h.log.String(); strings.Contains(log, "level=WARN") || strings.Contains(log, "level=ERROR") {
-		t.Errorf("log: %s", log)
+		t.Errorf("the log has warnings or errors: %s", log)
 	}
 }
 
-// repliesTo is how many replies a command was given.
+// repliesTo returns the number of replies to a command.
 func repliesTo(t *testing.T, reader metric.Reader, command string) (n int64) {
 	t.Helper()
 	var data metricdata.ResourceMetrics
@@ -99,13 +99,13 @@ func (h *house) await(n int) []mail.MessageID {
 	for h.count() < uint64(n) {
 		select {
 		case <-deadline:
-			h.t.Fatalf("%d of %d messages came", h.count(), n)
+			h.t.Fatalf("%d of %d messages arrived", h.count(), n)
 		case <-tick.C:
 		}
 	}
 	page, err := h.queue.List(h.t.Context(), queue.Selection{}, "", 100)
 	if err != nil || len(page.Messages) != n {
-		h.t.Fatalf("%d messages, %v", len(page.Messages), err)
+		h.t.Fatalf("listed %d messages, %v; want %d", len(page.Messages), err, n)
 	}
 	var ids []mail.MessageID
 	for _, m := range page.Messages {
@@ -114,18 +114,17 @@ func (h *house) await(n int) []mail.MessageID {
 	return ids
 }
 
-// TestWithPostfixsTools plays Postfix's test programs against the server.
 func TestWithPostfixsTools(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Listeners[0].TLS, o.TLS = smtp.TLSOffer, serverTLS(t) })
 	run(t, "smtp-source", "-s", "3", "-m", "20", "-l", "20000", "-f", "a@example.net", "-t", "b@example.org", h.address())
 	run(t, "smtp-source", "-d", "-s", "2", "-m", "20", "-N", "-r", "3", "-f", "a@example.net", "-t", "b@example.org", h.address())
 	if n := h.count(); n != 40 {
-		t.Errorf("%d messages", n)
+		t.Errorf("%d messages queued, want 40", n)
 	}
 	host, port, _ := strings.Cut(h.address(), ":")
 	out := run(t, "posttls-finger", "-l", "may", "-o", "inet_protocols=ipv4", "["+host+"]:"+port)
 	if !bytes.Contains(out, []byte("TLSv1.3")) || !bytes.Contains(out, []byte("221 2.0.0 Bye")) {
-		t.Errorf("posttls-finger said\n%s", out)
+		t.Errorf("posttls-finger printed\n%s\nwant TLSv1.3 and a 221 reply", out)
 	}
 }
 

@@ -10,8 +10,7 @@ import (
 	"quorumta/smtp"
 )
 
-// TestFutureRelease: clients of the net that may have messages held back are told
-// so, and what they ask for is on record; others are not and may not.
+// FUTURERELEASE is offered to and recorded for clients of the permitted network only.
 func TestFutureRelease(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	run := func(net string) *house {
@@ -30,7 +29,7 @@ func TestFutureRelease(t *testing.T) {
 	c := h.dial()
 	c.hear("220")
 	if got := c.command("EHLO x", "250"); !strings.Contains(got, "FUTURERELEASE 3600 2026-03-01T13:00:00Z") {
-		t.Error(got)
+		t.Errorf("EHLO reply = %q, want FUTURERELEASE with its limits", got)
 	}
 	c.command("MAIL FROM:<a@example.net> HOLDFOR=3601", "501 5.5.4")
 	c.command("MAIL FROM:<a@example.net> HOLDUNTIL=2026-03-01T12:30:00Z", "250")
@@ -40,28 +39,28 @@ func TestFutureRelease(t *testing.T) {
 	c.command("DATA", "354")
 	id := idOf(t, c.command("\r\nx\r\n.", "250 2.0.0 Ok: queued as "))
 	if due := h.accepted(id).Due; !due.Equal(now.Add(time.Minute)) {
-		t.Errorf("due %v", due)
+		t.Errorf("Due = %v, want a minute from now", due)
 	}
 	c.command("MAIL FROM:<a@example.net> HOLDFOR=60 XQUEUEONLY", "250")
 	c.command("RCPT TO:<b@example.org>", "250")
 	c.command("DATA", "354")
 	id = idOf(t, c.command("\r\nx\r\n.", "250 2.0.0 Ok: queued as "))
 	if a := h.accepted(id); !a.Due.Equal(now.Add(time.Minute)) || !a.NotBefore().IsZero() {
-		t.Errorf("queue-only message is due %v, not before %v", a.Due, a.NotBefore())
+		t.Errorf("queue-only message: Due = %v, NotBefore() = %v; want a minute from now and zero", a.Due, a.NotBefore())
 	}
-	// What one transaction asked for is not said of the next.
+	// Parameters do not carry over to the next transaction.
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "250")
 	c.command("DATA", "354")
 	id = idOf(t, c.command("\r\nx\r\n.", "250 2.0.0 Ok: queued as "))
 	if due := h.accepted(id).Due; !due.IsZero() {
-		t.Errorf("due %v", due)
+		t.Errorf("Due = %v, want zero", due)
 	}
 
 	c = run("10.0.0.0/8").dial()
 	c.hear("220")
 	if got := c.command("EHLO x", "250"); strings.Contains(got, "FUTURERELEASE") {
-		t.Error(got)
+		t.Errorf("EHLO reply = %q, want no FUTURERELEASE", got)
 	}
 	c.command("MAIL FROM:<a@example.net> HOLDFOR=60", "555 5.5.4")
 }

@@ -12,8 +12,8 @@ import (
 	"quorumta/smtp"
 )
 
-// Rules that are tried on past mail get the answers that the DNS and the filters gave then, and what the
-// header had. Nobody is asked again, and what was not kept is named.
+// Replayed rules see the recorded DNS answers, filter results and header. Nothing is queried again, and
+// missing inputs are named.
 func TestReplayUsesRecordedInputs(t *testing.T) {
 	env, err := policy.New(policy.Names{Filters: []string{"look"}})
 	if err != nil {
@@ -61,7 +61,7 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 		{&taken, `parts.exists(p, p.extension == "exe")`, "reject"}, {&taken, fmt.Sprint("message.size == ", len(content)), "reject"},
 		{&taken, `header["X-Other"] == "yes"`, `header["x-other"]`}, {&taken, `header["X-Other"] == "yes" && sender.local == "z"`, "accept"},
 		{&taken, `header.exists(name, name == "x-other")`, "the complete header"}, {&taken, `spf.result == "fail"`, "spf.result"},
-		{&taken, `client.name == ""`, "reject"}, // filters are told the name, so that it was asked for
+		{&taken, `client.name == ""`, "reject"}, // the name was resolved for the filters
 		{&whole, `header["X-Other"] == "yes" && header.exists(name, name == "x-other")`, "reject"},
 		{&refused, `message.size > 500`, "reject"}, {&refused, `message.size > 5000`, "accept"},
 	} {

@@ -12,8 +12,7 @@ import (
 	"quorumta/smtp"
 )
 
-// What comes back to a return path of ours is taken to where that stands for,
-// and nothing else is taken for it.
+// No other address is treated as a return path.
 func TestReturnPathsComeBack(t *testing.T) {
 	rewriter := &srs.Rewriter{Domain: "srs.example.org", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='}
 	tagger := &batv.Tagger{Keys: map[int][]byte{1: []byte("b")}, Key: 1, Days: 7}
@@ -41,10 +40,10 @@ func TestReturnPathsComeBack(t *testing.T) {
 	got := e.Envelope.Recipients
 	if len(got) != 2 || got[0].Address.String() != "joe@elsewhere.example" || got[0].Original != "rfc822;"+forwarded.String() ||
 		got[1].Address.String() != "ann@example.org" || got[1].Original != "rfc822;first@example.org" {
-		t.Errorf("recipients %+v", got)
+		t.Errorf("recipients = %+v, want the reversed addresses with their originals", got)
 	}
 	if rules := strings.Join(e.Rules, " "); !strings.Contains(rules, "srs") {
-		t.Errorf("rules: %s", rules)
+		t.Errorf("rules = %s, want srs among them", rules)
 	}
 	c.command("MAIL FROM:<x@elsewhere.example>", "250")
 	c.command("RCPT TO:<ann@example.org>", "250")

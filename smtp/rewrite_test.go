@@ -8,9 +8,8 @@ import (
 	"quorumta/smtp"
 )
 
-// The envelope is rewritten: in part before the policy sees it, in part after;
-// what the client has said stays on record, and a rule that makes no address has
-// the client try again.
+// Some rewriting happens before the policy checks and some after. The original addresses are recorded, and an
+// invalid result defers the mail.
 func TestRewritesTheEnvelope(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		for _, r := range []struct{ name, condition, to, in string }{
@@ -49,7 +48,7 @@ func TestRewritesTheEnvelope(t *testing.T) {
 	id := idOf(t, c.command("To: a@example.org\r\n\r\nx\r\n.", "250"))
 	e := h.accepted(id)
 	if from := e.Envelope.From.String(); from != "ann@inside.example" {
-		t.Errorf("from %s", from)
+		t.Errorf("sender = %s, want ann@inside.example", from)
 	}
 	var got []string
 	for _, r := range e.Envelope.Recipients {
@@ -61,7 +60,7 @@ func TestRewritesTheEnvelope(t *testing.T) {
 		t.Errorf("recipients %q\nnot %s", got, want)
 	}
 	if rules := strings.Join(e.Rules, " "); rules != "early canonical inbound" {
-		t.Errorf("rules: %s", rules)
+		t.Errorf("rules = %s, want early canonical inbound", rules)
 	}
 	if _, content := h.message(id); !strings.HasSuffix(content, "To: a@example.org\r\n\r\nx\r\n") {
 		t.Errorf("the content was changed:\n%s", content)
@@ -79,7 +78,7 @@ func TestRewritesTheEnvelope(t *testing.T) {
 	c.command("RCPT TO:<a@example.org>", "250")
 	c.command("DATA", "354")
 	if e := h.accepted(idOf(t, c.command("x\r\n.", "250"))); !e.Envelope.From.IsNull() {
-		t.Errorf("from %s", e.Envelope.From)
+		t.Errorf("sender = %s, want the null sender", e.Envelope.From)
 	}
 	c.command("MAIL FROM:<>", "250")
 	c.command("RCPT TO:<postmaster>", "250")

@@ -11,7 +11,7 @@ import (
 	"quorumta/smtp"
 )
 
-// domains are those of senders: of one the client may send, of the other not.
+// domains holds the sender domains: the client is authorized for one, and not for the other.
 const domains = `
 good.example. TXT "v=spf1 ip4:127.0.0.1 -all"
 _dmarc.good.example. TXT "v=DMARC1; p=reject"
@@ -19,7 +19,7 @@ bad.example. TXT "v=spf1 -all"
 _dmarc.bad.example. TXT "v=DMARC1; p=quarantine"
 `
 
-// vouched has a node know who vouches for mail, and say so in that which a condition names.
+// vouched enables sender authentication, and adds the results to mail that matches a condition.
 func vouched(t testing.TB, o *smtp.Options, field string) {
 	t.Helper()
 	o.Hostname = "mx.example.org"
@@ -38,7 +38,7 @@ func condition(t testing.TB, env *policy.Env, expr string, groups ...string) *po
 	return c
 }
 
-// from is a message whose sender has also written it, and whose header speaks in our name.
+// from sends a message whose From is the sender, with a forged Authentication-Results field in our name.
 func (c *client) from(sender, want string) string {
 	c.t.Helper()
 	c.command("MAIL FROM:<"+sender+">", "250")
@@ -47,8 +47,7 @@ func (c *client) from(sender, want string) string {
 	return c.command("Subject: x\r\nAuthentication-Results: mx.example.org; dmarc=pass\r\nFrom: "+sender+"\r\n\r\nHello.\r\n.", want)
 }
 
-// Rules decide by who vouches for a message, which then says it once, and nobody else in our
-// name.
+// The message gets one Authentication-Results field, and forged ones in our name are removed.
 func TestRulesReadSenderAuthentication(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		vouched(t, o, "false")
@@ -70,11 +69,11 @@ func TestRulesReadSenderAuthentication(t *testing.T) {
 		}
 	}
 	if cut != 1 || strings.Count(put, "Authentication-Results: mx.example.org;") != 1 || !strings.Contains(put, "spf=pass smtp.mailfrom=a@good.example") || !strings.Contains(put, "dmarc=pass") {
-		t.Errorf("the header is changed by %+v", a.Header)
+		t.Errorf("header edits = %+v, want the forged field removed and one with SPF and DMARC passing", a.Header)
 	}
 }
 
-// Without a rule that asks, the field is written for whom the configuration says.
+// Even if no rule uses the results, the field is added to the mail that the configuration selects.
 func TestAuthenticationResultsAreAdded(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		vouched(t, o, `sender.local == "a"`)
@@ -83,9 +82,9 @@ func TestAuthenticationResultsAreAdded(t *testing.T) {
 	c.hear("220")
 	c.command("EHLO x", "250")
 	if a := h.accepted(idOf(t, c.from("a@bad.example", "250"))); len(a.Header) == 0 || !strings.Contains(a.Header[0].Put, "dmarc=fail policy.dmarc=quarantine") {
-		t.Errorf("written: %+v", a.Header)
+		t.Errorf("header edits = %+v, want a field with the DMARC failure", a.Header)
 	}
 	if a := h.accepted(idOf(t, c.from("b@bad.example", "250"))); len(a.Header) != 1 || a.Header[0].Put != "" || a.Header[0].Was != "Authentication-Results" {
-		t.Errorf("written for others, or what is forged stays: %+v", a.Header)
+		t.Errorf("header edits = %+v, want only the forged field removed", a.Header)
 	}
 }

@@ -39,7 +39,7 @@ func TestAMessageIsAccepted(t *testing.T) {
 		`\tfor <bob@example\.org>;\r\n\t\w{3}, \d+ \w{3} \d{4} \d\d:\d\d:\d\d \+0000\r\n`
 	received := regexp.MustCompile(pattern).FindString(stored)
 	if received == "" || stored[len(received):] != content {
-		t.Errorf("stored %q", stored)
+		t.Errorf("stored content = %q, want a Received field and the original content", stored)
 	}
 	want := mail.Envelope{
 		From:     mail.Address{Local: "Alice", Domain: "example.net"},
@@ -54,13 +54,13 @@ func TestAMessageIsAccepted(t *testing.T) {
 	}
 	a := h.accepted(id)
 	if diff := cmp.Diff(want, a.Envelope); diff != "" {
-		t.Error(diff)
+		t.Errorf("unexpected difference:\n%s", diff)
 	}
 	if a.HeaderID != "<1@x>" || a.Subject != "=?utf-8?q?a?= b" || a.Client.Protocol != "ESMTP" || a.Client.Listener != "mx" || a.Rules[0] != "inbound" {
-		t.Errorf("accepted %+v", a)
+		t.Errorf("Accepted = %+v, want the message ID, subject, protocol, listener and rule recorded", a)
 	}
 	if log := h.log.String(); !strings.Contains(log, "msg=accepted id="+string(id)+" from=Alice@example.net to=bob@example.org") {
-		t.Errorf("log: %s", log)
+		t.Errorf("the log has no accepted record: %s", log)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestPostmasterIsAlwaysAccepted(t *testing.T) {
 		c.command("DATA", "354")
 		id := idOf(t, c.command("x\r\n.", "250"))
 		if got := h.accepted(id).Envelope.Recipients[0].Address; got != owner {
-			t.Errorf("%s goes to %s", to, got)
+			t.Errorf("%s was accepted for %s, want %s", to, got, owner)
 		}
 	}
 	c := h.dial()
@@ -112,7 +112,7 @@ func TestPolicyErrorYields4xx(t *testing.T) {
 	c.command("RCPT TO:<b@example.org>", "451 4.3.5")
 }
 
-// Whoever was added to a table a moment ago is not refused for good.
+// An address that was just added to a table is not rejected permanently.
 func TestRefusedWhileATableChanges(t *testing.T) {
 	var changing atomic.Bool
 	changing.Store(true)
@@ -146,7 +146,7 @@ func TestLoopIsRefused(t *testing.T) {
 		c.command(before+strings.Repeat("Received: x\r\n", 4)+"\r\nx\r\n.", "554 5.4.6")
 	}
 	if h.count() != 1 {
-		t.Errorf("%d messages", h.count())
+		t.Errorf("%d messages queued, want 1", h.count())
 	}
 }
 
@@ -169,7 +169,7 @@ func TestLargeMessageByChunks(t *testing.T) {
 	id := idOf(t, c.hear("250 2.0.0 Ok: queued as "))
 	_, stored := h.message(id)
 	if !strings.HasSuffix(stored, "\r\n"+strings.Repeat(chunk, 10)) {
-		t.Errorf("stored %d octets", len(stored))
+		t.Errorf("the %d stored octets do not end in the ten chunks", len(stored))
 	}
 }
 
@@ -194,10 +194,10 @@ func TestWithGoSMTPsClient(t *testing.T) {
 	id := page.Messages[0].Accepted.ID
 	_, stored := h.message(id)
 	if !strings.Contains(stored, " with ESMTPS id "+string(id)+"\r\n\ttls TLS_") || strings.Contains(stored, "for <") || !strings.HasSuffix(stored, content) {
-		t.Errorf("stored %q", stored)
+		t.Errorf("stored content = %q, want a Received field with TLS and without \"for\", and the content", stored)
 	}
 	if got := h.accepted(id).Client.TLS; !strings.HasPrefix(got, "TLS 1.3 TLS_") {
-		t.Errorf("tls %q", got)
+		t.Errorf("recorded TLS = %q, want TLS 1.3 and a cipher", got)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestWithNetSMTP(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h.count() != 1 {
-		t.Error("not queued")
+		t.Error("the message was not queued")
 	}
 }
 
@@ -234,7 +234,7 @@ func TestTLSModes(t *testing.T) {
 	c.command("STARTTLS", "220")
 	secured := tls.Client(c.conn, insecure)
 	c.conn = secured
-	c.command("MAIL FROM:<a@example.net>", "503 5.5.1") // what was said in the clear is forgotten
+	c.command("MAIL FROM:<a@example.net>", "503 5.5.1") // state from before STARTTLS is discarded
 	if strings.Contains(c.command("EHLO x", "250"), "STARTTLS") {
 		t.Error("STARTTLS is offered under TLS")
 	}
@@ -270,8 +270,8 @@ func TestTLSModes(t *testing.T) {
 	c.command("QUIT", "221")
 }
 
-// TestRequireTLS: REQUIRETLS is offered over TLS alone and kept in the envelope;
-// TLS-Required: No is kept where there is no REQUIRETLS (RFC 8689, section 4.1).
+// REQUIRETLS is offered only over TLS, and is recorded in the envelope. "TLS-Required: No" is recorded only
+// without REQUIRETLS (RFC 8689, section 4.1).
 func TestRequireTLS(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
@@ -323,7 +323,7 @@ func TestProxyProtocol(t *testing.T) {
 	c.hear("220")
 	c.command("EHLO x", "250")
 	if got := h.accepted(c.send("x\r\n")).Client.IP; got != "198.51.100.7" {
-		t.Errorf("client %s", got)
+		t.Errorf("client IP = %s, want 198.51.100.7", got)
 	}
 	v2 := h.dial()
 	v2.write("\r\n\r\n\x00\r\nQUIT\n\x21\x21\x00\x24" +
@@ -333,7 +333,7 @@ func TestProxyProtocol(t *testing.T) {
 	v2.command("EHLO x", "250")
 	id := v2.send("x\r\n")
 	if _, stored := h.message(id); h.accepted(id).Client.IP != "2001:db8::1" || !strings.Contains(stored, "from x ([IPv6:2001:db8::1])") {
-		t.Errorf("stored %q", stored)
+		t.Errorf("stored content = %q, want the client 2001:db8::1 recorded and in Received", stored)
 	}
 	without := h.dial()
 	without.write("EHLO x\r\n")
@@ -362,10 +362,10 @@ func TestConnectionLimits(t *testing.T) {
 	first := from("2001:db8::1")
 	first.hear("220")
 	from("2001:db8::2").hear("220")
-	c := from("2001:db8::3") // the same network of 64 bits
+	c := from("2001:db8::3") // the same /64 network
 	c.hear("421 4.7.0 too many connections from your address")
 	c.gone()
-	// The place of who was turned away is free when its goroutine has ended.
+	// The slot of a rejected client is freed when its goroutine ends.
 	heard := ""
 	for range 1000 {
 		if heard = from("2001:db8:0:1::1").line(); strings.HasPrefix(heard, "220") {
@@ -382,8 +382,7 @@ func TestConnectionLimits(t *testing.T) {
 	first.gone()
 }
 
-// TestConnectionRejectionIsSentOverTLS: who is one too many hears it under TLS, too, over
-// all and from one address, and who draws it out is cut off.
+// This holds for the total and the per-address limit. A client that stalls is disconnected.
 func TestConnectionRejectionIsSentOverTLS(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.TLS, o.Listeners[0].TLS = serverTLS(t), smtp.TLSImplicit
@@ -407,13 +406,12 @@ func TestConnectionRejectionIsSentOverTLS(t *testing.T) {
 	silent := h.dial()
 	silent.gone()
 	if took := time.Since(began); took < 2*time.Second {
-		t.Errorf("cut off after %v", took)
+		t.Errorf("disconnected after %v, want at least 2s", took)
 	}
 	first.command("QUIT", "221")
 }
 
-// TestMemoryPressureRejectsConnections: who comes while memory is short is turned away, who is
-// there is served, slowly.
+// Existing connections are still served, but slowly.
 func TestMemoryPressureRejectsConnections(t *testing.T) {
 	var pressed atomic.Bool
 	h := open(t, func(o *smtp.Options) { o.Pressed = pressed.Load })
@@ -431,13 +429,12 @@ func TestMemoryPressureRejectsConnections(t *testing.T) {
 	c.write("x\r\n.\r\n")
 	c.hear("250 2.0.0 Ok: queued as")
 	if took := time.Since(began); took < 250*time.Millisecond {
-		t.Errorf("the content was taken within %v", took)
+		t.Errorf("the content was accepted within %v, want at least 250ms", took)
 	}
 	pressed.Store(false)
 	h.dial().hear("220")
 }
 
-// TestDescriptorShortageRejectsConnections: who comes while too many files are open is turned away.
 func TestDescriptorShortageRejectsConnections(t *testing.T) {
 	var crowded atomic.Bool
 	h := open(t, func(o *smtp.Options) { o.Crowded = func(net.Conn) bool { return crowded.Load() } })
@@ -452,7 +449,7 @@ func TestDescriptorShortageRejectsConnections(t *testing.T) {
 	h.dial().hear("220")
 }
 
-// TestLimitsCanBeReplaced: connections that begin are bound by the new limits.
+// New connections are subject to the new limits.
 func TestLimitsCanBeReplaced(t *testing.T) {
 	h := open(t, nil)
 	old := h.dial()
@@ -489,7 +486,7 @@ func TestDrain(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := net.DialTimeout("tcp", h.address(), time.Second); err == nil {
-		t.Error("still listening")
+		t.Error("the server is still listening after the drain")
 	}
 	if err := <-h.ended; err != nil {
 		t.Error(err)
@@ -509,6 +506,6 @@ func TestDrainClosesConnectionsAtDeadline(t *testing.T) {
 	c.command("NOOP", "250")
 	cancel()
 	if err := <-drained; err != context.Canceled {
-		t.Errorf("drain: %v", err)
+		t.Errorf("drain error = %v, want context.Canceled", err)
 	}
 }

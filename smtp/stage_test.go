@@ -22,13 +22,13 @@ import (
 	"quorumta/smtp"
 )
 
-// stage is a stage made of a function.
+// stage adapts a function to a stage.
 type stage func(context.Context, *smtp.Mail) (smtp.Decision, error)
 
 func (s stage) Decide(ctx context.Context, m *smtp.Mail) (smtp.Decision, error) { return s(ctx, m) }
 
-// marks is a stage that marks messages with a word in their body, wherever that
-// stands, takes out a field that is ours alone, and lets all others be.
+// marks is a stage that marks messages with a certain word anywhere in their body and removes an internal
+// field. It leaves other messages alone.
 func marks(word string) stage {
 	return func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 		content, err := m.Content()
@@ -55,7 +55,7 @@ func marks(word string) stage {
 	}
 }
 
-// deliver has the mail of a house go to another one.
+// deliver relays the mail of one test server to another.
 func (h *house) deliver(to *house) {
 	h.t.Helper()
 	table, err := route.New(route.Options{Hostname: "relay1.example.com", Routers: []route.Router{{Name: "onward", Hosts: [][]string{{to.address()}}}}})
@@ -84,7 +84,7 @@ func (h *house) deliver(to *house) {
 	})
 }
 
-// arrived waits for the nth message that the house has accepted, and reads it.
+// arrived waits for the nth accepted message and returns it.
 func (h *house) arrived(n int) string {
 	h.t.Helper()
 	pattern := regexp.MustCompile(`msg=accepted id=(\w+)`)
@@ -98,8 +98,7 @@ func (h *house) arrived(n int) string {
 	return ""
 }
 
-// A stage sees the whole content before the client is told 250. What it makes of the
-// header goes out, once, and what is stored is what came.
+// A stage sees the whole content before the 250 reply. Its header edits are applied once on delivery.
 func TestStageChangesTheHeader(t *testing.T) {
 	receiver := open(t, nil)
 	h := open(t, func(o *smtp.Options) { o.Policy.Content = marks("viagra") })
@@ -119,15 +118,15 @@ func TestStageChangesTheHeader(t *testing.T) {
 		}
 		a := h.accepted(id)
 		if got := strings.Join(a.Rules, " "); got != rules {
-			t.Errorf("message %d: rules %q", n, got)
+			t.Errorf("message %d: rules = %q, want %q", n, got, rules)
 		}
 		if got := receiver.arrived(n + 1); !strings.HasSuffix(got, "+0000\r\n"+want) || strings.Count(got, "X-Spam") != strings.Count(want, "X-Spam") {
-			t.Errorf("message %d arrived as\n%.600s", n, got)
+			t.Errorf("message %d arrived as\n%.600s\nwant\n%.600s", n, got, want)
 		}
 	}
 }
 
-// What is stored is what came: the changes are beside it.
+// The edits are stored separately.
 func TestHeaderEditsLeaveStoredContentUnchanged(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy.Content = marks("viagra") })
 	c := h.dial()
@@ -137,7 +136,7 @@ func TestHeaderEditsLeaveStoredContentUnchanged(t *testing.T) {
 	id := c.send(content)
 	_, stored := h.message(id)
 	if !strings.HasSuffix(stored, "+0000\r\n"+content) {
-		t.Errorf("stored %q", stored)
+		t.Errorf("stored content = %q, want the original", stored)
 	}
 	edits := h.accepted(id).Header
 	if len(edits) != 2 || edits[0].Was != "X-Inside" || edits[1].Put != "X-Spam: yes\r\n" || !strings.HasPrefix(stored[edits[0].At:], "X-Inside") {
@@ -145,14 +144,13 @@ func TestHeaderEditsLeaveStoredContentUnchanged(t *testing.T) {
 	}
 }
 
-// A stage refuses a message whose content has come to its end: the client is told so
-// in reply to that, and nothing is left of the message.
+// The rejection is the reply to the end of the content, and nothing of the message remains.
 func TestStageRefusesAfterTheDot(t *testing.T) {
 	var do atomic.Value
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Content = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			if m.Facts.Size < 10 || len(m.Envelope.Recipients) != 1 {
-				t.Errorf("%d octets to %v", m.Facts.Size, m.Envelope.Recipients)
+				t.Errorf("the stage saw %d octets to %v, want at least 10 to one recipient", m.Facts.Size, m.Envelope.Recipients)
 			}
 			return smtp.Decision{Decision: do.Load().(policy.Decision)}, nil
 		})
@@ -165,7 +163,7 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 		"550 5.7.1 Spam":                {Rule: "spam", Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Spam"}},
 		"550 5.7.1 Refused by policy":   {Rule: "spam", Do: policy.Reject},
 		"451 4.7.1 Deferred by policy,": {Rule: "spam", Do: policy.Defer},
-		// What cannot be meant is our fault, and never a 250 for a message that is gone.
+		// An invalid decision is our error, and must never give a 250 for a lost message.
 		"451 4.3.5":                          {Rule: "odd", Do: policy.Reject, Reply: mail.Reply{Code: 250, Text: "Ok"}},
 		"451 4.3.5 Temporary policy failure": {Rule: "odd", Do: "perhaps"},
 	} {
@@ -178,7 +176,7 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 		}
 	}
 	if h.count() != 0 {
-		t.Errorf("%d messages are there", h.count())
+		t.Errorf("%d messages queued, want 0", h.count())
 	}
 	if log := h.log.String(); strings.Contains(log, "msg=accepted") || !strings.Contains(log, `msg=refused stage=content client=127.0.0.1 helo=x from=a@example.net to=b@example.org rule=spam reply="550 5.7.1 Spam"`) {
 		t.Error("the log does not say what was refused")
@@ -187,8 +185,7 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 	c.send("Subject: x\r\n\r\nham\r\n")
 }
 
-// A stage that cannot tell, or not in time, has the client come again. What can never
-// be read is refused.
+// This includes a timeout. Content that can never be parsed is rejected.
 func TestFailingStageDefersMail(t *testing.T) {
 	for name, x := range map[string]struct {
 		stage stage
@@ -234,14 +231,13 @@ func TestFailingStageDefersMail(t *testing.T) {
 			c.command("DATA", "354")
 			c.command(content+".", x.want)
 			if h.count() != 0 || !strings.Contains(h.log.String(), x.log) {
-				t.Errorf("%d messages, and the log is\n%s", h.count(), h.log)
+				t.Errorf("%d messages queued, want 0 and the reason in the log:\n%s", h.count(), h.log)
 			}
 		})
 	}
 }
 
-// As long as a member may not know changes to headers, messages that need them wait at
-// their senders, and all others are taken.
+// While a member may not support header edits, messages that need them are deferred and others are accepted.
 func TestHeaderChangesWaitForTheUpgrade(t *testing.T) {
 	var level atomic.Int64
 	level.Store(6)
@@ -259,16 +255,16 @@ func TestHeaderChangesWaitForTheUpgrade(t *testing.T) {
 	}
 	level.Store(7)
 	if id := c.send("Subject: x\r\n\r\nviagra\r\n"); len(h.accepted(id).Header) != 1 {
-		t.Error("the header is not changed")
+		t.Error("no header edit was recorded after the upgrade")
 	}
 }
 
-// A stage about recipients has no content, and what it does not accept is refused.
+// A recipient stage has no content, and recipients that it does not accept are rejected.
 func TestCustomStageDecidesRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			if _, err := m.Content(); err == nil {
-				t.Error("there is content")
+				t.Error("Content() succeeded in a recipient stage, want an error")
 			}
 			var d smtp.Decision
 			switch m.Facts.Rcpt.Local {
@@ -292,6 +288,6 @@ func TestCustomStageDecidesRecipients(t *testing.T) {
 	c.command("RCPT TO:<other@example.org>", "550 5.7.1 Relaying denied")
 	c.command("DATA", "354")
 	if rules := h.accepted(idOf(t, c.command("x\r\n.", "250"))).Rules; len(rules) != 1 || rules[0] != "known" {
-		t.Error(rules)
+		t.Errorf("rules = %q, want known", rules)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// out is a message's header as it goes out.
+// out returns the header of a message as it will be delivered.
 func (h *house) out(id mail.MessageID) header.Header {
 	h.t.Helper()
 	_, stored := h.message(id)
@@ -26,8 +26,8 @@ func (h *house) out(id mail.MessageID) header.Header {
 	return all
 }
 
-// Mail of a listener's own clients is completed before any stage looks at it, and what a
-// stage does to the header counts too. What is stored is what came.
+// Submitted mail is completed before any stage sees it, and the stage's edits apply too. The stored content is
+// unchanged.
 func TestSubmissionCompletes(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Listeners[0].Submission = &smtp.Submission{From: "loopback", Rules: submission.Rules{
@@ -47,7 +47,7 @@ func TestSubmissionCompletes(t *testing.T) {
 		const content = "Received: from web (web [127.0.0.21]) by pod-7f; Mon, 2 Mar 2026 08:00:00 +0000\r\nFrom: Cron <root>\r\nX-Inside: secret\r\nBcc: ann\r\n\r\n"
 		id := idOf(t, c.command(content+body+".", "250"))
 		if _, stored := h.message(id); !strings.HasSuffix(stored, content+body) {
-			t.Errorf("stored\n%s", stored)
+			t.Errorf("stored content is\n%s\nwant the original", stored)
 		}
 		out := h.out(id)
 		text := string(out.Bytes())
@@ -55,7 +55,7 @@ func TestSubmissionCompletes(t *testing.T) {
 			t.Errorf("the client is not hidden:\n%s", text)
 		}
 		if out.Get("From") != "From: Cron <root@web1.corp.example>\r\n" || out.Get("Date") == "" || out.Get("Bcc") != "" || h.accepted(id).HeaderID != out.Get("Message-ID").Text() {
-			t.Errorf("it went out with\n%s", text)
+			t.Errorf("outgoing header is\n%s\nwant From qualified, Date and Message-ID added, and Bcc removed", text)
 		}
 		if marked := body != "nothing\r\n"; marked != (out.Get("X-Spam") != "") || marked != (out.Get("X-Inside") == "") {
 			t.Errorf("the stage has no effect:\n%s", text)
@@ -63,7 +63,7 @@ func TestSubmissionCompletes(t *testing.T) {
 	}
 }
 
-// Whose mail is relayed has it go on as it is, and no bare names.
+// Relayed mail is unchanged, and may not use unqualified addresses.
 func TestRelayedMailIsNotCompleted(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Listeners[0].Submission = &smtp.Submission{From: "nobody", Rules: submission.Rules{Domain: "x.example", HideClient: true, Remove: []string{"Bcc"}}}
@@ -74,14 +74,14 @@ func TestRelayedMailIsNotCompleted(t *testing.T) {
 	c.command("MAIL FROM:<root>", "501 5.1.7")
 	id := c.send("From: root\r\nBcc: ann\r\n\r\nx\r\n")
 	if edits := h.accepted(id).Header; len(edits) > 0 {
-		t.Errorf("changed: %+v", edits)
+		t.Errorf("header edits = %+v, want none", edits)
 	}
 	if _, stored := h.message(id); !strings.HasPrefix(stored, "Received: from x ([127.0.0.1])") {
-		t.Errorf("stored\n%s", stored)
+		t.Errorf("stored content is\n%s\nwant a Received field that names the client", stored)
 	}
 }
 
-// written are messages as programs write them.
+// written holds messages as local programs write them.
 var written = []string{
 	"To: b@example.org\r\n",
 	"From: root (Cron Daemon)\r\nTo: root\r\n",
@@ -91,8 +91,7 @@ var written = []string{
 	"From: a@example.net\r\nTo: b@example.org\r\nDate: Mon, 02 Mar 2026 08:00:00 +0100\r\nMessage-ID: <1@example.net>\r\nResent-From: ann\r\nResent-To: bob\r\n",
 }
 
-// TestSubmissionAsPostfix and TestSubmissionAsExim: others complete the same messages to
-// the same.
+// TestSubmissionAsPostfix and TestSubmissionAsExim check that we complete messages as these servers do.
 func TestSubmissionAsPostfix(t *testing.T) {
 	completesAs(t, smtptest.Postfix(t, "", "myorigin = $myhostname", "local_header_rewrite_clients = permit_mynetworks"))
 }
@@ -127,12 +126,12 @@ func completesAs(t *testing.T, peer *smtptest.Server) {
 	}
 	for i, text := range written {
 		if key := fmt.Sprint(i); ours[key] != theirs[key] {
-			t.Errorf("of\n%swe make\n%sand they\n%s", text, ours[key], theirs[key])
+			t.Errorf("for\n%swe produce\n%sbut the other server produces\n%s", text, ours[key], theirs[key])
 		}
 	}
 }
 
-// meaning is what a header says, however it is written.
+// meaning normalizes a header for comparison.
 func meaning(t *testing.T, h header.Header) string {
 	var b strings.Builder
 	for _, prefix := range []string{"", "Resent-"} {

@@ -44,14 +44,13 @@ require("nodemailer").createTransport({
 `
 
 const (
-	// letter is what most clients send.
+	// letter is the message that most clients send.
 	letter = "From: ann@example.net\nTo: b@example.org\nSubject: hello\n\nhello\n"
-	// ann sends it, and ben gets it.
+	// The sender is ann and the recipient is ben.
 	ann, ben = "ann@example.net", "b@example.org"
 )
 
-// TestClientsLogIn has the programs that people send with log in, verify our certificate
-// and send.
+// Common mail clients verify our certificate, authenticate and send.
 func TestClientsLogIn(t *testing.T) {
 	cert, key := smtptest.Pair(t, "localhost")
 	file := filepath.Join(t.TempDir(), "letter")
@@ -85,7 +84,7 @@ func TestClientsLogIn(t *testing.T) {
 			logsIn(t, cert, key, func(starttls, implicit string) *exec.Cmd {
 				cmd := exec.CommandContext(t.Context(), program, x.args(starttls, implicit)...)
 				cmd.Stdin = strings.NewReader(letter)
-				if name == "openssl" { // a client's commands by hand
+				if name == "openssl" { // the SMTP commands are scripted
 					cmd.Stdin = strings.NewReader("EHLO x\n" + plain(ann, "sesame") + "\nMAIL FROM:<" + ann + ">\nRCPT TO:<" + ben + ">\nDATA\n" + letter + ".\nQUIT\n")
 				}
 				return cmd
@@ -94,7 +93,7 @@ func TestClientsLogIn(t *testing.T) {
 	}
 }
 
-// TestNodemailerLogsIn gets nodemailer from npm, for Debian has none.
+// nodemailer comes from npm, because Debian has no package for it.
 func TestNodemailerLogsIn(t *testing.T) {
 	modules := testenv.NPM(t, "nodemailer@7")
 	cert, key := smtptest.Pair(t, "localhost")
@@ -105,7 +104,7 @@ func TestNodemailerLogsIn(t *testing.T) {
 	})
 }
 
-// logsIn has a client send the letter to a server with a certificate.
+// logsIn runs a client that sends letter to a server with a certificate.
 func logsIn(t *testing.T, cert, key string, client func(starttls, implicit string) *exec.Cmd) {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(cert, key)
@@ -124,7 +123,7 @@ func logsIn(t *testing.T, cert, key string, client func(starttls, implicit strin
 	h.submitted(ann)
 }
 
-// submitted looks at the one message that has come.
+// submitted checks the one message that has arrived.
 func (h *house) submitted(by string) {
 	h.t.Helper()
 	id := h.await(1)[0]
@@ -136,7 +135,6 @@ func (h *house) submitted(by string) {
 	}
 }
 
-// TestSatellitesLogIn has Postfix and Exim hand on their mail with a login.
 func TestSatellitesLogIn(t *testing.T) {
 	for name, start := range map[string]func(*testing.T, string) *smtptest.Server{
 		"Postfix": func(t *testing.T, relay string) *smtptest.Server {

@@ -8,7 +8,6 @@ import (
 	"quorumta/mail"
 )
 
-// TestActionsOfTables: texts of access(5) do what they do in Postfix, beside the rules that follow.
 func TestActionsOfTables(t *testing.T) {
 	b := newBench(t)
 	verdict := Rule{Name: "table", Verdict: b.text(`client.helo`), Restrictions: NewRestrictions(b.env, nil)}
@@ -45,8 +44,7 @@ func TestActionsOfTables(t *testing.T) {
 	}
 }
 
-// TestFinal: a rule that is not final relays nothing that later rules refuse, and holds what they
-// accept.
+// A rule that is not final relays nothing that later rules reject, and holds what they accept.
 func TestFinal(t *testing.T) {
 	b := newBench(t)
 	ends := map[string]Rule{"accept": {Name: "end", Do: policy.Accept}, "reject": {Name: "end", Do: policy.Reject}}
@@ -64,8 +62,7 @@ func TestFinal(t *testing.T) {
 	}
 }
 
-// TestTableActionsRedirectMail: what an administrator has written names addresses and hosts; what strangers write
-// is a part of them.
+// The administrator's text names addresses and hosts. Untrusted input can only be a part of one.
 func TestTableActionsRedirectMail(t *testing.T) {
 	b := newBench(t)
 	o := b.decide([]Rule{

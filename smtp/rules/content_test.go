@@ -13,7 +13,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// to are recipients at example.org.
+// to returns recipients at example.org.
 func to(names ...string) []mail.Recipient {
 	var list []mail.Recipient
 	for _, name := range names {
@@ -22,7 +22,7 @@ func to(names ...string) []mail.Recipient {
 	return list
 }
 
-// shown is who gets a letter, with what is said of each.
+// shown formats the recipients of a message with their treatments.
 func shown(l Letter) string {
 	var list []string
 	for i, r := range l.Recipients {
@@ -43,7 +43,6 @@ func shown(l Letter) string {
 	return strings.Join(list, ", ")
 }
 
-// Each recipient is decided alone, and the content has one reply.
 func TestOneReplyForAll(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{
@@ -84,16 +83,16 @@ func TestOneReplyForAll(t *testing.T) {
 			j.Do = "fails"
 		}
 		if got := shown(j.Letter); j.Do != test.do || got != test.want || j.Do != policy.Reject && strings.Join(j.By, " ") != test.by && test.by != "" {
-			t.Errorf("%s to %s: %s %q by %q, %v", test.helo, test.to, j.Do, got, j.By, err)
+			t.Errorf("%s to %s: got %s %q by %q, %v; want %s %q by %q", test.helo, test.to, j.Do, got, j.By, err, test.do, test.want, test.by)
 		}
 		if !reflect.DeepEqual(l.Treatments, before) {
-			t.Errorf("%s to %s: the letter was changed", test.helo, test.to)
+			t.Errorf("%s to %s: the original message's treatments were modified", test.helo, test.to)
 		}
 	}
 }
 
-// Whoever comes in a recipient's place has its wishes, and its sender knows the address in a
-// report. A copy is no matter of the sender's.
+// A redirected recipient inherits the DSN parameters and keeps the original address for DSNs. A copy is hidden
+// from the sender.
 func TestContentRulesRedirectAndCopy(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{{Name: "move", Effects: Effects{To: b.template("new@example.org"), Copy: b.template("${rcpt.local}@archive.example")}}}
@@ -112,8 +111,7 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 	}
 }
 
-// A rule that asks for nothing of the recipient is asked once, and again where other variables
-// were set; what it has to note is noted once.
+// Such a rule runs again only if variables differ, and its note is logged once.
 func TestRecipientIndependentRulesRunOnce(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{
@@ -125,6 +123,6 @@ func TestRecipientIndependentRulesRunOnce(t *testing.T) {
 	j, err := Judge(t.Context(), rules, &policy.Facts{Helo: "x"}, Letter{Recipients: to("a", "b", "c", "d")}, func(s Step) { asked[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
 	want := map[string]int{"all": 1, "eacha": 1, "eachb": 1, "eachc": 1, "eachd": 1, "vars": 2}
 	if err != nil || !reflect.DeepEqual(asked, want) || len(j.Notes) != 1 {
-		t.Errorf("asked %v, noted %v, %v", asked, j.Notes, errors.Unwrap(err))
+		t.Errorf("evaluations = %v with notes %v, %v; want %v with one note", asked, j.Notes, errors.Unwrap(err), want)
 	}
 }

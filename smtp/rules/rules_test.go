@@ -64,7 +64,7 @@ func (b bench) decide(rules []Rule, f policy.Facts) Outcome {
 	return o
 }
 
-// The first rule decides that holds and has a verdict; those before it have their effects.
+// Earlier rules without a verdict still have their effects.
 func TestTheFirstVerdictCounts(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{
@@ -95,20 +95,20 @@ func TestTheFirstVerdictCounts(t *testing.T) {
 	} {
 		got := b.decide(rules, policy.Facts{Helo: test.helo, ClientIP: netip.MustParseAddr(test.ip)})
 		if got.Rule != test.rule || got.Do != test.do || test.reply != "" && !strings.HasPrefix(got.Reply.String(), test.reply) {
-			t.Errorf("%s from %s: got %+v", test.helo, test.ip, got)
+			t.Errorf("%s from %s: Decide() = %+v, want %q from rule %q", test.helo, test.ip, got, test.do, test.rule)
 		}
 		if marked := len(got.Said) == 1 && got.Delay == 250*time.Millisecond; marked == (test.helo == "slow" || test.helo == "bad") {
-			t.Errorf("%s: said %+v, %v", test.helo, got.Said, got.Delay)
+			t.Errorf("%s: effects = %+v with delay %v, want one effect and 250ms except for slow and bad", test.helo, got.Said, got.Delay)
 		}
 	}
 	got := b.decide(rules, policy.Facts{Helo: "worse", ClientIP: netip.MustParseAddr("192.0.2.1")})
 	want := []Said{{Rule: "mark", Handling: mail.Handling{Vars: mail.Vars{{Name: "helo", Text: "is worse"}}, Add: []string{"X-Helo: worse", "X-Worse: yes"}, Remove: []string{"X-Old"}}}}
 	if !reflect.DeepEqual(got.Said, want) {
-		t.Errorf("said %+v", got.Said)
+		t.Errorf("effects = %+v, want %+v", got.Said, want)
 	}
 }
 
-// A table or a policy service can have a field added, and decides nothing by that.
+// A table or a policy service can add a header field without giving a verdict.
 func TestVerdictsAddFields(t *testing.T) {
 	b := newBench(t)
 	f := policy.Facts{Helo: "one\nX-Two: 2"}
@@ -117,14 +117,13 @@ func TestVerdictsAddFields(t *testing.T) {
 		{Name: "all", Do: policy.Accept},
 	}, f)
 	if o.Rule != "all" || len(o.Said) != 1 || len(o.Said[0].Handling.Add) != 1 || strings.Contains(o.Said[0].Handling.Add[0], "\n") {
-		t.Errorf("got %+v", o)
+		t.Errorf("Decide() = %+v, want rule all and one added field on a single line", o)
 	}
 	if _, err := Decide([]Rule{{Name: "service", Verdict: b.text(`"PREPEND nothing"`)}}, &f, nil); err == nil {
-		t.Error("a field without a name is none")
+		t.Error("Decide() accepted a field without a name, want an error")
 	}
 }
 
-// What a stranger says stays within the field that an operator has written.
 func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{{Name: "mark", Effects: Effects{Add: []Field{{Written: b.template("X-Helo: ${client.helo}")}, {Made: b.text(`"X-Login: " + client.login`)}}}}}
@@ -136,12 +135,11 @@ func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
 	}
 	rules[0].Effects.Add = []Field{{Written: b.template("${client.helo}: x")}}
 	if _, err := Decide(rules, &f, nil); err == nil || !strings.Contains(err.Error(), "rule mark: headers_add") {
-		t.Errorf("a stranger names a field: %v", err)
+		t.Errorf("Decide() with an untrusted field name: error = %v, want one about headers_add", err)
 	}
 }
 
-// A rule on trial changes nothing, nor does one that fails; but a failure is told, and ends the
-// stage unless the rule says that it does not.
+// A failure is reported, and ends the stage unless the rule may be skipped.
 func TestTrialsAndFailures(t *testing.T) {
 	b := newBench(t)
 	broken := b.condition(`{"a": 1}[client.helo] == 1`)
@@ -154,10 +152,10 @@ func TestTrialsAndFailures(t *testing.T) {
 	}
 	got := b.decide(rules, policy.Facts{Helo: "no verdict"})
 	if got.Rule != "unset" || len(got.Said) > 0 || len(got.Notes) != 3 || got.Notes[0].Would.Do != policy.Reject || got.Notes[1].Err == nil || got.Notes[2].Err == nil {
-		t.Errorf("got %+v", got)
+		t.Errorf("Decide() = %+v, want rule unset, no effects, one trial note and two error notes", got)
 	}
 	rules[1].Skip = false
 	if _, err := Decide(rules, &policy.Facts{}, nil); err == nil || !strings.HasPrefix(err.Error(), "rule broken: ") || errors.Unwrap(err) == nil {
-		t.Errorf("got %v", err)
+		t.Errorf("Decide() error = %v, want a wrapped error that names the rule", err)
 	}
 }

@@ -18,10 +18,10 @@ func TestWatch(t *testing.T) {
 			rest = rest[n:]
 		}
 		if h.Received != 2 || h.Subject() != "a\tb" || h.Traceparent != "00-x" || !h.Over {
-			t.Errorf("step %d: %+v", step, h)
+			t.Errorf("step %d: header = %+v, want a complete one with 2 Received fields, the subject and the traceparent", step, h)
 		}
 		if want := ("<" + long)[:255]; h.MessageID != want {
-			t.Errorf("step %d: message id %q", step, h.MessageID)
+			t.Errorf("step %d: MessageID = %q, want %q", step, h.MessageID, want)
 		}
 	}
 }

@@ -17,11 +17,11 @@ import (
 
 func in64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
-// doorman knows Ann, and cannot tell about who is away.
+// doorman accepts Ann's login, and fails temporarily for the user "away".
 type doorman struct {
 	recorder
 	asked []string
-	// logins are those that sessions found at MAIL.
+	// logins lists the login of each session at MAIL.
 	logins []string
 }
 
@@ -51,8 +51,8 @@ func (w *watching) Mail(from string, o *gosmtp.MailOptions) error {
 	return w.recording.Mail(from, o)
 }
 
-// logIn plays a dialogue over what counts as TLS, and returns what was said, logged, and
-// how long it took.
+// logIn plays a dialogue over a connection that counts as TLS, and returns the replies, the log and the
+// duration.
 func (d *doorman) logIn(t *testing.T, input string, step int) (replies, logged string, took time.Duration) {
 	t.Helper()
 	var log bytes.Buffer
@@ -104,10 +104,10 @@ func TestLogin(t *testing.T) {
 			for _, step := range []int{1, 7, 1 << 20} {
 				replies, logged, _ := new(doorman).logIn(t, hello4+x.say+"QUIT\r\n", step)
 				if got := codes(replies); got != "220 250 "+x.want+" 221/2.0.0" {
-					t.Errorf("step %d: got %s\n%s", step, got, replies)
+					t.Errorf("step %d: codes = %s\n%s\nwant %s after EHLO", step, got, replies, x.want)
 				}
 				if all := replies + logged; strings.Contains(strings.ToLower(all), "sesame") || strings.Contains(all, good) || strings.Contains(all, in64("sesame")) {
-					t.Errorf("a password is told: %s", all)
+					t.Errorf("a reply or the log contains a password: %s", all)
 				}
 			}
 		})
@@ -118,7 +118,7 @@ func TestEmptyPasswordIsNotChecked(t *testing.T) {
 	d := &doorman{}
 	d.logIn(t, hello4+"AUTH PLAIN "+in64("\x00ann\x00")+"\r\nAUTH PLAIN "+in64("\x00\x00sesame")+"\r\n", 100)
 	if len(d.asked) != 0 {
-		t.Errorf("asked for %q", d.asked)
+		t.Errorf("the backend checked %q, want no check", d.asked)
 	}
 }
 
@@ -126,21 +126,20 @@ func TestRepeatedFailedLoginsCloseConnection(t *testing.T) {
 	wrong := "AUTH PLAIN " + in64("\x00ann\x00guess") + "\r\n"
 	replies, _, took := new(doorman).logIn(t, hello4+strings.Repeat(wrong, 9), 1<<20)
 	if got := codes(replies); got != "220 250 535/5.7.8 535/5.7.8 535/5.7.8 535/5.7.8 421/4.7.0" {
-		t.Error(got)
+		t.Errorf("codes = %s, want four 535 replies and then 421", got)
 	}
 	if took != 10*time.Second {
-		t.Errorf("it took %v", took)
+		t.Errorf("the dialogue took %v, want 10s", took)
 	}
 }
 
-// TestLoginStays: RSET and another EHLO end a transaction, and not a login (RFC 5321,
-// section 4.1.4).
+// RSET and EHLO end a transaction, but not the login (RFC 5321, section 4.1.4).
 func TestLoginStays(t *testing.T) {
 	d := &doorman{}
 	mail := "MAIL FROM:<a@x>\r\n"
 	replies, _, _ := d.logIn(t, hello4+mail+"RSET\r\nAUTH PLAIN "+in64("\x00ann\x00sesame")+"\r\n"+mail+"RSET\r\n"+mail+hello4+mail, 1<<20)
 	if got := strings.Join(d.logins, ","); got != ",ann,ann,ann" {
-		t.Errorf("logins at MAIL: %q", got)
+		t.Errorf("logins at MAIL = %q, want none and then ann three times", got)
 	}
 	if strings.Count(replies, "AUTH PLAIN LOGIN") != 1 {
 		t.Errorf("AUTH is offered where it cannot be used, or not offered: %s", replies)
@@ -169,6 +168,6 @@ func TestNoLoginInTheClear(t *testing.T) {
 		}
 	}
 	if len(d.asked) != 0 {
-		t.Errorf("asked for %q", d.asked)
+		t.Errorf("the backend checked %q, want no check", d.asked)
 	}
 }

@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// bad is the table of bad input of docs/internals/standards.md as far as a script can
-// play it: the reply, and whether the connection goes on (QUIT is answered) or
-// is closed.
+// bad holds the scriptable rows of the table of bad input in docs/internals/standards.md: the reply, and
+// whether the connection stays open (QUIT is answered) or is closed.
 var bad = []dialogue{
 	{"unknown command", "XYZZY\r\nQUIT\r\n", "220 500/5.5.2 221/2.0.0", nil},
 	{"empty line", "\r\nQUIT\r\n", "220 500/5.5.2 221/2.0.0", nil},

@@ -34,14 +34,14 @@ func TestBareLFIsNormalized(t *testing.T) {
 					contents = append(contents, m.content)
 				}
 				if diff := cmp.Diff(d.contents, contents); diff != "" {
-					t.Errorf("step %d: %s", step, diff)
+					t.Errorf("step %d: contents differ (-want +got): %s", step, diff)
 				}
 			}
 		})
 	}
 }
 
-// FuzzMender: whatever is read, however, has no bare LF, and is the same.
+// FuzzMender checks that the output has no bare LF and does not depend on the read size.
 func FuzzMender(f *testing.F) {
 	f.Add("a\r\nb\n.\n.\r\n..\n", 3)
 	f.Add("a\nb\n.\r\n", 1)
@@ -60,10 +60,10 @@ func FuzzMender(f *testing.F) {
 		}
 		all := read(4096)
 		if strings.Count(all, "\n") != strings.Count(all, "\r\n") {
-			t.Errorf("%q became %q", text, all)
+			t.Errorf("%q became %q, want no bare LF", text, all)
 		}
 		if got := read(1 + room&15); got != all {
-			t.Errorf("%q, read by %d, became %q", all, 1+room&15, got)
+			t.Errorf("the output is %q, but with reads of %d bytes it is %q", all, 1+room&15, got)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 )
 
-// sink is a backend that drops what it gets.
+// sink is a backend that discards messages.
 type sink struct{ buf []byte }
 
 func (s *sink) NewSession(*Conn) (gosmtp.Session, error) { return s, nil }
@@ -52,8 +52,8 @@ func BenchmarkMessage(b *testing.B) {
 	}
 }
 
-// BenchmarkContent reads content as DATA and BDAT bring it, in lines of
-// different lengths; the aim is 1 GB/s where lines have the usual length.
+// BenchmarkContent reads content from DATA and BDAT with various line lengths. The target is 1 GB/s for
+// typical lines.
 func BenchmarkContent(b *testing.B) {
 	const size = 1 << 20
 	for _, c := range []struct {
@@ -93,8 +93,8 @@ func BenchmarkContent(b *testing.B) {
 	}
 }
 
-// perCore reports what a core does in a second, which a busy machine does not
-// change as it does the time a benchmark takes.
+// perCore reports the throughput per CPU second, which unlike elapsed time does not depend on the machine's
+// load.
 func perCore(b *testing.B, size int) func() {
 	b.SetBytes(int64(size))
 	began := cpuTime()
@@ -115,7 +115,7 @@ func benchReader() *reader {
 	return &reader{before: func() error { return nil }, buf: make([]byte, largeBuffer)}
 }
 
-// repeated is a connection on which a message comes again and again.
+// repeated is a connection that delivers the same message endlessly.
 type repeated struct {
 	scripted
 	message []byte

@@ -16,9 +16,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// FuzzBesideTextproto has net/textproto read the same octets. It takes other
-// line ends than CR LF, so only what we take is compared: it must be the same
-// content, and end at the same octet.
+// FuzzBesideTextproto compares our decoder with net/textproto. That also accepts line endings other than CRLF,
+// so only input that we accept is compared. It must give the same content and end at the same octet.
 func FuzzBesideTextproto(f *testing.F) {
 	for _, d := range slices.Concat(good, bad) {
 		if _, after, ok := strings.Cut(d.input, "DATA\r\n"); ok {
@@ -43,14 +42,13 @@ func FuzzBesideTextproto(f *testing.F) {
 		ours, _ := io.ReadAll(io.MultiReader(bytes.NewReader(slices.Clone(in.buffered())), in.src))
 		rest, _ := io.ReadAll(theirs.R)
 		if !bytes.Equal(ours, rest) {
-			t.Fatalf("behind the content we see %q, textproto %q", ours, rest)
+			t.Fatalf("the input after the content is %q, want textproto's %q", ours, rest)
 		}
 	})
 }
 
-// TestRepliesComparedWithPostfix sends the same octets to a real Postfix, which takes bare
-// line feeds for line ends: where we refuse nothing, it takes the same content,
-// and sees no message that we do not see.
+// Postfix accepts bare LF as a line ending. For input that we accept, it must get the same content and see no
+// additional message.
 func TestRepliesComparedWithPostfix(t *testing.T) {
 	postfix := smtptest.Postfix(t, "")
 	const streams = 100
@@ -78,24 +76,24 @@ func TestRepliesComparedWithPostfix(t *testing.T) {
 	}
 	for n := range streams {
 		taken += len(ours[n])
-		// Postfix hangs up on a client whose content it takes for commands, so
-		// what follows an end within the content may be ours alone.
+		// Postfix disconnects a client whose content it reads as commands, so only we may see what follows an
+		// end marker within the content.
 		if clean[n] && !slices.Contains(theirs[n], ours[n][0]) {
-			t.Errorf("stream %d: we took %q, Postfix %q", n, ours[n], theirs[n])
+			t.Errorf("stream %d: we accepted %q, Postfix %q", n, ours[n], theirs[n])
 		}
 		for _, content := range theirs[n] {
 			if clean[n] && !slices.Contains(ours[n], content) {
-				t.Errorf("stream %d: we took %q, Postfix %q", n, ours[n], theirs[n])
+				t.Errorf("stream %d: we accepted %q, Postfix %q", n, ours[n], theirs[n])
 			}
 		}
 	}
 	if taken < streams/4 {
-		t.Errorf("only %d messages were taken: the streams say little", taken)
+		t.Errorf("only %d messages were accepted, too few for a meaningful comparison", taken)
 	}
 }
 
-// randomStream is a session with one or two messages whose lines, ends and
-// dots are drawn; a part of them has wrong line ends.
+// randomStream generates a session of one or two messages with random lines, line endings and dots. Some have
+// invalid line endings.
 func randomStream(random *rand.Rand, n int) string {
 	pieces := []string{"\r\n", "\r\n", ".", "..", "a", "text", ".\r\n.", "\r\n..\r\n", "\r\n.x", " ", strings.Repeat("y", 200)}
 	if n%2 == 1 {
@@ -118,7 +116,7 @@ func bodyOf(content string) string {
 	return body
 }
 
-// queuedBy plays a stream to a server and returns how many messages it took.
+// queuedBy plays a stream to a server and returns the number of accepted messages.
 func queuedBy(t *testing.T, address, stream string) int {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// defects are dialogues that servers of this contract got wrong, beside those
-// of the tables good and bad; docs/internals/standards.md says which row stands where.
+// defects lists dialogues that other servers have handled incorrectly, in addition to the tables good and bad.
+// docs/internals/standards.md maps its rows to these tables.
 var defects = []dialogue{
 	{"parameters of extensions that are not offered", hello4 + "MAIL FROM:<a@x> BY=120;R\r\nMAIL FROM:<a@x> MT-PRIORITY=3\r\nMAIL FROM:<a@x> REQUIRETLS\r\nMAIL FROM:<a@x> HOLDFOR=10\r\nQUIT\r\n", "220 250 555/5.5.4 555/5.5.4 555/5.5.4 555/5.5.4 221/2.0.0", nil},
 	{"refused recipients count as errors", hello4 + "MAIL FROM:<a@x>\r\n" + strings.Repeat("RCPT TO:<no@x>\r\n", 6), "220 250 250/2.1.0" + strings.Repeat(" 550/5.1.1", 5) + " 421/4.7.0", nil},
@@ -23,8 +23,7 @@ func TestDefects(t *testing.T) {
 	}
 }
 
-// TestQuotedLocalParts: a local-part that is quoted stays so; without its
-// quotes another part of the system could see another domain.
+// A quoted local-part stays quoted. Otherwise another component could see a different domain.
 func TestQuotedLocalParts(t *testing.T) {
 	want := []string{`"a b"@x`, `"b@evil"@x`, `"c>d\""@x`}
 	var input strings.Builder
@@ -35,15 +34,14 @@ func TestQuotedLocalParts(t *testing.T) {
 	b := &recorder{}
 	replies, _ := talk(input.String()+"DATA\r\n.\r\nQUIT\r\n", 1<<20, testOptions(b))
 	if len(b.all()) != 1 {
-		t.Fatal(replies)
+		t.Fatalf("want one accepted message; replies: %s", replies)
 	}
 	if diff := cmp.Diff(want, b.all()[0].to); diff != "" {
-		t.Error(diff)
+		t.Errorf("unexpected difference:\n%s", diff)
 	}
 }
 
-// TestChunkWithoutLineEnd: clients that pipeline send BDAT and its octets in
-// one write; how long a command may be does not concern them.
+// Pipelining clients send BDAT and its data in one write. The command length limit must not apply to the data.
 func TestChunkWithoutLineEnd(t *testing.T) {
 	b := &recorder{}
 	o := testOptions(b)
@@ -51,6 +49,6 @@ func TestChunkWithoutLineEnd(t *testing.T) {
 	chunk := strings.Repeat("x", 6000)
 	replies, _ := talk(begin4+fmt.Sprintf("BDAT %d LAST\r\n%sQUIT\r\n", len(chunk), chunk), 1<<20, o)
 	if codes(replies) != opened+"250/2.0.0 221/2.0.0" || b.all()[0].content != chunk+"\r\n" {
-		t.Error(replies)
+		t.Errorf("want the chunk accepted with CRLF appended; replies: %s", replies)
 	}
 }

@@ -17,15 +17,15 @@ const (
 	second  = " 250/2.1.0 250/2.1.5 354 250/2.0.0 221/2.0.0"
 )
 
-// dialogue is what a client says, and what comes of it.
+// dialogue is a client's input and the expected outcome.
 type dialogue struct {
 	name     string
 	input    string
 	replies  string   // as codes gives them
-	contents []string // of the messages taken
+	contents []string // of the accepted messages
 }
 
-// good are dialogues of correct clients.
+// good lists dialogues of correct clients.
 var good = []dialogue{
 	{"one message", begin4 + "DATA\r\n" + taken4 + ".\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{taken4}},
 	{"two messages", begin4 + "DATA\r\n" + taken4 + ".\r\n" + another, opened + "354 250/2.0.0" + second, []string{taken4, "second\r\n"}},
@@ -76,7 +76,7 @@ func TestRepliesAreGathered(t *testing.T) {
 	NewConn(t.Context(), conn, testOptions(&recorder{})).Serve()
 	// One write before the first read, one with everything else.
 	if conn.writes != 2 {
-		t.Errorf("%d writes", conn.writes)
+		t.Errorf("%d writes, want 2", conn.writes)
 	}
 }
 
@@ -85,14 +85,14 @@ func TestExtensions(t *testing.T) {
 	want := "220 mx.example.org ESMTP quorumta\r\n250-mx.example.org\r\n250-PIPELINING\r\n250-SIZE 10000\r\n250-8BITMIME\r\n" +
 		"250-SMTPUTF8\r\n250-CHUNKING\r\n250-DSN\r\n250-ENHANCEDSTATUSCODES\r\n250 LIMITS RCPTMAX=3\r\n"
 	if replies != want {
-		t.Errorf("got %q", replies)
+		t.Errorf("replies = %q, want %q", replies, want)
 	}
 }
 
 func TestSessionPanicYields4xx(t *testing.T) {
 	replies, _ := talk(hello4+"MAIL FROM:<panic@example.org>\r\nNOOP\r\n", 100, testOptions(&recorder{}))
 	if got := codes(replies); got != "220 250 421/4.3.0" {
-		t.Errorf("got %s", got)
+		t.Errorf("codes = %s, want 220 250 421/4.3.0", got)
 	}
 }
 
@@ -121,6 +121,6 @@ func TestSessionThatDoesNotReadIsNotBelieved(t *testing.T) {
 	begin := strings.Replace(begin4, "a@", "lazy@", 1)
 	replies, _ := talk(begin+"DATA\r\nx\r\n.\r\n"+begin+"BDAT 3 LAST\r\nx\r\nQUIT\r\n", 100, testOptions(&recorder{}))
 	if got := codes(replies); got != opened+"354 451/4.3.0 250 250/2.1.0 250/2.1.5 451/4.3.0 221/2.0.0" {
-		t.Errorf("got %s", got)
+		t.Errorf("codes = %s, want 451/4.3.0 for both messages", got)
 	}
 }

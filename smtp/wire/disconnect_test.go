@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// TestClientWithPendingInputIsNotDisconnected: a client that has sent QUIT already may close its side, and waits for
-// our replies.
+// A client that has sent QUIT may close its sending side and still wait for our replies.
 func TestClientWithPendingInputIsNotDisconnected(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -27,7 +26,7 @@ func TestClientWithPendingInputIsNotDisconnected(t *testing.T) {
 	defer conn.Close()
 	_, s := wrapSocket(conn)
 	if s.peerClosed(false) {
-		t.Error("a silent client counts as gone")
+		t.Error("peerClosed() = true for a silent client, want false")
 	}
 	if _, err := io.WriteString(client, "QUIT\r\n"); err != nil {
 		t.Fatal(err)
@@ -40,14 +39,14 @@ func TestClientWithPendingInputIsNotDisconnected(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.peerClosed(false) || s.peerClosed(true) {
-		t.Error("one that has said QUIT counts as gone")
+		t.Error("peerClosed() = true with QUIT pending, want false")
 	}
 	if _, err := io.ReadFull(conn, quit[1:]); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); !s.peerClosed(false); { // the end follows the text
+	for deadline := time.Now().Add(time.Minute); !s.peerClosed(false); { // the FIN follows the data
 		if time.Now().After(deadline) {
-			t.Fatal("one that has closed its side counts as there")
+			t.Fatal("peerClosed() = false after the client closed its side, want true")
 		}
 	}
 }

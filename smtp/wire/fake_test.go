@@ -13,8 +13,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 )
 
-// scripted is a connection whose client has said everything in advance. Reads
-// return at most step octets.
+// scripted is a connection with predefined input. Each read returns at most step octets.
 type scripted struct {
 	in     []byte
 	step   int
@@ -47,11 +46,11 @@ type taken struct {
 	content string
 }
 
-// recorder is a backend that takes every message and remembers it.
+// recorder is a backend that accepts and records every message.
 type recorder struct {
 	mu       sync.Mutex
 	messages []taken
-	// refuse, if set, may end Data after so many octets.
+	// refuse, if set, may end Data after a given number of octets.
 	refuse func(n int) error
 }
 
@@ -119,7 +118,7 @@ func refusal(code, a, b, c int, text string) error {
 	return &gosmtp.SMTPError{Code: code, EnhancedCode: gosmtp.EnhancedCode{a, b, c}, Message: text}
 }
 
-// testOptions are small limits.
+// testOptions has small limits.
 func testOptions(b Backend) *Options {
 	return &Options{
 		Hostname: "mx.example.org", Backend: b,
@@ -128,8 +127,7 @@ func testOptions(b Backend) *Options {
 	}
 }
 
-// talk plays input to a connection and returns the replies, the messages
-// taken, and what of the input was never read.
+// talk plays input to a connection and returns the replies, the accepted messages and the unread input.
 func talk(input string, step int, o *Options) (replies string, left int) {
 	conn := &scripted{in: []byte(input), step: step}
 	c := NewConn(context.Background(), conn, o)
@@ -140,7 +138,7 @@ func talk(input string, step int, o *Options) (replies string, left int) {
 	return conn.out.String(), len(conn.in)
 }
 
-// codes are the replies' codes and enhanced codes, one reply a word.
+// codes summarizes each reply as one word: its code and enhanced code.
 func codes(replies string) string {
 	var list []string
 	for line := range strings.Lines(replies) {

@@ -8,9 +8,8 @@ import (
 	"testing"
 )
 
-// strict is the reference decoder of DATA, as plain as the rules: content ends
-// with the first CR LF . CR LF, and is taken only if it has no bare CR, no
-// bare LF, no NUL and no line that is too long. rest is what follows it.
+// strict is the reference decoder for DATA. Content ends at the first CR LF . CR LF, and is valid only without
+// bare CR, bare LF, NUL or overlong lines. rest is the input that follows.
 func strict(in string, maxLine, maxSize int) (content, rest string, ended, sound bool) {
 	raw, rest, ended := strings.Cut("\r\n"+in, "\r\n.\r\n")
 	if !ended {
@@ -32,8 +31,8 @@ func strict(in string, maxLine, maxSize int) (content, rest string, ended, sound
 	return b.String(), rest, true, b.Len() <= maxSize
 }
 
-// FuzzDataNeverSmuggles compares the message after DATA with the reference's,
-// and looks for every further message where it must stand in the input.
+// FuzzDataNeverSmuggles compares the message after DATA with the reference decoder's, and checks that every
+// further message appears in the input.
 func FuzzDataNeverSmuggles(f *testing.F) {
 	for _, d := range slices.Concat(good, bad) {
 		if _, after, ok := strings.Cut(d.input, "DATA\r\n"); ok {
@@ -54,7 +53,7 @@ func FuzzDataNeverSmuggles(f *testing.F) {
 		case ended && sound && (len(got) == 0 || got[0].content != want):
 			t.Fatalf("the sound message %q was not taken; taken: %q", want, got)
 		case (!ended || !sound) && len(got) > 0 && got[0].from == "a@example.org" && got[0].content == want:
-			t.Fatalf("unsound content was taken: %q", got)
+			t.Fatalf("invalid content was accepted: %q", got)
 		}
 		for i, m := range got {
 			if i == 0 && ended && sound {
@@ -65,8 +64,7 @@ func FuzzDataNeverSmuggles(f *testing.F) {
 	})
 }
 
-// standsIn checks that a further message stands in the input as DATA wants it,
-// or as one of BDAT's chunks at least.
+// standsIn checks that a further message appears in the input, framed for DATA or at least as a BDAT chunk.
 func standsIn(t *testing.T, data []byte, content string) {
 	t.Helper()
 	stuffed := strings.ReplaceAll("\r\n"+content, "\r\n.", "\r\n..")[2:]
@@ -76,8 +74,8 @@ func standsIn(t *testing.T, data []byte, content string) {
 	t.Fatalf("the message %q is not in the input %q", content, data)
 }
 
-// FuzzConnection says anything at all: nothing may panic or run for ever, what
-// is taken is sound, and the size of the steps changes nothing.
+// FuzzConnection sends arbitrary input. Nothing may panic or hang, accepted content must be valid, and the
+// read size must not matter.
 func FuzzConnection(f *testing.F) {
 	for _, d := range slices.Concat(good, bad) {
 		if len(d.input) < 5000 {
@@ -89,23 +87,23 @@ func FuzzConnection(f *testing.F) {
 		replies1, _ := talk(string(data), max(1, step%5000), testOptions(one))
 		replies2, _ := talk(string(data), 1<<20, testOptions(two))
 		if !slices.EqualFunc(one.all(), two.all(), func(a, b taken) bool { return a.content == b.content && a.from == b.from }) {
-			t.Fatalf("messages depend on the steps: %q, %q", one.all(), two.all())
+			t.Fatalf("messages depend on the read size: %q, %q", one.all(), two.all())
 		}
 		if verdicts(replies1) != verdicts(replies2) {
-			t.Fatalf("replies depend on the steps: %s, %s", codes(replies1), codes(replies2))
+			t.Fatalf("replies depend on the read size: %s, %s", codes(replies1), codes(replies2))
 		}
 		for _, m := range one.all() {
 			for line := range strings.SplitAfterSeq(m.content, "\r\n") {
 				if body := strings.TrimSuffix(line, "\r\n"); strings.ContainsAny(body, "\r\n\x00") {
-					t.Fatalf("unsound content was taken: %q", m.content)
+					t.Fatalf("invalid content was accepted: %q", m.content)
 				}
 			}
 		}
 	})
 }
 
-// verdicts are the codes, with one name for all faults of content: which of
-// several is named depends on how the octets come.
+// verdicts returns the reply codes with all content errors merged, because which of several is reported
+// depends on how the octets arrive.
 func verdicts(replies string) string {
 	return strings.NewReplacer("550/5.5.2", "fault", "550/5.6.0", "fault", "552/5.3.4", "fault").Replace(codes(replies))
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// ending gives text together with an error, as a *tls.Conn does that has seen an
-// alert behind it, or the beginning of one.
+// ending returns data together with an error, as a *tls.Conn does when all or part of an alert follows the
+// data.
 type ending struct {
 	text string
 	err  error
@@ -15,7 +15,6 @@ type ending struct {
 
 func (e ending) Read(p []byte) (int, error) { return copy(p, e.text), e.err }
 
-// What comes together with an end, or before there is nothing more, is not lost.
 func TestInputBeforeAnAlert(t *testing.T) {
 	for _, c := range []struct {
 		ending
@@ -29,7 +28,7 @@ func TestInputBeforeAnAlert(t *testing.T) {
 	} {
 		r := reader{src: c.ending, socket: &socket{}, pools: new(buffers), smallSize: smallBuffer}
 		if ready := r.tryRead(0); ready != c.ready || string(r.buffered()) != c.text || r.failed != c.failed {
-			t.Errorf("%+v: ready %v, %q, %v", c.ending, ready, r.buffered(), r.failed)
+			t.Errorf("%+v: tryRead() = %v with buffer %q and error %v, want %v, %q, %v", c.ending, ready, r.buffered(), r.failed, c.ready, c.text, c.failed)
 		}
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// peer plays the client's side of a pipe within a bubble of virtual time.
+// peer is the client side of a pipe, in virtual time.
 type peer struct {
 	conn  net.Conn
-	heard chan string // everything, once the server has closed
+	heard chan string // receives all replies once the server has closed
 	since time.Time
 }
 
@@ -31,7 +31,7 @@ func newPeer(t *testing.T, o *Options) (*peer, *Conn) {
 
 func (p *peer) write(s string) { _, _ = io.WriteString(p.conn, s) }
 
-// end returns the replies' codes and after how long the server closed.
+// end returns the reply codes and the time until the server closed the connection.
 func (p *peer) end() (string, time.Duration) {
 	all := <-p.heard
 	_ = p.conn.Close()
@@ -43,9 +43,9 @@ func TestIdleClientIsClosed(t *testing.T) {
 		p, _ := newPeer(t, testOptions(&recorder{}))
 		p.write(hello4)
 		time.Sleep(30 * time.Second)
-		p.write("NO") // a piece of a command does not start the clock again
+		p.write("NO") // a partial command does not restart the timeout
 		if got, after := p.end(); got != "220 250 421/4.4.2" || after != time.Minute {
-			t.Errorf("%s after %v", got, after)
+			t.Errorf("got %s after %v, want 421/4.4.2 after a minute", got, after)
 		}
 	})
 }
@@ -58,7 +58,7 @@ func TestSilenceInContent(t *testing.T) {
 		time.Sleep(50 * time.Second)
 		p.write("x\r\n")
 		if got, after := p.end(); got != opened+"354 421/4.4.2" || after != time.Minute || len(b.all()) > 0 {
-			t.Errorf("%s after %v", got, after)
+			t.Errorf("got %s after %v, want 421/4.4.2 after a minute and no message", got, after)
 		}
 	})
 }
@@ -80,7 +80,7 @@ func TestContentMayTakeLongButNotForEver(t *testing.T) {
 		p.write(".\r\n")
 		p.write("QUIT\r\n")
 		if got, _ := p.end(); got != opened+"354 250/2.0.0 221/2.0.0" {
-			t.Errorf("steady: %s", got)
+			t.Errorf("steady client: codes = %s, want the message accepted", got)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestContentMayTakeLongButNotForEver(t *testing.T) {
 			}
 		}()
 		if got, after := p.end(); got != opened+"354 421/4.4.2" || after > 70*time.Second {
-			t.Errorf("trickle: %s after %v", got, after)
+			t.Errorf("trickling client: got %s after %v, want 421/4.4.2 within 70s", got, after)
 		}
 		<-done
 	})
@@ -110,7 +110,7 @@ func TestDrainInterruptsIdleConnections(t *testing.T) {
 		synctest.Wait()
 		c.Drain()
 		if got, after := p.end(); got != "220 250 421/4.3.2" || after != 0 {
-			t.Errorf("%s after %v", got, after)
+			t.Errorf("got %s after %v, want 421/4.3.2 at once", got, after)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -123,7 +123,7 @@ func TestDrainInterruptsIdleConnections(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		p.write("x\r\n.\r\n")
 		if got, _ := p.end(); got != opened+"354 250/2.0.0 421/4.3.2" || len(b.all()) != 1 {
-			t.Errorf("busy: %s", got)
+			t.Errorf("busy client: codes = %s, want the message accepted and then 421/4.3.2", got)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestDrainInterruptsIdleConnections(t *testing.T) {
 		synctest.Wait()
 		c.Drain()
 		if got, after := p.end(); got != opened+"421/4.4.2" || after > drainingIdle {
-			t.Errorf("dawdling: %s after %v", got, after)
+			t.Errorf("slow client: got %s after %v, want 421/4.4.2 within %v", got, after, drainingIdle)
 		}
 	})
 }

@@ -11,13 +11,12 @@ import (
 
 var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// TestRelease: who is offered FUTURERELEASE says how long a message is to be held
-// back, or until when, and nobody else does (RFC 4865).
+// Only clients that were offered FUTURERELEASE can set a hold time (RFC 4865).
 func TestRelease(t *testing.T) {
 	offers := Offers{Hold: 24 * time.Hour}
 	for _, c := range []struct {
 		said    string
-		refused string // what the client is told; "" where it is heard
+		refused string // the expected rejection, or "" for none
 		release time.Time
 	}{
 		{"HOLDFOR=1", "", now.Add(time.Second)},
@@ -40,21 +39,21 @@ func TestRelease(t *testing.T) {
 	} {
 		wantReply(t, c.said, offers, c.refused)
 		if _, wishes, refused := Mail(c.said, offers, now); refused == nil && !wishes.Release.Equal(c.release) {
-			t.Errorf("%s: released at %v", c.said, wishes.Release)
+			t.Errorf("Mail(%s): Release = %v, want %v", c.said, wishes.Release, c.release)
 		}
 		if !strings.HasPrefix(c.said, "HOLDFOREVER") {
 			wantReply(t, c.said[strings.Index(strings.ToUpper(c.said), "HOLD"):], Offers{}, "555 5.5.4", "501 5.5.4 Duplicate parameter")
 		}
 	}
 	if got := offers.Extensions(now); len(got) != 2 || got[0] != "FUTURERELEASE 86400 2026-03-02T12:00:00Z" || got[1] != "XQUEUEONLY" {
-		t.Error(got)
+		t.Errorf("Extensions() = %q, want FUTURERELEASE with its limits and XQUEUEONLY", got)
 	}
 	if got := (Offers{}).Extensions(now); got != nil {
-		t.Error(got)
+		t.Errorf("Extensions() without offers = %q, want nil", got)
 	}
 }
 
-// TestPriority: who is offered MT-PRIORITY says how urgent a message is (RFC 6710).
+// Clients that were offered MT-PRIORITY can set a priority (RFC 6710).
 func TestPriority(t *testing.T) {
 	offers := Offers{Priority: true}
 	for said, want := range map[string]mail.Priority{"MT-PRIORITY=-9": -9, "mt-priority=0": 0, "SIZE=1 MT-PRIORITY=9": 9} {
@@ -67,11 +66,11 @@ func TestPriority(t *testing.T) {
 		wantReply(t, said, Offers{}, "555 5.5.4")
 	}
 	if got := (Offers{Hold: time.Hour, Priority: true}).Extensions(now); len(got) != 3 || got[2] != "MT-PRIORITY" {
-		t.Error(got)
+		t.Errorf("Extensions() = %q, want MT-PRIORITY as the third", got)
 	}
 }
 
-// wantReply checks that a client is told one of the replies.
+// wantReply checks that the client gets one of the given replies.
 func wantReply(t *testing.T, said string, offers Offers, want ...string) {
 	t.Helper()
 	_, _, refused := Mail(said, offers, now)
@@ -88,8 +87,7 @@ func wantReply(t *testing.T, said string, offers Offers, want ...string) {
 	t.Errorf("%s: %q, want %q", said, got, want)
 }
 
-// TestBy: who is offered DELIVERBY says by when a message is to be delivered, and
-// what is to be done with it then (RFC 2852).
+// Clients that were offered DELIVERBY can set a deadline and the action when it passes (RFC 2852).
 func TestBy(t *testing.T) {
 	offers := Offers{DeliverBy: true, Least: time.Minute, Hold: time.Hour}
 	in := func(d time.Duration, back, trace bool) mail.DeliverBy {
@@ -103,7 +101,7 @@ func TestBy(t *testing.T) {
 		"BY=-999999999;N":       in(-999_999_999*time.Second, false, false),
 		"BY=120;R HOLDFOR=119":  in(2*time.Minute, true, false),
 		"HOLDFOR=119 BY=120;NT": in(2*time.Minute, false, true),
-		"BY=-60;N HOLDUNTIL=" + now.Add(-time.Second).Format(time.RFC3339): in(-time.Minute, false, false), // both have passed on the way
+		"BY=-60;N HOLDUNTIL=" + now.Add(-time.Second).Format(time.RFC3339): in(-time.Minute, false, false), // both times passed in transit
 	} {
 		if _, wishes, refused := Mail(said, offers, now); refused != nil || wishes.DeliverBy != want {
 			t.Errorf("Mail(%s): DeliverBy = %+v, %v; want %+v", said, wishes.DeliverBy, refused, want)
@@ -132,9 +130,9 @@ func TestBy(t *testing.T) {
 		wantReply(t, said, offers, refusal)
 	}
 	if got := offers.Extensions(now); len(got) != 3 || got[2] != "DELIVERBY 60" {
-		t.Error(got)
+		t.Errorf("Extensions() = %q, want DELIVERBY 60 as the third", got)
 	}
 	if got := (Offers{DeliverBy: true}).Extensions(now); len(got) != 1 || got[0] != "DELIVERBY" {
-		t.Error(got)
+		t.Errorf("Extensions() = %q, want only DELIVERBY", got)
 	}
 }
