@@ -12,7 +12,7 @@ import (
 )
 
 // The client's name is looked up only if a rule uses it, and a DNS failure defers the mail.
-func TestClientName(t *testing.T) {
+func TestClientNameIsResolvedOnDemand(t *testing.T) {
 	for _, test := range []struct {
 		name, rule string
 		later      bool

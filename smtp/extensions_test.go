@@ -49,7 +49,7 @@ func TestExtensionsByNet(t *testing.T) {
 
 // 8-bit content is recorded as such whatever the client declares, because the next hop must be told (RFC 6152,
 // section 3).
-func TestEightBitIsSeen(t *testing.T) {
+func TestEightBitContentIsDetected(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy = testPolicy(t, `rcpt.domain == "example.org"`) })
 	c := h.dial()
 	c.hear("220")

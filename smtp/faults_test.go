@@ -42,7 +42,7 @@ func TestNoQuorumYields451(t *testing.T) {
 	c.command("NOOP", "250")
 }
 
-func TestClientCutOffInContent(t *testing.T) {
+func TestInterruptedMessageIsNotQueued(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
 	c.hear("220")
@@ -62,7 +62,7 @@ func TestClientCutOffInContent(t *testing.T) {
 	}
 }
 
-func TestSetPolicy(t *testing.T) {
+func TestNewPolicyAppliesToNextTransaction(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
 	c.hear("220")
@@ -76,7 +76,7 @@ func TestSetPolicy(t *testing.T) {
 	c.command("RCPT TO:<b@example.com>", "250")
 }
 
-func TestTraceOfTrustedClientsGoesOn(t *testing.T) {
+func TestTraceContextOfTrustedClientsIsContinued(t *testing.T) {
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	for _, trusted := range []string{"loopback", "nobody", ""} {
 		spans := tracetest.NewSpanRecorder()

@@ -71,7 +71,7 @@ func (c *client) back(from, to, content string) {
 	c.command(content+".", "250")
 }
 
-func TestOnlyTrueFeedbackCounts(t *testing.T) {
+func TestForgedFeedbackIsIgnored(t *testing.T) {
 	h := open(t, nil)
 	c := h.greeted()
 	open, ended := h.delivered(c, 2, "ann", "bob", "waits"), h.delivered(c, 1, "carl")
@@ -112,7 +112,7 @@ func TestOnlyTrueFeedbackCounts(t *testing.T) {
 }
 
 // A bounce that quotes nothing is matched by its return path, even if a rule discards it.
-func TestASignedReturnPathNamesItsMessage(t *testing.T) {
+func TestSignedReturnPathIdentifiesMessage(t *testing.T) {
 	tagger := &batv.Tagger{Keys: map[int][]byte{1: []byte("secret")}, Key: 1, Days: 7, WithID: true}
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Returns = &returnpath.Rules{BATV: tagger}

@@ -64,7 +64,7 @@ func filtered(t *testing.T, f *seeing, skip bool, rules string) *house {
 	})
 }
 
-func TestFindingsAreFacts(t *testing.T) {
+func TestFilterFindingsAreVisibleToRules(t *testing.T) {
 	f := &seeing{find: func(m *filter.Mail, content string) (filter.Finding, error) {
 		if m.Client.IP.String() != "127.0.0.1" || m.Client.Port == 0 || m.Client.Helo != "x" || m.Envelope.Recipients[0].Address.Local != "b" || m.ID == "" {
 			t.Errorf("the filter got %+v, want the client, the recipient and an ID", m)
@@ -97,7 +97,7 @@ func TestTooLargeForAFilter(t *testing.T) {
 	}
 }
 
-func TestFiltersAreObeyed(t *testing.T) {
+func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 	other := mail.Address{Local: "other", Domain: "example.org"}
 	b := mail.Address{Local: "b", Domain: "example.org"}
 	asks := map[string]filter.Finding{
@@ -151,7 +151,7 @@ func TestFiltersAreObeyed(t *testing.T) {
 }
 
 // A scan is closed when its client disconnects.
-func TestFiltersThatFail(t *testing.T) {
+func TestFailingFilterDefersOrIsSkipped(t *testing.T) {
 	for skip, want := range map[bool]string{false: "451 4.3.5", true: "250"} {
 		f := &seeing{find: func(*filter.Mail, string) (filter.Finding, error) { return filter.Finding{}, errors.New("no daemon") }}
 		h := filtered(t, f, skip, "")

@@ -7,7 +7,7 @@ import (
 )
 
 // A draining server refuses in-process connections.
-func TestConnect(t *testing.T) {
+func TestInProcessConnectionUsesCallerAccount(t *testing.T) {
 	h := open(t, nil)
 	conn, err := h.server.Connect("mx", caller.Known{Account: caller.Name(4294967294)})
 	if err != nil {

@@ -106,7 +106,7 @@ func (passing) Names(_ []string, login string, domains []string) []string {
 	return all
 }
 
-func TestRulesKnowNamesOfAccounts(t *testing.T) {
+func TestRulesMatchAllAccountNames(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.TLS, o.Hostname = serverTLS(t), "mail.corp.example"
 		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
@@ -181,7 +181,7 @@ func TestLoginsMaySendAsThemselves(t *testing.T) {
 	}
 }
 
-func TestSlowLogin(t *testing.T) {
+func TestSlowLoginBlocksNeitherOthersNorShutdown(t *testing.T) {
 	slow := staff{make(chan struct{})}
 	h := withLogins(t, slow)
 	waits := h.secure(&tls.Config{})
@@ -293,7 +293,7 @@ func TestClientCertificates(t *testing.T) {
 	c.command("RCPT TO:<laptop.example@example.org>", "550")
 }
 
-func TestCertificatesAreLogins(t *testing.T) {
+func TestClientCertificateAuthenticates(t *testing.T) {
 	ours, config := newAuthority(t), serverTLS(t)
 	config.ClientAuth, config.ClientCAs = tls.RequestClientCert, x509.NewCertPool()
 	config.ClientCAs.AddCert(ours.cert)
@@ -323,7 +323,7 @@ func TestCertificatesAreLogins(t *testing.T) {
 	}
 }
 
-func TestLocalClientsAreTheirAccounts(t *testing.T) {
+func TestUnixSocketClientsNeedNoPassword(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	h := open(t, func(o *smtp.Options) {
 		o.Listeners = []smtp.Listener{{Name: "local", Address: path}}

@@ -46,7 +46,7 @@ func speak(c *client) {
 var own = regexp.MustCompile(`^(i|v|j|\{daemon_name\}|\{daemon_port\}|\{client_port\}|\{client_connections\})=`)
 
 // The macros match too, and the parameters that the milter sets take effect.
-func TestMiltersSeeWhatPostfixShows(t *testing.T) {
+func TestMilterStepsMatchPostfix(t *testing.T) {
 	told := func(address, file string) (lines []string) {
 		speak(dial(t, address))
 		text, err := os.ReadFile(file)

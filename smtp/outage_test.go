@@ -26,7 +26,7 @@ func (h hanging) Find(ctx context.Context, key string) (string, bool, error) { r
 func (hanging) Waits() bool                                                  { return true }
 
 // The log has one warning, which names the rule.
-func TestTableThatHangs(t *testing.T) {
+func TestHangingTableBlocksNoOtherClient(t *testing.T) {
 	env, err := policy.New(policy.Names{Lookups: []string{"staff"}})
 	if err != nil {
 		t.Fatal(err)

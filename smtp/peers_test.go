@@ -21,11 +21,11 @@ import (
 
 // TestPostfixAsClient and TestEximAsClient have real servers relay to ours over TLS: Postfix with PIPELINING
 // and DATA, Exim with CHUNKING.
-func TestWithPostfixsClient(t *testing.T) {
+func TestPostfixAsClient(t *testing.T) {
 	relays(t, smtptest.Postfix, 5)
 }
 
-func TestWithEximsClient(t *testing.T) {
+func TestEximAsClient(t *testing.T) {
 	relays(t, smtptest.Exim, 0)
 }
 
@@ -114,7 +114,7 @@ func (h *house) await(n int) []mail.MessageID {
 	return ids
 }
 
-func TestWithPostfixsTools(t *testing.T) {
+func TestPostfixTestPrograms(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Listeners[0].TLS, o.TLS = smtp.TLSOffer, serverTLS(t) })
 	run(t, "smtp-source", "-s", "3", "-m", "20", "-l", "20000", "-f", "a@example.net", "-t", "b@example.org", h.address())
 	run(t, "smtp-source", "-d", "-s", "2", "-m", "20", "-N", "-r", "3", "-f", "a@example.net", "-t", "b@example.org", h.address())

@@ -35,7 +35,7 @@ func TestReceivedFieldFormat(t *testing.T) {
 	}
 }
 
-func TestProtocol(t *testing.T) {
+func TestProtocolName(t *testing.T) {
 	for want, got := range map[string]string{
 		"SMTP":       protocolName(false, false, true, true),
 		"ESMTP":      protocolName(true, false, false, false),

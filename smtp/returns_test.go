@@ -13,7 +13,7 @@ import (
 )
 
 // No other address is treated as a return path.
-func TestReturnPathsComeBack(t *testing.T) {
+func TestMailToOurReturnPathsIsReversed(t *testing.T) {
 	rewriter := &srs.Rewriter{Domain: "srs.example.org", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='}
 	tagger := &batv.Tagger{Keys: map[int][]byte{1: []byte("b")}, Key: 1, Days: 7}
 	h := open(t, func(o *smtp.Options) {

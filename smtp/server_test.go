@@ -113,7 +113,7 @@ func TestPolicyErrorYields4xx(t *testing.T) {
 }
 
 // An address that was just added to a table is not rejected permanently.
-func TestRefusedWhileATableChanges(t *testing.T) {
+func TestRejectionIsTemporaryWhileTableChanges(t *testing.T) {
 	var changing atomic.Bool
 	changing.Store(true)
 	h := open(t, func(o *smtp.Options) {
@@ -173,7 +173,7 @@ func TestLargeMessageByChunks(t *testing.T) {
 	}
 }
 
-func TestWithGoSMTPsClient(t *testing.T) {
+func TestGoSMTPAsClient(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Listeners[0].TLS, o.TLS = smtp.TLSRequire, serverTLS(t) })
 	c, err := gosmtp.DialStartTLS(h.address(), &tls.Config{InsecureSkipVerify: true})
 	if err != nil {

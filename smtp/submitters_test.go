@@ -135,7 +135,7 @@ func (h *house) submitted(by string) {
 	}
 }
 
-func TestSatellitesLogIn(t *testing.T) {
+func TestPostfixAndEximRelayWithLogin(t *testing.T) {
 	for name, start := range map[string]func(*testing.T, string) *smtptest.Server{
 		"Postfix": func(t *testing.T, relay string) *smtptest.Server {
 			return smtptest.Postfix(t, relay, "smtp_sasl_auth_enable = yes", "smtp_sasl_password_maps = static:ann@them.example:sesame",

@@ -8,7 +8,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestActionsOfTables(t *testing.T) {
+func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
 	b := newBench(t)
 	verdict := Rule{Name: "table", Verdict: b.text(`client.helo`), Restrictions: NewRestrictions(b.env, nil)}
 	ends := map[string]Rule{"accept": {Name: "end", Do: policy.Accept}, "reject": {Name: "end", Do: policy.Reject}, "nothing": {Name: "end"}}
@@ -45,7 +45,7 @@ func TestActionsOfTables(t *testing.T) {
 }
 
 // A rule that is not final relays nothing that later rules reject, and holds what they accept.
-func TestFinal(t *testing.T) {
+func TestNonFinalRuleDefersToLaterRules(t *testing.T) {
 	b := newBench(t)
 	ends := map[string]Rule{"accept": {Name: "end", Do: policy.Accept}, "reject": {Name: "end", Do: policy.Reject}}
 	for _, test := range []struct {

@@ -43,7 +43,7 @@ func shown(l Letter) string {
 	return strings.Join(list, ", ")
 }
 
-func TestOneReplyForAll(t *testing.T) {
+func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{
 		{Name: "no spam", If: b.condition(`rcpt.local == "strict" && client.helo == "spam"`), Own: true, Do: policy.Reject},

@@ -65,7 +65,7 @@ func (b bench) decide(rules []Rule, f policy.Facts) Outcome {
 }
 
 // Earlier rules without a verdict still have their effects.
-func TestTheFirstVerdictCounts(t *testing.T) {
+func TestFirstVerdictWins(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{
 		{Name: "slow", If: b.condition(`client.helo == "slow"`), Do: policy.Defer},
@@ -140,7 +140,7 @@ func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
 }
 
 // A failure is reported, and ends the stage unless the rule may be skipped.
-func TestTrialsAndFailures(t *testing.T) {
+func TestTrialAndFailingRulesHaveNoEffect(t *testing.T) {
 	b := newBench(t)
 	broken := b.condition(`{"a": 1}[client.helo] == 1`)
 	set := Effects{Set: []Setting{{"x", b.template("1")}}}

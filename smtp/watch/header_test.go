@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestWatch(t *testing.T) {
+func TestHeaderFieldsAreExtracted(t *testing.T) {
 	long := strings.Repeat("é", 200)
 	content := "Received: one\r\n two\r\nRECEIVED : three\r\nSubject:  a\r\n\tb\r\nSubject: second\r\n" +
 		"Message-Id: <" + long + ">\r\nno field\r\n more\r\ntraceparent: 00-x\r\nX-Long: " + strings.Repeat("y", 2000) + "\r\n" +

@@ -134,7 +134,7 @@ func TestRepeatedFailedLoginsCloseConnection(t *testing.T) {
 }
 
 // RSET and EHLO end a transaction, but not the login (RFC 5321, section 4.1.4).
-func TestLoginStays(t *testing.T) {
+func TestLoginSurvivesResetAndEHLO(t *testing.T) {
 	d := &doorman{}
 	mail := "MAIL FROM:<a@x>\r\n"
 	replies, _, _ := d.logIn(t, hello4+mail+"RSET\r\nAUTH PLAIN "+in64("\x00ann\x00sesame")+"\r\n"+mail+"RSET\r\n"+mail+hello4+mail, 1<<20)
@@ -146,7 +146,7 @@ func TestLoginStays(t *testing.T) {
 	}
 }
 
-func TestNoLoginInTheClear(t *testing.T) {
+func TestAuthRequiresTLS(t *testing.T) {
 	d := &doorman{}
 	for _, x := range []struct {
 		login   bool

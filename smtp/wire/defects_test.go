@@ -17,7 +17,7 @@ var defects = []dialogue{
 	{"a dot with spaces ends nothing", begin4 + "DATA\r\n. \r\n.\t\r\n .\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{" \r\n\t\r\n .\r\n"}},
 }
 
-func TestDefects(t *testing.T) {
+func TestKnownDefectsAreAbsent(t *testing.T) {
 	for _, d := range defects {
 		t.Run(d.name, func(t *testing.T) { play(t, d) })
 	}

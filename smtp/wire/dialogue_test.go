@@ -71,7 +71,7 @@ func TestGoodDialogues(t *testing.T) {
 	}
 }
 
-func TestRepliesAreGathered(t *testing.T) {
+func TestPipelinedRepliesAreBatched(t *testing.T) {
 	conn := &scripted{in: []byte(begin4 + "DATA\r\nx\r\n.\r\nQUIT\r\n"), step: 1 << 20}
 	NewConn(t.Context(), conn, testOptions(&recorder{})).Serve()
 	// One write before the first read, one with everything else.
@@ -117,7 +117,7 @@ func TestSessionRefusesEarly(t *testing.T) {
 	}
 }
 
-func TestSessionThatDoesNotReadIsNotBelieved(t *testing.T) {
+func TestAcceptingWithoutReadingContentYields4xx(t *testing.T) {
 	begin := strings.Replace(begin4, "a@", "lazy@", 1)
 	replies, _ := talk(begin+"DATA\r\nx\r\n.\r\n"+begin+"BDAT 3 LAST\r\nx\r\nQUIT\r\n", 100, testOptions(&recorder{}))
 	if got := codes(replies); got != opened+"354 451/4.3.0 250 250/2.1.0 250/2.1.5 451/4.3.0 221/2.0.0" {

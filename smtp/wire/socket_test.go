@@ -15,7 +15,7 @@ type ending struct {
 
 func (e ending) Read(p []byte) (int, error) { return copy(p, e.text), e.err }
 
-func TestInputBeforeAnAlert(t *testing.T) {
+func TestDataReadWithAnErrorIsKept(t *testing.T) {
 	for _, c := range []struct {
 		ending
 		ready  bool

@@ -50,7 +50,7 @@ func TestIdleClientIsClosed(t *testing.T) {
 	})
 }
 
-func TestSilenceInContent(t *testing.T) {
+func TestStalledContentTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &recorder{}
 		p, _ := newPeer(t, testOptions(b))
@@ -63,7 +63,7 @@ func TestSilenceInContent(t *testing.T) {
 	})
 }
 
-func TestContentMayTakeLongButNotForEver(t *testing.T) {
+func TestContentRequiresMinimumRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := testOptions(&recorder{})
 		o.MaxMessage = 1 << 20

@@ -12,7 +12,7 @@ import (
 var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // Only clients that were offered FUTURERELEASE can set a hold time (RFC 4865).
-func TestRelease(t *testing.T) {
+func TestFutureReleaseParameters(t *testing.T) {
 	offers := Offers{Hold: 24 * time.Hour}
 	for _, c := range []struct {
 		said    string
@@ -88,7 +88,7 @@ func wantReply(t *testing.T, said string, offers Offers, want ...string) {
 }
 
 // Clients that were offered DELIVERBY can set a deadline and the action when it passes (RFC 2852).
-func TestBy(t *testing.T) {
+func TestDeliverByParameter(t *testing.T) {
 	offers := Offers{DeliverBy: true, Least: time.Minute, Hold: time.Hour}
 	in := func(d time.Duration, back, trace bool) mail.DeliverBy {
 		return mail.DeliverBy{At: now.Add(d), Return: back, Trace: trace}
