@@ -178,8 +178,8 @@ func (n *Node) requestMap(ctx context.Context) error {
 	if len(reasons) > 0 {
 		return errors.Join(reasons...)
 	}
-	return errors.New("waiting for a response from a member of the existing cluster: check cluster.members and the network. " +
-		"(A node bootstraps a new cluster only if cluster.members lists no more than the nodes that init created.)")
+	return errors.New("this node is waiting for a response from a member of the existing cluster: check the addresses in cluster.members and the network. " +
+		"(It does not start a new cluster, because cluster.members lists nodes that quorumta init did not create.)")
 }
 
 // replaceIncarnation asks the control group to replace the member of this node's name with this

@@ -154,7 +154,7 @@ func (o *Options) applyDefaults() error {
 	if o.Fatal == nil {
 		log := o.Log
 		o.Fatal = func(err error) {
-			log.Error("the node stops: its storage cannot be trusted", "err", err)
+			log.Error("stopping the node because its storage has failed", "err", err)
 			os.Exit(1)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // runsAsRootWarning applies if root starts a node with no user configured.
-const runsAsRootWarning = "user is not set, so a node started by root keeps root privileges; create an unprivileged account (useradd --system NAME) and set user: NAME"
+const runsAsRootWarning = "the key \"user\" is not set, so a node started by root keeps root privileges; create an unprivileged account (useradd --system NAME) and set user: NAME"
 
 // noNewPrivsWarning applies if allow_setuid is set but the process cannot gain privileges. A node with a
 // configured user sets no_new_privs at startup unless a command needs setuid.
@@ -36,7 +36,7 @@ func privilegeWarnings(f *config.File) (warnings []string) {
 	}
 	warnings = append(warnings, runsAsRootWarning)
 	if names := rules.RootsMailboxes(f); len(names) > 0 {
-		warnings = append(warnings, "mailboxes are never written as root; these transports have no user and will write as the owner of the mailbox or its parent directory (or as nobody if root owns it): "+strings.Join(names, ", "))
+		warnings = append(warnings, "mailboxes are never written as root; these transports do not set \"user\" and will write as the owner of the mailbox or its parent directory (or as nobody if root owns it): "+strings.Join(names, ", "))
 	}
 	return warnings
 }

@@ -115,7 +115,7 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 	case mail == 0:
 		return nil, fmt.Errorf("remove %s: it is the last member with a queue; a witness cannot replace it", name)
 	case !force && 2*live <= remain:
-		return nil, fmt.Errorf("remove %s: of the %d remaining members only %d are alive, which is no majority: start the others first, or use --force", name, remain, live)
+		return nil, fmt.Errorf("remove %s: of the %d remaining members only %d are alive, which is not a majority: start the others first, or use --force", name, remain, live)
 	}
 	return []Event{{Kind: Leaving, Name: name}}, nil
 }

@@ -258,7 +258,7 @@ func (m Map) Encode() []byte {
 // DecodeMap parses the output of Encode.
 func DecodeMap(text []byte) (m Map, err error) {
 	if err := json.Unmarshal(text, &m); err != nil {
-		return m, fmt.Errorf("decode map: %w", err)
+		return m, fmt.Errorf("cannot decode the cluster map: %w", err)
 	}
 	return m, nil
 }

@@ -61,7 +61,7 @@ func Read(view View) (m control.Map) {
 	}
 	m, err := control.DecodeMap(text)
 	if err != nil {
-		panic(fmt.Sprintf("the control group's state: %v", err))
+		panic(fmt.Sprintf("cannot load the control group's state: %v", err))
 	}
 	return m
 }

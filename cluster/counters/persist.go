@@ -27,7 +27,7 @@ func (c *Counters) Write(w io.Writer) error {
 		b.mu.Unlock()
 		for i := range records {
 			if err := lines.Encode(&records[i]); err != nil {
-				return errors.Join(fmt.Errorf("write counts: %w", err), packed.Close())
+				return errors.Join(fmt.Errorf("cannot save the rate limit counters: %w", err), packed.Close())
 			}
 		}
 	}
@@ -38,7 +38,7 @@ func (c *Counters) Write(w io.Writer) error {
 func (c *Counters) Read(r io.Reader) error {
 	packed, err := gzip.NewReader(bufio.NewReader(r))
 	if err != nil {
-		return fmt.Errorf("read counts: %w", err)
+		return fmt.Errorf("cannot load the rate limit counters: %w", err)
 	}
 	for lines := json.NewDecoder(packed); ; {
 		var x record
@@ -46,7 +46,7 @@ func (c *Counters) Read(r io.Reader) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return fmt.Errorf("read counts: %w", err)
+			return fmt.Errorf("cannot load the rate limit counters: %w", err)
 		}
 		c.mergeRecord("", &x)
 	}

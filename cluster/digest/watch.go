@@ -94,7 +94,7 @@ func New(o Options) (*Comparer, error) {
 	differ, err := o.Meter.Int64Gauge("quorumta_raft_digest_differs",
 		metric.WithDescription("1 if the replicas of a shard that this node leads have diverged; by shard"))
 	if err != nil {
-		return nil, fmt.Errorf("make metrics: %w", err)
+		return nil, fmt.Errorf("cannot register metrics: %w", err)
 	}
 	return &Comparer{o: o, differ: differ, doubts: map[uint16]bool{}, differed: map[uint16]bool{}, scrubbed: map[uint16]time.Time{}}, nil
 }

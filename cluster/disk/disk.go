@@ -83,7 +83,7 @@ func newMeters(m metric.Meter) (x meters, err error) {
 		metric.WithDescription("Histogram: fsync latency of the Raft log on this node"),
 		metric.WithExplicitBucketBoundaries(.0001, .0002, .0005, .001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10))
 	if err := errors.Join(errs[:]...); err != nil {
-		return x, fmt.Errorf("make metrics: %w", err)
+		return x, fmt.Errorf("cannot register metrics: %w", err)
 	}
 	return x, nil
 }

@@ -104,7 +104,7 @@ func (r *replica) activateLeadership(term uint64) {
 // not the active leader.
 func (r *replica) deactivateLeadership() (term uint64) {
 	if term = r.activeTerm.Swap(0); term != 0 {
-		r.g.o.Log.Info("leads no longer", "shard", r.g.o.Shard, "term", term)
+		r.g.o.Log.Info("this node is no longer the shard's leader", "shard", r.g.o.Shard, "term", term)
 		r.g.o.Machine.Unlead()
 	}
 	return term

@@ -76,7 +76,7 @@ func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {
 	i.lag = gauge("quorumta_raft_apply_lag_entries", "Raft log entries that are committed but not yet applied on this node; by shard")
 	i.lacking = gauge("quorumta_raft_witness_lacking", "Replicas that still need log entries that this witness has already discarded; by shard")
 	if err := errors.Join(errs...); err != nil {
-		return nil, fmt.Errorf("make metrics: %w", err)
+		return nil, fmt.Errorf("cannot register metrics: %w", err)
 	}
 	return i, nil
 }

@@ -154,7 +154,7 @@ func (g *Group) dropDivergedLog(label, term uint64) error {
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
-	g.o.Log.Info("dropping a log that disagrees with the snapshot", "shard", g.o.Shard, "label", label, "term", term)
+	g.o.Log.Info("discarding a Raft log that is inconsistent with the snapshot", "shard", g.o.Shard, "label", label, "term", term)
 	if err := g.o.Mark.Lower(term, label); err != nil {
 		return fmt.Errorf("cannot update the record of the last synced log entry: %w", err)
 	}

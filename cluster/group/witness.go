@@ -154,7 +154,7 @@ func (r *replica) watchWitness() {
 	lacking := r.strandedVoters()
 	r.g.metrics.lacking.Record(context.Background(), int64(len(lacking)), r.g.metrics.shard)
 	if len(lacking) > 0 && !slices.Equal(lacking, t.lacking) {
-		log.Warn("this witness has compacted its log at cluster.log_keep, past entries that some replicas are missing; bring them back while an up-to-date replica is running", "lacking", lacking)
+		log.Warn("this witness has compacted its log at cluster.log_keep, past entries that some replicas are missing; restart the nodes of those replicas while an up-to-date replica is running", "lacking", lacking)
 	}
 	t.lacking = lacking
 	switch {

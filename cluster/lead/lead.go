@@ -237,7 +237,7 @@ func (m *Mover) Here(ctx context.Context, r Request) (struct{}, error) {
 		return struct{}{}, err
 	}
 	if !m.isEligible(r.To, g) {
-		return struct{}{}, fmt.Errorf("%s is not fit to lead shard %d: it must have been up for %s, be caught up, not be draining, and have a healthy disk with free space", r.To, r.Shard, minUptime)
+		return struct{}{}, fmt.Errorf("%s is not eligible to lead shard %d: the node must have been up for %s, be caught up, not be draining, and have a healthy disk with free space", r.To, r.Shard, minUptime)
 	}
 	return struct{}{}, m.Move(ctx, r.Shard, r.To)
 }

@@ -127,7 +127,7 @@ func (k *Keeper) closeDamaged() {
 			continue
 		}
 		if err := k.o.Identity.Set(identity.Damaged, r.Shard()); err != nil {
-			k.o.Log.Error("a replica is damaged, and recording that failed", "shard", r.Shard(), "err", err)
+			k.o.Log.Error("a replica is damaged, and the damage could not be recorded on disk", "shard", r.Shard(), "err", err)
 			continue
 		}
 		k.o.Log.Error("a replica is damaged; rebuilding it from the other replicas", "shard", r.Shard(), "err", why)

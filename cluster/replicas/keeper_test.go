@@ -167,7 +167,7 @@ func TestSealedShardIsReopenedOnce(t *testing.T) {
 // A replica is rebuilt if it stopped because of damage, but not for any other reason.
 func TestOnlyDamagedReplicasAreRebuilt(t *testing.T) {
 	n := newNode(t)
-	n.open[1].why = errors.New("the fold panicked")
+	n.open[1].why = errors.New("applying an entry panicked")
 	n.want(n.act(ours))
 	n.open[1].why = fmt.Errorf("stopped: %w", fmt.Errorf("the log has lost its tail: %w", store.ErrDamaged))
 	n.want(n.act(ours), "close 1", "ask 1")
@@ -184,7 +184,7 @@ func TestOnlyDamagedReplicasAreRebuilt(t *testing.T) {
 func TestReplicaResumesWhenItsEntryIsSkipped(t *testing.T) {
 	n := newNode(t)
 	r := n.open[1]
-	r.why, r.poison = errors.New("the fold panicked"), 7
+	r.why, r.poison = errors.New("applying an entry panicked"), 7
 	m := control.Map{Version: 9, Next: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}, Skips: []control.Skip{{Shard: 1, Index: 6}}}
 	n.keeper.Act(t.Context(), m)
 	if r.resumed {

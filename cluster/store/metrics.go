@@ -42,14 +42,14 @@ func (s *Store) PublishMetrics(m metric.Meter) (stop func() error, err error) {
 		filled:    counter("quorumta_raft_disk_full", "1", "Writes that failed or had to wait because the disk was full"),
 	}
 	if err := errors.Join(errs...); err != nil {
-		return nil, fmt.Errorf("make metrics: %w", err)
+		return nil, fmt.Errorf("cannot register metrics: %w", err)
 	}
 	registration, err := m.RegisterCallback(func(_ context.Context, to metric.Observer) error {
 		o.observe(to, s.Usage())
 		return nil
 	}, all...)
 	if err != nil {
-		return nil, fmt.Errorf("make metrics: %w", err)
+		return nil, fmt.Errorf("cannot register metrics: %w", err)
 	}
 	return registration.Unregister, nil
 }

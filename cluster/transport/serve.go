@@ -49,7 +49,7 @@ func (t *Transport) readAhead(l *link, ahead chan<- *raft.AppendEntriesRequest, 
 	for {
 		req, err := t.readAppend(l)
 		if errors.Is(err, errMalformed) {
-			t.o.Log.Error("cannot read an append", "peer", l.RemoteAddr().String(), "err", err)
+			t.o.Log.Error("cannot read a log replication request from another node", "peer", l.RemoteAddr().String(), "err", err)
 		}
 		if err != nil {
 			return

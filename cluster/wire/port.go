@@ -105,7 +105,7 @@ func New(o Options) (*Port, error) {
 	p.refused, err = o.Meter.Int64Counter("quorumta_raft_refused_connections",
 		metric.WithDescription("Connections rejected by the cluster port; by reason"))
 	if err != nil {
-		return nil, fmt.Errorf("make metric: %w", err)
+		return nil, fmt.Errorf("cannot register a metric: %w", err)
 	}
 	for _, why := range rejectReasons { // start at zero, so that an alert sees the first increase
 		p.refused.Add(context.Background(), 0, metric.WithAttributes(attribute.String("reason", why)))

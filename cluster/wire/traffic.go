@@ -105,7 +105,7 @@ func (t *traffic) publish(m metric.Meter, zone func(member string) string) error
 			return nil
 		}))
 	if err != nil {
-		return fmt.Errorf("make metric: %w", err)
+		return fmt.Errorf("cannot register a metric: %w", err)
 	}
 	return nil
 }

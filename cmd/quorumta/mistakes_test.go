@@ -93,11 +93,11 @@ var inRules = []mistake{
 	{"", `name: x, do: deny`, "expected one of: accept, reject, defer, discard, hold"},
 	{"", `name: x, do: reject, dry_run: yes`, "write true"},
 	{"", `name: x, headers_add: [X-Spam yes]`, `write "Name: value"`},
-	{"", `name: x, if: client.tls`, "the rule has no action; set do to"},
+	{"", `name: x, if: client.tls`, `the rule has no action; set "do" to`},
 }
 
 var inTables = []mistake{
-	{"file: access}", "file: acess}", "acess; check that it exists"},
+	{"file: access}", "file: acess}", "acess; check that the path exists"},
 	{"file: access}", "file: access.db}", "use the source text file instead"},
 	{"file: access}", "file: 'hash:/etc/postfix/access'}", "write file: /etc/postfix/access"},
 	{"file: access}", "file: bare.regexp, form: patterns}", "bare.regexp:1:1: enclose the pattern in slashes"},
@@ -115,7 +115,7 @@ var inListeners = []mistake{
 	{"tls: require, logins", "tls: off, logins", "set tls: require"},
 	{"submission: {from: office}", "submission: true", "write submission: {}"},
 	{"submission: {from: office}", "submission: {headers_remove: ['Received:']}", "use a header name, or a prefix"},
-	{"password: lookups.people.get(login)", "file: people", "an authentication backend requires exactly one of password, dovecot"},
+	{"password: lookups.people.get(login)", "file: people", "an authentication backend requires exactly one of \"password\", \"dovecot\""},
 }
 
 // harmless lists mistakes that leave the relay working, so check only warns about them.

@@ -9,6 +9,6 @@ func (c *checker) checkAPI() {
 		c.reportCompileError("api.senders", err)
 	}
 	if a.Webhooks.Allow != "" {
-		c.checkNetName("api.webhooks.allow", a.Webhooks.Allow, "set allow to the name of a network defined under nets")
+		c.checkNetName("api.webhooks.allow", a.Webhooks.Allow, "set \"allow\" to the name of a network defined under \"nets\"")
 	}
 }

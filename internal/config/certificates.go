@@ -43,7 +43,7 @@ func (c *checker) checkCertificates() {
 // file that other users can access.
 func (c *checker) checkFile(path, name string) {
 	if info, err := os.Stat(name); err != nil {
-		c.faultAt(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
+		c.faultAt(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 	} else if strings.HasSuffix(path, "key") && textfile.Shared(info) {
 		c.faultAt(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}

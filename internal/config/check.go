@@ -162,7 +162,7 @@ func (c *checker) checkListeners() {
 		c.checkUniqueName(path, l.Name, names)
 		c.checkListener(path, &l)
 		if l.Proxy != "" {
-			c.checkNetName(path+".proxy", l.Proxy, "set proxy to the name of a network defined under nets")
+			c.checkNetName(path+".proxy", l.Proxy, "set \"proxy\" to the name of a network defined under \"nets\"")
 		}
 		c.checkExtensions(path, l)
 		c.checkSubmission(path+".submission", l.Submission)

@@ -40,7 +40,7 @@ func (c *checker) checkDNS() {
 		if z.File == "" {
 			c.faultAt(path, "DNS zone "+name+" has no file", "write "+name+": {file: "+name+".zone}")
 		} else if _, err := os.Stat(z.File); err != nil {
-			c.faultAt(strict.Join(path, "file"), "cannot read "+z.File, "check that it exists (relative paths start at the main configuration file's directory)")
+			c.faultAt(strict.Join(path, "file"), "cannot read "+z.File, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 }

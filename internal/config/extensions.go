@@ -21,20 +21,20 @@ func (c *checker) checkExtensions(path string, l Listener) {
 			continue
 		}
 		if l.Extensions[keyword] != "off" {
-			c.checkNetName(at, l.Extensions[keyword], keyword+" must be off or the name of a network defined under nets")
+			c.checkNetName(at, l.Extensions[keyword], keyword+" must be \"off\" or the name of a network defined under \"nets\"")
 		}
 	}
 	if l.Priority != "" {
-		c.checkNetName(path+".priority", l.Priority, "set priority to the name of a network defined under nets")
+		c.checkNetName(path+".priority", l.Priority, "set \"priority\" to the name of a network defined under \"nets\"")
 	}
 	if r := l.FutureRelease; r != nil {
-		c.checkNetName(path+".future_release.from", r.From, "set from to the name of a network defined under nets")
+		c.checkNetName(path+".future_release.from", r.From, "set \"from\" to the name of a network defined under \"nets\"")
 		if most := time.Duration(r.Max); most < time.Second || most >= 1e9*time.Second {
 			c.faultAt(path+".future_release.max", "future_release.max must be at least 1s and less than 31 years", "for example: max: 30d")
 		}
 	}
 	if r := l.DeliverBy; r != nil {
-		c.checkNetName(path+".deliver_by.from", r.From, "set from to the name of a network defined under nets")
+		c.checkNetName(path+".deliver_by.from", r.From, "set \"from\" to the name of a network defined under \"nets\"")
 		if least := time.Duration(r.Min); least >= 1e9*time.Second || least%time.Second != 0 {
 			c.faultAt(path+".deliver_by.min", "deliver_by.min must be a whole number of seconds and less than 31 years", "for example: min: 1m")
 		}

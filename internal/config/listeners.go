@@ -30,15 +30,15 @@ func (c *checker) checkListener(path string, l *Listener) {
 		c.checkHostPort(path+".address", l.Address, true)
 	}
 	if l.Mode != "" && (!l.Local() || !socketMode.MatchString(l.Mode)) {
-		c.faultAt(path+".mode", "mode must be three octal digits and applies only to Unix sockets", "for example: address: /run/quorumta/smtp, mode: 0660")
+		c.faultAt(path+".mode", "\"mode\" must be three octal digits and applies only to Unix sockets", "for example: address: /run/quorumta/smtp, mode: 0660")
 	}
 	c.checkListenerTLS(path, l)
 	c.checkListenerLogins(path, l)
 	if l.BareLF != "" {
-		c.checkNetName(path+".bare_lf", l.BareLF, "set bare_lf to the name of a network defined under nets")
+		c.checkNetName(path+".bare_lf", l.BareLF, "set bare_lf to the name of a network defined under \"nets\"")
 	}
 	if l.Once != "" && l.Once != "off" {
-		c.checkNetName(path+".deduplicate", l.Once, "use off or the name of a network defined under nets")
+		c.checkNetName(path+".deduplicate", l.Once, "use \"off\" or the name of a network defined under \"nets\"")
 	}
 	if strings.Contains(strings.ReplaceAll(l.Banner, "${hostname}", ""), "${") {
 		c.faultAt(path+".banner", "the only variable allowed in a banner is ${hostname}", `for example: banner: "${hostname} ESMTP ready"`)
@@ -69,7 +69,7 @@ func (c *checker) checkUnixListener(path string, l *Listener) {
 	}
 	for key, set := range map[string]bool{"tls": l.Security() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0} {
 		if set {
-			c.faultAt(path+"."+key, key+" cannot be used on a Unix socket listener", "local clients are identified by their system account, so remove "+key)
+			c.faultAt(path+"."+key, strconv.Quote(key)+" cannot be used on a Unix socket listener", "local clients are identified by their system account, so remove this key")
 		}
 	}
 }
@@ -85,7 +85,7 @@ func (c *checker) checkListenerTLS(path string, l *Listener) {
 		FloorOf(l).CheckServer(sectionChecker{c, path})
 	}
 	if len(l.Logins) > 0 && mode == "off" {
-		c.faultAt(path+".logins", "logins requires TLS, because passwords are never accepted over an unencrypted connection", "set tls: require on this listener")
+		c.faultAt(path+".logins", "\"logins\" requires TLS, because passwords are never accepted over an unencrypted connection", "set tls: require on this listener")
 	}
 }
 

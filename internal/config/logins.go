@@ -91,12 +91,12 @@ func (c *checker) checkLoginBackend(path string, l Login) {
 		}
 	}
 	if set != 1 {
-		c.faultAt(path, "an authentication backend requires exactly one of password, dovecot, ldap, saslauthd, command and certificate",
+		c.faultAt(path, "an authentication backend requires exactly one of \"password\", \"dovecot\", \"ldap\", \"saslauthd\", \"command\" and \"certificate\"",
 			"for example: password: lookups.NAME.get(login), or dovecot: /run/dovecot/auth-client")
 		return
 	}
 	if l.Plain && l.Password == "" {
-		c.faultAt(path+".plain", "plain applies only to backends that use password", "remove it")
+		c.faultAt(path+".plain", "\"plain\" applies only to backends that use \"password\"", "remove this key")
 	}
 	switch {
 	case l.Password != "" && c.file.env != nil:
@@ -113,7 +113,7 @@ func (c *checker) checkLoginBackend(path string, l Login) {
 	case l.Certificate && c.file.TLS.Clients == "":
 		c.faultAt(path+".certificate", "certificate authentication requires tls.clients", "set tls: {clients: ca.pem} to the CA that signs your client certificates")
 	case l.Command != nil && (len(l.Command) == 0 || !filepath.IsAbs(l.Command[0])):
-		c.faultAt(path+".command", "command must start with the absolute path of a program", "no shell is used, so write it as command: [/usr/local/bin/check-password, argument]")
+		c.faultAt(path+".command", "\"command\" must start with the absolute path of a program", "no shell is used, so write it as command: [/usr/local/bin/check-password, argument]")
 	}
 }
 
@@ -138,8 +138,8 @@ func (c *checker) checkDNTemplate(path string, d LoginLDAP) {
 	case d.DN == "":
 		return
 	case d.Filter != "" || d.Base != "":
-		c.faultAt(path, "dn cannot be combined with base or filter", "use dn to build the user's DN from a template, or base and filter to search for it")
+		c.faultAt(path, "\"dn\" cannot be combined with \"base\" or \"filter\"", "use \"dn\" to build the user's DN from a template, or \"base\" and \"filter\" to search for it")
 	case !strings.Contains(d.DN, "%"):
-		c.faultAt(path, "dn has no placeholder for the user name", "use %s (the full name), %u (its local part) or %d (its domain), as in dn: uid=%u,ou=people,dc=corp,dc=example")
+		c.faultAt(path, "\"dn\" has no placeholder for the user name", "use %s (the full name), %u (its local part) or %d (its domain), as in dn: uid=%u,ou=people,dc=corp,dc=example")
 	}
 }

@@ -37,7 +37,7 @@ func TestLookupsAreChecked(t *testing.T) {
 	for _, c := range []struct{ old, new, want string }{
 		{`name: people, ldap`, `name: aliases, ldap`, "the name aliases is used more than once"},
 		{`lookups: [aliases, people]`, `lookups: [aliases, peopel]`, "unknown lookup peopel"},
-		{`{lookups: [aliases, people]}`, `{lookups: [aliases], data: '"x"'}`, "redirect requires exactly one of files, lookups and data"},
+		{`{lookups: [aliases, people]}`, `{lookups: [aliases], data: '"x"'}`, "\"redirect\" requires exactly one of \"files\", \"lookups\" and \"data\""},
 		{`driver: postgres`, `driver: oracle`, "sqlite"},
 		{`args: [local, domain]`, `args: [local, host]`, "domain"},
 		{`dsn: "host=/run/postgresql", `, ``, "exactly one of dsn and dsn_file"},
@@ -51,10 +51,10 @@ func TestLookupsAreChecked(t *testing.T) {
 		{`base: "dc=corp"`, `starttls: true`, "starttls applies only to ldap:// servers"},
 		{`scope: one`, `scope: two`, "sub"},
 		{`(mail=%s)`, `(mail=x)`, "no placeholder for the lookup key"},
-		{`, attributes: [mail]`, ``, "attributes is missing"},
+		{`, attributes: [mail]`, ``, "the key \"attributes\" is missing"},
 		{`timeout: 2s`, `timeout: 2h`, "at most 1m"},
 		{`connections: 8`, `connections: -8`, "must be at least 1"},
-		{`ldap: {servers`, `sql: {driver: sqlite, dsn: x, query: x}, ldap: {servers`, "one of file, folder"},
+		{`ldap: {servers`, `sql: {driver: sqlite, dsn: x, query: x}, ldap: {servers`, "one of \"file\", \"folder\""},
 	} {
 		if !strings.Contains(text, c.old) {
 			t.Fatalf("the example has no %q", c.old)
@@ -106,8 +106,8 @@ func TestTablesAreChecked(t *testing.T) {
 		{`file: access, tag: "From:"`, `file: access, tag: From`, `write tag: "From:"`},
 		{`file: access, tag: "From:"`, `file: access, folder: people, tag: "From:"`, "a lookup requires exactly one of"},
 		{`file: access, form: nets`, `file: access, form: cidr`, `"cidr" is not a valid value`},
-		{`file: access, form: nets`, `file: access, form: nets, tag: "To:"`, "tag and subdomains cannot be combined with form or folder"},
-		{`folder: people`, `folder: people, form: nets`, "form applies only to lookups that use file"},
+		{`file: access, form: nets`, `file: access, form: nets, tag: "To:"`, "\"tag\" and \"subdomains\" cannot be combined with \"form\" or \"folder\""},
+		{`folder: people`, `folder: people, form: nets`, "\"form\" applies only to lookups that use \"file\""},
 		{`folder: people`, `folder: peopel`, "not a directory"},
 		{`people/${domain}`, `peopel/${domain}`, "not a directory"},
 		{`pairs: "a.example=b.example"`, `pairs: "a=b", keep: 5m`, "applies only to sql and ldap lookups"},

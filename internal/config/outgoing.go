@@ -39,7 +39,7 @@ func (c *checker) checkOutbound() {
 		c.checkSignedHeaders(path+".oversign", d.Oversign)
 		for j, name := range d.Oversign {
 			if strings.HasSuffix(name, "*") {
-				c.faultAt(path+".oversign["+strconv.Itoa(j)+"]", name+" is a wildcard, which cannot be oversigned", "list the headers individually, or move the wildcard to headers")
+				c.faultAt(path+".oversign["+strconv.Itoa(j)+"]", name+" is a wildcard, which cannot be oversigned", "list the headers individually, or move the wildcard to \"headers\"")
 			}
 		}
 	}

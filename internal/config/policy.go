@@ -73,17 +73,17 @@ func (c *checker) checkStage(stage string, rules []Rule, groups ...string) {
 func (c *checker) checkRuleVerdict(path string, r *Rule) {
 	switch {
 	case r.Do != "" && r.Verdict != "":
-		c.faultAt(path+".verdict", "do and verdict cannot both be set", "use do for a fixed action, or verdict to take the action from a table")
+		c.faultAt(path+".verdict", "\"do\" and \"verdict\" cannot both be set", "use \"do\" for a fixed action, or \"verdict\" to take the action from a table")
 	case r.Greylist != 0:
 	case r.Do != "":
 		c.checkChoice(path+".do", r.Do, verdicts...)
 	case r.Verdict == "" && len(r.Set) == 0 && len(r.HeadersAdd) == 0 && len(r.HeadersRemove) == 0 && r.Delay+r.Redirect+r.Copy+r.Journal == "":
-		c.faultAt(path, "the rule has no action", "set do to one of "+strings.Join(verdicts, ", ")+", or add an effect such as set, headers_add or delay")
+		c.faultAt(path, "the rule has no action", "set \"do\" to one of "+strings.Join(verdicts, ", ")+", or add an effect such as \"set\", \"headers_add\" or \"delay\"")
 	}
 	if r.Reply != (Reply{}) && r.Do != "reject" && r.Do != "defer" && r.Greylist == 0 {
-		what := "reply applies only to rules that reject or defer"
+		what := "\"reply\" applies only to rules that reject or defer"
 		if r.Do == "accept" {
-			what = "reply cannot be used with do: accept"
+			what = "\"reply\" cannot be used with \"do: accept\""
 		}
 		c.faultAt(path+".reply", what, "")
 	}
@@ -130,7 +130,7 @@ func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
 	case err != nil:
 		c.faultAt(path+".delay", strconv.Quote(r.Delay)+": "+err.Error(), "")
 	case d > maxRuleDelay:
-		c.faultAt(path+".delay", "delay must be at most 1m", "longer delays tie up connections and can make clients time out")
+		c.faultAt(path+".delay", "\"delay\" must be at most 1m", "longer delays tie up connections and can make clients time out")
 	}
 }
 
@@ -138,13 +138,13 @@ func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
 // and greylist is not allowed there.
 func (c *checker) checkContentStageKeys(path string, r *Rule, content bool) {
 	if content && r.Greylist != 0 {
-		c.faultAt(path+".greylist", "greylist cannot be used in policy.content", "move the rule to policy.rcpt")
+		c.faultAt(path+".greylist", "\"greylist\" cannot be used in policy.content", "move the rule to policy.rcpt")
 	}
 	for key, text := range map[string]string{"redirect": r.Redirect, "copy": r.Copy} {
 		switch at := path + "." + key; {
 		case text == "":
 		case !content:
-			c.faultAt(at, key+" is allowed only in policy.content", "move the rule there, or use rewrites to change recipients")
+			c.faultAt(at, strconv.Quote(key)+" is allowed only in policy.content", "move the rule there, or use the \"rewrites\" section to change recipients")
 		case strings.Contains(text, "${"):
 			c.checkTemplate(at, text, policy.ContentFacts()...)
 		default:

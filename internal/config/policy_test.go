@@ -24,7 +24,7 @@ func TestRulesOfContent(t *testing.T) {
 		}
 	}
 	_, err := Load(write(t, merged(t, example, "policy: {rcpt: [{name: r, do: accept, copy: ann@corp.example}]}")), "")
-	if err == nil || !strings.Contains(err.Error(), "copy is allowed only in policy.content") {
+	if err == nil || !strings.Contains(err.Error(), "\"copy\" is allowed only in policy.content") {
 		t.Error(err)
 	}
 }

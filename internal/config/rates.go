@@ -79,7 +79,7 @@ func (c *checker) checkRateAction(path string, r *value.Rate) {
 	c.checkChoice(path+".do", r.Do, verdicts...)
 	c.checkChoice(path+".on_error", r.OnError, "", "defer", "skip")
 	if r.Reply != (Reply{}) && (r.Do == "hold" || r.Do == "discard") {
-		c.faultAt(path+".reply", "reply applies only to rate limits that reject or defer", "")
+		c.faultAt(path+".reply", "\"reply\" applies only to rate limits that reject or defer", "")
 	}
 	if r.Connections != "" && strings.Contains(r.Per, "client.login") {
 		c.faultAt(path+".per", "connections cannot be counted per client.login, because clients connect before they authenticate", "count connections per client.ip and messages per client.login")
@@ -93,16 +93,16 @@ const maxGreylistDelay = 12 * time.Hour
 func (c *checker) checkGreylists() {
 	for i, r := range c.file.Policy.Connect {
 		if r.Greylist != 0 {
-			c.faultAt("policy.connect["+strconv.Itoa(i)+"].greylist", "greylist cannot be used in policy.connect, where sender and recipient are not known yet", "move the rule to policy.rcpt")
+			c.faultAt("policy.connect["+strconv.Itoa(i)+"].greylist", "\"greylist\" cannot be used in policy.connect, where sender and recipient are not known yet", "move the rule to policy.rcpt")
 		}
 	}
 	for i, r := range c.file.Policy.RCPT {
 		path := "policy.rcpt[" + strconv.Itoa(i) + "].greylist"
 		switch {
 		case r.Greylist != 0 && (r.Do != "" || r.Verdict != ""):
-			c.faultAt(path, "greylist cannot be combined with do or verdict", "put the action in a separate rule after the greylist rule")
+			c.faultAt(path, "\"greylist\" cannot be combined with \"do\" or \"verdict\"", "put the action in a separate rule after the greylist rule")
 		case r.Greylist > Duration(maxGreylistDelay):
-			c.faultAt(path, "greylist must be at most 12h", "5m is a typical value")
+			c.faultAt(path, "\"greylist\" must be at most 12h", "5m is a typical value")
 		}
 	}
 }

@@ -29,10 +29,10 @@ func (c *checker) checkRetries() {
 		c.checkWarnAfter(path+".warn_after", r.WarnAfter)
 	}
 	if l := time.Duration(c.file.RetryLimits.Interval); l < time.Minute || l > 24*time.Hour {
-		c.faultAt("retry_limits.interval", "retry_limits.interval must be between 1m and 24h", "it caps the intervals of all retry steps")
+		c.faultAt("retry_limits.interval", "retry_limits.interval must be between 1m and 24h", "this value is the upper limit for the intervals of all retry steps")
 	}
 	if time.Duration(c.file.RetryLimits.Remember) < time.Hour {
-		c.faultAt("retry_limits.remember", "retry_limits.remember must be at least 1h", "it should be longer than the longest retry interval")
+		c.faultAt("retry_limits.remember", "retry_limits.remember must be at least 1h", "choose a value that is longer than the longest retry interval")
 	}
 }
 

@@ -37,7 +37,7 @@ func TestFallbackKey(t *testing.T) {
 	for new, want := range map[string]string{
 		"{name: internet, mx: {}, fallback: [relay.example.com:2525]}":           "",
 		"{name: internet, mx: {}, fallback: ['relay.example.com:smtp']}":         `25:40: "relay.example.com:smtp" is not a valid host`,
-		"{name: internet, redirect: {data: '\"x@y.z\"'}, fallback: [a.example]}": "fallback applies only to routers with hosts or mx",
+		"{name: internet, redirect: {data: '\"x@y.z\"'}, fallback: [a.example]}": "\"fallback\" applies only to routers with \"hosts\" or \"mx\"",
 	} {
 		_, err := Load(write(t, strings.Replace(example, "{name: internet, mx: {}}", new, 1)), "")
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

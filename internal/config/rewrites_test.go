@@ -22,7 +22,7 @@ func TestRewriteFaults(t *testing.T) {
 	for _, c := range []struct{ name, old, new, want string }{
 		{"no name", `name: named, `, ``, `name is missing`},
 		{"twice", `name: named`, `name: keep`, `the name keep is used more than once`},
-		{"nothing to do", `, stop: true`, ``, `to is missing; set it to an expression`},
+		{"nothing to do", `, stop: true`, ``, `the key "to" is missing; set "to" to an expression`},
 		{"place", `[from, `, `[form, `, `"form" is not a valid value for "in"; did you mean from?`},
 		{"recipient", `address.local == "keep"`, `rcpt.local == "keep"`, `unknown name rcpt.local`},
 		{"no bool", `address.local == "keep"`, `address.local`, `a boolean is required`},

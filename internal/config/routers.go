@@ -107,7 +107,7 @@ func (c *checker) checkRouters() {
 		c.checkRouterTLS(path, r)
 		c.checkJournal(path+".journal", r.Journal, RouterFacts()...)
 		if n := r.countKinds(); n > 1 || n == 0 && r.Journal == "" {
-			c.faultAt(path, "a router requires exactly one of hosts, mx, upstreams, accept, redirect and copy", "for example: hosts: [mail1.example:25], or mx: {}")
+			c.faultAt(path, "a router requires exactly one of \"hosts\", \"mx\", \"upstreams\", \"accept\", \"redirect\" and \"copy\"", "for example: hosts: [mail1.example:25], or mx: {}")
 		}
 		c.checkRouterTransport(path, r)
 		c.checkRouterHosts(path, r)
@@ -121,7 +121,7 @@ func (c *checker) checkRouters() {
 // checkRouterHosts validates a router's hosts and its host lookup settings.
 func (c *checker) checkRouterHosts(path string, r *Router) {
 	if len(r.Fallback) > 0 && len(r.Hosts) == 0 && r.MX == nil {
-		c.faultAt(path+".fallback", "fallback applies only to routers with hosts or mx", "")
+		c.faultAt(path+".fallback", "\"fallback\" applies only to routers with \"hosts\" or \"mx\"", "")
 	}
 	for j, group := range append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback) {
 		at := path + ".hosts[" + strconv.Itoa(j) + "]"
@@ -145,7 +145,7 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 	c.checkChoice(path+".host_find_failed", r.HostFindFailed, "", "fail", "defer", "pass", "decline")
 	c.checkChoice(path+".self", r.Self, "", "fail", "defer", "pass", "decline")
 	if found := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; found && r.MX == nil && len(r.Hosts)+len(r.WaysOut) == 0 {
-		c.faultAt(path, "this router does not look up hosts", "remove ignore_target_hosts, host_find_failed, self and pass_on_timeout")
+		c.faultAt(path, "this router does not look up hosts", "remove ignore_target_hosts, host_find_failed, \"self\" and pass_on_timeout")
 	}
 	c.checkReferences(path+".ignore_target_hosts", "net", r.IgnoreTargetHosts, func(n string) bool { return c.file.Nets[n] != nil })
 	if r.MX == nil {
@@ -186,12 +186,12 @@ func (c *checker) checkRedirect(path string, r *Router) {
 		}
 	}
 	if kinds != 1 {
-		c.faultAt(path, "redirect requires exactly one of files, lookups and data", "for example: files: [/etc/aliases]")
+		c.faultAt(path, "\"redirect\" requires exactly one of \"files\", \"lookups\" and \"data\"", "for example: files: [/etc/aliases]")
 	}
 	c.checkReferences(path+".lookups", "lookup", x.Lookups, c.file.hasLookup)
 	for j, file := range x.Files {
 		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-			c.faultAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, "check that it exists (relative paths start at the main configuration file's directory)")
+			c.faultAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	if x.Data != "" {
@@ -200,7 +200,7 @@ func (c *checker) checkRedirect(path string, r *Router) {
 	if x.Key != "" {
 		c.checkRouterExpression(path+".key", x.Key)
 		if x.Data != "" {
-			c.faultAt(path+".key", "key cannot be combined with data", "key applies only to files and lookups")
+			c.faultAt(path+".key", "\"key\" cannot be combined with \"data\"", "remove \"key\", which applies only to redirects that use \"files\" or \"lookups\"")
 		}
 	}
 	if d := x.QualifyDomain; d != "" && !value.IsHostName(d) {
@@ -222,7 +222,7 @@ func (c *checker) checkRedirect(path string, r *Router) {
 // prefixes and suffixes.
 func (c *checker) checkHandling(path string, r *Router) {
 	if r.Unseen && (r.Redirect != nil || r.Copy != "") {
-		c.faultAt(path+".unseen", "unseen cannot be combined with redirect or copy", "to send a copy to other addresses and continue routing, use copy without unseen")
+		c.faultAt(path+".unseen", "\"unseen\" cannot be combined with \"redirect\" or \"copy\"", "to send a copy to other addresses and continue routing, use \"copy\" without \"unseen\"")
 	}
 	if r.ErrorsTo != nil {
 		c.checkRouterExpression(path+".errors_to", *r.ErrorsTo)

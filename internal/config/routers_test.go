@@ -10,8 +10,8 @@ import (
 // TestRouterFaults puts a router into the example and expects one fault.
 func TestRouterFaults(t *testing.T) {
 	for router, want := range map[string]string{
-		`{name: r}`: `a router requires exactly one of hosts, mx, upstreams, accept, redirect and copy`,
-		`{name: r, mx: {}, copy: '"a@b.example"'}`:                  `a router requires exactly one of hosts`,
+		`{name: r}`: `a router requires exactly one of "hosts", "mx", "upstreams", "accept", "redirect" and "copy"`,
+		`{name: r, mx: {}, copy: '"a@b.example"'}`:                  `a router requires exactly one of "hosts"`,
 		`{name: r, mx: {mx_domains: [our]}}`:                        `unknown list our; use a name defined under lists`,
 		`{name: r, mx: {mx_fail_domains: [our]}}`:                   `unknown list our`,
 		`{name: r, mx: {fail_defer_domains: [ours, our]}}`:          `unknown list our`,
@@ -24,10 +24,10 @@ func TestRouterFaults(t *testing.T) {
 		`{name: r, hosts: [a/mx/mx]}`:                               `"a/mx/mx" is not a valid host`,
 		`{name: r, hosts: ["${lookups.none.find(rcpt)}"]}`:          `unknown name lookups.none`,
 		`{name: r, hosts: [a], fallback: ["${rcpt.domain"]}`:        `has no closing }`,
-		`{name: r, redirect: {}}`:                                   `redirect requires exactly one of files, lookups and data`,
+		`{name: r, redirect: {}}`:                                   `"redirect" requires exactly one of "files", "lookups" and "data"`,
 		`{name: r, redirect: {files: [none]}}`:                      `cannot read `,
 		`{name: r, redirect: {data: info}}`:                         `a string constant needs its own quotes`,
-		`{name: r, redirect: {data: '"x"', key: rcpt.local}}`:       `key cannot be combined with data`,
+		`{name: r, redirect: {data: '"x"', key: rcpt.local}}`:       `"key" cannot be combined with "data"`,
 		`{name: r, redirect: {data: '"x"', qualify_domain: "a b"}}`: `"a b" is not a valid domain`,
 		`{name: r, redirect: {data: '"x"', pipe_transport: pipe}}`:  `unknown transport pipe`,
 		`{name: r, redirect: {data: '"x"', file_transport: boxes}}`: `transport boxes requires next-hop hosts`,
@@ -43,15 +43,15 @@ func TestRouterFaults(t *testing.T) {
 		`{name: r, mx: {}, suffix_optional: true}`:                  `suffix_optional requires suffix`,
 		`{name: r, mx: {}, pass_router: r}`:                         `no later router is named r`,
 		`{name: r, mx: {}, redirect_router: none}`:                  `unknown router none`,
-		`{name: r, hosts: [a], ways_out: [{hosts: [b]}]}`:           `a router requires exactly one of hosts`,
-		`{name: r, ways_out: [{tls: verify}]}`:                      `hosts is missing`,
+		`{name: r, hosts: [a], ways_out: [{hosts: [b]}]}`:           `a router requires exactly one of "hosts"`,
+		`{name: r, ways_out: [{tls: verify}]}`:                      `the key "hosts" is missing`,
 		`{name: r, ways_out: [{hosts: [a]}, {hosts: ["a b"]}]}`:     `"a b" is not a valid host`,
 		`{name: r, ways_out: [{hosts: ["${rcpt.domain}"]}]}`:        `cannot contain expressions`,
 		`{name: r, ways_out: [{hosts: [a], transport: none}]}`:      `unknown transport none`,
 		`{name: r, ways_out: [{hosts: [a], transport: nowhere}]}`:   `does not deliver to next-hop hosts`,
 		`{name: r, ways_out: [{hosts: [a], tls: always}]}`:          `"always" is not a valid value`,
 		`{name: r, ways_out: [{hosts: [a], weight: -1}]}`:           `weight must be between 1`,
-		`{name: r, ways_out: [{hosts: [a]}], fallback: [b]}`:        `fallback applies only to routers with hosts or mx`,
+		`{name: r, ways_out: [{hosts: [a]}], fallback: [b]}`:        `"fallback" applies only to routers with "hosts" or "mx"`,
 		`{name: r, mx: {}, more: maybe}`:                            `"maybe" is not a valid boolean`,
 	} {
 		t.Run(router, func(t *testing.T) {

@@ -54,12 +54,12 @@ func (c *checker) checkSites() {
 			"messages_per_connection": s.MessagesPerConnection, "recipients_per_message": s.RecipientsPerMessage,
 		} {
 			if n < 0 {
-				c.faultAt(path+"."+key, "this limit must be at least 1", "remove it for no limit")
+				c.faultAt(path+"."+key, "this limit must be at least 1", "remove the key if you want no limit")
 			}
 		}
 		c.checkSiteReplies(path, s.Replies)
 		if s.PerNode > 0 && s.Connections > 0 && s.PerNode > s.Connections {
-			c.faultAt(path+".per_node", "per_node cannot exceed connections, which is the limit for the whole cluster", "set per_node to at most "+strconv.Itoa(s.Connections))
+			c.faultAt(path+".per_node", "\"per_node\" cannot exceed \"connections\", which is the limit for the whole cluster", "set per_node to at most "+strconv.Itoa(s.Connections))
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (c *checker) checkSiteReplies(path string, list []SiteReply) {
 		}
 		c.checkChoice(at+".do", r.Do, "suspend", "connections", "slow", "pool")
 		if r.For <= 0 {
-			c.faultAt(at+".for", `the key "for" is missing`, "set it to how long the action lasts, as in for: 30m")
+			c.faultAt(at+".for", `the key "for" is missing`, "add the duration of the action, such as \"for: 30m\"")
 		}
 		if (r.Do == "connections") != (r.To > 0) {
 			c.faultAt(at+".to", `"do: connections" and a positive "to" must be set together`, "for example: do: connections, to: 2")

@@ -24,7 +24,7 @@ sites:
 	}
 	for bad, want := range map[string]string{
 		"{name: a, connections: -1}":                                          "this limit must be at least 1",
-		"{name: a, connections: 2, per_node: 3}":                              "per_node cannot exceed connections",
+		"{name: a, connections: 2, per_node: 3}":                              "\"per_node\" cannot exceed \"connections\"",
 		"{name: a, if: 'sender.domain == \"x\"'}":                             "sender",
 		"{name: a, per: host}":                                                "expected one of: site, address",
 		"{name: a, conections: 2}":                                            "connections",
@@ -51,8 +51,8 @@ func TestKnownSitesAndWarmUpAreChecked(t *testing.T) {
 		"known_sites: {use: off}":                          "use all, general or none",
 		"known_sites: {replies: [{name: rat, off: true}]}": "unknown reply rule rat",
 		pool("", ", warm_up: {}"):                          "",
-		pool("", ", warm_up: {growth: 1}"):                 "growth must be greater than 1",
-		pool("", ", warm_up: {until: 50}"):                 "less than until",
+		pool("", ", warm_up: {growth: 1}"):                 "\"growth\" must be greater than 1",
+		pool("", ", warm_up: {until: 50}"):                 "less than \"until\"",
 		pool(", warm_up: {}", ", warm_up: {}"):             "every address in the pool has warm_up set",
 	} {
 		if _, err := Load(write(t, example+"\n"+text+"\n"), ""); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

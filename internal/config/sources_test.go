@@ -95,15 +95,15 @@ func TestFaultsNameTheirFile(t *testing.T) {
 		"no YAML":           {"a.yaml", map[string]string{"a.yaml": "- {name: x\n"}, `a.yaml:1:3: invalid YAML: the { is not closed`},
 		"no UTF-8":          {"a.yaml", map[string]string{"a.yaml": "# x\n- {name: \xfc}\n"}, `a.yaml:2:1: the line is not valid UTF-8`},
 		"two documents":     {"a.yaml", map[string]string{"a.yaml": "- {name: x}\n---\n- {name: y}\n"}, `a.yaml:2:1: the file contains more than one YAML document`},
-		"no list":           {"a.yaml", map[string]string{"a.yaml": "name: x\ndo: accept\n"}, `a.yaml:1:1: this included file must contain a list; it is included in the list at `},
+		"no list":           {"a.yaml", map[string]string{"a.yaml": "name: x\ndo: accept\n"}, `a.yaml:1:1: this included file must contain a list; the file is included in the list at `},
 		"no file":           {"a.yaml", nil, `quorumta.yaml:21:17: cannot read `},
 		"a folder":          {"rules", map[string]string{"rules/x": ""}, `not a regular file (relative paths start`},
 		"no pattern":        {"'[a'", nil, `quorumta.yaml:21:18: "[a" is not a valid glob pattern`},
-		"no name":           {"''", nil, `quorumta.yaml:21:18: include has no file name`},
+		"no name":           {"''", nil, `quorumta.yaml:21:18: "include" has no file name`},
 		"itself":            {"a.yaml", map[string]string{"a.yaml": "- include: ./b.yaml\n", "b.yaml": "\n- include: a.y*l\n"}, `b.yaml:2:12: `},
 		"the first file":    {"quorumta.yaml", nil, `quorumta.yaml includes itself; the include chain is `},
 		"too deep":          {"a0", deep(), `a7:1:12: too many includes: the limits are 8 levels`},
-		"more than include": {"a.yaml, name: x", map[string]string{"a.yaml": "[]"}, `quorumta.yaml:21:8: include must be the only key in its list entry`},
+		"more than include": {"a.yaml, name: x", map[string]string{"a.yaml": "[]"}, `quorumta.yaml:21:8: "include" must be the only key in its list entry`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			row := "    - {include: " + x.pattern + "}\n"

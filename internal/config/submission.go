@@ -16,7 +16,7 @@ func (c *checker) checkSubmission(path string, s *Submission) {
 		return
 	}
 	if s.From != "" {
-		c.checkNetName(path+".from", s.From, "set from to the name of a network defined under nets")
+		c.checkNetName(path+".from", s.From, "set \"from\" to the name of a network defined under \"nets\"")
 	}
 	if s.Domain != "" && !value.IsHostName(s.Domain) {
 		c.faultAt(path+".domain", strconv.Quote(s.Domain)+" is not a valid domain", "set it to the domain to append to unqualified addresses")

@@ -10,7 +10,7 @@ func TestSubmission(t *testing.T) {
 	for submission, want := range map[string]string{
 		`{}`: "",
 		`{from: trusted, domain: Corp.example, hide_client: true, headers_remove: [Bcc, X-*]}`: "",
-		`{from: office}`:  "16:81: unknown network office; set from to the name of a network",
+		`{from: office}`:  "16:81: unknown network office; set \"from\" to the name of a network",
 		`{domain: "a b"}`: `"a b" is not a valid domain`,
 		`{headers_remove: [Bcc, "Received: from"]}`: `"Received: from" is not a valid header name`,
 		`true`: "expected a mapping",

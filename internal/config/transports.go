@@ -106,7 +106,7 @@ func (c *checker) checkTransportSettings(path string, t *Transport) {
 		}
 	}
 	if t.LMTP != nil && t.LMTP.Socket != "" && !strings.HasPrefix(t.LMTP.Socket, "/") {
-		c.faultAt(path+".lmtp.socket", strconv.Quote(t.LMTP.Socket)+" is not a Unix socket path", "for LMTP over TCP, remove socket and give the router hosts: [dovecot.example:24], transport: "+t.Name)
+		c.faultAt(path+".lmtp.socket", strconv.Quote(t.LMTP.Socket)+" is not a Unix socket path", "for LMTP over TCP, remove \"socket\" and give the router hosts: [dovecot.example:24], transport: "+t.Name)
 	}
 	if t.Pipe != nil {
 		c.checkPipeTransport(path+".pipe", t.Pipe)
@@ -122,7 +122,7 @@ func (c *checker) checkTransportSettings(path string, t *Transport) {
 			c.checkRouterExpression(path+".maildir.path", m.Path)
 		}
 		if m.QuotaMessages < 0 {
-			c.faultAt(path+".maildir.quota_messages", "quota_messages cannot be negative", "remove it for no limit")
+			c.faultAt(path+".maildir.quota_messages", "quota_messages cannot be negative", "remove the key if you want no limit")
 		}
 	}
 }
@@ -163,19 +163,19 @@ func (c *checker) checkPipeTransport(path string, p *Pipe) {
 	if p.Account != "" {
 		c.checkRouterExpression(path+".account", p.Account)
 		if p.User != "" {
-			c.faultAt(path+".account", "account and user cannot both be set", "use user for a fixed system account, or account to select one per recipient")
+			c.faultAt(path+".account", "\"account\" and \"user\" cannot both be set", "use \"user\" for a fixed system account, or \"account\" to select one per recipient")
 		}
 	}
 	if p.Output > maxPipeOutput {
-		c.faultAt(path+".output", "output must be at most 20KB", "the command's output is stored on every replica")
+		c.faultAt(path+".output", "\"output\" must be at most 20KB", "the command's output is stored on every replica")
 	}
 	for i, status := range p.Temporary {
 		if status < 1 || status > 255 {
-			c.faultAt(path+".temporary["+strconv.Itoa(i)+"]", "exit statuses in temporary must be between 1 and 255", "")
+			c.faultAt(path+".temporary["+strconv.Itoa(i)+"]", "exit statuses in \"temporary\" must be between 1 and 255", "")
 		}
 	}
 	if p.Processes < 0 {
-		c.faultAt(path+".processes", "processes cannot be negative", "")
+		c.faultAt(path+".processes", "\"processes\" cannot be negative", "")
 	}
 	for name := range p.Environment {
 		if !envVariableName.MatchString(name) {
@@ -208,7 +208,7 @@ func (c *checker) checkRouterTransport(path string, r *Router) {
 		case !ok:
 			c.reportUnknownTransport(path+".transport", r.Transport)
 		case !t.Hosts():
-			c.faultAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts", "write accept: "+r.Transport+" instead of hosts or mx")
+			c.faultAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts", "write accept: "+r.Transport+" instead of \"hosts\" or \"mx\"")
 		case t.LMTP != nil && r.MX != nil:
 			c.faultAt(path+".mx", "mx cannot be used with an LMTP transport", "name the LMTP server explicitly, as in hosts: [dovecot.example:24]")
 		case t.LMTP != nil:
@@ -224,13 +224,13 @@ func (c *checker) checkAcceptRouter(path string, r *Router) {
 	case !ok:
 		c.reportUnknownTransport(path+".accept", r.Accept)
 	case t.Hosts():
-		c.faultAt(path+".accept", "transport "+r.Accept+" requires next-hop hosts and cannot be used with accept", "write hosts: […], transport: "+r.Accept)
+		c.faultAt(path+".accept", "transport "+r.Accept+" requires next-hop hosts and cannot be used with \"accept\"", "write hosts: […], transport: "+r.Accept)
 	}
 	if r.Transport != "" {
-		c.faultAt(path+".transport", "transport cannot be combined with accept, which already names the transport", "remove transport")
+		c.faultAt(path+".transport", "\"transport\" cannot be combined with \"accept\", which already names the transport", "remove \"transport\"")
 	}
 	if r.TLS != "" {
-		c.faultAt(path+".tls", "tls has no effect with accept, which does not connect to a next-hop host", "remove it")
+		c.faultAt(path+".tls", "\"tls\" has no effect with \"accept\", which does not connect to a next-hop host", "remove this key")
 	}
 }
 

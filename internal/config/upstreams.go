@@ -31,9 +31,9 @@ func (c *checker) checkUpstreams(path string, r *Router) {
 		at, one := path+".upstreams["+strconv.Itoa(i)+"]", r.WayOut(i)
 		switch {
 		case len(way.Hosts) == 0:
-			c.faultAt(at, "hosts is missing", `for example: {hosts: ["smtp.isp.example:587"], transport: NAME}`)
+			c.faultAt(at, "the key \"hosts\" is missing", `for example: {hosts: ["smtp.isp.example:587"], transport: NAME}`)
 		case slices.ContainsFunc(slices.Concat(way.Hosts...), HasExpression):
-			c.faultAt(at+".hosts", "the hosts of an upstream cannot contain expressions", "define a separate router with an if condition for each case")
+			c.faultAt(at+".hosts", "the hosts of an upstream cannot contain expressions", "define a separate router with an \"if\" condition for each case")
 		default:
 			c.checkRouterHosts(at, one)
 		}

@@ -102,7 +102,7 @@ func Open(o Options) (*Port, error) {
 	p := &Port{o: o, keys: keyFile, requests: clientlimit.NewLimit(0)}
 	if l := a.Listener(); l.Security() != "off" {
 		if p.tls = o.TLS(l); p.tls == nil {
-			return nil, o.File.Fault("api", "the API port needs a TLS certificate; configure one, or set tls: off if a proxy terminates TLS")
+			return nil, o.File.Fault("api", "the API port needs a TLS certificate; configure one, or set api.tls to \"off\" if a proxy terminates TLS")
 		}
 	}
 	s := api.Options{

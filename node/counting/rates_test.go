@@ -375,7 +375,7 @@ func TestInvalidRatesAreRejected(t *testing.T) {
 		`{name: a, per: client.login, connections: 1/1h}`:           "clients connect before they authenticate",
 		`{name: a, per: rcpt.domain, messages: 1/1h}`:               "rcpt",
 		`{name: a, connections: 1/1h, do: hold}`:                    `"hold" is not a valid value`,
-		`{name: a, messages: 1/1h, do: hold, reply: "450 4.7.1 x"}`: "reply applies only to rate limits",
+		`{name: a, messages: 1/1h, do: hold, reply: "450 4.7.1 x"}`: "\"reply\" applies only to rate limits",
 	} {
 		path := filepath.Join(dir, "quorumta.yaml")
 		good, err := os.ReadFile(path)

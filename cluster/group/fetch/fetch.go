@@ -47,7 +47,7 @@ const (
 )
 
 // ErrDamaged means that a chunk does not match its manifest.
-var ErrDamaged = errors.New("damaged in transit")
+var ErrDamaged = errors.New("the snapshot data was damaged in transit")
 
 // IsManifest reports whether b, which must have at least 4 bytes, is the start of a manifest.
 func IsManifest(b []byte) bool { return bytes.HasPrefix(b, []byte(magic)) }

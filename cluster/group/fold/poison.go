@@ -11,14 +11,14 @@ import (
 
 // savePoison logs and saves an entry that panicked, and returns the resulting *poison.Error.
 func (f *FSM) savePoison(l *raft.Log, panicked any) error {
-	f.log.Error("the fold panicked", "entry", l.Index, "panic", panicked, "stack", string(debug.Stack()))
+	f.log.Error("internal error while applying a Raft log entry", "entry", l.Index, "panic", panicked, "stack", string(debug.Stack()))
 	e := &poison.Error{Index: l.Index, Panic: panicked}
 	if f.o.Poison == nil {
 		return e
 	}
 	var err error
 	if e.Place, err = f.o.Poison(f.o.Shard, l.Index, l.Data); err != nil {
-		f.log.Error("failed to save the poison entry", "entry", l.Index, "err", err)
+		f.log.Error("failed to save a copy of the log entry that could not be applied", "entry", l.Index, "err", err)
 	}
 	return e
 }

@@ -19,7 +19,7 @@ type Error struct {
 
 // Error implements error.
 func (e *Error) Error() string {
-	text := fmt.Sprintf("entry %d: the fold panicked: %v", e.Index, e.Panic)
+	text := fmt.Sprintf("entry %d: internal error while applying it: %v", e.Index, e.Panic)
 	if e.Place != "" {
 		text += "; the entry is in " + e.Place
 	}
@@ -30,16 +30,16 @@ func (e *Error) Error() string {
 func Keep(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
 	return func(shard uint16, index uint64, data []byte) (string, error) {
 		if err := fs.MkdirAll(dir, 0o700); err != nil {
-			return "", fmt.Errorf("keep entry: %w", err)
+			return "", fmt.Errorf("cannot save a copy of the log entry: %w", err)
 		}
 		path := fs.PathJoin(dir, fmt.Sprintf("%d-%d.bin", shard, index))
 		f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
 		if err != nil {
-			return "", fmt.Errorf("keep entry: %w", err)
+			return "", fmt.Errorf("cannot save a copy of the log entry: %w", err)
 		}
 		_, err = f.Write(bytes.Clone(data)) // a vfs.File may modify its argument
 		if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-			return "", fmt.Errorf("keep entry: %w", err)
+			return "", fmt.Errorf("cannot save a copy of the log entry: %w", err)
 		}
 		return path, nil
 	}

@@ -23,11 +23,11 @@ func Open(r io.ReaderAt, size int64) (Header, []*stream.Index, error) {
 	for {
 		head := make([]byte, sectionSize+sumSize)
 		if _, err := r.ReadAt(head, at); err != nil {
-			return in.header, nil, badf("it ends behind section %d: %w", len(shards), err)
+			return in.header, nil, badf("the file ends after section %d: %w", len(shards), err)
 		}
 		if head[0] == trailerMark {
 			if n := binary.BigEndian.Uint32(head[1:]); int(n) != len(shards) || at+1+4+32 != size {
-				return in.header, nil, badf("it is not as long as it says")
+				return in.header, nil, badf("the data is not the expected length")
 			}
 			return in.header, shards, nil
 		}
@@ -35,7 +35,7 @@ func Open(r io.ReaderAt, size int64) (Header, []*stream.Index, error) {
 		at += int64(len(head))
 		sum := binary.BigEndian.Uint32(head[sectionSize:])
 		if head[0] != sectionMark || sum != crc32.Checksum(head[:sectionSize], castagnoli) || length > uint64(size-at) {
-			return in.header, nil, badf("section %d is cut short or damaged", len(shards)+1)
+			return in.header, nil, badf("section %d is truncated or damaged", len(shards)+1)
 		}
 		x, err := stream.NewIndex(io.NewSectionReader(r, at, int64(length)), int64(length))
 		if err != nil {

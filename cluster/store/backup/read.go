@@ -47,7 +47,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, badf("header: %w", err)
 	}
 	if string(fixed[:4]) != magic {
-		return nil, badf("it does not begin with %s", magic)
+		return nil, badf("the data does not begin with %s", magic)
 	}
 	v := binary.BigEndian.Uint16(fixed[4:])
 	if v != plainVersion && v != keptVersion {
@@ -60,7 +60,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	in.header = Header{Cluster: string(b), Made: time.Unix(0, int64(binary.BigEndian.Uint64(fixed[6:]))).UTC()}
 	if v == keptVersion {
 		if in.header.Kept, err = in.readMetadata(); err != nil {
-			return nil, badf("what is kept beside the shards: %w", err)
+			return nil, badf("cannot read the backup's metadata: %w", err)
 		}
 	}
 	return in, nil
@@ -117,19 +117,19 @@ func (in *Reader) Next() (io.Reader, error) {
 			return nil, badf("section %d: %w", in.sections, err)
 		}
 		if in.rest.N > 0 {
-			return nil, badf("section %d is cut short", in.sections)
+			return nil, badf("section %d is truncated", in.sections)
 		}
 		in.rest = nil
 	}
 	mark := make([]byte, 1)
 	if err := in.readFull(mark); err != nil {
-		return nil, badf("it ends behind section %d: %w", in.sections, err)
+		return nil, badf("the file ends after section %d: %w", in.sections, err)
 	}
 	switch mark[0] {
 	case sectionMark:
 		b, err := in.readChecked(mark, sectionSize-1)
 		if err != nil {
-			return nil, badf("head of section %d: %w", in.sections+1, err)
+			return nil, badf("cannot read the header of section %d: %w", in.sections+1, err)
 		}
 		in.sections++
 		in.rest = &io.LimitedReader{R: io.TeeReader(in.r, in.hash), N: int64(binary.BigEndian.Uint64(b))}
@@ -137,7 +137,7 @@ func (in *Reader) Next() (io.Reader, error) {
 	case trailerMark:
 		return nil, in.checkTrailer()
 	}
-	return nil, badf("a section of the kind %d", mark[0])
+	return nil, badf("unknown section type %d", mark[0])
 }
 
 // checkTrailer reads the trailer and returns io.EOF if it matches the data read.
@@ -153,15 +153,15 @@ func (in *Reader) checkTrailer() error {
 	}
 	switch n := binary.BigEndian.Uint32(count); {
 	case n != in.sections:
-		return badf("it has %d sections instead of %d", in.sections, n)
+		return badf("the file has %d sections instead of %d", in.sections, n)
 	case !bytes.Equal(sum, digest):
-		return badf("its digest differs")
+		return badf("the overall checksum does not match")
 	}
 	switch _, err := in.r.ReadByte(); {
 	case err == nil:
-		return badf("something follows the trailer")
+		return badf("unexpected data after the end marker")
 	case !errors.Is(err, io.EOF):
-		return badf("behind the trailer: %w", err)
+		return badf("cannot read past the end marker: %w", err)
 	}
 	return io.EOF
 }
@@ -188,7 +188,7 @@ func Verify(r io.Reader) (Header, []Section, error) {
 		case err != nil:
 			return Header{}, nil, badf("section %d: %v", in.sections, err)
 		case section.Cluster != in.header.Cluster || hasShard(sections, section.Shard):
-			return Header{}, nil, badf("section %d does not belong here", in.sections)
+			return Header{}, nil, badf("section %d is unexpected at this position", in.sections)
 		}
 		section.Size = size
 		sections = append(sections, section)

@@ -89,7 +89,7 @@ func (b *Ballast) Lacking() bool {
 		return true
 	}
 	b.lacking.Store(false)
-	b.o.Log.Info("the disk has room again", "path", b.o.Path)
+	b.o.Log.Info("the disk has free space again", "path", b.o.Path)
 	return false
 }
 
@@ -116,7 +116,7 @@ func (b *Ballast) remove() error {
 		return nil // there is none
 	}
 	if err := b.o.FS.Remove(b.o.Path); err != nil {
-		return fmt.Errorf("remove ballast: %w", err)
+		return fmt.Errorf("cannot remove the ballast file: %w", err)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 
 // ErrDamaged means that a Pebble file differs from what was synced. The store cannot be trusted, and the node
 // must rejoin as new.
-var ErrDamaged = errors.New("the file is damaged; let the node rejoin as new: empty its data directory, then quorumta cluster join")
+var ErrDamaged = errors.New("the file is damaged; empty the node's data directory and run quorumta cluster join")
 
 // Known holds facts about a Pebble database that were recorded outside its files.
 type Known struct {

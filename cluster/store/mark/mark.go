@@ -268,7 +268,7 @@ func (m *Mark) loadLocked() (found bool, err error) {
 		return false, fmt.Errorf("shard %d: %w (%s)", m.shard, ErrDamaged, m.file.o.Path)
 	}
 	if damaged {
-		m.file.o.Log.Warn("a high-water mark was only partly written; using the previous one",
+		m.file.o.Log.Warn("the record of the last synced log entry was only partly written; using the previous record",
 			"shard", m.shard, "term", m.want.term, "index", m.want.index)
 	}
 	return found, nil

@@ -428,7 +428,7 @@ func (l *Log) delete(lo, hi uint64, o *pebble.WriteOptions) error {
 	if err := l.addDeletes(batch, lo, hi); err != nil {
 		return errors.Join(err, batch.Close())
 	}
-	return l.commit("cut log", batch, o)
+	return l.commit("compact log", batch, o)
 }
 
 // addDeletes adds the deletion of the entries and size points in [lo, hi] to the batch.

@@ -70,7 +70,7 @@ func (l *Log) Guard() error {
 	if err := batch.Set(nameKey(l.shard, kindGuard, nil), nil, nil); err != nil {
 		return errors.Join(err, batch.Close())
 	}
-	return l.commit("write mark's guard", batch, pebble.Sync)
+	return l.commit("write the record that guards the log's high-water mark", batch, pebble.Sync)
 }
 
 // Raft writes a vote in two steps: the term, and then the candidate.

@@ -14,7 +14,7 @@ import (
 var (
 	// ErrLineage means that the state and its snapshot come from different histories of the shard. Delete the
 	// replica's data and let it rejoin as new.
-	ErrLineage = errors.New("the state and its snapshot come from different backups; let the replica rejoin as new")
+	ErrLineage = errors.New("the state and its snapshot come from different backups; empty the node's data directory and run quorumta cluster join")
 	// ErrBehind means that a received stream's applied index is lower than its label's.
 	ErrBehind = errors.New("the snapshot data is older than its metadata")
 )

@@ -57,16 +57,16 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 	for {
 		n, err := r.ReadAt(look[:min(int64(len(look)), max(size-at, 0))], at)
 		if n < 4 {
-			return nil, badf("it ends after %d frames: %w", len(x.frames), err)
+			return nil, badf("the data ends after %d frames: %w", len(x.frames), err)
 		}
 		length := binary.BigEndian.Uint32(look)
 		switch end := at + 4 + int64(length) + sumSize; {
 		case length == 0 && at+4+trailerSize+sumSize != size:
-			return nil, badf("it is not as long as it says")
+			return nil, badf("the data is not the expected length")
 		case length == 0:
 			return x, nil
 		case length > frameMax || end > size:
-			return nil, badf("frame %d is cut short", len(x.frames)+1)
+			return nil, badf("frame %d is truncated", len(x.frames)+1)
 		}
 		f := frame{at: at + 4, n: length}
 		if f.key, err = x.firstKey(look[4:n], f); err != nil {
@@ -81,12 +81,12 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 func (x *Index) firstKey(look []byte, f frame) ([]byte, error) {
 	n, w := binary.Uvarint(look)
 	if w <= 0 || n > uint64(f.n) {
-		return nil, badf("a pair is cut short")
+		return nil, badf("a record is truncated")
 	}
 	key := make([]byte, n)
 	if copy(key, look[w:]) < len(key) {
 		if _, err := x.r.ReadAt(key, f.at+int64(w)); err != nil {
-			return nil, badf("a key is cut short: %w", err)
+			return nil, badf("a key is truncated: %w", err)
 		}
 	}
 	return key, nil

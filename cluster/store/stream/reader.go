@@ -38,7 +38,7 @@ func badf(format string, args ...any) error {
 func (r *Reader) readChecked(what string, before []byte, n int) ([]byte, error) {
 	r.part.Reset()
 	if _, err := io.CopyN(&r.part, r.r, int64(n)+sumSize); err != nil {
-		return nil, badf("%s is cut short: %w", what, err)
+		return nil, badf("%s is truncated: %w", what, err)
 	}
 	b := r.part.Bytes()
 	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(before, castagnoli), castagnoli, b[:n]) {
@@ -51,13 +51,13 @@ func (r *Reader) readChecked(what string, before []byte, n int) ([]byte, error) 
 func (r *Reader) Header() (Header, error) {
 	b := make([]byte, headerFixed)
 	if _, err := io.ReadFull(r.r, b); err != nil {
-		return Header{}, badf("header is cut short: %w", err)
+		return Header{}, badf("header is truncated: %w", err)
 	}
 	if string(b[:4]) != magic {
-		return Header{}, badf("it does not begin with %s", magic)
+		return Header{}, badf("the data does not begin with %s", magic)
 	}
 	if v := binary.BigEndian.Uint16(b[4:]); v != version {
-		return Header{}, badf("it has version %d, and this program reads version %d", v, version)
+		return Header{}, badf("the data has version %d, but this binary reads version %d", v, version)
 	}
 	cluster, err := r.readChecked("header", b, int(binary.BigEndian.Uint16(b[headerFixed-2:])))
 	if err != nil {
@@ -79,14 +79,14 @@ func (r *Reader) Body(f func(key, value []byte) error) error {
 	for {
 		var length [4]byte
 		if _, err := io.ReadFull(r.r, length[:]); err != nil {
-			return badf("it ends after %d pairs: %w", r.pairs, err)
+			return badf("the data ends after %d records: %w", r.pairs, err)
 		}
 		n := binary.BigEndian.Uint32(length[:])
 		if n == 0 {
 			return r.checkTrailer(length[:])
 		}
 		if n > frameMax {
-			return badf("a frame of %d bytes", n)
+			return badf("invalid frame size of %d bytes", n)
 		}
 		b, err := r.readChecked("frame", length[:], int(n))
 		if err != nil {
@@ -113,13 +113,13 @@ func (r *Reader) parseFrame(b []byte, f func(key, value []byte) error) error {
 		for i := range pair {
 			n, w := binary.Uvarint(b)
 			if w <= 0 || n > uint64(len(b)-w) {
-				return badf("a pair is cut short")
+				return badf("a record is truncated")
 			}
 			pair[i], b = b[w:w+int(n)], b[w+int(n):]
 		}
 		key, value := pair[0], pair[1]
 		if r.pairs > 0 && bytes.Compare(key, r.last) <= 0 {
-			return badf("its keys do not ascend")
+			return badf("the keys are not in ascending order")
 		}
 		r.last = append(r.last[:0], key...)
 		r.pairs++
@@ -138,16 +138,16 @@ func (r *Reader) checkTrailer(zero []byte) error {
 		return err
 	}
 	if n := binary.BigEndian.Uint64(b); n != r.pairs {
-		return badf("it has %d pairs instead of %d", r.pairs, n)
+		return badf("the data has %d records instead of %d", r.pairs, n)
 	}
 	if sum := r.digest.Sum(); !bytes.Equal(sum[:], b[8:]) {
-		return badf("its digest differs")
+		return badf("the overall checksum does not match")
 	}
 	switch _, err := r.r.ReadByte(); {
 	case err == nil:
-		return badf("something follows the trailer")
+		return badf("unexpected data after the end marker")
 	case !errors.Is(err, io.EOF):
-		return badf("after the trailer: %w", err)
+		return badf("cannot read past the end marker: %w", err)
 	}
 	return nil
 }

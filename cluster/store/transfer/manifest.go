@@ -42,7 +42,7 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ErrBad means that a manifest is invalid or a chunk does not match it. Fetch it again.
-var ErrBad = errors.New("bad transfer")
+var ErrBad = errors.New("invalid snapshot transfer")
 
 // ID identifies a pinned view.
 type ID [16]byte

@@ -170,7 +170,7 @@ func (s *SMTP) Check(c Checker) {
 		}
 	}
 	if s.Source != "" && s.Pool != "" {
-		c.Fault("source", "source and pool cannot both be set", "remove source to use the pool's addresses")
+		c.Fault("source", "\"source\" and \"pool\" cannot both be set", "remove \"source\" to use the pool's addresses")
 	}
 	c.Choice("ip", s.IP, "", "any", "4", "6", "prefer4", "prefer6")
 	c.Choice("eight_bit", s.EightBit, "", "convert", "try", "leave", "refuse")
@@ -232,7 +232,7 @@ func checkSecretFile(c Checker, path, name string) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
-		c.Fault(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
+		c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 	case textfile.Shared(info):
 		c.Fault(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
@@ -249,7 +249,7 @@ func (t *TLS) check(c Checker) {
 			continue
 		}
 		if _, err := os.Stat(name); err != nil {
-			c.Fault(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
+			c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	t.CheckFloor(c)
@@ -276,7 +276,7 @@ func (t *TLS) checkVersionAndCiphers(c Checker, more []*tls.CipherSuite, version
 		c.Choice("tls.ciphers["+strconv.Itoa(i)+"]", name, known...)
 	}
 	if t.Min == "1.3" && len(t.Ciphers) > 0 {
-		c.Fault("tls.ciphers", "cipher suites cannot be configured for TLS 1.3", "remove ciphers, or set min to 1.2")
+		c.Fault("tls.ciphers", "cipher suites cannot be configured for TLS 1.3", "remove \"ciphers\", or set \"min\" to 1.2")
 	}
 }
 
@@ -334,7 +334,7 @@ func (s *Socks) check(c Checker, path string) {
 		c.Fault(path+".address", strconv.Quote(s.Address)+" is not a valid IP address and port", "use the form 10.0.0.1:1080 (host names are not supported)")
 	}
 	if (s.User == "") != (s.PasswordFile == "") {
-		c.Fault(path, "SOCKS authentication requires both user and password_file", "")
+		c.Fault(path, "SOCKS authentication requires both \"user\" and \"password_file\"", "")
 	}
 	if s.Weight < 0 {
 		c.Fault(path+".weight", "weight must be at least 1", "")
@@ -389,12 +389,12 @@ func (a *Address) check(c Checker, path string) {
 		case err != nil:
 			c.Fault(at, strconv.Quote(text)+" is not a valid IP address", "")
 		case families[addr.Unmap().Is4()]:
-			c.Fault(at, "source can contain only one IPv4 and one IPv6 address", "add a separate pool entry for each additional address")
+			c.Fault(at, "\"source\" can contain only one IPv4 and one IPv6 address", "add a separate pool entry for each additional address")
 		}
 		families[addr.Unmap().Is4()] = true
 	}
 	if len(a.Source) == 0 {
-		c.Fault(path, "source is missing", "for example: source: [192.0.2.10]")
+		c.Fault(path, "the key \"source\" is missing", "for example: source: [192.0.2.10]")
 	}
 	if a.Weight < 0 {
 		c.Fault(path+".weight", "weight must be at least 1", "")

@@ -32,11 +32,11 @@ func (p *Pool) checkWarmUp(c Checker) {
 		path, w := "addresses["+strconv.Itoa(i)+"].warm_up", a.WarmUp.Filled()
 		switch fresh++; {
 		case w.FirstDay < 1 || w.FirstDay >= w.Until:
-			c.Fault(path+".first_day", "first_day must be at least 1 and less than until", "for example: first_day: 50, until: 100000")
+			c.Fault(path+".first_day", "\"first_day\" must be at least 1 and less than \"until\"", "for example: first_day: 50, until: 100000")
 		case w.Until > maxWarmUpUntil:
-			c.Fault(path+".until", "until must be at most "+strconv.Itoa(maxWarmUpUntil), "")
+			c.Fault(path+".until", "\"until\" must be at most "+strconv.Itoa(maxWarmUpUntil), "")
 		case !(w.Growth > 1 && w.Growth <= 10):
-			c.Fault(path+".growth", "growth must be greater than 1 and at most 10", "for example: growth: 1.5")
+			c.Fault(path+".growth", "\"growth\" must be greater than 1 and at most 10", "for example: growth: 1.5")
 		case fresh == len(p.Addresses):
 			c.Fault(path, "every address in the pool has warm_up set, so none can send the mail that exceeds the warm-up limits",
 				"add an established address, or replace warm_up with a sites rule that has per: address")

@@ -114,11 +114,11 @@ func (l *Lookup) Check(c Checker) {
 	}
 	switch {
 	case kinds != 1:
-		c.Fault("", "a lookup requires exactly one of file, folder, pairs, sql and ldap", "for example: file: PATH, or sql: {driver: postgres, dsn_file: …, query: …}")
+		c.Fault("", "a lookup requires exactly one of \"file\", \"folder\", \"pairs\", \"sql\" and \"ldap\"", "for example: file: PATH, or sql: {driver: postgres, dsn_file: …, query: …}")
 	case l.Local():
 		l.checkTable(c)
 	case l.File+l.Form+l.Tag != "" || l.Subdomains:
-		c.Fault("", "form, tag and subdomains do not apply to sql and ldap lookups", "")
+		c.Fault("", "\"form\", \"tag\" and \"subdomains\" do not apply to sql and ldap lookups", "")
 	case l.SQL != nil:
 		l.SQL.check(c)
 	default:
@@ -128,13 +128,13 @@ func (l *Lookup) Check(c Checker) {
 		c.Choice(fmt.Sprintf("find[%d]", i), form, Forms...)
 	}
 	if len(l.Find) > 0 && (l.Form != "" || l.Folder != "" || l.Subdomains) {
-		c.Fault("find", "find cannot be combined with form, folder or subdomains", "remove find or the conflicting key (to match subdomains, add parents to find)")
+		c.Fault("find", "\"find\" cannot be combined with \"form\", \"folder\" or \"subdomains\"", "remove \"find\" or the conflicting key (to match subdomains, add \"parents\" to \"find\")")
 	}
 	if time.Duration(l.Timeout) > time.Minute {
 		c.Fault("timeout", "timeout must be at most 1m", "use a shorter timeout, because slow lookups hold up other mail")
 	}
 	if l.Connections < 0 {
-		c.Fault("connections", "connections must be at least 1", "")
+		c.Fault("connections", "\"connections\" must be at least 1", "")
 	}
 }
 
@@ -159,7 +159,7 @@ func (s *SQL) check(c Checker) {
 // check validates the settings of an LDAP lookup.
 func (l *LDAP) check(c Checker) {
 	if len(l.Servers) == 0 {
-		c.Fault("ldap.servers", "servers is missing", "for example: servers: [ldaps://ldap.corp.example]")
+		c.Fault("ldap.servers", "the key \"servers\" is missing", "for example: servers: [ldaps://ldap.corp.example]")
 	}
 	for i, s := range l.Servers {
 		scheme, ok := ldapScheme(s)
@@ -177,7 +177,7 @@ func (l *LDAP) check(c Checker) {
 	checkSecretFile(c, "ldap.password_file", l.PasswordFile)
 	if l.CA != "" {
 		if _, err := os.Stat(l.CA); err != nil {
-			c.Fault("ldap.ca", "cannot read "+l.CA, "check that it exists (relative paths start at the main configuration file's directory)")
+			c.Fault("ldap.ca", "cannot read "+l.CA, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	c.Choice("ldap.scope", l.Scope, "", "base", "one", "sub")
@@ -185,7 +185,7 @@ func (l *LDAP) check(c Checker) {
 		c.Fault("ldap.filter", "the LDAP filter has no placeholder for the lookup key", `use %s (the whole key), %u (its local part) or %d (its domain), as in filter: "(mail=%s)"`)
 	}
 	if len(l.Attributes) == 0 {
-		c.Fault("ldap.attributes", "attributes is missing", "list the attributes to return, as in attributes: [mailForwardingAddress]")
+		c.Fault("ldap.attributes", "the key \"attributes\" is missing", "list the attributes to return, as in attributes: [mailForwardingAddress]")
 	}
 }
 
@@ -211,7 +211,7 @@ func checkSecretFile(c Checker, path, name string) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
-		c.Fault(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
+		c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 	case textfile.Shared(info):
 		c.Fault(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}

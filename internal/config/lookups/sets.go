@@ -75,7 +75,7 @@ func checkTableFile(c Checker, path, name string) {
 	case err != nil && strings.Contains(name, "${"):
 		c.Fault(path, "cannot read "+name, "the only variable allowed in this path is ${domain}")
 	case err != nil:
-		c.Fault(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
+		c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 	case !info.Mode().IsRegular():
 		c.Fault(path, name+" is not a regular file", "")
 	case compiledSuffix.MatchString(name) && isBinaryFile(name):

@@ -24,26 +24,26 @@ func (l *Lookup) checkTable(c Checker) {
 	}
 	c.Choice("form", l.Form, "", "nets", "patterns")
 	if l.File == "" && l.Form != "" {
-		c.Fault("form", "form applies only to lookups that use file", "")
+		c.Fault("form", "\"form\" applies only to lookups that use \"file\"", "")
 	}
 	if plain := l.Folder == "" && l.Form == ""; !plain && (l.Tag != "" || l.Subdomains) {
-		c.Fault("", "tag and subdomains cannot be combined with form or folder", "they apply only to key-value tables")
+		c.Fault("", "\"tag\" and \"subdomains\" cannot be combined with \"form\" or \"folder\"", "these two keys apply only to key-value tables")
 	}
 	if l.Optional && (l.File == "" || l.PerDomain()) {
-		c.Fault("optional", "optional applies only to lookups that use a single file", "")
+		c.Fault("optional", "\"optional\" applies only to lookups that use a single file", "")
 	}
 	if l.Tag != "" && !strings.HasSuffix(l.Tag, ":") {
-		c.Fault("tag", "tag must end with a colon", `write tag: "`+l.Tag+`:"`)
+		c.Fault("tag", "\"tag\" must end with a colon", `write tag: "`+l.Tag+`:"`)
 	}
 	switch {
 	case l.Folder != "":
 		if info, err := os.Stat(l.Folder); err != nil || !info.IsDir() {
-			c.Fault("folder", "cannot read "+l.Folder+": it is missing or not a directory", "check that it exists (relative paths start at the main configuration file's directory)")
+			c.Fault("folder", "cannot read "+l.Folder+": it is missing or not a directory", "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	case l.PerDomain():
 		dir := filepath.Dir(l.File[:strings.Index(l.File, domainPlaceholder)] + "x")
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-			c.Fault("file", "cannot read "+dir+": it is missing or not a directory", "check that it exists (relative paths start at the main configuration file's directory)")
+			c.Fault("file", "cannot read "+dir+": it is missing or not a directory", "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	case l.File != "" && !l.Optional:
 		checkTableFile(c, "file", l.File)

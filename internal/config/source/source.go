@@ -136,7 +136,7 @@ func (r *reader) expandListIncludes(n *yaml.Node, f *file) {
 			r.expandListIncludes(row, f)
 			continue
 		case len(row.Content) > 2:
-			r.Fault(r.At(row.Content[at]), "include must be the only key in its list entry", "the entries of the included files replace this entry")
+			r.Fault(r.At(row.Content[at]), "\"include\" must be the only key in its list entry", "the entries of the included files replace this entry")
 			row.Content = slices.Delete(row.Content, at, at+2)
 			continue
 		}
@@ -146,7 +146,7 @@ func (r *reader) expandListIncludes(n *yaml.Node, f *file) {
 			case other.Kind == yaml.SequenceNode:
 				rows = append(rows, other.Content...)
 			case other.Tag != "!!null":
-				r.Fault(r.At(other), "this included file must contain a list", "it is included in the list at "+r.location(row)+`, so start each entry with "- "`)
+				r.Fault(r.At(other), "this included file must contain a list", "the file is included in the list at "+r.location(row)+`, so start each entry with "- "`)
 			}
 		}
 		n.Content = slices.Replace(n.Content, i, i+1, rows...)
@@ -168,7 +168,7 @@ func (r *reader) expandSectionIncludes(root *yaml.Node, f *file) {
 	for _, other := range r.readIncludes(patterns, f) {
 		if other.Kind != yaml.MappingNode {
 			if other.Tag != "!!null" {
-				r.Fault(r.At(other), "this included file must contain top-level sections", "it is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
+				r.Fault(r.At(other), "this included file must contain top-level sections", "the file is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
 			}
 			continue
 		}
@@ -274,7 +274,7 @@ func (r *reader) matchingFiles(n *yaml.Node, f *file) []string {
 		return nil
 	}
 	if pattern == "" {
-		r.Fault(r.At(n), "include has no file name", "for example: include: rules/*.yaml")
+		r.Fault(r.At(n), "\"include\" has no file name", "for example: include: rules/*.yaml")
 		return nil
 	}
 	dir := filepath.Dir(f.path)

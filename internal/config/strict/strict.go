@@ -210,7 +210,7 @@ func (d *Decoder) reportDuplicate(first, second *yaml.Node, standard string) {
 	at := d.At(first)
 	place := cmp.Or(at.File, d.File) + ":" + strconv.Itoa(at.Line)
 	if first.Value == second.Value {
-		d.Fault(d.At(second), "duplicate key "+strconv.Quote(second.Value), "it is already set at "+place)
+		d.Fault(d.At(second), "duplicate key "+strconv.Quote(second.Value), "the same key is already set at "+place)
 		return
 	}
 	d.Fault(d.At(second), fmt.Sprintf("%q and %q (at %s) are two names for the same key", second.Value, first.Value, place), "keep only "+strconv.Quote(standard))

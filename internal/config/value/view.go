@@ -78,7 +78,7 @@ func (v *View) Check(fault func(key, what, hint string), certified bool) {
 	}
 	if o := v.OpenID; o != nil {
 		if !isHTTPURL(o.Issuer) {
-			fault("openid.issuer", "issuer must be the URL of the OpenID provider", "for example: issuer: https://accounts.example")
+			fault("openid.issuer", "\"issuer\" must be the URL of the OpenID provider", "for example: issuer: https://accounts.example")
 		}
 		if o.ClientID == "" {
 			fault("openid.client_id", "client_id is missing", "set it to the client ID under which the web UI is registered with the provider")

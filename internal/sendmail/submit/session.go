@@ -83,7 +83,7 @@ func (s *session) handshake(n *Node, host string) error {
 	}
 	if _, ok := s.offers["STARTTLS"]; !ok {
 		if n.RequireTLS {
-			return errors.New("the node does not offer STARTTLS, which the tls setting requires")
+			return errors.New("the node does not offer STARTTLS, which the \"tls\" setting requires")
 		}
 		return nil
 	}

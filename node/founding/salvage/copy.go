@@ -36,7 +36,7 @@ func openWorkingCopy(data string) (_ *workingCopy, err error) {
 	}()
 	for _, name := range []string{"log", "state"} {
 		if _, err := os.Lstat(filepath.Join(data, name)); err != nil {
-			return nil, fmt.Errorf("no data to recover; check the data setting in the configuration: %w", err)
+			return nil, fmt.Errorf("no data to recover; check the \"data\" setting in the configuration: %w", err)
 		}
 		lock, err := pebble.LockDirectory(filepath.Join(data, name), vfs.Default)
 		if err != nil {

@@ -117,7 +117,7 @@ func ReadCertificate(certFile string) ([]byte, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, fmt.Errorf("%s holds no certificate", certFile)
+		return nil, fmt.Errorf("%s contains no certificate", certFile)
 	}
 	return block.Bytes, nil
 }

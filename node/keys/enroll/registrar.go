@@ -156,7 +156,7 @@ func (d *Registrar) conflictingName(host, own string) string {
 func (d *Registrar) verifyCertificate(r *Request, key crypto.PublicKey) error {
 	cert, err := x509.ParseCertificate(r.Certificate)
 	if err != nil {
-		return refuse("the certificate cannot be read")
+		return refuse("the certificate in the join request cannot be parsed")
 	}
 	_, err = cert.Verify(x509.VerifyOptions{
 		Roots: d.Roots(), CurrentTime: d.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},

@@ -326,7 +326,7 @@ func (e *Exchange) signer() (*authority.Authority, error) {
 func (e *Exchange) signLocally(s signRequest) (out signResponse, err error) {
 	public, err := x509.ParsePKIXPublicKey(s.Key)
 	if err != nil {
-		return out, fmt.Errorf("the key: %w", err)
+		return out, fmt.Errorf("cannot parse the node's public key: %w", err)
 	}
 	ca, err := e.signer()
 	if errors.Is(err, keyring.ErrNoKey) {

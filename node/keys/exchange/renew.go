@@ -173,7 +173,7 @@ func (e *Exchange) handleCertify(_ context.Context, from string, body []byte) ([
 	}
 	public, err := x509.ParsePKIXPublicKey(c.Key)
 	if err != nil {
-		return nil, fmt.Errorf("the key: %w", err)
+		return nil, fmt.Errorf("cannot parse the node's public key: %w", err)
 	}
 	m := e.Node.Map()
 	who, has := m.Member(from)
