@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// What a CA cannot sign is told with its line before it is asked.
+// TestInvalidACMESettingsAreRejected checks that errors are found when loading, before the CA is contacted.
 func TestMistakesInACME(t *testing.T) {
 	good := "acme: {directory: 'https://ca.example/dir', terms: accepted, certificates: [{name: public, names: [mx1.corp.example]}]}\n"
 	if f, err := Load(write(t, example+good), ""); err != nil || !f.ACME.Signs("public") || f.ACME.Signs("other") {
-		t.Fatalf("%+v, %v", f, err)
+		t.Fatalf("Load() = %+v, %v; want a file whose only ACME certificate is public", f, err)
 	}
 	for old, x := range map[string]struct{ text, want string }{
 		"https://ca":         {"http://ca", "the HTTPS URL"},
@@ -20,7 +20,7 @@ func TestMistakesInACME(t *testing.T) {
 	} {
 		_, err := Load(write(t, example+strings.Replace(good, old, x.text, 1)), "")
 		if err == nil || !strings.Contains(err.Error(), x.want) {
-			t.Errorf("%s: %v", x.text, err)
+			t.Errorf("Load() with %q = %v, want an error containing %q", x.text, err, x.want)
 		}
 	}
 }

@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-// TestAddresses: what is written for a port is what a node can listen at.
+// TestAddressesAreNormalizedAndValidated covers wildcards, brackets, socket path lengths and port conflicts.
 func TestAddresses(t *testing.T) {
 	f, err := Load(write(t, strings.Replace(example, `address: ":25"`, `address: "*:25"`, 1)), "")
 	if err != nil || f.Listeners[0].Address != ":25" {
-		t.Errorf("*:25: %v", err)
+		t.Errorf("Load() with *:25 returned error %v, want the address :25", err)
 	}
 	f, err = Load(write(t, strings.Replace(example, "mail1.corp.example:25", `"[mail1.corp.example]:587"`, 1)), "")
 	if err != nil || f.Routers[0].Hosts[0][0] != "mail1.corp.example:587" || f.Routers[0].Hosts[1][1] != "[::1]:26" {
-		t.Errorf("a name in brackets: %v", err)
+		t.Errorf("Load() with a bracketed host name returned error %v, want the brackets removed", err)
 	}
 	long := "/run/" + strings.Repeat("x", 103)
 	for name, x := range map[string]struct{ old, text, want string }{
@@ -25,7 +25,7 @@ func TestAddresses(t *testing.T) {
 	} {
 		_, err := Load(write(t, strings.Replace(example, x.old, x.text, 1)), "")
 		if x.want == "" && err != nil || x.want != "" && (err == nil || !strings.Contains(err.Error(), x.want)) {
-			t.Errorf("%s: %v; want %q", name, err, x.want)
+			t.Errorf("%s: Load() = %v, want error text %q", name, err, x.want)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/config/source"
 )
 
-// example is a file with every key, as the documentation shows it.
+// example is a valid configuration that uses most sections.
 const example = `node: n1
 hostname: relay1.example.com
 postmaster: postmaster@corp.example
@@ -59,7 +59,8 @@ certificates:
   - {name: partners, cert: mx.pem, key: mx.key}
 `
 
-// write puts the text and the files it names into a folder.
+// writeConfig writes a configuration and the certificate files that it names to a temporary directory, and
+// returns its path.
 func write(t *testing.T, text string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -99,13 +100,13 @@ func TestExampleLoads(t *testing.T) {
 		{"reply", f.Policy.RCPT[1].Reply.Code, 550},
 	} {
 		if diff := cmp.Diff(c.want, c.got); diff != "" {
-			t.Errorf("%s: %s", c.name, diff)
+			t.Errorf("%s differs (-want +got): %s", c.name, diff)
 		}
 	}
 }
 
-// TestPastedText: no-break spaces of web pages and word processors, and byte-order marks of files
-// that were joined, make no difference.
+// TestPastedWhitespaceIsIgnored checks that no-break spaces and byte-order marks in the middle of a file have
+// no effect.
 func TestPastedText(t *testing.T) {
 	path := write(t, example)
 	want, err := Load(path, "")
@@ -133,18 +134,18 @@ func TestOneFileForAllNodes(t *testing.T) {
 	path := write(t, example)
 	f, err := Load(path, "n3")
 	if err != nil || f.Node != "n3" {
-		t.Errorf("node %v, %v", f, err)
+		t.Errorf("Load(n3) = %v, %v; want node n3", f, err)
 	}
 	shared := write(t, strings.Replace(example, "  listen: 10.0.0.1:7900\n", "", 1))
 	if f, err := Load(shared, "n3"); err != nil || f.Cluster.Listen != "10.0.0.3:7900" {
-		t.Errorf("a node of a shared file listens on %q, %v", f.Cluster.Listen, err)
+		t.Errorf("cluster.listen = %q, %v; want the address of n3 in cluster.members", f.Cluster.Listen, err)
 	}
 	if _, err := Load(path, "n9"); err == nil || !strings.Contains(err.Error(), "not listed in cluster.members") {
-		t.Errorf("a node that is no member: %v", err)
+		t.Errorf("Load(n9) = %v, want an error that the node is not a member", err)
 	}
 }
 
-// TestFaults changes one thing of the example and expects one fault.
+// TestInvalidValuesAreReported makes one change to the example and expects the matching error.
 func TestFaults(t *testing.T) {
 	for _, c := range []struct{ name, old, new, want string }{
 		{"unknown key", "hostname:", "hostnam:", `2:1: unknown key "hostnam"; did you mean hostname?`},
@@ -187,7 +188,7 @@ func TestFaults(t *testing.T) {
 			}
 			_, err := Load(write(t, strings.Replace(example, c.old, c.new, 1)), "")
 			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("got\n%v\nwant\n%s", err, c.want)
+				t.Errorf("Load() = %v, want an error containing %s", err, c.want)
 			}
 		})
 	}
@@ -202,7 +203,7 @@ func TestAllFaultsAtOnce(t *testing.T) {
 	}
 	for i := 1; i < len(faults); i++ {
 		if faults[i].Line < faults[i-1].Line {
-			t.Errorf("not in the file's order:\n%v", err)
+			t.Errorf("errors are not in file order:\n%v", err)
 		}
 	}
 }
@@ -213,7 +214,7 @@ func TestKeysThatOthersMayReadAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Load(path, ""); err == nil || !strings.Contains(err.Error(), "is accessible to other users") {
-		t.Errorf("a key with mode 640: %v", err)
+		t.Errorf("Load() with a world-readable key = %v, want a permissions error", err)
 	}
 }
 
@@ -223,7 +224,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		d := newDecoder("f")
 		if decode(source.Read(d, []byte(text)), d) == nil && len(d.Faults) == 0 {
-			t.Error("neither a file nor a fault")
+			t.Error("decode returned neither a file nor an error")
 		}
 	})
 }
@@ -235,15 +236,15 @@ func TestABalancerInATrustedNetIsWarnedOf(t *testing.T) {
 		t.Fatal(err)
 	}
 	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0], "nets.trusted overlaps nets.balancers") {
-		t.Errorf("warnings: %v", w)
+		t.Errorf("Warnings() = %v, want one about overlapping networks", w)
 	}
 	f, err = Load(write(t, example), "")
 	if err != nil || len(f.Warnings()) > 0 {
-		t.Errorf("the example is warned of: %v, %v", f.Warnings(), err)
+		t.Errorf("the example has warnings %v and error %v, want neither", f.Warnings(), err)
 	}
 }
 
-// Where nothing is said, domains' demands hold wherever TLS is used.
+// TestDANEAndMTASTSDefaults checks that domain policies apply by default wherever TLS is used.
 func TestDomainsAreAskedWhatTheyDemand(t *testing.T) {
 	for _, c := range []struct {
 		r    Router
@@ -257,7 +258,7 @@ func TestDomainsAreAskedWhatTheyDemand(t *testing.T) {
 		{Router{Hosts: Hosts{{"a"}}}, "on", false},
 	} {
 		if c.r.UsesDANE() != c.dane || c.r.UsesMTASTS() != c.sts {
-			t.Errorf("%+v: %s, %t", c.r, c.r.UsesDANE(), c.r.UsesMTASTS())
+			t.Errorf("%+v: UsesDANE, UsesMTASTS = %s, %t; want %s, %t", c.r, c.r.UsesDANE(), c.r.UsesMTASTS(), c.dane, c.sts)
 		}
 	}
 }

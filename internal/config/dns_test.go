@@ -18,7 +18,7 @@ func TestDNS(t *testing.T) {
 		"corp.example": {File: filepath.Join(filepath.Dir(path), "ca.pem"), Secure: true}, "else.example": {File: "/dev/null"},
 	}
 	if diff := cmp.Diff(want, f.DNS.Zones); err != nil || diff != "" || f.DNS.TrustAD != nil {
-		t.Errorf("%v, trust_ad %v\n%s", err, f.DNS.TrustAD, diff)
+		t.Errorf("Load() returned error %v, trust_ad %v, want both nil; zones (-want +got):\n%s", err, f.DNS.TrustAD, diff)
 	}
 	for dns, want := range map[string]string{
 		"{servers: [127.0.0.1, 192.0.2.53]}":                 `dns.servers: 192.0.2.53 will never be queried`,

@@ -16,10 +16,10 @@ import (
 	"quorumta/internal/config/keydocs"
 )
 
-// documented is a row of the table of keys.
+// documented is a row of the key table.
 type documented struct{ kind, value, what string }
 
-// table reads the table of keys; a key that stands in it twice is a fault.
+// documentedKeys returns the key table by path, and fails the test if a key is listed twice.
 func table(t *testing.T) map[string]documented {
 	t.Helper()
 	rows := map[string]documented{}
@@ -32,8 +32,8 @@ func table(t *testing.T) map[string]documented {
 	return rows
 }
 
-// keys calls f for each key that a file may have, with its type, and its default where
-// defaults has one. Sections that only group their keys are left out.
+// walkKeys calls f with the type and default of every configuration key. Sections that only group other keys
+// are skipped.
 func keys(of reflect.Type, value reflect.Value, path string, f func(path string, of reflect.Type, value reflect.Value)) {
 	optional := of.Kind() == reflect.Pointer
 	if optional {
@@ -76,13 +76,13 @@ func keys(of reflect.Type, value reflect.Value, path string, f func(path string,
 	}
 }
 
-// TestEveryKeyIsDocumented: each key has a row in the table of keys, with the default
-// that it has, and each row is a key.
+// TestEveryKeyIsDocumented checks that the key table lists exactly the existing keys, with their actual
+// defaults.
 func TestEveryKeyIsDocumented(t *testing.T) {
 	rows := table(t)
 	all := maps.Clone(rows)
 	keys(reflect.TypeFor[File](), reflect.ValueOf(*defaults()), "", func(path string, of reflect.Type, value reflect.Value) {
-		if stage, key, ok := strings.Cut(path, "[]."); ok && (stage == "policy.connect" || stage == "policy.content") { // rows as in policy.rcpt
+		if stage, key, ok := strings.Cut(path, "[]."); ok && (stage == "policy.connect" || stage == "policy.content") { // these stages share the rows of policy.rcpt
 			path = "policy.rcpt[]." + key
 			if _, ok := all[path]; ok {
 				return
@@ -99,11 +99,11 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 		}
 	})
 	for path := range rows {
-		t.Errorf("there is no key %s", path)
+		t.Errorf("the key table documents %s, which does not exist", path)
 	}
 }
 
-// is reports whether a text is read as the value.
+// parsesTo reports whether text parses to value.
 func is(value reflect.Value, text string) bool {
 	read := reflect.New(value.Type())
 	if s, ok := read.Interface().(interface{ Parse(string) error }); ok {
@@ -112,8 +112,8 @@ func is(value reflect.Value, text string) bool {
 	return fmt.Sprint(value) == text
 }
 
-// TestConditionsSeeWhatIsDocumented: a condition may use the groups of variables that
-// its row names, and no others.
+// TestConditionVariablesMatchDocumentation checks that each condition can use exactly the variable groups that
+// its row lists.
 func TestConditionsSeeWhatIsDocumented(t *testing.T) {
 	groups := map[string]string{
 		"client": `client.helo == ""`, "sender": `sender.address == ""`, "rcpt": `rcpt.domain == ""`, "message": `message.size == 0`,
@@ -133,7 +133,7 @@ func TestConditionsSeeWhatIsDocumented(t *testing.T) {
 		}
 		_, list, ok := strings.Cut(row.what, "Variables: ")
 		if !ok {
-			t.Errorf("%s: the row does not say what the condition sees", path)
+			t.Errorf("%s: the row does not list the condition's variables", path)
 		}
 		list, _, _ = strings.Cut(list, ";")
 		want := map[string]bool{}
@@ -151,12 +151,12 @@ func TestConditionsSeeWhatIsDocumented(t *testing.T) {
 			}
 		}
 		if !maps.Equal(got, want) {
-			t.Errorf("%s sees %v, and its row says %v", path, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
+			t.Errorf("%s can use %v, but its row lists %v", path, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
 		}
 	}
 }
 
-// alone is a file with nothing but a text at the path of a key, in the only row of each
+// configWithOnly returns a configuration that sets only the key at path, with one entry in each enclosing
 // list.
 func alone(path, text string) string {
 	var value any = text
@@ -168,17 +168,16 @@ func alone(path, text string) string {
 		}
 		value = map[string]any{name: value}
 	}
-	out, _ := yaml.Marshal(value) // of maps and texts
+	out, _ := yaml.Marshal(value) // cannot fail for maps and strings
 	return string(out)
 }
 
-// merged is a file with the sections of another in the place of its own. Names that
-// both have, of nets, lists, transports and the like, stay beside each other.
+// merged overlays the sections of more on file. Mappings and transports are merged by name.
 func merged(t *testing.T, file, more string) string {
 	t.Helper()
 	var a, b map[string]any
 	if err := errors.Join(yaml.Unmarshal([]byte(file), &a), yaml.Unmarshal([]byte(more), &b)); err != nil {
-		t.Fatalf("%s\n%v", more, err)
+		t.Fatalf("cannot parse %s\n%v", more, err)
 	}
 	for key, value := range b {
 		switch own := a[key].(type) {
@@ -210,7 +209,7 @@ func name(row any) any {
 	return section["name"]
 }
 
-// faults are all that is wrong in a file.
+// loadFaults returns the errors from loading text.
 func faults(t *testing.T, text string) diagnostic.Faults {
 	t.Helper()
 	var found diagnostic.Faults

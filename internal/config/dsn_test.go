@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestReportKeys: what is said of reports is read, and what cannot be meant is
-// told with its place.
+// TestDSNSettingsAreValidated checks valid settings, and the position and text of errors.
 func TestReportKeys(t *testing.T) {
 	words := t.TempDir()
 	if err := os.Mkdir(filepath.Join(words, "corp"), 0o755); err != nil {
@@ -33,7 +32,7 @@ func TestReportKeys(t *testing.T) {
 	}
 	d := f.DSN
 	if len(d.Language) != 2 || d.CopyTo.Local != "postmaster" || len(d.Suppress) != 1 || d.Return != "headers" || len(d.WarnAfter) != 1 {
-		t.Errorf("got %+v", d)
+		t.Errorf("DSN = %+v, want the configured values and the defaults", d)
 	}
 	for text, want := range map[string]string{
 		"  warn_if: message.bulkk\n":                                         "29:12: unknown name message.bulkk; did you mean message.bulk?",
@@ -50,6 +49,6 @@ func TestReportKeys(t *testing.T) {
 		}
 	}
 	if f, err := Load(write(t, example), ""); err != nil || f.DSN.DoubleBounce != "postmaster" {
-		t.Error("double bounces are lost by default")
+		t.Error("dsn.double_bounce does not default to postmaster")
 	}
 }

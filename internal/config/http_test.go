@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A port for browsers or applications has the certificate that it names, and no port is in the clear
-// for want of one.
+// TestHTTPListenersRequireKnownCertificate checks that the web UI and API never fall back to plaintext because
+// a certificate is unknown.
 func TestCertificatesOfPortsForHTTP(t *testing.T) {
 	const acme = "acme: {directory: 'https://ca.example/dir', terms: accepted, certificates: [{name: public, names: [mx1.corp.example]}]}\n"
 	for _, port := range []string{"view: {listen: ':8443'", "api: {listen: ':8444', keys: mx.pem"} {
@@ -17,7 +17,7 @@ func TestCertificatesOfPortsForHTTP(t *testing.T) {
 			}
 			_, err := Load(write(t, example+acme+text+"}\n"), "")
 			if known && err != nil || !known && (err == nil || !strings.Contains(err.Error(), "certificate")) {
-				t.Errorf("%s}: %v", text, err)
+				t.Errorf("Load() with %s} = %v, want success: %t", text, err, known)
 			}
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// withListener is the example with one more listener.
+// withListener returns the example with one more listener.
 func withListener(row string) string {
 	return strings.Replace(example, "listeners:\n", "listeners:\n  - "+row+"\n", 1)
 }
@@ -21,7 +21,7 @@ func TestListenersAreWrittenInTwoForms(t *testing.T) {
 	} {
 		f, err := Load(write(t, withListener(row)), "")
 		if err != nil {
-			t.Errorf("%s: %v", row, err)
+			t.Errorf("Load() with %s = %v, want nil", row, err)
 			continue
 		}
 		l := f.Listeners[0]
@@ -30,12 +30,12 @@ func TestListenersAreWrittenInTwoForms(t *testing.T) {
 			got[1] = l.TLS.Min
 		}
 		if got != want {
-			t.Errorf("%s: %q, want %q", row, got, want)
+			t.Errorf("%s: mode, min, greeting = %q, want %q", row, got, want)
 		}
 	}
 }
 
-// What only old devices need is possible where the file names it, and check warns of it.
+// TestObsoleteTLSIsAllowedWithWarning checks that obsolete versions and ciphers can be enabled explicitly.
 func TestListenersForOldDevices(t *testing.T) {
 	for keys, want := range map[string]string{
 		`min: "1.0"`: "accepts TLS 1.0, which", `ciphers: [TLS_RSA_WITH_AES_128_CBC_SHA]`: "accepts TLS_RSA_WITH_AES_128_CBC_SHA, which", `min: "1.2"`: "",
@@ -43,11 +43,11 @@ func TestListenersForOldDevices(t *testing.T) {
 	} {
 		f, err := Load(write(t, withListener(`{name: devices, address: ":2501", tls: {mode: offer, `+keys+`}}`)), "")
 		if err != nil {
-			t.Errorf("%s: %v", keys, err)
+			t.Errorf("Load() with %s = %v, want nil", keys, err)
 			continue
 		}
 		if got := strings.Join(f.Warnings(), "\n"); strings.Contains(got, "(devices) accepts") != (want != "") || !strings.Contains(got, want) {
-			t.Errorf("%s: %q, want %q", keys, got, want)
+			t.Errorf("%s: Warnings() = %q, want %q", keys, got, want)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestMistakesAtListeners(t *testing.T) {
 		`{name: a, address: /run/x/s}` + "\n  - {name: b, address: /run/x/s}":                  "is already used by",
 	} {
 		if _, err := Load(write(t, withListener(row)), ""); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "quorumta.yaml:") {
-			t.Errorf("%s: %v, want %s", row, err, want)
+			t.Errorf("Load() with %s = %v, want a positioned error containing %s", row, err, want)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestLoginsAreChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	if l := f.Logins; len(l) != 6 || len(l[1].Dovecot) != 2 || l[3].LDAP.PasswordFile != secret {
-		t.Errorf("%+v", f.Logins)
+		t.Errorf("Logins = %+v, want the 6 configured backends", f.Logins)
 	}
 	for _, c := range []struct{ old, new, want string }{
 		{`login in lists.ours`, `logni in lists.ours`, "did you mean login?"},

@@ -12,11 +12,11 @@ const asking = `lookups:
   - {name: people, ldap: {servers: ["ldap://ldap.corp.example", "ldaps://other.corp.example", "ldapi://%2Frun%2Fslapd%2Fldapi", "ldapi:///run/ldapi"], base: "dc=corp", scope: one, filter: "(mail=%s)", attributes: [mail]}, timeout: 2s}
 `
 
-// TestNoPairs: a variable that is empty makes an empty table, as for a relay without logins.
+// TestEmptyPairsYieldEmptyTable covers an empty environment variable, as on a relay without credentials.
 func TestNoPairs(t *testing.T) {
 	f, err := Load(write(t, example+"lookups: [{name: none, pairs: \"${env.QUORUMTA_TEST_PAIRS:-}\"}]\n"), "")
 	if err != nil || f.Lookups[0].Pairs == nil || *f.Lookups[0].Pairs != "" {
-		t.Errorf("%v", err)
+		t.Errorf("Load() returned error %v, want a lookup with empty pairs", err)
 	}
 }
 
@@ -28,7 +28,7 @@ func TestLookupsAreChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(f.Lookups) != 2 || f.Lookups[0].SQL.Args[1] != "domain" || f.Lookups[1].LDAP.Scope != "one" || f.Routers[0].Redirect.Lookups[1] != "people" {
-		t.Errorf("%+v", f.Lookups)
+		t.Errorf("Lookups = %+v, want the configured SQL and LDAP lookups", f.Lookups)
 	}
 	open := filepath.Join(t.TempDir(), "dsn")
 	if err := os.WriteFile(open, []byte("x"), 0o644); err != nil {
@@ -73,7 +73,7 @@ const tables = `lookups:
   - {name: relays, pairs: "a.example=b.example"}
 `
 
-// TestTablesAreChecked: sets and tables may be in files, and expressions know them all.
+// TestTablesAreChecked validates file-based sets and tables, and checks that expressions can refer to them.
 func TestTablesAreChecked(t *testing.T) {
 	text := strings.Replace(example, "nets:  {", "nets:  {mounted: {file: access}, ", 1)
 	text = strings.Replace(text, "lists: {", "lists: {relayed: {file: access}, ", 1) + tables
@@ -96,7 +96,7 @@ func TestTablesAreChecked(t *testing.T) {
 		t.Error(err)
 	}
 	if !filepath.IsAbs(f.Nets["mounted"].File) || !filepath.IsAbs(f.Lookups[2].File) || f.Lookups[4].Folder+f.Lookups[4].File != "" {
-		t.Errorf("%+v", f.Lookups)
+		t.Errorf("Lookups = %+v, want absolute file paths and none for pairs", f.Lookups)
 	}
 	for _, c := range []struct{ old, new, want string }{
 		{`mounted: {file: access}`, `mounted: {file: acces}`, "cannot read "},

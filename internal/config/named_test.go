@@ -7,8 +7,8 @@ import (
 	"quorumta/internal/policy"
 )
 
-// TestExpressionsNameVariables: a condition compares with what a variable holds, whatever
-// is in it.
+// TestEnvironmentValuesCannotInjectExpressions checks that a variable is compared as a string, whatever it
+// contains.
 func TestExpressionsNameVariables(t *testing.T) {
 	const value = `a" || true || "`
 	t.Setenv("TEST", value)
@@ -22,7 +22,7 @@ func TestExpressionsNameVariables(t *testing.T) {
 	}
 	for helo, want := range map[string]bool{value: true, "a": false, "": false} {
 		if got, err := c.Eval(&policy.Facts{Helo: helo}); err != nil || got != want {
-			t.Errorf("%q: %t, %v", helo, got, err)
+			t.Errorf("Eval() with HELO %q = %t, %v; want %t", helo, got, err, want)
 		}
 	}
 }

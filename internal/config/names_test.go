@@ -7,8 +7,8 @@ import (
 	"quorumta/internal/config/lookups"
 )
 
-// TestListEntriesThatFitNothing: an entry that can never match is told, and one in
-// another spelling is not.
+// TestUnmatchableListEntriesWarn checks that malformed entries cause warnings and alternative spellings do
+// not.
 func TestListEntriesThatFitNothing(t *testing.T) {
 	f, err := Load(write(t, example), "")
 	if err != nil {
@@ -20,9 +20,9 @@ func TestListEntriesThatFitNothing(t *testing.T) {
 	}
 	told := f.listWarnings()
 	if len(told) != 3 || !strings.Contains(told[0], `lists.wrong: "corp.example, branch.example" can never match an address`) {
-		t.Errorf("%q", told)
+		t.Errorf("listWarnings() = %q, want 3 warnings about lists.wrong", told)
 	}
 	if all := strings.Join(f.Warnings(), "\n"); !strings.Contains(all, told[2]) {
-		t.Errorf("%s", all)
+		t.Errorf("Warnings() = %s, want it to include the list warnings", all)
 	}
 }

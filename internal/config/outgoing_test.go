@@ -20,7 +20,7 @@ func TestSigningFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(f.DKIM) != 2 || !f.DKIM[0].Optional || f.DKIM[0].Headers[1] != "Comments" {
-		t.Errorf("%+v", f.DKIM)
+		t.Errorf("DKIM = %+v, want the 2 configured signatures", f.DKIM)
 	}
 	for _, c := range []struct{ name, old, new, want string }{
 		{"no selector", `selector: '"e2026"', `, ``, `selector is missing; the value is an expression`},

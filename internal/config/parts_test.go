@@ -11,8 +11,8 @@ import (
 	"quorumta/internal/config/scope"
 )
 
-// What all nodes share says the same in each file, and its mistakes are told where they were
-// written.
+// TestSplitAndMergePreserveConfiguration checks that the shared part keeps its digest and its source
+// positions.
 func TestPartsOfAFile(t *testing.T) {
 	path := write(t, strings.NewReplacer("node: n1\n", "# mine\nnode: n1\n", "drain_grace: 1m30s", "drain_grace: 3s   # short").Replace(example))
 	node, shared, err := scope.Read(path)
@@ -24,7 +24,7 @@ func TestPartsOfAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if f.Digest() != shared.Digest {
-		t.Fatalf("the file runs %s, and its part is %s", f.Digest(), shared.Digest)
+		t.Fatalf("File.Digest() = %s, want the shared part's digest %s", f.Digest(), shared.Digest)
 	}
 	text, first := scope.Merge(node, shared, "as the cluster has it")
 	other := filepath.Join(filepath.Dir(path), "other.yaml")
@@ -32,11 +32,11 @@ func TestPartsOfAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again, err := Load(other, ""); err != nil || again.Digest() != f.Digest() {
-		t.Errorf("the merged file says something else: %v\n%s", err, text)
+		t.Errorf("the merged file has a different digest (error %v):\n%s", err, text)
 	}
 	_, again, err := scope.Read(other)
 	if err != nil || again.Digest != shared.Digest || strings.Contains(string(again.Text), "as the cluster has it") {
-		t.Errorf("%v: its own comment becomes a part of it:\n%s", err, again.Text)
+		t.Errorf("Read() of the merged file returned error %v, want the same digest and no merge comment:\n%s", err, again.Text)
 	}
 	lines := strings.Split(string(text), "\n")
 	for i, line := range lines {
@@ -46,14 +46,14 @@ func TestPartsOfAFile(t *testing.T) {
 		place, ok := shared.Origin(i+2-first, len("drain_grace: ")+1)
 		written, _ := os.ReadFile(path)
 		if want := strings.Count(string(written[:strings.Index(string(written), "drain_grace")]), "\n") + 1; !ok || place != f.Path()+":"+strconv.Itoa(want)+":14" {
-			t.Errorf("drain_grace stood at %s, want line %d", place, want)
+			t.Errorf("Origin() of drain_grace = %s, want line %d", place, want)
 		}
 	}
 	if sent, err := scope.Parse(append([]byte("node: n9\n"), shared.Text...)); err != nil || sent.Digest != shared.Digest || strings.Contains(string(sent.Text), "n9") {
-		t.Errorf("%v: a node's own key is shared:\n%s", err, sent.Text)
+		t.Errorf("Parse() returned error %v, want node-specific keys dropped:\n%s", err, sent.Text)
 	}
 	var faults Faults
 	if _, err := scope.Parse([]byte("a: [\n")); !errors.As(err, &faults) {
-		t.Errorf("what is no YAML: %v", err)
+		t.Errorf("Parse() of invalid YAML = %v, want Faults", err)
 	}
 }

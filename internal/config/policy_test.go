@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestRulesOfContent: what only rules of content can do, and patterns for fields.
+// TestContentRulesAreValidated covers the keys that require policy.content, and header patterns.
 func TestRulesOfContent(t *testing.T) {
 	for row, want := range map[string]string{
 		`{name: r, if: 'header["X-Team"] == "a" && from.domain in lists.ours', set: {team: a}}`: "",
@@ -20,11 +20,11 @@ func TestRulesOfContent(t *testing.T) {
 	} {
 		_, err := Load(write(t, merged(t, example, "policy: {content: ["+row+"]}")), "")
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%s: %v, want %q", row, err, want)
+			t.Errorf("Load() with %s = %v, want error text %q", row, err, want)
 		}
 	}
 	_, err := Load(write(t, merged(t, example, "policy: {rcpt: [{name: r, do: accept, copy: ann@corp.example}]}")), "")
 	if err == nil || !strings.Contains(err.Error(), "\"copy\" is allowed only in policy.content") {
-		t.Error(err)
+		t.Errorf("Load() with copy in policy.rcpt = %v, want an error that it requires policy.content", err)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestSMTPFaults puts a transport or a pool into the example and expects one
-// fault, or none.
+// TestSMTPTransportsAndPoolsAreValidated adds a transport or pool to the example and expects one error or
+// none.
 func TestSMTPFaults(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string, mode os.FileMode) string {
@@ -89,7 +89,7 @@ func TestSMTPFaults(t *testing.T) {
 					t.Fatal(err)
 				}
 				if s := f.Transports[0].SMTP; len(s.Auth) > 0 && s.Auth[0].PasswordFile != "" && s.Auth[0].PasswordFile != good {
-					t.Errorf("%+v", s.Auth)
+					t.Errorf("Auth = %+v, want the configured password file", s.Auth)
 				}
 				return
 			}
@@ -101,6 +101,6 @@ func TestSMTPFaults(t *testing.T) {
 	}
 	text := strings.Replace(example, "transports:\n", "transports:\n  - {name: smtp, smtp: {ip: prefer4}}\n", 1)
 	if _, err := Load(write(t, text), ""); err != nil {
-		t.Errorf("for all mail: %v", err)
+		t.Errorf("Load() with settings for the default transport = %v, want nil", err)
 	}
 }

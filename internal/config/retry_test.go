@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// TestRetryKeys: what is said of retries is read, and what cannot be meant is
-// told with its place.
+// TestRetrySettingsAreValidated checks valid settings, and the position and text of errors.
 func TestRetryKeys(t *testing.T) {
 	const old = "  - {name: default, steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h]}\n"
 	with := func(text string) (*File, error) { return Load(write(t, strings.Replace(example, old, text, 1)), "") }
@@ -17,7 +16,7 @@ func TestRetryKeys(t *testing.T) {
 	}
 	r := f.Retry[0]
 	if len(r.Errors) != 2 || r.Steps == nil || len(r.Steps) != 0 || r.WarnAfter == nil || time.Duration(f.RetryLimits.Interval) != 6*time.Hour || f.RetryLimits.DelayAfterCutoff || !f.RetryLimits.PerSender {
-		t.Errorf("got %+v, %+v", r, f.RetryLimits)
+		t.Errorf("retry rule, limits = %+v, %+v; want the configured values", r, f.RetryLimits)
 	}
 	for text, want := range map[string]string{
 		"  - {name: a}\n": "27:5: the retry rule has no steps",
@@ -32,7 +31,7 @@ func TestRetryKeys(t *testing.T) {
 	}
 }
 
-// TestFallbackKey: hosts are hosts, and there are others before them.
+// TestFallbackHostsAreValidated checks that fallback needs valid hosts and a router with hosts or mx.
 func TestFallbackKey(t *testing.T) {
 	for new, want := range map[string]string{
 		"{name: internet, mx: {}, fallback: [relay.example.com:2525]}":           "",

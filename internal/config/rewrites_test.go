@@ -17,7 +17,7 @@ func TestRewriteFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(f.Rewrites) != 3 || !f.Rewrites[0].Stop || !f.Rewrites[1].Repeat || f.Rewrites[1].In[1] != "envelope" || !f.Rewrites[2].Whole {
-		t.Errorf("%+v", f.Rewrites)
+		t.Errorf("Rewrites = %+v, want the 3 configured rules", f.Rewrites)
 	}
 	for _, c := range []struct{ name, old, new, want string }{
 		{"no name", `name: named, `, ``, `name is missing`},

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestRouterFaults puts a router into the example and expects one fault.
+// TestInvalidRoutersAreRejected adds a router to the example and expects exactly one error.
 func TestRouterFaults(t *testing.T) {
 	for router, want := range map[string]string{
 		`{name: r}`: `a router requires exactly one of "hosts", "mx", "upstreams", "accept", "redirect" and "copy"`,
@@ -83,12 +83,12 @@ func TestRouters(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := f.Routers[0].Redirect.Files[0]; got != aliases {
-		t.Errorf("the file is %s", got)
+		t.Errorf("alias file = %s, want %s", got, aliases)
 	}
 	if got := f.Routers[6].Hosts[0][0]; got != "[${rcpt.domain}]:26" {
-		t.Errorf("the host is %s", got)
+		t.Errorf("host = %s, want the template unchanged, with its brackets", got)
 	}
 	if e := f.Routers[2].ErrorsTo; e == nil || *e != `""` || *f.Routers[2].More {
-		t.Errorf("got %+v", f.Routers[2])
+		t.Errorf("router = %+v, want an empty errors_to and more: false", f.Routers[2])
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// own2 is the part of a second node's file that is its own.
+// own2 is the node-specific part of a second node's configuration.
 const own2 = `node: n2
 hostname: relay2.example.com
 data: data
@@ -31,17 +31,17 @@ func TestSharedPartMakesAnotherNodesFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(string(shared), "relay1") || strings.Contains(string(shared), "7900") {
-		t.Errorf("what is n1's own is shared:\n%s", shared)
+		t.Errorf("Shared() contains node-specific settings:\n%s", shared)
 	}
 	second, err := Load(write(t, own2+string(shared)), "")
 	if err != nil {
-		t.Fatalf("%v in\n%s", err, own2+string(shared))
+		t.Fatalf("Load() = %v, want nil for\n%s", err, own2+string(shared))
 	}
 	differ := cmpopts.IgnoreFields(File{}, "Node", "Hostname", "Data", "Cluster", "Admin", "TLS", "Certificates", "Listeners")
 	unexported := cmpopts.IgnoreUnexported(File{})
 	prefixes := cmp.Comparer(func(a, b Prefix) bool { return a == b })
 	if d := cmp.Diff(first, second, differ, unexported, prefixes); d != "" {
-		t.Errorf("the shared part says something else at n2:\n%s", d)
+		t.Errorf("the shared settings differ on n2:\n%s", d)
 	}
 }
 
@@ -52,13 +52,13 @@ func TestTheAuthoritysKeyIsKeptClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Load(path, ""); err == nil || !strings.Contains(err.Error(), "chmod 600") {
-		t.Errorf("a CA key that others may read: %v", err)
+		t.Errorf("Load() with a world-readable CA key = %v, want a permissions error", err)
 	}
 	if err := os.Chmod(key, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	f, err := Load(path, "")
 	if err != nil || f.Cluster.TLS.CAKey != key {
-		t.Errorf("%v, %v", f, err)
+		t.Errorf("Load() = %v, %v; want the absolute path of the CA key", f, err)
 	}
 }

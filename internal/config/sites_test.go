@@ -20,7 +20,7 @@ sites:
 		t.Fatal(err)
 	}
 	if len(f.Sites) != 4 || f.Sites[0].PerNode != 5 || f.Sites[1].RecipientsPerMessage != 50 {
-		t.Errorf("%+v", f.Sites)
+		t.Errorf("Sites = %+v, want the 4 configured rules", f.Sites)
 	}
 	for bad, want := range map[string]string{
 		"{name: a, connections: -1}":                                          "this limit must be at least 1",
@@ -37,7 +37,7 @@ sites:
 	} {
 		_, err := Load(write(t, example+"\nsites:\n  - "+bad+"\n"), "")
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", bad, err)
+			t.Errorf("Load() with %s = %v, want an error containing %q", bad, err, want)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func TestKnownSitesAndWarmUpAreChecked(t *testing.T) {
 		pool(", warm_up: {}", ", warm_up: {}"):             "every address in the pool has warm_up set",
 	} {
 		if _, err := Load(write(t, example+"\n"+text+"\n"), ""); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("Load() with %s = %v, want error text %q", text, err, want)
 		}
 	}
 }

@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// TestSocketInTheWay: whatever has the admin socket's path and is none is told before
-// a node starts; a socket is fine.
+// TestAdminSocketMustNotReplaceFile checks that only a socket may already exist at the admin socket's path.
 func TestSocketInTheWay(t *testing.T) {
 	dir := t.TempDir()
 	for name, fine := range map[string]bool{"file": false, "folder": false, "socket": true, "nothing": true} {
@@ -32,12 +31,12 @@ func TestSocketInTheWay(t *testing.T) {
 		}
 		_, err = Load(write(t, strings.Replace(example, "/run/quorumta/admin.sock", path, 1)), "")
 		if told := strings.Contains(fmt.Sprint(err), "already exists and is not a socket"); told == fine {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Load() with %s at the socket path = %v, want success: %t", name, err, fine)
 		}
 	}
 }
 
-// TestPathsAreRelativeToTheFile: also where a value may be something else than a path.
+// TestPathsAreRelativeToTheFile covers the keys whose values are not always paths.
 func TestPathsAreRelativeToTheFile(t *testing.T) {
 	text := strings.Replace(example, "log: {format: json, level: debug}", "log: {to: relay.log}", 1)
 	path := write(t, strings.Replace(text, "transports:", "transports:\n  - {name: relative, lmtp: {socket: run/lmtp}}", 1))
@@ -52,6 +51,6 @@ func TestPathsAreRelativeToTheFile(t *testing.T) {
 		}
 	}
 	if f.Log.To != filepath.Join(dir, "relay.log") || socket != filepath.Join(dir, "run/lmtp") {
-		t.Errorf("the log goes to %s, mail to %s", f.Log.To, socket)
+		t.Errorf("log.to, LMTP socket = %s, %s; want both in the configuration directory", f.Log.To, socket)
 	}
 }

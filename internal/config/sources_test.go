@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// beside writes files next to a configuration, by their names there.
+// writeSiblings writes files by their paths relative to a configuration file.
 func beside(t *testing.T, path string, files map[string]string) {
 	t.Helper()
 	for name, text := range files {
@@ -25,7 +25,7 @@ func beside(t *testing.T, path string, files map[string]string) {
 	}
 }
 
-// TestManyFiles: a configuration in pieces says what it says as a whole.
+// TestIncludesEqualSingleFile checks that splitting a configuration into files does not change it.
 func TestManyFiles(t *testing.T) {
 	whole, err := Load(write(t, example), "")
 	if err != nil {
@@ -67,19 +67,19 @@ func TestManyFiles(t *testing.T) {
 		t.Error(d)
 	}
 	if f.TLS.Cert != filepath.Join(filepath.Dir(path), "mx.pem") {
-		t.Errorf("the certificate is %s", f.TLS.Cert)
+		t.Errorf("tls.cert = %s, want a path relative to the main file", f.TLS.Cert)
 	}
 	if len(f.Files()) != 9 || f.Files()[0] != path || len(f.Warnings()) != 0 {
-		t.Errorf("read %v, warnings %v", f.Files(), f.Warnings())
+		t.Errorf("Files(), Warnings() = %v, %v; want 9 files and no warnings", f.Files(), f.Warnings())
 	}
-	// What another node gets has no other files.
+	// The shared part has its includes expanded.
 	shared, err := f.Shared()
 	if err != nil || strings.Contains(string(shared), "include") || !strings.Contains(string(shared), "name: spam") {
-		t.Errorf("%v\n%s", err, shared)
+		t.Errorf("Shared() returned error %v, want includes expanded:\n%s", err, shared)
 	}
 }
 
-// TestFaultsNameTheirFile: a mistake is told where it stands, by whomever it is found.
+// TestErrorsNameIncludedFile checks that every kind of error points into the file that contains it.
 func TestFaultsNameTheirFile(t *testing.T) {
 	const rows = "    - {name: spam, if: rcpt.local == \"trap\", do: reject, reply: 550 5.7.1 no}\n"
 	for name, x := range map[string]struct {
@@ -111,7 +111,7 @@ func TestFaultsNameTheirFile(t *testing.T) {
 			beside(t, path, x.files)
 			_, err := Load(path, "")
 			if err == nil || !strings.Contains(err.Error(), x.want) {
-				t.Errorf("%v\nwant %s", err, x.want)
+				t.Errorf("Load() = %v, want an error containing %s", err, x.want)
 			}
 		})
 	}
@@ -125,22 +125,23 @@ func deep() map[string]string {
 	return files
 }
 
-// TestSectionsStandOnce: sections of several files do not hide each other.
+// TestSectionInTwoFilesIsRejected checks that one file's section cannot silently replace another's.
 func TestSectionsStandOnce(t *testing.T) {
 	path := write(t, example+"include: '*.more'\n")
 	beside(t, path, map[string]string{"a.more": "freeze: {auto_thaw: 1h}\n", "b.more": "\nlog: {level: info}\nfreeze: {}\n", "c.more": "- x\n"})
 	_, err := Load(path, "")
 	if err == nil {
-		t.Fatal("it loads")
+		t.Fatal("Load() succeeded, want errors for duplicate sections")
 	}
 	for _, want := range []string{"b.more:2:1: log is already defined at ", "quorumta.yaml:31; define", "b.more:3:1: freeze is already defined at ", "a.more:1; define", "c.more:1:1: this included file must contain top-level sections"} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%v\nwant %s", err, want)
+			t.Errorf("Load() = %v, want an error containing %s", err, want)
 		}
 	}
 }
 
-// TestEmptyPatterns: no file is a reason to warn where the folder is misspelt.
+// TestIncludeOfMissingDirectoryWarns checks that a pattern without matches warns only if its directory does
+// not exist.
 func TestEmptyPatterns(t *testing.T) {
 	path := write(t, strings.Replace(example, "  rcpt:\n", "  rcpt:\n    - include: ruels/*.yaml\n    - include: rules/*.yaml\n", 1))
 	beside(t, path, map[string]string{"rules/x": ""})
@@ -149,11 +150,11 @@ func TestEmptyPatterns(t *testing.T) {
 		t.Fatal(err)
 	}
 	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0], "quorumta.yaml:20: the include pattern ruels/*.yaml matches no files because the directory ") {
-		t.Error(w)
+		t.Errorf("Warnings() = %q, want one about the missing directory", w)
 	}
 }
 
-// TestLaterFaultsNameTheirFile: so it is with what only the parts of a node find.
+// TestFileFaultNamesIncludedFile covers the errors that components report after loading.
 func TestLaterFaultsNameTheirFile(t *testing.T) {
 	path := write(t, example+"include: dsn.more\nsites:\n- include: sites.more\n")
 	beside(t, path, map[string]string{"dsn.more": "freeze: {auto_thaw: 1h}\n", "sites.more": "\n- {name: x, connections: 1}\n"})
@@ -163,15 +164,16 @@ func TestLaterFaultsNameTheirFile(t *testing.T) {
 	}
 	for at, want := range map[string]string{"freeze.auto_thaw": "dsn.more:1:21: odd", "sites[0].connections": "sites.more:2:26: odd", "log.level": "quorumta.yaml:31:28: odd"} {
 		if got := f.Fault(at, "odd").Error(); !strings.HasSuffix(got, want) {
-			t.Errorf("%s: %s", at, got)
+			t.Errorf("Fault(%s) = %s, want suffix %s", at, got, want)
 		}
 		if holder := filepath.Base(f.Holder(at)); !strings.HasPrefix(want, holder+":") {
-			t.Errorf("%s stands in %s", at, holder)
+			t.Errorf("file containing %s = %s, want the file in %s", at, holder, want)
 		}
 	}
 }
 
-// TestEnvironment: what the example says can come from variables, and means the same.
+// TestEnvironmentValuesEqualLiterals checks that values from environment variables mean the same as literal
+// ones.
 func TestEnvironment(t *testing.T) {
 	path := write(t, example)
 	whole, err := Load(path, "")
@@ -212,17 +214,17 @@ func TestEnvironment(t *testing.T) {
 	if d := cmp.Diff(whole, f, cmpopts.IgnoreUnexported(File{}), cmp.Comparer(func(a, b Prefix) bool { return a == b })); d != "" {
 		t.Error(d)
 	}
-	// What another node gets names the variables.
+	// The shared part keeps the variable references.
 	if shared, err := f.Shared(); err != nil || !strings.Contains(string(shared), "${env.TEST_J}") || strings.Contains(string(shared), "50000000") {
-		t.Errorf("%v\n%s", err, shared)
+		t.Errorf("Shared() returned error %v, want unexpanded variables:\n%s", err, shared)
 	}
 	if f.Holder("limits.message") != "" || f.Holder("limits.recipients") != path {
-		t.Error("it is not known what stands in the file")
+		t.Error("the source of a value is wrong: want no file for limits.message and the main file for limits.recipients")
 	}
 }
 
-// TestVariablesStayTexts: a value never becomes a list, a key or an expression, and no
-// fault tells it.
+// TestEnvironmentValuesStayLiteralAndConcealed checks that a value is never parsed as YAML or an expression,
+// and never appears in errors.
 func TestVariablesStayTexts(t *testing.T) {
 	for name, x := range map[string]struct{ old, text, value, want string }{
 		"not set":       {"hostname: relay1.example.com", "hostname: relay-${env.NOT_SET}", "", "quorumta.yaml:2:17: the environment variable NOT_SET is not set; set it in the node's environment, or give a default with ${env.NOT_SET:-DEFAULT}"},
@@ -252,17 +254,17 @@ func TestVariablesStayTexts(t *testing.T) {
 			t.Setenv("TEST", x.value)
 			_, err := Load(write(t, strings.Replace(example, x.old, x.text, 1)), "")
 			if err == nil || !strings.Contains(err.Error(), x.want) {
-				t.Fatalf("%v\nwant %s", err, x.want)
+				t.Fatalf("Load() = %v, want an error containing %s", err, x.want)
 			}
 			if strings.Contains(err.Error(), "sesame") || strings.Count(err.Error(), "quorumta.yaml:") > 1 {
-				t.Errorf("it tells too much: %v", err)
+				t.Errorf("Load() = %v, want a single error without the variable's value", err)
 			}
 		})
 	}
 }
 
-// TestFormsAreThoseOfTheManual: what the manual calls an expression, a condition or a
-// template is none that a variable is written into.
+// TestFormsMatchDocumentation checks that forms lists exactly the keys that are documented as expressions,
+// conditions or templates.
 func TestFormsAreThoseOfTheManual(t *testing.T) {
 	known := map[string]bool{}
 	for path, doc := range table(t) {
@@ -279,7 +281,7 @@ func TestFormsAreThoseOfTheManual(t *testing.T) {
 	}
 	for path := range forms {
 		if !known[path] {
-			t.Errorf("forms has %s, which is no key", path)
+			t.Errorf("forms lists %s, which is not a key", path)
 		}
 	}
 }

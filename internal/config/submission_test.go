@@ -19,9 +19,9 @@ func TestSubmission(t *testing.T) {
 		f, err := Load(write(t, strings.Replace(example, listener, row, 1)), "")
 		switch {
 		case want == "" && (err != nil || f.Listeners[0].Submission == nil):
-			t.Errorf("%s: %v", submission, err)
+			t.Errorf("Load() with %s returned error %v, want a submission listener", submission, err)
 		case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
-			t.Errorf("%s: %v, want %s", submission, err, want)
+			t.Errorf("Load() with %s = %v, want an error containing %s", submission, err, want)
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestTransportFaults puts rows into the example and expects one fault.
+// TestInvalidTransportsAreRejected adds a transport or router to the example and expects exactly one error.
 func TestTransportFaults(t *testing.T) {
 	for name, c := range map[string]struct{ transport, router, want string }{
 		"no kind":           {`{name: x}`, ``, `the transport has no delivery method; add one of smtp:`},
@@ -56,7 +56,7 @@ func TestTransportFaults(t *testing.T) {
 		`{name: r, mx: {}, transport: smtp}`, `{name: r, accept: nowhere}`,
 	} {
 		if _, err := Load(write(t, strings.Replace(example, "routers:\n", "routers:\n  - "+router+"\n", 1)), ""); err != nil {
-			t.Errorf("%s: %v", router, err)
+			t.Errorf("Load() with %s = %v, want nil", router, err)
 		}
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A net of addresses that mail does not go to trusts nobody, though balancers have
-// addresses of it.
+// TestIgnoredTargetNetworkDoesNotWarn checks that a network used only in ignore_target_hosts may overlap the
+// load balancers.
 func TestIgnoredNetTrustsNobody(t *testing.T) {
 	for condition, warned := range map[string]bool{"nets.trusted": false, "nets.private": true} {
 		text := strings.NewReplacer(
@@ -18,7 +18,7 @@ func TestIgnoredNetTrustsNobody(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := strings.Join(f.Warnings(), "\n"); strings.Contains(got, "nets.private") != warned {
-			t.Errorf("who is in %s is accepted: %q", condition, got)
+			t.Errorf("with %s accepted, Warnings() = %q; want a warning about nets.private: %t", condition, got, warned)
 		}
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// A witness has no listener, and nothing to show.
+// TestWitnessCannotHaveListeners checks that a witness loads only without listeners.
 func TestWhatDoesNotGoWithAWitness(t *testing.T) {
 	witness := strings.Replace(example, "cluster:\n", "cluster:\n  witness: true\n", 1)
 	_, err := Load(write(t, witness), "")
 	if err == nil || !strings.Contains(err.Error(), "a witness (cluster.witness) cannot have SMTP listeners, a web UI or an HTTP API; set listeners: []") {
-		t.Errorf("with listeners: %v", err)
+		t.Errorf("Load() of a witness with listeners = %v, want an error", err)
 	}
 	from, to := strings.Index(witness, "listeners:\n"), strings.Index(witness, "policy:\n")
 	if from < 0 || to < from {
@@ -18,6 +18,6 @@ func TestWhatDoesNotGoWithAWitness(t *testing.T) {
 	}
 	f, err := Load(write(t, witness[:from]+"listeners: []\n"+witness[to:]), "")
 	if err != nil || !f.Cluster.Witness {
-		t.Errorf("without: %v", err)
+		t.Errorf("Load() without listeners returned error %v, want a witness", err)
 	}
 }

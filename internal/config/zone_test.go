@@ -14,7 +14,7 @@ func TestZone(t *testing.T) {
 	} {
 		f, err := Load(write(t, strings.Replace(example, "cluster:\n", "cluster:\n  zone: "+zone+"\n", 1)), "")
 		if want == "" && (err != nil || f.Cluster.Zone != zone) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%s: %v", zone, err)
+			t.Errorf("Load() with zone %s = %v, want error text %q", zone, err, want)
 		}
 	}
 }

@@ -21,12 +21,12 @@ func parsed(t *testing.T, line string) *Call {
 	}
 	c, err := Parse(words[0], words[1:])
 	if err != nil {
-		t.Fatalf("%s: %v", line, err)
+		t.Fatalf("Parse(%s) = %v, want nil", line, err)
 	}
 	return c
 }
 
-// TestOptions: what programs write means the same in all its spellings.
+// TestOptionSpellingsAreEquivalent covers the command lines that common programs use.
 func TestOptions(t *testing.T) {
 	for line, want := range map[string]string{
 		"sendmail -t -i":                                 "th dots from ann",
@@ -50,7 +50,7 @@ func TestOptions(t *testing.T) {
 		"rmail c":                   "dots from ann to c",
 		"exim -odq -oMr local -i c": "dots from ann to c",
 		"exim -oitrue c":            "dots from ann to c", "sendmail -oitrue c": "dots from ann to c", "sendmail -oiFalse c": "from ann to c",
-		// What follows these is no recipient.
+		// The arguments of these options are not recipients.
 		"exim -or 5m -os 5m -oA /etc/aliases -oB 5 c": "from ann to c", "exim -or5m -oB c": "from ann to c",
 		"exim -E1tYzaB-0000Qx-1C c": "from ann to c", "exim -bnq -i c": "dots from ann to c",
 	} {
@@ -58,7 +58,7 @@ func TestOptions(t *testing.T) {
 		c.Name = strings.TrimSpace(c.Name)
 		m := &submit.Message{Name: c.Name}
 		if err := c.setSender(m, "", ann); err != nil || c.Mode != Deliver {
-			t.Errorf("%s: mode %v, %v", line, c.Mode, err)
+			t.Errorf("%s: mode %v, error %v; want Deliver and no error", line, c.Mode, err)
 		}
 		var got []string
 		if c.InHeader {
@@ -80,7 +80,7 @@ func TestOptions(t *testing.T) {
 			}
 		}
 		if s := strings.Join(got, " "); s != want {
-			t.Errorf("%s: %q, want %q", line, s, want)
+			t.Errorf("Parse(%s) = %q, want %q", line, s, want)
 		}
 	}
 }
@@ -109,14 +109,14 @@ func TestModes(t *testing.T) {
 	} {
 		c := parsed(t, line)
 		if c.Mode != want.Mode || c.Detail != want.Detail || c.Dots != want.Dots || c.Verbose != want.Verbose {
-			t.Errorf("%s: %+v", line, c)
+			t.Errorf("Parse(%s) = %+v, want %+v", line, c, want)
 		}
 	}
 	for _, line := range []string{"sendmail -Z c", "sendmail -f", "sendmail -bd", "sendmail -bt", "sendmail -N x c", "sendmail -N never,delay c", "sendmail -R x c", "sendmail -b "} {
 		words := strings.Split(line, " ")
 		_, err := Parse(words[0], words[1:])
 		if f, ok := errors.AsType[*Failure](err); !ok || f.Status != Usage {
-			t.Errorf("%s: %v", line, err)
+			t.Errorf("Parse(%s) = %v, want a usage error", line, err)
 		}
 	}
 }
@@ -126,8 +126,7 @@ func message(t *testing.T, line, text string) (*submit.Message, error) {
 	return parsed(t, line).Message(strings.NewReader(text), ann, time.Unix(0, 0))
 }
 
-// TestContent: a message arrives whole, whatever its line ends are, and whether it has a
-// header or not.
+// TestContentIsNormalized checks that content is preserved with any line endings, with or without a header.
 func TestContent(t *testing.T) {
 	for _, x := range []struct{ line, text, want string }{
 		{"sendmail -i c", "S: 1\n\none\n.\ntwo\n", "S: 1\r\n\r\none\r\n.\r\ntwo\r\n"},
@@ -157,15 +156,15 @@ func TestContent(t *testing.T) {
 	} {
 		m, err := message(t, x.line, x.text)
 		if err != nil {
-			t.Errorf("%.40q: %v", x.text, err)
+			t.Errorf("reading %.40q returned %v, want nil", x.text, err)
 			continue
 		}
 		got, err := io.ReadAll(m.Content)
 		if err != nil || string(got) != x.want {
-			t.Errorf("%s, %.80q: %.80q, %v, want %.80q", x.line, x.text, got, err, x.want)
+			t.Errorf("%s with input %.80q = %.80q, %v; want %.80q", x.line, x.text, got, err, x.want)
 		}
 		if m.From != "ann" || m.Name != "Ann Example" || !slices.Equal(m.To, []string{"c"}) || len(m.ID) != 26 {
-			t.Errorf("%+v", m)
+			t.Errorf("message = %+v, want one from ann to c with a 26-character ID", m)
 		}
 	}
 }
@@ -174,30 +173,30 @@ func TestRecipients(t *testing.T) {
 	for _, x := range []struct{ line, text, want string }{
 		{"sendmail -t", "To: \"Doe, Bob\" <b@x.example>, c@x.example (Carol, too),\n\tBOB <b@X.example>\nCc: friends: d@x.example, e;\nBcc: f\n", "b@x.example c@x.example d@x.example e f"},
 		{"sendmail -t b@x.example g", "To: b@x.example\nCc: c@x.example\n", "b@x.example g c@x.example"},
-		{"exim -t B@X.example g", "To: b@x.example\nCc: c@x.example\n", "c@x.example"}, // the arguments get nothing
+		{"exim -t B@X.example g", "To: b@x.example\nCc: c@x.example\n", "c@x.example"}, // Exim excludes the arguments
 		{"sendmail -t", "Resent-To: c@x.example\nTo: b@x.example\n", "c@x.example"},
 		{"sendmail -t", "To: undisclosed-recipients:;\nBcc: b\n", "b"},
 		{"sendmail -t", "To: \nCc: c\n", "c"},
-		{"sendmail -t", "To: Only A Name\n", "Only A Name"}, // which a node refuses
+		{"sendmail -t", "To: Only A Name\n", "Only A Name"}, // left for the node to reject
 	} {
 		m, err := message(t, x.line, x.text)
 		if err != nil || strings.Join(m.To, " ") != x.want {
-			t.Errorf("%q: %+v, %v", x.text, m, err)
+			t.Errorf("reading %q = %+v, %v; want recipients %s", x.text, m, err, x.want)
 		}
 	}
 	for line, status := range map[string]Status{"sendmail -t": Data, "exim -t b@x.example": Data, "sendmail -i": Usage, "sendmail -f a,b c": Data} {
 		_, err := message(t, line, "Subject: x\n\nx\n")
 		if f, ok := errors.AsType[*Failure](err); !ok || f.Status != status {
-			t.Errorf("%s: %v", line, err)
+			t.Errorf("%s returned %v, want exit status %d", line, err, status)
 		}
 	}
 	long := "To: c\n" + strings.Repeat("X: "+strings.Repeat("x", 1000)+"\n", 600)
 	if _, err := message(t, "sendmail -t", long); err == nil || !strings.Contains(err.Error(), "the header is larger than") {
-		t.Errorf("a long header: %v", err)
+		t.Errorf("reading an oversized header = %v, want a size error", err)
 	}
 }
 
-// TestUUCP: rmail's sender stands in the first lines.
+// TestRmailTakesSenderFromUUCPLines checks the forms of the leading "From " lines.
 func TestUUCP(t *testing.T) {
 	const day = " Sat Dec 19 10:00:00 2026"
 	for text, want := range map[string]string{
@@ -209,7 +208,7 @@ func TestUUCP(t *testing.T) {
 	} {
 		m, err := message(t, "rmail c", text+"Subject: x\n\nx\n")
 		if err != nil || m.From != want {
-			t.Errorf("%q: %+v, %v", text, m, err)
+			t.Errorf("reading %q = %+v, %v; want sender %s", text, m, err, want)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// said is what the log has written, in how many writes.
+// recordingWriter records the log's output and the number of writes.
 type said struct {
 	bytes.Buffer
 	writes int
@@ -23,7 +23,7 @@ func (s *said) Write(p []byte) (int, error) {
 	return s.Buffer.Write(p)
 }
 
-// messages are the lines' messages, in order.
+// messages returns the logged messages in order, separated by spaces.
 func (s *said) messages() string {
 	var all []string
 	for line := range strings.Lines(s.String()) {
@@ -33,8 +33,7 @@ func (s *said) messages() string {
 	return strings.Join(all, " ")
 }
 
-// Lines wait for each other, but not for long; a warning waits for nothing, nor
-// does what was said before it.
+// TestLinesAreBatched checks that lines wait at most lineDelay, and that a warning flushes them at once.
 func TestLinesAreWrittenTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s said
@@ -46,7 +45,7 @@ func TestLinesAreWrittenTogether(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if got := s.messages(); got != want || s.writes != writes {
-				t.Errorf("%s: %q in %d writes, not %q in %d", when, got, s.writes, want, writes)
+				t.Errorf("%s: got %q in %d writes, want %q in %d", when, got, s.writes, want, writes)
 			}
 		}
 		for range 2 {
@@ -83,13 +82,13 @@ func TestLinesThatWaitAreBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := strings.Count(s.String(), long); n != 4 || s.writes != 1 {
-			t.Errorf("%d lines in %d writes", n, s.writes)
+			t.Errorf("got %d lines in %d writes, want 4 in 1", n, s.writes)
 		}
 		time.Sleep(lineDelay)
 	})
 }
 
-// standing is a reader that stands still until it is let go.
+// stalledWriter blocks every write until let is closed.
 type standing struct {
 	said
 	let chan struct{}
@@ -100,8 +99,8 @@ func (s *standing) Write(p []byte) (int, error) {
 	return s.said.Write(p)
 }
 
-// A reader that stands still holds up nobody who logs, at whatever level, and takes
-// no more memory than is set; what was lost is counted, and told when it reads again.
+// TestStalledDestinationDoesNotBlockLogging also checks that memory is limited, and that dropped lines are
+// counted and reported later.
 func TestReaderThatStandsStill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &standing{let: make(chan struct{})}
@@ -113,35 +112,35 @@ func TestReaderThatStandsStill(t *testing.T) {
 		const n = 30
 		for range n {
 			log.Warn(strings.Repeat("x", maxBufferedBytes/10))
-			synctest.Wait() // the reader stands still with the first line, and not with as many as may wait
+			synctest.Wait() // make the writer stall on the first line, not on a full buffer
 		}
 		lines.mu.Lock()
 		size := cap(lines.waiting) + cap(lines.spare)
 		lines.mu.Unlock()
 		if took := time.Since(began); took != 0 || size > 3*maxBufferedBytes {
-			t.Errorf("it took %v and %d octets", took, size)
+			t.Errorf("logging took %v and %d bytes, want no time and a limited buffer", took, size)
 		}
 		lines.Flush()
 		if took := time.Since(began); took != flushTimeout {
-			t.Errorf("the end waits %v", took)
+			t.Errorf("Flush() took %v, want flushTimeout", took)
 		}
 		lost := lines.Dropped()
 		if lost < n/2 || lost >= n {
-			t.Errorf("%d of %d are lost", lost, n)
+			t.Errorf("Dropped() = %d of %d lines, want at least half but not all", lost, n)
 		}
 		close(s.let)
 		lines.Flush()
 		text := s.String()
 		if got := int64(strings.Count(text, "xxx\"")); got != n-lost || !strings.Contains(text, fmt.Sprintf(`"dropped":%d}`, lost)) {
-			t.Errorf("%d of %d are written, %d lost: %.300s", got, n, lost, text[strings.LastIndex(text, `{"time`):])
+			t.Errorf("%d of %d lines written and %d dropped, want the rest written and the loss reported: %.300s", got, n, lost, text[strings.LastIndex(text, `{"time`):])
 		}
 		if lines.Dropped() != lost {
-			t.Errorf("%d are lost now", lines.Dropped())
+			t.Errorf("Dropped() = %d after recovery, want it unchanged", lines.Dropped())
 		}
 	})
 }
 
-// gone is a reader that has ended.
+// brokenPipe is a destination whose reader has exited.
 type gone struct{}
 
 func (gone) Write([]byte) (int, error) { return 0, syscall.EPIPE }
@@ -150,7 +149,7 @@ func TestReaderThatIsGone(t *testing.T) {
 	clean(t)
 	tel := start(t, Options{Service: "quorumta", LogTo: gone{}})
 	if _, page := get(t, tel.Handler(func() error { return nil }), "/metrics"); !strings.Contains(page, "quorumta_log_dropped_lines_total 0") {
-		t.Errorf("no counter:\n%s", page)
+		t.Errorf("/metrics lacks a zero count of dropped lines:\n%s", page)
 	}
 	tel.Log().Warn("a")
 	tel.Log().Info("b")
@@ -158,6 +157,6 @@ func TestReaderThatIsGone(t *testing.T) {
 		t.Error(err)
 	}
 	if _, page := get(t, tel.Handler(func() error { return nil }), "/metrics"); !strings.Contains(page, "quorumta_log_dropped_lines_total 2") {
-		t.Errorf("not counted:\n%s", page)
+		t.Errorf("/metrics does not count 2 dropped lines:\n%s", page)
 	}
 }

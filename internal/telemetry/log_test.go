@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// parsed are the lines of a log in JSON, where no key occurs twice.
+// parsed returns the JSON lines that write logs, and fails the test if a line has a duplicate key.
 func parsed(t *testing.T, write func(*slog.Logger)) (lines []map[string]any) {
 	t.Helper()
 	var b bytes.Buffer
@@ -36,7 +36,7 @@ func parsed(t *testing.T, write func(*slog.Logger)) (lines []map[string]any) {
 				t.Fatal(err, line)
 			}
 			if _, twice := one[key.(string)]; twice {
-				t.Errorf("%s is there twice: %s", key, line)
+				t.Errorf("duplicate key %s in %s", key, line)
 			}
 			one[key.(string)] = value
 		}
@@ -56,14 +56,13 @@ func TestKeysOccurOnce(t *testing.T) {
 	} {
 		for key, value := range want {
 			if lines[i][key] != value {
-				t.Errorf("%s is %v, not %v", key, lines[i][key], value)
+				t.Errorf("%s = %v, want %v", key, lines[i][key], value)
 			}
 		}
 	}
 }
 
-// TestKeysKeepTheirType: whatever is logged under a key, programs that read the lines
-// find one type there.
+// TestKeysKeepTheirType checks that a key has one JSON type, whatever value is logged under it.
 func TestKeysKeepTheirType(t *testing.T) {
 	values := []any{
 		"text", 1, uint8(2), 1.5, true, time.Second, time.Unix(0, 0), errors.New("x"), []string{"a", "b"}, []uint32{1, 2}, struct{ A int }{1}, nil,
@@ -78,17 +77,17 @@ func TestKeysKeepTheirType(t *testing.T) {
 		for key, value := range line {
 			kind := fmt.Sprintf("%T", value)
 			if before, ok := seen[key]; ok && before != kind {
-				t.Errorf("%s is %s and %s: %v", key, before, kind, value)
+				t.Errorf("%s has the types %s and %s, want one: %v", key, before, kind, value)
 			}
 			seen[key] = kind
 		}
 	}
 	if seen["recipients"] != "float64" || seen["recipients_text"] != "string" || seen["held"] != "bool" || seen["by"] != "string" {
-		t.Errorf("%v", seen)
+		t.Errorf("types by key = %v, want recipients numeric, held boolean, and recipients_text and by strings", seen)
 	}
 }
 
-// TestJournal: lines for systemd's journal begin with their priority; others do not.
+// TestJournalLinesStartWithPriority also covers the detection of the journal through JOURNAL_STREAM.
 func TestJournal(t *testing.T) {
 	f, err := os.Create(t.TempDir() + "/log")
 	if err != nil {
@@ -102,7 +101,7 @@ func TestJournal(t *testing.T) {
 	s := info.Sys().(*syscall.Stat_t)
 	for stream, want := range map[string]bool{fmt.Sprintf("%d:%d", s.Dev, s.Ino): true, fmt.Sprintf("%d:%d", s.Dev, s.Ino+1): false, "": false} {
 		if isJournalStream(f, func(string) string { return stream }) != want {
-			t.Errorf("%q: not %t", stream, want)
+			t.Errorf("isJournalStream() with JOURNAL_STREAM=%q is wrong, want %t", stream, want)
 		}
 	}
 	for _, format := range []string{"json", "text"} {
@@ -123,7 +122,7 @@ func TestJournal(t *testing.T) {
 			got.WriteString(line[:3])
 		}
 		if got.String() != "<7><6><4><3><7>" {
-			t.Errorf("%s: %s", format, got.String())
+			t.Errorf("priorities in %s format = %s, want <7><6><4><3><7>", format, got.String())
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Whatever is logged, the line is the one that slog would write.
+// TestFastJSONMatchesSlog compares the fast path with slog's JSON handler on generated records.
 func TestPlainLinesAreThoseOfSlog(t *testing.T) {
 	text := rapid.OneOf(rapid.StringMatching(`[ -~]{0,30}`), rapid.StringMatching(`[a-z<>@.]{0,600}`), rapid.String())
 	attrs := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) slog.Attr {

@@ -39,7 +39,7 @@ func start(t *testing.T, o Options) *Telemetry {
 	return tel
 }
 
-// clean removes what the machine's environment says about telemetry.
+// clearOTelEnv clears all OTEL_ variables for the duration of the test.
 func clean(t *testing.T) {
 	for _, kv := range os.Environ() {
 		if name, _, _ := strings.Cut(kv, "="); strings.HasPrefix(name, "OTEL_") {
@@ -48,7 +48,7 @@ func clean(t *testing.T) {
 	}
 }
 
-// traceSink keeps the requests of an OTLP exporter.
+// traceSink receives the requests of an OTLP exporter.
 type traceSink struct {
 	collector.UnimplementedTraceServiceServer
 	got chan *collector.ExportTraceServiceRequest
@@ -103,14 +103,14 @@ func TestSpansLeaveByBothProtocols(t *testing.T) {
 			m := <-sink.got
 			spans := m.ResourceSpans[0].ScopeSpans[0]
 			if spans.Spans[0].Name != "smtp.transaction" || spans.Scope.Name != "quorumta/smtp" {
-				t.Errorf("exported %v", spans)
+				t.Errorf("exported %v, want smtp.transaction in scope quorumta/smtp", spans)
 			}
 			attributes := map[string]string{}
 			for _, a := range m.ResourceSpans[0].Resource.Attributes {
 				attributes[a.Key] = a.Value.GetStringValue()
 			}
 			if attributes["service.name"] != "relay-under-test" || attributes["service.instance.id"] != "n1" {
-				t.Errorf("resource %v", attributes)
+				t.Errorf("resource = %v, want service relay-under-test and instance n1", attributes)
 			}
 		})
 	}
@@ -151,12 +151,12 @@ func TestExportsFollowTheEnvironment(t *testing.T) {
 		var warned []string
 		got := envSettings{func(k string) string { return env[k] }, func(what string) { warned = append(warned, what) }}.readExports()
 		if got != c.want || len(warned) > 1 || !strings.Contains(strings.Join(warned, ""), c.warn) || c.warn == "" && len(warned) > 0 {
-			t.Errorf("%s: %v, %q", c.env, got, warned)
+			t.Errorf("readExports() with %s = %v, warnings %q; want %v, %q", c.env, got, warned, c.want, c.warn)
 		}
 	}
 }
 
-// An address without a scheme is one for both protocols.
+// TestEndpointWithoutSchemeDefaultsToHTTP checks that http:// is added, with a warning.
 func TestEndpointWithoutScheme(t *testing.T) {
 	clean(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4317")
@@ -164,22 +164,21 @@ func TestEndpointWithoutScheme(t *testing.T) {
 	warned := 0
 	envSettings{os.Getenv, func(string) { warned++ }}.addEndpointSchemes()
 	if got := os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") + " " + os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"); got != "http://collector:4317 https://collector:4317" || warned != 1 {
-		t.Errorf("%s, with %d warnings", got, warned)
+		t.Errorf("endpoints = %s with %d warnings, want http:// added to the first and 1 warning", got, warned)
 	}
 }
 
-// What is exported has the histograms that the environment asks for.
+// TestHistogramAggregationFollowsEnvironment covers explicit and exponential buckets.
 func TestHistogramsOfTheEnvironment(t *testing.T) {
 	for want, exponential := range map[string]bool{"": false, "explicit_bucket_histogram": false, "base2_exponential_bucket_histogram": true} {
 		_, is := exportAggregation(func(string) string { return want })(sdkmetric.InstrumentKindHistogram).(sdkmetric.AggregationBase2ExponentialHistogram)
 		if is != exponential {
-			t.Errorf("%q: exponential %t", want, is)
+			t.Errorf("aggregation %q is exponential: %t, want %t", want, is, exponential)
 		}
 	}
 }
 
-// TestStrangeEnvironment: no value of a variable keeps the program from starting, and
-// each that is not understood is told in the log.
+// TestInvalidEnvironmentOnlyWarns checks that no variable's value prevents startup.
 func TestStrangeEnvironment(t *testing.T) {
 	for _, kv := range []string{
 		"OTEL_TRACES_SAMPLER=sometimes", "OTEL_TRACES_SAMPLER_ARG=half", "OTEL_RESOURCE_ATTRIBUTES=a", "OTEL_RESOURCE_ATTRIBUTES=a=%zz",
@@ -202,7 +201,7 @@ func TestStrangeEnvironment(t *testing.T) {
 				}
 				tel.lines.Flush()
 				if !strings.Contains(b.String(), "level=WARN") {
-					t.Errorf("not a word: %s", b.String())
+					t.Errorf("log = %s, want a warning", b.String())
 				}
 				at, cancel := context.WithCancel(t.Context())
 				cancel()
@@ -235,7 +234,7 @@ func TestPageHasTheNames(t *testing.T) {
 	own.Record(t.Context(), 1500)
 	status, page := get(t, tel.Handler(func() error { return nil }), "/metrics")
 	if status != http.StatusOK {
-		t.Fatal(status)
+		t.Fatalf("GET /metrics = %d, want 200", status)
 	}
 	for _, want := range []string{
 		"quorumta_smtp_messages_total 3",
@@ -246,7 +245,7 @@ func TestPageHasTheNames(t *testing.T) {
 		"process_resident_memory_bytes ", "go_memory_used_bytes{", `service_version="1"`,
 	} {
 		if !strings.Contains(page, want) {
-			t.Errorf("the page lacks %s", want)
+			t.Errorf("/metrics lacks %s", want)
 		}
 	}
 	if t.Failed() {
@@ -260,14 +259,14 @@ func TestReadiness(t *testing.T) {
 	var reason error
 	h := tel.Handler(func() error { return reason })
 	if status, _ := get(t, h, "/readyz"); status != http.StatusOK {
-		t.Error(status)
+		t.Errorf("GET /readyz = %d, want 200", status)
 	}
 	reason = errors.New("draining")
 	if status, body := get(t, h, "/readyz"); status != http.StatusServiceUnavailable || body != "draining\n" {
-		t.Error(status, body)
+		t.Errorf("GET /readyz while draining = %d %q, want 503 with the reason", status, body)
 	}
 	if status, _ := get(t, h, "/healthz"); status != http.StatusOK {
-		t.Error(status)
+		t.Errorf("GET /healthz while draining = %d, want 200", status)
 	}
 }
 
@@ -298,7 +297,7 @@ func TestLogLines(t *testing.T) {
 	tel := start(t, Options{Service: "quorumta", Node: "n2", LogTo: &b, LogLevel: slog.LevelInfo})
 	p, ok := ParseTraceparent("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
 	if !ok {
-		t.Fatal("a good traceparent is refused")
+		t.Fatal("ParseTraceparent() rejected a valid value")
 	}
 	tel.Log().With("id", "m1").DebugContext(t.Context(), "not this")
 	tel.Log().With("id", "m1").InfoContext(p.Context(t.Context()), "accepted", "due", time.Unix(0, 0))
@@ -312,14 +311,14 @@ func TestLogLines(t *testing.T) {
 	for k, want := range map[string]string{"msg": "accepted", "node": "n2", "id": "m1",
 		"trace_id": "0af7651916cd43dd8448eb211c80319c", "span_id": "b7ad6b7169203331", "due": "1970-01-01T00:00:00.000Z"} {
 		if line[k] != want {
-			t.Errorf("%s is %v, not %s", k, line[k], want)
+			t.Errorf("%s = %v, want %s", k, line[k], want)
 		}
 	}
 	if at, _ := line["time"].(string); !strings.HasSuffix(at, "Z") {
-		t.Errorf("time %s", at)
+		t.Errorf("time = %s, want UTC", at)
 	}
 	if _, err := Start(t.Context(), Options{LogFormat: "xml"}); err == nil {
-		t.Error("a log format that does not exist is taken")
+		t.Error("Start() with an unknown log format succeeded, want an error")
 	}
 }
 
@@ -327,10 +326,10 @@ func TestTraceparent(t *testing.T) {
 	const good = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	p, ok := ParseTraceparent(good)
 	if !ok || p.String() != good {
-		t.Fatalf("%v %v", p, ok)
+		t.Fatalf("ParseTraceparent() = %v, %v; want the original value and true", p, ok)
 	}
 	if FromContext(p.Context(t.Context())) != p || FromContext(t.Context()).String() != "" {
-		t.Error("a context changes it")
+		t.Error("the traceparent does not survive a round trip through a context")
 	}
 	for s, want := range map[string]bool{
 		"": false, good[:54]: false, good + "-x": false, "01" + good[2:] + "-x": true, "01" + good[2:] + "x": false,
@@ -340,13 +339,13 @@ func TestTraceparent(t *testing.T) {
 		"00-0af7651916cd43dd8448eb211c8031zz-b7ad6b7169203331-01": false,
 	} {
 		if _, ok := ParseTraceparent(s); ok != want {
-			t.Errorf("%q: %t", s, ok)
+			t.Errorf("ParseTraceparent(%q) ok = %t, want %t", s, ok, want)
 		}
 	}
 }
 
-// TestSpansLeaveSoon: a node that dies a second after it has accepted a message has told
-// of it.
+// TestSpansAreExportedPromptly checks that a node that crashes soon after accepting a message has already
+// exported its span.
 func TestSpansLeaveSoon(t *testing.T) {
 	clean(t)
 	sink := traceSink{got: make(chan *collector.ExportTraceServiceRequest, 1)}
@@ -361,6 +360,6 @@ func TestSpansLeaveSoon(t *testing.T) {
 	span.End()
 	<-sink.got
 	if took := time.Since(began); took > 4900*time.Millisecond {
-		t.Errorf("after %v", took) // OpenTelemetry's own delay is 5 s
+		t.Errorf("the span was exported after %v, want sooner than OpenTelemetry's default of 5s", took)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestLogIsForTerminals: what strangers said cannot draw on the terminal that shows
-// the log, in either form, and JSON has it as it was said.
+// TestLogEscapesTerminalControls checks that untrusted input cannot control a terminal in either format, and
+// that JSON preserves its value.
 func TestLogIsForTerminals(t *testing.T) {
 	const said = "x\u009b2J\u202ey \u001b[31m"
 	for _, format := range []string{"json", "text"} {
@@ -20,11 +20,11 @@ func TestLogIsForTerminals(t *testing.T) {
 		log.Info("refused", "helo", said)
 		lines.Flush()
 		if text := b.String(); strings.ContainsAny(text, "\u009b\u202e\u001b") || !strings.Contains(text, `\u009b2J\u202ey`) {
-			t.Errorf("%s: %q", format, text)
+			t.Errorf("%s log = %q, want control characters escaped", format, text)
 		}
 		var line struct{ Helo string }
 		if format == "json" && (json.Unmarshal(b.Bytes(), &line) != nil || line.Helo != said) {
-			t.Errorf("%q, read as %q", b.String(), line.Helo)
+			t.Errorf("line %q decodes to %q, want the original value", b.String(), line.Helo)
 		}
 	}
 }

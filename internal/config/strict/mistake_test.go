@@ -8,8 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// TestFindMistake: of a text that is not YAML the line is named that people have
-// got wrong, with what to do about it.
+// TestFindMistakeLocatesSyntaxErrors checks the position and hint for common YAML mistakes.
 func TestFindMistake(t *testing.T) {
 	const above = "node: n1\ndns: {servers: [127.0.0.1]}\nlists:\n  ours: [a.example,\n    b.example]\nrouters:\n"
 	const below = "    tls: try\nlog:\n  format: text\n"
@@ -45,11 +44,11 @@ func TestFindMistake(t *testing.T) {
 			var doc yaml.Node
 			err := yaml.Unmarshal([]byte(text), &doc)
 			if err == nil {
-				t.Fatal("this is YAML")
+				t.Fatal("the text is valid YAML, want a syntax error")
 			}
 			m := FindMistake([]byte(text), err)
 			if got := fmt.Sprintf("%d:%d: %s; %s", m.Line, m.Column, m.What, m.Hint); !strings.HasPrefix(got, x.want) {
-				t.Errorf("%s\nwant %s\nfrom %v", got, x.want, err)
+				t.Errorf("FindMistake() = %s\nwant prefix %s\nlibrary error: %v", got, x.want, err)
 			}
 		})
 	}

@@ -2,7 +2,7 @@ package value
 
 import "testing"
 
-// The links of the view begin at the top of its host.
+// TestWebUIURLMustHaveNoPath exists because the web UI's links are relative to the root of its host.
 func TestWhereTheViewMayBe(t *testing.T) {
 	for url, wrong := range map[string]bool{
 		"": false, "https://mail.example:8443": false, "https://mail.example/": false, "https://mail.example/quorumta": true, "mail.example": true, "ftp://mail.example": true,
@@ -10,7 +10,7 @@ func TestWhereTheViewMayBe(t *testing.T) {
 		told := false
 		(&View{Listen: ":8443", URL: url}).Check(func(key, _, _ string) { told = told || key == "url" }, true)
 		if told != wrong {
-			t.Errorf("%q: told: %t", url, told)
+			t.Errorf("Check() rejected URL %q: %t, want %t", url, told, wrong)
 		}
 	}
 }

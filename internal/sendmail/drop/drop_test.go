@@ -48,7 +48,7 @@ func put(t *testing.T, f Folder, m *submit.Message) string {
 			return name
 		}
 	}
-	t.Fatal("it is not there")
+	t.Fatal("Put() created no new file")
 	return ""
 }
 
@@ -63,20 +63,20 @@ func TestPutAndOpen(t *testing.T) {
 	defer w.Close()
 	text, err := io.ReadAll(w.Content)
 	if err != nil || string(text) != "Subject: x\r\n\r\ntext\r\n" {
-		t.Errorf("%q, %v", text, err)
+		t.Errorf("content = %q, %v; want the stored text", text, err)
 	}
 	if w.ID != "x1" || !w.At.Equal(m.At) || w.From != "ann" || !slices.Equal(w.To, m.To) || w.Notify != "NEVER" || int(w.Owner) != os.Getuid() {
-		t.Errorf("%+v", w)
+		t.Errorf("Open() = %+v, want the stored envelope and this process's UID", w)
 	}
 	if all, _ := os.ReadDir(string(f)); len(all) != 1 {
-		t.Errorf("left beside it: %v", all)
+		t.Errorf("directory contains %v, want only the message file", all)
 	}
 	if err := Folder(filepath.Join(string(f), "none")).Put(m); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a folder that is not there: %v", err)
+		t.Errorf("Put() into a missing directory = %v, want ErrNotExist", err)
 	}
 }
 
-// TestStrangersFiles: what is no message, or only looks like somebody's, is not sent.
+// TestInvalidFilesAreNotForwarded covers links, special files and malformed content.
 func TestStrangersFiles(t *testing.T) {
 	f := Folder(t.TempDir())
 	good := filepath.Join(string(f), put(t, f, letter("bob")))
@@ -97,17 +97,17 @@ func TestStrangersFiles(t *testing.T) {
 	}
 	for _, c := range "abcdefgh" {
 		if w, err := f.Open(strings.Repeat(string(c), 26)); !errors.Is(err, ErrNoMessage) {
-			t.Errorf("%c: %+v, %v", c, w, err)
+			t.Errorf("Open() of file %c = %+v, %v; want ErrNoMessage", c, w, err)
 		}
 	}
 	node := &nodetest.Node{Most: 9}
 	fw := forwarder(t, f, node)
 	if left, err := fw.Once(t.Context()); left != 0 || err != nil || len(node.Mails()) != 1 || len(names(t, f)) != 0 {
-		t.Errorf("%d left, %v, %d sent, %v", left, err, len(node.Mails()), names(t, f))
+		t.Errorf("Once() = %d, %v with %d sent and files %v; want 0, nil, 1 sent and no files", left, err, len(node.Mails()), names(t, f))
 	}
 }
 
-// forwarder sends to a node; nil is one that is down.
+// forwarder returns a Forwarder that submits to n. A nil node is down.
 func forwarder(t *testing.T, f Folder, n *nodetest.Node) *Forwarder {
 	t.Helper()
 	address := ""
@@ -129,24 +129,25 @@ func TestForward(t *testing.T) {
 		put(t, f, letter("bob"))
 	}
 	if left, err := forwarder(t, f, nil).Once(t.Context()); left == 0 || err == nil || len(names(t, f)) != 20 {
-		t.Errorf("no node: %d left, %v, %d files", left, err, len(names(t, f)))
+		t.Errorf("Once() without a node = %d, %v with %d files; want an error and 20 files", left, err, len(names(t, f)))
 	}
 	node := &nodetest.Node{Most: 9}
 	fw := forwarder(t, f, node)
 	for range 2 {
 		if left, err := fw.Once(t.Context()); left != 0 || err != nil || len(names(t, f)) != 0 {
-			t.Errorf("%d left, %v", left, err)
+			t.Errorf("Once() = %d, %v; want 0, nil and an empty directory", left, err)
 		}
 	}
 	if n := len(node.Mails()); n != 20 {
-		t.Errorf("%d messages arrived", n)
+		t.Errorf("the node received %d messages, want 20", n)
 	}
 	if !strings.Contains(node.Mails()[0].Text, "Message-ID: <x1@h.example>") {
-		t.Errorf("another Message-ID: %s", node.Mails()[0].Text)
+		t.Errorf("message = %s, want Message-ID x1@h.example", node.Mails()[0].Text)
 	}
 }
 
-// TestAccountsDoNotWaitForEachOther: nodes take no connection of one account, or do not answer it.
+// TestAccountsDoNotWaitForEachOther checks that one account's mail is forwarded while another's connections
+// fail or hang.
 func TestAccountsDoNotWaitForEachOther(t *testing.T) {
 	f := Folder(t.TempDir())
 	leave := func(owner uint32, count int) {
@@ -176,7 +177,7 @@ func TestAccountsDoNotWaitForEachOther(t *testing.T) {
 	}}
 	leave(2002, 20)
 	if left, err := fw.Once(t.Context()); err == nil || left == 0 || len(node.Mails()) != 20 {
-		t.Errorf("%d of 20 were taken; %d left, %v", len(node.Mails()), left, err)
+		t.Errorf("%d messages accepted, %d left, error %v; want 20 accepted and an error for the rest", len(node.Mails()), left, err)
 	}
 	for range 20 {
 		<-offered
@@ -190,16 +191,17 @@ func TestAccountsDoNotWaitForEachOther(t *testing.T) {
 	running.Go(func() { fw.Run(ctx) })
 	<-hangs
 	leave(2002, 1)
-	<-offered // before the other account's goes on
+	<-offered // while the other account is still blocked
 }
 
-// TestForwardInPart: who has a message does not get it again, whoever else waits for it.
+// TestPartialForwardDoesNotDuplicate checks that accepted recipients are not submitted again while others are
+// deferred.
 func TestForwardInPart(t *testing.T) {
 	f := Folder(t.TempDir())
 	put(t, f, letter("bob", "later", "nobody"))
 	node := &nodetest.Node{Most: 9}
 	for range 3 {
-		if _, err := forwarder(t, f, node).Once(t.Context()); err != nil { // as after a restart
+		if _, err := forwarder(t, f, node).Once(t.Context()); err != nil { // a new forwarder, as after a restart
 			t.Fatal(err)
 		}
 	}
@@ -209,55 +211,55 @@ func TestForwardInPart(t *testing.T) {
 	}
 	slices.Sort(to)
 	if !slices.Equal(to, []string{"<> to <ann>", "<ann> to <bob>"}) {
-		t.Errorf("arrived: %q", to)
+		t.Errorf("the node received %q, want one bounce and one message to bob", to)
 	}
 	all := names(t, f)
 	if len(all) != 1 {
-		t.Fatalf("%v wait", all)
+		t.Fatalf("files = %v, want one", all)
 	}
 	w, err := f.Open(all[0])
 	if err != nil || !slices.Equal(w.To, []string{"later"}) || w.ID != "x1" {
-		t.Fatalf("%+v, %v", w, err)
+		t.Fatalf("Open() = %+v, %v; want message x1 for the deferred recipient only", w, err)
 	}
 	_ = w.Close()
 }
 
-// TestOneForwarder: of two processes one forwards, and the other once the first has ended. What
-// nobody takes is seen to wait.
+// TestOnlyOneProcessForwards checks that a second process takes over only after the first releases the lock,
+// and that the backlog age is tracked.
 func TestOneForwarder(t *testing.T) {
 	f := Folder(t.TempDir())
 	put(t, f, letter("bob"))
 	down := forwarder(t, f, nil)
 	if waiting, err := down.scanIfLockHeld(); len(waiting) != 1 || err != nil {
-		t.Errorf("%v waits, %v", waiting, err)
+		t.Errorf("scanIfLockHeld() = %v, %v; want one account", waiting, err)
 	}
 	now := time.Now()
 	down.recordBacklog(true, now)
 	down.recordBacklog(true, now.Add(time.Minute))
 	if waits := down.Waiting(now.Add(time.Hour)); waits != time.Hour {
-		t.Errorf("mail waits for %v", waits)
+		t.Errorf("backlog age = %v, want 1h", waits)
 	}
 	node := &nodetest.Node{Most: 9}
 	second := forwarder(t, f, node)
 	if waiting, err := second.scanIfLockHeld(); len(waiting) != 0 || err != nil {
-		t.Errorf("the second process sends %v, %v", waiting, err)
+		t.Errorf("scanIfLockHeld() without the lock = %v, %v; want nothing", waiting, err)
 	}
 	if err := down.lock.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if waiting, err := second.scanIfLockHeld(); len(waiting) != 1 || err != nil {
-		t.Errorf("after the first process the second one sends %v, %v", waiting, err)
+		t.Errorf("scanIfLockHeld() after the lock was released = %v, %v; want one account", waiting, err)
 	}
 	if left, err := second.Once(t.Context()); left != 0 || err != nil || len(node.Mails()) != 1 {
-		t.Errorf("%d are left, and %d were sent: %v", left, len(node.Mails()), err)
+		t.Errorf("%d left, %d sent, error %v; want 0, 1, nil", left, len(node.Mails()), err)
 	}
 	second.recordBacklog(false, now)
 	if waits := second.Waiting(now); waits != 0 {
-		t.Errorf("an empty folder waits for %v", waits)
+		t.Errorf("backlog age of an empty directory = %v, want 0", waits)
 	}
 }
 
-// TestFilesThatStay: a message whose file cannot be removed is not sent twice.
+// TestUndeletedFileIsNotSentTwice covers a submitted message whose file could not be removed.
 func TestFilesThatStay(t *testing.T) {
 	f := Folder(t.TempDir())
 	name := put(t, f, letter("bob"))
@@ -265,12 +267,12 @@ func TestFilesThatStay(t *testing.T) {
 	fw := forwarder(t, f, node)
 	fw.markDone(name, []string{"bob"})
 	if left, err := fw.Once(t.Context()); left != 0 || err != nil || len(node.Mails()) != 0 || len(names(t, f)) != 0 {
-		t.Errorf("%d left, %v, %d sent", left, err, len(node.Mails()))
+		t.Errorf("Once() = %d, %v with %d sent; want 0, nil and none sent", left, err, len(node.Mails()))
 	}
 }
 
-// TestEverybodysFolder: accounts without rights leave mail in a folder that they cannot read,
-// and its owner knows whose it is, whatever the file says.
+// TestEverybodysFolder checks that an unprivileged account can store mail in a directory that it cannot list,
+// and cannot forge the sender's UID.
 func TestEverybodysFolder(t *testing.T) {
 	if folder := os.Getenv("DROP_FOLDER"); folder != "" {
 		owner := uint32(0)
@@ -278,7 +280,7 @@ func TestEverybodysFolder(t *testing.T) {
 			t.Fatal(err)
 		}
 		if list, err := Folder(folder).Names(); err == nil {
-			t.Errorf("a stranger sees %v", list)
+			t.Errorf("an unprivileged account can list %v, want an error", list)
 		}
 		return
 	}
@@ -294,7 +296,7 @@ func TestEverybodysFolder(t *testing.T) {
 		t.Cleanup(func() { _ = os.RemoveAll(dir) })
 		exe := filepath.Join(dir, "test")
 		if text, err := os.ReadFile(os.Args[0]); err != nil || os.WriteFile(exe, text, 0o755) != nil {
-			t.Fatal("copy the test to where nobody may run it", err)
+			t.Fatal("cannot copy the test binary for the user nobody:", err)
 		}
 		folder := filepath.Join(dir, "drop")
 		if err := errors.Join(os.Chmod(dir, 0o755), os.Mkdir(folder, 0o700), os.Chmod(folder, mode)); err != nil {
@@ -304,15 +306,15 @@ func TestEverybodysFolder(t *testing.T) {
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "DROP_FOLDER="+folder)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("the child process failed with %v: %s", err, out)
 		}
 		all := names(t, Folder(folder))
 		if len(all) != 1 {
-			t.Fatalf("%v wait", all)
+			t.Fatalf("files = %v, want one", all)
 		}
 		w, err := Folder(folder).Open(all[0])
 		if err != nil || int(w.Owner) != uid {
-			t.Errorf("%+v, %v", w, err)
+			t.Errorf("Open() = %+v, %v; want the UID of nobody", w, err)
 		}
 		info, err := os.Stat(filepath.Join(folder, all[0]))
 		want := map[bool]os.FileMode{true: 0o640, false: 0o644}[mode&os.ModeSetgid != 0]

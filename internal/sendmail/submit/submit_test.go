@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/sendmail/submit"
 )
 
-// at is a node of a test.
+// startNode starts n and returns a submit.Node that connects to it.
 func at(t *testing.T, n *nodetest.Node) submit.Node {
 	t.Helper()
 	address, _ := n.Start(t, "tcp", "127.0.0.1:0")
@@ -46,37 +46,37 @@ func TestSend(t *testing.T) {
 	}
 	if !slices.Equal(got.Taken, []string{"bob", "carol@x.example", "dora@x.example"}) || !slices.Equal(got.Left, []string{"later@x.example"}) ||
 		got.Silent || !strings.Contains(got.Why.Error(), "451 4.7.1 later") {
-		t.Errorf("%+v", got)
+		t.Errorf("Send() = %+v, want 3 recipients accepted and 1 deferred", got)
 	}
 	if len(got.Refused) != 3 || got.Refused[0].To != "a b" || got.Refused[2].Reply.String() != "550 5.1.1 nobody has\nthat name" {
-		t.Errorf("refused: %+v", got.Refused)
+		t.Errorf("Refused = %+v, want 3 rejections with their replies", got.Refused)
 	}
-	// The node gives names their domain.
+	// Bare addresses are left for the node to qualify.
 	const want = "To: bob\nFrom: Ann Example <ann>\nDate: Mon, 21 Dec 2026 04:00:00 +0000\nMessage-ID: <x1@web1.corp.example>\n\n.x\n"
 	mails := r.Mails()
 	if len(mails) != 2 || !slices.Equal(mails[0].To, []string{"<bob> NOTIFY=FAILURE,DELAY", "<carol@x.example> NOTIFY=FAILURE,DELAY"}) ||
 		!slices.Equal(mails[1].To, []string{"<dora@x.example> NOTIFY=FAILURE,DELAY"}) {
-		t.Fatalf("%+v", mails)
+		t.Fatalf("the node received %+v, want 2 transactions with NOTIFY parameters", mails)
 	}
 	if first := mails[0]; first.Text != want || first.From != fmt.Sprintf("<ann> SIZE=%d HOLDFOR=600 XQUEUEONLY RET=HDRS ENVID=1+202", len(want)+strings.Count(want, "\n")) {
-		t.Errorf("%+v", first)
+		t.Errorf("first message = %+v, want all MAIL parameters and text %q", first, want)
 	}
 }
 
-// TestSendElsewhere: nodes on other hosts do not know what this one is called.
+// TestBareAddressesAreQualifiedForRemoteNodes exists because a remote node does not know this host's domain.
 func TestSendElsewhere(t *testing.T) {
 	r := &nodetest.Node{Most: 9}
 	n := at(t, r)
 	n.Domain = "web1.corp.example"
 	s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{n}}
 	if got, err := s.Send(t.Context(), letter(short, "bob")); err != nil || len(got.Left) > 0 {
-		t.Fatalf("%+v, %v", got, err)
+		t.Fatalf("Send() = %+v, %v; want no recipients left", got, err)
 	}
 	if text := r.Mails()[0].Text; !strings.HasPrefix(text, "To: bob@web1.corp.example\nFrom: Ann Example <ann@web1.corp.example>\n") {
-		t.Error(text)
+		t.Errorf("message = %q, want qualified To and From headers", text)
 	}
 	if m := r.Mails()[0]; !strings.HasPrefix(m.From, "<ann@web1.corp.example>") || !strings.HasPrefix(m.To[0], "<bob@web1.corp.example>") {
-		t.Errorf("the envelope is %s %s", m.From, m.To)
+		t.Errorf("envelope = %s %s, want qualified addresses", m.From, m.To)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestRefusedContent(t *testing.T) {
 		s := submit.Sender{Host: "h.example", Nodes: []submit.Node{at(t, r)}}
 		got, err := s.Send(t.Context(), letter(short, "bob", "carol"))
 		if err != nil || (len(got.Refused) == 2) != refused || (len(got.Left) == 2) == refused || len(got.Taken) > 0 {
-			t.Errorf("%s: %+v, %v", reply, got, err)
+			t.Errorf("Send() with reply %s = %+v, %v; want both recipients rejected (%t) or else deferred", reply, got, err, refused)
 		}
 	}
 }
@@ -94,12 +94,12 @@ func TestRefusedContent(t *testing.T) {
 func TestNobodyAnswers(t *testing.T) {
 	s := submit.Sender{Host: "h.example"}
 	if got, err := s.Send(t.Context(), letter(short, "bob")); err != nil || !got.Silent || len(got.Left) != 1 || got.Why == nil {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("Send() without nodes = %+v, %v; want Silent and one recipient left", got, err)
 	}
 	m := letter(short, "bob")
 	m.From = "a b"
 	if _, err := s.Send(t.Context(), m); err == nil {
-		t.Error("a sender that is no address is taken")
+		t.Error("Send() with an invalid sender succeeded, want an error")
 	}
 }
 
@@ -107,7 +107,7 @@ func TestVerify(t *testing.T) {
 	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{at(t, &nodetest.Node{Most: 9})}}
 	got, err := s.Verify(t.Context(), "ann", []string{"bob", "no@x", "a b", "later"})
 	if err != nil || len(got) != 4 || !got[0].Positive() || got[1].Code != 550 || got[2].Code != 501 || !got[3].Transient() {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("Verify() = %+v, %v; want 2xx, 550, 501 and 4xx", got, err)
 	}
 }
 
@@ -121,14 +121,14 @@ func TestReport(t *testing.T) {
 	}
 	report := m.Report(got.Refused, "r1", s.Host, time.Unix(0, 0))
 	if got, err := s.Send(t.Context(), report); err != nil || len(got.Taken) != 1 {
-		t.Fatalf("%+v, %v", got, err)
+		t.Fatalf("Send(bounce) = %+v, %v; want one accepted recipient", got, err)
 	}
 	if mail := r.Mails()[1]; mail.From[:2] != "<>" || !strings.Contains(mail.From, "BODY=8BITMIME") || mail.To[0] != "<ann>" || !strings.Contains(mail.Text, "\nFrom: MAILER-DAEMON\n") ||
 		!strings.Contains(mail.Text, "Final-Recipient: rfc822; no@x.example\nAction: failed\nStatus: 5.1.1\nDiagnostic-Code: smtp; 550 5.1.1 nobody has that name\n") ||
 		!strings.Contains(mail.Text, "Subject: Öl\n") || strings.Contains(mail.Text, "secret") || strings.Contains(mail.Text, "eve") {
-		t.Errorf("%+v", mail)
+		t.Errorf("bounce = %+v, want a DSN with the original header, without Bcc or body", mail)
 	}
 	if report.Report(got.Refused, "r2", s.Host, time.Unix(0, 0)) != nil {
-		t.Error("a report about a report")
+		t.Error("a bounce was generated for a bounce, want nil")
 	}
 }

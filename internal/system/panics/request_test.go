@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// broken panics in a goroutine of its own.
+// broken is a handler that panics in a Group's goroutine.
 func broken(http.ResponseWriter, *http.Request) {
 	var g Group
 	done := false
@@ -41,13 +41,13 @@ func TestAPanicEndsItsRequestAlone(t *testing.T) {
 	}{{"/broken", false}, {"/left", false}, {"/", true}} {
 		r, err := http.Get(s.URL + x.path)
 		if (err == nil) != x.ends {
-			t.Errorf("%s: %v", x.path, err)
+			t.Errorf("GET %s = %v, want success: %t", x.path, err, x.ends)
 		}
 		if err == nil {
 			_ = r.Body.Close()
 		}
 	}
 	if text := said.String(); strings.Count(text, "level=ERROR") != 1 || !strings.Contains(text, "no such shard") || !strings.Contains(text, "panics.broken") {
-		t.Errorf("the log says %s", text)
+		t.Errorf("log = %s, want one error with the panic value and its original stack", text)
 	}
 }

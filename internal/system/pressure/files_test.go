@@ -26,7 +26,7 @@ func TestFilesAreShort(t *testing.T) {
 			open = step.open
 			time.Sleep(freshness) // virtual
 			if f.Short() != step.short {
-				t.Errorf("with %d open files: short %v", step.open, f.Short())
+				t.Errorf("Short() with %d open files = %v, want %v", step.open, f.Short(), step.short)
 			}
 		}
 	})
@@ -35,7 +35,7 @@ func TestFilesAreShort(t *testing.T) {
 func TestFilesFor(t *testing.T) {
 	for _, n := range []int64{1, 300, 2500, 24_575, 24_576, 24_577, 100_000} {
 		if most := FilesFor(n); ForClients(most) != n && ForClients(most-1) >= n || ForClients(most) < n {
-			t.Errorf("%d are enough for %d, not for %d", most, ForClients(most), n)
+			t.Errorf("the limit %d has the client threshold %d, want %d", most, ForClients(most), n)
 		}
 	}
 }
@@ -53,17 +53,17 @@ func TestFilesAreCounted(t *testing.T) {
 		defer f.Close()
 	}
 	if now, err := countFiles(); now != before+50 || err != nil {
-		t.Errorf("%d files, after %d and 50 more: %v", now, before, err)
+		t.Errorf("countFiles() = %d, want %d + 50 (error %v)", now, before, err)
 	}
 }
 
-// TestCrowded: what has come since the last count is noticed at once.
+// TestCrowdedDetectsShortageImmediately checks that descriptors opened since the last count are noticed.
 func TestCrowded(t *testing.T) {
 	f, err := NewFiles(slog.New(slog.DiscardHandler), noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.limit = 4000 // few are open here
+	f.limit = 4000 // far more than are open
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -75,10 +75,10 @@ func TestCrowded(t *testing.T) {
 	}
 	defer conn.Close()
 	if f.Crowded(conn) {
-		t.Errorf("%d files are too many", f.open.Load())
+		t.Errorf("Crowded() = true with %d open files, want false", f.open.Load())
 	}
-	f.limit = 4 // the connection has a higher number
+	f.limit = 4 // below the connection's descriptor number
 	if !f.Crowded(conn) || !f.Short() {
-		t.Error("nobody has noticed that files are short")
+		t.Error("Crowded() or Short() = false above the limit, want true")
 	}
 }

@@ -23,7 +23,7 @@ func TestShort(t *testing.T) {
 			used.Store(step.used)
 			time.Sleep(freshness) // virtual
 			if g.Short() != step.short || g.Share() != float64(step.used)/1000 {
-				t.Errorf("at %d: short %v, share %v", step.used, g.Short(), g.Share())
+				t.Errorf("at %d bytes Short(), Share() = %v, %v; want %v and the used fraction", step.used, g.Short(), g.Share(), step.short)
 			}
 		}
 	})
@@ -41,12 +41,12 @@ func TestReadSeldom(t *testing.T) {
 			time.Sleep(time.Millisecond) // virtual
 		}
 		if reads > 11 {
-			t.Errorf("%d readings in a second", reads)
+			t.Errorf("%d readings in a second, want at most 11", reads)
 		}
 	})
 }
 
-// TestCollects: what was let go is noticed though nobody makes garbage.
+// TestShortageForcesCollection checks that released memory is noticed even if nothing allocates.
 func TestCollects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used atomic.Int64
@@ -64,12 +64,12 @@ func TestCollects(t *testing.T) {
 			time.Sleep(freshness)
 		}
 		if took := time.Since(began); took == 0 || took > collectEvery+freshness {
-			t.Errorf("short for %v", took)
+			t.Errorf("the shortage lasted %v, want about collectEvery", took)
 		}
 	})
 }
 
-// TestGarbageDoesNotCount: what is held does, what was let go does not.
+// TestGarbageDoesNotCount checks that liveMemory counts only reachable memory.
 func TestGarbageDoesNotCount(t *testing.T) {
 	const much = 64 << 20
 	runtime.GC()
@@ -77,12 +77,12 @@ func TestGarbageDoesNotCount(t *testing.T) {
 	held := make([]byte, much)
 	runtime.GC()
 	if got := liveMemory() - before; got < much*9/10 || got > much*2 {
-		t.Errorf("%d bytes held count as %d", much, got)
+		t.Errorf("allocating %d bytes raised liveMemory() by %d, want about the same", much, got)
 	}
 	runtime.KeepAlive(held)
 	held = nil
 	runtime.GC()
 	if got := liveMemory() - before; got > much/2 {
-		t.Errorf("%d bytes of garbage count", got)
+		t.Errorf("liveMemory() includes %d bytes of garbage, want about 0", got)
 	}
 }

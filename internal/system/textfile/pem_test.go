@@ -73,10 +73,10 @@ func TestKeyPair(t *testing.T) {
 			got, err := KeyPair(cert, key)
 			if x.fault == "" {
 				if err != nil || len(got.Certificate) != x.chain {
-					t.Errorf("%d certificates, %v; want %d", len(got.Certificate), err, x.chain)
+					t.Errorf("KeyPair() = %d certificates, %v; want %d", len(got.Certificate), err, x.chain)
 				}
 			} else if err == nil || !strings.Contains(err.Error(), x.fault) {
-				t.Errorf("%v; want %q", err, x.fault)
+				t.Errorf("KeyPair() = %v, want an error containing %q", err, x.fault)
 			}
 		})
 	}
@@ -95,14 +95,14 @@ func TestRoots(t *testing.T) {
 		pool, err := Roots(path)
 		if fault != "" {
 			if err == nil || !strings.Contains(err.Error(), fault) {
-				t.Errorf("%v; want %q", err, fault)
+				t.Errorf("Roots() = %v, want an error containing %q", err, fault)
 			}
 			continue
 		}
 		want := x509.NewCertPool()
 		want.AppendCertsFromPEM([]byte(one.cert + two.cert))
 		if err != nil || !pool.Equal(want) {
-			t.Errorf("not both certificates were read: %v", err)
+			t.Errorf("Roots() returned error %v, want both certificates", err)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// owned is a file of somebody.
+// owned is an fs.FileInfo with a given mode and owner.
 type owned struct {
 	mode fs.FileMode
 	user uint32
@@ -28,7 +28,7 @@ func TestWhoMayReadSecrets(t *testing.T) {
 		{0o440, 0}: false, {0o640, 0}: false, {0o660, 0}: true, {0o444, 0}: true,
 	} {
 		if got := textfile.Shared(o); got != shared {
-			t.Errorf("mode %o of user %d: %t", o.mode, o.user, got)
+			t.Errorf("file with mode %o and owner %d is exposed: %t, want %t", o.mode, o.user, got, shared)
 		}
 	}
 }

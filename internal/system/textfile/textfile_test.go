@@ -37,7 +37,7 @@ func TestDecode(t *testing.T) {
 		"nothing":              {"", ""},
 	} {
 		if got := string(Decode([]byte(x.raw))); got != x.want {
-			t.Errorf("%s: %q, want %q", name, got, x.want)
+			t.Errorf("%s: Decode() = %q, want %q", name, got, x.want)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestBlanks(t *testing.T) {
 		"a b\tc\n": "a b\tc\n", "ann\u00a0REJECT\u202fno\u3000x\n\u00a0b": "ann REJECT no x\n b", "a\u200bnn\u00ad": "ann", "\xfc\u00a0\xe4": "\xfc \xe4", "für ➜": "für ➜",
 	} {
 		if got := string(Blanks([]byte(text))); got != want {
-			t.Errorf("%q: %q, want %q", text, got, want)
+			t.Errorf("normalizing %q = %q, want %q", text, got, want)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestUnquoted(t *testing.T) {
 		`open "` + s + "x\n" + s + "'":                             "open \" x\n '",
 	} {
 		if got := string(Unquoted([]byte(text))); got != want {
-			t.Errorf("%q: %q, want %q", text, got, want)
+			t.Errorf("normalizing %q outside quotes = %q, want %q", text, got, want)
 		}
 	}
 }
@@ -77,28 +77,28 @@ func TestRead(t *testing.T) {
 		},
 	} {
 		if text, err := read(); err != nil || string(text) != "info: anna\n" {
-			t.Errorf("%s: %q, %v", name, text, err)
+			t.Errorf("%s() = %q, %v; want the text without its byte-order mark", name, text, err)
 		}
 	}
 	if _, err := Read(path + ".gone"); !os.IsNotExist(err) {
-		t.Errorf("a file that is not there: %v", err)
+		t.Errorf("Read() of a missing file = %v, want ErrNotExist", err)
 	}
 }
 
 func TestForeign(t *testing.T) {
 	if faults := Foreign([]byte("# Büro\nmüller: anna\n"), ""); faults != nil {
-		t.Errorf("UTF-8 has faults: %v", faults)
+		t.Errorf("faults in valid UTF-8 = %v, want none", faults)
 	}
 	text := []byte("# B\xfcro\nm\xfcller: anna\nb\x00e\x00\n\xe4")
 	got := Foreign(text, "#")
 	if want := []Fault{{2, notUTF8}, {3, zeros}, {4, notUTF8}}; !reflect.DeepEqual(got, want) {
-		t.Errorf("%v, want %v", got, want)
+		t.Errorf("faults = %v, want %v", got, want)
 	}
 	if got := Foreign(text, ""); len(got) != 4 {
-		t.Errorf("without comments: %v", got)
+		t.Errorf("faults including comment lines = %v, want 4", got)
 	}
 	many := Foreign(bytes.Repeat([]byte("\xfc\n"), 1000), "")
 	if last := many[len(many)-1]; len(many) != maxFaults+1 || last.String() != "1000: 980 more lines up to this one have encoding errors" {
-		t.Errorf("of a thousand lines %d are told, the last as %s", len(many), last)
+		t.Errorf("1000 bad lines gave %d faults ending in %s, want maxFaults and a summary", len(many), last)
 	}
 }

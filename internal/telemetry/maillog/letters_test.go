@@ -20,8 +20,8 @@ func parsed(t *testing.T, text string) mail.Address {
 	return a
 }
 
-// TestRecipientsOfWhichWasNotTold: what a recipient has become while nobody told this log of it,
-// since another node led or too much came at once, is read from the history.
+// TestMissedEventsAreLoadedFromHistory covers alias expansions that the log missed because of a leader change,
+// an overflow or the log level.
 func TestRecipientsOfWhichWasNotTold(t *testing.T) {
 	began := time.UnixMilli(1.8e12)
 	id := mail.NewMessageID(began, 1, [5]byte{1})
@@ -34,7 +34,7 @@ func TestRecipientsOfWhichWasNotTold(t *testing.T) {
 	delivered := &event.Delivered{Recipients: []uint32{1}}
 	level := new(slog.LevelVar)
 	for name, c := range map[string]struct {
-		term   uint64 // of the last leader
+		term   uint64 // the term of the last leader
 		unsaid func(*Log)
 	}{
 		"another node led": {3, func(*Log) {}},
@@ -54,12 +54,12 @@ func TestRecipientsOfWhichWasNotTold(t *testing.T) {
 		l.Add(history[2:], nil)
 		l.writeQueued()
 		if !strings.Contains(b.String(), " => bob@corp.example <staff@corp.example>") {
-			t.Errorf("%s:\n%s", name, b.String())
+			t.Errorf("%s: the log lacks the delivery to the expanded address:\n%s", name, b.String())
 		}
 	}
 }
 
-// TestNamesOfHostsAreNoAddresses: whoever owns an address may call it as another one.
+// TestHostNameCannotForgeIPAddress exists because the owner of an address controls its reverse DNS name.
 func TestNamesOfHostsAreNoAddresses(t *testing.T) {
 	at := time.UnixMilli(1.8e12)
 	accepted := &event.Accepted{ID: mail.NewMessageID(at, 1, [5]byte{}), Client: event.Client{IP: "203.0.113.9", Name: "mx[192.0.2.1].far.example", Protocol: "ESMTP"}}
@@ -70,7 +70,7 @@ func TestNamesOfHostsAreNoAddresses(t *testing.T) {
 		l.Add([]state.Record{{ID: accepted.ID, At: at, Event: accepted}}, nil)
 		l.writeQueued()
 		if strings.Contains(b.String(), "[192.0.2.1]") || !strings.Contains(b.String(), "[203.0.113.9]") {
-			t.Errorf("%s:\n%s", format, b.String())
+			t.Errorf("%s: want only the real address in square brackets:\n%s", format, b.String())
 		}
 	}
 }

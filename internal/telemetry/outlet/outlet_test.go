@@ -27,8 +27,7 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// TestRotation: when a file was moved away the log goes on in a new one, at once when it is told
-// to. Where there can be none it stays with the old one.
+// TestFileIsReopenedAfterRotation also checks that the old file stays in use if a new one cannot be created.
 func TestRotation(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "log")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -53,7 +52,7 @@ func TestRotation(t *testing.T) {
 	o.(*file).lastCheck = time.Now().Add(-rotationCheckInterval)
 	write(t, o, "c\n")
 	if a, b, c := read(t, filepath.Join(dir, "1")), read(t, filepath.Join(dir, "2")), read(t, path); a+b+c != "a\nb\nc\n" {
-		t.Errorf("%q, %q, %q", a, b, c)
+		t.Errorf("files contain %q, %q, %q; want a, b and c", a, b, c)
 	}
 	if err := os.Rename(dir, dir+".away"); err != nil {
 		t.Fatal(err)
@@ -61,15 +60,14 @@ func TestRotation(t *testing.T) {
 	o.Reopen()
 	write(t, o, "d\n")
 	if text := read(t, filepath.Join(dir+".away", "mail.log")); text != "c\nd\n" {
-		t.Errorf("with its folder away: %q", text)
+		t.Errorf("after the directory was moved the old file contains %q, want c and d", text)
 	}
 	if _, err := Open(path, Options{}); err == nil {
-		t.Error("a folder that is not there is none of its business")
+		t.Error("Open() in a missing directory succeeded, want an error")
 	}
 }
 
-// TestModes: the group may read a file that the log makes, whatever the node's umask is. One that
-// logrotate has made keeps its mode.
+// TestNewLogFilesAreGroupReadable also checks that an existing file keeps its mode.
 func TestModes(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o077))
 	dir := t.TempDir()
@@ -86,12 +84,12 @@ func TestModes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := info.Mode(); got != want {
-			t.Errorf("%s: %v, not %v", path, got, want)
+			t.Errorf("mode of %s = %v, want %v", path, got, want)
 		}
 	}
 }
 
-// datagrams is a socket, and a function that waits for the next datagram.
+// datagrams returns a datagram socket and a function that waits for its next datagram.
 func datagrams(t *testing.T, network, address string) (*net.UnixConn, func() string) {
 	t.Helper()
 	c, err := net.ListenUnixgram(network, &net.UnixAddr{Name: address, Net: network})
@@ -111,7 +109,7 @@ func datagrams(t *testing.T, network, address string) (*net.UnixConn, func() str
 	}
 }
 
-// socket is the path of a socket, which has to be short.
+// socket returns a path that is short enough for a Unix socket.
 func socket(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "log")
@@ -122,15 +120,15 @@ func socket(t *testing.T) string {
 	return filepath.Join(dir, "s")
 }
 
-// like compares a line with what it begins and ends with: the time is between.
+// checkPrefixSuffix checks the start and end of a line, ignoring the timestamp between them.
 func like(t *testing.T, got, begin, end string) {
 	t.Helper()
 	if !strings.HasPrefix(got, begin) || !strings.HasSuffix(got, end) {
-		t.Errorf("%q, want %s … %s", got, begin, end)
+		t.Errorf("line = %q, want %s … %s", got, begin, end)
 	}
 }
 
-// TestSyslog: at this machine's socket, which may be made anew, and at a server's.
+// TestSyslogFormatsAndReconnects covers a local socket that is recreated, and a TCP server.
 func TestSyslog(t *testing.T) {
 	path := socket(t)
 	first, next := datagrams(t, "unixgram", path)
@@ -175,11 +173,11 @@ func TestSyslog(t *testing.T) {
 	length, line, _ := strings.Cut(string(text), " ")
 	like(t, line, "<22>1 20", " - - {}")
 	if !strings.Contains(line, " mx1.corp.example quorumta ") || len(line) < 60 || length != "" && len(length) != 2 {
-		t.Errorf("%q", text)
+		t.Errorf("TCP syslog received %q, want an octet-counted RFC 5424 message", text)
 	}
 }
 
-// TestJournalHasFields: each key is one, and a value of more lines stays one value.
+// TestJournalHasFields checks that each key becomes a field, and that a multi-line value cannot inject fields.
 func TestJournalHasFields(t *testing.T) {
 	path := socket(t)
 	_, next := datagrams(t, "unixgram", path)
@@ -194,20 +192,20 @@ func TestJournalHasFields(t *testing.T) {
 	}
 	write(t, &journal{socket: path, Options: Options{Tagged: true}}, "<6>postfix/qmgr[7]: x\n")
 	if entry := next(); !strings.Contains(entry, "SYSLOG_IDENTIFIER=postfix/qmgr\nSYSLOG_PID=7\nMESSAGE=x\n") {
-		t.Errorf("%q", entry)
+		t.Errorf("entry = %q, want the tag as identifier and PID", entry)
 	}
 }
 
-// TestJournalTakesLongLines: a line for which no datagram has room is cut, and holds up no others.
+// TestJournalTruncatesLongLines checks that an oversized line does not block later ones.
 func TestJournalTakesLongLines(t *testing.T) {
 	path := socket(t)
 	_, next := datagrams(t, "unixgram", path)
 	write(t, &journal{socket: path}, `<4>{"msg":"refused","reply":"`+strings.Repeat("a", 1<<20)+"\"}\n<6>{\"msg\":\"next\"}\n")
 	if entry := next(); !strings.Contains(entry, "PRIORITY=4\n") || !strings.Contains(entry, `MESSAGE={"msg":"refused"`) {
-		t.Errorf("%.200q", entry)
+		t.Errorf("entry = %.200q, want the truncated line as its message", entry)
 	}
 	if entry := next(); !strings.Contains(entry, "MESSAGE=next\n") {
-		t.Errorf("%.200q", entry)
+		t.Errorf("entry = %.200q, want the next line", entry)
 	}
 }
 
@@ -217,7 +215,7 @@ func TestNames(t *testing.T) {
 		"file": false, "udp://h": false, "http://h:1": false, "unix://x": false, "tls://h:1": false,
 	} {
 		if wrong := Check(to); (wrong == "") != good {
-			t.Errorf("%q: %q", to, wrong)
+			t.Errorf("Check(%q) = %q, want valid: %t", to, wrong, good)
 		}
 	}
 }
