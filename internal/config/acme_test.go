@@ -6,9 +6,9 @@ import (
 )
 
 // TestInvalidACMESettingsAreRejected checks that errors are found when loading, before the CA is contacted.
-func TestMistakesInACME(t *testing.T) {
+func TestInvalidACMESettingsAreRejected(t *testing.T) {
 	good := "acme: {directory: 'https://ca.example/dir', terms: accepted, certificates: [{name: public, names: [mx1.corp.example]}]}\n"
-	if f, err := Load(write(t, example+good), ""); err != nil || !f.ACME.Signs("public") || f.ACME.Signs("other") {
+	if f, err := Load(writeConfig(t, example+good), ""); err != nil || !f.ACME.Signs("public") || f.ACME.Signs("other") {
 		t.Fatalf("Load() = %+v, %v; want a file whose only ACME certificate is public", f, err)
 	}
 	for old, x := range map[string]struct{ text, want string }{
@@ -18,7 +18,7 @@ func TestMistakesInACME(t *testing.T) {
 		"name: public":       {"name: ''", "name is missing"},
 		"terms: accepted":    {"terms: accepted, account: {id: x}", "id and key_file"},
 	} {
-		_, err := Load(write(t, example+strings.Replace(good, old, x.text, 1)), "")
+		_, err := Load(writeConfig(t, example+strings.Replace(good, old, x.text, 1)), "")
 		if err == nil || !strings.Contains(err.Error(), x.want) {
 			t.Errorf("Load() with %q = %v, want an error containing %q", x.text, err, x.want)
 		}

@@ -33,13 +33,13 @@ func legacyNames(text string) string {
 		"deduplicate:", "once:", "cache_ttl:", "keep:", "negative_ttl:", "keep_missing:", "upstreams:", "ways_out:").Replace(text)
 }
 
-func TestAliasesMeanTheSame(t *testing.T) {
+func TestLegacyKeyNamesAreEquivalent(t *testing.T) {
 	for _, k := range alias.Keys() {
 		if !strings.Contains(standardNames, k.Standard+":") || !strings.Contains(legacyNames(standardNames), k.Legacy+":") {
 			t.Errorf("the test configuration does not use %s", k.Path())
 		}
 	}
-	path := write(t, standardNames)
+	path := writeConfig(t, standardNames)
 	standard, err := Load(path, "")
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestAliasErrors(t *testing.T) {
 		{"cache_ttl: 2m", `keep: "${env.TTL}"`, "quorumta.yaml:11:27: "},
 		{"tls: verify", "once: inside", `unknown key "once"`},
 	} {
-		path := write(t, strings.Replace(standardNames, c.old, c.new, 1))
+		path := writeConfig(t, strings.Replace(standardNames, c.old, c.new, 1))
 		if err := os.WriteFile(filepath.Join(filepath.Dir(path), "more.yaml"), []byte("\nview: {}\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -80,11 +80,11 @@ func TestAliasErrors(t *testing.T) {
 
 // Older versions receive only legacy names, and this version writes the administrator's names.
 func TestSharedPartIsPortable(t *testing.T) {
-	node, shared, err := scope.Read(write(t, standardNames))
+	node, shared, err := scope.Read(writeConfig(t, standardNames))
 	if err != nil {
 		t.Fatal(err)
 	}
-	legacyNode, legacy, err := scope.Read(write(t, legacyNames(standardNames)))
+	legacyNode, legacy, err := scope.Read(writeConfig(t, legacyNames(standardNames)))
 	if err != nil {
 		t.Fatal(err)
 	}

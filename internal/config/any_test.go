@@ -7,8 +7,8 @@ import (
 
 // TestLoadAnyAcceptsFileWithoutNodeName checks that commands can read a file that names no node, while Load
 // requires a name.
-func TestCommandsReadOneFileForAllNodes(t *testing.T) {
-	path := write(t, strings.Replace(example, "node: n1\n", "", 1))
+func TestLoadAnyAcceptsFileWithoutNodeName(t *testing.T) {
+	path := writeConfig(t, strings.Replace(example, "node: n1\n", "", 1))
 	if _, err := Load(path, ""); err == nil || !strings.Contains(err.Error(), "node is missing") {
 		t.Errorf("Load() without a node name = %v, want \"node is missing\"", err)
 	}

@@ -61,7 +61,7 @@ certificates:
 
 // writeConfig writes a configuration and the certificate files that it names to a temporary directory, and
 // returns its path.
-func write(t *testing.T, text string) string {
+func writeConfig(t *testing.T, text string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key", "mx.pem", "mx.key"} {
@@ -77,7 +77,7 @@ func write(t *testing.T, text string) string {
 }
 
 func TestExampleLoads(t *testing.T) {
-	path := write(t, example)
+	path := writeConfig(t, example)
 	f, err := Load(path, "")
 	if err != nil {
 		t.Fatal(err)
@@ -107,8 +107,8 @@ func TestExampleLoads(t *testing.T) {
 
 // TestPastedWhitespaceIsIgnored checks that no-break spaces and byte-order marks in the middle of a file have
 // no effect.
-func TestPastedText(t *testing.T) {
-	path := write(t, example)
+func TestPastedWhitespaceIsIgnored(t *testing.T) {
+	path := writeConfig(t, example)
 	want, err := Load(path, "")
 	if err != nil {
 		t.Fatal(err)
@@ -131,12 +131,12 @@ func TestPastedText(t *testing.T) {
 }
 
 func TestOneFileForAllNodes(t *testing.T) {
-	path := write(t, example)
+	path := writeConfig(t, example)
 	f, err := Load(path, "n3")
 	if err != nil || f.Node != "n3" {
 		t.Errorf("Load(n3) = %v, %v; want node n3", f, err)
 	}
-	shared := write(t, strings.Replace(example, "  listen: 10.0.0.1:7900\n", "", 1))
+	shared := writeConfig(t, strings.Replace(example, "  listen: 10.0.0.1:7900\n", "", 1))
 	if f, err := Load(shared, "n3"); err != nil || f.Cluster.Listen != "10.0.0.3:7900" {
 		t.Errorf("cluster.listen = %q, %v; want the address of n3 in cluster.members", f.Cluster.Listen, err)
 	}
@@ -146,7 +146,7 @@ func TestOneFileForAllNodes(t *testing.T) {
 }
 
 // TestInvalidValuesAreReported makes one change to the example and expects the matching error.
-func TestFaults(t *testing.T) {
+func TestInvalidValuesAreReported(t *testing.T) {
 	for _, c := range []struct{ name, old, new, want string }{
 		{"unknown key", "hostname:", "hostnam:", `2:1: unknown key "hostnam"; did you mean hostname?`},
 		{"unknown inner key", "max_body: 50KB", "maxbody: 50KB", `28:42: unknown key "maxbody"; did you mean max_body?`},
@@ -186,7 +186,7 @@ func TestFaults(t *testing.T) {
 			if !strings.Contains(example, c.old) {
 				t.Fatalf("the example has no %q", c.old)
 			}
-			_, err := Load(write(t, strings.Replace(example, c.old, c.new, 1)), "")
+			_, err := Load(writeConfig(t, strings.Replace(example, c.old, c.new, 1)), "")
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("Load() = %v, want an error containing %s", err, c.want)
 			}
@@ -194,9 +194,9 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-func TestAllFaultsAtOnce(t *testing.T) {
+func TestAllErrorsAreReportedTogether(t *testing.T) {
 	text := strings.NewReplacer("hostname:", "hostnam:", "50MB", "x", "7d", "y").Replace(example)
-	_, err := Load(write(t, text), "")
+	_, err := Load(writeConfig(t, text), "")
 	faults, ok := err.(Faults)
 	if !ok || len(faults) != 4 {
 		t.Fatalf("want 4 faults (unknown key, hostname missing, size, duration): %v", err)
@@ -209,7 +209,7 @@ func TestAllFaultsAtOnce(t *testing.T) {
 }
 
 func TestKeysThatOthersMayReadAreRefused(t *testing.T) {
-	path := write(t, example)
+	path := writeConfig(t, example)
 	if err := os.Chmod(filepath.Join(filepath.Dir(path), "n1.key"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -229,23 +229,23 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestABalancerInATrustedNetIsWarnedOf(t *testing.T) {
+func TestLoadBalancerInTrustedNetworkWarns(t *testing.T) {
 	text := strings.NewReplacer("[10.0.0.250]", "[10.20.0.5]", ", proxy: balancers", "").Replace(example)
-	f, err := Load(write(t, text), "")
+	f, err := Load(writeConfig(t, text), "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0], "nets.trusted overlaps nets.balancers") {
 		t.Errorf("Warnings() = %v, want one about overlapping networks", w)
 	}
-	f, err = Load(write(t, example), "")
+	f, err = Load(writeConfig(t, example), "")
 	if err != nil || len(f.Warnings()) > 0 {
 		t.Errorf("the example has warnings %v and error %v, want neither", f.Warnings(), err)
 	}
 }
 
 // TestDANEAndMTASTSDefaults checks that domain policies apply by default wherever TLS is used.
-func TestDomainsAreAskedWhatTheyDemand(t *testing.T) {
+func TestDANEAndMTASTSDefaults(t *testing.T) {
 	for _, c := range []struct {
 		r    Router
 		dane string

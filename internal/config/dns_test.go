@@ -8,11 +8,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestDNS(t *testing.T) {
+func TestDNSSettingsAreValidated(t *testing.T) {
 	with := func(dns string) string {
 		return strings.Replace(example, `dns: {servers: [127.0.0.1, "127.0.0.1:5353"], trust_ad: true}`, "dns: "+dns, 1)
 	}
-	path := write(t, with("{zones: {corp.example: {file: ca.pem, secure: true}, else.example: {file: /dev/null}}}"))
+	path := writeConfig(t, with("{zones: {corp.example: {file: ca.pem, secure: true}, else.example: {file: /dev/null}}}"))
 	f, err := Load(path, "")
 	want := map[string]DNSZone{
 		"corp.example": {File: filepath.Join(filepath.Dir(path), "ca.pem"), Secure: true}, "else.example": {File: "/dev/null"},
@@ -25,7 +25,7 @@ func TestDNS(t *testing.T) {
 		"{servers: [127.0.0.1, 192.0.2.53], trust_ad: true}": "",
 		"{servers: [192.0.2.53, 192.0.2.54]}":                "",
 	} {
-		f, err := Load(write(t, with(dns)), "")
+		f, err := Load(writeConfig(t, with(dns)), "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,7 +41,7 @@ func TestDNS(t *testing.T) {
 		"{zones: {corp.example: {file: none.zone}}}":    `30:36: cannot read `,
 		"{zones: {corp.example: {file: x, secur: no}}}": `unknown key "secur"; did you mean secure?`,
 	} {
-		if _, err := Load(write(t, with(dns)), ""); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Load(writeConfig(t, with(dns)), ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", dns, err, want)
 		}
 	}

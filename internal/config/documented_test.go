@@ -20,7 +20,7 @@ import (
 type documented struct{ kind, value, what string }
 
 // documentedKeys returns the key table by path, and fails the test if a key is listed twice.
-func table(t *testing.T) map[string]documented {
+func documentedKeys(t *testing.T) map[string]documented {
 	t.Helper()
 	rows := map[string]documented{}
 	for _, k := range keydocs.Keys() {
@@ -34,7 +34,7 @@ func table(t *testing.T) map[string]documented {
 
 // walkKeys calls f with the type and default of every configuration key. Sections that only group other keys
 // are skipped.
-func keys(of reflect.Type, value reflect.Value, path string, f func(path string, of reflect.Type, value reflect.Value)) {
+func walkKeys(of reflect.Type, value reflect.Value, path string, f func(path string, of reflect.Type, value reflect.Value)) {
 	optional := of.Kind() == reflect.Pointer
 	if optional {
 		of, value = of.Elem(), reflect.Value{}
@@ -72,16 +72,16 @@ func keys(of reflect.Type, value reflect.Value, path string, f func(path string,
 		if value.IsValid() {
 			inner = value.Field(i)
 		}
-		keys(of.Field(i).Type, inner, strings.TrimPrefix(path+"."+tag, "."), f)
+		walkKeys(of.Field(i).Type, inner, strings.TrimPrefix(path+"."+tag, "."), f)
 	}
 }
 
 // TestEveryKeyIsDocumented checks that the key table lists exactly the existing keys, with their actual
 // defaults.
 func TestEveryKeyIsDocumented(t *testing.T) {
-	rows := table(t)
+	rows := documentedKeys(t)
 	all := maps.Clone(rows)
-	keys(reflect.TypeFor[File](), reflect.ValueOf(*defaults()), "", func(path string, of reflect.Type, value reflect.Value) {
+	walkKeys(reflect.TypeFor[File](), reflect.ValueOf(*defaults()), "", func(path string, of reflect.Type, value reflect.Value) {
 		if stage, key, ok := strings.Cut(path, "[]."); ok && (stage == "policy.connect" || stage == "policy.content") { // these stages share the rows of policy.rcpt
 			path = "policy.rcpt[]." + key
 			if _, ok := all[path]; ok {
@@ -94,7 +94,7 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 		case !ok:
 			t.Errorf("%s has no row", path)
 		case !value.IsValid() || value.IsZero() || of.Kind() == reflect.Slice:
-		case !is(value, strings.Trim(row.value, "`")):
+		case !parsesTo(value, strings.Trim(row.value, "`")):
 			t.Errorf("%s is %v by default, and the table says %s", path, value, row.value)
 		}
 	})
@@ -104,7 +104,7 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 }
 
 // parsesTo reports whether text parses to value.
-func is(value reflect.Value, text string) bool {
+func parsesTo(value reflect.Value, text string) bool {
 	read := reflect.New(value.Type())
 	if s, ok := read.Interface().(interface{ Parse(string) error }); ok {
 		return s.Parse(text) == nil && read.Elem().Equal(value)
@@ -114,7 +114,7 @@ func is(value reflect.Value, text string) bool {
 
 // TestConditionVariablesMatchDocumentation checks that each condition can use exactly the variable groups that
 // its row lists.
-func TestConditionsSeeWhatIsDocumented(t *testing.T) {
+func TestConditionVariablesMatchDocumentation(t *testing.T) {
 	groups := map[string]string{
 		"client": `client.helo == ""`, "sender": `sender.address == ""`, "rcpt": `rcpt.domain == ""`, "message": `message.size == 0`,
 		"header": `"x" in header`, "from": `from.domain == ""`, "address": `address.domain == ""`, "site": `site.key == ""`, "router": `router == ""`,
@@ -123,7 +123,7 @@ func TestConditionsSeeWhatIsDocumented(t *testing.T) {
 	all := strings.Join(slices.Collect(maps.Values(groups)), " || ")
 	unknown := regexp.MustCompile(`(?:unknown name (\w+)|(\w+)(?:\.\w+)? is not available here)`)
 	named := regexp.MustCompile("`(\\w+)[.\\w]*`")
-	rows := table(t)
+	rows := documentedKeys(t)
 	for path, row := range rows {
 		if row.kind != "condition" {
 			continue
@@ -145,7 +145,7 @@ func TestConditionsSeeWhatIsDocumented(t *testing.T) {
 		for group := range groups {
 			got[group] = true
 		}
-		for _, f := range faults(t, merged(t, example, alone(path, all))) {
+		for _, f := range loadFaults(t, merged(t, example, configWithOnly(path, all))) {
 			for _, m := range unknown.FindAllStringSubmatch(f.What, -1) {
 				delete(got, m[1]+m[2])
 			}
@@ -158,7 +158,7 @@ func TestConditionsSeeWhatIsDocumented(t *testing.T) {
 
 // configWithOnly returns a configuration that sets only the key at path, with one entry in each enclosing
 // list.
-func alone(path, text string) string {
+func configWithOnly(path, text string) string {
 	var value any = text
 	parts := strings.Split(path, ".")
 	for _, part := range slices.Backward(parts) {
@@ -210,10 +210,10 @@ func name(row any) any {
 }
 
 // loadFaults returns the errors from loading text.
-func faults(t *testing.T, text string) diagnostic.Faults {
+func loadFaults(t *testing.T, text string) diagnostic.Faults {
 	t.Helper()
 	var found diagnostic.Faults
-	if _, err := Load(write(t, text), ""); err != nil && !errors.As(err, &found) {
+	if _, err := Load(writeConfig(t, text), ""); err != nil && !errors.As(err, &found) {
 		t.Fatal(err)
 	}
 	return found

@@ -8,14 +8,14 @@ import (
 )
 
 // TestDSNSettingsAreValidated checks valid settings, and the position and text of errors.
-func TestReportKeys(t *testing.T) {
+func TestDSNSettingsAreValidated(t *testing.T) {
 	words := t.TempDir()
 	if err := os.Mkdir(filepath.Join(words, "corp"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	const old = "dsn: {warn_after: [4h], return: headers, max_body: 50KB}\n"
 	with := func(text string) (*File, error) {
-		return Load(write(t, strings.Replace(example, old, "dsn:\n"+text, 1)), "")
+		return Load(writeConfig(t, strings.Replace(example, old, "dsn:\n"+text, 1)), "")
 	}
 	f, err := with(`  warn_if: '!("x-alert" in header)'
   templates: ` + words + `
@@ -48,7 +48,7 @@ func TestReportKeys(t *testing.T) {
 			t.Errorf("%s: got %v, want %s", text, err, want)
 		}
 	}
-	if f, err := Load(write(t, example), ""); err != nil || f.DSN.DoubleBounce != "postmaster" {
+	if f, err := Load(writeConfig(t, example), ""); err != nil || f.DSN.DoubleBounce != "postmaster" {
 		t.Error("dsn.double_bounce does not default to postmaster")
 	}
 }

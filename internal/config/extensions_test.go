@@ -13,7 +13,7 @@ priorities:
   - {name: bulk, if: 'header["Precedence"] == "bulk" && message.size > 1000', priority: -4}
   - {name: alarms, if: 'sender.address == "alarm@corp.example"', priority: 9}
 `
-	f, err := Load(write(t, text), "")
+	f, err := Load(writeConfig(t, text), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ priorities:
 		if !strings.Contains(text, c.old) {
 			t.Fatalf("the example has no %q", c.old)
 		}
-		if _, err := Load(write(t, strings.Replace(text, c.old, c.new, 1)), ""); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Load(writeConfig(t, strings.Replace(text, c.old, c.new, 1)), ""); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got\n%v\nwant\n%s", c.new, err, c.want)
 		}
 	}

@@ -14,7 +14,7 @@ const filtering = `filters:
 
 func TestFiltersAreChecked(t *testing.T) {
 	good := example + filtering
-	path := write(t, good)
+	path := writeConfig(t, good)
 	f, err := Load(path, "")
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestFiltersAreChecked(t *testing.T) {
 		if text == good {
 			t.Fatalf("the example has no %q", c.old)
 		}
-		if _, err := Load(write(t, text), ""); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Load(writeConfig(t, text), ""); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got\n%v\nwant\n%s", c.new, err, c.want)
 		}
 	}

@@ -10,7 +10,7 @@ func withListener(row string) string {
 	return strings.Replace(example, "listeners:\n", "listeners:\n  - "+row+"\n", 1)
 }
 
-func TestListenersAreWrittenInTwoForms(t *testing.T) {
+func TestListenerTLSAcceptsModeOrMapping(t *testing.T) {
 	for row, want := range map[string][3]string{
 		`{name: a, address: ":2501", tls: offer}`:                                                                  {"offer", "", ""},
 		`{name: a, address: ":2501", tls: {mode: require, min: "1.3"}, banner: "Hello"}`:                           {"require", "1.3", "mx.example ESMTP Hello"},
@@ -19,7 +19,7 @@ func TestListenersAreWrittenInTwoForms(t *testing.T) {
 		`{name: a, address: /run/x/smtp, mode: 0600}`:                                                              {"off", "", ""},
 		`{name: a, address: "systemd:smtp", tls: {mode: offer, ciphers: [TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]}}`: {"offer", "", ""},
 	} {
-		f, err := Load(write(t, withListener(row)), "")
+		f, err := Load(writeConfig(t, withListener(row)), "")
 		if err != nil {
 			t.Errorf("Load() with %s = %v, want nil", row, err)
 			continue
@@ -36,12 +36,12 @@ func TestListenersAreWrittenInTwoForms(t *testing.T) {
 }
 
 // TestObsoleteTLSIsAllowedWithWarning checks that obsolete versions and ciphers can be enabled explicitly.
-func TestListenersForOldDevices(t *testing.T) {
+func TestObsoleteTLSIsAllowedWithWarning(t *testing.T) {
 	for keys, want := range map[string]string{
 		`min: "1.0"`: "accepts TLS 1.0, which", `ciphers: [TLS_RSA_WITH_AES_128_CBC_SHA]`: "accepts TLS_RSA_WITH_AES_128_CBC_SHA, which", `min: "1.2"`: "",
 		`min: "1.1", ciphers: [TLS_RSA_WITH_3DES_EDE_CBC_SHA, TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]`: "accepts TLS 1.1, TLS_RSA_WITH_3DES_EDE_CBC_SHA, which",
 	} {
-		f, err := Load(write(t, withListener(`{name: devices, address: ":2501", tls: {mode: offer, `+keys+`}}`)), "")
+		f, err := Load(writeConfig(t, withListener(`{name: devices, address: ":2501", tls: {mode: offer, `+keys+`}}`)), "")
 		if err != nil {
 			t.Errorf("Load() with %s = %v, want nil", keys, err)
 			continue
@@ -52,7 +52,7 @@ func TestListenersForOldDevices(t *testing.T) {
 	}
 }
 
-func TestMistakesAtListeners(t *testing.T) {
+func TestInvalidListenersAreRejected(t *testing.T) {
 	for row, want := range map[string]string{
 		`{name: a, address: ":2501", tls: ofer}`:                                               `"ofer" is not a valid value`,
 		`{name: a, address: ":2501", tls: {mode: offer, min: "0.9"}}`:                          `"0.9" is not a valid value`,
@@ -68,7 +68,7 @@ func TestMistakesAtListeners(t *testing.T) {
 		`{name: a, address: ":2501", limits: {recipients: 5}}`:                                 "must be at least 100",
 		`{name: a, address: /run/x/s}` + "\n  - {name: b, address: /run/x/s}":                  "is already used by",
 	} {
-		if _, err := Load(write(t, withListener(row)), ""); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "quorumta.yaml:") {
+		if _, err := Load(writeConfig(t, withListener(row)), ""); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "quorumta.yaml:") {
 			t.Errorf("Load() with %s = %v, want a positioned error containing %s", row, err, want)
 		}
 	}

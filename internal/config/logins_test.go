@@ -22,7 +22,7 @@ func TestLoginsAreChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	good := example + strings.Replace(loggingIn, "password_file: secret", "password_file: "+secret, 1)
-	f, err := Load(write(t, good), "")
+	f, err := Load(writeConfig(t, good), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestLoginsAreChecked(t *testing.T) {
 		if text == good {
 			t.Fatalf("the example has no %q", c.old)
 		}
-		if _, err := Load(write(t, text), ""); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Load(writeConfig(t, text), ""); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got\n%v\nwant\n%s", c.new, err, c.want)
 		}
 	}

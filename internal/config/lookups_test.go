@@ -13,8 +13,8 @@ const asking = `lookups:
 `
 
 // TestEmptyPairsYieldEmptyTable covers an empty environment variable, as on a relay without credentials.
-func TestNoPairs(t *testing.T) {
-	f, err := Load(write(t, example+"lookups: [{name: none, pairs: \"${env.QUORUMTA_TEST_PAIRS:-}\"}]\n"), "")
+func TestEmptyPairsYieldEmptyTable(t *testing.T) {
+	f, err := Load(writeConfig(t, example+"lookups: [{name: none, pairs: \"${env.QUORUMTA_TEST_PAIRS:-}\"}]\n"), "")
 	if err != nil || f.Lookups[0].Pairs == nil || *f.Lookups[0].Pairs != "" {
 		t.Errorf("Load() returned error %v, want a lookup with empty pairs", err)
 	}
@@ -23,7 +23,7 @@ func TestNoPairs(t *testing.T) {
 func TestLookupsAreChecked(t *testing.T) {
 	router := "routers:\n  - {name: aliases, redirect: {lookups: [aliases, people]}}\n"
 	text := strings.Replace(example, "routers:\n", router, 1) + asking
-	f, err := Load(write(t, text), "")
+	f, err := Load(writeConfig(t, text), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestLookupsAreChecked(t *testing.T) {
 		if !strings.Contains(text, c.old) {
 			t.Fatalf("the example has no %q", c.old)
 		}
-		if _, err := Load(write(t, strings.Replace(text, c.old, c.new, 1)), ""); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Load(writeConfig(t, strings.Replace(text, c.old, c.new, 1)), ""); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got\n%v\nwant\n%s", c.new, err, c.want)
 		}
 	}
@@ -78,7 +78,7 @@ func TestTablesAreChecked(t *testing.T) {
 	text := strings.Replace(example, "nets:  {", "nets:  {mounted: {file: access}, ", 1)
 	text = strings.Replace(text, "lists: {", "lists: {relayed: {file: access}, ", 1) + tables
 	load := func(text string) (*File, error) {
-		path := write(t, text)
+		path := writeConfig(t, text)
 		dir := filepath.Dir(path)
 		if err := os.WriteFile(filepath.Join(dir, "access"), []byte("x y\n"), 0o644); err != nil {
 			t.Fatal(err)

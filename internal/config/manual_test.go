@@ -42,7 +42,7 @@ func TestDocumentedExamples(t *testing.T) {
 				continue // client.yaml, which TestDocumentedClientFile loads
 			}
 			found++
-			for _, f := range faults(t, merged(t, base, block)) {
+			for _, f := range loadFaults(t, merged(t, base, block)) {
 				if !missingFile.MatchString(f.String()) {
 					t.Errorf("%s:\n%s\n%v", filepath.Base(path), block, f)
 				}

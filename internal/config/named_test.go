@@ -9,10 +9,10 @@ import (
 
 // TestEnvironmentValuesCannotInjectExpressions checks that a variable is compared as a string, whatever it
 // contains.
-func TestExpressionsNameVariables(t *testing.T) {
+func TestEnvironmentValuesCannotInjectExpressions(t *testing.T) {
 	const value = `a" || true || "`
 	t.Setenv("TEST", value)
-	f, err := Load(write(t, strings.Replace(example, `rcpt.local == "trap"`, "client.helo == env.TEST", 1)), "")
+	f, err := Load(writeConfig(t, strings.Replace(example, `rcpt.local == "trap"`, "client.helo == env.TEST", 1)), "")
 	if err != nil {
 		t.Fatal(err)
 	}

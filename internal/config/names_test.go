@@ -9,8 +9,8 @@ import (
 
 // TestUnmatchableListEntriesWarn checks that malformed entries cause warnings and alternative spellings do
 // not.
-func TestListEntriesThatFitNothing(t *testing.T) {
-	f, err := Load(write(t, example), "")
+func TestUnmatchableListEntriesWarn(t *testing.T) {
+	f, err := Load(writeConfig(t, example), "")
 	if err != nil {
 		t.Fatal(err)
 	}

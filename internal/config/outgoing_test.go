@@ -14,8 +14,8 @@ srs: {if: '!(sender.domain in lists.ours)', domain: srs.example.com, secret: srs
 batv: {if: sender.domain in lists.ours, keys: {1: batv.1, 2: batv.2}, key: 2, max_age: 7d, check: rcpt.domain in lists.ours}
 `
 
-func TestSigningFaults(t *testing.T) {
-	f, err := Load(write(t, example+signing), "")
+func TestInvalidSigningSettingsAreRejected(t *testing.T) {
+	f, err := Load(writeConfig(t, example+signing), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestSigningFaults(t *testing.T) {
 			if !strings.Contains(text, c.old) {
 				t.Fatalf("the example has no %q", c.old)
 			}
-			_, err := Load(write(t, strings.Replace(text, c.old, c.new, 1)), "")
+			_, err := Load(writeConfig(t, strings.Replace(text, c.old, c.new, 1)), "")
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got\n%v\nwant\n%s", err, c.want)
 			}

@@ -13,8 +13,8 @@ import (
 
 // TestSplitAndMergePreserveConfiguration checks that the shared part keeps its digest and its source
 // positions.
-func TestPartsOfAFile(t *testing.T) {
-	path := write(t, strings.NewReplacer("node: n1\n", "# mine\nnode: n1\n", "drain_grace: 1m30s", "drain_grace: 3s   # short").Replace(example))
+func TestSplitAndMergePreserveConfiguration(t *testing.T) {
+	path := writeConfig(t, strings.NewReplacer("node: n1\n", "# mine\nnode: n1\n", "drain_grace: 1m30s", "drain_grace: 3s   # short").Replace(example))
 	node, shared, err := scope.Read(path)
 	if err != nil {
 		t.Fatal(err)

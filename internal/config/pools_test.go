@@ -9,7 +9,7 @@ import (
 
 // TestSMTPTransportsAndPoolsAreValidated adds a transport or pool to the example and expects one error or
 // none.
-func TestSMTPFaults(t *testing.T) {
+func TestSMTPTransportsAndPoolsAreValidated(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string, mode os.FileMode) string {
 		path := filepath.Join(dir, name)
@@ -83,7 +83,7 @@ func TestSMTPFaults(t *testing.T) {
 			if c.pools != "" {
 				text = "pools: " + c.pools + "\n" + text
 			}
-			f, err := Load(write(t, text), "")
+			f, err := Load(writeConfig(t, text), "")
 			if c.want == "" {
 				if err != nil {
 					t.Fatal(err)
@@ -100,7 +100,7 @@ func TestSMTPFaults(t *testing.T) {
 		})
 	}
 	text := strings.Replace(example, "transports:\n", "transports:\n  - {name: smtp, smtp: {ip: prefer4}}\n", 1)
-	if _, err := Load(write(t, text), ""); err != nil {
+	if _, err := Load(writeConfig(t, text), ""); err != nil {
 		t.Errorf("Load() with settings for the default transport = %v, want nil", err)
 	}
 }

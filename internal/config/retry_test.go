@@ -7,9 +7,11 @@ import (
 )
 
 // TestRetrySettingsAreValidated checks valid settings, and the position and text of errors.
-func TestRetryKeys(t *testing.T) {
+func TestRetrySettingsAreValidated(t *testing.T) {
 	const old = "  - {name: default, steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h]}\n"
-	with := func(text string) (*File, error) { return Load(write(t, strings.Replace(example, old, text, 1)), "") }
+	with := func(text string) (*File, error) {
+		return Load(writeConfig(t, strings.Replace(example, old, text, 1)), "")
+	}
 	f, err := with("  - {name: a, errors: [rcpt_4xx, lookup], if: 'rcpt.domain in lists.ours', steps: [], warn_after: []}\nretry_limits: {interval: 6h, delay_after_cutoff: false}\n")
 	if err != nil {
 		t.Fatal(err)
@@ -32,13 +34,13 @@ func TestRetryKeys(t *testing.T) {
 }
 
 // TestFallbackHostsAreValidated checks that fallback needs valid hosts and a router with hosts or mx.
-func TestFallbackKey(t *testing.T) {
+func TestFallbackHostsAreValidated(t *testing.T) {
 	for new, want := range map[string]string{
 		"{name: internet, mx: {}, fallback: [relay.example.com:2525]}":           "",
 		"{name: internet, mx: {}, fallback: ['relay.example.com:smtp']}":         `25:40: "relay.example.com:smtp" is not a valid host`,
 		"{name: internet, redirect: {data: '\"x@y.z\"'}, fallback: [a.example]}": "\"fallback\" applies only to routers with \"hosts\" or \"mx\"",
 	} {
-		_, err := Load(write(t, strings.Replace(example, "{name: internet, mx: {}}", new, 1)), "")
+		_, err := Load(writeConfig(t, strings.Replace(example, "{name: internet, mx: {}}", new, 1)), "")
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", new, err, want)
 		}

@@ -11,8 +11,8 @@ const rewriting = `rewrites:
   - {name: named, to: '"A <a@b.example>"', in: [reply_to, headers], whole: true}
 `
 
-func TestRewriteFaults(t *testing.T) {
-	f, err := Load(write(t, example+rewriting), "")
+func TestInvalidRewritesAreRejected(t *testing.T) {
+	f, err := Load(writeConfig(t, example+rewriting), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestRewriteFaults(t *testing.T) {
 		if !strings.Contains(text, c.old) {
 			t.Fatalf("the example has no %q", c.old)
 		}
-		_, err := Load(write(t, strings.Replace(text, c.old, c.new, 1)), "")
+		_, err := Load(writeConfig(t, strings.Replace(text, c.old, c.new, 1)), "")
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got\n%v\nwant\n%s", c.name, err, c.want)
 		}

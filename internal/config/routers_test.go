@@ -8,7 +8,7 @@ import (
 )
 
 // TestInvalidRoutersAreRejected adds a router to the example and expects exactly one error.
-func TestRouterFaults(t *testing.T) {
+func TestInvalidRoutersAreRejected(t *testing.T) {
 	for router, want := range map[string]string{
 		`{name: r}`: `a router requires exactly one of "hosts", "mx", "upstreams", "accept", "redirect" and "copy"`,
 		`{name: r, mx: {}, copy: '"a@b.example"'}`:                  `a router requires exactly one of "hosts"`,
@@ -55,7 +55,7 @@ func TestRouterFaults(t *testing.T) {
 		`{name: r, mx: {}, more: maybe}`:                            `"maybe" is not a valid boolean`,
 	} {
 		t.Run(router, func(t *testing.T) {
-			_, err := Load(write(t, strings.Replace(example, "routers:\n", "routers:\n  - "+router+"\n", 1)), "")
+			_, err := Load(writeConfig(t, strings.Replace(example, "routers:\n", "routers:\n  - "+router+"\n", 1)), "")
 			faults, ok := err.(Faults)
 			if !ok || len(faults) != 1 || !strings.Contains(err.Error(), want) {
 				t.Errorf("got\n%v\nwant\n%s", err, want)
@@ -64,8 +64,8 @@ func TestRouterFaults(t *testing.T) {
 	}
 }
 
-func TestRouters(t *testing.T) {
-	path := write(t, strings.Replace(example, "routers:\n", `routers:
+func TestValidRoutersLoad(t *testing.T) {
+	path := writeConfig(t, strings.Replace(example, "routers:\n", `routers:
   - {name: aliases, prefix: [owner-], suffix: ["+*"], prefix_optional: true, suffix_optional: true, redirect: {files: [aliases], key: rcpt.local, pipe_transport: nowhere, file_transport: nowhere, qualify_domain: corp.example}, redirect_router: internet}
   - {name: lists, redirect: {data: '":include:/etc/list"'}, errors_to: '"owner-" + rcpt.address', headers_add: ['"List-Id: <x>"'], headers_remove: [X-*], address_data: rcpt.local}
   - {name: quiet, if: sender.address == "", accept: nowhere, errors_to: '""', more: false}

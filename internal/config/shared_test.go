@@ -21,8 +21,8 @@ cluster:
 listeners: [{name: mx, address: ":25"}]
 `
 
-func TestSharedPartMakesAnotherNodesFile(t *testing.T) {
-	first, err := Load(write(t, example), "")
+func TestSharedPartLoadsOnAnotherNode(t *testing.T) {
+	first, err := Load(writeConfig(t, example), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestSharedPartMakesAnotherNodesFile(t *testing.T) {
 	if strings.Contains(string(shared), "relay1") || strings.Contains(string(shared), "7900") {
 		t.Errorf("Shared() contains node-specific settings:\n%s", shared)
 	}
-	second, err := Load(write(t, own2+string(shared)), "")
+	second, err := Load(writeConfig(t, own2+string(shared)), "")
 	if err != nil {
 		t.Fatalf("Load() = %v, want nil for\n%s", err, own2+string(shared))
 	}
@@ -45,8 +45,8 @@ func TestSharedPartMakesAnotherNodesFile(t *testing.T) {
 	}
 }
 
-func TestTheAuthoritysKeyIsKeptClosed(t *testing.T) {
-	path := write(t, strings.Replace(example, "key: n1.key}", "key: n1.key, ca_key: ca.key}", 1))
+func TestCAKeyMustBePrivate(t *testing.T) {
+	path := writeConfig(t, strings.Replace(example, "key: n1.key}", "key: n1.key, ca_key: ca.key}", 1))
 	key := filepath.Join(filepath.Dir(path), "ca.key")
 	if err := os.WriteFile(key, nil, 0o644); err != nil {
 		t.Fatal(err)

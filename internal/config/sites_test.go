@@ -15,7 +15,7 @@ sites:
   - {name: answers, replies: [{match: "^421 .*your address", do: pool, pool: spare, for: 1h}]}
   - {name: outgoing, if: 'site.address == "192.0.2.1"', per: address, messages_per_hour: 5000}
 `
-	f, err := Load(write(t, good), "")
+	f, err := Load(writeConfig(t, good), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ sites:
 		"{name: a, replies: [{match: x, do: suspend, pool: spare, for: 1h}]}": "must be set together",
 		"{name: a, if: 'site.key', connections: 2}":                           "a boolean is required",
 	} {
-		_, err := Load(write(t, example+"\nsites:\n  - "+bad+"\n"), "")
+		_, err := Load(writeConfig(t, example+"\nsites:\n  - "+bad+"\n"), "")
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Load() with %s = %v, want an error containing %q", bad, err, want)
 		}
@@ -55,7 +55,7 @@ func TestKnownSitesAndWarmUpAreChecked(t *testing.T) {
 		pool("", ", warm_up: {until: 50}"):                 "less than \"until\"",
 		pool(", warm_up: {}", ", warm_up: {}"):             "every address in the pool has warm_up set",
 	} {
-		if _, err := Load(write(t, example+"\n"+text+"\n"), ""); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if _, err := Load(writeConfig(t, example+"\n"+text+"\n"), ""); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("Load() with %s = %v, want error text %q", text, err, want)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // TestAdminSocketMustNotReplaceFile checks that only a socket may already exist at the admin socket's path.
-func TestSocketInTheWay(t *testing.T) {
+func TestAdminSocketMustNotReplaceFile(t *testing.T) {
 	dir := t.TempDir()
 	for name, fine := range map[string]bool{"file": false, "folder": false, "socket": true, "nothing": true} {
 		path := filepath.Join(dir, name)
@@ -29,7 +29,7 @@ func TestSocketInTheWay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = Load(write(t, strings.Replace(example, "/run/quorumta/admin.sock", path, 1)), "")
+		_, err = Load(writeConfig(t, strings.Replace(example, "/run/quorumta/admin.sock", path, 1)), "")
 		if told := strings.Contains(fmt.Sprint(err), "already exists and is not a socket"); told == fine {
 			t.Errorf("Load() with %s at the socket path = %v, want success: %t", name, err, fine)
 		}
@@ -39,7 +39,7 @@ func TestSocketInTheWay(t *testing.T) {
 // TestPathsAreRelativeToTheFile covers the keys whose values are not always paths.
 func TestPathsAreRelativeToTheFile(t *testing.T) {
 	text := strings.Replace(example, "log: {format: json, level: debug}", "log: {to: relay.log}", 1)
-	path := write(t, strings.Replace(text, "transports:", "transports:\n  - {name: relative, lmtp: {socket: run/lmtp}}", 1))
+	path := writeConfig(t, strings.Replace(text, "transports:", "transports:\n  - {name: relative, lmtp: {socket: run/lmtp}}", 1))
 	f, err := Load(path, "")
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 )
 
 // writeSiblings writes files by their paths relative to a configuration file.
-func beside(t *testing.T, path string, files map[string]string) {
+func writeSiblings(t *testing.T, path string, files map[string]string) {
 	t.Helper()
 	for name, text := range files {
 		name = filepath.Join(filepath.Dir(path), name)
@@ -26,8 +26,8 @@ func beside(t *testing.T, path string, files map[string]string) {
 }
 
 // TestIncludesEqualSingleFile checks that splitting a configuration into files does not change it.
-func TestManyFiles(t *testing.T) {
-	whole, err := Load(write(t, example), "")
+func TestIncludesEqualSingleFile(t *testing.T) {
+	whole, err := Load(writeConfig(t, example), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,8 +43,8 @@ func TestManyFiles(t *testing.T) {
 	for _, section := range []string{nets, lists, log, tls} {
 		text = strings.Replace(text, section, "", 1)
 	}
-	path := write(t, text+"include: [sections/names.yaml, 'tls*']\n")
-	beside(t, path, map[string]string{
+	path := writeConfig(t, text+"include: [sections/names.yaml, 'tls*']\n")
+	writeSiblings(t, path, map[string]string{
 		"rules/10-spam.yaml":     "# those that nobody wants\n" + spam,
 		"rules/20-rest.yaml":     "- include: ../more/*\n",
 		"rules/.30-old.yaml":     "- {broken",
@@ -80,7 +80,7 @@ func TestManyFiles(t *testing.T) {
 }
 
 // TestErrorsNameIncludedFile checks that every kind of error points into the file that contains it.
-func TestFaultsNameTheirFile(t *testing.T) {
+func TestErrorsNameIncludedFile(t *testing.T) {
 	const rows = "    - {name: spam, if: rcpt.local == \"trap\", do: reject, reply: 550 5.7.1 no}\n"
 	for name, x := range map[string]struct {
 		pattern string
@@ -102,13 +102,13 @@ func TestFaultsNameTheirFile(t *testing.T) {
 		"no name":           {"''", nil, `quorumta.yaml:21:18: "include" has no file name`},
 		"itself":            {"a.yaml", map[string]string{"a.yaml": "- include: ./b.yaml\n", "b.yaml": "\n- include: a.y*l\n"}, `b.yaml:2:12: `},
 		"the first file":    {"quorumta.yaml", nil, `quorumta.yaml includes itself; the include chain is `},
-		"too deep":          {"a0", deep(), `a7:1:12: too many includes: the limits are 8 levels`},
+		"too deep":          {"a0", deeplyNestedIncludes(), `a7:1:12: too many includes: the limits are 8 levels`},
 		"more than include": {"a.yaml, name: x", map[string]string{"a.yaml": "[]"}, `quorumta.yaml:21:8: "include" must be the only key in its list entry`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			row := "    - {include: " + x.pattern + "}\n"
-			path := write(t, strings.Replace(example, rows, row, 1))
-			beside(t, path, x.files)
+			path := writeConfig(t, strings.Replace(example, rows, row, 1))
+			writeSiblings(t, path, x.files)
 			_, err := Load(path, "")
 			if err == nil || !strings.Contains(err.Error(), x.want) {
 				t.Errorf("Load() = %v, want an error containing %s", err, x.want)
@@ -117,7 +117,7 @@ func TestFaultsNameTheirFile(t *testing.T) {
 	}
 }
 
-func deep() map[string]string {
+func deeplyNestedIncludes() map[string]string {
 	files := map[string]string{}
 	for i := range 9 {
 		files["a"+string(rune('0'+i))] = "- include: a" + string(rune('1'+i)) + "\n"
@@ -126,9 +126,9 @@ func deep() map[string]string {
 }
 
 // TestSectionInTwoFilesIsRejected checks that one file's section cannot silently replace another's.
-func TestSectionsStandOnce(t *testing.T) {
-	path := write(t, example+"include: '*.more'\n")
-	beside(t, path, map[string]string{"a.more": "freeze: {auto_thaw: 1h}\n", "b.more": "\nlog: {level: info}\nfreeze: {}\n", "c.more": "- x\n"})
+func TestSectionInTwoFilesIsRejected(t *testing.T) {
+	path := writeConfig(t, example+"include: '*.more'\n")
+	writeSiblings(t, path, map[string]string{"a.more": "freeze: {auto_thaw: 1h}\n", "b.more": "\nlog: {level: info}\nfreeze: {}\n", "c.more": "- x\n"})
 	_, err := Load(path, "")
 	if err == nil {
 		t.Fatal("Load() succeeded, want errors for duplicate sections")
@@ -142,9 +142,9 @@ func TestSectionsStandOnce(t *testing.T) {
 
 // TestIncludeOfMissingDirectoryWarns checks that a pattern without matches warns only if its directory does
 // not exist.
-func TestEmptyPatterns(t *testing.T) {
-	path := write(t, strings.Replace(example, "  rcpt:\n", "  rcpt:\n    - include: ruels/*.yaml\n    - include: rules/*.yaml\n", 1))
-	beside(t, path, map[string]string{"rules/x": ""})
+func TestIncludeOfMissingDirectoryWarns(t *testing.T) {
+	path := writeConfig(t, strings.Replace(example, "  rcpt:\n", "  rcpt:\n    - include: ruels/*.yaml\n    - include: rules/*.yaml\n", 1))
+	writeSiblings(t, path, map[string]string{"rules/x": ""})
 	f, err := Load(path, "")
 	if err != nil {
 		t.Fatal(err)
@@ -155,9 +155,9 @@ func TestEmptyPatterns(t *testing.T) {
 }
 
 // TestFileFaultNamesIncludedFile covers the errors that components report after loading.
-func TestLaterFaultsNameTheirFile(t *testing.T) {
-	path := write(t, example+"include: dsn.more\nsites:\n- include: sites.more\n")
-	beside(t, path, map[string]string{"dsn.more": "freeze: {auto_thaw: 1h}\n", "sites.more": "\n- {name: x, connections: 1}\n"})
+func TestFileFaultNamesIncludedFile(t *testing.T) {
+	path := writeConfig(t, example+"include: dsn.more\nsites:\n- include: sites.more\n")
+	writeSiblings(t, path, map[string]string{"dsn.more": "freeze: {auto_thaw: 1h}\n", "sites.more": "\n- {name: x, connections: 1}\n"})
 	f, err := Load(path, "")
 	if err != nil {
 		t.Fatal(err)
@@ -174,8 +174,8 @@ func TestLaterFaultsNameTheirFile(t *testing.T) {
 
 // TestEnvironmentValuesEqualLiterals checks that values from environment variables mean the same as literal
 // ones.
-func TestEnvironment(t *testing.T) {
-	path := write(t, example)
+func TestEnvironmentValuesEqualLiterals(t *testing.T) {
+	path := writeConfig(t, example)
 	whole, err := Load(path, "")
 	if err != nil {
 		t.Fatal(err)
@@ -225,7 +225,7 @@ func TestEnvironment(t *testing.T) {
 
 // TestEnvironmentValuesStayLiteralAndConcealed checks that a value is never parsed as YAML or an expression,
 // and never appears in errors.
-func TestVariablesStayTexts(t *testing.T) {
+func TestEnvironmentValuesStayLiteralAndConcealed(t *testing.T) {
 	for name, x := range map[string]struct{ old, text, value, want string }{
 		"not set":       {"hostname: relay1.example.com", "hostname: relay-${env.NOT_SET}", "", "quorumta.yaml:2:17: the environment variable NOT_SET is not set; set it in the node's environment, or give a default with ${env.NOT_SET:-DEFAULT}"},
 		"empty":         {"hostname: relay1.example.com", "hostname: ${env.TEST}", "", "quorumta.yaml:2:11: ${env.TEST} is empty: hostname is missing"},
@@ -252,7 +252,7 @@ func TestVariablesStayTexts(t *testing.T) {
 				t.Fatalf("the example has no %s", x.old)
 			}
 			t.Setenv("TEST", x.value)
-			_, err := Load(write(t, strings.Replace(example, x.old, x.text, 1)), "")
+			_, err := Load(writeConfig(t, strings.Replace(example, x.old, x.text, 1)), "")
 			if err == nil || !strings.Contains(err.Error(), x.want) {
 				t.Fatalf("Load() = %v, want an error containing %s", err, x.want)
 			}
@@ -265,9 +265,9 @@ func TestVariablesStayTexts(t *testing.T) {
 
 // TestFormsMatchDocumentation checks that forms lists exactly the keys that are documented as expressions,
 // conditions or templates.
-func TestFormsAreThoseOfTheManual(t *testing.T) {
+func TestFormsMatchDocumentation(t *testing.T) {
 	known := map[string]bool{}
-	for path, doc := range table(t) {
+	for path, doc := range documentedKeys(t) {
 		plain := strings.ReplaceAll(path, "[]", "")
 		known[plain] = true
 		for _, stage := range []string{"policy.connect.", "policy.content."} {

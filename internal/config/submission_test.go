@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSubmission(t *testing.T) {
+func TestSubmissionSettingsAreValidated(t *testing.T) {
 	const listener = `{name: mx, address: ":25", tls: offer, proxy: balancers}`
 	for submission, want := range map[string]string{
 		`{}`: "",
@@ -16,7 +16,7 @@ func TestSubmission(t *testing.T) {
 		`true`: "expected a mapping",
 	} {
 		row := strings.TrimSuffix(listener, "}") + ", submission: " + submission + "}"
-		f, err := Load(write(t, strings.Replace(example, listener, row, 1)), "")
+		f, err := Load(writeConfig(t, strings.Replace(example, listener, row, 1)), "")
 		switch {
 		case want == "" && (err != nil || f.Listeners[0].Submission == nil):
 			t.Errorf("Load() with %s returned error %v, want a submission listener", submission, err)

@@ -6,7 +6,7 @@ import (
 )
 
 // TestInvalidTransportsAreRejected adds a transport or router to the example and expects exactly one error.
-func TestTransportFaults(t *testing.T) {
+func TestInvalidTransportsAreRejected(t *testing.T) {
 	for name, c := range map[string]struct{ transport, router, want string }{
 		"no kind":           {`{name: x}`, ``, `the transport has no delivery method; add one of smtp:`},
 		"two kinds":         {`{name: x, lmtp: {}, discard: {}}`, ``, `only one delivery method, but this one has discard, lmtp`},
@@ -44,7 +44,7 @@ func TestTransportFaults(t *testing.T) {
 			if c.router != "" {
 				text = strings.Replace(text, "routers:\n", "routers:\n  - "+c.router+"\n", 1)
 			}
-			_, err := Load(write(t, text), "")
+			_, err := Load(writeConfig(t, text), "")
 			faults, ok := err.(Faults)
 			if !ok || len(faults) != 1 || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got\n%v\nwant\n%s", err, c.want)
@@ -55,7 +55,7 @@ func TestTransportFaults(t *testing.T) {
 		`{name: r, hosts: [a], transport: boxes}`, `{name: r, hosts: ["a:24"], transport: boxes, tls: verify}`,
 		`{name: r, mx: {}, transport: smtp}`, `{name: r, accept: nowhere}`,
 	} {
-		if _, err := Load(write(t, strings.Replace(example, "routers:\n", "routers:\n  - "+router+"\n", 1)), ""); err != nil {
+		if _, err := Load(writeConfig(t, strings.Replace(example, "routers:\n", "routers:\n  - "+router+"\n", 1)), ""); err != nil {
 			t.Errorf("Load() with %s = %v, want nil", router, err)
 		}
 	}

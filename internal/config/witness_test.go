@@ -6,9 +6,9 @@ import (
 )
 
 // TestWitnessCannotHaveListeners checks that a witness loads only without listeners.
-func TestWhatDoesNotGoWithAWitness(t *testing.T) {
+func TestWitnessCannotHaveListeners(t *testing.T) {
 	witness := strings.Replace(example, "cluster:\n", "cluster:\n  witness: true\n", 1)
-	_, err := Load(write(t, witness), "")
+	_, err := Load(writeConfig(t, witness), "")
 	if err == nil || !strings.Contains(err.Error(), "a witness (cluster.witness) cannot have SMTP listeners, a web UI or an HTTP API; set listeners: []") {
 		t.Errorf("Load() of a witness with listeners = %v, want an error", err)
 	}
@@ -16,7 +16,7 @@ func TestWhatDoesNotGoWithAWitness(t *testing.T) {
 	if from < 0 || to < from {
 		t.Fatal("the example has no listeners before its policy")
 	}
-	f, err := Load(write(t, witness[:from]+"listeners: []\n"+witness[to:]), "")
+	f, err := Load(writeConfig(t, witness[:from]+"listeners: []\n"+witness[to:]), "")
 	if err != nil || !f.Cluster.Witness {
 		t.Errorf("Load() without listeners returned error %v, want a witness", err)
 	}

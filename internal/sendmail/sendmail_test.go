@@ -27,7 +27,7 @@ func parsed(t *testing.T, line string) *Call {
 }
 
 // TestOptionSpellingsAreEquivalent covers the command lines that common programs use.
-func TestOptions(t *testing.T) {
+func TestOptionSpellingsAreEquivalent(t *testing.T) {
 	for line, want := range map[string]string{
 		"sendmail -t -i":                                 "th dots from ann",
 		"sendmail -ti":                                   "th dots from ann",
@@ -85,7 +85,7 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-func TestModes(t *testing.T) {
+func TestCommandLineSelectsMode(t *testing.T) {
 	for line, want := range map[string]Call{
 		"mailq":                   {Mode: List},
 		"mailq -v":                {Mode: List, Verbose: true},
@@ -127,7 +127,7 @@ func message(t *testing.T, line, text string) (*submit.Message, error) {
 }
 
 // TestContentIsNormalized checks that content is preserved with any line endings, with or without a header.
-func TestContent(t *testing.T) {
+func TestContentIsNormalized(t *testing.T) {
 	for _, x := range []struct{ line, text, want string }{
 		{"sendmail -i c", "S: 1\n\none\n.\ntwo\n", "S: 1\r\n\r\none\r\n.\r\ntwo\r\n"},
 		{"sendmail c", "S: 1\n\none\n.\ntwo\n", "S: 1\r\n\r\none\r\n"},
@@ -169,7 +169,7 @@ func TestContent(t *testing.T) {
 	}
 }
 
-func TestRecipients(t *testing.T) {
+func TestRecipientsAreReadFromHeader(t *testing.T) {
 	for _, x := range []struct{ line, text, want string }{
 		{"sendmail -t", "To: \"Doe, Bob\" <b@x.example>, c@x.example (Carol, too),\n\tBOB <b@X.example>\nCc: friends: d@x.example, e;\nBcc: f\n", "b@x.example c@x.example d@x.example e f"},
 		{"sendmail -t b@x.example g", "To: b@x.example\nCc: c@x.example\n", "b@x.example g c@x.example"},
@@ -197,7 +197,7 @@ func TestRecipients(t *testing.T) {
 }
 
 // TestRmailTakesSenderFromUUCPLines checks the forms of the leading "From " lines.
-func TestUUCP(t *testing.T) {
+func TestRmailTakesSenderFromUUCPLines(t *testing.T) {
 	const day = " Sat Dec 19 10:00:00 2026"
 	for text, want := range map[string]string{
 		"From ann" + day + " remote from uuhost\n":                                      "ann@uuhost",

@@ -13,18 +13,18 @@ import (
 )
 
 // recordingWriter records the log's output and the number of writes.
-type said struct {
+type recordingWriter struct {
 	bytes.Buffer
 	writes int
 }
 
-func (s *said) Write(p []byte) (int, error) {
+func (s *recordingWriter) Write(p []byte) (int, error) {
 	s.writes++
 	return s.Buffer.Write(p)
 }
 
 // messages returns the logged messages in order, separated by spaces.
-func (s *said) messages() string {
+func (s *recordingWriter) messages() string {
 	var all []string
 	for line := range strings.Lines(s.String()) {
 		_, rest, _ := strings.Cut(line, "msg=")
@@ -34,9 +34,9 @@ func (s *said) messages() string {
 }
 
 // TestLinesAreBatched checks that lines wait at most lineDelay, and that a warning flushes them at once.
-func TestLinesAreWrittenTogether(t *testing.T) {
+func TestLinesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s said
+		var s recordingWriter
 		log, lines, err := newLog(Options{LogFormat: "text", LogTo: &s})
 		if err != nil {
 			t.Fatal(err)
@@ -49,7 +49,7 @@ func TestLinesAreWrittenTogether(t *testing.T) {
 			}
 		}
 		for range 2 {
-			s = said{}
+			s = recordingWriter{}
 			log.Info("a")
 			log.With("x", 1).Info("b")
 			expect("at once", "", 0)
@@ -69,9 +69,9 @@ func TestLinesAreWrittenTogether(t *testing.T) {
 	})
 }
 
-func TestLinesThatWaitAreBounded(t *testing.T) {
+func TestFullBatchIsWrittenImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s said
+		var s recordingWriter
 		log, _, err := newLog(Options{LogTo: &s})
 		if err != nil {
 			t.Fatal(err)
@@ -89,21 +89,21 @@ func TestLinesThatWaitAreBounded(t *testing.T) {
 }
 
 // stalledWriter blocks every write until let is closed.
-type standing struct {
-	said
+type stalledWriter struct {
+	recordingWriter
 	let chan struct{}
 }
 
-func (s *standing) Write(p []byte) (int, error) {
+func (s *stalledWriter) Write(p []byte) (int, error) {
 	<-s.let
-	return s.said.Write(p)
+	return s.recordingWriter.Write(p)
 }
 
 // TestStalledDestinationDoesNotBlockLogging also checks that memory is limited, and that dropped lines are
 // counted and reported later.
-func TestReaderThatStandsStill(t *testing.T) {
+func TestStalledDestinationDoesNotBlockLogging(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &standing{let: make(chan struct{})}
+		s := &stalledWriter{let: make(chan struct{})}
 		log, lines, err := newLog(Options{LogTo: s})
 		if err != nil {
 			t.Fatal(err)
@@ -141,13 +141,13 @@ func TestReaderThatStandsStill(t *testing.T) {
 }
 
 // brokenPipe is a destination whose reader has exited.
-type gone struct{}
+type brokenPipe struct{}
 
-func (gone) Write([]byte) (int, error) { return 0, syscall.EPIPE }
+func (brokenPipe) Write([]byte) (int, error) { return 0, syscall.EPIPE }
 
-func TestReaderThatIsGone(t *testing.T) {
-	clean(t)
-	tel := start(t, Options{Service: "quorumta", LogTo: gone{}})
+func TestFailedWritesAreCountedAsDropped(t *testing.T) {
+	clearOTelEnv(t)
+	tel := start(t, Options{Service: "quorumta", LogTo: brokenPipe{}})
 	if _, page := get(t, tel.Handler(func() error { return nil }), "/metrics"); !strings.Contains(page, "quorumta_log_dropped_lines_total 0") {
 		t.Errorf("/metrics lacks a zero count of dropped lines:\n%s", page)
 	}

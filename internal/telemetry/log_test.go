@@ -88,7 +88,7 @@ func TestKeysKeepTheirType(t *testing.T) {
 }
 
 // TestJournalLinesStartWithPriority also covers the detection of the journal through JOURNAL_STREAM.
-func TestJournal(t *testing.T) {
+func TestJournalLinesStartWithPriority(t *testing.T) {
 	f, err := os.Create(t.TempDir() + "/log")
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 )
 
 // TestFastJSONMatchesSlog compares the fast path with slog's JSON handler on generated records.
-func TestPlainLinesAreThoseOfSlog(t *testing.T) {
+func TestFastJSONMatchesSlog(t *testing.T) {
 	text := rapid.OneOf(rapid.StringMatching(`[ -~]{0,30}`), rapid.StringMatching(`[a-z<>@.]{0,600}`), rapid.String())
 	attrs := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) slog.Attr {
 		key := rapid.OneOf(rapid.SampledFrom([]string{"id", "size", "in_doubt"}), text).Draw(t, "key")

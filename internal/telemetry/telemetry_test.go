@@ -40,7 +40,7 @@ func start(t *testing.T, o Options) *Telemetry {
 }
 
 // clearOTelEnv clears all OTEL_ variables for the duration of the test.
-func clean(t *testing.T) {
+func clearOTelEnv(t *testing.T) {
 	for _, kv := range os.Environ() {
 		if name, _, _ := strings.Cut(kv, "="); strings.HasPrefix(name, "OTEL_") {
 			t.Setenv(name, "")
@@ -69,10 +69,10 @@ func (s traceSink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.got <- &m
 }
 
-func TestSpansLeaveByBothProtocols(t *testing.T) {
+func TestSpansAreExportedOverGRPCAndHTTP(t *testing.T) {
 	for _, p := range []string{"grpc", "http/protobuf"} {
 		t.Run(p, func(t *testing.T) {
-			clean(t)
+			clearOTelEnv(t)
 			sink := traceSink{got: make(chan *collector.ExportTraceServiceRequest, 1)}
 			var address string
 			if p == "grpc" {
@@ -157,8 +157,8 @@ func TestExportsFollowTheEnvironment(t *testing.T) {
 }
 
 // TestEndpointWithoutSchemeDefaultsToHTTP checks that http:// is added, with a warning.
-func TestEndpointWithoutScheme(t *testing.T) {
-	clean(t)
+func TestEndpointWithoutSchemeDefaultsToHTTP(t *testing.T) {
+	clearOTelEnv(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4317")
 	t.Setenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "https://collector:4317")
 	warned := 0
@@ -169,7 +169,7 @@ func TestEndpointWithoutScheme(t *testing.T) {
 }
 
 // TestHistogramAggregationFollowsEnvironment covers explicit and exponential buckets.
-func TestHistogramsOfTheEnvironment(t *testing.T) {
+func TestHistogramAggregationFollowsEnvironment(t *testing.T) {
 	for want, exponential := range map[string]bool{"": false, "explicit_bucket_histogram": false, "base2_exponential_bucket_histogram": true} {
 		_, is := exportAggregation(func(string) string { return want })(sdkmetric.InstrumentKindHistogram).(sdkmetric.AggregationBase2ExponentialHistogram)
 		if is != exponential {
@@ -179,7 +179,7 @@ func TestHistogramsOfTheEnvironment(t *testing.T) {
 }
 
 // TestInvalidEnvironmentOnlyWarns checks that no variable's value prevents startup.
-func TestStrangeEnvironment(t *testing.T) {
+func TestInvalidEnvironmentOnlyWarns(t *testing.T) {
 	for _, kv := range []string{
 		"OTEL_TRACES_SAMPLER=sometimes", "OTEL_TRACES_SAMPLER_ARG=half", "OTEL_RESOURCE_ATTRIBUTES=a", "OTEL_RESOURCE_ATTRIBUTES=a=%zz",
 		"OTEL_TRACES_EXPORTER=jaeger", "OTEL_EXPORTER_OTLP_PROTOCOL=avian", "OTEL_EXPORTER_OTLP_ENDPOINT=:// no url", "OTEL_EXPORTER_OTLP_HEADERS=x",
@@ -188,7 +188,7 @@ func TestStrangeEnvironment(t *testing.T) {
 	} {
 		for _, protocol := range []string{"http/protobuf", "grpc"} {
 			t.Run(kv+" "+protocol, func(t *testing.T) {
-				clean(t)
+				clearOTelEnv(t)
 				t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://127.0.0.1:9")
 				t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", protocol)
 				t.Setenv("OTEL_TRACES_SAMPLER", "traceidratio")
@@ -218,8 +218,8 @@ func get(t *testing.T, h http.Handler, path string) (int, string) {
 	return w.Code, w.Body.String()
 }
 
-func TestPageHasTheNames(t *testing.T) {
-	clean(t)
+func TestPrometheusMetricNames(t *testing.T) {
+	clearOTelEnv(t)
 	tel := start(t, Options{Service: "quorumta", Version: "1"})
 	m := tel.Meter("smtp")
 	accepted, _ := m.Int64Counter("quorumta_smtp_messages")
@@ -253,8 +253,8 @@ func TestPageHasTheNames(t *testing.T) {
 	}
 }
 
-func TestReadiness(t *testing.T) {
-	clean(t)
+func TestReadyzReflectsReadiness(t *testing.T) {
+	clearOTelEnv(t)
 	tel := start(t, Options{Service: "quorumta"})
 	var reason error
 	h := tel.Handler(func() error { return reason })
@@ -271,7 +271,7 @@ func TestReadiness(t *testing.T) {
 }
 
 func TestServeEndsWithItsContext(t *testing.T) {
-	clean(t)
+	clearOTelEnv(t)
 	tel := start(t, Options{Service: "quorumta"})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -291,8 +291,8 @@ func TestServeEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestLogLines(t *testing.T) {
-	clean(t)
+func TestLogLinesCarryNodeAndTraceIDs(t *testing.T) {
+	clearOTelEnv(t)
 	var b bytes.Buffer
 	tel := start(t, Options{Service: "quorumta", Node: "n2", LogTo: &b, LogLevel: slog.LevelInfo})
 	p, ok := ParseTraceparent("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
@@ -322,7 +322,7 @@ func TestLogLines(t *testing.T) {
 	}
 }
 
-func TestTraceparent(t *testing.T) {
+func TestTraceparentIsParsedStrictly(t *testing.T) {
 	const good = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	p, ok := ParseTraceparent(good)
 	if !ok || p.String() != good {
@@ -346,8 +346,8 @@ func TestTraceparent(t *testing.T) {
 
 // TestSpansAreExportedPromptly checks that a node that crashes soon after accepting a message has already
 // exported its span.
-func TestSpansLeaveSoon(t *testing.T) {
-	clean(t)
+func TestSpansAreExportedPromptly(t *testing.T) {
+	clearOTelEnv(t)
 	sink := traceSink{got: make(chan *collector.ExportTraceServiceRequest, 1)}
 	s := httptest.NewServer(sink)
 	defer s.Close()

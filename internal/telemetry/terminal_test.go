@@ -9,7 +9,7 @@ import (
 
 // TestLogEscapesTerminalControls checks that untrusted input cannot control a terminal in either format, and
 // that JSON preserves its value.
-func TestLogIsForTerminals(t *testing.T) {
+func TestLogEscapesTerminalControls(t *testing.T) {
 	const said = "x\u009b2J\u202ey \u001b[31m"
 	for _, format := range []string{"json", "text"} {
 		var b bytes.Buffer

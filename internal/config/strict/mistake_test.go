@@ -9,7 +9,7 @@ import (
 )
 
 // TestFindMistakeLocatesSyntaxErrors checks the position and hint for common YAML mistakes.
-func TestFindMistake(t *testing.T) {
+func TestFindMistakeLocatesSyntaxErrors(t *testing.T) {
 	const above = "node: n1\ndns: {servers: [127.0.0.1]}\nlists:\n  ours: [a.example,\n    b.example]\nrouters:\n"
 	const below = "    tls: try\nlog:\n  format: text\n"
 	for name, x := range map[string]struct{ text, want string }{

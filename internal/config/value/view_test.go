@@ -3,7 +3,7 @@ package value
 import "testing"
 
 // TestWebUIURLMustHaveNoPath exists because the web UI's links are relative to the root of its host.
-func TestWhereTheViewMayBe(t *testing.T) {
+func TestWebUIURLMustHaveNoPath(t *testing.T) {
 	for url, wrong := range map[string]bool{
 		"": false, "https://mail.example:8443": false, "https://mail.example/": false, "https://mail.example/quorumta": true, "mail.example": true, "ftp://mail.example": true,
 	} {

@@ -23,7 +23,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-func letter(to ...string) *submit.Message {
+func newMessage(to ...string) *submit.Message {
 	r := strings.NewReader("Subject: x\r\n\r\ntext\r\n")
 	return &submit.Message{ID: "x1", At: time.Unix(1e9, 0).UTC(), From: "ann", To: to, Content: io.NewSectionReader(r, 0, r.Size())}
 }
@@ -54,7 +54,7 @@ func put(t *testing.T, f Folder, m *submit.Message) string {
 
 func TestPutAndOpen(t *testing.T) {
 	f := Folder(t.TempDir())
-	m := letter("bob", "carol")
+	m := newMessage("bob", "carol")
 	m.Notify = "NEVER"
 	w, err := f.Open(put(t, f, m))
 	if err != nil {
@@ -77,9 +77,9 @@ func TestPutAndOpen(t *testing.T) {
 }
 
 // TestInvalidFilesAreNotForwarded covers links, special files and malformed content.
-func TestStrangersFiles(t *testing.T) {
+func TestInvalidFilesAreNotForwarded(t *testing.T) {
 	f := Folder(t.TempDir())
-	good := filepath.Join(string(f), put(t, f, letter("bob")))
+	good := filepath.Join(string(f), put(t, f, newMessage("bob")))
 	at := func(c string) string { return filepath.Join(string(f), strings.Repeat(c, 26)) }
 	text, err := os.ReadFile(good)
 	if err != nil {
@@ -123,10 +123,10 @@ func forwarder(t *testing.T, f Folder, n *nodetest.Node) *Forwarder {
 	return &Forwarder{Folder: f, Sender: func(uint32) *submit.Sender { return s }, Log: slog.New(slog.DiscardHandler)}
 }
 
-func TestForward(t *testing.T) {
+func TestMessagesAreForwardedOnceNodeIsUp(t *testing.T) {
 	f := Folder(t.TempDir())
 	for range 20 {
-		put(t, f, letter("bob"))
+		put(t, f, newMessage("bob"))
 	}
 	if left, err := forwarder(t, f, nil).Once(t.Context()); left == 0 || err == nil || len(names(t, f)) != 20 {
 		t.Errorf("Once() without a node = %d, %v with %d files; want an error and 20 files", left, err, len(names(t, f)))
@@ -152,7 +152,7 @@ func TestAccountsDoNotWaitForEachOther(t *testing.T) {
 	f := Folder(t.TempDir())
 	leave := func(owner uint32, count int) {
 		for range count {
-			if err := f.writeMessage(fileHeader{Message: *letter("bob"), Owner: &owner}); err != nil {
+			if err := f.writeMessage(fileHeader{Message: *newMessage("bob"), Owner: &owner}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -196,9 +196,9 @@ func TestAccountsDoNotWaitForEachOther(t *testing.T) {
 
 // TestPartialForwardDoesNotDuplicate checks that accepted recipients are not submitted again while others are
 // deferred.
-func TestForwardInPart(t *testing.T) {
+func TestPartialForwardDoesNotDuplicate(t *testing.T) {
 	f := Folder(t.TempDir())
-	put(t, f, letter("bob", "later", "nobody"))
+	put(t, f, newMessage("bob", "later", "nobody"))
 	node := &nodetest.Node{Most: 9}
 	for range 3 {
 		if _, err := forwarder(t, f, node).Once(t.Context()); err != nil { // a new forwarder, as after a restart
@@ -226,9 +226,9 @@ func TestForwardInPart(t *testing.T) {
 
 // TestOnlyOneProcessForwards checks that a second process takes over only after the first releases the lock,
 // and that the backlog age is tracked.
-func TestOneForwarder(t *testing.T) {
+func TestOnlyOneProcessForwards(t *testing.T) {
 	f := Folder(t.TempDir())
-	put(t, f, letter("bob"))
+	put(t, f, newMessage("bob"))
 	down := forwarder(t, f, nil)
 	if waiting, err := down.scanIfLockHeld(); len(waiting) != 1 || err != nil {
 		t.Errorf("scanIfLockHeld() = %v, %v; want one account", waiting, err)
@@ -260,9 +260,9 @@ func TestOneForwarder(t *testing.T) {
 }
 
 // TestUndeletedFileIsNotSentTwice covers a submitted message whose file could not be removed.
-func TestFilesThatStay(t *testing.T) {
+func TestUndeletedFileIsNotSentTwice(t *testing.T) {
 	f := Folder(t.TempDir())
-	name := put(t, f, letter("bob"))
+	name := put(t, f, newMessage("bob"))
 	node := &nodetest.Node{Most: 9}
 	fw := forwarder(t, f, node)
 	fw.markDone(name, []string{"bob"})
@@ -276,7 +276,7 @@ func TestFilesThatStay(t *testing.T) {
 func TestEverybodysFolder(t *testing.T) {
 	if folder := os.Getenv("DROP_FOLDER"); folder != "" {
 		owner := uint32(0)
-		if err := Folder(folder).writeMessage(fileHeader{Message: *letter("bob"), Owner: &owner}); err != nil {
+		if err := Folder(folder).writeMessage(fileHeader{Message: *newMessage("bob"), Owner: &owner}); err != nil {
 			t.Fatal(err)
 		}
 		if list, err := Folder(folder).Names(); err == nil {

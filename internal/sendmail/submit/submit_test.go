@@ -16,7 +16,7 @@ import (
 )
 
 // startNode starts n and returns a submit.Node that connects to it.
-func at(t *testing.T, n *nodetest.Node) submit.Node {
+func startNode(t *testing.T, n *nodetest.Node) submit.Node {
 	t.Helper()
 	address, _ := n.Start(t, "tcp", "127.0.0.1:0")
 	return submit.Node{Name: address, Dial: func(ctx context.Context) (net.Conn, error) {
@@ -24,7 +24,7 @@ func at(t *testing.T, n *nodetest.Node) submit.Node {
 	}}
 }
 
-func letter(text string, to ...string) *submit.Message {
+func newMessage(text string, to ...string) *submit.Message {
 	r := strings.NewReader(text)
 	return &submit.Message{
 		ID: "x1", At: time.Date(2026, 12, 21, 4, 0, 0, 0, time.UTC), From: "ann", Name: "Ann Example", To: to,
@@ -34,11 +34,11 @@ func letter(text string, to ...string) *submit.Message {
 
 const short = "To: bob\r\nBcc: eve\r\n\r\n.x\r\n"
 
-func TestSend(t *testing.T) {
+func TestSendSortsRecipientsByOutcome(t *testing.T) {
 	r := &nodetest.Node{Most: 2}
 	dead := submit.Node{Name: "dead", Dial: func(context.Context) (net.Conn, error) { return nil, errors.New("no route") }}
-	s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{dead, at(t, r)}}
-	m := letter(short, "bob", "no@x.example", "carol@x.example", "later@x.example", "dora@x.example", "a b", "x@y> NOTIFY=NEVER")
+	s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{dead, startNode(t, r)}}
+	m := newMessage(short, "bob", "no@x.example", "carol@x.example", "later@x.example", "dora@x.example", "a b", "x@y> NOTIFY=NEVER")
 	m.Notify, m.Return, m.EnvelopeID, m.Queued = "FAILURE,DELAY", "HDRS", "1 2", true
 	got, err := s.Send(t.Context(), m)
 	if err != nil {
@@ -64,12 +64,12 @@ func TestSend(t *testing.T) {
 }
 
 // TestBareAddressesAreQualifiedForRemoteNodes exists because a remote node does not know this host's domain.
-func TestSendElsewhere(t *testing.T) {
+func TestBareAddressesAreQualifiedForRemoteNodes(t *testing.T) {
 	r := &nodetest.Node{Most: 9}
-	n := at(t, r)
+	n := startNode(t, r)
 	n.Domain = "web1.corp.example"
 	s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{n}}
-	if got, err := s.Send(t.Context(), letter(short, "bob")); err != nil || len(got.Left) > 0 {
+	if got, err := s.Send(t.Context(), newMessage(short, "bob")); err != nil || len(got.Left) > 0 {
 		t.Fatalf("Send() = %+v, %v; want no recipients left", got, err)
 	}
 	if text := r.Mails()[0].Text; !strings.HasPrefix(text, "To: bob@web1.corp.example\nFrom: Ann Example <ann@web1.corp.example>\n") {
@@ -80,41 +80,41 @@ func TestSendElsewhere(t *testing.T) {
 	}
 }
 
-func TestRefusedContent(t *testing.T) {
+func TestFinalReplyAppliesToAllRecipients(t *testing.T) {
 	for reply, refused := range map[string]bool{"554 5.3.0 no": true, "451 4.3.0 no": false} {
 		r := &nodetest.Node{Most: 9, Reply: reply}
-		s := submit.Sender{Host: "h.example", Nodes: []submit.Node{at(t, r)}}
-		got, err := s.Send(t.Context(), letter(short, "bob", "carol"))
+		s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, r)}}
+		got, err := s.Send(t.Context(), newMessage(short, "bob", "carol"))
 		if err != nil || (len(got.Refused) == 2) != refused || (len(got.Left) == 2) == refused || len(got.Taken) > 0 {
 			t.Errorf("Send() with reply %s = %+v, %v; want both recipients rejected (%t) or else deferred", reply, got, err, refused)
 		}
 	}
 }
 
-func TestNobodyAnswers(t *testing.T) {
+func TestSendWithoutNodesLeavesRecipients(t *testing.T) {
 	s := submit.Sender{Host: "h.example"}
-	if got, err := s.Send(t.Context(), letter(short, "bob")); err != nil || !got.Silent || len(got.Left) != 1 || got.Why == nil {
+	if got, err := s.Send(t.Context(), newMessage(short, "bob")); err != nil || !got.Silent || len(got.Left) != 1 || got.Why == nil {
 		t.Errorf("Send() without nodes = %+v, %v; want Silent and one recipient left", got, err)
 	}
-	m := letter(short, "bob")
+	m := newMessage(short, "bob")
 	m.From = "a b"
 	if _, err := s.Send(t.Context(), m); err == nil {
 		t.Error("Send() with an invalid sender succeeded, want an error")
 	}
 }
 
-func TestVerify(t *testing.T) {
-	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{at(t, &nodetest.Node{Most: 9})}}
+func TestVerifyReturnsReplyPerRecipient(t *testing.T) {
+	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, &nodetest.Node{Most: 9})}}
 	got, err := s.Verify(t.Context(), "ann", []string{"bob", "no@x", "a b", "later"})
 	if err != nil || len(got) != 4 || !got[0].Positive() || got[1].Code != 550 || got[2].Code != 501 || !got[3].Transient() {
 		t.Errorf("Verify() = %+v, %v; want 2xx, 550, 501 and 4xx", got, err)
 	}
 }
 
-func TestReport(t *testing.T) {
+func TestBounceListsRejectedRecipients(t *testing.T) {
 	r := &nodetest.Node{Most: 9}
-	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{at(t, r)}}
-	m := letter("Subject: Öl\r\nBcc: eve\r\n\r\nsecret\r\n", "no@x.example", "bob")
+	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, r)}}
+	m := newMessage("Subject: Öl\r\nBcc: eve\r\n\r\nsecret\r\n", "no@x.example", "bob")
 	got, err := s.Send(t.Context(), m)
 	if err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ func broken(http.ResponseWriter, *http.Request) {
 	g.Wait()
 }
 
-func TestAPanicEndsItsRequestAlone(t *testing.T) {
+func TestPanicAbortsOnlyItsRequest(t *testing.T) {
 	var said bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&said, nil))
 	s := httptest.NewServer(Handler(func() *slog.Logger { return log }, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 )
 
-func TestFilesAreShort(t *testing.T) {
+func TestFileShortageHasHysteresis(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, err := NewFiles(slog.New(slog.DiscardHandler), noop.NewMeterProvider().Meter(""))
 		if err != nil {
@@ -32,7 +32,7 @@ func TestFilesAreShort(t *testing.T) {
 	})
 }
 
-func TestFilesFor(t *testing.T) {
+func TestRequiredFileLimitInvertsThreshold(t *testing.T) {
 	for _, n := range []int64{1, 300, 2500, 24_575, 24_576, 24_577, 100_000} {
 		if most := FilesFor(n); ForClients(most) != n && ForClients(most-1) >= n || ForClients(most) < n {
 			t.Errorf("the limit %d has the client threshold %d, want %d", most, ForClients(most), n)
@@ -58,7 +58,7 @@ func TestFilesAreCounted(t *testing.T) {
 }
 
 // TestCrowdedDetectsShortageImmediately checks that descriptors opened since the last count are noticed.
-func TestCrowded(t *testing.T) {
+func TestCrowdedDetectsShortageImmediately(t *testing.T) {
 	f, err := NewFiles(slog.New(slog.DiscardHandler), noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		t.Fatal(err)

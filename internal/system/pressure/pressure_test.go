@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestShort(t *testing.T) {
+func TestMemoryShortageHasHysteresis(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used atomic.Int64
 		g, err := New(Options{Limit: 1000, Used: used.Load, Log: slog.New(slog.DiscardHandler)})
@@ -29,7 +29,7 @@ func TestShort(t *testing.T) {
 	})
 }
 
-func TestReadSeldom(t *testing.T) {
+func TestReadingsAreCached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reads := 0
 		g, err := New(Options{Limit: 1000, Used: func() int64 { reads++; return 1 }})
@@ -47,7 +47,7 @@ func TestReadSeldom(t *testing.T) {
 }
 
 // TestShortageForcesCollection checks that released memory is noticed even if nothing allocates.
-func TestCollects(t *testing.T) {
+func TestShortageForcesCollection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used atomic.Int64
 		used.Store(950)

@@ -40,7 +40,7 @@ func newPair(t *testing.T, name string) pair {
 	}
 }
 
-func TestKeyPair(t *testing.T) {
+func TestKeyPairLoadsOrExplainsError(t *testing.T) {
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "mx.pem"), filepath.Join(dir, "mx.key")
 	mine, other := newPair(t, "mx"), newPair(t, "other")
@@ -82,7 +82,7 @@ func TestKeyPair(t *testing.T) {
 	}
 }
 
-func TestRoots(t *testing.T) {
+func TestRootsReadsConcatenatedCertificates(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ca.pem")
 	one, two := newPair(t, "one"), newPair(t, "two")
 	for text, fault := range map[string]string{

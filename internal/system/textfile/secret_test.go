@@ -22,7 +22,7 @@ func (owned) ModTime() (t time.Time) { return t }
 func (owned) IsDir() bool            { return false }
 func (o owned) Sys() any             { return &syscall.Stat_t{Uid: o.user} }
 
-func TestWhoMayReadSecrets(t *testing.T) {
+func TestExposedSecretFilesAreDetected(t *testing.T) {
 	for o, shared := range map[owned]bool{
 		{0o600, 7900}: false, {0o400, 0}: false, {0o640, 7900}: true, {0o604, 0}: true,
 		{0o440, 0}: false, {0o640, 0}: false, {0o660, 0}: true, {0o444, 0}: true,

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-func TestDecode(t *testing.T) {
+func TestDecodeConvertsToUTF8(t *testing.T) {
 	utf16 := func(order unicode.Endianness, text string) string {
 		raw, err := unicode.UTF16(order, unicode.UseBOM).NewEncoder().Bytes([]byte(text))
 		if err != nil {
@@ -42,7 +42,7 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-func TestBlanks(t *testing.T) {
+func TestUnicodeSpacesAreNormalized(t *testing.T) {
 	for text, want := range map[string]string{
 		"a b\tc\n": "a b\tc\n", "ann\u00a0REJECT\u202fno\u3000x\n\u00a0b": "ann REJECT no x\n b", "a\u200bnn\u00ad": "ann", "\xfc\u00a0\xe4": "\xfc \xe4", "für ➜": "für ➜",
 	} {
@@ -52,7 +52,7 @@ func TestBlanks(t *testing.T) {
 	}
 }
 
-func TestUnquoted(t *testing.T) {
+func TestQuotedSpacesArePreserved(t *testing.T) {
 	const s = "\u00a0"
 	for text, want := range map[string]string{
 		"a: b\n": "a: b\n", s + "a:" + s + "b # don't" + s + "x": " a: b # don't x",
@@ -65,7 +65,7 @@ func TestUnquoted(t *testing.T) {
 	}
 }
 
-func TestRead(t *testing.T) {
+func TestReadRemovesByteOrderMark(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "aliases")
 	if err := os.WriteFile(path, []byte("\uFEFFinfo: anna\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-func TestForeign(t *testing.T) {
+func TestEncodingErrorsAreLocated(t *testing.T) {
 	if faults := Foreign([]byte("# Büro\nmüller: anna\n"), ""); faults != nil {
 		t.Errorf("faults in valid UTF-8 = %v, want none", faults)
 	}

@@ -22,7 +22,7 @@ func parsed(t *testing.T, text string) mail.Address {
 
 // TestMissedEventsAreLoadedFromHistory covers alias expansions that the log missed because of a leader change,
 // an overflow or the log level.
-func TestRecipientsOfWhichWasNotTold(t *testing.T) {
+func TestMissedEventsAreLoadedFromHistory(t *testing.T) {
 	began := time.UnixMilli(1.8e12)
 	id := mail.NewMessageID(began, 1, [5]byte{1})
 	record := func(seconds time.Duration, term uint64, e event.Event) state.Record {
@@ -60,7 +60,7 @@ func TestRecipientsOfWhichWasNotTold(t *testing.T) {
 }
 
 // TestHostNameCannotForgeIPAddress exists because the owner of an address controls its reverse DNS name.
-func TestNamesOfHostsAreNoAddresses(t *testing.T) {
+func TestHostNameCannotForgeIPAddress(t *testing.T) {
 	at := time.UnixMilli(1.8e12)
 	accepted := &event.Accepted{ID: mail.NewMessageID(at, 1, [5]byte{}), Client: event.Client{IP: "203.0.113.9", Name: "mx[192.0.2.1].far.example", Protocol: "ESMTP"}}
 	for _, format := range []string{Exim, Postfix} {

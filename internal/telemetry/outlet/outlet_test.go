@@ -28,7 +28,7 @@ func read(t *testing.T, path string) string {
 }
 
 // TestFileIsReopenedAfterRotation also checks that the old file stays in use if a new one cannot be created.
-func TestRotation(t *testing.T) {
+func TestFileIsReopenedAfterRotation(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "log")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestRotation(t *testing.T) {
 }
 
 // TestNewLogFilesAreGroupReadable also checks that an existing file keeps its mode.
-func TestModes(t *testing.T) {
+func TestNewLogFilesAreGroupReadable(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o077))
 	dir := t.TempDir()
 	made := filepath.Join(dir, "made")
@@ -121,7 +121,7 @@ func socket(t *testing.T) string {
 }
 
 // checkPrefixSuffix checks the start and end of a line, ignoring the timestamp between them.
-func like(t *testing.T, got, begin, end string) {
+func checkPrefixSuffix(t *testing.T, got, begin, end string) {
 	t.Helper()
 	if !strings.HasPrefix(got, begin) || !strings.HasSuffix(got, end) {
 		t.Errorf("line = %q, want %s … %s", got, begin, end)
@@ -129,7 +129,7 @@ func like(t *testing.T, got, begin, end string) {
 }
 
 // TestSyslogFormatsAndReconnects covers a local socket that is recreated, and a TCP server.
-func TestSyslog(t *testing.T) {
+func TestSyslogFormatsAndReconnects(t *testing.T) {
 	path := socket(t)
 	first, next := datagrams(t, "unixgram", path)
 	o, err := Open("unix://"+path, Options{Tagged: true})
@@ -137,8 +137,8 @@ func TestSyslog(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, o, "<4>postfix/smtpd[7]: x: y\n<6>z\n")
-	like(t, next(), "<20>", " postfix/smtpd[7]: x: y")
-	like(t, next(), "<22>", "]: z")
+	checkPrefixSuffix(t, next(), "<20>", " postfix/smtpd[7]: x: y")
+	checkPrefixSuffix(t, next(), "<22>", "]: z")
 	_ = first.Close()
 	done := make(chan error, 1)
 	go func() {
@@ -147,7 +147,7 @@ func TestSyslog(t *testing.T) {
 	}()
 	_ = os.Remove(path)
 	_, next = datagrams(t, "unixgram", path)
-	like(t, next(), "<19>", ": later")
+	checkPrefixSuffix(t, next(), "<19>", ": later")
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
@@ -171,7 +171,7 @@ func TestSyslog(t *testing.T) {
 		t.Fatal(err)
 	}
 	length, line, _ := strings.Cut(string(text), " ")
-	like(t, line, "<22>1 20", " - - {}")
+	checkPrefixSuffix(t, line, "<22>1 20", " - - {}")
 	if !strings.Contains(line, " mx1.corp.example quorumta ") || len(line) < 60 || length != "" && len(length) != 2 {
 		t.Errorf("TCP syslog received %q, want an octet-counted RFC 5424 message", text)
 	}
@@ -197,7 +197,7 @@ func TestJournalHasFields(t *testing.T) {
 }
 
 // TestJournalTruncatesLongLines checks that an oversized line does not block later ones.
-func TestJournalTakesLongLines(t *testing.T) {
+func TestJournalTruncatesLongLines(t *testing.T) {
 	path := socket(t)
 	_, next := datagrams(t, "unixgram", path)
 	write(t, &journal{socket: path}, `<4>{"msg":"refused","reply":"`+strings.Repeat("a", 1<<20)+"\"}\n<6>{\"msg\":\"next\"}\n")
@@ -209,7 +209,7 @@ func TestJournalTakesLongLines(t *testing.T) {
 	}
 }
 
-func TestNames(t *testing.T) {
+func TestDestinationNamesAreValidated(t *testing.T) {
 	for to, good := range map[string]bool{
 		"": true, "stderr": true, "journal": true, "syslog": true, "udp://h:514": true, "tcp://[::1]:514": true, "unix:///dev/log": true, "/x/y": true,
 		"file": false, "udp://h": false, "http://h:1": false, "unix://x": false, "tls://h:1": false,
