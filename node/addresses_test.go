@@ -8,8 +8,8 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// TestListenAddressMismatchWarns: an address that all have, and a name that means the same, are
-// no other address.
+// TestListenAddressMismatchWarns checks that wildcard addresses and equivalent names do not count as a
+// mismatch.
 func TestListenAddressMismatchWarns(t *testing.T) {
 	for _, x := range []struct {
 		listen, told string
@@ -28,7 +28,7 @@ func TestListenAddressMismatchWarns(t *testing.T) {
 		f := &config.File{Node: "n1", Cluster: value.Cluster{Listen: x.listen, Members: map[string]string{"n1": x.told, "n2": "10.0.0.2:7900"}}}
 		said := strings.Join(listenAddressWarnings(f), "")
 		if x.differ != (said != "") || x.differ && !(strings.Contains(said, x.listen) && strings.Contains(said, x.told)) {
-			t.Errorf("%s and %s: %q", x.listen, x.told, said)
+			t.Errorf("warnings for listen %s and member address %s = %q, want a warning: %t", x.listen, x.told, said, x.differ)
 		}
 	}
 }

@@ -8,21 +8,21 @@ import (
 	"quorumta/cluster/control"
 )
 
-// A witness is not let in while a member of an older program may decide about it.
+// A witness is not admitted while a member with an older version could handle its join.
 func TestAWitnessWaitsForTheUpgrade(t *testing.T) {
 	t.Parallel()
 	x := control.Member{Name: "w", Incarnation: "i", Address: "w:7900", Level: control.CertifiedLevel, Witness: true}
 	if err := checkWitnessSupport(control.Map{Level: control.CertifiedLevel - 1}, x); err == nil || !strings.Contains(err.Error(), "finish the upgrade") {
-		t.Error(err)
+		t.Errorf("checkWitnessSupport() before the upgrade = %v, want an error that says to finish it", err)
 	}
 	if err := checkWitnessSupport(control.Map{Level: control.CertifiedLevel}, x); err != nil {
-		t.Error(err)
+		t.Errorf("checkWitnessSupport() after the upgrade = %v, want nil", err)
 	}
 	if err := checkWitnessSupport(control.Map{}, x); !errors.Is(err, control.ErrFounding) || strings.Contains(err.Error(), "upgrade") {
-		t.Errorf("while the cluster is being founded: %v", err)
+		t.Errorf("checkWitnessSupport() during bootstrap = %v, want ErrFounding", err)
 	}
 	x.Witness = false
 	if err := checkWitnessSupport(control.Map{}, x); err != nil {
-		t.Error(err)
+		t.Errorf("checkWitnessSupport() for a full node = %v, want nil", err)
 	}
 }

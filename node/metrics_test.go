@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 )
 
-// TestReloadsAreCounted: whether the node runs with what its file says can be asked.
+// TestReloadsAreCounted checks the metrics that show whether the last reload succeeded.
 func TestReloadsAreCounted(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
@@ -34,12 +34,12 @@ func TestReloadsAreCounted(t *testing.T) {
 				for _, p := range data.DataPoints {
 					result, _ := p.Attributes.Value(attribute.Key("result"))
 					if want := map[string]int64{"taken": step.total, "refused": step.refusals}[result.AsString()]; p.Value != want {
-						t.Errorf("%+v: %s is %d", step, result.AsString(), p.Value)
+						t.Errorf("step %+v: %s reloads = %d, want %d", step, result.AsString(), p.Value, want)
 					}
 				}
 			case metricdata.Gauge[int64]:
 				if data.DataPoints[0].Value != step.well {
-					t.Errorf("%+v: %s is %d", step, m.Name, data.DataPoints[0].Value)
+					t.Errorf("step %+v: %s = %d, want %d", step, m.Name, data.DataPoints[0].Value, step.well)
 				}
 			}
 		}

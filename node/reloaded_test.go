@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestReloadedKeysAreDocumented: the manual names the keys that a reload takes over.
+// TestReloadedKeysAreDocumented checks that the manual lists exactly the reloadable keys.
 func TestReloadedKeysAreDocumented(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../docs/configuration.md")
@@ -18,6 +18,6 @@ func TestReloadedKeysAreDocumented(t *testing.T) {
 	_, list, _ := strings.Cut(string(page), "\n## Reloading\n")
 	list = regexp.MustCompile("(?m)^`.*$").FindString(list)
 	if told := strings.Split(strings.Trim(list, "`"), "`, `"); !slices.Equal(told, reloadableKeys) {
-		t.Errorf("the manual has %v, and the program %v", told, reloadableKeys)
+		t.Errorf("the manual lists %v, want %v", told, reloadableKeys)
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// TestMissingFoldersAreMade: mail is its node's alone, and whoever is in the socket's
-// group finds the socket.
+// TestMissingDirectoriesAreCreated checks that the data directory is private and the socket directory is
+// accessible.
 func TestMissingFoldersAreMade(t *testing.T) {
 	t.Parallel()
 	self, err := user.Current()
@@ -34,12 +34,12 @@ func TestMissingFoldersAreMade(t *testing.T) {
 	}
 	for name, want := range map[string]fs.FileMode{"lib": 0o755, "lib/data": 0o700, "run": 0o755} {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm() != want {
-			t.Errorf("%s: %v, %v; want %o", name, info, err, want)
+			t.Errorf("Stat(%s) = %v, %v; want mode %o", name, info, err, want)
 		}
 	}
 }
 
-// TestLowPorts: whatever listens at one, the node keeps the right to.
+// TestPrivilegedPortsKeepBindCapability covers the web UI, API and metrics listeners.
 func TestLowPorts(t *testing.T) {
 	t.Parallel()
 	for _, f := range []*config.File{{View: config.View{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: config.Admin{Metrics: ":80"}}} {

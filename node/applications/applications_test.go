@@ -48,7 +48,7 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// mailbox is a next hop that keeps what it gets. It has no "nobody", and "later" is busy.
+// mailbox is a next hop that stores the messages it receives. It rejects "nobody" and defers "later".
 type mailbox struct {
 	mu  sync.Mutex
 	got []string
@@ -80,7 +80,7 @@ func (d delivery) Data(r io.Reader) error {
 	return err
 }
 
-// with counts the messages that have a text.
+// countOccurrences returns how often text occurs in the received messages.
 func (m *mailbox) with(text string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -109,23 +109,23 @@ func (m *mailbox) run(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// house is a cluster with applications.
+// apiCluster is a running cluster with the HTTP API and two applications.
 type house struct {
 	t       *testing.T
 	cluster *proc.Cluster
 	mailbox
-	// urls are those of the nodes, keys those of the applications.
+	// urls holds the API URL of each node, and keys the API key of each application.
 	urls []string
 	keys map[string]string
 }
 
-// inHouse runs a cluster; more is what its section api says beside the usual.
+// startAPICluster starts a cluster. more is appended to its api section.
 func inHouse(t *testing.T, nodes int, more string) *house {
 	t.Helper()
 	return inHouseWith(t, nodes, more, "")
 }
 
-// inHouseWith is inHouse with further sections in the configuration.
+// startAPIClusterWith is like startAPICluster, with additional configuration sections.
 func inHouseWith(t *testing.T, nodes int, more, sections string) *house {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
@@ -168,14 +168,14 @@ func inHouseWith(t *testing.T, nodes int, more, sections string) *house {
 	return h
 }
 
-// answer is what came back.
+// apiResponse is the HTTP response to an API call.
 type answer struct {
 	status int
 	body   []byte
 	header http.Header
 }
 
-// request calls a method at a node; an error means that there is no answer.
+// request calls an API method on a node. An error means that there was no response.
 func (h *house) request(ctx context.Context, node int, application, method, body string) (a answer, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, h.urls[node]+"/v1/"+method, strings.NewReader(body))
 	if err != nil {
@@ -193,7 +193,7 @@ func (h *house) request(ctx context.Context, node int, application, method, body
 	return a, err
 }
 
-// must calls a method that succeeds, and reads its answer.
+// must calls an API method, requires it to succeed, and decodes its response.
 func must[A any](h *house, application, method, body string) A {
 	h.t.Helper()
 	var out A
@@ -207,27 +207,27 @@ func must[A any](h *house, application, method, body string) A {
 	return out
 }
 
-// refused calls a method that is refused with a status and words.
+// expectStatus calls an API method and checks the response's status and that its body contains words.
 func (h *house) refused(application, method, body string, status int, words ...string) answer {
 	h.t.Helper()
 	a, err := h.request(h.t.Context(), 0, application, method, body)
 	if err != nil || a.status != status {
-		h.t.Errorf("%s %s = %d %s, %v; want the given error status", method, body, a.status, a.body, err)
+		h.t.Errorf("%s %s = %d %s, %v; want status %d", method, body, a.status, a.body, err, status)
 	}
 	for _, w := range words {
 		if !strings.Contains(string(a.body), w) {
-			h.t.Errorf("%s %s: %s does not say %q", method, body, a.body, w)
+			h.t.Errorf("%s %s = %s, want it to contain %q", method, body, a.body, w)
 		}
 	}
 	return a
 }
 
-// waits waits until something is so.
+// waitFor polls until the condition is true, and fails the test after two minutes.
 func waits(t *testing.T, what string, so func() bool) {
 	t.Helper()
 	for until := time.Now().Add(2 * time.Minute); !so(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(until) {
-			t.Fatal("never: " + what)
+			t.Fatal("timed out waiting until " + what)
 		}
 	}
 }
@@ -249,20 +249,20 @@ type event struct {
 
 const invoice = `{"key":"invoice-2217","from":"Shop <billing@shop.example>","to":["maria@campus.example"],"subject":"Invoice 2217","text":"Hello\n","attachments":[{"name":"a.pdf","type":"application/pdf","data":"JVBERg=="}],"tags":{"order":"77"}}`
 
-// TestAnApplicationSendsAndFollows goes through what an application does in a day.
+// TestApplicationSendsAndTracksMail exercises a typical application's use of the API.
 func TestAnApplicationSendsAndFollows(t *testing.T) {
 	h := inHouse(t, 1, ", suppress: 90d")
 	first := must[sent](h, "shop", "MessageSend", invoice)
 	if again := must[sent](h, "shop", "MessageSend", invoice); first.Repeated || first.ID == "" || !again.Repeated || again.ID != first.ID {
-		t.Errorf("%+v, then %+v", first, again)
+		t.Errorf("MessageSend twice = %+v, then %+v; want the same ID, marked as repeated the second time", first, again)
 	}
 	h.refused("shop", "MessageSend", strings.Replace(invoice, "Hello", "Bye", 1), http.StatusConflict, `"already_exists"`, first.ID)
 	if other := must[sent](h, "crm", "MessageSend", invoice); other.Repeated || other.ID == first.ID {
-		t.Errorf("another application has the key of this one: %+v", other)
+		t.Errorf("MessageSend by another application with the same key = %+v, want a new message", other)
 	}
 	waits(t, "both are delivered", func() bool { return h.with("Subject: Invoice 2217\r\n") == 2 })
 	if h.with("Content-Disposition: attachment; filename=a.pdf") != 2 {
-		t.Errorf("the file is not there: %q", h.got)
+		t.Errorf("delivered %q, want two messages with the attachment", h.got)
 	}
 	h.follows(first.ID)
 	h.finds(first.ID)
@@ -271,7 +271,7 @@ func TestAnApplicationSendsAndFollows(t *testing.T) {
 	h.sendsRaw()
 }
 
-// follows reads the events of the application, one at a time.
+// checkEvents pages through the application's events one at a time.
 func (h *house) follows(id string) {
 	h.t.Helper()
 	var cursor string
@@ -293,11 +293,11 @@ func (h *house) follows(id string) {
 		}
 	}
 	if !slices.Equal(seen, []string{"accepted", "claimed", "delivered"}) {
-		h.t.Errorf("events: %q", seen)
+		h.t.Errorf("events = %q, want accepted, claimed, delivered", seen)
 	}
 }
 
-// finds asks for the message, and has nobody else see it.
+// checkShowAndSearch checks that only the sending application can find the message.
 func (h *house) finds(id string) {
 	h.t.Helper()
 	type shown struct {
@@ -319,12 +319,12 @@ func (h *house) finds(id string) {
 		} `json:"messages"`
 	}
 	if f := must[found](h, "shop", "MessageSearch", `{"query":"maria@campus.example"}`); len(f.Messages) != 1 || f.Messages[0].ID != id {
-		h.t.Errorf("found: %+v", f)
+		h.t.Errorf("MessageSearch = %+v, want only the sent message", f)
 	}
 	h.refused("shop", "MessageSearch", `{"query":"frm:maria"}`, http.StatusBadRequest, "frm")
 }
 
-// mistakes are told by name, and nothing comes of them.
+// checkInvalidRequests checks that invalid requests are rejected with an error that names the field.
 func (h *house) mistakes(id string) {
 	h.t.Helper()
 	h.keys["stranger"] = "qk1.nonsense"
@@ -345,7 +345,7 @@ func (h *house) mistakes(id string) {
 	h.refused("shop", "MessageEvents", `{"cursor":"1.5.1.1"}`, http.StatusBadRequest, "out_of_range")
 }
 
-// suppresses has addresses get nothing: one by order, one since its host does not know it.
+// checkSuppressions covers a manual suppression and one caused by a bounce.
 func (h *house) suppresses() {
 	h.t.Helper()
 	must[struct{}](h, "shop", "SuppressionAdd", `{"address":"Max@y.example","why":"has asked for it"}`)
@@ -371,7 +371,7 @@ func (h *house) suppresses() {
 	})
 }
 
-// sendsRaw sends a message as it is. What it lacks is added, and Bcc is nobody's business.
+// checkRawMessage checks that a raw message gets its missing headers and loses its Bcc.
 func (h *house) sendsRaw() {
 	h.t.Helper()
 	raw, _ := json.Marshal([]byte("From: a@x.example\nTo: b@y.example\nBcc: c@y.example\nSubject: as it is\n\n.dots\n..\n"))
@@ -385,7 +385,7 @@ func (h *house) sendsRaw() {
 	}
 }
 
-// receiver is an application's server for events. It fails sometimes.
+// receiver is an application's webhook endpoint. It rejects as many requests as fails specifies.
 type receiver struct {
 	mu     sync.Mutex
 	got    []event
@@ -410,8 +410,8 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	r.got = append(r.got, e)
 }
 
-// about returns the events of a message, each once, and how often the most repeated one came: a node
-// that takes over posts some again.
+// eventsFor returns a message's distinct events and the highest number of times that one was posted. A
+// failover may repeat some.
 func (r *receiver) about(id string) (names []string, most int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -428,14 +428,14 @@ func (r *receiver) about(id string) (names []string, most int) {
 	return names, most
 }
 
-// has reports whether these events of a message have come, in any order, and no others.
+// has reports whether exactly these events have arrived for a message, in any order.
 func (r *receiver) has(id string, want ...string) bool {
 	names, _ := r.about(id)
 	return slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(slices.Values(want)))
 }
 
-// TestEventsArePosted: to a server of the application's own, in the order of each message, again
-// where the server fails, and on where the node was that has posted before.
+// TestWebhooksSurviveErrorsAndFailover checks that events are retried after errors and still posted after the
+// posting node dies.
 func TestEventsArePosted(t *testing.T) {
 	r := &receiver{fails: 2}
 	server := httptest.NewTLSServer(r)
@@ -445,7 +445,7 @@ func TestEventsArePosted(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := inHouse(t, 3, ", webhooks: {allow: loopback, ca: "+ca+"}")
-	waits(t, "each node leads a shard", func() bool { // until then leads move, and who posts changes with them
+	waits(t, "each node leads a shard", func() bool { // until then leadership moves, and the posting node with it
 		var s proc.Status
 		if err := h.cluster.Query(t.Context(), &s, "cluster", "status"); err != nil {
 			return false
@@ -455,7 +455,7 @@ func TestEventsArePosted(t *testing.T) {
 		})
 	})
 	order := fmt.Sprintf(`{"name":"orders","url":%q,"events":["deferred","delivered","failed"]}`, server.URL+"/events")
-	waits(t, "the webhook is set", func() bool { // a node that has just begun does not know the others yet
+	waits(t, "the webhook is set", func() bool { // a node that has just started does not know the others yet
 		a, err := h.request(t.Context(), 0, "shop", "WebhookSet", order)
 		return err == nil && a.status == http.StatusOK && bytes.Contains(a.body, []byte(`"secret":"whsec_`))
 	})
@@ -489,17 +489,16 @@ func TestEventsArePosted(t *testing.T) {
 		return false
 	})
 	waits(t, "another node posts", func() bool { return r.has(later.ID, "delivered") })
-	if names, most := r.about(busy.ID); len(names) != 2 || most > 2 { // once more for who takes over
-		t.Errorf("the same deferral was posted again and again: %q, up to %d times each", names, most)
+	if names, most := r.about(busy.ID); len(names) != 2 || most > 2 { // a failover may repeat an event once
+		t.Errorf("events %q were posted up to %d times each, want 2 events at most twice", names, most)
 	}
 	if r.signed != len(r.got) {
-		t.Errorf("%d posts, %d of them signed", len(r.got), r.signed)
+		t.Errorf("got %d posts with %d signed, want all signed", len(r.got), r.signed)
 	}
 }
 
-// TestOneCopyEach: applications that say everything again until they have an answer, at any node,
-// while nodes are killed and come back, have each message delivered once. SUBMISSIONS=1000 is for
-// doing it by hand.
+// TestRetriedRequestsAreQueuedOnce retries every request on any node until it gets a response, while nodes are
+// killed and restarted. Set SUBMISSIONS=1000 for a longer run.
 func TestOneCopyEach(t *testing.T) {
 	count, err := strconv.Atoi(os.Getenv("SUBMISSIONS"))
 	if err != nil {
@@ -516,12 +515,12 @@ func TestOneCopyEach(t *testing.T) {
 	submit := func(i int) {
 		body := fmt.Sprintf(`{"key":"k%d","from":"a@x.example","to":["b@y.example"],"subject":"number %d.","text":"x"}`, i, i)
 		for try := i; ctx.Err() == nil; try++ {
-			// Some lose their patience, and do not hear the answer.
+			// Some requests time out before the response arrives.
 			patience, cancel := context.WithTimeout(ctx, time.Duration(5+rand.IntN(2000))*time.Millisecond)
 			a, err := h.request(patience, try%3, "shop", "MessageSend", body)
 			cancel()
 			if err != nil || a.status == http.StatusServiceUnavailable || a.status == http.StatusTooManyRequests {
-				time.Sleep(20 * time.Millisecond) // as a client does before it says it again
+				time.Sleep(20 * time.Millisecond) // back off as a client would
 				continue
 			}
 			var s sent
@@ -579,12 +578,12 @@ func TestOneCopyEach(t *testing.T) {
 	for i := range count {
 		subject := fmt.Sprintf("number %d.", i)
 		if accepted[subject] != 1 || ids[i] == "" {
-			t.Errorf("%s is on record %d times, id %q", subject, accepted[subject], ids[i])
+			t.Errorf("%s was accepted %d times with ID %q, want once", subject, accepted[subject], ids[i])
 		}
 		n := h.with("Subject: " + subject + "\r\n")
 		copies += n
-		if n == 0 || n > 1 && !doubted[ids[i]] { // a node that dies behind a dot leaves doubt
-			t.Errorf("%s was delivered %d times", subject, n)
+		if n == 0 || n > 1 && !doubted[ids[i]] { // a node that dies after the final dot leaves the delivery in doubt
+			t.Errorf("%s was delivered %d times, want once", subject, n)
 		}
 	}
 	t.Logf("%d submissions, %d heard that it was here before, %d copies", count, again, copies)

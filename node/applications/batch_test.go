@@ -31,7 +31,7 @@ func TestBatchesAndLaterMail(t *testing.T) {
 	}
 	first, again := must[batchSent](h, "shop", "MessageSendBatch", batch), must[batchSent](h, "shop", "MessageSendBatch", batch)
 	if r := first.Results; first.Failed != 0 || r[0].ID == "" || r[0].Repeated || !r[1].Suppressed || !again.Results[0].Repeated || again.Results[0].ID != r[0].ID {
-		t.Fatalf("%+v, then %+v", first, again)
+		t.Fatalf("MessageSendBatch twice = %+v, then %+v; want the second recipient suppressed and the repeat deduplicated", first, again)
 	}
 	const want = `{"groups":[{"text":"","messages":1,"states":{"failed":1}},{"text":"a","messages":1,"states":{"delivered":1}}]}`
 	waits(t, "both are counted", func() bool {
@@ -45,7 +45,7 @@ func TestBatchesAndLaterMail(t *testing.T) {
 	h.sendsLater()
 }
 
-// sendsLater has one message wait until it is cancelled, and another one until its time.
+// checkScheduledMail cancels one scheduled message and waits for another to be sent.
 func (h *house) sendsLater() {
 	h.t.Helper()
 	message := func(text string, at time.Time) string {
@@ -57,14 +57,14 @@ func (h *house) sendsLater() {
 	must[sent](h, "shop", "MessageSend", message("in a second", soon))
 	waits(h.t, "it arrives", func() bool { return h.with("in a second") == 1 })
 	if time.Now().Before(soon) {
-		h.t.Error("it has come too early")
+		h.t.Error("the message was delivered before its send_at time")
 	}
 	h.refused("crm", "MessageCancel", never, http.StatusNotFound)
 	for range 2 {
 		h.refused("shop", "MessageCancel", never, http.StatusOK, `"too_late":[]`)
 	}
 	if h.with("never") != 0 {
-		h.t.Error("what was cancelled has arrived")
+		h.t.Error("the canceled message was delivered")
 	}
 }
 

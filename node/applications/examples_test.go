@@ -13,8 +13,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestExamplesOfTheAPI runs the examples of docs/api.md as they stand there, but that events are
-// posted to a server of this test.
+// TestDocumentedAPIExamplesRun runs the examples in docs/api.md, changing only the webhook URL.
 func TestExamplesOfTheAPI(t *testing.T) {
 	testenv.Program(t, "curl", "curl")
 	languages := map[string][]string{
@@ -43,7 +42,7 @@ func TestExamplesOfTheAPI(t *testing.T) {
 		ran[block[1]]++
 	}
 	if ran["sh"] < 5 || ran["python"] == 0 || ran["js"] == 0 {
-		t.Errorf("these examples were found: %v", ran)
+		t.Errorf("examples by language = %v, want at least 5 sh, 1 python and 1 js", ran)
 	}
 	document, err := exec.CommandContext(t.Context(), "curl", "-sS", h.urls[0]+"/v1/openapi.json").Output()
 	if err != nil || !json.Valid(document) || !bytes.Contains(document, []byte("/v1/MessageSend")) {

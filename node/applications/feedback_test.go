@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestFeedbackSuppressesRecipients: an application hears of bounces and complaints that come when its
-// message has ended, and those who are gone or have complained get no more.
+// TestFeedbackSuppressesRecipients checks that bounces and complaints for a completed message become events,
+// and that unknown and complaining recipients are suppressed.
 func TestFeedbackSuppressesRecipients(t *testing.T) {
 	h := inHouse(t, 1, ", suppress: 90d")
 	const letter = `{"from":"billing@shop.example","to":["gone@x.example","full@x.example","list@x.example","angry@x.example"],"text":"x"}`
@@ -43,10 +43,10 @@ func TestFeedbackSuppressesRecipients(t *testing.T) {
 		}
 	}
 	if want := []string{"bounce_received gone@x.example", "bounce_received full@x.example", "bounce_received list@x.example", "complaint_received angry@x.example"}; !slices.Equal(seen, want) {
-		t.Errorf("events: %q", seen)
+		t.Errorf("events = %q, want %q", seen, want)
 	}
 	if got := fmt.Sprint(show().Message.Recipients); got != "[{bounced} {bounced} {bounced} {delivered}]" {
-		t.Errorf("the recipients are %s", got)
+		t.Errorf("recipient states = %s, want three bounced and one delivered", got)
 	}
 	waits(t, "a search finds it", func() bool {
 		return len(must[struct{ Messages []struct{ ID string } }](h, "shop", "MessageSearch", `{"query":"is:bounced"}`).Messages) == 1
@@ -57,18 +57,18 @@ func TestFeedbackSuppressesRecipients(t *testing.T) {
 		return len(list.Suppressions) > 0 && list.Suppressions[0].Address == "angry@x.example"
 	})
 	if got := fmt.Sprint(list.Suppressions); got != "[{angry@x.example} {gone@x.example}]" {
-		t.Errorf("suppressed: %s", got)
+		t.Errorf("suppressions = %s, want angry@ and gone@x.example", got)
 	}
 }
 
-// first is the first message that has come.
+// first returns the first message received.
 func (m *mailbox) first() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.got[0]
 }
 
-// give sends a message without a sender, and ends the session.
+// sendWithNullSender sends a message with the null sender and closes the session.
 func give(t *testing.T, c *smtp.Client, text string) {
 	t.Helper()
 	defer func() { _ = c.Close() }()

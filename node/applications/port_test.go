@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Events are posted by one node, whichever of them have the port for applications.
+// TestOnlyOneNodePostsWebhooks covers every placement of the API port relative to the leader.
 func TestOneNodePosts(t *testing.T) {
 	nodes := []string{"n1", "n2", "n3"}
 	for _, x := range []struct {
@@ -14,7 +14,7 @@ func TestOneNodePosts(t *testing.T) {
 		want   string
 	}{
 		{"n1", []string{"n2", "n3"}, "n2"}, {"n1", []string{"n3"}, "n3"}, {"n2", []string{"n1", "n3"}, "n1"},
-		{"n2", nodes, ""}, {"n1", []string{"n1"}, ""}, {"", nodes, ""}, // the leader does it, or nobody yet
+		{"n2", nodes, ""}, {"n1", []string{"n1"}, ""}, {"", nodes, ""}, // the leader posts, or there is no leader yet
 	} {
 		got := ""
 		for _, self := range x.ports {
@@ -23,7 +23,7 @@ func TestOneNodePosts(t *testing.T) {
 			}
 		}
 		if got != x.want {
-			t.Errorf("%s leads, %q have the port: %q posts, not %q", x.leader, x.ports, got, x.want)
+			t.Errorf("with leader %s and the API on %q, the substitute is %q, want %q", x.leader, x.ports, got, x.want)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// text is a state that is these bytes.
+// text is a backup source with fixed content.
 type text []byte
 
 // Size implements backup.Source.
@@ -36,19 +36,19 @@ func TestLoanIsReadInOrderAndTheLastAnswerAgain(t *testing.T) {
 		}
 		again, err := read(len(got))
 		if err != nil || !bytes.Equal(part, again) {
-			t.Fatalf("the same bytes a second time: %v", err)
+			t.Fatalf("repeating a read returned error %v, want the same bytes", err)
 		}
 		got = append(got, part...)
 	}
 	if !bytes.Equal(got, whole) {
-		t.Error("something else was read than lent")
+		t.Error("the bytes read differ from the source")
 	}
 	if part, err := read(len(got)); err != nil || len(part) > 0 {
-		t.Errorf("behind the end: %d bytes, %v", len(part), err)
+		t.Errorf("read at the end = %d bytes, %v; want 0, nil", len(part), err)
 	}
 	<-returned
 	if _, err := read(0); err == nil || len(a.lendings.open) > 0 {
-		t.Error("the loan lasts beyond its end")
+		t.Error("the snapshot is still readable after the final read")
 	}
 }
 
@@ -60,13 +60,13 @@ func TestLoanIsNotReadOutOfOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := a.handleRead(t.Context(), "n2", binary.BigEndian.AppendUint64([]byte(l.ID), 5)); err == nil {
-		t.Error("bytes are left out")
+		t.Error("a read that skips bytes succeeded, want an error")
 	}
-	<-returned // who reads so is not served on
+	<-returned // an out-of-order read releases the snapshot
 }
 
-// TestCloseEndsLoans: whoever reads slowly does not keep the node from ending, and
-// nobody begins anew.
+// TestCloseReleasesSnapshots checks that a slow reader cannot delay shutdown, and that no new backup starts
+// afterward.
 func TestCloseEndsLoans(t *testing.T) {
 	a := &Archive{lendings: lendings{open: map[string]*lending{}}}
 	if err := a.addPin(); err != nil {
@@ -78,12 +78,12 @@ func TestCloseEndsLoans(t *testing.T) {
 	}
 	a.Close()
 	if len(a.lendings.open) > 0 {
-		t.Error("a loan is left")
+		t.Error("a snapshot is still open after Close")
 	}
 	if _, err := a.lendings.add(whole, 1, func() {}); !errors.Is(err, ErrClosed) {
-		t.Errorf("a loan afterwards: %v", err)
+		t.Errorf("add() after Close = %v, want ErrClosed", err)
 	}
 	if err := a.addPin(); !errors.Is(err, ErrClosed) {
-		t.Errorf("a shard is pinned afterwards: %v", err)
+		t.Errorf("addPin() after Close = %v, want ErrClosed", err)
 	}
 }

@@ -29,7 +29,7 @@ import (
 	decide "quorumta/smtp/rules"
 )
 
-// load reads a configuration to which a text was added.
+// load loads a minimal configuration with more appended.
 func load(t *testing.T, dir, more string) *config.File {
 	t.Helper()
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
@@ -54,7 +54,7 @@ routers: [{name: internet, mx: {}}]
 	return f
 }
 
-// reception is a server with a configuration's limits, to which clients speak.
+// testServer runs SMTP sessions against a configuration's rate limits.
 type reception struct {
 	t      *testing.T
 	policy smtp.Policy
@@ -79,7 +79,7 @@ func received(t *testing.T, f *config.File) reception {
 	return reception{t, p, by}
 }
 
-// says has a client say some lines, and returns both sides.
+// runSession sends the client's lines and returns the transcript.
 func (r reception) says(c dialogue.Client, lines ...string) string {
 	r.t.Helper()
 	o := smtp.Options{
@@ -100,7 +100,7 @@ func (r reception) says(c dialogue.Client, lines ...string) string {
 	return out.String()
 }
 
-// message is what a client says to send one.
+// message returns the client's lines for one mail transaction.
 func message(from string, to ...string) []string {
 	lines := []string{"MAIL FROM:<" + from + ">"}
 	for _, a := range to {
@@ -111,7 +111,7 @@ func message(from string, to ...string) []string {
 
 const toAll = "policy: {rcpt: [{name: all, do: accept}]}\n"
 
-// Logins have the quotas that a table gives them, however they write themselves.
+// TestQuotasComeFromLookupTable also checks that the spellings of a login share one quota.
 func TestRates(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "quota"), []byte("bob@corp.example 2\nann@corp.example unlimited\neve@corp.example many\n"), 0o600); err != nil {
@@ -144,7 +144,7 @@ rates:
 		{"ann@corp.example", "accepted:"},
 		{"joe@corp.example", "accepted:"},
 		{"joe@corp.example", "< 450 4.7.1"},
-		{"eve@corp.example", "< 451 4.3.5"}, // the table has no number
+		{"eve@corp.example", "< 451 4.3.5"}, // the table's value is not a number
 	} {
 		if out := send(c.login); !strings.Contains(out, c.want) {
 			t.Errorf("%d: %s: want %s, got\n%s", i+1, c.login, c.want, out)
@@ -152,7 +152,7 @@ rates:
 	}
 }
 
-// A table that cannot be asked for a limit has the client come again, or the rate is skipped.
+// TestFailedLimitLookupFollowsOnError checks that mail is deferred, or the limit skipped.
 func TestRatesWithoutAnswer(t *testing.T) {
 	for onError, want := range map[string]string{"defer": "< 451 4.3.5", "skip": "accepted:"} {
 		dir := t.TempDir()
@@ -176,8 +176,8 @@ func (dead) Find(context.Context, string) (string, bool, error) { return "", fal
 func (dead) Get(context.Context, string) (string, bool, error)  { return "", false, errors.New("gone") }
 func (dead) Waits() bool                                        { return true }
 
-// What is above a limit is refused, held or discarded, as the rate says; what another rate has
-// refused does not count.
+// TestExceededLimitAppliesVerdict covers reject, hold and discard. Mail that one limit rejects does not count
+// toward the others.
 func TestExceededLimitAppliesVerdict(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+`rates:
   - {name: held, if: sender.domain == "held.example", messages: 1/1h, do: hold}
@@ -192,31 +192,31 @@ func TestExceededLimitAppliesVerdict(t *testing.T) {
 		return r.says(dialogue.Client{}, append([]string{"EHLO x"}, lines...)...)
 	}
 	if out := say(append(message("a@held.example", "b@x.example"), message("a@held.example", "b@x.example")...)...); strings.Count(out, "accepted:") != 2 || strings.Count(out, "held puts it on hold") != 1 {
-		t.Error(out)
+		t.Errorf("want 2 messages accepted and 1 of them held, got\n%s", out)
 	}
 	if out := say(message("a@dropped.example", "first@x.example", "second@x.example")...); !strings.Contains(out, "to <first@x.example>") || strings.Contains(out, "to <second@x.example>") {
-		t.Error(out)
+		t.Errorf("want the second recipient discarded, got\n%s", out)
 	}
 	if out := say("MAIL FROM:<a@both.example>", "RSET", "MAIL FROM:<a@both.example>", "MAIL FROM:<a@both.example>", "MAIL FROM:<x@both.example>", "RSET", "MAIL FROM:<x@both.example>"); strings.Count(out, "< 450 4.7.1") != 2 || strings.Count(out, "< 550 5.7.1") != 1 {
-		t.Error(out)
+		t.Errorf("want 2 deferrals and 1 rejection, got\n%s", out)
 	}
 	if out := say("MAIL FROM:<a@large.example> SIZE=90000", "RSET", "MAIL FROM:<a@large.example> SIZE=90000", "RSET", "MAIL FROM:<b@large.example> SIZE=110000"); strings.Count(out, "< 550 5.7.1") != 1 {
-		t.Error("what was never sent counts, or what is too large is taken:\n" + out)
+		t.Errorf("want only the oversized message rejected, got\n%s", out)
 	}
 }
 
-// What a rate has counted is a fact for rules.
+// TestPolicyRulesSeeRateUsage covers the variable rates.NAME.used.
 func TestUsedIsAFact(t *testing.T) {
 	f := load(t, t.TempDir(), `policy: {rcpt: [{name: third, if: rates.hour.used > 2, do: reject, reply: "550 5.7.1 ${rates.hour.used} of you"}, {name: all, do: accept}]}
 rates: [{name: hour, per: sender.domain, messages: 100/1h}]
 `)
 	r, again := received(t, f), message("a@example.net", "b@example.org")
 	if out := r.says(dialogue.Client{}, slices.Concat([]string{"EHLO x"}, again, again, again)...); strings.Count(out, "accepted:") != 2 || !strings.Contains(out, "< 550 5.7.1 3 of you") {
-		t.Error(out)
+		t.Errorf("want 2 messages accepted and the third rejected, got\n%s", out)
 	}
 }
 
-// stranger knows nobody but Ann.
+// singleUserBackend is an authentication backend that accepts only ann.
 type stranger struct{}
 
 func (stranger) Check(_ context.Context, _ []string, name, password string) (string, error) {
@@ -232,7 +232,7 @@ func (stranger) MaySend(context.Context, []string, string, mail.Address) (bool, 
 	return true, nil
 }
 
-// greeted is closed when somebody has been greeted.
+// greeted is closed when the server sends its greeting.
 type greeted chan struct{}
 
 func (g greeted) Write(p []byte) (int, error) {
@@ -242,7 +242,7 @@ func (g greeted) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Of the clients that are there at once there may be so many, and others once they have gone.
+// TestConcurrentConnectionsAreLimited also checks that a closed connection frees its slot.
 func TestConnectionsAtOnce(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: strangers, per: client.ip, connections: 1}]\n")
 	r := received(t, f)
@@ -257,21 +257,21 @@ func TestConnectionsAtOnce(t *testing.T) {
 	}()
 	<-first
 	if out := r.says(dialogue.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Connection rate limit exceeded") {
-		t.Errorf("a second client at once: %s", out)
+		t.Errorf("second concurrent connection got %s, want 421", out)
 	}
 	if out := r.says(dialogue.Client{Addr: netip.MustParseAddr("192.0.2.2")}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
-		t.Errorf("another client: %s", out)
+		t.Errorf("connection from another address got %s, want 220", out)
 	}
 	_ = more.Close()
 	if err := <-gone; err != nil {
 		t.Error(err)
 	}
 	if out := r.says(dialogue.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
-		t.Errorf("once the first has gone: %s", out)
+		t.Errorf("connection after the first one closed got %s, want 220", out)
 	}
 }
 
-// Who has guessed too often cannot log in any more, nor connect; others can.
+// TestFailedLoginsBlockClient checks that the client can neither log in nor connect, while others can.
 func TestFailedLoginsBar(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 2/1h}]\n")
 	r := received(t, f)
@@ -282,19 +282,19 @@ func TestFailedLoginsBar(t *testing.T) {
 	}
 	guesser, other := dialogue.Client{TLS: true, Addr: netip.MustParseAddr("2001:db8::1")}, dialogue.Client{TLS: true}
 	if out := r.says(guesser, "EHLO x", auth("a"), auth("b"), auth("right")); strings.Count(out, "< 535 ") != 2 || strings.Count(out, "< 454 ") != 1 {
-		t.Error(out)
+		t.Errorf("want two 535 replies and then 454, got\n%s", out)
 	}
-	guesser.Addr = netip.MustParseAddr("2001:db8::2") // another address of the same network
+	guesser.Addr = netip.MustParseAddr("2001:db8::2") // another address in the same network
 	if out := r.says(guesser, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Too many failed login attempts") {
-		t.Error(out)
+		t.Errorf("want 421 for the blocked network, got\n%s", out)
 	}
 	if out := r.says(other, "EHLO x", auth("right")); !strings.Contains(out, "< 235 ") {
-		t.Error(out)
+		t.Errorf("want 235 for another client, got\n%s", out)
 	}
 }
 
-// Strangers' guesses do not lock out an account where it has logged in before, and who has guessed at the
-// view is barred here.
+// Other clients' failures do not lock an account out at an address where it has logged in before. Failures in
+// the web UI also block SMTP AUTH.
 func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.login, failed_logins: 2/1h}]\n")
 	r := received(t, f)
@@ -310,7 +310,7 @@ func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	says := func(address, password, want string) {
 		t.Helper()
 		if out := r.says(from(address), "EHLO x", auth(password)); !strings.Contains(out, want) {
-			t.Errorf("%s with %q: %s", address, password, out)
+			t.Errorf("AUTH from %s with %q: want %s, got\n%s", address, password, want, out)
 		}
 	}
 	says("192.0.2.7", "right", "< 235 ")
@@ -324,7 +324,8 @@ func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	says("192.0.2.7", "right", "< 454 ")
 }
 
-// What is new has to come again, and is known then; what differs in a number alone is no other.
+// TestGreylistingDefersNewSenders checks the delay and expiry, and that senders that differ only in a number
+// are the same.
 func TestGreylist(t *testing.T) {
 	f := load(t, t.TempDir(), "policy: {rcpt: [{name: strangers, greylist: 5m}, {name: all, do: accept}]}\n")
 	synctest.Test(t, func(t *testing.T) {
@@ -356,13 +357,13 @@ func TestGreylist(t *testing.T) {
 		} {
 			time.Sleep(c.after)
 			if got := ask(c.client, c.sender, "ann@corp.example"); got != c.want {
-				t.Errorf("%d: %s, want %s", i+1, got, c.want)
+				t.Errorf("step %d: verdict = %s, want %s", i+1, got, c.want)
 			}
 		}
 	})
 }
 
-// What is written wrongly is told with its place.
+// TestInvalidRatesAreRejected checks the text and position of each error.
 func TestInvalidRatesAreRejected(t *testing.T) {
 	dir := t.TempDir()
 	load(t, dir, "")
@@ -392,7 +393,7 @@ func TestInvalidRatesAreRejected(t *testing.T) {
 	}
 }
 
-// Whose mail fails too often is stopped, until an operator has that forgotten; others are not.
+// TestFailureRateBlocksSenderUntilReset also checks that other senders are unaffected.
 func TestFailuresStop(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: bouncing, per: sender, failures: 30% of 10/1h, do: reject}]\n")
 	r := received(t, f)
@@ -405,7 +406,7 @@ func TestFailuresStop(t *testing.T) {
 		well, failed int
 		want         string
 	}{
-		{2, 7, "250 2.0.0"}, // ten are needed
+		{2, 7, "250 2.0.0"}, // below the minimum of ten
 		{15, 0, "250 2.0.0"},
 		{1, 3, "550 5.7.1 Too many of your recent messages have failed"},
 	} {
@@ -413,25 +414,25 @@ func TestFailuresStop(t *testing.T) {
 			tried(t.Context(), &policy.Facts{Sender: ann}, n >= step.well)
 		}
 		if got := r.says(dialogue.Client{}, append([]string{"EHLO x"}, message("Ann+x@corp.example", "bob@example.com")...)...); !strings.Contains(got, step.want) {
-			t.Errorf("step %d: %s", i, got)
+			t.Errorf("step %d: want %s, got\n%s", i, step.want, got)
 		}
 	}
 	if got := r.says(dialogue.Client{}, append([]string{"EHLO x"}, message("bob@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
-		t.Error(got)
+		t.Errorf("want another sender's mail accepted, got\n%s", got)
 	}
 	if n, err := r.by.resetCounts(t.Context(), "", "ann@corp.example"); n != 2 || err != nil {
 		t.Errorf("resetCounts() = %d, %v; want 2, nil", n, err)
 	}
 	if got := r.says(dialogue.Client{}, append([]string{"EHLO x"}, message("ann@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
-		t.Error(got)
+		t.Errorf("want mail accepted after the reset, got\n%s", got)
 	}
 	if tried, err := Outcomes(load(t, t.TempDir(), "rates: [{name: all, messages: 1/1h}]\n"), r.by); tried != nil || err != nil {
-		t.Errorf("outcomes are counted for nobody: %v", err)
+		t.Errorf("Outcomes() without a failure limit returned error %v, want no counter and no error", err)
 	}
 }
 
-// TestBytesAreCountedWithoutSIZE: what a message has counts, whatever its client has announced: one that
-// has no room is refused at its end, and leaves the room to others.
+// TestBytesAreCountedWithoutSIZE checks that the actual size counts, whatever the client announced. A message
+// that exceeds the limit is rejected after DATA and uses none of the quota.
 func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 	sized := func(announce string, n int) []string {
 		lines := message("a@corp.example", "b@example.org")
@@ -446,20 +447,20 @@ func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 		for _, announce := range []string{"", " SIZE=1", " SIZE=3000"} {
 			r := received(t, load(t, t.TempDir(), toAll+"rates: [{name: volume, per: client.ip, bytes: 2KB/1h"+do.do+"}]\n"))
 			if out := r.says(dialogue.Client{}, sized(announce, 900)...); announce != " SIZE=3000" && !strings.Contains(out, "accepted:") {
-				t.Errorf("%q%s: the first: %s", announce, do.do, out)
+				t.Errorf("%q%s: want the first message accepted, got %s", announce, do.do, out)
 			}
 			out := r.says(dialogue.Client{}, sized(announce, 3000)...)
 			if !strings.Contains(out, do.refused) || strings.Contains(out, "accepted:") != (do.refused == "accepted:") {
-				t.Errorf("%q%s: a large one: want %s, got %s", announce, do.do, do.refused, out)
+				t.Errorf("%q%s: oversized message: want %s, got %s", announce, do.do, do.refused, out)
 			}
 			if out := r.says(dialogue.Client{}, sized("", 900)...); do.do == "" && !strings.Contains(out, "accepted:") {
-				t.Errorf("%q%s: another small one: %s", announce, do.do, out)
+				t.Errorf("%q%s: want another small message accepted, got %s", announce, do.do, out)
 			}
 		}
 	}
 }
 
-// knowing knows when a login ends, and its other names.
+// accountBackend adds the smtp.Accounts methods to singleUserBackend.
 type knowing struct{ stranger }
 
 func (knowing) Holds(_ context.Context, _ []string, login string, _ time.Time) bool {
@@ -470,17 +471,17 @@ func (knowing) Names(_ []string, login string, domains []string) []string {
 	return []string{login, login + "@" + domains[0]}
 }
 
-// What is known of accounts is known behind the limits, too.
+// TestGuardedLoginsExposeAccounts checks that the rate-limiting wrapper forwards smtp.Accounts.
 func TestGuardKnowsAccounts(t *testing.T) {
 	var guarded smtp.Logins = Guarded(knowing{}, nil, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	accounts, ok := guarded.(smtp.Accounts)
 	if !ok {
-		t.Fatal("sessions cannot ask whether a login goes on")
+		t.Fatal("Guarded() does not implement smtp.Accounts")
 	}
 	if !accounts.Holds(t.Context(), nil, "ann", time.Time{}) || accounts.Holds(t.Context(), nil, "bob", time.Time{}) {
-		t.Error("another login goes on than the one that should")
+		t.Error("Holds() is wrong, want true for ann and false for bob")
 	}
 	if names := accounts.Names(nil, "ann", []string{"corp.example"}); !slices.Equal(names, []string{"ann", "ann@corp.example"}) {
-		t.Errorf("ann has the names %q", names)
+		t.Errorf("Names(ann) = %q, want ann and ann@corp.example", names)
 	}
 }

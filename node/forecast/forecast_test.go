@@ -14,15 +14,15 @@ func waits(ctx context.Context) error {
 
 func TestAStepThatFailsEndsTheOthers(t *testing.T) {
 	if err := runConcurrently(t.Context(), waits, func(context.Context) error { return io.ErrUnexpectedEOF }); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("runConcurrently() = %v, want the failing step's error", err)
 	}
 }
 
-// The server of the request catches the panic; in a goroutine of the forecast it would end the node.
+// TestStepPanicReachesCaller matters because the server recovers panics only in the request's goroutine.
 func TestAPanicComesToTheCaller(t *testing.T) {
 	defer func() {
 		if recover() == nil {
-			t.Error("no panic has come")
+			t.Error("runConcurrently() did not panic in the caller")
 		}
 	}()
 	_ = runConcurrently(t.Context(), waits, func(context.Context) error { panic("as told") })

@@ -9,18 +9,18 @@ import (
 	"unsafe"
 )
 
-// What is allocated behind Heap lies where the kernel was asked for huge pages.
+// TestHeapUsesHugePages checks that memory allocated after Heap is advised for huge pages.
 func TestHeap(t *testing.T) {
 	if err := Heap(64 << 20); err != nil {
 		t.Skip("the kernel has no huge pages:", err)
 	}
-	later := make([]byte, 8<<20) // it may begin in free pages just before those
+	later := make([]byte, 8<<20) // the slice may start in free pages just before that range
 	if flags := flagsAt(t, uintptr(unsafe.Pointer(&later[len(later)-1]))); !strings.Contains(flags+" ", " hg ") {
-		t.Errorf("memory behind Heap has the flags %q, without hg", flags)
+		t.Errorf("memory allocated after Heap has flags %q, want hg", flags)
 	}
 }
 
-// flagsAt are the flags of the mapping that has an address, as proc(5) names them.
+// flagsAt returns the VmFlags (proc(5)) of the mapping that contains an address.
 func flagsAt(t *testing.T, address uintptr) string {
 	t.Helper()
 	f, err := os.Open("/proc/self/smaps")
@@ -38,6 +38,6 @@ func flagsAt(t *testing.T, address uintptr) string {
 			return flags
 		}
 	}
-	t.Fatalf("no mapping has %x", address)
+	t.Fatalf("no mapping contains %x", address)
 	return ""
 }

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	for _, thread := range all {
 		slack, err := os.ReadFile("/proc/" + thread.Name() + "/timerslack_ns")
 		if err != nil {
-			fmt.Println("hidden") // from all but root
+			fmt.Println("hidden") // only root can read it
 			os.Exit(0)
 		}
 		ns, _ := strconv.Atoi(strings.TrimSpace(string(slack)))
@@ -32,8 +32,8 @@ func TestMain(m *testing.M) {
 	os.Exit(0)
 }
 
-// A program that begins again is the same process with the same arguments, in
-// which the monitor is woken late, and those that run goroutines are not.
+// TestReexecKeepsProcessAndSetsTimerSlack checks that the PID and arguments are unchanged, and that the
+// runtime's monitor and worker threads get their own timer slack.
 func TestAgain(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "serve", "--config", "a b")
 	cmd.Env = append(os.Environ(), tested+"=1", tunables+"=glibc.malloc.check=0")
@@ -44,6 +44,6 @@ func TestAgain(t *testing.T) {
 	}
 	want := fmt.Sprintln(cmd.Process.Pid, "[serve --config a b] glibc.malloc.check=0:glibc.malloc.hugetlb=1 true true")
 	if got := out.String(); got != want && got != "hidden\n" {
-		t.Errorf("it is %swant %s", got, want)
+		t.Errorf("the child printed %swant %s", got, want)
 	}
 }

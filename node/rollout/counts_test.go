@@ -14,9 +14,9 @@ func TestFailureRatesTriggerRollback(t *testing.T) {
 		back             bool
 	}{
 		{0, 0, 9, 0, false}, {0, 0, 10, 0, true}, {0, 0, 100, 900, false}, {0, 0, 150, 850, true},
-		{0, 0.3, 300, 700, false}, {0, 0.3, 500, 500, true}, // what was foretold may be
-		{0, 1, 10, 0, true}, {0.9, 1, 200, 0, true}, // but not all mail
-		{0.9, 0.9, 20, 0, false}, {0.9, 0.9, 920, 80, false}, // where most is junk anyway
+		{0, 0.3, 300, 700, false}, {0, 0.3, 500, 500, true}, // the predicted rate is tolerated
+		{0, 1, 10, 0, true}, {0.9, 1, 200, 0, true}, // but not the failure of all mail
+		{0.9, 0.9, 20, 0, false}, {0.9, 0.9, 920, 80, false}, // most mail already failed before
 	} {
 		share := maxFailureRate(x.before, x.foretold)
 		refused := outcomes{Refused: x.bad, Taken: x.good}.exceededLimit(api.Shares{Refused: share})

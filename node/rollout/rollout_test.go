@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A damaged note does not keep a node from what is pushed.
+// A damaged record of the applied configuration must not block pushes.
 func TestDamagedAppliedFileIsTolerated(t *testing.T) {
 	r := &Rollout{o: Options{Data: t.TempDir(), Log: slog.New(slog.NewTextHandler(t.Output(), nil))}}
 	file := filepath.Join(r.o.Data, takenFile)

@@ -7,8 +7,8 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 )
 
-// TestChanging: a table that is older than its file is noticed before it is read again,
-// unless its file was refused.
+// TestChangingDetectsStaleTables checks that a changed file is noticed before it is reloaded, unless it has
+// been rejected.
 func TestChanging(t *testing.T) {
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{"quorumta.yaml": withTables, "x": "x", "nets": "", "list": "", "virtual": "ann@corp.example old\n", "shapes": ""})
@@ -26,15 +26,15 @@ func TestChanging(t *testing.T) {
 		return d.Changing(time.Now())
 	}
 	if changing() {
-		t.Error("nothing has changed")
+		t.Error("Changing() = true without a change")
 	}
 	loaded(t, dir, map[string]string{"virtual": "ann@corp.example old\nnew@corp.example box\n"})
 	if !changing() {
-		t.Error("the change is not noticed")
+		t.Error("Changing() = false after the file changed")
 	}
 	d.changes = tableChanges{}
 	d.changes.refused.Store("lookups.virtual", true)
 	if d.Changing(time.Now()) {
-		t.Error("a file that was refused counts")
+		t.Error("Changing() = true for a rejected file")
 	}
 }

@@ -2,11 +2,11 @@ package rules
 
 import "testing"
 
-// A name that is used when the client has gone is asked for before.
+// TestClientNameIsResolvedIfNeededAfterSession checks which uses of client.name require an early lookup.
 func TestNameClients(t *testing.T) {
 	for more, want := range map[string]bool{
 		"": false,
-		"policy: {rcpt: [{name: a, if: 'client.name == \"a.example\"', do: accept}]}\n":          false, // it is asked there
+		"policy: {rcpt: [{name: a, if: 'client.name == \"a.example\"', do: accept}]}\n":          false, // resolved on demand during the session
 		"priorities: [{name: a, if: 'client.name == \"a.example\"', priority: 3}]\n":             false,
 		"transports: [{name: out, smtp: {helo: 'client.name != \"\" ? client.name : \"a\"'}}]\n": true,
 	} {

@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/config/scope"
 )
 
-// Each key of the manual takes a side: whoever adds one has to say whether its values can be shown.
+// Every documented key must be listed in shown.txt, which says whether viewers may see its values.
 func TestEveryKeyIsShownOrHidden(t *testing.T) {
 	documented := map[string]bool{}
 	for _, k := range keydocs.Keys() {
@@ -24,26 +24,26 @@ func TestEveryKeyIsShownOrHidden(t *testing.T) {
 		}
 		key = strings.TrimSpace(key)
 		if !slices.Contains([]string{"shown", "expression", "url", "host", "program", "hidden", "section"}, how) || sides[key] {
-			t.Errorf("shown.txt: %q is no way to show a key, or %s stands there twice", how, key)
+			t.Errorf("shown.txt: %q is not a valid mode, or %s is listed twice", how, key)
 		}
 		sides[key] = true
 	}
 	if len(documented) < 300 {
-		t.Fatalf("the manual has %d keys", len(documented))
+		t.Fatalf("found %d documented keys, want at least 300", len(documented))
 	}
 	for _, key := range slices.Sorted(maps.Keys(documented)) {
 		if !sides[key] {
-			t.Errorf("%s is missing in shown.txt: say there whether its values can be shown to those who may only look", key)
+			t.Errorf("%s is missing from shown.txt: specify there whether viewers may see its values", key)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(sides)) {
 		if !documented[key] {
-			t.Errorf("shown.txt has %s, which is no key", key)
+			t.Errorf("shown.txt lists %s, which is not a key", key)
 		}
 	}
 }
 
-// Who may only look sees what the cluster does, and nothing that lets anybody in.
+// TestConcealHidesSecretsAndKeepsBehavior checks what a viewer sees of a configuration.
 func TestConceal(t *testing.T) {
 	const text = `# the password is hush
 lists: {ours: [corp.example, hush-hour.example]} # hush
@@ -83,10 +83,10 @@ unknown: {key: hush}
 	}
 	again, err := Conceal(shown)
 	if err != nil || string(again) != got {
-		t.Errorf("what is shown cannot be read again: %v\n%s", err, again)
+		t.Errorf("Conceal() of its own output returned error %v, want it unchanged:\n%s", err, again)
 	}
 	if nothing, err := Conceal([]byte("# hush\n")); err != nil || len(nothing) != 0 {
-		t.Errorf("of comments alone: %q, %v", nothing, err)
+		t.Errorf("Conceal() of only comments = %q, %v; want nothing", nothing, err)
 	}
 }
 

@@ -20,7 +20,7 @@ func TestUnread(t *testing.T) {
 	}
 	f := &config.File{}
 	if got := Unread(f); got != nil {
-		t.Errorf("of no files: %q", got)
+		t.Errorf("Unread() without files = %q, want nil", got)
 	}
 	f.API.Keys, f.View.Passwords = write("keys", "shop\n"), write("people", "lena:$6$x\ntom\nann\n")
 	want := []string{

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// Who sends to strangers' domains without a word on addresses inside is told.
+// TestRoutersThatReachInternalAddressesWarn covers routers whose hosts are chosen by untrusted domains.
 func TestExposed(t *testing.T) {
 	const head = `node: n1
 hostname: relay1.example.com
@@ -21,7 +21,7 @@ cluster: {members: {n1: "127.0.0.1:7900"}, tls: {ca: ca.pem, cert: n1.pem, key: 
 	for router, want := range map[string]string{
 		"mx: {}":                                                                      "will connect to loopback, link-local, private addresses",
 		"mx: {}, ignore_target_hosts: [all]":                                          "",
-		"mx: {}, ignore_target_hosts: [near]":                                         "", // private ones are wanted
+		"mx: {}, ignore_target_hosts: [near]":                                         "", // private addresses are intended
 		"mx: {}, ignore_target_hosts: [four]":                                         "will connect to loopback, link-local addresses",
 		"mx: {}, if: 'rcpt.domain == \"in.corp\"'":                                    "",
 		"mx: {}, if: 'rcpt.domain != \"in.corp\"'":                                    "will connect to loopback",

@@ -8,7 +8,7 @@ import (
 	"quorumta/delivery/transport/owner"
 )
 
-// TestForeign: root may act for everybody, and others are told of whom they may not.
+// TestTransportsForOtherUsersRequireRoot checks that only an unprivileged process gets errors for them.
 func TestForeign(t *testing.T) {
 	f := load(t, t.TempDir(), `transports:
   - {name: a, maildir: {path: '"/m"', user: nobody}}
@@ -16,16 +16,16 @@ func TestForeign(t *testing.T) {
   - {name: c, lmtp: {}}
 `)
 	if _, err := Transports(f); err != nil {
-		t.Errorf("who only reads a file over: %v", err)
+		t.Errorf("Transports() = %v, want nil regardless of privileges", err)
 	}
 	found := Foreign(f, owner.Owner.String)
 	if os.Geteuid() == 0 {
 		if len(found) > 0 {
-			t.Errorf("to root: %v", found)
+			t.Errorf("Foreign() as root = %v, want none", found)
 		}
 		return
 	}
 	if len(found) != 2 || !strings.Contains(found.Error(), "user nobody") {
-		t.Errorf("to others: %v", found)
+		t.Errorf("Foreign() without root = %v, want 2 errors about user nobody", found)
 	}
 }

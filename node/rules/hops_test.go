@@ -24,8 +24,7 @@ routers:
   - {name: sql, hosts: ["${lookups.customers.get(rcpt.domain)}"], fallback: ["${env.QUORUMTA_TEST_HOST:-192.0.2.9}"]}
 `
 
-// TestRoutesOfFilesAndDatabases: a transport table as Postfix has it leads mail, and so does
-// a database.
+// TestHostsComeFromTransportTableOrDatabase routes by a Postfix transport table and by SQL.
 func TestRoutesOfFilesAndDatabases(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
@@ -62,7 +61,7 @@ func TestRoutesOfFilesAndDatabases(t *testing.T) {
 			got = d.Reply.String()
 		}
 		if got != want {
-			t.Errorf("%s: %s, want %s", rcpt, got, want)
+			t.Errorf("Route(%s) = %s, want %s", rcpt, got, want)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// TestImported: what an import has left to the operator is warned of, and nothing else.
+// TestImportPlaceholdersWarn checks that only the placeholders left by an import cause warnings.
 func TestImported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "quorumta.yaml")
 	text := `node: n1

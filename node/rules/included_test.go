@@ -9,8 +9,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// TestIncludedFilesAreValidated: what an alias includes is told when it is not there or
-// cannot be read, and so is a file that has nothing.
+// TestIncludedFilesAreValidated covers missing and badly encoded :include: files, and an empty alias file.
 func TestIncludedFilesAreValidated(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
@@ -26,7 +25,7 @@ func TestIncludedFilesAreValidated(t *testing.T) {
 	told := strings.Join(Included(f), "\n")
 	for _, want := range []string{dir + "/staff:2: the line is not valid UTF-8", dir + "/aliases:3: ", "/gone", dir + "/empty is empty"} {
 		if !strings.Contains(told, want) {
-			t.Errorf("%s is not told:\n%s", want, told)
+			t.Errorf("Included() lacks %s:\n%s", want, told)
 		}
 	}
 }

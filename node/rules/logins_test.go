@@ -17,7 +17,7 @@ import (
 
 func nowhere(context.Context) netip.Addr { return netip.Addr{} }
 
-// known opens what a file says of logins, and has it checked.
+// activateLogins opens the authentication backends of f and puts them in use.
 func known(t *testing.T, l *Logins, f *config.File) *Logins {
 	t.Helper()
 	opened, err := l.Open(f)
@@ -25,12 +25,12 @@ func known(t *testing.T, l *Logins, f *config.File) *Logins {
 		t.Fatal(err)
 	}
 	opened.Keep()
-	opened.Drop() // too late
+	opened.Drop() // no effect after Keep
 	return l
 }
 
-// TestLogins: each row has its own back end and its own senders, a real Dovecot among
-// them, and a reload keeps the connection to it.
+// TestBackendsAuthenticateAndSurviveReload uses several backends, including a real Dovecot, and checks that a
+// reload keeps its connection.
 func TestLogins(t *testing.T) {
 	socket := smtptest.DovecotSASL(t, "", "bob@corp.example:sesame")
 	rows := `user: nobody
@@ -64,7 +64,7 @@ logins:
 		want          bool
 	}{{"ann", "corp.example", true}, {"ann", "else.example", false}, {"bob@corp.example", "else.example", true}} {
 		if may, err := logins.MaySend(t.Context(), all, x.login, mail.Address{Local: "a", Domain: x.domain}); may != x.want || err != nil {
-			t.Errorf("MaySend(%+v) = %t, %v; want the case's want field", x, may, err)
+			t.Errorf("MaySend(%s, %s) = %t, %v; want %t", x.login, x.domain, may, err, x.want)
 		}
 	}
 	old := l.open["boxes"].BackEnd
@@ -74,11 +74,11 @@ logins:
 	}
 	check(l, "bob@corp.example", "sesame", "bob@corp.example")
 	if may, err := l.MaySend(t.Context(), all, "bob@corp.example", mail.Address{Local: "a", Domain: "b"}); may || err != nil {
-		t.Errorf("what a reload says of senders does not count: %t, %v", may, err)
+		t.Errorf("MaySend() after a reload = %t, %v; want the new senders setting to deny it", may, err)
 	}
 }
 
-// TestLoginsOfRoot: a command does not run as root.
+// TestLoginCommandMustNotRunAsRoot checks that such a configuration is rejected.
 func TestLoginsOfRoot(t *testing.T) {
 	l, err := NewLogins(slog.New(slog.DiscardHandler), noop.Meter{}, nowhere)
 	if err != nil {
@@ -86,6 +86,6 @@ func TestLoginsOfRoot(t *testing.T) {
 	}
 	f := load(t, t.TempDir(), "user: root\nlogins:\n  - {name: own, command: [/bin/true]}\n")
 	if _, err := l.Open(f); err == nil || !strings.Contains(err.Error(), "quorumta.yaml:") || !strings.Contains(err.Error(), "would run as root") {
-		t.Error(err)
+		t.Errorf("Open() = %v, want a positioned error that the command would run as root", err)
 	}
 }

@@ -11,8 +11,7 @@ import (
 	"quorumta/internal/config/lookups"
 )
 
-// TestRefusedFilesLeaveNothingOpen: what a file has opened that is not taken is
-// closed, and what was open before stays.
+// TestRejectedReloadClosesOnlyNewTables checks that tables that were already open stay usable.
 func TestRefusedFilesLeaveNothingOpen(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "people.db")
 	db, err := sql.Open("sqlite", path)
@@ -30,7 +29,7 @@ func TestRefusedFilesLeaveNothingOpen(t *testing.T) {
 		l.Timeout = 5e9
 		return l
 	}
-	answers := func(table *Table, key string) bool { // another each time: answers are kept
+	answers := func(table *Table, key string) bool { // use a new key each time, because results are cached
 		values, _, err := table.Items.Find(t.Context(), key)
 		return err == nil && len(values) == 1 && values[0] == "b"
 	}
@@ -43,17 +42,17 @@ func TestRefusedFilesLeaveNothingOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	first.Keep()
-	first.Drop() // too late
+	first.Drop() // no effect after Keep
 	refused, err := d.Open(&config.File{Lookups: []lookups.Lookup{people("one"), people("two")}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	one, two := refused.Tables["one"], refused.Tables["two"]
 	if one != first.Tables["one"] || !answers(two, "a") {
-		t.Error("a table is not taken over, or a new one not opened")
+		t.Error("the existing table was not reused, or the new one was not opened")
 	}
 	refused.Drop()
 	if old, new := answers(one, "c"), answers(two, "c"); !old || new {
-		t.Errorf("after a file was refused the old table answers: %t, the new one: %t", old, new)
+		t.Errorf("after Drop the old table works: %t, the new one: %t; want true, false", old, new)
 	}
 }

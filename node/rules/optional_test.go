@@ -6,14 +6,13 @@ import (
 	"testing"
 )
 
-// TestOptionalConstantKey: a signature that may be missing may be missing from the
-// first start on, whether its file's name is computed or not.
+// TestOptionalKeyMayBeMissingAtStartup covers a DKIM key whose file name is a constant.
 func TestOptionalConstantKey(t *testing.T) {
 	const rule = "dkim:\n  - {name: own, selector: '\"s\"', key: '\"none.pem\"', optional: true}\n"
 	if _, err := Outgoing(load(t, t.TempDir(), rule), Keys(slog.Default()), nil); err != nil {
-		t.Errorf("optional: %v", err)
+		t.Errorf("Outgoing() with a missing optional key = %v, want nil", err)
 	}
 	if _, err := Outgoing(load(t, t.TempDir(), strings.Replace(rule, ", optional: true", "", 1)), Keys(slog.Default()), nil); err == nil {
-		t.Error("a key that must be there may be missing")
+		t.Error("Outgoing() with a missing required key succeeded, want an error")
 	}
 }

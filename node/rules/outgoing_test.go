@@ -14,7 +14,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// load reads a configuration to which a text was added.
+// load loads a minimal configuration with more appended.
 func load(t testing.TB, dir, more string) *config.File {
 	t.Helper()
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
@@ -85,12 +85,11 @@ func TestSecrets(t *testing.T) {
 		}
 	}
 	if r, err := Returns(load(t, dir, "")); r != nil || err != nil {
-		t.Errorf("without a word: %v, %v", r, err)
+		t.Errorf("Returns() without srs or batv = %v, %v; want nil, nil", r, err)
 	}
 }
 
-// What is wrong with a key whose name is a constant is found when the file is
-// read, and told with its place.
+// TestConstantKeyFilesAreValidatedOnLoad checks that their errors are reported with a position.
 func TestKeysAreReadWithTheFile(t *testing.T) {
 	dir := t.TempDir()
 	writeKey(t, filepath.Join(dir, "good.pem"), 2048, 0o600)
@@ -98,7 +97,7 @@ func TestKeysAreReadWithTheFile(t *testing.T) {
 	writeKey(t, filepath.Join(dir, "short.pem"), 1024, 0o600)
 	for key, want := range map[string]string{
 		`"good.pem"`:           ``,
-		`from.domain + ".pem"`: ``, // known when there is a message
+		`from.domain + ".pem"`: ``, // known only per message
 		`"` + filepath.Join(dir, "good.pem") + `"`: ``,
 		`"none.pem"`:    `quorumta.yaml:6:41: read the key`,
 		`"open.pem"`:    `chmod 600`,

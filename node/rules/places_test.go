@@ -15,13 +15,12 @@ import (
 	"quorumta/mail"
 )
 
-// places are routers whose expressions make of an address something that is read
-// again, each with who may come of it: nobody outside of new.example, by no more
-// addresses than an administrator has written.
+// places lists routers whose expressions build text from an address that is then parsed again. None may yield
+// a recipient outside new.example, or more than the given number of them.
 var places = []struct {
 	config.Router
 	most int
-	item string // what the one item begins with, where it is no address
+	item string // the required prefix of the item, if it is not an address
 }{
 	{config.Router{Redirect: &config.Redirect{Data: `rcpt.local + "@new.example"`}}, 1, ""},
 	{config.Router{Redirect: &config.Redirect{Data: `rcpt.local`, QualifyDomain: "new.example"}}, 1, ""},
@@ -38,7 +37,7 @@ var places = []struct {
 	{config.Router{AddressData: `rcpt.local`, Redirect: &config.Redirect{Data: `"a@new.example"`}}, 1, ""},
 }
 
-// strangers routes what a client says by each of the places.
+// injectionTester routes untrusted input through each of the places.
 type strangers struct {
 	table   *route.Table
 	rewrite rewrite.Rules
@@ -76,10 +75,10 @@ func newStrangers(t testing.TB) *strangers {
 	return &strangers{table: table, rewrite: rules, env: f.Env()}
 }
 
-// try has one address, and a login, go through everything.
+// try passes an address and a login through every router and rewrite rule, and checks for injection.
 func (s *strangers) try(t *testing.T, rcpt mail.Address, login string) {
 	same := strings.Map(func(r rune) rune {
-		if r >= 0xF0000 && r < 0xF0080 { // what marks are made of is nobody's
+		if r >= 0xF0000 && r < 0xF0080 { // reserved for taint markers
 			return '\uFFFD'
 		}
 		return r
@@ -97,44 +96,44 @@ func (s *strangers) try(t *testing.T, rcpt mail.Address, login string) {
 			case p.item != "":
 				rest, ok := strings.CutPrefix(c.Item, p.item)
 				if !ok || p.item == "/boxes/" && (strings.Contains(rest, "/") || rest == "" && rcpt.Local != "" || rest == "..") {
-					t.Errorf("%s: <%s> comes to %q", p.Redirect.Data, rcpt, c.Item)
+					t.Errorf("%s: <%s> expands to %q, want an item within the configured prefix", p.Redirect.Data, rcpt, c.Item)
 				}
 			case c.Item != "" || c.Address.Domain != "new.example":
-				t.Errorf("place %d: <%s> %q comes to %s %q", i, rcpt, login, c.Address, c.Item)
+				t.Errorf("router %d: <%s> with login %q expands to %s %q, want an address in new.example", i, rcpt, login, c.Address, c.Item)
 			}
 		}
 		if others > p.most {
-			t.Errorf("place %d: <%s> %q comes to %d: %v", i, rcpt, login, others, d.Into)
+			t.Errorf("router %d: <%s> with login %q expands to %d recipients, which is too many: %v", i, rcpt, login, others, d.Into)
 		}
 		if e := d.Handling.Errors; e != nil && e.Domain != "new.example" {
-			t.Errorf("<%s>: errors go to %s", rcpt, e)
+			t.Errorf("<%s>: errors_to = %s, want an address in new.example", rcpt, e)
 		}
 		for _, field := range d.Handling.Add {
 			if strings.ContainsAny(field, "\r\n") {
-				t.Errorf("<%s>: the header gets %q", rcpt, field)
+				t.Errorf("<%s>: added header %q contains a line break", rcpt, field)
 			}
 		}
 		if d.Handling.Data != "" && policy.Plain(d.Handling.Data) != same {
-			t.Errorf("<%s>: address_data is %q", rcpt, d.Handling.Data)
+			t.Errorf("<%s>: address_data = %q, want the local part", rcpt, d.Handling.Data)
 		}
 	}
 	facts := policy.Facts{Rcpt: rcpt}
 	for _, in := range []rewrite.Place{rewrite.EnvelopeTo, rewrite.To} {
 		steps, err := s.rewrite.Rewrite(&facts, rcpt, in, true)
 		if err == nil && !rcpt.IsNull() && (len(steps) != 1 || steps[0].Address != mail.Address{Local: same, Domain: "new.example"}) {
-			t.Errorf("<%s> is rewritten to %+v", rcpt, steps)
+			t.Errorf("<%s> is rewritten to %+v, want the same local part in new.example", rcpt, steps)
 		}
 	}
 }
 
-// attacks are local-parts that mean something where they stand in a list.
+// attacks are local parts with characters that are special in an alias list.
 var attacks = []string{
 	"stranger@ext.example,x", "|/bin/sh -c id,x", ":include:/etc/shadow,x", "/etc/passwd", "../../etc/passwd", "..", "x@ext.example", "x>,<y@ext.example",
 	`x"@ext.example, "y`, "x (", "x) y@ext.example (", "a\tb c", "'a b", "@ext.example:x", "#x", ":fail: x", `x\`, ":blackhole:", "x;y", "a|b", "x@[192.0.2.7]",
 	"\U000F002C\U000F0040ext.example",
 }
 
-// TestUntrustedInputCannotControlRouters: an address is one address in every place.
+// TestUntrustedInputCannotControlRouters checks that an address stays a single address in every expression.
 func TestUntrustedInputCannotControlRouters(t *testing.T) {
 	s := newStrangers(t)
 	for _, local := range attacks {
@@ -147,12 +146,11 @@ func TestUntrustedInputCannotControlRouters(t *testing.T) {
 	}
 	facts = policy.Facts{Rcpt: mail.Address{Local: "..", Domain: "old.example"}, Size: 9}
 	if d := s.table.Route(t.Context(), route.Request{Facts: &facts}); d.Kind != route.Fail || d.Reply.Code != 553 {
-		t.Errorf("a folder above: %+v", d)
+		t.Errorf("Route() of a parent directory name = %+v, want a 553 failure", d)
 	}
 }
 
-// FuzzStrangers finds no address of which an expression makes a second recipient,
-// a command or a file.
+// FuzzStrangers searches for an address that an expression turns into a second recipient, a command or a file.
 func FuzzStrangers(f *testing.F) {
 	for _, local := range attacks {
 		f.Add(mail.Address{Local: local, Domain: "old.example"}.String(), local)
@@ -163,7 +161,7 @@ func FuzzStrangers(f *testing.F) {
 		if err != nil || rcpt.Domain == "" {
 			return
 		}
-		rcpt.Domain = "old.example" // that there is a router for
+		rcpt.Domain = "old.example" // the domain that the routers handle
 		s.try(t, rcpt, login)
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// Secrets in a file that everybody may read are told, each where it stands.
+// TestSecretsInWorldReadableFileWarn checks that the warnings give a position and omit the secret.
 func TestSecretsThatEverybodyMayRead(t *testing.T) {
 	const head = `node: n1
 hostname: relay1.example.com
@@ -44,18 +44,19 @@ routers: [{name: out, hosts: [smtp.example:25]}]
 		}
 		got := Exposed(f)
 		if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0], want) || !strings.Contains(got[0], "mode 644")) || strings.Contains(strings.Join(got, ""), "hush") {
-			t.Errorf("%s:\n%q, want %q", part, got, want)
+			t.Errorf("warnings for %s:\n%q, want %q", part, got, want)
 		}
 		if err := os.Chmod(path, 0o640); err != nil {
 			t.Fatal(err)
 		}
 		if got := Secrets(f); len(got) > 0 {
-			t.Errorf("of a file that only its group may read: %q", got)
+			t.Errorf("Secrets() for mode 0640 = %q, want none", got)
 		}
 	}
 }
 
-// So it is with a file that another includes; what a variable holds stands in none.
+// TestSecretsInIncludedFiles checks each file's own mode, and that values from environment variables cause no
+// warning.
 func TestSecretsInIncludedFiles(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string, mode os.FileMode) {

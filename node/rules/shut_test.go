@@ -28,10 +28,10 @@ func TestShut(t *testing.T) {
 		f := &config.File{Routers: []config.Router{{Name: "internet"}}}
 		f.Policy.Connect, f.Policy.RCPT, f.Policy.Content = c.connect, c.rcpt, c.content
 		if why := Shut(f); !strings.Contains(why, c.want) || c.want == "" && why != "" {
-			t.Errorf("%s: %q, want %q", name, why, c.want)
+			t.Errorf("%s: Shut() = %q, want %q", name, why, c.want)
 		}
 	}
 	if why := Shut(&config.File{}); !strings.Contains(why, "router") {
-		t.Errorf("without routers: %q", why)
+		t.Errorf("Shut() without routers = %q, want a reason that mentions routers", why)
 	}
 }

@@ -31,7 +31,7 @@ lookups:
   - {name: shapes, file: shapes, form: patterns}
 `
 
-// loaded is a configuration with the files that it names.
+// loaded writes the given files to dir and loads its quorumta.yaml.
 func loaded(t *testing.T, dir string, files map[string]string) *config.File {
 	t.Helper()
 	for name, text := range files {
@@ -46,8 +46,8 @@ func loaded(t *testing.T, dir string, files map[string]string) *config.File {
 	return f
 }
 
-// TestTablesOfFiles: expressions see what files say; a reload takes over those that are as
-// they were, and nothing where one is broken.
+// TestReloadReusesUnchangedTables also checks that expressions see the files' content, and that a broken file
+// fails the reload.
 func TestTablesOfFiles(t *testing.T) {
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{
@@ -76,7 +76,7 @@ func TestTablesOfFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if second.Tables["virtual"] != first.Tables["virtual"] || second.Tables["shapes"] == first.Tables["shapes"] {
-		t.Error("what is as it was is not taken over, or what has changed is")
+		t.Error("want the unchanged table reused and the changed one reopened")
 	}
 	second.Keep()
 	_, err = d.Open(loaded(t, dir, map[string]string{"shapes": "/^a(?=b)/ c\n", "virtual": "", "nets": "corp.example\n"}))
@@ -86,7 +86,7 @@ func TestTablesOfFiles(t *testing.T) {
 	}
 	for _, want := range []string{"shapes:1:1: invalid regular expression", `nets:1:1: "corp.example" is not a valid network`} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%v\nwant %s", err, want)
+			t.Errorf("Open() = %v, want an error containing %s", err, want)
 		}
 	}
 	third, err := d.Open(loaded(t, dir, map[string]string{"shapes": "/^a/ b\n", "nets": "10.0.0.0/8\n"}))
@@ -94,11 +94,11 @@ func TestTablesOfFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, found, err := third.Tables["virtual"].Find(t.Context(), "ann@corp.example"); found || err != nil {
-		t.Errorf("a reload does not take a table that is empty: %t, %v", found, err)
+		t.Errorf("Find() after reloading an empty table = %t, %v; want false, nil", found, err)
 	}
 }
 
-// TestItemsOfTables: redirects understand the texts of virtual(5) and of a virtusertable.
+// TestRedirectsUnderstandVirtualTables covers the values of Postfix's virtual(5) and Sendmail's virtusertable.
 func TestItemsOfTables(t *testing.T) {
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{
@@ -120,11 +120,11 @@ func TestItemsOfTables(t *testing.T) {
 	}
 	values, _, err := o.Tables["shapes"].Items.Find(t.Context(), "support-1,eve@far.example,x@corp.example")
 	if err != nil || len(values) != 1 || strings.Contains(values[0], ",") || policy.Plain(values[0]) != "tickets+1,eve@far.example,x@corp.example" {
-		t.Errorf("what a sender has written means something: %q, %v", values, err)
+		t.Errorf("Find() = %q, %v; want one value with the untrusted part escaped", values, err)
 	}
 }
 
-// TestWatch: what changes is seen without a reload, and what cannot be meant is told.
+// TestWatchReloadsChangedTables also checks that invalid changes are logged.
 func TestWatch(t *testing.T) {
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{"quorumta.yaml": withTables, "x": "x", "nets": "", "list": "", "virtual": "ann@corp.example old\n", "shapes": ""})
@@ -150,7 +150,7 @@ func TestWatch(t *testing.T) {
 	loaded(t, dir, map[string]string{"virtual": "ann@corp.example new\n"})
 	for says() != "new" {
 		if ctx.Err() != nil {
-			t.Fatal("the change is not seen")
+			t.Fatal("timed out waiting for the table to be reloaded")
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -168,19 +168,19 @@ func TestWatch(t *testing.T) {
 		case line := <-told:
 			for _, want := range x.want {
 				if !strings.Contains(line, want) {
-					t.Errorf("%q is missing: %s", want, line)
+					t.Errorf("want %q in the log line %s", want, line)
 				}
 			}
 		case <-ctx.Done():
-			t.Fatal("nothing is told")
+			t.Fatal("timed out waiting for a log line")
 		}
 	}
 	if got := says(); got != "new" {
-		t.Errorf("the old one does not stay: %q", got)
+		t.Errorf("value = %q, want the last valid version kept", got)
 	}
 }
 
-// logged are the lines of a log.
+// logged sends each log line to a channel.
 type logged chan string
 
 // Write implements io.Writer.
@@ -189,7 +189,7 @@ func (l logged) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// opened are the tables that a file names, for as long as the test.
+// opened opens the tables of f until the test ends.
 func opened(t *testing.T, f *config.File) *Opened {
 	t.Helper()
 	d, err := NewDirectories(noop.NewMeterProvider().Meter(""))

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestTransports: what only this machine can tell is told with its place, all at
-// once.
+// TestTransportErrorsAreReportedTogether covers the errors that are found only when transports are built.
 func TestTransports(t *testing.T) {
 	f := load(t, t.TempDir(), `transports:
   - {name: ok, maildir: {path: '"/m"', user: nobody}}
@@ -26,11 +25,11 @@ func TestTransports(t *testing.T) {
 		12: "unknown name rcpt.user", 13: "contains no PEM certificate",
 	} {
 		if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("quorumta.yaml:%d:", line)) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%d: %s: not in\n%v", line, want, err)
+			t.Errorf("want an error at line %d containing %s, got\n%v", line, want, err)
 		}
 	}
 	if n := strings.Count(err.Error(), "\n"); n != 5 {
-		t.Errorf("%d lines:\n%v", n+1, err)
+		t.Errorf("got %d errors, want 6:\n%v", n+1, err)
 	}
 	f.Transports = append(f.Transports[:1:1], f.Transports[7:]...)
 	list, err := Transports(f)
@@ -38,6 +37,6 @@ func TestTransports(t *testing.T) {
 		t.Errorf("Transports() = %+v, %v; want ok and f local, and e over LMTP", list, err)
 	}
 	if DefaultPort(f, "e") != 24 || DefaultPort(f, "") != 25 {
-		t.Error("ports")
+		t.Error("DefaultPort() is wrong, want 24 for LMTP and 25 for SMTP")
 	}
 }

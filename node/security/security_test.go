@@ -19,7 +19,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// open starts a node's queue, and waits until it keeps notes.
+// open starts a node and its queue, and waits until the queue is ready.
 func open(t *testing.T) *queue.Queue {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
@@ -57,7 +57,7 @@ func TestPoliciesAreSharedBetweenNodes(t *testing.T) {
 	q := open(t)
 	p := stsCache{q}
 	if _, ok := p.Load(t.Context(), "example.com"); ok {
-		t.Error("a policy from nowhere")
+		t.Error("Load() found a policy in an empty cache")
 	}
 	now := time.Now().UTC().Truncate(time.Second)
 	want := mtasts.Remembered{
@@ -73,12 +73,12 @@ func TestPoliciesAreSharedBetweenNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, ok := p.Load(t.Context(), "broken.example"); ok {
-		t.Error("nonsense is a policy")
+		t.Error("Load() returned a policy for a malformed entry")
 	}
 }
 
-// TestOneNodeReportsADay: what all nodes have counted, once; of a run of a node
-// the last word counts.
+// TestTLSReportCountsAreCollectedOnce checks that all nodes' counts are summed, using the latest from each
+// process.
 func TestOneNodeReportsADay(t *testing.T) {
 	q := open(t)
 	n1, n2 := ledger{q, "n1.a"}, ledger{q, "n2.b"}
@@ -95,12 +95,11 @@ func TestOneNodeReportsADay(t *testing.T) {
 		t.Errorf("Collect(): all = %t, want true; diff (-want +got): %s", all, diff)
 	}
 	if got, all := n1.Collect(t.Context(), day); !all || len(got) != 0 {
-		t.Errorf("both report: %v", got)
+		t.Errorf("second Collect() = %v, want nothing", got)
 	}
 }
 
-// TestReportsGoThroughTheQueue with what RFC 8460, section 5.3, and RFC 8689
-// want of them.
+// TestReportsGoThroughTheQueue checks the envelope that RFC 8460, section 5.3, and RFC 8689 call for.
 func TestReportsGoThroughTheQueue(t *testing.T) {
 	q := open(t)
 	s, err := New(q, slog.New(slog.DiscardHandler), noop.NewMeterProvider().Meter(""))
@@ -123,7 +122,7 @@ func TestReportsGoThroughTheQueue(t *testing.T) {
 	}
 	for _, bad := range [][2]string{{"nobody", "a b@"}, {"a@b.example", "a b@@"}} {
 		if err := s.submitReport(t.Context(), bad[0], bad[1], nil); err == nil {
-			t.Errorf("%q is taken", bad)
+			t.Errorf("submitReport(%q) succeeded, want an error", bad)
 		}
 	}
 }

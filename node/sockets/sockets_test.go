@@ -24,15 +24,15 @@ func TestUnixSockets(t *testing.T) {
 		t.Errorf("Stat(socket) = %v, %v; want mode 0600", info, err)
 	}
 	if _, err := open(path); err == nil || !strings.Contains(err.Error(), "in use by another process") {
-		t.Errorf("a living socket: %v", err)
+		t.Errorf("opening a socket in use = %v, want an error", err)
 	}
-	first.(*net.UnixListener).SetUnlinkOnClose(false) // as a process does that is killed
+	first.(*net.UnixListener).SetUnlinkOnClose(false) // leave the file behind, as a killed process does
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
 	second, err := open(path)
 	if err != nil {
-		t.Fatalf("a dead socket: %v", err)
+		t.Fatalf("opening a stale socket = %v, want nil", err)
 	}
 	if err := second.Close(); err != nil {
 		t.Fatal(err)
@@ -41,11 +41,11 @@ func TestUnixSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := open(path); err == nil || !strings.Contains(err.Error(), "is not a socket") {
-		t.Errorf("a file: %v", err)
+		t.Errorf("opening a regular file = %v, want an error that it is not a socket", err)
 	}
 }
 
-// TestSystemdsSockets hands a socket to a process as systemd does.
+// TestSystemdsSockets passes sockets to a child process as systemd does.
 func TestSystemdsSockets(t *testing.T) {
 	if name := os.Getenv("ASKED_FOR"); name != "" {
 		l, err := Opener(&config.File{})("systemd:" + name)
@@ -83,7 +83,7 @@ func TestSystemdsSockets(t *testing.T) {
 		}
 	}
 	if _, err := Opener(&config.File{})("systemd:smtp"); err == nil || !strings.Contains(err.Error(), "systemd passed no sockets") {
-		t.Errorf("without systemd: %v", err)
+		t.Errorf("opening without systemd = %v, want an error that no sockets were passed", err)
 	}
 	cmd := child("smtp", "other:smtp")
 	if err := cmd.Start(); err != nil {

@@ -9,8 +9,8 @@ import (
 	"quorumta/cluster"
 )
 
-// Who restarts nodes one after the other, or has one join, gets no alarm about them, unless mail
-// stands still or they stay away.
+// TestPlannedAbsenceRaisesNoAlert checks that rolling restarts and joins raise no alert unless quorum is lost
+// or the node stays down.
 func TestPlannedAbsenceIsNoAlarm(t *testing.T) {
 	node := func(name string, alive, draining bool) cluster.NodeStatus {
 		return cluster.NodeStatus{Name: name, Alive: alive, Draining: draining, Version: "v1", Boot: 1}
@@ -36,12 +36,12 @@ func TestPlannedAbsenceIsNoAlarm(t *testing.T) {
 			t.Errorf("%s: %d alarms, want %d", c.name, len(all), c.want)
 		}
 		if m.alarms(well, now); m["n2"] != (time.Time{}) {
-			t.Errorf("%s: a node that is back counts as away", c.name)
+			t.Errorf("%s: a node that has returned is still recorded as down", c.name)
 		}
 	}
 }
 
-// A dead node that is being removed must not be started.
+// The alert for a dead node that is being removed must not suggest restarting it.
 func TestAlertForLeavingNodeSuggestsNoRestart(t *testing.T) {
 	nodes := []cluster.NodeStatus{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}, {Name: "n3", Boot: 1, Leaving: true}}
 	if all := (downSince{}).alarms(nodes, time.Now()); len(all) != 1 || strings.Contains(all[0].Do, "Restart") {

@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// A session goes by TLS alone wherever browsers come by it, also where a proxy has the certificate.
+// TestSessionCookieIsSecureWithHTTPS also covers a proxy that terminates TLS.
 func TestSessionsGoByTLS(t *testing.T) {
 	for _, x := range []struct {
 		config.View

@@ -17,13 +17,13 @@ func TestCaught(t *testing.T) {
 		return nil
 	}
 	if err := work(func() {}); err != nil || said.Len() > 0 {
-		t.Errorf("%v\n%s", err, &said)
+		t.Errorf("Caught() without a panic = %v with log %s, want nil and no log", err, &said)
 	}
 	var e *Error
 	if err := work(func() { panic("bad") }); !errors.As(err, &e) || e.Panic != "bad" {
-		t.Error(err)
+		t.Errorf("Caught() = %v, want an *Error with the panic value", err)
 	}
 	if s := said.String(); !strings.Contains(s, "a test") || !strings.Contains(s, "TestCaught") {
-		t.Errorf("the log does not say where:\n%s", s)
+		t.Errorf("the log lacks the operation or the stack:\n%s", s)
 	}
 }

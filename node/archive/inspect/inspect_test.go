@@ -23,7 +23,7 @@ import (
 
 var made = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
-// section is a shard with messages, as a backup takes it.
+// section is a shard's state in the form that a backup reads.
 type section struct {
 	shard uint16
 	rows  memory.Rows
@@ -37,8 +37,8 @@ func (s *section) WriteTo(w io.Writer) (int64, error) {
 
 func (s *section) Size() (int64, error) { return s.WriteTo(io.Discard) }
 
-// accept has a message in the shard that came a while before the backup; with an end, it is
-// delivered.
+// accept adds a message that arrived the given time before the backup. If ended is true, the message is then
+// removed.
 func (s *section) accept(t *testing.T, before time.Duration, to, text string, ended bool) mail.MessageID {
 	t.Helper()
 	id := mail.NewMessageID(made.Add(-before), s.shard, [5]byte{byte(len(text))})
@@ -52,7 +52,7 @@ func (s *section) accept(t *testing.T, before time.Duration, to, text string, en
 	for _, ev := range events {
 		g := event.Group{ID: id, At: made.Add(-before), Events: []event.Event{ev}}
 		if r := state.Fold(&s.rows, &s.rows, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
-			t.Fatal(r)
+			t.Fatalf("applying the event = %v, want Applied", r)
 		}
 	}
 	return id
@@ -77,7 +77,7 @@ func write(t *testing.T, sections ...*section) string {
 	return path
 }
 
-// TestBackupCanBeInspected: messages, history and text are as of when it was made.
+// TestBackupCanBeInspected checks that messages, history and content appear as of the time of the backup.
 func TestBackupCanBeInspected(t *testing.T) {
 	one, two := &section{shard: 1}, &section{shard: 2}
 	old := one.accept(t, 5*time.Hour, "one.example", "hello\r\n", false)
@@ -101,7 +101,7 @@ func TestBackupCanBeInspected(t *testing.T) {
 		}
 	}
 	if show, err := b.Show(ctx, api.ShowRequest{ID: gone}); err != nil || show.Message != nil || len(show.History) != 2 || show.History[1].By != "ann" {
-		t.Errorf("one that had ended: %+v, %v", show, err)
+		t.Errorf("Show() of a completed message = %+v, %v; want only its history", show, err)
 	}
 	var text strings.Builder
 	if err := b.Text(ctx, young, &text); err != nil || text.String() != "Subject: x\r\n\r\nyou\r\n" {
@@ -109,13 +109,13 @@ func TestBackupCanBeInspected(t *testing.T) {
 	}
 	for _, id := range []mail.MessageID{gone, mail.NewMessageID(made, 9, [5]byte{}), mail.NewMessageID(made, 1, [5]byte{})} {
 		if err := b.Text(ctx, id, io.Discard); !errors.Is(err, queue.ErrNotFound) {
-			t.Errorf("the text of %s: %v", id, err)
+			t.Errorf("Text(%s) = %v, want ErrNotFound", id, err)
 		}
 	}
 }
 
-// TestDamagedBackupIsReported: wherever an octet is wrong the summary says so, and no answer comes
-// of what is damaged; one that is cut short cannot be opened.
+// TestDamagedBackupIsReported checks that Summary detects corrupt bytes, that List never returns wrong data,
+// and that a truncated backup cannot be opened.
 func TestDamagedBackupIsReported(t *testing.T) {
 	s := &section{shard: 1}
 	id := s.accept(t, time.Hour, "one.example", "hello\r\n", false)
@@ -135,24 +135,24 @@ func TestDamagedBackupIsReported(t *testing.T) {
 		defer b.Close()
 		l, listed := b.List(t.Context(), api.ListRequest{Limit: 10})
 		if listed == nil && (len(l.Messages) != 1 || l.Messages[0].ID != id) {
-			t.Errorf("a wrong answer: %+v", l)
+			t.Errorf("List() = %+v, want the original message or an error", l)
 		}
 		_, whole = b.Summary(t.Context())
 		return nil, listed, whole
 	}
 	if opened, listed, whole := look(good); errors.Join(opened, listed, whole) != nil {
-		t.Fatal(opened, listed, whole)
+		t.Fatalf("intact backup: Open, List, Summary = %v, %v, %v; want no errors", opened, listed, whole)
 	}
 	for at := 0; at < len(good); at += 7 {
-		if at < 4 || at > 5 { // the version: another program's
+		if at < 4 || at > 5 { // skip the version field, which yields a different error
 			bad := bytes.Clone(good)
 			bad[at] ^= 0x10
 			if _, _, whole := look(bad); !errors.Is(whole, backup.ErrBad) {
-				t.Errorf("octet %d is wrong: %v", at, whole)
+				t.Errorf("Summary() with byte %d corrupted = %v, want ErrBad", at, whole)
 			}
 		}
 		if opened, _, _ := look(good[:at]); !errors.Is(opened, backup.ErrBad) {
-			t.Errorf("cut at %d: %v", at, opened)
+			t.Errorf("Open() of a file truncated at %d = %v, want ErrBad", at, opened)
 		}
 	}
 }

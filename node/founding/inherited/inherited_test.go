@@ -9,7 +9,8 @@ import (
 	"quorumta/cluster/control"
 )
 
-// keep has a map keep what next says, until all is kept; it returns the contents in order.
+// restoreAll stores the items that nextItem returns until the marker is stored, and returns the names and
+// labels of the map's items.
 func keep(t *testing.T, m control.Map, all []savedItem) (kept []string) {
 	t.Helper()
 	for index := uint64(100); m.Newest(marker).Number == 0; index++ {
@@ -19,7 +20,7 @@ func keep(t *testing.T, m control.Map, all []savedItem) (kept []string) {
 			m, err = m.Apply(index, control.Change{Base: m.Version, Events: events})
 		}
 		if err != nil || index > 200 {
-			t.Fatal(x.Name, err)
+			t.Fatalf("storing %s failed or does not terminate: %v", x.Name, err)
 		}
 	}
 	for _, x := range m.Items {
@@ -49,16 +50,16 @@ func TestItemsAreRestoredInOrder(t *testing.T) {
 	want := []string{"configuration1", "acme/accounta", "configuration2", "configuration3", marker}
 	fresh := control.Map{Version: 1, Level: control.CertifiedLevel, Members: []control.Member{{Name: "n1"}}}
 	if got := keep(t, fresh, all); !slices.Equal(got, want) {
-		t.Errorf("the new cluster keeps %v, want %v", got, want)
+		t.Errorf("restored items = %v, want %v", got, want)
 	}
-	// The leader died after the first of them; and somebody has pushed meanwhile.
+	// The leader died after the first item. In the last case, a configuration has been pushed since.
 	half := fresh
 	half.Items = slices.Clone(first.Items[:1])
 	if got := keep(t, half, all); !slices.Equal(got, want) {
-		t.Errorf("after half of it: %v, want %v", got, want)
+		t.Errorf("items after resuming = %v, want %v", got, want)
 	}
 	half.Items = []control.Item{{Name: "configuration", Label: "new", Number: 7, Hash: []byte("x")}}
 	if got := keep(t, half, all); !slices.Equal(got, []string{"configurationnew", "acme/accounta", marker}) {
-		t.Errorf("where there is a newer one: %v", got)
+		t.Errorf("items = %v, want the newer configuration kept", got)
 	}
 }

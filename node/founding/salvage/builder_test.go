@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// lay makes files whose content is the word.
+// writeFiles creates the named files in dir, each containing word.
 func lay(t *testing.T, dir, word string, names ...string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -23,7 +23,7 @@ func lay(t *testing.T, dir, word string, names ...string) {
 	}
 }
 
-// stands reads the files of a folder, without folders in it.
+// readFiles returns the contents of the files in dir, ignoring subdirectories.
 func stands(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -43,8 +43,8 @@ func stands(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// However far settle came before it was cut off, there is no "id" beside other
-// data than its own, and a second call ends well.
+// Wherever installData is interrupted, the "id" file is never mixed with other data, and a second call
+// completes the installation.
 func TestInstallResumesAfterInterruption(t *testing.T) {
 	old := []string{"ballast", "log", "map", "spool", "state", "id"}
 	built := []string{"log", "map", "marks", "state", "id"}
@@ -58,32 +58,32 @@ func TestInstallResumesAfterInterruption(t *testing.T) {
 		if id := now["id"]; id != "" {
 			for name, word := range now {
 				if word != id && word != "kept" {
-					t.Errorf("after %d steps %s is %s beside an id that is %s", step, name, word, id)
+					t.Errorf("after %d steps %s is %s but the id file is %s, want them to match", step, name, word, id)
 				}
 			}
 		}
 		if nothingToInstall(data) {
-			t.Errorf("after %d steps nothing seems to wait", step)
+			t.Errorf("after %d steps nothingToInstall() = true, want false", step)
 		}
 		if err := installData(&config.File{Data: data}); err != nil {
-			t.Fatalf("after %d steps: %v", step, err)
+			t.Fatalf("installData() after %d steps = %v, want nil", step, err)
 		}
 		now = stands(t, data)
 		for _, name := range built {
 			if now[name] != "new" {
-				t.Errorf("after %d steps %s is %q", step, name, now[name])
+				t.Errorf("after %d steps %s = %q, want the new data", step, name, now[name])
 			}
 		}
 		if len(now) != len(built)+1 || now["ca.sha256"] != "kept" || !nothingToInstall(data) {
-			t.Errorf("after %d steps there is %v", step, now)
+			t.Errorf("after %d steps the directory contains %v, want the new data and ca.sha256", step, now)
 		}
 		if before := stands(t, filepath.Join(data, oldDataDir)); len(before) != len(old) {
-			t.Errorf("after %d steps the old data is %v", step, before)
+			t.Errorf("after %d steps the old data is %v, want all of it kept", step, before)
 		}
 	}
 }
 
-// cut does the first steps of settle.
+// installPartially performs the first steps of installData.
 func cut(t *testing.T, data string, old, built []string, steps int) {
 	t.Helper()
 	out := slices.Clone(old)
@@ -100,8 +100,7 @@ func cut(t *testing.T, data string, old, built []string, steps int) {
 	}
 }
 
-// Where what the old cluster kept cannot be written, nothing takes its place without it: the next
-// try begins anew.
+// If the old cluster's items cannot be saved, nothing is installed, and the next attempt starts over.
 func TestFinishRequiresInheritedItems(t *testing.T) {
 	data := t.TempDir()
 	r, err := newDataBuilder(&config.File{Data: data, Node: "n1"}, "c", "i")
@@ -110,6 +109,6 @@ func TestFinishRequiresInheritedItems(t *testing.T) {
 	}
 	lay(t, filepath.Join(r.dir, "inherited.json"), "in the way", "file")
 	if err := r.finish(control.Map{}, "a configuration", report{}); err == nil || !nothingToInstall(data) {
-		t.Errorf("%v, and what was built waits to take its place: %v", err, !nothingToInstall(data))
+		t.Errorf("finish() = %v with an installation pending: %v; want an error and none pending", err, !nothingToInstall(data))
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"quorumta/node/keys/enroll"
 )
 
-// admitted is what a cluster of the plan's nodes says to n4.
+// admitted returns the result of n4 joining the plan's cluster.
 func admitted(t *testing.T, p Plan, address string) joined {
 	t.Helper()
 	host := filepath.Join(p.Dir, "n1")
@@ -76,15 +76,15 @@ func TestJoinedNodeIsConfiguredAsTheOthers(t *testing.T) {
 		f, err := config.Load(path, "")
 		if err != nil {
 			text, _ := os.ReadFile(path)
-			t.Fatalf("%v in\n%s", err, text)
+			t.Fatalf("Load() = %v, want nil for\n%s", err, text)
 		}
 		if net := f.Listeners[0].Extensions["DSN"]; net == "" || f.Nets[net] == nil {
-			t.Errorf("%s: DSN is offered to %q", address, net)
+			t.Errorf("%s: DSN is offered to %q, want a defined network", address, net)
 		}
 		if l := f.Listeners[1]; l.Security() != "require" || l.TLS.Min != "1.3" || l.Banner != `${hostname} "here"` || l.Limits.Message != 5_000_000 {
 			t.Errorf("listener 1 = %+v, want the member's TLS, banner and size settings", l)
 		} else if s := l.Submission; s == nil || s.Domain != "apps.example" || !s.HideClient || l.Priority != "loopback" || time.Duration(l.FutureRelease.Max) != 720*time.Hour {
-			t.Errorf("submission %+v, priority %q, release %+v", s, l.Priority, l.FutureRelease)
+			t.Errorf("submission, priority, release = %+v, %q, %+v; want the member's settings", s, l.Priority, l.FutureRelease)
 		}
 		if l := f.Listeners[2]; !l.Local() {
 			t.Errorf("listener 2 = %+v, want a local listener", l)
@@ -93,20 +93,20 @@ func TestJoinedNodeIsConfiguredAsTheOthers(t *testing.T) {
 			t.Errorf("configuration = %+v, want n4 with the cluster's settings and 4 members", f)
 		}
 		if f.Listeners[0].Address != want[0] || f.Admin.Listen != want[1] || f.Cluster.Listen != address || f.Routers[0].Name != "smarthost" {
-			t.Errorf("at %s: listeners %+v, admin %s", address, f.Listeners, f.Admin.Listen)
+			t.Errorf("at %s: listeners, admin = %+v, %s; want addresses %v", address, f.Listeners, f.Admin.Listen, want)
 		}
 		first, err := ReadFirstStart(filepath.Dir(path), "n4")
 		if err != nil || !first.Joining || first.Cluster != "c1" || first.Incarnations["n4"] != j.Incarnation || first.Members["n2"] == "" {
 			t.Errorf("ReadFirstStart() = %+v, %v; want n4 joining c1", first, err)
 		}
 		if again, err := j.write(); err != nil || again != filepath.Join(p.Dir, "n4-2", configFile) {
-			t.Errorf("beside a folder of that name: %s, %v", again, err)
+			t.Errorf("write() with an existing directory = %s, %v; want a path in n4-2", again, err)
 		}
 	}
 }
 
-// Where new mail has to be in two zones, a node that does not say where it is does not start: it
-// would say 250 to mail that is in one.
+// TestJoinedNodeInheritsAcknowledgeSetting checks that a node without a zone cannot start if mail must be
+// stored in two zones.
 func TestANewcomerAcknowledgesAsTheOthers(t *testing.T) {
 	for zone, want := range map[string]string{"ber": "", "": "cluster.acknowledge: zones requires cluster.zone"} {
 		p := plan(t)
@@ -121,13 +121,13 @@ func TestANewcomerAcknowledgesAsTheOthers(t *testing.T) {
 		}
 		f, err := config.Load(path, "")
 		if want == "" && (err != nil || !f.Cluster.AcrossZones()) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("in zone %q: %v", zone, err)
+			t.Errorf("Load() in zone %q = %v, want error text %q", zone, err, want)
 		}
 	}
 }
 
-// A member that does not know witnesses admits a node with mail. That must not run as a witness: the
-// others would count on what it does not have.
+// TestWitnessJoinRequiresWitnessSupport covers a member that admits a witness as a full node. The others would
+// rely on data that it does not have.
 func TestAWitnessWantsToBeKnownAsOne(t *testing.T) {
 	for _, known := range []bool{true, false} {
 		p := plan(t)
@@ -138,16 +138,15 @@ func TestAWitnessWantsToBeKnownAsOne(t *testing.T) {
 		j.Witness, j.Answer.Witness = true, known
 		path, err := j.write()
 		if known != (err == nil) {
-			t.Fatalf("known %v: %v", known, err)
+			t.Fatalf("with witness support %v, write() = %v; want success only with support", known, err)
 		}
 		if _, err := config.Load(path, ""); known && err != nil {
-			t.Error(err)
+			t.Errorf("Load() of the witness's configuration = %v, want nil", err)
 		}
 	}
 }
 
-// What only the owner of the member's configuration may read, only the owner of the new one
-// may read.
+// TestJoinedConfigurationKeepsFileMode checks that the new file is no more accessible than the member's.
 func TestJoinedConfigurationIsAsPrivateAsTheOther(t *testing.T) {
 	for mode, want := range map[uint32]os.FileMode{0o600: 0o600, 0o640: 0o640, 0o644: 0o644, 0: 0o600, 0o777: 0o644} {
 		p := plan(t)
@@ -166,7 +165,7 @@ func TestJoinedConfigurationIsAsPrivateAsTheOther(t *testing.T) {
 			t.Fatal(err)
 		}
 		if file.Mode().Perm() != want || dir.Mode().Perm() != 0o755 {
-			t.Errorf("of a file of mode %o: %o, in a folder of mode %o", mode, file.Mode().Perm(), dir.Mode().Perm())
+			t.Errorf("source mode %o gave file mode %o and directory mode %o, want %o and 755", mode, file.Mode().Perm(), dir.Mode().Perm(), want)
 		}
 	}
 }
@@ -187,6 +186,6 @@ func TestOversizedConfigurationIsReportedMissing(t *testing.T) {
 		t.Errorf("configuration = %s, %v; want a hint to copy from another node", text, err)
 	}
 	if _, err := config.Load(path, ""); err == nil || !strings.Contains(err.Error(), "postmaster is missing") {
-		t.Errorf("it loads: %v", err)
+		t.Errorf("Load() = %v, want an error that postmaster is missing", err)
 	}
 }

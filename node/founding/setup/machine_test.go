@@ -12,8 +12,8 @@ import (
 	"quorumta/internal/config"
 )
 
-// TestMachine: what init writes for the machine itself can be read, and is open to others only
-// where they are trusted.
+// TestMachineConfigurationLoads also checks that it listens publicly only with trusted networks or a public
+// address.
 func TestMachine(t *testing.T) {
 	for name, change := range map[string]func(*Machine){
 		"alone":      func(*Machine) {},
@@ -43,13 +43,13 @@ func TestMachine(t *testing.T) {
 				t.Fatal(err)
 			}
 			if want := name == "trusted" || name == "address"; strings.HasPrefix(f.Listeners[1].Address, ":") != want {
-				t.Errorf("it listens on %s", f.Listeners[1].Address)
+				t.Errorf("listen address = %s, want all interfaces: %t", f.Listeners[1].Address, want)
 			}
 			if f.Hostname != m.Hostname || f.User != m.User || f.Data != filepath.Join(m.State, "data") {
 				t.Errorf("hostname, user, data = %s, %s, %s; want those of the Machine", f.Hostname, f.User, f.Data)
 			}
 			if _, err := m.Write(); !errors.Is(err, ErrExists) {
-				t.Errorf("a second time: %v", err)
+				t.Errorf("second Write() = %v, want ErrExists", err)
 			}
 		})
 	}

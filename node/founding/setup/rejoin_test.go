@@ -9,8 +9,8 @@ import (
 	"quorumta/internal/config"
 )
 
-// A join that was cut off after the cluster had taken the node back, and is run again, says
-// what the first one would have said. A founder joins nobody, nor does a node with data.
+// TestInterruptedRejoinCanBeRepeated checks that a repeat returns the original result, and that an initial
+// member or a node with data cannot rejoin.
 func TestAJoinThatWasCutOffIsRepeated(t *testing.T) {
 	p := plan(t)
 	if err := Write(p); err != nil {

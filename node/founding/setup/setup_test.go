@@ -52,7 +52,7 @@ func TestNodesTrustEachOtherAndNotTheMailCertificate(t *testing.T) {
 		}
 	}
 	if verify("n1/mx") == nil {
-		t.Error("the certificate for mail opens the cluster port")
+		t.Error("the SMTP certificate is accepted as a cluster certificate")
 	}
 }
 
@@ -67,7 +67,7 @@ func TestKeysAreTheOwnersAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		if info.Mode().Perm() != 0o600 {
-			t.Errorf("%s has mode %o", name, info.Mode().Perm())
+			t.Errorf("mode of %s = %o, want 600", name, info.Mode().Perm())
 		}
 	}
 }
@@ -103,19 +103,19 @@ func TestDifferentSettingsYieldDifferentClusterIDs(t *testing.T) {
 	}
 	first := FirstStart{Cluster: "c1"}
 	if id := Founding(first, file(0, 3)); id != "c1" {
-		t.Errorf("what nobody says makes it %s", id)
+		t.Errorf("Founding() with default settings = %s, want c1", id)
 	}
 	seen := map[string]bool{"c1": true}
 	for _, f := range []*config.File{file(0, 1), file(0, 5), file(6, 3), file(6, 5)} {
 		id := Founding(first, f)
 		if seen[id] || len(id) != 32 || id != Founding(first, f) {
-			t.Errorf("%d shards of %d replicas: %s", f.Cluster.Shards, f.Cluster.Replicas, id)
+			t.Errorf("Founding() with %d shards and %d replicas = %s, want a stable, distinct ID", f.Cluster.Shards, f.Cluster.Replicas, id)
 		}
 		seen[id] = true
 	}
 	first.Joining = true
 	if id := Founding(first, file(6, 5)); id != "c1" {
-		t.Errorf("who joins c1 joins %s", id)
+		t.Errorf("Founding() for a node joining c1 = %s, want c1", id)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestConfigurationIsClosedUnlessOnLoopback(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(string(text), "127.0.0.0/8") || !strings.Contains(string(text), "trusted: []") {
-		t.Errorf("not closed:\n%s", text)
+		t.Errorf("the configuration trusts a network, want none:\n%s", text)
 	}
 }
 
@@ -140,11 +140,11 @@ func TestNothingIsOverwritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Write(p); !errors.Is(err, ErrExists) {
-		t.Errorf("a second time: %v", err)
+		t.Errorf("second Write() = %v, want ErrExists", err)
 	}
 }
 
-// Another cluster's authority in the same folder stays as it is.
+// TestExistingCAIsNotOverwritten covers another cluster's files in the same directory.
 func TestAnotherAuthorityStays(t *testing.T) {
 	for _, name := range []string{"ca.pem", "ca.key", "admin"} {
 		dir := t.TempDir()
@@ -157,12 +157,12 @@ func TestAnotherAuthorityStays(t *testing.T) {
 		}
 		files, _ := os.ReadDir(dir)
 		if text, err := os.ReadFile(path); string(text) != "theirs" || len(files) != 1 {
-			t.Errorf("%s is %q, beside %v: %v", name, text, files, err)
+			t.Errorf("%s = %q in directory %v (error %v), want it unchanged and nothing added", name, text, files, err)
 		}
 	}
 }
 
-// What strangers name as their mail host is not looked for inside.
+// MX records of untrusted domains must not lead to internal addresses.
 func TestGeneratedRouterIgnoresInternalAddresses(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "192.0.2.1"} {
 		p := plan(t)
@@ -183,14 +183,14 @@ func TestGeneratedRouterIgnoresInternalAddresses(t *testing.T) {
 			"fe80::1": true, "fd12::1": true, "100.64.0.1": true, "0.0.0.0": true, "172.32.0.1": false, "198.51.100.1": false, "2001:db8::1": false,
 		} {
 			if got := f.Env().In(netip.MustParseAddr(addr), r.IgnoreTargetHosts[0]); got != want {
-				t.Errorf("%s is ignored: %t", addr, got)
+				t.Errorf("%s is ignored: %t, want %t", addr, got, want)
 			}
 		}
 	}
 }
 
-// TestPlanWithFiveNodes: with five nodes a shard has five replicas, so that any two may be lost,
-// and a CA can sign what clients see.
+// TestPlanWithFiveNodes checks that shards get five replicas and tolerate two failures, and that ACME can be
+// enabled.
 func TestPlanWithFiveNodes(t *testing.T) {
 	p := plan(t)
 	hosts, names := map[string]string{}, []string{"n1", "n2", "n3", "n4", "n5"}
@@ -206,19 +206,20 @@ func TestPlanWithFiveNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if f.Cluster.Replicas != 5 || p.Bears() != 2 {
-		t.Errorf("%d replicas bear %d losses", f.Cluster.Replicas, p.Bears())
+		t.Errorf("%d replicas tolerate %d failures, want 5 and 2", f.Cluster.Replicas, p.Bears())
 	}
 	if f.Listeners[0].Certificate != "public" || f.TLS.ACME.HTTP != ":80" || !slices.Contains(f.ACME.Certificates[0].Names, "n5.corp.example") {
 		t.Errorf("listener, TLS, ACME = %+v, %+v, %+v; want a public ACME certificate for n5", f.Listeners[0], f.TLS, f.ACME)
 	}
 	for nodes, want := range map[int]int{1: 0, 2: 0, 3: 1, 4: 1, 7: 2} {
 		if p.Nodes = OnOneHost(nodes, "127.0.0.1", 7900); p.Bears() != want {
-			t.Errorf("%d nodes bear %d losses, want %d", nodes, p.Bears(), want)
+			t.Errorf("%d nodes tolerate %d failures, want %d", nodes, p.Bears(), want)
 		}
 	}
 }
 
-// TestPostmasterGetsTheMailOfAllMachines: any node may route the mail of another one's accounts.
+// TestPostmasterGetsTheMailOfAllMachines matters because any node may route mail for another node's local
+// accounts.
 func TestPostmasterGetsTheMailOfAllMachines(t *testing.T) {
 	p := plan(t)
 	p.Postmaster = "ops@corp.example"

@@ -10,7 +10,8 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Nothing is ordered before the cluster can keep it, which is told, and delays no order.
+// TestOrderWaitsForFormatVersion checks that no certificate is ordered until the cluster can store it, that
+// the reason is shown, and that the wait causes no backoff.
 func TestNothingIsOrderedTooEarly(t *testing.T) {
 	x := value.Issued{Name: "public", Names: []string{"mx.corp.example"}}
 	pair, err := selfSigned(x.Names, time.Now())
@@ -20,13 +21,13 @@ func TestNothingIsOrderedTooEarly(t *testing.T) {
 	k := &Keeper{wanted: &config.ACME{Certificates: []value.Issued{x}}, held: map[string]*certState{x.Name: {pair: pair}}}
 	for level, may := range []bool{6: false, 7: true} {
 		if got := k.mayOrder(control.Map{Level: level}); got != may {
-			t.Errorf("level %d: %v", level, got)
+			t.Errorf("mayOrder() at format version %d = %v, want %v", level, got, may)
 		}
 		if told := k.List()[0].Error; (told == "") != may || level == 6 && !strings.Contains(told, "upgrade finish") {
-			t.Errorf("level %d: %q", level, told)
+			t.Errorf("error at format version %d = %q, want one only before the upgrade is finished", level, told)
 		}
 	}
 	if !k.orderDue(x, time.Now()) {
-		t.Error("the first order is late")
+		t.Error("orderDue() = false for the first order, want true")
 	}
 }

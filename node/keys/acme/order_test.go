@@ -16,7 +16,7 @@ import (
 	"quorumta/node/keys/authority"
 )
 
-// A CA signs for names that lead here, whichever way they are proven, and for no others.
+// TestCertificateIsIssuedForBothChallengeTypes also checks that a name that resolves elsewhere fails.
 func TestCASigns(t *testing.T) {
 	ca := acmetest.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -38,7 +38,7 @@ func TestCASigns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the second time the account is there
+	for range 2 { // the second time, the account already exists
 		if err := register(ctx, client, wants); err != nil {
 			t.Fatal(err)
 		}
@@ -54,12 +54,12 @@ func TestCASigns(t *testing.T) {
 		}
 		pair, err := tls.X509KeyPair(text, text)
 		if err != nil || pair.Leaf.VerifyHostname(names[0]) != nil || pair.Leaf.VerifyHostname(names[1]) != nil || len(pair.Certificate) < 2 {
-			t.Errorf("%s: %v, a chain of %d", kind, err, len(pair.Certificate))
+			t.Errorf("%s: error %v and a chain of %d, want a full chain for both names", kind, err, len(pair.Certificate))
 		}
 	}
 	ca.Lead(t, "elsewhere.corp.example", "127.0.0.9")
 	if _, err := (&order{client: client, kind: http01, publish: show}).obtainCertificate(ctx, []string{"elsewhere.corp.example"}); err == nil {
-		t.Error("the CA signs for a name that leads elsewhere")
+		t.Error("a certificate was issued for a name that resolves elsewhere")
 	}
 }
 
@@ -71,11 +71,11 @@ func TestChallengesExpire(t *testing.T) {
 		a.add(challenge{Path: "/" + strconv.Itoa(i)}, now)
 	}
 	if len(a.all) != maxChallenges {
-		t.Errorf("%d challenges are kept", len(a.all))
+		t.Errorf("%d challenges are stored, want maxChallenges", len(a.all))
 	}
 	for path, want := range map[string]bool{"/old": false, "/0": false, "/1000": true} {
 		if _, ok := a.find(func(c *challenge) bool { return c.Path == path }); ok != want {
-			t.Errorf("find(%s) = %v, want the opposite", path, ok)
+			t.Errorf("find(%s) = %v, want %v", path, ok, want)
 		}
 	}
 }

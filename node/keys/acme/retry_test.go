@@ -15,7 +15,7 @@ import (
 	"quorumta/node/keys/authority"
 )
 
-// busyCA is a CA whose orders fail at one path, with what it says there.
+// busyCA returns a client for a fake CA that responds at one path with the given status, Retry-After and body.
 func busyCA(t *testing.T, at string, status int, retry, body string) *acme.Client {
 	mux := http.NewServeMux()
 	s := httptest.NewServer(mux)
@@ -60,8 +60,7 @@ func busyCA(t *testing.T, at string, status int, retry, body string) *acme.Clien
 	return client
 }
 
-// A CA that says to come again in an hour has the order fail at once, wherever it says so, and the
-// next one is placed then.
+// A Retry-After of one hour at any step fails the order immediately and schedules the next one for then.
 func TestOrderHonorsRetryAfter(t *testing.T) {
 	const limited = `{"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many certificates"}`
 	for _, x := range []struct {
@@ -86,20 +85,20 @@ func TestOrderHonorsRetryAfter(t *testing.T) {
 			t.Errorf("at %s with status %d: error %v, context %v; want a prompt error with the expected text", x.at, x.status, err, ctx.Err())
 		}
 		if after := requestedDelay(err, time.Now()); after.Round(time.Minute) != time.Hour {
-			t.Errorf("%s %d: again after %s; %v", x.at, x.status, after, err)
+			t.Errorf("at %s with status %d: requestedDelay() = %s, want 1h (error %v)", x.at, x.status, after, err)
 		}
 		cancel()
 	}
 }
 
-// A CA may refuse any nonce, and several in a row.
+// TestRejectedNoncesAreRetried covers a CA that rejects several nonces in a row.
 func TestRefusedNoncesAreNoFailures(t *testing.T) {
 	refused := &http.Response{StatusCode: http.StatusBadRequest}
 	if got := backoff(maxFailures+1, nil, refused); got <= 0 || got > time.Second {
-		t.Errorf("after %d nonces the order waits %s", maxFailures+1, got)
+		t.Errorf("backoff() after %d rejected nonces = %s, want a short delay", maxFailures+1, got)
 	}
 	if got := backoff(maxNonceRetries+1, nil, refused); got != 0 {
-		t.Errorf("an order goes on for ever, every %s", got)
+		t.Errorf("backoff() beyond maxNonceRetries = %s, want 0", got)
 	}
 }
 
@@ -111,11 +110,11 @@ func TestPauses(t *testing.T) {
 		want        time.Duration
 	}{
 		{0, 30 * day, 0, firstPause}, {3, 30 * day, 0, 8 * firstPause}, {20, 30 * day, 0, longestPause}, {20, -day, 0, longestPause},
-		{20, 8 * time.Hour, 0, time.Hour}, {20, time.Minute, 0, firstPause}, // it is to be renewed in time
+		{20, 8 * time.Hour, 0, time.Hour}, {20, time.Minute, 0, firstPause}, // retry before the certificate expires
 		{0, 30 * day, time.Hour, time.Hour}, {20, time.Hour, 2 * day, 2 * day}, {20, 30 * day, time.Hour, longestPause},
 	} {
 		if got := retryPause(x.tries, x.left, x.later); got != x.want {
-			t.Errorf("retryPause(%+v) = %s, want the case's want field", x, got)
+			t.Errorf("retryPause(%d, %s, %s) = %s, want %s", x.tries, x.left, x.later, got, x.want)
 		}
 	}
 	now := time.Now()

@@ -26,7 +26,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// selfSigned writes a certificate for names.
+// selfSigned writes a self-signed certificate for names, and its key.
 func selfSigned(t *testing.T, dir, file string, names ...string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -56,8 +56,8 @@ func signedBy(t *testing.T, private crypto.Signer, dir, file string, names ...st
 	return cert, key
 }
 
-// A client sees the certificate for the name that it asks for, whatever the
-// listener; without one it sees the listener's.
+// TestCertificateIsSelectedBySNI checks that a known name wins on every listener, and that the listener's
+// certificate is the fallback.
 func TestCertificatesByName(t *testing.T) {
 	testenv.Program(t, "openssl", "openssl")
 	dir := t.TempDir()
@@ -84,15 +84,15 @@ func TestCertificatesByName(t *testing.T) {
 		{"partners", "mx.example", "mx.example"},
 	} {
 		if got := shown(t, all.Server(test.listener), test.asked); got != test.shown {
-			t.Errorf("listener %q, asked for %q: %s, want %s", test.listener, test.asked, got, test.shown)
+			t.Errorf("listener %q with SNI %q presented %s, want %s", test.listener, test.asked, got, test.shown)
 		}
 	}
 	if all.Server("unknown") != nil {
-		t.Error("a listener shows a certificate that there is not")
+		t.Error("Server() for an unknown certificate is not nil")
 	}
 }
 
-// Old devices get TLS at a listener whose keys name what they need, and nowhere else.
+// TestObsoleteTLSWorksOnlyWhereEnabled compares a default listener with one for legacy devices.
 func TestOldDevices(t *testing.T) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -115,14 +115,13 @@ func TestOldDevices(t *testing.T) {
 			}).Handshake()
 			_ = client.Close()
 			if <-done; (err == nil) != (l == devices) {
-				t.Errorf("version %x, min %q: %v", version, config.FloorOf(l).Min, err)
+				t.Errorf("handshake with version %x and minimum %q = %v, want success only on the legacy listener", version, config.FloorOf(l).Min, err)
 			}
 		}
 	}
 }
 
-// Whoever is taken out of the file of those who sign clients' certificates vouches for nobody, also
-// where nothing of the file can be read.
+// TestRemovedClientCAIsNoLongerTrusted also covers a CA file that has become unparsable.
 func TestSignersOfClients(t *testing.T) {
 	dir := t.TempDir()
 	first, _ := selfSigned(t, dir, "first", "first.example")
@@ -165,15 +164,15 @@ func TestSignersOfClients(t *testing.T) {
 	}{{[]string{first, second}, true, true}, {[]string{second, "half"}, false, true}, {[]string{"half"}, false, false}, {[]string{first}, true, false}} {
 		write(x.has...)
 		if a, b := vouches(first), vouches(second); a != x.first || b != x.second {
-			t.Errorf("%v: the first vouches: %t, the second: %t", x.has, a, b)
+			t.Errorf("with %v the CAs are trusted: %t, %t; want %t, %t", x.has, a, b, x.first, x.second)
 		}
 	}
 	if err := os.Remove(file); err != nil || !vouches(first) {
-		t.Errorf("a file that is gone for a moment changes who vouches; %v", err)
+		t.Errorf("the CA is not trusted while its file is missing (error %v), want the previous CAs kept", err)
 	}
 }
 
-// shown is the first name in the certificate that OpenSSL's client sees.
+// presentedName returns the first name in the certificate that OpenSSL's client receives.
 func shown(t *testing.T, config *tls.Config, asked string) string {
 	t.Helper()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", config)
@@ -183,7 +182,7 @@ func shown(t *testing.T, config *tls.Config, asked string) string {
 	var server sync.WaitGroup
 	server.Go(func() {
 		if c, err := listener.Accept(); err == nil {
-			_, _ = io.Copy(io.Discard, c) // the handshake, and all until the client goes
+			_, _ = io.Copy(io.Discard, c) // complete the handshake and read until the client disconnects
 			_ = c.Close()
 		}
 	})

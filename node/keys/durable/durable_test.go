@@ -16,21 +16,21 @@ func TestCreateOverwritesNothingAndReplaceDoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := durable.Create(path, []byte("second")); !errors.Is(err, fs.ErrExist) {
-		t.Errorf("a file that is there is created: %v", err)
+		t.Errorf("Create() of an existing file = %v, want ErrExist", err)
 	}
 	for _, text := range []string{"a longer third", "short"} {
 		if err := durable.Replace(path, []byte(text)); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); err != nil || string(got) != text {
-			t.Errorf("%q, %v; want %q", got, err, text)
+			t.Errorf("content after Replace() = %q, %v; want %q", got, err, text)
 		}
 	}
 	info, err := os.Stat(path)
 	if err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("mode %v, %v", info.Mode(), err)
+		t.Errorf("mode = %v, %v; want 0600", info.Mode(), err)
 	}
 	if names, err := filepath.Glob(path + "?*"); err != nil || len(names) > 0 {
-		t.Errorf("left beside it: %v, %v", names, err)
+		t.Errorf("temporary files = %v, %v; want none", names, err)
 	}
 }

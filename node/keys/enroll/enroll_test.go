@@ -28,7 +28,7 @@ import (
 	"quorumta/node/keys/keyring"
 )
 
-// town is a cluster of one member with a registrar.
+// fakeCluster is a one-member cluster with a registrar.
 type town struct {
 	t         *testing.T
 	dir       string
@@ -41,7 +41,7 @@ type town struct {
 	members map[string]string
 	spent   bool
 	joined  []Member
-	earlier string // an incarnation that was replaced
+	earlier string // an incarnation that has been replaced
 }
 
 var errToken = errors.New("the token is unknown, used or expired: draw a new one with quorumta cluster token")
@@ -91,7 +91,7 @@ func found(t *testing.T) *town {
 	return c
 }
 
-// authority is a CA in a folder of its own, and a token that pins it.
+// authority creates a CA in its own directory, and a token that pins it.
 func (c *town) authority(name string) (*authority.Authority, token.Token) {
 	ca, err := authority.New(time.Now())
 	if err != nil {
@@ -114,7 +114,7 @@ func (c *town) applicant(name string) *Applicant {
 	return &Applicant{Member: Member{Name: name, Incarnation: "i-" + name, Address: ":7904", Level: 1}, Key: key, CA: c.token.CA, Secret: slices.Clone(c.token.Secret[:])}
 }
 
-// open opens the cluster port of n1 until the test ends.
+// open serves the cluster port of n1 until the test ends.
 func (c *town) open() {
 	pair, err := tls.LoadX509KeyPair(filepath.Join(c.dir, "n1.pem"), filepath.Join(c.dir, "n1.key"))
 	if err != nil {
@@ -142,7 +142,7 @@ func (c *town) open() {
 	c.address = <-network.bound
 }
 
-// listening tells where it listens.
+// listening is a network that reports the address it has bound.
 type listening struct {
 	network
 	bound chan string
@@ -171,7 +171,7 @@ func TestATokenIsReadAsItIsWritten(t *testing.T) {
 	}
 	for _, bad := range []string{"", "qt1.", c.token.String()[:60], "qt2." + c.token.String()[4:], c.token.String() + "A"} {
 		if _, err := token.Parse(bad); !errors.Is(err, token.ErrText) {
-			t.Errorf("%q is taken: %v", bad, err)
+			t.Errorf("Parse(%q) = %v, want ErrText", bad, err)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func TestATokenLetsOneNodeIn(t *testing.T) {
 		t.Errorf("answer = %+v, want witness n2 in cluster c1", a)
 	}
 	if len(c.joined) != 1 || c.joined[0].Incarnation != "i-" || c.joined[0].Level != 1 {
-		t.Errorf("joined: %+v", c.joined)
+		t.Errorf("joined = %+v, want one member with the applicant's incarnation and format version", c.joined)
 	}
 	block, _ := pem.Decode([]byte(a.Certificate))
 	cert, err := x509.ParseCertificate(block.Bytes)
@@ -198,12 +198,12 @@ func TestATokenLetsOneNodeIn(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(a.CA))
 	if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: "n2"}); err != nil || !first.Key.Public().(interface{ Equal(crypto.PublicKey) bool }).Equal(cert.PublicKey) {
-		t.Errorf("the certificate: %v", err)
+		t.Errorf("Verify() = %v, want a valid certificate for n2 with the applicant's key", err)
 	}
 	_, err = c.apply(c.applicant(""))
 	var refused *wire.JoinError
 	if !errors.As(err, &refused) || !strings.Contains(err.Error(), "cluster token") {
-		t.Errorf("the token a second time: %v", err)
+		t.Errorf("reusing the token = %v, want a JoinError", err)
 	}
 }
 
@@ -233,11 +233,11 @@ func TestInvalidJoinRequestsAreRejected(t *testing.T) {
 		a := c.applicant("n2")
 		change(a)
 		if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), what) {
-			t.Errorf("want %q: %v", what, err)
+			t.Errorf("want an error containing %q, got %v", what, err)
 		}
 	}
 	if len(c.joined) > 0 || c.spent {
-		t.Errorf("let in: %+v", c.joined)
+		t.Errorf("joined = %+v, want no members and an unused token", c.joined)
 	}
 }
 
@@ -253,12 +253,12 @@ func TestACertificateBringsAWipedNodeBack(t *testing.T) {
 	a := c.applicant("n3")
 	a.Certificate = pair.Certificate[0]
 	if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), "not signed with the certificate's key") {
-		t.Errorf("a stolen certificate without its key: %v", err)
+		t.Errorf("joining with a certificate but not its key = %v, want a signature error", err)
 	}
 	a.Key = pair.PrivateKey.(crypto.Signer)
-	c.registrar.Signer = noKey // which it takes no signature for
+	c.registrar.Signer = noKey // rejoining needs no new certificate
 	if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), "with a token") {
-		t.Errorf("a node that was removed: %v", err)
+		t.Errorf("joining as a removed node = %v, want an error that asks for a token", err)
 	}
 	c.members["n3"] = "127.0.0.1:7903"
 	answer, err := c.apply(a)
@@ -266,11 +266,11 @@ func TestACertificateBringsAWipedNodeBack(t *testing.T) {
 		t.Errorf("apply() = %+v, %v; want cluster c1 with n3 and no new certificate", answer, err)
 	}
 	if m := c.joined[0]; m.Certified != "first" || m.Issued == 0 {
-		t.Errorf("the certificate that counts: %+v", m)
+		t.Errorf("joined member = %+v, want the existing certificate recorded", m)
 	}
 	a.Renew = true
 	if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), NoKey) {
-		t.Errorf("a new certificate of who has no key: %v", err)
+		t.Errorf("renewing at a member without the CA key = %v, want NoKey", err)
 	}
 	c.registrar.Signer = func() (*authority.Authority, error) { return c.ca, nil }
 	answer, err = c.apply(a)
@@ -279,15 +279,15 @@ func TestACertificateBringsAWipedNodeBack(t *testing.T) {
 	}
 	block, _ := pem.Decode([]byte(answer.Certificate))
 	if cert, err := x509.ParseCertificate(block.Bytes); err != nil || control.ReadCertificate(cert).Incarnation != a.Member.Incarnation {
-		t.Errorf("the new certificate is not of the new incarnation: %v", err)
+		t.Errorf("the new certificate does not name the new incarnation (error %v)", err)
 	}
 	c.earlier = "first"
 	if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), "an earlier member") {
-		t.Errorf("a certificate whose incarnation was replaced: %v", err)
+		t.Errorf("joining with a replaced incarnation's certificate = %v, want a rejection", err)
 	}
 	a.Member.Name = "n4"
 	if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), `"n3"`) {
-		t.Errorf("under another name: %v", err)
+		t.Errorf("joining under another name = %v, want an error that names n3", err)
 	}
 }
 
@@ -297,6 +297,6 @@ func TestATokenIsNotSpentWhereNobodyCanSign(t *testing.T) {
 	c := found(t)
 	c.registrar.Signer = noKey
 	if _, err := c.apply(c.applicant("n2")); err == nil || !strings.Contains(err.Error(), "still valid") || c.spent {
-		t.Errorf("%v, spent %v", err, c.spent)
+		t.Errorf("apply() = %v with token spent: %v; want an error and an unused token", err, c.spent)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"quorumta/node/keys/authority"
 )
 
-// issued is a CA in a folder of its own, with a certificate for n1.
+// issued creates a CA in its own directory, with a certificate for n1.
 func issued(t *testing.T) (dir string, ca *authority.Authority, pair tls.Certificate) {
 	t.Helper()
 	dir = t.TempDir()
@@ -31,8 +31,7 @@ func issued(t *testing.T) (dir string, ca *authority.Authority, pair tls.Certifi
 	return dir, ca, pair
 }
 
-// What the cluster gave counts, also after a restart, until the configuration has another
-// certificate.
+// A cluster-issued certificate is used, even after a restart, until the configured certificate changes.
 func TestClusterIssuedCredentialsTakePrecedence(t *testing.T) {
 	dir, _, configured := issued(t)
 	data := t.TempDir()
@@ -46,10 +45,10 @@ func TestClusterIssuedCredentialsTakePrecedence(t *testing.T) {
 	}
 	r := open()
 	if r.InPlaceOf(&configured) != &configured || !r.Signs() {
-		t.Error("the configuration does not count")
+		t.Error("a new Ring does not use the configured certificate and CA key")
 	}
 	if err := r.Adopt("", "", ""); err == nil {
-		t.Error("a certificate is taken whose key nobody drew")
+		t.Error("Adopt() without Begin succeeded, want an error")
 	}
 	der, err := r.Begin()
 	if err != nil {
@@ -72,39 +71,39 @@ func TestClusterIssuedCredentialsTakePrecedence(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := r.Adopt(string(cert)[10:], string(ca.PEM()), string(key)); err == nil {
-		t.Error("a damaged certificate is taken")
+		t.Error("Adopt() with a damaged certificate succeeded, want an error")
 	}
 	if err := r.Adopt(string(cert), string(ca.PEM()), string(key)); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
 		if got := r.InPlaceOf(&configured); control.ReadCertificate(got.Leaf).Incarnation != "i" {
-			t.Error("the certificate that was given does not count")
+			t.Error("InPlaceOf() does not return the adopted certificate")
 		}
 		if signer, err := r.Signer(); err != nil || !bytes.Equal(signer.DER(), ca.DER()) {
-			t.Errorf("the new CA does not sign: %v", err)
+			t.Errorf("Signer() returned error %v, want the new CA", err)
 		}
 		r = open()
 	}
 	if info, err := os.Stat(filepath.Join(data, File)); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("who may read it: %v, %v", info.Mode(), err)
+		t.Errorf("file mode = %v, %v; want 0600", info.Mode(), err)
 	}
 	_, _, other := issued(t)
 	if r.InPlaceOf(&other) != &other {
-		t.Error("a certificate that an operator has installed since does not count")
+		t.Error("InPlaceOf() overrides a certificate that an operator installed later")
 	}
 	if err := os.WriteFile(filepath.Join(data, File), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(data, "", ""); err == nil {
-		t.Error("a damaged file is passed over")
+		t.Error("Open() of a damaged file succeeded, want an error")
 	}
 	if _, err := (&Ring{}).Signer(); !errors.Is(err, ErrNoKey) {
-		t.Errorf("without a key: %v", err)
+		t.Errorf("Signer() without a key = %v, want ErrNoKey", err)
 	}
 }
 
-// A renewed certificate counts, and who signs stays as it was.
+// TestRenewedCertificateIsUsedAndInstalled also checks that the signing CA is unchanged.
 func TestRenewedCertificateCounts(t *testing.T) {
 	dir, ca, configured := issued(t)
 	data := t.TempDir()
@@ -123,54 +122,55 @@ func TestRenewedCertificateCounts(t *testing.T) {
 	}
 	_, foreign, _ := issued(t)
 	if err := r.Renew(shown.Leaf, key, string(cert), string(foreign.PEM())); !errors.Is(err, ErrChanged) {
-		t.Errorf("a certificate of another CA: %v", err)
+		t.Errorf("Renew() with another CA = %v, want ErrChanged", err)
 	}
 	if err := r.Renew(shown.Leaf, key, string(cert), string(ca.PEM())); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.Renew(shown.Leaf, key, string(cert), string(ca.PEM())); !errors.Is(err, ErrChanged) {
-		t.Errorf("a renewal of a certificate that does not count any more: %v", err)
+		t.Errorf("Renew() of a superseded certificate = %v, want ErrChanged", err)
 	}
 	if r, err = Open(data, filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key")); err != nil {
 		t.Fatal(err)
 	}
 	if control.ReadCertificate(r.InPlaceOf(&configured).Leaf).Incarnation != "i" || !r.Signs() {
-		t.Error("after a restart the renewed certificate does not count, or the node does not sign")
+		t.Error("after a restart the renewed certificate is not used, or the node cannot sign")
 	}
 	if signer, err := r.Signer(); err != nil || !bytes.Equal(signer.DER(), ca.DER()) {
-		t.Errorf("who signs: %v", err)
+		t.Errorf("Signer() returned error %v, want the original CA", err)
 	}
 	certFile, keyFile := filepath.Join(dir, "n1.pem"), filepath.Join(dir, "n1.key")
 	old, err := os.ReadFile(certFile)
 	if err != nil || r.Finish(certFile, keyFile) {
-		t.Errorf("nothing was cut off: %v", err)
+		t.Errorf("Finish() = true without an interrupted installation, or reading the certificate failed: %v", err)
 	}
 	installed := func() {
 		t.Helper()
 		if pair, err := tls.LoadX509KeyPair(certFile, keyFile); err != nil || control.ReadCertificate(pair.Leaf).Incarnation != "i" {
-			t.Errorf("what was installed: %v", err)
+			t.Errorf("the installed files do not hold the renewed certificate (error %v)", err)
 		}
 	}
 	if _, err := r.Install(filepath.Join(dir, "away", "n1.pem"), keyFile); err == nil {
-		t.Error("a certificate was written where no folder is")
+		t.Error("Install() into a missing directory succeeded, want an error")
 	}
 	if _, err := tls.LoadX509KeyPair(certFile, keyFile); err != nil {
-		t.Errorf("the certificate cannot be replaced, and the key was: %v", err)
+		t.Errorf("the key pair is unusable after a failed Install(): %v", err)
 	}
 	if _, err := r.Install(certFile, keyFile); err != nil {
 		t.Fatal(err)
 	}
 	installed()
-	if err := os.WriteFile(certFile, old, 0o600); err != nil { // as where the power failed between the two
+	if err := os.WriteFile(certFile, old, 0o600); err != nil { // simulate a power loss between the two files
 		t.Fatal(err)
 	}
 	if !r.Finish(certFile, keyFile) {
-		t.Error("it was cut off, and does not go on")
+		t.Error("Finish() = false after an interrupted installation, want true")
 	}
 	installed()
 }
 
-// A damaged file does not keep a node from its start: the configuration has a certificate, too.
+// TestDamagedFileFallsBackToConfiguration checks that the node can still start with its configured
+// certificate.
 func TestADamagedRing(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, File), []byte(`{"certificate":"-----BE`), 0o600); err != nil {

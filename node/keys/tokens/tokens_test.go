@@ -24,18 +24,18 @@ import (
 	"quorumta/queue"
 )
 
-// life is that of tokens. It is short, since each second of a cluster costs processor time.
+// life is the token lifetime. It is short because each simulated second costs CPU time.
 const life = 4 * time.Minute
 
-// bed is keepers that share the items of a cluster in memory, and their token server. That
-// replaces the refresh token each time, and takes none twice.
+// fixture is an in-memory cluster for keepers, and a token server that rotates the refresh token on every use
+// and accepts each only once.
 type bed struct {
 	t      *testing.T
 	server *oauthtest.Server
 	client oauth.Client
 	dir    string
 	node   *cluster.Node
-	stop   func() // ends the cluster
+	stop   func() // stops the cluster
 	dead   sync.Map
 }
 
@@ -54,13 +54,13 @@ func (b *bed) write(refresh string) {
 	}
 }
 
-// found runs a new cluster.
+// startCluster starts a new, empty cluster.
 func (b *bed) found() {
 	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, Level: control.CertifiedLevel, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	q := queue.New(node, queue.Options{Log: slog.New(slog.DiscardHandler), SpoolDir: b.dir}) // a node needs one for its shard
+	q := queue.New(node, queue.Options{Log: slog.New(slog.DiscardHandler), SpoolDir: b.dir}) // the shard needs a queue
 	end, endQueue := b.run(node.Run), b.run(q.Run)
 	b.node, b.stop = node, sync.OnceFunc(func() {
 		endQueue()
@@ -100,7 +100,7 @@ func (b *bed) start(name string, skew time.Duration) (k *Keeper, stop func()) {
 	return k, b.run(k.Run)
 }
 
-// works fails unless the keepers have a valid token, and returns that of the last.
+// requireValidToken fails the test unless every keeper has a valid token, and returns the last one.
 func (b *bed) works(keepers ...*Keeper) (token string) {
 	b.t.Helper()
 	for _, k := range keepers {
@@ -112,7 +112,7 @@ func (b *bed) works(keepers ...*Keeper) (token string) {
 	return token
 }
 
-// worksFor is works each second for a time.
+// requireValidTokenFor calls requireValidToken every second for the duration d.
 func (b *bed) worksFor(d time.Duration, keepers ...*Keeper) {
 	b.t.Helper()
 	for range d / time.Second {
@@ -128,8 +128,8 @@ func (b *bed) requests(least, most int) {
 	}
 }
 
-// TestOneRequestsForAll: also where clocks differ by a minute; and the newest refresh token outlives
-// all nodes' restarts.
+// TestOneNodeRenewsForCluster also covers a minute of clock skew, and checks that the newest refresh token
+// survives a restart of all nodes.
 func TestOneRequestsForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t)
@@ -151,8 +151,8 @@ func TestOneRequestsForAll(t *testing.T) {
 	})
 }
 
-// TestBrokenServer: the old token is used and the failure shown, requests are few, and it ends by
-// itself.
+// TestTokenServerOutageIsSurvived checks that the old token stays in use, the error is shown, retries are few,
+// and renewal resumes by itself.
 func TestBrokenServer(t *testing.T) {
 	for want, fault := range map[string]http.HandlerFunc{
 		"replied 503":   func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
@@ -173,7 +173,7 @@ func TestBrokenServer(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			began := time.Now()
 			if _, err := one.Token(t.Context(), "out"); err == nil || !strings.Contains(err.Error(), want) || time.Since(began) > 0 {
-				t.Errorf("after the end of the token: %v, after %v", err, time.Since(began))
+				t.Errorf("Token() after expiry = %v after %v, want the renewal error immediately", err, time.Since(began))
 			}
 			b.requests(4, 20)
 			b.server.Break(nil)
@@ -186,7 +186,7 @@ func TestBrokenServer(t *testing.T) {
 	}
 }
 
-// TestRejectedTokenIsRenewedOnce: however many connections of all nodes hear it.
+// TestRejectedTokenIsRenewedOnce has many connections on two nodes report the same rejected token.
 func TestRejectedTokenIsRenewedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t)
@@ -198,21 +198,21 @@ func TestRejectedTokenIsRenewedOnce(t *testing.T) {
 		for i := range 20 {
 			connections.Go(func() {
 				if fresh, ok := []*Keeper{one, two}[i%2].Replace(t.Context(), "out", revoked); !ok || !b.server.Valid(fresh) {
-					t.Error("no new token")
+					t.Error("Replace() returned no valid token")
 				}
 			})
 		}
 		connections.Wait()
 		if _, ok := one.Replace(t.Context(), "out", b.works(two, one)); ok {
-			t.Error("the new token is replaced too")
+			t.Error("Replace() renewed the new token again")
 		}
 		time.Sleep(time.Minute)
 		b.requests(2, 2)
 	})
 }
 
-// TestTakeover: a node dies in its turn. Another waits for the turn's end while the token lasts, and
-// not at all where mail would wait.
+// TestRenewalFailsOverAfterNodeDies checks that another node waits for the dead node's turn to expire while
+// the token is valid, and takes over at once if it has been rejected.
 func TestTakeover(t *testing.T) {
 	for _, urgent := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -233,7 +233,7 @@ func TestTakeover(t *testing.T) {
 			k, _ = b.start("n2", 0)
 			time.Sleep(20 * time.Second)
 			if renewed := b.works(k) != old; renewed != urgent {
-				t.Errorf("urgent: %v; renewed after 20 s: %v", urgent, renewed)
+				t.Errorf("with urgent = %v, renewed after 20 s = %v; want them equal", urgent, renewed)
 			}
 			b.worksFor(turnTime, k)
 			b.requests(2, 2)
@@ -241,8 +241,8 @@ func TestTakeover(t *testing.T) {
 	}
 }
 
-// TestRefreshTokenOutlivesTheCluster: the cluster is gone when the response comes, and the node
-// restarts before it is back.
+// TestRefreshTokenOutlivesTheCluster stops the cluster before the token response arrives, and restarts the
+// node.
 func TestRefreshTokenOutlivesTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t)
@@ -262,7 +262,7 @@ func TestRefreshTokenOutlivesTheCluster(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		stop()
 		if left, _ := filepath.Glob(filepath.Join(b.dir, "n1", "*")); len(left) > 0 {
-			t.Errorf("%v stay", left)
+			t.Errorf("local token files %v remain, want none", left)
 		}
 		k, _ = b.start("n2", 0)
 		b.worksFor(life/2, k)
@@ -270,14 +270,14 @@ func TestRefreshTokenOutlivesTheCluster(t *testing.T) {
 	})
 }
 
-// TestNewRefreshTokenInTheFile: it is used without a reload, after the old one was revoked.
+// TestReplacedRefreshTokenFileIsUsed checks that no reload is needed after the old token was revoked.
 func TestNewRefreshTokenInTheFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t)
 		b.write("revoked")
 		k, _ := b.start("n1", 0)
 		if _, err := k.Token(t.Context(), "out"); err == nil || !strings.Contains(err.Error(), "invalid_grant") {
-			t.Errorf("got %v", err)
+			t.Errorf("Token() with a revoked refresh token = %v, want invalid_grant", err)
 		}
 		b.write("first")
 		time.Sleep(checkInterval + pollInterval)
