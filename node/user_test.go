@@ -17,7 +17,7 @@ import (
 
 // TestMissingDirectoriesAreCreated checks that the data directory is private and the socket directory is
 // accessible.
-func TestMissingFoldersAreMade(t *testing.T) {
+func TestMissingDirectoriesAreCreated(t *testing.T) {
 	t.Parallel()
 	self, err := user.Current()
 	if err != nil {
@@ -40,7 +40,7 @@ func TestMissingFoldersAreMade(t *testing.T) {
 }
 
 // TestPrivilegedPortsKeepBindCapability covers the web UI, API and metrics listeners.
-func TestLowPorts(t *testing.T) {
+func TestPrivilegedPortsKeepBindCapability(t *testing.T) {
 	t.Parallel()
 	for _, f := range []*config.File{{View: config.View{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: config.Admin{Metrics: ":80"}}} {
 		if keep := requiredCapabilities(f, owner.Owner{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {

@@ -81,7 +81,7 @@ func (d delivery) Data(r io.Reader) error {
 }
 
 // countOccurrences returns how often text occurs in the received messages.
-func (m *mailbox) with(text string) int {
+func (m *mailbox) countOccurrences(text string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := 0
@@ -110,7 +110,7 @@ func (m *mailbox) run(t *testing.T) string {
 }
 
 // apiCluster is a running cluster with the HTTP API and two applications.
-type house struct {
+type apiCluster struct {
 	t       *testing.T
 	cluster *proc.Cluster
 	mailbox
@@ -120,16 +120,16 @@ type house struct {
 }
 
 // startAPICluster starts a cluster. more is appended to its api section.
-func inHouse(t *testing.T, nodes int, more string) *house {
+func startAPICluster(t *testing.T, nodes int, more string) *apiCluster {
 	t.Helper()
-	return inHouseWith(t, nodes, more, "")
+	return startAPIClusterWith(t, nodes, more, "")
 }
 
 // startAPIClusterWith is like startAPICluster, with additional configuration sections.
-func inHouseWith(t *testing.T, nodes int, more, sections string) *house {
+func startAPIClusterWith(t *testing.T, nodes int, more, sections string) *apiCluster {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
-	h := &house{t: t, keys: map[string]string{}}
+	h := &apiCluster{t: t, keys: map[string]string{}}
 	file := filepath.Join(t.TempDir(), "keys")
 	for _, name := range []string{"shop", "crm"} {
 		key, err := exec.CommandContext(t.Context(), binary, "api", "key", name, "--add", file).Output()
@@ -169,14 +169,14 @@ func inHouseWith(t *testing.T, nodes int, more, sections string) *house {
 }
 
 // apiResponse is the HTTP response to an API call.
-type answer struct {
+type apiResponse struct {
 	status int
 	body   []byte
 	header http.Header
 }
 
 // request calls an API method on a node. An error means that there was no response.
-func (h *house) request(ctx context.Context, node int, application, method, body string) (a answer, err error) {
+func (h *apiCluster) request(ctx context.Context, node int, application, method, body string) (a apiResponse, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, h.urls[node]+"/v1/"+method, strings.NewReader(body))
 	if err != nil {
 		return a, err
@@ -194,7 +194,7 @@ func (h *house) request(ctx context.Context, node int, application, method, body
 }
 
 // must calls an API method, requires it to succeed, and decodes its response.
-func must[A any](h *house, application, method, body string) A {
+func must[A any](h *apiCluster, application, method, body string) A {
 	h.t.Helper()
 	var out A
 	a, err := h.request(h.t.Context(), 0, application, method, body)
@@ -208,7 +208,7 @@ func must[A any](h *house, application, method, body string) A {
 }
 
 // expectStatus calls an API method and checks the response's status and that its body contains words.
-func (h *house) refused(application, method, body string, status int, words ...string) answer {
+func (h *apiCluster) expectStatus(application, method, body string, status int, words ...string) apiResponse {
 	h.t.Helper()
 	a, err := h.request(h.t.Context(), 0, application, method, body)
 	if err != nil || a.status != status {
@@ -223,7 +223,7 @@ func (h *house) refused(application, method, body string, status int, words ...s
 }
 
 // waitFor polls until the condition is true, and fails the test after two minutes.
-func waits(t *testing.T, what string, so func() bool) {
+func waitFor(t *testing.T, what string, so func() bool) {
 	t.Helper()
 	for until := time.Now().Add(2 * time.Minute); !so(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(until) {
@@ -250,29 +250,29 @@ type event struct {
 const invoice = `{"key":"invoice-2217","from":"Shop <billing@shop.example>","to":["maria@campus.example"],"subject":"Invoice 2217","text":"Hello\n","attachments":[{"name":"a.pdf","type":"application/pdf","data":"JVBERg=="}],"tags":{"order":"77"}}`
 
 // TestApplicationSendsAndTracksMail exercises a typical application's use of the API.
-func TestAnApplicationSendsAndFollows(t *testing.T) {
-	h := inHouse(t, 1, ", suppress: 90d")
+func TestApplicationSendsAndTracksMail(t *testing.T) {
+	h := startAPICluster(t, 1, ", suppress: 90d")
 	first := must[sent](h, "shop", "MessageSend", invoice)
 	if again := must[sent](h, "shop", "MessageSend", invoice); first.Repeated || first.ID == "" || !again.Repeated || again.ID != first.ID {
 		t.Errorf("MessageSend twice = %+v, then %+v; want the same ID, marked as repeated the second time", first, again)
 	}
-	h.refused("shop", "MessageSend", strings.Replace(invoice, "Hello", "Bye", 1), http.StatusConflict, `"already_exists"`, first.ID)
+	h.expectStatus("shop", "MessageSend", strings.Replace(invoice, "Hello", "Bye", 1), http.StatusConflict, `"already_exists"`, first.ID)
 	if other := must[sent](h, "crm", "MessageSend", invoice); other.Repeated || other.ID == first.ID {
 		t.Errorf("MessageSend by another application with the same key = %+v, want a new message", other)
 	}
-	waits(t, "both are delivered", func() bool { return h.with("Subject: Invoice 2217\r\n") == 2 })
-	if h.with("Content-Disposition: attachment; filename=a.pdf") != 2 {
+	waitFor(t, "both are delivered", func() bool { return h.countOccurrences("Subject: Invoice 2217\r\n") == 2 })
+	if h.countOccurrences("Content-Disposition: attachment; filename=a.pdf") != 2 {
 		t.Errorf("delivered %q, want two messages with the attachment", h.got)
 	}
-	h.follows(first.ID)
-	h.finds(first.ID)
-	h.mistakes(first.ID)
-	h.suppresses()
-	h.sendsRaw()
+	h.checkEvents(first.ID)
+	h.checkShowAndSearch(first.ID)
+	h.checkInvalidRequests(first.ID)
+	h.checkSuppressions()
+	h.checkRawMessage()
 }
 
 // checkEvents pages through the application's events one at a time.
-func (h *house) follows(id string) {
+func (h *apiCluster) checkEvents(id string) {
 	h.t.Helper()
 	var cursor string
 	var seen []string
@@ -298,7 +298,7 @@ func (h *house) follows(id string) {
 }
 
 // checkShowAndSearch checks that only the sending application can find the message.
-func (h *house) finds(id string) {
+func (h *apiCluster) checkShowAndSearch(id string) {
 	h.t.Helper()
 	type shown struct {
 		Message struct {
@@ -312,7 +312,7 @@ func (h *house) finds(id string) {
 	if m.State != "ended" || len(m.Recipients) != 1 || m.Recipients[0].State != "delivered" {
 		h.t.Errorf("MessageShow = %+v, want ended with one delivered recipient", m)
 	}
-	h.refused("crm", "MessageShow", `{"id":"`+id+`"}`, http.StatusNotFound)
+	h.expectStatus("crm", "MessageShow", `{"id":"`+id+`"}`, http.StatusNotFound)
 	type found struct {
 		Messages []struct {
 			ID string `json:"id"`
@@ -321,14 +321,14 @@ func (h *house) finds(id string) {
 	if f := must[found](h, "shop", "MessageSearch", `{"query":"maria@campus.example"}`); len(f.Messages) != 1 || f.Messages[0].ID != id {
 		h.t.Errorf("MessageSearch = %+v, want only the sent message", f)
 	}
-	h.refused("shop", "MessageSearch", `{"query":"frm:maria"}`, http.StatusBadRequest, "frm")
+	h.expectStatus("shop", "MessageSearch", `{"query":"frm:maria"}`, http.StatusBadRequest, "frm")
 }
 
 // checkInvalidRequests checks that invalid requests are rejected with an error that names the field.
-func (h *house) mistakes(id string) {
+func (h *apiCluster) checkInvalidRequests(id string) {
 	h.t.Helper()
 	h.keys["stranger"] = "qk1.nonsense"
-	h.refused("stranger", "MessageShow", `{"id":"`+id+`"}`, http.StatusUnauthorized, "unauthenticated")
+	h.expectStatus("stranger", "MessageShow", `{"id":"`+id+`"}`, http.StatusUnauthorized, "unauthenticated")
 	for body, words := range map[string]string{
 		`{"from":"a@x.example","to":["b@y.example","maria"],"text":"x"}`:                                 "to[1]: no domain",
 		`{"from":"a@x.example","to":["b@y.example"],"text":"x","subjct":"x"}`:                            "subjct",
@@ -339,14 +339,14 @@ func (h *house) mistakes(id string) {
 		`{"from":"a@x.example","to":["b@y.example"],"text":"x","raw":"eA=="}`:                            "cannot be combined with raw",
 		`{"from":"a@x.example","to":["b@y.example"],"raw":"eDogeA0KDQphDWINCg=="}`:                       "CR",
 	} {
-		h.refused("shop", "MessageSend", body, http.StatusBadRequest, "invalid_argument", words)
+		h.expectStatus("shop", "MessageSend", body, http.StatusBadRequest, "invalid_argument", words)
 	}
-	h.refused("shop", "MessageEvents", `{"cursor":"x"}`, http.StatusBadRequest, "cursor")
-	h.refused("shop", "MessageEvents", `{"cursor":"1.5.1.1"}`, http.StatusBadRequest, "out_of_range")
+	h.expectStatus("shop", "MessageEvents", `{"cursor":"x"}`, http.StatusBadRequest, "cursor")
+	h.expectStatus("shop", "MessageEvents", `{"cursor":"1.5.1.1"}`, http.StatusBadRequest, "out_of_range")
 }
 
 // checkSuppressions covers a manual suppression and one caused by a bounce.
-func (h *house) suppresses() {
+func (h *apiCluster) checkSuppressions() {
 	h.t.Helper()
 	must[struct{}](h, "shop", "SuppressionAdd", `{"address":"Max@y.example","why":"has asked for it"}`)
 	both := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["max@Y.example","b@y.example"],"text":"x"}`)
@@ -354,7 +354,7 @@ func (h *house) suppresses() {
 		h.t.Errorf("MessageSend = %+v, want an ID and max@y.example suppressed", both)
 	}
 	const toMax = `{"from":"a@x.example","to":["max@y.example"],"text":"x"}`
-	h.refused("shop", "MessageSend", toMax, http.StatusBadRequest, "failed_precondition", "suppressed")
+	h.expectStatus("shop", "MessageSend", toMax, http.StatusBadRequest, "failed_precondition", "suppressed")
 	must[sent](h, "crm", "MessageSend", toMax)
 	must[struct{}](h, "shop", "SuppressionEnd", `{"address":"max@y.example"}`)
 	must[sent](h, "shop", "MessageSend", toMax)
@@ -365,18 +365,18 @@ func (h *house) suppresses() {
 			EventID      string `json:"event_id"`
 		}
 	}
-	waits(h.t, "nobody is suppressed", func() bool {
+	waitFor(h.t, "nobody is suppressed", func() bool {
 		l := must[list](h, "shop", "SuppressionList", `{}`).Suppressions
 		return len(l) == 1 && l[0].Address == "nobody@y.example" && strings.Contains(l[0].Why, "no such mailbox") && l[0].EventID != ""
 	})
 }
 
 // checkRawMessage checks that a raw message gets its missing headers and loses its Bcc.
-func (h *house) sendsRaw() {
+func (h *apiCluster) checkRawMessage() {
 	h.t.Helper()
 	raw, _ := json.Marshal([]byte("From: a@x.example\nTo: b@y.example\nBcc: c@y.example\nSubject: as it is\n\n.dots\n..\n"))
 	must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["b@y.example"],"bcc":["c@y.example"],"raw":`+string(raw)+`}`)
-	waits(h.t, "raw mail arrives", func() bool { return h.with("Subject: as it is\r\n") > 0 })
+	waitFor(h.t, "raw mail arrives", func() bool { return h.countOccurrences("Subject: as it is\r\n") > 0 })
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	text := h.got[len(h.got)-1]
@@ -412,7 +412,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 
 // eventsFor returns a message's distinct events and the highest number of times that one was posted. A
 // failover may repeat some.
-func (r *receiver) about(id string) (names []string, most int) {
+func (r *receiver) eventsFor(id string) (names []string, most int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	times := map[string]int{}
@@ -430,13 +430,13 @@ func (r *receiver) about(id string) (names []string, most int) {
 
 // has reports whether exactly these events have arrived for a message, in any order.
 func (r *receiver) has(id string, want ...string) bool {
-	names, _ := r.about(id)
+	names, _ := r.eventsFor(id)
 	return slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(slices.Values(want)))
 }
 
 // TestWebhooksSurviveErrorsAndFailover checks that events are retried after errors and still posted after the
 // posting node dies.
-func TestEventsArePosted(t *testing.T) {
+func TestWebhooksSurviveErrorsAndFailover(t *testing.T) {
 	r := &receiver{fails: 2}
 	server := httptest.NewTLSServer(r)
 	t.Cleanup(server.Close)
@@ -444,8 +444,8 @@ func TestEventsArePosted(t *testing.T) {
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h := inHouse(t, 3, ", webhooks: {allow: loopback, ca: "+ca+"}")
-	waits(t, "each node leads a shard", func() bool { // until then leadership moves, and the posting node with it
+	h := startAPICluster(t, 3, ", webhooks: {allow: loopback, ca: "+ca+"}")
+	waitFor(t, "each node leads a shard", func() bool { // until then leadership moves, and the posting node with it
 		var s proc.Status
 		if err := h.cluster.Query(t.Context(), &s, "cluster", "status"); err != nil {
 			return false
@@ -455,20 +455,20 @@ func TestEventsArePosted(t *testing.T) {
 		})
 	})
 	order := fmt.Sprintf(`{"name":"orders","url":%q,"events":["deferred","delivered","failed"]}`, server.URL+"/events")
-	waits(t, "the webhook is set", func() bool { // a node that has just started does not know the others yet
+	waitFor(t, "the webhook is set", func() bool { // a node that has just started does not know the others yet
 		a, err := h.request(t.Context(), 0, "shop", "WebhookSet", order)
 		return err == nil && a.status == http.StatusOK && bytes.Contains(a.body, []byte(`"secret":"whsec_`))
 	})
-	h.refused("shop", "WebhookSet", `{"name":"x","url":"http://x.example/"}`, http.StatusBadRequest, "https")
-	h.refused("shop", "WebhookSet", `{"name":"x","url":"https://x.example/","events":["sent"]}`, http.StatusBadRequest, "events[0]")
-	waits(t, "mail is taken", func() bool {
+	h.expectStatus("shop", "WebhookSet", `{"name":"x","url":"http://x.example/"}`, http.StatusBadRequest, "https")
+	h.expectStatus("shop", "WebhookSet", `{"name":"x","url":"https://x.example/","events":["sent"]}`, http.StatusBadRequest, "events[0]")
+	waitFor(t, "mail is taken", func() bool {
 		a, err := h.request(t.Context(), 0, "shop", "MessageSend", `{"key":"first","from":"a@x.example","to":["c@y.example"],"text":"x"}`)
 		return err == nil && a.status == http.StatusOK
 	})
 	busy := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["later@y.example","b@y.example"],"text":"x"}`)
 	gone := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["nobody@y.example"],"text":"x"}`)
-	waits(t, "the failure is posted", func() bool { return r.has(gone.ID, "failed") })
-	waits(t, "what was deferred is posted", func() bool { return r.has(busy.ID, "deferred", "delivered") })
+	waitFor(t, "the failure is posted", func() bool { return r.has(gone.ID, "failed") })
+	waitFor(t, "what was deferred is posted", func() bool { return r.has(busy.ID, "deferred", "delivered") })
 	posts := func() (node int) {
 		var s proc.Status
 		if err := h.cluster.Query(t.Context(), &s, "cluster", "status"); err != nil {
@@ -479,7 +479,7 @@ func TestEventsArePosted(t *testing.T) {
 	}
 	h.cluster.Nodes[posts()].Kill()
 	var later sent
-	waits(t, "the others take mail", func() bool {
+	waitFor(t, "the others take mail", func() bool {
 		for node := range h.urls {
 			a, err := h.request(t.Context(), node, "shop", "MessageSend", `{"key":"later","from":"a@x.example","to":["c@y.example"],"text":"x"}`)
 			if err == nil && a.status == http.StatusOK {
@@ -488,8 +488,8 @@ func TestEventsArePosted(t *testing.T) {
 		}
 		return false
 	})
-	waits(t, "another node posts", func() bool { return r.has(later.ID, "delivered") })
-	if names, most := r.about(busy.ID); len(names) != 2 || most > 2 { // a failover may repeat an event once
+	waitFor(t, "another node posts", func() bool { return r.has(later.ID, "delivered") })
+	if names, most := r.eventsFor(busy.ID); len(names) != 2 || most > 2 { // a failover may repeat an event once
 		t.Errorf("events %q were posted up to %d times each, want 2 events at most twice", names, most)
 	}
 	if r.signed != len(r.got) {
@@ -499,12 +499,12 @@ func TestEventsArePosted(t *testing.T) {
 
 // TestRetriedRequestsAreQueuedOnce retries every request on any node until it gets a response, while nodes are
 // killed and restarted. Set SUBMISSIONS=1000 for a longer run.
-func TestOneCopyEach(t *testing.T) {
+func TestRetriedRequestsAreQueuedOnce(t *testing.T) {
 	count, err := strconv.Atoi(os.Getenv("SUBMISSIONS"))
 	if err != nil {
 		count = 90
 	}
-	h := inHouse(t, 3, "")
+	h := startAPICluster(t, 3, "")
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	ids, again := make([]string, count), 0
@@ -546,7 +546,7 @@ func TestOneCopyEach(t *testing.T) {
 	})
 	const kills = 4
 	for k := range kills {
-		waits(t, "it goes on", func() bool { mu.Lock(); defer mu.Unlock(); return done >= count*(k+1)/(kills+1) })
+		waitFor(t, "it goes on", func() bool { mu.Lock(); defer mu.Unlock(); return done >= count*(k+1)/(kills+1) })
 		victim := h.cluster.Nodes[k%3]
 		victim.Kill()
 		if err := victim.Start(); err != nil {
@@ -557,13 +557,13 @@ func TestOneCopyEach(t *testing.T) {
 		}
 	}
 	sending.Wait()
-	waits(t, "all are delivered", func() bool {
+	waitFor(t, "all are delivered", func() bool {
 		var c proc.Count
 		return h.cluster.Query(ctx, &c, "queue", "count") == nil && c.Total == 0
 	})
 	accepted, doubted := map[string]int{}, map[string]bool{}
 	var lines []byte
-	waits(t, "every shard tells its history", func() bool {
+	waitFor(t, "every shard tells its history", func() bool {
 		lines, err = h.cluster.Events(ctx)
 		return err == nil
 	})
@@ -580,7 +580,7 @@ func TestOneCopyEach(t *testing.T) {
 		if accepted[subject] != 1 || ids[i] == "" {
 			t.Errorf("%s was accepted %d times with ID %q, want once", subject, accepted[subject], ids[i])
 		}
-		n := h.with("Subject: " + subject + "\r\n")
+		n := h.countOccurrences("Subject: " + subject + "\r\n")
 		copies += n
 		if n == 0 || n > 1 && !doubted[ids[i]] { // a node that dies after the final dot leaves the delivery in doubt
 			t.Errorf("%s was delivered %d times, want once", subject, n)

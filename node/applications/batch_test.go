@@ -20,57 +20,57 @@ const batch = `{"key":"spring","from":"a@x.example","subject":"For {{name}}","ht
 "attachments":[{"name":"logo.png","content_id":"logo","data":"iVBORw=="}],"recipients":[
 {"to":"ann@y.example","values":{"name":"Ann <b>"},"tags":{"variant":"a"}},{"to":"max@y.example","values":{"name":"Max"}},{"to":"nobody@y.example","values":{"name":"{{name}}"}}]}`
 
-func TestBatchesAndLaterMail(t *testing.T) {
-	h := inHouse(t, 1, "")
+func TestBatchAndScheduledSending(t *testing.T) {
+	h := startAPICluster(t, 1, "")
 	must[struct{}](h, "shop", "SuppressionAdd", `{"address":"max@y.example"}`)
 	for change, words := range map[[2]string]string{
 		{`"name":"Max"`, `"nam":"Max"`}: "recipients[1].values: name is missing", {"max@", "ann@"}: "recipients[1].to: an earlier",
 		{"max@y.example", "max"}: "recipients[1].to: no domain", {"iVBORw==", "-"}: `attachments[0].data: expected base64`,
 	} {
-		h.refused("shop", "MessageSendBatch", strings.Replace(batch, change[0], change[1], 1), http.StatusBadRequest, words)
+		h.expectStatus("shop", "MessageSendBatch", strings.Replace(batch, change[0], change[1], 1), http.StatusBadRequest, words)
 	}
 	first, again := must[batchSent](h, "shop", "MessageSendBatch", batch), must[batchSent](h, "shop", "MessageSendBatch", batch)
 	if r := first.Results; first.Failed != 0 || r[0].ID == "" || r[0].Repeated || !r[1].Suppressed || !again.Results[0].Repeated || again.Results[0].ID != r[0].ID {
 		t.Fatalf("MessageSendBatch twice = %+v, then %+v; want the second recipient suppressed and the repeat deduplicated", first, again)
 	}
 	const want = `{"groups":[{"text":"","messages":1,"states":{"failed":1}},{"text":"a","messages":1,"states":{"delivered":1}}]}`
-	waits(t, "both are counted", func() bool {
-		return string(h.refused("shop", "MessageCount", `{"query":"tag:campaign=spring","by_tag":"variant"}`, http.StatusOK).body) == want
+	waitFor(t, "both are counted", func() bool {
+		return string(h.expectStatus("shop", "MessageCount", `{"query":"tag:campaign=spring","by_tag":"variant"}`, http.StatusOK).body) == want
 	})
-	if h.with("Subject: For Ann <b>\r\n") != 1 || h.with("Dear Ann &lt;b&gt;") != 1 || h.with("To: <ann@y.example>\r\n") != 1 || h.with("max@") != 0 {
+	if h.countOccurrences("Subject: For Ann <b>\r\n") != 1 || h.countOccurrences("Dear Ann &lt;b&gt;") != 1 || h.countOccurrences("To: <ann@y.example>\r\n") != 1 || h.countOccurrences("max@") != 0 {
 		t.Errorf("delivered %q, want one personalized message for Ann and none for max", h.got)
 	}
-	h.refused("crm", "MessageCount", `{}`, http.StatusOK, `"groups":[]`)
-	h.refused("shop", "MessageCancel", `{"id":"`+first.Results[0].ID+`"}`, http.StatusBadRequest, "has already completed")
-	h.sendsLater()
+	h.expectStatus("crm", "MessageCount", `{}`, http.StatusOK, `"groups":[]`)
+	h.expectStatus("shop", "MessageCancel", `{"id":"`+first.Results[0].ID+`"}`, http.StatusBadRequest, "has already completed")
+	h.checkScheduledMail()
 }
 
 // checkScheduledMail cancels one scheduled message and waits for another to be sent.
-func (h *house) sendsLater() {
+func (h *apiCluster) checkScheduledMail() {
 	h.t.Helper()
 	message := func(text string, at time.Time) string {
 		return fmt.Sprintf(`{"from":"a@x.example","to":["b@y.example"],"text":%q,"send_at":%q}`, text, at.Format(time.RFC3339Nano))
 	}
-	h.refused("shop", "MessageSend", message("x", time.Now().AddDate(0, 2, 0)), http.StatusBadRequest, "send_at")
+	h.expectStatus("shop", "MessageSend", message("x", time.Now().AddDate(0, 2, 0)), http.StatusBadRequest, "send_at")
 	never := `{"id":"` + must[sent](h, "shop", "MessageSend", message("never", time.Now().AddDate(0, 0, 7))).ID + `"}`
 	soon := time.Now().Add(time.Second).Truncate(time.Millisecond)
 	must[sent](h, "shop", "MessageSend", message("in a second", soon))
-	waits(h.t, "it arrives", func() bool { return h.with("in a second") == 1 })
+	waitFor(h.t, "it arrives", func() bool { return h.countOccurrences("in a second") == 1 })
 	if time.Now().Before(soon) {
 		h.t.Error("the message was delivered before its send_at time")
 	}
-	h.refused("crm", "MessageCancel", never, http.StatusNotFound)
+	h.expectStatus("crm", "MessageCancel", never, http.StatusNotFound)
 	for range 2 {
-		h.refused("shop", "MessageCancel", never, http.StatusOK, `"too_late":[]`)
+		h.expectStatus("shop", "MessageCancel", never, http.StatusOK, `"too_late":[]`)
 	}
-	if h.with("never") != 0 {
+	if h.countOccurrences("never") != 0 {
 		h.t.Error("the canceled message was delivered")
 	}
 }
 
 // A repeated request is not counted again, so a batch that a rate limit cut short completes.
 func TestRateLimitsIgnoreRepeatedRequests(t *testing.T) {
-	h := inHouseWith(t, 1, "", `rates:
+	h := startAPIClusterWith(t, 1, "", `rates:
   - {name: shop, if: client.login == "shop", per: client.login, messages: 4/2s}
   - {name: crm, if: client.login == "crm", per: client.login, messages: 2/1h, recipients: 2/1h}
 `)
@@ -79,12 +79,12 @@ func TestRateLimitsIgnoreRepeatedRequests(t *testing.T) {
 	}
 	first := must[sent](h, "crm", "MessageSend", single("1", "single"))
 	for range 3 {
-		h.refused("crm", "MessageSend", single("1", "single"), http.StatusOK, first.ID, `"repeated":true`)
+		h.expectStatus("crm", "MessageSend", single("1", "single"), http.StatusOK, first.ID, `"repeated":true`)
 	}
 	must[sent](h, "crm", "MessageSend", single("2", "single"))
-	h.refused("crm", "MessageSend", single("3", "single"), http.StatusTooManyRequests)
-	h.refused("crm", "MessageSend", single("1", "single"), http.StatusOK, first.ID)
-	h.refused("crm", "MessageSend", single("1", "other"), http.StatusConflict)
+	h.expectStatus("crm", "MessageSend", single("3", "single"), http.StatusTooManyRequests)
+	h.expectStatus("crm", "MessageSend", single("1", "single"), http.StatusOK, first.ID)
+	h.expectStatus("crm", "MessageSend", single("1", "other"), http.StatusConflict)
 
 	var recipients []string
 	for i := range 10 {
@@ -92,7 +92,7 @@ func TestRateLimitsIgnoreRepeatedRequests(t *testing.T) {
 	}
 	request := `{"key":"k","from":"a@x.example","text":"of the batch","recipients":[` + strings.Join(recipients, ",") + `]}`
 	ids := make([]string, len(recipients))
-	waits(t, "the batch is complete", func() bool {
+	waitFor(t, "the batch is complete", func() bool {
 		answer := must[batchSent](h, "shop", "MessageSendBatch", request)
 		for i, r := range answer.Results {
 			if ids[i] != "" && r.ID != ids[i] {
@@ -102,5 +102,5 @@ func TestRateLimitsIgnoreRepeatedRequests(t *testing.T) {
 		}
 		return answer.Failed == 0
 	})
-	waits(t, "each recipient has one copy", func() bool { return h.with("of the batch") == len(ids) })
+	waitFor(t, "each recipient has one copy", func() bool { return h.countOccurrences("of the batch") == len(ids) })
 }

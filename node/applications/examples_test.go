@@ -14,7 +14,7 @@ import (
 )
 
 // TestDocumentedAPIExamplesRun runs the examples in docs/api.md, changing only the webhook URL.
-func TestExamplesOfTheAPI(t *testing.T) {
+func TestDocumentedAPIExamplesRun(t *testing.T) {
 	testenv.Program(t, "curl", "curl")
 	languages := map[string][]string{
 		"sh": {"sh", "-c"}, "python": {testenv.Program(t, "python3", "python3"), "-c"}, "js": {testenv.Program(t, "nodejs", "node"), "--no-warnings", "--input-type=module", "-e"},
@@ -25,7 +25,7 @@ func TestExamplesOfTheAPI(t *testing.T) {
 	}
 	server := httptest.NewTLSServer(&receiver{})
 	t.Cleanup(server.Close)
-	h := inHouse(t, 1, "")
+	h := startAPICluster(t, 1, "")
 	ran := map[string]int{}
 	for _, block := range regexp.MustCompile("(?s)```(sh|python|js)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		if block[1] == "sh" && !strings.HasPrefix(block[2], "curl ") {

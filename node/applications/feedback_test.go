@@ -13,7 +13,7 @@ import (
 // TestFeedbackSuppressesRecipients checks that bounces and complaints for a completed message become events,
 // and that unknown and complaining recipients are suppressed.
 func TestFeedbackSuppressesRecipients(t *testing.T) {
-	h := inHouse(t, 1, ", suppress: 90d")
+	h := startAPICluster(t, 1, ", suppress: 90d")
 	const letter = `{"from":"billing@shop.example","to":["gone@x.example","full@x.example","list@x.example","angry@x.example"],"text":"x"}`
 	id := must[sent](h, "shop", "MessageSend", letter).ID
 	type shown struct {
@@ -23,7 +23,7 @@ func TestFeedbackSuppressesRecipients(t *testing.T) {
 		}
 	}
 	show := func() shown { return must[shown](h, "shop", "MessageShow", `{"id":"`+id+`"}`) }
-	waits(t, "it has ended", func() bool { return show().Message.State == "ended" })
+	waitFor(t, "it has ended", func() bool { return show().Message.State == "ended" })
 	for _, r := range [][2]string{
 		{"delivery-status", "Final-Recipient: rfc822; gone@x.example\nAction: failed\nStatus: 5.1.1\n\nFinal-Recipient: rfc822; full@x.example\nAction: failed\nStatus: 5.2.2\n\n" +
 			"Original-Recipient: rfc822; list@x.example\nFinal-Recipient: rfc822; member@y.example\nAction: failed\nStatus: 5.1.1\n"},
@@ -34,7 +34,7 @@ func TestFeedbackSuppressesRecipients(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		give(t, c, text)
+		sendWithNullSender(t, c, text)
 	}
 	var seen []string
 	for _, e := range must[struct{ Events []event }](h, "shop", "MessageEvents", `{}`).Events {
@@ -48,11 +48,11 @@ func TestFeedbackSuppressesRecipients(t *testing.T) {
 	if got := fmt.Sprint(show().Message.Recipients); got != "[{bounced} {bounced} {bounced} {delivered}]" {
 		t.Errorf("recipient states = %s, want three bounced and one delivered", got)
 	}
-	waits(t, "a search finds it", func() bool {
+	waitFor(t, "a search finds it", func() bool {
 		return len(must[struct{ Messages []struct{ ID string } }](h, "shop", "MessageSearch", `{"query":"is:bounced"}`).Messages) == 1
 	})
 	var list struct{ Suppressions []struct{ Address string } }
-	waits(t, "the complaint, which came last, is known", func() bool {
+	waitFor(t, "the complaint, which came last, is known", func() bool {
 		list = must[struct{ Suppressions []struct{ Address string } }](h, "shop", "SuppressionList", `{}`)
 		return len(list.Suppressions) > 0 && list.Suppressions[0].Address == "angry@x.example"
 	})
@@ -69,7 +69,7 @@ func (m *mailbox) first() string {
 }
 
 // sendWithNullSender sends a message with the null sender and closes the session.
-func give(t *testing.T, c *smtp.Client, text string) {
+func sendWithNullSender(t *testing.T, c *smtp.Client, text string) {
 	t.Helper()
 	defer func() { _ = c.Close() }()
 	if err := errors.Join(c.Mail(""), c.Rcpt("billing@shop.example")); err != nil {

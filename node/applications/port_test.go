@@ -6,7 +6,7 @@ import (
 )
 
 // TestOnlyOneNodePostsWebhooks covers every placement of the API port relative to the leader.
-func TestOneNodePosts(t *testing.T) {
+func TestOnlyOneNodePostsWebhooks(t *testing.T) {
 	nodes := []string{"n1", "n2", "n3"}
 	for _, x := range []struct {
 		leader string

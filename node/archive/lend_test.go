@@ -17,7 +17,7 @@ func (s text) Size() (int64, error) { return int64(len(s)), nil }
 // WriteTo implements backup.Source.
 func (s text) WriteTo(w io.Writer) (int64, error) { return io.Copy(w, bytes.NewReader(s)) }
 
-func TestLoanIsReadInOrderAndTheLastAnswerAgain(t *testing.T) {
+func TestSnapshotIsReadInOrderAndLastReadRepeats(t *testing.T) {
 	a := &Archive{lendings: lendings{open: map[string]*lending{}}}
 	whole := bytes.Repeat([]byte("0123456789"), chunkSize/8)
 	returned := make(chan struct{})
@@ -52,7 +52,7 @@ func TestLoanIsReadInOrderAndTheLastAnswerAgain(t *testing.T) {
 	}
 }
 
-func TestLoanIsNotReadOutOfOrder(t *testing.T) {
+func TestOutOfOrderSnapshotReadFails(t *testing.T) {
 	a := &Archive{lendings: lendings{open: map[string]*lending{}}}
 	returned := make(chan struct{})
 	l, err := a.lendings.add(text("0123456789"), 10, func() { close(returned) })
@@ -67,7 +67,7 @@ func TestLoanIsNotReadOutOfOrder(t *testing.T) {
 
 // TestCloseReleasesSnapshots checks that a slow reader cannot delay shutdown, and that no new backup starts
 // afterward.
-func TestCloseEndsLoans(t *testing.T) {
+func TestCloseReleasesSnapshots(t *testing.T) {
 	a := &Archive{lendings: lendings{open: map[string]*lending{}}}
 	if err := a.addPin(); err != nil {
 		t.Fatal(err)

@@ -55,13 +55,13 @@ routers: [{name: internet, mx: {}}]
 }
 
 // testServer runs SMTP sessions against a configuration's rate limits.
-type reception struct {
+type testServer struct {
 	t      *testing.T
 	policy smtp.Policy
 	by     Shared
 }
 
-func received(t *testing.T, f *config.File) reception {
+func newTestServer(t *testing.T, f *config.File) testServer {
 	t.Helper()
 	stage, err := rules.Stage(f, f.Policy.RCPT)
 	if err != nil {
@@ -76,11 +76,11 @@ func received(t *testing.T, f *config.File) reception {
 		t.Fatal(err)
 	}
 	p.Sources.Used = p.Rates.Used
-	return reception{t, p, by}
+	return testServer{t, p, by}
 }
 
 // runSession sends the client's lines and returns the transcript.
-func (r reception) says(c dialogue.Client, lines ...string) string {
+func (r testServer) runSession(c dialogue.Client, lines ...string) string {
 	r.t.Helper()
 	o := smtp.Options{
 		Hostname: "relay1.example.com", Policy: r.policy, Log: slog.New(slog.DiscardHandler),
@@ -112,7 +112,7 @@ func message(from string, to ...string) []string {
 const toAll = "policy: {rcpt: [{name: all, do: accept}]}\n"
 
 // TestQuotasComeFromLookupTable also checks that the spellings of a login share one quota.
-func TestRates(t *testing.T) {
+func TestQuotasComeFromLookupTable(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "quota"), []byte("bob@corp.example 2\nann@corp.example unlimited\neve@corp.example many\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -131,9 +131,9 @@ rates:
 	}
 	defer o.Drop()
 	o.Keep()
-	r := received(t, f)
+	r := newTestServer(t, f)
 	send := func(login string) string {
-		return r.says(dialogue.Client{TLS: true, Login: login}, append([]string{"EHLO x"}, message("a@corp.example", "b@example.org")...)...)
+		return r.runSession(dialogue.Client{TLS: true, Login: login}, append([]string{"EHLO x"}, message("a@corp.example", "b@example.org")...)...)
 	}
 	for i, c := range []struct{ login, want string }{
 		{"bob@corp.example", "accepted:"},
@@ -153,7 +153,7 @@ rates:
 }
 
 // TestFailedLimitLookupFollowsOnError checks that mail is deferred, or the limit skipped.
-func TestRatesWithoutAnswer(t *testing.T) {
+func TestFailedLimitLookupFollowsOnError(t *testing.T) {
 	for onError, want := range map[string]string{"defer": "< 451 4.3.5", "skip": "accepted:"} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, "quota"), []byte("x 1\n"), 0o600); err != nil {
@@ -163,18 +163,22 @@ func TestRatesWithoutAnswer(t *testing.T) {
 rates:
   - {name: all, messages: "${lookups.quota.get(sender)}/1h", on_error: `+onError+`}
 `)
-		f.Env().Bind(nil, nil, map[string]policy.Table{"quota": dead{}})
-		if out := received(t, f).says(dialogue.Client{}, append([]string{"EHLO x"}, message("a@example.net", "b@example.org")...)...); !strings.Contains(out, want) {
+		f.Env().Bind(nil, nil, map[string]policy.Table{"quota": failingTable{}})
+		if out := newTestServer(t, f).runSession(dialogue.Client{}, append([]string{"EHLO x"}, message("a@example.net", "b@example.org")...)...); !strings.Contains(out, want) {
 			t.Errorf("%s: want %s, got\n%s", onError, want, out)
 		}
 	}
 }
 
-type dead struct{}
+type failingTable struct{}
 
-func (dead) Find(context.Context, string) (string, bool, error) { return "", false, errors.New("gone") }
-func (dead) Get(context.Context, string) (string, bool, error)  { return "", false, errors.New("gone") }
-func (dead) Waits() bool                                        { return true }
+func (failingTable) Find(context.Context, string) (string, bool, error) {
+	return "", false, errors.New("gone")
+}
+func (failingTable) Get(context.Context, string) (string, bool, error) {
+	return "", false, errors.New("gone")
+}
+func (failingTable) Waits() bool { return true }
 
 // TestExceededLimitAppliesVerdict covers reject, hold and discard. Mail that one limit rejects does not count
 // toward the others.
@@ -187,9 +191,9 @@ func TestExceededLimitAppliesVerdict(t *testing.T) {
   - {name: large, if: sender.domain == "large.example", bytes: 100KB/1d, do: reject}
   - {name: trial, messages: 0/1h, dry_run: true}
 `)
-	r := received(t, f)
+	r := newTestServer(t, f)
 	say := func(lines ...string) string {
-		return r.says(dialogue.Client{}, append([]string{"EHLO x"}, lines...)...)
+		return r.runSession(dialogue.Client{}, append([]string{"EHLO x"}, lines...)...)
 	}
 	if out := say(append(message("a@held.example", "b@x.example"), message("a@held.example", "b@x.example")...)...); strings.Count(out, "accepted:") != 2 || strings.Count(out, "held puts it on hold") != 1 {
 		t.Errorf("want 2 messages accepted and 1 of them held, got\n%s", out)
@@ -206,29 +210,29 @@ func TestExceededLimitAppliesVerdict(t *testing.T) {
 }
 
 // TestPolicyRulesSeeRateUsage covers the variable rates.NAME.used.
-func TestUsedIsAFact(t *testing.T) {
+func TestPolicyRulesSeeRateUsage(t *testing.T) {
 	f := load(t, t.TempDir(), `policy: {rcpt: [{name: third, if: rates.hour.used > 2, do: reject, reply: "550 5.7.1 ${rates.hour.used} of you"}, {name: all, do: accept}]}
 rates: [{name: hour, per: sender.domain, messages: 100/1h}]
 `)
-	r, again := received(t, f), message("a@example.net", "b@example.org")
-	if out := r.says(dialogue.Client{}, slices.Concat([]string{"EHLO x"}, again, again, again)...); strings.Count(out, "accepted:") != 2 || !strings.Contains(out, "< 550 5.7.1 3 of you") {
+	r, again := newTestServer(t, f), message("a@example.net", "b@example.org")
+	if out := r.runSession(dialogue.Client{}, slices.Concat([]string{"EHLO x"}, again, again, again)...); strings.Count(out, "accepted:") != 2 || !strings.Contains(out, "< 550 5.7.1 3 of you") {
 		t.Errorf("want 2 messages accepted and the third rejected, got\n%s", out)
 	}
 }
 
 // singleUserBackend is an authentication backend that accepts only ann.
-type stranger struct{}
+type singleUserBackend struct{}
 
-func (stranger) Check(_ context.Context, _ []string, name, password string) (string, error) {
+func (singleUserBackend) Check(_ context.Context, _ []string, name, password string) (string, error) {
 	if name == "ann" && password == "right" {
 		return "ann", nil
 	}
 	return "", nil
 }
 
-func (stranger) Certified([]string, string) string { return "" }
+func (singleUserBackend) Certified([]string, string) string { return "" }
 
-func (stranger) MaySend(context.Context, []string, string, mail.Address) (bool, error) {
+func (singleUserBackend) MaySend(context.Context, []string, string, mail.Address) (bool, error) {
 	return true, nil
 }
 
@@ -243,9 +247,9 @@ func (g greeted) Write(p []byte) (int, error) {
 }
 
 // TestConcurrentConnectionsAreLimited also checks that a closed connection frees its slot.
-func TestConnectionsAtOnce(t *testing.T) {
+func TestConcurrentConnectionsAreLimited(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: strangers, per: client.ip, connections: 1}]\n")
-	r := received(t, f)
+	r := newTestServer(t, f)
 	lines, more := io.Pipe()
 	first, gone := make(greeted), make(chan error, 1)
 	go func() {
@@ -256,39 +260,39 @@ func TestConnectionsAtOnce(t *testing.T) {
 		gone <- dialogue.Play(t.Context(), o, dialogue.Client{Addr: netip.MustParseAddr("192.0.2.1"), Written: true}, bufio.NewReader(lines), first)
 	}()
 	<-first
-	if out := r.says(dialogue.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Connection rate limit exceeded") {
+	if out := r.runSession(dialogue.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Connection rate limit exceeded") {
 		t.Errorf("second concurrent connection got %s, want 421", out)
 	}
-	if out := r.says(dialogue.Client{Addr: netip.MustParseAddr("192.0.2.2")}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
+	if out := r.runSession(dialogue.Client{Addr: netip.MustParseAddr("192.0.2.2")}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
 		t.Errorf("connection from another address got %s, want 220", out)
 	}
 	_ = more.Close()
 	if err := <-gone; err != nil {
 		t.Error(err)
 	}
-	if out := r.says(dialogue.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
+	if out := r.runSession(dialogue.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
 		t.Errorf("connection after the first one closed got %s, want 220", out)
 	}
 }
 
 // TestFailedLoginsBlockClient checks that the client can neither log in nor connect, while others can.
-func TestFailedLoginsBar(t *testing.T) {
+func TestFailedLoginsBlockClient(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 2/1h}]\n")
-	r := received(t, f)
+	r := newTestServer(t, f)
 	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
-	r.policy.Logins = Guarded(stranger{}, r.policy.Rates, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
+	r.policy.Logins = Guarded(singleUserBackend{}, r.policy.Rates, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
 	guesser, other := dialogue.Client{TLS: true, Addr: netip.MustParseAddr("2001:db8::1")}, dialogue.Client{TLS: true}
-	if out := r.says(guesser, "EHLO x", auth("a"), auth("b"), auth("right")); strings.Count(out, "< 535 ") != 2 || strings.Count(out, "< 454 ") != 1 {
+	if out := r.runSession(guesser, "EHLO x", auth("a"), auth("b"), auth("right")); strings.Count(out, "< 535 ") != 2 || strings.Count(out, "< 454 ") != 1 {
 		t.Errorf("want two 535 replies and then 454, got\n%s", out)
 	}
 	guesser.Addr = netip.MustParseAddr("2001:db8::2") // another address in the same network
-	if out := r.says(guesser, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Too many failed login attempts") {
+	if out := r.runSession(guesser, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Too many failed login attempts") {
 		t.Errorf("want 421 for the blocked network, got\n%s", out)
 	}
-	if out := r.says(other, "EHLO x", auth("right")); !strings.Contains(out, "< 235 ") {
+	if out := r.runSession(other, "EHLO x", auth("right")); !strings.Contains(out, "< 235 ") {
 		t.Errorf("want 235 for another client, got\n%s", out)
 	}
 }
@@ -297,10 +301,10 @@ func TestFailedLoginsBar(t *testing.T) {
 // the web UI also block SMTP AUTH.
 func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.login, failed_logins: 2/1h}]\n")
-	r := received(t, f)
+	r := newTestServer(t, f)
 	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
 	var seen lockout.Table
-	r.policy.Logins = Guarded(stranger{}, r.policy.Rates, &seen, nil, slog.New(slog.DiscardHandler))
+	r.policy.Logins = Guarded(singleUserBackend{}, r.policy.Rates, &seen, nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
@@ -309,7 +313,7 @@ func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	}
 	says := func(address, password, want string) {
 		t.Helper()
-		if out := r.says(from(address), "EHLO x", auth(password)); !strings.Contains(out, want) {
+		if out := r.runSession(from(address), "EHLO x", auth(password)); !strings.Contains(out, want) {
 			t.Errorf("AUTH from %s with %q: want %s, got\n%s", address, password, want, out)
 		}
 	}
@@ -326,10 +330,10 @@ func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 
 // TestGreylistingDefersNewSenders checks the delay and expiry, and that senders that differ only in a number
 // are the same.
-func TestGreylist(t *testing.T) {
+func TestGreylistingDefersNewSenders(t *testing.T) {
 	f := load(t, t.TempDir(), "policy: {rcpt: [{name: strangers, greylist: 5m}, {name: all, do: accept}]}\n")
 	synctest.Test(t, func(t *testing.T) {
-		r := received(t, f)
+		r := newTestServer(t, f)
 		ask := func(client, from, to string) policy.Verdict {
 			sender, err1 := mail.ParseAddress(from)
 			rcpt, err2 := mail.ParseAddress(to)
@@ -394,9 +398,9 @@ func TestInvalidRatesAreRejected(t *testing.T) {
 }
 
 // TestFailureRateBlocksSenderUntilReset also checks that other senders are unaffected.
-func TestFailuresStop(t *testing.T) {
+func TestFailureRateBlocksSenderUntilReset(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: bouncing, per: sender, failures: 30% of 10/1h, do: reject}]\n")
-	r := received(t, f)
+	r := newTestServer(t, f)
 	tried, err := Outcomes(f, r.by)
 	if err != nil {
 		t.Fatal(err)
@@ -413,17 +417,17 @@ func TestFailuresStop(t *testing.T) {
 		for n := range step.well + step.failed {
 			tried(t.Context(), &policy.Facts{Sender: ann}, n >= step.well)
 		}
-		if got := r.says(dialogue.Client{}, append([]string{"EHLO x"}, message("Ann+x@corp.example", "bob@example.com")...)...); !strings.Contains(got, step.want) {
+		if got := r.runSession(dialogue.Client{}, append([]string{"EHLO x"}, message("Ann+x@corp.example", "bob@example.com")...)...); !strings.Contains(got, step.want) {
 			t.Errorf("step %d: want %s, got\n%s", i, step.want, got)
 		}
 	}
-	if got := r.says(dialogue.Client{}, append([]string{"EHLO x"}, message("bob@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
+	if got := r.runSession(dialogue.Client{}, append([]string{"EHLO x"}, message("bob@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
 		t.Errorf("want another sender's mail accepted, got\n%s", got)
 	}
 	if n, err := r.by.resetCounts(t.Context(), "", "ann@corp.example"); n != 2 || err != nil {
 		t.Errorf("resetCounts() = %d, %v; want 2, nil", n, err)
 	}
-	if got := r.says(dialogue.Client{}, append([]string{"EHLO x"}, message("ann@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
+	if got := r.runSession(dialogue.Client{}, append([]string{"EHLO x"}, message("ann@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
 		t.Errorf("want mail accepted after the reset, got\n%s", got)
 	}
 	if tried, err := Outcomes(load(t, t.TempDir(), "rates: [{name: all, messages: 1/1h}]\n"), r.by); tried != nil || err != nil {
@@ -445,15 +449,15 @@ func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 		{", do: discard", "< 250 2.0.0 Ok"}, {", do: hold", "accepted:"},
 	} {
 		for _, announce := range []string{"", " SIZE=1", " SIZE=3000"} {
-			r := received(t, load(t, t.TempDir(), toAll+"rates: [{name: volume, per: client.ip, bytes: 2KB/1h"+do.do+"}]\n"))
-			if out := r.says(dialogue.Client{}, sized(announce, 900)...); announce != " SIZE=3000" && !strings.Contains(out, "accepted:") {
+			r := newTestServer(t, load(t, t.TempDir(), toAll+"rates: [{name: volume, per: client.ip, bytes: 2KB/1h"+do.do+"}]\n"))
+			if out := r.runSession(dialogue.Client{}, sized(announce, 900)...); announce != " SIZE=3000" && !strings.Contains(out, "accepted:") {
 				t.Errorf("%q%s: want the first message accepted, got %s", announce, do.do, out)
 			}
-			out := r.says(dialogue.Client{}, sized(announce, 3000)...)
+			out := r.runSession(dialogue.Client{}, sized(announce, 3000)...)
 			if !strings.Contains(out, do.refused) || strings.Contains(out, "accepted:") != (do.refused == "accepted:") {
 				t.Errorf("%q%s: oversized message: want %s, got %s", announce, do.do, do.refused, out)
 			}
-			if out := r.says(dialogue.Client{}, sized("", 900)...); do.do == "" && !strings.Contains(out, "accepted:") {
+			if out := r.runSession(dialogue.Client{}, sized("", 900)...); do.do == "" && !strings.Contains(out, "accepted:") {
 				t.Errorf("%q%s: want another small message accepted, got %s", announce, do.do, out)
 			}
 		}
@@ -461,19 +465,19 @@ func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 }
 
 // accountBackend adds the smtp.Accounts methods to singleUserBackend.
-type knowing struct{ stranger }
+type accountBackend struct{ singleUserBackend }
 
-func (knowing) Holds(_ context.Context, _ []string, login string, _ time.Time) bool {
+func (accountBackend) Holds(_ context.Context, _ []string, login string, _ time.Time) bool {
 	return login == "ann"
 }
 
-func (knowing) Names(_ []string, login string, domains []string) []string {
+func (accountBackend) Names(_ []string, login string, domains []string) []string {
 	return []string{login, login + "@" + domains[0]}
 }
 
 // TestGuardedLoginsExposeAccounts checks that the rate-limiting wrapper forwards smtp.Accounts.
-func TestGuardKnowsAccounts(t *testing.T) {
-	var guarded smtp.Logins = Guarded(knowing{}, nil, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
+func TestGuardedLoginsExposeAccounts(t *testing.T) {
+	var guarded smtp.Logins = Guarded(accountBackend{}, nil, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	accounts, ok := guarded.(smtp.Accounts)
 	if !ok {
 		t.Fatal("Guarded() does not implement smtp.Accounts")

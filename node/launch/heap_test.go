@@ -10,7 +10,7 @@ import (
 )
 
 // TestHeapUsesHugePages checks that memory allocated after Heap is advised for huge pages.
-func TestHeap(t *testing.T) {
+func TestHeapUsesHugePages(t *testing.T) {
 	if err := Heap(64 << 20); err != nil {
 		t.Skip("the kernel has no huge pages:", err)
 	}

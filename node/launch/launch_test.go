@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 
 // TestReexecKeepsProcessAndSetsTimerSlack checks that the PID and arguments are unchanged, and that the
 // runtime's monitor and worker threads get their own timer slack.
-func TestAgain(t *testing.T) {
+func TestReexecKeepsProcessAndSetsTimerSlack(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "serve", "--config", "a b")
 	cmd.Env = append(os.Environ(), tested+"=1", tunables+"=glibc.malloc.check=0")
 	var out strings.Builder

@@ -9,7 +9,7 @@ import (
 
 // TestChangingDetectsStaleTables checks that a changed file is noticed before it is reloaded, unless it has
 // been rejected.
-func TestChanging(t *testing.T) {
+func TestChangingDetectsStaleTables(t *testing.T) {
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{"quorumta.yaml": withTables, "x": "x", "nets": "", "list": "", "virtual": "ann@corp.example old\n", "shapes": ""})
 	d, err := NewDirectories(noop.NewMeterProvider().Meter(""))

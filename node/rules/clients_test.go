@@ -3,7 +3,7 @@ package rules
 import "testing"
 
 // TestClientNameIsResolvedIfNeededAfterSession checks which uses of client.name require an early lookup.
-func TestNameClients(t *testing.T) {
+func TestClientNameIsResolvedIfNeededAfterSession(t *testing.T) {
 	for more, want := range map[string]bool{
 		"": false,
 		"policy: {rcpt: [{name: a, if: 'client.name == \"a.example\"', do: accept}]}\n":          false, // resolved on demand during the session

@@ -44,7 +44,7 @@ func TestEveryKeyIsShownOrHidden(t *testing.T) {
 }
 
 // TestConcealHidesSecretsAndKeepsBehavior checks what a viewer sees of a configuration.
-func TestConceal(t *testing.T) {
+func TestConcealHidesSecretsAndKeepsBehavior(t *testing.T) {
 	const text = `# the password is hush
 lists: {ours: [corp.example, hush-hour.example]} # hush
 lookups:

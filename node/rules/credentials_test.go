@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/config"
 )
 
-func TestUnread(t *testing.T) {
+func TestInvalidCredentialLinesAreReported(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)

@@ -10,7 +10,7 @@ import (
 )
 
 // TestRoutersThatReachInternalAddressesWarn covers routers whose hosts are chosen by untrusted domains.
-func TestExposed(t *testing.T) {
+func TestRoutersThatReachInternalAddressesWarn(t *testing.T) {
 	const head = `node: n1
 hostname: relay1.example.com
 postmaster: postmaster@corp.example

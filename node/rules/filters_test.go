@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/policy/filter/spamd"
 )
 
-func TestFiltersOfAFile(t *testing.T) {
+func TestFiltersAreBuiltFromConfiguration(t *testing.T) {
 	f := load(t, t.TempDir(), `filters:
   - {name: spam, rspamd: "https://rspamd.corp.example https://127.0.0.1:11333", if: client.login == "", on_error: skip}
   - {name: assassin, spamd: "127.0.0.1:783", if: rcpt.domain == "a.example"}

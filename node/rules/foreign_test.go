@@ -9,7 +9,7 @@ import (
 )
 
 // TestTransportsForOtherUsersRequireRoot checks that only an unprivileged process gets errors for them.
-func TestForeign(t *testing.T) {
+func TestTransportsForOtherUsersRequireRoot(t *testing.T) {
 	f := load(t, t.TempDir(), `transports:
   - {name: a, maildir: {path: '"/m"', user: nobody}}
   - {name: b, pipe: {command: [/bin/true], user: nobody}}

@@ -25,7 +25,7 @@ routers:
 `
 
 // TestHostsComeFromTransportTableOrDatabase routes by a Postfix transport table and by SQL.
-func TestRoutesOfFilesAndDatabases(t *testing.T) {
+func TestHostsComeFromTransportTableOrDatabase(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	db, err := sql.Open("sqlite", filepath.Join(dir, "customers.db"))

@@ -10,7 +10,7 @@ import (
 )
 
 // TestImportPlaceholdersWarn checks that only the placeholders left by an import cause warnings.
-func TestImported(t *testing.T) {
+func TestImportPlaceholdersWarn(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "quorumta.yaml")
 	text := `node: n1
 hostname: a.example

@@ -18,7 +18,7 @@ import (
 func nowhere(context.Context) netip.Addr { return netip.Addr{} }
 
 // activateLogins opens the authentication backends of f and puts them in use.
-func known(t *testing.T, l *Logins, f *config.File) *Logins {
+func activateLogins(t *testing.T, l *Logins, f *config.File) *Logins {
 	t.Helper()
 	opened, err := l.Open(f)
 	if err != nil {
@@ -31,7 +31,7 @@ func known(t *testing.T, l *Logins, f *config.File) *Logins {
 
 // TestBackendsAuthenticateAndSurviveReload uses several backends, including a real Dovecot, and checks that a
 // reload keeps its connection.
-func TestLogins(t *testing.T) {
+func TestBackendsAuthenticateAndSurviveReload(t *testing.T) {
 	socket := smtptest.DovecotSASL(t, "", "bob@corp.example:sesame")
 	rows := `user: nobody
 logins:
@@ -52,7 +52,7 @@ logins:
 			t.Errorf("Check(%s) = %q, %v; want %q", name, got, err, want)
 		}
 	}
-	logins := known(t, l, load(t, t.TempDir(), rows))
+	logins := activateLogins(t, l, load(t, t.TempDir(), rows))
 	for _, x := range [][3]string{
 		{"Ann", "open sesame", "ann"}, {"bob@corp.example", "sesame", "bob@corp.example"}, {"eve", "secret", "eve"},
 		{"ann", "sesame", ""}, {"bob@corp.example", "secret", ""}, {"eve", "sesame", ""}, {"nobody", "x", ""},
@@ -68,7 +68,7 @@ logins:
 		}
 	}
 	old := l.open["boxes"].BackEnd
-	known(t, l, load(t, t.TempDir(), strings.Replace(rows, "timeout: 10s", `senders: '""'`, 1)))
+	activateLogins(t, l, load(t, t.TempDir(), strings.Replace(rows, "timeout: 10s", `senders: '""'`, 1)))
 	if l.open["boxes"].BackEnd != old {
 		t.Error("a reload has replaced a connection though its settings are the same")
 	}
@@ -79,7 +79,7 @@ logins:
 }
 
 // TestLoginCommandMustNotRunAsRoot checks that such a configuration is rejected.
-func TestLoginsOfRoot(t *testing.T) {
+func TestLoginCommandMustNotRunAsRoot(t *testing.T) {
 	l, err := NewLogins(slog.New(slog.DiscardHandler), noop.Meter{}, nowhere)
 	if err != nil {
 		t.Fatal(err)

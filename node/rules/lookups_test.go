@@ -12,7 +12,7 @@ import (
 )
 
 // TestRejectedReloadClosesOnlyNewTables checks that tables that were already open stay usable.
-func TestRefusedFilesLeaveNothingOpen(t *testing.T) {
+func TestRejectedReloadClosesOnlyNewTables(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "people.db")
 	db, err := sql.Open("sqlite", path)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 // TestOptionalKeyMayBeMissingAtStartup covers a DKIM key whose file name is a constant.
-func TestOptionalConstantKey(t *testing.T) {
+func TestOptionalKeyMayBeMissingAtStartup(t *testing.T) {
 	const rule = "dkim:\n  - {name: own, selector: '\"s\"', key: '\"none.pem\"', optional: true}\n"
 	if _, err := Outgoing(load(t, t.TempDir(), rule), Keys(slog.Default()), nil); err != nil {
 		t.Errorf("Outgoing() with a missing optional key = %v, want nil", err)

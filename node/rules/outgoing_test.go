@@ -51,7 +51,7 @@ func writeKey(t *testing.T, path string, bits int, mode os.FileMode) {
 	}
 }
 
-func TestSecrets(t *testing.T) {
+func TestSRSAndBATVSecretsAreLoaded(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"two": "new\n\nold\n", "empty": "\n", "open": "x\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -90,7 +90,7 @@ func TestSecrets(t *testing.T) {
 }
 
 // TestConstantKeyFilesAreValidatedOnLoad checks that their errors are reported with a position.
-func TestKeysAreReadWithTheFile(t *testing.T) {
+func TestConstantKeyFilesAreValidatedOnLoad(t *testing.T) {
 	dir := t.TempDir()
 	writeKey(t, filepath.Join(dir, "good.pem"), 2048, 0o600)
 	writeKey(t, filepath.Join(dir, "open.pem"), 2048, 0o644)

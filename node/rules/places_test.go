@@ -38,13 +38,13 @@ var places = []struct {
 }
 
 // injectionTester routes untrusted input through each of the places.
-type strangers struct {
+type injectionTester struct {
 	table   *route.Table
 	rewrite rewrite.Rules
 	env     *policy.Env
 }
 
-func newStrangers(t testing.TB) *strangers {
+func newInjectionTester(t testing.TB) *injectionTester {
 	dir := t.TempDir()
 	secret := filepath.Join(dir, "secret")
 	if err := os.WriteFile(secret, []byte("root@secret.example\n"), 0o600); err != nil {
@@ -72,11 +72,11 @@ func newStrangers(t testing.TB) *strangers {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &strangers{table: table, rewrite: rules, env: f.Env()}
+	return &injectionTester{table: table, rewrite: rules, env: f.Env()}
 }
 
 // try passes an address and a login through every router and rewrite rule, and checks for injection.
-func (s *strangers) try(t *testing.T, rcpt mail.Address, login string) {
+func (s *injectionTester) try(t *testing.T, rcpt mail.Address, login string) {
 	same := strings.Map(func(r rune) rune {
 		if r >= 0xF0000 && r < 0xF0080 { // reserved for taint markers
 			return '\uFFFD'
@@ -135,7 +135,7 @@ var attacks = []string{
 
 // TestUntrustedInputCannotControlRouters checks that an address stays a single address in every expression.
 func TestUntrustedInputCannotControlRouters(t *testing.T) {
-	s := newStrangers(t)
+	s := newInjectionTester(t)
 	for _, local := range attacks {
 		s.try(t, mail.Address{Local: local, Domain: "old.example"}, local)
 	}
@@ -155,7 +155,7 @@ func FuzzStrangers(f *testing.F) {
 	for _, local := range attacks {
 		f.Add(mail.Address{Local: local, Domain: "old.example"}.String(), local)
 	}
-	s := newStrangers(f)
+	s := newInjectionTester(f)
 	f.Fuzz(func(t *testing.T, address, login string) {
 		rcpt, err := mail.ParseAddress(address)
 		if err != nil || rcpt.Domain == "" {

@@ -10,7 +10,7 @@ import (
 )
 
 // TestSecretsInWorldReadableFileWarn checks that the warnings give a position and omit the secret.
-func TestSecretsThatEverybodyMayRead(t *testing.T) {
+func TestSecretsInWorldReadableFileWarn(t *testing.T) {
 	const head = `node: n1
 hostname: relay1.example.com
 postmaster: postmaster@corp.example

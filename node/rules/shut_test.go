@@ -7,7 +7,7 @@ import (
 	"quorumta/internal/config"
 )
 
-func TestShut(t *testing.T) {
+func TestConfigurationThatAcceptsNoMailIsDetected(t *testing.T) {
 	accept := config.Rule{Name: "ours", If: "client.ip in nets.ours", Do: "accept"}
 	reject := config.Rule{Name: "others", Do: "reject"}
 	for name, c := range map[string]struct {

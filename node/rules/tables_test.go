@@ -48,7 +48,7 @@ func loaded(t *testing.T, dir string, files map[string]string) *config.File {
 
 // TestReloadReusesUnchangedTables also checks that expressions see the files' content, and that a broken file
 // fails the reload.
-func TestTablesOfFiles(t *testing.T) {
+func TestReloadReusesUnchangedTables(t *testing.T) {
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{
 		"quorumta.yaml": withTables, "x": "x", "nets": "10.0.0.0/8  office\n", "list": "corp.example  ours\n",
@@ -99,7 +99,7 @@ func TestTablesOfFiles(t *testing.T) {
 }
 
 // TestRedirectsUnderstandVirtualTables covers the values of Postfix's virtual(5) and Sendmail's virtusertable.
-func TestItemsOfTables(t *testing.T) {
+func TestRedirectsUnderstandVirtualTables(t *testing.T) {
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{
 		"quorumta.yaml": withTables, "x": "x", "nets": "", "list": "",
@@ -125,7 +125,7 @@ func TestItemsOfTables(t *testing.T) {
 }
 
 // TestWatchReloadsChangedTables also checks that invalid changes are logged.
-func TestWatch(t *testing.T) {
+func TestWatchReloadsChangedTables(t *testing.T) {
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{"quorumta.yaml": withTables, "x": "x", "nets": "", "list": "", "virtual": "ann@corp.example old\n", "shapes": ""})
 	d, err := NewDirectories(noop.NewMeterProvider().Meter(""))

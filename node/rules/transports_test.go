@@ -7,7 +7,7 @@ import (
 )
 
 // TestTransportErrorsAreReportedTogether covers the errors that are found only when transports are built.
-func TestTransports(t *testing.T) {
+func TestTransportErrorsAreReportedTogether(t *testing.T) {
 	f := load(t, t.TempDir(), `transports:
   - {name: ok, maildir: {path: '"/m"', user: nobody}}
   - {name: a, maildir: {path: '"/m"', user: nobody-of-that-name}}

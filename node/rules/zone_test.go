@@ -21,7 +21,7 @@ routers:
 `
 
 // TestRoutersCanPreferNodeZone checks that one configuration gives each node the next hops in its own zone.
-func TestNextHopsOfTheNodesZone(t *testing.T) {
+func TestRoutersCanPreferNodeZone(t *testing.T) {
 	for zone, want := range map[string][2]string{"1": {"192.0.2.1:25", "192.0.2.11:25"}, "2": {"192.0.2.2:25", "192.0.2.12:25"}} {
 		f := loaded(t, t.TempDir(), map[string]string{"quorumta.yaml": strings.Replace(withZones, "ZONE", zone, 1), "x": "x"})
 		table, err := Routers(f, route.Options{}, opened(t, f).Tables, slog.New(slog.DiscardHandler))

@@ -79,7 +79,7 @@ func TestPoliciesAreSharedBetweenNodes(t *testing.T) {
 
 // TestTLSReportCountsAreCollectedOnce checks that all nodes' counts are summed, using the latest from each
 // process.
-func TestOneNodeReportsADay(t *testing.T) {
+func TestTLSReportCountsAreCollectedOnce(t *testing.T) {
 	q := open(t)
 	n1, n2 := ledger{q, "n1.a"}, ledger{q, "n2.b"}
 	day := tlsrpt.DayOf(time.Now())

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/config/value"
 )
 
-func TestUnixSockets(t *testing.T) {
+func TestOnlyStaleUnixSocketsAreReplaced(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "smtp")
 	open := Opener(&config.File{Listeners: []value.Listener{{Address: path, Mode: "0600"}}})
 	first, err := open(path)

@@ -11,7 +11,7 @@ import (
 
 // TestPlannedAbsenceRaisesNoAlert checks that rolling restarts and joins raise no alert unless quorum is lost
 // or the node stays down.
-func TestPlannedAbsenceIsNoAlarm(t *testing.T) {
+func TestPlannedAbsenceRaisesNoAlert(t *testing.T) {
 	node := func(name string, alive, draining bool) cluster.NodeStatus {
 		return cluster.NodeStatus{Name: name, Alive: alive, Draining: draining, Version: "v1", Boot: 1}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // TestSessionCookieIsSecureWithHTTPS also covers a proxy that terminates TLS.
-func TestSessionsGoByTLS(t *testing.T) {
+func TestSessionCookieIsSecureWithHTTPS(t *testing.T) {
 	for _, x := range []struct {
 		config.View
 		secure bool

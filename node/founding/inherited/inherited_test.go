@@ -11,7 +11,7 @@ import (
 
 // restoreAll stores the items that nextItem returns until the marker is stored, and returns the names and
 // labels of the map's items.
-func keep(t *testing.T, m control.Map, all []savedItem) (kept []string) {
+func restoreAll(t *testing.T, m control.Map, all []savedItem) (kept []string) {
 	t.Helper()
 	for index := uint64(100); m.Newest(marker).Number == 0; index++ {
 		x, content, before, most := nextItem(m, all)
@@ -49,17 +49,17 @@ func TestItemsAreRestoredInOrder(t *testing.T) {
 	}
 	want := []string{"configuration1", "acme/accounta", "configuration2", "configuration3", marker}
 	fresh := control.Map{Version: 1, Level: control.CertifiedLevel, Members: []control.Member{{Name: "n1"}}}
-	if got := keep(t, fresh, all); !slices.Equal(got, want) {
+	if got := restoreAll(t, fresh, all); !slices.Equal(got, want) {
 		t.Errorf("restored items = %v, want %v", got, want)
 	}
 	// The leader died after the first item. In the last case, a configuration has been pushed since.
 	half := fresh
 	half.Items = slices.Clone(first.Items[:1])
-	if got := keep(t, half, all); !slices.Equal(got, want) {
+	if got := restoreAll(t, half, all); !slices.Equal(got, want) {
 		t.Errorf("items after resuming = %v, want %v", got, want)
 	}
 	half.Items = []control.Item{{Name: "configuration", Label: "new", Number: 7, Hash: []byte("x")}}
-	if got := keep(t, half, all); !slices.Equal(got, []string{"configurationnew", "acme/accounta", marker}) {
+	if got := restoreAll(t, half, all); !slices.Equal(got, []string{"configurationnew", "acme/accounta", marker}) {
 		t.Errorf("items = %v, want the newer configuration kept", got)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // writeFiles creates the named files in dir, each containing word.
-func lay(t *testing.T, dir, word string, names ...string) {
+func writeFiles(t *testing.T, dir, word string, names ...string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -24,7 +24,7 @@ func lay(t *testing.T, dir, word string, names ...string) {
 }
 
 // readFiles returns the contents of the files in dir, ignoring subdirectories.
-func stands(t *testing.T, dir string) map[string]string {
+func readFiles(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -50,11 +50,11 @@ func TestInstallResumesAfterInterruption(t *testing.T) {
 	built := []string{"log", "map", "marks", "state", "id"}
 	for step := range len(old) + 1 + len(built) {
 		data := t.TempDir()
-		lay(t, data, "old", old...)
-		lay(t, data, "kept", "ca.sha256")
-		lay(t, filepath.Join(data, buildDir), "new", built...)
-		cut(t, data, old, built, step)
-		now := stands(t, data)
+		writeFiles(t, data, "old", old...)
+		writeFiles(t, data, "kept", "ca.sha256")
+		writeFiles(t, filepath.Join(data, buildDir), "new", built...)
+		installPartially(t, data, old, built, step)
+		now := readFiles(t, data)
 		if id := now["id"]; id != "" {
 			for name, word := range now {
 				if word != id && word != "kept" {
@@ -68,7 +68,7 @@ func TestInstallResumesAfterInterruption(t *testing.T) {
 		if err := installData(&config.File{Data: data}); err != nil {
 			t.Fatalf("installData() after %d steps = %v, want nil", step, err)
 		}
-		now = stands(t, data)
+		now = readFiles(t, data)
 		for _, name := range built {
 			if now[name] != "new" {
 				t.Errorf("after %d steps %s = %q, want the new data", step, name, now[name])
@@ -77,14 +77,14 @@ func TestInstallResumesAfterInterruption(t *testing.T) {
 		if len(now) != len(built)+1 || now["ca.sha256"] != "kept" || !nothingToInstall(data) {
 			t.Errorf("after %d steps the directory contains %v, want the new data and ca.sha256", step, now)
 		}
-		if before := stands(t, filepath.Join(data, oldDataDir)); len(before) != len(old) {
+		if before := readFiles(t, filepath.Join(data, oldDataDir)); len(before) != len(old) {
 			t.Errorf("after %d steps the old data is %v, want all of it kept", step, before)
 		}
 	}
 }
 
 // installPartially performs the first steps of installData.
-func cut(t *testing.T, data string, old, built []string, steps int) {
+func installPartially(t *testing.T, data string, old, built []string, steps int) {
 	t.Helper()
 	out := slices.Clone(old)
 	slices.Reverse(out)
@@ -93,7 +93,7 @@ func cut(t *testing.T, data string, old, built []string, steps int) {
 		t.Fatal(err)
 	}
 	if steps > len(out) {
-		lay(t, in, "", emptied)
+		writeFiles(t, in, "", emptied)
 		if err := moveDurably(in, data, built[:steps-len(out)-1]); err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +107,7 @@ func TestFinishRequiresInheritedItems(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lay(t, filepath.Join(r.dir, "inherited.json"), "in the way", "file")
+	writeFiles(t, filepath.Join(r.dir, "inherited.json"), "in the way", "file")
 	if err := r.finish(control.Map{}, "a configuration", report{}); err == nil || !nothingToInstall(data) {
 		t.Errorf("finish() = %v with an installation pending: %v; want an error and none pending", err, !nothingToInstall(data))
 	}

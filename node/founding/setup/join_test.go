@@ -59,7 +59,7 @@ func admitted(t *testing.T, p Plan, address string) joined {
 	}
 }
 
-func TestJoinedNodeIsConfiguredAsTheOthers(t *testing.T) {
+func TestJoinedNodeInheritsClusterSettings(t *testing.T) {
 	for address, want := range map[string][2]string{
 		"127.0.0.1:7904": {"127.0.0.1:8004", "127.0.0.1:8104"},
 		"10.0.0.4:7900":  {"10.0.0.4:8001", "10.0.0.4:7980"},
@@ -107,7 +107,7 @@ func TestJoinedNodeIsConfiguredAsTheOthers(t *testing.T) {
 
 // TestJoinedNodeInheritsAcknowledgeSetting checks that a node without a zone cannot start if mail must be
 // stored in two zones.
-func TestANewcomerAcknowledgesAsTheOthers(t *testing.T) {
+func TestJoinedNodeInheritsAcknowledgeSetting(t *testing.T) {
 	for zone, want := range map[string]string{"ber": "", "": "cluster.acknowledge: zones requires cluster.zone"} {
 		p := plan(t)
 		if err := Write(p); err != nil {
@@ -128,7 +128,7 @@ func TestANewcomerAcknowledgesAsTheOthers(t *testing.T) {
 
 // TestWitnessJoinRequiresWitnessSupport covers a member that admits a witness as a full node. The others would
 // rely on data that it does not have.
-func TestAWitnessWantsToBeKnownAsOne(t *testing.T) {
+func TestWitnessJoinRequiresWitnessSupport(t *testing.T) {
 	for _, known := range []bool{true, false} {
 		p := plan(t)
 		if err := Write(p); err != nil {
@@ -147,7 +147,7 @@ func TestAWitnessWantsToBeKnownAsOne(t *testing.T) {
 }
 
 // TestJoinedConfigurationKeepsFileMode checks that the new file is no more accessible than the member's.
-func TestJoinedConfigurationIsAsPrivateAsTheOther(t *testing.T) {
+func TestJoinedConfigurationKeepsFileMode(t *testing.T) {
 	for mode, want := range map[uint32]os.FileMode{0o600: 0o600, 0o640: 0o640, 0o644: 0o644, 0: 0o600, 0o777: 0o644} {
 		p := plan(t)
 		if err := Write(p); err != nil {

@@ -14,7 +14,7 @@ import (
 
 // TestMachineConfigurationLoads also checks that it listens publicly only with trusted networks or a public
 // address.
-func TestMachine(t *testing.T) {
+func TestMachineConfigurationLoads(t *testing.T) {
 	for name, change := range map[string]func(*Machine){
 		"alone":      func(*Machine) {},
 		"postmaster": func(m *Machine) { m.Postmaster, m.Aliases = "ops@corp.example", "" },

@@ -11,7 +11,7 @@ import (
 
 // TestInterruptedRejoinCanBeRepeated checks that a repeat returns the original result, and that an initial
 // member or a node with data cannot rejoin.
-func TestAJoinThatWasCutOffIsRepeated(t *testing.T) {
+func TestInterruptedRejoinCanBeRepeated(t *testing.T) {
 	p := plan(t)
 	if err := Write(p); err != nil {
 		t.Fatal(err)

@@ -56,7 +56,7 @@ func TestNodesTrustEachOtherAndNotTheMailCertificate(t *testing.T) {
 	}
 }
 
-func TestKeysAreTheOwnersAlone(t *testing.T) {
+func TestKeyFilesArePrivate(t *testing.T) {
 	p := plan(t)
 	if err := Write(p); err != nil {
 		t.Fatal(err)
@@ -145,7 +145,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 }
 
 // TestExistingCAIsNotOverwritten covers another cluster's files in the same directory.
-func TestAnotherAuthorityStays(t *testing.T) {
+func TestExistingCAIsNotOverwritten(t *testing.T) {
 	for _, name := range []string{"ca.pem", "ca.key", "admin"} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, name)

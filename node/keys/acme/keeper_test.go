@@ -12,7 +12,7 @@ import (
 
 // TestOrderWaitsForFormatVersion checks that no certificate is ordered until the cluster can store it, that
 // the reason is shown, and that the wait causes no backoff.
-func TestNothingIsOrderedTooEarly(t *testing.T) {
+func TestOrderWaitsForFormatVersion(t *testing.T) {
 	x := value.Issued{Name: "public", Names: []string{"mx.corp.example"}}
 	pair, err := selfSigned(x.Names, time.Now())
 	if err != nil {

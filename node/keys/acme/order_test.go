@@ -17,7 +17,7 @@ import (
 )
 
 // TestCertificateIsIssuedForBothChallengeTypes also checks that a name that resolves elsewhere fails.
-func TestCASigns(t *testing.T) {
+func TestCertificateIsIssuedForBothChallengeTypes(t *testing.T) {
 	ca := acmetest.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

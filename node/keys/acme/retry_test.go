@@ -92,7 +92,7 @@ func TestOrderHonorsRetryAfter(t *testing.T) {
 }
 
 // TestRejectedNoncesAreRetried covers a CA that rejects several nonces in a row.
-func TestRefusedNoncesAreNoFailures(t *testing.T) {
+func TestRejectedNoncesAreRetried(t *testing.T) {
 	refused := &http.Response{StatusCode: http.StatusBadRequest}
 	if got := backoff(maxFailures+1, nil, refused); got <= 0 || got > time.Second {
 		t.Errorf("backoff() after %d rejected nonces = %s, want a short delay", maxFailures+1, got)
@@ -102,7 +102,7 @@ func TestRefusedNoncesAreNoFailures(t *testing.T) {
 	}
 }
 
-func TestPauses(t *testing.T) {
+func TestRetryDelaysRespectExpiryAndRetryAfter(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, x := range []struct {
 		tries       int

@@ -58,7 +58,7 @@ func signedBy(t *testing.T, private crypto.Signer, dir, file string, names ...st
 
 // TestCertificateIsSelectedBySNI checks that a known name wins on every listener, and that the listener's
 // certificate is the fallback.
-func TestCertificatesByName(t *testing.T) {
+func TestCertificateIsSelectedBySNI(t *testing.T) {
 	testenv.Program(t, "openssl", "openssl")
 	dir := t.TempDir()
 	f := &config.File{}
@@ -83,7 +83,7 @@ func TestCertificatesByName(t *testing.T) {
 		{"partners", "unknown.example", "partners.example"},
 		{"partners", "mx.example", "mx.example"},
 	} {
-		if got := shown(t, all.Server(test.listener), test.asked); got != test.shown {
+		if got := presentedName(t, all.Server(test.listener), test.asked); got != test.shown {
 			t.Errorf("listener %q with SNI %q presented %s, want %s", test.listener, test.asked, got, test.shown)
 		}
 	}
@@ -93,7 +93,7 @@ func TestCertificatesByName(t *testing.T) {
 }
 
 // TestObsoleteTLSWorksOnlyWhereEnabled compares a default listener with one for legacy devices.
-func TestOldDevices(t *testing.T) {
+func TestObsoleteTLSWorksOnlyWhereEnabled(t *testing.T) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestOldDevices(t *testing.T) {
 }
 
 // TestRemovedClientCAIsNoLongerTrusted also covers a CA file that has become unparsable.
-func TestSignersOfClients(t *testing.T) {
+func TestRemovedClientCAIsNoLongerTrusted(t *testing.T) {
 	dir := t.TempDir()
 	first, _ := selfSigned(t, dir, "first", "first.example")
 	second, _ := selfSigned(t, dir, "second", "second.example")
@@ -173,7 +173,7 @@ func TestSignersOfClients(t *testing.T) {
 }
 
 // presentedName returns the first name in the certificate that OpenSSL's client receives.
-func shown(t *testing.T, config *tls.Config, asked string) string {
+func presentedName(t *testing.T, config *tls.Config, asked string) string {
 	t.Helper()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", config)
 	if err != nil {

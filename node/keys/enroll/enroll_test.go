@@ -29,7 +29,7 @@ import (
 )
 
 // fakeCluster is a one-member cluster with a registrar.
-type town struct {
+type fakeCluster struct {
 	t         *testing.T
 	dir       string
 	ca        *authority.Authority
@@ -47,17 +47,17 @@ type town struct {
 var errToken = errors.New("the token is unknown, used or expired: draw a new one with quorumta cluster token")
 
 // ClusterID implements Roster.
-func (c *town) ClusterID() string { return "c1" }
+func (c *fakeCluster) ClusterID() string { return "c1" }
 
 // Members implements Roster.
-func (c *town) Members() map[string]string {
+func (c *fakeCluster) Members() map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.members)
 }
 
 // Redeem implements Roster.
-func (c *town) Redeem(ctx context.Context, secret []byte, m Member) error {
+func (c *fakeCluster) Redeem(ctx context.Context, secret []byte, m Member) error {
 	if string(secret) != string(c.token.Secret[:]) || c.spent {
 		return errToken
 	}
@@ -66,7 +66,7 @@ func (c *town) Redeem(ctx context.Context, secret []byte, m Member) error {
 }
 
 // Join implements Roster.
-func (c *town) Join(_ context.Context, m Member) error {
+func (c *fakeCluster) Join(_ context.Context, m Member) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.members[m.Name] = m.Address
@@ -74,9 +74,9 @@ func (c *town) Join(_ context.Context, m Member) error {
 	return nil
 }
 
-func found(t *testing.T) *town {
+func newFakeCluster(t *testing.T) *fakeCluster {
 	t.Helper()
-	c := &town{t: t, dir: t.TempDir(), members: map[string]string{"n1": "127.0.0.1:7901"}}
+	c := &fakeCluster{t: t, dir: t.TempDir(), members: map[string]string{"n1": "127.0.0.1:7901"}}
 	c.ca, c.token = c.authority("ca")
 	c.registrar = &Registrar{
 		Roster: c, Signer: func() (*authority.Authority, error) { return c.ca, nil }, Roots: func() *x509.CertPool { return wire.Pool([][]byte{c.ca.DER()}) },
@@ -92,7 +92,7 @@ func found(t *testing.T) *town {
 }
 
 // authority creates a CA in its own directory, and a token that pins it.
-func (c *town) authority(name string) (*authority.Authority, token.Token) {
+func (c *fakeCluster) authority(name string) (*authority.Authority, token.Token) {
 	ca, err := authority.New(time.Now())
 	if err != nil {
 		c.t.Fatal(err)
@@ -106,7 +106,7 @@ func (c *town) authority(name string) (*authority.Authority, token.Token) {
 	return ca, t
 }
 
-func (c *town) applicant(name string) *Applicant {
+func (c *fakeCluster) applicant(name string) *Applicant {
 	key, err := authority.NewKey()
 	if err != nil {
 		c.t.Fatal(err)
@@ -115,7 +115,7 @@ func (c *town) applicant(name string) *Applicant {
 }
 
 // open serves the cluster port of n1 until the test ends.
-func (c *town) open() {
+func (c *fakeCluster) open() {
 	pair, err := tls.LoadX509KeyPair(filepath.Join(c.dir, "n1.pem"), filepath.Join(c.dir, "n1.key"))
 	if err != nil {
 		c.t.Fatal(err)
@@ -157,14 +157,14 @@ func (n *listening) Listen(address string) (net.Listener, error) {
 	return l, err
 }
 
-func (c *town) apply(a *Applicant) (*Answer, error) {
+func (c *fakeCluster) apply(a *Applicant) (*Answer, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
 	defer cancel()
 	return a.Apply(ctx, c.address)
 }
 
-func TestATokenIsReadAsItIsWritten(t *testing.T) {
-	c := found(t)
+func TestTokenRoundTrips(t *testing.T) {
+	c := newFakeCluster(t)
 	got, err := token.Parse(" " + c.token.String() + "\n")
 	if err != nil || got != c.token {
 		t.Errorf("token.Parse() = %v, %v; want the original token", got, err)
@@ -176,8 +176,8 @@ func TestATokenIsReadAsItIsWritten(t *testing.T) {
 	}
 }
 
-func TestATokenLetsOneNodeIn(t *testing.T) {
-	c := found(t)
+func TestTokenAdmitsExactlyOneNode(t *testing.T) {
+	c := newFakeCluster(t)
 	first := c.applicant("")
 	first.Member.Witness = true
 	a, err := c.apply(first)
@@ -208,7 +208,7 @@ func TestATokenLetsOneNodeIn(t *testing.T) {
 }
 
 func TestInvalidJoinRequestsAreRejected(t *testing.T) {
-	c := found(t)
+	c := newFakeCluster(t)
 	other, foreign := c.authority("other")
 	if err := other.Issue(c.dir, control.Certificate{Name: "stranger"}, []string{"n1"}, time.Now()); err != nil {
 		t.Fatal(err)
@@ -241,8 +241,8 @@ func TestInvalidJoinRequestsAreRejected(t *testing.T) {
 	}
 }
 
-func TestACertificateBringsAWipedNodeBack(t *testing.T) {
-	c := found(t)
+func TestWipedNodeRejoinsWithCertificate(t *testing.T) {
+	c := newFakeCluster(t)
 	if err := c.ca.Issue(c.dir, control.Certificate{Name: "n3", Incarnation: "first"}, []string{"n3"}, time.Now()); err != nil {
 		t.Fatal(err)
 	}
@@ -293,8 +293,8 @@ func TestACertificateBringsAWipedNodeBack(t *testing.T) {
 
 func noKey() (*authority.Authority, error) { return nil, keyring.ErrNoKey }
 
-func TestATokenIsNotSpentWhereNobodyCanSign(t *testing.T) {
-	c := found(t)
+func TestTokenIsKeptIfMemberCannotSign(t *testing.T) {
+	c := newFakeCluster(t)
 	c.registrar.Signer = noKey
 	if _, err := c.apply(c.applicant("n2")); err == nil || !strings.Contains(err.Error(), "still valid") || c.spent {
 		t.Errorf("apply() = %v with token spent: %v; want an error and an unused token", err, c.spent)

@@ -104,7 +104,7 @@ func TestClusterIssuedCredentialsTakePrecedence(t *testing.T) {
 }
 
 // TestRenewedCertificateIsUsedAndInstalled also checks that the signing CA is unchanged.
-func TestRenewedCertificateCounts(t *testing.T) {
+func TestRenewedCertificateIsUsedAndInstalled(t *testing.T) {
 	dir, ca, configured := issued(t)
 	data := t.TempDir()
 	r, err := Open(data, filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key"))
@@ -171,7 +171,7 @@ func TestRenewedCertificateCounts(t *testing.T) {
 
 // TestDamagedFileFallsBackToConfiguration checks that the node can still start with its configured
 // certificate.
-func TestADamagedRing(t *testing.T) {
+func TestDamagedFileFallsBackToConfiguration(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, File), []byte(`{"certificate":"-----BE`), 0o600); err != nil {
 		t.Fatal(err)

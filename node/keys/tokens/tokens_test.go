@@ -29,7 +29,7 @@ const life = 4 * time.Minute
 
 // fixture is an in-memory cluster for keepers, and a token server that rotates the refresh token on every use
 // and accepts each only once.
-type bed struct {
+type fixture struct {
 	t      *testing.T
 	server *oauthtest.Server
 	client oauth.Client
@@ -39,23 +39,23 @@ type bed struct {
 	dead   sync.Map
 }
 
-func newBed(t *testing.T) *bed {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bed{t: t, dir: t.TempDir(), server: &oauthtest.Server{ClientID: "id", Refresh: "first", Life: life}}
+	b := &fixture{t: t, dir: t.TempDir(), server: &oauthtest.Server{ClientID: "id", Refresh: "first", Life: life}}
 	b.client = oauth.Client{URL: "https://id.example/token", Grant: oauth.RefreshToken, ID: "id", RefreshFile: filepath.Join(b.dir, "refresh")}
 	b.write("first")
-	b.found()
+	b.startCluster()
 	return b
 }
 
-func (b *bed) write(refresh string) {
+func (b *fixture) write(refresh string) {
 	if err := os.WriteFile(b.client.RefreshFile, []byte(refresh), 0o600); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
 // startCluster starts a new, empty cluster.
-func (b *bed) found() {
+func (b *fixture) startCluster() {
 	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, Level: control.CertifiedLevel, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.t.Fatal(err)
@@ -71,7 +71,7 @@ func (b *bed) found() {
 }
 
 // run runs a service until the test ends, or stop is called.
-func (b *bed) run(service func(context.Context) error) (stop func()) {
+func (b *fixture) run(service func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = service(ctx) })
@@ -84,7 +84,7 @@ func (b *bed) run(service func(context.Context) error) (stop func()) {
 }
 
 // start runs the keeper of a node whose clock is off by skew.
-func (b *bed) start(name string, skew time.Duration) (k *Keeper, stop func()) {
+func (b *fixture) start(name string, skew time.Duration) (k *Keeper, stop func()) {
 	k, err := New(Options{
 		Cluster: b.node, Name: name, Dir: filepath.Join(b.dir, name), Transport: b.server,
 		Alive: func(name string) bool {
@@ -101,7 +101,7 @@ func (b *bed) start(name string, skew time.Duration) (k *Keeper, stop func()) {
 }
 
 // requireValidToken fails the test unless every keeper has a valid token, and returns the last one.
-func (b *bed) works(keepers ...*Keeper) (token string) {
+func (b *fixture) requireValidToken(keepers ...*Keeper) (token string) {
 	b.t.Helper()
 	for _, k := range keepers {
 		var err error
@@ -113,15 +113,15 @@ func (b *bed) works(keepers ...*Keeper) (token string) {
 }
 
 // requireValidTokenFor calls requireValidToken every second for the duration d.
-func (b *bed) worksFor(d time.Duration, keepers ...*Keeper) {
+func (b *fixture) requireValidTokenFor(d time.Duration, keepers ...*Keeper) {
 	b.t.Helper()
 	for range d / time.Second {
-		b.works(keepers...)
+		b.requireValidToken(keepers...)
 		time.Sleep(time.Second)
 	}
 }
 
-func (b *bed) requests(least, most int) {
+func (b *fixture) requests(least, most int) {
 	b.t.Helper()
 	if forms, granted := b.server.Requests(); len(forms) < least || len(forms) > most {
 		b.t.Errorf("%d requests, %d granted; want %d to %d", len(forms), granted, least, most)
@@ -130,41 +130,41 @@ func (b *bed) requests(least, most int) {
 
 // TestOneNodeRenewsForCluster also covers a minute of clock skew, and checks that the newest refresh token
 // survives a restart of all nodes.
-func TestOneRequestsForAll(t *testing.T) {
+func TestOneNodeRenewsForCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		var all []*Keeper
 		var stops []func()
 		for i, skew := range []time.Duration{0, -30 * time.Second, 30 * time.Second} {
 			k, stop := b.start(fmt.Sprint("n", i), skew)
 			all, stops = append(all, k), append(stops, stop)
 		}
-		b.worksFor(life+10*time.Second, all...)
+		b.requireValidTokenFor(life+10*time.Second, all...)
 		b.requests(3, 3)
 		for _, stop := range stops {
 			stop()
 		}
 		time.Sleep(life)
 		k, _ := b.start("n9", 0)
-		b.works(k)
+		b.requireValidToken(k)
 		b.requests(4, 4)
 	})
 }
 
 // TestTokenServerOutageIsSurvived checks that the old token stays in use, the error is shown, retries are few,
 // and renewal resumes by itself.
-func TestBrokenServer(t *testing.T) {
+func TestTokenServerOutageIsSurvived(t *testing.T) {
 	for want, fault := range map[string]http.HandlerFunc{
 		"replied 503":   func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
 		"did not reply": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBed(t)
+			b := newFixture(t)
 			one, _ := b.start("n1", 0)
 			two, _ := b.start("n2", 0)
-			b.works(one, two)
+			b.requireValidToken(one, two)
 			b.server.Break(fault)
-			b.worksFor(life-10*time.Second, one, two)
+			b.requireValidTokenFor(life-10*time.Second, one, two)
 			for _, k := range []*Keeper{one, two} {
 				if list := k.List(); !strings.Contains(list[0].Summary(time.Now()), "is good until") || !strings.Contains(list[0].Error, want) {
 					t.Errorf("List() = %+v, want a valid token with the renewal error", list)
@@ -178,7 +178,7 @@ func TestBrokenServer(t *testing.T) {
 			b.requests(4, 20)
 			b.server.Break(nil)
 			time.Sleep(longestPause + oauth.Timeout)
-			b.works(one, two)
+			b.requireValidToken(one, two)
 			if list := two.List(); list[0].Error != "" {
 				t.Errorf("List() = %+v, want no error", list)
 			}
@@ -189,10 +189,10 @@ func TestBrokenServer(t *testing.T) {
 // TestRejectedTokenIsRenewedOnce has many connections on two nodes report the same rejected token.
 func TestRejectedTokenIsRenewedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		one, _ := b.start("n1", 0)
 		two, _ := b.start("n2", 0)
-		revoked := b.works(one, two)
+		revoked := b.requireValidToken(one, two)
 		b.server.Revoke()
 		var connections sync.WaitGroup
 		for i := range 20 {
@@ -203,7 +203,7 @@ func TestRejectedTokenIsRenewedOnce(t *testing.T) {
 			})
 		}
 		connections.Wait()
-		if _, ok := one.Replace(t.Context(), "out", b.works(two, one)); ok {
+		if _, ok := one.Replace(t.Context(), "out", b.requireValidToken(two, one)); ok {
 			t.Error("Replace() renewed the new token again")
 		}
 		time.Sleep(time.Minute)
@@ -213,12 +213,12 @@ func TestRejectedTokenIsRenewedOnce(t *testing.T) {
 
 // TestRenewalFailsOverAfterNodeDies checks that another node waits for the dead node's turn to expire while
 // the token is valid, and takes over at once if it has been rejected.
-func TestTakeover(t *testing.T) {
+func TestRenewalFailsOverAfterNodeDies(t *testing.T) {
 	for _, urgent := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBed(t)
+			b := newFixture(t)
 			k, stop := b.start("n1", 0)
-			old := b.works(k)
+			old := b.requireValidToken(k)
 			time.Sleep(life/2 - 5*time.Second)
 			stop()
 			s := openStore(&k.o, k.currentClients()["out"].store.name)
@@ -232,10 +232,10 @@ func TestTakeover(t *testing.T) {
 			b.dead.Store("n1", true)
 			k, _ = b.start("n2", 0)
 			time.Sleep(20 * time.Second)
-			if renewed := b.works(k) != old; renewed != urgent {
+			if renewed := b.requireValidToken(k) != old; renewed != urgent {
 				t.Errorf("with urgent = %v, renewed after 20 s = %v; want them equal", urgent, renewed)
 			}
-			b.worksFor(turnTime, k)
+			b.requireValidTokenFor(turnTime, k)
 			b.requests(2, 2)
 		})
 	}
@@ -245,7 +245,7 @@ func TestTakeover(t *testing.T) {
 // node.
 func TestRefreshTokenOutlivesTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		var lost atomic.Bool
 		b.server.Break(func(w http.ResponseWriter, r *http.Request) {
 			if !lost.Swap(true) {
@@ -255,9 +255,9 @@ func TestRefreshTokenOutlivesTheCluster(t *testing.T) {
 		})
 		k, stop := b.start("n1", 0)
 		time.Sleep(30 * time.Second)
-		b.works(k)
+		b.requireValidToken(k)
 		stop()
-		b.found()
+		b.startCluster()
 		_, stop = b.start("n1", 0)
 		time.Sleep(10 * time.Second)
 		stop()
@@ -265,15 +265,15 @@ func TestRefreshTokenOutlivesTheCluster(t *testing.T) {
 			t.Errorf("local token files %v remain, want none", left)
 		}
 		k, _ = b.start("n2", 0)
-		b.worksFor(life/2, k)
+		b.requireValidTokenFor(life/2, k)
 		b.requests(2, 2)
 	})
 }
 
 // TestReplacedRefreshTokenFileIsUsed checks that no reload is needed after the old token was revoked.
-func TestNewRefreshTokenInTheFile(t *testing.T) {
+func TestReplacedRefreshTokenFileIsUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.write("revoked")
 		k, _ := b.start("n1", 0)
 		if _, err := k.Token(t.Context(), "out"); err == nil || !strings.Contains(err.Error(), "invalid_grant") {
@@ -281,6 +281,6 @@ func TestNewRefreshTokenInTheFile(t *testing.T) {
 		}
 		b.write("first")
 		time.Sleep(checkInterval + pollInterval)
-		b.works(k)
+		b.requireValidToken(k)
 	})
 }
