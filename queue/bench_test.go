@@ -11,8 +11,8 @@ import (
 	"quorumta/cluster"
 )
 
-// BenchmarkSubmit is a message of 10 KB from each of many sessions, on one
-// node whose disk is memory: what the queue costs by itself.
+// BenchmarkSubmit measures the queue's own overhead: many sessions submit 10 KB messages to one node with an
+// in-memory disk.
 func BenchmarkSubmit(b *testing.B) {
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	node, err := cluster.Open(cluster.Options{Name: "n1", Dir: "data", FS: vfs.NewMem(), Log: log})

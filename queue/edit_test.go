@@ -16,8 +16,8 @@ import (
 
 func recipient(local string) mail.Address { return mail.Address{Local: local, Domain: "b.example"} }
 
-// An edit whose answer was lost is done once; one that was decided about other
-// recipients than there are by then is decided anew.
+// An edit whose response was lost is applied once. An edit planned against an outdated recipient list is
+// planned again.
 func TestRecipientsAreEditedOnce(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -43,7 +43,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 		to = append(to, r.Address.Local+" "+r.Phase.String())
 	}
 	if want := []string{"a expanded", "c pending", "b pending"}; !slices.Equal(to, want) {
-		t.Errorf("got %q, want %q", to, want)
+		t.Errorf("recipients after Edit() = %q, want %q", to, want)
 	}
 	var all sync.WaitGroup
 	for i := range 8 {
@@ -55,7 +55,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	}
 	all.Wait()
 	if m, _ := o.Message(id); len(m.Recipients) != 3+8 {
-		t.Errorf("%d recipients after eight more came at once", len(m.Recipients))
+		t.Errorf("got %d recipients after 8 concurrent additions, want 11", len(m.Recipients))
 	}
 	rest := Wish{Drop: []mail.Address{recipient("b"), recipient("c")}}
 	for i := range 8 {
@@ -69,30 +69,29 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 		t.Errorf("history %v, want %v", k, want)
 	}
 	if err := h.Edit(t.Context(), id, w, "op", ""); !errors.Is(err, ErrNotFound) {
-		t.Errorf("a message that has ended: %v", err)
+		t.Errorf("Edit() of a completed message = %v, want ErrNotFound", err)
 	}
 	id = h.submit([]byte("x\r\n"), "a@b.example")
 	h.shards.stopLeading(1)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	if err := h.Edit(ctx, id, w, "op", ""); err == nil {
-		t.Error("edited without a leader")
+		t.Error("Edit() without a leader succeeded, want an error")
 	}
 }
 
-// Before an upgrade is finished nobody can edit; hosts can be named without a
-// reason, as older members know it.
+// Editing fails until the upgrade is finalized. Rerouting works without a reason, which older members support.
 func TestEditingTakesTheUpgrade(t *testing.T) {
 	h := open(t, 1, Options{Level: func() int { return 2 }})
 	h.office()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	if err := h.Edit(t.Context(), id, Wish{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, ErrTooNew) {
-		t.Errorf("edited: %v", err)
+		t.Errorf("Edit() = %v, want ErrTooNew", err)
 	}
 	if err := h.Reroute(t.Context(), id, []string{"h"}, "op", "a reason"); !errors.Is(err, ErrTooNew) {
-		t.Errorf("rerouted with a reason: %v", err)
+		t.Errorf("Reroute() with a reason = %v, want ErrTooNew", err)
 	}
 	if n, err := h.RerouteAll(t.Context(), Selection{Domain: "b.example"}, []string{"h"}, "op", ""); err != nil || n != 1 {
-		t.Errorf("rerouted %d: %v", n, err)
+		t.Errorf("RerouteAll() = %d, %v, want 1", n, err)
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"quorumta/queue/event"
 )
 
-// faults is a way with faults in it.
+// faults is a cluster transport that injects failures.
 type faults struct {
 	clusterTransport
 	mu sync.Mutex
-	// propose, if set, is asked what becomes of an entry.
+	// propose, if set, intercepts proposals.
 	propose func(shard uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error)
-	// call, if set, answers calls instead of other nodes.
+	// call, if set, handles RPCs in place of other nodes.
 	call      func(node, method string, request []byte) ([]byte, error)
 	accepting map[uint16]error
 	entries   []event.Entry
@@ -75,7 +75,7 @@ func has(e event.Entry, kind event.Kind) bool {
 	return false
 }
 
-// kinds are the kinds of a message's history.
+// kinds returns the event kinds in a message's history.
 func (h *house) kinds(id mail.MessageID) []event.Kind {
 	h.t.Helper()
 	_, records, err := h.Show(h.t.Context(), id)

@@ -12,10 +12,10 @@ import (
 	"quorumta/queue/event"
 )
 
-// A node that is cut off, and has not heard of a message, does not take a bounce of it for forged.
+// A partitioned node that has not seen a message must not treat a bounce for it as forged.
 func TestAReplicaThatIsBehindDropsNoBounce(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3"}, 1, func(t *testing.T, w *world) {
-		time.Sleep(5 * time.Second) // of virtual time: the lead is where it belongs
+		time.Sleep(5 * time.Second) // virtual time: let leadership settle
 		o, leader := w.office(1)
 		behind := w.nodes[w.names[(slices.Index(w.names, leader.name)+1)%3]]
 		for _, name := range w.names {
@@ -34,7 +34,7 @@ func TestAReplicaThatIsBehindDropsNoBounce(t *testing.T) {
 		}
 		bounce := &feedback.Report{IDs: []mail.MessageID{id}, Recipients: []feedback.Recipient{{Address: mail.Address{Local: "to", Domain: "b.example"}}}}
 		if _, _, err := behind.queue.RecordFeedback(t.Context(), bounce, ""); !errors.Is(err, queue.ErrUnavailable) {
-			t.Errorf("while it is cut off: %v", err)
+			t.Errorf("RecordFeedback() while partitioned = %v, want ErrUnavailable", err)
 		}
 		w.net.Heal()
 		w.within(time.Minute, "the bounce is on record", func() bool {
@@ -42,7 +42,7 @@ func TestAReplicaThatIsBehindDropsNoBounce(t *testing.T) {
 			return err == nil && about == id
 		})
 		if k := w.kinds(leader, id); len(k) != 4 || k[3] != event.KindBounceReceived {
-			t.Errorf("history %v", k)
+			t.Errorf("history = %v, want 4 events ending in BounceReceived", k)
 		}
 	})
 }

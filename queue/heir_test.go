@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Who takes over a shard knows what rules have said of recipients, and whom they hold.
+// Per-recipient policy actions and holds survive a failover.
 func TestTreatmentsSurviveATakeover(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, dead := w.office(1)
@@ -38,10 +38,10 @@ func TestTreatmentsSurviveATakeover(t *testing.T) {
 		o, heir := w.office(1, dead.name)
 		m, ok := o.Message(id)
 		if !ok || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held {
-			t.Fatalf("%+v", m)
+			t.Fatalf("Message() after failover = %+v, want folder=junk for recipient 0 and recipient 1 held", m)
 		}
 		if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, queue.ErrStale) {
-			t.Errorf("who is held is claimed: %v", err)
+			t.Errorf("Claim() of a held recipient = %v, want ErrStale", err)
 		}
 		if err := heir.queue.Operate(t.Context(), queue.ActRelease, id, "op", ""); err != nil {
 			t.Fatal(err)

@@ -10,8 +10,8 @@ import (
 	"quorumta/queue"
 )
 
-// Who asks one node after the other for what is new gets each record once: also from nodes without a replica,
-// within one millisecond, in the middle of a long history, and while a node dies.
+// A client that polls the nodes in turn gets each record once, including from nodes without a replica, within
+// one millisecond, in the middle of a long history, and while a node dies.
 func TestNewsComeOnce(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4"}, 2, func(t *testing.T, w *world) {
 		since, marks, got := time.Now(), map[uint16]queue.Mark{}, map[string]int{}
@@ -62,7 +62,7 @@ func TestNewsComeOnce(t *testing.T) {
 			listed, records = append(listed, h.Records[0].ID), records+len(h.Records)
 			for i := range h.Records {
 				if n := got[fmt.Sprint(h.Records[0].ID, i)]; n != 1 {
-					t.Errorf("record %d of %s came %d times", i, h.Records[0].ID, n)
+					t.Errorf("News() returned record %d of %s %d times, want once", i, h.Records[0].ID, n)
 				}
 			}
 			return nil
@@ -70,7 +70,7 @@ func TestNewsComeOnce(t *testing.T) {
 		slices.Sort(ids)
 		missing := slices.DeleteFunc(ids, func(id mail.MessageID) bool { _, there := slices.BinarySearch(listed, id); return there })
 		if err != nil || len(stale)+len(missing) > 0 || !slices.IsSorted(listed) || records != len(got) || records < len(listed)+6 {
-			t.Errorf("%d records came, of %d in %d histories; missing are %v; %v, %v", len(got), records, len(listed), missing, stale, err)
+			t.Errorf("News() returned %d records, Histories() %d in %d histories; missing %v, stale %v, error %v; want equal, complete and sorted results", len(got), records, len(listed), missing, stale, err)
 		}
 	})
 }

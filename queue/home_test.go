@@ -8,8 +8,8 @@ import (
 	"quorumta/mail"
 )
 
-// A message that comes again waits for the shard that knows it, while that has no leader or no second
-// zone for a moment: another shard would make a second message of it.
+// A resubmission waits for its owner shard while that briefly lacks a leader or a second zone, because another
+// shard would queue a duplicate.
 func TestAHomeIsWaitedFor(t *testing.T) {
 	h := open(t, 3, Options{})
 	for range 3 {
@@ -19,7 +19,7 @@ func TestAHomeIsWaitedFor(t *testing.T) {
 	f := NewFingerprint("login ann", &e, "<1@a.example>")
 	home, ready := h.homes.Home(f)
 	if home == 0 || !ready {
-		t.Fatal("no home", home, ready)
+		t.Fatalf("Home() = %d, %v, want a ready shard", home, ready)
 	}
 	for _, err := range []error{cluster.ErrNotLeader, cluster.ErrOneZone} {
 		h.faults.set(func() { h.faults.accepting = map[uint16]error{home: fmt.Errorf("%w: shard %d", err, home)} })

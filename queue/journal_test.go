@@ -13,8 +13,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// submitJournaled submits a message of a size with a journal report. drawn gets the ids of all
-// reports that were begun.
+// submitJournaled submits a message of the given size with a journal report. drawn receives the ID of every
+// report that is started.
 func (w *world) submitJournaled(m *member, size int, drawn func(report mail.MessageID)) (mail.MessageID, error) {
 	u, err := m.queue.Begin(w.t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
 	if err != nil {
@@ -36,8 +36,8 @@ func (w *world) submitJournaled(m *member, size int, drawn func(report mail.Mess
 	}})
 }
 
-// A leader dies while messages and their reports are on their way to it. Each that is accepted,
-// there or at another shard, has its report, with all of it in it; and no report is without a message.
+// A leader dies while messages and journal reports are in transit. Every accepted message, on any shard, must
+// have a complete report, and no report may lack its message.
 func TestAJournalReportGoesWithItsMessage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.spread()
@@ -86,16 +86,16 @@ func TestAJournalReportGoesWithItsMessage(t *testing.T) {
 			return err == nil && int(n.Total) == 2*len(sizes)
 		})
 		if len(sizes) < 8 {
-			t.Errorf("%d of 12 messages were accepted", len(sizes))
+			t.Errorf("%d of 12 messages were accepted, want at least 8", len(sizes))
 		}
 	})
 }
 
-// The submitter never hears of messages that are on record, and tells their clients 451. Their
-// reports wait with them, and go with them.
+// The submitter misses the commit and replies 451. The journal report must wait with its message and be
+// withdrawn with it.
 func TestAJournalReportIsWithdrawnWithItsMessage(t *testing.T) {
 	inPatientWorld(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
-		time.Sleep(5 * time.Second) // of virtual time: the lead is where it belongs
+		time.Sleep(5 * time.Second) // virtual time: let leadership settle
 		first, leader := w.office(1)
 		others := slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return n == leader.name })
 		submitter := w.nodes[others[0]]
@@ -110,13 +110,13 @@ func TestAJournalReportIsWithdrawnWithItsMessage(t *testing.T) {
 		w.net.Pause(leader.name)
 		w.net.Pause(others[1])
 		if err := <-refused; err == nil {
-			t.Fatal("the message was accepted")
+			t.Fatal("submitJournaled() succeeded, want an error")
 		}
 		w.net.Resume(others[1])
 		heir, m := w.office(1, leader.name)
 		w.within(time.Minute, "both are withdrawn", func() bool {
 			if r, open := heir.Message(report); open && heir.Goes(r) {
-				t.Fatal("the report may go out")
+				t.Fatal("the journal report is deliverable before its message is confirmed")
 			}
 			n, err := m.queue.Count(t.Context())
 			return err == nil && n.Total == 0

@@ -19,7 +19,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// house is a queue on a running node.
+// testQueue is a queue on a running single node.
 type house struct {
 	*Queue
 	faults  *faults
@@ -28,13 +28,13 @@ type house struct {
 	close   func()
 }
 
-// open makes a queue on a node of one member with the given number of shards.
+// open starts a queue on a single node with the given number of shards.
 func open(t *testing.T, shards int, o Options) *house {
 	t.Helper()
 	return openOn(t, vfs.NewMem(), shards, o)
 }
 
-// openOn is open with what is stored.
+// openOn is like open, but uses the given file system.
 func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *house {
 	t.Helper()
 	if o.Log == nil {
@@ -72,14 +72,14 @@ func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *house {
 	return h
 }
 
-// office waits for an office.
+// awaitLeader returns the next active leader that the queue starts.
 func (h *house) office() *Office {
 	h.t.Helper()
 	select {
 	case o := <-h.offices:
 		return o
 	case <-time.After(time.Minute):
-		h.t.Fatal("no office")
+		h.t.Fatal("timed out waiting for an active leader")
 		return nil
 	}
 }
@@ -145,14 +145,14 @@ func TestTheLifeOfAMessage(t *testing.T) {
 	id := h.submit([]byte("Subject: x\r\n\r\nhello\r\n"), "a@b.example", "c@d.example")
 	rows := waitDue(t, o, 1)
 	if rows[0].ID != id {
-		t.Fatalf("due: %v, want %s", rows, id)
+		t.Fatalf("Due() = %v, want %s", rows, id)
 	}
 	c, err := o.Claim(t.Context(), id, []uint32{0, 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if rows := o.Due(state.DueRow{}, time.Now().Add(time.Hour), 10); len(rows) != 0 {
-		t.Errorf("claimed and yet due: %v", rows)
+		t.Errorf("Due() = %v after the claim, want none", rows)
 	}
 	if _, err := o.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, ErrStale) {
 		t.Errorf("a second claim: %v, want ErrStale", err)
@@ -163,7 +163,7 @@ func TestTheLifeOfAMessage(t *testing.T) {
 	}
 	b, err := io.ReadAll(content)
 	if want := string(received(id)) + "Subject: x\r\n\r\nhello\r\n"; err != nil || string(b) != want || size != int64(len(want)) {
-		t.Errorf("content %q (%d), %v", b, size, err)
+		t.Errorf("Content() = %q (size %d), %v, want the Received header and the submitted content", b, size, err)
 	}
 	if err := o.MaySend(c); err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestTheLifeOfAMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := h.attempts.Len(); n != 0 {
-		t.Errorf("%d attempts are left in the table", n)
+		t.Errorf("%d attempts are left in the table, want 0", n)
 	}
 	totals, err := h.Count(t.Context())
 	if want := (Totals{Total: 1, Deferred: 1, Shards: map[uint16]uint64{1: 1}}); err != nil || !reflect.DeepEqual(totals, want) {
@@ -198,11 +198,11 @@ func TestTheLifeOfAMessage(t *testing.T) {
 	}
 	report := waitDue(t, o, 1)[0].ID
 	if m, ok := o.Message(report); !ok || m.Accepted.Cause != id || m.Accepted.Size != 7 {
-		t.Errorf("the report: %+v", m)
+		t.Errorf("DSN = %+v, want size 7 and the failed message as its cause", m)
 	}
 	m, history, err := h.Show(t.Context(), id)
 	if err != nil || m != nil || len(history) != 7 {
-		t.Errorf("an ended message: %v, %d records, %v", m, len(history), err)
+		t.Errorf("Show() of a completed message = %v, %d records, %v, want nil and 7 records", m, len(history), err)
 	}
 }
 
@@ -213,7 +213,7 @@ func TestALargeMessageIsStreamed(t *testing.T) {
 	id := h.submit(body, "a@b.example")
 	m, _ := o.Message(id)
 	if m.Accepted.Parts < 4 {
-		t.Fatalf("%d parts", m.Accepted.Parts)
+		t.Fatalf("the message has %d parts, want at least 4", m.Accepted.Parts)
 	}
 	content, size, err := o.Content(id)
 	if err != nil {
@@ -221,6 +221,6 @@ func TestALargeMessageIsStreamed(t *testing.T) {
 	}
 	b, err := io.ReadAll(content)
 	if err != nil || int64(len(b)) != size || !bytes.HasSuffix(b, body) {
-		t.Errorf("read %d of %d bytes, %v", len(b), size, err)
+		t.Errorf("Content() read %d of %d bytes, error %v, want the complete body", len(b), size, err)
 	}
 }

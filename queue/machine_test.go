@@ -13,9 +13,8 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// PROTOCOL 22, on a real node: an entry whose fold panics stops the shard; once
-// it is skipped the shard goes on, and the message that it names is held, which
-// who follows is told.
+// PROTOCOL 22, on a real node: an entry that panics on apply stops the shard. Once it is skipped, the shard
+// continues, the message that it names is held, and followers see the hold.
 func TestAPoisonousEntryIsPassedOver(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -23,7 +22,7 @@ func TestAPoisonousEntryIsPassedOver(t *testing.T) {
 	waitDue(t, o, 2)
 	poison := append([]byte{0xff}, id...)
 	if _, err := h.node.Propose(t.Context(), 1, o.Term(), poison); err == nil {
-		t.Fatal("an entry that nobody can decode is folded")
+		t.Fatal("Propose() of an undecodable entry succeeded, want an error")
 	}
 	var index uint64
 	eventually(t, "the shard stops", func() bool {
@@ -40,7 +39,7 @@ func TestAPoisonousEntryIsPassedOver(t *testing.T) {
 		return ok && m.Held
 	})
 	if rows := waitDue(t, heir, 1); rows[0].ID != other {
-		t.Errorf("due: %v", rows)
+		t.Errorf("Due() = %v, want only the unaffected message", rows)
 	}
 	if err := h.Operate(t.Context(), ActRelease, id, "op", ""); err != nil {
 		t.Fatal(err)
@@ -50,12 +49,11 @@ func TestAPoisonousEntryIsPassedOver(t *testing.T) {
 	defer follower.Close()
 	told, err := follower.Next(t.Context())
 	if err != nil || told[len(told)-2].ID != id || told[len(told)-2].Event.Kind() != event.KindHeld {
-		t.Errorf("told %+v, %v", told, err)
+		t.Errorf("Next() = %+v, %v, want the Held event second to last", told, err)
 	}
 }
 
-// A shard that goes away ends its feed; the next machine of that shard is
-// another one.
+// Closing a shard's state machine ends its feed, and the shard then gets a new state machine.
 func TestAMachineThatIsClosed(t *testing.T) {
 	h := open(t, 1, Options{})
 	s := h.shards.host(7)
@@ -66,15 +64,14 @@ func TestAMachineThatIsClosed(t *testing.T) {
 	}
 	s.Close()
 	if _, err := follower.Next(t.Context()); !errors.Is(err, feed.ErrClosed) {
-		t.Errorf("err = %v", err)
+		t.Errorf("Next() = %v, want ErrClosed", err)
 	}
 	if h.shards.Follow(7) != nil || h.shards.host(7) == s {
-		t.Error("the machine is still there")
+		t.Error("the closed state machine is still registered")
 	}
 }
 
-// What is restored waits from the first moment on, also what had been let go
-// before the backup.
+// Suspend takes effect immediately for all restored mail, including mail that was resumed before the backup.
 func TestSuspendingWhatWasRestored(t *testing.T) {
 	rows := &memory.Rows{}
 	at := time.UnixMilli(1_700_000_000_000).UTC()
@@ -83,7 +80,7 @@ func TestSuspendingWhatWasRestored(t *testing.T) {
 		a := &event.Accepted{ID: id, Envelope: submission("a@b.example").Envelope, Size: 1, Content: []byte("x")}
 		e := event.Entry{Term: 3, Groups: []event.Group{{ID: id, At: at, Events: []event.Event{a}}}}
 		if r := state.Fold(rows, rows, 9, 3, e)[0]; !r.OK() {
-			t.Fatal(r)
+			t.Fatalf("applying Accepted = %v, want OK", r)
 		}
 		return id
 	}
@@ -94,10 +91,10 @@ func TestSuspendingWhatWasRestored(t *testing.T) {
 		}
 		accept(2 + n)
 		if due := state.CountDue(rows, at); due != 1 {
-			t.Errorf("%d are due", due)
+			t.Errorf("CountDue() = %d, want 1", due)
 		}
 	}
 	if err := Suspend(rows, rows, 9, 3, time.Time{}, at, ""); err == nil {
-		t.Error("suspended at no time")
+		t.Error("Suspend() with a zero time succeeded, want an error")
 	}
 }

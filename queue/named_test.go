@@ -9,14 +9,14 @@ import (
 	"quorumta/mail"
 )
 
-// A message with a key of its client's own is taken by the shard that will know it again, or by
-// none: while that is full, and not when it retires.
+// A message with an idempotency key is accepted only by the key's owner shard, even while that is full. It
+// goes elsewhere only if the shard is retiring.
 func TestAKeyStaysWithItsShard(t *testing.T) {
 	h := open(t, 2, Options{})
 	h.office()
 	h.office()
 	const full = 1
-	var keys []string // of that shard
+	var keys []string // keys that this shard owns
 	for i := 0; len(keys) < 3; i++ {
 		if key := fmt.Sprint(i); NamedFingerprint("shop", key).Homes([]uint16{1, 2})[0] == full {
 			keys = append(keys, key)
@@ -31,23 +31,23 @@ func TestAKeyStaysWithItsShard(t *testing.T) {
 	}
 	first, err := send(keys[0])
 	if err != nil || first.Shard() != full {
-		t.Fatal(first, err)
+		t.Fatalf("send() = %s, %v, want an ID of shard %d", first, err, full)
 	}
 	h.faults.set(func() { h.faults.accepting = map[uint16]error{full: cluster.ErrDiskFull} })
 	for _, key := range keys[:2] {
 		if id, err := send(key); !errors.Is(err, ErrUnavailable) {
-			t.Errorf("its disks are full: %s, %v", id, err)
+			t.Errorf("send() with the owner's disks full = %s, %v, want ErrUnavailable", id, err)
 		}
 	}
 	h.faults.set(func() { h.faults.accepting = map[uint16]error{full: cluster.ErrRetires} })
 	if id, err := send(keys[0]); id != first || err != nil {
-		t.Errorf("it retires, and has the message: %s, %v", id, err)
+		t.Errorf("send() of a known key to a retiring shard = %s, %v, want the original ID", id, err)
 	}
 	second, err := send(keys[2])
 	if err != nil || second.Shard() == full {
-		t.Errorf("it retires: %s, %v", second, err)
+		t.Errorf("send() of a new key to a retiring shard = %s, %v, want another shard", second, err)
 	}
 	if n := h.total(); n != 2 {
-		t.Errorf("%d messages", n)
+		t.Errorf("the queue has %d messages, want 2", n)
 	}
 }

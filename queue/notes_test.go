@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// known lists the keys that a node knows.
+// noteKeys returns the keys of the shared entries that a node knows.
 func known(m *member) []string {
 	var keys []string
 	for _, n := range m.queue.Notes("") {
@@ -19,11 +19,11 @@ func known(m *member) []string {
 	return keys
 }
 
-// Notes are known on every node, outlive the leaders of their homes, end by
-// themselves, and are history where somebody ordered them.
+// Shared entries reach every node, survive a failover, expire on their own, and appear in the history if they
+// have an author.
 func TestNotesOutliveLeaders(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		keys := []string{"a", "b", "c", "d", "e", "f"} // at all three shards
+		keys := []string{"a", "b", "c", "d", "e", "f"} // spread over all three shards
 		for i, key := range keys {
 			err := w.nodes[w.names[i%3]].queue.NoteBy(t.Context(),
 				queue.Note{Key: key, Value: "v" + key, Until: time.Now().Add(10 * time.Second), By: "op", Why: "test"})
@@ -44,7 +44,7 @@ func TestNotesOutliveLeaders(t *testing.T) {
 			w.office(shard+1, first.name)
 		}
 		if n, ok := m.queue.Noted("c"); !ok || n.Value != "vc" || n.By != "op" || n.Why != "test" {
-			t.Errorf("%+v, %v", n, ok)
+			t.Errorf("Noted(\"c\") = %+v, %v, want value vc by op with reason test", n, ok)
 		}
 		changed := m.queue.NotesChanged()
 		other := w.nodes[w.running()[1]]
@@ -60,15 +60,15 @@ func TestNotesOutliveLeaders(t *testing.T) {
 		select {
 		case <-changed:
 		default:
-			t.Error("nobody was told of the change")
+			t.Error("NotesChanged() was not signaled")
 		}
-		time.Sleep(10 * time.Second) // of virtual time
+		time.Sleep(10 * time.Second) // virtual time
 		if !everywhere([]string{"b"})() {
-			t.Errorf("%v and %v", known(m), known(other))
+			t.Errorf("keys after 10 s = %v and %v, want only b", known(m), known(other))
 		}
 		time.Sleep(10 * time.Second)
 		if !everywhere(nil)() {
-			t.Errorf("%v and %v", known(m), known(other))
+			t.Errorf("keys after 20 s = %v and %v, want none", known(m), known(other))
 		}
 		w.within(30*time.Second, "their end is on record", func() bool {
 			empty := true
@@ -92,13 +92,13 @@ func TestNotesOutliveLeaders(t *testing.T) {
 		slices.Sort(history)
 		want := slices.Concat(slices.Repeat([]string{"noted"}, 6), slices.Repeat([]string{"unnoted"}, 4))
 		if !slices.Equal(history, want) {
-			t.Errorf("history %v", history)
+			t.Errorf("history = %v, want 6 noted and 4 unnoted events", history)
 		}
 	})
 }
 
-// Where the home of a note does not answer, the note counts at the node that
-// wrote it, which records it when the home is back.
+// If an entry's owner shard is unreachable, the entry takes effect on the writing node, which commits it when
+// the shard is back.
 func TestANoteWaitsForItsHome(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		if err := w.nodes["n1"].queue.Note(t.Context(), "old", "x", time.Time{}); err != nil {
@@ -106,19 +106,19 @@ func TestANoteWaitsForItsHome(t *testing.T) {
 		}
 		w.net.Cut("n1", "n2")
 		w.net.Cut("n1", "n3")
-		time.Sleep(5 * time.Second) // of virtual time: the others lead
+		time.Sleep(5 * time.Second) // virtual time: let the others take over
 		m := w.nodes["n1"]
 		if err := m.queue.Note(t.Context(), "new", "y", time.Now().Add(time.Hour)); !errors.Is(err, queue.ErrNoteHere) {
-			t.Errorf("err = %v", err)
+			t.Errorf("Note() while partitioned = %v, want ErrNoteHere", err)
 		}
 		if err := m.queue.Unnote(t.Context(), "old", "op", ""); !errors.Is(err, queue.ErrNoteHere) {
-			t.Errorf("err = %v", err)
+			t.Errorf("Unnote() while partitioned = %v, want ErrNoteHere", err)
 		}
 		if got := known(m); !slices.Equal(got, []string{"new"}) {
-			t.Errorf("the node that was cut off knows %v", got)
+			t.Errorf("keys on the partitioned node = %v, want [new]", got)
 		}
 		if got := known(w.nodes["n2"]); !slices.Equal(got, []string{"old"}) {
-			t.Errorf("the others know %v", got)
+			t.Errorf("keys on the other nodes = %v, want [old]", got)
 		}
 		w.net.Heal()
 		w.within(20*time.Second, "all know", func() bool {
@@ -127,7 +127,7 @@ func TestANoteWaitsForItsHome(t *testing.T) {
 	})
 }
 
-// A node that has no replica of a note's home knows it by asking.
+// A node without a replica of an entry's owner shard fetches the entry over RPC.
 func TestNotesAreKnownWithoutAReplica(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4", "n5"}, 3, func(t *testing.T, w *world) {
 		for _, key := range []string{"a", "b", "c"} {

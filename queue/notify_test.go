@@ -13,7 +13,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// listeners note who tells what of which message.
+// listeners records which nodes report the acceptance of each message.
 type listeners struct {
 	mu   sync.Mutex
 	told map[mail.MessageID][]string
@@ -29,23 +29,23 @@ func (l *listeners) record(node string, records []state.Record) {
 	}
 }
 
-// of are the nodes that have told of a message's arrival.
+// reportersOf returns the nodes that reported the message's acceptance.
 func (l *listeners) of(id mail.MessageID) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.told[id])
 }
 
-// A message that its leader did not live to apply is told by who takes over.
+// If a leader dies before applying a message, its successor reports the message.
 func TestTheHeirTellsWhatTheDeadLeaderCannot(t *testing.T) {
 	heard := listeners{told: map[mail.MessageID][]string{}}
 	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, tell: heard.record}).run(t, func(t *testing.T, w *world) {
 		_, dead := w.office(1)
 		first := w.submit(dead, 1)
-		time.Sleep(time.Second) // of virtual time: the others have applied it, and know who leads
+		time.Sleep(time.Second) // virtual time: let the others apply it and learn the leader
 		for _, name := range w.names {
 			if name != dead.name {
-				w.net.CutOneWay(name, dead.name) // they get the message, and cannot say so
+				w.net.CutOneWay(name, dead.name) // they receive the entry but cannot acknowledge it
 			}
 		}
 		if _, err := w.trySubmit(dead, 10); !errors.Is(err, queue.ErrUnsettled) {
@@ -58,16 +58,16 @@ func TestTheHeirTellsWhatTheDeadLeaderCannot(t *testing.T) {
 			defer heard.mu.Unlock()
 			return len(heard.told) == 2
 		})
-		time.Sleep(5 * time.Second) // of virtual time: for who would tell it again
+		time.Sleep(5 * time.Second) // virtual time: allow for duplicate reports
 		for id, by := range heard.told {
 			if len(by) != 1 || (by[0] == dead.name) != (id == first) {
-				t.Errorf("%s was told by %v, and %s is dead", id, by, dead.name)
+				t.Errorf("%s was reported by %v, want exactly one report, from the old leader %s only for the first message", id, by, dead.name)
 			}
 		}
 	})
 }
 
-// Where leads move while mail comes in, each message is told once.
+// Each message is reported once while leadership moves.
 func TestEachMessageIsToldOnceWhileLeadsMove(t *testing.T) {
 	heard := listeners{told: map[mail.MessageID][]string{}}
 	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, tell: heard.record}).run(t, func(t *testing.T, w *world) {
@@ -88,10 +88,10 @@ func TestEachMessageIsToldOnceWhileLeadsMove(t *testing.T) {
 			w.transfer(holder, 1, next)
 		}
 		submitting.Wait()
-		time.Sleep(5 * time.Second) // of virtual time
+		time.Sleep(5 * time.Second) // virtual time
 		for _, id := range all {
 			if by := heard.of(id); len(by) != 1 {
-				t.Errorf("%s was told by %v", id, by)
+				t.Errorf("%s was reported by %v, want exactly one node", id, by)
 			}
 		}
 	})

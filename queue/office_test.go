@@ -27,22 +27,22 @@ func eventually(t *testing.T, what string, condition func() bool) {
 		select {
 		case <-time.After(2 * time.Millisecond):
 		case <-late:
-			t.Fatal("never: " + what)
+			t.Fatal("timed out waiting for: " + what)
 		}
 	}
 }
 
-// phase is where a recipient of an open message is.
+// phase returns the state of recipient n of a queued message.
 func phase(t *testing.T, o *Office, id mail.MessageID, n int) state.Recipient {
 	t.Helper()
 	m, ok := o.Message(id)
 	if !ok {
-		t.Fatalf("%s is not open", id)
+		t.Fatalf("%s is not queued", id)
 	}
 	return m.Recipients[n]
 }
 
-// STYLE: decisions that wait while an entry is under way share the next one.
+// Claims that wait while an entry is in flight share the next entry.
 func TestClaimsOfManyGoroutinesShareEntries(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -71,7 +71,7 @@ func TestClaimsOfManyGoroutinesShareEntries(t *testing.T) {
 	for _, id := range ids[1:] {
 		wg.Go(func() { claim(id) })
 	}
-	// All of them are in the overlay when their groups wait for the log.
+	// The claims are in the overlay once their groups are waiting for the log.
 	eventually(t, "all claims wait", func() bool { return len(o.Due(state.DueRow{}, time.Now(), count)) == 0 })
 	close(gate)
 	wg.Wait()
@@ -82,7 +82,7 @@ func TestClaimsOfManyGoroutinesShareEntries(t *testing.T) {
 	})
 }
 
-// PROTOCOL 18: several attempts at one message are numbered ahead of folding.
+// PROTOCOL 18: concurrent attempts for one message are numbered before they are applied.
 func TestAttemptsAtOneMessageAreClaimedTogether(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -101,7 +101,7 @@ func TestAttemptsAtOneMessageAreClaimedTogether(t *testing.T) {
 	wg.Wait()
 	slices.Sort(numbers)
 	if !slices.Equal(numbers, []uint32{1, 2, 3}) {
-		t.Errorf("numbers %v", numbers)
+		t.Errorf("claim numbers = %v, want [1 2 3]", numbers)
 	}
 }
 
@@ -115,13 +115,13 @@ func TestOutOfOfficeNothingIsClaimedOrSent(t *testing.T) {
 	}
 	h.shards.stopLeading(1)
 	if err := o.MaySend(c); !errors.Is(err, ErrNotInOffice) {
-		t.Errorf("MaySend: %v", err)
+		t.Errorf("MaySend() = %v, want ErrNotInOffice", err)
 	}
 	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, ErrNotInOffice) {
-		t.Errorf("Claim: %v", err)
+		t.Errorf("Claim() = %v, want ErrNotInOffice", err)
 	}
 	if k := h.attempts.Query(c.Key()); k != attempt.Unsent {
-		t.Errorf("a refused dot counts as sent: %d", k)
+		t.Errorf("attempt state after a refused MaySend() = %d, want Unsent", k)
 	}
 }
 
@@ -140,19 +140,19 @@ func TestTheLastLookRefusesWhatIsStale(t *testing.T) {
 		{ID: "06h0gs1jkg01jze30d67", Number: 1, Recipients: []uint32{0}},
 	} {
 		if err := o.MaySend(stale); !errors.Is(err, ErrStale) {
-			t.Errorf("%+v: %v", stale, err)
+			t.Errorf("MaySend(%+v) = %v, want ErrStale", stale, err)
 		}
 	}
-	// A new leader was told that nothing was sent.
+	// This query tells a new leader that nothing was sent, which revokes the attempt.
 	h.attempts.Query(c.Key())
 	if err := o.MaySend(c); !errors.Is(err, ErrStale) {
-		t.Errorf("a revoked attempt: %v", err)
+		t.Errorf("MaySend() of a revoked attempt = %v, want ErrStale", err)
 	}
 	if err := h.Operate(t.Context(), ActRemove, id, "op", "test"); err != nil {
 		t.Fatal(err)
 	}
 	if err := o.MaySend(c); !errors.Is(err, ErrStale) {
-		t.Errorf("a removed message: %v", err)
+		t.Errorf("MaySend() of a removed message = %v, want ErrStale", err)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestAClaimWhoseCallerWentAwayIsReturned(t *testing.T) {
 		}
 	})
 	if _, err := o.Claim(ctx, id, []uint32{0}); !errors.Is(err, context.Canceled) {
-		t.Fatalf("err = %v", err)
+		t.Fatalf("Claim() = %v, want context.Canceled", err)
 	}
 	close(gone)
 	eventually(t, "it is returned", func() bool {
@@ -181,16 +181,16 @@ func TestAClaimWhoseCallerWentAwayIsReturned(t *testing.T) {
 	waitDue(t, o, 1)
 }
 
-// claimFor claims for a process that is not this one.
+// claimFor commits a claim on behalf of the process p.
 func (h *house) claimFor(o *Office, p event.Process, id mail.MessageID) {
 	h.t.Helper()
 	claimed := &event.Claimed{Number: 1, Recipients: []uint32{0}, By: p}
 	if v := h.shards.Propose(h.t.Context(), 1, event.Group{ID: id, Events: []event.Event{claimed}}); !v.Result.OK() {
-		h.t.Fatalf("%+v", v)
+		h.t.Fatalf("Propose(Claimed) = %+v, want OK", v)
 	}
 }
 
-// settler is an office like o that does no chores but when it is told to.
+// settler returns an active leader like o that runs no background tasks.
 func (h *house) settler(o *Office) *Office {
 	s := office.New(h.Queue.leaderOptions, o.Shard(), o.Term())
 	h.t.Cleanup(s.End)
@@ -234,19 +234,19 @@ func TestOldClaimsAreSettled(t *testing.T) {
 				return phase(t, o, id, 0).Phase == state.Pending
 			})
 			if took := time.Since(began); took < c.within {
-				t.Errorf("settled after %v, before %v", took, c.within)
+				t.Errorf("the claim was settled after %v, want at least %v", took, c.within)
 			}
 			if k := h.kinds(id); k[len(k)-1] != c.ends {
-				t.Errorf("history %v", k)
+				t.Errorf("history = %v, want it to end in %v", k, c.ends)
 			}
 			if m, _ := o.Message(id); m.Held != c.hold {
-				t.Errorf("held: %v", m.Held)
+				t.Errorf("Held = %v, want %v", m.Held, c.hold)
 			}
 		})
 	}
 }
 
-// PROTOCOL 33: sent and waiting is left alone while the process answers.
+// PROTOCOL 33: an attempt that is waiting for its final reply is left alone while its process responds.
 func TestAWaitingProcessIsLeftAlone(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -258,20 +258,20 @@ func TestAWaitingProcessIsLeftAlone(t *testing.T) {
 	})
 	h.claimFor(o, event.Process{Node: "n2", Boot: 7}, id)
 	if wait := h.settler(o).Settle(t.Context()); wait != time.Second {
-		t.Errorf("asked again after %v", wait)
+		t.Errorf("Settle() = %v, want 1s", wait)
 	}
 	if phase(t, o, id, 0).Phase != state.InFlight {
-		t.Error("not left alone")
+		t.Error("the recipient is no longer in flight")
 	}
-	// It reports the outcome itself, through whoever leads.
+	// The process reports the outcome itself, through the current leader.
 	err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{
 		&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: 1}}}})
 	if _, open := o.Message(id); err != nil || open {
-		t.Errorf("not closed: %v", err)
+		t.Errorf("Resolve() = %v, want nil and a completed message", err)
 	}
 }
 
-// A claim of this office that is in nobody's hands comes back.
+// A claim by this process without a running attempt is returned.
 func TestAnOrphanedClaimIsReturned(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -281,8 +281,7 @@ func TestAnOrphanedClaimIsReturned(t *testing.T) {
 	waitDue(t, o, 1)
 }
 
-// A verdict that is not put on record is given again soon, not at the next
-// look for idle claims.
+// A settlement that fails to commit is retried promptly, not at the next periodic check.
 func TestAVerdictThatIsRefusedIsGivenAgainSoon(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -294,7 +293,7 @@ func TestAVerdictThatIsRefusedIsGivenAgainSoon(t *testing.T) {
 		}
 	})
 	if wait := h.settler(o).Settle(t.Context()); wait > 100*time.Millisecond {
-		t.Errorf("given again after %v", wait)
+		t.Errorf("Settle() = %v, want at most 100ms", wait)
 	}
 }
 
@@ -307,11 +306,11 @@ func TestAnsweringANewLeader(t *testing.T) {
 	ask := attempt.Question{Boot: h.self.Boot, Attempts: []attempt.Named{{ID: "a", Number: 1}, {ID: "a", Number: 2}, {ID: "b", Number: 1}}}
 	k, err := h.serveAttempts(t.Context(), ask)
 	if want := []attempt.Knowledge{attempt.Waiting, attempt.Unsent, attempt.Unsent}; err != nil || !slices.Equal(k.Known, want) {
-		t.Errorf("%v, %v", k.Known, err)
+		t.Errorf("serveAttempts() = %v, %v, want %v", k.Known, err, want)
 	}
 	ask.Boot++
 	if k, err = h.serveAttempts(t.Context(), ask); err != nil || k.Boot != h.self.Boot || k.Known != nil {
-		t.Errorf("asked after another boot: %+v, %v", k, err)
+		t.Errorf("serveAttempts() for another boot = %+v, %v, want this boot and no attempts", k, err)
 	}
 }
 
@@ -329,18 +328,18 @@ func TestDamagedContentIsHeld(t *testing.T) {
 			h.shards.Propose(t.Context(), 1, event.Group{ID: id, Events: []event.Event{part}})
 		}
 		if v := h.shards.Propose(t.Context(), 1, event.Group{ID: id, Events: []event.Event{a}}); !v.Result.OK() {
-			t.Fatalf("%+v", v)
+			t.Fatalf("Propose(Accepted) = %+v, want OK", v)
 		}
 		r, _, err := o.Content(id)
 		if parts > 0 && err == nil {
 			var b []byte
 			b, err = io.ReadAll(r)
 			if len(b) != 0 {
-				t.Errorf("damaged content was given out: %q", b)
+				t.Errorf("Content() returned damaged data: %q", b)
 			}
 		}
 		if !errors.Is(err, ErrDamaged) {
-			t.Errorf("parts %d: err = %v", parts, err)
+			t.Errorf("Content() with %d parts = %v, want ErrDamaged", parts, err)
 		}
 		eventually(t, "held", func() bool { m, ok := o.Message(id); return ok && m.Held })
 	}
@@ -350,7 +349,7 @@ func TestContentOfNoMessage(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
 	if _, _, err := o.Content(h.newMessageID(1)); !errors.Is(err, ErrNotFound) {
-		t.Errorf("err = %v", err)
+		t.Errorf("Content() = %v, want ErrNotFound", err)
 	}
 }
 
@@ -377,10 +376,10 @@ func TestResolveTriesUntilItIsRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := h.Resolve(t.Context(), delivered); err != nil {
-		t.Errorf("a refused outcome is an error: %v", err)
+		t.Errorf("repeated Resolve() = %v, want nil", err)
 	}
 	if _, open := o.Message(id); open || h.attempts.Len() != 0 {
-		t.Error("not recorded")
+		t.Error("the outcome was not committed: the message or its attempt remains")
 	}
 }
 
@@ -404,21 +403,21 @@ func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 	defer cancel()
 	err = h.Resolve(ctx, Outcome{ID: id, Events: []event.Event{&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: c.Number}}}})
 	if !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("err = %v", err)
+		t.Errorf("Resolve() = %v, want DeadlineExceeded", err)
 	}
 	if k := h.attempts.Query(c.Key()); k != attempt.Lost {
-		t.Errorf("knowledge %d, want Lost", k)
+		t.Errorf("attempt state = %d, want Lost", k)
 	}
 }
 
-// PROTOCOL 20: a clock that is off lets nothing expire and warns nobody.
+// PROTOCOL 20: an untrusted clock causes neither expiry nor delay warnings.
 func TestAnUntrustedClockLetsNothingExpire(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
 	eventually(t, "the clock is compared for the first time", h.clock.Guard.Compared)
 	h.clock.Guard.Compare([]time.Duration{time.Hour, time.Hour}, 3)
 	if h.ClockTrusted() {
-		t.Fatal("trusted")
+		t.Fatal("ClockTrusted() = true, want false")
 	}
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	c, err := o.Claim(t.Context(), id, []uint32{0})
@@ -433,17 +432,17 @@ func TestAnUntrustedClockLetsNothingExpire(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.Warned != 0 || h.total() != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("recipient = %+v, want pending, not warned, and no DSN", r)
 	}
 	if err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Warned{Recipients: []uint32{0}, Step: 1}}}); err != nil {
 		t.Error(err)
 	}
 	if r := phase(t, o, id, 0); r.Warned != 0 {
-		t.Error("warned")
+		t.Error("a delay warning was recorded despite the untrusted clock")
 	}
 }
 
-// Who failed in the report that is put off fails when the report can be sent.
+// If a DSN is postponed, the failures that it covers are postponed too.
 func TestAnUntrustedClockLetsNobodyFailUnreported(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -466,10 +465,10 @@ func TestAnUntrustedClockLetsNobodyFailUnreported(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := phase(t, o, id, 0); r.Phase != want {
-			t.Errorf("a report is owed: %t; the failed recipient is %v", reported, r.Phase)
+			t.Errorf("with DSN %t: the failed recipient is %v, want %v", reported, r.Phase, want)
 		}
 		if r := phase(t, o, id, 1); r.Phase != state.Pending {
-			t.Errorf("a report is owed: %t; the expired recipient is %v", reported, r.Phase)
+			t.Errorf("with DSN %t: the expired recipient is %v, want pending", reported, r.Phase)
 		}
 	}
 }
@@ -479,11 +478,11 @@ func TestOutcomesThatMakeNoSense(t *testing.T) {
 	h.office()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	if err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Delivered{Recipients: []uint32{7}}}}); err == nil {
-		t.Error("a recipient that does not exist was delivered to")
+		t.Error("Resolve() for a nonexistent recipient succeeded, want an error")
 	}
 	large := &event.Accepted{Content: make([]byte, event.MaxPart+1)}
 	if err := h.Resolve(t.Context(), Outcome{ID: id, Report: large}); err == nil {
-		t.Error("a report too large for a group is taken")
+		t.Error("Resolve() with an oversized DSN succeeded, want an error")
 	}
 }
 

@@ -23,10 +23,10 @@ func TestWhatAnOperatorDoesIsOnRecord(t *testing.T) {
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	for _, act := range []Act{ActHold, ActHold, ActRelease, ActRetry, ActRemove} {
 		if err := h.Operate(ctx, act, id, "op", "test"); err != nil {
-			t.Errorf("%s: %v", act, err)
+			t.Errorf("Operate(%s): %v", act, err)
 		}
 		if m, ok := o.Message(id); act == ActHold && (!ok || !m.Held || m.HeldBy != "op" || m.HeldWhy != "test") {
-			t.Errorf("after hold: %+v", m)
+			t.Errorf("message after hold = %+v, want held by op with reason test", m)
 		}
 	}
 	want := []event.Kind{event.KindAccepted, event.KindHeld, event.KindReleased, event.KindRetried, event.KindRemoved}
@@ -34,18 +34,17 @@ func TestWhatAnOperatorDoesIsOnRecord(t *testing.T) {
 		t.Errorf("history %v, want %v", k, want)
 	}
 	if err := h.Operate(ctx, ActHold, id, "op", ""); !errors.Is(err, ErrNotFound) {
-		t.Errorf("a removed message: %v", err)
+		t.Errorf("Operate() on a removed message = %v, want ErrNotFound", err)
 	}
 	if err := h.Operate(ctx, "smash", id, "op", ""); err == nil {
-		t.Error("an unknown act is done")
+		t.Error("Operate() with an unknown action succeeded, want an error")
 	}
 	if _, err := h.OperateAll(ctx, "smash", Selection{}, "op", ""); err == nil {
-		t.Error("an unknown act is done")
+		t.Error("OperateAll() with an unknown action succeeded, want an error")
 	}
 }
 
-// A message that was delivered while nobody knew what became of an act was not removed,
-// held or returned.
+// If a message is delivered while an operation's outcome is unknown, the operation must not report success.
 func TestAnActIsNotDoneToWhatWasDelivered(t *testing.T) {
 	acts := map[string]func(h *house, id mail.MessageID) error{
 		"bounce": func(h *house, id mail.MessageID) error { return h.Bounce(t.Context(), id, nil, "op", "") },
@@ -92,13 +91,13 @@ func TestAnActIsNotDoneToWhatWasDelivered(t *testing.T) {
 				}
 			})
 			if err := act(h, id); !errors.Is(err, ErrNotFound) {
-				t.Errorf("err = %v; the message was delivered", err)
+				t.Errorf("operation on a delivered message = %v, want ErrNotFound", err)
 			}
 		})
 	}
 }
 
-// A removal whose answer was lost and which is found done is a success.
+// A removal whose response was lost succeeds if the retry finds it applied.
 func TestAnActWithAnUnknownOutcomeIsTriedAgain(t *testing.T) {
 	h := open(t, 1, Options{})
 	h.office()
@@ -118,7 +117,7 @@ func TestAnActWithAnUnknownOutcomeIsTriedAgain(t *testing.T) {
 	defer cancel()
 	h.shards.stopLeading(1)
 	if err := h.Operate(ctx, ActRemove, id, "op", ""); !errors.Is(err, ErrUnavailable) {
-		t.Errorf("without a leader: %v", err)
+		t.Errorf("Operate() without a leader = %v, want ErrUnavailable", err)
 	}
 }
 
@@ -143,7 +142,7 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 	for cursor := ""; ; {
 		page, err := h.List(ctx, Selection{}, cursor, 7)
 		if err != nil || len(page.Messages) > 7 || len(page.Stale) != 0 {
-			t.Fatalf("%d messages, stale %v, %v", len(page.Messages), page.Stale, err)
+			t.Fatalf("List() = %d messages, stale %v, %v, want at most 7 and no stale shards", len(page.Messages), page.Stale, err)
 		}
 		for _, m := range page.Messages {
 			got = append(got, m.Accepted.ID)
@@ -173,17 +172,17 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 	} {
 		page, err := h.List(ctx, c.s, "", 100)
 		if err != nil || len(page.Messages) != c.n || page.Cursor != "" {
-			t.Errorf("%+v: %d messages, %v", c.s, len(page.Messages), err)
+			t.Errorf("List(%+v) = %d messages, %v, want %d on one page", c.s, len(page.Messages), err, c.n)
 		}
 	}
 	for _, s := range []Selection{{State: "odd"}, {If: "bad"}} {
 		if _, err := h.List(ctx, s, "", 1); err == nil {
-			t.Errorf("%+v is taken", s)
+			t.Errorf("List(%+v) succeeded, want an error", s)
 		}
 	}
 	n, err := h.OperateAll(ctx, ActRemove, Selection{Domain: "c.example"}, "op", "test")
 	if totals, _ := h.Count(ctx); err != nil || n != 15 || totals.Total != 15 || totals.Held+totals.Due != 15 {
-		t.Errorf("%d removed, %+v left, %v", n, totals, err)
+		t.Errorf("OperateAll() removed %d and left %+v, error %v, want 15 removed and 15 left", n, totals, err)
 	}
 }
 
@@ -191,15 +190,14 @@ func TestShowOfAnUnknownMessage(t *testing.T) {
 	h := open(t, 1, Options{})
 	h.office()
 	if _, _, err := h.Show(t.Context(), h.newMessageID(1)); !errors.Is(err, ErrNotFound) {
-		t.Errorf("err = %v", err)
+		t.Errorf("Show() = %v, want ErrNotFound", err)
 	}
 	if _, _, err := h.Show(t.Context(), h.newMessageID(9)); err == nil {
-		t.Error("a shard that does not exist is shown")
+		t.Error("Show() for a nonexistent shard succeeded, want an error")
 	}
 }
 
-// Who follows gets the history and then all that comes: nothing twice, nothing
-// missing, however the two meet.
+// A follower gets the history and then all new records, with no gap or duplicate at the transition.
 func TestFollowingMissesNothing(t *testing.T) {
 	h := open(t, 2, Options{})
 	h.office()
@@ -220,27 +218,27 @@ func TestFollowingMissesNothing(t *testing.T) {
 	err := h.Events(ctx, "", true, func(r state.Record) bool {
 		a, ok := r.Event.(*event.Accepted)
 		if !ok || a.Content != nil || r.At.IsZero() || r.Term == 0 {
-			t.Errorf("record %+v", r)
+			t.Errorf("record = %+v, want an Accepted event with time and term but no content", r)
 		}
 		seen[r.ID]++
 		return len(seen) < count
 	})
 	if err != nil || len(seen) != count {
-		t.Fatalf("%d messages seen, %v", len(seen), err)
+		t.Fatalf("Events() saw %d messages, error %v, want %d", len(seen), err, count)
 	}
 	for id, n := range seen {
 		if n != 1 {
-			t.Errorf("%s was seen %d times", id, n)
+			t.Errorf("%s was seen %d times, want once", id, n)
 		}
 	}
-	submitting.Wait() // followers are told a moment before the state shows it
+	submitting.Wait() // followers are notified just before the state is readable
 	n := 0
 	if err := h.Events(ctx, "", false, func(state.Record) bool { n++; return true }); err != nil || n != count {
-		t.Errorf("%d records, %v", n, err)
+		t.Errorf("Events() returned %d records, %v, want %d", n, err, count)
 	}
 	n = 0
 	if err := h.Events(ctx, "", false, func(state.Record) bool { n++; return n < 3 }); err != nil || n != 3 {
-		t.Errorf("stopped after %d records, %v", n, err)
+		t.Errorf("Events() stopped after %d records, %v, want 3", n, err)
 	}
 }
 
@@ -260,11 +258,11 @@ func TestFollowingOneMessage(t *testing.T) {
 		return len(kinds) < 2
 	})
 	if err != nil || !slices.Equal(kinds, []event.Kind{event.KindAccepted, event.KindRemoved}) {
-		t.Errorf("%v, %v", kinds, err)
+		t.Errorf("Events() = %v, %v, want Accepted and Removed", kinds, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if err := h.Events(ctx, id, true, func(state.Record) bool { return true }); err != nil {
-		t.Errorf("the end of the context is an error: %v", err)
+		t.Errorf("Events() after cancellation = %v, want nil", err)
 	}
 }

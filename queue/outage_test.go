@@ -12,17 +12,17 @@ import (
 	"quorumta/queue/state"
 )
 
-// A node is cut off for longer than its clients wait, and the others deliver what it was handing
-// over. Its client hears 451 and sends the message again: who has got it is on record as in doubt.
+// A node is partitioned for longer than its clients wait, and the others deliver the message that it
+// submitted. The client gets 451 and will resubmit, so the delivered recipients are recorded as in doubt.
 func TestWhatWentOutAndWasTold451IsInDoubt(t *testing.T) {
 	inPatientWorld(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
-		time.Sleep(5 * time.Second) // of virtual time: the lead is where it belongs
+		time.Sleep(5 * time.Second) // virtual time: let leadership settle
 		o, leader := w.office(1)
 		deaf := w.nodes["n1"]
 		if deaf == leader {
 			deaf = w.nodes["n2"]
 		}
-		w.net.CutOneWay(leader.name, deaf.name) // who takes the message, and cannot say so
+		w.net.CutOneWay(leader.name, deaf.name) // the leader commits the message but cannot respond
 		var drawn mail.MessageID
 		told := make(chan error, 1)
 		go func() {
@@ -48,11 +48,11 @@ func TestWhatWentOutAndWasTold451IsInDoubt(t *testing.T) {
 		if err := <-told; !errors.Is(err, queue.ErrUnsettled) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
 		}
-		time.Sleep(10 * time.Minute) // of virtual time
+		time.Sleep(10 * time.Minute) // virtual time
 		w.net.Heal()
 		want := []event.Kind{event.KindAccepted, event.KindClaimed, event.KindDelivered, event.KindDoubted}
 		w.within(10*time.Second, "it is in doubt", func() bool { return slices.Equal(w.kinds(leader, drawn), want) })
-		time.Sleep(time.Minute) // of virtual time
+		time.Sleep(time.Minute) // virtual time
 		if kinds := w.kinds(leader, drawn); !slices.Equal(kinds, want) {
 			t.Errorf("history %v, want %v", kinds, want)
 		}

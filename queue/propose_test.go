@@ -13,7 +13,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// distant is a way to a shard that another node leads.
+// remoteLeaderTransport simulates a shard that another node leads.
 type distant struct {
 	clusterTransport
 	asked event.Entry
@@ -26,8 +26,7 @@ func (d *distant) Call(_ context.Context, _, _ string, request []byte) (reply []
 	return []byte{byte(state.Applied)}, err
 }
 
-// While members of level 6 are there, one of them may lead: it would refuse a field that it does not
-// know.
+// While the cluster is at format version 6, the leader may be an older member that rejects unknown fields.
 func TestALeaderIsAskedInWordsOfTheLevel(t *testing.T) {
 	for _, level := range []int{6, event.Newest} {
 		way := &distant{}
@@ -35,22 +34,22 @@ func TestALeaderIsAskedInWordsOfTheLevel(t *testing.T) {
 		removed := &event.Removed{By: "quorumta", Recalled: true}
 		v := all.Propose(t.Context(), 1, event.Group{ID: mail.NewMessageID(time.Now(), 1, [5]byte{}), Events: []event.Event{removed}})
 		if v.Err != nil || v.Result != state.Applied {
-			t.Fatalf("%+v", v)
+			t.Fatalf("Propose() = %+v, want Applied", v)
 		}
 		if got := way.asked.Groups[0].Events[0].(*event.Removed); got.Recalled != (level >= 7) || !removed.Recalled {
-			t.Errorf("level %d: asked for %+v", level, got)
+			t.Errorf("format version %d: proposed %+v, want Recalled only from version 7 and the original event unchanged", level, got)
 		}
 	}
 }
 
-// An outcome that is not known stays so, whatever has led to it: here and at the node that has asked.
+// An unknown outcome stays unknown whatever its cause, both locally and on the requesting node.
 func TestAnUnknownOutcomeIsNoRefusal(t *testing.T) {
 	for _, why := range []error{cluster.ErrDiskFull, cluster.ErrNotLeader} {
 		if v := (batch.Verdict{Err: classifyProposeError(fmt.Errorf("%w: %w", cluster.ErrUnknownOutcome, why))}); v.NotProposed() {
-			t.Errorf("%v", v.Err)
+			t.Errorf("NotProposed() = true for %v, want false", v.Err)
 		}
 		if v := (batch.Verdict{Err: classifyProposeError(why)}); !v.NotProposed() {
-			t.Errorf("%v", v.Err)
+			t.Errorf("NotProposed() = false for %v, want true", v.Err)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// Entries under way together may overtake each other. Who follows is told the
-// time that is on record, by which he knows what he has been told.
+// Concurrent entries may be reordered. Followers must get the stored timestamp, because they use it to detect
+// duplicates.
 func TestFollowersAreToldTheTimeOnRecord(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -28,6 +28,6 @@ func TestFollowersAreToldTheTimeOnRecord(t *testing.T) {
 	var kept []state.Record
 	_ = h.shards.View(o.Shard(), func(r state.Reader) { kept, _ = state.History(r, id) })
 	if n := len(kept); n != 2 || len(told) != 2 || !told[1].At.Equal(kept[1].At) {
-		t.Errorf("told %+v, on record %+v", told, kept)
+		t.Errorf("published %+v, stored %+v, want two records with equal timestamps", told, kept)
 	}
 }

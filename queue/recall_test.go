@@ -12,7 +12,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// deliver claims what is due on a node, and sends it, until stop is closed.
+// deliver claims and sends the node's due messages until stop is closed.
 func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 	for {
 		m.mu.Lock()
@@ -41,9 +41,8 @@ func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 	}
 }
 
-// A leader falls silent after it has recorded messages whose submitter never heard of
-// that, and another takes office just as the submitter gives up: whatever a client was
-// told is true.
+// A leader stops responding after committing messages without acknowledging them, and a successor takes over
+// just as the submitter gives up. Every reply to a client must be true.
 func TestWhatIsTold451AsAnotherTakesOfficeIsNotSent(t *testing.T) {
 	for _, heirGoesOn := range []time.Duration{2800 * time.Millisecond, 3 * time.Second, 3200 * time.Millisecond, 3400 * time.Millisecond} {
 		t.Run(heirGoesOn.String(), func(t *testing.T) { givesUpAsAnotherTakesOffice(t, heirGoesOn) })
@@ -52,7 +51,7 @@ func TestWhatIsTold451AsAnotherTakesOfficeIsNotSent(t *testing.T) {
 
 func givesUpAsAnotherTakesOffice(t *testing.T, heirGoesOn time.Duration) {
 	inPatientWorld(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
-		time.Sleep(5 * time.Second) // of virtual time: the lead is where it belongs
+		time.Sleep(5 * time.Second) // virtual time: let leadership settle
 		_, leader := w.office(1)
 		others := slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return n == leader.name })
 		submitter, heir := w.nodes[others[0]], w.nodes[others[1]]
@@ -94,7 +93,7 @@ func givesUpAsAnotherTakesOffice(t *testing.T, heirGoesOn time.Duration) {
 		time.Sleep(heirGoesOn)
 		w.net.Resume(heir.name)
 		submitting.Wait()
-		time.Sleep(20 * time.Second) // of virtual time: all that is ever sent has been
+		time.Sleep(20 * time.Second) // virtual time: let all deliveries finish
 		w.net.Resume(leader.name)
 		w.net.Heal()
 		close(stop)
@@ -113,7 +112,7 @@ func givesUpAsAnotherTakesOffice(t *testing.T, heirGoesOn time.Duration) {
 	})
 }
 
-// submitNoting submits a message and notes its newest id, which a refusal does not tell.
+// submitNoting submits a message and stores its latest ID in drawn, since a failure returns none.
 func (w *world) submitNoting(m *member, drawn *mail.MessageID) (mail.MessageID, error) {
 	u, err := m.queue.Begin(w.t.Context(), func(id mail.MessageID) []byte {
 		*drawn = id

@@ -8,8 +8,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// Who replaces a message by a report hears whether the report is on record: also where the first try
-// had an unknown outcome, and not where the message had ended before.
+// Replace reports whether the DSN was committed: true even after an unknown outcome, and false if the message
+// had already completed.
 func TestReplaceTellsWhetherTheReportIsOnRecord(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -35,7 +35,7 @@ func TestReplaceTellsWhetherTheReportIsOnRecord(t *testing.T) {
 		report := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: address("a@b.example")}}}, Content: []byte(name)}
 		replaced, err := h.Replace(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Removed{By: "quorumta"}}, Report: report})
 		if err != nil || replaced != want {
-			t.Errorf("%s: replaced %v, %v", name, replaced, err)
+			t.Errorf("%s: Replace() = %v, %v, want %v", name, replaced, err, want)
 		}
 		found := false
 		page, err := h.List(t.Context(), Selection{}, "", 10)
@@ -46,10 +46,10 @@ func TestReplaceTellsWhetherTheReportIsOnRecord(t *testing.T) {
 			found = found || m.Accepted.Cause == id
 		}
 		if found != want {
-			t.Errorf("%s: the report is there: %v", name, found)
+			t.Errorf("%s: DSN queued = %v, want %v", name, found, want)
 		}
 		if _, open := o.Message(id); open {
-			t.Errorf("%s: the message is still there", name)
+			t.Errorf("%s: the original message is still queued", name)
 		}
 	}
 }

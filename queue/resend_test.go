@@ -17,7 +17,7 @@ func (h *house) hasContent(id mail.MessageID) (has bool) {
 	return has
 }
 
-// returned is a message that has ended, since an operator has sent it back.
+// submitAndBounce submits a message and bounces it as an operator would.
 func (h *house) returned(s Submission) mail.MessageID {
 	h.t.Helper()
 	u, err := h.Begin(h.t.Context(), received)
@@ -47,20 +47,20 @@ func TestKeptContentEnds(t *testing.T) {
 			id := h.returned(submission("a@b.example"))
 			eventually(t, "the content to be gone", func() bool { return !h.hasContent(id) })
 			if _, err := h.Resend(t.Context(), id, nil, "op", ""); !errors.Is(err, ErrNotResent) {
-				t.Error(err)
+				t.Errorf("Resend() = %v, want ErrNotResent", err)
 			}
 		})
 	}
 }
 
-// A message goes again as it went: with the changes to its header, and with what rules have said of each.
+// A resent message keeps its header edits and per-recipient policy actions.
 func TestResend(t *testing.T) {
 	h := open(t, 1, Options{KeepContent: time.Hour, UploadTimeout: 400 * time.Millisecond})
 	h.office()
 	s := asked()
 	s.Header = []mail.HeaderEdit{{Put: "X-Rule: yes\r\n"}}
 	id := h.returned(s)
-	time.Sleep(300 * time.Millisecond) // for the sweep, which leaves it
+	time.Sleep(300 * time.Millisecond) // let the sweep run, which must keep the content
 	for want, to := range map[string][]mail.Address{
 		"a@b.example [{folder junk}] false;b@b.example [] false;": nil,
 		"c@b.example [] false;a@b.example [{folder junk}] false;": {{Local: "c", Domain: "b.example"}, {Local: "a", Domain: "b.example"}},
@@ -79,10 +79,10 @@ func TestResend(t *testing.T) {
 			got += fmt.Sprintf("%s %v %t;", r.Address, m.Handling(uint32(i)).Vars, r.Phase == state.Held)
 		}
 		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" || m.Accepted.Resent != (event.Resent{Of: id, By: "op", Why: "asked for"}) {
-			t.Errorf("%s, want %s; %q; %+v", got, want, text, m.Accepted.Resent)
+			t.Errorf("resent recipients = %s, want %s; content %q; Resent %+v", got, want, text, m.Accepted.Resent)
 		}
 		if _, err := h.Resend(t.Context(), made, nil, "op", ""); !errors.Is(err, ErrNotResent) {
-			t.Errorf("one that is open: %v", err)
+			t.Errorf("Resend() of a queued message = %v, want ErrNotResent", err)
 		}
 	}
 }
@@ -99,6 +99,6 @@ func TestResendKeepsTheReleaseTime(t *testing.T) {
 	}
 	m, _, err := h.Show(t.Context(), id)
 	if err != nil || !m.Accepted.NotBefore().Equal(s.Release) || !m.Accepted.Envelope.RequireTLS {
-		t.Errorf("%+v, %v", m, err)
+		t.Errorf("Show() = %+v, %v, want the original release time and RequireTLS", m, err)
 	}
 }

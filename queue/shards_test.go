@@ -15,8 +15,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// without is a node that leads no shard, and a shard that it has no replica of
-// and knows the leader of.
+// nodeWithoutReplica returns a node that leads no shard, and a shard whose leader it knows but that it has no
+// replica of.
 func (w *world) without() (*member, uint16) {
 	w.t.Helper()
 	var found *member
@@ -41,7 +41,7 @@ func (w *world) without() (*member, uint16) {
 	return found, lacks
 }
 
-// A node without a replica of a shard uses it and asks it as any other.
+// A node can submit to and query a shard that it has no replica of.
 func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4", "n5"}, 3, func(t *testing.T, w *world) {
 		m, shard := w.without()
@@ -67,9 +67,9 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 		}
 		want := []event.Kind{event.KindAccepted, event.KindHeld}
 		if k := w.kinds(m, id); !slices.Equal(k, want) {
-			t.Errorf("history %v", k)
+			t.Errorf("history = %v, want %v", k, want)
 		}
-		w.within(10*time.Second, "the leaders list it", func() bool { // leads may be evened meanwhile
+		w.within(10*time.Second, "the leaders list it", func() bool { // leadership may be rebalanced meanwhile
 			page, err := m.queue.List(t.Context(), queue.Selection{State: "held"}, "", 10)
 			return err == nil && len(page.Messages) == 1 && len(page.Stale) == 0
 		})
@@ -83,13 +83,13 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 			history = append(history, r.Event.Kind())
 			return true
 		}); err != nil || !slices.Equal(history, want) {
-			t.Errorf("history %v, %v", history, err)
+			t.Errorf("Events() = %v, %v, want %v", history, err, want)
 		}
 	})
 }
 
-// Shards come and go while mail flows: a new one is used, one that retires
-// takes no new mail and keeps what it has, and an empty one goes.
+// Shards can be added and removed while mail flows. A new shard is used, a retiring one keeps its mail but
+// accepts no more, and an empty one is removed.
 func TestShardsComeAndGo(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m := w.nodes["n1"]
@@ -105,11 +105,11 @@ func TestShardsComeAndGo(t *testing.T) {
 		w.within(time.Minute, "the empty shard has gone", func() bool { return !slices.Contains(m.node.Shards(), 5) })
 		for range 20 {
 			if id, err := w.trySubmit(m, 10); err != nil || id.Shard() > 3 {
-				t.Errorf("submitted as %s of shard %d, %v", id, id.Shard(), err)
+				t.Errorf("trySubmit() = %s on shard %d, %v, want a shard that is not retiring", id, id.Shard(), err)
 			}
 		}
 		if !slices.Contains(m.node.Shards(), 4) {
-			t.Fatal("a shard with mail has gone")
+			t.Fatal("a shard that still has mail was removed")
 		}
 		o, _ := w.office(4)
 		c, err := o.Claim(t.Context(), kept, []uint32{0})
@@ -120,15 +120,15 @@ func TestShardsComeAndGo(t *testing.T) {
 			t.Fatal(err)
 		}
 		if k := w.kinds(m, kept); len(k) != 3 {
-			t.Errorf("history %v", k)
+			t.Errorf("history = %v, want 3 events", k)
 		}
 		if n, err := m.queue.Count(t.Context()); err != nil || n.Total < 20 || len(n.Stale) != 0 {
-			t.Errorf("%+v, %v", n, err)
+			t.Errorf("Count() = %+v, %v, want at least 20 messages and no stale shards", n, err)
 		}
 	})
 }
 
-// What is restored is let go at whatever node the operator asks.
+// Restored mail can be resumed through any node.
 func TestResumingThroughAnyNode(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var ids []mail.MessageID
@@ -140,13 +140,13 @@ func TestResumingThroughAnyNode(t *testing.T) {
 			o, _ := w.office(shard + 1)
 			suspended := event.Group{Events: []event.Event{&event.Suspended{By: "restore"}}}
 			if v := o.Propose(t.Context(), []event.Group{suspended})[0]; !v.Result.OK() {
-				t.Fatalf("%+v", v)
+				t.Fatalf("Propose(Suspended) = %+v, want OK", v)
 			}
 		}
 		m := w.nodes["n2"]
 		n, err := m.queue.Count(t.Context())
 		if err != nil || n.Restored != n.Total || len(n.Suspended) != 3 {
-			t.Errorf("%+v, %v", n, err)
+			t.Errorf("Count() = %+v, %v, want all messages restored, on 3 shards", n, err)
 		}
 		for _, id := range ids {
 			if err := m.queue.Operate(t.Context(), queue.ActResume, id, "op", ""); err != nil {
@@ -154,20 +154,20 @@ func TestResumingThroughAnyNode(t *testing.T) {
 			}
 		}
 		if n, err = m.queue.Count(t.Context()); err != nil || n.Restored != n.Total-3 {
-			t.Errorf("%+v, %v", n, err)
+			t.Errorf("Count() = %+v, %v, want 3 messages resumed", n, err)
 		}
 		if err := m.queue.Resume(t.Context(), "op"); err != nil {
 			t.Fatal(err)
 		}
 		if n, err = m.queue.Count(t.Context()); err != nil || n.Restored != 0 || len(n.Suspended) != 0 || n.Due != n.Total {
-			t.Errorf("%+v, %v", n, err)
+			t.Errorf("Count() = %+v, %v, want all messages resumed and due", n, err)
 		}
 		foreign := mail.NewMessageID(time.Now(), 9, [5]byte{})
 		if err := m.queue.Operate(t.Context(), queue.ActHold, foreign, "op", ""); !errors.Is(err, queue.ErrNotFound) {
-			t.Errorf("a message of no shard: %v", err)
+			t.Errorf("Operate() for a nonexistent shard = %v, want ErrNotFound", err)
 		}
 		if _, _, err := m.queue.Show(t.Context(), foreign); !errors.Is(err, queue.ErrNotFound) {
-			t.Errorf("a message of no shard: %v", err)
+			t.Errorf("Show() for a nonexistent shard = %v, want ErrNotFound", err)
 		}
 	})
 }

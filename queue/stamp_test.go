@@ -9,8 +9,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// PROTOCOL 20: stamps never go back, so one from a clock that jumped would put
-// off all that comes after it, on every node, until real time has come there.
+// PROTOCOL 20: timestamps never decrease, so one from a clock that jumped ahead would delay all later mail on
+// every node until real time caught up.
 func TestAClockThatJumpsPutsNothingOff(t *testing.T) {
 	var ahead atomic.Int64
 	h := open(t, 1, Options{Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
@@ -25,8 +25,7 @@ func TestAClockThatJumpsPutsNothingOff(t *testing.T) {
 	}
 }
 
-// PROTOCOL 20: a clock that jumps ahead bounces nobody, warns nobody, and
-// forgets nothing, until it is right again.
+// PROTOCOL 20: a clock that jumps ahead causes no bounces, delay warnings or pruning until it is corrected.
 func TestAClockThatJumpsEndsNothing(t *testing.T) {
 	var ahead, readings atomic.Int64
 	h := open(t, 1, Options{UploadTimeout: 4 * time.Second, Now: func() time.Time {
@@ -58,7 +57,7 @@ func TestAClockThatJumpsEndsNothing(t *testing.T) {
 	}
 	ahead.Store(int64(30 * 24 * time.Hour))
 	if h.ClockTrusted() {
-		t.Fatal("trusted")
+		t.Fatal("ClockTrusted() = true, want false")
 	}
 	for _, ev := range []event.Event{
 		&event.Warned{Recipients: []uint32{0}, Step: 1},
@@ -69,10 +68,9 @@ func TestAClockThatJumpsEndsNothing(t *testing.T) {
 		}
 	}
 	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.Warned != 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("recipient = %+v, want pending and not warned", r)
 	}
-	// By this clock the upload and the history are too old; a sweep looks at it
-	// each second.
+	// By this clock the upload and the history have expired. The sweep runs every second.
 	if n := len(o.Outdated(h.o.Now())); n < 2 {
 		t.Fatalf("%d things are outdated, want an upload and a day", n)
 	}
@@ -82,7 +80,7 @@ func TestAClockThatJumpsEndsNothing(t *testing.T) {
 		for _, e := range h.faults.entries {
 			for _, kind := range []event.Kind{event.KindExpired, event.KindWarned, event.KindPruned, event.KindSwept} {
 				if has(e, kind) {
-					t.Errorf("%s was proposed", kind)
+					t.Errorf("%s was proposed despite the untrusted clock", kind)
 				}
 			}
 		}

@@ -38,8 +38,8 @@ func (h *house) total() uint64 {
 	return totals.Total
 }
 
-// PROTOCOL 19: an unknown outcome is asked after on the same shard; the message
-// that was committed is not committed twice.
+// PROTOCOL 19: after an unknown outcome, the submission is retried on the same shard and is not committed
+// twice.
 func TestAnUnknownOutcomeThatCommittedIsASuccess(t *testing.T) {
 	h := open(t, 2, Options{})
 	h.office()
@@ -62,11 +62,11 @@ func TestAnUnknownOutcomeThatCommittedIsASuccess(t *testing.T) {
 		t.Errorf("%d messages, want 1", n)
 	}
 	if k := h.kinds(id); len(k) != 1 {
-		t.Errorf("history %v", k)
+		t.Errorf("history = %v, want one event", k)
 	}
 }
 
-// PROTOCOL 19: the 451 is true, since Abandoned came first.
+// PROTOCOL 19: the 451 is true, because Abandoned was committed first.
 func TestAnUnknownOutcomeIsAbandonedInTheEnd(t *testing.T) {
 	h := open(t, 1, Options{SubmitWait: 200 * time.Millisecond})
 	h.office()
@@ -92,11 +92,11 @@ func TestAnUnknownOutcomeIsAbandonedInTheEnd(t *testing.T) {
 		t.Errorf("the late Accepted: %+v, want Abandoned", v)
 	}
 	if n := h.total(); n != 0 {
-		t.Errorf("%d messages after 451", n)
+		t.Errorf("the queue has %d messages after a 451, want 0", n)
 	}
 }
 
-// The other order: Accepted came first, Abandoned finds it.
+// The opposite order: Accepted is committed first, and Abandoned finds it.
 func TestAnAbandonedMessageThatWasAcceptedIsASuccess(t *testing.T) {
 	h := open(t, 1, Options{SubmitWait: 200 * time.Millisecond})
 	h.office()
@@ -116,7 +116,7 @@ func TestAnAbandonedMessageThatWasAcceptedIsASuccess(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !abandoning.Load() || h.total() != 1 {
-		t.Error("not accepted once")
+		t.Error("want an Abandoned proposal and exactly one queued message")
 	}
 }
 
@@ -129,12 +129,11 @@ func TestAMessageNobodyKnowsAboutIsUnsettled(t *testing.T) {
 		}
 	})
 	if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrUnsettled) {
-		t.Errorf("err = %v", err)
+		t.Errorf("trySubmit() = %v, want ErrUnsettled", err)
 	}
 }
 
-// What got 451 is not delivered when its shard is back, though it was
-// committed.
+// A message that got 451 is not delivered when its shard recovers, even if it was committed.
 func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
 	for _, committed := range []bool{true, false} {
 		h := open(t, 1, Options{SubmitWait: 100 * time.Millisecond})
@@ -155,18 +154,18 @@ func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
 			}
 		})
 		if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrUnsettled) {
-			t.Fatalf("err = %v", err)
+			t.Fatalf("trySubmit() = %v, want ErrUnsettled", err)
 		}
 		if rows := o.Due(state.DueRow{}, time.Now(), 10); len(rows) != 0 {
 			t.Errorf("an unsettled message is due: %v", rows)
 		}
 		if committed != (h.total() == 1) {
-			t.Errorf("committed %v, %d messages", committed, h.total())
+			t.Errorf("committed = %v, but the queue has %d messages", committed, h.total())
 		}
 		lost.Store(false)
 		eventually(t, "it is settled", func() bool { return h.unsettled.Len() == 0 })
 		if n := h.total(); n != 0 {
-			t.Errorf("committed %v: %d messages are left", committed, n)
+			t.Errorf("committed = %v: %d messages are left, want 0", committed, n)
 		}
 	}
 }
@@ -189,12 +188,12 @@ func TestAShardThatIsNotLedIsLeftForAnother(t *testing.T) {
 			t.Fatal(err)
 		}
 		if id.Shard() != 2 {
-			t.Errorf("%s is on shard %d", id, id.Shard())
+			t.Errorf("%s is on shard %d, want 2", id, id.Shard())
 		}
 	}
 }
 
-// A large message turns to another shard in its midst, and arrives whole.
+// A large message switches shards during the upload and arrives intact.
 func TestALargeMessageTurnsToAnotherShard(t *testing.T) {
 	h := open(t, 2, Options{})
 	offices := map[uint16]*Office{}
@@ -225,7 +224,7 @@ func TestALargeMessageTurnsToAnotherShard(t *testing.T) {
 	}
 	id, err := u.Commit(submission("a@b.example"))
 	if err != nil || id.Shard() != 2 {
-		t.Fatalf("id %s on shard %d, %v", id, id.Shard(), err)
+		t.Fatalf("Commit() = %s on shard %d, %v, want shard 2", id, id.Shard(), err)
 	}
 	r, size, err := offices[2].Content(id)
 	if err != nil {
@@ -233,7 +232,7 @@ func TestALargeMessageTurnsToAnotherShard(t *testing.T) {
 	}
 	b, err := io.ReadAll(r)
 	if want := string(received(id)) + string(body); err != nil || string(b) != want || size != int64(len(want)) {
-		t.Errorf("read %d bytes of %d, %v", len(b), len(want), err)
+		t.Errorf("Content() read %d bytes, want %d matching ones; error %v", len(b), len(want), err)
 	}
 	// What was streamed to the first shard is abandoned.
 	late := time.After(time.Minute)
@@ -246,7 +245,7 @@ func TestALargeMessageTurnsToAnotherShard(t *testing.T) {
 		select {
 		case <-time.After(5 * time.Millisecond):
 		case <-late:
-			t.Fatal("parts stay on the first shard")
+			t.Fatal("the abandoned parts were not removed from the first shard")
 		}
 	}
 }
@@ -280,15 +279,15 @@ func TestWithoutAShardNothingIsTaken(t *testing.T) {
 	} {
 		h.faults.set(func() { h.faults.accepting = c.accepting })
 		if err := h.Ready(); !errors.Is(err, c.want) {
-			t.Errorf("%s: Ready is %v", c.name, err)
+			t.Errorf("%s: Ready() = %v, want %v", c.name, err, c.want)
 		}
 		if _, err := h.Begin(t.Context(), received); !errors.Is(err, c.want) {
-			t.Errorf("%s: Begin is %v", c.name, err)
+			t.Errorf("%s: Begin() = %v, want %v", c.name, err, c.want)
 		}
 	}
 }
 
-// PROTOCOL 19: where nothing can be proposed, 451 comes within 2 s.
+// PROTOCOL 19: if nothing can be proposed, the 451 comes within 2 s.
 func TestTheRefusalComesInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, 2, Options{})
@@ -305,20 +304,20 @@ func TestTheRefusalComesInTime(t *testing.T) {
 		})
 		began := time.Now()
 		if _, err := u.Commit(submission("a@b.example")); !errors.Is(err, ErrUnavailable) {
-			t.Errorf("err = %v", err)
+			t.Errorf("Commit() = %v, want ErrUnavailable", err)
 		}
 		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("Commit() took %v, want at most 2s", took)
 		}
 	})
 }
 
-// A collision of ids draws another one.
+// After an ID collision, a new ID is generated.
 func TestACollisionOfIDsDrawsAnother(t *testing.T) {
 	var draws atomic.Int32
 	h := open(t, 1, Options{Rand: random(func(b []byte) {
 		clear(b)
-		b[0] = byte(max(0, draws.Add(1)-2)) // the second is as the first
+		b[0] = byte(max(0, draws.Add(1)-2)) // the second value repeats the first
 	}), Now: func() time.Time { return time.Unix(1e9, 0) }})
 	h.office()
 	first, err := h.trySubmit([]byte("x\r\n"))
@@ -327,7 +326,7 @@ func TestACollisionOfIDsDrawsAnother(t *testing.T) {
 	}
 	second, err := h.trySubmit([]byte("y\r\n"))
 	if err != nil || first == second || h.total() != 2 {
-		t.Errorf("%s and %s, %v", first, second, err)
+		t.Errorf("trySubmit() returned %s and %s, %v, want two distinct messages", first, second, err)
 	}
 }
 
@@ -355,11 +354,11 @@ func TestAnUploadIsOverAfterCommitAndAbort(t *testing.T) {
 		}
 		end(u)
 		if _, err := u.Write([]byte("x")); err == nil || !strings.Contains(err.Error(), "already finished") {
-			t.Errorf("a write after the end: %v", err)
+			t.Errorf("Write() after the upload finished = %v, want an \"already finished\" error", err)
 		}
 		u.Abort()
 	}
 	if h.total() != 1 {
-		t.Error("not one message")
+		t.Errorf("the queue has %d messages, want 1", h.total())
 	}
 }

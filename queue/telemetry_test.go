@@ -85,17 +85,17 @@ func TestContentForAnotherNode(t *testing.T) {
 	}
 	want := append(received(id), "x\r\n"...)
 	if b, err := h.serveContent(t.Context(), "n2", request); err != nil || !slices.Equal(b, want) {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("serveContent() = %q, %v, want %q", b, err, want)
 	}
 	request, err = json.Marshal(map[string]any{"id": id, "n": 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := h.serveContent(t.Context(), "n2", request); !errors.Is(err, ErrNotFound) {
-		t.Errorf("no such part: %v", err)
+		t.Errorf("serveContent() for a missing part = %v, want ErrNotFound", err)
 	}
 	if _, err := h.serveContent(t.Context(), "n2", []byte("{")); err == nil {
-		t.Error("a broken request is answered")
+		t.Error("serveContent() with a malformed request succeeded, want an error")
 	}
 }
 
@@ -103,29 +103,29 @@ func TestProposalsOfAnotherNode(t *testing.T) {
 	h := open(t, 1, Options{})
 	h.office()
 	if _, err := h.shards.servePropose(t.Context(), "n2", []byte{0xff}); err == nil {
-		t.Error("a broken proposal is taken")
+		t.Error("servePropose() with a malformed entry succeeded, want an error")
 	}
 	if reply, err := h.shards.servePropose(t.Context(), "n2", event.Encode(event.Entry{})); err != nil || len(reply) != 0 {
-		t.Errorf("nothing proposed: %v, %v", reply, err)
+		t.Errorf("servePropose() with an empty entry = %v, %v, want an empty reply", reply, err)
 	}
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	held := event.Encode(event.Entry{Groups: []event.Group{{ID: id, Events: []event.Event{&event.Held{By: "op"}}}}})
 	h.shards.stopLeading(1)
 	reply, err := h.shards.servePropose(t.Context(), "n2", held)
 	if v := decodeVerdicts(reply, 1)[0]; err != nil || !v.NotProposed() {
-		t.Errorf("out of office: %+v, %v", v, err)
+		t.Errorf("servePropose() on a non-leader = %+v, %v, want not proposed", v, err)
 	}
 	if v := decodeVerdicts(reply, 2)[1]; v.Definite() || v.NotProposed() {
-		t.Errorf("an answer of the wrong length: %+v", v)
+		t.Errorf("verdict from a reply of the wrong length = %+v, want an unknown outcome", v)
 	}
 	for _, b := range []byte{answerUnknown, answerDiskFull} {
 		if v := decodeVerdicts([]byte{b}, 1)[0]; v.Definite() || v.NotProposed() != (b == answerDiskFull) {
-			t.Errorf("answer %x: %+v", b, v)
+			t.Errorf("decodeVerdicts(%x) = %+v, want an indefinite verdict that is not proposed only for a full disk", b, v)
 		}
 	}
 }
 
-// Who has a message that its client was told to send again counts as in doubt.
+// A delivered recipient counts as in doubt if the client got 451.
 func TestWhoHasWhatWasTold451IsCounted(t *testing.T) {
 	reader := sdk.NewManualReader()
 	h := open(t, 1, Options{Meter: sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test")})
@@ -140,7 +140,7 @@ func TestWhoHasWhatWasTold451IsCounted(t *testing.T) {
 	}
 	recalled := event.Group{ID: c.ID, Events: []event.Event{&event.Doubted{Recalled: true}}}
 	if v := h.shards.Propose(t.Context(), 1, recalled); v.Err != nil || v.Result != state.Applied {
-		t.Fatalf("%+v", v)
+		t.Fatalf("Propose(Doubted) = %+v, want Applied", v)
 	}
 	var got metricdata.ResourceMetrics
 	if err := reader.Collect(t.Context(), &got); err != nil {
@@ -151,5 +151,5 @@ func TestWhoHasWhatWasTold451IsCounted(t *testing.T) {
 			return
 		}
 	}
-	t.Error("nobody is counted as in doubt")
+	t.Error("quorumta_queue_in_doubt is missing or not 1")
 }

@@ -15,8 +15,7 @@ import (
 	"quorumta/queue"
 )
 
-// TestFollowersAreInTheTrace: what each follower takes for its part of a commit is in
-// the trace of the message, if that is sampled, and nowhere else.
+// Each follower's part of a commit appears in the message's trace, but only if that is sampled.
 func TestFollowersAreInTheTrace(t *testing.T) {
 	var mu sync.Mutex
 	all := map[string]*tracetest.SpanRecorder{}
@@ -27,7 +26,7 @@ func TestFollowersAreInTheTrace(t *testing.T) {
 		return sdk.NewTracerProvider(sdk.WithSpanProcessor(all[name])).Tracer("test")
 	}}
 	w.run(t, func(t *testing.T, w *world) {
-		time.Sleep(10 * time.Second) // until all know that all are new
+		time.Sleep(10 * time.Second) // until all nodes know each other's version
 		_, leader := w.office(1)
 		unsampled := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}})
 		for _, ctx := range []context.Context{t.Context(), trace.ContextWithSpanContext(t.Context(), unsampled)} {
@@ -35,7 +34,7 @@ func TestFollowersAreInTheTrace(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := u.Write(make([]byte, 1<<20)); err != nil { // its parts make no spans
+			if _, err := u.Write(make([]byte, 1<<20)); err != nil { // the parts create no spans
 				t.Fatal(err)
 			}
 			if _, err := u.Commit(queue.Submission{Envelope: mail.Envelope{
@@ -59,7 +58,7 @@ func TestFollowersAreInTheTrace(t *testing.T) {
 				}
 				got = append(got, name)
 				if s.Parent().SpanID() != commit.SpanID() || s.Parent().TraceID() != commit.TraceID() || s.EndTime().Before(s.StartTime()) {
-					t.Errorf("%s: %+v, want a child of %v", name, s.Parent(), commit)
+					t.Errorf("%s: span parent = %+v, want %v", name, s.Parent(), commit)
 				}
 			}
 			want := []string{name}

@@ -12,8 +12,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// asked is a submission to a, of whom a rule has set something, and to b, about whom an
-// operator decides.
+// treatedSubmission returns a submission in which one rule sets a variable for recipient a, and another holds
+// recipient b.
 func asked() Submission {
 	s := submission("a@b.example", "b@b.example")
 	s.Treatments = []event.Treatment{
@@ -31,15 +31,15 @@ func (h *house) commit(s Submission) (mail.MessageID, error) {
 	return u.Commit(s)
 }
 
-// What rules say of recipients waits for the end of the upgrade: the client comes again.
-// What was accepted before is there, and what is accepted then survives a restart.
+// Per-recipient policy actions are deferred until the upgrade is finalized. Messages from before and after the
+// upgrade survive a restart.
 func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	h := openOn(t, fs, 1, Options{Level: func() int { return 6 }})
 	h.office()
 	old := h.submit([]byte("x\r\n"), "a@b.example")
 	if _, err := h.commit(asked()); !errors.Is(err, intake.ErrTreatments) {
-		t.Errorf("at level 6: %v", err)
+		t.Errorf("commit() at format version 6 = %v, want ErrTreatments", err)
 	}
 	h.close()
 	h = openOn(t, fs, 1, Options{})
@@ -52,16 +52,16 @@ func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 	h = openOn(t, fs, 1, Options{})
 	o := h.office()
 	if m, ok := o.Message(old); !ok || m.Recipients[0].Phase != state.Pending || !m.Handling(0).IsZero() {
-		t.Errorf("what was there before: %+v", m)
+		t.Errorf("message from before the upgrade = %+v, want pending with no handling", m)
 	}
 	m, ok := o.Message(id)
 	if !ok || m.Held || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held || m.WhyHeld(1) != "held by rule ask" {
-		t.Errorf("what is there after a restart: %+v", m)
+		t.Errorf("message after restart = %+v, want folder=junk for recipient 0 and recipient 1 held by rule", m)
 	}
 }
 
-// A message is found among the held ones as soon as a rule holds one of its recipients; who
-// is released alone is tried, and the others wait on.
+// A message is listed as held if a rule holds any of its recipients. Releasing one recipient leaves the others
+// held.
 func TestReleasingOneRecipient(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
@@ -74,26 +74,26 @@ func TestReleasingOneRecipient(t *testing.T) {
 	}
 	for name, want := range map[string]int{"held": 1, "due": 1, "deferred": 0} {
 		if page, err := h.List(t.Context(), Selection{State: name}, "", 10); err != nil || len(page.Messages) != want {
-			t.Errorf("%d are %s, %v", len(page.Messages), name, err)
+			t.Errorf("List(%s) = %d messages, %v, want %d", name, len(page.Messages), err, want)
 		}
 	}
 	if totals, err := h.Count(t.Context()); err != nil || totals.Held != 1 {
-		t.Errorf("%+v, %v", totals, err)
+		t.Errorf("Count() = %+v, %v, want 1 held", totals, err)
 	}
 	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, ErrStale) {
-		t.Errorf("one that is held is claimed: %v", err)
+		t.Errorf("Claim() of a held recipient = %v, want ErrStale", err)
 	}
 	if _, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{recipient("a")}, "op"); !errors.Is(err, ErrRefused) {
-		t.Errorf("one that is not held is released: %v", err)
+		t.Errorf("ReleaseRecipients() of a recipient that is not held = %v, want ErrRefused", err)
 	}
 	if n, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{recipient("b")}, "op"); err != nil || n != 1 {
-		t.Errorf("%d, %v", n, err)
+		t.Errorf("ReleaseRecipients() = %d, %v, want 1", n, err)
 	}
 	if _, err := o.Claim(t.Context(), id, []uint32{0, 1}); err != nil {
 		t.Error(err)
 	}
 	if _, err := o.Claim(t.Context(), id, []uint32{2}); !errors.Is(err, ErrStale) {
-		t.Errorf("the other one is claimed: %v", err)
+		t.Errorf("Claim() of the recipient that is still held = %v, want ErrStale", err)
 	}
 	if err := h.Operate(t.Context(), ActRelease, id, "op", ""); err != nil {
 		t.Error(err)

@@ -11,7 +11,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// clients submit a message through the node every 50 ms while unwell runs, and say what became of them.
+// submitDuring submits a message through m every 50 ms while unwell runs, and returns the IDs.
 func (w *world) clients(m *member, unwell func()) (taken []mail.MessageID) {
 	var mu sync.Mutex // guards taken
 	var waiting sync.WaitGroup
@@ -31,7 +31,7 @@ func (w *world) clients(m *member, unwell func()) (taken []mail.MessageID) {
 					id, err = w.trySubmit(m, 10)
 				}
 				if took := time.Since(began); err != nil || took > 5*time.Second {
-					w.t.Errorf("message %d: %v after %v", n, err, took)
+					w.t.Errorf("submitting message %d = %v after %v, want success within 5s", n, err, took)
 				}
 				mu.Lock()
 				defer mu.Unlock()
@@ -45,7 +45,7 @@ func (w *world) clients(m *member, unwell func()) (taken []mail.MessageID) {
 	return taken
 }
 
-// once checks that what the cluster has accepted is what clients have heard of.
+// checkAcceptedOnce checks that the cluster has accepted exactly the messages in taken.
 func (w *world) once(m *member, taken []mail.MessageID) {
 	w.t.Helper()
 	var accepted []mail.MessageID
@@ -62,11 +62,11 @@ func (w *world) once(m *member, taken []mail.MessageID) {
 	}
 }
 
-// A node whose disk hangs takes mail all the same: the others have it on their disks.
+// A node with a hung disk still accepts mail, because the other nodes store it.
 func TestANodeWhoseDiskHangsTakesMail(t *testing.T) {
 	sim.Apart(t, func() {
 		inWorld(t, func(t *testing.T, w *world) {
-			time.Sleep(5 * time.Second) // of virtual time: each leads a shard
+			time.Sleep(5 * time.Second) // virtual time: let each node lead a shard
 			m := w.nodes["n1"]
 			taken := w.clients(m, func() {
 				time.Sleep(time.Second)
@@ -80,10 +80,10 @@ func TestANodeWhoseDiskHangsTakesMail(t *testing.T) {
 	})
 }
 
-// A node that reaches no leader for a moment has its clients wait, and refuses nothing.
+// A node that briefly cannot reach a leader makes its clients wait instead of rejecting them.
 func TestClientsWaitForALeader(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		time.Sleep(5 * time.Second) // of virtual time: each leads a shard
+		time.Sleep(5 * time.Second) // virtual time: let each node lead a shard
 		m := w.nodes["n1"]
 		w.net.Pause(m.name)
 		time.Sleep(10 * time.Second)

@@ -22,16 +22,16 @@ import (
 	"quorumta/queue/state"
 )
 
-// world is a cluster with its queues, in a bubble of virtual time.
+// world is a cluster with its queues, running in virtual time.
 type world struct {
 	t      *testing.T
 	net    *sim.Network
 	names  []string
 	shards int
 	wait   time.Duration // queue.Options.SubmitWait
-	// tracer is that of a node; nil: there is none.
+	// tracer, if set, returns a node's tracer.
 	tracer func(name string) trace.Tracer
-	// tell hears what a node tells; nil: nobody does.
+	// onRecords, if set, receives the records that a node reports.
 	tell  func(name string, records []state.Record)
 	nodes map[string]*member
 }
@@ -49,19 +49,19 @@ type member struct {
 	offices map[uint16]*queue.Office
 }
 
-// inWorld runs f with three nodes and as many shards.
+// inWorld runs f with three nodes and three shards.
 func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 	t.Helper()
 	inWorldOf(t, []string{"n1", "n2", "n3"}, 3, f)
 }
 
-// inWorldOf runs f with these nodes and as many shards of three replicas.
+// inWorldOf runs f with the named nodes and the given number of shards, each with three replicas.
 func inWorldOf(t *testing.T, names []string, shards int, f func(t *testing.T, w *world)) {
 	t.Helper()
 	inPatientWorld(t, names, shards, 0, f)
 }
 
-// inPatientWorld is inWorldOf where clients wait so long for an unknown verdict.
+// inWorldWithWait is like inWorldOf, but sets how long a submission waits for an unknown outcome.
 func inPatientWorld(t *testing.T, names []string, shards int, wait time.Duration, f func(t *testing.T, w *world)) {
 	t.Helper()
 	(&world{names: names, shards: shards, wait: wait}).run(t, f)
@@ -82,7 +82,7 @@ func (w *world) run(t *testing.T, f func(t *testing.T, w *world)) {
 	})
 }
 
-// end stops what runs, and waits for all that ran.
+// end stops all nodes and waits for them.
 func (w *world) end() {
 	for _, name := range w.running() {
 		w.nodes[name].stop()
@@ -131,7 +131,7 @@ func (w *world) start(name string) {
 	w.nodes[name] = m
 }
 
-// take holds an office until it ends.
+// trackLeader registers an active leader until its leadership ends.
 func (m *member) take(ctx context.Context, o *queue.Office) {
 	m.mu.Lock()
 	m.offices[o.Shard()] = o
@@ -144,7 +144,7 @@ func (m *member) take(ctx context.Context, o *queue.Office) {
 	}
 }
 
-// kill ends a node as a power loss does.
+// kill stops a node as a power loss would.
 func (w *world) kill(name string) {
 	w.net.Pause(name)
 	w.net.Crash(name)
@@ -157,7 +157,7 @@ func (w *world) running() []string {
 	return slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return w.nodes[n] == nil || w.nodes[n].stop == nil })
 }
 
-// office waits for an office of the shard, on a node that is not excepted.
+// awaitLeader waits for the shard to have an active leader on a node that is not in except.
 func (w *world) office(shard uint16, except ...string) (*queue.Office, *member) {
 	w.t.Helper()
 	var office *queue.Office
@@ -178,7 +178,7 @@ func (w *world) office(shard uint16, except ...string) (*queue.Office, *member) 
 	return office, holder
 }
 
-// transfer hands a lead over, as soon as the other is fit.
+// transfer transfers a shard's leadership as soon as the target is ready.
 func (w *world) transfer(from *member, shard uint16, to string) {
 	w.t.Helper()
 	w.within(10*time.Second, "the lead is handed over", func() bool {
@@ -193,7 +193,7 @@ func (w *world) within(d time.Duration, what string, condition func() bool) time
 	began := time.Now()
 	for !condition() {
 		if time.Since(began) > d {
-			w.t.Fatalf("after %s still not: %s", d, what)
+			w.t.Fatalf("timed out after %s waiting for: %s", d, what)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -211,7 +211,7 @@ func (w *world) submit(m *member, shard uint16) mail.MessageID {
 		if id.Shard() == shard {
 			return id
 		}
-		time.Sleep(10 * time.Millisecond) // its lead may be moving
+		time.Sleep(10 * time.Millisecond) // its leadership may be moving
 	}
 	w.t.Fatalf("%s never uses shard %d", m.name, shard)
 	return ""
@@ -232,7 +232,7 @@ func (w *world) trySubmit(m *member, size int) (mail.MessageID, error) {
 	}})
 }
 
-// kinds is the history of a message, asked at a node.
+// kinds returns the event kinds in a message's history, as seen from m.
 func (w *world) kinds(m *member, id mail.MessageID) []event.Kind {
 	_, records, err := m.queue.Show(w.t.Context(), id)
 	if err != nil {
@@ -250,7 +250,7 @@ func delivered(c queue.Claim) queue.Outcome {
 		&event.Delivered{Recipients: c.Recipients, Attempt: event.Attempt{Number: c.Number}}}}
 }
 
-// A node that leads nothing submits through the others, small and large.
+// A node that leads no shard submits small and large messages through the others.
 func TestSubmittingThroughANodeThatLeadsNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m := w.nodes["n3"]
@@ -271,27 +271,27 @@ func TestSubmittingThroughANodeThatLeadsNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			if b, err := io.ReadAll(r); err != nil || int64(len(b)) != n || len(b) != size+len(id) {
-				t.Errorf("%d bytes, %v", len(b), err)
+				t.Errorf("Content() read %d bytes, %v, want the complete message", len(b), err)
 			}
 			if err := m.queue.Operate(t.Context(), queue.ActHold, id, "op", "test"); err != nil {
 				t.Error(err)
 			}
 			if k := w.kinds(m, id); !slices.Equal(k, []event.Kind{event.KindAccepted, event.KindHeld}) {
-				t.Errorf("history %v", k)
+				t.Errorf("history = %v, want Accepted and Held", k)
 			}
 		}
 		if n, err := m.queue.Count(t.Context()); err != nil || n.Total != 2 || n.Held != 2 {
-			t.Errorf("%+v, %v", n, err)
+			t.Errorf("Count() = %+v, %v, want 2 messages, both held", n, err)
 		}
 		page, err := m.queue.List(t.Context(), queue.Selection{State: "held"}, "", 10)
 		if err != nil || len(page.Messages) != 2 || len(page.Stale) != 0 {
-			t.Errorf("%+v, %v", page, err)
+			t.Errorf("List(held) = %+v, %v, want 2 messages and no stale shards", page, err)
 		}
 	})
 }
 
-// The mail of a node that died moves on: what it had not claimed at once, what
-// it had claimed after a second of silence, in doubt and on record.
+// A dead node's mail fails over: unclaimed mail immediately, and claimed mail after a second without a
+// response, recorded as in doubt.
 func TestTheMailOfADeadNodeMovesOn(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		o, dead := w.office(2)
@@ -317,18 +317,17 @@ func TestTheMailOfADeadNodeMovesOn(t *testing.T) {
 		})
 		t.Logf("what was in doubt moved after %v", time.Since(began))
 		w.within(time.Second, "what was in doubt is claimed", func() bool {
-			heir, _ = w.office(2, dead.name) // leads may be evened meanwhile
+			heir, _ = w.office(2, dead.name) // leadership may be rebalanced meanwhile
 			c, err = heir.Claim(t.Context(), claimed, []uint32{0})
 			return err == nil
 		})
 		if c.Number != 2 {
-			t.Errorf("claim %+v", c)
+			t.Errorf("Claim() = %+v, want attempt number 2", c)
 		}
 	})
 }
 
-// A lead that is handed over makes no doubt: what was not sent comes back, and
-// what was sent is waited for.
+// A leadership transfer puts nothing in doubt: unsent attempts are returned, and sent ones are awaited.
 func TestALeadThatIsHandedOverLeavesNoDoubt(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		o, old := w.office(1)
@@ -354,11 +353,11 @@ func TestALeadThatIsHandedOverLeavesNoDoubt(t *testing.T) {
 			return slices.Contains(w.kinds(m, unsent), event.KindReturned)
 		})
 		if err := o.MaySend(first); err == nil {
-			t.Error("the deposed leader may send")
+			t.Error("MaySend() on the former leader succeeded, want an error")
 		}
-		time.Sleep(5 * time.Second) // of virtual time: the new leader asks again and again
+		time.Sleep(5 * time.Second) // virtual time: the new leader keeps polling
 		if k := w.kinds(m, sent); !slices.Equal(k, []event.Kind{event.KindAccepted, event.KindClaimed}) {
-			t.Errorf("history %v", k)
+			t.Errorf("history = %v, want Accepted and Claimed", k)
 		}
 		if err := old.queue.Resolve(t.Context(), delivered(second)); err != nil {
 			t.Fatal(err)
@@ -370,8 +369,8 @@ func TestALeadThatIsHandedOverLeavesNoDoubt(t *testing.T) {
 	})
 }
 
-// A leader that is cut off sends no dot once another may lead, and reports
-// what it learnt when it is back.
+// A partitioned leader does not end DATA once another node may lead, and reports its results when it is
+// reconnected.
 func TestACutOffLeaderSendsNoDot(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		o, old := w.office(3)
@@ -412,33 +411,33 @@ func TestACutOffLeaderSendsNoDot(t *testing.T) {
 	})
 }
 
-// PROTOCOL 19 and 39: without a majority there is no 250, and the refusal is
-// quick; what is asked is answered from the replica, marked as stale.
+// PROTOCOL 19 and 39: without a quorum there is no 250, and the rejection is quick. Queries are served from
+// the local replica and marked as stale.
 func TestWithoutAMajorityNothingIsTaken(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		if _, err := w.trySubmit(w.nodes["n1"], 10); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * time.Second) // of virtual time: all replicas have it
+		time.Sleep(2 * time.Second) // virtual time: let all replicas catch up
 		w.kill("n2")
 		w.kill("n3")
-		time.Sleep(2 * time.Second) // of virtual time
+		time.Sleep(2 * time.Second) // virtual time
 		began := time.Now()
 		m := w.nodes["n1"]
 		if _, err := w.trySubmit(m, 10); !errors.Is(err, queue.ErrUnavailable) {
-			t.Errorf("err = %v", err)
+			t.Errorf("trySubmit() = %v, want ErrUnavailable", err)
 		}
 		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("trySubmit() took %v, want at most 2s", took)
 		}
 		page, err := m.queue.List(t.Context(), queue.Selection{}, "", 10)
 		if err != nil || len(page.Messages) != 1 || len(page.Stale) != 3 {
-			t.Errorf("%d messages, stale %v, %v", len(page.Messages), page.Stale, err)
+			t.Errorf("List() = %d messages, stale %v, %v, want 1 message and 3 stale shards", len(page.Messages), page.Stale, err)
 		}
 	})
 }
 
-// Every node follows what any of them does.
+// A follower on any node sees the records of all nodes.
 func TestFollowersOnEveryNodeSeeTheSame(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const count = 20
@@ -477,21 +476,20 @@ func TestFollowersOnEveryNodeSeeTheSame(t *testing.T) {
 		for name, ids := range seen {
 			for id, n := range ids {
 				if n != 1 {
-					t.Errorf("%s saw %s %d times", name, id, n)
+					t.Errorf("%s saw %s %d times, want once", name, id, n)
 				}
 			}
 		}
 	})
 }
 
-// What a node has told 451 goes out from no other node either that leads the
-// shard first once it is back.
+// A message that got 451 is not delivered by another node that becomes leader after the submitter is back.
 func TestWhatGot451IsSentByNobody(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3"}, 1, func(t *testing.T, w *world) {
 		_, m := w.office(1)
 		others := slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return n == m.name })
 		w.net.Cut(others[0], others[1])
-		w.net.CutOneWay(others[0], m.name) // both get the message, and cannot say so
+		w.net.CutOneWay(others[0], m.name) // both receive the entry but cannot acknowledge it
 		w.net.CutOneWay(others[1], m.name)
 		if _, err := w.trySubmit(m, 10); !errors.Is(err, queue.ErrUnsettled) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
@@ -507,7 +505,7 @@ func TestWhatGot451IsSentByNobody(t *testing.T) {
 		w.net.Resume(m.name)
 		heir, holder := w.office(1, m.name)
 		for _, row := range heir.Due(state.DueRow{}, time.Now(), 10) {
-			t.Errorf("%s is due at %s", row.ID, holder.name)
+			t.Errorf("%s is due at %s, want nothing due", row.ID, holder.name)
 		}
 		var kinds []event.Kind
 		_ = holder.queue.Events(t.Context(), "", false, func(r state.Record) bool {
