@@ -15,7 +15,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// submitOnce submits what a client may submit again.
+// submitOnce submits a message with deduplication.
 func (w *world) submitOnce(m *member, content string) (mail.MessageID, error) {
 	e := mail.Envelope{
 		From:       mail.Address{Local: "from", Domain: "a.example"},
@@ -33,23 +33,23 @@ func (w *world) submitOnce(m *member, content string) (mail.MessageID, error) {
 	return u.Commit(queue.Submission{Envelope: e})
 }
 
-// spread has each node lead a shard, so that the death of one leaves two that take mail.
+// spread makes each node lead one shard, so that two shards still accept mail when a node dies.
 func (w *world) spread() {
 	w.t.Helper()
 	for i, name := range w.names {
 		w.within(30*time.Second, name+" leads a shard", func() bool {
-			_, holder := w.office(uint16(i + 1))
+			_, holder := w.awaitLeader(uint16(i + 1))
 			if holder.name != name {
-				_ = holder.node.Transfer(w.t.Context(), uint16(i+1), name) // it may not be fit yet
+				_ = holder.node.Transfer(w.t.Context(), uint16(i+1), name) // the target may not have caught up yet
 			}
 			return holder.name == name
 		})
 	}
 }
 
-// A message that comes again has its first id at every node, small or large, also when its
-// shard has another leader, and when it has ended.
-func TestWhatComesAgainGetsItsFirstID(t *testing.T) {
+// A resubmitted message, small or large, gets its original ID on every node, even after a failover or after it
+// has completed.
+func TestResubmissionGetsOriginalID(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.spread()
 		first := map[string]mail.MessageID{}
@@ -58,7 +58,7 @@ func TestWhatComesAgainGetsItsFirstID(t *testing.T) {
 			for content, want := range first {
 				for _, name := range w.running() {
 					if id, err := w.submitOnce(w.nodes[name], content); err != nil || id != want {
-						t.Errorf("%s, at %s, %d octets: %s, %v, not %s", when, name, len(content), id, err, want)
+						t.Errorf("%s: submitOnce at %s with %d bytes = %s, %v, want ID %s", when, name, len(content), id, err, want)
 					}
 				}
 			}
@@ -71,13 +71,13 @@ func TestWhatComesAgainGetsItsFirstID(t *testing.T) {
 			first[content] = id
 		}
 		if first["a"] == first["b"] {
-			t.Error("two contents are one message")
+			t.Error("two different messages got the same ID")
 		}
 		again("at once")
 		if n, err := w.nodes["n2"].queue.Count(t.Context()); err != nil || n.Total != uint64(len(first)) {
-			t.Errorf("%+v, %v", n, err)
+			t.Errorf("Count() = %+v, %v, want one message per distinct content", n, err)
 		}
-		_, leader := w.office(first["a"].Shard())
+		_, leader := w.awaitLeader(first["a"].Shard())
 		if err := leader.queue.Operate(t.Context(), queue.ActRemove, first["b"], "op", "test"); err != nil {
 			t.Fatal(err)
 		}
@@ -86,8 +86,8 @@ func TestWhatComesAgainGetsItsFirstID(t *testing.T) {
 	})
 }
 
-// A message that comes to all nodes at the same moment, while one of them dies, is one message.
-func TestSubmittedEverywhereAtOnce(t *testing.T) {
+// A message submitted to all nodes at once is queued once, even if a node dies meanwhile.
+func TestConcurrentSubmissionsAreDeduplicated(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.spread()
 		const messages = 60
@@ -104,7 +104,7 @@ func TestSubmittedEverywhereAtOnce(t *testing.T) {
 					if err == nil {
 						told[content] = append(told[content], id)
 					} else if name != "n3" {
-						t.Errorf("%s at %s: %v", content, name, err)
+						t.Errorf("submitOnce(%s) at %s: %v", content, name, err)
 					}
 				})
 			}
@@ -116,7 +116,7 @@ func TestSubmittedEverywhereAtOnce(t *testing.T) {
 		submitting.Wait()
 		for content, ids := range told {
 			if slices.Sort(ids); ids[0] != ids[len(ids)-1] {
-				t.Errorf("%s is %v", content, ids)
+				t.Errorf("%s got the IDs %v, want a single ID", content, ids)
 			}
 		}
 		w.within(10*time.Second, "each is there once", func() bool {
@@ -126,31 +126,31 @@ func TestSubmittedEverywhereAtOnce(t *testing.T) {
 	})
 }
 
-// A node does not hear that a message is on record, and tells its client 451. What another
-// client hears of the message counts, whichever of the two is first.
-func TestWhatAClientWasToldOfIsNotRecalled(t *testing.T) {
+// A node misses the commit of a message and replies 451. If another client gets a 250 for the same message,
+// before or after that is resolved, the message must stay queued.
+func TestAcknowledgedDuplicateIsNotWithdrawn(t *testing.T) {
 	for _, early := range []bool{true, false} {
-		t.Run(fmt.Sprint(early), func(t *testing.T) { toldTwice(t, early) })
+		t.Run(fmt.Sprint(early), func(t *testing.T) { resubmitAfter451(t, early) })
 	}
 }
 
-func toldTwice(t *testing.T, early bool) {
-	inPatientWorld(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
-		time.Sleep(5 * time.Second) // of virtual time: the lead is where it belongs
-		_, leader := w.office(1)
+func resubmitAfter451(t *testing.T, early bool) {
+	inWorldWithWait(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
+		time.Sleep(5 * time.Second) // virtual time: let leadership settle
+		_, leader := w.awaitLeader(1)
 		deaf := w.nodes["n1"]
 		if deaf == leader {
 			deaf = w.nodes["n2"]
 		}
 		w.net.CutOneWay(leader.name, deaf.name)
 		if id, err := w.submitOnce(deaf, "x"); !errors.Is(err, queue.ErrUnsettled) {
-			t.Fatal(id, err)
+			t.Fatalf("submitOnce() on the partitioned node = %s, %v, want ErrUnsettled", id, err)
 		}
 		var first mail.MessageID
 		again := func() {
 			id, err := w.submitOnce(leader, "x")
 			if err != nil || first != "" && id != first {
-				t.Errorf("%s, %v; first %s", id, err, first)
+				t.Errorf("submitOnce() = %s, %v, want the first ID %s", id, err, first)
 			}
 			first = id
 		}
@@ -158,15 +158,15 @@ func toldTwice(t *testing.T, early bool) {
 			again()
 		}
 		w.net.Heal()
-		time.Sleep(10 * time.Second) // of virtual time: the other node has settled it
+		time.Sleep(10 * time.Second) // virtual time: let the other node resolve the outcome
 		again()
 		n, err := leader.queue.Count(t.Context())
 		if kinds := w.kinds(leader, first); err != nil || n.Total != 1 || !slices.Equal(kinds, []event.Kind{event.KindAccepted}) {
-			t.Errorf("%+v, %v, %v", n, err, kinds)
+			t.Errorf("Count() = %+v, %v with history %v, want one message with only an Accepted event", n, err, kinds)
 		}
-		o, _ := w.office(1)
+		o, _ := w.awaitLeader(1)
 		if _, err := o.Claim(t.Context(), first, []uint32{0}); err != nil {
-			t.Errorf("it is kept back: %v", err)
+			t.Errorf("Claim() = %v, want the message to be deliverable", err)
 		}
 	})
 }

@@ -20,7 +20,7 @@ func recipient(local string) mail.Address { return mail.Address{Local: local, Do
 // planned again.
 func TestRecipientsAreEditedOnce(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	var lost sync.Once
 	h.faults.set(func() {
@@ -81,9 +81,9 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 }
 
 // Editing fails until the upgrade is finalized. Rerouting works without a reason, which older members support.
-func TestEditingTakesTheUpgrade(t *testing.T) {
+func TestEditRequiresFinalizedUpgrade(t *testing.T) {
 	h := open(t, 1, Options{Level: func() int { return 2 }})
-	h.office()
+	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	if err := h.Edit(t.Context(), id, Wish{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, ErrTooNew) {
 		t.Errorf("Edit() = %v, want ErrTooNew", err)

@@ -76,7 +76,7 @@ func has(e event.Entry, kind event.Kind) bool {
 }
 
 // kinds returns the event kinds in a message's history.
-func (h *house) kinds(id mail.MessageID) []event.Kind {
+func (h *testQueue) kinds(id mail.MessageID) []event.Kind {
 	h.t.Helper()
 	_, records, err := h.Show(h.t.Context(), id)
 	if err != nil && !errors.Is(err, ErrNotFound) {

@@ -13,10 +13,10 @@ import (
 )
 
 // A partitioned node that has not seen a message must not treat a bounce for it as forged.
-func TestAReplicaThatIsBehindDropsNoBounce(t *testing.T) {
+func TestLaggingReplicaDoesNotDropBounce(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3"}, 1, func(t *testing.T, w *world) {
 		time.Sleep(5 * time.Second) // virtual time: let leadership settle
-		o, leader := w.office(1)
+		o, leader := w.awaitLeader(1)
 		behind := w.nodes[w.names[(slices.Index(w.names, leader.name)+1)%3]]
 		for _, name := range w.names {
 			if name != behind.name {

@@ -11,9 +11,9 @@ import (
 )
 
 // Per-recipient policy actions and holds survive a failover.
-func TestTreatmentsSurviveATakeover(t *testing.T) {
+func TestRecipientActionsSurviveFailover(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		_, dead := w.office(1)
+		_, dead := w.awaitLeader(1)
 		to := func(local string) mail.Recipient {
 			return mail.Recipient{Address: mail.Address{Local: local, Domain: "b.example"}}
 		}
@@ -35,7 +35,7 @@ func TestTreatmentsSurviveATakeover(t *testing.T) {
 			}
 		}
 		w.kill(dead.name)
-		o, heir := w.office(1, dead.name)
+		o, heir := w.awaitLeader(1, dead.name)
 		m, ok := o.Message(id)
 		if !ok || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held {
 			t.Fatalf("Message() after failover = %+v, want folder=junk for recipient 0 and recipient 1 held", m)

@@ -13,7 +13,7 @@ import (
 func TestAHomeIsWaitedFor(t *testing.T) {
 	h := open(t, 3, Options{})
 	for range 3 {
-		h.office()
+		h.awaitLeader()
 	}
 	e := mail.Envelope{From: address("a@a.example"), Recipients: []mail.Recipient{{Address: address("b@b.example")}}}
 	f := NewFingerprint("login ann", &e, "<1@a.example>")

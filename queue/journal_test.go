@@ -38,12 +38,12 @@ func (w *world) submitJournaled(m *member, size int, drawn func(report mail.Mess
 
 // A leader dies while messages and journal reports are in transit. Every accepted message, on any shard, must
 // have a complete report, and no report may lack its message.
-func TestAJournalReportGoesWithItsMessage(t *testing.T) {
+func TestJournalReportIsCommittedWithItsMessage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.spread()
 		m := w.nodes["n1"]
 		for shard := range uint16(3) {
-			if _, holder := w.office(shard + 1); holder == m {
+			if _, holder := w.awaitLeader(shard + 1); holder == m {
 				w.transfer(m, shard+1, "n2")
 			}
 		}
@@ -70,7 +70,7 @@ func TestAJournalReportGoesWithItsMessage(t *testing.T) {
 		submitting.Wait()
 		w.kill("n2")
 		for id, size := range sizes {
-			o, _ := w.office(id.Shard())
+			o, _ := w.awaitLeader(id.Shard())
 			message, _ := o.Message(id)
 			r, _, err := o.Content(message.Accepted.JournalReport)
 			if err != nil {
@@ -94,9 +94,9 @@ func TestAJournalReportGoesWithItsMessage(t *testing.T) {
 // The submitter misses the commit and replies 451. The journal report must wait with its message and be
 // withdrawn with it.
 func TestAJournalReportIsWithdrawnWithItsMessage(t *testing.T) {
-	inPatientWorld(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
+	inWorldWithWait(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
 		time.Sleep(5 * time.Second) // virtual time: let leadership settle
-		first, leader := w.office(1)
+		first, leader := w.awaitLeader(1)
 		others := slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return n == leader.name })
 		submitter := w.nodes[others[0]]
 		w.net.CutOneWay(leader.name, submitter.name)
@@ -113,7 +113,7 @@ func TestAJournalReportIsWithdrawnWithItsMessage(t *testing.T) {
 			t.Fatal("submitJournaled() succeeded, want an error")
 		}
 		w.net.Resume(others[1])
-		heir, m := w.office(1, leader.name)
+		heir, m := w.awaitLeader(1, leader.name)
 		w.within(time.Minute, "both are withdrawn", func() bool {
 			if r, open := heir.Message(report); open && heir.Goes(r) {
 				t.Fatal("the journal report is deliverable before its message is confirmed")

@@ -20,7 +20,7 @@ import (
 )
 
 // testQueue is a queue on a running single node.
-type house struct {
+type testQueue struct {
 	*Queue
 	faults  *faults
 	t       *testing.T
@@ -29,13 +29,13 @@ type house struct {
 }
 
 // open starts a queue on a single node with the given number of shards.
-func open(t *testing.T, shards int, o Options) *house {
+func open(t *testing.T, shards int, o Options) *testQueue {
 	t.Helper()
 	return openOn(t, vfs.NewMem(), shards, o)
 }
 
 // openOn is like open, but uses the given file system.
-func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *house {
+func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *testQueue {
 	t.Helper()
 	if o.Log == nil {
 		o.Log = slog.New(slog.NewTextHandler(t.Output(), nil))
@@ -46,7 +46,7 @@ func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *house {
 	}
 	o.SpoolDir = t.TempDir()
 	w := &faults{clusterTransport: node}
-	h := &house{Queue: newQueue(node, w, o), faults: w, t: t, offices: make(chan *Office, 16)}
+	h := &testQueue{Queue: newQueue(node, w, o), faults: w, t: t, offices: make(chan *Office, 16)}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 3)
 	go func() { done <- node.Run(ctx) }()
@@ -73,7 +73,7 @@ func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *house {
 }
 
 // awaitLeader returns the next active leader that the queue starts.
-func (h *house) office() *Office {
+func (h *testQueue) awaitLeader() *Office {
 	h.t.Helper()
 	select {
 	case o := <-h.offices:
@@ -103,7 +103,7 @@ func submission(to ...string) Submission {
 func received(id mail.MessageID) []byte { return []byte("Received: id " + string(id) + "\r\n") }
 
 // submit submits a message and returns its id.
-func (h *house) submit(body []byte, to ...string) mail.MessageID {
+func (h *testQueue) submit(body []byte, to ...string) mail.MessageID {
 	h.t.Helper()
 	u, err := h.Begin(h.t.Context(), received)
 	if err != nil {
@@ -139,9 +139,9 @@ func waitDue(t *testing.T, o *Office, n int) []state.DueRow {
 	}
 }
 
-func TestTheLifeOfAMessage(t *testing.T) {
+func TestMessageLifecycle(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("Subject: x\r\n\r\nhello\r\n"), "a@b.example", "c@d.example")
 	rows := waitDue(t, o, 1)
 	if rows[0].ID != id {
@@ -208,7 +208,7 @@ func TestTheLifeOfAMessage(t *testing.T) {
 
 func TestALargeMessageIsStreamed(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	body := bytes.Repeat([]byte("0123456789abcdef\r\n"), 60000)
 	id := h.submit(body, "a@b.example")
 	m, _ := o.Message(id)

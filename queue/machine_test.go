@@ -15,9 +15,9 @@ import (
 
 // PROTOCOL 22, on a real node: an entry that panics on apply stops the shard. Once it is skipped, the shard
 // continues, the message that it names is held, and followers see the hold.
-func TestAPoisonousEntryIsPassedOver(t *testing.T) {
+func TestPoisonEntryIsSkipped(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id, other := h.submit([]byte("x\r\n"), "a@b.example"), h.submit([]byte("x\r\n"), "a@b.example")
 	waitDue(t, o, 2)
 	poison := append([]byte{0xff}, id...)
@@ -33,7 +33,7 @@ func TestAPoisonousEntryIsPassedOver(t *testing.T) {
 	if err := h.node.Skip(t.Context(), 1, index, false); err != nil {
 		t.Fatal(err)
 	}
-	heir := h.office()
+	heir := h.awaitLeader()
 	eventually(t, "the message is held", func() bool {
 		m, ok := heir.Message(id)
 		return ok && m.Held
@@ -54,7 +54,7 @@ func TestAPoisonousEntryIsPassedOver(t *testing.T) {
 }
 
 // Closing a shard's state machine ends its feed, and the shard then gets a new state machine.
-func TestAMachineThatIsClosed(t *testing.T) {
+func TestClosingStateMachineEndsFeed(t *testing.T) {
 	h := open(t, 1, Options{})
 	s := h.shards.host(7)
 	follower := h.shards.Follow(7)
@@ -72,7 +72,7 @@ func TestAMachineThatIsClosed(t *testing.T) {
 }
 
 // Suspend takes effect immediately for all restored mail, including mail that was resumed before the backup.
-func TestSuspendingWhatWasRestored(t *testing.T) {
+func TestSuspendHoldsAllRestoredMail(t *testing.T) {
 	rows := &memory.Rows{}
 	at := time.UnixMilli(1_700_000_000_000).UTC()
 	accept := func(n byte) mail.MessageID {

@@ -11,10 +11,10 @@ import (
 
 // A message with an idempotency key is accepted only by the key's owner shard, even while that is full. It
 // goes elsewhere only if the shard is retiring.
-func TestAKeyStaysWithItsShard(t *testing.T) {
+func TestIdempotencyKeyStaysWithOwnerShard(t *testing.T) {
 	h := open(t, 2, Options{})
-	h.office()
-	h.office()
+	h.awaitLeader()
+	h.awaitLeader()
 	const full = 1
 	var keys []string // keys that this shard owns
 	for i := 0; len(keys) < 3; i++ {

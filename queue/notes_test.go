@@ -11,7 +11,7 @@ import (
 )
 
 // noteKeys returns the keys of the shared entries that a node knows.
-func known(m *member) []string {
+func noteKeys(m *member) []string {
 	var keys []string
 	for _, n := range m.queue.Notes("") {
 		keys = append(keys, n.Key)
@@ -21,7 +21,7 @@ func known(m *member) []string {
 
 // Shared entries reach every node, survive a failover, expire on their own, and appear in the history if they
 // have an author.
-func TestNotesOutliveLeaders(t *testing.T) {
+func TestSharedEntriesSurviveFailover(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		keys := []string{"a", "b", "c", "d", "e", "f"} // spread over all three shards
 		for i, key := range keys {
@@ -33,15 +33,15 @@ func TestNotesOutliveLeaders(t *testing.T) {
 		}
 		everywhere := func(want []string) func() bool {
 			return func() bool {
-				return !slices.ContainsFunc(w.running(), func(name string) bool { return !slices.Equal(known(w.nodes[name]), want) })
+				return !slices.ContainsFunc(w.running(), func(name string) bool { return !slices.Equal(noteKeys(w.nodes[name]), want) })
 			}
 		}
 		w.within(time.Second, "all know all", everywhere(keys))
-		_, first := w.office(1)
+		_, first := w.awaitLeader(1)
 		w.kill(first.name)
 		m := w.nodes[w.running()[0]]
 		for shard := range uint16(3) {
-			w.office(shard+1, first.name)
+			w.awaitLeader(shard+1, first.name)
 		}
 		if n, ok := m.queue.Noted("c"); !ok || n.Value != "vc" || n.By != "op" || n.Why != "test" {
 			t.Errorf("Noted(\"c\") = %+v, %v, want value vc by op with reason test", n, ok)
@@ -64,11 +64,11 @@ func TestNotesOutliveLeaders(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second) // virtual time
 		if !everywhere([]string{"b"})() {
-			t.Errorf("keys after 10 s = %v and %v, want only b", known(m), known(other))
+			t.Errorf("keys after 10 s = %v and %v, want only b", noteKeys(m), noteKeys(other))
 		}
 		time.Sleep(10 * time.Second)
 		if !everywhere(nil)() {
-			t.Errorf("keys after 20 s = %v and %v, want none", known(m), known(other))
+			t.Errorf("keys after 20 s = %v and %v, want none", noteKeys(m), noteKeys(other))
 		}
 		w.within(30*time.Second, "their end is on record", func() bool {
 			empty := true
@@ -99,7 +99,7 @@ func TestNotesOutliveLeaders(t *testing.T) {
 
 // If an entry's owner shard is unreachable, the entry takes effect on the writing node, which commits it when
 // the shard is back.
-func TestANoteWaitsForItsHome(t *testing.T) {
+func TestSharedEntryWaitsForOwnerShard(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		if err := w.nodes["n1"].queue.Note(t.Context(), "old", "x", time.Time{}); err != nil {
 			t.Fatal(err)
@@ -114,21 +114,21 @@ func TestANoteWaitsForItsHome(t *testing.T) {
 		if err := m.queue.Unnote(t.Context(), "old", "op", ""); !errors.Is(err, queue.ErrNoteHere) {
 			t.Errorf("Unnote() while partitioned = %v, want ErrNoteHere", err)
 		}
-		if got := known(m); !slices.Equal(got, []string{"new"}) {
+		if got := noteKeys(m); !slices.Equal(got, []string{"new"}) {
 			t.Errorf("keys on the partitioned node = %v, want [new]", got)
 		}
-		if got := known(w.nodes["n2"]); !slices.Equal(got, []string{"old"}) {
+		if got := noteKeys(w.nodes["n2"]); !slices.Equal(got, []string{"old"}) {
 			t.Errorf("keys on the other nodes = %v, want [old]", got)
 		}
 		w.net.Heal()
 		w.within(20*time.Second, "all know", func() bool {
-			return slices.Equal(known(w.nodes["n2"]), []string{"new"}) && slices.Equal(known(w.nodes["n3"]), []string{"new"})
+			return slices.Equal(noteKeys(w.nodes["n2"]), []string{"new"}) && slices.Equal(noteKeys(w.nodes["n3"]), []string{"new"})
 		})
 	})
 }
 
 // A node without a replica of an entry's owner shard fetches the entry over RPC.
-func TestNotesAreKnownWithoutAReplica(t *testing.T) {
+func TestSharedEntriesReachNodesWithoutReplica(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4", "n5"}, 3, func(t *testing.T, w *world) {
 		for _, key := range []string{"a", "b", "c"} {
 			if err := w.nodes["n4"].queue.Note(t.Context(), key, "\xff", time.Now().Add(time.Hour)); err != nil {
@@ -138,14 +138,14 @@ func TestNotesAreKnownWithoutAReplica(t *testing.T) {
 		for _, name := range w.names {
 			w.within(3*time.Second, name+" knows", func() bool {
 				n, ok := w.nodes[name].queue.Noted("b")
-				return ok && n.Value == "\xff" && len(known(w.nodes[name])) == 3
+				return ok && n.Value == "\xff" && len(noteKeys(w.nodes[name])) == 3
 			})
 		}
 		if err := w.nodes["n5"].queue.Unnote(t.Context(), "b", "", ""); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range w.names {
-			w.within(3*time.Second, name+" knows the end", func() bool { return len(known(w.nodes[name])) == 2 })
+			w.within(3*time.Second, name+" knows the end", func() bool { return len(noteKeys(w.nodes[name])) == 2 })
 		}
 	})
 }

@@ -30,17 +30,17 @@ func (l *listeners) record(node string, records []state.Record) {
 }
 
 // reportersOf returns the nodes that reported the message's acceptance.
-func (l *listeners) of(id mail.MessageID) []string {
+func (l *listeners) reportersOf(id mail.MessageID) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.told[id])
 }
 
 // If a leader dies before applying a message, its successor reports the message.
-func TestTheHeirTellsWhatTheDeadLeaderCannot(t *testing.T) {
+func TestSuccessorReportsRecordsOfDeadLeader(t *testing.T) {
 	heard := listeners{told: map[mail.MessageID][]string{}}
-	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, tell: heard.record}).run(t, func(t *testing.T, w *world) {
-		_, dead := w.office(1)
+	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, onRecords: heard.record}).run(t, func(t *testing.T, w *world) {
+		_, dead := w.awaitLeader(1)
 		first := w.submit(dead, 1)
 		time.Sleep(time.Second) // virtual time: let the others apply it and learn the leader
 		for _, name := range w.names {
@@ -68,9 +68,9 @@ func TestTheHeirTellsWhatTheDeadLeaderCannot(t *testing.T) {
 }
 
 // Each message is reported once while leadership moves.
-func TestEachMessageIsToldOnceWhileLeadsMove(t *testing.T) {
+func TestEachMessageIsReportedOnceDuringLeadershipTransfers(t *testing.T) {
 	heard := listeners{told: map[mail.MessageID][]string{}}
-	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, tell: heard.record}).run(t, func(t *testing.T, w *world) {
+	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, onRecords: heard.record}).run(t, func(t *testing.T, w *world) {
 		var all []mail.MessageID
 		var submitting sync.WaitGroup
 		submitting.Go(func() {
@@ -83,14 +83,14 @@ func TestEachMessageIsToldOnceWhileLeadsMove(t *testing.T) {
 			}
 		})
 		for range 6 {
-			_, holder := w.office(1)
+			_, holder := w.awaitLeader(1)
 			next := w.names[(slices.Index(w.names, holder.name)+1)%3]
 			w.transfer(holder, 1, next)
 		}
 		submitting.Wait()
 		time.Sleep(5 * time.Second) // virtual time
 		for _, id := range all {
-			if by := heard.of(id); len(by) != 1 {
+			if by := heard.reportersOf(id); len(by) != 1 {
 				t.Errorf("%s was reported by %v, want exactly one node", id, by)
 			}
 		}

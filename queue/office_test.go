@@ -45,7 +45,7 @@ func phase(t *testing.T, o *Office, id mail.MessageID, n int) state.Recipient {
 // Claims that wait while an entry is in flight share the next entry.
 func TestClaimsOfManyGoroutinesShareEntries(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	const count = 50
 	var ids []mail.MessageID
 	for range count {
@@ -83,9 +83,9 @@ func TestClaimsOfManyGoroutinesShareEntries(t *testing.T) {
 }
 
 // PROTOCOL 18: concurrent attempts for one message are numbered before they are applied.
-func TestAttemptsAtOneMessageAreClaimedTogether(t *testing.T) {
+func TestConcurrentClaimsGetDistinctNumbers(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example", "c@d.example", "e@f.example")
 	var wg sync.WaitGroup
 	numbers := make([]uint32, 3)
@@ -105,9 +105,9 @@ func TestAttemptsAtOneMessageAreClaimedTogether(t *testing.T) {
 	}
 }
 
-func TestOutOfOfficeNothingIsClaimedOrSent(t *testing.T) {
+func TestFormerLeaderCannotClaimOrSend(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example", "c@d.example")
 	c, err := o.Claim(t.Context(), id, []uint32{0})
 	if err != nil {
@@ -125,9 +125,9 @@ func TestOutOfOfficeNothingIsClaimedOrSent(t *testing.T) {
 	}
 }
 
-func TestTheLastLookRefusesWhatIsStale(t *testing.T) {
+func TestFencingCheckRejectsStaleClaims(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example", "c@d.example")
 	c, err := o.Claim(t.Context(), id, []uint32{0, 1})
 	if err != nil {
@@ -156,9 +156,9 @@ func TestTheLastLookRefusesWhatIsStale(t *testing.T) {
 	}
 }
 
-func TestAClaimWhoseCallerWentAwayIsReturned(t *testing.T) {
+func TestCanceledClaimIsReturned(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	ctx, cancel := context.WithCancel(t.Context())
 	gone := make(chan struct{})
@@ -182,7 +182,7 @@ func TestAClaimWhoseCallerWentAwayIsReturned(t *testing.T) {
 }
 
 // claimFor commits a claim on behalf of the process p.
-func (h *house) claimFor(o *Office, p event.Process, id mail.MessageID) {
+func (h *testQueue) claimFor(o *Office, p event.Process, id mail.MessageID) {
 	h.t.Helper()
 	claimed := &event.Claimed{Number: 1, Recipients: []uint32{0}, By: p}
 	if v := h.shards.Propose(h.t.Context(), 1, event.Group{ID: id, Events: []event.Event{claimed}}); !v.Result.OK() {
@@ -191,14 +191,14 @@ func (h *house) claimFor(o *Office, p event.Process, id mail.MessageID) {
 }
 
 // settler returns an active leader like o that runs no background tasks.
-func (h *house) settler(o *Office) *Office {
+func (h *testQueue) settler(o *Office) *Office {
 	s := office.New(h.Queue.leaderOptions, o.Shard(), o.Term())
 	h.t.Cleanup(s.End)
 	return s
 }
 
 // PROTOCOL 33, case by case.
-func TestOldClaimsAreSettled(t *testing.T) {
+func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 	there := event.Process{Node: "n2", Boot: 7}
 	answer := func(boot uint64, k ...attempt.Knowledge) func(string, string, []byte) ([]byte, error) {
 		return func(node, method string, request []byte) ([]byte, error) {
@@ -223,7 +223,7 @@ func TestOldClaimsAreSettled(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := open(t, 1, Options{HoldDoubts: c.hold})
-			o := h.office()
+			o := h.awaitLeader()
 			id := h.submit([]byte("x\r\n"), "a@b.example")
 			h.faults.set(func() { h.faults.call = c.call })
 			h.claimFor(o, there, id)
@@ -249,7 +249,7 @@ func TestOldClaimsAreSettled(t *testing.T) {
 // PROTOCOL 33: an attempt that is waiting for its final reply is left alone while its process responds.
 func TestAWaitingProcessIsLeftAlone(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	h.faults.set(func() {
 		h.faults.call = func(string, string, []byte) ([]byte, error) {
@@ -274,7 +274,7 @@ func TestAWaitingProcessIsLeftAlone(t *testing.T) {
 // A claim by this process without a running attempt is returned.
 func TestAnOrphanedClaimIsReturned(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	h.claimFor(o, h.self, id)
 	h.settler(o).Settle(t.Context())
@@ -282,9 +282,9 @@ func TestAnOrphanedClaimIsReturned(t *testing.T) {
 }
 
 // A settlement that fails to commit is retried promptly, not at the next periodic check.
-func TestAVerdictThatIsRefusedIsGivenAgainSoon(t *testing.T) {
+func TestFailedSettlementIsRetriedPromptly(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	h.claimFor(o, h.self, id)
 	h.faults.set(func() {
@@ -297,7 +297,7 @@ func TestAVerdictThatIsRefusedIsGivenAgainSoon(t *testing.T) {
 	}
 }
 
-func TestAnsweringANewLeader(t *testing.T) {
+func TestAttemptStatesAreReportedToNewLeader(t *testing.T) {
 	h := open(t, 1, Options{})
 	sent, unsent := Claim{ID: "a", Number: 1}, Claim{ID: "a", Number: 2}
 	h.attempts.Begin(sent.Key(), []uint32{0})
@@ -318,7 +318,7 @@ func TestAnsweringANewLeader(t *testing.T) {
 func TestDamagedContentIsHeld(t *testing.T) {
 	for _, parts := range []uint32{0, 1} {
 		h := open(t, 1, Options{})
-		o := h.office()
+		o := h.awaitLeader()
 		id, s := h.newMessageID(1), h.nextSubmitter()
 		a := &event.Accepted{ID: id, Submitter: s, Envelope: submission("a@b.example").Envelope, Size: 3, Parts: parts, Digest: event.Digest{Sum: [32]byte{1}}}
 		if parts == 0 {
@@ -345,17 +345,17 @@ func TestDamagedContentIsHeld(t *testing.T) {
 	}
 }
 
-func TestContentOfNoMessage(t *testing.T) {
+func TestContentOfUnknownMessageIsNotFound(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	if _, _, err := o.Content(h.newMessageID(1)); !errors.Is(err, ErrNotFound) {
 		t.Errorf("Content() = %v, want ErrNotFound", err)
 	}
 }
 
-func TestResolveTriesUntilItIsRecorded(t *testing.T) {
+func TestResolveRetriesUntilCommitted(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	c, err := o.Claim(t.Context(), id, []uint32{0})
 	if err != nil {
@@ -385,7 +385,7 @@ func TestResolveTriesUntilItIsRecorded(t *testing.T) {
 
 func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	c, err := o.Claim(t.Context(), id, []uint32{0})
 	if err != nil {
@@ -411,9 +411,9 @@ func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 }
 
 // PROTOCOL 20: an untrusted clock causes neither expiry nor delay warnings.
-func TestAnUntrustedClockLetsNothingExpire(t *testing.T) {
+func TestUntrustedClockPreventsExpiry(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	eventually(t, "the clock is compared for the first time", h.clock.Guard.Compared)
 	h.clock.Guard.Compare([]time.Duration{time.Hour, time.Hour}, 3)
 	if h.ClockTrusted() {
@@ -443,9 +443,9 @@ func TestAnUntrustedClockLetsNothingExpire(t *testing.T) {
 }
 
 // If a DSN is postponed, the failures that it covers are postponed too.
-func TestAnUntrustedClockLetsNobodyFailUnreported(t *testing.T) {
+func TestUntrustedClockPostponesFailuresWithTheirDSN(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	eventually(t, "the clock is compared for the first time", h.clock.Guard.Compared)
 	h.clock.Guard.Compare([]time.Duration{time.Hour, time.Hour}, 3)
 	for reported, want := range map[bool]state.Phase{true: state.Pending, false: state.Failed} {
@@ -473,9 +473,9 @@ func TestAnUntrustedClockLetsNobodyFailUnreported(t *testing.T) {
 	}
 }
 
-func TestOutcomesThatMakeNoSense(t *testing.T) {
+func TestInvalidOutcomesAreRejected(t *testing.T) {
 	h := open(t, 1, Options{})
-	h.office()
+	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	if err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Delivered{Recipients: []uint32{7}}}}); err == nil {
 		t.Error("Resolve() for a nonexistent recipient succeeded, want an error")
@@ -488,7 +488,7 @@ func TestOutcomesThatMakeNoSense(t *testing.T) {
 
 func TestUnfinishedUploadsAreSweptAndHistoryPruned(t *testing.T) {
 	h := open(t, 1, Options{UploadTimeout: 100 * time.Millisecond})
-	o := h.office()
+	o := h.awaitLeader()
 	u, err := h.Begin(t.Context(), received)
 	if err != nil {
 		t.Fatal(err)

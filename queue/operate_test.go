@@ -16,9 +16,9 @@ import (
 	"quorumta/queue/state"
 )
 
-func TestWhatAnOperatorDoesIsOnRecord(t *testing.T) {
+func TestOperatorActionsAreRecorded(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	ctx := t.Context()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	for _, act := range []Act{ActHold, ActHold, ActRelease, ActRetry, ActRemove} {
@@ -45,16 +45,16 @@ func TestWhatAnOperatorDoesIsOnRecord(t *testing.T) {
 }
 
 // If a message is delivered while an operation's outcome is unknown, the operation must not report success.
-func TestAnActIsNotDoneToWhatWasDelivered(t *testing.T) {
-	acts := map[string]func(h *house, id mail.MessageID) error{
-		"bounce": func(h *house, id mail.MessageID) error { return h.Bounce(t.Context(), id, nil, "op", "") },
-		"reroute": func(h *house, id mail.MessageID) error {
+func TestOperationOnDeliveredMessageFails(t *testing.T) {
+	acts := map[string]func(h *testQueue, id mail.MessageID) error{
+		"bounce": func(h *testQueue, id mail.MessageID) error { return h.Bounce(t.Context(), id, nil, "op", "") },
+		"reroute": func(h *testQueue, id mail.MessageID) error {
 			return h.Reroute(t.Context(), id, []string{"a.example"}, "op", "")
 		},
-		"edit": func(h *house, id mail.MessageID) error {
+		"edit": func(h *testQueue, id mail.MessageID) error {
 			return h.Edit(t.Context(), id, Wish{Add: []mail.Address{{Local: "c", Domain: "d.example"}}}, "op", "")
 		},
-		"all": func(h *house, id mail.MessageID) error {
+		"all": func(h *testQueue, id mail.MessageID) error {
 			n, err := h.OperateAll(t.Context(), ActRemove, Selection{}, "op", "")
 			if err == nil && n == 0 {
 				return ErrNotFound
@@ -63,12 +63,12 @@ func TestAnActIsNotDoneToWhatWasDelivered(t *testing.T) {
 		},
 	}
 	for _, act := range []Act{ActRemove, ActHold, ActRetry} {
-		acts[string(act)] = func(h *house, id mail.MessageID) error { return h.Operate(t.Context(), act, id, "op", "") }
+		acts[string(act)] = func(h *testQueue, id mail.MessageID) error { return h.Operate(t.Context(), act, id, "op", "") }
 	}
 	for name, act := range acts {
 		t.Run(name, func(t *testing.T) {
 			h := open(t, 1, Options{})
-			o := h.office()
+			o := h.awaitLeader()
 			id := h.submit([]byte("x\r\n"), "a@b.example")
 			c, err := o.Claim(t.Context(), id, []uint32{0})
 			if err != nil {
@@ -98,9 +98,9 @@ func TestAnActIsNotDoneToWhatWasDelivered(t *testing.T) {
 }
 
 // A removal whose response was lost succeeds if the retry finds it applied.
-func TestAnActWithAnUnknownOutcomeIsTriedAgain(t *testing.T) {
+func TestOperationWithUnknownOutcomeIsRetried(t *testing.T) {
 	h := open(t, 1, Options{})
-	h.office()
+	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	var once sync.Once
 	h.faults.set(func() {
@@ -129,7 +129,7 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 		return func(m *state.Message) (bool, error) { return m.Accepted.Size > 60, nil }, nil
 	}})
 	for range 3 {
-		h.office()
+		h.awaitLeader()
 	}
 	var ids []mail.MessageID
 	for i := range 30 {
@@ -186,9 +186,9 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 	}
 }
 
-func TestShowOfAnUnknownMessage(t *testing.T) {
+func TestShowFailsForUnknownMessage(t *testing.T) {
 	h := open(t, 1, Options{})
-	h.office()
+	h.awaitLeader()
 	if _, _, err := h.Show(t.Context(), h.newMessageID(1)); !errors.Is(err, ErrNotFound) {
 		t.Errorf("Show() = %v, want ErrNotFound", err)
 	}
@@ -200,8 +200,8 @@ func TestShowOfAnUnknownMessage(t *testing.T) {
 // A follower gets the history and then all new records, with no gap or duplicate at the transition.
 func TestFollowingMissesNothing(t *testing.T) {
 	h := open(t, 2, Options{})
-	h.office()
-	h.office()
+	h.awaitLeader()
+	h.awaitLeader()
 	const count = 60
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -244,7 +244,7 @@ func TestFollowingMissesNothing(t *testing.T) {
 
 func TestFollowingOneMessage(t *testing.T) {
 	h := open(t, 1, Options{})
-	h.office()
+	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	var kinds []event.Kind
 	err := h.Events(t.Context(), id, true, func(r state.Record) bool {

@@ -14,10 +14,10 @@ import (
 
 // A node is partitioned for longer than its clients wait, and the others deliver the message that it
 // submitted. The client gets 451 and will resubmit, so the delivered recipients are recorded as in doubt.
-func TestWhatWentOutAndWasTold451IsInDoubt(t *testing.T) {
-	inPatientWorld(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
+func TestDeliveryAfter451IsRecordedAsInDoubt(t *testing.T) {
+	inWorldWithWait(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
 		time.Sleep(5 * time.Second) // virtual time: let leadership settle
-		o, leader := w.office(1)
+		o, leader := w.awaitLeader(1)
 		deaf := w.nodes["n1"]
 		if deaf == leader {
 			deaf = w.nodes["n2"]

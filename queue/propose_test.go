@@ -14,22 +14,22 @@ import (
 )
 
 // remoteLeaderTransport simulates a shard that another node leads.
-type distant struct {
+type remoteLeaderTransport struct {
 	clusterTransport
 	asked event.Entry
 }
 
-func (d *distant) Leader(uint16) string { return "n2" }
+func (d *remoteLeaderTransport) Leader(uint16) string { return "n2" }
 
-func (d *distant) Call(_ context.Context, _, _ string, request []byte) (reply []byte, err error) {
+func (d *remoteLeaderTransport) Call(_ context.Context, _, _ string, request []byte) (reply []byte, err error) {
 	d.asked, err = event.Decode(request)
 	return []byte{byte(state.Applied)}, err
 }
 
 // While the cluster is at format version 6, the leader may be an older member that rejects unknown fields.
-func TestALeaderIsAskedInWordsOfTheLevel(t *testing.T) {
+func TestForwardedProposalUsesClusterFormatVersion(t *testing.T) {
 	for _, level := range []int{6, event.Newest} {
-		way := &distant{}
+		way := &remoteLeaderTransport{}
 		all := &shards{q: &Queue{o: Options{Level: func() int { return level }}}, node: way}
 		removed := &event.Removed{By: "quorumta", Recalled: true}
 		v := all.Propose(t.Context(), 1, event.Group{ID: mail.NewMessageID(time.Now(), 1, [5]byte{}), Events: []event.Event{removed}})
@@ -43,7 +43,7 @@ func TestALeaderIsAskedInWordsOfTheLevel(t *testing.T) {
 }
 
 // An unknown outcome stays unknown whatever its cause, both locally and on the requesting node.
-func TestAnUnknownOutcomeIsNoRefusal(t *testing.T) {
+func TestUnknownOutcomeIsNotARejection(t *testing.T) {
 	for _, why := range []error{cluster.ErrDiskFull, cluster.ErrNotLeader} {
 		if v := (batch.Verdict{Err: classifyProposeError(fmt.Errorf("%w: %w", cluster.ErrUnknownOutcome, why))}); v.NotProposed() {
 			t.Errorf("NotProposed() = true for %v, want false", v.Err)

@@ -10,9 +10,9 @@ import (
 
 // Concurrent entries may be reordered. Followers must get the stored timestamp, because they use it to detect
 // duplicates.
-func TestFollowersAreToldTheTimeOnRecord(t *testing.T) {
+func TestFollowersReceiveStoredTimestamp(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	follower := h.shards.shard(1).feed.Follow()
 	defer follower.Close()

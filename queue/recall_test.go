@@ -43,16 +43,16 @@ func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 
 // A leader stops responding after committing messages without acknowledging them, and a successor takes over
 // just as the submitter gives up. Every reply to a client must be true.
-func TestWhatIsTold451AsAnotherTakesOfficeIsNotSent(t *testing.T) {
+func TestMessageDeferredDuringFailoverIsNotSent(t *testing.T) {
 	for _, heirGoesOn := range []time.Duration{2800 * time.Millisecond, 3 * time.Second, 3200 * time.Millisecond, 3400 * time.Millisecond} {
-		t.Run(heirGoesOn.String(), func(t *testing.T) { givesUpAsAnotherTakesOffice(t, heirGoesOn) })
+		t.Run(heirGoesOn.String(), func(t *testing.T) { giveUpDuringFailover(t, heirGoesOn) })
 	}
 }
 
-func givesUpAsAnotherTakesOffice(t *testing.T, heirGoesOn time.Duration) {
-	inPatientWorld(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
+func giveUpDuringFailover(t *testing.T, heirGoesOn time.Duration) {
+	inWorldWithWait(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
 		time.Sleep(5 * time.Second) // virtual time: let leadership settle
-		_, leader := w.office(1)
+		_, leader := w.awaitLeader(1)
 		others := slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return n == leader.name })
 		submitter, heir := w.nodes[others[0]], w.nodes[others[1]]
 		var mu sync.Mutex

@@ -10,9 +10,9 @@ import (
 
 // Replace reports whether the DSN was committed: true even after an unknown outcome, and false if the message
 // had already completed.
-func TestReplaceTellsWhetherTheReportIsOnRecord(t *testing.T) {
+func TestReplaceReportsWhetherDSNWasCommitted(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	for name, want := range map[string]bool{"open": true, "unknown": true, "ended": false} {
 		id := h.submit([]byte("x\r\n"), "a@b.example")
 		switch name {

@@ -12,13 +12,13 @@ import (
 )
 
 // hasContent reports whether the replica has content of a message.
-func (h *house) hasContent(id mail.MessageID) (has bool) {
+func (h *testQueue) hasContent(id mail.MessageID) (has bool) {
 	_ = h.shards.View(id.Shard(), func(r state.Reader) { _, has = state.Content(r, id, 0) })
 	return has
 }
 
 // submitAndBounce submits a message and bounces it as an operator would.
-func (h *house) returned(s Submission) mail.MessageID {
+func (h *testQueue) submitAndBounce(s Submission) mail.MessageID {
 	h.t.Helper()
 	u, err := h.Begin(h.t.Context(), received)
 	if err == nil {
@@ -35,7 +35,7 @@ func (h *house) returned(s Submission) mail.MessageID {
 }
 
 // PROTOCOL 55.
-func TestKeptContentEnds(t *testing.T) {
+func TestRetainedContentExpires(t *testing.T) {
 	for name, level := range map[string]int{"in time": event.Newest, "at once before the upgrade is finished": event.KeptContent - 1} {
 		t.Run(name, func(t *testing.T) {
 			keep := time.Second
@@ -43,8 +43,8 @@ func TestKeptContentEnds(t *testing.T) {
 				keep = time.Hour
 			}
 			h := open(t, 1, Options{KeepContent: keep, UploadTimeout: 400 * time.Millisecond, Level: func() int { return level }})
-			h.office()
-			id := h.returned(submission("a@b.example"))
+			h.awaitLeader()
+			id := h.submitAndBounce(submission("a@b.example"))
 			eventually(t, "the content to be gone", func() bool { return !h.hasContent(id) })
 			if _, err := h.Resend(t.Context(), id, nil, "op", ""); !errors.Is(err, ErrNotResent) {
 				t.Errorf("Resend() = %v, want ErrNotResent", err)
@@ -56,10 +56,10 @@ func TestKeptContentEnds(t *testing.T) {
 // A resent message keeps its header edits and per-recipient policy actions.
 func TestResend(t *testing.T) {
 	h := open(t, 1, Options{KeepContent: time.Hour, UploadTimeout: 400 * time.Millisecond})
-	h.office()
-	s := asked()
+	h.awaitLeader()
+	s := treatedSubmission()
 	s.Header = []mail.HeaderEdit{{Put: "X-Rule: yes\r\n"}}
-	id := h.returned(s)
+	id := h.submitAndBounce(s)
 	time.Sleep(300 * time.Millisecond) // let the sweep run, which must keep the content
 	for want, to := range map[string][]mail.Address{
 		"a@b.example [{folder junk}] false;b@b.example [] false;": nil,
@@ -90,10 +90,10 @@ func TestResend(t *testing.T) {
 // A scheduled message that was bounced early keeps its release time and REQUIRETLS when it is resent.
 func TestResendKeepsTheReleaseTime(t *testing.T) {
 	h := open(t, 1, Options{KeepContent: time.Hour})
-	h.office()
+	h.awaitLeader()
 	s := submission("a@b.example")
 	s.Release, s.Envelope.RequireTLS = time.Now().Add(time.Hour).Truncate(time.Millisecond), true
-	id, err := h.Resend(t.Context(), h.returned(s), nil, "op", "")
+	id, err := h.Resend(t.Context(), h.submitAndBounce(s), nil, "op", "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 // restored returns a queue with count messages that are suspended as if restored from a backup.
-func restored(t *testing.T, o Options, count int) (*house, *Office, []mail.MessageID) {
+func restored(t *testing.T, o Options, count int) (*testQueue, *Office, []mail.MessageID) {
 	h := open(t, 1, o)
-	office := h.office()
+	office := h.awaitLeader()
 	var ids []mail.MessageID
 	for range count {
 		ids = append(ids, h.submit([]byte("x\r\n"), "a@b.example"))
@@ -70,9 +70,9 @@ func TestRestoredMailWaitsUntilItIsResumed(t *testing.T) {
 }
 
 // An event that a member may not know is not proposed.
-func TestWhatNotAllMembersKnowIsNotProposed(t *testing.T) {
+func TestEventsAboveFormatVersionAreNotProposed(t *testing.T) {
 	h := open(t, 1, Options{Level: func() int { return 1 }})
-	o := h.office()
+	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	if err := h.Operate(t.Context(), ActResume, id, "op", ""); !errors.Is(err, ErrTooNew) {
 		t.Errorf("Operate() = %v, want ErrTooNew", err)
@@ -101,7 +101,7 @@ func TestWhatNotAllMembersKnowIsNotProposed(t *testing.T) {
 }
 
 // The leader serves resume requests from other nodes.
-func TestResumingAtAnotherNode(t *testing.T) {
+func TestLeaderServesResumeRequests(t *testing.T) {
 	h, o, _ := restored(t, Options{}, 1)
 	if a, err := h.serveResume(t.Context(), resumeRequest{Shard: 2}); err != nil || a.Result != 0 {
 		t.Errorf("serveResume() for a shard not led here = %+v, %v, want no result", a, err)
@@ -113,11 +113,11 @@ func TestResumingAtAnotherNode(t *testing.T) {
 }
 
 // Shared entries are not committed until all members support them. Until then they apply locally.
-func TestNotesWaitForTheUpgrade(t *testing.T) {
+func TestSharedEntriesRequireFinalizedUpgrade(t *testing.T) {
 	var level atomic.Int64
 	level.Store(2)
 	h := open(t, 1, Options{Level: func() int { return int(level.Load()) }})
-	h.office()
+	h.awaitLeader()
 	if err := h.Note(t.Context(), "key", "value", time.Time{}); !errors.Is(err, ErrTooNew) {
 		t.Errorf("Note() = %v, want ErrTooNew", err)
 	}

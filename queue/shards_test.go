@@ -17,7 +17,7 @@ import (
 
 // nodeWithoutReplica returns a node that leads no shard, and a shard whose leader it knows but that it has no
 // replica of.
-func (w *world) without() (*member, uint16) {
+func (w *world) nodeWithoutReplica() (*member, uint16) {
 	w.t.Helper()
 	var found *member
 	var lacks uint16
@@ -44,7 +44,7 @@ func (w *world) without() (*member, uint16) {
 // A node can submit to and query a shard that it has no replica of.
 func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4", "n5"}, 3, func(t *testing.T, w *world) {
-		m, shard := w.without()
+		m, shard := w.nodeWithoutReplica()
 		var mu sync.Mutex
 		told := map[mail.MessageID][]event.Kind{}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -90,14 +90,14 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 
 // Shards can be added and removed while mail flows. A new shard is used, a retiring one keeps its mail but
 // accepts no more, and an empty one is removed.
-func TestShardsComeAndGo(t *testing.T) {
+func TestShardsCanBeAddedAndRetired(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m := w.nodes["n1"]
 		if err := m.node.SetShards(t.Context(), 5); err != nil {
 			t.Fatal(err)
 		}
-		_, holder := w.office(4)
-		w.office(5)
+		_, holder := w.awaitLeader(4)
+		w.awaitLeader(5)
 		kept := w.submit(holder, 4)
 		if err := m.node.SetShards(t.Context(), 3); err != nil {
 			t.Fatal(err)
@@ -111,7 +111,7 @@ func TestShardsComeAndGo(t *testing.T) {
 		if !slices.Contains(m.node.Shards(), 4) {
 			t.Fatal("a shard that still has mail was removed")
 		}
-		o, _ := w.office(4)
+		o, _ := w.awaitLeader(4)
 		c, err := o.Claim(t.Context(), kept, []uint32{0})
 		if err != nil {
 			t.Fatal(err)
@@ -133,11 +133,11 @@ func TestResumingThroughAnyNode(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var ids []mail.MessageID
 		for shard := range uint16(3) {
-			_, holder := w.office(shard + 1)
+			_, holder := w.awaitLeader(shard + 1)
 			ids = append(ids, w.submit(holder, shard+1))
 		}
 		for shard := range uint16(3) {
-			o, _ := w.office(shard + 1)
+			o, _ := w.awaitLeader(shard + 1)
 			suspended := event.Group{Events: []event.Event{&event.Suspended{By: "restore"}}}
 			if v := o.Propose(t.Context(), []event.Group{suspended})[0]; !v.Result.OK() {
 				t.Fatalf("Propose(Suspended) = %+v, want OK", v)

@@ -11,10 +11,10 @@ import (
 
 // PROTOCOL 20: timestamps never decrease, so one from a clock that jumped ahead would delay all later mail on
 // every node until real time caught up.
-func TestAClockThatJumpsPutsNothingOff(t *testing.T) {
+func TestClockJumpDoesNotDelayMail(t *testing.T) {
 	var ahead atomic.Int64
 	h := open(t, 1, Options{Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
-	o := h.office()
+	o := h.awaitLeader()
 	h.submit([]byte("before\r\n"), "a@b.example")
 	ahead.Store(int64(24 * time.Hour))
 	h.submit([]byte("meanwhile\r\n"), "a@b.example")
@@ -26,13 +26,13 @@ func TestAClockThatJumpsPutsNothingOff(t *testing.T) {
 }
 
 // PROTOCOL 20: a clock that jumps ahead causes no bounces, delay warnings or pruning until it is corrected.
-func TestAClockThatJumpsEndsNothing(t *testing.T) {
+func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
 	var ahead, readings atomic.Int64
 	h := open(t, 1, Options{UploadTimeout: 4 * time.Second, Now: func() time.Time {
 		readings.Add(1)
 		return time.Now().Add(time.Duration(ahead.Load()))
 	}})
-	o := h.office()
+	o := h.awaitLeader()
 	old := h.submit([]byte("x\r\n"), "a@b.example")
 	if err := h.Operate(t.Context(), ActRemove, old, "op", ""); err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 )
 
 // trySubmit submits a message.
-func (h *house) trySubmit(body []byte) (mail.MessageID, error) {
+func (h *testQueue) trySubmit(body []byte) (mail.MessageID, error) {
 	u, err := h.Begin(h.t.Context(), received)
 	if err != nil {
 		return "", err
@@ -29,7 +29,7 @@ func (h *house) trySubmit(body []byte) (mail.MessageID, error) {
 	return u.Commit(submission("a@b.example"))
 }
 
-func (h *house) total() uint64 {
+func (h *testQueue) total() uint64 {
 	h.t.Helper()
 	totals, err := h.Count(h.t.Context())
 	if err != nil {
@@ -42,8 +42,8 @@ func (h *house) total() uint64 {
 // twice.
 func TestAnUnknownOutcomeThatCommittedIsASuccess(t *testing.T) {
 	h := open(t, 2, Options{})
-	h.office()
-	h.office()
+	h.awaitLeader()
+	h.awaitLeader()
 	var lost atomic.Int32
 	h.faults.set(func() {
 		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
@@ -69,7 +69,7 @@ func TestAnUnknownOutcomeThatCommittedIsASuccess(t *testing.T) {
 // PROTOCOL 19: the 451 is true, because Abandoned was committed first.
 func TestAnUnknownOutcomeIsAbandonedInTheEnd(t *testing.T) {
 	h := open(t, 1, Options{SubmitWait: 200 * time.Millisecond})
-	h.office()
+	h.awaitLeader()
 	var late []byte
 	h.faults.set(func() {
 		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
@@ -99,7 +99,7 @@ func TestAnUnknownOutcomeIsAbandonedInTheEnd(t *testing.T) {
 // The opposite order: Accepted is committed first, and Abandoned finds it.
 func TestAnAbandonedMessageThatWasAcceptedIsASuccess(t *testing.T) {
 	h := open(t, 1, Options{SubmitWait: 200 * time.Millisecond})
-	h.office()
+	h.awaitLeader()
 	var abandoning atomic.Bool
 	h.faults.set(func() {
 		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
@@ -120,9 +120,9 @@ func TestAnAbandonedMessageThatWasAcceptedIsASuccess(t *testing.T) {
 	}
 }
 
-func TestAMessageNobodyKnowsAboutIsUnsettled(t *testing.T) {
+func TestPersistentUnknownOutcomeReturnsErrUnsettled(t *testing.T) {
 	h := open(t, 1, Options{SubmitWait: 100 * time.Millisecond})
-	h.office()
+	h.awaitLeader()
 	h.faults.set(func() {
 		h.faults.propose = func(uint16, event.Entry, func() ([]cluster.Result, error)) ([]cluster.Result, error) {
 			return nil, cluster.ErrUnknownOutcome
@@ -137,7 +137,7 @@ func TestAMessageNobodyKnowsAboutIsUnsettled(t *testing.T) {
 func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
 	for _, committed := range []bool{true, false} {
 		h := open(t, 1, Options{SubmitWait: 100 * time.Millisecond})
-		o := h.office()
+		o := h.awaitLeader()
 		var lost atomic.Bool
 		lost.Store(true)
 		h.faults.set(func() {
@@ -170,10 +170,10 @@ func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
 	}
 }
 
-func TestAShardThatIsNotLedIsLeftForAnother(t *testing.T) {
+func TestSubmissionAvoidsLeaderlessShard(t *testing.T) {
 	h := open(t, 2, Options{})
-	h.office()
-	h.office()
+	h.awaitLeader()
+	h.awaitLeader()
 	h.faults.set(func() {
 		h.faults.propose = func(shard uint16, _ event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
 			if shard == 1 {
@@ -194,11 +194,11 @@ func TestAShardThatIsNotLedIsLeftForAnother(t *testing.T) {
 }
 
 // A large message switches shards during the upload and arrives intact.
-func TestALargeMessageTurnsToAnotherShard(t *testing.T) {
+func TestLargeMessageSwitchesShardMidUpload(t *testing.T) {
 	h := open(t, 2, Options{})
 	offices := map[uint16]*Office{}
 	for range 2 {
-		o := h.office()
+		o := h.awaitLeader()
 		offices[o.Shard()] = o
 	}
 	var parts atomic.Int32
@@ -262,10 +262,10 @@ func chunks(b []byte, n int) func(func([]byte) bool) {
 	}
 }
 
-func TestWithoutAShardNothingIsTaken(t *testing.T) {
+func TestSubmissionFailsWithoutUsableShard(t *testing.T) {
 	h := open(t, 2, Options{})
-	h.office()
-	h.office()
+	h.awaitLeader()
+	h.awaitLeader()
 	for _, c := range []struct {
 		name      string
 		accepting map[uint16]error
@@ -288,11 +288,11 @@ func TestWithoutAShardNothingIsTaken(t *testing.T) {
 }
 
 // PROTOCOL 19: if nothing can be proposed, the 451 comes within 2 s.
-func TestTheRefusalComesInTime(t *testing.T) {
+func TestSubmissionWithoutLeaderFailsWithinTwoSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, 2, Options{})
-		h.office()
-		h.office()
+		h.awaitLeader()
+		h.awaitLeader()
 		u, err := h.Begin(t.Context(), received)
 		if err != nil {
 			t.Fatal(err)
@@ -313,13 +313,13 @@ func TestTheRefusalComesInTime(t *testing.T) {
 }
 
 // After an ID collision, a new ID is generated.
-func TestACollisionOfIDsDrawsAnother(t *testing.T) {
+func TestIDCollisionGeneratesNewID(t *testing.T) {
 	var draws atomic.Int32
 	h := open(t, 1, Options{Rand: random(func(b []byte) {
 		clear(b)
 		b[0] = byte(max(0, draws.Add(1)-2)) // the second value repeats the first
 	}), Now: func() time.Time { return time.Unix(1e9, 0) }})
-	h.office()
+	h.awaitLeader()
 	first, err := h.trySubmit([]byte("x\r\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -337,9 +337,9 @@ func (r random) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func TestAnUploadIsOverAfterCommitAndAbort(t *testing.T) {
+func TestWriteFailsAfterCommitOrAbort(t *testing.T) {
 	h := open(t, 1, Options{})
-	h.office()
+	h.awaitLeader()
 	for _, end := range []func(u *Upload){
 		func(u *Upload) { u.Abort() },
 		func(u *Upload) {

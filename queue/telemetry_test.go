@@ -13,11 +13,11 @@ import (
 	"quorumta/queue/state"
 )
 
-func TestWhatIsMeasured(t *testing.T) {
+func TestQueueMetrics(t *testing.T) {
 	reader := sdk.NewManualReader()
 	provider := sdk.NewMeterProvider(sdk.WithReader(reader))
 	h := open(t, 1, Options{Meter: provider.Meter("test")})
-	o := h.office()
+	o := h.awaitLeader()
 	for range 3 {
 		h.submit([]byte("x\r\n"), "a@b.example")
 	}
@@ -75,9 +75,9 @@ func TestWhatIsMeasured(t *testing.T) {
 	}
 }
 
-func TestContentForAnotherNode(t *testing.T) {
+func TestContentIsServedToOtherNodes(t *testing.T) {
 	h := open(t, 1, Options{})
-	h.office()
+	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	request, err := json.Marshal(map[string]any{"id": id})
 	if err != nil {
@@ -99,9 +99,9 @@ func TestContentForAnotherNode(t *testing.T) {
 	}
 }
 
-func TestProposalsOfAnotherNode(t *testing.T) {
+func TestProposalsFromOtherNodesAreServed(t *testing.T) {
 	h := open(t, 1, Options{})
-	h.office()
+	h.awaitLeader()
 	if _, err := h.shards.servePropose(t.Context(), "n2", []byte{0xff}); err == nil {
 		t.Error("servePropose() with a malformed entry succeeded, want an error")
 	}
@@ -126,10 +126,10 @@ func TestProposalsOfAnotherNode(t *testing.T) {
 }
 
 // A delivered recipient counts as in doubt if the client got 451.
-func TestWhoHasWhatWasTold451IsCounted(t *testing.T) {
+func TestDeliveryAfter451CountsAsInDoubt(t *testing.T) {
 	reader := sdk.NewManualReader()
 	h := open(t, 1, Options{Meter: sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test")})
-	o := h.office()
+	o := h.awaitLeader()
 	c, err := o.Claim(t.Context(), h.submit([]byte("x\r\n"), "a@b.example"), []uint32{0})
 	if err != nil {
 		t.Fatal(err)

@@ -27,7 +27,7 @@ func TestFollowersAreInTheTrace(t *testing.T) {
 	}}
 	w.run(t, func(t *testing.T, w *world) {
 		time.Sleep(10 * time.Second) // until all nodes know each other's version
-		_, leader := w.office(1)
+		_, leader := w.awaitLeader(1)
 		unsampled := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}})
 		for _, ctx := range []context.Context{t.Context(), trace.ContextWithSpanContext(t.Context(), unsampled)} {
 			u, err := leader.queue.Begin(ctx, func(mail.MessageID) []byte { return nil })

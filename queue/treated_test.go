@@ -14,7 +14,7 @@ import (
 
 // treatedSubmission returns a submission in which one rule sets a variable for recipient a, and another holds
 // recipient b.
-func asked() Submission {
+func treatedSubmission() Submission {
 	s := submission("a@b.example", "b@b.example")
 	s.Treatments = []event.Treatment{
 		{Rule: "junk", Handling: mail.Handling{Vars: mail.Vars{{Name: "folder", Text: "junk"}}}, Recipients: []uint32{0}},
@@ -23,7 +23,7 @@ func asked() Submission {
 	return s
 }
 
-func (h *house) commit(s Submission) (mail.MessageID, error) {
+func (h *testQueue) commit(s Submission) (mail.MessageID, error) {
 	u, err := h.Begin(h.t.Context(), received)
 	if err != nil {
 		h.t.Fatal(err)
@@ -36,21 +36,21 @@ func (h *house) commit(s Submission) (mail.MessageID, error) {
 func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	h := openOn(t, fs, 1, Options{Level: func() int { return 6 }})
-	h.office()
+	h.awaitLeader()
 	old := h.submit([]byte("x\r\n"), "a@b.example")
-	if _, err := h.commit(asked()); !errors.Is(err, intake.ErrTreatments) {
+	if _, err := h.commit(treatedSubmission()); !errors.Is(err, intake.ErrTreatments) {
 		t.Errorf("commit() at format version 6 = %v, want ErrTreatments", err)
 	}
 	h.close()
 	h = openOn(t, fs, 1, Options{})
-	h.office()
-	id, err := h.commit(asked())
+	h.awaitLeader()
+	id, err := h.commit(treatedSubmission())
 	if err != nil {
 		t.Fatal(err)
 	}
 	h.close()
 	h = openOn(t, fs, 1, Options{})
-	o := h.office()
+	o := h.awaitLeader()
 	if m, ok := o.Message(old); !ok || m.Recipients[0].Phase != state.Pending || !m.Handling(0).IsZero() {
 		t.Errorf("message from before the upgrade = %+v, want pending with no handling", m)
 	}
@@ -64,8 +64,8 @@ func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 // held.
 func TestReleasingOneRecipient(t *testing.T) {
 	h := open(t, 1, Options{})
-	o := h.office()
-	s := asked()
+	o := h.awaitLeader()
+	s := treatedSubmission()
 	s.Envelope.Recipients = append(s.Envelope.Recipients, mail.Recipient{Address: recipient("c")})
 	s.Treatments[1].Recipients = []uint32{1, 2}
 	id, err := h.commit(s)

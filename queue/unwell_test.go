@@ -12,7 +12,7 @@ import (
 )
 
 // submitDuring submits a message through m every 50 ms while unwell runs, and returns the IDs.
-func (w *world) clients(m *member, unwell func()) (taken []mail.MessageID) {
+func (w *world) submitDuring(m *member, unwell func()) (taken []mail.MessageID) {
 	var mu sync.Mutex // guards taken
 	var waiting sync.WaitGroup
 	over := make(chan struct{})
@@ -46,7 +46,7 @@ func (w *world) clients(m *member, unwell func()) (taken []mail.MessageID) {
 }
 
 // checkAcceptedOnce checks that the cluster has accepted exactly the messages in taken.
-func (w *world) once(m *member, taken []mail.MessageID) {
+func (w *world) checkAcceptedOnce(m *member, taken []mail.MessageID) {
 	w.t.Helper()
 	var accepted []mail.MessageID
 	if err := m.queue.Events(w.t.Context(), "", false, func(r state.Record) bool {
@@ -63,19 +63,19 @@ func (w *world) once(m *member, taken []mail.MessageID) {
 }
 
 // A node with a hung disk still accepts mail, because the other nodes store it.
-func TestANodeWhoseDiskHangsTakesMail(t *testing.T) {
+func TestNodeWithHungDiskAcceptsMail(t *testing.T) {
 	sim.Apart(t, func() {
 		inWorld(t, func(t *testing.T, w *world) {
 			time.Sleep(5 * time.Second) // virtual time: let each node lead a shard
 			m := w.nodes["n1"]
-			taken := w.clients(m, func() {
+			taken := w.submitDuring(m, func() {
 				time.Sleep(time.Second)
 				m.disk.Hang()
 				time.Sleep(8 * time.Second)
 				m.disk.Resume()
 				time.Sleep(3 * time.Second)
 			})
-			w.once(w.nodes["n2"], taken)
+			w.checkAcceptedOnce(w.nodes["n2"], taken)
 		})
 	})
 }
@@ -87,11 +87,11 @@ func TestClientsWaitForALeader(t *testing.T) {
 		m := w.nodes["n1"]
 		w.net.Pause(m.name)
 		time.Sleep(10 * time.Second)
-		taken := w.clients(m, func() {
+		taken := w.submitDuring(m, func() {
 			time.Sleep(time.Second)
 			w.net.Resume(m.name)
 			time.Sleep(3 * time.Second)
 		})
-		w.once(w.nodes["n2"], taken)
+		w.checkAcceptedOnce(w.nodes["n2"], taken)
 	})
 }

@@ -32,8 +32,8 @@ type world struct {
 	// tracer, if set, returns a node's tracer.
 	tracer func(name string) trace.Tracer
 	// onRecords, if set, receives the records that a node reports.
-	tell  func(name string, records []state.Record)
-	nodes map[string]*member
+	onRecords func(name string, records []state.Record)
+	nodes     map[string]*member
 }
 
 // member is a node with its queue.
@@ -58,11 +58,11 @@ func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 // inWorldOf runs f with the named nodes and the given number of shards, each with three replicas.
 func inWorldOf(t *testing.T, names []string, shards int, f func(t *testing.T, w *world)) {
 	t.Helper()
-	inPatientWorld(t, names, shards, 0, f)
+	inWorldWithWait(t, names, shards, 0, f)
 }
 
 // inWorldWithWait is like inWorldOf, but sets how long a submission waits for an unknown outcome.
-func inPatientWorld(t *testing.T, names []string, shards int, wait time.Duration, f func(t *testing.T, w *world)) {
+func inWorldWithWait(t *testing.T, names []string, shards int, wait time.Duration, f func(t *testing.T, w *world)) {
 	t.Helper()
 	(&world{names: names, shards: shards, wait: wait}).run(t, f)
 }
@@ -76,7 +76,7 @@ func (w *world) run(t *testing.T, f func(t *testing.T, w *world)) {
 			w.start(name)
 		}
 		for shard := range uint16(w.shards) {
-			w.office(shard + 1)
+			w.awaitLeader(shard + 1)
 		}
 		f(t, w)
 	})
@@ -115,8 +115,8 @@ func (w *world) start(name string) {
 	log := slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("on", name)
 	m := &member{name: name, node: node, disk: disk, offices: map[uint16]*queue.Office{}}
 	options := queue.Options{Log: log, SpoolDir: w.t.TempDir(), SubmitWait: w.wait, Tracer: o.Tracer}
-	if w.tell != nil {
-		options.Tell = func(records []state.Record, _ []mail.MessageID) { w.tell(name, records) }
+	if w.onRecords != nil {
+		options.Tell = func(records []state.Record, _ []mail.MessageID) { w.onRecords(name, records) }
 	}
 	m.queue = queue.New(node, options)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -127,12 +127,12 @@ func (w *world) start(name string) {
 		}
 	})
 	m.ended.Go(func() { _ = m.queue.Run(ctx) })
-	m.ended.Go(func() { _ = m.queue.Offices(ctx, m.take) })
+	m.ended.Go(func() { _ = m.queue.Offices(ctx, m.trackLeader) })
 	w.nodes[name] = m
 }
 
 // trackLeader registers an active leader until its leadership ends.
-func (m *member) take(ctx context.Context, o *queue.Office) {
+func (m *member) trackLeader(ctx context.Context, o *queue.Office) {
 	m.mu.Lock()
 	m.offices[o.Shard()] = o
 	m.mu.Unlock()
@@ -158,7 +158,7 @@ func (w *world) running() []string {
 }
 
 // awaitLeader waits for the shard to have an active leader on a node that is not in except.
-func (w *world) office(shard uint16, except ...string) (*queue.Office, *member) {
+func (w *world) awaitLeader(shard uint16, except ...string) (*queue.Office, *member) {
 	w.t.Helper()
 	var office *queue.Office
 	var holder *member
@@ -184,7 +184,7 @@ func (w *world) transfer(from *member, shard uint16, to string) {
 	w.within(10*time.Second, "the lead is handed over", func() bool {
 		return from.node.Transfer(w.t.Context(), shard, to) == nil
 	})
-	w.office(shard, from.name)
+	w.awaitLeader(shard, from.name)
 }
 
 // within waits until the condition holds, in virtual time.
@@ -255,7 +255,7 @@ func TestSubmittingThroughANodeThatLeadsNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m := w.nodes["n3"]
 		for shard := range uint16(3) {
-			o, holder := w.office(shard + 1)
+			o, holder := w.awaitLeader(shard + 1)
 			if holder == m {
 				w.transfer(m, o.Shard(), "n1")
 			}
@@ -265,7 +265,7 @@ func TestSubmittingThroughANodeThatLeadsNothing(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			o, _ := w.office(id.Shard())
+			o, _ := w.awaitLeader(id.Shard())
 			r, n, err := o.Content(id)
 			if err != nil {
 				t.Fatal(err)
@@ -292,9 +292,9 @@ func TestSubmittingThroughANodeThatLeadsNothing(t *testing.T) {
 
 // A dead node's mail fails over: unclaimed mail immediately, and claimed mail after a second without a
 // response, recorded as in doubt.
-func TestTheMailOfADeadNodeMovesOn(t *testing.T) {
+func TestMailOfDeadNodeFailsOver(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		o, dead := w.office(2)
+		o, dead := w.awaitLeader(2)
 		claimed, free := w.submit(dead, 2), w.submit(dead, 2)
 		c, err := o.Claim(t.Context(), claimed, []uint32{0})
 		if err != nil {
@@ -305,9 +305,9 @@ func TestTheMailOfADeadNodeMovesOn(t *testing.T) {
 		}
 		w.kill(dead.name)
 		began := time.Now()
-		heir, m := w.office(2, dead.name)
+		heir, m := w.awaitLeader(2, dead.name)
 		w.within(time.Second, "the free message is claimed", func() bool {
-			heir, m = w.office(2, dead.name)
+			heir, m = w.awaitLeader(2, dead.name)
 			_, err := heir.Claim(t.Context(), free, []uint32{0})
 			return err == nil
 		})
@@ -317,7 +317,7 @@ func TestTheMailOfADeadNodeMovesOn(t *testing.T) {
 		})
 		t.Logf("what was in doubt moved after %v", time.Since(began))
 		w.within(time.Second, "what was in doubt is claimed", func() bool {
-			heir, _ = w.office(2, dead.name) // leadership may be rebalanced meanwhile
+			heir, _ = w.awaitLeader(2, dead.name) // leadership may be rebalanced meanwhile
 			c, err = heir.Claim(t.Context(), claimed, []uint32{0})
 			return err == nil
 		})
@@ -328,9 +328,9 @@ func TestTheMailOfADeadNodeMovesOn(t *testing.T) {
 }
 
 // A leadership transfer puts nothing in doubt: unsent attempts are returned, and sent ones are awaited.
-func TestALeadThatIsHandedOverLeavesNoDoubt(t *testing.T) {
+func TestLeadershipTransferPutsNothingInDoubt(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		o, old := w.office(1)
+		o, old := w.awaitLeader(1)
 		unsent, sent := w.submit(old, 1), w.submit(old, 1)
 		first, err := o.Claim(t.Context(), unsent, []uint32{0})
 		if err != nil {
@@ -348,7 +348,7 @@ func TestALeadThatIsHandedOverLeavesNoDoubt(t *testing.T) {
 			to = "n2"
 		}
 		w.transfer(old, 1, to)
-		heir, m := w.office(1, old.name)
+		heir, m := w.awaitLeader(1, old.name)
 		w.within(3*time.Second, "the unsent one is returned", func() bool {
 			return slices.Contains(w.kinds(m, unsent), event.KindReturned)
 		})
@@ -371,9 +371,9 @@ func TestALeadThatIsHandedOverLeavesNoDoubt(t *testing.T) {
 
 // A partitioned leader does not end DATA once another node may lead, and reports its results when it is
 // reconnected.
-func TestACutOffLeaderSendsNoDot(t *testing.T) {
+func TestPartitionedLeaderDoesNotEndData(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		o, old := w.office(3)
+		o, old := w.awaitLeader(3)
 		early, late := w.submit(old, 3), w.submit(old, 3)
 		sent, err := o.Claim(t.Context(), early, []uint32{0})
 		if err != nil {
@@ -391,7 +391,7 @@ func TestACutOffLeaderSendsNoDot(t *testing.T) {
 				w.net.Cut(old.name, name)
 			}
 		}
-		heir, m := w.office(3, old.name)
+		heir, m := w.awaitLeader(3, old.name)
 		if err := o.MaySend(held); !errors.Is(err, queue.ErrNotInOffice) {
 			t.Errorf("err = %v, want ErrNotInOffice", err)
 		}
@@ -413,7 +413,7 @@ func TestACutOffLeaderSendsNoDot(t *testing.T) {
 
 // PROTOCOL 19 and 39: without a quorum there is no 250, and the rejection is quick. Queries are served from
 // the local replica and marked as stale.
-func TestWithoutAMajorityNothingIsTaken(t *testing.T) {
+func TestNothingIsAcceptedWithoutQuorum(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		if _, err := w.trySubmit(w.nodes["n1"], 10); err != nil {
 			t.Fatal(err)
@@ -484,9 +484,9 @@ func TestFollowersOnEveryNodeSeeTheSame(t *testing.T) {
 }
 
 // A message that got 451 is not delivered by another node that becomes leader after the submitter is back.
-func TestWhatGot451IsSentByNobody(t *testing.T) {
+func TestNoNodeSendsMessageThatGot451(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3"}, 1, func(t *testing.T, w *world) {
-		_, m := w.office(1)
+		_, m := w.awaitLeader(1)
 		others := slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return n == m.name })
 		w.net.Cut(others[0], others[1])
 		w.net.CutOneWay(others[0], m.name) // both receive the entry but cannot acknowledge it
@@ -503,7 +503,7 @@ func TestWhatGot451IsSentByNobody(t *testing.T) {
 			})
 		})
 		w.net.Resume(m.name)
-		heir, holder := w.office(1, m.name)
+		heir, holder := w.awaitLeader(1, m.name)
 		for _, row := range heir.Due(state.DueRow{}, time.Now(), 10) {
 			t.Errorf("%s is due at %s, want nothing due", row.ID, holder.name)
 		}
