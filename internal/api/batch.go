@@ -59,7 +59,7 @@ func newMailing(q *Batch, hostname string, maxSize int64, now time.Time) (*maili
 		m.headers[name] = parseTemplate(fmt.Sprintf("headers.%.100s", name), text, &budget)
 	}
 	if budget < 0 {
-		return nil, invalid("subject, text, html and headers contain more than %d placeholders; use fewer", maxPlaceholders)
+		return nil, invalid(`the fields "subject", "text", "html" and "headers" contain more than %d placeholders; use fewer`, maxPlaceholders)
 	}
 	if err := m.checkSizes(maxSize); err != nil {
 		return nil, err

@@ -255,7 +255,7 @@ func (q *Send) headerSize() int {
 // message.
 func (q *Send) addAttachmentsAndHeaders(l *compose.Letter) error {
 	if q.Text == "" && q.HTML == "" && len(q.Attachments) == 0 {
-		return invalid("text: the message is empty; specify text, html, attachments or raw")
+		return invalid(`text: the message is empty; specify "text", "html", "attachments" or "raw"`)
 	}
 	ids := map[string]bool{}
 	for i := range q.Attachments {
@@ -263,7 +263,7 @@ func (q *Send) addAttachmentsAndHeaders(l *compose.Letter) error {
 		err := a.Check()
 		switch {
 		case a.ContentID != "" && q.HTML == "":
-			err = errors.New("content_id: an inline image requires an html body")
+			err = errors.New(`content_id: an inline image requires an HTML body; specify "html" too`)
 		case a.ContentID != "" && ids[a.ContentID]:
 			err = errors.New("content_id: another attachment has the same ID")
 		}
