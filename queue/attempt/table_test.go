@@ -6,10 +6,10 @@ func TestAnUnsentAttemptIsRevokedByTheAnswer(t *testing.T) {
 	tab, k := NewTable(), Key{ID: "a", Number: 1}
 	tab.Begin(k, []uint32{0})
 	if got := tab.Query(k); got != Unsent {
-		t.Fatalf("Ask = %d, want Unsent", got)
+		t.Fatalf("Query() = %d, want Unsent", got)
 	}
 	if tab.Send(k) {
-		t.Error("a dot may be sent after a new leader was told that none was")
+		t.Error("Send() = true after Query() reported Unsent, want false")
 	}
 }
 
@@ -17,11 +17,11 @@ func TestASentAttemptWaitsUntilItsOutcomeIsRecorded(t *testing.T) {
 	tab, k := NewTable(), Key{ID: "a", Number: 1}
 	tab.Begin(k, []uint32{0, 2})
 	if !tab.Send(k) {
-		t.Fatal("Send refused")
+		t.Fatal("Send() = false, want true")
 	}
 	tab.End(k, []uint32{0})
 	if got := tab.Query(k); got != Waiting {
-		t.Errorf("one recipient left: Ask = %d, want Waiting", got)
+		t.Errorf("Query() with one recipient left = %d, want Waiting", got)
 	}
 	tab.End(k, []uint32{2})
 	if tab.Len() != 0 || tab.Query(k) != Unsent {
@@ -43,13 +43,13 @@ func TestALostOutcomeIsLostOnlyIfTheDotMayHaveBeenSent(t *testing.T) {
 		tab.Lose(k)
 	}
 	if tab.Query(sent) != Lost || tab.Query(unsent) != Unsent || tab.Query(taken) != Unsent {
-		t.Error("wrong knowledge of lost attempts")
+		t.Errorf("Query() of lost attempts = %d, %d, %d, want Lost, Unsent, Unsent", tab.Query(sent), tab.Query(unsent), tab.Query(taken))
 	}
 	if tab.Has(sent) || tab.Has(unsent) {
-		t.Error("a lost attempt counts as under way")
+		t.Error("Has() = true for a lost attempt, want false")
 	}
 	tab.Unsend(unsent)
 	if tab.Send(unsent) {
-		t.Error("Send of an attempt that is not in the table")
+		t.Error("Send() = true for an attempt that is not in the table, want false")
 	}
 }

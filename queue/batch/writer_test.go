@@ -15,16 +15,16 @@ import (
 	"quorumta/queue/state"
 )
 
-// harness collects the entries of a writer; each waits for the gate.
+// harness collects a writer's entries. Each commit blocks on gate.
 type harness struct {
 	running sync.WaitGroup
 	gate    chan struct{}
-	begun   atomic.Bool // an entry has come to the gate
+	begun   atomic.Bool // an entry has reached the gate
 	mu      sync.Mutex
 	entries [][]Waiting
 }
 
-// near are replicas beside each other.
+// near returns a round-trip time of zero.
 func near() time.Duration { return 0 }
 
 func (h *harness) spawn(f func()) bool {
@@ -32,7 +32,7 @@ func (h *harness) spawn(f func()) bool {
 	return true
 }
 
-// occupy has an entry wait for the gate, so that the writer takes nothing of what comes next.
+// occupy blocks an entry at the gate, so that later groups stay queued in the writer.
 func (h *harness) occupy(l *Writer) {
 	l.Add(event.Group{Events: []event.Event{&event.Released{}}}, func(Verdict) {})
 	for !h.begun.Load() {
@@ -58,7 +58,7 @@ func TestAnEntryIsBoundedAndKeepsTheOrder(t *testing.T) {
 	add := func(ev event.Event) {
 		l.Add(event.Group{ID: mail.MessageID(rune('a')), Events: []event.Event{ev}}, func(v Verdict) {
 			if !v.Definite() {
-				t.Error("no verdict")
+				t.Errorf("verdict = %+v, want a definite one", v)
 			}
 			settled++
 		})
@@ -72,11 +72,11 @@ func TestAnEntryIsBoundedAndKeepsTheOrder(t *testing.T) {
 	close(h.gate)
 	h.running.Wait()
 	if settled != 2*MostGroups+7 {
-		t.Errorf("%d settled", settled)
+		t.Errorf("%d groups were settled, want %d", settled, 2*MostGroups+7)
 	}
 	for _, e := range h.entries {
 		if len(e) > MostGroups {
-			t.Errorf("%d groups in an entry", len(e))
+			t.Errorf("an entry has %d groups, want at most MostGroups", len(e))
 		}
 		parts := 0
 		for _, w := range e {
@@ -85,7 +85,7 @@ func TestAnEntryIsBoundedAndKeepsTheOrder(t *testing.T) {
 			}
 		}
 		if parts > 3 {
-			t.Errorf("%d parts in an entry", parts)
+			t.Errorf("an entry has %d parts, want at most 3", parts)
 		}
 	}
 }
@@ -110,25 +110,25 @@ func TestAWriterThatIsFullOrClosedRefuses(t *testing.T) {
 	close(h.gate)
 	h.running.Wait()
 	if len(refused) != 2 || !refused[0].NotProposed() || !errors.Is(refused[1].Err, ErrNoOffice) {
-		t.Errorf("refused: %v", refused)
+		t.Errorf("verdicts = %v, want one not proposed and then ErrNoOffice", refused)
 	}
 	none := New(1, near, func(func()) bool { return false }, h.commit)
 	if err := none.Enqueue(Waiting{}); !errors.Is(err, ErrNoOffice) {
-		t.Errorf("err = %v", err)
+		t.Errorf("Enqueue() when no goroutine can start = %v, want ErrNoOffice", err)
 	}
 }
 
 func TestWhatAVerdictSays(t *testing.T) {
 	late := Verdict{Result: state.Late}
 	if late.Definite() || late.NotProposed() || late.Error() == nil {
-		t.Error("a late group may be decided again")
+		t.Errorf("Late verdict: Definite() = %v, NotProposed() = %v, Error() = %v, want false, false and an error", late.Definite(), late.NotProposed(), late.Error())
 	}
 	if v := (Verdict{Err: errors.New("x")}); v.Definite() || v.Error().Error() != "x" {
-		t.Error("an unknown outcome is definite")
+		t.Errorf("verdict with an error: Definite() = %v, Error() = %v, want false and x", v.Definite(), v.Error())
 	}
 }
 
-// What waits is bounded in bytes, too; what has been taken counts no more.
+// The queue is also limited in bytes. Groups that are already in an entry do not count.
 func TestWhatWaitsIsBoundedInBytes(t *testing.T) {
 	h := &harness{gate: make(chan struct{})}
 	l := New(1, near, h.spawn, h.commit)
@@ -149,30 +149,29 @@ func TestWhatWaitsIsBoundedInBytes(t *testing.T) {
 		taken++
 	}
 	if most := maxWaitingBytes/4*3/event.MaxPart + 1; taken < most-2 || taken > most {
-		t.Errorf("%d parts are taken, want about %d", taken, most)
+		t.Errorf("Enqueue() accepted %d parts, want about %d", taken, most)
 	}
 	if err := l.Enqueue(part); !errors.Is(err, ErrBusy) {
-		t.Errorf("err = %v", err)
+		t.Errorf("Enqueue() on a full writer = %v, want ErrBusy", err)
 	}
 	if err := l.Enqueue(fact); err != nil {
-		t.Errorf("what became of mail has no way into the log: %v", err)
+		t.Errorf("Enqueue() of a small event on a writer full of content = %v, want nil", err)
 	}
 	close(h.gate)
 	h.running.Wait()
 	if settled != taken {
-		t.Errorf("%d of %d settled", settled, taken)
+		t.Errorf("%d groups were settled, want %d", settled, taken)
 	}
 	if err := l.Enqueue(part); err != nil {
 		t.Error(err)
 	}
 	h.running.Wait()
 	if l.bytes != 0 {
-		t.Errorf("%d bytes wait", l.bytes)
+		t.Errorf("%d bytes are still queued, want 0", l.bytes)
 	}
 }
 
-// While an entry is under way others wait and share the next one; what fills
-// an entry does not wait.
+// While an entry is in flight, later groups wait and share the next one, unless they fill an entry.
 func TestOnlyFullEntriesGoBesideOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const flights = 4
@@ -180,7 +179,7 @@ func TestOnlyFullEntriesGoBesideOthers(t *testing.T) {
 		l := New(flights, near, h.spawn, h.commit)
 		add := func(ev event.Event) {
 			l.Add(event.Group{ID: "a", Events: []event.Event{ev}}, func(Verdict) {})
-			synctest.Wait() // until an entry that has begun has taken its groups
+			synctest.Wait() // until a started entry has taken its groups
 		}
 		flying := func() int {
 			l.mu.Lock()
@@ -191,24 +190,23 @@ func TestOnlyFullEntriesGoBesideOthers(t *testing.T) {
 			add(&event.Released{})
 		}
 		if n := flying(); n != 1 {
-			t.Errorf("%d entries under way for a few small groups", n)
+			t.Errorf("%d entries in flight for a few small groups, want 1", n)
 		}
 		for range 2 * flights {
 			add(&event.BodyPart{Content: make([]byte, event.MaxPart)})
 		}
 		if n := flying(); n != flights {
-			t.Errorf("%d entries under way for %d parts, want %d", n, 2*flights, flights)
+			t.Errorf("%d entries in flight for %d parts, want %d", n, 2*flights, flights)
 		}
 		close(h.gate)
 		h.running.Wait()
 		if n := flying(); n != 0 {
-			t.Errorf("%d entries under way when nothing waits", n)
+			t.Errorf("%d entries in flight when idle, want 0", n)
 		}
 	})
 }
 
-// Claims and outcomes wait for one another, but not for long, not when they are
-// many, and not when there is new mail: that takes them along.
+// Claims and outcomes are delayed briefly for batching, unless there are many or new mail flushes them.
 func TestClaimsAndOutcomesWaitForCompany(t *testing.T) {
 	claim, outcome, mail := &event.Claimed{}, &event.Delivered{}, &event.Accepted{}
 	for _, c := range []struct {
@@ -241,15 +239,14 @@ func TestClaimsAndOutcomesWaitForCompany(t *testing.T) {
 				time.Sleep(2 * maxBatchDelay)
 				synctest.Wait()
 				if settled != c.groups || len(h.entries) != 1 {
-					t.Errorf("%d of %d settled, by %d entries", settled, c.groups, len(h.entries))
+					t.Errorf("%d of %d groups were settled in %d entries, want all in 1", settled, c.groups, len(h.entries))
 				}
 			})
 		})
 	}
 }
 
-// What lands while nobody but the patient waits lets them be patient; a writer that
-// is closed refuses them.
+// Delayed groups keep waiting when an entry completes, and are rejected when the writer closes.
 func TestPatientOnesOutliveAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &harness{gate: make(chan struct{})}
@@ -265,18 +262,18 @@ func TestPatientOnesOutliveAnEntry(t *testing.T) {
 		h.gate <- struct{}{}
 		synctest.Wait()
 		if !first.Definite() || len(h.entries) != 1 || len(h.entries[0]) != 1 {
-			t.Fatalf("%v, entries %v", first, h.entries)
+			t.Fatalf("first verdict = %v with entries %v, want a definite verdict from one entry with one group", first, h.entries)
 		}
 		close(h.gate)
 		time.Sleep(maxBatchDelay)
 		synctest.Wait()
 		if len(h.entries) != 2 || outcome.Result != state.Applied {
-			t.Errorf("%v, %d entries", outcome, len(h.entries))
+			t.Errorf("delayed verdict = %v with %d entries, want Applied and 2", outcome, len(h.entries))
 		}
 		last := add(&event.Claimed{})
 		l.Close()
 		if !errors.Is(last.Err, ErrNoOffice) {
-			t.Errorf("refused with %v", last.Err)
+			t.Errorf("verdict after Close() = %v, want ErrNoOffice", last.Err)
 		}
 		time.Sleep(2 * maxBatchDelay)
 		synctest.Wait()
@@ -286,8 +283,8 @@ func TestPatientOnesOutliveAnEntry(t *testing.T) {
 	})
 }
 
-// The log refuses an entry that is too long, so groups weigh no less than they take; nor
-// much more, for a writer is busy when much waits.
+// The size estimate must not be too low, because the log rejects oversized entries, nor much too high, because
+// the writer would report itself busy.
 func TestGroupsWeighWhatTheyTake(t *testing.T) {
 	for _, length := range []int{8, 400} {
 		a := &event.Accepted{Subject: strings.Repeat("s", 256), HeaderID: strings.Repeat("h", 256), Content: make([]byte, 5000)}
@@ -301,14 +298,14 @@ func TestGroupsWeighWhatTheyTake(t *testing.T) {
 			g := event.Group{ID: "a", Events: []event.Event{e}}
 			takes := len(event.Encode(event.Entry{Groups: []event.Group{g}}))
 			if n := estimateSize(g); n < takes || n > 2*takes {
-				t.Errorf("%v weighs %d bytes and takes %d", e.Kind(), n, takes)
+				t.Errorf("estimateSize(%v) = %d, want 1 to 2 times the encoded size %d", e.Kind(), n, takes)
 			}
 		}
 	}
 }
 
-// Where the replicas are far apart no entry waits until the one before it has ended, and what
-// comes within a part of the way shares one.
+// With high latency, entries are pipelined, and groups that arrive within a fraction of the round trip share
+// one.
 func TestEntriesFollowEachOtherOverADistance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const way = 80 * time.Millisecond
@@ -338,7 +335,7 @@ func TestEntriesFollowEachOtherOverADistance(t *testing.T) {
 		time.Sleep(time.Second)
 		running.Wait()
 		if most := way + way/entriesPerRoundTrip + time.Millisecond; longest > most {
-			t.Errorf("a message waits for up to %v, want %v", longest, most)
+			t.Errorf("longest wait = %v, want at most %v", longest, most)
 		}
 		if most := 1000/int(way/entriesPerRoundTrip/time.Millisecond) + 10; entries > most {
 			t.Errorf("%d entries, want %d at most", entries, most)

@@ -17,18 +17,18 @@ func TestACallGoesThereAndBack(t *testing.T) {
 		return double(ctx, "n1", request)
 	}
 	if got, err := Do[int, int](t.Context(), to, "n2", "double", 21); got != 42 || err != nil {
-		t.Errorf("got %d, %v", got, err)
+		t.Errorf("Do(21) = %d, %v, want 42", got, err)
 	}
 	if _, err := Do[int, int](t.Context(), to, "n2", "double", -1); err == nil {
-		t.Error("the handler's error is lost")
+		t.Error("Do() = nil, want the handler's error")
 	}
 	if _, err := Do[string, int](t.Context(), to, "n2", "double", "x"); err == nil {
-		t.Error("a request of another type is taken")
+		t.Error("Do() with the wrong request type succeeded, want an error")
 	}
 	if _, err := Do[int, string](t.Context(), to, "n2", "double", 1); err == nil {
-		t.Error("an answer of another type is taken")
+		t.Error("Do() with the wrong response type succeeded, want an error")
 	}
 	if _, err := Do[chan int, int](t.Context(), to, "n2", "double", nil); err == nil {
-		t.Error("a request that cannot be encoded is taken")
+		t.Error("Do() with an unencodable request succeeded, want an error")
 	}
 }

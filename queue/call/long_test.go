@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestLongAnswers: what is longer than the cluster carries arrives all the same.
+// A response that would exceed the cluster's size limit still arrives.
 func TestLongAnswers(t *testing.T) {
 	const limit = 16 << 20
 	var all []string
@@ -23,6 +23,6 @@ func TestLongAnswers(t *testing.T) {
 	}
 	got, err := Do[int, []string](t.Context(), to, "n2", "list", 1)
 	if err != nil || !slices.Equal(got, all) {
-		t.Errorf("%d of %d texts, %v", len(got), len(all), err)
+		t.Errorf("Do() returned %d strings, want %d identical ones; error %v", len(got), len(all), err)
 	}
 }

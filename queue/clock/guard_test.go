@@ -9,7 +9,7 @@ func TestAClockThatJumpsIsDistrustedUntilOthersSpeakForIt(t *testing.T) {
 	var g Guard
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	if g.Tick(now, 0) != 0 || !g.Trusted(0) {
-		t.Fatal("a first reading is no jump")
+		t.Fatal("the first reading was treated as a jump")
 	}
 	if jump := g.Tick(now.Add(time.Hour+10*time.Second), 10*time.Second); jump != time.Hour {
 		t.Fatalf("jump = %v, want 1h", jump)
@@ -18,13 +18,13 @@ func TestAClockThatJumpsIsDistrustedUntilOthersSpeakForIt(t *testing.T) {
 		t.Error("trusted right after a jump")
 	}
 	if g.Compare(nil, 1); g.Trusted(11 * time.Second) {
-		t.Error("a clock alone speaks for itself")
+		t.Error("Trusted() = true after a jump with no other clock to confirm it")
 	}
 	if !g.Trusted(11*time.Second + probation) {
-		t.Error("distrusted for ever")
+		t.Error("Trusted() = false after the probation period")
 	}
 	if g.Compare([]time.Duration{time.Second, 2 * time.Second}, 3); g.Trusted(12 * time.Second) {
-		t.Error("others speak for a time that the clock showed before it jumped")
+		t.Error("Trusted() = true from a comparison that began before the jump")
 	}
 	g.BeginCompare()
 	if g.Compare([]time.Duration{time.Second, 2 * time.Second}, 3); !g.Trusted(12 * time.Second) {
@@ -52,33 +52,32 @@ func TestTheMedianOfAMajorityDecides(t *testing.T) {
 		var g Guard
 		g.Compare(c.ahead, c.members)
 		if g.Trusted(0) != c.trusted {
-			t.Errorf("%s: trusted = %v", c.name, !c.trusted)
+			t.Errorf("%s: Trusted() = %v, want %v", c.name, !c.trusted, c.trusted)
 		}
 	}
 }
 
-// TestANodeAloneHasNoOffset: nobody is ahead of it, whatever its clock did, nor is it off for
-// members that have left.
+// A single node has no offset from other nodes, whatever its clock did or former members reported.
 func TestANodeAloneHasNoOffset(t *testing.T) {
 	var g Guard
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	g.Tick(now, 0)
 	if g.Compare([]time.Duration{time.Hour}, 2); g.Trusted(0) {
-		t.Fatal("trusted an hour behind the other")
+		t.Fatal("Trusted() = true while an hour behind the other node")
 	}
 	if offset := g.Compare(nil, 1); offset != 0 || !g.Trusted(0) {
-		t.Errorf("alone: offset %v, trusted %v", offset, g.Trusted(0))
+		t.Errorf("single node: Compare() = %v, Trusted() = %v, want 0 and true", offset, g.Trusted(0))
 	}
 	for i := range 3 {
 		steady := time.Duration(i+1) * time.Hour
 		now = now.Add(9 * time.Hour)
 		g.Tick(now, steady)
 		if offset := g.Offset(steady); offset != -8*time.Hour {
-			t.Errorf("after jump %d the right time is %v ahead", i+1, offset)
+			t.Errorf("Offset() after jump %d = %v, want -8h", i+1, offset)
 		}
 		g.BeginCompare()
 		if offset := g.Compare(nil, 1); offset != 0 {
-			t.Errorf("others are %v ahead, and there are none", offset)
+			t.Errorf("Compare() without other nodes = %v, want 0", offset)
 		}
 	}
 }
@@ -87,13 +86,13 @@ func TestANodeAloneHasNoOffset(t *testing.T) {
 func TestOnlyAMajoritySetsTheTime(t *testing.T) {
 	var g Guard
 	if g.Compare([]time.Duration{time.Hour}, 3); g.Offset(0) != 0 || g.Confidence() != Disputed {
-		t.Errorf("one against one: offset %v, confidence %d", g.Offset(0), g.Confidence())
+		t.Errorf("one against one: offset %v, confidence %d, want 0 and Disputed", g.Offset(0), g.Confidence())
 	}
 	if g.Compare([]time.Duration{time.Hour, time.Hour}, 3); g.Offset(0) != time.Hour || g.Confidence() != Confirmed {
-		t.Errorf("two against one: offset %v, confidence %d", g.Offset(0), g.Confidence())
+		t.Errorf("two against one: offset %v, confidence %d, want 1h and Confirmed", g.Offset(0), g.Confidence())
 	}
 	if g.Compare([]time.Duration{-time.Hour}, 3); g.Offset(0) != time.Hour {
-		t.Errorf("one against one again: offset %v", g.Offset(0))
+		t.Errorf("one against one again: offset %v, want 1h", g.Offset(0))
 	}
 }
 
@@ -109,7 +108,7 @@ func TestASingleNodeFollowsACorrection(t *testing.T) {
 			g.Tick(now, time.Second)
 		}
 		if !g.Trusted(time.Second) || g.Offset(time.Second) != 0 {
-			t.Errorf("after jumps of %v: offset %v", jumps, g.Offset(time.Second))
+			t.Errorf("after jumps of %v: offset %v, want 0 and a trusted clock", jumps, g.Offset(time.Second))
 		}
 	}
 }

@@ -36,10 +36,10 @@ func TestAWatchDistrustsAClockThatTheOthersContradict(t *testing.T) {
 			trusted bool
 		}{{0, true}, {time.Hour, false}, {-time.Hour, false}, {time.Second, true}} {
 			off.Store(int64(c.off))
-			time.Sleep(compareInterval + time.Millisecond) // of virtual time
+			time.Sleep(compareInterval + time.Millisecond) // virtual time
 			synctest.Wait()
 			if w.Trusted() != c.trusted || time.Duration(observed.Load()) != c.off {
-				t.Errorf("others ahead by %v: trusted %v, observed %v", c.off, w.Trusted(), time.Duration(observed.Load()))
+				t.Errorf("others ahead by %v: trusted %v, observed %v, want trusted %v and that offset", c.off, w.Trusted(), time.Duration(observed.Load()), c.trusted)
 			}
 		}
 		cancel()
@@ -47,8 +47,7 @@ func TestAWatchDistrustsAClockThatTheOthersContradict(t *testing.T) {
 	})
 }
 
-// A machine that starts with a wrong clock decides nothing by it: not before it
-// has compared, which it does as soon as a majority answers, nor afterwards.
+// A clock is untrusted at startup until it has been compared, which happens as soon as a majority responds.
 func TestAClockIsComparedBeforeItIsTrusted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var up atomic.Bool
@@ -60,7 +59,7 @@ func TestAClockIsComparedBeforeItIsTrusted(t *testing.T) {
 				if !up.Load() {
 					return time.Time{}, errors.New("down")
 				}
-				if node == "n3" { // it does not answer
+				if node == "n3" { // never responds
 					<-ctx.Done()
 					return time.Time{}, ctx.Err()
 				}
@@ -75,27 +74,27 @@ func TestAClockIsComparedBeforeItIsTrusted(t *testing.T) {
 			defer close(ended)
 			w.Run(ctx)
 		}()
-		time.Sleep(time.Minute) // of virtual time: nobody answers
+		time.Sleep(time.Minute) // virtual time: no node responds
 		if w.Trusted() {
 			t.Error("trusted without a comparison")
 		}
 		up.Store(true)
-		time.Sleep(retryInterval) // of virtual time
+		time.Sleep(retryInterval) // virtual time
 		synctest.Wait()
 		if !w.Trusted() {
-			t.Error("not trusted as soon as a majority has answered")
+			t.Error("Trusted() = false after a majority has responded")
 		}
 		cancel()
 		<-ended
 		alone := NewWatch(Options{Now: time.Now, Others: func() []string { return nil }, Log: slog.New(slog.DiscardHandler)})
 		if !alone.Trusted() {
-			t.Error("a node alone has nobody to compare with")
+			t.Error("Trusted() = false on a single node, want true")
 		}
 	})
 }
 
-// A clock that jumps while the others are being asked is not trusted for what they said
-// before: stamps of that time would put a shard days ahead for ever.
+// A clock that jumps during a comparison must not be trusted because of earlier responses. Its timestamps
+// would move a shard days ahead permanently.
 func TestAJumpAmongAnswersIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var jumped atomic.Int64
@@ -118,7 +117,7 @@ func TestAJumpAmongAnswersIsNoticed(t *testing.T) {
 		defer cancel()
 		go w.Run(ctx)
 		time.Sleep(time.Second)
-		for moment := range 40 { // of two rounds of questions
+		for moment := range 40 { // offsets within the comparison rounds
 			jumped.Store(0)
 			time.Sleep(3 * compareInterval)
 			if !w.Trusted() {
@@ -128,7 +127,7 @@ func TestAJumpAmongAnswersIsNoticed(t *testing.T) {
 			jumped.Store(int64(6 * 24 * time.Hour))
 			for range 400 {
 				if w.Trusted() {
-					t.Fatalf("trusted %d days ahead", 6)
+					t.Fatalf("Trusted() = true with the clock %d days ahead", 6)
 				}
 				time.Sleep(10 * time.Millisecond)
 			}

@@ -25,7 +25,7 @@ func TestPartsAreReadAsOne(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := r.Read(make([]byte, 1)); !errors.Is(err, io.ErrClosedPipe) {
-		t.Errorf("after Close: %v", err)
+		t.Errorf("Read() after Close() = %v, want ErrClosedPipe", err)
 	}
 }
 
@@ -35,14 +35,14 @@ func TestADamagedWholeNeverEnds(t *testing.T) {
 	var given []Sum
 	r := new(Digests).Reader(2, event.Digest{}, load, func(parts []Sum) ([]byte, error) { given = parts; return nil, broken })
 	if b, err := io.ReadAll(r); !errors.Is(err, broken) || string(b) != "x" {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("ReadAll() = %q, %v, want only the first part and the repair error", b, err)
 	}
 	if len(given) != 1 || given[0] != sha("x").Sum {
-		t.Errorf("given %x", given)
+		t.Errorf("the repair function got the sums %x, want that of the first part", given)
 	}
 	lost := new(Digests).Reader(1, event.Digest{}, func(uint32) ([]byte, error) { return nil, broken }, nil)
 	if _, err := io.ReadAll(lost); !errors.Is(err, broken) {
-		t.Errorf("err = %v", err)
+		t.Errorf("ReadAll() = %v, want the load error", err)
 	}
 }
 
@@ -50,7 +50,7 @@ func TestTheLastPartCanBeMended(t *testing.T) {
 	load := func(n uint32) ([]byte, error) { return []byte{"ax"[n]}, nil }
 	r := new(Digests).Reader(2, sha("ab"), load, func([]Sum) ([]byte, error) { return []byte("b"), nil })
 	if b, err := io.ReadAll(r); err != nil || string(b) != "ab" {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("ReadAll() = %q, %v, want \"ab\"", b, err)
 	}
 }
 
@@ -58,32 +58,32 @@ func TestVerify(t *testing.T) {
 	load := func(n uint32) ([]byte, error) { return []byte{"ab"[n]}, nil }
 	sums, last, ok := Verify(2, sha("ab"), load)
 	if !ok || len(sums) != 2 || sums[0] != sha("a").Sum || sums[1] != sha("ab").Sum || string(last) != "b" {
-		t.Errorf("%x, %q, %v", sums, last, ok)
+		t.Errorf("Verify() = %x, %q, %v, want the sums of \"a\" and \"ab\", \"b\" and true", sums, last, ok)
 	}
 	if _, _, ok := Verify(2, event.Digest{}, load); ok {
-		t.Error("another digest is right")
+		t.Error("Verify() with a wrong digest = true, want false")
 	}
 	if _, _, ok := Verify(1, event.Digest{}, func(uint32) ([]byte, error) { return nil, io.EOF }); ok {
-		t.Error("what is missing is right")
+		t.Error("Verify() with a missing part = true, want false")
 	}
 }
 
-// What was hashed here is known again by a cheaper sum, and so is that it is damaged. Who
-// mends it can find nothing right in what was given out.
+// Content hashed on this node is verified with a cheaper checksum, which also detects damage. The repair
+// function then gets no sums that match the parts already read.
 func TestContentThatWasHashedHere(t *testing.T) {
 	for _, with := range []event.Hash{event.SHA256, event.BLAKE3} {
 		var d Digests
-		d.New(with).Sum() // what was used before
+		d.New(with).Sum() // leave a used hasher behind
 		h := d.New(with)
 		for _, part := range []string{"o", "ne two"} {
 			if n, err := h.Write([]byte(part)); n != len(part) || err != nil {
-				t.Fatal(n, err)
+				t.Fatalf("Write() = %d, %v, want %d", n, err, len(part))
 			}
 		}
 		digest := h.Sum()
 		if digest.By != with || !d.Match([]byte("one two"), digest) || d.Match([]byte("one too"), digest) ||
 			!new(Digests).Match([]byte("one two"), digest) {
-			t.Error("the digest is wrong")
+			t.Error("Match() gives the wrong result for the digest")
 		}
 		parts := []string{"one ", "two"}
 		load := func(n uint32) ([]byte, error) { return []byte(parts[n]), nil }
@@ -96,22 +96,22 @@ func TestContentThatWasHashedHere(t *testing.T) {
 		parts[0] = "own "
 		wrong, _, damaged := Verify(2, digest, load)
 		if !ok || damaged {
-			t.Error("the parts are not verified")
+			t.Errorf("Verify() = %v for intact and %v for damaged parts, want true and false", ok, damaged)
 		}
 		broken := errors.New("damaged")
 		r := d.Reader(2, digest, load, func(given []Sum) ([]byte, error) {
 			if len(given) != 1 || given[0] == right[0] || given[0] == wrong[0] {
-				t.Errorf("given %x", given)
+				t.Errorf("the repair function got the sums %x, want one that matches nothing", given)
 			}
 			return nil, broken
 		})
 		if b, err := io.ReadAll(r); !errors.Is(err, broken) || string(b) != "own " {
-			t.Errorf("%q, %v", b, err)
+			t.Errorf("ReadAll() = %q, %v, want only the first part and the repair error", b, err)
 		}
 	}
 }
 
-// The digests are those that everybody gets.
+// The digests match the standard test vectors.
 func TestKnownDigests(t *testing.T) {
 	for with, want := range map[event.Hash]string{
 		event.SHA256: "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad",
@@ -122,7 +122,7 @@ func TestKnownDigests(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprintf("%x", h.Sum().Sum); got != want {
-			t.Errorf("%s, want %s", got, want)
+			t.Errorf("digest of abc = %s, want %s", got, want)
 		}
 	}
 }
@@ -133,12 +133,12 @@ func TestOldContentIsForgotten(t *testing.T) {
 		d.cacheChecksum(event.Digest{Sum: Sum{byte(n), byte(n >> 8)}}, uint64(n))
 	}
 	if _, ok := d.cachedChecksum(event.Digest{}); ok {
-		t.Error("the oldest is known")
+		t.Error("the oldest checksum is still cached")
 	}
 	if n, ok := d.cachedChecksum(event.Digest{Sum: Sum{0, maxCached >> 8}}); !ok || n != maxCached {
-		t.Error("a newer one is not known")
+		t.Error("a recent checksum is not cached")
 	}
 	if !d.Match([]byte("x"), sha("x")) || d.Match([]byte("y"), sha("x")) {
-		t.Error("what is not known is not hashed")
+		t.Error("Match() gives the wrong result for uncached content")
 	}
 }

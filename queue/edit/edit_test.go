@@ -19,7 +19,7 @@ func address(s string) mail.Address {
 	return a
 }
 
-// wish reads "-drop", "+add" and "old=new".
+// wish parses "-drop", "+add" and "old=new".
 func wish(text string) *Wish {
 	var w Wish
 	for word := range strings.FieldsSeq(text) {
@@ -46,8 +46,8 @@ func draw(e *event.Edited) string {
 	return s
 }
 
-// What is planned for a message to a (in flight), b (wants to know of success), c
-// (delivered), and twice to d, once as an alias's command.
+// The message goes to a (in flight), b (NOTIFY=SUCCESS), c (delivered), and twice to d, once as an alias's
+// command.
 func TestPlan(t *testing.T) {
 	m := &state.Message{Recipients: []state.Recipient{
 		{Recipient: mail.Recipient{Address: address("a@x")}, Phase: state.InFlight},
@@ -73,7 +73,7 @@ func TestPlan(t *testing.T) {
 		{"-b@x b@x=e@x", 0, "the recipients were not changed: <b@x> was specified twice"},
 		{"", 0, "the recipients were not changed: specify recipients to drop, add or replace"},
 		{strings.Repeat("+n@x ", 1001), 0, "the recipients were not changed: 1001 recipients were specified, but the limit is 1000"},
-		// An earlier try may have been committed when there were two, or three.
+		// An earlier try may have been committed when there were two or three recipients.
 		{"-c@x +c@x", 2, "nothing"},
 		{"-c@x +c@x", 3, fmt.Sprintf("of 5: drop [], <c@x> for 0  %d", never)},
 		{"c@x=d@x", 3, "nothing"},
@@ -84,11 +84,11 @@ func TestPlan(t *testing.T) {
 			got = err.Error()
 		}
 		if got != test.want || err != nil && !errors.Is(err, ErrRefused) {
-			t.Errorf("%.40s since %d:\n got %s\nwant %s", test.wish, test.since, got, test.want)
+			t.Errorf("Plan(%.40s) since %d:\n got %s\nwant %s", test.wish, test.since, got, test.want)
 		}
 	}
 	m.Recipients = make([]state.Recipient, maxRecipients)
 	if _, err := Plan(m, wish("+one@x"), 0); !errors.Is(err, ErrRefused) {
-		t.Errorf("one too many: %v", err)
+		t.Errorf("Plan() beyond the recipient limit = %v, want ErrRefused", err)
 	}
 }

@@ -13,7 +13,7 @@ func TestDerive(t *testing.T) {
 	for _, how := range []Derivation{AsDSN, AsJournal, AsResend} {
 		d := origin.Derive(how, Accepted{})
 		if !d.Envelope.RequireTLS || d.Cause+d.Resent.Of != origin.ID || d.Journal != (how == AsJournal) {
-			t.Errorf("derivation %d: %+v", how, d)
+			t.Errorf("Derive(%d) = %+v, want RequireTLS, a link to the origin, and Journal only for a journal report", how, d)
 		}
 		if scheduled := d.NotBefore().Equal(origin.Due); scheduled != (how == AsResend) {
 			t.Errorf("derivation %d has the release time %v", how, d.NotBefore())

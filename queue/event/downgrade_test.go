@@ -6,8 +6,7 @@ import (
 	"quorumta/mail"
 )
 
-// TestLateKindsOfErrors: what is recorded with one is read again, and while
-// members are there that do not know it, it is recorded in their words.
+// Newer error kinds round-trip, and are mapped to older kinds at older format versions.
 func TestLateKindsOfErrors(t *testing.T) {
 	old := map[ErrorKind]ErrorKind{
 		ErrorRefused: ErrorConnect, ErrorConnectTimeout: ErrorConnect, ErrorAuth: ErrorGreeting,
@@ -24,66 +23,64 @@ func TestLateKindsOfErrors(t *testing.T) {
 			}
 			entry, err := Decode(Encode(Entry{Term: 1, Groups: []Group{AtLevel(level, group)}}))
 			if err != nil {
-				t.Errorf("kind %d: %v", kind, err)
+				t.Errorf("Decode() with error kind %d: %v", kind, err)
 				continue
 			}
 			events := entry.Groups[0].Events
 			if got := [...]ErrorKind{events[0].(*Deferred).Error, events[1].(*Failed).Error, events[2].(*Expired).Error}; got != [...]ErrorKind{want, want, want} {
-				t.Errorf("kind %d at level %d is %v", kind, level, got)
+				t.Errorf("error kind %d at format version %d = %v, want %v", kind, level, got, want)
 			}
 		}
 		if group.Events[0].(*Deferred).Error != kind {
-			t.Error("the group itself has changed")
+			t.Error("AtLevel() modified its argument")
 		}
 	}
 }
 
-// TestReleasedAtOlderLevels: the relay's own releases are recorded at each level.
+// The relay's own releases can be recorded at every format version.
 func TestReleasedAtOlderLevels(t *testing.T) {
 	own := &Released{By: "a", Own: true}
 	for level := 1; level <= Newest; level++ {
 		if LevelOf(own) > level {
-			t.Errorf("it cannot be recorded at level %d", level)
+			t.Errorf("LevelOf(Released) is above format version %d", level)
 		}
 		e := AtLevel(level, Group{Events: []Event{own}}).Events[0].(*Released)
 		if e.By != "a" || e.Own != (level >= 7) {
-			t.Errorf("level %d: %+v", level, e)
+			t.Errorf("AtLevel(%d) = %+v, want Own only from version 7", level, e)
 		}
 	}
 	if level := LevelOf(&Released{Recipients: []uint32{1}}); level != 7 {
-		t.Errorf("one recipient is released at level %d", level)
+		t.Errorf("LevelOf(Released with recipients) = %d, want 7", level)
 	}
 }
 
-// TestRemovedAtOlderLevels: what was told 451 is removed at each level, and where keys are
-// known it says so.
+// A message that got 451 can be removed at every format version, and is marked as recalled from version 7.
 func TestRemovedAtOlderLevels(t *testing.T) {
 	recalled := &Removed{By: "a", Why: "b", Recalled: true}
 	for level := 1; level <= Newest; level++ {
 		e := AtLevel(level, Group{Events: []Event{recalled}}).Events[0].(*Removed)
 		if LevelOf(recalled) > level || e.By != "a" || e.Why != "b" || e.Recalled != (level >= 7) {
-			t.Errorf("level %d: %+v", level, e)
+			t.Errorf("AtLevel(%d) = %+v, want Recalled only from version 7", level, e)
 		}
 	}
 	if level := LevelOf(&Accepted{Key: Key{1}}); level != 7 {
-		t.Errorf("a message is known again from level %d on", level)
+		t.Errorf("LevelOf(Accepted with a key) = %d, want 7", level)
 	}
 }
 
-// TestDoubtedAtOlderLevels: members that do not know of doubts without an attempt get one that
-// they refuse.
+// Members that do not support Doubted without an attempt get a form that they reject.
 func TestDoubtedAtOlderLevels(t *testing.T) {
 	recalled := &Doubted{Recalled: true}
 	for level := 1; level <= Newest; level++ {
 		e := AtLevel(level, Group{Events: []Event{recalled}}).Events[0].(*Doubted)
 		if LevelOf(recalled) > level || e.Number != 0 || e.Recalled != (level >= 7) {
-			t.Errorf("level %d: %+v", level, e)
+			t.Errorf("AtLevel(%d) = %+v, want number 0, and Recalled only from version 7", level, e)
 		}
 	}
 }
 
-// TestDataOfOlderLevels: while members are there that know no marks in what routers say,
-// it is recorded without them, for one of those may deliver.
+// Router data is recorded without taint markers while an older member, which might deliver the message, does
+// not support them.
 func TestDataOfOlderLevels(t *testing.T) {
 	marked := "team a" + string(mail.Marks+' ') + "b" + string(mail.Marks+',') + "c"
 	group := Group{ID: "0123456789abcdefghjk", Events: []Event{&Expanded{
@@ -100,31 +97,31 @@ func TestDataOfOlderLevels(t *testing.T) {
 		}
 		e := entry.Groups[0].Events[0].(*Expanded)
 		if vars := len(e.Handling.Vars); (vars == 1) != (level >= 7) {
-			t.Errorf("level %d: %d variables", level, vars)
+			t.Errorf("format version %d: got %d variables, want 1 from version 7 and otherwise 0", level, vars)
 		}
 		if e.Handling.Data != want || e.Router != "lists" || len(e.Into) != 1 {
-			t.Errorf("level %d: %q, not %q", level, e.Handling.Data, want)
+			t.Errorf("format version %d: Data = %q, want %q", level, e.Handling.Data, want)
 		}
 	}
 	if group.Events[0].(*Expanded).Handling.Data != marked {
-		t.Error("the group itself has changed")
+		t.Error("AtLevel() modified its argument")
 	}
 }
 
-// TestLevelEight: what members of level 7 would stop at is not proposed beside them.
+// Events that version 7 members cannot apply require format version 8.
 func TestLevelEight(t *testing.T) {
 	for _, e := range []Event{&Accepted{JournalReport: "0123456789abcdefghjk"}, &Accepted{Journal: true}, &BounceReceived{}, &ComplaintReceived{}} {
 		if level := LevelOf(e); level != 8 {
-			t.Errorf("%+v is of level %d", e, level)
+			t.Errorf("LevelOf(%+v) = %d, want 8", e, level)
 		}
 	}
 }
 
-// TestLevelNine: what members of level 8 would stop at is not proposed beside them.
+// Events that version 8 members cannot apply require format version 9.
 func TestLevelNine(t *testing.T) {
 	for _, e := range []Event{&Accepted{Keep: true}, &Accepted{Inputs: "size=1"}, &Accepted{Resent: Resent{By: "lena"}, Journal: true}, &Discarded{}} {
 		if level := LevelOf(e); level != 9 {
-			t.Errorf("%+v is of level %d", e, level)
+			t.Errorf("LevelOf(%+v) = %d, want 9", e, level)
 		}
 	}
 }

@@ -24,8 +24,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew; only for a new version of the format")
 
-// fill sets every field of v to something that is not zero and differs from
-// its neighbours.
+// fill sets every field of v to a nonzero value that differs from its neighbors.
 func fill(v reflect.Value, n *uint64) {
 	*n++
 	switch x := v.Addr().Interface().(type) {
@@ -120,21 +119,20 @@ func TestGolden(t *testing.T) {
 				t.Errorf("the encoding has changed:\n got %x\nwant %x", got, want)
 			}
 			if decoded, err := Decode(want); err != nil || !reflect.DeepEqual(decoded, e) {
-				t.Errorf("decoded to %+v, %v", decoded, err)
+				t.Errorf("Decode() = %+v, %v, want %+v", decoded, err, e)
 			}
 			if k != kinds[k].make().Kind() {
-				t.Errorf("kind %d is made as kind %d", k, kinds[k].make().Kind())
+				t.Errorf("kind %d creates an event of kind %d", k, kinds[k].make().Kind())
 			}
 		})
 	}
 }
 
-// What older programs wrote is read, and written the same again: fields that
-// they did not know are not there.
+// Entries written by older versions decode, and encode to the same bytes.
 func TestOlderEncodings(t *testing.T) {
 	files, err := filepath.Glob("testdata/older/*.hex")
 	if err != nil || len(files) == 0 {
-		t.Fatal(files, err)
+		t.Fatalf("Glob() = %v, %v, want some files", files, err)
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -147,7 +145,7 @@ func TestOlderEncodings(t *testing.T) {
 		}
 		e, err := Decode(old)
 		if err != nil || !bytes.Equal(Encode(e), old) {
-			t.Errorf("%s: %+v, %v", file, e, err)
+			t.Errorf("%s: Decode() = %+v, %v, want an entry that encodes to the same bytes", file, e, err)
 		}
 		most := 6
 		if strings.HasSuffix(file, "_7.hex") {
@@ -156,11 +154,11 @@ func TestOlderEncodings(t *testing.T) {
 			most = 8
 		}
 		if level := LevelOf(e.Groups[0].Events[0]); level > most {
-			t.Errorf("%s is of level %d", file, level)
+			t.Errorf("%s: LevelOf() = %d, want at most %d", file, level, most)
 		}
 	}
 	if level := LevelOf(full(KindAccepted).Groups[0].Events[0]); level != 9 {
-		t.Errorf("a message with all fields is of level %d", level)
+		t.Errorf("LevelOf(Accepted with all fields) = %d, want 9", level)
 	}
 }
 
@@ -185,8 +183,7 @@ func TestProtoAgrees(t *testing.T) {
 	}
 }
 
-// Every byte of an encoding matters: none can be cut, changed or added without
-// an error or another entry.
+// Truncating, changing or extending an encoding yields either an error or a different entry.
 func TestDamageIsSeen(t *testing.T) {
 	for _, k := range allKinds() {
 		good := Encode(full(k))
@@ -218,7 +215,7 @@ func TestRandomEntriesComeBack(t *testing.T) {
 		e := randomEntry(t)
 		got, err := Decode(Encode(e))
 		if err != nil || !reflect.DeepEqual(got, e) {
-			t.Fatalf("%v\n got %+v\nwant %+v", err, got, e)
+			t.Fatalf("round trip: error %v\n got %+v\nwant %+v", err, got, e)
 		}
 	})
 }
@@ -329,7 +326,7 @@ func TestContentIsNotCopied(t *testing.T) {
 	}
 	copy(b[bytes.Index(b, []byte("content")):], "CONTENT")
 	if got := e.Groups[0].Events[0].(*BodyPart).Content; string(got) != "CONTENT" || cap(got) != len(got) {
-		t.Errorf("got %q, capacity %d", got, cap(got))
+		t.Errorf("Content = %q with capacity %d, want an exact-capacity slice of the input", got, cap(got))
 	}
 }
 
@@ -341,23 +338,23 @@ func TestTimesAreWholeMilliseconds(t *testing.T) {
 	} {
 		e, err := Decode(Encode(Entry{Groups: []Group{{At: in}}}))
 		if err != nil || e.Groups[0].At != want {
-			t.Errorf("%v: got %v, %v", in, e, err)
+			t.Errorf("round trip of %v = %v, %v, want time %v", in, e, err, want)
 		}
 	}
 }
 
 func TestKindNames(t *testing.T) {
 	if got := KindDoubted.String(); got != "in_doubt" {
-		t.Errorf("doubted is called %q", got)
+		t.Errorf("KindDoubted.String() = %q, want in_doubt", got)
 	}
 	for _, k := range []Kind{0, 30, 255} {
 		if k.String() != "unknown" {
-			t.Errorf("kind %d is called %q", k, k)
+			t.Errorf("Kind(%d).String() = %q, want unknown", k, k)
 		}
 	}
 }
 
-// A kind of a level is proposed only where all members know the level.
+// Each event kind requires the format version that introduced it.
 func TestKindsHaveTheirLevel(t *testing.T) {
 	for _, k := range allKinds() {
 		want := 1
@@ -372,7 +369,7 @@ func TestKindsHaveTheirLevel(t *testing.T) {
 			want = 9
 		}
 		if k.Level() != want || want > Newest {
-			t.Errorf("%s is of level %d, want %d", k, k.Level(), want)
+			t.Errorf("%s.Level() = %d, want %d", k, k.Level(), want)
 		}
 	}
 }
@@ -408,7 +405,7 @@ func BenchmarkDecode(b *testing.B) {
 	}
 }
 
-// Every priority is read as it was written.
+// Every priority round-trips.
 func TestPriorities(t *testing.T) {
 	for p := mail.LowestPriority; p <= mail.HighestPriority; p++ {
 		e := full(KindAccepted)
@@ -418,35 +415,34 @@ func TestPriorities(t *testing.T) {
 		a.Envelope.RequireTLS, a.Envelope.TLSOptional, a.Envelope.DeliverBy = false, false, mail.DeliverBy{}
 		got, err := Decode(Encode(e))
 		if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.Priority != p {
-			t.Errorf("%d became %+v, %v", p, got, err)
+			t.Errorf("round trip of priority %d = %+v, %v", p, got, err)
 		}
 		if level := LevelOf(a); (level == 3) != (p != 0) {
-			t.Errorf("an event with priority %d is of level %d", p, level)
+			t.Errorf("priority %d: LevelOf() = %d, want 3 exactly if the priority is nonzero", p, level)
 		}
 	}
 }
 
-// What rules say of recipients is of the level that changed headers are of.
+// Per-recipient policy actions require the same format version as header edits.
 func TestTreatmentsHaveTheirLevel(t *testing.T) {
 	for want, a := range map[int]*Accepted{
 		1: {}, 6: {Digest: Digest{By: BLAKE3}}, 7: {Digest: Digest{By: BLAKE3}, Treatments: []Treatment{{Hold: true}}},
 	} {
 		if got := LevelOf(a); got != want {
-			t.Errorf("%+v is of level %d, not %d", a, got, want)
+			t.Errorf("LevelOf(%+v) = %d, want %d", a, got, want)
 		}
 	}
 }
 
-// A time by which a message is to be delivered is read as it was written, and is of
-// a later level.
+// A delivery deadline round-trips, and requires format version 3.
 func TestDeliverBy(t *testing.T) {
 	want := mail.DeliverBy{At: time.UnixMilli(1_790_000_000_123).UTC(), Return: true, Trace: true}
 	a := &Accepted{ID: "00000000000000000001", Envelope: mail.Envelope{DeliverBy: want}}
 	got, err := Decode(Encode(Entry{Groups: []Group{{ID: a.ID, Events: []Event{a}}}}))
 	if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.DeliverBy != want {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("round trip = %+v, %v, want DeliverBy %+v", got, err, want)
 	}
 	if level := LevelOf(a); level != 3 {
-		t.Errorf("it is of level %d", level)
+		t.Errorf("LevelOf() = %d, want 3", level)
 	}
 }

@@ -17,16 +17,16 @@ func TestAFollowerGetsWhatIsRememberedAndThenWhatComes(t *testing.T) {
 	defer w.Close()
 	got, err := w.Next(t.Context())
 	if err != nil || len(got) != 1 || got[0] != "a" {
-		t.Fatalf("got %v, %v", got, err)
+		t.Fatalf("Next() = %v, %v, want [a]", got, err)
 	}
 	go f.Publish([]string{"b"})
 	if got, err = w.Next(t.Context()); err != nil || len(got) != 1 || got[0] != "b" {
-		t.Fatalf("got %v, %v", got, err)
+		t.Fatalf("Next() = %v, %v, want [b]", got, err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err = w.Next(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("err = %v", err)
+		t.Errorf("Next() = %v, want context.Canceled", err)
 	}
 }
 
@@ -37,7 +37,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		f.Publish(records(1000))
 	}
 	if len(f.recent) > 2*minRetained {
-		t.Errorf("%d records remembered", len(f.recent))
+		t.Errorf("%d records are retained, want at most %d", len(f.recent), 2*minRetained)
 	}
 	if _, err := w.Next(t.Context()); !errors.Is(err, ErrBehind) {
 		t.Errorf("err = %v, want ErrBehind", err)

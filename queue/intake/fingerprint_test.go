@@ -8,14 +8,14 @@ import (
 	"quorumta/queue/event"
 )
 
-// keyed is a fingerprint of a message to some people, with its content.
+// keyed returns the fingerprint of a message with the given envelope and content.
 func keyed(who, from, id, content string, to ...string) *Fingerprint {
 	e := mail.Envelope{From: mail.Address{Local: from, Domain: "a.example"}}
 	for _, name := range to {
 		e.Recipients = append(e.Recipients, mail.Recipient{Address: mail.Address{Local: name, Domain: "b.example"}})
 	}
 	m := NewFingerprint(who, &e, id)
-	for _, c := range []byte(content) { // in whatever pieces
+	for _, c := range []byte(content) { // the size of the writes must not matter
 		_, _ = m.Write([]byte{c})
 	}
 	return m
@@ -27,7 +27,7 @@ func TestFingerprints(t *testing.T) {
 		"as it was": keyed("ann", "x", "<1>", "text", "a", "b"), "in another order": keyed("ann", "x", "<1>", "text", "b", "a", "b"),
 	} {
 		if same.Key() != m.Key() || same.home != m.home {
-			t.Errorf("%s: it is another message", what)
+			t.Errorf("%s: the fingerprint differs, want the same", what)
 		}
 	}
 	for what, other := range map[string]*Fingerprint{
@@ -36,20 +36,20 @@ func TestFingerprints(t *testing.T) {
 		"recipients": keyed("ann", "x", "<1>", "text", "a"), "name": NamedFingerprint("ann", "x"), "nothing": nil,
 	} {
 		if other.Key() == m.Key() {
-			t.Errorf("another %s makes the same message", what)
+			t.Errorf("a different %s gives the same fingerprint", what)
 		}
 	}
 	if keyed("ann", "x", "", "text", "a") != nil {
-		t.Error("a message without an id has a fingerprint")
+		t.Error("a message without a Message-ID has a fingerprint")
 	}
 	named := NamedFingerprint("ann", "x")
 	_, _ = named.Write([]byte("text"))
 	if named.Key() != NamedFingerprint("ann", "x").Key() || named.Key() == NamedFingerprint("bob", "x").Key() || named.Key() == (event.Key{}) {
-		t.Error("a client's own key does not stand for itself")
+		t.Error("a named fingerprint must be nonzero and depend only on the client and key")
 	}
 }
 
-// TestHomes: fingerprints spread over the shards, and a shard that comes takes its part of them alone.
+// Fingerprints spread evenly over the shards, and adding a shard moves only its share.
 func TestHomes(t *testing.T) {
 	const fingerprints = 3000
 	led, moved := map[uint16]int{}, 0
@@ -61,15 +61,15 @@ func TestHomes(t *testing.T) {
 			moved++
 		}
 		if rest := slices.DeleteFunc(after, func(s uint16) bool { return s == 4 }); !slices.Equal(rest, before) {
-			t.Fatalf("%v became %v", before, rest)
+			t.Fatalf("adding a shard changed the order of the others from %v to %v", before, rest)
 		}
 	}
 	for shard, n := range led {
 		if n < fingerprints/3-200 || n > fingerprints/3+200 {
-			t.Errorf("shard %d is the home of %d", shard, n)
+			t.Errorf("shard %d owns %d fingerprints, want about a third", shard, n)
 		}
 	}
 	if moved < fingerprints/4-200 || moved > fingerprints/4+200 {
-		t.Errorf("%d have moved", moved)
+		t.Errorf("%d fingerprints moved, want about a quarter", moved)
 	}
 }

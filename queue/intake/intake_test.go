@@ -26,7 +26,7 @@ import (
 	"quorumta/queue/unsettled"
 )
 
-// shards are shards that do as they are told.
+// shards is a fake batch.Shards whose verdicts are scripted.
 type shards struct {
 	mu      sync.Mutex
 	verdict func(shard uint16, ev event.Event) batch.Verdict
@@ -72,7 +72,7 @@ func (s *shards) options(t *testing.T) Options {
 func (s *shards) Propose(_ context.Context, shard uint16, g event.Group) batch.Verdict {
 	s.mu.Lock()
 	ev := g.Events[0]
-	if part, ok := ev.(*event.BodyPart); ok { // its memory is used again
+	if part, ok := ev.(*event.BodyPart); ok { // its buffer is reused
 		ev = &event.BodyPart{Submitter: part.Submitter, N: part.N, Content: bytes.Clone(part.Content)}
 	}
 	s.events = append(s.events, ev)
@@ -84,7 +84,7 @@ func (s *shards) Propose(_ context.Context, shard uint16, g event.Group) batch.V
 // RoundTrip implements batch.Shards.
 func (s *shards) RoundTrip(uint16) time.Duration { return 0 }
 
-// Commit implements batch.Shards: there are no offices here.
+// Commit implements batch.Shards. This node leads no shard.
 func (s *shards) Commit(context.Context, uint16, uint64, []byte) ([]state.Result, error) {
 	return nil, batch.ErrNoOffice
 }
@@ -136,7 +136,7 @@ func TestASlowUploadIsRenewed(t *testing.T) {
 	})
 }
 
-// Up to MaxPart a message is one entry; beyond, its last part holds the rest.
+// A message of up to MaxPart bytes is one entry. A larger one is split into parts.
 func TestPartsBeginBeyondTheLargestEntry(t *testing.T) {
 	for size, parts := range map[int]int{event.MaxPart - 20: 0, event.MaxPart - 19: 2, 3*event.MaxPart - 20: 3} {
 		s := &shards{verdict: applied}
@@ -150,14 +150,14 @@ func TestPartsBeginBeyondTheLargestEntry(t *testing.T) {
 		}
 		a := s.events[len(s.events)-1].(*event.Accepted)
 		if a.Size != int64(size+20) || int(a.Parts) != parts || (parts == 0) != (len(a.Content) > 0) {
-			t.Errorf("%d bytes: accepted %d in %d parts", size, a.Size, a.Parts)
+			t.Errorf("%d bytes written: Accepted has size %d in %d parts, want the ID's 20 bytes more, and inline content only without parts", size, a.Size, a.Parts)
 		}
 	}
 }
 
-// What may still be proposed is not changed by the messages that follow.
+// A buffer that may still be proposed is not reused for later messages.
 func TestMemoryOfAnUnknownOutcomeIsNotUsedAgain(t *testing.T) {
-	stuck := map[*event.BodyPart][]byte{} // and what they had then
+	stuck := map[*event.BodyPart][]byte{} // and their content at the time
 	var mu sync.Mutex
 	s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
 		part, ok := ev.(*event.BodyPart)
@@ -184,15 +184,15 @@ func TestMemoryOfAnUnknownOutcomeIsNotUsedAgain(t *testing.T) {
 	}
 	for part, before := range stuck {
 		if !bytes.Equal(part.Content, before) {
-			t.Fatal("a part has been written over")
+			t.Fatal("a part with an unknown outcome was overwritten")
 		}
 	}
 	if len(stuck) < 8 {
-		t.Errorf("only %d parts had no verdict", len(stuck))
+		t.Errorf("%d parts had an unknown outcome, want at least 8", len(stuck))
 	}
 }
 
-// Memory of a session is bounded: Write waits when the shard does.
+// A session's memory is bounded: Write blocks while the shard does.
 func TestWriteWaitsForTheShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})
@@ -208,7 +208,7 @@ func TestWriteWaitsForTheShard(t *testing.T) {
 		}()
 		synctest.Wait()
 		if n := s.count(event.KindBodyPart); n != window {
-			t.Errorf("%d parts under way, want %d", n, window)
+			t.Errorf("%d parts in flight, want %d", n, window)
 		}
 		close(gate)
 		<-written
@@ -218,8 +218,7 @@ func TestWriteWaitsForTheShard(t *testing.T) {
 	})
 }
 
-// Many large messages at once wait for each other: none has to begin again
-// because the shard has too much before it.
+// Concurrent large uploads wait for each other, instead of overloading the shard and restarting.
 func TestManyUploadsWaitForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var flying, most atomic.Int64
@@ -249,13 +248,12 @@ func TestManyUploadsWaitForRoom(t *testing.T) {
 		}
 		sessions.Wait()
 		if n := most.Load(); n > maxInFlightBytes || n < maxInFlightBytes/2 {
-			t.Errorf("%d bytes under way at once", n)
+			t.Errorf("peak bytes in flight = %d, want between half of maxInFlightBytes and all of it", n)
 		}
 	})
 }
 
-// What is recorded leaves memory: of a large message no more stays than the spool
-// keeps there.
+// Committed parts are released, so a large message uses no more than the spool's memory.
 func TestWhatIsRecordedLeavesMemory(t *testing.T) {
 	s := &shards{verdict: applied}
 	u := begin(t, s.options(t))
@@ -268,11 +266,11 @@ func TestWhatIsRecordedLeavesMemory(t *testing.T) {
 	}
 	u.at.running.Wait()
 	if held := len(u.at.landed) * event.MaxPart; held > spool.Memory || held == 0 {
-		t.Errorf("%d MB are held of a message of %d", held>>20, 2*spool.Memory>>20)
+		t.Errorf("%d MB of a %d MB message are in memory, want some but at most spool.Memory", held>>20, 2*spool.Memory>>20)
 	}
 }
 
-// refusing makes shard 1 refuse events of a kind.
+// refusing makes shard 1 return v for events of a kind.
 func refusing(kind event.Kind, v batch.Verdict) func(uint16, event.Event) batch.Verdict {
 	return func(shard uint16, ev event.Event) batch.Verdict {
 		if shard == 1 && ev.Kind() == kind {
@@ -282,11 +280,11 @@ func refusing(kind event.Kind, v batch.Verdict) func(uint16, event.Event) batch.
 	}
 }
 
-// A message that was accepted, and withdrawn on record for want of a second zone, is settled:
-// another shard may take it.
+// A message that was accepted and then withdrawn for lack of a second zone has a known outcome, so another
+// shard may accept it.
 func TestWhatWasWithdrawnIsSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Bool // to abandon it
+		var asked atomic.Bool // whether Abandoned was proposed
 		s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
 			switch {
 			case shard != 1:
@@ -302,12 +300,12 @@ func TestWhatWasWithdrawnIsSettled(t *testing.T) {
 		u := begin(t, s.options(t))
 		write(t, u, 1)
 		if id, err := u.Commit(Submission{}); err != nil || id.Shard() != 2 {
-			t.Errorf("%q, %v", id, err)
+			t.Errorf("Commit() = %q, %v, want an ID of shard 2", id, err)
 		}
 	})
 }
 
-// Wherever and how often a message begins again, all of it arrives.
+// The content arrives intact, wherever and however often an upload restarts.
 func TestNothingIsLostOnTheWayToAnotherShard(t *testing.T) {
 	moved := 0
 	for seed := range uint64(200) {
@@ -331,7 +329,7 @@ func TestNothingIsLostOnTheWayToAnotherShard(t *testing.T) {
 				if _, err := u.Write(rest[:n]); err != nil {
 					t.Fatal(err)
 				}
-				clear(rest[:n]) // as who reads into one buffer does
+				clear(rest[:n]) // like a caller that reuses its buffer
 				rest = rest[n:]
 			}
 			id, err := u.Commit(Submission{})
@@ -340,7 +338,7 @@ func TestNothingIsLostOnTheWayToAnotherShard(t *testing.T) {
 			}
 			s.running.Wait()
 			if got, want := s.content(id), string(id)+string(content); got != want {
-				t.Errorf("seed %d: %d bytes arrived of %d, or others", seed, len(got), len(want))
+				t.Errorf("seed %d: %d bytes arrived, want %d matching ones", seed, len(got), len(want))
 			}
 			if id.Shard() == 2 {
 				moved++
@@ -348,11 +346,11 @@ func TestNothingIsLostOnTheWayToAnotherShard(t *testing.T) {
 		})
 	}
 	if moved == 0 {
-		t.Error("none has moved: the test shows nothing")
+		t.Error("no upload switched shards, so the test proves nothing")
 	}
 }
 
-// content is that of the message as it was accepted.
+// content returns the content of the message as it was accepted.
 func (s *shards) content(id mail.MessageID) string {
 	var a *event.Accepted
 	for _, ev := range s.events {
@@ -395,10 +393,10 @@ func TestWhatTheFirstShardSaysAndWhereTheMessageEnds(t *testing.T) {
 				began := time.Now()
 				id, err := u.Commit(Submission{})
 				if !errors.Is(err, c.err) || id.Shard() != c.shard {
-					t.Errorf("%q on shard %d, %v", id, id.Shard(), err)
+					t.Errorf("Commit() = %q on shard %d, %v, want shard %d, %v", id, id.Shard(), err, c.shard, c.err)
 				}
 				if took := time.Since(began); took > 35*time.Second {
-					t.Errorf("it took %v", took)
+					t.Errorf("Commit() took %v, want at most 35s", took)
 				}
 				s.running.Wait()
 			})
@@ -406,8 +404,8 @@ func TestWhatTheFirstShardSaysAndWhereTheMessageEnds(t *testing.T) {
 	}
 }
 
-// An Accepted that was unknown and then misses its parts is abandoned before
-// another shard gets the message.
+// If an Accepted event has an unknown outcome and then lacks its parts, the message is abandoned before
+// another shard gets it.
 func TestMissingPartsAfterAnUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tries := 0
@@ -423,13 +421,13 @@ func TestMissingPartsAfterAnUnknownOutcome(t *testing.T) {
 		u := begin(t, s.options(t))
 		write(t, u, 2*event.MaxPart)
 		if id, err := u.Commit(Submission{}); err != nil || id.Shard() != 2 || s.count(event.KindAbandoned) == 0 {
-			t.Errorf("%s, err = %v", id, err)
+			t.Errorf("Commit() = %s, %v, want an ID of shard 2 after an Abandoned event", id, err)
 		}
 		s.running.Wait()
 	})
 }
 
-// An upload that gives up finds no shard within two seconds.
+// An upload fails within two seconds if no other shard is available.
 func TestNoOtherShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &shards{verdict: refusing(event.KindBodyPart, batch.Verdict{Err: batch.ErrNoOffice})}
@@ -440,20 +438,19 @@ func TestNoOtherShard(t *testing.T) {
 		began := time.Now()
 		_, err := u.Write(make([]byte, 8*event.MaxPart))
 		if !errors.Is(err, ErrDiskFull) || time.Since(began) > 2*time.Second {
-			t.Errorf("%v after %v", err, time.Since(began))
+			t.Errorf("Write() = %v after %v, want ErrDiskFull within 2s", err, time.Since(began))
 		}
 		if _, again := u.Write(nil); !errors.Is(again, ErrDiskFull) {
-			t.Errorf("the next write: %v", again)
+			t.Errorf("next Write() = %v, want ErrDiskFull", again)
 		}
 		if _, err := u.Commit(Submission{}); !errors.Is(err, ErrDiskFull) {
-			t.Errorf("commit: %v", err)
+			t.Errorf("Commit() = %v, want ErrDiskFull", err)
 		}
 		s.running.Wait()
 	})
 }
 
-// Without a spool on disk a large message cannot turn to another shard, but is taken
-// as long as its own holds.
+// Without a disk spool, a large message cannot switch shards, but is accepted as long as its shard works.
 func TestWithoutASpool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, fails := range []bool{false, true} {
@@ -470,7 +467,7 @@ func TestWithoutASpool(t *testing.T) {
 			}
 			u.Abort()
 			if fails != errors.Is(err, ErrUnavailable) {
-				t.Errorf("own shard fails: %v: %v", fails, err)
+				t.Errorf("shard fails = %v: error = %v, want ErrUnavailable only if it fails", fails, err)
 			}
 			s.running.Wait()
 		}
@@ -485,18 +482,18 @@ func TestAnAbortedUploadIsAbandoned(t *testing.T) {
 	u.Abort()
 	s.running.Wait()
 	if n := s.count(event.KindAbandoned); n != 1 {
-		t.Errorf("abandoned %d times", n)
+		t.Errorf("Abandoned was proposed %d times, want once", n)
 	}
 	small := begin(t, s.options(t))
 	write(t, small, 10)
 	small.Abort()
 	s.running.Wait()
 	if n := s.count(event.KindAbandoned); n != 1 {
-		t.Error("a message of which nothing was proposed is abandoned")
+		t.Error("Abandoned was proposed for an upload that had proposed nothing")
 	}
 }
 
-// A late part may stand in the same entry, so that nobody knows what became of both.
+// Abandoned is retried, because a late part may share its entry and leave the outcome of both unknown.
 func TestAnUploadIsAbandonedUntilThatIsOnRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failures := 3
@@ -512,13 +509,12 @@ func TestAnUploadIsAbandonedUntilThatIsOnRecord(t *testing.T) {
 		u.Abort()
 		s.running.Wait()
 		if n := s.count(event.KindAbandoned); n != 4 {
-			t.Errorf("abandoned %d times, the last of 4 is on record", n)
+			t.Errorf("Abandoned was proposed %d times, want 4", n)
 		}
 	})
 }
 
-// A shard that is silent for long and then refuses does not use up the time in which
-// another one would have taken the message.
+// A shard that stalls and then rejects a message leaves enough time for another shard to accept it.
 func TestASilentShardLeavesTimeForTheOthers(t *testing.T) {
 	for name, silent := range map[string]struct {
 		kind event.Kind
@@ -533,14 +529,14 @@ func TestASilentShardLeavesTimeForTheOthers(t *testing.T) {
 						return batch.Verdict{Err: batch.ErrBusy}
 					}
 					if refusals++; refusals < 3 && shard == 2 {
-						return batch.Verdict{Err: batch.ErrNoOffice} // its new leader is just being found
+						return batch.Verdict{Err: batch.ErrNoOffice} // it is electing a leader
 					}
 					return batch.Verdict{Result: state.Applied}
 				}}
 				u := begin(t, s.options(t))
 				write(t, u, silent.size)
 				if id, err := u.Commit(Submission{}); err != nil || id.Shard() != 2 {
-					t.Errorf("%q on shard %d, %v", id, id.Shard(), err)
+					t.Errorf("Commit() = %q on shard %d, %v, want shard 2", id, id.Shard(), err)
 				}
 				s.running.Wait()
 			})
@@ -548,26 +544,26 @@ func TestASilentShardLeavesTimeForTheOthers(t *testing.T) {
 	}
 }
 
-// Shards that refuse at once are not asked without a pause until time is up.
+// Shards that reject immediately are retried with a pause.
 func TestRefusingShardsAreNotStormed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
 		s := &shards{verdict: func(uint16, event.Event) batch.Verdict {
 			if asked++; asked > 1000 {
-				return batch.Verdict{Result: state.Applied} // or time would never pass
+				return batch.Verdict{Result: state.Applied} // otherwise virtual time would never advance
 			}
 			return batch.Verdict{Err: batch.ErrNoOffice}
 		}}
 		u := begin(t, s.options(t))
 		write(t, u, 10)
 		if _, err := u.Commit(Submission{}); !errors.Is(err, ErrUnavailable) || asked > 100 {
-			t.Errorf("%v after %d proposals", err, asked)
+			t.Errorf("Commit() = %v after %d proposals, want ErrUnavailable after at most 100", err, asked)
 		}
 	})
 }
 
-// A shard that has the message by an earlier submission, and cannot vouch for it yet, is asked again.
-// No other shard gets it: that would make a second message of it.
+// A shard that has the message from an earlier submission, but cannot confirm it yet, is retried. Another
+// shard would queue a duplicate.
 func TestWhatIsHereAlreadyGoesNowhereElse(t *testing.T) {
 	for _, vouches := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -575,7 +571,7 @@ func TestWhatIsHereAlreadyGoesNowhereElse(t *testing.T) {
 			s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
 				switch {
 				case shard != 1:
-					t.Errorf("shard %d gets it", shard)
+					t.Errorf("the message was proposed to shard %d, want only shard 1", shard)
 				case vouches && time.Since(began) > 3*time.Second:
 				case ev.Kind() == event.KindAccepted:
 					return batch.Verdict{Err: batch.ErrRepeats}
@@ -585,7 +581,7 @@ func TestWhatIsHereAlreadyGoesNowhereElse(t *testing.T) {
 			u := begin(t, s.options(t))
 			write(t, u, 1)
 			if _, err := u.Commit(Submission{}); vouches && err != nil || !vouches && !errors.Is(err, ErrUnavailable) {
-				t.Errorf("vouches %v: %v", vouches, err)
+				t.Errorf("shard confirms = %v: Commit() = %v, want nil if it does and otherwise ErrUnavailable", vouches, err)
 			}
 		})
 	}

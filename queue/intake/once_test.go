@@ -8,8 +8,8 @@ import (
 	"quorumta/mail"
 )
 
-// TestOnce: a recipient that is named again, in whatever spelling of its domain,
-// gets the message once, and what was submitted is not changed.
+// A repeated recipient gets the message once, however its domain is spelled, and the submitted envelope is not
+// modified.
 func TestOnce(t *testing.T) {
 	to := func(local, domain string, n mail.Notify) mail.Recipient {
 		return mail.Recipient{Address: mail.Address{Local: local, Domain: domain}, Notify: n}
@@ -26,9 +26,9 @@ func TestOnce(t *testing.T) {
 	}
 	want := []string{"b@x.example 0", "c@x.example 1", "b@x.example 2", "B@x.example 0", "g@bücher.example 0", "d@x.example 0"}
 	if !slices.Equal(got, want) || !slices.Equal(named, before) || !slices.Equal(gone, []uint32{5, 6}) {
-		t.Errorf("%q, want %q; submitted %v, %v are gone", got, want, named, gone)
+		t.Errorf("dedupRecipients() = %q, want %q; input afterward %v; removed %v, want [5 6]", got, want, named, gone)
 	}
 	if e, gone := dedupRecipients(mail.Envelope{Recipients: named[:2]}); len(e.Recipients) != 2 || gone != nil {
-		t.Errorf("%v", e.Recipients)
+		t.Errorf("dedupRecipients() without duplicates = %v, want it unchanged", e.Recipients)
 	}
 }

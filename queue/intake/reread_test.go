@@ -15,13 +15,12 @@ import (
 	"quorumta/queue/state"
 )
 
-// What was written can be read again, as often as wanted: of a message in one piece,
-// in parts, on disk, and after it has turned to another shard.
+// Content can be reread any number of times: in one piece, in parts, on disk, and after switching shards.
 func TestContentIsReadAgain(t *testing.T) {
 	random := rand.NewChaCha8([32]byte{})
 	for name, x := range map[string]struct {
 		size    int
-		refuses bool // the first shard does, at its second part
+		refuses bool // the first shard rejects the second part
 	}{
 		"nothing":            {size: 0},
 		"one piece":          {size: 100_000},
@@ -49,7 +48,7 @@ func TestContentIsReadAgain(t *testing.T) {
 						t.Fatal(err)
 					}
 					if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, written) {
-						t.Fatalf("%d octets of %d, or others; %v", len(got), len(written), err)
+						t.Fatalf("Content() returned %d bytes, want %d matching ones; error %v", len(got), len(written), err)
 					}
 				}
 			}
@@ -72,16 +71,16 @@ func TestContentIsReadAgain(t *testing.T) {
 			}
 			a := s.events[len(s.events)-1].(*event.Accepted)
 			if len(a.Header) != 1 || a.Header[0].At != 3+uint32(len(a.ID)) || header[0].At != 3 {
-				t.Errorf("the header's changes are %+v", a.Header)
+				t.Errorf("header edits = %+v, want one, shifted by the length of the prefix", a.Header)
 			}
 			if _, err := u.Content(); !errors.Is(err, errOver) {
-				t.Errorf("after its end: %v", err)
+				t.Errorf("Content() after Commit() = %v, want errOver", err)
 			}
 		})
 	}
 }
 
-// Without the spool nothing is made up.
+// Content fails if the spool could not retain the message.
 func TestContentThatWasNotKept(t *testing.T) {
 	s := &shards{verdict: applied}
 	o := s.options(t)
@@ -89,7 +88,7 @@ func TestContentThatWasNotKept(t *testing.T) {
 	u := begin(t, o)
 	write(t, u, spool.Memory+2*event.MaxPart)
 	if _, err := u.Content(); !errors.Is(err, errNotKept) {
-		t.Errorf("%v", err)
+		t.Errorf("Content() = %v, want errNotKept", err)
 	}
 	if _, err := u.Commit(Submission{}); err != nil {
 		t.Error(err)

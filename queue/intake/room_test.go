@@ -14,14 +14,14 @@ import (
 	"quorumta/queue/state"
 )
 
-// Where a shard takes little, the clients of a node wait, and those for whom there is no room in
-// time are refused before anything was proposed: nobody hears 451 for a message that is on its way.
+// If a shard is slow, clients wait for capacity, and those that time out are rejected before anything is
+// proposed. No client gets 451 for a message that is in flight.
 func TestMessagesWaitForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 100_000
-		way := make(chan struct{}, 1) // each message takes a quarter of a second on it
+		way := make(chan struct{}, 1) // a link that takes 250 ms per message
 		var proposed, most atomic.Int64
-		var flying [3]atomic.Int64 // to each shard
+		var flying [3]atomic.Int64 // bytes in flight to each shard
 		s := &shards{verdict: func(shard uint16, _ event.Event) batch.Verdict {
 			proposed.Add(1)
 			most.Store(max(most.Load(), flying[shard].Add(size)))
@@ -54,12 +54,12 @@ func TestMessagesWaitForRoom(t *testing.T) {
 		}
 		sessions.Wait()
 		if proposed.Load() != taken.Load() || taken.Load() < 60 || refused.Load() < 100 || most.Load() > maxInFlightBytes {
-			t.Errorf("%d were proposed, %d bytes at once, %d taken, and %d refused", proposed.Load(), most.Load(), taken.Load(), refused.Load())
+			t.Errorf("%d proposed, peak %d bytes, %d accepted, %d rejected; want all proposed ones accepted (at least 60), at least 100 rejected, and a peak within maxInFlightBytes", proposed.Load(), most.Load(), taken.Load(), refused.Load())
 		}
 	})
 }
 
-// What comes whole does not wait behind the parts of large messages, however many those are.
+// Small messages do not wait behind the parts of large ones.
 func TestLargeMailHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &shards{verdict: func(_ uint16, ev event.Event) batch.Verdict {
@@ -88,13 +88,13 @@ func TestLargeMailHoldsUpNoOther(t *testing.T) {
 		began := time.Now()
 		submit(1000)
 		if took := time.Since(began); took > 0 {
-			t.Errorf("a small message waits for %v", took)
+			t.Errorf("a small message waited for %v, want no wait", took)
 		}
 		sessions.Wait()
 	})
 }
 
-// A message that finds no room at a shard whose leader hangs goes to another one.
+// A message goes to another shard if its first shard has no capacity because the leader hangs.
 func TestAMessageWithoutRoomGoesElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &shards{verdict: func(shard uint16, _ event.Event) batch.Verdict {
@@ -118,7 +118,7 @@ func TestAMessageWithoutRoomGoesElsewhere(t *testing.T) {
 		}
 		synctest.Wait()
 		if id, err := submit(); err != nil || id.Shard() != 2 {
-			t.Errorf("shard %d, %v", id.Shard(), err)
+			t.Errorf("submit() = shard %d, %v, want shard 2", id.Shard(), err)
 		}
 		sessions.Wait()
 	})

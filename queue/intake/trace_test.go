@@ -8,8 +8,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
-// TestSpansNameTheirMessage: one question finds all spans of a message, and the older
-// names stay.
+// One query finds all spans of a message, and the older attribute names remain.
 func TestSpansNameTheirMessage(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	s := &shards{verdict: applied}
@@ -22,7 +21,7 @@ func TestSpansNameTheirMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := len(spans.Ended()); n != 2 {
-		t.Errorf("%d spans", n)
+		t.Errorf("got %d spans, want 2", n)
 	}
 	for _, s := range spans.Ended() {
 		said := map[attribute.Key]string{}
@@ -30,7 +29,7 @@ func TestSpansNameTheirMessage(t *testing.T) {
 			said[kv.Key] = kv.Value.String()
 		}
 		if said["quorumta.message.id"] != string(id) || said["message.id"] != string(id) || said["quorumta.message.size"] != said["message.size"] {
-			t.Errorf("%s says %v", s.Name(), said)
+			t.Errorf("span %s has attributes %v, want the message ID and size under both the old and new names", s.Name(), said)
 		}
 	}
 }

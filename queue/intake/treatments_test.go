@@ -14,8 +14,8 @@ func sets(name, text string) mail.Handling {
 	return mail.Handling{Vars: mail.Vars{{Name: name, Text: text}}}
 }
 
-// Each recipient is decided alone, and what is said of many is recorded once, as far as the
-// order allows. Who was named twice is one.
+// Identical per-recipient actions are merged as far as their order allows, and duplicate recipients are
+// removed.
 func TestTreatmentsAreShort(t *testing.T) {
 	junk, in, add := sets("folder", "junk"), sets("folder", "in"), mail.Handling{Add: []string{"X: 1"}}
 	one := func(rule string, h mail.Handling, to ...uint32) event.Treatment {
@@ -37,13 +37,13 @@ func TestTreatmentsAreShort(t *testing.T) {
 	} {
 		got, err := compactTreatments(test.said, test.gone, 4)
 		if err != nil || !reflect.DeepEqual(got, test.want) {
-			t.Errorf("%s: %+v, %v", name, got, err)
+			t.Errorf("%s: compactTreatments() = %+v, %v, want %+v", name, got, err, test.want)
 		}
 	}
 }
 
-// What is too long for the log, or not known to all members, has the client come again. What
-// says nothing needs nothing.
+// Actions that are too large for the log, or not supported by all members, defer the message. Empty actions
+// are always accepted.
 func TestTreatmentsThatCannotBeKept(t *testing.T) {
 	long := strings.Repeat("x", maxVarText)
 	var many []event.Treatment
@@ -68,10 +68,10 @@ func TestTreatmentsThatCannotBeKept(t *testing.T) {
 		write(t, u, 1)
 		_, err := u.Commit(Submission{Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}, Treatments: test.said})
 		if says == "" && err != nil || says != "" && (!errors.Is(err, ErrTreatments) || !strings.Contains(err.Error(), says)) {
-			t.Errorf("%q: %v", says, err)
+			t.Errorf("Commit() = %v, want ErrTreatments containing %q, or nil if that is empty", err, says)
 		}
 		if accepted := s.count(event.KindAccepted); (accepted == 1) != (says == "") {
-			t.Errorf("%q: %d were proposed", says, accepted)
+			t.Errorf("case %q: %d Accepted events were proposed, want one only on success", says, accepted)
 		}
 	}
 }

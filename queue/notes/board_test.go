@@ -13,14 +13,14 @@ import (
 	"quorumta/queue/state"
 )
 
-// around is what a board finds around it: n2 leads the shards of which there is no replica
-// here, this node the others.
+// fakeCluster is a board's environment. Without a local replica, n2 leads the shards. Otherwise this node
+// does.
 type around struct {
-	call.Members // but for what is not asked
+	call.Members // nil: only the methods below are called
 	call.Leaders
 	shards []uint16
-	here   uint16            // the shard that there is a replica of; 0: none
-	ask    func(what string) // is told of each question
+	here   uint16            // the shard with a local replica, or 0
+	ask    func(what string) // called for each method call
 	call   func() listResponse
 }
 
@@ -52,14 +52,13 @@ func (a *around) View(shard uint16, _ func(state.Reader)) error {
 	return nil
 }
 
-// What is folded while the leader is asked is newer than its answer.
+// Changes applied during a fetch from the leader take precedence over its response.
 func TestAnAnswerIsOlderThanWhatWasFoldedMeanwhile(t *testing.T) {
 	asked, answered := make(chan struct{}), make(chan struct{})
 	b := newBoard(&around{shards: []uint16{1}, ask: func(string) {}, call: func() listResponse {
 		close(asked)
 		<-answered
-		// As the leader knew it before: one note that has ended meanwhile, and
-		// not yet the one that came.
+		// The leader's earlier state: it has the deleted entry and lacks the new one.
 		return listResponse{Notes: []wireNote{{Key: []byte("old"), Value: []byte("x")}}}
 	}})
 	b.Fold(1, time.Now(), &event.Noted{Key: "old", Value: "x"})
@@ -75,25 +74,25 @@ func TestAnAnswerIsOlderThanWhatWasFoldedMeanwhile(t *testing.T) {
 	close(answered)
 	<-done
 	if n, ok := b.Get("new"); !ok || n.Value != "y" {
-		t.Errorf("what came meanwhile is lost: %+v", b.List(""))
+		t.Errorf("the entry added during the fetch was lost: %+v", b.List(""))
 	}
 	if _, ok := b.Get("old"); ok {
-		t.Errorf("what ended meanwhile is back: %+v", b.List(""))
+		t.Errorf("the entry deleted during the fetch is back: %+v", b.List(""))
 	}
 }
 
-// What a board is made of has locks of its own, and is told of replicas under them:
-// a board that asks while it holds its lock would come to stand still with it.
+// A board's dependencies call it while holding their own locks, so calling them under the board's lock could
+// deadlock.
 func TestNothingIsAskedUnderTheLock(t *testing.T) {
 	var b *Board
 	asked := map[string]bool{}
 	ask := func(what string) {
 		if b == nil {
-			return // it is being made
+			return // still under construction
 		}
 		asked[what] = true
 		if !b.mu.TryLock() {
-			t.Errorf("%s is asked under the lock", what)
+			t.Errorf("%s was called with the lock held", what)
 			return
 		}
 		b.mu.Unlock()
@@ -108,7 +107,7 @@ func TestNothingIsAskedUnderTheLock(t *testing.T) {
 	}
 	for _, what := range []string{"Shards", "Led", "Leader", "Others", "View", "Clock"} {
 		if !asked[what] {
-			t.Errorf("%s was not asked", what)
+			t.Errorf("%s was never called", what)
 		}
 	}
 }

@@ -26,20 +26,19 @@ import (
 	"quorumta/queue/unsettled"
 )
 
-// shard is shard 1 in memory, which n1 leads; n2 and n3 have replicas of their
-// own.
+// shard is an in-memory shard 1 led by n1. n2 and n3 have their own replicas.
 type shard struct {
-	call.Members // but for what is not asked
+	call.Members // nil: only the methods below are called
 	call.Leaders
 	t       *testing.T
 	mu      sync.Mutex
-	rows    memory.Rows // of n1
+	rows    memory.Rows // n1's state
 	kinds   []event.Kind
 	others  map[string]*memory.Rows
 	running sync.WaitGroup
 	trusted bool
-	fail    error  // of proposals
-	term    uint64 // that entries are committed in
+	fail    error  // returned by proposals
+	term    uint64 // the term in which entries are committed
 	office  *Office
 }
 
@@ -66,15 +65,15 @@ func newShard(t *testing.T) *shard {
 	return s
 }
 
-// Propose implements batch.Shards: an office does not call it.
+// Propose implements batch.Shards. An active leader never calls it.
 func (s *shard) Propose(context.Context, uint16, event.Group) batch.Verdict {
 	return batch.Verdict{Err: batch.ErrNoOffice}
 }
 
-// RoundTrip implements batch.Shards: there are no others.
+// RoundTrip implements batch.Shards.
 func (s *shard) RoundTrip(uint16) time.Duration { return 0 }
 
-// Commit folds an entry at once.
+// Commit applies an entry immediately.
 func (s *shard) Commit(_ context.Context, _ uint16, _ uint64, b []byte) ([]state.Result, error) {
 	e, err := event.Decode(bytes.Clone(b))
 	if err != nil {
@@ -98,7 +97,7 @@ func (s *shard) view(uint16) View {
 	return locked{s}
 }
 
-// locked is a view of a shard, which stands still meanwhile.
+// locked is a view that holds the shard's lock until it is closed.
 type locked struct{ s *shard }
 
 func (v locked) Get(key []byte) ([]byte, bool) { return v.s.rows.Get(key) }
@@ -111,8 +110,8 @@ func (s *shard) Others() []string { return []string{"n2", "n3"} }
 
 func (s *shard) Term(uint16) (uint64, bool) { return 1, true }
 
-// uncompared names the nodes whose clocks n1 has yet to compare its own with, so that it is
-// not trusted.
+// uncompared returns the nodes that n1 has yet to compare its clock with. If there are any, the clock is
+// untrusted.
 func (s *shard) uncompared() []string {
 	if s.trusted {
 		return nil
@@ -120,7 +119,7 @@ func (s *shard) uncompared() []string {
 	return s.Others()
 }
 
-// Call is answered by the replicas that there are.
+// Call serves content requests from the other replicas.
 func (s *shard) Call(_ context.Context, node, method string, request []byte) ([]byte, error) {
 	s.mu.Lock()
 	r := s.others[node]
@@ -131,7 +130,7 @@ func (s *shard) Call(_ context.Context, node, method string, request []byte) ([]
 	return ServeContent(func(_ uint16, f func(state.Reader)) error { f(r); return nil }, request)
 }
 
-// accept takes a message with these parts; one part is one piece.
+// accept commits a message with the given parts. A single part is stored inline.
 func (s *shard) accept(parts ...string) mail.MessageID {
 	s.t.Helper()
 	id := mail.NewMessageID(time.Now(), 1, [5]byte{byte(len(parts))})
@@ -156,11 +155,11 @@ func (s *shard) accept(parts ...string) mail.MessageID {
 func (s *shard) do(id mail.MessageID, events ...event.Event) {
 	s.t.Helper()
 	if v := s.office.Propose(s.t.Context(), []event.Group{{ID: id, Events: events}})[0]; v.Err != nil || !v.Result.OK() {
-		s.t.Fatalf("%+v", v)
+		s.t.Fatalf("Propose() = %+v, want OK", v)
 	}
 }
 
-// spoil damages a part in a replica; "" deletes it.
+// corruptPart overwrites a part in a replica, or deletes it if to is empty.
 func spoil(r *memory.Rows, id mail.MessageID, n byte, to string) {
 	key := append([]byte("c"+id), 0, 0, 0, n)
 	if to == "" {
@@ -170,7 +169,7 @@ func spoil(r *memory.Rows, id mail.MessageID, n byte, to string) {
 	r.Set(key, []byte(to))
 }
 
-// read reads all content; held reports whether the message is held afterwards.
+// read reads a message's content, and reports whether the message is held afterward.
 func (s *shard) read(id mail.MessageID) (text string, held bool, err error) {
 	r, _, err := s.office.Content(id)
 	if err == nil {
@@ -183,12 +182,12 @@ func (s *shard) read(id mail.MessageID) (text string, held bool, err error) {
 	return text, ok && m.Held, err
 }
 
-// PROTOCOL 13: what this node has lost or damaged is read from a replica.
+// PROTOCOL 13: content that is missing or corrupt on this node is read from another replica.
 func TestContentIsFetchedFromAReplica(t *testing.T) {
 	for name, c := range map[string]struct {
 		parts []string
 		spoil func(s *shard, id mail.MessageID)
-		tries int // until it is read
+		tries int // reads until one succeeds
 	}{
 		"one piece, damaged":       {[]string{"abc"}, func(s *shard, id mail.MessageID) { spoil(&s.rows, id, 0, "abd") }, 1},
 		"one piece, missing":       {[]string{"abc"}, func(s *shard, id mail.MessageID) { spoil(&s.rows, id, 0, "") }, 1},
@@ -206,18 +205,17 @@ func TestContentIsFetchedFromAReplica(t *testing.T) {
 			c.spoil(s, id)
 			for range c.tries - 1 {
 				if _, held, err := s.read(id); !errors.Is(err, ErrElsewhere) || held {
-					t.Fatalf("%v, held %v", err, held)
+					t.Fatalf("read() = %v, held %v, want ErrElsewhere and not held", err, held)
 				}
 			}
 			if text, held, err := s.read(id); err != nil || text != strings.Join(c.parts, "") || held {
-				t.Errorf("%q, held %v, %v", text, held, err)
+				t.Errorf("read() = %q, held %v, %v, want the intact content and not held", text, held, err)
 			}
 		})
 	}
 }
 
-// PROTOCOL 13: what no replica has whole is held, and the last part of it is
-// never given out.
+// PROTOCOL 13: if no replica has intact content, the message is held and its last part is never returned.
 func TestContentThatNobodyHasWholeIsHeld(t *testing.T) {
 	for name, parts := range map[string][]string{"one piece": {"abc"}, "parts": {"ab", "cd"}} {
 		for how, damage := range map[string]string{"damaged": "zz", "missing": ""} {
@@ -230,7 +228,7 @@ func TestContentThatNobodyHasWholeIsHeld(t *testing.T) {
 				}
 				text, held, err := s.read(id)
 				if !errors.Is(err, ErrDamaged) || !held || len(text) > 2 {
-					t.Errorf("%q, held %v, %v", text, held, err)
+					t.Errorf("read() = %q, held %v, %v, want no last part, held and ErrDamaged", text, held, err)
 				}
 			})
 		}
@@ -242,15 +240,15 @@ func TestContentOfAMessageThatHasEnded(t *testing.T) {
 	id := s.accept("ab", "cd")
 	r, size, err := s.office.Content(id)
 	if err != nil || size != 4 {
-		t.Fatal(size, err)
+		t.Fatalf("Content() = size %d, %v, want 4", size, err)
 	}
 	s.do(id, &event.Removed{By: "op"})
 	if _, err := io.ReadAll(r); !errors.Is(err, ErrNotFound) {
-		t.Errorf("err = %v", err)
+		t.Errorf("ReadAll() after removal = %v, want ErrNotFound", err)
 	}
 }
 
-// Claims that come to nothing leave nothing behind: the next one succeeds.
+// A failed claim leaves nothing behind, so the next one succeeds.
 func TestAClaimThatIsRefused(t *testing.T) {
 	s := newShard(t)
 	id := s.accept("abc")
@@ -273,23 +271,23 @@ func TestAClaimThatIsRefused(t *testing.T) {
 	s.term = 1
 	s.mu.Unlock()
 	if rows := s.office.Due(state.DueRow{}, time.Now(), 10); len(rows) != 1 {
-		t.Errorf("due: %v", rows)
+		t.Errorf("Due() = %v, want one row", rows)
 	}
 	for _, list := range [][]uint32{nil, {7}} {
 		if _, err := s.office.Claim(t.Context(), id, list); !errors.Is(err, ErrStale) {
-			t.Errorf("%v: %v", list, err)
+			t.Errorf("Claim(%v) = %v, want ErrStale", list, err)
 		}
 	}
 	c, err := s.office.Claim(t.Context(), id, []uint32{0})
 	if err != nil || c.Number != 1 {
-		t.Errorf("%+v, %v", c, err)
+		t.Errorf("Claim() = %+v, %v, want attempt number 1", c, err)
 	}
 	if err := s.office.MaySend(c); err != nil {
 		t.Error(err)
 	}
 	s.office.End()
 	if _, err := s.office.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, ErrNotInOffice) {
-		t.Errorf("after the end: %v", err)
+		t.Errorf("Claim() after End() = %v, want ErrNotInOffice", err)
 	}
 }
 
@@ -306,21 +304,21 @@ func TestTheTimeOfAShard(t *testing.T) {
 	defer next.End()
 	s.trusted = false
 	if off := time.Until(next.Now()).Abs(); off > time.Hour {
-		t.Errorf("off by %v before the comparison", off)
+		t.Errorf("Now() is off by %v before the comparison, want at most 1h", off)
 	}
 	s.trusted = true
 	if ahead := time.Until(next.Now()); ahead < 7*time.Hour {
-		t.Errorf("only %v ahead with a confirmed clock", ahead)
+		t.Errorf("Now() is %v ahead with a confirmed clock, want about 8h", ahead)
 	}
 }
 
-// out are leaders of whom this node is none.
+// notLeader is a call.Leaders in which this node leads nothing.
 type out struct{ *shard }
 
 func (out) Term(uint16) (uint64, bool) { return 0, false }
 
-// The first host has taken the message for one recipient, and the lead is lost before the dot to the
-// next host. That takes nothing back of the first dot.
+// The first host has accepted the message for one recipient, and leadership is lost before the end of DATA at
+// the next host. The attempt must still count as sent.
 func TestTheDotToAnEarlierHostWasSent(t *testing.T) {
 	s := newShard(t)
 	g := accepted(1)
@@ -338,14 +336,14 @@ func TestTheDotToAnEarlierHostWasSent(t *testing.T) {
 	rest := c
 	rest.Recipients = []uint32{1}
 	if err := s.office.MaySend(rest); !errors.Is(err, ErrNotInOffice) {
-		t.Errorf("the last look at the next host: %v", err)
+		t.Errorf("MaySend() at the next host = %v, want ErrNotInOffice", err)
 	}
 	if k := s.office.opt.Attempts.Query(c.Key()); k != attempt.Waiting {
-		t.Errorf("a new leader hears %v, and has it sent again without a doubt", k)
+		t.Errorf("Query() = %v, want Waiting: otherwise a new leader would resend without recording a doubt", k)
 	}
 }
 
-// An operator holds a message that is claimed: its dot may not be sent.
+// If an operator holds a claimed message, the attempt may not end DATA.
 func TestAHeldMessageIsNotSent(t *testing.T) {
 	s := newShard(t)
 	g := accepted(1)
@@ -356,6 +354,6 @@ func TestAHeldMessageIsNotSent(t *testing.T) {
 	}
 	s.do(g.ID, &event.Held{By: "op"})
 	if err := s.office.MaySend(c); !errors.Is(err, ErrStale) {
-		t.Errorf("the last look: %v", err)
+		t.Errorf("MaySend() = %v, want ErrStale", err)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// A message that is proposed twice is kept back until both entries are decided about, and the
-// first decision holds for the second.
+// A message that is proposed twice is blocked until both entries are decided, and the first decision applies
+// to both.
 func TestWhoDecidesFirstDecidesForAll(t *testing.T) {
 	id := mail.MessageID("a")
 	for _, first := range []bool{true, false} {
@@ -23,32 +23,32 @@ func TestWhoDecidesFirstDecidesForAll(t *testing.T) {
 		a.enter(id, event.Key{})
 		a.enter(id, event.Key{})
 		if !a.has(id) || a.has("b") {
-			t.Error("new mail may go out, or all waits")
+			t.Error("has() is wrong: want true only for the entered message")
 		}
 		if a.decide(id, first) != first || a.decide(id, !first) != first {
-			t.Errorf("decided %v first, and then otherwise", first)
+			t.Errorf("decide() did not keep the first decision %v", first)
 		}
 		if a.has(id) == first {
-			t.Errorf("taken %v, and kept back %v", first, a.has(id))
+			t.Errorf("accepted = %v, has() = %v, want opposite values", first, a.has(id))
 		}
 		a.leave(id)
 		if a.has(id) == first {
-			t.Error("the second entry does not keep it back")
+			t.Error("has() changed while the second entry was pending")
 		}
 		a.leave(id)
 		if a.has(id) || len(a.ids) > 0 {
-			t.Error("it is kept back for ever")
+			t.Error("the message is still blocked after both entries left")
 		}
 	}
 }
 
-// oneZone is a cluster of which nobody knows that it has another.
+// oneZone is a cluster in which no second zone confirms entries.
 type oneZone struct{}
 
 // AwaitZones implements Zones.
 func (oneZone) AwaitZones(context.Context, uint16, uint64) (bool, error) { return false, nil }
 
-// lateZone is oneZone that answers when it is closed: until then mail is on its way.
+// lateZone is like oneZone, but blocks until it is closed.
 type lateZone chan struct{}
 
 // AwaitZones implements Zones.
@@ -57,8 +57,8 @@ func (z lateZone) AwaitZones(context.Context, uint16, uint64) (bool, error) {
 	return false, nil
 }
 
-// What was withdrawn is not taken when it is proposed again, also where members of level 6
-// are there, who know no recalled messages.
+// A withdrawn message is not accepted when it is proposed again, even at format version 6, which lacks
+// recalled messages.
 func TestWhatWasWithdrawnIsNotTakenLater(t *testing.T) {
 	for _, level := range []int{6, event.Newest} {
 		s := newShard(t)
@@ -70,14 +70,14 @@ func TestWhatWasWithdrawnIsNotTakenLater(t *testing.T) {
 		}}}
 		for range 2 {
 			if v := s.office.ProposeOne(t.Context(), g); v.Err != nil || v.Result != state.Abandoned {
-				t.Errorf("level %d: %+v", level, v)
+				t.Errorf("format version %d: ProposeOne() = %+v, want Abandoned", level, v)
 			}
 		}
 	}
 }
 
-// What has gone out is not withdrawn where its submitter has not heard that it was taken, and
-// proposes it again while no other zone keeps up: its client would send it a second time.
+// A message that is already being delivered is not withdrawn when its submitter proposes it again while no
+// second zone keeps up. Its client would send a duplicate.
 func TestWhatWentOutStaysTaken(t *testing.T) {
 	for name, after := range map[string][]event.Event{
 		"delivered": {&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: 1}}},
@@ -98,12 +98,12 @@ func TestWhatWentOutStaysTaken(t *testing.T) {
 		s.running.Wait()
 		s.office.opt.Zones = oneZone{}
 		if v := s.office.ProposeOne(t.Context(), event.Group{ID: id, Events: []event.Event{a}}); v.Err != nil || v.Result != state.Duplicate {
-			t.Errorf("%s: %+v", name, v)
+			t.Errorf("%s: ProposeOne() = %+v, want Duplicate", name, v)
 		}
 	}
 }
 
-// accepted is the n-th submission of the same message.
+// accepted returns the n-th submission of the same message.
 func accepted(n byte) event.Group {
 	id := mail.NewMessageID(time.Now(), 1, [5]byte{n})
 	return event.Group{ID: id, Events: []event.Event{&event.Accepted{
@@ -112,7 +112,7 @@ func accepted(n byte) event.Group {
 	}}}
 }
 
-// A client that submits again what is here already hears at once that no other zone keeps up.
+// A resubmission fails immediately, without being proposed, if no second zone keeps up.
 func TestNothingIsProposedOfWhatRepeats(t *testing.T) {
 	s := newShard(t)
 	first := accepted(1)
@@ -120,12 +120,12 @@ func TestNothingIsProposedOfWhatRepeats(t *testing.T) {
 	s.running.Wait()
 	s.office.opt.Zones = oneZone{}
 	if v := s.office.ProposeOne(t.Context(), accepted(2)); !v.NotProposed() || !errors.Is(v.Err, batch.ErrRepeats) {
-		t.Errorf("%+v", v)
+		t.Errorf("ProposeOne() = %+v, want not proposed with ErrRepeats", v)
 	}
 }
 
-// What is submitted again while the first is in one zone tells nobody that we have it. So the first can
-// be withdrawn, whether it is on record when the second comes or on its way.
+// A resubmission is not acknowledged while the original is in only one zone. The original can therefore still
+// be withdrawn, whether it was committed or in flight when the second arrived.
 func TestWhatNobodyWasToldOfIsWithdrawn(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		s := newShard(t)
@@ -142,40 +142,40 @@ func TestWhatNobodyWasToldOfIsWithdrawn(t *testing.T) {
 			close(known)
 			v := []batch.Verdict{<-one, <-two}
 			if v[0].Result != state.Abandoned || !errors.Is(v[1].Err, batch.ErrRepeats) {
-				t.Errorf("together: %+v", v)
+				t.Errorf("concurrent verdicts = %+v, want Abandoned and ErrRepeats", v)
 			}
 			continue
 		}
 		if v := s.office.ProposeOne(t.Context(), second); !errors.Is(v.Err, batch.ErrRepeats) {
-			t.Errorf("the second: %+v", v)
+			t.Errorf("ProposeOne(second) = %+v, want ErrRepeats", v)
 		}
 		if v := s.office.ProposeOne(t.Context(), first); v.Err != nil || v.Result != state.Abandoned {
-			t.Errorf("the first: %+v", v)
+			t.Errorf("ProposeOne(first) = %+v, want Abandoned", v)
 		}
 	}
 }
 
-// twoZones is a cluster whose other zone has all.
+// twoZones is a cluster whose second zone has every entry.
 type twoZones struct{}
 
 // AwaitZones implements Zones.
 func (twoZones) AwaitZones(context.Context, uint16, uint64) (bool, error) { return true, nil }
 
-// Where another zone has the first one, its client is told of that.
+// A resubmission is acknowledged if a second zone has the original.
 func TestWhatIsInTwoZonesIsRepeated(t *testing.T) {
 	s := newShard(t)
 	s.office.opt.Zones = twoZones{}
 	for n, want := range []state.Result{state.Applied, state.Repeated} {
 		if v := s.office.ProposeOne(t.Context(), accepted(byte(n))); v.Err != nil || v.Result != want {
-			t.Errorf("%+v, not %v", v, want)
+			t.Errorf("ProposeOne() = %+v, want %v", v, want)
 		}
 	}
 	if len(s.office.zoneWaits.ids)+len(s.office.zoneWaits.keys) > 0 {
-		t.Errorf("kept for ever: %+v", &s.office.zoneWaits)
+		t.Errorf("zone waits = %+v, want none left", &s.office.zoneWaits)
 	}
 }
 
-// leaving is a shard whose lead is lost as soon as something is to be withdrawn.
+// leaving is a shard that loses leadership as soon as a withdrawal is proposed.
 type leaving struct{ *shard }
 
 // Commit implements batch.Shards.
@@ -188,20 +188,20 @@ func (l leaving) Commit(ctx context.Context, id uint16, term uint64, b []byte) (
 	return l.shard.Commit(ctx, id, term, b)
 }
 
-// That a withdrawal was not proposed does not mean that of the message: it is on record, and another
-// shard must not take it as well.
+// If a withdrawal was not proposed, the message itself is still committed, so another shard must not accept it
+// too.
 func TestWhatWasNotWithdrawnWasProposed(t *testing.T) {
-	for range 20 { // the end of the office may come first, or what it refuses then
+	for range 20 { // either the end of leadership or the rejection may come first
 		s := newShard(t)
 		s.office.opt.Shards = leaving{s}
 		s.office.opt.Zones = oneZone{}
 		g := accepted(1)
 		v := s.office.ProposeOne(t.Context(), g)
 		if _, open := s.office.Message(g.ID); !open {
-			t.Fatal("it is not on record")
+			t.Fatal("the message is not committed")
 		}
 		if v.Err == nil || v.NotProposed() {
-			t.Fatalf("its submitter hears %+v", v)
+			t.Fatalf("ProposeOne() = %+v, want an unknown outcome", v)
 		}
 	}
 }

@@ -13,8 +13,7 @@ import (
 	"time"
 )
 
-// town is some nodes, in virtual time, with one shard whose leader can be
-// moved.
+// testCluster is a set of nodes in virtual time, with one shard whose leader can be moved.
 type town struct {
 	t     *testing.T
 	names []string
@@ -26,7 +25,7 @@ type town struct {
 	mu     sync.Mutex
 	leader string
 	term   uint64
-	cut    map[string]bool // nodes that reach nobody
+	cut    map[string]bool // partitioned nodes
 }
 
 func inTown(t *testing.T, n int, f func(*town)) {
@@ -54,9 +53,9 @@ func (w *town) options(name string) Options {
 	return Options{Node: name, Members: n, Leaders: n, Now: time.Now}
 }
 
-// seat is the town as one node sees it.
+// nodeView is the cluster as one node sees it.
 type seat struct {
-	call.Members // but for what is not asked
+	call.Members // nil: only the methods below are called
 	call.Leaders
 	town *town
 	name string
@@ -100,24 +99,24 @@ func (w *town) lead(name string) {
 	w.term++
 }
 
-// users are nodes that hold as many connections as they get, each for a while.
+// users simulates nodes that open as many connections as they may, each for a random time.
 type users struct {
 	w       *town
 	mu      sync.Mutex
 	active  map[string]int
 	most    int
-	seconds float64 // of connections
+	seconds float64 // connection-seconds
 	by      map[string]float64
 }
 
-// used are the seconds of connections that a node has had.
+// used returns a node's connection-seconds.
 func (u *users) used(name string) float64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.by[name]
 }
 
-// all is how many connections all nodes had at most, and their seconds.
+// all returns the peak number of connections of all nodes, and their connection-seconds.
 func (u *users) all() (most int, seconds float64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -150,8 +149,7 @@ func (u *users) use(name, key string, limit, wanted int, hold time.Duration) {
 	}
 }
 
-// However often the leader moves, all nodes together never have more than the
-// limit, and little less.
+// However often leadership moves, the nodes never exceed the limit and stay close to it.
 func TestALimitHoldsWhileItsLeaderMoves(t *testing.T) {
 	inTown(t, 3, func(w *town) {
 		u := &users{w: w, active: map[string]int{}, by: map[string]float64{}}
@@ -163,12 +161,12 @@ func TestALimitHoldsWhileItsLeaderMoves(t *testing.T) {
 			w.lead(w.names[i%3])
 		}
 		if most, seconds := u.all(); most > 10 || seconds/120 < 9 {
-			t.Errorf("%d connections at most, %.1f in the mean", most, seconds/120)
+			t.Errorf("peak %d connections, mean %.1f, want a peak of at most 10 and a mean of at least 9", most, seconds/120)
 		}
 	})
 }
 
-// What one node does not want the others get.
+// Connections that one node does not want go to the others.
 func TestWhatOneDoesNotWantOthersGet(t *testing.T) {
 	inTown(t, 3, func(w *town) {
 		u := &users{w: w, active: map[string]int{}, by: map[string]float64{}}
@@ -177,28 +175,27 @@ func TestWhatOneDoesNotWantOthersGet(t *testing.T) {
 		before := u.used("n2")
 		time.Sleep(20 * time.Second)
 		if mean := (u.used("n2") - before) / 20; mean < 6.5 {
-			t.Errorf("%.1f in the mean", mean)
+			t.Errorf("n2 had %.1f connections on average, want at least 6.5", mean)
 		}
 		w.running.Go(func() { u.use("n3", "site", 10, 20, time.Second) })
 		time.Sleep(5 * time.Second)
 		before = u.used("n3")
 		time.Sleep(20 * time.Second)
 		if mean := (u.used("n3") - before) / 20; mean < 3 || mean > 6 {
-			t.Errorf("%.1f in the mean", mean)
+			t.Errorf("n3 had %.1f connections on average, want 3 to 6", mean)
 		}
 		if most, _ := u.all(); most > 10 {
-			t.Errorf("%d at most", most)
+			t.Errorf("peak %d connections, want at most 10", most)
 		}
 	})
 }
 
-// Who has nothing to send any more holds no connections, whatever it wanted
-// before.
+// A node with nothing left to send gives up its connections, whatever it wanted before.
 func TestWantsAreForgotten(t *testing.T) {
 	inTown(t, 2, func(w *town) {
 		one, two := w.nodes["n1"].Permit("site", 10), w.nodes["n2"].Permit("site", 10)
 		begun, others := 0, 0
-		for range 100 { // both want all
+		for range 100 { // both want all connections
 			if one.Connection(others, 10) {
 				others++
 			}
@@ -208,7 +205,7 @@ func TestWantsAreForgotten(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		if begun+others != 10 {
-			t.Fatalf("%d and %d of 10 connections", begun, others)
+			t.Fatalf("the nodes got %d and %d connections, want 10 in total", begun, others)
 		}
 		one.Ended(0, false)
 		for range 40 {
@@ -218,13 +215,12 @@ func TestWantsAreForgotten(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		if begun != 10 {
-			t.Errorf("%d connections two seconds after the other had no use for any", begun)
+			t.Errorf("n2 has %d connections two seconds after n1 went idle, want 10", begun)
 		}
 	})
 }
 
-// A node that is short of time, and comes back for what it wanted after more than
-// a moment, finds it.
+// A node that is short of CPU time still finds its grant when it comes back late.
 func TestSlowNodesGetTheirPart(t *testing.T) {
 	inTown(t, 2, func(w *town) {
 		for _, pause := range []time.Duration{300 * time.Millisecond, 900 * time.Millisecond, 1700 * time.Millisecond, 3 * time.Second} {
@@ -243,13 +239,13 @@ func TestSlowNodesGetTheirPart(t *testing.T) {
 				time.Sleep(pause)
 			}
 			if connections < looks/3 || shares < looks/3 {
-				t.Errorf("who comes every %v finds a connection %d times of %d, and a part of the rates %d times", pause, connections, looks, shares)
+				t.Errorf("calling every %v got a connection %d of %d times and a rate share %d times, want at least a third each", pause, connections, looks, shares)
 			}
 		}
 	})
 }
 
-// shares are what all nodes may use now of the rates.
+// shares returns the current rate shares of the given nodes and their sum.
 func (w *town) shares(key string, users ...string) (each []float64, total float64) {
 	for _, name := range users {
 		s, _ := w.nodes[name].Permit(key, 0).Rates()
@@ -259,8 +255,7 @@ func (w *town) shares(key string, users ...string) (each []float64, total float6
 	return each, total
 }
 
-// The parts of a rate are never more than the whole, and the whole while somebody
-// uses it.
+// Rate shares never add up to more than 1, and add up to 1 while they are in use.
 func TestRatesAreDivided(t *testing.T) {
 	inTown(t, 3, func(w *town) {
 		users := []string{"n1"}
@@ -278,20 +273,19 @@ func TestRatesAreDivided(t *testing.T) {
 			}
 			each, total := w.shares("site", users...)
 			if total > 1.0001 {
-				t.Fatalf("after %d: %v", i, each)
+				t.Fatalf("step %d: shares = %v, want a sum of at most 1", i, each)
 			}
 			if total > 0.999 {
 				whole++
 			}
 		}
 		if whole < 550 {
-			t.Errorf("the whole was given out %d times of 600", whole)
+			t.Errorf("the shares added up to 1 in %d of 600 steps, want at least 550", whole)
 		}
 	})
 }
 
-// What a node has no use for any more goes to the others at once, also while the
-// leader moves.
+// An unused rate share moves to other nodes promptly, even while leadership moves.
 func TestRatesFollowTheirUse(t *testing.T) {
 	inTown(t, 3, func(w *town) {
 		used, steps := 0.0, 0
@@ -316,17 +310,17 @@ func TestRatesFollowTheirUse(t *testing.T) {
 				}
 			}
 			if total > 1.0001 {
-				t.Fatalf("after %d: %v of the whole is held", i, total)
+				t.Fatalf("step %d: the shares held add up to %v, want at most 1", i, total)
 			}
 			steps++
 		}
 		if mean := used / float64(steps); mean < 0.88 {
-			t.Errorf("%.2f of the whole could be used in the mean", mean)
+			t.Errorf("%.2f of the rate was usable on average, want at least 0.88", mean)
 		}
 	})
 }
 
-// Who begins to use the rates has a connection as soon as it has a part of them.
+// A node gets a connection together with its first rate share.
 func TestRatesComeWithAConnection(t *testing.T) {
 	inTown(t, 2, func(w *town) {
 		p := w.nodes["n1"].Permit("site", 10)
@@ -334,13 +328,12 @@ func TestRatesComeWithAConnection(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if !p.Connection(0, 10) {
-			t.Error("a part of the rates, and no connection")
+			t.Error("Connection() = false for a node with a rate share, want true")
 		}
 	})
 }
 
-// Who comes back to a site after long has no part before the leader has given it
-// one.
+// A node that returns to a destination after a long pause has no share until the leader grants one.
 func TestWhoComesBackAsksFirst(t *testing.T) {
 	inTown(t, 2, func(w *town) {
 		w.shares("site", "n2")
@@ -349,13 +342,12 @@ func TestWhoComesBackAsksFirst(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if each, total := w.shares("site", "n1", "n2"); total > 1.0001 {
-			t.Errorf("%v", each)
+			t.Errorf("shares = %v, want a sum of at most 1", each)
 		}
 	})
 }
 
-// Who says that it has nothing to send any more leaves its part to the others at
-// once, and those are told.
+// A node that reports having nothing more to send releases its grant immediately, and the others are notified.
 func TestSatedLeavesItsPart(t *testing.T) {
 	inTown(t, 3, func(w *town) {
 		one, two := w.nodes["n1"].Permit("site", 10), w.nodes["n2"].Permit("site", 10)
@@ -384,20 +376,19 @@ func TestSatedLeavesItsPart(t *testing.T) {
 			select {
 			case <-w.nodes["n2"].Granted():
 			case <-time.After(2 * time.Second):
-				t.Fatalf("not told of more than %d connections, %.2f of the rates", begun, share)
+				t.Fatalf("Granted() was not signaled; n2 has %d connections and a share of %.2f, want 10 and 1", begun, share)
 			}
 			for two.Connection(begun, 10) {
 				begun++
 			}
 		}
 		if took := time.Since(began); took > 400*time.Millisecond {
-			t.Errorf("it took %v", took)
+			t.Errorf("the handover took %v, want at most 400ms", took)
 		}
 	})
 }
 
-// Nodes that reach no leader use a fair part each, and all of it together, once
-// what was given out before is over.
+// Nodes that cannot reach a leader split the whole limit equally, once the earlier leases have expired.
 func TestWithoutALeaderThePartIsFair(t *testing.T) {
 	inTown(t, 3, func(w *town) {
 		for range 20 {
@@ -409,7 +400,7 @@ func TestWithoutALeaderThePartIsFair(t *testing.T) {
 		for time.Since(began) < 3*leaseDuration {
 			each, total := w.shares("site", w.names...)
 			if total > 1.0001 {
-				t.Fatalf("after %v: %v", time.Since(began), each)
+				t.Fatalf("after %v: shares = %v, want a sum of at most 1", time.Since(began), each)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -418,17 +409,17 @@ func TestWithoutALeaderThePartIsFair(t *testing.T) {
 			g, _ := w.nodes[name].Permit("site", 10).Holds()
 			all += g.Connections
 			if g.Connections < 3 || g.Share < 0.3 {
-				t.Errorf("%s has %+v", name, g)
+				t.Errorf("%s holds %+v, want about a third", name, g)
 			}
 		}
 		if all != 10 {
-			t.Errorf("%d connections together", all)
+			t.Errorf("the nodes hold %d connections in total, want 10", all)
 		}
 	})
 }
 
-// A leader that cannot ask everybody renews what is held, and gives out no more
-// until what the silent one may hold is over.
+// A leader that cannot reach every member only renews grants, until any lease of the unresponsive member has
+// expired.
 func TestANewLeaderWaitsForWhoIsSilent(t *testing.T) {
 	inTown(t, 3, func(w *town) {
 		for range 20 {
@@ -448,7 +439,7 @@ func TestANewLeaderWaitsForWhoIsSilent(t *testing.T) {
 				total += held.Share
 			}
 			if total > 1.0001 {
-				t.Fatalf("after %v: %v in use", time.Since(began), total)
+				t.Fatalf("after %v: the shares in use add up to %v, want at most 1", time.Since(began), total)
 			}
 			if share, _ := w.nodes["n2"].Permit("site", 0).Rates(); share > 0.4 {
 				waited = time.Since(began)
@@ -456,7 +447,7 @@ func TestANewLeaderWaitsForWhoIsSilent(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		if waited < leaseDuration/2 || waited > 2*leaseDuration {
-			t.Errorf("the others waited for %v", waited)
+			t.Errorf("the other nodes waited for %v, want about one lease duration", waited)
 		}
 	})
 }

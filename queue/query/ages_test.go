@@ -9,8 +9,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// TestMessagesAreCountedByAge: open recipients stand in the column of their messages' age, under
-// what they are counted by.
+// Queued recipients are counted in the bucket for their message's age, under their group.
 func TestMessagesAreCountedByAge(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		accept := func(k byte, from string, domains ...string) {
@@ -22,46 +21,45 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 			n.fold(id, &event.Accepted{ID: id, Envelope: e, Size: 1, Content: []byte("x")})
 		}
 		accept(1, "shop.example", "old.example", "new.example")
-		time.Sleep(22 * time.Hour) // of virtual time
+		time.Sleep(22 * time.Hour) // virtual time
 		accept(2, "shop.example", "New.example")
 		time.Sleep(5 * time.Minute)
 		accept(3, "bank.example", "new.example")
 		for who, asker := range map[string]*Asker{"with a replica": n.a, "without one": n.b} {
 			all, err := asker.CountChosen(t.Context(), Selection{}, ByDomain)
 			if err != nil || all.Total != 3 || all.Due != 3 || len(all.Groups) != 2 {
-				t.Fatalf("%s: %+v, %v", who, all, err)
+				t.Fatalf("%s: CountChosen() = %+v, %v, want 3 due messages in 2 groups", who, all, err)
 			}
 			if g := all.Groups[0]; g.Name != "new.example" || g.Ages != (Ages{1, 1, 9: 1}) {
-				t.Errorf("%s: %+v", who, g)
+				t.Errorf("%s: first group = %+v, want new.example with one recipient each in buckets 0, 1 and 9", who, g)
 			}
 		}
 		some, err := n.a.CountChosen(t.Context(), Selection{Domain: "new.example", Sender: "shop.example", OlderThan: time.Hour}, BySender)
 		if err != nil || some.Total != 1 || len(some.Groups) != 1 || some.Groups[0].Name != "a@shop.example" || some.Groups[0].Ages != (Ages{9: 1}) {
-			t.Errorf("of one domain: %+v, %v", some, err)
+			t.Errorf("CountChosen() for one domain = %+v, %v, want one old recipient under a@shop.example", some, err)
 		}
 		if _, err := n.a.CountChosen(t.Context(), Selection{}, "colour"); err == nil {
-			t.Error("counted by what there is not")
+			t.Error("CountChosen() with an unknown grouping succeeded, want an error")
 		}
 	})
 }
 
-// TestManyMessagesAreCountedInParts: one answer of a shard is bounded, and all are counted once.
+// A shard's response is limited, and paging counts every message once.
 func TestManyMessagesAreCountedInParts(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		for k := range maxCounted + 1 {
 			n.accept(k)
 		}
 		if part, err := n.a.serveAges(t.Context(), agesRequest{Shard: 1}); err != nil || !part.More || part.Totals.Total != maxCounted {
-			t.Errorf("one answer: %+v, %v", part, err)
+			t.Errorf("serveAges() = %+v, %v, want maxCounted messages and More", part, err)
 		}
 		if all, err := n.a.CountChosen(t.Context(), Selection{}, ByHost); err != nil || all.Total != maxCounted+1 || all.Groups[0].Ages[0] != maxCounted+1 {
-			t.Errorf("all: %+v, %v", all, err)
+			t.Errorf("CountChosen() = %+v, %v, want maxCounted+1 messages", all, err)
 		}
 	})
 }
 
-// TestBusyLeaderIsInReach: a leader that needs long for each message is counted and listed whole, and
-// its shard is not reported as one without a leader.
+// A slow leader is counted and listed completely, and its shard is not reported as stale.
 func TestBusyLeaderIsInReach(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		const messages = 100
@@ -70,18 +68,18 @@ func TestBusyLeaderIsInReach(t *testing.T) {
 		}
 		slow := func(string) (func(*state.Message) (bool, error), error) {
 			return func(*state.Message) (bool, error) {
-				time.Sleep(queryTimeout / 10) // of virtual time
+				time.Sleep(queryTimeout / 10) // virtual time
 				return true, nil
 			}, nil
 		}
 		n.a.o.Filter, n.b.o.Filter = slow, slow
 		all, err := n.b.CountChosen(t.Context(), Selection{If: "slow"}, ByDomain)
 		if err != nil || all.Total != messages || len(all.Stale) > 0 {
-			t.Errorf("counted %d, without a leader %v: %v", all.Total, all.Stale, err)
+			t.Errorf("CountChosen() = %d messages, stale %v, %v, want 100 and no stale shards", all.Total, all.Stale, err)
 		}
 		page, err := n.b.List(t.Context(), Selection{If: "slow"}, "", maxListed)
 		if err != nil || len(page.Messages) != messages || len(page.Stale) > 0 {
-			t.Errorf("listed %d, without a leader %v: %v", len(page.Messages), page.Stale, err)
+			t.Errorf("List() = %d messages, stale %v, %v, want 100 and no stale shards", len(page.Messages), page.Stale, err)
 		}
 	})
 }

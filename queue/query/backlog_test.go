@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// slow is a replica that takes ten seconds to go through.
+// slow is a replica that takes ten seconds to scan.
 type slow struct{ replica }
 
 func (s slow) View(shard uint16, f func(state.Reader)) error {
@@ -18,8 +18,7 @@ func (s slow) View(shard uint16, f func(state.Reader)) error {
 	return s.replica.View(shard, f)
 }
 
-// Where very much waits, it is told to who asks again: going through it takes longer than anybody
-// waits.
+// A scan that outlasts its caller continues, and a later caller gets the result.
 func TestALongBacklogIsToldInTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -34,19 +33,19 @@ func TestALongBacklogIsToldInTheEnd(t *testing.T) {
 			b, err = n.a.serveBacklog(patient, countRequest{1})
 			cancel()
 			if err == nil && len(b.Domains) != 1 {
-				t.Errorf("%+v", b)
+				t.Errorf("serveBacklog() = %+v, want one domain", b)
 			}
 			if err == nil && asked < 2 || err != nil && !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("asked for the %dth time: %v", asked+1, err)
+				t.Errorf("call %d: serveBacklog() = %v, want a timeout on the first two calls", asked+1, err)
 			}
 		}
 		if err != nil {
-			t.Error("nobody is ever told")
+			t.Error("serveBacklog() never returned a result")
 		}
 	})
 }
 
-// two are two shards with the same messages.
+// two simulates two shards with the same messages.
 type two struct{ replica }
 
 func (two) Shards() []uint16 { return []uint16{1, 2} }
@@ -56,17 +55,17 @@ func TestABacklogDoesNotGrowByBeingLookedAt(t *testing.T) {
 		n := newNodes(t, t.Context())
 		n.accept(1)
 		n.a.o.Leaders = two{n.a.o.Leaders.(replica)}
-		n.a.o.Replicas = slow{n.a.o.Replicas.(replica)} // so its answers are used again
+		n.a.o.Replicas = slow{n.a.o.Replicas.(replica)} // so that the responses are cached
 		var counts []int
 		for range 3 {
 			domains, _, _, err := n.a.Backlog(t.Context())
 			if err != nil || len(domains) != 1 {
-				t.Fatal(domains, err)
+				t.Fatalf("Backlog() = %v, %v, want one domain", domains, err)
 			}
 			counts = append(counts, domains[0].Recipients)
 		}
 		if counts[2] != counts[0] {
-			t.Error(counts)
+			t.Errorf("repeated Backlog() counts = %v, want them equal", counts)
 		}
 	})
 }

@@ -22,16 +22,16 @@ import (
 
 var errNone = errors.New("no such shard here")
 
-// nodes are two nodes and shard 1, which the first one has.
+// nodes is a pair of nodes, of which only the first has a replica of shard 1.
 type nodes struct {
 	t      *testing.T
 	mu     sync.Mutex
-	state  *memory.Rows // of mu
+	state  *memory.Rows // guarded by mu
 	feed   feed.Feed[state.Record]
 	leader string
-	down   bool // the first node does not answer
-	ahead  bool // the third leads, and has what the first does not have yet
-	// newcomer: the nodes do not know yet which shards there are
+	down   bool // the first node does not respond
+	ahead  bool // a third node leads and is ahead of the first
+	// newcomer means that the nodes have not received the cluster map.
 	newcomer bool
 	ctx      context.Context
 	a, b     *Asker
@@ -45,9 +45,9 @@ func newNodes(t *testing.T, ctx context.Context) *nodes {
 	return n
 }
 
-// replica is what one of the nodes sees of the others, and has of the shard.
+// replica is one node's view of the cluster and the shard.
 type replica struct {
-	call.Members // but for what is not asked
+	call.Members // nil: only the methods below are called
 	call.Leaders
 	nodes  *nodes
 	name   string
@@ -98,7 +98,7 @@ func (n *nodes) spawn(f func(context.Context)) bool {
 	return true
 }
 
-// call calls the first node; there is no other one that answers.
+// call routes RPCs to the first node. A third node responds only to counts, if ahead is set.
 func (n *nodes) call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	if node == "n3" && n.ahead && method == callCount {
 		return json.Marshal(countResponse{Last: time.Now().Add(time.Hour)})
@@ -109,14 +109,14 @@ func (n *nodes) call(ctx context.Context, node, method string, request []byte) (
 	return n.a.Handlers()[method](ctx, "n2", request)
 }
 
-// fold folds a group and publishes it.
+// apply applies a group and publishes its records.
 func (n *nodes) fold(id mail.MessageID, events ...event.Event) {
 	n.t.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	g := event.Group{ID: id, At: time.Now().UTC().Truncate(time.Millisecond), Events: events}
 	if r := state.Fold(n.state, n.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
-		n.t.Fatal(r)
+		n.t.Fatalf("applying the group = %v, want Applied", r)
 	}
 	var told []state.Record
 	for _, ev := range events {
@@ -145,13 +145,12 @@ func inBubble(t *testing.T, f func(t *testing.T, n *nodes)) {
 		cancel()
 		synctest.Wait()
 		for range n.a.readers.open {
-			t.Error("a reading is left")
+			t.Error("a history reader was left open")
 		}
 	})
 }
 
-// A node without a replica answers what the leader does, and where there is no
-// leader what another replica does.
+// A node without a replica returns the leader's response or, without a leader, another replica's.
 func TestANodeWithoutAReplicaAnswers(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		id := n.accept(1)
@@ -160,28 +159,28 @@ func TestANodeWithoutAReplicaAnswers(t *testing.T) {
 			stale := leader == ""
 			c, err := n.b.Count(t.Context())
 			if err != nil || c.Total != 1 || (len(c.Stale) == 1) != stale {
-				t.Errorf("count: %+v, %v", c, err)
+				t.Errorf("Count() = %+v, %v, want 1 message, stale only without a leader", c, err)
 			}
 			page, err := n.b.List(t.Context(), Selection{}, "", 10)
 			if err != nil || len(page.Messages) != 1 || (len(page.Stale) == 1) != stale {
-				t.Errorf("list: %+v, %v", page, err)
+				t.Errorf("List() = %+v, %v, want 1 message, stale only without a leader", page, err)
 			}
 			m, history, err := n.b.Show(t.Context(), id)
 			if err != nil || m == nil || len(history) != 1 {
-				t.Errorf("show: %+v, %v, %v", m, history, err)
+				t.Errorf("Show() = %+v, %v, %v, want the message and 1 record", m, history, err)
 			}
 		}
 		n.down = true
 		if _, err := n.b.Count(t.Context()); !errors.Is(err, errNone) {
-			t.Errorf("nobody answers: %v", err)
+			t.Errorf("Count() with no reachable replica = %v, want errNone", err)
 		}
 		if err := n.b.Events(t.Context(), "", false, func(state.Record) bool { return true }); err == nil {
-			t.Error("nobody answers, and there is a history")
+			t.Error("Events() with no reachable replica succeeded, want an error")
 		}
 	})
 }
 
-// A history that may lack its newest records says so when all of it was told.
+// A history that may lack its newest records is delivered, followed by an error.
 func TestAnIncompleteHistorySaysSo(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		n.accept(1)
@@ -200,14 +199,14 @@ func TestAnIncompleteHistorySaysSo(t *testing.T) {
 				records := 0
 				err := asker.Events(t.Context(), "", false, func(state.Record) bool { records++; return true })
 				if records != 1 || (err == nil) != by.whole || err != nil && !strings.Contains(err.Error(), "may be missing") {
-					t.Errorf("%s, %s: %d records, %v", what, name, records, err)
+					t.Errorf("%s, %s: Events() = %d records, %v, want 1 record, and ErrIncomplete unless the replica is current", what, name, records, err)
 				}
 			}
 		}
 	})
 }
 
-// told collects the records of a message's events, as "id kind".
+// recordLog collects records as "id kind".
 type told struct {
 	mu   sync.Mutex
 	list []string
@@ -226,7 +225,7 @@ func (l *told) len() int {
 	return len(l.list)
 }
 
-// The history that another node reads is what this one would have read.
+// A history read remotely equals the one read locally.
 func TestTheHistoryIsReadElsewhere(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		var ids []mail.MessageID
@@ -241,17 +240,17 @@ func TestTheHistoryIsReadElsewhere(t *testing.T) {
 			}
 		}
 		if here.len() != len(ids)+1 || !slices.Equal(here.list, there.list) {
-			t.Errorf("%d records here, %d there, of %d", here.len(), there.len(), len(ids)+1)
+			t.Errorf("Events() returned %d records locally and %d remotely, want the same %d", here.len(), there.len(), len(ids)+1)
 		}
 		if err := n.b.Events(t.Context(), ids[7], false, one.add); err != nil || one.len() != 2 {
-			t.Errorf("%v, %v", one.list, err)
+			t.Errorf("Events() for one message = %v, %v, want 2 records", one.list, err)
 		}
-		// Who has had enough stops.
+		// The callback can stop the read.
 		count := 0
 		if err := n.b.Events(t.Context(), "", true, func(state.Record) bool { count++; return count < 10 }); err != nil || count != 10 {
-			t.Errorf("%d records, %v", count, err)
+			t.Errorf("Events() stopped after %d records, %v, want 10", count, err)
 		}
-		time.Sleep(2 * readerIdleTimeout) // of virtual time: what nobody asks about ends
+		time.Sleep(2 * readerIdleTimeout) // virtual time: let idle readers close
 	})
 }
 
@@ -264,27 +263,27 @@ func TestFollowingElsewhere(t *testing.T) {
 		go func() { ended <- n.b.Events(ctx, "", true, list.add) }()
 		synctest.Wait()
 		n.accept(2)
-		time.Sleep(time.Minute) // of virtual time: nothing happens for long
+		time.Sleep(time.Minute) // virtual time: a long idle period
 		n.fold(first, &event.Held{By: "op"})
 		for k := range maxChunkRecords {
 			n.accept(3 + k)
 		}
-		time.Sleep(time.Second) // of virtual time
+		time.Sleep(time.Second) // virtual time
 		if list.len() != 3+maxChunkRecords {
-			t.Errorf("%d records", list.len())
+			t.Errorf("the follower got %d records, want %d", list.len(), 3+maxChunkRecords)
 		}
 		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-		// A replica that goes away says so.
+		// Removing the replica ends the stream with an error.
 		go func() { ended <- n.b.Events(t.Context(), "", true, list.add) }()
 		synctest.Wait()
 		n.feed.Close()
 		if err := <-ended; err == nil || !strings.Contains(err.Error(), "start following again") {
-			t.Errorf("err = %v", err)
+			t.Errorf("Events() = %v, want the error for a closed feed", err)
 		}
-		time.Sleep(2 * readerIdleTimeout) // of virtual time
+		time.Sleep(2 * readerIdleTimeout) // virtual time
 	})
 }
 
@@ -297,19 +296,19 @@ func TestReadingsAreBounded(t *testing.T) {
 			}
 		}
 		if _, err := n.a.serveRead(t.Context(), readRequest{Shard: 1}); err == nil {
-			t.Error("one too many is read")
+			t.Error("serveRead() beyond maxReaders succeeded, want an error")
 		}
-		time.Sleep(2 * readerIdleTimeout) // of virtual time
+		time.Sleep(2 * readerIdleTimeout) // virtual time
 		if _, err := n.a.serveNext(t.Context(), ticket{1}); !errors.Is(err, errReaderClosed) {
-			t.Errorf("an idle reading: %v", err)
+			t.Errorf("serveNext() on an idle reader = %v, want errReaderClosed", err)
 		}
 		if _, err := n.b.serveRead(t.Context(), readRequest{Shard: 1}); err == nil {
-			t.Error("read without a replica")
+			t.Error("serveRead() without a replica succeeded, want an error")
 		}
 	})
 }
 
-// Many due messages are not counted each time that they are asked for.
+// A large due count is cached instead of being recomputed on every call.
 func TestManyDueMessagesAreCountedNowAndThen(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		accept := func(k int, wait time.Duration) {
@@ -323,34 +322,33 @@ func TestManyDueMessagesAreCountedNowAndThen(t *testing.T) {
 			accept(k, 0)
 		}
 		if due() != maxExactDue {
-			t.Errorf("%d are due", due())
+			t.Errorf("Due() = %d, want %d", due(), maxExactDue)
 		}
 		accept(maxExactDue, 0)
 		if due() != maxExactDue+1 {
-			t.Errorf("%d are due", due())
+			t.Errorf("Due() = %d, want %d", due(), maxExactDue+1)
 		}
-		// What has come since is taken to be due, though this one is not yet.
+		// The estimate assumes that new messages are due, although this one is not.
 		accept(maxExactDue+1, time.Hour)
 		if due() != maxExactDue+2 {
-			t.Errorf("%d are due: counted again at once", due())
+			t.Errorf("Due() = %d, want the estimate %d", due(), maxExactDue+2)
 		}
-		time.Sleep(dueTTL) // of virtual time
+		time.Sleep(dueTTL) // virtual time
 		if due() != maxExactDue+1 {
-			t.Errorf("%d are due: not counted again", due())
+			t.Errorf("Due() after the cache expired = %d, want %d", due(), maxExactDue+1)
 		}
 	})
 }
 
-// A node that has joined and knows no shard yet does not take the queue for
-// empty.
+// A node that has joined but knows no shards yet must not report an empty queue.
 func TestANewcomerDoesNotSayThatTheQueueIsEmpty(t *testing.T) {
 	n := newNodes(t, t.Context())
 	n.newcomer = true
 	if _, err := n.a.Count(t.Context()); !errors.Is(err, ErrNoMap) {
-		t.Errorf("count: %v", err)
+		t.Errorf("Count() = %v, want ErrNoMap", err)
 	}
 	err := n.a.Events(t.Context(), "", false, func(state.Record) bool { return true })
 	if !errors.Is(err, ErrNoMap) {
-		t.Errorf("events: %v", err)
+		t.Errorf("Events() = %v, want ErrNoMap", err)
 	}
 }

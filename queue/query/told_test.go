@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// further is a replica where there is a second shard, which nobody has.
+// missingShard adds a second shard of which no node has a replica.
 type further struct{ replica }
 
 func (f further) Shards() []uint16 { return []uint16{1, 2} }
@@ -24,7 +24,7 @@ func (f further) View(shard uint16, see func(state.Reader)) error {
 
 func (f further) Glance(shard uint16, see func(state.Reader)) error { return f.View(shard, see) }
 
-// Who follows from now on gets what comes next, and nothing of what was before.
+// A client that starts at ToldEnd gets only later events.
 func TestWhereTheNextEventComes(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		send := func(k byte) mail.MessageID {
@@ -35,20 +35,20 @@ func TestWhereTheNextEventComes(t *testing.T) {
 		send(1)
 		at, err := n.b.ToldEnd(t.Context(), "shop")
 		if told, lost := n.b.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10); err != nil || lost != nil || len(told) != 0 {
-			t.Errorf("behind %+v: %+v, %v, %v", at, told, err, lost)
+			t.Errorf("ApplicationEvents() after %+v = %+v; errors %v, %v; want no events", at, told, err, lost)
 		}
 		time.Sleep(48 * time.Hour)
 		if next, err := n.b.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10); err != nil || len(next) != 0 {
-			t.Errorf("%+v, %v", next, err)
+			t.Errorf("ApplicationEvents() two days later = %+v, %v, want no events", next, err)
 		}
 		id := send(2)
 		if next, err := n.b.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10); err != nil || len(next) != 1 || next[0].Event().ID != id {
-			t.Errorf("%+v, %v", next, err)
+			t.Errorf("ApplicationEvents() = %+v, %v, want only the new message", next, err)
 		}
 		r := further{replica{nodes: n, name: "n1"}}
 		more := New(Options{Node: "n1", Members: r, Leaders: r, Replicas: r, Now: time.Now, Spawn: n.spawn})
 		if at, err := more.ToldEnd(t.Context(), "shop"); !errors.Is(err, errNone) {
-			t.Errorf("with a shard that does not answer: %+v, %v", at, err)
+			t.Errorf("ToldEnd() with an unreachable shard = %+v, %v, want errNone", at, err)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// A list shows the subject as it was written, and the reply about whom somebody has looked for.
+// A result shows the decoded subject, and the reply for the recipient or host that was searched for.
 func TestWhatIsShownOfAMessage(t *testing.T) {
 	to := func(domain string) mail.Recipient {
 		return mail.Recipient{Address: mail.Address{Local: "x", Domain: domain}}
@@ -30,10 +30,10 @@ func TestWhatIsShownOfAMessage(t *testing.T) {
 	} {
 		q, err := words.Parse(query, time.Now())
 		if err != nil || !m.matches(q, time.Now()) {
-			t.Fatalf("%s does not find it: %v", query, err)
+			t.Fatalf("query %s does not match the message; parse error: %v", query, err)
 		}
 		if f := m.result(q, time.Now()); f.Host != host || f.Subject != "Rückrufсчёт" {
-			t.Errorf("%s: %+v", query, f)
+			t.Errorf("query %s: result() = %+v, want host %q and the decoded subject", query, f, host)
 		}
 	}
 }

@@ -19,7 +19,7 @@ type inner struct {
 	Empty bool
 }
 
-// everything has a field of every sort.
+// everything has a field of every supported type.
 type everything struct {
 	U64    uint64
 	U32    uint32
@@ -103,12 +103,12 @@ func TestValuesComeBack(t *testing.T) {
 		b := Append([]byte("before"), &v, describe)
 		var got everything
 		if err := Decode(b[len("before"):], &got, describe); err != nil || !reflect.DeepEqual(got, v) {
-			t.Fatalf("%v\n got %+v\nwant %+v", err, got, v)
+			t.Fatalf("round trip: error %v\n got %+v\nwant %+v", err, got, v)
 		}
 	})
 }
 
-// What is read at all is read from its only encoding.
+// Any input that decodes is the only encoding of its value.
 func TestEncodingIsCanonical(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := random(t)
@@ -151,8 +151,7 @@ func describeTree(f *Fields, v *tree) {
 	f.Bytes(3, &v.More)
 }
 
-// How long values are put in makes no difference, and what they are put into has no
-// room to spare.
+// Long values are encoded exactly like short ones, into a buffer without spare capacity.
 func TestLongValuesAreWrittenAsShortOnes(t *testing.T) {
 	raw := rapid.Custom(func(t *rapid.T) []byte {
 		length := rapid.SampledFrom([]int{0, 1, longBytes - 1, longBytes, 1 << 14, 1 << 18}).Draw(t, "length")
@@ -170,10 +169,10 @@ func TestLongValuesAreWrittenAsShortOnes(t *testing.T) {
 		v := grow(t, 3)
 		got := Encode(&v, 10, describeTree)
 		if !bytes.Equal(got, Append(nil, &v, describeTree)) {
-			t.Fatal("the encodings differ")
+			t.Fatal("Encode() and Append() produce different bytes")
 		}
 		if len(v.Raw) >= longBytes && cap(got) > len(got) {
-			t.Fatalf("%d bytes have room for %d", len(got), cap(got))
+			t.Fatalf("Encode() returned %d bytes with capacity %d, want no spare capacity", len(got), cap(got))
 		}
 	})
 }
@@ -182,14 +181,14 @@ func TestErrorsNameTheField(t *testing.T) {
 	var v everything
 	err := Decode([]byte{0x82, 0x01, 2, 0x18, 1}, &v, describe)
 	if want := "field 16: field 3: unknown, repeated or out of order: malformed encoding"; err == nil || err.Error() != want || !errors.Is(err, ErrMalformed) {
-		t.Errorf("got %v", err)
+		t.Errorf("Decode() = %v, want %q", err, want)
 	}
 	if err := Decode(nil, &v, describe); err == nil || err.Error() != "field 18 is missing" {
-		t.Errorf("got %v", err)
+		t.Errorf("Decode(nil) = %v, want \"field 18 is missing\"", err)
 	}
 }
 
-// What no value is written as is refused, and the error says why.
+// Input that is not the encoding of any value is rejected with a reason.
 func TestWhatIsMalformed(t *testing.T) {
 	tag := func(n Number, kind protowire.Type) []byte { return protowire.AppendTag(nil, n, kind) }
 	number := func(n Number, x uint64) []byte { return protowire.AppendVarint(tag(n, protowire.VarintType), x) }
@@ -219,12 +218,12 @@ func TestWhatIsMalformed(t *testing.T) {
 		var v everything
 		err := Decode(c.b, &v, describeOptional)
 		if !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%x: got %v, want %q", c.b, err, c.says)
+			t.Errorf("Decode(%x) = %v, want %q", c.b, err, c.says)
 		}
 	}
 }
 
-// A description may look at what comes, to choose what it reads.
+// A description can peek at the next field to choose what to read.
 func TestADescriptionMayLookAhead(t *testing.T) {
 	choose := func(f *Fields, v *inner) {
 		if f.Reading() && f.Next() == 1 || !f.Reading() && v.Name != "" {
@@ -236,12 +235,12 @@ func TestADescriptionMayLookAhead(t *testing.T) {
 	for _, want := range []inner{{Name: "x"}, {Empty: true}, {}} {
 		var got inner
 		if err := Decode(Append(nil, &want, choose), &got, choose); err != nil || got != want {
-			t.Errorf("%+v, %v", got, err)
+			t.Errorf("Decode() = %+v, %v, want %+v", got, err, want)
 		}
 	}
 	var got inner
 	if err := Decode([]byte{0xff}, &got, choose); !errors.Is(err, ErrMalformed) {
-		t.Errorf("a damaged tag: %v", err)
+		t.Errorf("Decode() of a corrupt tag = %v, want ErrMalformed", err)
 	}
 }
 
