@@ -2,7 +2,7 @@ package attempt
 
 import "testing"
 
-func TestAnUnsentAttemptIsRevokedByTheAnswer(t *testing.T) {
+func TestQueryRevokesUnsentAttempt(t *testing.T) {
 	tab, k := NewTable(), Key{ID: "a", Number: 1}
 	tab.Begin(k, []uint32{0})
 	if got := tab.Query(k); got != Unsent {
@@ -30,7 +30,7 @@ func TestASentAttemptWaitsUntilItsOutcomeIsRecorded(t *testing.T) {
 	tab.End(k, []uint32{2})
 }
 
-func TestALostOutcomeIsLostOnlyIfTheDotMayHaveBeenSent(t *testing.T) {
+func TestAttemptIsLostOnlyIfDataMayHaveEnded(t *testing.T) {
 	tab := NewTable()
 	sent, unsent, taken := Key{"a", 1}, Key{"a", 2}, Key{"a", 3}
 	for _, k := range []Key{sent, unsent, taken} {

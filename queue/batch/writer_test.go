@@ -90,7 +90,7 @@ func TestAnEntryIsBoundedAndKeepsTheOrder(t *testing.T) {
 	}
 }
 
-func TestAWriterThatIsFullOrClosedRefuses(t *testing.T) {
+func TestFullOrClosedWriterRejectsGroups(t *testing.T) {
 	h := &harness{gate: make(chan struct{})}
 	l := New(1, near, h.spawn, h.commit)
 	h.occupy(l)
@@ -118,7 +118,7 @@ func TestAWriterThatIsFullOrClosedRefuses(t *testing.T) {
 	}
 }
 
-func TestWhatAVerdictSays(t *testing.T) {
+func TestLateAndUnknownVerdictsAreIndefinite(t *testing.T) {
 	late := Verdict{Result: state.Late}
 	if late.Definite() || late.NotProposed() || late.Error() == nil {
 		t.Errorf("Late verdict: Definite() = %v, NotProposed() = %v, Error() = %v, want false, false and an error", late.Definite(), late.NotProposed(), late.Error())
@@ -129,7 +129,7 @@ func TestWhatAVerdictSays(t *testing.T) {
 }
 
 // The queue is also limited in bytes. Groups that are already in an entry do not count.
-func TestWhatWaitsIsBoundedInBytes(t *testing.T) {
+func TestQueuedBytesAreLimited(t *testing.T) {
 	h := &harness{gate: make(chan struct{})}
 	l := New(1, near, h.spawn, h.commit)
 	h.occupy(l)
@@ -172,7 +172,7 @@ func TestWhatWaitsIsBoundedInBytes(t *testing.T) {
 }
 
 // While an entry is in flight, later groups wait and share the next one, unless they fill an entry.
-func TestOnlyFullEntriesGoBesideOthers(t *testing.T) {
+func TestOnlyFullEntriesAreProposedConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const flights = 4
 		h := &harness{gate: make(chan struct{})}
@@ -207,7 +207,7 @@ func TestOnlyFullEntriesGoBesideOthers(t *testing.T) {
 }
 
 // Claims and outcomes are delayed briefly for batching, unless there are many or new mail flushes them.
-func TestClaimsAndOutcomesWaitForCompany(t *testing.T) {
+func TestClaimsAndOutcomesAreDelayedForBatching(t *testing.T) {
 	claim, outcome, mail := &event.Claimed{}, &event.Delivered{}, &event.Accepted{}
 	for _, c := range []struct {
 		name    string
@@ -247,7 +247,7 @@ func TestClaimsAndOutcomesWaitForCompany(t *testing.T) {
 }
 
 // Delayed groups keep waiting when an entry completes, and are rejected when the writer closes.
-func TestPatientOnesOutliveAnEntry(t *testing.T) {
+func TestDelayedGroupsKeepWaitingAfterAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &harness{gate: make(chan struct{})}
 		l := New(1, near, h.spawn, h.commit)
@@ -285,7 +285,7 @@ func TestPatientOnesOutliveAnEntry(t *testing.T) {
 
 // The size estimate must not be too low, because the log rejects oversized entries, nor much too high, because
 // the writer would report itself busy.
-func TestGroupsWeighWhatTheyTake(t *testing.T) {
+func TestSizeEstimateBoundsEncodedSize(t *testing.T) {
 	for _, length := range []int{8, 400} {
 		a := &event.Accepted{Subject: strings.Repeat("s", 256), HeaderID: strings.Repeat("h", 256), Content: make([]byte, 5000)}
 		for range 1000 {
@@ -306,7 +306,7 @@ func TestGroupsWeighWhatTheyTake(t *testing.T) {
 
 // With high latency, entries are pipelined, and groups that arrive within a fraction of the round trip share
 // one.
-func TestEntriesFollowEachOtherOverADistance(t *testing.T) {
+func TestEntriesArePipelinedAtHighLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const way = 80 * time.Millisecond
 		var running sync.WaitGroup

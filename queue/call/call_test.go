@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestACallGoesThereAndBack(t *testing.T) {
+func TestCallRoundTrip(t *testing.T) {
 	double := HandlerOf(func(_ context.Context, n int) (int, error) {
 		if n < 0 {
 			return 0, errors.New("negative")

@@ -8,7 +8,7 @@ import (
 )
 
 // A response that would exceed the cluster's size limit still arrives.
-func TestLongAnswers(t *testing.T) {
+func TestOversizedResponseArrives(t *testing.T) {
 	const limit = 16 << 20
 	var all []string
 	for i := range 150_000 {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAClockThatJumpsIsDistrustedUntilOthersSpeakForIt(t *testing.T) {
+func TestClockIsUntrustedAfterJumpUntilConfirmed(t *testing.T) {
 	var g Guard
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	if g.Tick(now, 0) != 0 || !g.Trusted(0) {

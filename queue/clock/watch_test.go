@@ -95,7 +95,7 @@ func TestAClockIsComparedBeforeItIsTrusted(t *testing.T) {
 
 // A clock that jumps during a comparison must not be trusted because of earlier responses. Its timestamps
 // would move a shard days ahead permanently.
-func TestAJumpAmongAnswersIsNoticed(t *testing.T) {
+func TestJumpDuringComparisonIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var jumped atomic.Int64
 		w := NewWatch(Options{

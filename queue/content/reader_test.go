@@ -29,7 +29,7 @@ func TestPartsAreReadAsOne(t *testing.T) {
 	}
 }
 
-func TestADamagedWholeNeverEnds(t *testing.T) {
+func TestCorruptContentFailsBeforeLastPart(t *testing.T) {
 	broken := errors.New("damaged")
 	load := func(uint32) ([]byte, error) { return []byte("x"), nil }
 	var given []Sum
@@ -46,7 +46,7 @@ func TestADamagedWholeNeverEnds(t *testing.T) {
 	}
 }
 
-func TestTheLastPartCanBeMended(t *testing.T) {
+func TestLastPartCanBeRepaired(t *testing.T) {
 	load := func(n uint32) ([]byte, error) { return []byte{"ax"[n]}, nil }
 	r := new(Digests).Reader(2, sha("ab"), load, func([]Sum) ([]byte, error) { return []byte("b"), nil })
 	if b, err := io.ReadAll(r); err != nil || string(b) != "ab" {
@@ -70,7 +70,7 @@ func TestVerify(t *testing.T) {
 
 // Content hashed on this node is verified with a cheaper checksum, which also detects damage. The repair
 // function then gets no sums that match the parts already read.
-func TestContentThatWasHashedHere(t *testing.T) {
+func TestLocallyHashedContentUsesCachedChecksum(t *testing.T) {
 	for _, with := range []event.Hash{event.SHA256, event.BLAKE3} {
 		var d Digests
 		d.New(with).Sum() // leave a used hasher behind
@@ -127,7 +127,7 @@ func TestKnownDigests(t *testing.T) {
 	}
 }
 
-func TestOldContentIsForgotten(t *testing.T) {
+func TestOldChecksumsAreEvicted(t *testing.T) {
 	var d Digests
 	for n := range 2*maxCached + 1 {
 		d.cacheChecksum(event.Digest{Sum: Sum{byte(n), byte(n >> 8)}}, uint64(n))

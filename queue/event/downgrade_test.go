@@ -7,7 +7,7 @@ import (
 )
 
 // Newer error kinds round-trip, and are mapped to older kinds at older format versions.
-func TestLateKindsOfErrors(t *testing.T) {
+func TestNewErrorKindsAreDowngraded(t *testing.T) {
 	old := map[ErrorKind]ErrorKind{
 		ErrorRefused: ErrorConnect, ErrorConnectTimeout: ErrorConnect, ErrorAuth: ErrorGreeting,
 		ErrorTLSRequired: ErrorTLS, ErrorQuota: ErrorRecipient,
@@ -81,7 +81,7 @@ func TestDoubtedAtOlderLevels(t *testing.T) {
 
 // Router data is recorded without taint markers while an older member, which might deliver the message, does
 // not support them.
-func TestDataOfOlderLevels(t *testing.T) {
+func TestTaintMarkersAreStrippedForOlderVersions(t *testing.T) {
 	marked := "team a" + string(mail.Marks+' ') + "b" + string(mail.Marks+',') + "c"
 	group := Group{ID: "0123456789abcdefghjk", Events: []Event{&Expanded{
 		Recipient: 1, Router: "lists", Into: []Child{{Item: "|x"}}, Handling: mail.Handling{Data: marked, Vars: mail.Vars{{Name: "a", Text: "b"}}},
@@ -109,7 +109,7 @@ func TestDataOfOlderLevels(t *testing.T) {
 }
 
 // Events that version 7 members cannot apply require format version 8.
-func TestLevelEight(t *testing.T) {
+func TestEventsRequiringFormatVersion8(t *testing.T) {
 	for _, e := range []Event{&Accepted{JournalReport: "0123456789abcdefghjk"}, &Accepted{Journal: true}, &BounceReceived{}, &ComplaintReceived{}} {
 		if level := LevelOf(e); level != 8 {
 			t.Errorf("LevelOf(%+v) = %d, want 8", e, level)
@@ -118,7 +118,7 @@ func TestLevelEight(t *testing.T) {
 }
 
 // Events that version 8 members cannot apply require format version 9.
-func TestLevelNine(t *testing.T) {
+func TestEventsRequiringFormatVersion9(t *testing.T) {
 	for _, e := range []Event{&Accepted{Keep: true}, &Accepted{Inputs: "size=1"}, &Accepted{Resent: Resent{By: "lena"}, Journal: true}, &Discarded{}} {
 		if level := LevelOf(e); level != 9 {
 			t.Errorf("LevelOf(%+v) = %d, want 9", e, level)

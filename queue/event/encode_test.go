@@ -163,7 +163,7 @@ func TestOlderEncodings(t *testing.T) {
 }
 
 // entry.proto names every kind with its number.
-func TestProtoAgrees(t *testing.T) {
+func TestProtoFileListsAllKinds(t *testing.T) {
 	proto, err := os.ReadFile("entry.proto")
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func TestProtoAgrees(t *testing.T) {
 }
 
 // Truncating, changing or extending an encoding yields either an error or a different entry.
-func TestDamageIsSeen(t *testing.T) {
+func TestCorruptionIsDetected(t *testing.T) {
 	for _, k := range allKinds() {
 		good := Encode(full(k))
 		for i := range good {
@@ -210,7 +210,7 @@ func checkCanonical(t *testing.T, b []byte) {
 	}
 }
 
-func TestRandomEntriesComeBack(t *testing.T) {
+func TestRandomEntriesRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := randomEntry(t)
 		got, err := Decode(Encode(e))
@@ -263,7 +263,7 @@ func randomize(t *rapid.T, v reflect.Value) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsMalformedInput(t *testing.T) {
 	tag := func(n int, kind protowire.Type) []byte {
 		return protowire.AppendTag(nil, protowire.Number(n), kind)
 	}
@@ -355,7 +355,7 @@ func TestKindNames(t *testing.T) {
 }
 
 // Each event kind requires the format version that introduced it.
-func TestKindsHaveTheirLevel(t *testing.T) {
+func TestKindsRequireTheirFormatVersion(t *testing.T) {
 	for _, k := range allKinds() {
 		want := 1
 		switch k {
@@ -424,7 +424,7 @@ func TestPriorities(t *testing.T) {
 }
 
 // Per-recipient policy actions require the same format version as header edits.
-func TestTreatmentsHaveTheirLevel(t *testing.T) {
+func TestTreatmentsRequireFormatVersion7(t *testing.T) {
 	for want, a := range map[int]*Accepted{
 		1: {}, 6: {Digest: Digest{By: BLAKE3}}, 7: {Digest: Digest{By: BLAKE3}, Treatments: []Treatment{{Hold: true}}},
 	} {

@@ -10,7 +10,7 @@ func records(n int) []string {
 	return make([]string, n)
 }
 
-func TestAFollowerGetsWhatIsRememberedAndThenWhatComes(t *testing.T) {
+func TestFollowerGetsRetainedThenNewRecords(t *testing.T) {
 	var f Feed[string]
 	f.Publish([]string{"a"})
 	w := f.Follow()

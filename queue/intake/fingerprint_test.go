@@ -50,7 +50,7 @@ func TestFingerprints(t *testing.T) {
 }
 
 // Fingerprints spread evenly over the shards, and adding a shard moves only its share.
-func TestHomes(t *testing.T) {
+func TestFingerprintsSpreadOverShards(t *testing.T) {
 	const fingerprints = 3000
 	led, moved := map[uint16]int{}, 0
 	for i := range uint64(fingerprints) {

@@ -219,7 +219,7 @@ func TestWriteWaitsForTheShard(t *testing.T) {
 }
 
 // Concurrent large uploads wait for each other, instead of overloading the shard and restarting.
-func TestManyUploadsWaitForRoom(t *testing.T) {
+func TestConcurrentUploadsWaitForCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var flying, most atomic.Int64
 		s := &shards{verdict: func(_ uint16, ev event.Event) batch.Verdict {
@@ -254,7 +254,7 @@ func TestManyUploadsWaitForRoom(t *testing.T) {
 }
 
 // Committed parts are released, so a large message uses no more than the spool's memory.
-func TestWhatIsRecordedLeavesMemory(t *testing.T) {
+func TestCommittedPartsAreReleased(t *testing.T) {
 	s := &shards{verdict: applied}
 	u := begin(t, s.options(t))
 	defer u.Abort()
@@ -282,7 +282,7 @@ func refusing(kind event.Kind, v batch.Verdict) func(uint16, event.Event) batch.
 
 // A message that was accepted and then withdrawn for lack of a second zone has a known outcome, so another
 // shard may accept it.
-func TestWhatWasWithdrawnIsSettled(t *testing.T) {
+func TestWithdrawnMessageMovesToAnotherShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Bool // whether Abandoned was proposed
 		s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
@@ -367,7 +367,7 @@ func (s *shards) content(id mail.MessageID) string {
 	return string(a.Content) + strings.Join(parts, "")
 }
 
-func TestWhatTheFirstShardSaysAndWhereTheMessageEnds(t *testing.T) {
+func TestFirstVerdictDeterminesFinalShard(t *testing.T) {
 	unknown := errors.New("who knows")
 	for _, c := range []struct {
 		name    string
@@ -428,7 +428,7 @@ func TestMissingPartsAfterAnUnknownOutcome(t *testing.T) {
 }
 
 // An upload fails within two seconds if no other shard is available.
-func TestNoOtherShard(t *testing.T) {
+func TestUploadFailsQuicklyWithoutAnotherShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &shards{verdict: refusing(event.KindBodyPart, batch.Verdict{Err: batch.ErrNoOffice})}
 		u := begin(t, s.options(t))
@@ -451,7 +451,7 @@ func TestNoOtherShard(t *testing.T) {
 }
 
 // Without a disk spool, a large message cannot switch shards, but is accepted as long as its shard works.
-func TestWithoutASpool(t *testing.T) {
+func TestUploadWithoutSpoolCannotSwitchShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, fails := range []bool{false, true} {
 			s := &shards{verdict: applied}
@@ -494,7 +494,7 @@ func TestAnAbortedUploadIsAbandoned(t *testing.T) {
 }
 
 // Abandoned is retried, because a late part may share its entry and leave the outcome of both unknown.
-func TestAnUploadIsAbandonedUntilThatIsOnRecord(t *testing.T) {
+func TestAbandonIsRetriedUntilCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failures := 3
 		s := &shards{verdict: func(_ uint16, ev event.Event) batch.Verdict {
@@ -515,7 +515,7 @@ func TestAnUploadIsAbandonedUntilThatIsOnRecord(t *testing.T) {
 }
 
 // A shard that stalls and then rejects a message leaves enough time for another shard to accept it.
-func TestASilentShardLeavesTimeForTheOthers(t *testing.T) {
+func TestStalledShardLeavesTimeForOthers(t *testing.T) {
 	for name, silent := range map[string]struct {
 		kind event.Kind
 		size int
@@ -545,7 +545,7 @@ func TestASilentShardLeavesTimeForTheOthers(t *testing.T) {
 }
 
 // Shards that reject immediately are retried with a pause.
-func TestRefusingShardsAreNotStormed(t *testing.T) {
+func TestRejectingShardsAreRetriedWithPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
 		s := &shards{verdict: func(uint16, event.Event) batch.Verdict {
@@ -564,7 +564,7 @@ func TestRefusingShardsAreNotStormed(t *testing.T) {
 
 // A shard that has the message from an earlier submission, but cannot confirm it yet, is retried. Another
 // shard would queue a duplicate.
-func TestWhatIsHereAlreadyGoesNowhereElse(t *testing.T) {
+func TestResubmissionStaysWithItsShard(t *testing.T) {
 	for _, vouches := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()

@@ -10,7 +10,7 @@ import (
 
 // A repeated recipient gets the message once, however its domain is spelled, and the submitted envelope is not
 // modified.
-func TestOnce(t *testing.T) {
+func TestDuplicateRecipientsAreRemoved(t *testing.T) {
 	to := func(local, domain string, n mail.Notify) mail.Recipient {
 		return mail.Recipient{Address: mail.Address{Local: local, Domain: domain}, Notify: n}
 	}

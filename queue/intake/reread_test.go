@@ -81,7 +81,7 @@ func TestContentIsReadAgain(t *testing.T) {
 }
 
 // Content fails if the spool could not retain the message.
-func TestContentThatWasNotKept(t *testing.T) {
+func TestContentFailsWithoutSpool(t *testing.T) {
 	s := &shards{verdict: applied}
 	o := s.options(t)
 	o.SpoolDir += "/none"

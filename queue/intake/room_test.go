@@ -16,7 +16,7 @@ import (
 
 // If a shard is slow, clients wait for capacity, and those that time out are rejected before anything is
 // proposed. No client gets 451 for a message that is in flight.
-func TestMessagesWaitForRoom(t *testing.T) {
+func TestMessagesWaitForCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 100_000
 		way := make(chan struct{}, 1) // a link that takes 250 ms per message
@@ -60,7 +60,7 @@ func TestMessagesWaitForRoom(t *testing.T) {
 }
 
 // Small messages do not wait behind the parts of large ones.
-func TestLargeMailHoldsUpNoOther(t *testing.T) {
+func TestLargeMessagesDoNotBlockSmallOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &shards{verdict: func(_ uint16, ev event.Event) batch.Verdict {
 			if ev.Kind() == event.KindBodyPart {
@@ -95,7 +95,7 @@ func TestLargeMailHoldsUpNoOther(t *testing.T) {
 }
 
 // A message goes to another shard if its first shard has no capacity because the leader hangs.
-func TestAMessageWithoutRoomGoesElsewhere(t *testing.T) {
+func TestMessageAvoidsShardWithoutCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &shards{verdict: func(shard uint16, _ event.Event) batch.Verdict {
 			if shard == 1 {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestStrain(t *testing.T) {
+func TestCommitLatencyAverage(t *testing.T) {
 	var s commitLatency
 	at := time.UnixMilli(1e12)
 	for range 10 * averageWindow {

@@ -16,7 +16,7 @@ func sets(name, text string) mail.Handling {
 
 // Identical per-recipient actions are merged as far as their order allows, and duplicate recipients are
 // removed.
-func TestTreatmentsAreShort(t *testing.T) {
+func TestTreatmentsAreCompacted(t *testing.T) {
 	junk, in, add := sets("folder", "junk"), sets("folder", "in"), mail.Handling{Add: []string{"X: 1"}}
 	one := func(rule string, h mail.Handling, to ...uint32) event.Treatment {
 		return event.Treatment{Rule: rule, Handling: h, Recipients: to}
@@ -44,7 +44,7 @@ func TestTreatmentsAreShort(t *testing.T) {
 
 // Actions that are too large for the log, or not supported by all members, defer the message. Empty actions
 // are always accepted.
-func TestTreatmentsThatCannotBeKept(t *testing.T) {
+func TestUnstorableTreatmentsAreRejected(t *testing.T) {
 	long := strings.Repeat("x", maxVarText)
 	var many []event.Treatment
 	for i := range 16 {

@@ -15,47 +15,47 @@ import (
 
 // fakeCluster is a board's environment. Without a local replica, n2 leads the shards. Otherwise this node
 // does.
-type around struct {
+type fakeCluster struct {
 	call.Members // nil: only the methods below are called
 	call.Leaders
 	shards []uint16
 	here   uint16            // the shard with a local replica, or 0
-	ask    func(what string) // called for each method call
+	onCall func(what string) // called for each method call
 	call   func() listResponse
 }
 
-func newBoard(a *around) *Board {
-	now := func() time.Time { a.ask("Clock"); return time.Now() }
+func newBoard(a *fakeCluster) *Board {
+	now := func() time.Time { a.onCall("Clock"); return time.Now() }
 	none := func() []string { return nil }
 	watch := clock.NewWatch(clock.Options{Now: now, Others: none, Log: slog.New(slog.DiscardHandler)})
 	return New(Options{Members: a, Leaders: a, Replicas: a, Clock: watch})
 }
 
-func (a *around) Shards() []uint16 { a.ask("Shards"); return a.shards }
+func (a *fakeCluster) Shards() []uint16 { a.onCall("Shards"); return a.shards }
 
-func (a *around) Led(uint16) bool { a.ask("Led"); return a.here != 0 }
+func (a *fakeCluster) Led(uint16) bool { a.onCall("Led"); return a.here != 0 }
 
-func (a *around) Leader(uint16) string { a.ask("Leader"); return "n2" }
+func (a *fakeCluster) Leader(uint16) string { a.onCall("Leader"); return "n2" }
 
-func (a *around) Others() []string { a.ask("Others"); return []string{"n2"} }
+func (a *fakeCluster) Others() []string { a.onCall("Others"); return []string{"n2"} }
 
-func (a *around) Call(context.Context, string, string, []byte) ([]byte, error) {
+func (a *fakeCluster) Call(context.Context, string, string, []byte) ([]byte, error) {
 	return json.Marshal(a.call())
 }
 
-func (a *around) Here(shard uint16) bool { a.ask("Here"); return shard == a.here }
+func (a *fakeCluster) Here(shard uint16) bool { a.onCall("Here"); return shard == a.here }
 
-func (a *around) View(shard uint16, _ func(state.Reader)) error {
-	if a.ask("View"); shard != a.here {
+func (a *fakeCluster) View(shard uint16, _ func(state.Reader)) error {
+	if a.onCall("View"); shard != a.here {
 		return context.Canceled
 	}
 	return nil
 }
 
 // Changes applied during a fetch from the leader take precedence over its response.
-func TestAnAnswerIsOlderThanWhatWasFoldedMeanwhile(t *testing.T) {
+func TestFetchDoesNotOverwriteNewerChanges(t *testing.T) {
 	asked, answered := make(chan struct{}), make(chan struct{})
-	b := newBoard(&around{shards: []uint16{1}, ask: func(string) {}, call: func() listResponse {
+	b := newBoard(&fakeCluster{shards: []uint16{1}, onCall: func(string) {}, call: func() listResponse {
 		close(asked)
 		<-answered
 		// The leader's earlier state: it has the deleted entry and lacks the new one.
@@ -83,7 +83,7 @@ func TestAnAnswerIsOlderThanWhatWasFoldedMeanwhile(t *testing.T) {
 
 // A board's dependencies call it while holding their own locks, so calling them under the board's lock could
 // deadlock.
-func TestNothingIsAskedUnderTheLock(t *testing.T) {
+func TestDependenciesAreNotCalledUnderLock(t *testing.T) {
 	var b *Board
 	asked := map[string]bool{}
 	ask := func(what string) {
@@ -97,7 +97,7 @@ func TestNothingIsAskedUnderTheLock(t *testing.T) {
 		}
 		b.mu.Unlock()
 	}
-	b = newBoard(&around{shards: []uint16{1, 2}, here: 1, ask: ask, call: func() listResponse { return listResponse{Same: true} }})
+	b = newBoard(&fakeCluster{shards: []uint16{1, 2}, here: 1, onCall: ask, call: func() listResponse { return listResponse{Same: true} }})
 	b.Fold(1, time.Now(), &event.Noted{Key: "key", Value: "x"})
 	for _, do := range []func(){
 		func() { b.refresh(t.Context()) }, func() { b.retryLocalWrites(t.Context()) }, func() { b.tidy(t.Context()) },

@@ -160,7 +160,7 @@ func (s *shard) do(id mail.MessageID, events ...event.Event) {
 }
 
 // corruptPart overwrites a part in a replica, or deletes it if to is empty.
-func spoil(r *memory.Rows, id mail.MessageID, n byte, to string) {
+func corruptPart(r *memory.Rows, id mail.MessageID, n byte, to string) {
 	key := append([]byte("c"+id), 0, 0, 0, n)
 	if to == "" {
 		r.Delete(key)
@@ -189,14 +189,14 @@ func TestContentIsFetchedFromAReplica(t *testing.T) {
 		spoil func(s *shard, id mail.MessageID)
 		tries int // reads until one succeeds
 	}{
-		"one piece, damaged":       {[]string{"abc"}, func(s *shard, id mail.MessageID) { spoil(&s.rows, id, 0, "abd") }, 1},
-		"one piece, missing":       {[]string{"abc"}, func(s *shard, id mail.MessageID) { spoil(&s.rows, id, 0, "") }, 1},
-		"a part is missing":        {[]string{"ab", "cd", "ef"}, func(s *shard, id mail.MessageID) { spoil(&s.rows, id, 1, "") }, 1},
-		"the last part is damaged": {[]string{"ab", "cd", "ef"}, func(s *shard, id mail.MessageID) { spoil(&s.rows, id, 2, "eF") }, 1},
-		"an early part is damaged": {[]string{"ab", "cd", "ef"}, func(s *shard, id mail.MessageID) { spoil(&s.rows, id, 0, "aB") }, 2},
+		"one piece, damaged":       {[]string{"abc"}, func(s *shard, id mail.MessageID) { corruptPart(&s.rows, id, 0, "abd") }, 1},
+		"one piece, missing":       {[]string{"abc"}, func(s *shard, id mail.MessageID) { corruptPart(&s.rows, id, 0, "") }, 1},
+		"a part is missing":        {[]string{"ab", "cd", "ef"}, func(s *shard, id mail.MessageID) { corruptPart(&s.rows, id, 1, "") }, 1},
+		"the last part is damaged": {[]string{"ab", "cd", "ef"}, func(s *shard, id mail.MessageID) { corruptPart(&s.rows, id, 2, "eF") }, 1},
+		"an early part is damaged": {[]string{"ab", "cd", "ef"}, func(s *shard, id mail.MessageID) { corruptPart(&s.rows, id, 0, "aB") }, 2},
 		"damaged on two of three": {[]string{"ab", "cd", "ef"}, func(s *shard, id mail.MessageID) {
-			spoil(&s.rows, id, 2, "e")
-			spoil(s.others["n2"], id, 1, "CD")
+			corruptPart(&s.rows, id, 2, "e")
+			corruptPart(s.others["n2"], id, 1, "CD")
 		}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -216,7 +216,7 @@ func TestContentIsFetchedFromAReplica(t *testing.T) {
 }
 
 // PROTOCOL 13: if no replica has intact content, the message is held and its last part is never returned.
-func TestContentThatNobodyHasWholeIsHeld(t *testing.T) {
+func TestContentCorruptOnAllReplicasIsHeld(t *testing.T) {
 	for name, parts := range map[string][]string{"one piece": {"abc"}, "parts": {"ab", "cd"}} {
 		for how, damage := range map[string]string{"damaged": "zz", "missing": ""} {
 			t.Run(name+" "+how, func(t *testing.T) {
@@ -224,7 +224,7 @@ func TestContentThatNobodyHasWholeIsHeld(t *testing.T) {
 				id := s.accept(parts...)
 				last := byte(len(parts) - 1)
 				for _, r := range []*memory.Rows{&s.rows, s.others["n2"], s.others["n3"]} {
-					spoil(r, id, last, damage)
+					corruptPart(r, id, last, damage)
 				}
 				text, held, err := s.read(id)
 				if !errors.Is(err, ErrDamaged) || !held || len(text) > 2 {
@@ -235,7 +235,7 @@ func TestContentThatNobodyHasWholeIsHeld(t *testing.T) {
 	}
 }
 
-func TestContentOfAMessageThatHasEnded(t *testing.T) {
+func TestContentOfCompletedMessageIsNotFound(t *testing.T) {
 	s := newShard(t)
 	id := s.accept("ab", "cd")
 	r, size, err := s.office.Content(id)
@@ -249,7 +249,7 @@ func TestContentOfAMessageThatHasEnded(t *testing.T) {
 }
 
 // A failed claim leaves nothing behind, so the next one succeeds.
-func TestAClaimThatIsRefused(t *testing.T) {
+func TestFailedClaimLeavesNoState(t *testing.T) {
 	s := newShard(t)
 	id := s.accept("abc")
 	lost := errors.New("nobody knows")
@@ -293,7 +293,7 @@ func TestAClaimThatIsRefused(t *testing.T) {
 
 // A clock that has not been compared yet does not set the shard's time, which continues from the
 // newest entry instead.
-func TestTheTimeOfAShard(t *testing.T) {
+func TestUncomparedClockDoesNotSetShardTime(t *testing.T) {
 	s := newShard(t)
 	if !s.office.writeTimeline(t.Context(), state.Timeline{}.Correct(time.Unix(1, 0), time.Unix(0, 0)), time.Now()) {
 		t.Fatal("no entry was written")
@@ -313,9 +313,9 @@ func TestTheTimeOfAShard(t *testing.T) {
 }
 
 // notLeader is a call.Leaders in which this node leads nothing.
-type out struct{ *shard }
+type notLeader struct{ *shard }
 
-func (out) Term(uint16) (uint64, bool) { return 0, false }
+func (notLeader) Term(uint16) (uint64, bool) { return 0, false }
 
 // The first host has accepted the message for one recipient, and leadership is lost before the end of DATA at
 // the next host. The attempt must still count as sent.
@@ -332,7 +332,7 @@ func TestTheDotToAnEarlierHostWasSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.running.Wait()
-	s.office.opt.Leaders = out{s}
+	s.office.opt.Leaders = notLeader{s}
 	rest := c
 	rest.Recipients = []uint32{1}
 	if err := s.office.MaySend(rest); !errors.Is(err, ErrNotInOffice) {

@@ -16,7 +16,7 @@ import (
 
 // A message that is proposed twice is blocked until both entries are decided, and the first decision applies
 // to both.
-func TestWhoDecidesFirstDecidesForAll(t *testing.T) {
+func TestFirstZoneDecisionAppliesToAllEntries(t *testing.T) {
 	id := mail.MessageID("a")
 	for _, first := range []bool{true, false} {
 		var a zoneWaitList
@@ -59,7 +59,7 @@ func (z lateZone) AwaitZones(context.Context, uint16, uint64) (bool, error) {
 
 // A withdrawn message is not accepted when it is proposed again, even at format version 6, which lacks
 // recalled messages.
-func TestWhatWasWithdrawnIsNotTakenLater(t *testing.T) {
+func TestWithdrawnMessageIsNotAcceptedLater(t *testing.T) {
 	for _, level := range []int{6, event.Newest} {
 		s := newShard(t)
 		s.office.opt.Level = func() int { return level }
@@ -78,7 +78,7 @@ func TestWhatWasWithdrawnIsNotTakenLater(t *testing.T) {
 
 // A message that is already being delivered is not withdrawn when its submitter proposes it again while no
 // second zone keeps up. Its client would send a duplicate.
-func TestWhatWentOutStaysTaken(t *testing.T) {
+func TestMessageInDeliveryIsNotWithdrawn(t *testing.T) {
 	for name, after := range map[string][]event.Event{
 		"delivered": {&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: 1}}},
 		"in flight": nil,
@@ -113,7 +113,7 @@ func accepted(n byte) event.Group {
 }
 
 // A resubmission fails immediately, without being proposed, if no second zone keeps up.
-func TestNothingIsProposedOfWhatRepeats(t *testing.T) {
+func TestResubmissionIsNotProposedWithOneZone(t *testing.T) {
 	s := newShard(t)
 	first := accepted(1)
 	s.do(first.ID, first.Events...)
@@ -162,7 +162,7 @@ type twoZones struct{}
 func (twoZones) AwaitZones(context.Context, uint16, uint64) (bool, error) { return true, nil }
 
 // A resubmission is acknowledged if a second zone has the original.
-func TestWhatIsInTwoZonesIsRepeated(t *testing.T) {
+func TestResubmissionIsAcknowledgedWithTwoZones(t *testing.T) {
 	s := newShard(t)
 	s.office.opt.Zones = twoZones{}
 	for n, want := range []state.Result{state.Applied, state.Repeated} {

@@ -14,7 +14,7 @@ import (
 )
 
 // testCluster is a set of nodes in virtual time, with one shard whose leader can be moved.
-type town struct {
+type testCluster struct {
 	t     *testing.T
 	names []string
 	nodes map[string]*Node
@@ -28,10 +28,10 @@ type town struct {
 	cut    map[string]bool // partitioned nodes
 }
 
-func inTown(t *testing.T, n int, f func(*town)) {
+func inCluster(t *testing.T, n int, f func(*testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		w := &town{t: t, nodes: map[string]*Node{}, ctx: ctx, cut: map[string]bool{}}
+		w := &testCluster{t: t, nodes: map[string]*Node{}, ctx: ctx, cut: map[string]bool{}}
 		for i := range n {
 			w.names = append(w.names, fmt.Sprintf("n%d", i+1))
 		}
@@ -48,38 +48,38 @@ func inTown(t *testing.T, n int, f func(*town)) {
 	})
 }
 
-func (w *town) options(name string) Options {
-	n := seat{town: w, name: name}
+func (w *testCluster) options(name string) Options {
+	n := nodeView{town: w, name: name}
 	return Options{Node: name, Members: n, Leaders: n, Now: time.Now}
 }
 
 // nodeView is the cluster as one node sees it.
-type seat struct {
+type nodeView struct {
 	call.Members // nil: only the methods below are called
 	call.Leaders
-	town *town
+	town *testCluster
 	name string
 }
 
-func (s seat) Others() []string {
+func (s nodeView) Others() []string {
 	return slices.DeleteFunc(slices.Clone(s.town.names), func(n string) bool { return n == s.name })
 }
 
-func (s seat) Shards() []uint16 { return []uint16{1} }
+func (s nodeView) Shards() []uint16 { return []uint16{1} }
 
-func (s seat) Term(uint16) (uint64, bool) {
+func (s nodeView) Term(uint16) (uint64, bool) {
 	s.town.mu.Lock()
 	defer s.town.mu.Unlock()
 	return s.town.term, s.town.leader == s.name
 }
 
-func (s seat) Leader(uint16) string {
+func (s nodeView) Leader(uint16) string {
 	s.town.mu.Lock()
 	defer s.town.mu.Unlock()
 	return s.town.leader
 }
 
-func (s seat) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
+func (s nodeView) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	time.Sleep(time.Duration(rand.IntN(30)) * time.Millisecond)
 	s.town.mu.Lock()
 	gone := s.town.cut[s.name] || s.town.cut[node]
@@ -92,7 +92,7 @@ func (s seat) Call(ctx context.Context, node, method string, request []byte) ([]
 	return b, err
 }
 
-func (w *town) lead(name string) {
+func (w *testCluster) lead(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.leader = name
@@ -101,7 +101,7 @@ func (w *town) lead(name string) {
 
 // users simulates nodes that open as many connections as they may, each for a random time.
 type users struct {
-	w       *town
+	w       *testCluster
 	mu      sync.Mutex
 	active  map[string]int
 	most    int
@@ -151,7 +151,7 @@ func (u *users) use(name, key string, limit, wanted int, hold time.Duration) {
 
 // However often leadership moves, the nodes never exceed the limit and stay close to it.
 func TestALimitHoldsWhileItsLeaderMoves(t *testing.T) {
-	inTown(t, 3, func(w *town) {
+	inCluster(t, 3, func(w *testCluster) {
 		u := &users{w: w, active: map[string]int{}, by: map[string]float64{}}
 		for _, name := range w.names {
 			w.running.Go(func() { u.use(name, "site", 10, 20, time.Second) })
@@ -167,8 +167,8 @@ func TestALimitHoldsWhileItsLeaderMoves(t *testing.T) {
 }
 
 // Connections that one node does not want go to the others.
-func TestWhatOneDoesNotWantOthersGet(t *testing.T) {
-	inTown(t, 3, func(w *town) {
+func TestUnwantedConnectionsGoToOtherNodes(t *testing.T) {
+	inCluster(t, 3, func(w *testCluster) {
 		u := &users{w: w, active: map[string]int{}, by: map[string]float64{}}
 		w.running.Go(func() { u.use("n1", "site", 10, 1, time.Second) })
 		w.running.Go(func() { u.use("n2", "site", 10, 20, time.Second) })
@@ -191,8 +191,8 @@ func TestWhatOneDoesNotWantOthersGet(t *testing.T) {
 }
 
 // A node with nothing left to send gives up its connections, whatever it wanted before.
-func TestWantsAreForgotten(t *testing.T) {
-	inTown(t, 2, func(w *town) {
+func TestDemandExpires(t *testing.T) {
+	inCluster(t, 2, func(w *testCluster) {
 		one, two := w.nodes["n1"].Permit("site", 10), w.nodes["n2"].Permit("site", 10)
 		begun, others := 0, 0
 		for range 100 { // both want all connections
@@ -221,8 +221,8 @@ func TestWantsAreForgotten(t *testing.T) {
 }
 
 // A node that is short of CPU time still finds its grant when it comes back late.
-func TestSlowNodesGetTheirPart(t *testing.T) {
-	inTown(t, 2, func(w *town) {
+func TestSlowNodesGetTheirShare(t *testing.T) {
+	inCluster(t, 2, func(w *testCluster) {
 		for _, pause := range []time.Duration{300 * time.Millisecond, 900 * time.Millisecond, 1700 * time.Millisecond, 3 * time.Second} {
 			connections, shares, looks := 0, 0, 20
 			for range looks {
@@ -246,7 +246,7 @@ func TestSlowNodesGetTheirPart(t *testing.T) {
 }
 
 // shares returns the current rate shares of the given nodes and their sum.
-func (w *town) shares(key string, users ...string) (each []float64, total float64) {
+func (w *testCluster) shares(key string, users ...string) (each []float64, total float64) {
 	for _, name := range users {
 		s, _ := w.nodes[name].Permit(key, 0).Rates()
 		each = append(each, s)
@@ -257,7 +257,7 @@ func (w *town) shares(key string, users ...string) (each []float64, total float6
 
 // Rate shares never add up to more than 1, and add up to 1 while they are in use.
 func TestRatesAreDivided(t *testing.T) {
-	inTown(t, 3, func(w *town) {
+	inCluster(t, 3, func(w *testCluster) {
 		users := []string{"n1"}
 		whole := 0
 		for i := range 600 {
@@ -287,7 +287,7 @@ func TestRatesAreDivided(t *testing.T) {
 
 // An unused rate share moves to other nodes promptly, even while leadership moves.
 func TestRatesFollowTheirUse(t *testing.T) {
-	inTown(t, 3, func(w *town) {
+	inCluster(t, 3, func(w *testCluster) {
 		used, steps := 0.0, 0
 		users := w.names
 		for i := range 3000 {
@@ -322,7 +322,7 @@ func TestRatesFollowTheirUse(t *testing.T) {
 
 // A node gets a connection together with its first rate share.
 func TestRatesComeWithAConnection(t *testing.T) {
-	inTown(t, 2, func(w *town) {
+	inCluster(t, 2, func(w *testCluster) {
 		p := w.nodes["n1"].Permit("site", 10)
 		for share := 0.0; share == 0; share, _ = p.Rates() {
 			time.Sleep(10 * time.Millisecond)
@@ -334,8 +334,8 @@ func TestRatesComeWithAConnection(t *testing.T) {
 }
 
 // A node that returns to a destination after a long pause has no share until the leader grants one.
-func TestWhoComesBackAsksFirst(t *testing.T) {
-	inTown(t, 2, func(w *town) {
+func TestIdlePermitWaitsForNewGrant(t *testing.T) {
+	inCluster(t, 2, func(w *testCluster) {
 		w.shares("site", "n2")
 		for range 300 {
 			w.shares("site", "n1")
@@ -348,8 +348,8 @@ func TestWhoComesBackAsksFirst(t *testing.T) {
 }
 
 // A node that reports having nothing more to send releases its grant immediately, and the others are notified.
-func TestSatedLeavesItsPart(t *testing.T) {
-	inTown(t, 3, func(w *town) {
+func TestFinishedNodeReleasesItsGrant(t *testing.T) {
+	inCluster(t, 3, func(w *testCluster) {
 		one, two := w.nodes["n1"].Permit("site", 10), w.nodes["n2"].Permit("site", 10)
 		begun, others := 0, 0
 		look := func() (share float64) {
@@ -389,8 +389,8 @@ func TestSatedLeavesItsPart(t *testing.T) {
 }
 
 // Nodes that cannot reach a leader split the whole limit equally, once the earlier leases have expired.
-func TestWithoutALeaderThePartIsFair(t *testing.T) {
-	inTown(t, 3, func(w *town) {
+func TestNodesSplitLimitEquallyWithoutLeader(t *testing.T) {
+	inCluster(t, 3, func(w *testCluster) {
 		for range 20 {
 			w.shares("site", "n1")
 			time.Sleep(100 * time.Millisecond)
@@ -420,8 +420,8 @@ func TestWithoutALeaderThePartIsFair(t *testing.T) {
 
 // A leader that cannot reach every member only renews grants, until any lease of the unresponsive member has
 // expired.
-func TestANewLeaderWaitsForWhoIsSilent(t *testing.T) {
-	inTown(t, 3, func(w *town) {
+func TestNewLeaderWaitsForUnresponsiveHolder(t *testing.T) {
+	inCluster(t, 3, func(w *testCluster) {
 		for range 20 {
 			w.shares("site", "n1")
 			time.Sleep(100 * time.Millisecond)

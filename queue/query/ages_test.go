@@ -18,7 +18,7 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 			for _, d := range domains {
 				e.Recipients = append(e.Recipients, mail.Recipient{Address: mail.Address{Local: "b", Domain: d}})
 			}
-			n.fold(id, &event.Accepted{ID: id, Envelope: e, Size: 1, Content: []byte("x")})
+			n.apply(id, &event.Accepted{ID: id, Envelope: e, Size: 1, Content: []byte("x")})
 		}
 		accept(1, "shop.example", "old.example", "new.example")
 		time.Sleep(22 * time.Hour) // virtual time
@@ -60,7 +60,7 @@ func TestManyMessagesAreCountedInParts(t *testing.T) {
 }
 
 // A slow leader is counted and listed completely, and its shard is not reported as stale.
-func TestBusyLeaderIsInReach(t *testing.T) {
+func TestBusyLeaderIsNotReportedStale(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		const messages = 100
 		for k := range messages {

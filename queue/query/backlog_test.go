@@ -19,7 +19,7 @@ func (s slow) View(shard uint16, f func(state.Reader)) error {
 }
 
 // A scan that outlasts its caller continues, and a later caller gets the result.
-func TestALongBacklogIsToldInTheEnd(t *testing.T) {
+func TestSlowBacklogScanOutlivesItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -50,7 +50,7 @@ type two struct{ replica }
 
 func (two) Shards() []uint16 { return []uint16{1, 2} }
 
-func TestABacklogDoesNotGrowByBeingLookedAt(t *testing.T) {
+func TestCachedBacklogIsNotModified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNodes(t, t.Context())
 		n.accept(1)

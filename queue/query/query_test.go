@@ -110,7 +110,7 @@ func (n *nodes) call(ctx context.Context, node, method string, request []byte) (
 }
 
 // apply applies a group and publishes its records.
-func (n *nodes) fold(id mail.MessageID, events ...event.Event) {
+func (n *nodes) apply(id mail.MessageID, events ...event.Event) {
 	n.t.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -133,7 +133,7 @@ func (n *nodes) fold(id mail.MessageID, events ...event.Event) {
 func (n *nodes) accept(k int) mail.MessageID {
 	n.t.Helper()
 	id := mail.NewMessageID(time.Now(), 1, [5]byte{byte(k >> 8), byte(k)})
-	n.fold(id, &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x")})
+	n.apply(id, &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x")})
 	return id
 }
 
@@ -151,7 +151,7 @@ func inBubble(t *testing.T, f func(t *testing.T, n *nodes)) {
 }
 
 // A node without a replica returns the leader's response or, without a leader, another replica's.
-func TestANodeWithoutAReplicaAnswers(t *testing.T) {
+func TestNodeWithoutReplicaServesQueries(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		id := n.accept(1)
 		for _, leader := range []string{"n1", ""} {
@@ -181,7 +181,7 @@ func TestANodeWithoutAReplicaAnswers(t *testing.T) {
 }
 
 // A history that may lack its newest records is delivered, followed by an error.
-func TestAnIncompleteHistorySaysSo(t *testing.T) {
+func TestIncompleteHistoryReturnsError(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		n.accept(1)
 		for what, by := range map[string]struct {
@@ -207,34 +207,34 @@ func TestAnIncompleteHistorySaysSo(t *testing.T) {
 }
 
 // recordLog collects records as "id kind".
-type told struct {
+type recordLog struct {
 	mu   sync.Mutex
 	list []string
 }
 
-func (l *told) add(r state.Record) bool {
+func (l *recordLog) add(r state.Record) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.list = append(l.list, fmt.Sprint(r.ID, " ", r.Event.Kind()))
 	return true
 }
 
-func (l *told) len() int {
+func (l *recordLog) len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.list)
 }
 
 // A history read remotely equals the one read locally.
-func TestTheHistoryIsReadElsewhere(t *testing.T) {
+func TestRemoteHistoryEqualsLocal(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		var ids []mail.MessageID
 		for k := range 2*maxChunkRecords + 3 {
 			ids = append(ids, n.accept(k))
 		}
-		n.fold(ids[7], &event.Removed{By: "op"})
-		var here, there, one told
-		for asker, list := range map[*Asker]*told{n.a: &here, n.b: &there} {
+		n.apply(ids[7], &event.Removed{By: "op"})
+		var here, there, one recordLog
+		for asker, list := range map[*Asker]*recordLog{n.a: &here, n.b: &there} {
 			if err := asker.Events(t.Context(), "", false, list.add); err != nil {
 				t.Fatal(err)
 			}
@@ -254,17 +254,17 @@ func TestTheHistoryIsReadElsewhere(t *testing.T) {
 	})
 }
 
-func TestFollowingElsewhere(t *testing.T) {
+func TestFollowingRemoteReplica(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		first := n.accept(1)
-		var list told
+		var list recordLog
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- n.b.Events(ctx, "", true, list.add) }()
 		synctest.Wait()
 		n.accept(2)
 		time.Sleep(time.Minute) // virtual time: a long idle period
-		n.fold(first, &event.Held{By: "op"})
+		n.apply(first, &event.Held{By: "op"})
 		for k := range maxChunkRecords {
 			n.accept(3 + k)
 		}
@@ -287,7 +287,7 @@ func TestFollowingElsewhere(t *testing.T) {
 	})
 }
 
-func TestReadingsAreBounded(t *testing.T) {
+func TestRemoteReadersAreLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		n.accept(1)
 		for range maxReaders {
@@ -309,7 +309,7 @@ func TestReadingsAreBounded(t *testing.T) {
 }
 
 // A large due count is cached instead of being recomputed on every call.
-func TestManyDueMessagesAreCountedNowAndThen(t *testing.T) {
+func TestLargeDueCountIsCached(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		accept := func(k int, wait time.Duration) {
 			id := mail.NewMessageID(time.Now(), 1, [5]byte{byte(k >> 8), byte(k)})
@@ -341,7 +341,7 @@ func TestManyDueMessagesAreCountedNowAndThen(t *testing.T) {
 }
 
 // A node that has joined but knows no shards yet must not report an empty queue.
-func TestANewcomerDoesNotSayThatTheQueueIsEmpty(t *testing.T) {
+func TestNodeWithoutMapDoesNotReportEmptyQueue(t *testing.T) {
 	n := newNodes(t, t.Context())
 	n.newcomer = true
 	if _, err := n.a.Count(t.Context()); !errors.Is(err, ErrNoMap) {

@@ -11,25 +11,25 @@ import (
 )
 
 // missingShard adds a second shard of which no node has a replica.
-type further struct{ replica }
+type missingShard struct{ replica }
 
-func (f further) Shards() []uint16 { return []uint16{1, 2} }
+func (f missingShard) Shards() []uint16 { return []uint16{1, 2} }
 
-func (f further) View(shard uint16, see func(state.Reader)) error {
+func (f missingShard) View(shard uint16, see func(state.Reader)) error {
 	if shard == 2 {
 		return errNone
 	}
 	return f.replica.View(shard, see)
 }
 
-func (f further) Glance(shard uint16, see func(state.Reader)) error { return f.View(shard, see) }
+func (f missingShard) Glance(shard uint16, see func(state.Reader)) error { return f.View(shard, see) }
 
 // A client that starts at ToldEnd gets only later events.
-func TestWhereTheNextEventComes(t *testing.T) {
+func TestToldEndSkipsExistingEvents(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		send := func(k byte) mail.MessageID {
 			id := mail.NewMessageID(time.Now(), 1, [5]byte{k})
-			n.fold(id, &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x"), Application: event.Application{Name: "shop", Known: time.Hour}, Key: event.Key{k}})
+			n.apply(id, &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x"), Application: event.Application{Name: "shop", Known: time.Hour}, Key: event.Key{k}})
 			return id
 		}
 		send(1)
@@ -45,7 +45,7 @@ func TestWhereTheNextEventComes(t *testing.T) {
 		if next, err := n.b.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10); err != nil || len(next) != 1 || next[0].Event().ID != id {
 			t.Errorf("ApplicationEvents() = %+v, %v, want only the new message", next, err)
 		}
-		r := further{replica{nodes: n, name: "n1"}}
+		r := missingShard{replica{nodes: n, name: "n1"}}
 		more := New(Options{Node: "n1", Members: r, Leaders: r, Replicas: r, Now: time.Now, Spawn: n.spawn})
 		if at, err := more.ToldEnd(t.Context(), "shop"); !errors.Is(err, errNone) {
 			t.Errorf("ToldEnd() with an unreachable shard = %+v, %v, want errNone", at, err)

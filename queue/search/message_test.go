@@ -11,7 +11,7 @@ import (
 )
 
 // A result shows the decoded subject, and the reply for the recipient or host that was searched for.
-func TestWhatIsShownOfAMessage(t *testing.T) {
+func TestResultShowsSubjectAndRelevantReply(t *testing.T) {
 	to := func(domain string) mail.Recipient {
 		return mail.Recipient{Address: mail.Address{Local: "x", Domain: domain}}
 	}

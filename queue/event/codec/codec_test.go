@@ -97,7 +97,7 @@ func random(t *rapid.T) everything {
 	return v
 }
 
-func TestValuesComeBack(t *testing.T) {
+func TestValuesRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := random(t)
 		b := Append([]byte("before"), &v, describe)
@@ -189,7 +189,7 @@ func TestErrorsNameTheField(t *testing.T) {
 }
 
 // Input that is not the encoding of any value is rejected with a reason.
-func TestWhatIsMalformed(t *testing.T) {
+func TestMalformedInputIsRejected(t *testing.T) {
 	tag := func(n Number, kind protowire.Type) []byte { return protowire.AppendTag(nil, n, kind) }
 	number := func(n Number, x uint64) []byte { return protowire.AppendVarint(tag(n, protowire.VarintType), x) }
 	bytesOf := func(n Number, b ...byte) []byte { return protowire.AppendBytes(tag(n, protowire.BytesType), b) }
