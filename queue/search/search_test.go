@@ -24,7 +24,7 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// world is a shard and what happens in it, from days ago until now.
+// world simulates several days of mail in one shard.
 type world struct {
 	t    *testing.T
 	rand *rand.Rand
@@ -32,7 +32,7 @@ type world struct {
 	dir  string
 	open []mail.MessageID
 
-	mu    sync.Mutex // of state
+	mu    sync.Mutex // guards state
 	state *memory.Rows
 	feed  *feed.Feed[state.Record]
 	index *index.Index
@@ -47,7 +47,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// start begins an index on what there is on the disk.
+// start runs an index on the existing files.
 func (w *world) start() {
 	w.feed = &feed.Feed[state.Record]{}
 	w.index = index.New(index.Options{Dir: w.dir, FS: vfs.Default, View: func(_ uint16, f func(state.Reader)) error { return w.view(f) },
@@ -78,7 +78,7 @@ func (w *world) fold(id mail.MessageID, events ...event.Event) {
 	w.now = w.now.Add(time.Duration(1+w.rand.IntN(2000)) * time.Millisecond)
 	g := event.Group{ID: id, At: w.now, Events: events}
 	if r := state.Fold(w.state, w.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
-		w.t.Fatal(r, events)
+		w.t.Fatalf("applying %v = %v, want Applied", events, r)
 	}
 	var told []state.Record
 	for _, e := range events {
@@ -95,7 +95,7 @@ func (w *world) address() mail.Address {
 	return mail.Address{Local: w.pick("ann", "Bob", "carl", "dora", "emil"), Domain: w.pick("a.example", "b.example", "mail.b.example", "C.example")}
 }
 
-// live lets a message come, and others be tried.
+// addMessage accepts a random message and makes two delivery attempts.
 func (w *world) live() {
 	var random [5]byte
 	for i := range random {
@@ -117,7 +117,7 @@ func (w *world) live() {
 	}
 }
 
-// try tries an open message.
+// try makes a delivery attempt for a random queued message.
 func (w *world) try() {
 	if len(w.open) == 0 {
 		return
@@ -129,7 +129,7 @@ func (w *world) try() {
 	id := w.open[n]
 	m, ok := state.Load(w.state, id)
 	if !ok {
-		w.t.Fatal("an open message is gone")
+		w.t.Fatal("Load() did not find a queued message")
 	}
 	if w.rand.IntN(40) == 0 {
 		w.fold(id, &event.Removed{By: "op"})
@@ -153,7 +153,7 @@ func (w *world) try() {
 	w.open = slices.Delete(w.open, n, n+1)
 }
 
-// same searches with the index and without, page by page.
+// checkSearches checks that each query returns the same pages with and without the index.
 func (w *world) same(queries ...string) {
 	w.t.Helper()
 	for _, typed := range queries {
@@ -168,7 +168,7 @@ func (w *world) same(queries ...string) {
 				break
 			}
 			if time.Now().After(deadline) {
-				w.t.Fatal("the index is not ready after a minute")
+				w.t.Fatal("timed out waiting for the index")
 			}
 			time.Sleep(5 * time.Millisecond)
 		}
@@ -195,20 +195,20 @@ func (w *world) same(queries ...string) {
 			}
 		}
 		if !slices.Equal(found[0], found[1]) {
-			w.t.Errorf("%s: %d messages with the index, %d without; by %d clauses", typed, len(found[1]), len(found[0]), len(clauses))
+			w.t.Errorf("query %s: %d messages with the index, %d without (%d clauses), want the same results", typed, len(found[1]), len(found[0]), len(clauses))
 		}
 		if !slices.IsSortedFunc(found[0], func(a, b mail.MessageID) int { return -compare(a, b) }) {
-			w.t.Errorf("%s: not from the newest to the oldest", typed)
+			w.t.Errorf("query %s: the results are not sorted newest first", typed)
 		}
 	}
 }
 
-// counts are those of the index, once it is ready, and those of the history.
+// counts returns the outcome counts according to the index and to the history.
 func (w *world) counts() (indexed, recorded map[string]int) {
 	w.t.Helper()
 	w.same("ann@a.example")
 	indexed, recorded = map[string]int{}, map[string]int{}
-	for _, all := range []bool{true, false} { // the sums of all domains come both ways
+	for _, all := range []bool{true, false} { // the totals are available in both modes
 		if err := w.index.Outcomes(1, time.Time{}, w.now, "", all, func(h index.Hour, o index.Outcomes) {
 			if all != (h.Domain == "") {
 				indexed[fmt.Sprint(h)] += int(o.Delivered + 10_000*(o.Failed+o.Deferred))
@@ -248,11 +248,11 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 	return indexed, recorded
 }
 
-// counted compares them.
+// checkCounts checks that the index's outcome counts match the history.
 func (w *world) counted(when string) {
 	w.t.Helper()
 	if indexed, recorded := w.counts(); !maps.Equal(indexed, recorded) {
-		w.t.Errorf("%s: outcomes are counted as\n%v\nand were\n%v", when, indexed, recorded)
+		w.t.Errorf("%s: indexed outcomes:\n%v\nwant:\n%v", when, indexed, recorded)
 	}
 }
 
@@ -274,15 +274,15 @@ var asked = []string{
 	"since:1d carl@a.example", "until:1d is:failed", "-from:a.example to:emil@b.example is:ended",
 }
 
-// What the index finds is what going through the history finds: while messages come, after a stop
-// with and without what happened meanwhile, when it is lost, and when a day is forgotten.
+// The index finds the same messages as a scan of the history: while mail arrives, after a restart with and
+// without missed records, after a day has expired, and after it is deleted.
 func TestTheIndexFindsWhatTheHistoryHas(t *testing.T) {
 	w := newWorld(t)
 	for range 700 {
 		w.live()
 	}
 	w.same(asked...)
-	for range 2 { // over midnight
+	for range 2 { // across midnight
 		w.now = w.now.Add(22 * time.Hour)
 		for range 200 {
 			w.live()
@@ -305,7 +305,7 @@ func TestTheIndexFindsWhatTheHistoryHas(t *testing.T) {
 	w.now = w.now.Add(30 * time.Hour)
 	w.fold("", &event.Pruned{Day: days[0]})
 	w.stop()
-	w.start() // which prunes at once
+	w.start() // prunes immediately
 	w.same(asked...)
 	w.counted("without the first day")
 	w.stop()
@@ -317,7 +317,7 @@ func TestTheIndexFindsWhatTheHistoryHas(t *testing.T) {
 	w.counted("when all was read again")
 }
 
-// An index that is damaged is built anew.
+// A corrupt index is rebuilt.
 func TestADamagedIndexIsBuiltAnew(t *testing.T) {
 	w := newWorld(t)
 	for range 50 {
@@ -327,7 +327,7 @@ func TestADamagedIndexIsBuiltAnew(t *testing.T) {
 	w.stop()
 	files, err := filepath.Glob(filepath.Join(w.dir, "MANIFEST*"))
 	if err != nil || len(files) == 0 {
-		t.Fatal(files, err)
+		t.Fatalf("Glob() = %v, %v, want a manifest", files, err)
 	}
 	for _, f := range files {
 		if err := os.WriteFile(f, []byte("this is no manifest"), 0o600); err != nil {
@@ -338,7 +338,7 @@ func TestADamagedIndexIsBuiltAnew(t *testing.T) {
 	w.same("ann@a.example")
 }
 
-// A search whose time ends before its first hit has a cursor, and goes on from there.
+// A search that times out before its first match returns a cursor to continue from.
 func TestASearchWithoutTimeGoesOn(t *testing.T) {
 	w := newWorld(t)
 	for range 50 {
@@ -356,11 +356,11 @@ func TestASearchWithoutTimeGoesOn(t *testing.T) {
 	cancel()
 	first, err := shard.Find(over, Request{Query: q, Limit: 40}, w.now)
 	if _, bad := mail.ParseMessageID(string(first.Until)); err != nil || bad != nil || !first.More {
-		t.Fatalf("%+v, %v, %v", first, err, bad)
+		t.Fatalf("canceled Find() = %+v, %v, want More and a valid cursor; cursor error: %v", first, err, bad)
 	}
 	next, err := shard.Find(t.Context(), Request{Query: q, Before: first.Until, Limit: 40}, w.now)
 	all, other := shard.Find(t.Context(), Request{Query: q, Limit: 40}, w.now)
 	if err != nil || other != nil || len(next.Messages) == 0 || len(next.Messages) != len(all.Messages) {
-		t.Errorf("%d of %d messages, %v, %v", len(next.Messages), len(all.Messages), err, other)
+		t.Errorf("continued Find() = %d messages, want %d and at least one; errors %v, %v", len(next.Messages), len(all.Messages), err, other)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// skipped is a store with two open messages, and an id of another shard.
+// newStore returns a store with two queued messages, their IDs, and an ID of another shard.
 func skipped(t *testing.T) (*memory.Rows, []mail.MessageID) {
 	t.Helper()
 	s := &memory.Rows{}
@@ -26,13 +26,13 @@ func skipped(t *testing.T) (*memory.Rows, []mail.MessageID) {
 		a := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x")}
 		e := event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: epoch, Events: []event.Event{a}}}}
 		if r := state.Fold(s, s, 1, 1, e)[0]; r != state.Applied {
-			t.Fatal(r)
+			t.Fatalf("applying Accepted = %v, want Applied", r)
 		}
 	}
 	return s, ids
 }
 
-// dump is all rows.
+// dump formats all rows.
 func dump(s *memory.Rows) string {
 	var b strings.Builder
 	s.Scan(nil, nil, func(k, v []byte) bool {
@@ -52,36 +52,35 @@ func TestASkippedEntryHoldsWhatItNames(t *testing.T) {
 	}})
 	held, results := Entry(s, s, 1, 7, 1, entry)
 	if len(held) != 2 || len(results) != 2 || results[0] != state.Malformed {
-		t.Fatalf("held %v, results %v", held, results)
+		t.Fatalf("Entry() = held %v, results %v, want 2 holds and 2 Malformed results", held, results)
 	}
 	for _, id := range ids[:2] {
 		if m, _ := state.Load(s, id); !m.Held || !strings.Contains(m.HeldWhy, "entry 7") {
-			t.Errorf("%+v", m)
+			t.Errorf("message = %+v, want it held with a reason that names entry 7", m)
 		}
 	}
 	if n := state.Count(s); n.Messages != 2 || n.Held != 2 || state.CountDue(s, epoch) != 0 {
-		t.Errorf("%+v", n)
+		t.Errorf("Count() = %+v, want 2 messages, both held and none due", n)
 	}
 	if held, _ := Entry(s, s, 1, 8, 1, entry); len(held) != 0 {
-		t.Errorf("held again: %v", held)
+		t.Errorf("second Entry() held %v, want nothing", held)
 	}
 }
 
-// An entry that nobody can decode names what it contains.
+// An undecodable entry is scanned for message IDs.
 func TestASkippedEntryMayBeAnything(t *testing.T) {
 	s, ids := skipped(t)
 	entry := append([]byte{0xff, 0xff}, ids[1]...)
 	held, results := Entry(s, s, 1, 7, 1, append(entry, ids[2]...))
 	if len(held) != 1 || held[0].ID != ids[1] || results != nil {
-		t.Fatalf("held %v, results %v", held, results)
+		t.Fatalf("Entry() = held %v, results %v, want only this shard's message held, and no results", held, results)
 	}
 	if held, results := Entry(&memory.Rows{}, &memory.Rows{}, 1, 7, 1, entry); held != nil || results != nil {
-		t.Errorf("an empty shard holds %v, %v", held, results)
+		t.Errorf("Entry() on an empty shard = %v, %v, want nil, nil", held, results)
 	}
 }
 
-// A row that cannot be read does not stand in the way of the others, and is not
-// half written over.
+// A corrupt row does not affect other messages, and is not partly overwritten.
 func TestSkippingOverDamagedRows(t *testing.T) {
 	s, ids := skipped(t)
 	entry := event.Encode(event.Entry{Groups: []event.Group{
@@ -89,15 +88,15 @@ func TestSkippingOverDamagedRows(t *testing.T) {
 	}})
 	s.Set([]byte("s"+ids[0]), []byte{0xff})
 	if held, _ := Entry(s, s, 1, 7, 1, entry); len(held) != 1 || held[0].ID != ids[1] {
-		t.Errorf("held %v", held)
+		t.Errorf("Entry() held %v, want only the intact message", held)
 	}
 	if row, _ := s.Get([]byte("s" + ids[0])); !bytes.Equal(row, []byte{0xff}) {
-		t.Errorf("row %x", row)
+		t.Errorf("corrupt row = %x, want it unchanged", row)
 	}
 	s.Set([]byte("a"), []byte{0xff})
 	before := dump(s)
 	if held, results := Entry(s, s, 1, 8, 1, entry); held != nil || len(results) != 2 || dump(s) != before {
-		t.Errorf("held %v, results %v", held, results)
+		t.Errorf("Entry() with a corrupt shard row = held %v, results %v, want no holds, 2 results and no changes", held, results)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// full is a room without memory: all goes to disk.
+// full returns a Room without memory, so that everything goes to disk.
 func full(dir string) *Room {
 	r := NewRoom(dir)
 	r.free.Store(0)
@@ -43,19 +43,19 @@ func TestWhatWasAddedIsReadFromItsStartAndLeavesNothing(t *testing.T) {
 		}
 		for range 2 {
 			if text := read(t, f); text != "one two" {
-				t.Errorf("read %q", text)
+				t.Errorf("read %q, want \"one two\"", text)
 			}
 		}
 		if err := f.Close(); err != nil {
 			t.Error(err)
 		}
 		if err := f.Close(); err != nil {
-			t.Errorf("closed twice: %v", err)
+			t.Errorf("second Close() = %v, want nil", err)
 		}
 	}
 }
 
-// What has no room in memory goes on in a file, and who is done makes room.
+// Content overflows from memory to disk, and closing a file frees its memory.
 func TestMemoryIsBounded(t *testing.T) {
 	r := NewRoom(t.TempDir())
 	first, second := r.Create(), r.Create()
@@ -65,10 +65,10 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	add(t, second, half)
 	if first.f == nil || second.f == nil || len(first.parts) != 2 {
-		t.Errorf("%d parts are in memory", len(first.parts))
+		t.Errorf("%d parts are in memory, want 2, with the rest of both files on disk", len(first.parts))
 	}
 	if read(t, first) != half+"in memory"+half+"on disk" || read(t, second) != half {
-		t.Error("it is not what was added")
+		t.Error("the content read differs from the content added")
 	}
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
@@ -76,13 +76,13 @@ func TestMemoryIsBounded(t *testing.T) {
 	third := r.Create()
 	add(t, third, half)
 	if text := read(t, third); text != half || third.f != nil {
-		t.Errorf("read %d bytes, on disk %v", len(text), third.f != nil)
+		t.Errorf("read %d bytes, on disk = %v, want the full content from memory", len(text), third.f != nil)
 	}
 }
 
 func TestAMissingDirectoryIsNamed(t *testing.T) {
 	if err := full(filepath.Join(t.TempDir(), "none")).Create().Add([]byte("x")); err == nil {
-		t.Error("no error")
+		t.Error("Add() with a missing directory succeeded, want an error")
 	}
 }
 
@@ -103,20 +103,20 @@ func TestAFileThatIsUsedAgainIsEmpty(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.Remove(dir); err != nil { // so that none can be made
+	if err := os.Remove(dir); err != nil { // so that no new file can be created
 		t.Fatal(err)
 	}
 	for range maxIdle {
 		f := r.Create()
 		add(t, f, "x")
 		if s, err := f.f.Stat(); err != nil || s.Size() != 1 {
-			t.Errorf("it has %d bytes, %v", s.Size(), err)
+			t.Errorf("the reused file has %d bytes, error %v, want 1 byte", s.Size(), err)
 		}
 		if text := read(t, f); text != "x" {
-			t.Errorf("read %q", text)
+			t.Errorf("read %q, want \"x\"", text)
 		}
 	}
 	if err := r.Create().Add([]byte("x")); err == nil {
-		t.Error("more files than may wait")
+		t.Error("Add() succeeded, so more than maxIdle files were kept")
 	}
 }

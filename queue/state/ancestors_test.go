@@ -9,8 +9,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// What routers have said of a recipient is said of those in its place, however
-// far down.
+// A router's settings for a recipient are inherited by all its descendants.
 func TestHandlingComesFromAncestors(t *testing.T) {
 	s, id := mapStore{}, messageOf(3)
 	owner := mail.Address{Local: "owner", Domain: "x"}
@@ -22,31 +21,31 @@ func TestHandlingComesFromAncestors(t *testing.T) {
 	} {
 		g := event.Group{ID: id, At: epoch, Events: []event.Event{e}}
 		if r := Fold(s, s, uint64(i+1), 1, event.Entry{Term: 1, Groups: []event.Group{g}}); r[0] != Applied {
-			t.Fatal(r)
+			t.Fatalf("Fold() = %v, want Applied", r)
 		}
 		checkInvariants(t, s)
 	}
 	m, _ := Load(s, id)
 	if got := fmt.Sprint(m.Ancestors(24), m.Ancestors(20), m.Ancestors(0)); got != "[23 21 19] [19] []" {
-		t.Errorf("ancestors: %s", got)
+		t.Errorf("Ancestors() = %s, want [23 21 19] [19] []", got)
 	}
 	want := mail.Handling{Errors: &owner, Data: "a", Add: []string{"X: 1", "Y: 2"}}
 	if got := m.Handling(24); !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v", got)
+		t.Errorf("Handling(24) = %+v, want %+v", got, want)
 	}
 	if got := m.Handling(20); !reflect.DeepEqual(got, mail.Handling{Data: "a", Add: []string{"X: 1"}}) {
-		t.Errorf("a sibling has got %+v", got)
+		t.Errorf("Handling(20) = %+v, want only the first router's settings", got)
 	}
 	if !m.Handling(22).IsZero() {
-		t.Error("who stands apart has got what is said of the others")
+		t.Error("a recipient marked Apart inherited its siblings' handling")
 	}
 	if !m.Handling(19).IsZero() {
 		t.Error("the alias itself has a handling")
 	}
 }
 
-// What rules have said of a recipient comes before what routers say, and holds for all in
-// its place, wherever they stand.
+// A rule's settings for a recipient come before those of routers, and apply to all its descendants, including
+// those marked Apart.
 func TestTreatmentsAreInherited(t *testing.T) {
 	s, id := mapStore{}, messageOf(3)
 	mark := event.Treatment{Rule: "mark", Handling: mail.Handling{Add: []string{"X: 1"}, Vars: mail.Vars{{Name: "a", Text: "1"}, {Name: "b", Text: "1"}}}}
@@ -58,14 +57,14 @@ func TestTreatmentsAreInherited(t *testing.T) {
 	} {
 		g := event.Group{ID: id, At: epoch, Events: []event.Event{e}}
 		if r := Fold(s, s, uint64(i+1), 1, event.Entry{Term: 1, Groups: []event.Group{g}}); r[0] != Applied {
-			t.Fatal(r)
+			t.Fatalf("Fold() = %v, want Applied", r)
 		}
 	}
 	m, _ := Load(s, id)
 	for n, want := range []string{"[X: 1] 11", "[X: 1] 21", "[X: 1 Y: 2] 21", "[X: 1] 21", "[X: 1] 11"} {
 		h := m.Handling(uint32(n))
 		if got := fmt.Sprint(h.Add, " ", h.Vars.Get("a"), h.Vars.Get("b")); got != want {
-			t.Errorf("recipient %d: %s, not %s", n, got, want)
+			t.Errorf("Handling(%d) = %s, want %s", n, got, want)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// followed is a shard whose log has messages of applications.
+// appShard is a shard with messages from applications.
 type followed struct {
 	t     *testing.T
 	s     mapStore
@@ -24,7 +24,7 @@ func (f *followed) fold(at time.Time, id mail.MessageID, events ...event.Event) 
 	return Fold(f.s, f.s, f.index, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: at, Events: events}}})[0]
 }
 
-// accept has a message of an application accepted under a key.
+// accept applies an application's message with an idempotency key.
 func (f *followed) accept(at time.Time, application, key string) (mail.MessageID, Result) {
 	f.t.Helper()
 	a := &event.Accepted{
@@ -35,7 +35,7 @@ func (f *followed) accept(at time.Time, application, key string) (mail.MessageID
 	return a.ID, f.fold(at, a.ID, a)
 }
 
-// events lists what the application is told behind a place: the messages and their records.
+// events lists up to most of the application's events after a position.
 func (f *followed) events(application string, after Place, most int) (list []string, end Place) {
 	end = ApplicationEvents(f.s, application, after, 0, func(_ Place, id mail.MessageID, n uint32) bool {
 		h, ok := History(f.s, id)
@@ -49,8 +49,7 @@ func (f *followed) events(application string, after Place, most int) (list []str
 	return list, end
 }
 
-// An application is told of all events of its mail, once each and in their order, however much it
-// takes at a time.
+// An application gets every event of its mail once and in order, whatever the page size.
 func TestApplicationsAreToldOfTheirMail(t *testing.T) {
 	f := &followed{t: t, s: mapStore{}}
 	day := keys.DayEnd(keys.DayOf(epoch))
@@ -61,7 +60,7 @@ func TestApplicationsAreToldOfTheirMail(t *testing.T) {
 		other, _ := f.accept(at, "other", fmt.Sprint("other ", i))
 		id, r := f.accept(at, "shop", fmt.Sprint(i))
 		if r != Applied {
-			t.Fatal(r)
+			t.Fatalf("accept() = %v, want Applied", r)
 		}
 		want = append(want, fmt.Sprint(id, " accepted"))
 		if i%2 == 0 {
@@ -80,36 +79,36 @@ func TestApplicationsAreToldOfTheirMail(t *testing.T) {
 				break
 			}
 			if !at.Before(end) {
-				t.Fatalf("%+v is not behind %+v", end, at)
+				t.Fatalf("the position %+v is not after %+v", end, at)
 			}
 			all, at = append(all, some...), end
 		}
 		if !slices.Equal(all, want) {
-			t.Errorf("%d at a time: %q, want %q", most, all, want)
+			t.Errorf("events with page size %d = %q, want %q", most, all, want)
 		}
 		f.fold(day.Add(60*time.Hour), last, &event.Retried{By: "op", Due: day})
 		if more, _ := f.events("shop", at, 100); len(more) != 1 {
-			t.Errorf("news: %q", more)
+			t.Errorf("new events = %q, want one", more)
 		}
 		want = append(want, fmt.Sprint(last, " retried"))
 	}
 	if none, _ := f.events("nobody", Place{}, 1); len(none) != 0 {
-		t.Errorf("nobody is told of %q", none)
+		t.Errorf("events of an unknown application = %q, want none", none)
 	}
 	forgotten := keys.DayOf(day)
 	if r := f.fold(day.Add(72*time.Hour), "", &event.Pruned{Day: forgotten}); r != Applied {
-		t.Fatal(r)
+		t.Fatalf("applying Pruned = %v, want Applied", r)
 	}
 	if since := ToldSince(f.s); since != forgotten+1 {
-		t.Errorf("events since day %d, pruned was %d", since, forgotten)
+		t.Errorf("ToldSince() = %d, want the day after %d", since, forgotten)
 	}
 	if left, _ := f.events("shop", Place{}, 100); len(left) == 0 || len(left) >= len(want) {
-		t.Errorf("%d of %d events are left", len(left), len(want))
+		t.Errorf("%d of %d events are left after pruning, want some but not all", len(left), len(want))
 	}
 }
 
-// Whoever has seen all that there was has missed nothing, however long nothing happens then, and
-// though its day is forgotten.
+// A client that has seen every event has missed nothing, however long the shard then stays idle, even if that
+// day is pruned.
 func TestNothingIsMissedWhileNothingHappens(t *testing.T) {
 	f := &followed{t: t, s: mapStore{}}
 	day := keys.DayEnd(keys.DayOf(epoch))
@@ -117,47 +116,47 @@ func TestNothingIsMissedWhileNothingHappens(t *testing.T) {
 	id, _ := f.accept(day, "shop", "a")
 	other, _ := f.accept(day.Add(time.Hour), "other", "b")
 	if Forgotten(f.s, before) || !Forgotten(f.s, Place{Day: 5, Index: 1, N: 1}) {
-		t.Error("the first event is news to whoever was there before, and no place is older")
+		t.Error("Forgotten() must be false for a position from before the first event, and true for an older day")
 	}
 	f.fold(day.Add(time.Hour), id, &event.Removed{By: "op"})
 	_, seen := f.events("shop", Place{}, 1)
 	f.fold(day.Add(2*time.Hour), other, &event.Removed{By: "op"})
 	_, end := f.events("shop", seen, 100)
 	if r := f.fold(day.Add(72*time.Hour), "", &event.Pruned{Day: keys.DayOf(day)}); r != Applied {
-		t.Fatal(r)
+		t.Fatalf("applying Pruned = %v, want Applied", r)
 	}
 	if Forgotten(f.s, end) || !Forgotten(f.s, seen) || !Forgotten(f.s, before) {
-		t.Errorf("forgotten: %v behind the end, %v behind the first event, %v before all", Forgotten(f.s, end), Forgotten(f.s, seen), Forgotten(f.s, before))
+		t.Errorf("Forgotten() = %v at the end, %v after the first event, %v at the start; want false, true, true", Forgotten(f.s, end), Forgotten(f.s, seen), Forgotten(f.s, before))
 	}
 	next, _ := f.accept(day.Add(96*time.Hour), "shop", "c")
 	if news, _ := f.events("shop", end, 100); Forgotten(f.s, end) || !slices.Equal(news, []string{fmt.Sprint(next, " accepted")}) {
-		t.Errorf("news: %q", news)
+		t.Errorf("new events = %q, want only the new message", news)
 	}
 	if now := ApplicationEvents(f.s, "shop", Place{}, keys.DayOf(day)+100, nil); Forgotten(f.s, now) || now.Day != keys.DayOf(day)+4 {
-		t.Errorf("who wants to know what comes next begins at %+v", now)
+		t.Errorf("end position = %+v, want a valid position on the newest day", now)
 	}
 }
 
-// The key of an application is known for as long as it says, and is not that of other mail.
+// An application's idempotency key lasts for its stated time, and is separate from the keys of other mail.
 func TestKeysOfApplicationsLast(t *testing.T) {
 	f := &followed{t: t, s: mapStore{}}
 	first, r := f.accept(epoch, "shop", "invoice")
 	if r != Applied {
-		t.Fatal(r)
+		t.Fatalf("accept() = %v, want Applied", r)
 	}
 	if _, r := f.accept(epoch.Add(6*24*time.Hour), "shop", "invoice"); r != Repeated {
-		t.Errorf("after six days: %s", r)
+		t.Errorf("accept() after six days = %s, want Repeated", r)
 	}
 	if _, r := f.accept(epoch.Add(6*24*time.Hour), "", "invoice"); r != Applied {
-		t.Errorf("other mail: %s", r)
+		t.Errorf("accept() without an application = %s, want Applied", r)
 	}
 	var key event.Key
 	copy(key[:], "invoice")
 	delete(f.s, string(keys.AgainKey(0, key)))
 	if id := First(f.s, key); id != first {
-		t.Errorf("the first is %s, not %q", first, id)
+		t.Errorf("First() = %q, want %q", id, first)
 	}
 	if _, r := f.accept(epoch.Add(8*24*time.Hour), "shop", "invoice"); r != Applied {
-		t.Errorf("after eight days: %s", r)
+		t.Errorf("accept() after eight days = %s, want Applied", r)
 	}
 }

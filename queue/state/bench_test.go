@@ -10,8 +10,7 @@ import (
 	"quorumta/queue/state/recent"
 )
 
-// BenchmarkFold is the life of a message: accepted, and for each attempt of some
-// recipients claimed and delivered.
+// BenchmarkFold applies a message's lifecycle: accepted, then claimed and delivered in groups of recipients.
 func BenchmarkFold(b *testing.B) {
 	for _, size := range []struct{ recipients, attempt int }{
 		{1, 1}, {10, 1}, {1000, 1}, {1000, 50}, {10_000, 1}, {10_000, 50},
@@ -24,7 +23,7 @@ func BenchmarkFold(b *testing.B) {
 			for b.Loop() {
 				for i, e := range entries {
 					if r := folder.Fold(s, s, uint64(i), 1, e); r[0] != Applied {
-						b.Fatal(r)
+						b.Fatalf("Fold() = %v, want Applied", r)
 					}
 				}
 				clear(s.mapStore)
@@ -76,7 +75,7 @@ func life(recipients, attempt int) []event.Entry {
 	return entries
 }
 
-// void is a store that is not asked: what is written is remembered.
+// void is an empty store that discards writes, so that only the row cache has data.
 type void struct{}
 
 func (void) Get([]byte) ([]byte, bool)                      { return nil, false }
@@ -86,8 +85,8 @@ func (void) Delete([]byte)                                  {}
 func (void) Insert(_, _ []byte)                             {}
 func (void) DeleteRange(_, _ []byte)                        {}
 
-// BenchmarkLife is the life of messages to one recipient, from the bytes of the
-// log to the rows that are remembered, on a member that has the office.
+// BenchmarkLife measures the lifecycle of single-recipient messages on a leader, from log bytes to cached
+// rows.
 func BenchmarkLife(b *testing.B) {
 	var rows recent.Rows
 	var folder Folder
@@ -108,7 +107,7 @@ func BenchmarkLife(b *testing.B) {
 			}
 			r := rows.Entry(index, void{}, void{}, true)
 			if r := folder.Fold(r, r, index, 1, decoded); r[0] != Applied {
-				b.Fatal(r)
+				b.Fatalf("Fold() = %v, want Applied", r)
 			}
 			r.End()
 		}

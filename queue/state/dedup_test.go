@@ -11,8 +11,7 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// TestKeysAreBounded: a generation that is full makes room for the next one, which takes the
-// place of the one before.
+// When a generation of keys is full, a new one starts and replaces the generation before it.
 func TestKeysAreBounded(t *testing.T) {
 	s, index := mapStore{}, uint64(0)
 	accept := func(key string) Result {
@@ -29,19 +28,19 @@ func TestKeysAreBounded(t *testing.T) {
 	for generation := range 4 {
 		key := fmt.Sprint("key ", generation)
 		if first, second := accept(key), accept(key); first != Applied || second != Repeated {
-			t.Errorf("%s: %s, then %s", key, first, second)
+			t.Errorf("accepting %s twice = %s, %s, want Applied, Repeated", key, first, second)
 		}
 		fill()
 	}
 	if r := accept("key 3"); r != Repeated {
-		t.Errorf("the newest key is %s", r)
+		t.Errorf("accept() with the newest key = %s, want Repeated", r)
 	}
 	if r := accept("key 1"); r != Applied {
-		t.Errorf("a key that must have gone is %s", r)
+		t.Errorf("accept() with an evicted key = %s, want Applied", r)
 	}
 	rows := 0
 	s.Scan([]byte{keys.Again}, []byte{keys.Again + 1}, func(_, _ []byte) bool { rows++; return true })
 	if rows != 2 {
-		t.Errorf("%d keys are left", rows)
+		t.Errorf("%d keys are left, want 2", rows)
 	}
 }

@@ -18,10 +18,10 @@ func TestFeedbackIsBounded(t *testing.T) {
 	}
 	b := FeedbackOf(history)
 	if b.Take(&event.ComplaintReceived{Recipients: all[:2]}) || !b.Take(&event.ComplaintReceived{Recipients: all[:1]}) || b.Take(&event.ComplaintReceived{}) {
-		t.Errorf("a history takes another number than %d", MaxFeedback)
+		t.Errorf("Take() does not enforce the limit of %d", MaxFeedback)
 	}
 	long := strings.Repeat("x", event.MaxFeedbackText+1)
 	if !malformedFeedback(&event.BounceReceived{Final: long}) || !malformedFeedback(&event.ComplaintReceived{Type: long}) {
-		t.Error("a history takes texts of any length")
+		t.Error("malformedFeedback() accepts an oversized text")
 	}
 }

@@ -23,30 +23,30 @@ func TestLifeOfAMessage(t *testing.T) {
 	}
 	a := &event.Accepted{ID: id, Size: 5, Content: []byte("hello"), Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2)}}
 	if r := fold(now, a); r != Applied {
-		t.Fatal(r)
+		t.Fatalf("applying Accepted = %v, want Applied", r)
 	}
 	if r := fold(now, a); r != Duplicate {
-		t.Fatal(r)
+		t.Fatalf("applying Accepted again = %v, want Duplicate", r)
 	}
 	if rows := Due(s, DueRow{}, now, 10); len(rows) != 1 || rows[0].ID != id {
-		t.Fatal(rows)
+		t.Fatalf("Due() = %v, want only %s", rows, id)
 	}
 	if r := fold(now, &event.Claimed{Number: 1, Recipients: []uint32{0, 1}}); r != Applied {
-		t.Fatal(r)
+		t.Fatalf("applying Claimed = %v, want Applied", r)
 	}
 	if c := Count(s); c != (Counts{Messages: 1, InFlight: 1, Content: 5}) {
-		t.Fatal(c)
+		t.Fatalf("Count() = %+v, want 1 message in flight with 5 bytes", c)
 	}
 	if r := fold(now, &event.Delivered{Recipients: []uint32{0, 1}, Attempt: event.Attempt{Number: 1}}); r != Applied {
-		t.Fatal(r)
+		t.Fatalf("applying Delivered = %v, want Applied", r)
 	}
 	if h, ok := History(s, id); !ok || len(h) != 3 {
-		t.Fatal(h)
+		t.Fatalf("History() = %v, want 3 records", h)
 	}
 	if len(s) != 2 {
-		t.Fatalf("%q", s)
+		t.Fatalf("rows after completion = %q, want 2", s)
 	}
 	if r := fold(now, a); r != Duplicate {
-		t.Fatal(r)
+		t.Fatalf("applying Accepted after completion = %v, want Duplicate", r)
 	}
 }

@@ -22,7 +22,7 @@ type step struct {
 	group         event.Group
 }
 
-// historian makes up histories that are mostly plausible.
+// historian generates random, mostly plausible histories.
 type historian struct {
 	t    *rapid.T
 	s    mapStore
@@ -30,9 +30,8 @@ type historian struct {
 	term uint64
 }
 
-// Whatever the history, the invariants hold after each group, a refused group
-// changes nothing, and another member that got the same groups in other
-// entries has the same state, byte for byte.
+// For any history, the invariants hold after each group, a rejected group changes nothing, and a member that
+// gets the same groups in different entries has identical state.
 func TestRandomHistories(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := &historian{t: t, s: mapStore{}, now: epoch, term: 1}
@@ -73,8 +72,7 @@ func (h *historian) fold(st step) Result {
 	return result
 }
 
-// replay folds the steps in entries of random length, whose bytes it drops
-// after each, and with rows that are remembered.
+// replay applies the steps through a row cache, in entries of random length whose bytes are cleared afterward.
 func replay(t *rapid.T, steps []step, rows *recent.Rows) (mapStore, []Result) {
 	s := mapStore{}
 	var results []Result
@@ -106,38 +104,38 @@ func replay(t *rapid.T, steps []step, rows *recent.Rows) (mapStore, []Result) {
 	return s, results
 }
 
-// remembering is a store with rows that are remembered.
+// cachedStore is a store with a row cache.
 type remembering struct {
 	mapStore
 	*recent.Rows
 }
 
-// checkMemory compares what is remembered with what is stored.
+// checkMemory compares the row cache with the store.
 func checkMemory(t *rapid.T, s mapStore, rows *recent.Rows) {
 	for n := 1; n <= 6; n++ {
 		id := messageOf(n)
 		stored, there := Load(s, id)
 		if m, ok := Load(remembering{s, rows}, id); ok {
-			m.Recipients[0].Host, m.Held = "changed", !m.Held // it is the caller's own
+			m.Recipients[0].Host, m.Held = "changed", !m.Held // the caller owns this copy
 		}
 		known, remembered := Load(remembering{s, rows}, id)
 		if there != remembered || !reflect.DeepEqual(stored, known) {
-			t.Fatalf("message %s is %+v, remembered as %+v", id, stored, known)
+			t.Fatalf("Load(%s) = %+v from the store, but %+v from the cache", id, stored, known)
 		}
 		content, there := Content(s, id, 0)
 		if c, ok := Content(remembering{s, rows}, id, 0); ok != there || string(c) != string(content) {
-			t.Fatalf("content of %s is %q, remembered as %q", id, content, c)
+			t.Fatalf("Content(%s) = %q from the store, but %q from the cache", id, content, c)
 		}
 		free, may := ToClaim(s, id, []uint32{0})
 		if f, ok := ToClaim(remembering{s, rows}, id, []uint32{0}); ok != may || f != free {
-			t.Fatalf("%s may be claimed: %v %+v, remembered as %v %+v", id, may, free, ok, f)
+			t.Fatalf("ToClaim(%s) = %v %+v from the store, but %v %+v from the cache", id, may, free, ok, f)
 		}
 		if remembered && !Same(remembering{s, rows}, known, []uint32{0}) {
-			t.Fatalf("%s has changed while nobody changed it", id)
+			t.Fatalf("Same(%s) = false for an unchanged message", id)
 		}
 		for _, attempt := range []uint32{1, 2} {
 			if Current(s, id, attempt, []uint32{0}) != Current(remembering{s, rows}, id, attempt, []uint32{0}) {
-				t.Fatalf("attempt %d of %s is not remembered as it is", attempt, id)
+				t.Fatalf("Current() for attempt %d of %s differs between the store and the cache", attempt, id)
 			}
 		}
 	}
@@ -211,7 +209,7 @@ func (h *historian) note() string {
 	return rapid.SampledFrom([]string{"a", "ab", "b"}).Draw(h.t, "note")
 }
 
-// noteID is mostly of no message.
+// noteID returns an ID that usually belongs to no message.
 func (h *historian) noteID() mail.MessageID {
 	if h.chance(10, "a message's id") {
 		return h.id()
@@ -254,8 +252,7 @@ func (h *historian) accepted(id mail.MessageID) *event.Accepted {
 	return a
 }
 
-// treatment makes up what a rule says of some of the recipients, mostly of such as there
-// are.
+// treatment generates a policy action for some recipients, which usually exist.
 func (h *historian) treatment(recipients int) event.Treatment {
 	t := event.Treatment{Rule: "r", Hold: h.chance(40, "hold by a rule")}
 	if h.chance(50, "variable") {
@@ -277,7 +274,7 @@ func (h *historian) due() time.Time {
 	return h.now.Add(time.Duration(rapid.IntRange(0, 5).Draw(h.t, "due")) * time.Minute)
 }
 
-// event makes up what may become of a message; nil: of any.
+// event generates an event for m, or for any message if m is nil.
 func (h *historian) event(m *Message) event.Event {
 	attempts, recipients := uint32(1), 3
 	if m != nil {

@@ -10,13 +10,13 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// failer is a test of testing or of rapid.
+// failer is a *testing.T or a *rapid.T.
 type failer interface {
 	Helper()
 	Fatalf(string, ...any)
 }
 
-// checkInvariants compares every index with what it is an index of.
+// checkInvariants compares every index and counter with the rows that it describes.
 func checkInvariants(t failer, s mapStore) {
 	t.Helper()
 	var c Counts
@@ -31,7 +31,7 @@ func checkInvariants(t failer, s mapStore) {
 		c.Content += uint64(m.Accepted.Size)
 		owners[id] = max(m.Accepted.Parts, 1)
 		var earliest time.Time
-		flying, some := uint64(0), m.Held // some: of its recipients, or all of it
+		flying, some := uint64(0), m.Held // some: the message or a recipient is held
 		for i, r := range m.Recipients {
 			switch r.Phase {
 			case Pending:
@@ -80,14 +80,14 @@ func checkInvariants(t failer, s mapStore) {
 		t.Fatalf("%d held and suspended, %d of them suspended; a scan counts %d and %d", held, suspended, heldBack, waiting)
 	}
 	if Empty(s) != (c.Messages == 0 && c.Uploads == 0 && len(Days(s)) == 0 && countNotes(s) == 0) {
-		t.Fatalf("empty: %v, with %+v", Empty(s), c)
+		t.Fatalf("Empty() = %v, which contradicts the counts %+v", Empty(s), c)
 	}
 	if n := CountDue(s, time.UnixMilli(1<<48-1)); n != uint64(len(due)) {
 		t.Fatalf("%d are due, a scan counts %d", n, len(due))
 	}
 	for _, row := range Due(s, DueRow{}, time.UnixMilli(1<<48-1), 1<<30) {
 		if !due[row] {
-			t.Fatalf("%v is in the due index", row)
+			t.Fatalf("%v is in the due index, but is not due", row)
 		}
 		delete(due, row)
 	}
@@ -101,7 +101,7 @@ func checkInvariants(t failer, s mapStore) {
 			list += fmt.Sprint(n, " ")
 		}
 		if claims--; list == "" || flights[flight{c.ID, c.Number}] != list || c.At.IsZero() || c.Term == 0 {
-			t.Fatalf("claim %+v", c)
+			t.Fatalf("claim %+v does not match the recipients in flight", c)
 		}
 		return true
 	})
@@ -124,11 +124,11 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 		open = open || r.Phase.Open()
 		waits := r.Phase == Pending || r.Phase == Held
 		if waits == r.Due.IsZero() || r.Attempt > m.Attempts {
-			t.Fatalf("%s: recipient %d: %+v of %d attempts", id, i, r, m.Attempts)
+			t.Fatalf("%s: recipient %d is inconsistent: %+v with %d attempts", id, i, r, m.Attempts)
 		}
 	}
 	if !open {
-		t.Fatalf("%s is open, but nothing is left to do", id)
+		t.Fatalf("%s is queued, but has no queued recipient", id)
 	}
 	if _, ok := Content(s, id, max(m.Accepted.Parts, 1)-1); !ok {
 		t.Fatalf("%s has no content", id)
@@ -138,11 +138,11 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 	}
 	st, _ := readRow(s, keys.IDKey(keys.Status, id), describeStatus)
 	if h, ok := History(s, id); !ok || len(h) != int(st.records) {
-		t.Fatalf("%s has %d records, not %d", id, len(h), st.records)
+		t.Fatalf("%s has %d records, want %d", id, len(h), st.records)
 	}
 }
 
-// checkContent looks for what belongs to nobody.
+// checkContent looks for orphaned rows.
 func checkContent(t failer, s mapStore, owners map[mail.MessageID]uint32) {
 	t.Helper()
 	EachKept(s, time.Time{}, func(k Kept) bool {
@@ -161,21 +161,21 @@ func checkContent(t failer, s mapStore, owners map[mail.MessageID]uint32) {
 		case keys.Content:
 			parts, ok := owners[id]
 			if n := binary.BigEndian.Uint32([]byte(k[21:])); !ok || parts > 0 && n >= parts {
-				t.Fatalf("content %q belongs to nobody", k)
+				t.Fatalf("content row %q is orphaned", k)
 			}
 		case keys.History, keys.Message, keys.Chunk, keys.Section:
 			if _, ok := s.Get(keys.IDKey(keys.Status, id)); !ok {
-				t.Fatalf("row %q belongs to no open message", k)
+				t.Fatalf("row %q belongs to no queued message", k)
 			}
 		case keys.Closed:
 			if _, ok := s.Get(keys.IDKey(keys.Status, mail.MessageID(k[5:]))); ok {
-				t.Fatalf("%q is open and closed", k)
+				t.Fatalf("%q is both queued and completed", k)
 			}
 		}
 	}
 }
 
-// countNotes counts the notes, and checks that they are found by name.
+// countNotes counts the shared entries that can be looked up by key.
 func countNotes(s mapStore) int {
 	count := 0
 	EachNote(s, "", func(n Note) bool {

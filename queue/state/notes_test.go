@@ -10,8 +10,7 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// A shard takes as many notes as its limits allow; one that is replaced or has
-// ended makes room.
+// A shard accepts shared entries up to its limits. Replacing or deleting one frees its space.
 func TestNotesAreLimited(t *testing.T) {
 	var rows memory.Rows
 	at := time.UnixMilli(1_700_000_000_000).UTC()
@@ -25,40 +24,40 @@ func TestNotesAreLimited(t *testing.T) {
 		n++
 	}
 	if n != MaxNoteBytes/len(large)-1 { // keys count too
-		t.Errorf("%d notes of %d bytes", n, len(large))
+		t.Errorf("%d entries of %d bytes fit, want one fewer than MaxNoteBytes allows for the values alone", n, len(large))
 	}
 	if r := fold(&event.Noted{Key: "large/000", Value: large}); r != Applied {
-		t.Errorf("one that is replaced is %s", r)
+		t.Errorf("replacing an entry = %s, want Applied", r)
 	}
 	if r := fold(&event.Unnoted{Key: "large/001"}); r != Applied {
-		t.Error(r)
+		t.Errorf("deleting an entry = %s, want Applied", r)
 	}
 	if r := fold(&event.Noted{Key: "large/001", Value: large}); r != Applied {
-		t.Errorf("one in the place of another is %s", r)
+		t.Errorf("adding an entry after a deletion = %s, want Applied", r)
 	}
 	for i := range n {
 		fold(&event.Unnoted{Key: fmt.Sprintf("large/%03d", i)})
 	}
 	if HasNotes(&rows) {
-		t.Error("something is left")
+		t.Error("HasNotes() = true after deleting all entries")
 	}
 	n = 0
 	for fold(&event.Noted{Key: fmt.Sprint(n)}) == Applied {
 		n++
 	}
 	if n != MaxNotes {
-		t.Errorf("%d notes", n)
+		t.Errorf("%d entries fit, want %d", n, MaxNotes)
 	}
 	for _, e := range []*event.Noted{
 		{}, {Key: strings.Repeat("k", event.MaxNoteKey+1)}, {Key: "k", Value: large + "x"}, {Key: "k", Why: large + "x"},
 	} {
 		if r := fold(e); r != Malformed {
-			t.Errorf("%.20s: %s", e.Key, r)
+			t.Errorf("applying the invalid entry %.20s = %s, want Malformed", e.Key, r)
 		}
 	}
 }
 
-// A prefix finds its own and no other notes.
+// A prefix matches exactly the keys that start with it.
 func TestEachNoteByPrefix(t *testing.T) {
 	var rows memory.Rows
 	for _, key := range []string{"a", "a/1", "a/2", "a0", "b", "\xff"} {
@@ -71,7 +70,7 @@ func TestEachNoteByPrefix(t *testing.T) {
 			return true
 		})
 		if strings.Join(got, " ") != want {
-			t.Errorf("%q: %q, want %q", prefix, got, want)
+			t.Errorf("EachNote(%q) = %q, want %q", prefix, got, want)
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// populated is a shard with messages m (id 1: due at once, id 2: an hour later,
-// id 3: claimed, with an expansion, id 4: closed, id 5: an upload).
+// populated returns a shard with these messages: 1 is due now, 2 is due in an hour, 3 is expanded and claimed,
+// 4 is completed, and 5 is an upload.
 func populated(t *testing.T) (mapStore, []mail.MessageID) {
 	t.Helper()
 	s := mapStore{}
@@ -45,7 +45,7 @@ func populated(t *testing.T) (mapStore, []mail.MessageID) {
 		g.At = epoch
 		entry := reencode(t, event.Entry{Term: 4, Groups: []event.Group{g}})
 		if r := Fold(s, s, 1, 4, entry); !r[0].OK() {
-			t.Fatalf("%v: %+v", r, g)
+			t.Fatalf("Fold() = %v for %+v, want OK", r, g)
 		}
 	}
 	return s, ids
@@ -55,30 +55,30 @@ func TestDueIsInOrderAndInPages(t *testing.T) {
 	s, ids := populated(t)
 	all := []DueRow{{epoch, ids[1]}, {epoch, ids[3]}, {epoch.Add(time.Hour), ids[2]}}
 	if got := Due(s, DueRow{}, epoch.Add(time.Hour), 10); !reflect.DeepEqual(got, all) {
-		t.Errorf("got %v", got)
+		t.Errorf("Due() = %v, want %v", got, all)
 	}
 	if got := Due(s, DueRow{}, epoch.Add(time.Hour-1), 10); !reflect.DeepEqual(got, all[:2]) {
-		t.Errorf("within the hour: %v", got)
+		t.Errorf("Due() within the hour = %v, want %v", got, all[:2])
 	}
 	if got := Due(s, DueRow{}, epoch.Add(-time.Millisecond), 10); got != nil {
-		t.Errorf("before: %v", got)
+		t.Errorf("Due() before any due time = %v, want nil", got)
 	}
 	var after DueRow
 	for i := range all {
 		page := Due(s, after, epoch.Add(time.Hour), 1)
 		if !reflect.DeepEqual(page, all[i:i+1]) {
-			t.Fatalf("page %d: %v", i, page)
+			t.Fatalf("Due() page %d = %v, want %v", i, page, all[i:i+1])
 		}
 		after = page[0]
 	}
 	if got := Due(s, after, epoch.Add(time.Hour), 1); got != nil {
-		t.Errorf("after the last: %v", got)
+		t.Errorf("Due() after the last row = %v, want nil", got)
 	}
 	if got := Due(s, DueRow{}, epoch, 0); got != nil {
-		t.Errorf("with limit 0: %v", got)
+		t.Errorf("Due() with limit 0 = %v, want nil", got)
 	}
 	if n := CountDue(s, epoch); n != 2 {
-		t.Errorf("%d are due", n)
+		t.Errorf("CountDue() = %d, want 2", n)
 	}
 }
 
@@ -86,23 +86,23 @@ func TestLoad(t *testing.T) {
 	s, ids := populated(t)
 	m, ok := Load(s, ids[3])
 	if !ok || m.Accepted.Subject != "s" || m.Accepted.Content != nil || !m.At.Equal(epoch) || m.Attempts != 1 {
-		t.Fatalf("%+v", m)
+		t.Fatalf("Load() = %+v, want subject s, no content and 1 attempt", m)
 	}
 	if got := m.Recipients[2]; got.Address.String() != "c@y" || got.Notify != mail.NotifyNever || got.Phase != InFlight {
-		t.Errorf("the expansion is %+v", got)
+		t.Errorf("expanded recipient = %+v, want c@y with NOTIFY=NEVER in flight", got)
 	}
 	if got := m.DueAt(epoch); !reflect.DeepEqual(got, []uint32{1}) {
-		t.Errorf("due are %v", got)
+		t.Errorf("DueAt() = %v, want [1]", got)
 	}
 	if got := m.DueAt(epoch.Add(-1)); got != nil {
-		t.Errorf("due before: %v", got)
+		t.Errorf("DueAt() before the due time = %v, want nil", got)
 	}
 	m.Held = true
 	if got := m.DueAt(epoch); got != nil {
-		t.Errorf("due, though held: %v", got)
+		t.Errorf("DueAt() of a held message = %v, want nil", got)
 	}
 	if _, ok := Load(s, ids[4]); ok {
-		t.Error("a closed message is loaded")
+		t.Error("Load() found a completed message")
 	}
 }
 
@@ -122,7 +122,7 @@ func TestCurrent(t *testing.T) {
 	}
 	for _, tt := range tests {
 		if got := Current(s, tt.id, tt.number, tt.list); got != tt.want {
-			t.Errorf("%+v: %v", tt, got)
+			t.Errorf("Current(%s, %d, %v) = %v, want %v", tt.id, tt.number, tt.list, got, tt.want)
 		}
 	}
 }
@@ -133,18 +133,18 @@ func TestClaimsAndUploads(t *testing.T) {
 	Claims(s, func(c Claim) bool { claims = append(claims, c); return true })
 	want := Claim{ID: ids[3], Number: 1, Recipients: []uint32{2}, By: event.Process{Node: "n1", Boot: 7}, Term: 4, At: epoch}
 	if !reflect.DeepEqual(claims, []Claim{want}) {
-		t.Errorf("claims %+v", claims)
+		t.Errorf("Claims() = %+v, want only %+v", claims, want)
 	}
 	var uploads []Upload
 	Uploads(s, func(u Upload) bool { uploads = append(uploads, u); return true })
 	if len(uploads) != 1 || uploads[0].ID != ids[5] || !uploads[0].Renewed.Equal(epoch) {
-		t.Errorf("uploads %+v", uploads)
+		t.Errorf("Uploads() = %+v, want only message 5, renewed at the epoch", uploads)
 	}
 	if part, ok := Content(s, ids[5], 0); !ok || string(part) != "part" {
-		t.Errorf("content %q", part)
+		t.Errorf("Content() = %q, want \"part\"", part)
 	}
 	if _, ok := Content(s, ids[4], 0); ok {
-		t.Error("a closed message has content")
+		t.Error("a completed message still has content")
 	}
 }
 
@@ -159,15 +159,15 @@ func TestOpenAndClosed(t *testing.T) {
 		})
 	}
 	if !reflect.DeepEqual(open, ids[1:4]) {
-		t.Errorf("open %v", open)
+		t.Errorf("Open() = %v, want %v", open, ids[1:4])
 	}
 	var closed []mail.MessageID
 	Closed(s, func(id mail.MessageID) bool { closed = append(closed, id); return true })
 	if !reflect.DeepEqual(closed, ids[4:5]) {
-		t.Errorf("closed %v", closed)
+		t.Errorf("Closed() = %v, want %v", closed, ids[4:5])
 	}
 	if days := Days(s); !reflect.DeepEqual(days, []uint32{keys.DayOf(epoch)}) {
-		t.Errorf("days %v", days)
+		t.Errorf("Days() = %v, want only the epoch's day", days)
 	}
 }
 
@@ -181,17 +181,16 @@ func TestHistory(t *testing.T) {
 		for _, r := range history {
 			kinds = append(kinds, r.Event.Kind().String())
 			if r.ID != id || r.Term != 4 || !r.At.Equal(epoch) {
-				t.Errorf("%s: record %+v", id, r)
+				t.Errorf("History(%s) has the record %+v, want its ID, term 4 and the epoch", id, r)
 			}
 		}
 		if got := strings.Join(kinds, " "); got != want || ok != (want != "") {
-			t.Errorf("%s: %q, %v", id, got, ok)
+			t.Errorf("History(%s) = %q, %v, want %q", id, got, ok, want)
 		}
 	}
 }
 
-// A repetition is recognised even where the clock that drew the id was far
-// ahead of the shard's.
+// A duplicate is recognized even if the clock that generated its ID was far ahead of the shard's.
 func TestIDsFromTheFutureAreKnown(t *testing.T) {
 	s := mapStore{}
 	id := mail.NewMessageID(epoch.Add(100*24*time.Hour), 1, [5]byte{1})
@@ -201,10 +200,10 @@ func TestIDsFromTheFutureAreKnown(t *testing.T) {
 		return Fold(s, s, 1, 1, reencode(t, event.Entry{Term: 1, Groups: []event.Group{g}}))[0]
 	}
 	if r := fold(a, &event.Removed{}); r != Applied {
-		t.Fatal(r)
+		t.Fatalf("Fold() = %v, want Applied", r)
 	}
 	if r := fold(a); r != Duplicate {
-		t.Errorf("the repetition is %v", r)
+		t.Errorf("applying Accepted again = %v, want Duplicate", r)
 	}
 }
 
@@ -214,15 +213,15 @@ func TestLongRepliesAreCutInTheStatusOnly(t *testing.T) {
 	failed := &event.Failed{Recipients: []uint32{0}, Attempt: event.Attempt{Reply: mail.Reply{Code: 550, Text: text}}}
 	g := event.Group{ID: ids[1], At: epoch, Events: []event.Event{failed}}
 	if r := Fold(s, s, 1, 4, event.Entry{Term: 4, Groups: []event.Group{g}}); r[0] != Applied {
-		t.Fatal(r)
+		t.Fatalf("Fold() = %v, want Applied", r)
 	}
 	m, _ := Load(s, ids[1])
 	if got := len(m.Recipients[0].Reply.Text); got != roster.MaxReplyText {
-		t.Errorf("%d bytes in the status", got)
+		t.Errorf("the reply in the status has %d bytes, want %d", got, roster.MaxReplyText)
 	}
 	history, _ := History(s, ids[1])
 	if got := history[1].Event.(*event.Failed).Attempt.Reply.Text; got != text {
-		t.Errorf("%d bytes in the history", len(got))
+		t.Errorf("the reply in the history has %d bytes, want %d", len(got), len(text))
 	}
 }
 
@@ -233,18 +232,18 @@ func TestLargeContentIsRefused(t *testing.T) {
 	for _, e := range []event.Event{a, &event.BodyPart{Content: large}} {
 		g := event.Group{ID: ids[0], At: epoch, Events: []event.Event{e}}
 		if r := Fold(s, s, 1, 4, event.Entry{Term: 4, Groups: []event.Group{g}}); r[0] != Malformed {
-			t.Errorf("%v: %v", e.Kind(), r)
+			t.Errorf("applying an oversized %v = %v, want Malformed", e.Kind(), r)
 		}
 	}
 }
 
-// Our own rows are never doubted: what cannot be read stops the shard.
+// An unreadable row panics, which stops the shard.
 func TestDamagedRowsPanic(t *testing.T) {
 	panics := func(name string, f func()) {
 		t.Helper()
 		defer func() {
 			if recover() == nil {
-				t.Errorf("%s: no panic", name)
+				t.Errorf("corrupt %s row: no panic", name)
 			}
 		}()
 		f()
@@ -278,20 +277,20 @@ func TestDamagedRowsPanic(t *testing.T) {
 func TestNames(t *testing.T) {
 	for r, want := range map[Result]string{0: "none", Applied: "applied", Malformed: "malformed", 99: "result 99"} {
 		if r.String() != want {
-			t.Errorf("%d is called %q", r, r)
+			t.Errorf("Result(%d).String() = %q, want %q", r, r, want)
 		}
 		if r.OK() != (r == Applied || r == Duplicate) {
-			t.Errorf("%v is OK: %v", r, r.OK())
+			t.Errorf("%v.OK() = %v, want true only for Applied and Duplicate", r, r.OK())
 		}
 	}
 	for p, want := range map[Phase]string{Pending: "pending", Expanded: "expanded", 99: "phase 99"} {
 		if p.String() != want {
-			t.Errorf("%d is called %q", p, p)
+			t.Errorf("Phase(%d).String() = %q, want %q", p, p, want)
 		}
 	}
 }
 
-// Folding is total: whatever can be decoded is applied or refused.
+// Every decodable entry is either applied or rejected.
 func FuzzFold(f *testing.F) {
 	for _, e := range []event.Event{
 		&event.Pruned{Day: 3}, &event.Removed{}, &event.Claimed{Number: 1, Recipients: []uint32{0, 1}},
@@ -334,7 +333,7 @@ func TestRowsAreFrozen(t *testing.T) {
 	} {
 		g := event.Group{ID: ids[0], At: epoch, Events: []event.Event{e}}
 		if r := Fold(s, s, 1, 5, event.Entry{Term: 5, Groups: []event.Group{g}}); r[0] != Applied {
-			t.Fatalf("%v: %+v", r, e)
+			t.Fatalf("Fold() = %v for %+v, want Applied", r, e)
 		}
 	}
 	frozen(t, s, "rows.golden")
@@ -347,7 +346,7 @@ func TestRowsAreFrozen(t *testing.T) {
 	} {
 		g.At = epoch
 		if r := Fold(s, s, 1, 5, event.Entry{Term: 5, Groups: []event.Group{g}}); r[0] != Applied {
-			t.Fatalf("%v: %+v", r, g)
+			t.Fatalf("Fold() = %v for %+v, want Applied", r, g)
 		}
 	}
 	frozen(t, s, "rows2.golden")
@@ -361,13 +360,13 @@ func TestRowsAreFrozen(t *testing.T) {
 	} {
 		g := event.Group{ID: ids[0], At: epoch, Events: []event.Event{e}}
 		if r := Fold(s, s, 1, 5, reencode(t, event.Entry{Term: 5, Groups: []event.Group{g}})); r[0] != Applied {
-			t.Fatalf("%v: %+v", r, e)
+			t.Fatalf("Fold() = %v for %+v, want Applied", r, e)
 		}
 	}
 	frozen(t, s, "rows3.golden")
 }
 
-// frozen compares all rows with a file.
+// checkGolden compares all rows with a golden file.
 func frozen(t *testing.T, s mapStore, name string) {
 	t.Helper()
 	var rows strings.Builder

@@ -94,7 +94,7 @@ func (s *script) run(text string) string {
 	return out.String()
 }
 
-// names puts the script's names for ids and the offsets for times.
+// names replaces IDs with the script's names, and shortens times.
 func (s *script) names(text string) string {
 	for name, id := range s.ids {
 		text = strings.ReplaceAll(text, string(id), name)
@@ -135,7 +135,7 @@ func (s *script) fold(line string) string {
 		changed = changed || r == Applied || r == Repeated
 	}
 	if !changed && !s.store.equal(before) {
-		s.t.Errorf("%s: a refused group has changed the state", line)
+		s.t.Errorf("%s: a rejected group changed the state", line)
 	}
 	return strings.Join(out, " ")
 }
@@ -224,7 +224,7 @@ func (s *script) set(e reflect.Value, key, value string) {
 			x.Into = append(x.Into, event.Child{Recipient: r})
 		}
 		return
-	case "holds": // a rule does
+	case "holds": // a hold by a rule
 		a, t := e.Addr().Interface().(*event.Accepted), event.Treatment{Rule: "r", Hold: true}
 		if value != "all" {
 			s.setValue(reflect.ValueOf(&t).Elem().FieldByName("Recipients"), value)

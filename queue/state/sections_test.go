@@ -8,20 +8,21 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// A claim that spans sections loses those alone who land, read or not.
+// A claim that spans sections loses only the recipients that get a result, whether or not their section was
+// read.
 func TestClaimsSpanSections(t *testing.T) {
 	s, folder, id := mapStore{}, new(Folder), messageOf(3)
 	fold := func(e event.Event) {
 		t.Helper()
 		g := event.Group{ID: id, At: epoch, Events: []event.Event{e}}
 		if r := folder.Fold(s, s, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != Applied {
-			t.Fatal(r)
+			t.Fatalf("Fold() = %v, want Applied", r)
 		}
 		checkInvariants(t, s)
 	}
 	fold(&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2*roster.SectionSize)}})
 	into := make([]event.Child, roster.SectionSize+1)
-	fold(&event.Expanded{Recipient: 0, Into: into}) // 769: a section more, and one seat
+	fold(&event.Expanded{Recipient: 0, Into: into}) // 769 recipients: one more section, plus one
 	all := make([]uint32, 3*roster.SectionSize)
 	for i := range all {
 		all[i] = uint32(i + 1)

@@ -7,8 +7,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// counting is a store whose rows are all in memory, and which counts how often it is
-// asked for others all the same: that opens a snapshot of the whole state.
+// counting is a store whose rows are all cached. It counts uncached reads, each of which would open a snapshot
+// of the whole state.
 type counting struct {
 	mapStore
 	read int
@@ -30,25 +30,25 @@ func (r *counting) Recall(keys ...[]byte) ([][]byte, bool) {
 func (*counting) Note([]byte, []byte, any) {}
 func (*counting) Noted([]byte, []byte) any { return nil }
 
-// Each message is claimed, and most have a few recipients: what is to be known of these is
-// in one row, which memory has. Others have rows that must be of the same moment.
+// Every message is claimed, and most have few recipients, whose state is in one cached row. Larger messages
+// have several rows that must come from one snapshot.
 func TestFewRecipientsAreRemembered(t *testing.T) {
 	for recipients, read := range map[int]bool{1: false, 16: false, 17: true} {
 		s, id := mapStore{}, messageOf(3)
 		accepted := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, recipients)}}
 		entry := event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: epoch, Events: []event.Event{accepted}}}}
 		if r := Fold(s, s, 1, 1, entry); r[0] != Applied {
-			t.Fatal(r)
+			t.Fatalf("Fold() = %v, want Applied", r)
 		}
 		m, _ := Load(s, id)
 		memory := &counting{mapStore: s}
 		free, ok := ToClaim(memory, id, []uint32{0})
 		phase, open := PhaseOf(memory, id, 0)
 		if !ok || free.More != (recipients > 1) || !open || phase != Pending || !Same(memory, m, []uint32{0}) {
-			t.Errorf("%d recipients: %+v %v, %v %v", recipients, free, ok, phase, open)
+			t.Errorf("%d recipients: ToClaim() = %+v, %v, PhaseOf() = %v, %v, want a claimable, pending and unchanged recipient", recipients, free, ok, phase, open)
 		}
 		if (memory.read > 0) != read {
-			t.Errorf("%d recipients: the store was read %d times", recipients, memory.read)
+			t.Errorf("%d recipients: the store was read %d times, want reads only above 16 recipients", recipients, memory.read)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// Whatever the clock does, timestamps never go back, each converts to the time at which it was
-// written, and a due time is never reached early.
+// Whatever the clock does, timestamps never decrease, each converts back to the time at which it was written,
+// and a due time is never reached early.
 func TestTimelineFollowsAnyClock(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))

@@ -19,8 +19,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// A process that ends before the messages that it has told 451 are settled leaves them to the next
-// one, also if a line was cut off or something is damaged.
+// Messages that got 451 and are unresolved at shutdown are resumed by the next process, even if the file is
+// truncated or corrupt.
 func TestARestartGoesOnWithWhatWasTold451(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "unsettled")
 	submitter := event.Submitter{Process: event.Process{Node: "n1", Boot: 1<<64 - 1}, Seq: 7}
@@ -63,29 +63,29 @@ func TestARestartGoesOnWithWhatWasTold451(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		if e, ok := g.Events[0].(*event.Abandoned); !ok || e.Submitter != submitter {
-			t.Errorf("proposed %+v", g.Events[0])
+			t.Errorf("proposed %+v, want Abandoned with the original submitter", g.Events[0])
 		}
 		abandoned = append(abandoned, g.ID)
 		return batch.Verdict{Result: state.Applied}
 	}, func(l *List) {
 		if !l.Has(draw(1, 1)) || !l.Has(draw(2, 2)) {
-			t.Error("they may go out")
+			t.Error("Has() = false for a resumed message, so it could be delivered")
 		}
 		time.Sleep(time.Minute)
 		if n := l.Len(); n > 0 {
-			t.Errorf("%d are not settled", n)
+			t.Errorf("Len() = %d, want 0", n)
 		}
 	})
 	slices.Sort(abandoned)
 	if want := []mail.MessageID{draw(1, 1), draw(2, 2)}; !slices.Equal(abandoned, want) {
-		t.Errorf("settled %v, want %v", abandoned, want)
+		t.Errorf("abandoned %v, want %v", abandoned, want)
 	}
 	if info, err := os.Stat(file); err != nil || info.Size() > 0 {
 		t.Errorf("the file is not empty: %v, %v", info, err)
 	}
 }
 
-// When the queue is closed nothing can be settled any more: the file has it for the next process.
+// A closed queue cannot resolve messages, so the file keeps them for the next process.
 func TestAClosedQueueForgetsNothing(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "unsettled")
 	l := New(Options{File: file, Spawn: func(func(context.Context)) bool { return false }, Log: slog.New(slog.DiscardHandler)})
@@ -98,16 +98,16 @@ func TestAClosedQueueForgetsNothing(t *testing.T) {
 	}
 }
 
-// What there is no room for in memory is left to the next process, which finds it in the file.
+// Messages that do not fit in memory stay in the file for the next process.
 func TestTheFileKeepsWhatMemoryHasNoRoomFor(t *testing.T) {
 	l := New(Options{File: filepath.Join(t.TempDir(), "unsettled"), Log: slog.New(slog.DiscardHandler)})
 	for n := range maxMessages {
 		l.ids[mail.NewMessageID(time.UnixMilli(int64(n)), 1, [5]byte{})] = struct{}{}
 	}
 	l.Keep(&event.Accepted{ID: draw(2, 0)})
-	clear(l.ids) // all others are settled
+	clear(l.ids) // all others are resolved
 	l.emptyFile()
 	if text, err := os.ReadFile(l.o.File); err != nil || !bytes.Contains(text, []byte(draw(2, 0))) {
-		t.Errorf("the file has %q, %v", text, err)
+		t.Errorf("file = %q, %v, want the message that did not fit", text, err)
 	}
 }

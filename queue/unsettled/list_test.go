@@ -19,7 +19,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// proposals are shards whose leader does as the function says.
+// proposals is a batch.Shards that handles proposals with a function.
 type proposals func(ctx context.Context, g event.Group) batch.Verdict
 
 func (p proposals) Propose(ctx context.Context, _ uint16, g event.Group) batch.Verdict {
@@ -33,7 +33,7 @@ func (proposals) Commit(context.Context, uint16, uint64, []byte) ([]state.Result
 	return nil, batch.ErrNoOffice
 }
 
-// members are the other nodes, that answer as the function says.
+// members simulates the other nodes, whose RPCs are handled by call.
 type members struct {
 	names []string
 	alive bool
@@ -52,8 +52,8 @@ func draw(shard uint16, n byte) mail.MessageID {
 	return mail.NewMessageID(time.UnixMilli(1e12), shard, [5]byte{n})
 }
 
-// A new leader removes what others have told 451, an older program among them that has
-// one list alone. It waits neither for the silent nor for the dead.
+// A new leader removes the messages that got 451 on other nodes, including an older version that has only one
+// list. It does not wait for unresponsive or dead nodes.
 func TestRecall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -101,7 +101,7 @@ func TestRecall(t *testing.T) {
 		began := time.Now()
 		near.Recall(t.Context(), 1)
 		if took := time.Since(began); took > recallTime {
-			t.Errorf("a takeover waits %v", took)
+			t.Errorf("Recall() took %v, want at most recallTime", took)
 		}
 		slices.Sort(removed)
 		if want := append(mine, old); !slices.Equal(removed, want) {
@@ -110,24 +110,23 @@ func TestRecall(t *testing.T) {
 	})
 }
 
-// What cannot be kept at is not kept back for ever, and there is a bound.
+// A closed list blocks no messages, and an open one has a size limit.
 func TestKeepHasBounds(t *testing.T) {
 	closed := New(Options{Spawn: func(func(context.Context)) bool { return false }})
 	closed.Keep(&event.Accepted{ID: draw(1, 1)})
 	if closed.Has(draw(1, 1)) {
-		t.Error("a closed queue keeps a message back")
+		t.Error("Has() = true on a closed list")
 	}
 	full := New(Options{Spawn: func(func(context.Context)) bool { return true }})
 	for n := range maxMessages + 1 {
 		full.Keep(&event.Accepted{ID: mail.NewMessageID(time.UnixMilli(int64(n)), 1, [5]byte{})})
 	}
 	if n := full.Len(); n != maxMessages {
-		t.Errorf("%d messages are kept back, at most %d", n, maxMessages)
+		t.Errorf("Len() = %d, want %d", n, maxMessages)
 	}
 }
 
-// What a new leader has heard of and could not remove in time is kept back until it is
-// removed: it must not go out in between.
+// A recalled message that a new leader could not remove in time stays blocked until it is removed.
 func TestRecallKeepsBackWhatIsNotRemovedYet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var running sync.WaitGroup
@@ -146,7 +145,7 @@ func TestRecallKeepsBackWhatIsNotRemovedYet(t *testing.T) {
 				return json.Marshal([]mail.MessageID{id})
 			}},
 			Shards: proposals(func(ctx context.Context, _ event.Group) batch.Verdict {
-				if slow.Load() { // the shard has much to do after a takeover
+				if slow.Load() { // the shard is busy after a failover
 					select {
 					case <-ctx.Done():
 					case <-time.After(time.Second):
@@ -165,20 +164,20 @@ func TestRecallKeepsBackWhatIsNotRemovedYet(t *testing.T) {
 		began := time.Now()
 		near.Recall(t.Context(), 1)
 		if took := time.Since(began); took > recallTime {
-			t.Errorf("a takeover waits %v", took)
+			t.Errorf("Recall() took %v, want at most recallTime", took)
 		}
 		if !near.Has(id) {
-			t.Error("it may be claimed, though its client was told 451")
+			t.Error("Has() = false, so a message that got 451 could be claimed")
 		}
 		slow.Store(false)
 		time.Sleep(5 * time.Second)
 		if near.Has(id) {
-			t.Error("it is kept back for ever")
+			t.Error("Has() = true after the removal was committed")
 		}
 	})
 }
 
-// A leader that has stood still, and leads on, asks before anything goes out.
+// A leader that was paused and still leads queries the other nodes before delivering.
 func TestAfterStandingStillTheOthersAreAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var jump atomic.Int64
@@ -212,21 +211,21 @@ func TestAfterStandingStillTheOthersAreAsked(t *testing.T) {
 		go l.Guard(ctx, 1)
 		time.Sleep(time.Minute)
 		if freed.Load() > 0 {
-			t.Error("it asks though it went on")
+			t.Error("Guard() queried the other nodes without a pause")
 		}
 		jump.Store(int64(40 * time.Second))
 		time.Sleep(5 * time.Second)
 		if !keptBack.Load() || freed.Load() != 1 {
-			t.Errorf("kept back meanwhile: %v, freed %d times", keptBack.Load(), freed.Load())
+			t.Errorf("blocked during the query = %v, freed %d times, want true and once", keptBack.Load(), freed.Load())
 		}
 		if !l.Has(id) || l.Has(other) {
-			t.Errorf("afterwards kept back: what was told 451 %v, the rest %v", l.Has(id), l.Has(other))
+			t.Errorf("Has() afterward = %v for the message that got 451 and %v for the other, want true and false", l.Has(id), l.Has(other))
 		}
 	})
 }
 
-// What clients of a node wait for that falls silent is kept back for as long as they wait, and
-// not for longer.
+// If a node stops responding, the messages that its clients wait for are blocked only for as long as those
+// clients may wait.
 func TestASilentNodeKeepsNothingBackForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		id := draw(1, 1)
@@ -255,16 +254,16 @@ func TestASilentNodeKeepsNothingBackForEver(t *testing.T) {
 		l.Recall(ctx, 1)
 		time.Sleep(time.Minute)
 		if !l.Has(id) {
-			t.Error("it may go out while its client waits")
+			t.Error("Has() = false while the client is waiting")
 		}
 		silent.Store(true)
 		time.Sleep(30 * time.Second)
 		if !l.Has(id) {
-			t.Error("it may go out while its client may still wait")
+			t.Error("Has() = false while the client may still be waiting")
 		}
 		time.Sleep(10 * time.Second)
 		if l.Has(id) {
-			t.Error("it is kept back for ever")
+			t.Error("Has() = true after the client must have given up")
 		}
 	})
 }

@@ -16,8 +16,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// A message was told 451 so long ago that it cannot be withdrawn any more. It goes out, and when it has
-// ended, who has it is put on record as in doubt. A restart in between finds it in the file.
+// A message that got 451 too long ago to be withdrawn is delivered, and its recipients are then recorded as in
+// doubt. Until then it stays in the file, for a restart.
 func TestWhatWasToldLongAgoIsInDoubtInTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		id := mail.NewMessageID(time.Now().Add(-state.KeyTime), 1, [5]byte{1})
@@ -53,17 +53,17 @@ func TestWhatWasToldLongAgoIsInDoubtInTheEnd(t *testing.T) {
 		l.Keep(&event.Accepted{ID: id})
 		time.Sleep(time.Minute)
 		if l.Has(id) {
-			t.Error("it is kept back for ever")
+			t.Error("Has() = true for a message that can no longer be withdrawn")
 		}
 		if info, err := os.Stat(l.o.File); err != nil || info.Size() == 0 {
-			t.Errorf("the file has forgotten it: %v", err)
+			t.Errorf("the file is empty or unreadable while the message is queued: %v", err)
 		}
 		time.Sleep(4 * time.Hour)
 		if doubted != 1 {
-			t.Errorf("put on record as in doubt %d times", doubted)
+			t.Errorf("Doubted was committed %d times, want once", doubted)
 		}
 		if info, err := os.Stat(l.o.File); err != nil || info.Size() > 0 {
-			t.Errorf("the file still has it: %v", err)
+			t.Errorf("the file is not empty, or unreadable, after the message completed: %v", err)
 		}
 		end()
 		running.Wait()

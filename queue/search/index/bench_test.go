@@ -20,7 +20,7 @@ import (
 
 var messages = flag.Int("messages", 100_000, "how many messages BenchmarkFind has in the index")
 
-// fill puts relayed messages into the index of a shard, a thousand a second.
+// fill indexes count delivered messages, one per millisecond.
 func fill(b *testing.B, s *shard, count int) {
 	at := time.Now().Add(-time.Duration(count) * time.Millisecond)
 	born := &event.Accepted{Client: event.Client{IP: "192.0.2.1", Helo: "app1.shop.example", Login: "shop"},
@@ -42,7 +42,7 @@ func fill(b *testing.B, s *shard, count int) {
 	}
 }
 
-// BenchmarkFind finds what few messages have among many.
+// BenchmarkFind searches for rare values among many messages.
 func BenchmarkFind(b *testing.B) {
 	rows := &memory.Rows{}
 	id := mail.NewMessageID(time.Now(), 1, [5]byte{})
@@ -83,7 +83,7 @@ func BenchmarkFind(b *testing.B) {
 		b.Run(typed, func(b *testing.B) {
 			for range b.N {
 				if n, err := find(typed); err != nil || n == 0 {
-					b.Fatal(n, err)
+					b.Fatalf("find() = %d, %v, want some matches", n, err)
 				}
 			}
 		})

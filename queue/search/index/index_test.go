@@ -19,7 +19,7 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// follows is an index of a shard without messages. It runs until the test ends.
+// startIndex runs an index of an empty shard until the test ends.
 func follows(t *testing.T, fs vfs.FS) (x *Index, views *atomic.Int64) {
 	t.Helper()
 	views = new(atomic.Int64)
@@ -35,7 +35,7 @@ func follows(t *testing.T, fs vfs.FS) (x *Index, views *atomic.Int64) {
 	return x, views
 }
 
-// anybody is a clause that fits no message.
+// noMatches is a clause that matches no message.
 var anybody = []Clause{{Marks: [][]uint64{{1 << 20}}}}
 
 func ready(t *testing.T, x *Index) {
@@ -45,12 +45,12 @@ func ready(t *testing.T, x *Index) {
 			return
 		}
 		if time.Now().After(until) {
-			t.Fatal("the index is never ready")
+			t.Fatal("timed out waiting for the index")
 		}
 	}
 }
 
-// born is the record of a message to so many recipients, the n-th.
+// acceptedRecord returns the Accepted record of the n-th message, with the given number of recipients.
 func born(n, recipients int) *state.Record {
 	at := time.UnixMilli(1_800_000_000_000 + int64(n)).UTC()
 	a := &event.Accepted{ID: mail.NewMessageID(at, 1, [5]byte{byte(n >> 8), byte(n)}), Subject: "all"}
@@ -61,7 +61,7 @@ func born(n, recipients int) *state.Record {
 	return &state.Record{ID: a.ID, At: at, Event: a}
 }
 
-// test has the shard take in a record.
+// mustIndex indexes one record.
 func (s *shard) test(t *testing.T, r *state.Record) {
 	t.Helper()
 	if err := s.indexRecords([]state.Record{*r}, nil); err != nil {
@@ -82,14 +82,14 @@ func TestMailingsDoNotFillMemory(t *testing.T) {
 		most, known = max(most, len(s.live.postings)), max(known, len(s.domains))
 	}
 	if most > maxPostings+4*recipients || len(s.segments) == 0 {
-		t.Errorf("%d postings in memory, %d segments", most, len(s.segments))
+		t.Errorf("peak of %d postings in memory with %d segments written, want about maxPostings at most, and some segments", most, len(s.segments))
 	}
 	if known > maxCachedRecipients/recipients {
-		t.Errorf("the domains of %d messages are remembered", known)
+		t.Errorf("the domains of %d messages are cached, want at most maxCachedRecipients recipients", known)
 	}
 }
 
-// What is forgotten under a search's hands is no fault of the index.
+// Rows that expire during a search do not mark the index as broken.
 func TestADayIsForgottenWhileSomebodySearches(t *testing.T) {
 	x, _ := follows(t, vfs.Default)
 	s := x.shard(1)
@@ -108,20 +108,20 @@ func TestADayIsForgottenWhileSomebodySearches(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id, err := w.Next(); id == "" || err != nil {
-		t.Fatal(id, err)
+		t.Fatalf("Next() = %q, %v, want a candidate", id, err)
 	}
 	if err := x.clear(1); err != nil {
 		t.Fatal(err)
 	}
 	if id, err := w.Next(); !errors.Is(err, ErrNotReady) {
-		t.Errorf("%q, %v", id, err)
+		t.Errorf("Next() after the rows were deleted = %q, %v, want ErrNotReady", id, err)
 	}
 	if err := x.failure(); err != nil {
-		t.Errorf("the index is built anew: %v", err)
+		t.Errorf("failure() = %v, want nil", err)
 	}
 }
 
-// A search does not take an index that is built anew meanwhile for one that knows all.
+// A search does not mistake an index that is being rebuilt for a complete one.
 func TestTheIndexIsReplacedWhileSomebodySearches(t *testing.T) {
 	x, _ := follows(t, vfs.Default)
 	s := x.shard(1)
@@ -140,7 +140,7 @@ func TestTheIndexIsReplacedWhileSomebodySearches(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id, err := w.Next(); id == "" || err != nil {
-		t.Fatal(id, err)
+		t.Fatalf("Next() = %q, %v, want a candidate", id, err)
 	}
 	x.mu.RLock()
 	before := x.db
@@ -152,11 +152,11 @@ func TestTheIndexIsReplacedWhileSomebodySearches(t *testing.T) {
 		x.mu.RUnlock()
 	}
 	if id, err := w.Next(); !errors.Is(err, ErrNotReady) {
-		t.Errorf("%q, %v", id, err)
+		t.Errorf("Next() after the index was replaced = %q, %v, want ErrNotReady", id, err)
 	}
 }
 
-// The state is not looked at for each message: that costs those who fold.
+// A batch of records needs only one snapshot, because snapshots slow down the applier.
 func TestTheStateIsAskedAtOnce(t *testing.T) {
 	x, views := follows(t, vfs.Default)
 	s := x.shard(1)
@@ -173,18 +173,18 @@ func TestTheStateIsAskedAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := views.Load() - before; n != 1 {
-		t.Errorf("the state was asked %d times", n)
+		t.Errorf("indexRecords() opened %d snapshots, want 1", n)
 	}
 }
 
-// An index is built as fast as it goes, until there is mail.
+// A backfill runs at full speed unless mail is flowing.
 func TestMailGoesFirst(t *testing.T) {
 	const took = interval / 10
 	for done, want := range map[turn]time.Duration{
 		{}: interval, {mail: true}: interval, {more: true}: 0, {more: true, mail: true}: took,
 	} {
 		if got := done.pause(took); got != want {
-			t.Errorf("%+v: %v, want %v", done, got, want)
+			t.Errorf("%+v.pause() = %v, want %v", done, got, want)
 		}
 	}
 	x, _ := follows(t, vfs.Default)
@@ -196,31 +196,31 @@ func TestMailGoesFirst(t *testing.T) {
 	for n := range 2 {
 		records.Publish([]state.Record{*born(n, 1)})
 		if some, err := s.indexPending(); !some || err != nil {
-			t.Error(some, err)
+			t.Errorf("indexPending() with a new record = %v, %v, want true", some, err)
 		}
 		if some, err := s.indexPending(); some || err != nil {
-			t.Error(some, err)
+			t.Errorf("indexPending() without new records = %v, %v, want false", some, err)
 		}
 	}
 }
 
-// Whoever folds does not wait for the index.
+// The applier never waits for the index.
 func TestNobodyWaitsForTheIndex(t *testing.T) {
 	x, _ := follows(t, vfs.Default)
 	s := x.shard(1)
-	s.mu.Lock() // as while it reads the history
+	s.mu.Lock() // as during a backfill
 	told := make(chan struct{})
 	go func() { x.Missed(1); close(told) }()
 	select {
 	case <-told:
 	case <-time.After(10 * time.Second):
-		t.Error("the state of a shard is replaced, and waits for the index")
+		t.Error("Missed() blocked on the shard's lock")
 	}
 	s.mu.Unlock()
 	<-told
 }
 
-// While there is no index, nothing is kept for it.
+// Records are not buffered while the index is down.
 func TestNothingIsKeptForABrokenIndex(t *testing.T) {
 	records := &feed.Feed[state.Record]{}
 	x := New(Options{Dir: "none", FS: vfs.NewMem()})
@@ -228,11 +228,11 @@ func TestNothingIsKeptForABrokenIndex(t *testing.T) {
 	records.Publish([]state.Record{*born(1, 1)})
 	x.waitToRebuild(t.Context(), 100*time.Millisecond)
 	if left, _ := x.shard(1).follower.Take(nil); len(left) > 0 {
-		t.Errorf("%d records wait", len(left))
+		t.Errorf("%d records are still buffered, want 0", len(left))
 	}
 }
 
-// What many messages have is found with what few have, in messages that have both.
+// A search for a common and a rare mark finds the messages that have both.
 func TestCommonMarksAreFound(t *testing.T) {
 	x, _ := follows(t, vfs.Default)
 	s := x.shard(1)
@@ -254,7 +254,7 @@ func TestCommonMarksAreFound(t *testing.T) {
 			t.Fatal(err)
 		}
 		w, err := x.Find(1, Clauses(q), 0, time.Time{}, "~")
-		if err != nil && typed == "subject:red" { // one in three: the history is gone through
+		if err != nil && typed == "subject:red" { // one in three matches, so a scan is better
 			continue
 		}
 		found := 0
@@ -264,7 +264,7 @@ func TestCommonMarksAreFound(t *testing.T) {
 			}
 		}
 		if found != want || err != nil {
-			t.Errorf("%s: %d messages, %v", typed, found, err)
+			t.Errorf("query %s: found %d messages, %v, want %d", typed, found, err, want)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// refusing is a file system that refuses one write, the n-th.
+// refusing returns a file system whose n-th write fails.
 func refusing(n int64) (fs vfs.FS, refused func() bool) {
 	writes := new(atomic.Int64)
 	return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -27,7 +27,7 @@ func refusing(n int64) (fs vfs.FS, refused func() bool) {
 	})), func() bool { return writes.Load() >= n }
 }
 
-// Whichever write a disk refuses, the index is good again soon, or is built anew.
+// Whichever write fails, the index recovers or is rebuilt.
 func TestARefusedWriteIsSurvived(t *testing.T) {
 	for n := int64(1); ; n++ {
 		if !survives(t, n) {
@@ -37,7 +37,7 @@ func TestARefusedWriteIsSurvived(t *testing.T) {
 	}
 }
 
-// survives reports whether there was an n-th write.
+// survives runs an index whose n-th write fails, and reports whether that write happened.
 func survives(t *testing.T, n int64) bool {
 	fs, refused := refusing(n)
 	rows, records := &memory.Rows{}, &feed.Feed[state.Record]{}
@@ -65,7 +65,7 @@ func survives(t *testing.T, n int64) bool {
 	select {
 	case <-ended:
 	case <-time.After(time.Minute):
-		t.Fatalf("the index does not end after write %d", n)
+		t.Fatalf("Run() did not return after write %d failed", n)
 	}
 	return was
 }

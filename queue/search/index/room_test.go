@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// tight is a disk of which so much is left.
+// tight is a disk with an adjustable amount of free space.
 type tight struct {
 	vfs.FS
 	left *atomic.Uint64
@@ -19,7 +19,7 @@ func (d tight) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: d.left.Load()}, nil
 }
 
-// Where the disk is nearly full, the index gives its room back: mail needs it.
+// The index deletes itself when the disk is nearly full, because mail needs the space.
 func TestTheIndexLeavesRoomForMail(t *testing.T) {
 	disk := tight{vfs.Default, new(atomic.Uint64)}
 	disk.left.Store(minFreeToRebuild)
@@ -30,7 +30,7 @@ func TestTheIndexLeavesRoomForMail(t *testing.T) {
 			return
 		}
 		if time.Now().After(until) {
-			t.Fatal("the index stays where the disk is nearly full")
+			t.Fatal("the index was not deleted from a nearly full disk")
 		}
 	}
 }

@@ -78,7 +78,7 @@ func TestTheFormOfAWordSaysWhatItIs(t *testing.T) {
 	} {
 		q, err := Parse(typed, noon())
 		if got := strings.Join(q.Says(), "; "); err != nil || got != want {
-			t.Errorf("%s\n\tgot  %s, %v\n\twant %s", typed, got, err, want)
+			t.Errorf("Parse(%s):\n\tgot  %s, %v\n\twant %s", typed, got, err, want)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func TestMistakesAreToldByName(t *testing.T) {
 		strings.Repeat("a ", 40):  "30 words",
 	} {
 		if _, err := Parse(typed, noon()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%.40s: %v, want %q", typed, err, want)
+			t.Errorf("Parse(%.40s) = %v, want an error containing %q", typed, err, want)
 		}
 	}
 }
@@ -114,11 +114,11 @@ func TestWordsAreFoundAsWords(t *testing.T) {
 		"box": false, "mail": false, "4.2": false, "is full": false, "over quota 4xyz 1 x": false,
 	} {
 		if Within(text, words) != want {
-			t.Errorf("%q in %q: %t", words, text, !want)
+			t.Errorf("Within(%q, %q) = %t, want %t", text, words, !want, want)
 		}
 	}
 	if !Below("mx1.campus.example", "campus.example") || Below("oncampus.example", "campus.example") || Below("x", "") {
-		t.Error("what stands below a domain is not told from the rest")
+		t.Error("Below() must match subdomains, but neither mere suffixes nor an empty domain")
 	}
 }
 
@@ -141,7 +141,7 @@ func TestTextsAreComparedInOneForm(t *testing.T) {
 		"…":                       "",
 	} {
 		if got := string(AppendPlain([]byte("x "), text)); got != "x "+want {
-			t.Errorf("%q: %q", text, got)
+			t.Errorf("AppendPlain(%q) = %q, want %q", text, got, "x "+want)
 		}
 	}
 }

@@ -16,10 +16,10 @@ func TestWhatPeopleTypeFindsWhatOthersWrote(t *testing.T) {
 		{"שָׁלוֹם לך", "שלום", true}, {"فَاتُورَة جديدة", "فاتورة", true}, {"❤️Sale", "sale", true},
 	} {
 		if got := Within(Plain(x.written), Plain(x.typed)); got != x.found {
-			t.Errorf("%q in %q: %v (%q in %q)", x.typed, x.written, got, Plain(x.typed), Plain(x.written))
+			t.Errorf("%q matches %q = %v, want %v (normalized: %q in %q)", x.typed, x.written, got, x.found, Plain(x.typed), Plain(x.written))
 		}
 	}
 	if got := (Term{Kind: Subject, Text: Plain("請求書 Nr 7")}).String(); got != `subject with "請求書 nr 7"` {
-		t.Error(got)
+		t.Errorf("String() = %q, want no spaces between the Chinese characters", got)
 	}
 }

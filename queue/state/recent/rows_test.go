@@ -10,10 +10,10 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// keyOf is a key of the n-th thing that sorts by time.
+// keyOf returns the n-th key with a prefix, in time order.
 func keyOf(prefix string, n int) []byte { return fmt.Appendf(nil, "%s%020d", prefix, n) }
 
-// Whatever is folded, given up or restored, what is read is what is there.
+// Reads through the cache match the store after any applied or aborted entry, or restore.
 func TestReadsAreThoseOfTheStore(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rows := &Rows{Most: rapid.IntRange(1, 3000).Draw(t, "most")}
@@ -28,7 +28,7 @@ func TestReadsAreThoseOfTheStore(t *testing.T) {
 				fold(t, e, store, key.Draw(t, "key"))
 			}
 			switch rapid.IntRange(0, 15).Draw(t, "end") {
-			case 0: // given up, and folded again
+			case 0: // aborted, then applied again
 				*store = *before
 				index--
 				continue
@@ -45,7 +45,7 @@ func TestReadsAreThoseOfTheStore(t *testing.T) {
 	})
 }
 
-// fold does something to a row, and reads one.
+// mutate performs a random operation on a row, and checks a read of it.
 func fold(t *rapid.T, e *Entry, store *memory.Rows, key []byte) {
 	size := rapid.SampledFrom([]int{0, 1, 200, maxRowBytes, maxRowBytes + 1}).Draw(t, "size")
 	switch rapid.IntRange(0, 12).Draw(t, "what") {
@@ -58,24 +58,24 @@ func fold(t *rapid.T, e *Entry, store *memory.Rows, key []byte) {
 	}
 	got, ok := e.Get(key)
 	if want, there := store.Get(key); ok != there || !bytes.Equal(got, want) {
-		t.Fatalf("%s is %q, %v, read as %q, %v", key, want, there, got, ok)
+		t.Fatalf("%s: the store has %q, %v, but Get() = %q, %v", key, want, there, got, ok)
 	}
 }
 
-// check compares all that is remembered with the store.
+// check compares every cached row with the store.
 func check(t *rapid.T, rows *Rows, store *memory.Rows) {
 	for _, prefix := range []string{"s", "x1", "x2"} {
 		for n := range 14 {
 			k := keyOf(prefix, n)
 			known, ok := rows.Recall(k)
 			if want, _ := store.Get(k); ok && !bytes.Equal(known[0], want) {
-				t.Fatalf("%s is %q, remembered as %q", k, want, known[0])
+				t.Fatalf("%s: the store has %q, but the cache has %q", k, want, known[0])
 			}
 		}
 	}
 }
 
-// asked counts what a store is asked.
+// countingStore counts the reads of a store.
 type asked struct {
 	memory.Rows
 	gets int
@@ -86,7 +86,7 @@ func (a *asked) Get(key []byte) ([]byte, bool) {
 	return a.Rows.Get(key)
 }
 
-// The life of a message whose id is new costs no read of the store.
+// The lifecycle of a message with a new ID needs no read of the store.
 func TestWhatIsNewIsNotAskedFor(t *testing.T) {
 	rows, store := &Rows{}, &asked{}
 	for n := range 1000 {
@@ -96,25 +96,25 @@ func TestWhatIsNewIsNotAskedFor(t *testing.T) {
 		}
 		for _, prefix := range []string{"m", "x-01"} {
 			if _, ok := e.Get(keyOf(prefix, n)); ok {
-				t.Fatal("there is something that was never written")
+				t.Fatal("Get() found a row that was never written")
 			}
 		}
 		e.Set(keyOf("m", n), bytes.Repeat([]byte{1}, 10_000))
 		e.Get(keyOf("m", n))
 		e.End()
 		if known, ok := rows.Recall(keyOf("m", n)); !ok || len(known[0]) != 10_000 {
-			t.Fatal("what was just written is not remembered")
+			t.Fatal("Recall() did not return the row just written")
 		}
 	}
 	if store.gets > 0 {
-		t.Errorf("the store was asked %d times", store.gets)
+		t.Errorf("the store was read %d times, want 0", store.gets)
 	}
 	if size := rows.size; size > 2*defaultGenerationBytes {
-		t.Errorf("%d bytes are remembered", size)
+		t.Errorf("the cache holds %d bytes, want at most two generations", size)
 	}
 }
 
-// A note lasts as long as its row.
+// A decoded value is cached only as long as its row.
 func TestNotesGoWithTheirRows(t *testing.T) {
 	rows, store := &Rows{Most: 4096}, &memory.Rows{}
 	index := uint64(0)
@@ -128,22 +128,22 @@ func TestNotesGoWithTheirRows(t *testing.T) {
 	known, _ := rows.Recall(keyOf("s", 1))
 	rows.Note(keyOf("s", 1), known[0], "said")
 	if rows.Noted(keyOf("s", 1), known[0]) != "said" {
-		t.Fatal("a note is lost")
+		t.Fatal("Noted() did not return the decoded value")
 	}
 	set(1, "one")
 	again, _ := rows.Recall(keyOf("s", 1))
 	if rows.Noted(keyOf("s", 1), known[0]) != nil || rows.Noted(keyOf("s", 1), again[0]) != nil {
-		t.Error("a note outlives its row")
+		t.Error("a decoded value outlived its row")
 	}
 	rows.Note(keyOf("s", 1), known[0], "late")
 	if len(rows.decoded) != 0 {
-		t.Error("a row that has changed is noted")
+		t.Error("a decoded value was cached for a row that has changed")
 	}
 	rows.Note(keyOf("s", 1), again[0], "said")
 	for n := range 100 {
 		set(n+2, string(make([]byte, 200)))
 	}
 	if len(rows.decoded) != 0 {
-		t.Error("a note outlives the generation of its row")
+		t.Error("a decoded value outlived its row's generation")
 	}
 }
