@@ -71,7 +71,7 @@ func (w *world) count() (open uint64, err error) {
 	return open, err
 }
 
-func (w *world) fold(id mail.MessageID, events ...event.Event) {
+func (w *world) apply(id mail.MessageID, events ...event.Event) {
 	w.t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -96,7 +96,7 @@ func (w *world) address() mail.Address {
 }
 
 // addMessage accepts a random message and makes two delivery attempts.
-func (w *world) live() {
+func (w *world) addMessage() {
 	var random [5]byte
 	for i := range random {
 		random[i] = byte(w.rand.Uint32())
@@ -110,7 +110,7 @@ func (w *world) live() {
 	if w.rand.IntN(9) == 0 {
 		a.Envelope.From = mail.Address{}
 	}
-	w.fold(id, a)
+	w.apply(id, a)
 	w.open = append(w.open, id)
 	for range 2 {
 		w.try()
@@ -132,29 +132,29 @@ func (w *world) try() {
 		w.t.Fatal("Load() did not find a queued message")
 	}
 	if w.rand.IntN(40) == 0 {
-		w.fold(id, &event.Removed{By: "op"})
+		w.apply(id, &event.Removed{By: "op"})
 		w.open = slices.Delete(w.open, n, n+1)
 		return
 	}
 	number := m.Attempts + 1
-	w.fold(id, &event.Claimed{Number: number, Recipients: []uint32{0, 1}, By: event.Process{Node: "n1", Boot: 1}})
+	w.apply(id, &event.Claimed{Number: number, Recipients: []uint32{0, 1}, By: event.Process{Node: "n1", Boot: 1}})
 	tried := event.Attempt{Number: number, Host: w.pick("mx1.b.example", "mx.c.example"), IP: "192.0.2.77"}
 	switch tried.Reply = (mail.Reply{Code: 250, Enhanced: "2.0.0", Text: fmt.Sprintf("Ok: queued as 4X%dyZ", w.rand.IntN(1000))}); w.rand.IntN(8) {
 	case 0:
 		tried.Reply = mail.Reply{Code: 550, Text: "no such user"}
-		w.fold(id, &event.Failed{Recipients: []uint32{0, 1}, Attempt: tried, Error: event.ErrorRecipient})
+		w.apply(id, &event.Failed{Recipients: []uint32{0, 1}, Attempt: tried, Error: event.ErrorRecipient})
 	case 1, 2:
 		tried.Reply = mail.Reply{Code: 452, Enhanced: "4.2.2", Text: "mailbox is full"}
-		w.fold(id, &event.Deferred{Recipients: []uint32{0, 1}, Attempt: tried, Error: event.ErrorRecipient, Due: w.now})
+		w.apply(id, &event.Deferred{Recipients: []uint32{0, 1}, Attempt: tried, Error: event.ErrorRecipient, Due: w.now})
 		return
 	default:
-		w.fold(id, &event.Delivered{Recipients: []uint32{0, 1}, Attempt: tried})
+		w.apply(id, &event.Delivered{Recipients: []uint32{0, 1}, Attempt: tried})
 	}
 	w.open = slices.Delete(w.open, n, n+1)
 }
 
 // checkSearches checks that each query returns the same pages with and without the index.
-func (w *world) same(queries ...string) {
+func (w *world) checkSearches(queries ...string) {
 	w.t.Helper()
 	for _, typed := range queries {
 		q, err := words.Parse(typed, w.now)
@@ -206,7 +206,7 @@ func (w *world) same(queries ...string) {
 // counts returns the outcome counts according to the index and to the history.
 func (w *world) counts() (indexed, recorded map[string]int) {
 	w.t.Helper()
-	w.same("ann@a.example")
+	w.checkSearches("ann@a.example")
 	indexed, recorded = map[string]int{}, map[string]int{}
 	for _, all := range []bool{true, false} { // the totals are available in both modes
 		if err := w.index.Outcomes(1, time.Time{}, w.now, "", all, func(h index.Hour, o index.Outcomes) {
@@ -249,7 +249,7 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 }
 
 // checkCounts checks that the index's outcome counts match the history.
-func (w *world) counted(when string) {
+func (w *world) checkCounts(when string) {
 	w.t.Helper()
 	if indexed, recorded := w.counts(); !maps.Equal(indexed, recorded) {
 		w.t.Errorf("%s: indexed outcomes:\n%v\nwant:\n%v", when, indexed, recorded)
@@ -266,7 +266,7 @@ func compare(a, b mail.MessageID) int {
 	return 0
 }
 
-var asked = []string{
+var testQueries = []string{
 	"", "ann@a.example", "to:bob@b.example from:c.example", "b.example", "mail.b.example subject:17", "from:<>", "to:dora",
 	"<7@a.example>", "7@a.example", "4X17yZ", `"queued as 4X17yZ"`, `"mailbox is full" from:a.example`, "reply:4.2.2 host:mx1.b.example", "host:192.0.2.77 subject:3",
 	`"invoice 9"`, "login:lena 12", "client:192.0.2.2 subject:invoice 31", "is:failed", "is:removed", "-is:delivered", "is:deferred", "is:open from:b.example",
@@ -276,54 +276,54 @@ var asked = []string{
 
 // The index finds the same messages as a scan of the history: while mail arrives, after a restart with and
 // without missed records, after a day has expired, and after it is deleted.
-func TestTheIndexFindsWhatTheHistoryHas(t *testing.T) {
+func TestIndexMatchesHistoryScan(t *testing.T) {
 	w := newWorld(t)
 	for range 700 {
-		w.live()
+		w.addMessage()
 	}
-	w.same(asked...)
+	w.checkSearches(testQueries...)
 	for range 2 { // across midnight
 		w.now = w.now.Add(22 * time.Hour)
 		for range 200 {
-			w.live()
+			w.addMessage()
 		}
 	}
-	w.same(asked...)
-	w.counted("while messages come")
+	w.checkSearches(testQueries...)
+	w.checkCounts("while messages come")
 	w.stop()
 	w.start()
-	w.same(asked[:9]...)
-	w.counted("after a stop")
+	w.checkSearches(testQueries[:9]...)
+	w.checkCounts("after a stop")
 	w.stop()
 	for range 300 {
-		w.live()
+		w.addMessage()
 	}
 	w.start()
-	w.same(asked...)
-	w.counted("after what happened meanwhile")
+	w.checkSearches(testQueries...)
+	w.checkCounts("after what happened meanwhile")
 	days := state.Days(w.state)
 	w.now = w.now.Add(30 * time.Hour)
-	w.fold("", &event.Pruned{Day: days[0]})
+	w.apply("", &event.Pruned{Day: days[0]})
 	w.stop()
 	w.start() // prunes immediately
-	w.same(asked...)
-	w.counted("without the first day")
+	w.checkSearches(testQueries...)
+	w.checkCounts("without the first day")
 	w.stop()
 	if err := os.RemoveAll(w.dir); err != nil {
 		t.Fatal(err)
 	}
 	w.start()
-	w.same(asked...)
-	w.counted("when all was read again")
+	w.checkSearches(testQueries...)
+	w.checkCounts("when all was read again")
 }
 
 // A corrupt index is rebuilt.
-func TestADamagedIndexIsBuiltAnew(t *testing.T) {
+func TestCorruptIndexIsRebuilt(t *testing.T) {
 	w := newWorld(t)
 	for range 50 {
-		w.live()
+		w.addMessage()
 	}
-	w.same("ann@a.example")
+	w.checkSearches("ann@a.example")
 	w.stop()
 	files, err := filepath.Glob(filepath.Join(w.dir, "MANIFEST*"))
 	if err != nil || len(files) == 0 {
@@ -335,16 +335,16 @@ func TestADamagedIndexIsBuiltAnew(t *testing.T) {
 		}
 	}
 	w.start()
-	w.same("ann@a.example")
+	w.checkSearches("ann@a.example")
 }
 
 // A search that times out before its first match returns a cursor to continue from.
-func TestASearchWithoutTimeGoesOn(t *testing.T) {
+func TestTimedOutSearchReturnsCursor(t *testing.T) {
 	w := newWorld(t)
 	for range 50 {
-		w.live()
+		w.addMessage()
 	}
-	w.same("ann@a.example")
+	w.checkSearches("ann@a.example")
 	q, err := words.Parse("ann@a.example", w.now)
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // newStore returns a store with two queued messages, their IDs, and an ID of another shard.
-func skipped(t *testing.T) (*memory.Rows, []mail.MessageID) {
+func newStore(t *testing.T) (*memory.Rows, []mail.MessageID) {
 	t.Helper()
 	s := &memory.Rows{}
 	ids := []mail.MessageID{
@@ -43,8 +43,8 @@ func dump(s *memory.Rows) string {
 }
 
 // PROTOCOL 22: the messages that a skipped entry names are held.
-func TestASkippedEntryHoldsWhatItNames(t *testing.T) {
-	s, ids := skipped(t)
+func TestSkippedEntryHoldsReferencedMessages(t *testing.T) {
+	s, ids := newStore(t)
 	report := &event.Accepted{ID: ids[1], Cause: ids[0]}
 	entry := event.Encode(event.Entry{Term: 1, Groups: []event.Group{
 		{ID: ids[0], At: epoch, Events: []event.Event{&event.Released{}, report}},
@@ -68,8 +68,8 @@ func TestASkippedEntryHoldsWhatItNames(t *testing.T) {
 }
 
 // An undecodable entry is scanned for message IDs.
-func TestASkippedEntryMayBeAnything(t *testing.T) {
-	s, ids := skipped(t)
+func TestUndecodableEntryIsScannedForIDs(t *testing.T) {
+	s, ids := newStore(t)
 	entry := append([]byte{0xff, 0xff}, ids[1]...)
 	held, results := Entry(s, s, 1, 7, 1, append(entry, ids[2]...))
 	if len(held) != 1 || held[0].ID != ids[1] || results != nil {
@@ -82,7 +82,7 @@ func TestASkippedEntryMayBeAnything(t *testing.T) {
 
 // A corrupt row does not affect other messages, and is not partly overwritten.
 func TestSkippingOverDamagedRows(t *testing.T) {
-	s, ids := skipped(t)
+	s, ids := newStore(t)
 	entry := event.Encode(event.Entry{Groups: []event.Group{
 		{ID: ids[0], Events: []event.Event{&event.Released{}}}, {ID: ids[1], Events: []event.Event{&event.Released{}}},
 	}})
@@ -103,7 +103,7 @@ func TestSkippingOverDamagedRows(t *testing.T) {
 func FuzzEntry(f *testing.F) {
 	f.Add([]byte("06h0gs1jkg01jze30d67"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		s, ids := skipped(t)
+		s, ids := newStore(t)
 		Entry(s, s, 1, 7, 1, append(b, ids[0]...))
 		state.Dump(s) // every row can be read
 	})

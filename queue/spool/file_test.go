@@ -31,7 +31,7 @@ func read(t *testing.T, f *File) string {
 	return string(b)
 }
 
-func TestWhatWasAddedIsReadFromItsStartAndLeavesNothing(t *testing.T) {
+func TestContentIsRereadableAndLeavesNoFile(t *testing.T) {
 	dir := t.TempDir()
 	for _, r := range []*Room{NewRoom(dir), full(dir)} {
 		f := r.Create()
@@ -80,13 +80,13 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 }
 
-func TestAMissingDirectoryIsNamed(t *testing.T) {
+func TestAddFailsWithMissingDirectory(t *testing.T) {
 	if err := full(filepath.Join(t.TempDir(), "none")).Create().Add([]byte("x")); err == nil {
 		t.Error("Add() with a missing directory succeeded, want an error")
 	}
 }
 
-func TestAFileThatIsUsedAgainIsEmpty(t *testing.T) {
+func TestReusedFileIsEmpty(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "room")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)

@@ -12,20 +12,20 @@ import (
 )
 
 // appShard is a shard with messages from applications.
-type followed struct {
+type appShard struct {
 	t     *testing.T
 	s     mapStore
 	index uint64
 }
 
-func (f *followed) fold(at time.Time, id mail.MessageID, events ...event.Event) Result {
+func (f *appShard) fold(at time.Time, id mail.MessageID, events ...event.Event) Result {
 	f.t.Helper()
 	f.index++
 	return Fold(f.s, f.s, f.index, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: at, Events: events}}})[0]
 }
 
 // accept applies an application's message with an idempotency key.
-func (f *followed) accept(at time.Time, application, key string) (mail.MessageID, Result) {
+func (f *appShard) accept(at time.Time, application, key string) (mail.MessageID, Result) {
 	f.t.Helper()
 	a := &event.Accepted{
 		ID: mail.NewMessageID(at, 1, [5]byte{3: byte(f.index >> 8), 4: byte(f.index)}), Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)},
@@ -36,7 +36,7 @@ func (f *followed) accept(at time.Time, application, key string) (mail.MessageID
 }
 
 // events lists up to most of the application's events after a position.
-func (f *followed) events(application string, after Place, most int) (list []string, end Place) {
+func (f *appShard) events(application string, after Place, most int) (list []string, end Place) {
 	end = ApplicationEvents(f.s, application, after, 0, func(_ Place, id mail.MessageID, n uint32) bool {
 		h, ok := History(f.s, id)
 		if !ok || int(n) >= len(h) {
@@ -50,8 +50,8 @@ func (f *followed) events(application string, after Place, most int) (list []str
 }
 
 // An application gets every event of its mail once and in order, whatever the page size.
-func TestApplicationsAreToldOfTheirMail(t *testing.T) {
-	f := &followed{t: t, s: mapStore{}}
+func TestApplicationGetsEachEventOnceInOrder(t *testing.T) {
+	f := &appShard{t: t, s: mapStore{}}
 	day := keys.DayEnd(keys.DayOf(epoch))
 	var want []string
 	var last mail.MessageID
@@ -109,8 +109,8 @@ func TestApplicationsAreToldOfTheirMail(t *testing.T) {
 
 // A client that has seen every event has missed nothing, however long the shard then stays idle, even if that
 // day is pruned.
-func TestNothingIsMissedWhileNothingHappens(t *testing.T) {
-	f := &followed{t: t, s: mapStore{}}
+func TestIdleCursorSurvivesPruning(t *testing.T) {
+	f := &appShard{t: t, s: mapStore{}}
 	day := keys.DayEnd(keys.DayOf(epoch))
 	_, before := f.events("shop", Place{}, 100)
 	id, _ := f.accept(day, "shop", "a")
@@ -138,8 +138,8 @@ func TestNothingIsMissedWhileNothingHappens(t *testing.T) {
 }
 
 // An application's idempotency key lasts for its stated time, and is separate from the keys of other mail.
-func TestKeysOfApplicationsLast(t *testing.T) {
-	f := &followed{t: t, s: mapStore{}}
+func TestApplicationKeysLastTheirStatedTime(t *testing.T) {
+	f := &appShard{t: t, s: mapStore{}}
 	first, r := f.accept(epoch, "shop", "invoice")
 	if r != Applied {
 		t.Fatalf("accept() = %v, want Applied", r)

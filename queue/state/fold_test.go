@@ -8,7 +8,7 @@ import (
 	"quorumta/queue/event"
 )
 
-func TestLifeOfAMessage(t *testing.T) {
+func TestMessageLifecycle(t *testing.T) {
 	s := mapStore{}
 	now := time.UnixMilli(1_700_000_000_000).UTC()
 	id := mail.NewMessageID(now, 1, [5]byte{1})

@@ -105,7 +105,7 @@ func replay(t *rapid.T, steps []step, rows *recent.Rows) (mapStore, []Result) {
 }
 
 // cachedStore is a store with a row cache.
-type remembering struct {
+type cachedStore struct {
 	mapStore
 	*recent.Rows
 }
@@ -115,26 +115,26 @@ func checkMemory(t *rapid.T, s mapStore, rows *recent.Rows) {
 	for n := 1; n <= 6; n++ {
 		id := messageOf(n)
 		stored, there := Load(s, id)
-		if m, ok := Load(remembering{s, rows}, id); ok {
+		if m, ok := Load(cachedStore{s, rows}, id); ok {
 			m.Recipients[0].Host, m.Held = "changed", !m.Held // the caller owns this copy
 		}
-		known, remembered := Load(remembering{s, rows}, id)
+		known, remembered := Load(cachedStore{s, rows}, id)
 		if there != remembered || !reflect.DeepEqual(stored, known) {
 			t.Fatalf("Load(%s) = %+v from the store, but %+v from the cache", id, stored, known)
 		}
 		content, there := Content(s, id, 0)
-		if c, ok := Content(remembering{s, rows}, id, 0); ok != there || string(c) != string(content) {
+		if c, ok := Content(cachedStore{s, rows}, id, 0); ok != there || string(c) != string(content) {
 			t.Fatalf("Content(%s) = %q from the store, but %q from the cache", id, content, c)
 		}
 		free, may := ToClaim(s, id, []uint32{0})
-		if f, ok := ToClaim(remembering{s, rows}, id, []uint32{0}); ok != may || f != free {
+		if f, ok := ToClaim(cachedStore{s, rows}, id, []uint32{0}); ok != may || f != free {
 			t.Fatalf("ToClaim(%s) = %v %+v from the store, but %v %+v from the cache", id, may, free, ok, f)
 		}
-		if remembered && !Same(remembering{s, rows}, known, []uint32{0}) {
+		if remembered && !Same(cachedStore{s, rows}, known, []uint32{0}) {
 			t.Fatalf("Same(%s) = false for an unchanged message", id)
 		}
 		for _, attempt := range []uint32{1, 2} {
-			if Current(s, id, attempt, []uint32{0}) != Current(remembering{s, rows}, id, attempt, []uint32{0}) {
+			if Current(s, id, attempt, []uint32{0}) != Current(cachedStore{s, rows}, id, attempt, []uint32{0}) {
 				t.Fatalf("Current() for attempt %d of %s differs between the store and the cache", attempt, id)
 			}
 		}

@@ -191,7 +191,7 @@ func TestHistory(t *testing.T) {
 }
 
 // A duplicate is recognized even if the clock that generated its ID was far ahead of the shard's.
-func TestIDsFromTheFutureAreKnown(t *testing.T) {
+func TestDuplicateWithFutureIDIsRecognized(t *testing.T) {
 	s := mapStore{}
 	id := mail.NewMessageID(epoch.Add(100*24*time.Hour), 1, [5]byte{1})
 	a := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}}
@@ -207,7 +207,7 @@ func TestIDsFromTheFutureAreKnown(t *testing.T) {
 	}
 }
 
-func TestLongRepliesAreCutInTheStatusOnly(t *testing.T) {
+func TestLongRepliesAreTruncatedOnlyInStatus(t *testing.T) {
 	s, ids := populated(t)
 	text := strings.Repeat("x", 5000)
 	failed := &event.Failed{Recipients: []uint32{0}, Attempt: event.Attempt{Reply: mail.Reply{Code: 550, Text: text}}}
@@ -336,7 +336,7 @@ func TestRowsAreFrozen(t *testing.T) {
 			t.Fatalf("Fold() = %v for %+v, want Applied", r, e)
 		}
 	}
-	frozen(t, s, "rows.golden")
+	checkGolden(t, s, "rows.golden")
 	free := mail.NewMessageID(epoch, 1, [5]byte{9})
 	for _, g := range []event.Group{
 		{Events: []event.Event{&event.Suspended{By: "op", Backup: epoch.Add(-time.Hour)}}},
@@ -349,7 +349,7 @@ func TestRowsAreFrozen(t *testing.T) {
 			t.Fatalf("Fold() = %v for %+v, want Applied", r, g)
 		}
 	}
-	frozen(t, s, "rows2.golden")
+	checkGolden(t, s, "rows2.golden")
 	owner := mail.Address{Local: "owner", Domain: "x"}
 	for _, e := range []*event.Expanded{
 		{Recipient: 0, Router: "lists", Count: 17, More: true, Into: []event.Child{{Recipient: mail.Recipient{Address: owner}}},
@@ -363,11 +363,11 @@ func TestRowsAreFrozen(t *testing.T) {
 			t.Fatalf("Fold() = %v for %+v, want Applied", r, e)
 		}
 	}
-	frozen(t, s, "rows3.golden")
+	checkGolden(t, s, "rows3.golden")
 }
 
 // checkGolden compares all rows with a golden file.
-func frozen(t *testing.T, s mapStore, name string) {
+func checkGolden(t *testing.T, s mapStore, name string) {
 	t.Helper()
 	var rows strings.Builder
 	s.Scan(nil, nil, func(k, v []byte) bool {

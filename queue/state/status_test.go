@@ -32,7 +32,7 @@ func (*counting) Noted([]byte, []byte) any { return nil }
 
 // Every message is claimed, and most have few recipients, whose state is in one cached row. Larger messages
 // have several rows that must come from one snapshot.
-func TestFewRecipientsAreRemembered(t *testing.T) {
+func TestSmallMessagesAreServedFromCache(t *testing.T) {
 	for recipients, read := range map[int]bool{1: false, 16: false, 17: true} {
 		s, id := mapStore{}, messageOf(3)
 		accepted := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, recipients)}}

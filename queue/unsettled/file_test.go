@@ -21,7 +21,7 @@ import (
 
 // Messages that got 451 and are unresolved at shutdown are resumed by the next process, even if the file is
 // truncated or corrupt.
-func TestARestartGoesOnWithWhatWasTold451(t *testing.T) {
+func TestUnresolvedMessagesSurviveRestart(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "unsettled")
 	submitter := event.Submitter{Process: event.Process{Node: "n1", Boot: 1<<64 - 1}, Seq: 7}
 	run := func(propose func(event.Group) batch.Verdict, f func(l *List)) {
@@ -48,7 +48,7 @@ func TestARestartGoesOnWithWhatWasTold451(t *testing.T) {
 		})
 	}
 	nobody := func(event.Group) batch.Verdict { return batch.Verdict{Err: errors.New("no leader")} }
-	run(nobody, func(l *List) { l.Keep(&event.Accepted{ID: draw(1, 1), Submitter: submitter}) })
+	run(nobody, func(l *List) { l.Keep(&event.Accepted{ID: testID(1, 1), Submitter: submitter}) })
 	text, err := os.ReadFile(file)
 	if err == nil {
 		err = os.WriteFile(file, slices.Concat(make([]byte, 100_000), text, text[:20]), 0o600)
@@ -56,7 +56,7 @@ func TestARestartGoesOnWithWhatWasTold451(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	run(nobody, func(l *List) { l.Keep(&event.Accepted{ID: draw(2, 2), Submitter: submitter}) })
+	run(nobody, func(l *List) { l.Keep(&event.Accepted{ID: testID(2, 2), Submitter: submitter}) })
 	var mu sync.Mutex
 	var abandoned []mail.MessageID
 	run(func(g event.Group) batch.Verdict {
@@ -68,7 +68,7 @@ func TestARestartGoesOnWithWhatWasTold451(t *testing.T) {
 		abandoned = append(abandoned, g.ID)
 		return batch.Verdict{Result: state.Applied}
 	}, func(l *List) {
-		if !l.Has(draw(1, 1)) || !l.Has(draw(2, 2)) {
+		if !l.Has(testID(1, 1)) || !l.Has(testID(2, 2)) {
 			t.Error("Has() = false for a resumed message, so it could be delivered")
 		}
 		time.Sleep(time.Minute)
@@ -77,7 +77,7 @@ func TestARestartGoesOnWithWhatWasTold451(t *testing.T) {
 		}
 	})
 	slices.Sort(abandoned)
-	if want := []mail.MessageID{draw(1, 1), draw(2, 2)}; !slices.Equal(abandoned, want) {
+	if want := []mail.MessageID{testID(1, 1), testID(2, 2)}; !slices.Equal(abandoned, want) {
 		t.Errorf("abandoned %v, want %v", abandoned, want)
 	}
 	if info, err := os.Stat(file); err != nil || info.Size() > 0 {
@@ -86,11 +86,11 @@ func TestARestartGoesOnWithWhatWasTold451(t *testing.T) {
 }
 
 // A closed queue cannot resolve messages, so the file keeps them for the next process.
-func TestAClosedQueueForgetsNothing(t *testing.T) {
+func TestClosedQueueKeepsMessagesInFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "unsettled")
 	l := New(Options{File: file, Spawn: func(func(context.Context)) bool { return false }, Log: slog.New(slog.DiscardHandler)})
 	for n := range byte(3) {
-		l.Keep(&event.Accepted{ID: draw(1, n)})
+		l.Keep(&event.Accepted{ID: testID(1, n)})
 	}
 	text, err := os.ReadFile(file)
 	if n := bytes.Count(text, []byte(`"id"`)); n != 3 || err != nil {
@@ -99,15 +99,15 @@ func TestAClosedQueueForgetsNothing(t *testing.T) {
 }
 
 // Messages that do not fit in memory stay in the file for the next process.
-func TestTheFileKeepsWhatMemoryHasNoRoomFor(t *testing.T) {
+func TestFileKeepsMessagesBeyondMemoryLimit(t *testing.T) {
 	l := New(Options{File: filepath.Join(t.TempDir(), "unsettled"), Log: slog.New(slog.DiscardHandler)})
 	for n := range maxMessages {
 		l.ids[mail.NewMessageID(time.UnixMilli(int64(n)), 1, [5]byte{})] = struct{}{}
 	}
-	l.Keep(&event.Accepted{ID: draw(2, 0)})
+	l.Keep(&event.Accepted{ID: testID(2, 0)})
 	clear(l.ids) // all others are resolved
 	l.emptyFile()
-	if text, err := os.ReadFile(l.o.File); err != nil || !bytes.Contains(text, []byte(draw(2, 0))) {
+	if text, err := os.ReadFile(l.o.File); err != nil || !bytes.Contains(text, []byte(testID(2, 0))) {
 		t.Errorf("file = %q, %v, want the message that did not fit", text, err)
 	}
 }

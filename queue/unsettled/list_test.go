@@ -48,7 +48,7 @@ func (m members) Call(ctx context.Context, node, method string, _ []byte) ([]byt
 	return m.call(ctx, node, method)
 }
 
-func draw(shard uint16, n byte) mail.MessageID {
+func testID(shard uint16, n byte) mail.MessageID {
 	return mail.NewMessageID(time.UnixMilli(1e12), shard, [5]byte{n})
 }
 
@@ -58,7 +58,7 @@ func TestRecall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var removed []mail.MessageID
-		mine, other, old := []mail.MessageID{draw(1, 1), draw(1, 2)}, draw(2, 3), draw(1, 4)
+		mine, other, old := []mail.MessageID{testID(1, 1), testID(1, 2)}, testID(2, 3), testID(1, 4)
 		far := New(Options{Spawn: func(func(context.Context)) bool { return true }})
 		for _, id := range append(mine, other) {
 			far.Keep(&event.Accepted{ID: id})
@@ -111,10 +111,10 @@ func TestRecall(t *testing.T) {
 }
 
 // A closed list blocks no messages, and an open one has a size limit.
-func TestKeepHasBounds(t *testing.T) {
+func TestKeepIsLimited(t *testing.T) {
 	closed := New(Options{Spawn: func(func(context.Context)) bool { return false }})
-	closed.Keep(&event.Accepted{ID: draw(1, 1)})
-	if closed.Has(draw(1, 1)) {
+	closed.Keep(&event.Accepted{ID: testID(1, 1)})
+	if closed.Has(testID(1, 1)) {
 		t.Error("Has() = true on a closed list")
 	}
 	full := New(Options{Spawn: func(func(context.Context)) bool { return true }})
@@ -127,7 +127,7 @@ func TestKeepHasBounds(t *testing.T) {
 }
 
 // A recalled message that a new leader could not remove in time stays blocked until it is removed.
-func TestRecallKeepsBackWhatIsNotRemovedYet(t *testing.T) {
+func TestRecallBlocksMessagesUntilRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -135,7 +135,7 @@ func TestRecallKeepsBackWhatIsNotRemovedYet(t *testing.T) {
 		defer cancel()
 		var slow atomic.Bool
 		slow.Store(true)
-		id := draw(1, 1)
+		id := testID(1, 1)
 		near := New(Options{
 			Freed: func(uint16, []mail.MessageID) {},
 			Members: members{names: []string{"far"}, call: func(_ context.Context, _, method string) ([]byte, error) {
@@ -178,10 +178,10 @@ func TestRecallKeepsBackWhatIsNotRemovedYet(t *testing.T) {
 }
 
 // A leader that was paused and still leads queries the other nodes before delivering.
-func TestAfterStandingStillTheOthersAreAsked(t *testing.T) {
+func TestPausedLeaderQueriesOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var jump atomic.Int64
-		id, other := draw(1, 1), draw(1, 2)
+		id, other := testID(1, 1), testID(1, 2)
 		var keptBack atomic.Bool
 		var freed atomic.Int32
 		var l *List
@@ -226,9 +226,9 @@ func TestAfterStandingStillTheOthersAreAsked(t *testing.T) {
 
 // If a node stops responding, the messages that its clients wait for are blocked only for as long as those
 // clients may wait.
-func TestASilentNodeKeepsNothingBackForEver(t *testing.T) {
+func TestUnresponsiveNodeDoesNotBlockMessagesForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		id := draw(1, 1)
+		id := testID(1, 1)
 		var silent atomic.Bool
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

@@ -18,7 +18,7 @@ import (
 
 // A message that got 451 too long ago to be withdrawn is delivered, and its recipients are then recorded as in
 // doubt. Until then it stays in the file, for a restart.
-func TestWhatWasToldLongAgoIsInDoubtInTheEnd(t *testing.T) {
+func TestOld451IsEventuallyRecordedAsInDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		id := mail.NewMessageID(time.Now().Add(-state.KeyTime), 1, [5]byte{1})
 		ends := time.Now().Add(3 * time.Hour)

@@ -20,7 +20,7 @@ import (
 )
 
 // startIndex runs an index of an empty shard until the test ends.
-func follows(t *testing.T, fs vfs.FS) (x *Index, views *atomic.Int64) {
+func startIndex(t *testing.T, fs vfs.FS) (x *Index, views *atomic.Int64) {
 	t.Helper()
 	views = new(atomic.Int64)
 	rows, records := &memory.Rows{}, &feed.Feed[state.Record]{}
@@ -36,12 +36,12 @@ func follows(t *testing.T, fs vfs.FS) (x *Index, views *atomic.Int64) {
 }
 
 // noMatches is a clause that matches no message.
-var anybody = []Clause{{Marks: [][]uint64{{1 << 20}}}}
+var noMatches = []Clause{{Marks: [][]uint64{{1 << 20}}}}
 
 func ready(t *testing.T, x *Index) {
 	t.Helper()
 	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Millisecond) {
-		if _, err := x.Find(1, anybody, 0, time.Time{}, "~"); err == nil {
+		if _, err := x.Find(1, noMatches, 0, time.Time{}, "~"); err == nil {
 			return
 		}
 		if time.Now().After(until) {
@@ -51,7 +51,7 @@ func ready(t *testing.T, x *Index) {
 }
 
 // acceptedRecord returns the Accepted record of the n-th message, with the given number of recipients.
-func born(n, recipients int) *state.Record {
+func acceptedRecord(n, recipients int) *state.Record {
 	at := time.UnixMilli(1_800_000_000_000 + int64(n)).UTC()
 	a := &event.Accepted{ID: mail.NewMessageID(at, 1, [5]byte{byte(n >> 8), byte(n)}), Subject: "all"}
 	for i := range recipients {
@@ -62,7 +62,7 @@ func born(n, recipients int) *state.Record {
 }
 
 // mustIndex indexes one record.
-func (s *shard) test(t *testing.T, r *state.Record) {
+func (s *shard) mustIndex(t *testing.T, r *state.Record) {
 	t.Helper()
 	if err := s.indexRecords([]state.Record{*r}, nil); err != nil {
 		t.Fatal(err)
@@ -70,15 +70,15 @@ func (s *shard) test(t *testing.T, r *state.Record) {
 }
 
 // Memory does not grow with the recipients of messages.
-func TestMailingsDoNotFillMemory(t *testing.T) {
-	x, _ := follows(t, vfs.Default)
+func TestBulkMailUsesBoundedMemory(t *testing.T) {
+	x, _ := startIndex(t, vfs.Default)
 	s := x.shard(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	const recipients = 5000
 	most, known := 0, 0
 	for n := range 500 {
-		s.test(t, born(n, recipients))
+		s.mustIndex(t, acceptedRecord(n, recipients))
 		most, known = max(most, len(s.live.postings)), max(known, len(s.domains))
 	}
 	if most > maxPostings+4*recipients || len(s.segments) == 0 {
@@ -90,12 +90,12 @@ func TestMailingsDoNotFillMemory(t *testing.T) {
 }
 
 // Rows that expire during a search do not mark the index as broken.
-func TestADayIsForgottenWhileSomebodySearches(t *testing.T) {
-	x, _ := follows(t, vfs.Default)
+func TestExpiryDuringSearchDoesNotBreakIndex(t *testing.T) {
+	x, _ := startIndex(t, vfs.Default)
 	s := x.shard(1)
 	s.mu.Lock()
 	for n := range 2 {
-		s.test(t, born(n, 1))
+		s.mustIndex(t, acceptedRecord(n, 1))
 		if err := s.write(&s.live); err != nil {
 			t.Fatal(err)
 		}
@@ -122,12 +122,12 @@ func TestADayIsForgottenWhileSomebodySearches(t *testing.T) {
 }
 
 // A search does not mistake an index that is being rebuilt for a complete one.
-func TestTheIndexIsReplacedWhileSomebodySearches(t *testing.T) {
-	x, _ := follows(t, vfs.Default)
+func TestRebuildDuringSearchReturnsErrNotReady(t *testing.T) {
+	x, _ := startIndex(t, vfs.Default)
 	s := x.shard(1)
 	s.mu.Lock()
 	for day := range 2 {
-		s.test(t, born(day*86_400_000, 1))
+		s.mustIndex(t, acceptedRecord(day*86_400_000, 1))
 		if err := s.write(&s.live); err != nil {
 			t.Fatal(err)
 		}
@@ -157,12 +157,12 @@ func TestTheIndexIsReplacedWhileSomebodySearches(t *testing.T) {
 }
 
 // A batch of records needs only one snapshot, because snapshots slow down the applier.
-func TestTheStateIsAskedAtOnce(t *testing.T) {
-	x, views := follows(t, vfs.Default)
+func TestBatchOpensOneSnapshot(t *testing.T) {
+	x, views := startIndex(t, vfs.Default)
 	s := x.shard(1)
 	var records []state.Record
 	for n := range 1000 {
-		r := born(n, 1)
+		r := acceptedRecord(n, 1)
 		r.Event = &event.Deferred{Recipients: []uint32{0}, Error: event.ErrorRecipient}
 		records = append(records, *r)
 	}
@@ -178,7 +178,7 @@ func TestTheStateIsAskedAtOnce(t *testing.T) {
 }
 
 // A backfill runs at full speed unless mail is flowing.
-func TestMailGoesFirst(t *testing.T) {
+func TestBackfillYieldsToMail(t *testing.T) {
 	const took = interval / 10
 	for done, want := range map[turn]time.Duration{
 		{}: interval, {mail: true}: interval, {more: true}: 0, {more: true, mail: true}: took,
@@ -187,14 +187,14 @@ func TestMailGoesFirst(t *testing.T) {
 			t.Errorf("%+v.pause() = %v, want %v", done, got, want)
 		}
 	}
-	x, _ := follows(t, vfs.Default)
+	x, _ := startIndex(t, vfs.Default)
 	s := x.shard(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	records := &feed.Feed[state.Record]{}
 	s.follower = records.Follow()
 	for n := range 2 {
-		records.Publish([]state.Record{*born(n, 1)})
+		records.Publish([]state.Record{*acceptedRecord(n, 1)})
 		if some, err := s.indexPending(); !some || err != nil {
 			t.Errorf("indexPending() with a new record = %v, %v, want true", some, err)
 		}
@@ -205,8 +205,8 @@ func TestMailGoesFirst(t *testing.T) {
 }
 
 // The applier never waits for the index.
-func TestNobodyWaitsForTheIndex(t *testing.T) {
-	x, _ := follows(t, vfs.Default)
+func TestMissedDoesNotBlock(t *testing.T) {
+	x, _ := startIndex(t, vfs.Default)
 	s := x.shard(1)
 	s.mu.Lock() // as during a backfill
 	told := make(chan struct{})
@@ -221,11 +221,11 @@ func TestNobodyWaitsForTheIndex(t *testing.T) {
 }
 
 // Records are not buffered while the index is down.
-func TestNothingIsKeptForABrokenIndex(t *testing.T) {
+func TestRecordsAreDiscardedWhileIndexIsDown(t *testing.T) {
 	records := &feed.Feed[state.Record]{}
 	x := New(Options{Dir: "none", FS: vfs.NewMem()})
 	x.Follow(1, records)
-	records.Publish([]state.Record{*born(1, 1)})
+	records.Publish([]state.Record{*acceptedRecord(1, 1)})
 	x.waitToRebuild(t.Context(), 100*time.Millisecond)
 	if left, _ := x.shard(1).follower.Take(nil); len(left) > 0 {
 		t.Errorf("%d records are still buffered, want 0", len(left))
@@ -234,15 +234,15 @@ func TestNothingIsKeptForABrokenIndex(t *testing.T) {
 
 // A search for a common and a rare mark finds the messages that have both.
 func TestCommonMarksAreFound(t *testing.T) {
-	x, _ := follows(t, vfs.Default)
+	x, _ := startIndex(t, vfs.Default)
 	s := x.shard(1)
 	s.mu.Lock()
 	const messages = 3000
 	for n := range messages {
-		r := born(n, 1)
+		r := acceptedRecord(n, 1)
 		e, _ := r.Event.(*event.Accepted)
 		e.Subject = fmt.Sprint([]string{"red", "green", "blue"}[n%3], " ", n%100)
-		s.test(t, r)
+		s.mustIndex(t, r)
 	}
 	if err := s.write(&s.live); err != nil {
 		t.Fatal(err)

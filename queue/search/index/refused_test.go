@@ -28,7 +28,7 @@ func refusing(n int64) (fs vfs.FS, refused func() bool) {
 }
 
 // Whichever write fails, the index recovers or is rebuilt.
-func TestARefusedWriteIsSurvived(t *testing.T) {
+func TestIndexSurvivesAnyFailedWrite(t *testing.T) {
 	for n := int64(1); ; n++ {
 		if !survives(t, n) {
 			t.Logf("%d writes", n-1)
@@ -53,7 +53,7 @@ func survives(t *testing.T, n int64) bool {
 		s.mu.Lock()
 		if x.db != nil && s.loaded {
 			for m := range 20 {
-				_ = s.indexRecords([]state.Record{*born(20*i+m, 1)}, nil)
+				_ = s.indexRecords([]state.Record{*acceptedRecord(20*i+m, 1)}, nil)
 			}
 			x.fail(s.write(&s.live))
 		}

@@ -20,10 +20,10 @@ func (d tight) GetDiskUsage(string) (vfs.DiskUsage, error) {
 }
 
 // The index deletes itself when the disk is nearly full, because mail needs the space.
-func TestTheIndexLeavesRoomForMail(t *testing.T) {
+func TestIndexIsDeletedWhenDiskIsNearlyFull(t *testing.T) {
 	disk := tight{vfs.Default, new(atomic.Uint64)}
 	disk.left.Store(minFreeToRebuild)
-	x, _ := follows(t, disk)
+	x, _ := startIndex(t, disk)
 	disk.left.Store(minFreeToKeep - 1)
 	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(x.o.Dir); os.IsNotExist(err) {

@@ -11,7 +11,7 @@ func noon() time.Time {
 	return time.Date(2026, 12, 21, 12, 0, 0, 0, time.FixedZone("CET", 3600))
 }
 
-func TestTheFormOfAWordSaysWhatItIs(t *testing.T) {
+func TestParseInfersTermKindFromForm(t *testing.T) {
 	for typed, want := range map[string]string{
 		"maria@campus.example":       "sender or recipient maria@campus.example",
 		"Maria@Campus.Example":       "sender or recipient maria@campus.example",
@@ -83,7 +83,7 @@ func TestTheFormOfAWordSaysWhatItIs(t *testing.T) {
 	}
 }
 
-func TestMistakesAreToldByName(t *testing.T) {
+func TestParseErrorsExplainTheProblem(t *testing.T) {
 	for typed, want := range map[string]string{
 		"form:shop.example":       `unknown search key "form"; did you mean from:?`,
 		"sender:a@x.example":      `did you mean from:?`,
@@ -107,7 +107,7 @@ func TestMistakesAreToldByName(t *testing.T) {
 	}
 }
 
-func TestWordsAreFoundAsWords(t *testing.T) {
+func TestOnlyWholeWordsMatch(t *testing.T) {
 	text := Plain("452 4.2.2 The user's Mailbox is over quota (4XyZ-1)")
 	for words, want := range map[string]bool{
 		"mailbox is over": true, "4.2.2": true, "452": true, "4xyz": true, "4xyz 1": true, "user s": true,
@@ -133,7 +133,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestTextsAreComparedInOneForm(t *testing.T) {
+func TestPlainNormalizesText(t *testing.T) {
 	for text, want := range map[string]string{
 		"452 4.2.2 Mailbox full.": "452 4.2.2 mailbox full",
 		"  Re: [x]  ":             "re x",

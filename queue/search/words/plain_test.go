@@ -2,7 +2,7 @@ package words
 
 import "testing"
 
-func TestWhatPeopleTypeFindsWhatOthersWrote(t *testing.T) {
+func TestMatchingIgnoresCaseWidthAndAccents(t *testing.T) {
 	for _, x := range []struct {
 		written, typed string
 		found          bool

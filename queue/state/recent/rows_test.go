@@ -14,7 +14,7 @@ import (
 func keyOf(prefix string, n int) []byte { return fmt.Appendf(nil, "%s%020d", prefix, n) }
 
 // Reads through the cache match the store after any applied or aborted entry, or restore.
-func TestReadsAreThoseOfTheStore(t *testing.T) {
+func TestCachedReadsMatchStore(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rows := &Rows{Most: rapid.IntRange(1, 3000).Draw(t, "most")}
 		store := &memory.Rows{}
@@ -25,7 +25,7 @@ func TestReadsAreThoseOfTheStore(t *testing.T) {
 			before := store.Clone()
 			e := rows.Entry(index, store, store, rapid.Bool().Draw(t, "contents"))
 			for range rapid.IntRange(0, 6).Draw(t, "steps") {
-				fold(t, e, store, key.Draw(t, "key"))
+				mutate(t, e, store, key.Draw(t, "key"))
 			}
 			switch rapid.IntRange(0, 15).Draw(t, "end") {
 			case 0: // aborted, then applied again
@@ -46,7 +46,7 @@ func TestReadsAreThoseOfTheStore(t *testing.T) {
 }
 
 // mutate performs a random operation on a row, and checks a read of it.
-func fold(t *rapid.T, e *Entry, store *memory.Rows, key []byte) {
+func mutate(t *rapid.T, e *Entry, store *memory.Rows, key []byte) {
 	size := rapid.SampledFrom([]int{0, 1, 200, maxRowBytes, maxRowBytes + 1}).Draw(t, "size")
 	switch rapid.IntRange(0, 12).Draw(t, "what") {
 	case 0:
@@ -76,19 +76,19 @@ func check(t *rapid.T, rows *Rows, store *memory.Rows) {
 }
 
 // countingStore counts the reads of a store.
-type asked struct {
+type countingStore struct {
 	memory.Rows
 	gets int
 }
 
-func (a *asked) Get(key []byte) ([]byte, bool) {
+func (a *countingStore) Get(key []byte) ([]byte, bool) {
 	a.gets++
 	return a.Rows.Get(key)
 }
 
 // The lifecycle of a message with a new ID needs no read of the store.
-func TestWhatIsNewIsNotAskedFor(t *testing.T) {
-	rows, store := &Rows{}, &asked{}
+func TestNewKeysNeedNoStoreRead(t *testing.T) {
+	rows, store := &Rows{}, &countingStore{}
 	for n := range 1000 {
 		e := rows.Entry(uint64(n+1), store, store, true)
 		if n == 100 {
@@ -115,7 +115,7 @@ func TestWhatIsNewIsNotAskedFor(t *testing.T) {
 }
 
 // A decoded value is cached only as long as its row.
-func TestNotesGoWithTheirRows(t *testing.T) {
+func TestDecodedValuesAreEvictedWithTheirRows(t *testing.T) {
 	rows, store := &Rows{Most: 4096}, &memory.Rows{}
 	index := uint64(0)
 	set := func(n int, value string) {
