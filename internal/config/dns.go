@@ -14,11 +14,10 @@ import (
 // DNS configures name resolution. Without servers, those in resolv.conf are used.
 type DNS struct {
 	Servers []string `yaml:"servers"`
-	// TrustAD says whether the servers' word is taken for it that an answer was
-	// validated by DNSSEC; nil believes those on loopback addresses.
+	// TrustAD sets whether the resolvers' DNSSEC validation (the AD bit) is trusted. If nil, only resolvers on
+	// loopback addresses are.
 	TrustAD *bool `yaml:"trust_ad"`
-	// Zones are parts of the name space, by their names, that are answered from
-	// files.
+	// Zones are served from local files, by zone name.
 	Zones map[string]DNSZone `yaml:"zones"`
 }
 

@@ -14,10 +14,10 @@ import (
 type File struct {
 	// Node is the node's name in Cluster.Members.
 	Node string `yaml:"node"`
-	// User is who the node runs as once it has begun, as "user" or "user:group"; "" for
-	// who has started it.
+	// User is the account that the node switches to at startup, as "user" or "user:group". If empty, it does
+	// not switch.
 	User string `yaml:"user"`
-	// Hostname stands in the banner, in EHLO and Received.
+	// Hostname is used in the SMTP banner, in EHLO and in Received headers.
 	Hostname string `yaml:"hostname"`
 	// Postmaster gets mail for <postmaster>.
 	Postmaster Address `yaml:"postmaster"`
@@ -27,57 +27,56 @@ type File struct {
 	Admin   Admin     `yaml:"admin"`
 	View    View      `yaml:"web"`
 	API     value.API `yaml:"api"`
-	// Nets and Lists are named for conditions and listeners.
+	// Nets and Lists are named sets that conditions and listeners refer to.
 	Nets  map[string]*lookups.Nets  `yaml:"nets"`
 	Lists map[string]*lookups.Names `yaml:"lists"`
 	// TLS is the certificate of the listeners.
 	TLS          Pair          `yaml:"tls"`
 	Certificates []Certificate `yaml:"certificates"`
-	// ACME is nil where no CA is asked for certificates.
+	// ACME is nil unless certificates are obtained from an ACME CA.
 	ACME      *ACME      `yaml:"acme"`
 	Listeners []Listener `yaml:"listeners"`
 	Logins    []Login    `yaml:"logins"`
 	Limits    Limits     `yaml:"limits"`
 	Filters   []Filter   `yaml:"filters"`
 	Policy    Policy     `yaml:"policy"`
-	// Rates bound how much comes in.
+	// Rates are the inbound rate limits.
 	Rates []value.Rate `yaml:"rates"`
-	// Priorities say how urgent messages are.
+	// Priorities are the rules that set delivery priorities.
 	Priorities []value.Priority `yaml:"priorities"`
-	// Lookups are tables: in files, and in directories outside.
+	// Lookups are the lookup tables.
 	Lookups []lookups.Lookup `yaml:"lookups"`
-	// Pools are addresses that mail leaves from.
+	// Pools are the source address pools for outbound mail.
 	Pools []egress.Pool `yaml:"pools"`
-	// Transports are beside "smtp", which is there anyway.
+	// Transports are the delivery methods. One named "smtp" always exists.
 	Transports []Transport `yaml:"transports"`
 	Routers    []Router    `yaml:"routers"`
-	// Sites say what those may be given to which routers lead.
+	// Sites are the outbound limits per destination.
 	Sites []Site `yaml:"sites"`
-	// KnownSites changes the table of large providers and of replies.
+	// KnownSites overrides the built-in provider profiles and reply rules.
 	KnownSites providers.Settings `yaml:"known_sites"`
 	Retry      []Retry            `yaml:"retry"`
-	// RetryLimits bound what Retry says.
+	// RetryLimits apply to all rules in Retry.
 	RetryLimits RetryLimits `yaml:"retry_limits"`
 	DSN         DSN         `yaml:"dsn"`
-	// Freeze is about messages that the relay holds itself.
+	// Freeze configures messages that the relay itself puts on hold.
 	Freeze Freeze `yaml:"freeze"`
-	// Rewrites are rules for addresses, in the envelope and the header.
+	// Rewrites are the rewriting rules for envelope and header addresses.
 	Rewrites []Rewrite `yaml:"rewrites"`
 	DKIM     []DKIM    `yaml:"dkim"`
 	ARC      []ARC     `yaml:"arc"`
-	// SRS and BATV are nil where reverse-paths stay as they are.
+	// SRS and BATV rewrite envelope senders; nil disables them.
 	SRS        *SRS       `yaml:"srs"`
 	BATV       *BATV      `yaml:"batv"`
 	Keep       Keep       `yaml:"keep"`
 	DNS        DNS        `yaml:"dns"`
 	TLSReports TLSReports `yaml:"tls_reports"`
 	Log        Log        `yaml:"log"`
-	// SubmitWait is how long an unknown outcome is asked after.
+	// SubmitWait is how long the node waits for a message to be committed before it replies 451.
 	SubmitWait Duration `yaml:"submit_wait"`
-	// DrainGrace is how long /readyz says no before the listeners close.
+	// DrainGrace is how long /readyz reports "not ready" before the listeners close.
 	DrainGrace Duration `yaml:"drain_grace"`
-	// InDoubt is retry or hold: what is done with a recipient who may have the
-	// message already.
+	// InDoubt is the action if it is unknown whether a delivery succeeded: retry or hold.
 	InDoubt string `yaml:"in_doubt"`
 
 	path string

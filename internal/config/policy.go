@@ -14,13 +14,13 @@ import (
 
 // Policy holds the rules of each stage.
 type Policy struct {
-	// Connect is asked before a client is greeted, RCPT about each recipient, Content about
-	// each again when the content is here.
+	// Connect is evaluated before the greeting, RCPT for each recipient, and Content for each recipient after
+	// the content is received.
 	Connect []Rule `yaml:"connect"`
 	RCPT    []Rule `yaml:"rcpt"`
 	Content []Rule `yaml:"content"`
-	// Results is a condition: whose mail gets the field Authentication-Results, also where no
-	// rule asks for what stands there.
+	// Results is a condition that selects the mail that gets an Authentication-Results header, even if no rule
+	// uses the results.
 	Results string `yaml:"authentication_results"`
 }
 

@@ -4,24 +4,23 @@ import "quorumta/internal/config/value"
 
 // DSN configures delivery status notifications.
 type DSN struct {
-	// WarnAfter are the ages at which a sender is told of a delay; nil: never.
+	// WarnAfter lists the message ages at which the sender gets a delay warning.
 	WarnAfter []Duration `yaml:"warn_after"`
-	// WarnIf is when it is; "" means of what is not bulk mail.
+	// WarnIf selects the mail that gets delay warnings; "" means all but bulk mail.
 	WarnIf string `yaml:"warn_if"`
-	// Return is headers or full: what is returned where the sender did not say.
+	// Return is how much of the message a bounce includes if the sender did not specify RET: headers or full.
 	Return string `yaml:"return"`
 	// MaxBody is the largest message that is returned whole.
 	MaxBody Size `yaml:"max_body"`
-	// Templates is a directory with words of reports; "" means the program's.
+	// Templates is a directory of custom DSN templates; "" uses the built-in ones.
 	Templates string `yaml:"templates"`
-	// Language chooses words by rules.
+	// Language holds the rules that select a template set.
 	Language []Language `yaml:"language"`
-	// CopyTo gets a copy of the reports of failures.
+	// CopyTo receives a copy of every bounce.
 	CopyTo Address `yaml:"copy_to"`
-	// DoubleBounce is postmaster, discard or freeze: what becomes of a message that
-	// fails and has no sender.
+	// DoubleBounce is the action for undeliverable mail with the null sender: postmaster, discard or freeze.
 	DoubleBounce string `yaml:"double_bounce"`
-	// Suppress are reasons not to make a report.
+	// Suppress holds the rules that prevent DSNs.
 	Suppress []Suppress `yaml:"suppress"`
 }
 

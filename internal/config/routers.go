@@ -14,20 +14,20 @@ type Router struct {
 	If    string `yaml:"if"`
 	Hosts Hosts  `yaml:"hosts"`
 	MX    *MX    `yaml:"mx"`
-	// WaysOut are hosts with transports of their own, in order.
+	// WaysOut are the upstreams, in order. Each can have its own transport.
 	WaysOut []WayOut `yaml:"upstreams"`
-	// Fallback are hosts for what cannot reach those of Hosts or MX, in order.
+	// Fallback hosts are tried in order if no host from Hosts or MX can be reached.
 	Fallback []string `yaml:"fallback"`
 	// Accept names a transport that needs no hosts.
 	Accept string `yaml:"accept"`
-	// Redirect puts others in a recipient's place.
+	// Redirect expands the recipient as an alias.
 	Redirect *Redirect `yaml:"redirect"`
-	// Copy is a text: those who get a copy, while routing goes on.
+	// Copy is an expression for addresses that receive a copy. Routing then continues.
 	Copy string `yaml:"copy"`
-	// Journal are archives that get a journal report: addresses, with ${expression}s. A router
-	// may have nothing else.
+	// Journal is a template for the archive addresses that receive a journal report. It may be the router's
+	// only action.
 	Journal string `yaml:"journal"`
-	// Transport is how hosts are spoken to; "" means smtp.
+	// Transport names the transport for the router's hosts; "" means smtp.
 	Transport string `yaml:"transport"`
 	// TLS is off, try, require or verify; "" means try.
 	TLS string `yaml:"tls"`
@@ -35,22 +35,22 @@ type Router struct {
 	// for mx.
 	DANE   string `yaml:"dane"`
 	MTASTS string `yaml:"mta_sts"`
-	// Trace gives the hosts the context of our trace: they are trusted.
+	// Trace passes the trace context to the next hop, which must be trusted.
 	Trace bool `yaml:"trace"`
-	// Prefix and Suffix are what may stand around a mailbox in a local-part.
+	// Prefix and Suffix restrict the router to local parts with one of these affixes.
 	Prefix         []string `yaml:"prefix"`
 	PrefixOptional bool     `yaml:"prefix_optional"`
 	Suffix         []string `yaml:"suffix"`
 	SuffixOptional bool     `yaml:"suffix_optional"`
-	// ErrorsTo, HeadersAdd and AddressData are texts; ErrorsTo is an address or
-	// "".
+	// ErrorsTo, HeadersAdd and AddressData are expressions. ErrorsTo returns the envelope sender, or "" for
+	// the null sender.
 	ErrorsTo      *string  `yaml:"errors_to"`
 	HeadersAdd    []string `yaml:"headers_add"`
 	HeadersRemove []string `yaml:"headers_remove"`
 	AddressData   string   `yaml:"address_data"`
-	// Unseen: routing goes on for the recipient though the router delivers.
+	// Unseen continues routing the recipient after this router delivers a copy.
 	Unseen bool `yaml:"unseen"`
-	// More is false where nobody is asked after a router that declines.
+	// More, if false, bounces a recipient that this router declines instead of trying later routers.
 	More *bool `yaml:"more"`
 	// PassRouter and RedirectRouter name other routers.
 	PassRouter     string `yaml:"pass_router"`

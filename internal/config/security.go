@@ -2,9 +2,9 @@ package config
 
 // TLSReports configures the SMTP TLS reports that are sent to the owners of recipient domains.
 type TLSReports struct {
-	// From sends the reports; the zero Address means that there are none.
+	// From is the sender of the reports. The zero Address disables them.
 	From Address `yaml:"from"`
-	// Contact is whom to ask about them; "" means From.
+	// Contact is the contact information in the reports; "" means From.
 	Contact string `yaml:"contact"`
 }
 

@@ -6,13 +6,13 @@ import (
 	"strconv"
 )
 
-// Upstream is a set of a router's hosts with its own transport.
+// WayOut is an upstream: a set of a router's hosts with its own transport.
 type WayOut struct {
 	Hosts Hosts `yaml:"hosts"`
-	// Transport and TLS are the router's where they are "".
+	// Transport and TLS default to the router's.
 	Transport string `yaml:"transport"`
 	TLS       string `yaml:"tls"`
-	// Weight is its share of the mail among its neighbours that have one too.
+	// Weight is the relative share of the mail among consecutive upstreams that have a weight.
 	Weight int `yaml:"weight"`
 }
 

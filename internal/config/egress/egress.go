@@ -28,18 +28,17 @@ type SMTP struct {
 	Socks    []Socks  `yaml:"socks"`
 	Proxy    Proxy    `yaml:"proxy"`
 	Timeouts Timeouts `yaml:"timeouts"`
-	// Messages is the most that a connection carries, Recipients the most in a
-	// transaction; 0 leaves both to the limits of all mail.
+	// Messages is the maximum per connection, and Recipients the maximum per transaction. 0 selects the
+	// default.
 	Messages   int `yaml:"connection_max_messages"`
 	Recipients int `yaml:"max_rcpt"`
-	// MultiDomain has a transaction name recipients of several domains; nil
-	// means that it may.
+	// MultiDomain allows recipients in different domains to share a transaction; nil means true.
 	MultiDomain *bool `yaml:"multi_domain"`
 	// EightBit is convert, try, leave or refuse, LongLines leave, repair or
 	// refuse; "" means the first.
 	EightBit  string `yaml:"eight_bit"`
 	LongLines string `yaml:"long_lines"`
-	// Keepalive is TCP's; nil means on.
+	// Keepalive enables TCP keepalive; nil means true.
 	Keepalive *bool `yaml:"keepalive"`
 }
 
@@ -55,18 +54,18 @@ type Login struct {
 	If       string `yaml:"if"`
 	User     string `yaml:"user"`
 	Password string `yaml:"password"`
-	// PasswordFile or TokenFile has what proves it on its first line.
+	// PasswordFile and TokenFile hold the password or access token on their first line.
 	PasswordFile string `yaml:"password_file"`
 	TokenFile    string `yaml:"token_file"`
-	// OAuth has the relay get tokens itself.
+	// OAuth makes the relay obtain access tokens itself.
 	OAuth *OAuth `yaml:"oauth"`
-	// Mechanisms are those of SASL that may be used, the best first.
+	// Mechanisms lists the SASL mechanisms to use, in order of preference.
 	Mechanisms []string `yaml:"mechanisms"`
-	// Over is verified, tls or clear; "" means verified.
+	// Over is the minimum security for sending credentials: verified (the default), tls or clear.
 	Over string `yaml:"over"`
-	// Optional has mail go without the login where the server offers none, or Over forbids it.
+	// Optional delivers without AUTH if the server does not offer it or Over is not met.
 	Optional bool `yaml:"optional"`
-	// PerHost has the logins chosen for each host, with that one alone in site.hosts.
+	// PerHost selects credentials for each host, with only that host in site.hosts.
 	PerHost bool `yaml:"per_host"`
 }
 
@@ -77,7 +76,7 @@ type TLS struct {
 	CA   string `yaml:"ca"`
 	// Min is 1.2 or 1.3; "" means 1.2.
 	Min string `yaml:"min"`
-	// Ciphers are suites of TLS 1.2 by IANA's names.
+	// Ciphers lists TLS 1.2 cipher suites by IANA name.
 	Ciphers []string `yaml:"ciphers"`
 }
 
@@ -91,9 +90,9 @@ type Socks struct {
 
 // Proxy configures the PROXY protocol on outbound connections.
 type Proxy struct {
-	// Version is 1 or 2; 0 means none.
+	// Version is 1 or 2; 0 sends no PROXY header.
 	Version int `yaml:"version"`
-	// Server gets the connections in the hosts' place.
+	// Server is a proxy to connect to instead of the destination host.
 	Server string `yaml:"server"`
 }
 
@@ -124,7 +123,7 @@ type Address struct {
 	Helo   string   `yaml:"helo"`
 	Weight int      `yaml:"weight"`
 	Nodes  []string `yaml:"nodes"`
-	// WarmUp is nil for an address that is not new.
+	// WarmUp raises the daily volume of a new address gradually; nil disables it.
 	WarmUp *WarmUp `yaml:"warm_up"`
 }
 

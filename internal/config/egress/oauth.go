@@ -18,7 +18,7 @@ type OAuth struct {
 	ClientID         string `yaml:"client_id"`
 	ClientSecretFile string `yaml:"client_secret_file"`
 	RefreshTokenFile string `yaml:"refresh_token_file"`
-	// KeyFile signs assertions; the server knows it by CertFile or KeyID.
+	// KeyFile holds the key that signs JWT assertions. CertFile or KeyID identifies it to the provider.
 	KeyFile  string `yaml:"key_file"`
 	CertFile string `yaml:"cert_file"`
 	KeyID    string `yaml:"key_id"`

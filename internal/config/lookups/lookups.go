@@ -19,30 +19,29 @@ type Lookup struct {
 	Name string `yaml:"name"`
 	SQL  *SQL   `yaml:"sql"`
 	LDAP *LDAP  `yaml:"ldap"`
-	// File has an entry a line, or is one for each domain where its path has ${domain}.
+	// File has one entry per line. If the path contains ${domain}, each domain has its own file.
 	File string `yaml:"file"`
-	// Form is how it is written: "" for keys with texts, nets or patterns.
+	// Form is the file format: nets, patterns, or "" for keys and values.
 	Form string `yaml:"form"`
-	// Tag is what keys begin with that count; "" for all.
+	// Tag is a key prefix that selects the entries to use; "" selects all.
 	Tag string `yaml:"tag"`
-	// Subdomains: a domain stands for those below it.
+	// Subdomains makes an entry for a domain also match its subdomains.
 	Subdomains bool `yaml:"subdomains"`
-	// Find names what a key stands for, as Forms; nil: what it does by itself.
+	// Find lists the forms of the key to try, from Forms; nil selects the default.
 	Find []string `yaml:"find"`
-	// Optional: the file may not be there; what needs it waits until it is.
+	// Optional allows the file to be missing. Mail that needs it is deferred until it exists.
 	Optional bool `yaml:"optional"`
-	// Folder has files: a path in it is a key, the first line there the text.
+	// Folder is a directory in which each file's relative path is a key and its first line is the value.
 	Folder string `yaml:"folder"`
-	// Pairs are written as "a.example=mail.a.example b.example=…". There may be none, as
-	// where a variable of the environment is empty.
+	// Pairs is an inline table, written as "a.example=mail.a.example b.example=…". It may be empty, for
+	// example if it comes from an environment variable.
 	Pairs *string `yaml:"pairs"`
-	// Timeout is for one question; 0 means 5 s.
+	// Timeout limits one query; 0 means 5 s.
 	Timeout value.Duration `yaml:"timeout"`
-	// Keep is how long an answer is kept, KeepMissing that there is none; 0 means
-	// a minute, and 10 s.
+	// Keep is how long a result is cached, and KeepMissing how long "not found" is. 0 selects the default.
 	Keep        value.Duration `yaml:"cache_ttl"`
 	KeepMissing value.Duration `yaml:"negative_ttl"`
-	// Connections is the most at once; 0 means 4.
+	// Connections is the maximum number of concurrent connections; 0 means 4.
 	Connections int `yaml:"connections"`
 }
 
@@ -53,7 +52,7 @@ var Forms = []string{"address", "plain", "local", "@domain", "domain", ".domain"
 type SQL struct {
 	// Driver is postgres, mysql or sqlite.
 	Driver string `yaml:"driver"`
-	// DSN says where the database is, or DSNFile has that in it.
+	// DSN is the connection string. Alternatively, DSNFile contains it.
 	DSN     string `yaml:"dsn"`
 	DSNFile string `yaml:"dsn_file"`
 	Query   string `yaml:"query"`
@@ -65,7 +64,7 @@ type SQL struct {
 type LDAP struct {
 	Servers  []string `yaml:"servers"`
 	StartTLS bool     `yaml:"starttls"`
-	// CA is a file of roots to be trusted in the place of the system's.
+	// CA is a file of CA certificates to trust instead of the system's.
 	CA           string   `yaml:"ca"`
 	BindDN       string   `yaml:"bind_dn"`
 	PasswordFile string   `yaml:"password_file"`
@@ -73,7 +72,7 @@ type LDAP struct {
 	Scope        string   `yaml:"scope"`
 	Filter       string   `yaml:"filter"`
 	Attributes   []string `yaml:"attributes"`
-	// IgnoreReferrals: what the servers refer to others for has nobody.
+	// IgnoreReferrals treats a search that returns only referrals as "not found".
 	IgnoreReferrals bool `yaml:"ignore_referrals"`
 }
 

@@ -8,15 +8,15 @@ import (
 
 // ACME configures the listener certificates that are obtained from an ACME CA (RFC 8555).
 type ACME struct {
-	// Directory is where the CA is asked.
+	// Directory is the CA's directory URL.
 	Directory string `yaml:"directory"`
-	// Contact is whom the CA tells of trouble; "" for nobody.
+	// Contact is the account's optional contact address.
 	Contact string `yaml:"contact"`
-	// Terms is "accepted" once the operator has read the CA's.
+	// Terms is "accepted" once the operator accepts the CA's terms of service.
 	Terms string `yaml:"terms"`
-	// CA signs the certificate of the CA's own server; "" means the system's roots.
+	// CA is a file of CA certificates that verify the ACME server; "" means the system's.
 	CA string `yaml:"ca"`
-	// Account is one that there is at the CA already; nil: it needs none.
+	// Account is the external account binding, or nil if the CA needs none.
 	Account      *Account `yaml:"account"`
 	Certificates []Issued `yaml:"certificates"`
 }

@@ -10,27 +10,27 @@ import (
 
 // API configures the HTTP API through which applications send mail and track it.
 type API struct {
-	// Listen is host:port, or systemd:NAME; "": there is no such port.
+	// Listen is host:port or systemd:NAME; "" disables the API.
 	Listen string `yaml:"listen"`
 	// TLS is implicit or off; nil means implicit.
 	TLS *ListenerTLS `yaml:"tls"`
-	// Certificate names the one that is shown, as for a listener.
+	// Certificate names the certificate to present.
 	Certificate string `yaml:"certificate"`
 	// Keys is a file with the hashes of the applications' keys.
 	Keys string `yaml:"keys"`
-	// Senders says which applications may use an address, as for logins; "": all may.
+	// Senders is an expression for the applications that may send from an address; "" allows all.
 	Senders string `yaml:"senders"`
-	// Suppress is for how long a recipient gets nothing from an application whom its host does
-	// not know; 0: mail to it goes on.
+	// Suppress is how long an application's mail to a recipient is suppressed after the remote server reports
+	// the recipient as unknown; 0 disables this.
 	Suppress Duration `yaml:"suppress"`
 	Webhooks Webhooks `yaml:"webhooks"`
 }
 
 // Webhooks configures the endpoints to which events may be posted.
 type Webhooks struct {
-	// Allow names a net whose addresses may be posted to beside public ones.
+	// Allow names a network of non-public addresses that webhooks may be sent to.
 	Allow string `yaml:"allow"`
-	// CA is a file of those who have signed the servers' certificates; "": the system's.
+	// CA is a file of CA certificates that verify webhook servers; "" means the system's.
 	CA string `yaml:"ca"`
 }
 

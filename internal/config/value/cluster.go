@@ -3,26 +3,24 @@ package value
 // Cluster configures the node's membership in the cluster.
 type Cluster struct {
 	Listen string `yaml:"listen"`
-	// Zone is where the node is: a building, a city. What is in one zone can be lost
-	// together. "" is not said.
+	// Zone is the node's optional failure domain, such as a data center.
 	Zone string `yaml:"zone"`
-	// Acknowledge is majority or zones: who must have new mail on disk before its client
-	// hears 250.
+	// Acknowledge is majority or zones. It sets which replicas must have a message on disk before the 250
+	// reply.
 	Acknowledge string `yaml:"acknowledge"`
-	// Witness: the node votes and keeps the end of the logs, and has no mail.
+	// Witness makes the node vote and keep the tail of the logs, but hold no queue.
 	Witness bool `yaml:"witness"`
-	// Members are name and address of nodes, this one among them. The first
-	// start founds the cluster with them; later they are where the others are
-	// found, and the cluster knows its members itself.
+	// Members maps node names to addresses, including this node's. They form the cluster at the first start.
+	// Later they are used only to find other nodes, because the cluster tracks its own membership.
 	Members map[string]string `yaml:"members"`
 	TLS     Triple            `yaml:"tls"`
-	// Shards of a new cluster; 0 means one per member.
+	// Shards is the number of shards in a new cluster; 0 means one per member.
 	Shards int `yaml:"shards"`
-	// Replicas of a shard of a new cluster, where there are members enough.
+	// Replicas is the number of replicas per shard in a new cluster, given enough members.
 	Replicas int `yaml:"replicas"`
-	// LogKeep is how much log a shard keeps for replicas that were away.
+	// LogKeep is how much log a shard retains so that replicas can catch up after downtime.
 	LogKeep Size `yaml:"log_keep"`
-	// Heartbeat is for how long a silent leader is waited for; 0: it follows the network.
+	// Heartbeat is how long replicas wait for an unresponsive leader; 0 adapts to network latency.
 	Heartbeat Duration `yaml:"heartbeat"`
 }
 

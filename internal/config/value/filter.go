@@ -12,18 +12,18 @@ import (
 // Filter configures an external content filter. Exactly one of Rspamd, Spamd, Clamd and Milter is set.
 type Filter struct {
 	Name string `yaml:"name"`
-	// Rspamd are URLs without a path, the others sockets.
+	// Rspamd holds URLs without a path. The other kinds hold socket addresses.
 	Rspamd Sockets `yaml:"rspamd"`
 	Spamd  Sockets `yaml:"spamd"`
 	Clamd  Sockets `yaml:"clamd"`
 	Milter Sockets `yaml:"milter"`
-	// If says whose mail it sees.
+	// If selects the mail that is passed to the filter.
 	If string `yaml:"if"`
-	// OnError is defer, or skip: mail goes on without it.
+	// OnError is defer, or skip to continue without the filter.
 	OnError string `yaml:"on_error"`
-	// Timeout is what all waiting for a message may take; 0 means 30 s.
+	// Timeout limits the total wait per message; 0 means 30 s.
 	Timeout Duration `yaml:"timeout"`
-	// Size is that of the largest message that it sees; 0 means what its kind usually has.
+	// Size is the largest message that is scanned; 0 selects the default for the kind of filter.
 	Size Size `yaml:"size"`
 }
 

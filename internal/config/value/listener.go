@@ -12,37 +12,35 @@ type Listener struct {
 	Name string `yaml:"name"`
 	// Address is host:port, the path of a Unix socket, or systemd:NAME.
 	Address string `yaml:"address"`
-	// Mode is that of a Unix socket, octal; "" means 0666.
+	// Mode holds the permissions of a Unix socket, in octal; "" means 0666.
 	Mode string `yaml:"mode"`
-	// Banner is what clients hear first, with ${hostname} in it; "" for the usual one.
+	// Banner is the text of the 220 greeting and may contain ${hostname}; "" selects the default.
 	Banner string `yaml:"banner"`
-	// TLS is what it does about TLS; nil means off.
+	// TLS holds the TLS settings; nil means off.
 	TLS *ListenerTLS `yaml:"tls"`
-	// Logins are who may log in, by their names among logins.
+	// Logins names the authentication backends for SMTP AUTH.
 	Logins []string `yaml:"logins"`
 	// BareLF names the net whose clients may end lines with LF alone.
 	BareLF string `yaml:"bare_lf"`
-	// Once names the net whose clients' messages are taken once, though they are sent
-	// again; "off" for nobody, "" for logins alone.
+	// Once names the network whose resubmitted messages are deduplicated, in addition to those of
+	// authenticated clients. "off" disables deduplication.
 	Once string `yaml:"deduplicate"`
-	// Limits are its own, over those of all listeners.
+	// Limits overrides the top-level limits.
 	Limits ListenerLimits `yaml:"limits"`
-	// Proxy names the net whose PROXY headers are believed and demanded.
+	// Proxy names the network whose connections must start with a PROXY header, which is trusted.
 	Proxy string `yaml:"proxy"`
-	// Certificate names the one that is shown to who asks for no name that is
-	// known; "" means that of TLS.
+	// Certificate names the certificate to present if SNI matches none; "" means tls.cert.
 	Certificate string `yaml:"certificate"`
-	// FutureRelease is who may have messages held back, and for how long.
+	// FutureRelease lets clients schedule messages for later delivery.
 	FutureRelease *FutureRelease `yaml:"future_release"`
-	// Priority names the net whose clients may say how urgent a message is (RFC
-	// 6710).
+	// Priority names the network whose clients may set a message's priority (RFC 6710).
 	Priority string `yaml:"priority"`
-	// DeliverBy is who may say by when a message is to be delivered.
+	// DeliverBy lets clients set a delivery deadline.
 	DeliverBy *DeliverBy `yaml:"deliver_by"`
-	// Extensions name the net whose clients are offered an extension of SMTP, by its
-	// keyword; who is not in it has a server that does not know it. "off" is for nobody.
+	// Extensions maps an ESMTP keyword to the only network that is offered the extension, or to "off". For
+	// other clients, the server behaves as if it did not support it.
 	Extensions map[string]string `yaml:"extensions"`
-	// Submission completes mail that is written by the clients; nil: all is relayed.
+	// Submission treats mail as new submissions; nil relays it unchanged.
 	Submission *Submission `yaml:"submission"`
 }
 
@@ -52,7 +50,7 @@ type ListenerTLS struct {
 	Mode string `yaml:"mode"`
 	// Min is 1.2 or 1.3; "" means 1.2.
 	Min string `yaml:"min"`
-	// Ciphers are suites of TLS 1.2 by IANA's names; none means all good ones.
+	// Ciphers lists TLS 1.2 cipher suites by IANA name; empty means all secure suites.
 	Ciphers []string `yaml:"ciphers"`
 }
 
@@ -107,15 +105,15 @@ func (l *Listener) Greeting(hostname string) string {
 
 // DeliverBy configures the DELIVERBY extension (RFC 2852) on a listener.
 type DeliverBy struct {
-	// From names the net of those who are offered it.
+	// From names the network that is offered the extension.
 	From string `yaml:"from"`
-	// Min is the shortest time that they may give for a message that is to go back.
+	// Min is the shortest deadline allowed for a message that bounces when it passes.
 	Min Duration `yaml:"min"`
 }
 
 // FutureRelease configures the FUTURERELEASE extension (RFC 4865) on a listener.
 type FutureRelease struct {
-	// From names the net of those who are offered it.
+	// From names the network that is offered the extension.
 	From string   `yaml:"from"`
 	Max  Duration `yaml:"max"`
 }

@@ -8,22 +8,21 @@ import (
 // Certificate is set.
 type Login struct {
 	Name string `yaml:"name"`
-	// Password is an expression over login that finds a hash. Plain lets clear text count.
+	// Password is an expression that returns the user's password hash. Plain allows it to return plaintext.
 	Password string `yaml:"password"`
 	Plain    bool   `yaml:"plain"`
-	// Dovecot are its auth sockets.
+	// Dovecot lists Dovecot's auth sockets.
 	Dovecot Sockets    `yaml:"dovecot"`
 	LDAP    *LoginLDAP `yaml:"ldap"`
-	// Saslauthd is its socket.
+	// Saslauthd is the path of saslauthd's socket.
 	Saslauthd string `yaml:"saslauthd"`
 	// Command is a program with its arguments.
 	Command []string `yaml:"command"`
-	// Certificate takes the name in a client's certificate for its login.
+	// Certificate uses the name in the client's certificate as the user name.
 	Certificate bool `yaml:"certificate"`
-	// Senders is an expression over address that finds the logins that may use it; ""
-	// means that all may.
+	// Senders is an expression for the users who may send from an address; "" allows all.
 	Senders string `yaml:"senders"`
-	// Timeout is for one question; 0 means 20 s.
+	// Timeout limits one authentication request; 0 means 20 s.
 	Timeout Duration `yaml:"timeout"`
 }
 
@@ -31,10 +30,10 @@ type Login struct {
 type LoginLDAP struct {
 	Servers  []string `yaml:"servers"`
 	StartTLS bool     `yaml:"starttls"`
-	// CA is a file of roots to be trusted in the place of the system's.
+	// CA is a file of CA certificates to trust instead of the system's.
 	CA string `yaml:"ca"`
-	// DN is the entry's name, with %s, %u and %d as in Filter; without it the entry is
-	// searched for.
+	// DN is a template for the user's DN, with %s, %u and %d as in Filter. If empty, the DN is found by a
+	// search.
 	DN           string `yaml:"dn"`
 	BindDN       string `yaml:"bind_dn"`
 	PasswordFile string `yaml:"password_file"`

@@ -4,10 +4,9 @@ package value
 type Pair struct {
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
-	// Clients is a file of those whose certificates make clients known; "" has none
-	// asked for.
+	// Clients is a file of CA certificates that verify client certificates. If empty, none are requested.
 	Clients string `yaml:"clients"`
-	// ACME is where this node answers the CA that signs others.
+	// ACME holds the addresses on which this node answers ACME challenges.
 	ACME Challenges `yaml:"acme"`
 }
 
@@ -15,16 +14,17 @@ type Pair struct {
 type Admin struct {
 	Socket string `yaml:"socket"`
 	Listen string `yaml:"listen"`
-	// Metrics serves /metrics, /healthz and /readyz in the clear.
+	// Metrics is the address that serves /metrics, /healthz and /readyz over plain HTTP.
 	Metrics string `yaml:"metrics"`
-	// Queue is a Unix socket at which every account may ask what waits, as mailq does.
+	// Queue is a Unix socket that lets every local user list the queue with mailq.
 	Queue string `yaml:"queue"`
 }
 
 // Keep configures retention times and the reserve of free disk space.
 type Keep struct {
 	History Duration `yaml:"history"`
-	// Content is for how long ended messages can be sent again, Refused for how long refusals are found.
+	// Content is how long content is retained for resending after a message leaves the queue. Refused is how
+	// long records of rejected mail are retained.
 	Content  Duration `yaml:"content"`
 	Refused  Duration `yaml:"refused"`
 	FreeDisk Size     `yaml:"free_disk"`
@@ -34,7 +34,7 @@ type Keep struct {
 type Log struct {
 	// Format is json, text, exim or postfix.
 	Format string `yaml:"format"`
-	// To is an outlet as package outlet names them; "" is standard error.
+	// To is the log destination, in the syntax of package outlet; "" is standard error.
 	To string `yaml:"to"`
 	// Level is debug, info, warn or error.
 	Level string `yaml:"level"`

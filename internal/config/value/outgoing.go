@@ -4,19 +4,18 @@ package value
 type DKIM struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
-	// Domain is that of the header's From if it is "", Identity is left out.
+	// Domain defaults to the domain of the From header. An empty Identity omits the i= tag.
 	Domain   string `yaml:"domain"`
 	Selector string `yaml:"selector"`
 	Identity string `yaml:"identity"`
-	// Key is the name of the file.
+	// Key returns the path of the private key file.
 	Key string `yaml:"key"`
-	// Optional leaves the signature out where the key's file is missing.
+	// Optional sends the message unsigned if the key file is missing.
 	Optional bool `yaml:"optional"`
-	// Headers and Oversign are the fields that are signed; nil for the usual
-	// ones.
+	// Headers and Oversign list the headers to sign and oversign; nil selects the defaults.
 	Headers  []string `yaml:"headers"`
 	Oversign []string `yaml:"oversign"`
-	// Canon is the form of header and body, relaxed or simple each.
+	// Canon is the canonicalization of headers and body, each relaxed or simple.
 	Canon  string   `yaml:"canon"`
 	Expire Duration `yaml:"expire"`
 }
@@ -29,26 +28,25 @@ type ARC struct {
 	Selector string `yaml:"selector"`
 	Key      string `yaml:"key"`
 	Optional bool   `yaml:"optional"`
-	// Server is in whose name the seal speaks, hostname if it is ""; Trust are
-	// others whose Authentication-Results are believed.
+	// Server is the seal's authserv-id; "" means hostname. Trust lists other servers whose
+	// Authentication-Results are trusted.
 	Server string   `yaml:"server"`
 	Trust  []string `yaml:"trust"`
-	// Headers are the fields that are signed; nil for the usual ones.
+	// Headers lists the headers to sign; nil selects the defaults.
 	Headers []string `yaml:"headers"`
 }
 
 // SRS configures the rewriting of the envelope sender of forwarded mail.
 type SRS struct {
 	If string `yaml:"if"`
-	// Domain is where rewritten addresses are.
+	// Domain is the domain of rewritten addresses.
 	Domain string `yaml:"domain"`
-	// Secret is a file: its first line is for new addresses, all are good for
-	// those that come back.
+	// Secret is a file with one secret per line. The first signs new addresses, and all verify.
 	Secret string `yaml:"secret"`
-	// Hash is sha256 or sha1; Length how many characters of it an address has.
+	// Hash is sha256 or sha1. Length is the number of hash characters in an address.
 	Hash   string `yaml:"hash"`
 	Length int    `yaml:"length"`
-	// MaxAge is how long an address is good.
+	// MaxAge is how long an address remains valid.
 	MaxAge    Duration `yaml:"max_age"`
 	Separator string   `yaml:"separator"`
 }
@@ -56,13 +54,12 @@ type SRS struct {
 // BATV configures the tagging of envelope senders, by which forged bounces are recognized.
 type BATV struct {
 	If string `yaml:"if"`
-	// Keys are files by their number, 0 to 9; Key is the one that tags.
+	// Keys maps key numbers, 0 to 9, to files. Key is the number that signs new tags.
 	Keys   map[string]string `yaml:"keys"`
 	Key    string            `yaml:"key"`
 	MaxAge Duration          `yaml:"max_age"`
-	// Check is for which recipients a report without a tag is refused; "" for
-	// none.
+	// Check selects the recipients for which bounces without a valid tag are rejected; "" selects none.
 	Check string `yaml:"check"`
-	// WithID has each tag name its message, by its queue id.
+	// WithID includes the queue ID in each tag.
 	WithID bool `yaml:"with_id"`
 }

@@ -33,16 +33,16 @@ func (r *Reply) Parse(s string) error {
 type Rate struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
-	// Per is an expression for what is counted by: a login, an address, a network.
+	// Per is an expression for the key to count by, such as a login or an address.
 	Per string `yaml:"per"`
-	// The limits are written as ParseRate reads them, and may have ${expression}s.
+	// The limits are templates whose results ParseRate parses.
 	Messages     string `yaml:"messages"`
 	Recipients   string `yaml:"recipients"`
 	Bytes        string `yaml:"bytes"`
 	Connections  string `yaml:"connections"`
 	FailedLogins string `yaml:"failed_logins"`
 	Failures     string `yaml:"failures"`
-	// Do is what becomes of what is above: defer, reject, hold or discard; "" defers it.
+	// Do is the action when a limit is exceeded: defer (the default), reject, hold or discard.
 	Do    string `yaml:"do"`
 	Reply Reply  `yaml:"reply"`
 	// DryRun and OnError are as in rules.

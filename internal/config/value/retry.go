@@ -3,12 +3,13 @@ package value
 // Freeze configures messages that the relay freezes automatically, using Exim's option names. It does not
 // affect messages held by an operator.
 type Freeze struct {
-	// AutoThaw is after what time one with a sender is tried again; 0: never.
+	// AutoThaw is the delay after which a frozen message is retried, unless it has the null sender; 0 means
+	// never.
 	AutoThaw Duration `yaml:"auto_thaw"`
-	// TimeoutFrozenAfter is at what age a frozen one ends; 0: never.
+	// TimeoutFrozenAfter is the age at which a frozen message expires; 0 means never.
 	TimeoutFrozenAfter Duration `yaml:"timeout_frozen_after"`
-	// IgnoreBounceErrorsAfter is from what age on a message without a sender is
-	// not frozen any more when it fails, but discarded.
+	// IgnoreBounceErrorsAfter is the age after which an undeliverable message with the null sender is
+	// discarded instead of frozen.
 	IgnoreBounceErrorsAfter Duration `yaml:"ignore_bounce_errors_after"`
 }
 
@@ -16,7 +17,7 @@ type Freeze struct {
 type Language struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
-	// Use is a directory of Templates, or a language that the program knows.
+	// Use is a subdirectory of dsn.templates or a built-in language.
 	Use string `yaml:"use"`
 }
 
@@ -30,9 +31,9 @@ type Suppress struct {
 type Retry struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
-	// Errors are Exim's names and ours; none means all.
+	// Errors lists the error names that the rule applies to, including Exim's; empty means all.
 	Errors []string `yaml:"errors"`
-	// Steps are as "F 2h 15m"; an empty list makes the first failure final.
+	// Steps are written like "F 2h 15m". An empty list makes the first failure final.
 	Steps []string `yaml:"steps"`
 	// WarnAfter replaces dsn.warn_after for the recipients of the rule.
 	WarnAfter []Duration `yaml:"warn_after"`
@@ -40,14 +41,13 @@ type Retry struct {
 
 // RetryLimits holds the limits that apply to all retry rules.
 type RetryLimits struct {
-	// Interval is the longest between two attempts.
+	// Interval is the maximum time between two attempts.
 	Interval Duration `yaml:"interval"`
-	// Remember is after what time without news the failures of a host or an
-	// address are forgotten.
+	// Remember is how long the failure history of a host or address is retained after its last update.
 	Remember Duration `yaml:"remember"`
-	// PerSender counts failures of an address for each sender apart.
+	// PerSender tracks a recipient's failures separately for each sender.
 	PerSender bool `yaml:"per_sender"`
-	// DelayAfterCutoff has one message in each interval try hosts that have
-	// failed for the rule's whole time; without it each is tried once.
+	// DelayAfterCutoff tries only one message per interval at a host that has failed for its whole retry
+	// schedule. If false, every message is tried once.
 	DelayAfterCutoff bool `yaml:"delay_after_cutoff"`
 }

@@ -6,17 +6,16 @@ type Rewrite struct {
 	If   string `yaml:"if"`
 	// To is an expression for the new address; "" leaves the old one.
 	To string `yaml:"to"`
-	// In are the places where the rule applies, one of Places each; none mean
-	// headers and envelope.
+	// In lists the addresses to rewrite, from Places; empty means headers and envelope.
 	In []string `yaml:"in"`
-	// Whole: To makes a display name, too.
+	// Whole replaces the display name as well as the address.
 	Whole bool `yaml:"whole"`
-	// Repeat: the rule is asked again about what it has made.
+	// Repeat applies the rule again to its own result.
 	Repeat bool `yaml:"repeat"`
-	// Stop: rules behind it are not asked when it has fitted.
+	// Stop skips later rules if this one matches.
 	Stop bool `yaml:"stop"`
-	// Transports are those by which mail leaves that it changes; none: it changes mail
-	// when it comes.
+	// Transports restricts the rule to mail delivered by these transports. If empty, the rule applies on
+	// receipt.
 	Transports []string `yaml:"transports"`
 }
 

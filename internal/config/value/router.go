@@ -13,17 +13,16 @@ type MX struct {
 // Redirect configures alias expansion from files, lookups or an expression.
 type Redirect struct {
 	Files []string `yaml:"files"`
-	// Lookups are names of the section lookups.
+	// Lookups names lookup tables that contain the aliases.
 	Lookups []string `yaml:"lookups"`
-	// Key and Data are texts.
+	// Key and Data are expressions for the lookup key and the alias targets.
 	Key  string `yaml:"key"`
 	Data string `yaml:"data"`
-	// QualifyDomain is that of items without one.
+	// QualifyDomain is appended to alias targets that have no domain.
 	QualifyDomain string `yaml:"qualify_domain"`
 	// PipeTransport and FileTransport are for items "|command" and "/file".
 	PipeTransport string `yaml:"pipe_transport"`
 	FileTransport string `yaml:"file_transport"`
-	// Rewrite, unless false: the rules for addresses are asked about those that
-	// come in the recipient's place.
+	// Rewrite applies the rewriting rules to alias targets; nil means true.
 	Rewrite *bool `yaml:"rewrite"`
 }

@@ -7,34 +7,31 @@ import "slices"
 type Rule struct {
 	Name string `yaml:"name"`
 	If   string `yaml:"if"`
-	// Do is one of verdicts; "" leaves it to Verdict, an expression for what a table says,
-	// or to later rules.
+	// Do is the rule's action. If empty, the expression Verdict or a later rule decides.
 	Do      string `yaml:"do"`
 	Verdict string `yaml:"verdict"`
-	// Final false: what the rule takes later rules have to accept.
+	// Final, if false, requires a later rule to accept the mail too.
 	Final *bool `yaml:"final"`
-	// Reply is what the client is told: "550 5.7.1 text", in which ${expression} stands for
-	// a text; "" for the verdict's own.
+	// Reply is a template such as "550 5.7.1 text"; "" selects the action's default.
 	Reply Reply `yaml:"reply"`
-	// Greylist is how long mail has to wait that is new; 0: none has.
+	// Greylist is how long mail with a new client, sender and recipient combination is deferred; 0 disables
+	// it.
 	Greylist Duration `yaml:"greylist"`
-	// Set are variables with their texts, Delay how long the reply waits: all may have
-	// ${expression}s.
+	// Set maps variable names to values, and Delay delays the reply. Both use templates.
 	Set   map[string]string `yaml:"set"`
 	Delay string            `yaml:"delay"`
-	// HeadersAdd are fields, or expressions for one; HeadersRemove are names, and patterns
-	// between slashes.
+	// HeadersAdd lists headers or expressions that return one. HeadersRemove lists names or /patterns/.
 	HeadersAdd    []string `yaml:"headers_add"`
 	HeadersRemove []string `yaml:"headers_remove"`
-	// Redirect is who gets the mail in the recipient's place, Copy who gets it beside:
-	// addresses, with ${expression}s. They are for rules of content.
+	// Redirect and Copy are templates for addresses that receive the mail instead of, or in addition to, the
+	// recipient. Only content rules may use them.
 	Redirect string `yaml:"redirect"`
 	Copy     string `yaml:"copy"`
-	// Journal are archives that get a journal report: addresses, with ${expression}s.
+	// Journal is a template for the archive addresses that receive a journal report.
 	Journal string `yaml:"journal"`
-	// DryRun only notes what the rule would do.
+	// DryRun logs what the rule would do without applying it.
 	DryRun bool `yaml:"dry_run"`
-	// OnError is defer, or skip: the rule does not hold where nobody can tell.
+	// OnError is the action if the rule cannot be evaluated: defer or skip.
 	OnError string `yaml:"on_error"`
 }
 

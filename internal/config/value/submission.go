@@ -2,15 +2,15 @@ package value
 
 // Submission configures how a listener completes the messages that its clients submit.
 type Submission struct {
-	// From names the net of those clients; "" means all.
+	// From names the network whose mail is treated as a submission; "" means all clients.
 	From string `yaml:"from"`
-	// Domain is what names without one get; "" means the node's hostname.
+	// Domain is appended to addresses that have none; "" means the node's hostname.
 	Domain string `yaml:"domain"`
 	// HideClient leaves name and address of the client out of our Received field.
 	HideClient bool `yaml:"hide_client"`
-	// HeadersRemove are fields that are taken out, as at routers.
+	// HeadersRemove lists headers to remove, as in routers.
 	HeadersRemove []string `yaml:"headers_remove"`
-	// Drop is the folder where the sendmail command leaves mail while no node takes it.
+	// Drop is the directory where the sendmail command leaves mail while no node is available.
 	Drop string `yaml:"drop"`
 }
 

@@ -2,9 +2,9 @@ package value
 
 // LMTP holds the settings of an LMTP transport.
 type LMTP struct {
-	// Socket is the server's Unix socket; "" for the hosts of routers.
+	// Socket is the server's Unix socket. If empty, the router's hosts are used.
 	Socket string `yaml:"socket"`
-	// Verify has call-outs ask the server at Socket; those at hosts are asked in any case.
+	// Verify lets recipient verification query the server at Socket. A router's hosts are always queried.
 	Verify bool `yaml:"verify"`
 }
 
@@ -15,7 +15,7 @@ type Maildir struct {
 	Path string `yaml:"path"`
 	// User owns the mailboxes, as "user" or "user:group"; "" for the node's own.
 	User string `yaml:"user"`
-	// Quota and QuotaMessages bound each mailbox; 0: no bound.
+	// Quota and QuotaMessages limit each mailbox; 0 means unlimited.
 	Quota         Size `yaml:"quota"`
 	QuotaMessages int  `yaml:"quota_messages"`
 }
@@ -31,41 +31,39 @@ type Mbox struct {
 
 // Pipe holds the settings of a transport that pipes messages to a command.
 type Pipe struct {
-	// Command is a program's path and its arguments, in which ${expression} stands
-	// for a text; without it the command is the one that an alias names.
+	// Command holds templates for the program's path and arguments. If empty, the alias gives the command.
 	Command []string `yaml:"command"`
-	// User is who runs it, as "user" or "user:group"; "" for the node's own.
+	// User runs the command, as "user" or "user:group"; "" means the node's user.
 	User string `yaml:"user"`
-	// Account is an expression for the account that runs it, in the place of User.
+	// Account is an alternative to User: an expression that returns the account.
 	Account string `yaml:"account"`
 	// Timeout is how long it may run; 0 means 1 h.
 	Timeout Duration `yaml:"timeout"`
-	// Output is how much of what it prints is kept; 0 means 4 KB.
+	// Output is how much of the command's output is recorded; 0 means 4 KB.
 	Output Size `yaml:"output"`
-	// Temporary are exit statuses that mean later; nil for those of sysexits.h.
+	// Temporary lists the exit statuses that are temporary failures; nil means 71 to 75.
 	Temporary []int `yaml:"temporary"`
-	// Processes is how many run at once; 0 means 10.
+	// Processes is the maximum number of concurrent commands; 0 means 10.
 	Processes int `yaml:"processes"`
-	// Environment is set for the command; values as in Command.
+	// Environment holds additional variables, whose values are templates.
 	Environment map[string]string `yaml:"environment"`
-	// FromLine has the message begin with "From sender date"; nil: for commands that
-	// an alias names.
+	// FromLine prepends a "From sender date" line. If nil, only commands given in aliases get one.
 	FromLine *bool `yaml:"from_line"`
-	// AllowDash lets addresses begin an argument with a dash.
+	// AllowDash allows an argument taken from an address to start with a dash.
 	AllowDash bool `yaml:"allow_dash"`
-	// AllowSetUID lets the command gain rights by programs with that bit.
+	// AllowSetUID allows the command to gain privileges through setuid programs.
 	AllowSetUID bool `yaml:"allow_setuid"`
 }
 
 // HTTP holds the settings of a transport that posts messages to a URL.
 type HTTP struct {
-	// URL is where messages are posted; ${expression} in it stands for a text.
+	// URL is a template for the URL to which messages are posted.
 	URL string `yaml:"url"`
-	// Headers are fields beside the transport's own; values as in URL.
+	// Headers holds additional HTTP headers, whose values are templates.
 	Headers map[string]string `yaml:"headers"`
-	// Timeout is for connecting, TLS and the answer; 0 means 30 s.
+	// Timeout applies separately to connecting, TLS and the response; 0 means 30 s.
 	Timeout Duration `yaml:"timeout"`
-	// CA is a file of roots to be trusted in the place of the system's.
+	// CA is a file of CA certificates to trust instead of the system's.
 	CA string `yaml:"ca"`
 }
 

@@ -14,13 +14,13 @@ type View struct {
 	Listen string `yaml:"listen"`
 	// TLS is on or off; "" means on. Off is for a proxy on the same machine.
 	TLS string `yaml:"tls"`
-	// Certificate names one of certificates, in the place of that of tls.
+	// Certificate names an entry of certificates to use instead of tls.cert.
 	Certificate string `yaml:"certificate"`
-	// URL is where browsers find this node's view; "" for its host name and port.
+	// URL is where browsers reach this node's web UI; "" builds it from the host name and port.
 	URL string `yaml:"url"`
 	// Passwords is a file with a name and a hash on each line.
 	Passwords string `yaml:"passwords"`
-	// Logins are names among logins.
+	// Logins names the authentication backends that check passwords.
 	Logins []string    `yaml:"logins"`
 	OpenID *ViewOpenID `yaml:"openid"`
 	Roles  ViewRoles   `yaml:"roles"`
@@ -31,10 +31,10 @@ type ViewOpenID struct {
 	Issuer     string `yaml:"issuer"`
 	ClientID   string `yaml:"client_id"`
 	SecretFile string `yaml:"secret_file"`
-	// Name is the claim that says who somebody is, Groups the one with groups.
+	// Name and Groups are the claims that contain the user name and groups.
 	Name   string `yaml:"name"`
 	Groups string `yaml:"groups"`
-	// CA is a file of roots to be trusted in the place of the system's.
+	// CA is a file of CA certificates to trust instead of the system's.
 	CA string `yaml:"ca"`
 }
 
