@@ -17,26 +17,26 @@ func BenchmarkAccept(b *testing.B) {
 	for _, size := range []int{1 << 10, 10 << 10, 100 << 10} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			h := open(b, func(o *smtp.Options) {
-				o.Log = slog.New(slog.NewJSONHandler(nowhere{}, nil))
+				o.Log = slog.New(slog.NewJSONHandler(discardWriter{}, nil))
 				o.Meter = metric.NewMeterProvider(metric.WithReader(metric.NewManualReader())).Meter("smtp")
 			})
 			c := bareSocket(b, h.address())
-			c.hear()
+			c.awaitData()
 			c.write("EHLO x\r\n")
-			c.hear()
+			c.awaitData()
 			content := strings.Repeat(strings.Repeat("x", 72)+"\r\n", size/74) + ".\r\n"
 			b.ReportAllocs()
 			for b.Loop() {
 				c.write("MAIL FROM:<a@example.net>\r\nRCPT TO:<b@example.org>\r\nDATA\r\n")
-				c.hear()
+				c.awaitData()
 				c.write(content)
-				c.hear()
+				c.awaitData()
 			}
 		})
 	}
 }
 
-// nowhere discards log output.
-type nowhere struct{}
+// discardWriter discards log output.
+type discardWriter struct{}
 
-func (nowhere) Write(p []byte) (int, error) { return len(p), nil }
+func (discardWriter) Write(p []byte) (int, error) { return len(p), nil }

@@ -47,7 +47,7 @@ func TestClientNameIsResolvedOnDemand(t *testing.T) {
 				}
 			})
 			c := h.dial()
-			c.hear("220")
+			c.expectReply("220")
 			c.command("EHLO me.example", "250")
 			c.command("MAIL FROM:<s@corp.example>", "250")
 			c.command("RCPT TO:<a@there.example>", test.code)

@@ -13,8 +13,8 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// met starts a server with the given connection rule.
-func met(t *testing.T, d smtp.Decision, err error) *house {
+// openWithConnectRule starts a server with the given connection rule.
+func openWithConnectRule(t *testing.T, d smtp.Decision, err error) *testServer {
 	t.Helper()
 	return open(t, func(o *smtp.Options) {
 		o.Policy.Connect = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
@@ -33,31 +33,31 @@ func TestConnectionsAreRefused(t *testing.T) {
 		"421 4.7.1 Deferred by policy, ": {Rule: "later", Do: policy.Defer},
 		"220 relay1.example.com":         {Rule: "friends", Do: policy.Accept},
 	} {
-		h := met(t, smtp.Decision{Decision: d}, nil)
+		h := openWithConnectRule(t, smtp.Decision{Decision: d}, nil)
 		c := h.dial()
-		c.hear(want)
+		c.expectReply(want)
 		if want[0] != '2' {
-			c.gone()
+			c.expectClose()
 			continue
 		}
 		c.command("EHLO x", "250")
 		c.command("MAIL FROM:<a@example.net>", "250")
 		c.command("RCPT TO:<b@example.com>", "550 5.7.1 Relaying denied") // accepting the connection does not permit relaying
 	}
-	c := met(t, smtp.Decision{}, context.DeadlineExceeded).dial()
-	c.hear("421 4.3.5")
-	c.gone()
+	c := openWithConnectRule(t, smtp.Decision{}, context.DeadlineExceeded).dial()
+	c.expectReply("421 4.3.5")
+	c.expectClose()
 }
 
 // A client that talks before the greeting is not following the protocol.
 func TestEarlyTalkersAreRejected(t *testing.T) {
-	h := met(t, smtp.Decision{Delay: 2 * time.Second}, nil)
+	h := openWithConnectRule(t, smtp.Decision{Delay: 2 * time.Second}, nil)
 	patient, hasty := h.dial(), h.dial()
 	began := time.Now()
 	hasty.write("EHLO x\r\n")
-	hasty.hear("554 5.5.0")
-	hasty.gone()
-	patient.hear("220")
+	hasty.expectReply("554 5.5.0")
+	hasty.expectClose()
+	patient.expectReply("220")
 	if took := time.Since(began); took < time.Second {
 		t.Errorf("greeted after %v, want at least 1s", took)
 	}
@@ -82,7 +82,7 @@ func TestRulesRedirectRecipients(t *testing.T) {
 		})
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	for _, local := range []string{"plain", "old", "seen"} {
@@ -128,7 +128,7 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 		})
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	for _, local := range []string{"plain", "marked-1", "gone", "held", "marked-2"} {
@@ -165,9 +165,9 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 
 // The client gets the usual rejections, so it cannot tell that its mail is discarded.
 func TestAllMailOfAClientIsDiscarded(t *testing.T) {
-	h := met(t, smtp.Decision{Decision: policy.Decision{Rule: "trap", Do: policy.Discard}}, nil)
+	h := openWithConnectRule(t, smtp.Decision{Decision: policy.Decision{Rule: "trap", Do: policy.Discard}}, nil)
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@elsewhere.example>", "550")

@@ -11,8 +11,8 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// about compiles a condition for content rules.
-func about(t testing.TB, env *policy.Env, expr string) *policy.Condition {
+// contentCondition compiles a condition for content rules.
+func contentCondition(t testing.TB, env *policy.Env, expr string) *policy.Condition {
 	t.Helper()
 	c, err := env.Condition(expr, "client", "sender", "rcpt", "message", "from", "header")
 	if err != nil {
@@ -21,8 +21,8 @@ func about(t testing.TB, env *policy.Env, expr string) *policy.Condition {
 	return c
 }
 
-// to sends a message to recipients at example.org, and returns the reply to it.
-func (c *client) to(content, want string, recipients ...string) string {
+// sendTo sends a message to recipients at example.org, and returns the reply to it.
+func (c *client) sendTo(content, want string, recipients ...string) string {
 	c.t.Helper()
 	c.command("MAIL FROM:<a@example.net>", "250")
 	for _, r := range recipients {
@@ -45,21 +45,21 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Policy.Content = smtp.ContentRules{
-			{Name: "strict", If: about(t, env, `rcpt.local == "strict" && `+isSpam), Own: true, Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "No spam"}},
-			{Name: "drop", If: about(t, env, `rcpt.local == "drop" && `+isSpam), Own: true, Do: policy.Discard},
-			{Name: "junk", If: about(t, env, isSpam), Own: true, Effects: rules.Effects{Set: []rules.Setting{{Name: "folder", To: folder}}}},
-			{Name: "look", If: about(t, env, `rcpt.local == "hold" && `+isSpam), Own: true, Do: policy.Hold},
+			{Name: "strict", If: contentCondition(t, env, `rcpt.local == "strict" && `+isSpam), Own: true, Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "No spam"}},
+			{Name: "drop", If: contentCondition(t, env, `rcpt.local == "drop" && `+isSpam), Own: true, Do: policy.Discard},
+			{Name: "junk", If: contentCondition(t, env, isSpam), Own: true, Effects: rules.Effects{Set: []rules.Setting{{Name: "folder", To: folder}}}},
+			{Name: "look", If: contentCondition(t, env, `rcpt.local == "hold" && `+isSpam), Own: true, Do: policy.Hold},
 		}
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
-	c.to(spam, "550 5.7.1 No spam", "free", "strict", "hold")
-	c.to(spam, "250 2.0.0 Ok", "drop", "drop")
+	c.sendTo(spam, "550 5.7.1 No spam", "free", "strict", "hold")
+	c.sendTo(spam, "250 2.0.0 Ok", "drop", "drop")
 	if h.count() != 0 {
 		t.Errorf("%d messages queued, want 0", h.count())
 	}
-	a := h.accepted(idOf(t, c.to(spam, "250", "drop", "hold", "free")))
+	a := h.accepted(idOf(t, c.sendTo(spam, "250", "drop", "hold", "free")))
 	if len(a.Envelope.Recipients) != 2 || a.Envelope.Recipients[0].Address.Local != "hold" || strings.Join(a.Rules, " ") != "inbound drop look" {
 		t.Errorf("accepted for %v by %q, want 2 recipients by inbound, drop and look", a.Envelope.Recipients, a.Rules)
 	}
@@ -77,7 +77,7 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 		t.Error("the log does not name the discarded recipient")
 	}
 	for _, content := range []string{"Subject: x\r\n\r\nham\r\n", "no header at all\r\n"} {
-		if a := h.accepted(idOf(t, c.to(content, "250", "strict", "drop"))); len(a.Treatments) != 0 || len(a.Envelope.Recipients) != 2 {
+		if a := h.accepted(idOf(t, c.sendTo(content, "250", "strict", "drop"))); len(a.Treatments) != 0 || len(a.Envelope.Recipients) != 2 {
 			t.Errorf("treatments of a clean message = %+v, want none and 2 recipients", a.Treatments)
 		}
 	}
@@ -96,13 +96,13 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 		}
 		o.Policy.Rcpt = smtp.Rules{{Name: "team", Effects: rules.Effects{Set: []rules.Setting{{Name: "team", To: text("${rcpt.local}s")}}}, Do: policy.Accept}}
 		o.Policy.Content = smtp.ContentRules{
-			{Name: "sales", If: about(t, env, `vars.team == "sales"`), Effects: rules.Effects{To: text("till@example.org"), Copy: text("archive@example.org")}},
+			{Name: "sales", If: contentCondition(t, env, `vars.team == "sales"`), Effects: rules.Effects{To: text("till@example.org"), Copy: text("archive@example.org")}},
 		}
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
-	a := h.accepted(idOf(t, c.to("x\r\n", "250", "sale", "other")))
+	a := h.accepted(idOf(t, c.sendTo("x\r\n", "250", "sale", "other")))
 	var got []string
 	for i, r := range a.Envelope.Recipients {
 		text := r.Address.Local + " " + r.Original
@@ -121,12 +121,12 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 // An unparsable header is rejected permanently, even if a rule needs only From.
 func TestLongHeaderIsRefused(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Content = smtp.ContentRules{{Name: "author", If: about(t, o.Policy.Env, `from.domain == "example.com"`), Do: policy.Reject}}
+		o.Policy.Content = smtp.ContentRules{{Name: "author", If: contentCondition(t, o.Policy.Env, `from.domain == "example.com"`), Do: policy.Reject}}
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
-	c.to(strings.Repeat("X: "+strings.Repeat("x", 900)+"\r\n", 1200)+"\r\nx\r\n", "554 5.6.0", "b")
+	c.sendTo(strings.Repeat("X: "+strings.Repeat("x", 900)+"\r\n", 1200)+"\r\nx\r\n", "554 5.6.0", "b")
 }
 
 // Unparsable content does not bypass a blocking rule, even one that is skipped on errors. A rule that only
@@ -141,9 +141,9 @@ func TestUnreadableContentPassesNoRule(t *testing.T) {
 			o.Policy.Content = smtp.ContentRules{{Name: "programs", If: programs, Do: do, Skip: true}}
 		})
 		c := h.dial()
-		c.hear("220")
+		c.expectReply("220")
 		c.command("EHLO x", "250")
-		c.to("Subject: x\r\nno field\r\n\r\nx\r\n", want, "b")
-		c.to("Subject: x\r\n\r\nx\r\n", "250", "b")
+		c.sendTo("Subject: x\r\nno field\r\n\r\nx\r\n", want, "b")
+		c.sendTo("Subject: x\r\n\r\nx\r\n", "250", "b")
 	}
 }

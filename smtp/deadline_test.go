@@ -14,7 +14,7 @@ import (
 // DELIVERBY is offered to and recorded for clients of the permitted network only.
 func TestDeliverBy(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	run := func(net string) *house {
+	run := func(net string) *testServer {
 		return open(t, func(o *smtp.Options) {
 			o.Now = func() time.Time { return now }
 			o.Policy = testPolicy(t, `rcpt.domain == "example.org"`)
@@ -28,7 +28,7 @@ func TestDeliverBy(t *testing.T) {
 	}
 	h := run("127.0.0.0/8")
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	if got := c.command("EHLO x", "250"); !strings.Contains(got, "DELIVERBY 60") {
 		t.Errorf("EHLO reply = %q, want DELIVERBY 60", got)
 	}
@@ -52,7 +52,7 @@ func TestDeliverBy(t *testing.T) {
 	}
 
 	c = run("10.0.0.0/8").dial()
-	c.hear("220")
+	c.expectReply("220")
 	if got := c.command("EHLO x", "250"); strings.Contains(got, "DELIVERBY") {
 		t.Errorf("EHLO reply = %q, want no DELIVERBY", got)
 	}

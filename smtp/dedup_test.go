@@ -40,7 +40,7 @@ func TestResubmissionIsDeduplicated(t *testing.T) {
 		}
 		defer conn.Close()
 		c := &client{t: t, conn: conn}
-		c.hear("220")
+		c.expectReply("220")
 		c.command("EHLO x", "250")
 		return c.send(content)
 	}
@@ -70,7 +70,7 @@ func TestResubmissionIsDeduplicated(t *testing.T) {
 // Deduplication compares what the client sent, even if a milter modifies it differently each time.
 func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 	var looks atomic.Int32
-	f := &seeing{find: func(*filter.Mail, string) (filter.Finding, error) {
+	f := &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
 		body := fmt.Sprintf("body %d\r\n%s", looks.Add(1), strings.Repeat("of a milter\r\n", 10_000))
 		return filter.Finding{
 			Edits: []filter.Edit{{Do: filter.Add, Name: "X-Seen", Value: "yes"}},
@@ -84,7 +84,7 @@ func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 	send := func(content string) mail.MessageID {
 		t.Helper()
 		c := h.dial()
-		c.hear("220")
+		c.expectReply("220")
 		c.command("EHLO x", "250")
 		return c.send(content)
 	}

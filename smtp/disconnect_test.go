@@ -30,7 +30,7 @@ func TestDisconnectCancelsWork(t *testing.T) {
 				})
 			})
 			c := h.dial()
-			c.hear("220")
+			c.expectReply("220")
 			c.command("EHLO x", "250")
 			if secure != nil {
 				c.command("STARTTLS", "220")

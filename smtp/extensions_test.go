@@ -23,13 +23,13 @@ func TestExtensionsByNet(t *testing.T) {
 		}).dial()
 	}
 	c := run("127.0.0.0/8")
-	c.hear("220")
+	c.expectReply("220")
 	offered := c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net> RET=HDRS ENVID=1 SMTPUTF8", "250")
 	c.command("RCPT TO:<b@example.org> NOTIFY=SUCCESS ORCPT=rfc822;c@example.org", "250")
 
 	c = run("10.0.0.0/8")
-	c.hear("220")
+	c.expectReply("220")
 	withheld := c.command("EHLO x", "250")
 	for _, keyword := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
 		if !strings.Contains(offered, keyword) || strings.Contains(withheld, keyword) {
@@ -52,7 +52,7 @@ func TestExtensionsByNet(t *testing.T) {
 func TestEightBitContentIsDetected(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy = testPolicy(t, `rcpt.domain == "example.org"`) })
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	for content, want := range map[string]bool{
 		"Subject: x\r\n\r\nplain text": false, "\r\n" + strings.Repeat("x", 50) + "ü": true, "Subject: \xfc\r\n\r\nx": true,

@@ -30,7 +30,7 @@ func TestNoQuorumYields451(t *testing.T) {
 		o.Queue = queue.New(node, queue.Options{Log: quiet, SpoolDir: t.TempDir()})
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	began := time.Now()
 	c.command("MAIL FROM:<a@example.net>", "451 4.3.0")
@@ -45,7 +45,7 @@ func TestNoQuorumYields451(t *testing.T) {
 func TestInterruptedMessageIsNotQueued(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "250")
@@ -65,7 +65,7 @@ func TestInterruptedMessageIsNotQueued(t *testing.T) {
 func TestNewPolicyAppliesToNextTransaction(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	h.server.SetPolicy(testPolicy(t, `rcpt.domain == "example.com"`))
@@ -85,11 +85,11 @@ func TestTraceContextOfTrustedClientsIsContinued(t *testing.T) {
 			o.Tracer = sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("")
 		})
 		c := h.dial()
-		c.hear("220")
+		c.expectReply("220")
 		c.command("EHLO x", "250")
 		id := c.send("traceparent: " + parent + "\r\n\r\nx\r\n")
 		c.command("QUIT", "221")
-		c.gone()
+		c.expectClose()
 		got := h.accepted(id).Trace
 		believed := fmt.Sprintf("%x", got.TraceID) == "0af7651916cd43dd8448eb211c80319c"
 		if believed != (trusted == "loopback") || got.SpanID == [8]byte{} {
@@ -135,8 +135,8 @@ func (s socket) write(text string) {
 	}
 }
 
-// hear waits for data from the server.
-func (s socket) hear() {
+// awaitData waits for data from the server.
+func (s socket) awaitData() {
 	s.t.Helper()
 	var buf [1024]byte
 	if n, err := syscall.Read(s.fd, buf[:]); n <= 0 {

@@ -16,10 +16,10 @@ import (
 	"quorumta/smtp"
 )
 
-// delivered submits a message for recipients at example.org and marks it delivered to the first.
-func (h *house) delivered(c *client, first int, to ...string) mail.MessageID {
+// submitAndDeliver submits a message for recipients at example.org and marks it delivered to the first.
+func (h *testServer) submitAndDeliver(c *client, first int, to ...string) mail.MessageID {
 	h.t.Helper()
-	id := idOf(h.t, c.to("Subject: x\r\n\r\nx\r\n", "250", to...))
+	id := idOf(h.t, c.sendTo("Subject: x\r\n\r\nx\r\n", "250", to...))
 	o := <-h.offices
 	h.offices <- o
 	claim, err := o.Claim(h.t.Context(), id, []uint32{0, 1, 2}[:first])
@@ -33,8 +33,8 @@ func (h *house) delivered(c *client, first int, to ...string) mail.MessageID {
 	return id
 }
 
-// cameBack formats the bounces and complaints recorded for a message.
-func (h *house) cameBack(id mail.MessageID) string {
+// feedbackOf formats the bounces and complaints recorded for a message.
+func (h *testServer) feedbackOf(id mail.MessageID) string {
 	h.t.Helper()
 	_, history, err := h.queue.Show(h.t.Context(), id)
 	if err != nil {
@@ -62,8 +62,8 @@ func bounce(id mail.MessageID, local string) string {
 	return report(id, "delivery-status", "Final-Recipient: rfc822; "+local+"@example.org\r\nAction: failed\r\nStatus: 5.1.1\r\n")
 }
 
-// back sends a message that must be accepted.
-func (c *client) back(from, to, content string) {
+// sendAccepted sends a message that must be accepted.
+func (c *client) sendAccepted(from, to, content string) {
 	c.t.Helper()
 	c.command("MAIL FROM:<"+from+">", "250")
 	c.command("RCPT TO:<"+to+">", "250")
@@ -73,8 +73,8 @@ func (c *client) back(from, to, content string) {
 
 func TestForgedFeedbackIsIgnored(t *testing.T) {
 	h := open(t, nil)
-	c := h.greeted()
-	open, ended := h.delivered(c, 2, "ann", "bob", "waits"), h.delivered(c, 1, "carl")
+	c := h.dialAndGreet()
+	open, ended := h.submitAndDeliver(c, 2, "ann", "bob", "waits"), h.submitAndDeliver(c, 1, "carl")
 	guessed := ended[:19] + "0"
 	if guessed == ended {
 		guessed = ended[:19] + "1"
@@ -86,24 +86,24 @@ func TestForgedFeedbackIsIgnored(t *testing.T) {
 		report(ended, "feedback-report", "Feedback-Type: abuse\r\nOriginal-Rcpt-To: ann@example.org\r\n"),
 	}
 	for _, text := range forged {
-		c.back("", "a@example.org", text)
+		c.sendAccepted("", "a@example.org", text)
 	}
-	if got := h.cameBack(open) + h.cameBack(ended); got != "" || h.count() != before+uint64(len(forged)) {
+	if got := h.feedbackOf(open) + h.feedbackOf(ended); got != "" || h.count() != before+uint64(len(forged)) {
 		t.Errorf("forged reports have recorded %q, or are not in the queue", got)
 	}
 	for range 2 {
-		c.back("", "a@example.org", bounce(open, "BOB"))
-		c.back("", "a@example.org", bounce(ended, "carl"))
-		c.back("", "a@example.org", report(open, "delivery-status",
+		c.sendAccepted("", "a@example.org", bounce(open, "BOB"))
+		c.sendAccepted("", "a@example.org", bounce(ended, "carl"))
+		c.sendAccepted("", "a@example.org", report(open, "delivery-status",
 			"Original-Recipient: rfc822; ann@example.org\r\nFinal-Recipient: rfc822; ann@home.example\r\nAction: failed\r\nStatus: 5.2.2\r\n"))
 		for _, id := range []mail.MessageID{open, ended} {
-			c.back("desk@provider.example", "abuse@example.org", report(id, "feedback-report", "Feedback-Type: abuse\r\n"))
+			c.sendAccepted("desk@provider.example", "abuse@example.org", report(id, "feedback-report", "Feedback-Type: abuse\r\n"))
 		}
 	}
-	if got := h.cameBack(open); got != "bounce 1 5.1.1, bounce 0 5.2.2 ann@home.example, abuse []" {
+	if got := h.feedbackOf(open); got != "bounce 1 5.1.1, bounce 0 5.2.2 ann@home.example, abuse []" {
 		t.Errorf("feedback for the queued message = %s, want two bounces and a complaint", got)
 	}
-	if got := h.cameBack(ended); got != "bounce 0 5.1.1, abuse [0]" {
+	if got := h.feedbackOf(ended); got != "bounce 0 5.1.1, abuse [0]" {
 		t.Errorf("feedback for the completed message = %s, want a bounce and a complaint", got)
 	}
 	if n := h.count(); n != before+uint64(len(forged))+10 {
@@ -116,21 +116,21 @@ func TestSignedReturnPathIdentifiesMessage(t *testing.T) {
 	tagger := &batv.Tagger{Keys: map[int][]byte{1: []byte("secret")}, Key: 1, Days: 7, WithID: true}
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Returns = &returnpath.Rules{BATV: tagger}
-		o.Policy.Rcpt = smtp.Rules{{Name: "early", If: about(t, o.Policy.Env, `rcpt.local == "early"`), Do: policy.Discard}, {Name: "all", Do: policy.Accept}}
-		o.Policy.Content = smtp.ContentRules{{Name: "late", If: about(t, o.Policy.Env, `rcpt.local == "late"`), Own: true, Do: policy.Discard}}
+		o.Policy.Rcpt = smtp.Rules{{Name: "early", If: contentCondition(t, o.Policy.Env, `rcpt.local == "early"`), Do: policy.Discard}, {Name: "all", Do: policy.Accept}}
+		o.Policy.Content = smtp.ContentRules{{Name: "late", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), Own: true, Do: policy.Discard}}
 	})
-	c := h.greeted()
+	c := h.dialAndGreet()
 	const text = "From: MAILER-DAEMON@example.org\r\nSubject: failure notice\r\n\r\n<ann@example.org>: 550 5.1.1 no\r\n"
 	for _, sender := range []string{"kept", "early", "late"} {
-		id := h.delivered(c, 1, "ann")
+		id := h.submitAndDeliver(c, 1, "ann")
 		path, _ := tagger.TagMessage(mail.Address{Local: sender, Domain: "example.org"}, id, time.Now())
-		c.back("", strings.Replace(path.String(), "="+sender, "=other", 1), text)
-		c.back("", path.String(), "From: ann@example.org\r\nSubject: Auto: away\r\n\r\nann@example.org is away.\r\n")
-		if got := h.cameBack(id); got != "" {
+		c.sendAccepted("", strings.Replace(path.String(), "="+sender, "=other", 1), text)
+		c.sendAccepted("", path.String(), "From: ann@example.org\r\nSubject: Auto: away\r\n\r\nann@example.org is away.\r\n")
+		if got := h.feedbackOf(id); got != "" {
 			t.Errorf("a forged path or an automatic reply recorded %s, want nothing", got)
 		}
-		if c.back("", path.String(), text); h.cameBack(id) != "bounce 0 5.1.1" {
-			t.Errorf("%s: feedback = %q, want bounce 0 5.1.1", sender, h.cameBack(id))
+		if c.sendAccepted("", path.String(), text); h.feedbackOf(id) != "bounce 0 5.1.1" {
+			t.Errorf("%s: feedback = %q, want bounce 0 5.1.1", sender, h.feedbackOf(id))
 		}
 	}
 }
@@ -140,13 +140,13 @@ func TestFeedbackWaitsForTheUpgrade(t *testing.T) {
 	var level atomic.Int32
 	level.Store(7)
 	h := openAt(t, func() int { return int(level.Load()) }, nil)
-	c := h.greeted()
-	id := h.delivered(c, 1, "ann")
-	if c.back("", "a@example.org", bounce(id, "ann")); h.cameBack(id) != "" || h.count() != 1 {
-		t.Errorf("feedback = %q with %d messages queued, want none with 1", h.cameBack(id), h.count())
+	c := h.dialAndGreet()
+	id := h.submitAndDeliver(c, 1, "ann")
+	if c.sendAccepted("", "a@example.org", bounce(id, "ann")); h.feedbackOf(id) != "" || h.count() != 1 {
+		t.Errorf("feedback = %q with %d messages queued, want none with 1", h.feedbackOf(id), h.count())
 	}
 	level.Store(8)
-	if c.back("", "a@example.org", bounce(id, "ann")); h.cameBack(id) == "" {
+	if c.sendAccepted("", "a@example.org", bounce(id, "ann")); h.feedbackOf(id) == "" {
 		t.Error("no feedback was recorded after the upgrade")
 	}
 }

@@ -16,29 +16,29 @@ import (
 	"quorumta/smtp"
 )
 
-// seeing is a filter whose finding is computed from the content by a function.
-type seeing struct {
+// fakeFilter is a filter whose finding is computed from the content by a function.
+type fakeFilter struct {
 	find func(m *filter.Mail, content string) (filter.Finding, error)
 	open atomic.Int32 // scans that are not closed
 }
 
-func (f *seeing) Begin(_ context.Context, m *filter.Mail) (filter.Look, error) {
+func (f *fakeFilter) Begin(_ context.Context, m *filter.Mail) (filter.Look, error) {
 	f.open.Add(1)
-	return &seen{filter: f, mail: m}, nil
+	return &fakeScan{filter: f, mail: m}, nil
 }
 
-type seen struct {
+type fakeScan struct {
 	bytes.Buffer
-	filter *seeing
+	filter *fakeFilter
 	mail   *filter.Mail
 	over   bool
 }
 
-func (s *seen) Finish(context.Context) (filter.Finding, error) {
+func (s *fakeScan) Finish(context.Context) (filter.Finding, error) {
 	return s.filter.find(s.mail, s.String())
 }
 
-func (s *seen) Close() error {
+func (s *fakeScan) Close() error {
 	if !s.over {
 		s.over = true
 		s.filter.open.Add(-1)
@@ -46,8 +46,8 @@ func (s *seen) Close() error {
 	return nil
 }
 
-// filtered starts a server with one modifying filter and the given content rules.
-func filtered(t *testing.T, f *seeing, skip bool, rules string) *house {
+// openWithFilter starts a server with one modifying filter and the given content rules.
+func openWithFilter(t *testing.T, f *fakeFilter, skip bool, rules string) *testServer {
 	return open(t, func(o *smtp.Options) {
 		o.Policy.Looks.Filters = filter.Chain{{Name: "look", Skip: skip, Changes: true, Filter: f}}
 		if rules != "" {
@@ -65,19 +65,19 @@ func filtered(t *testing.T, f *seeing, skip bool, rules string) *house {
 }
 
 func TestFilterFindingsAreVisibleToRules(t *testing.T) {
-	f := &seeing{find: func(m *filter.Mail, content string) (filter.Finding, error) {
+	f := &fakeFilter{find: func(m *filter.Mail, content string) (filter.Finding, error) {
 		if m.Client.IP.String() != "127.0.0.1" || m.Client.Port == 0 || m.Client.Helo != "x" || m.Envelope.Recipients[0].Address.Local != "b" || m.ID == "" {
 			t.Errorf("the filter got %+v, want the client, the recipient and an ID", m)
 		}
 		return filter.Finding{Score: float64(strings.Count(content, "spam")), Found: "words"}, nil
 	}}
-	h := filtered(t, f, false, `filters.look.score > 2 && filters.look.found == "words"`)
+	h := openWithFilter(t, f, false, `filters.look.score > 2 && filters.look.found == "words"`)
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
-	c.to("Subject: x\r\n\r\nspam spam spam\r\n", "550", "b")
-	c.to("Subject: x\r\n\r\nspam spam\r\n", "250", "b")
-	c.to("Subject: x\r\n\r\n"+strings.Repeat("a line of a large message\r\n", 20_000)+"spam spam spam\r\n", "550", "b")
+	c.sendTo("Subject: x\r\n\r\nspam spam spam\r\n", "550", "b")
+	c.sendTo("Subject: x\r\n\r\nspam spam\r\n", "250", "b")
+	c.sendTo("Subject: x\r\n\r\n"+strings.Repeat("a line of a large message\r\n", 20_000)+"spam spam spam\r\n", "550", "b")
 	if h.count() != 1 || f.open.Load() != 0 || !strings.Contains(h.log.String(), `found="look: 2.0 words"`) {
 		t.Errorf("%d messages queued and %d scans open, want 1, 0 and the finding in the log:\n%s", h.count(), f.open.Load(), h.log)
 	}
@@ -87,13 +87,13 @@ func TestFilterFindingsAreVisibleToRules(t *testing.T) {
 // filter may be skipped.
 func TestTooLargeForAFilter(t *testing.T) {
 	for skip, want := range map[bool]string{false: "552 5.3.4", true: "250"} {
-		h := filtered(t, &seeing{find: func(*filter.Mail, string) (filter.Finding, error) {
+		h := openWithFilter(t, &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
 			return filter.Finding{}, fmt.Errorf("%w: too large", filter.ErrRefused)
 		}}, skip, "")
 		c := h.dial()
-		c.hear("220")
+		c.expectReply("220")
 		c.command("EHLO x", "250")
-		c.to("x\r\n", want, "b")
+		c.sendTo("x\r\n", want, "b")
 	}
 }
 
@@ -112,7 +112,7 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 			Body: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("another\r\n")), nil },
 		},
 	}
-	h := filtered(t, &seeing{find: func(_ *filter.Mail, content string) (filter.Finding, error) {
+	h := openWithFilter(t, &fakeFilter{find: func(_ *filter.Mail, content string) (filter.Finding, error) {
 		for word, f := range asks {
 			if strings.Contains(content, word) {
 				return f, nil
@@ -121,19 +121,19 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 		return filter.Finding{}, nil
 	}}, false, "")
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
-	c.to("Subject: reject\r\n\r\nx\r\n", "550 5.7.1 A virus", "b")
-	c.to("Subject: later\r\n\r\nx\r\n", "451 4.7.1", "b")
-	c.to("Subject: drop\r\n\r\nx\r\n", "250 2.0.0 Ok\r\n", "b")
-	c.to("Subject: nobody\r\n\r\nx\r\n", "250 2.0.0 Ok\r\n", "b", "c")
+	c.sendTo("Subject: reject\r\n\r\nx\r\n", "550 5.7.1 A virus", "b")
+	c.sendTo("Subject: later\r\n\r\nx\r\n", "451 4.7.1", "b")
+	c.sendTo("Subject: drop\r\n\r\nx\r\n", "250 2.0.0 Ok\r\n", "b")
+	c.sendTo("Subject: nobody\r\n\r\nx\r\n", "250 2.0.0 Ok\r\n", "b", "c")
 	if h.count() != 0 {
 		t.Errorf("%d messages queued, want 0", h.count())
 	}
-	if a := h.accepted(idOf(t, c.to("Subject: hold\r\n\r\nx\r\n", "250", "b"))); len(a.Treatments) != 1 || !a.Treatments[0].Hold || a.Treatments[0].Rule != "look" {
+	if a := h.accepted(idOf(t, c.sendTo("Subject: hold\r\n\r\nx\r\n", "250", "b"))); len(a.Treatments) != 1 || !a.Treatments[0].Hold || a.Treatments[0].Rule != "look" {
 		t.Errorf("treatments = %+v, want one hold by the filter", a.Treatments)
 	}
-	id := idOf(t, c.to("Subject: change\r\nX-Old: 1\r\n\r\nx\r\n", "250", "b", "c"))
+	id := idOf(t, c.sendTo("Subject: change\r\nX-Old: 1\r\n\r\nx\r\n", "250", "b", "c"))
 	a := h.accepted(id)
 	if a.Envelope.From != other || len(a.Envelope.Recipients) != 2 || a.Envelope.Recipients[0].Address.Local != "c" || a.Envelope.Recipients[1].Address != other {
 		t.Errorf("envelope is from %s to %v, want the milter's sender and recipients", a.Envelope.From, a.Envelope.Recipients)
@@ -153,12 +153,12 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 // A scan is closed when its client disconnects.
 func TestFailingFilterDefersOrIsSkipped(t *testing.T) {
 	for skip, want := range map[bool]string{false: "451 4.3.5", true: "250"} {
-		f := &seeing{find: func(*filter.Mail, string) (filter.Finding, error) { return filter.Finding{}, errors.New("no daemon") }}
-		h := filtered(t, f, skip, "")
+		f := &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) { return filter.Finding{}, errors.New("no daemon") }}
+		h := openWithFilter(t, f, skip, "")
 		c := h.dial()
-		c.hear("220")
+		c.expectReply("220")
 		c.command("EHLO x", "250")
-		c.to("Subject: x\r\n\r\nx\r\n", want, "b")
+		c.sendTo("Subject: x\r\n\r\nx\r\n", want, "b")
 		if !strings.Contains(h.log.String(), "no daemon") || f.open.Load() != 0 {
 			t.Errorf("%d scans open, want 0 and the error in the log:\n%s", f.open.Load(), h.log)
 		}

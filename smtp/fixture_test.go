@@ -30,29 +30,29 @@ import (
 	"quorumta/smtp"
 )
 
-// house is a test server in front of an in-memory queue on a single-node cluster.
-type house struct {
+// testServer is a test server in front of an in-memory queue on a single-node cluster.
+type testServer struct {
 	t       testing.TB
 	queue   *queue.Queue
 	server  *smtp.Server
 	ended   chan error
 	offices chan *queue.Office
-	log     *lines
+	log     *logBuffer
 }
 
-// lines is a log that tests can read.
-type lines struct {
+// logBuffer is a log that tests can read.
+type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(p)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
@@ -60,15 +60,15 @@ func (l *lines) String() string {
 
 // open starts a server. By default it has one listener and accepts mail for example.org from anywhere. change
 // may modify the options.
-func open(t testing.TB, change func(*smtp.Options)) *house {
+func open(t testing.TB, change func(*smtp.Options)) *testServer {
 	t.Helper()
 	return openAt(t, func() int { return event.Newest }, change)
 }
 
 // openAt is like open, with a queue at the given format version.
-func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *house {
+func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *testServer {
 	t.Helper()
-	h := &house{t: t, ended: make(chan error, 1), offices: make(chan *queue.Office, 4), log: &lines{}}
+	h := &testServer{t: t, ended: make(chan error, 1), offices: make(chan *queue.Office, 4), log: &logBuffer{}}
 	h.openQueue(level)
 	o := smtp.Options{
 		Queue:     h.queue,
@@ -99,7 +99,7 @@ func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *house {
 	return h
 }
 
-func (h *house) openQueue(level func() int) {
+func (h *testServer) openQueue(level func() int) {
 	quiet := slog.New(slog.DiscardHandler)
 	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: quiet})
 	if err != nil {
@@ -136,7 +136,7 @@ func (h *house) openQueue(level func() int) {
 }
 
 // message returns an accepted message and its content.
-func (h *house) message(id mail.MessageID) (*state.Message, string) {
+func (h *testServer) message(id mail.MessageID) (*state.Message, string) {
 	h.t.Helper()
 	o := <-h.offices
 	h.offices <- o
@@ -157,7 +157,7 @@ func (h *house) message(id mail.MessageID) (*state.Message, string) {
 }
 
 // count returns the number of queued messages.
-func (h *house) count() uint64 {
+func (h *testServer) count() uint64 {
 	h.t.Helper()
 	totals, err := h.queue.Count(h.t.Context())
 	if err != nil {
@@ -166,10 +166,10 @@ func (h *house) count() uint64 {
 	return totals.Total
 }
 
-func (h *house) address() string { return h.server.Addresses()[0].String() }
+func (h *testServer) address() string { return h.server.Addresses()[0].String() }
 
 // accepted returns the Accepted event of a message.
-func (h *house) accepted(id mail.MessageID) *event.Accepted {
+func (h *testServer) accepted(id mail.MessageID) *event.Accepted {
 	h.t.Helper()
 	_, records, err := h.queue.Show(h.t.Context(), id)
 	if err != nil || len(records) == 0 {
@@ -205,7 +205,7 @@ type client struct {
 	in   []byte
 }
 
-func (h *house) dial() *client { h.t.Helper(); return dial(h.t, h.address()) }
+func (h *testServer) dial() *client { h.t.Helper(); return dial(h.t, h.address()) }
 
 func dial(t testing.TB, address string) *client {
 	t.Helper()
@@ -225,8 +225,8 @@ func (c *client) write(text string) {
 	}
 }
 
-// hear waits for a reply that begins with want and returns it.
-func (c *client) hear(want string) string {
+// expectReply waits for a reply that begins with want and returns it.
+func (c *client) expectReply(want string) string {
 	c.t.Helper()
 	var reply strings.Builder
 	for {
@@ -260,8 +260,8 @@ func (c *client) line() string {
 	}
 }
 
-// gone waits for the server to close the connection.
-func (c *client) gone() {
+// expectClose waits for the server to close the connection.
+func (c *client) expectClose() {
 	c.t.Helper()
 	_ = c.conn.SetReadDeadline(time.Now().Add(time.Minute))
 	if rest, err := io.ReadAll(c.conn); len(rest)+len(c.in) > 0 || errors.Is(err, context.DeadlineExceeded) {
@@ -273,7 +273,7 @@ func (c *client) gone() {
 func (c *client) command(line, want string) string {
 	c.t.Helper()
 	c.write(line + "\r\n")
-	return c.hear(want)
+	return c.expectReply(want)
 }
 
 // send sends a message and returns its id.

@@ -32,7 +32,7 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 				o.Listeners[0].TLS = smtp.TLSOffer
 				o.Limits.PerClient = connections
 			})
-			before := held()
+			before := memoryInUse()
 			clients := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestIdleConnectionsAreCheap$")
 			clients.Env = append(os.Environ(), "IDLE_CLIENTS_OF="+h.address(), "IDLE_CLIENTS_TLS="+env)
 			clients.Stderr = os.Stderr
@@ -51,7 +51,7 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 			if err != nil || line != "idle\n" {
 				t.Fatalf("the client process printed %q, %v; want idle", line, err)
 			}
-			each := (held() - before) / connections
+			each := (memoryInUse() - before) / connections
 			t.Logf("%d bytes each", each)
 			if each > most {
 				t.Errorf("an idle connection uses %d bytes, want at most %v", each, most)
@@ -71,7 +71,7 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 func idle(t *testing.T, connections int, address string, secure bool) {
 	for range connections {
 		c := dial(t, address)
-		c.hear("220")
+		c.expectReply("220")
 		c.command("EHLO idle.example", "250")
 		if secure {
 			c.command("STARTTLS", "220")
@@ -100,10 +100,10 @@ func TestWaitingForCommitIsCheap(t *testing.T) {
 				o.Store = store
 				o.Limits.PerClient = connections
 			})
-			before := held()
+			before := memoryInUse()
 			for range connections {
 				c := dial(t, h.address())
-				c.hear("220")
+				c.expectReply("220")
 				c.command("EHLO waiting.example", "250")
 				c.command("MAIL FROM:<a@example.net>", "250")
 				c.command("RCPT TO:<b@example.org>", "250")
@@ -114,7 +114,7 @@ func TestWaitingForCommitIsCheap(t *testing.T) {
 					t.Fatal("the message is not committed")
 				}
 			}
-			each := (held() - before) / connections
+			each := (memoryInUse() - before) / connections
 			t.Logf("%d bytes each, with its client", each)
 			if each > most {
 				t.Errorf("a waiting session uses %d bytes, want at most %v", each, most)
@@ -146,8 +146,8 @@ func (s slowStore) Commit(queue.Submission) (mail.MessageID, error) {
 	return "", s.test.Err()
 }
 
-// held returns the heap and stack memory in use.
-func held() int64 {
+// memoryInUse returns the heap and stack memory in use.
+func memoryInUse() int64 {
 	for range 8 { // each collection halves oversized stacks
 		runtime.GC()
 	}

@@ -15,7 +15,7 @@ func TestInProcessConnectionUsesCallerAccount(t *testing.T) {
 	}
 	defer conn.Close()
 	c := &client{t: t, conn: conn}
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	if a := h.accepted(c.send("x\r\n")); a.Client.Login != "4294967294" || a.Client.Listener != "mx" {
 		t.Errorf("Client = %+v, want login 4294967294 on listener mx", a.Client)

@@ -48,9 +48,9 @@ func journaling(t *testing.T, routers smtp.Routers) func(*smtp.Options) {
 	}
 }
 
-func (h *house) greeted() *client {
+func (h *testServer) dialAndGreet() *client {
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	return c
 }
@@ -87,11 +87,11 @@ func journalParts(t *testing.T, report string) (envelope, attached string) {
 
 func TestJournalReport(t *testing.T) {
 	h := open(t, journaling(t, aliases{journals: true}))
-	c := h.greeted()
+	c := h.dialAndGreet()
 	// A sender must not be able to inject lines into the report's envelope.
 	const header = "To: Bob <bob@example.org>\r\nCc: SALES@example.org\r\nMessage-ID: <1@example.net>\r\nSubject: =?utf-8?q?Gr=C3=BC=C3=9Fe=0D=0ATo:_x@y?=\r\n\r\n"
 	for _, lines := range []int{1, 2500, 3360, 10_000} { // in one event; the report in one part; about as large as a part; both in parts
-		id := idOf(t, c.to(header+strings.Repeat(strings.Repeat("ü", 38)+"\r\n", lines), "250", "bob", "sales", "hidden"))
+		id := idOf(t, c.sendTo(header+strings.Repeat(strings.Repeat("ü", 38)+"\r\n", lines), "250", "bob", "sales", "hidden"))
 		message, content := h.message(id)
 		report, text := h.message(message.Accepted.JournalReport)
 		envelope, attached := journalParts(t, text)
@@ -109,13 +109,13 @@ func TestJournalReport(t *testing.T) {
 	if n := h.count(); n != 8 {
 		t.Errorf("%d messages queued, want 8", n)
 	}
-	c.to("x\r\n", "451 4.3.5", "bob", "unknown")
+	c.sendTo("x\r\n", "451 4.3.5", "bob", "unknown")
 }
 
 // A journal report that passes through again is not journaled, nor is its bounce. All other mail is.
 func TestJournalReportsDoNotLoop(t *testing.T) {
 	h := open(t, journaling(t, aliases{}))
-	c := h.greeted()
+	c := h.dialAndGreet()
 	for _, x := range []struct {
 		from, to  string
 		journaled bool
@@ -139,13 +139,13 @@ func TestJournalWaitsForTheUpgrade(t *testing.T) {
 	var level atomic.Int32
 	level.Store(7)
 	h := openAt(t, func() int { return int(level.Load()) }, journaling(t, aliases{}))
-	c := h.greeted()
-	c.to("x\r\n", "451 4.3.0", "bob")
+	c := h.dialAndGreet()
+	c.sendTo("x\r\n", "451 4.3.0", "bob")
 	if h.count() != 0 || !strings.Contains(h.log.String(), "finish the upgrade") {
 		t.Errorf("%d messages queued, want 0 and advice to finish the upgrade in the log", h.count())
 	}
 	level.Store(8)
-	if c.to("x\r\n", "250", "bob"); h.count() != 2 {
+	if c.sendTo("x\r\n", "250", "bob"); h.count() != 2 {
 		t.Errorf("%d messages queued, want 2", h.count())
 	}
 }

@@ -24,11 +24,11 @@ import (
 	"quorumta/smtp"
 )
 
-// staff is an authentication backend whose users have the password "sesame" and may send as themselves. A
+// fakeLogins is an authentication backend whose users have the password "sesame" and may send as themselves. A
 // login as "slow" blocks until it is released, and logins at away.example fail temporarily.
-type staff struct{ slow chan struct{} }
+type fakeLogins struct{ slow chan struct{} }
 
-func (s staff) Check(ctx context.Context, logins []string, name, password string) (string, error) {
+func (s fakeLogins) Check(ctx context.Context, logins []string, name, password string) (string, error) {
 	if name == "slow" {
 		select {
 		case <-s.slow:
@@ -43,22 +43,22 @@ func (s staff) Check(ctx context.Context, logins []string, name, password string
 }
 
 // Certified implements smtp.Logins.
-func (staff) Certified(_ []string, name string) string { return name }
+func (fakeLogins) Certified(_ []string, name string) string { return name }
 
-func (staff) MaySend(_ context.Context, _ []string, login string, a mail.Address) (bool, error) {
+func (fakeLogins) MaySend(_ context.Context, _ []string, login string, a mail.Address) (bool, error) {
 	if a.Domain == "away.example" {
 		return false, errors.New("no such table")
 	}
 	return strings.EqualFold(login, a.String()), nil
 }
 
-// withLogins starts a server that authenticates staff, with STARTTLS on the first port and implicit TLS on the
+// withLogins starts a server that uses fakeLogins, with STARTTLS on the first port and implicit TLS on the
 // second.
-func withLogins(t *testing.T, known staff) *house {
+func withLogins(t *testing.T, known fakeLogins) *testServer {
 	return withLoginsOver(t, known, serverTLS(t))
 }
 
-func withLoginsOver(t *testing.T, known staff, config *tls.Config) *house {
+func withLoginsOver(t *testing.T, known fakeLogins, config *tls.Config) *testServer {
 	return open(t, func(o *smtp.Options) {
 		o.TLS = config
 		o.Listeners = []smtp.Listener{
@@ -74,8 +74,8 @@ func plain(name, password string) string {
 	return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00"+name+"\x00"+password))
 }
 
-// secure dials the second port.
-func (h *house) secure(config *tls.Config) *client {
+// dialTLS dials the second port.
+func (h *testServer) dialTLS(config *tls.Config) *client {
 	h.t.Helper()
 	config.InsecureSkipVerify = true
 	conn, err := tls.Dial("tcp", h.server.Addresses()[1].String(), config)
@@ -84,21 +84,23 @@ func (h *house) secure(config *tls.Config) *client {
 	}
 	h.t.Cleanup(func() { _ = conn.Close() })
 	c := &client{t: h.t, conn: conn}
-	c.hear("220")
+	c.expectReply("220")
 	return c
 }
 
-// passing is like staff, with passwords that can be revoked.
-type passing struct {
-	staff
+// revocableLogins is like fakeLogins, with passwords that can be revoked.
+type revocableLogins struct {
+	fakeLogins
 	gone *atomic.Bool
 }
 
 // Holds reports whether a login is still valid.
-func (p passing) Holds(context.Context, []string, string, time.Time) bool { return !p.gone.Load() }
+func (p revocableLogins) Holds(context.Context, []string, string, time.Time) bool {
+	return !p.gone.Load()
+}
 
 // Names returns the account's names at the relay's domains.
-func (passing) Names(_ []string, login string, domains []string) []string {
+func (revocableLogins) Names(_ []string, login string, domains []string) []string {
 	all := []string{login}
 	for _, domain := range domains {
 		all = append(all, login+"@"+domain)
@@ -111,10 +113,10 @@ func TestRulesMatchAllAccountNames(t *testing.T) {
 		o.TLS, o.Hostname = serverTLS(t), "mail.corp.example"
 		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
 		o.Policy = testPolicy(t, `client.login == "ann@corp.example" && client.login == "ann"`)
-		o.Policy.Logins = passing{gone: &atomic.Bool{}}
+		o.Policy.Logins = revocableLogins{gone: &atomic.Bool{}}
 	})
 	for name, want := range map[string]string{"ann": "250", "bob": "550"} {
-		c := h.secure(&tls.Config{})
+		c := h.dialTLS(&tls.Config{})
 		c.command("EHLO x", "250")
 		c.command(plain(name, "sesame"), "235 2.7.0")
 		c.command("MAIL FROM:<>", "250")
@@ -129,9 +131,9 @@ func TestRevokedLoginEndsSession(t *testing.T) {
 		o.TLS = serverTLS(t)
 		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
 		o.Policy = testPolicy(t, `client.login != ""`)
-		o.Policy.Logins = passing{gone: gone}
+		o.Policy.Logins = revocableLogins{gone: gone}
 	})
-	c := h.secure(&tls.Config{})
+	c := h.dialTLS(&tls.Config{})
 	c.command("EHLO x", "250")
 	c.command(plain("ann@example.net", "sesame"), "235 2.7.0")
 	c.command("MAIL FROM:<ann@example.net>", "250")
@@ -142,8 +144,8 @@ func TestRevokedLoginEndsSession(t *testing.T) {
 }
 
 func TestLoginsMaySendAsThemselves(t *testing.T) {
-	h := withLogins(t, staff{})
-	c := h.secure(&tls.Config{})
+	h := withLogins(t, fakeLogins{})
+	c := h.dialTLS(&tls.Config{})
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<eve@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "550 5.7.1")
@@ -182,17 +184,17 @@ func TestLoginsMaySendAsThemselves(t *testing.T) {
 }
 
 func TestSlowLoginBlocksNeitherOthersNorShutdown(t *testing.T) {
-	slow := staff{make(chan struct{})}
+	slow := fakeLogins{make(chan struct{})}
 	h := withLogins(t, slow)
-	waits := h.secure(&tls.Config{})
+	waits := h.dialTLS(&tls.Config{})
 	waits.command("EHLO x", "250")
 	waits.write(plain("slow", "sesame") + "\r\n")
-	c := h.secure(&tls.Config{})
+	c := h.dialTLS(&tls.Config{})
 	c.command("EHLO x", "250")
 	c.command(plain("ann@example.net", "sesame"), "235")
 	c.command(plain("ann@example.net", "sesame"), "503")
 	close(slow.slow)
-	waits.hear("454 4.7.0")
+	waits.expectReply("454 4.7.0")
 	waits.command("NOOP", "250")
 	if strings.Contains(h.log.String(), "sesame") {
 		t.Error("the log contains a password")
@@ -273,7 +275,7 @@ func TestClientCertificates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			config := &tls.Config{Certificates: []tls.Certificate{x.by.sign(t, &x.template)}, ClientSessionCache: tls.NewLRUClientSessionCache(1), ServerName: "relay1.example.com"}
 			for resumed := range 2 {
-				c := h.secure(config)
+				c := h.dialTLS(config)
 				if got := c.conn.(*tls.Conn).ConnectionState().DidResume; got != (resumed == 1) {
 					t.Errorf("DidResume = %v, want %v", got, resumed == 1)
 				}
@@ -287,7 +289,7 @@ func TestClientCertificates(t *testing.T) {
 			}
 		})
 	}
-	c := h.secure(&tls.Config{})
+	c := h.dialTLS(&tls.Config{})
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<laptop.example@example.org>", "550")
@@ -297,9 +299,9 @@ func TestClientCertificateAuthenticates(t *testing.T) {
 	ours, config := newAuthority(t), serverTLS(t)
 	config.ClientAuth, config.ClientCAs = tls.RequestClientCert, x509.NewCertPool()
 	config.ClientCAs.AddCert(ours.cert)
-	h := withLoginsOver(t, staff{}, config)
+	h := withLoginsOver(t, fakeLogins{}, config)
 	shown := []tls.Certificate{ours.sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}
-	c := h.secure(&tls.Config{Certificates: shown})
+	c := h.dialTLS(&tls.Config{Certificates: shown})
 	if said := c.command("EHLO x", "250"); !strings.Contains(said, "AUTH PLAIN LOGIN EXTERNAL\r\n") {
 		t.Errorf("EHLO reply = %q, want AUTH PLAIN LOGIN EXTERNAL", said)
 	}
@@ -315,7 +317,7 @@ func TestClientCertificateAuthenticates(t *testing.T) {
 		t.Errorf("Client = %+v, want ann@example.net with ESMTPSA", a.Client)
 	}
 	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{newAuthority(t).sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
-		c := h.secure(other)
+		c := h.dialTLS(other)
 		if said := c.command("EHLO x", "250"); strings.Contains(said, "EXTERNAL") {
 			t.Errorf("EHLO reply = %q, want no EXTERNAL", said)
 		}
@@ -336,7 +338,7 @@ func TestUnixSocketClientsNeedNoPassword(t *testing.T) {
 	}
 	defer conn.Close()
 	c := &client{t: t, conn: conn}
-	c.hear("220")
+	c.expectReply("220")
 	if offers := c.command("EHLO x", "250"); strings.Contains(offers, "AUTH") || !strings.Contains(offers, "FUTURERELEASE 3600 ") {
 		t.Errorf("EHLO reply = %s, want FUTURERELEASE and no AUTH", offers)
 	}
@@ -357,12 +359,12 @@ func TestPerListenerOptionsApply(t *testing.T) {
 		})
 	})
 	c := dial(t, h.server.Addresses()[1].String())
-	c.hear("220 mail.example ESMTP ready\r\n")
+	c.expectReply("220 mail.example ESMTP ready\r\n")
 	if got := c.command("EHLO x", "250"); strings.Contains(got, "DSN") || strings.Contains(got, "CHUNKING") || !strings.Contains(got, "SIZE 100\r\n") {
 		t.Errorf("EHLO reply = %q, want SIZE 100 without DSN or CHUNKING", got)
 	}
 	other := dial(t, h.server.Addresses()[1].String())
-	other.hear("421 4.7.0")
+	other.expectReply("421 4.7.0")
 	if _, content := h.message(c.send("Subject: x\n\nhello\n\r\n")); !strings.HasSuffix(content, "Subject: x\r\n\r\nhello\r\n\r\n") {
 		t.Errorf("content = %q, want CRLF line endings", content)
 	}
@@ -371,7 +373,7 @@ func TestPerListenerOptionsApply(t *testing.T) {
 	c.command("RCPT TO:<b@example.org>", "250")
 	c.command("RCPT TO:<c@example.org>", "452")
 	usual := h.dial()
-	usual.hear("220 relay1.example.com ESMTP quorumta\r\n")
+	usual.expectReply("220 relay1.example.com ESMTP quorumta\r\n")
 	usual.command("EHLO x", "250")
 	usual.command("MAIL FROM:<a@example.net> SIZE=101", "250")
 	usual.command("RCPT TO:<b@example.org>", "250")

@@ -16,13 +16,13 @@ func TestMetrics(t *testing.T) {
 		o.Meter = metric.NewMeterProvider(metric.WithReader(reader)).Meter("smtp")
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.send("x\r\n")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@elsewhere.example>", "550")
 	c.command("QUIT", "221")
-	c.gone()
+	c.expectClose()
 	if err := h.server.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}

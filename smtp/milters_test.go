@@ -19,17 +19,17 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// steps runs a milter that logs its commands, and returns its port and the log file.
-func steps(t *testing.T) (port, file string) {
+// startLoggingMilter runs a milter that logs its commands, and returns its port and the log file.
+func startLoggingMilter(t *testing.T) (port, file string) {
 	python, port := testenv.Python(t, "python3-milter", "Milter"), strconv.Itoa(testenv.Port(t))
 	file = filepath.Join(t.TempDir(), "steps")
 	filtertest.Run(t, python, "testdata/steps.py", port, file)
 	return port, file
 }
 
-// speak runs a session that exercises most milter commands.
-func speak(c *client) {
-	c.hear("220")
+// runMilterSession runs a session that exercises most milter commands.
+func runMilterSession(c *client) {
+	c.expectReply("220")
 	c.command("EHLO client.example", "250")
 	c.command("STRANGE one", "50")
 	c.command("ODD two", "550 5.7.1 An odd command")
@@ -39,7 +39,7 @@ func speak(c *client) {
 	c.command("DATA", "354")
 	c.command("Subject: x\r\nMessage-Id: <1@example.net>\r\nDate: Tue, 22 Dec 2026 05:52:38 +0000\r\nFrom: a@example.net\r\n\r\nx\r\n.", "250")
 	c.command("QUIT", "221")
-	c.gone()
+	c.expectClose()
 }
 
 // own lists the prefixes of server-specific values, such as the queue ID, a name or a port.
@@ -48,7 +48,7 @@ var own = regexp.MustCompile(`^(i|v|j|\{daemon_name\}|\{daemon_port\}|\{client_p
 // The macros match too, and the parameters that the milter sets take effect.
 func TestMilterStepsMatchPostfix(t *testing.T) {
 	told := func(address, file string) (lines []string) {
-		speak(dial(t, address))
+		runMilterSession(dial(t, address))
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -68,10 +68,10 @@ func TestMilterStepsMatchPostfix(t *testing.T) {
 		}
 		return lines
 	}
-	port, file := steps(t)
+	port, file := startLoggingMilter(t)
 	them := smtptest.Postfix(t, "", "smtpd_milters = inet:127.0.0.1:"+port, "milter_default_action = tempfail")
 	want := told(them.Address, file)
-	port, file = steps(t)
+	port, file = startLoggingMilter(t)
 	h := open(t, func(o *smtp.Options) {
 		o.Policy = testPolicy(t, `rcpt.address == "yes@them.example"`)
 		f := milter.New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())

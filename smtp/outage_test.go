@@ -10,10 +10,10 @@ import (
 	"quorumta/smtp"
 )
 
-// hanging is a table that blocks until it is made to fail.
-type hanging struct{ asked, fail chan struct{} }
+// blockingTable is a table that blocks until it is made to fail.
+type blockingTable struct{ asked, fail chan struct{} }
 
-func (h hanging) Get(ctx context.Context, _ string) (string, bool, error) {
+func (h blockingTable) Get(ctx context.Context, _ string) (string, bool, error) {
 	h.asked <- struct{}{}
 	select {
 	case <-h.fail:
@@ -22,8 +22,10 @@ func (h hanging) Get(ctx context.Context, _ string) (string, bool, error) {
 	return "", false, errors.New("no answer in time")
 }
 
-func (h hanging) Find(ctx context.Context, key string) (string, bool, error) { return h.Get(ctx, key) }
-func (hanging) Waits() bool                                                  { return true }
+func (h blockingTable) Find(ctx context.Context, key string) (string, bool, error) {
+	return h.Get(ctx, key)
+}
+func (blockingTable) Waits() bool { return true }
 
 // The log has one warning, which names the rule.
 func TestHangingTableBlocksNoOtherClient(t *testing.T) {
@@ -31,7 +33,7 @@ func TestHangingTableBlocksNoOtherClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table := hanging{make(chan struct{}, 10), make(chan struct{})}
+	table := blockingTable{make(chan struct{}, 10), make(chan struct{})}
 	env.Bind(nil, nil, map[string]policy.Table{"staff": table})
 	known, err := env.Condition(`rcpt.domain == "corp.example" && !(rcpt in lookups.staff)`)
 	if err != nil {
@@ -42,7 +44,7 @@ func TestHangingTableBlocksNoOtherClient(t *testing.T) {
 	})
 	begin := func() *client {
 		c := h.dial()
-		c.hear("220")
+		c.expectReply("220")
 		c.command("EHLO x", "250")
 		c.command("MAIL FROM:<a@example.net>", "250")
 		return c
@@ -57,7 +59,7 @@ func TestHangingTableBlocksNoOtherClient(t *testing.T) {
 	begin().command("RCPT TO:<b@example.org>", "250")
 	close(table.fail)
 	for _, c := range waiting {
-		c.hear("451 4.3.5")
+		c.expectReply("451 4.3.5")
 	}
 	said := h.log.String()
 	warning := ""

@@ -91,7 +91,7 @@ func repliesTo(t *testing.T, reader metric.Reader, command string) (n int64) {
 }
 
 // await waits until n messages are queued and returns their ids.
-func (h *house) await(n int) []mail.MessageID {
+func (h *testServer) await(n int) []mail.MessageID {
 	h.t.Helper()
 	deadline := time.After(time.Minute)
 	tick := time.NewTicker(20 * time.Millisecond)

@@ -13,7 +13,7 @@ import (
 // FUTURERELEASE is offered to and recorded for clients of the permitted network only.
 func TestFutureRelease(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	run := func(net string) *house {
+	run := func(net string) *testServer {
 		return open(t, func(o *smtp.Options) {
 			o.Now = func() time.Time { return now }
 			o.Policy = testPolicy(t, `rcpt.domain == "example.org"`)
@@ -27,7 +27,7 @@ func TestFutureRelease(t *testing.T) {
 	}
 	h := run("127.0.0.0/8")
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	if got := c.command("EHLO x", "250"); !strings.Contains(got, "FUTURERELEASE 3600 2026-03-01T13:00:00Z") {
 		t.Errorf("EHLO reply = %q, want FUTURERELEASE with its limits", got)
 	}
@@ -58,7 +58,7 @@ func TestFutureRelease(t *testing.T) {
 	}
 
 	c = run("10.0.0.0/8").dial()
-	c.hear("220")
+	c.expectReply("220")
 	if got := c.command("EHLO x", "250"); strings.Contains(got, "FUTURERELEASE") {
 		t.Errorf("EHLO reply = %q, want no FUTURERELEASE", got)
 	}

@@ -27,7 +27,7 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 		return smtp.ContentRules{{Name: "tried", If: c, Do: policy.Reject, Skip: true}}
 	}
 	asked := 0
-	look := &seeing{find: func(*filter.Mail, string) (filter.Finding, error) {
+	look := &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
 		asked++
 		return filter.Finding{Score: 4.5, Found: "a&b=c %"}, nil
 	}}
@@ -42,10 +42,10 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 	})
 	const content = "From: Eve <eve@example.net>\r\nX-Team: north\r\nX-Team: south\r\nX-Other: yes\r\nContent-Type: text/plain; name=a.exe\r\n\r\nx\r\n"
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
-	a := h.accepted(idOf(t, c.to(content, "250", "b")))
-	c.to(content+strings.Repeat("x\r\n", 200), "550", "b")
+	a := h.accepted(idOf(t, c.sendTo(content, "250", "b")))
+	c.sendTo(content+strings.Repeat("x\r\n", 200), "550", "b")
 	r := <-refusals
 	taken := smtp.Recorded{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.Inputs(a.Inputs)}
 	refused, whole := smtp.Recorded{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}, taken

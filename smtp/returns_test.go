@@ -26,7 +26,7 @@ func TestMailToOurReturnPathsIsReversed(t *testing.T) {
 	forwarded, _ := rewriter.Forward(mail.Address{Local: "joe", Domain: "elsewhere.example"}, time.Now())
 	tagged, _ := tagger.Tag(mail.Address{Local: "ann", Domain: "example.org"}, time.Now())
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<>", "250")
 	c.command("RCPT TO:<"+forwarded.String()+">", "250")

@@ -32,7 +32,7 @@ func TestRewritesTheEnvelope(t *testing.T) {
 		}
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<worse@x.example>", "451 4.3.5")
 	c.command("RCPT TO:<a@example.org>", "503")

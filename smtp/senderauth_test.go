@@ -19,8 +19,8 @@ bad.example. TXT "v=spf1 -all"
 _dmarc.bad.example. TXT "v=DMARC1; p=quarantine"
 `
 
-// vouched enables sender authentication, and adds the results to mail that matches a condition.
-func vouched(t testing.TB, o *smtp.Options, field string) {
+// enableSenderAuth enables sender authentication, and adds the results to mail that matches a condition.
+func enableSenderAuth(t testing.TB, o *smtp.Options, field string) {
 	t.Helper()
 	o.Hostname = "mx.example.org"
 	o.Policy.Looks = smtp.Looks{
@@ -38,8 +38,8 @@ func condition(t testing.TB, env *policy.Env, expr string, groups ...string) *po
 	return c
 }
 
-// from sends a message whose From is the sender, with a forged Authentication-Results field in our name.
-func (c *client) from(sender, want string) string {
+// sendFrom sends a message whose From is the sender, with a forged Authentication-Results field in our name.
+func (c *client) sendFrom(sender, want string) string {
 	c.t.Helper()
 	c.command("MAIL FROM:<"+sender+">", "250")
 	c.command("RCPT TO:<b@example.org>", "250")
@@ -50,17 +50,17 @@ func (c *client) from(sender, want string) string {
 // The message gets one Authentication-Results field, and forged ones in our name are removed.
 func TestRulesReadSenderAuthentication(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		vouched(t, o, "false")
+		enableSenderAuth(t, o, "false")
 		o.Policy.Content = smtp.ContentRules{
 			{Name: "forged", If: condition(t, o.Policy.Env, `dmarc.result == "fail" && dmarc.policy != "none" && spf.result == "fail" && size(dkim.domains) == 0`, policy.ContentFacts()...),
 				Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Forged"}},
 		}
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
-	c.from("a@bad.example", "550 5.7.1 Forged")
-	a := h.accepted(idOf(t, c.from("a@good.example", "250")))
+	c.sendFrom("a@bad.example", "550 5.7.1 Forged")
+	a := h.accepted(idOf(t, c.sendFrom("a@good.example", "250")))
 	put, cut := "", 0
 	for _, e := range a.Header {
 		put += e.Put
@@ -76,15 +76,15 @@ func TestRulesReadSenderAuthentication(t *testing.T) {
 // Even if no rule uses the results, the field is added to the mail that the configuration selects.
 func TestAuthenticationResultsAreAdded(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		vouched(t, o, `sender.local == "a"`)
+		enableSenderAuth(t, o, `sender.local == "a"`)
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
-	if a := h.accepted(idOf(t, c.from("a@bad.example", "250"))); len(a.Header) == 0 || !strings.Contains(a.Header[0].Put, "dmarc=fail policy.dmarc=quarantine") {
+	if a := h.accepted(idOf(t, c.sendFrom("a@bad.example", "250"))); len(a.Header) == 0 || !strings.Contains(a.Header[0].Put, "dmarc=fail policy.dmarc=quarantine") {
 		t.Errorf("header edits = %+v, want a field with the DMARC failure", a.Header)
 	}
-	if a := h.accepted(idOf(t, c.from("b@bad.example", "250"))); len(a.Header) != 1 || a.Header[0].Put != "" || a.Header[0].Was != "Authentication-Results" {
+	if a := h.accepted(idOf(t, c.sendFrom("b@bad.example", "250"))); len(a.Header) != 1 || a.Header[0].Put != "" || a.Header[0].Was != "Authentication-Results" {
 		t.Errorf("header edits = %+v, want only the forged field removed", a.Header)
 	}
 }

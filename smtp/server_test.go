@@ -23,7 +23,7 @@ import (
 func TestAMessageIsAccepted(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
-	c.hear("220 relay1.example.com ESMTP")
+	c.expectReply("220 relay1.example.com ESMTP")
 	c.command("EHLO client.example.net", "250-relay1.example.com")
 	c.command("MAIL FROM:<Alice@example.NET> RET=HDRS ENVID=e+2B1 BODY=8BITMIME SIZE=100", "250")
 	c.command("RCPT TO:<bob@example.org> NOTIFY=SUCCESS,FAILURE ORCPT=rfc822;Bob+40example.org", "250")
@@ -31,7 +31,7 @@ func TestAMessageIsAccepted(t *testing.T) {
 	const content = "Message-ID: <1@x>\r\nSubject: =?utf-8?q?a?=\r\n b\r\n\r\nhello\r\n..dots\r\n"
 	id := idOf(t, c.command(strings.ReplaceAll(content, "\r\n..", "\r\n...")+".", "250 2.0.0 Ok: queued as "))
 	c.command("QUIT", "221")
-	c.gone()
+	c.expectClose()
 
 	_, stored := h.message(id)
 	pattern := `^Received: from client\.example\.net \(\[127\.0\.0\.1\]\)\r\n` +
@@ -67,7 +67,7 @@ func TestAMessageIsAccepted(t *testing.T) {
 func TestRelayingIsRefused(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.org>", "250 2.1.0")
 	c.command("RCPT TO:<b@elsewhere.example>", "550 5.7.1")
@@ -86,7 +86,7 @@ func TestPostmasterIsAlwaysAccepted(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Postmaster = owner })
 	for _, to := range []string{"postmaster", "PostMaster", "postmaster@relay1.example.com"} {
 		c := h.dial()
-		c.hear("220")
+		c.expectReply("220")
 		c.command("EHLO x", "250")
 		c.command("MAIL FROM:<>", "250")
 		c.command("RCPT TO:<"+to+">", "250")
@@ -97,7 +97,7 @@ func TestPostmasterIsAlwaysAccepted(t *testing.T) {
 		}
 	}
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<>", "250")
 	c.command("RCPT TO:<postmaster@elsewhere.example>", "550 5.7.1")
@@ -106,7 +106,7 @@ func TestPostmasterIsAlwaysAccepted(t *testing.T) {
 func TestPolicyErrorYields4xx(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy = testPolicy(t, `1 / message.size > 0`) })
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "451 4.3.5")
@@ -121,7 +121,7 @@ func TestRejectionIsTemporaryWhileTableChanges(t *testing.T) {
 		o.Policy.Sources.Changing = func(time.Time) bool { return changing.Load() }
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "250")
@@ -133,7 +133,7 @@ func TestRejectionIsTemporaryWhileTableChanges(t *testing.T) {
 func TestLoopIsRefused(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Limits.Received = 3 })
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	id := c.send(strings.Repeat("Received: x\r\n", 3) + "\r\nReceived: no\r\n")
 	if id == "" {
@@ -153,7 +153,7 @@ func TestLoopIsRefused(t *testing.T) {
 func TestLargeMessageByChunks(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	line := strings.Repeat("0123456789", 7) + "\r\n"
 	chunk := strings.Repeat(line, 5000)
 	c.write("EHLO x\r\nMAIL FROM:<a@example.net>\r\nRCPT TO:<b@example.org>\r\n")
@@ -164,9 +164,9 @@ func TestLargeMessageByChunks(t *testing.T) {
 		fmt.Fprint(c.conn, "BDAT 0 LAST\r\n")
 	}()
 	for range 3 + 10 {
-		c.hear("250")
+		c.expectReply("250")
 	}
-	id := idOf(t, c.hear("250 2.0.0 Ok: queued as "))
+	id := idOf(t, c.expectReply("250 2.0.0 Ok: queued as "))
 	_, stored := h.message(id)
 	if !strings.HasSuffix(stored, "\r\n"+strings.Repeat(chunk, 10)) {
 		t.Errorf("the %d stored octets do not end in the ten chunks", len(stored))
@@ -225,7 +225,7 @@ func TestTLSModes(t *testing.T) {
 	addresses := h.server.Addresses()
 
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	if !strings.Contains(c.command("EHLO x", "250"), "STARTTLS") {
 		t.Error("STARTTLS is not offered")
 	}
@@ -242,11 +242,11 @@ func TestTLSModes(t *testing.T) {
 	c.send("x\r\n")
 
 	injected := h.dial()
-	injected.hear("220")
+	injected.expectReply("220")
 	injected.command("EHLO x", "250")
 	injected.write("STARTTLS\r\nEHLO evil\r\n")
-	injected.hear("521 5.5.1")
-	injected.gone()
+	injected.expectReply("521 5.5.1")
+	injected.expectClose()
 
 	required, err := net.Dial("tcp", addresses[1].String())
 	if err != nil {
@@ -254,7 +254,7 @@ func TestTLSModes(t *testing.T) {
 	}
 	defer required.Close()
 	c = &client{t: t, conn: required}
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "530 5.7.0")
 
@@ -264,7 +264,7 @@ func TestTLSModes(t *testing.T) {
 	}
 	defer implicit.Close()
 	c = &client{t: t, conn: implicit}
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.send("x\r\n")
 	c.command("QUIT", "221")
@@ -278,7 +278,7 @@ func TestRequireTLS(t *testing.T) {
 		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0", TLS: smtp.TLSOffer}}
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	if strings.Contains(c.command("EHLO x", "250"), "REQUIRETLS") {
 		t.Error("REQUIRETLS is offered in the clear")
 	}
@@ -320,7 +320,7 @@ func TestProxyProtocol(t *testing.T) {
 	})
 	c := h.dial()
 	c.write("PROXY TCP4 198.51.100.7 127.0.0.1 4321 25\r\n")
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	if got := h.accepted(c.send("x\r\n")).Client.IP; got != "198.51.100.7" {
 		t.Errorf("client IP = %s, want 198.51.100.7", got)
@@ -329,7 +329,7 @@ func TestProxyProtocol(t *testing.T) {
 	v2.write("\r\n\r\n\x00\r\nQUIT\n\x21\x21\x00\x24" +
 		"\x20\x01\x0d\xb8\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01" +
 		"\x20\x01\x0d\xb8\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x10\xe1\x00\x19")
-	v2.hear("220")
+	v2.expectReply("220")
 	v2.command("EHLO x", "250")
 	id := v2.send("x\r\n")
 	if _, stored := h.message(id); h.accepted(id).Client.IP != "2001:db8::1" || !strings.Contains(stored, "from x ([IPv6:2001:db8::1])") {
@@ -337,7 +337,7 @@ func TestProxyProtocol(t *testing.T) {
 	}
 	without := h.dial()
 	without.write("EHLO x\r\n")
-	without.gone()
+	without.expectClose()
 
 	conn, err := net.Dial("tcp", h.server.Addresses()[1].String())
 	if err != nil {
@@ -345,7 +345,7 @@ func TestProxyProtocol(t *testing.T) {
 	}
 	defer conn.Close()
 	c = &client{t: t, conn: conn}
-	c.hear("220")
+	c.expectReply("220")
 	c.command("PROXY TCP4 198.51.100.7 127.0.0.1 4321 25", "500 5.5.2")
 }
 
@@ -360,11 +360,11 @@ func TestConnectionLimits(t *testing.T) {
 		return c
 	}
 	first := from("2001:db8::1")
-	first.hear("220")
-	from("2001:db8::2").hear("220")
+	first.expectReply("220")
+	from("2001:db8::2").expectReply("220")
 	c := from("2001:db8::3") // the same /64 network
-	c.hear("421 4.7.0 too many connections from your address")
-	c.gone()
+	c.expectReply("421 4.7.0 too many connections from your address")
+	c.expectClose()
 	// The slot of a rejected client is freed when its goroutine ends.
 	heard := ""
 	for range 1000 {
@@ -376,10 +376,10 @@ func TestConnectionLimits(t *testing.T) {
 		t.Fatalf("heard %q, want 220", heard)
 	}
 	c = from("2001:db8:0:2::1")
-	c.hear("421 4.7.0 too many connections, try again later")
-	c.gone()
+	c.expectReply("421 4.7.0 too many connections, try again later")
+	c.expectClose()
 	first.command("QUIT", "221")
-	first.gone()
+	first.expectClose()
 }
 
 // This holds for the total and the per-address limit. A client that stalls is disconnected.
@@ -394,17 +394,17 @@ func TestConnectionRejectionIsSentOverTLS(t *testing.T) {
 		return c
 	}
 	first := secured()
-	first.hear("220")
+	first.expectReply("220")
 	c := secured()
-	c.hear("421 4.7.0 too many connections from your address")
-	c.gone()
+	c.expectReply("421 4.7.0 too many connections from your address")
+	c.expectClose()
 	h.server.SetLimits(smtp.Limits{Connections: 1})
 	c = secured()
-	c.hear("421 4.7.0 too many connections, try again later")
-	c.gone()
+	c.expectReply("421 4.7.0 too many connections, try again later")
+	c.expectClose()
 	began := time.Now()
 	silent := h.dial()
-	silent.gone()
+	silent.expectClose()
 	if took := time.Since(began); took < 2*time.Second {
 		t.Errorf("disconnected after %v, want at least 2s", took)
 	}
@@ -416,72 +416,72 @@ func TestMemoryPressureRejectsConnections(t *testing.T) {
 	var pressed atomic.Bool
 	h := open(t, func(o *smtp.Options) { o.Pressed = pressed.Load })
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	pressed.Store(true)
 	late := h.dial()
-	late.hear("421 4.3.2 insufficient memory")
-	late.gone()
+	late.expectReply("421 4.3.2 insufficient memory")
+	late.expectClose()
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "250")
 	c.command("DATA", "354")
 	began := time.Now()
 	c.write("x\r\n.\r\n")
-	c.hear("250 2.0.0 Ok: queued as")
+	c.expectReply("250 2.0.0 Ok: queued as")
 	if took := time.Since(began); took < 250*time.Millisecond {
 		t.Errorf("the content was accepted within %v, want at least 250ms", took)
 	}
 	pressed.Store(false)
-	h.dial().hear("220")
+	h.dial().expectReply("220")
 }
 
 func TestDescriptorShortageRejectsConnections(t *testing.T) {
 	var crowded atomic.Bool
 	h := open(t, func(o *smtp.Options) { o.Crowded = func(net.Conn) bool { return crowded.Load() } })
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	crowded.Store(true)
 	late := h.dial()
-	late.hear("421 4.3.2 server is too busy")
-	late.gone()
+	late.expectReply("421 4.3.2 server is too busy")
+	late.expectClose()
 	c.command("EHLO x", "250")
 	crowded.Store(false)
-	h.dial().hear("220")
+	h.dial().expectReply("220")
 }
 
 // New connections are subject to the new limits.
 func TestLimitsCanBeReplaced(t *testing.T) {
 	h := open(t, nil)
 	old := h.dial()
-	old.hear("220")
+	old.expectReply("220")
 	h.server.SetLimits(smtp.Limits{Message: 1000, Connections: 2})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net> SIZE=1001", "552 5.3.4")
 	old.command("EHLO x", "250")
 	old.command("MAIL FROM:<a@example.net> SIZE=1001", "250")
-	h.dial().hear("421 4.7.0 too many connections")
+	h.dial().expectReply("421 4.7.0 too many connections")
 }
 
 func TestDrain(t *testing.T) {
 	h := open(t, nil)
 	idle, busy := h.dial(), h.dial()
-	idle.hear("220")
-	busy.hear("220")
+	idle.expectReply("220")
+	busy.expectReply("220")
 	idle.command("EHLO x", "250")
 	busy.command("EHLO x", "250")
 	busy.command("MAIL FROM:<a@example.net>", "250")
 	drained := make(chan error, 1)
 	go func() { drained <- h.server.Drain(context.Background()) }()
-	idle.hear("421 4.3.2")
-	idle.gone()
+	idle.expectReply("421 4.3.2")
+	idle.expectClose()
 	busy.command("RCPT TO:<b@example.org>", "250")
 	busy.command("DATA", "354")
 	busy.write("x\r\n.\r\n")
-	busy.hear("250 2.0.0 Ok: queued as")
-	busy.hear("421 4.3.2")
-	busy.gone()
+	busy.expectReply("250 2.0.0 Ok: queued as")
+	busy.expectReply("421 4.3.2")
+	busy.expectClose()
 	if err := <-drained; err != nil {
 		t.Error(err)
 	}
@@ -497,7 +497,7 @@ func TestDrain(t *testing.T) {
 func TestDrainClosesConnectionsAtDeadline(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	ctx, cancel := context.WithCancel(t.Context())

@@ -27,9 +27,9 @@ type stage func(context.Context, *smtp.Mail) (smtp.Decision, error)
 
 func (s stage) Decide(ctx context.Context, m *smtp.Mail) (smtp.Decision, error) { return s(ctx, m) }
 
-// marks is a stage that marks messages with a certain word anywhere in their body and removes an internal
+// markingStage is a stage that marks messages with a certain word anywhere in their body and removes an internal
 // field. It leaves other messages alone.
-func marks(word string) stage {
+func markingStage(word string) stage {
 	return func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 		content, err := m.Content()
 		if err != nil {
@@ -56,7 +56,7 @@ func marks(word string) stage {
 }
 
 // deliver relays the mail of one test server to another.
-func (h *house) deliver(to *house) {
+func (h *testServer) deliver(to *testServer) {
 	h.t.Helper()
 	table, err := route.New(route.Options{Hostname: "relay1.example.com", Routers: []route.Router{{Name: "onward", Hosts: [][]string{{to.address()}}}}})
 	if err != nil {
@@ -84,8 +84,8 @@ func (h *house) deliver(to *house) {
 	})
 }
 
-// arrived waits for the nth accepted message and returns it.
-func (h *house) arrived(n int) string {
+// awaitMessage waits for the nth accepted message and returns it.
+func (h *testServer) awaitMessage(n int) string {
 	h.t.Helper()
 	pattern := regexp.MustCompile(`msg=accepted id=(\w+)`)
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
@@ -101,10 +101,10 @@ func (h *house) arrived(n int) string {
 // A stage sees the whole content before the 250 reply. Its header edits are applied once on delivery.
 func TestStageChangesTheHeader(t *testing.T) {
 	receiver := open(t, nil)
-	h := open(t, func(o *smtp.Options) { o.Policy.Content = marks("viagra") })
+	h := open(t, func(o *smtp.Options) { o.Policy.Content = markingStage("viagra") })
 	h.deliver(receiver)
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	const top = "From: a@example.net\r\nX-Inside: secret\r\nSubject: x\r\n\r\n"
 	long := strings.Repeat(strings.Repeat("x", 70)+"\r\n", 10_000) // three parts in the log
@@ -120,7 +120,7 @@ func TestStageChangesTheHeader(t *testing.T) {
 		if got := strings.Join(a.Rules, " "); got != rules {
 			t.Errorf("message %d: rules = %q, want %q", n, got, rules)
 		}
-		if got := receiver.arrived(n + 1); !strings.HasSuffix(got, "+0000\r\n"+want) || strings.Count(got, "X-Spam") != strings.Count(want, "X-Spam") {
+		if got := receiver.awaitMessage(n + 1); !strings.HasSuffix(got, "+0000\r\n"+want) || strings.Count(got, "X-Spam") != strings.Count(want, "X-Spam") {
 			t.Errorf("message %d arrived as\n%.600s\nwant\n%.600s", n, got, want)
 		}
 	}
@@ -128,9 +128,9 @@ func TestStageChangesTheHeader(t *testing.T) {
 
 // The edits are stored separately.
 func TestHeaderEditsLeaveStoredContentUnchanged(t *testing.T) {
-	h := open(t, func(o *smtp.Options) { o.Policy.Content = marks("viagra") })
+	h := open(t, func(o *smtp.Options) { o.Policy.Content = markingStage("viagra") })
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	const content = "X-Inside: secret\r\nSubject: x\r\n\r\nviagra\r\n"
 	id := c.send(content)
@@ -156,7 +156,7 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 		})
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	long := strings.Repeat(strings.Repeat("x", 70)+"\r\n", 10_000)
 	for want, d := range map[string]policy.Decision{
@@ -217,7 +217,7 @@ func TestFailingStageDefersMail(t *testing.T) {
 			t.Parallel()
 			h := open(t, func(o *smtp.Options) { o.Policy.Content, o.Policy.StageTime = x.stage, 50*time.Millisecond })
 			c := h.dial()
-			c.hear("220")
+			c.expectReply("220")
 			c.command("EHLO x", "250")
 			content := "Subject: x\r\n\r\nx\r\n"
 			switch name {
@@ -241,9 +241,9 @@ func TestFailingStageDefersMail(t *testing.T) {
 func TestHeaderChangesWaitForTheUpgrade(t *testing.T) {
 	var level atomic.Int64
 	level.Store(6)
-	h := openAt(t, func() int { return int(level.Load()) }, func(o *smtp.Options) { o.Policy.Content = marks("viagra") })
+	h := openAt(t, func() int { return int(level.Load()) }, func(o *smtp.Options) { o.Policy.Content = markingStage("viagra") })
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.send("Subject: x\r\n\r\nx\r\n")
 	c.command("MAIL FROM:<a@example.net>", "250")
@@ -279,7 +279,7 @@ func TestCustomStageDecidesRecipients(t *testing.T) {
 		})
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<known@example.org>", "250")

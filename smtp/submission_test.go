@@ -15,8 +15,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// out returns the header of a message as it will be delivered.
-func (h *house) out(id mail.MessageID) header.Header {
+// outgoingHeader returns the header of a message as it will be delivered.
+func (h *testServer) outgoingHeader(id mail.MessageID) header.Header {
 	h.t.Helper()
 	_, stored := h.message(id)
 	all, err := header.Read(bufio.NewReader(header.Edited(strings.NewReader(stored), h.accepted(id).Header)), 1<<20)
@@ -34,10 +34,10 @@ func TestSubmissionCompletes(t *testing.T) {
 			Domain: "web1.corp.example", HideClient: true, Remove: []string{"Received", "Bcc"},
 		}}
 		o.Policy = testPolicy(t, `sender.address == "root@web1.corp.example" && rcpt.address in ["ann@web1.corp.example", "b@example.org"]`)
-		o.Policy.Content = marks("viagra")
+		o.Policy.Content = markingStage("viagra")
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO pod-7f", "250")
 	for _, body := range []string{"nothing\r\n", "viagra\r\n"} {
 		c.command("MAIL FROM:<root>", "250")
@@ -49,7 +49,7 @@ func TestSubmissionCompletes(t *testing.T) {
 		if _, stored := h.message(id); !strings.HasSuffix(stored, content+body) {
 			t.Errorf("stored content is\n%s\nwant the original", stored)
 		}
-		out := h.out(id)
+		out := h.outgoingHeader(id)
 		text := string(out.Bytes())
 		if len(out.All("Received")) != 1 || !strings.HasPrefix(text, "Received: by relay1.example.com with ESMTP id "+string(id)) || strings.Contains(text, "pod-7f") || strings.Contains(text, "127.0.0") {
 			t.Errorf("the client is not hidden:\n%s", text)
@@ -69,7 +69,7 @@ func TestRelayedMailIsNotCompleted(t *testing.T) {
 		o.Listeners[0].Submission = &smtp.Submission{From: "nobody", Rules: submission.Rules{Domain: "x.example", HideClient: true, Remove: []string{"Bcc"}}}
 	})
 	c := h.dial()
-	c.hear("220")
+	c.expectReply("220")
 	c.command("EHLO x", "250")
 	c.command("MAIL FROM:<root>", "501 5.1.7")
 	id := c.send("From: root\r\nBcc: ann\r\n\r\nx\r\n")
@@ -114,15 +114,15 @@ func completesAs(t *testing.T, peer *smtptest.Server) {
 	}
 	ours, theirs := map[string]string{}, map[string]string{}
 	for _, id := range h.await(len(written)) {
-		out := h.out(id)
-		ours[out.Get("Subject").Text()] = meaning(t, out)
+		out := h.outgoingHeader(id)
+		ours[out.Get("Subject").Text()] = normalizeHeader(t, out)
 	}
 	for _, text := range peer.Arrivals(t, len(written)) {
 		out, err := header.Read(bufio.NewReader(strings.NewReader(text)), 1<<20)
 		if err != nil {
 			t.Fatal(err)
 		}
-		theirs[out.Get("Subject").Text()] = meaning(t, out)
+		theirs[out.Get("Subject").Text()] = normalizeHeader(t, out)
 	}
 	for i, text := range written {
 		if key := fmt.Sprint(i); ours[key] != theirs[key] {
@@ -131,8 +131,8 @@ func completesAs(t *testing.T, peer *smtptest.Server) {
 	}
 }
 
-// meaning normalizes a header for comparison.
-func meaning(t *testing.T, h header.Header) string {
+// normalizeHeader normalizes a header for comparison.
+func normalizeHeader(t *testing.T, h header.Header) string {
 	var b strings.Builder
 	for _, prefix := range []string{"", "Resent-"} {
 		for _, name := range []string{"From", "Sender", "Reply-To", "To", "Cc"} {

@@ -81,7 +81,7 @@ func TestClientsLogIn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			program := testenv.Program(t, x.debian, name, x.try...)
-			logsIn(t, cert, key, func(starttls, implicit string) *exec.Cmd {
+			checkClientLogin(t, cert, key, func(starttls, implicit string) *exec.Cmd {
 				cmd := exec.CommandContext(t.Context(), program, x.args(starttls, implicit)...)
 				cmd.Stdin = strings.NewReader(letter)
 				if name == "openssl" { // the SMTP commands are scripted
@@ -97,21 +97,21 @@ func TestClientsLogIn(t *testing.T) {
 func TestNodemailerLogsIn(t *testing.T) {
 	modules := testenv.NPM(t, "nodemailer@7")
 	cert, key := smtptest.Pair(t, "localhost")
-	logsIn(t, cert, key, func(port, _ string) *exec.Cmd {
+	checkClientLogin(t, cert, key, func(port, _ string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "node", "-e", nodeClient, port, cert)
 		cmd.Env = append(os.Environ(), "NODE_PATH="+modules)
 		return cmd
 	})
 }
 
-// logsIn runs a client that sends letter to a server with a certificate.
-func logsIn(t *testing.T, cert, key string, client func(starttls, implicit string) *exec.Cmd) {
+// checkClientLogin runs a client that sends letter to a server with a certificate.
+func checkClientLogin(t *testing.T, cert, key string, client func(starttls, implicit string) *exec.Cmd) {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := withLoginsOver(t, staff{}, &tls.Config{Certificates: []tls.Certificate{pair}})
+	h := withLoginsOver(t, fakeLogins{}, &tls.Config{Certificates: []tls.Certificate{pair}})
 	var ports []string
 	for _, a := range h.server.Addresses() {
 		_, port, _ := net.SplitHostPort(a.String())
@@ -120,11 +120,11 @@ func logsIn(t *testing.T, cert, key string, client func(starttls, implicit strin
 	if out, err := client(ports[0], ports[1]).CombinedOutput(); err != nil {
 		t.Fatalf("client failed: %v\n%s", err, out)
 	}
-	h.submitted(ann)
+	h.checkSubmitted(ann)
 }
 
-// submitted checks the one message that has arrived.
-func (h *house) submitted(by string) {
+// checkSubmitted checks the one message that has arrived.
+func (h *testServer) checkSubmitted(by string) {
 	h.t.Helper()
 	id := h.await(1)[0]
 	if a := h.accepted(id); a.Client.Login != by || !strings.HasSuffix(a.Client.Protocol, "SMTPSA") {
@@ -146,12 +146,12 @@ func TestPostfixAndEximRelayWithLogin(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := withLogins(t, staff{})
+			h := withLogins(t, fakeLogins{})
 			peer := start(t, h.address())
 			if err := netsmtp.SendMail(peer.Address, nil, "ann@them.example", []string{"b@example.org"}, []byte(strings.ReplaceAll(strings.ReplaceAll(letter, "@example.net", "@them.example"), "\n", "\r\n"))); err != nil {
 				t.Fatal(err)
 			}
-			h.submitted("ann@them.example")
+			h.checkSubmitted("ann@them.example")
 		})
 	}
 }

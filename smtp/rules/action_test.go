@@ -9,7 +9,7 @@ import (
 )
 
 func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	verdict := Rule{Name: "table", Verdict: b.text(`client.helo`), Restrictions: NewRestrictions(b.env, nil)}
 	ends := map[string]Rule{"accept": {Name: "end", Do: policy.Accept}, "reject": {Name: "end", Do: policy.Reject}, "nothing": {Name: "end"}}
 	for _, test := range []struct {
@@ -46,7 +46,7 @@ func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
 
 // A rule that is not final relays nothing that later rules reject, and holds what they accept.
 func TestNonFinalRuleDefersToLaterRules(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	ends := map[string]Rule{"accept": {Name: "end", Do: policy.Accept}, "reject": {Name: "end", Do: policy.Reject}}
 	for _, test := range []struct {
 		text, end string
@@ -64,7 +64,7 @@ func TestNonFinalRuleDefersToLaterRules(t *testing.T) {
 
 // The administrator's text names addresses and hosts. Untrusted input can only be a part of one.
 func TestTableActionsRedirectMail(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	o := b.decide([]Rule{
 		{Name: "copy", Verdict: b.text(`"BCC " + rcpt.local + "@archive.example"`)},
 		{Name: "move", Verdict: b.text(`"REDIRECT ann@corp.example"`)},

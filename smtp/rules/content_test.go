@@ -22,8 +22,8 @@ func to(names ...string) []mail.Recipient {
 	return list
 }
 
-// shown formats the recipients of a message with their treatments.
-func shown(l Letter) string {
+// formatRecipients formats the recipients of a message with their treatments.
+func formatRecipients(l Letter) string {
 	var list []string
 	for i, r := range l.Recipients {
 		text := r.Address.Local
@@ -44,7 +44,7 @@ func shown(l Letter) string {
 }
 
 func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	rules := []Rule{
 		{Name: "no spam", If: b.condition(`rcpt.local == "strict" && client.helo == "spam"`), Own: true, Do: policy.Reject},
 		{Name: "later", If: b.condition(`rcpt.local == "later"`), Own: true, Do: policy.Defer},
@@ -82,7 +82,7 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 		if err != nil {
 			j.Do = "fails"
 		}
-		if got := shown(j.Letter); j.Do != test.do || got != test.want || j.Do != policy.Reject && strings.Join(j.By, " ") != test.by && test.by != "" {
+		if got := formatRecipients(j.Letter); j.Do != test.do || got != test.want || j.Do != policy.Reject && strings.Join(j.By, " ") != test.by && test.by != "" {
 			t.Errorf("%s to %s: got %s %q by %q, %v; want %s %q by %q", test.helo, test.to, j.Do, got, j.By, err, test.do, test.want, test.by)
 		}
 		if !reflect.DeepEqual(l.Treatments, before) {
@@ -94,7 +94,7 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 // A redirected recipient inherits the DSN parameters and keeps the original address for DSNs. A copy is hidden
 // from the sender.
 func TestContentRulesRedirectAndCopy(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	rules := []Rule{{Name: "move", Effects: Effects{To: b.template("new@example.org"), Copy: b.template("${rcpt.local}@archive.example")}}}
 	l := Letter{Recipients: []mail.Recipient{{Address: mail.Address{Local: "a@b,c", Domain: "example.org"}, Notify: mail.NotifySuccess}}}
 	j, err := Judge(t.Context(), rules, &policy.Facts{}, l, nil)
@@ -113,7 +113,7 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 
 // Such a rule runs again only if variables differ, and its note is logged once.
 func TestRecipientIndependentRulesRunOnce(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	rules := []Rule{
 		{Name: "all", If: b.condition(`client.helo == "x"`), Do: policy.Reject, Try: true},
 		{Name: "each", If: b.condition(`rcpt.local != "b"`), Own: true, Effects: Effects{Set: []Setting{{"x", b.template("1")}}}},

@@ -12,12 +12,12 @@ import (
 	"quorumta/mail"
 )
 
-type bench struct {
+type fixture struct {
 	*testing.T
 	env *policy.Env
 }
 
-func newBench(t *testing.T) bench {
+func newFixture(t *testing.T) fixture {
 	t.Helper()
 	env, err := policy.New(policy.Names{
 		Nets: map[string][]netip.Prefix{"trusted": {netip.MustParsePrefix("10.20.0.0/16")}},
@@ -25,10 +25,10 @@ func newBench(t *testing.T) bench {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return bench{t, env}
+	return fixture{t, env}
 }
 
-func (b bench) condition(expr string) *policy.Condition {
+func (b fixture) condition(expr string) *policy.Condition {
 	b.Helper()
 	c, err := b.env.Condition(expr)
 	if err != nil {
@@ -37,7 +37,7 @@ func (b bench) condition(expr string) *policy.Condition {
 	return c
 }
 
-func (b bench) text(expr string) *policy.Text {
+func (b fixture) text(expr string) *policy.Text {
 	b.Helper()
 	c, err := b.env.Text(expr)
 	if err != nil {
@@ -46,7 +46,7 @@ func (b bench) text(expr string) *policy.Text {
 	return c
 }
 
-func (b bench) template(text string) *policy.Template {
+func (b fixture) template(text string) *policy.Template {
 	b.Helper()
 	c, err := b.env.Template(text)
 	if err != nil {
@@ -55,7 +55,7 @@ func (b bench) template(text string) *policy.Template {
 	return c
 }
 
-func (b bench) decide(rules []Rule, f policy.Facts) Outcome {
+func (b fixture) decide(rules []Rule, f policy.Facts) Outcome {
 	b.Helper()
 	o, err := Decide(rules, &f, nil)
 	if err != nil {
@@ -66,7 +66,7 @@ func (b bench) decide(rules []Rule, f policy.Facts) Outcome {
 
 // Earlier rules without a verdict still have their effects.
 func TestFirstVerdictWins(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	rules := []Rule{
 		{Name: "slow", If: b.condition(`client.helo == "slow"`), Do: policy.Defer},
 		{Name: "bad", If: b.condition(`client.helo == "bad"`), Do: policy.Reject, Reply: mail.Reply{Code: 554, Enhanced: "5.7.0", Text: "Go"}},
@@ -110,7 +110,7 @@ func TestFirstVerdictWins(t *testing.T) {
 
 // A table or a policy service can add a header field without giving a verdict.
 func TestVerdictsAddFields(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	f := policy.Facts{Helo: "one\nX-Two: 2"}
 	o := b.decide([]Rule{
 		{Name: "service", Verdict: b.text(`"PREPEND X-Greylist: delayed by " + client.helo`)},
@@ -125,7 +125,7 @@ func TestVerdictsAddFields(t *testing.T) {
 }
 
 func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	rules := []Rule{{Name: "mark", Effects: Effects{Add: []Field{{Written: b.template("X-Helo: ${client.helo}")}, {Made: b.text(`"X-Login: " + client.login`)}}}}}
 	f := policy.Facts{Helo: "a\r\nBcc: b@example.com", Login: "x\r\n\r\nbody"}
 	for _, field := range b.decide(rules, f).Said[0].Handling.Add {
@@ -141,7 +141,7 @@ func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
 
 // A failure is reported, and ends the stage unless the rule may be skipped.
 func TestTrialAndFailingRulesHaveNoEffect(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	broken := b.condition(`{"a": 1}[client.helo] == 1`)
 	set := Effects{Set: []Setting{{"x", b.template("1")}}}
 	rules := []Rule{

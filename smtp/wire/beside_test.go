@@ -59,7 +59,7 @@ func TestRepliesComparedWithPostfix(t *testing.T) {
 		b := &recorder{}
 		o := testOptions(b)
 		o.MaxErrors = 0
-		replies, _ := talk(stream, 1+random.IntN(100), o)
+		replies, _ := runSession(stream, 1+random.IntN(100), o)
 		for _, m := range b.all() {
 			ours[n] = append(ours[n], bodyOf(strings.ReplaceAll(m.content, "\r\n", "\n")))
 		}

@@ -32,7 +32,7 @@ func TestQuotedLocalParts(t *testing.T) {
 		input.WriteString("RCPT TO:<" + to + ">\r\n")
 	}
 	b := &recorder{}
-	replies, _ := talk(input.String()+"DATA\r\n.\r\nQUIT\r\n", 1<<20, testOptions(b))
+	replies, _ := runSession(input.String()+"DATA\r\n.\r\nQUIT\r\n", 1<<20, testOptions(b))
 	if len(b.all()) != 1 {
 		t.Fatalf("want one accepted message; replies: %s", replies)
 	}
@@ -47,7 +47,7 @@ func TestChunkWithoutLineEnd(t *testing.T) {
 	o := testOptions(b)
 	o.MaxLine = 10_000
 	chunk := strings.Repeat("x", 6000)
-	replies, _ := talk(begin4+fmt.Sprintf("BDAT %d LAST\r\n%sQUIT\r\n", len(chunk), chunk), 1<<20, o)
+	replies, _ := runSession(begin4+fmt.Sprintf("BDAT %d LAST\r\n%sQUIT\r\n", len(chunk), chunk), 1<<20, o)
 	if codes(replies) != opened+"250/2.0.0 221/2.0.0" || b.all()[0].content != chunk+"\r\n" {
 		t.Errorf("want the chunk accepted with CRLF appended; replies: %s", replies)
 	}

@@ -51,7 +51,7 @@ func play(t *testing.T, d dialogue) {
 	t.Helper()
 	for _, step := range []int{1, 2, 3, 7, 1 << 20} {
 		b := &recorder{}
-		replies, _ := talk(d.input, step, testOptions(b))
+		replies, _ := runSession(d.input, step, testOptions(b))
 		if got := codes(replies); got != d.replies {
 			t.Errorf("step %d: replies\n got %s\nwant %s\n%s", step, got, d.replies, replies)
 		}
@@ -81,7 +81,7 @@ func TestPipelinedRepliesAreBatched(t *testing.T) {
 }
 
 func TestExtensions(t *testing.T) {
-	replies, _ := talk(hello4, 100, testOptions(&recorder{}))
+	replies, _ := runSession(hello4, 100, testOptions(&recorder{}))
 	want := "220 mx.example.org ESMTP quorumta\r\n250-mx.example.org\r\n250-PIPELINING\r\n250-SIZE 10000\r\n250-8BITMIME\r\n" +
 		"250-SMTPUTF8\r\n250-CHUNKING\r\n250-DSN\r\n250-ENHANCEDSTATUSCODES\r\n250 LIMITS RCPTMAX=3\r\n"
 	if replies != want {
@@ -90,7 +90,7 @@ func TestExtensions(t *testing.T) {
 }
 
 func TestSessionPanicYields4xx(t *testing.T) {
-	replies, _ := talk(hello4+"MAIL FROM:<panic@example.org>\r\nNOOP\r\n", 100, testOptions(&recorder{}))
+	replies, _ := runSession(hello4+"MAIL FROM:<panic@example.org>\r\nNOOP\r\n", 100, testOptions(&recorder{}))
 	if got := codes(replies); got != "220 250 421/4.3.0" {
 		t.Errorf("codes = %s, want 220 250 421/4.3.0", got)
 	}
@@ -108,7 +108,7 @@ func TestSessionRefusesEarly(t *testing.T) {
 				}
 				return nil
 			}}
-			replies, _ := talk(begin4+send+"NOOP\r\nQUIT\r\n", 100, testOptions(b))
+			replies, _ := runSession(begin4+send+"NOOP\r\nQUIT\r\n", 100, testOptions(b))
 			want := strings.TrimSpace(opened + map[string]string{"DATA": "354 ", "BDAT": ""}[name] + "451/4.3.0 250/2.0.0 221/2.0.0")
 			if got := codes(replies); got != want {
 				t.Errorf("got %s, want %s", got, want)
@@ -119,7 +119,7 @@ func TestSessionRefusesEarly(t *testing.T) {
 
 func TestAcceptingWithoutReadingContentYields4xx(t *testing.T) {
 	begin := strings.Replace(begin4, "a@", "lazy@", 1)
-	replies, _ := talk(begin+"DATA\r\nx\r\n.\r\n"+begin+"BDAT 3 LAST\r\nx\r\nQUIT\r\n", 100, testOptions(&recorder{}))
+	replies, _ := runSession(begin+"DATA\r\nx\r\n.\r\n"+begin+"BDAT 3 LAST\r\nx\r\nQUIT\r\n", 100, testOptions(&recorder{}))
 	if got := codes(replies); got != opened+"354 451/4.3.0 250 250/2.1.0 250/2.1.5 451/4.3.0 221/2.0.0" {
 		t.Errorf("codes = %s, want 451/4.3.0 for both messages", got)
 	}

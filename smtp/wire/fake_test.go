@@ -39,8 +39,8 @@ func (s *scripted) SetDeadline(time.Time) error      { return nil }
 func (s *scripted) SetReadDeadline(time.Time) error  { return nil }
 func (s *scripted) SetWriteDeadline(time.Time) error { return nil }
 
-// taken is a message that a recorder accepted.
-type taken struct {
+// recordedMessage is a message that a recorder accepted.
+type recordedMessage struct {
 	from    string
 	to      []string
 	content string
@@ -49,25 +49,25 @@ type taken struct {
 // recorder is a backend that accepts and records every message.
 type recorder struct {
 	mu       sync.Mutex
-	messages []taken
+	messages []recordedMessage
 	// refuse, if set, may end Data after a given number of octets.
 	refuse func(n int) error
 }
 
 func (r *recorder) NewSession(*Conn) (gosmtp.Session, error) { return &recording{r: r}, nil }
 
-func (r *recorder) all() []taken {
+func (r *recorder) all() []recordedMessage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return append([]taken(nil), r.messages...)
+	return append([]recordedMessage(nil), r.messages...)
 }
 
 type recording struct {
 	r   *recorder
-	now taken
+	now recordedMessage
 }
 
-func (s *recording) Reset()        { s.now = taken{} }
+func (s *recording) Reset()        { s.now = recordedMessage{} }
 func (s *recording) Logout() error { return nil }
 
 func (s *recording) Mail(from string, o *gosmtp.MailOptions) error {
@@ -127,8 +127,8 @@ func testOptions(b Backend) *Options {
 	}
 }
 
-// talk plays input to a connection and returns the replies, the accepted messages and the unread input.
-func talk(input string, step int, o *Options) (replies string, left int) {
+// runSession plays input to a connection and returns the replies, the accepted messages and the unread input.
+func runSession(input string, step int, o *Options) (replies string, left int) {
 	conn := &scripted{in: []byte(input), step: step}
 	c := NewConn(context.Background(), conn, o)
 	c.Serve()

@@ -59,13 +59,13 @@ func FuzzDataNeverSmuggles(f *testing.F) {
 			if i == 0 && ended && sound {
 				continue
 			}
-			standsIn(t, data, m.content)
+			checkAppearsInInput(t, data, m.content)
 		}
 	})
 }
 
-// standsIn checks that a further message appears in the input, framed for DATA or at least as a BDAT chunk.
-func standsIn(t *testing.T, data []byte, content string) {
+// checkAppearsInInput checks that a further message appears in the input, framed for DATA or at least as a BDAT chunk.
+func checkAppearsInInput(t *testing.T, data []byte, content string) {
 	t.Helper()
 	stuffed := strings.ReplaceAll("\r\n"+content, "\r\n.", "\r\n..")[2:]
 	if bytes.Contains(data, []byte(stuffed+".\r\n")) || bytes.Contains(bytes.ToUpper(data), []byte("BDAT ")) {
@@ -84,9 +84,9 @@ func FuzzConnection(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte, step int) {
 		one, two := &recorder{}, &recorder{}
-		replies1, _ := talk(string(data), max(1, step%5000), testOptions(one))
-		replies2, _ := talk(string(data), 1<<20, testOptions(two))
-		if !slices.EqualFunc(one.all(), two.all(), func(a, b taken) bool { return a.content == b.content && a.from == b.from }) {
+		replies1, _ := runSession(string(data), max(1, step%5000), testOptions(one))
+		replies2, _ := runSession(string(data), 1<<20, testOptions(two))
+		if !slices.EqualFunc(one.all(), two.all(), func(a, b recordedMessage) bool { return a.content == b.content && a.from == b.from }) {
 			t.Fatalf("messages depend on the read size: %q, %q", one.all(), two.all())
 		}
 		if verdicts(replies1) != verdicts(replies2) {
