@@ -127,7 +127,7 @@ func testOptions(b Backend) *Options {
 	}
 }
 
-// runSession plays input to a connection and returns the replies, the accepted messages and the unread input.
+// runSession plays input to a connection and returns the replies and the number of unread bytes.
 func runSession(input string, step int, o *Options) (replies string, left int) {
 	conn := &scripted{in: []byte(input), step: step}
 	c := NewConn(context.Background(), conn, o)
