@@ -11,7 +11,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Where nobody can tell whether a domain takes mail, that is an error, and no "no".
+// A DNS failure is reported as an error, never as a domain that accepts no mail.
 func TestAcceptsMail(t *testing.T) {
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, testZone())}})
 	for domain, want := range map[string]string{
@@ -25,15 +25,15 @@ func TestAcceptsMail(t *testing.T) {
 		if errors.Is(err, ErrTemporary) {
 			got = "unknown"
 		} else if err != nil {
-			t.Errorf("%s: %v", domain, err)
+			t.Errorf("AcceptsMail(%s) failed: %v", domain, err)
 		}
 		if got != want {
-			t.Errorf("%s: %s, want %s", domain, got, want)
+			t.Errorf("AcceptsMail(%s) = %s, want %s", domain, got, want)
 		}
 	}
 }
 
-// A list that fails lists nobody, and is soon left alone.
+// A failing DNSBL lists nobody and is skipped after repeated failures.
 func TestDNSBLLookups(t *testing.T) {
 	z := testZone()
 	for _, text := range []string{
@@ -71,25 +71,25 @@ func TestDNSBLLookups(t *testing.T) {
 	}
 	asked := z.asked.Load()
 	if got, err := lists.Listed(t.Context(), "dead.example", "192.0.2.8"); got != "" || err != nil || z.asked.Load() != asked {
-		t.Errorf("a dead list was asked again: %q, %v", got, err)
+		t.Errorf("Listed() = %q, %v; want no listing and no query during the backoff", got, err)
 	}
 	now = now.Add(2 * listBackoff)
 	if _, err := lists.Listed(t.Context(), "dead.example", "192.0.2.8"); err != nil || z.asked.Load() == asked {
-		t.Errorf("a list is never asked again: %v", err)
+		t.Errorf("Listed() after the backoff: error = %v, want nil and a new query", err)
 	}
 	said := log.String()
 	for _, want := range []string{"list=dead.example error=", "SERVFAIL", "list=bl.example answer=127.255.255.254", "list=dbl.example answer=127.0.0.1", "list=all.example answer=127.0.0.2"} {
 		if strings.Count(said, want) != 1 {
-			t.Errorf("%q is not told once:\n%s", want, said)
+			t.Errorf("want %q exactly once in the log:\n%s", want, said)
 		}
 	}
 	if strings.Count(said, "\n") != 4 {
-		t.Errorf("each list is told of once:\n%s", said)
+		t.Errorf("want 4 log lines, one per list:\n%s", said)
 	}
 	if _, err := lists.Listed(t.Context(), "bl.example", "no name"); err == nil {
-		t.Error("what is no name was asked about")
+		t.Error("Listed() accepted an invalid name")
 	}
 	if _, err := lists.Listed(t.Context(), "bl.example=127.0.0", "192.0.2.1"); err == nil {
-		t.Error("answers that are none were taken")
+		t.Error("Listed() accepted an invalid response filter")
 	}
 }
